@@ -13,13 +13,11 @@ void Core::Impl::LearnClaims(NodeView* claimant, Epoch epoch, const SlotSet& cla
   NodeView* ours = IsPrimary(*me) ? me : PrimaryOf(*me);  // whose slots this node holds the data of
   size_t taken_from_ours = 0;
   SlotSet lost, insisted_on;
-  for (size_t s = FirstSlot(claimed); s < kSlotCount; s = NextSlot(claimed, s)) {
+  unclaimed &= ~(claimed & claimant->slots);
+  const SlotSet news = claimed & ~claimant->slots;
+  for (size_t s = FirstSlot(news); s < kSlotCount; s = NextSlot(news, s)) {
     const Slot slot = static_cast<Slot>(s);
     NodeView* current = owner[slot];
-    if (current == claimant) {
-      unclaimed.reset(slot);
-      continue;
-    }
     // Being moved here by an operator: only SETSLOT says whose it is in the end. But whoever succeeds the giver gives
     // on; else this node would take the slot for one of a failed node, and serve nobody.
     if (const NodeView* giver = importing_from[slot]) {
@@ -114,10 +112,10 @@ void Core::Impl::LeaveSubReplication() {
 // A replica speaks for its primary: it may have to hear of that too, or nobody will vote for it.
 void Core::Impl::CorrectStaleClaims(const Received& r) {
   std::set<NodeView*> told;
-  const SlotSet& claimed = r.header.slots;
+  const SlotSet claimed = r.header.slots & ~r.sender->slots;
   for (size_t slot = FirstSlot(claimed); slot < kSlotCount; slot = NextSlot(claimed, slot)) {
     NodeView* current = owner[slot];
-    if (!current || current == r.sender || current->config_epoch <= r.header.config_epoch) continue;
+    if (!current || current->config_epoch <= r.header.config_epoch) continue;
     if (!told.insert(current).second) continue;
     Say(Severity::kVerbose, "Node {} claims slots with an old configuration; telling it about {}", NodeName(*r.sender),
         NodeName(*current));

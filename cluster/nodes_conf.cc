@@ -46,9 +46,9 @@ std::vector<std::string_view> Split(std::string_view text, char separator, bool 
 }
 
 void AppendSlotRanges(std::string& text, const SlotSet& slots) {
+  const SlotSet others = ~slots;
   for (size_t from = FirstSlot(slots); from < kSlotCount;) {
-    size_t to = from;
-    while (to + 1 < kSlotCount && slots.test(to + 1)) ++to;
+    const size_t to = NextSlot(others, from) - 1;
     if (from == to)
       fmt::format_to(std::back_inserter(text), " {}", from);
     else
