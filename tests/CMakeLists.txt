@@ -40,7 +40,7 @@ tessera_test(acl LIBS server_acl)
 tessera_test(server LIBS server_parts HEADERS <gtest/gtest.h> "${CMAKE_CURRENT_SOURCE_DIR}/support/command_fixture.h")
 
 # The cluster on virtual time (sim/README.md). Optimised in every build: a life is a few hundred thousand steps.
-add_library(tessera_sim STATIC sim/checker.cc sim/coverage.cc sim/disk.cc sim/history.cc sim/life.cc sim/network.cc
+add_library(tessera_sim STATIC sim/blips.cc sim/checker.cc sim/coverage.cc sim/disk.cc sim/history.cc sim/life.cc sim/network.cc
             sim/operator.cc sim/replication.cc sim/slot_migration.cc sim/world.cc)
 target_compile_options(tessera_sim PRIVATE -O1)
 target_link_libraries(tessera_sim PUBLIC tessera_cluster fmt::fmt)

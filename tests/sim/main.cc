@@ -1,6 +1,6 @@
-// sim [--seed N] [--seeds N] [--seconds N] [--trace] [--keep-going] [--require-branches]: lives N random cluster lives
-// from seed N on, for at most so many seconds of CPU. Exit status 1 when a rule was broken (the line printed then says
-// how to see that life again), or when a rare branch was never reached.
+// sim [--seed N] [--seeds N] [--seconds N] [--blips] [--trace] [--keep-going] [--require-branches]: lives N random
+// cluster lives from seed N on, for at most so many seconds of CPU. Exit status 1 when a rule was broken (the line
+// printed then says how to see that life again), or when a rare branch was never reached.
 #include <cstdlib>
 #include <cstring>
 #include <ctime>
@@ -8,6 +8,7 @@
 #include <string>
 
 #include "fmt/core.h"
+#include "tests/sim/blips.h"
 #include "tests/sim/coverage.h"
 #include "tests/sim/life.h"
 
@@ -20,7 +21,7 @@ constexpr uint64_t kLivesForBranches = 200;
 
 int main(int argc, char** argv) {
   uint64_t seed = 1, seeds = 1, seconds = 0, failed = 0;
-  bool trace = false, keep_going = false, require_branches = false;
+  bool blips = false, trace = false, keep_going = false, require_branches = false;
   for (int i = 1; i < argc; ++i) {
     auto number = [&] { return i + 1 < argc ? std::strtoull(argv[++i], nullptr, 10) : 0; };
     if (!std::strcmp(argv[i], "--seed")) {
@@ -29,6 +30,8 @@ int main(int argc, char** argv) {
       seeds = number();
     } else if (!std::strcmp(argv[i], "--seconds")) {
       seconds = number();
+    } else if (!std::strcmp(argv[i], "--blips")) {
+      blips = true;
     } else if (!std::strcmp(argv[i], "--trace")) {
       trace = true;
     } else if (!std::strcmp(argv[i], "--keep-going")) {
@@ -36,8 +39,9 @@ int main(int argc, char** argv) {
     } else if (!std::strcmp(argv[i], "--require-branches")) {
       require_branches = true;
     } else {
-      fmt::print(stderr,
-                 "usage: sim [--seed N] [--seeds N] [--seconds N] [--trace] [--keep-going] [--require-branches]\n");
+      fmt::print(
+          stderr,
+          "usage: sim [--seed N] [--seeds N] [--seconds N] [--blips] [--trace] [--keep-going] [--require-branches]\n");
       return 2;
     }
   }
@@ -48,7 +52,7 @@ int main(int argc, char** argv) {
   auto elapsed = [] { return static_cast<double>(std::clock()) / CLOCKS_PER_SEC; };
   for (uint64_t s = seed; s < seed + seeds; ++s) {
     if (seconds > 0 && elapsed() > static_cast<double>(seconds)) break;
-    tessera::sim::LifeResult r = tessera::sim::Live(s, trace);
+    tessera::sim::LifeResult r = blips ? tessera::sim::LiveWithBlips(s, trace) : tessera::sim::Live(s, trace);
     ++done;
     lived += r.lived_ms;
     heal_max = std::max(heal_max, r.heal_ms);
@@ -57,7 +61,8 @@ int main(int argc, char** argv) {
     if (seeds == 1) fmt::print("seed {}: {}; trace {:016x}; healed in {} ms\n", s, r.shape, r.trace_hash, r.heal_ms);
     if (r.violation.empty()) continue;
     ++failed;
-    fmt::print("FAILED seed {} ({})\n  {}\n  again: sim --seed {} --trace\n", s, r.shape, r.violation, s);
+    fmt::print("FAILED seed {} ({})\n  {}\n  again: sim --seed {}{} --trace\n", s, r.shape, r.violation, s,
+               blips ? " --blips" : "");
     std::fflush(stdout);
     if (!keep_going) break;
   }
