@@ -7,7 +7,9 @@
 namespace tessera {
 namespace {
 
-constexpr int64_t kKeysSliceUs = 5000;
+// A slice is short, for clients wait for its end. Many clients make it longer: loading keeps most of the time.
+constexpr int64_t kKeysSliceUsMin = 200, kKeysSliceUsMax = 5000;
+constexpr int64_t kSliceOverOthers = 4;
 constexpr uint32_t kRecordsPerClockReading = 16;
 
 }  // namespace
@@ -21,7 +23,8 @@ int64_t KeyPace::WaitUs(int64_t now_us) {
 void LoadPace::Begin(uint64_t offset) {
   keys_.Set(config_.key_load_delay);
   begin_ = offset;
-  until_us_ = MonotonicUs() + kKeysSliceUs;
+  const int64_t now_us = MonotonicUs();
+  until_us_ = now_us + std::clamp(kSliceOverOthers * (now_us - until_us_), kKeysSliceUsMin, kKeysSliceUsMax);
   asked_ = 0;
 }
 

@@ -22,7 +22,7 @@ namespace tessera {
 namespace {
 
 using Descriptor = boost::asio::posix::stream_descriptor;
-constexpr size_t kReadBytes = 64 << 10;
+constexpr size_t kReadBytes = 64 << 10, kPieceBytes = 16 << 10;
 // More waits for the next turn, so that clients do not wait for all of it.
 constexpr size_t kWriteBytesPerTurn = 32 << 10;
 
@@ -63,7 +63,7 @@ struct TcpLink::Impl {
   std::vector<SocketAddress> untried;  // addresses of a host name, last one first
   protocol::OutputBuffer out;
   std::shared_ptr<ByteStream> stream;
-  bool connected = false, dead = false, reading = false, writing = false, paused = false;
+  bool connected = false, dead = false, reading = false, writing = false, paused = false, in_pieces = false;
   SocketAddress peer, local;
 };
 
@@ -102,7 +102,7 @@ void TcpLink::Impl::WaitReadable() {
 
 void TcpLink::Impl::OnReadable() {
   char bytes[kReadBytes];
-  const ssize_t n = stream->Read(bytes, sizeof bytes);
+  const ssize_t n = stream->Read(bytes, in_pieces ? kPieceBytes : sizeof bytes);
   if (n == 0) return Die("connection closed by peer");
   if (n < 0 && errno != EAGAIN && errno != EINTR) return Die(stream->Why());
   if (n > 0 && events.received) {
@@ -110,7 +110,8 @@ void TcpLink::Impl::OnReadable() {
     auto received = events.received;
     received({bytes, static_cast<size_t>(n)});
   }
-  WaitReadable();
+  // Asio would call again within this turn, for as long as there are bytes.
+  in_pieces ? reactor.Post([this, self = Self()] { WaitReadable(); }) : WaitReadable();
 }
 
 void TcpLink::Impl::Flush() {
@@ -166,6 +167,8 @@ void TcpLink::Impl::TryNextAddress() {
   }
   const int one = 1;
   setsockopt(socket_fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one);
+  if (const int most = target.unsent_bytes_max; most != 0)
+    setsockopt(socket_fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &most, sizeof most);
   if (!target.source_address.empty()) {
     if (const auto from = SocketAddress::Of(target.source_address, 0)) {
       setsockopt(socket_fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof one);
@@ -279,6 +282,8 @@ void TcpLink::PauseReading(bool paused) {
   impl_->paused = paused;
   if (!paused) impl_->WaitReadable();
 }
+
+void TcpLink::ReadInPieces(bool in_pieces) { impl_->in_pieces = in_pieces; }
 
 std::string TcpLink::peer_ip() const { return impl_->peer.ip(); }
 std::string TcpLink::local_ip() const { return impl_->local.ip(); }

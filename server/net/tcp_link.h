@@ -32,6 +32,7 @@ class TcpLink : public std::enable_shared_from_this<TcpLink> {
     std::string source_address = {};  // bind-source-addr; empty = any
     int timeout_ms = 5000;            // for connecting; then Events::closed says so
     Tls* tls = nullptr;               // null: plain
+    int unsent_bytes_max = 0;  // what the kernel keeps until it may send it, all in one burst; 0 = its own choice
   };
   static std::shared_ptr<TcpLink> Connect(Reactor& reactor, Target target, Events events);
   static std::shared_ptr<TcpLink> Adopt(Reactor& reactor, int fd, std::shared_ptr<ByteStream> stream, Events events);
@@ -44,6 +45,8 @@ class TcpLink : public std::enable_shared_from_this<TcpLink> {
   bool open() const;
   // While true nothing is read, so that a receiver can push back.
   void PauseReading(bool paused);
+  // While true a small piece is read in each turn, and clients are served in between.
+  void ReadInPieces(bool in_pieces);
   // Numeric addresses of both ends; empty before it is connected.
   std::string peer_ip() const;
   std::string local_ip() const;

@@ -338,6 +338,7 @@ bool PrimaryLink::OnHandshakeLine(std::string_view line) {
       return Drop(fmt::format("unintelligible answer '{}'", line)), false;
     log::Notice("Full resync from master: {}:{}", new_id_, new_offset_);
     state_ = State::kReceiving;
+    link_->ReadInPieces(true);  // the image is checked as it arrives, while clients read the old data
     return true;
   }
   const bool for_now = line.starts_with("-LOADING") || line.starts_with("-NOMASTERLINK");
@@ -414,6 +415,7 @@ void PrimaryLink::ReplaceDataset() {
               image_->bytes());
   state_ = State::kLoading;
   link_->PauseReading(true);
+  link_->ReadInPieces(false);
   services_.durability.DatasetDiscarded();
   replication_.ForsakeHistory();
   services_.keyspace.FlushAll();
