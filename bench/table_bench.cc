@@ -75,14 +75,10 @@ void HitPrefetched(benchmark::State& state) {
                         Key(Scramble(n + 12, state.range(0))), Key(Scramble(n + 13, state.range(0))),
                         Key(Scramble(n + 14, state.range(0))), Key(Scramble(n + 15, state.range(0)))};
     n += kBatch;
-    uint64_t hashes[kBatch];
-    for (int i = 0; i < kBatch; ++i) {
-      const KeyRef key = keyspace->Prepare(keys[i]);
-      hashes[i] = key.hash();
-      database.PrefetchBucket(key);
-    }
-    for (int i = 0; i < kBatch; ++i) database.PrefetchEntry(KeyRef(keys[i], hashes[i], 0));
-    for (int i = 0; i < kBatch; ++i) benchmark::DoNotOptimize(database.Lookup(KeyRef(keys[i], hashes[i], 0)));
+    KeyRef prepared[kBatch];
+    for (int i = 0; i < kBatch; ++i) prepared[i] = keyspace->Prepare(keys[i]);
+    database.Prefetch(prepared);
+    for (const KeyRef& key : prepared) benchmark::DoNotOptimize(database.Lookup(key));
   }
   state.SetItemsProcessed(state.iterations() * kBatch);
 }

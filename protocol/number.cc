@@ -76,7 +76,15 @@ std::optional<uint64_t> ParseUint64(std::string_view text) {
   return value;
 }
 
-std::optional<double> ParseDouble(std::string_view text) { return ParseFloat<double>(text, std::strtod); }
+std::optional<double> ParseDouble(std::string_view text) {
+  // Plain decimals need no strtod, which takes several times as long for the same result.
+  double value = 0;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
+  if (error == std::errc() && end == text.data() + text.size() && text.size() < kMaxLongDoubleChars &&
+      std::isfinite(value))
+    return value;
+  return ParseFloat<double>(text, std::strtod);
+}
 
 std::optional<long double> ParseLongDouble(std::string_view text) {
   return ParseFloat<long double>(text, std::strtold);

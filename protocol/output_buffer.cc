@@ -34,7 +34,7 @@ void OutputBuffer::Free(Chunk* chunk) {
   std::free(chunk);
 }
 
-void OutputBuffer::NewChunk(size_t min_capacity) {
+[[gnu::noinline]] void OutputBuffer::NewChunk(size_t min_capacity) {
   AddTail(Allocate(std::max(min_capacity, kChunkBytes - sizeof(Chunk))));
 }
 
@@ -60,7 +60,7 @@ void OutputBuffer::AddTail(Chunk* chunk) {
   AimAtTail();
 }
 
-void OutputBuffer::AppendSlow(std::string_view bytes) {
+[[gnu::noinline]] void OutputBuffer::AppendSlow(std::string_view bytes) {
   // Fill up what is left, so that chunks are full when they are written.
   if (const size_t first = room_; first != 0) {
     std::memcpy(cursor_, bytes.data(), first);

@@ -15,12 +15,12 @@ void ReplyWriter::Line(char type, std::string_view text) {
   out_->Commit(static_cast<size_t>(p - start));
 }
 
-void ReplyWriter::SimpleString(std::string_view text) {
+[[gnu::flatten]] void ReplyWriter::SimpleString(std::string_view text) {
   if (sink_ != nullptr) return sink_->SimpleString(text);
   Line('+', text);
 }
 
-void ReplyWriter::BulkKept(std::string_view bytes, const OutputBuffer::Keeper& keeper) {
+[[gnu::noinline]] void ReplyWriter::BulkKept(std::string_view bytes, const OutputBuffer::Keeper& keeper) {
   if (sink_ != nullptr) {
     sink_->Bulk(bytes);
     return keeper.release(keeper.keeper, keeper.what);
@@ -30,7 +30,7 @@ void ReplyWriter::BulkKept(std::string_view bytes, const OutputBuffer::Keeper& k
   out_->Append("\r\n");
 }
 
-void ReplyWriter::Error(std::string_view text) {
+[[gnu::noinline]] void ReplyWriter::Error(std::string_view text) {
   if (sink_ != nullptr) {
     sink_->Error(text);
   } else {

@@ -46,7 +46,7 @@ void RequestParser::Reset() {
   remaining_ = bulk_length_ = -1;
 }
 
-ParseResult RequestParser::Fail(std::string_view error) {
+[[gnu::noinline]] ParseResult RequestParser::Fail(std::string_view error) {
   Reset();
   return {ParseResult::Status::kError, 0, error};
 }
@@ -144,7 +144,7 @@ ParseResult RequestParser::ParseArray(std::string_view buffer, std::vector<std::
   return ParseRest(buffer, argv);
 }
 
-ParseResult RequestParser::ParseRest(std::string_view buffer, std::vector<std::string_view>& argv) {
+[[gnu::noinline]] ParseResult RequestParser::ParseRest(std::string_view buffer, std::vector<std::string_view>& argv) {
   while (remaining_ > 0) {
     if (bulk_length_ < 0) {
       size_t cr = 0;
@@ -178,7 +178,7 @@ ParseResult RequestParser::ParseRest(std::string_view buffer, std::vector<std::s
   return {ParseResult::Status::kCommand, consumed};
 }
 
-ParseResult RequestParser::ParseInline(std::string_view buffer, std::vector<std::string_view>& argv) {
+[[gnu::noinline]] ParseResult RequestParser::ParseInline(std::string_view buffer, std::vector<std::string_view>& argv) {
   size_t lf = buffer.find('\n', scanned_);
   // As in Redis a zero byte hides the end of the line: what speaks a binary protocol is not answered line by line.
   const size_t zero = buffer.substr(0, lf).find('\0', scanned_);

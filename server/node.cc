@@ -11,6 +11,7 @@
 #include <cstring>
 #include <filesystem>
 #include <optional>
+#include <utility>
 
 #include "cluster/slot.h"
 #include "persistence/posix_file_system.h"
@@ -33,6 +34,8 @@ namespace tessera {
 namespace {
 
 constexpr int kCronMs = 100;
+constexpr int kResizeStepsPerCron = 16;
+constexpr uint64_t kKeysFreedMin = 200, kKeysFreedMax = 2000;  // in a turn
 constexpr int kDirectoryCheckMs = 1000;
 constexpr int kMemoryLimitCheckMs = 5000;
 constexpr int kCrashInfoMs = 10000;
@@ -145,22 +148,7 @@ void Node::Shell::WireTurn() {
     frontend.OnLogSynced();
     replication.replicas().CheckWaiters();
   });
-  loop.AddBackgroundWork([this] {
-    keyspace.SetNow(loop.now().unix_ms);
-    const bool more = keyspace.FreeStep();
-    if (!more && lazy_free.pending() == 0) blocking.WakeFreeing();
-    const uint64_t expired = stats.expired_keys;
-    const int64_t start_us = MonotonicUs();
-    const bool more_due = !services.options.debug.pause_cron && keyspace.ExpireStep().more_due;
-    stats.expired_time_cap_reached += more_due;
-    if (stats.expired_keys != expired) {
-      const int64_t duration_us = MonotonicUs() - start_us;
-      stats.expire_cycle_us += static_cast<uint64_t>(duration_us);
-      latency.Offer("expire-cycle", duration_us);
-    }
-    const bool more_to_evict = eviction.Step();
-    return more || more_due || more_to_evict;
-  });
+  loop.AddBackgroundWork([this] { return TendKeyspace(); });
   loop.Every(kCronMs, [this] { Cron(); });
   loop.Every(kDirectoryCheckMs, [this] { FollowDirectory(); });
   loop.Every(kCertificateCheckMs, [this] { tls.Cron(); });
@@ -174,6 +162,34 @@ void Node::Shell::WireTurn() {
   loop.Every(kStatusMs, [this] {
     if (ready && !lifecycle.shutting_down()) InformSystemd();
   });
+}
+
+bool Node::Shell::TendKeyspace() {
+  keyspace.SetNow(loop.now().unix_ms);
+  // Few keys are freed between two requests, and more after many: these may make garbage as fast.
+  const uint64_t changes = stats.dirty - std::exchange(dirty_when_tended, stats.dirty);
+  const bool more_to_free = keyspace.FreeStep(std::min(kKeysFreedMin + 2 * changes, kKeysFreedMax));
+  if (!more_to_free && lazy_free.pending() == 0) blocking.WakeFreeing();
+  const bool more_due = ExpireSome();
+  const bool more_to_evict = eviction.Step();
+  if (resize_steps_left > 0) resize_steps_left = keyspace.ResizeStep() ? resize_steps_left - 1 : 0;
+  return more_to_free || more_due || more_to_evict || resize_steps_left > 0;
+}
+
+bool Node::Shell::ExpireSome() {
+  // A busy loop has many turns in a millisecond, and no key expires between them.
+  if (services.options.debug.pause_cron || keyspace.now_ms() == nothing_due_ms) return false;
+  const uint64_t expired = stats.expired_keys;
+  const int64_t start_us = MonotonicUs();
+  const bool more_due = keyspace.ExpireStep().more_due;
+  if (!more_due) nothing_due_ms = keyspace.now_ms();
+  stats.expired_time_cap_reached += more_due;
+  if (stats.expired_keys != expired) {
+    const int64_t duration_us = MonotonicUs() - start_us;
+    stats.expire_cycle_us += static_cast<uint64_t>(duration_us);
+    latency.Offer("expire-cycle", duration_us);
+  }
+  return more_due;
 }
 
 // A directory that was removed, or a volume that was taken away, and is there again is another one of the same name;
@@ -210,7 +226,7 @@ void Node::Shell::Cron() {
   // The allocator takes a tenth of a millisecond to tell, which everybody waits for.
   stats.peak_memory = std::max<size_t>(stats.peak_memory, config.maxmemory != 0 ? memory.Measure() : memory.Estimate());
   eviction.Check();
-  keyspace.ResizeStep();
+  resize_steps_left = kResizeStepsPerCron;
   frontend.Cron();
   durability.Cron();
   replication.Cron();

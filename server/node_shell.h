@@ -22,6 +22,8 @@ struct Node::Shell : Parts {
   std::unique_ptr<boost::asio::signal_set> signals;
 
   void WireTurn();
+  bool TendKeyspace();  // a slice of background work; true while there is more
+  bool ExpireSome();
   void ServeAmidScript(bool busy);
   store::ExpiryMode CurrentExpiryMode() const;
   void WireConfig(config::Options& options);  // node_options.cc
@@ -32,6 +34,9 @@ struct Node::Shell : Parts {
   void FollowDirectory();
   void InformCrashReport();
   void InformSystemd();  // of what `systemctl status` shows
+  int resize_steps_left = 0;   // until the next Cron
+  int64_t nothing_due_ms = 0;  // unix; when keys that have expired were last sought in vain
+  uint64_t dirty_when_tended = 0;
   bool follows_directory = false;
   bool ready = false;
   std::string told_systemd;

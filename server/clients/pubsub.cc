@@ -201,8 +201,8 @@ void PubSub::NotifyOfFields(int db, std::string_view event, std::string_view key
     Publish(fmt::format("__subkeyspaceevent@{}__:{}|{}", db, event, key), all);
 }
 
-void PubSub::Notify(int db, char event_class, std::string_view event, std::string_view key,
-                    std::span<const std::string_view> fields) {
+[[gnu::noinline]] void PubSub::Notify(int db, char event_class, std::string_view event, std::string_view key,
+                                      std::span<const std::string_view> fields) {
   const uint32_t wanted = config_.notify_keyspace_events;
   if ((wanted & FlagOfClass(event_class)) == 0) return;
   std::string channel;

@@ -55,7 +55,8 @@ std::string ClusterShell::AddKeys(Query& query, const CommandRow& row, std::span
   return {};
 }
 
-std::string ClusterShell::Route(Session& session, const CommandRow& row, std::span<const std::string_view> argv) {
+[[gnu::noinline]] std::string ClusterShell::Route(Session& session, const CommandRow& row,
+                                                  std::span<const std::string_view> argv) {
   const bool exec = row.has(kEndsTransaction) && session.transaction.open;
   if (row.keys.empty() && !exec) return {};
   if (loop_.now().mono_ms() > lease_until_ms_) CheckLease();
@@ -63,7 +64,8 @@ std::string ClusterShell::Route(Session& session, const CommandRow& row, std::sp
   if (!exec && row.keys.size() == 1) {
     const KeySpec& spec = row.keys[0];
     if (spec.begin == KeySpec::Begin::kIndex && spec.find == KeySpec::Find::kRange && spec.last_key == 0 &&
-        static_cast<size_t>(spec.index) < argv.size() && serve_[cluster::SlotOf(argv[static_cast<size_t>(spec.index)])])
+        static_cast<size_t>(spec.index) < argv.size() &&
+        serve_[services_.keyspace.Prepare(argv[static_cast<size_t>(spec.index)]).slot()])
       return {};
   }
   Query query;

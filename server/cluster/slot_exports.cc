@@ -29,6 +29,7 @@ using protocol::EqualsIgnoreCase;
 using State = SlotMigration::State;
 
 constexpr size_t kExportUnsentMax = 4 << 20;
+constexpr int kExportBurstBytes = 64 << 10;
 // Each is a snapshot, and its end a save of every node's configuration.
 constexpr int kExportsAtOnce = 4;
 constexpr int64_t kExportAckEveryMs = 1000;
@@ -144,8 +145,9 @@ void SlotExports::Connect(Job& job, const cluster::NodeView& target) {
       End(job, State::kFailed, fmt::format("Connection lost to target: {}", reason));
   };
   const int timeout_ms = static_cast<int>(config.repl_timeout * 1000);
-  job.link =
-      TcpLink::Connect(loop_, ClientPortOf(target.endpoint, config, services_.tls, timeout_ms), std::move(events));
+  TcpLink::Target to = ClientPortOf(target.endpoint, config, services_.tls, timeout_ms);
+  to.unsent_bytes_max = kExportBurstBytes;
+  job.link = TcpLink::Connect(loop_, std::move(to), std::move(events));
   std::string out;
   job.answers_due += AppendLogin(config, out) + 1;
   const std::vector<std::string> words = EstablishWords(*job.record);
@@ -407,7 +409,8 @@ void SlotExports::HoldAnew() {
   if (held && (!holding_ || (before & ~written_later_).any())) services_.clients.ReleaseHeldBack();
 }
 
-bool SlotExports::Concerns(const Session& session, const CommandRow& row, std::span<const std::string_view> argv) {
+[[gnu::noinline]] bool SlotExports::Concerns(const Session& session, const CommandRow& row,
+                                             std::span<const std::string_view> argv) {
   if (session.kind != SessionKind::kNormal) return false;
   if (row.has(kEndsTransaction)) {
     std::vector<std::string_view> words;

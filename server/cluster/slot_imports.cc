@@ -39,7 +39,9 @@ constexpr uint64_t kKeysPerSlotAtOnce = 400;
 constexpr size_t kKeysPerSlice = 50;
 // Slots that come back before their old keys are dropped wait so long; then the rest is dropped at once.
 constexpr int64_t kDroppingMayTakeUs = 5'000'000;
-constexpr size_t kUnreadByReplicaMax = 4 << 20;
+// Keys are dropped slowly while a replica lags at all, and not while it lags far.
+constexpr size_t kUnreadByReplicaUsual = 32 << 10, kUnreadByReplicaMax = 4 << 20;
+constexpr int64_t kSlowDropMs = 5;
 
 template <typename Visit>
 void ForEachSlot(const cluster::SlotSet& slots, Visit visit) {
@@ -480,6 +482,7 @@ bool SlotImports::DropSome() {
   // A deletion is a write, which a replica that takes over would not wait for.
   if (services_.clients.writes_paused(loop_.now().mono_ms()) || ReplicasAreBehind()) return false;
   services_.keyspace.SetNow(loop_.now().unix_ms);
+  dropped_ms_ = loop_.now().mono_ms();
   Dropping& now = dropping_.front();
   for (uint64_t dropped = 0; dropped < kKeysPerSlice; ++now.slot) {
     while (now.slot < now.job->slots.size() && !now.job->slots.test(now.slot)) ++now.slot;
@@ -522,9 +525,9 @@ void SlotImports::DropSomeOf(uint16_t slot, uint64_t& cursor) {
 // They take longer for a deletion than this node, and are cut off when too much waits for them.
 bool SlotImports::ReplicasAreBehind() const {
   const Replicas& replicas = services_.replication.replicas();
-  return std::ranges::any_of(replicas.all(), [&](const Session* session) {
-    return replicas.StreamBytesWaiting(*session) > kUnreadByReplicaMax;
-  });
+  const size_t most = loop_.now().mono_ms() - dropped_ms_ < kSlowDropMs ? kUnreadByReplicaUsual : kUnreadByReplicaMax;
+  return std::ranges::any_of(replicas.all(),
+                             [&](const Session* session) { return replicas.StreamBytesWaiting(*session) > most; });
 }
 
 }  // namespace tessera

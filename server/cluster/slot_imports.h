@@ -113,6 +113,7 @@ class SlotImports final : public store::ChangeObserver {
   std::vector<uint64_t> waiting_;                   // for that: sessions of sources
   cluster::SlotSet foreign_;                        // of all these
   bool observing_ = false;                          // the keyspace, for as long as there is something under way
+  int64_t dropped_ms_ = 0;                          // monotonic; when keys were last dropped
 };
 
 }  // namespace tessera

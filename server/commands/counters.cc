@@ -12,7 +12,7 @@ namespace {
 using store::EntryRef;
 using store::IntScratch;
 
-void Add(CommandContext& ctx, int64_t amount) {
+[[gnu::flatten]] void Add(CommandContext& ctx, int64_t amount) {
   const std::string_view key = ctx.argv[1];
   const EntryRef entry = ctx.FindForWrite(key);
   if (!CheckString(ctx, entry)) return;

@@ -39,9 +39,9 @@ class Edit {
  public:
   Edit(CommandContext& ctx, std::string_view key, store::EntryRef entry) : Edit(ctx, ctx.db(), key, entry) {}
   Edit(CommandContext& ctx, store::Database& db, std::string_view key, store::EntryRef entry)
-      : ctx_(ctx), db_(db), key_(key) {
+      : ctx_(ctx), db_(db), key_(key), editing_(entry ? db.BeginEdit(key) : store::Database::Editing()) {
     if (entry) {
-      object_ = static_cast<T*>(db_.BeginEdit(key_));
+      object_ = static_cast<T*>(editing_.object);
       STORE_CHECK(object_ != nullptr);
     } else {
       created_ = std::make_unique<T>(ctx.keyspace.object_seed());
@@ -73,7 +73,7 @@ class Edit {
   bool End(store::Database::Edited edited) {
     committed_ = true;
     if (created_ == nullptr) {
-      removed_ = !db_.EndEdit(key_, edited);
+      removed_ = !db_.EndEdit(editing_, edited);
       return true;
     }
     if (edited == store::Database::Edited::kNo) return true;
@@ -86,6 +86,7 @@ class Edit {
   CommandContext& ctx_;
   store::Database& db_;
   std::string_view key_;
+  store::Database::Editing editing_;
   std::unique_ptr<T> created_;
   T* object_;
   bool committed_ = false;

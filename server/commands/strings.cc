@@ -47,7 +47,7 @@ bool StoreUntil(CommandContext& ctx, std::string_view key, std::string_view valu
   return true;
 }
 
-void SetWithOptions(CommandContext& ctx) {
+[[gnu::noinline]] void SetWithOptions(CommandContext& ctx) {
   protocol::ArgReader args(ctx.argv, 3);
   ExpiryOption option;
   ValueCondition condition;
@@ -107,7 +107,7 @@ void SetWithOptions(CommandContext& ctx) {
   if (!get) ctx.reply.Ok();
 }
 
-void Set(CommandContext& ctx) {
+[[gnu::flatten]] void Set(CommandContext& ctx) {
   if (ctx.argv.size() > 3) return SetWithOptions(ctx);
   if (Store(ctx, ctx.argv[1], ctx.argv[2], Expiry::None())) ctx.reply.Ok();
 }
@@ -126,7 +126,7 @@ void SetWithLife(CommandContext& ctx, Unit unit) {
 void SetEx(CommandContext& ctx) { SetWithLife(ctx, Unit::kSeconds); }
 void PSetEx(CommandContext& ctx) { SetWithLife(ctx, Unit::kMilliseconds); }
 
-void Get(CommandContext& ctx) {
+[[gnu::flatten]] void Get(CommandContext& ctx) {
   const EntryRef entry = ctx.Find(ctx.argv[1]);
   if (CheckString(ctx, entry)) ReplyValue(ctx, entry);
 }
@@ -189,16 +189,31 @@ void GetEx(CommandContext& ctx) {
   }
 }
 
-void MGet(CommandContext& ctx) {
-  ctx.reply.Array(static_cast<int64_t>(ctx.argv.size() - 1));
-  for (std::string_view key : ctx.argv.subspan(1)) {
-    const EntryRef entry = ctx.Find(key);
-    if (entry && entry.type() != store::Type::kString) {
-      ctx.reply.Null();
-    } else {
-      ReplyValue(ctx, entry);
+// Visits the place of every `step`-th word from the first argument on, until `visit` returns false. These keys are
+// fetched some at a time.
+template <typename Visit>
+bool ForEachKey(CommandContext& ctx, size_t step, Visit visit) {
+  store::KeyRef keys[store::kPrefetchMax];
+  for (size_t at = 1; at < ctx.argv.size();) {
+    size_t count = 0;
+    for (size_t i = at; i < ctx.argv.size() && count < std::size(keys); i += step)
+      keys[count++] = ctx.keyspace.Prepare(ctx.argv[i]);
+    ctx.db().Prefetch({keys, count});
+    for (size_t i = 0; i < count; ++i, at += step) {
+      const store::Keyspace::PreparedKey prepared(ctx.keyspace, keys[i]);
+      if (!visit(at)) return false;
     }
   }
+  return true;
+}
+
+void MGet(CommandContext& ctx) {
+  ctx.reply.Array(static_cast<int64_t>(ctx.argv.size() - 1));
+  ForEachKey(ctx, 1, [&ctx](size_t at) {
+    const EntryRef entry = ctx.Find(ctx.argv[at]);
+    ReplyValue(ctx, entry && entry.type() == store::Type::kString ? entry : EntryRef());
+    return true;
+  });
 }
 
 // Replies and returns false unless keys and values come in pairs.
@@ -209,9 +224,7 @@ bool CheckPairs(CommandContext& ctx) {
 }
 
 bool StorePairs(CommandContext& ctx) {
-  for (size_t i = 1; i < ctx.argv.size(); i += 2)
-    if (!Store(ctx, ctx.argv[i], ctx.argv[i + 1], Expiry::None())) return false;
-  return true;
+  return ForEachKey(ctx, 2, [&ctx](size_t at) { return Store(ctx, ctx.argv[at], ctx.argv[at + 1], Expiry::None()); });
 }
 
 void MSet(CommandContext& ctx) {

@@ -21,7 +21,7 @@ store::Touch TouchOf(const Session& session) { return session.no_touch ? store::
 
 }  // namespace
 
-store::EntryRef CommandContext::Find(std::string_view key) {
+[[gnu::flatten]] store::EntryRef CommandContext::Find(std::string_view key) {
   const store::EntryRef entry = db().Lookup(key, {TouchOf(session), ViewerOf(session, config)});
   ++(entry ? services.stats.keyspace_hits : services.stats.keyspace_misses);
   if (!entry) Notify('m', "keymiss", key);
@@ -40,7 +40,7 @@ store::EntryRef CommandContext::FindToInspect(std::string_view key) {
   return entry;
 }
 
-store::EntryRef CommandContext::FindForWrite(std::string_view key) {
+[[gnu::flatten]] store::EntryRef CommandContext::FindForWrite(std::string_view key) {
   return db().Lookup(key, {TouchOf(session), ViewerOf(session, config)});
 }
 

@@ -120,14 +120,10 @@ Dispatcher::Outcome Dispatcher::Execute(Session& session, std::span<const std::s
   } else {
     session.last_command = row;
     session.last_command_parent = parent;
-    if (gates_.IsUnderWay(session, *row, argv)) [[unlikely]] {
-      services_.clients.HoldBack(session);
-      return Outcome::kPostponed;
-    }
-    const std::string refusal = gates_.Refusal(session, *row, argv);
-    if (!refusal.empty()) {
-      Refuse(session, row, refusal);
-    } else if (gates_.IsPaused(session, *row, argv, last_us_ / 1000)) {
+    const Gatekeeper::Verdict verdict = gates_.Judge(session, *row, argv, last_us_, refusal_);
+    if (verdict == Gatekeeper::Verdict::kRefuse) [[unlikely]] {
+      Refuse(session, row, std::exchange(refusal_, {}));
+    } else if (verdict == Gatekeeper::Verdict::kHoldBack) [[unlikely]] {
       services_.clients.HoldBack(session);
       return Outcome::kPostponed;
     } else if (session.transaction.open && !row->has(kTransactionControl)) {
@@ -358,7 +354,7 @@ void Dispatcher::Call(Session& session, Session& client, protocol::ReplyWriter& 
 
   last_us_ = MonotonicUs();
   const int64_t duration_us = last_us_ - start_us;
-  Stats::PerCommand& figures = stats.per_command[&row];
+  Stats::PerCommand& figures = stats.Of(row);
   figures.usec += duration_us;
   if (!services_.monitors.empty() && !row.has(kSkipMonitor | kAdmin) && session.kind != SessionKind::kLoader &&
       !services_.blocked_keys.IsTryingAgain(session)) [[unlikely]]

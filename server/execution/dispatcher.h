@@ -111,6 +111,7 @@ class Dispatcher {
   const ChangeReporter& reporter_;
   Gatekeeper& gates_;
   std::vector<Failure> failed_in_transaction_;
+  std::string refusal_;  // from the gates; a member, so that requests which pass need not make one
   bool asked_ = false;
   int64_t last_us_ = 0;
   int64_t http_said_us_ = 0;  // when the log last spoke of HTTP clients

@@ -106,7 +106,7 @@ size_t Eviction::Excess() {
   return above(Used());
 }
 
-Eviction::Result Eviction::MakeRoom() {
+[[gnu::noinline]] Eviction::Result Eviction::MakeRoom() {
   const size_t excess = Excess();
   if (excess == 0) {
     if (exceeded_since_us_ != 0) Note(Result::kEnough, MonotonicUs());

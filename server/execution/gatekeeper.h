@@ -19,6 +19,10 @@ class Gatekeeper {
   using Argv = std::span<const std::string_view>;
   virtual ~Gatekeeper() = default;
 
+  // All that is asked of a new request, in its order: IsUnderWay, Refusal, IsPaused.
+  enum class Verdict : uint8_t { kPass, kRefuse, kHoldBack };
+  virtual Verdict Judge(Session& session, const CommandRow& row, Argv argv, int64_t now_us, std::string& refusal) = 0;
+
   // The first gate that refuses, as an error reply; empty = pass.
   virtual std::string Refusal(Session& session, const CommandRow& row, Argv argv) = 0;
 

@@ -54,7 +54,8 @@ std::string Permissions::ObjectOf(const acl::Verdict& verdict, const CommandRow&
   return std::to_string(db);
 }
 
-std::string Permissions::Judge(const Session& client, const CommandRow& row, Argv argv, int db, Context context) {
+[[gnu::noinline]] std::string Permissions::Judge(const Session& client, const CommandRow& row, Argv argv, int db,
+                                                 Context context) {
   const acl::Verdict verdict = users_.Judge(*client.user, row, argv, db);
   if (verdict.allowed()) return {};
   const Wording& wording = WordingOf(verdict);

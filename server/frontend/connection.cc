@@ -13,6 +13,7 @@
 #include "server/config/config.h"
 #include "server/execution/dispatcher.h"
 #include "server/frontend/frontend.h"
+#include "server/frontend/prefetch.h"
 #include "server/records/log.h"
 #include "server/records/stats.h"
 #include "server/replication/replicas.h"
@@ -31,27 +32,18 @@ constexpr size_t kOutputPause = 32 << 20;
 constexpr size_t kOutputNotCounted = 16 << 10;
 // Of what has waited, this much is executed in one turn.
 constexpr size_t kRequestBytesPerTurn = 1 << 20;
-// Of keys that arrive with their slots: they take their time, and clients of this node should not notice.
-constexpr size_t kSlotBytesPerRead = 8 << 10;
+// Keys that arrive with their slots are read in small pieces while clients are around, who wait for each piece. A piece
+// grows by as much as they have asked for meanwhile, so that the slots arrive under any load.
+constexpr size_t kSlotBytesPerRead = 16 << 10, kSlotBytesBesideClients = 1 << 10;
+constexpr int64_t kClientsAroundUs = 10'000;
+// To read and answer a client at all takes as long as so many bytes of requests.
+constexpr size_t kWorkOfRead = 256;
 
 const config::OutputBufferLimit& LimitOf(const Session& session, const config::Config& config) {
   const config::ClientClass client_class = session.kind == SessionKind::kReplica ? config::kClientReplica
                                            : session.subscribed.any()            ? config::kClientPubSub
                                                                                  : config::kClientNormal;
   return config.client_output_buffer_limit[client_class];
-}
-
-// The keys of the commands that are about to run: all buckets first, then all entries.
-void Prefetch(store::Keyspace& keyspace, int db_index, std::span<const std::vector<std::string_view>> commands) {
-  store::Database& db = keyspace.db(db_index);
-  store::KeyRef keys[kCommandsAhead];
-  for (size_t i = 0; i < commands.size(); ++i) {
-    if (commands[i].size() < 2) continue;
-    keys[i] = keyspace.Prepare(commands[i][1]);
-    db.PrefetchBucket(keys[i]);
-  }
-  for (size_t i = 0; i < commands.size(); ++i)
-    if (keys[i].ready()) db.PrefetchEntry(keys[i]);
 }
 
 }  // namespace
@@ -98,7 +90,7 @@ void Connection::Watch() {
   if (stream_->HasBuffered()) ReadOn();
 }
 
-bool Connection::MayProcess() {
+inline bool Connection::MayProcess() {
   reads_slowly_ = session_.out.size() >= (reads_slowly_ ? kOutputPause / 2 : kOutputPause);
   // What is executed after the last save of a shutdown would be acknowledged and lost.
   // A replica's acknowledgements are heard however much it has still to read.
@@ -106,8 +98,11 @@ bool Connection::MayProcess() {
          (!reads_slowly_ || session_.kind == SessionKind::kReplica);
 }
 
-size_t Connection::BytesPerRead() const {
-  return session_.kind == SessionKind::kSlotSource ? kSlotBytesPerRead : SIZE_MAX;
+size_t Connection::BytesPerRead() {
+  if (session_.kind != SessionKind::kSlotSource) return SIZE_MAX;
+  const bool clients_around = frontend_.loop().now().mono_us - frontend_.client_heard_us_ < kClientsAroundUs;
+  const uint64_t their_work = frontend_.client_work_ - std::exchange(client_work_seen_, frontend_.client_work_);
+  return clients_around ? kSlotBytesBesideClients + their_work : kSlotBytesPerRead;
 }
 
 bool Connection::BeginReadAhead(ReadingRoom& room) {
@@ -147,6 +142,10 @@ void Connection::OnReadable() {
   session_.network_in += static_cast<uint64_t>(room.got);
   stats.net_input_bytes += static_cast<uint64_t>(room.got);
   session_.last_interaction_us = frontend_.loop().now().mono_us;
+  if (session_.kind == SessionKind::kNormal) {
+    frontend_.client_heard_us_ = session_.last_interaction_us;
+    frontend_.client_work_ += kWorkOfRead + static_cast<uint64_t>(room.got);
+  }
   Process(room);
   GoOn();
 }
@@ -223,10 +222,12 @@ size_t Connection::Execute(ReadingRoom& room) {
     if (!std::exchange(room.parsed, false)) Parse(room, used);
     starved = room.starved;
     used = room.begin;
-    if (room.count > 1) Prefetch(services.keyspace, session_.db, std::span(room.batch).first(room.count));
+    room.keys[0] = {};
+    if (room.count > 1) Prefetch(services.keyspace, session_.db, std::span(room.batch).first(room.count), room.keys);
     for (size_t i = 0; i < room.count; ++i) {
       // Behind a slow command it is later than when the turn began.
       const int64_t wall_ms = turn.unix_ms + (dispatcher.last_us() - turn.mono_us) / 1000;
+      const store::Keyspace::PreparedKey prepared(services.keyspace, room.keys[i]);
       const auto outcome = dispatcher.Execute(session_, room.batch[i], wall_ms);
       if (outcome == Dispatcher::Outcome::kPostponed) {
         reader_.StepBack();

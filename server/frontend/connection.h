@@ -78,7 +78,7 @@ class Connection final : public SessionLink,
   void OnEndOfInput();
   // After something may have been executed: closes what is over its limits, ends what has ended.
   void GoOn();
-  size_t BytesPerRead() const;
+  size_t BytesPerRead();
   void Read(ReadingRoom& room);
   void Parse(ReadingRoom& room, size_t from);
   // Executes what the room's bytes hold, as far as that may be, and keeps the rest.
@@ -115,6 +115,7 @@ class Connection final : public SessionLink,
   uint64_t gated_to_ = 0;      // output position up to which marks were set
   int64_t gated_written_ = 0;  // the session's written_offset then
   int64_t soft_limit_since_ms_ = 0;
+  uint64_t client_work_seen_ = 0;  // of a node that sends slots: Frontend::client_work_ at its last read
 };
 
 }  // namespace tessera

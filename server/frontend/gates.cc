@@ -39,12 +39,23 @@ bool HasOverlongElement(const CommandRow& row, std::span<const std::string_view>
 uint64_t FlagsOf(const Services& services, const CommandRow& row, std::span<const std::string_view> argv) {
   return row.find_flags == nullptr ? row.flags : row.find_flags(services, argv);
 }
-uint64_t FlagsOf(const Services& services, const CommandRow& row, const std::vector<std::string>& queued) {
+[[gnu::noinline]] uint64_t FlagsOf(const Services& services, const CommandRow& row,
+                                   const std::vector<std::string>& queued) {
   if (row.find_flags == nullptr) return row.flags;
   return row.find_flags(services, std::vector<std::string_view>(queued.begin(), queued.end()));
 }
 
 }  // namespace
+
+[[gnu::flatten]] Gates::Verdict Gates::Judge(Session& session, const CommandRow& row, Argv argv, int64_t now_us,
+                                             std::string& refusal) {
+  if (IsUnderWay(session, row, argv)) return Verdict::kHoldBack;
+  if (std::string why = Refusal(session, row, argv); !why.empty()) [[unlikely]] {
+    refusal = std::move(why);
+    return Verdict::kRefuse;
+  }
+  return IsPaused(session, row, argv, now_us / 1000) ? Verdict::kHoldBack : Verdict::kPass;
+}
 
 std::string Gates::Refusal(Session& session, const CommandRow& row, std::span<const std::string_view> argv) {
   const config::Config& config = services_.config;
@@ -75,14 +86,9 @@ std::string Gates::Refusal(Session& session, const CommandRow& row, std::span<co
   if (IsFull() &&
       ((flags & kDenyOom) != 0 || queued(kDenyOom) || (session.transaction.open && !row.has(kTransactionControl))))
     return std::string(kOutOfMemoryRefusal);
-  if (session.kind == SessionKind::kNormal) {
-    std::string refusal;
-    if (writes) {
-      refusal = WriteRefusal();
-    } else if (row.has(kNeedsDisk)) {
-      refusal = services_.durability.WriteRefusal();
-    }
-    if (!refusal.empty()) return refusal;
+  if (session.kind == SessionKind::kNormal && (writes || row.has(kNeedsDisk))) {
+    if (std::string refusal = writes ? WriteRefusal() : services_.durability.WriteRefusal(); !refusal.empty())
+      return refusal;
   }
   if (static_cast<size_t>(config.proto_max_bulk_len) > store::kPackedStringBytesMax && HasOverlongElement(row, argv))
     return "ERR Elements of more than 2 GiB cannot be stored";
@@ -103,9 +109,11 @@ std::string Gates::Refusal(Session& session, const CommandRow& row, std::span<co
 std::string Gates::WriteRefusal() const {
   if (std::string disk = services_.durability.WriteRefusal(); !disk.empty()) return disk;
   const Replication& replication = services_.replication;
-  if (!replication.is_replica())
-    return replication.EnoughReplicasToWrite() ? "" : "NOREPLICAS Not enough good replicas to write.";
-  return services_.config.replica_read_only ? "READONLY You can't write against a read only replica." : "";
+  if (!replication.is_replica() && !replication.EnoughReplicasToWrite())
+    return "NOREPLICAS Not enough good replicas to write.";
+  if (replication.is_replica() && services_.config.replica_read_only)
+    return "READONLY You can't write against a read only replica.";
+  return {};
 }
 
 bool Gates::IsStale() const {

@@ -58,7 +58,7 @@ void RequestReader::Executed(std::string_view bytes, size_t used) {
   rest_.assign(bytes);
 }
 
-void RequestReader::ParseAhead(std::string_view bytes, size_t from, size_t most, ReadingRoom& room) {
+[[gnu::flatten]] void RequestReader::ParseAhead(std::string_view bytes, size_t from, size_t most, ReadingRoom& room) {
   using Status = protocol::ParseResult::Status;
   room.begin = from;
   room.count = 0;

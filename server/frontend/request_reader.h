@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "protocol/resp_parser.h"
+#include "server/store/keyspace.h"
 
 namespace tessera {
 
@@ -23,9 +24,10 @@ inline constexpr size_t kCommandsAhead = 16;
 // What reading takes: shared by all connections, and used within one call.
 struct ReadingRoom {
   ReadingRoom() = default;
-  explicit ReadingRoom(size_t bytes) : buffer(bytes), batch(kCommandsAhead) {}
+  explicit ReadingRoom(size_t bytes) : buffer(bytes), batch(kCommandsAhead), keys(kCommandsAhead) {}
   std::vector<char> buffer;
   std::vector<std::vector<std::string_view>> batch;  // commands parsed ahead, reused
+  std::vector<store::KeyRef> keys;                   // of those, as far as they were prefetched
 
   std::span<char> into;    // where the socket's bytes go
   ssize_t got = 0;         // how many came, as recv(2) says it

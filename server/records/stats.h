@@ -73,6 +73,17 @@ struct Stats {
   Rate cycles, cycles_us;  // of the event loop
 
   std::unordered_map<const CommandRow*, PerCommand> per_command;
+  // The same as per_command[&row], mostly without a search.
+  PerCommand& Of(const CommandRow& row) {
+    constexpr uint64_t kSpread = 0x9e3779b97f4a7c15;
+    auto& [known, figures] = recent[(reinterpret_cast<uintptr_t>(&row) * kSpread >> 32) % recent.size()];
+    if (known != &row) [[unlikely]] {
+      figures = &per_command[&row];
+      known = &row;
+    }
+    return *figures;
+  }
+  std::array<std::pair<const CommandRow*, PerCommand*>, 64> recent{};
   std::map<std::string, uint64_t, std::less<>> errors;  // by first word, at most 128 kinds
   uint64_t dump_payloads_checked = 0;
 

@@ -69,7 +69,8 @@ Migrator::Migrator(EventLoop& loop, Services& services) : loop_(loop), services_
 
 Migrator::~Migrator() = default;
 
-bool Migrator::Concerns(const Session& session, const CommandRow& row, std::span<const std::string_view> argv) {
+[[gnu::noinline]] bool Migrator::Concerns(const Session& session, const CommandRow& row,
+                                          std::span<const std::string_view> argv) {
   if (session.kind != SessionKind::kNormal) return false;
   if (row.has(kEndsTransaction)) {
     std::vector<std::string_view> words;

@@ -63,7 +63,7 @@ CommandTable::Result CommandTable::FindInLog(std::span<const std::string_view> a
   return row == renamed_rows_.end() ? result : FindUnder(*row, argv);
 }
 
-CommandTable::Result CommandTable::Find(std::span<const std::string_view> argv) const {
+[[gnu::flatten]] CommandTable::Result CommandTable::Find(std::span<const std::string_view> argv) const {
   return FindUnder(FindTop(argv[0]), argv);
 }
 
@@ -84,7 +84,7 @@ bool CommandTable::Rename(std::string_view from, std::string_view to) {
   return true;
 }
 
-std::string CommandTable::FullName(const CommandRow& row) const {
+[[gnu::noinline]] std::string CommandTable::FullName(const CommandRow& row) const {
   const CommandRow* parent = ParentOf(row);
   return parent == nullptr ? std::string(row.name) : std::string(parent->name) + "|" + std::string(row.name);
 }

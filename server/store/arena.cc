@@ -143,7 +143,7 @@ void Arena::Free(const void* freed) {
   }
 }
 
-uint32_t Arena::TakePage(uint32_t region_index, uint8_t size_class) {
+[[gnu::noinline]] uint32_t Arena::TakePage(uint32_t region_index, uint8_t size_class) {
   Region& region = regions_[region_index];
   uint32_t index;
   if (!region.empty.empty()) {

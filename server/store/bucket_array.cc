@@ -45,7 +45,7 @@ size_t BucketArray::SegmentBytes(uint32_t segment) const {
   return size_t{std::min(kSegmentBuckets, total_ - segment * kSegmentBuckets)} * sizeof(Bucket);
 }
 
-bool BucketArray::NewSegment(StoreContext& context, uint32_t segment) {
+[[gnu::noinline]] bool BucketArray::NewSegment(StoreContext& context, uint32_t segment) {
   const size_t bytes = SegmentBytes(segment);
   void* memory;
   if (bytes == kSegmentBuckets * sizeof(Bucket)) {

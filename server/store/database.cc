@@ -82,7 +82,7 @@ void Database::AfterChange(const KeyRef& key, ChangeKind kind) {
   for (ChangeObserver* observer : keyspace_.observers_) observer->OnChange(index_, key.slot(), key.text(), kind);
 }
 
-void Database::CountMemory(const KeyRef& key) {
+[[gnu::noinline]] void Database::CountMemory(const KeyRef& key) {
   const EntryRef entry = Find(key);
   const size_t bytes = entry ? entry.MemoryBytes() : 0;
   tables_->slot_bytes[key.slot()] += bytes - std::exchange(counted_bytes_, bytes);
@@ -94,7 +94,7 @@ EntryRef Database::Find(const KeyRef& key) const { return TableOf(key).Find(cont
 
 EntryRef Database::Peek(const KeyRef& key) const { return Find(Resolve(key)); }
 
-EntryRef Database::Lookup(const KeyRef& key, LookupOptions options) {
+[[gnu::flatten]] EntryRef Database::Lookup(const KeyRef& key, LookupOptions options) {
   const KeyRef ready = Resolve(key);
   const EntryRef entry = Find(ready);
   if (!entry) return {};
@@ -123,8 +123,11 @@ EntryRef Database::FindLive(const KeyRef& key) {
 
 void Database::PrefetchBucket(const KeyRef& prepared) const { TableOf(prepared).PrefetchBucket(prepared.hash()); }
 
-void Database::PrefetchEntry(const KeyRef& prepared) const {
-  TableOf(prepared).PrefetchEntry(context(), prepared.hash());
+[[gnu::flatten]] void Database::Prefetch(std::span<const KeyRef> keys) const {
+  for (const KeyRef& key : keys)
+    if (key.ready()) PrefetchBucket(key);
+  for (const KeyRef& key : keys)
+    if (key.ready()) TableOf(key).PrefetchEntry(context(), key.hash());
 }
 
 // ---- writing
@@ -136,8 +139,8 @@ void Database::Expect(uint64_t keys) {
 // Puts `value` under `key`, whose present entry is `old_entry` (null: none). Values too long for a block go to the heap
 // here; pointers in `value` become the entry's on success, and what the old entry owned and the new one does not is
 // freed. Returns the entry, or null when out of memory: nothing has changed then.
-EntryRef Database::Store(const KeyRef& key, EntryRef old_entry, EntryValue value, int64_t expiry_ms,
-                         uint32_t access_bits, ChangeKind kind) {
+[[gnu::noinline, gnu::flatten]] EntryRef Database::Store(const KeyRef& key, EntryRef old_entry, EntryValue value,
+                                                         int64_t expiry_ms, uint32_t access_bits, ChangeKind kind) {
   StoreContext& context = this->context();
   HeapString* heap = nullptr;
   const bool has_expiry = expiry_ms != kNoExpiry;
@@ -202,6 +205,19 @@ EntryRef Database::Store(const KeyRef& key, EntryRef old_entry, EntryValue value
   return entry;
 }
 
+// Mostly a string takes the place of one that is as long, and nothing else of the entry changes.
+bool Database::StoreString(const KeyRef& key, EntryRef old_entry, const EntryValue& value, Expiry expiry,
+                           uint32_t access_bits, ChangeKind kind) {
+  const int64_t expiry_ms = ExpiryAfter(expiry, old_entry);
+  if (!old_entry || old_entry.expiry_ms() != expiry_ms || !IsOfSameShape(old_entry.block(), value))
+    return static_cast<bool>(Store(key, old_entry, value, expiry_ms, access_bits, kind));
+  BeforeChange(key);
+  OverwriteValue(MutableBlock(old_entry), value);
+  StoreAccessBits(MutableBlock(old_entry), access_bits);
+  AfterChange(key, kind);
+  return true;
+}
+
 EntryRef Database::StoreNew(const KeyRef& key, const EntryValue& value, int64_t expiry_ms, uint32_t access_bits,
                             ChangeKind kind) {
   StoreContext& context = this->context();
@@ -230,7 +246,7 @@ EntryRef Database::StoreNew(const KeyRef& key, const EntryValue& value, int64_t 
   return EntryRef(block);
 }
 
-void Database::EraseFound(const KeyRef& key, EntryRef entry, ChangeKind kind, ValueFate fate) {
+[[gnu::noinline]] void Database::EraseFound(const KeyRef& key, EntryRef entry, ChangeKind kind, ValueFate fate) {
   StoreContext& context = this->context();
   BeforeChange(key);
   TableOf(key).Remove(context, key.hash(), entry);
@@ -251,7 +267,7 @@ void Database::EraseFound(const KeyRef& key, EntryRef entry, ChangeKind kind, Va
   }
 }
 
-bool Database::SetString(const KeyRef& key, std::string_view text, Expiry expiry, StringForm form) {
+[[gnu::flatten]] bool Database::SetString(const KeyRef& key, std::string_view text, Expiry expiry, StringForm form) {
   const KeyRef ready = Resolve(key);
   const EntryRef old_entry = FindLive(ready);
   EntryValue value{.bytes = text};
@@ -263,17 +279,17 @@ bool Database::SetString(const KeyRef& key, std::string_view text, Expiry expiry
   const ChangeKind kind = !old_entry ? ChangeKind::kCreated : is_sum ? ChangeKind::kModified : ChangeKind::kOverwritten;
   const bool keeps_count = old_entry && keyspace_.access_policy_ == AccessPolicy::kLfu;
   if (keeps_count) TouchEntry(old_entry);  // often nobody has looked it up before
-  return static_cast<bool>(Store(ready, old_entry, value, ExpiryAfter(expiry, old_entry),
-                                 keeps_count ? old_entry.access_bits() : InitialAccessBits(), kind));
+  return StoreString(ready, old_entry, value, expiry, keeps_count ? old_entry.access_bits() : InitialAccessBits(),
+                     kind);
 }
 
-bool Database::SetInteger(const KeyRef& key, int64_t integer, Expiry expiry) {
+[[gnu::flatten]] bool Database::SetInteger(const KeyRef& key, int64_t integer, Expiry expiry) {
   const KeyRef ready = Resolve(key);
   const EntryRef old_entry = FindLive(ready);
   const uint32_t access_bits =
       old_entry && keyspace_.access_policy_ == AccessPolicy::kLfu ? old_entry.access_bits() : InitialAccessBits();
-  return static_cast<bool>(Store(ready, old_entry, EntryValue::Integer(integer), ExpiryAfter(expiry, old_entry),
-                                 access_bits, old_entry ? ChangeKind::kModified : ChangeKind::kCreated));
+  return StoreString(ready, old_entry, EntryValue::Integer(integer), expiry, access_bits,
+                     old_entry ? ChangeKind::kModified : ChangeKind::kCreated);
 }
 
 bool Database::SetObject(const KeyRef& key, std::unique_ptr<Object> object, Expiry expiry, ChangeKind replacing) {
@@ -317,7 +333,8 @@ bool Database::ExpireElements(const KeyRef& key, size_t limit, std::span<const s
   const int64_t first_ms = found->FirstElementExpiryMs();
   if (first_ms == kNoExpiry || first_ms >= keyspace_.now_ms_) return true;
   if (keyspace_.expiry_mode() != ExpiryMode::kDeleteExpired) return true;
-  auto* hash = static_cast<Hash*>(BeginEdit(key));
+  const Editing editing = BeginEdit(key);
+  auto* hash = static_cast<Hash*>(editing.object);
   if (hash == nullptr) return false;  // the key itself had expired
   const std::vector<std::string> fields = hash->EraseDue(keyspace_.now_ms_, limit, wanted);
   const KeyRef ready = Resolve(key);
@@ -325,29 +342,24 @@ bool Database::ExpireElements(const KeyRef& key, size_t limit, std::span<const s
     observer->OnFieldsExpired(index_, ready.slot(), ready.text(), fields,
                               hash->size() == 0 ? ChangeObserver::Left::kNothing : ChangeObserver::Left::kSome);
   }
-  return EndEdit(key, Edited::kYes);
+  return EndEdit(editing, Edited::kYes);
 }
 
-Object* Database::BeginEdit(const KeyRef& key) {
+[[gnu::flatten]] Database::Editing Database::BeginEdit(const KeyRef& key) {
   const KeyRef ready = Resolve(key);
   const EntryRef entry = FindLive(ready);
-  if (!entry || entry.encoding() != Encoding::kObject) return nullptr;
+  if (!entry || entry.encoding() != Encoding::kObject) return {};
   BeforeChange(ready);
   Object* object = entry.object();
-  edited_bytes_ = object->MemoryBytes();
-  edited_expiry_ms_ = object->FirstElementExpiryMs();
-  edited_novelty_ = object->novelty();
-  return object;
+  return {object, ready, entry, object->MemoryBytes(), object->FirstElementExpiryMs(), object->novelty()};
 }
 
-bool Database::EndEdit(const KeyRef& key, Edited edited) {
-  const KeyRef ready = Resolve(key);
-  const EntryRef entry = Find(ready);
-  const Object* object = entry.object();
-  context().heap_bytes += object->MemoryBytes() - edited_bytes_;
+[[gnu::flatten]] bool Database::EndEdit(const Editing& editing, Edited edited) {
+  const auto& [object, ready, entry, bytes, element_expiry_ms, novelty] = editing;
+  context().heap_bytes += object->MemoryBytes() - bytes;
   if (keyspace_.options_.slot_memory) CountMemory(ready);
-  NoteElementExpiry(ready, edited_expiry_ms_, object->FirstElementExpiryMs());
-  NoteNovelty(ready, edited_novelty_, object->novelty());
+  NoteElementExpiry(ready, element_expiry_ms, object->FirstElementExpiryMs());
+  NoteNovelty(ready, novelty, object->novelty());
   if (edited == Edited::kNo) return true;
   if (object->size() == 0 && object->type() != Type::kStream) {
     EraseFound(ready, entry, ChangeKind::kDeleted);

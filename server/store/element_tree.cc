@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "server/store/hash.h"
+#include "server/store/prefetch_line.h"
 
 namespace tessera::store {
 namespace {
@@ -51,7 +52,7 @@ ElementTree::Inner* ElementTree::NewInner(uint32_t children, uint8_t level) {
 
 void ElementTree::Ref(Node* node) { __atomic_fetch_add(&node->refs, 1, __ATOMIC_RELAXED); }
 
-void ElementTree::Unref(Node* node) {
+[[gnu::noinline]] void ElementTree::Unref(Node* node) {
   if (__atomic_fetch_sub(&node->refs, 1, __ATOMIC_ACQ_REL) > 1) return;
   if (node->level > 0) {
     auto* inner = static_cast<Inner*>(node);
@@ -113,7 +114,7 @@ void ElementTree::Clear() {
   limited_ = false;
 }
 
-void ElementTree::SetLimited() {
+[[gnu::noinline]] void ElementTree::SetLimited() {
   if (limited_) return;
   limited_ = true;
   if (root_ == nullptr || !TooLarge(root_->used, root_->count)) return;
@@ -130,7 +131,7 @@ void ElementTree::SetLimited() {
 
 // ---- places
 
-uint64_t ElementTree::HashOf(PackedBytes first_value) const { return HashKey(first_value, seed_); }
+[[gnu::flatten]] uint64_t ElementTree::HashOf(PackedBytes first_value) const { return HashKey(first_value, seed_); }
 
 uint64_t ElementTree::KeyOf(const uint8_t* element) const {
   if (layout().key != nullptr) return layout().key(element);
@@ -163,19 +164,23 @@ uint32_t ElementTree::ChildByKey(const Inner& inner, uint64_t key) {
   uint32_t low = 0;
   for (uint32_t count = inner.count; count > 1;) {
     const uint32_t half = count / 2;
+    // One of these is compared next.
+    PrefetchLine(&children[low + half / 2].key);
+    PrefetchLine(&children[low + half + half / 2].key);
     low += children[low + half].key <= key ? half : 0;
     count -= half;
   }
   return low;
 }
 
-void ElementTree::DescendByKey(Path& path, uint64_t key) const {
+[[gnu::flatten]] void ElementTree::DescendByKey(Path& path, uint64_t key) const {
   Node* node = root_;
   while (node->level > 0) {
     auto* inner = static_cast<Inner*>(node);
     const uint32_t index = ChildByKey(*inner, key);
     path.steps[path.depth++] = {inner, index};
     node = inner->children()[index].node;
+    if (inner->level == 1 && OutgrowsCaches()) FetchLeaf(*inner, node);
   }
   path.leaf = static_cast<Leaf*>(node);
 }
@@ -247,20 +252,11 @@ uint32_t ElementTree::FindInLeaf(const Leaf& leaf, PackedBytes first_value) cons
   const size_t size = first_value.size();
   // Names mostly differ at their ends.
   const uint64_t tail = size >= 8 ? Load64(AsBytes(first_value) + size - 8) : 0;
-  // Where the head alone tells the size, the processor need not wait for it to look at the next one of that size.
-  const bool head_tells_size = PackedHeadTellsSize(wanted);
-  for (const uint8_t* p = begin; p < end;) {
-    const uint8_t* next;
-    if (*p != wanted) {
-      next = SkipPacked(p);
-    } else {
-      next = head_tells_size ? p + size : SkipPacked(p);
-      if (static_cast<size_t>(next - p) == size && (size < 8 || Load64(next - 8) == tail) &&
-          memcmp(p, first_value.data(), size) == 0)
-        return static_cast<uint32_t>(p - begin);
-    }
-    for (int i = layout().values - 1; i > 0; --i) next = SkipPacked(next);
-    p = next;
+  Stepper stepper(*this);
+  for (const uint8_t* p = begin; p < end; p = stepper.Next(p)) {
+    if (*p == wanted && static_cast<size_t>(end - p) >= size && (size < 8 || Load64(p + size - 8) == tail) &&
+        memcmp(p, first_value.data(), size) == 0)
+      return static_cast<uint32_t>(p - begin);
   }
   return UINT32_MAX;
 }
@@ -282,7 +278,7 @@ uint32_t ElementTree::FindWholeInLeaf(const Leaf& leaf, PackedBytes element) con
   return UINT32_MAX;
 }
 
-ElementTree::Cursor ElementTree::Find(PackedBytes first_value) const {
+[[gnu::flatten]] ElementTree::Cursor ElementTree::Find(PackedBytes first_value) const {
   Cursor cursor(this);
   if (root_ == nullptr) return cursor;
   if (root_->level == 0) {
@@ -290,35 +286,66 @@ ElementTree::Cursor ElementTree::Find(PackedBytes first_value) const {
   } else {
     DescendByKey(cursor.path_, HashOf(first_value));
   }
-  cursor.offset_ = FindInLeaf(*cursor.path_.leaf, first_value);
-  if (cursor.offset_ == UINT32_MAX) cursor.path_.leaf = nullptr;
+  cursor.offset_ = std::min(FindInLeaf(*cursor.path_.leaf, first_value), cursor.used());
   return cursor;
 }
 
-void ElementTree::Fetch(const Leaf* leaf) {
-  constexpr size_t kLineBytes = 64, kLines = 5;  // of most leaves that is most
-  for (size_t i = 0; i < kLines; ++i) __builtin_prefetch(reinterpret_cast<const char*>(leaf) + i * kLineBytes);
+bool ElementTree::OutgrowsCaches() const {
+  constexpr size_t kCachedBytes = 256 << 10;
+  return root_ != nullptr && root_->level > 0 && BytesOf(root_) > kCachedBytes;
 }
 
-// Level by level, so that the processor waits for all nodes of a level at once.
+// Only the leaf knows its size, so it is taken to be like its siblings.
+void ElementTree::FetchLeaf(const Inner& parent, const Node* leaf) {
+  constexpr uint32_t kLineBytes = 64, kBytesMax = 1024;
+  const uint32_t bytes = std::min(static_cast<uint32_t>(parent.bytes) / parent.count, kBytesMax);
+  for (uint32_t at = 0; at < bytes; at += kLineBytes) PrefetchLine(reinterpret_cast<const char*>(leaf) + at);
+}
+
+// All searches take each step together, so that the processor waits for none of them alone.
 void ElementTree::FetchLeaves(std::span<const uint64_t> keys, const Leaf** leaves) const {
   const Node* nodes[kTogether];
+  const Child* found[kTogether];
+  const Child* last[kTogether];
   const size_t size = keys.size();
   std::fill_n(nodes, size, root_);
   for (uint32_t level = root_->level; level > 0; --level) {
+    uint32_t most = 0;
     for (size_t i = 0; i < size; ++i) {
-      const auto* inner = static_cast<const Inner*>(nodes[i]);
-      nodes[i] = inner->children()[ChildByKey(*inner, keys[i])].node;
-      __builtin_prefetch(nodes[i]);
+      found[i] = static_cast<const Inner*>(nodes[i])->children();
+      last[i] = found[i] + nodes[i]->count - 1;
+      most |= nodes[i]->count - 1u;
+    }
+    for (ptrdiff_t step = std::bit_floor(most); step > 0; step /= 2) {
+      for (size_t i = 0; i < size; ++i) {
+        const Child* const further = found[i] + std::min(step, last[i] - found[i]);
+        found[i] = further->key <= keys[i] ? further : found[i];
+      }
+    }
+    for (size_t i = 0; i < size; ++i) {
+      if (level == 1) FetchLeaf(*static_cast<const Inner*>(nodes[i]), found[i]->node);
+      nodes[i] = found[i]->node;
     }
   }
-  for (size_t i = 0; i < size; ++i) {
-    leaves[i] = static_cast<const Leaf*>(nodes[i]);
-    Fetch(leaves[i]);
-  }
+  for (size_t i = 0; i < size; ++i) leaves[i] = static_cast<const Leaf*>(nodes[i]);
 }
 
-uint32_t ElementTree::ContainsNear(std::span<const uint64_t> keys, const PackedBytes* elements) const {
+[[gnu::flatten]] void ElementTree::Prefetch(std::span<const std::string_view> first_values) const {
+  constexpr size_t kNameBytesMax = 128;  // copying and hashing a longer one costs more than it saves
+  if (!OutgrowsCaches()) return;
+  uint64_t hashes[kTogether];
+  size_t count = 0;
+  for (const std::string_view value : first_values) {
+    if (value.size() > kNameBytesMax) continue;
+    PackBuffer packed;
+    AppendPacked(value, &packed);
+    hashes[count++] = HashOf(packed);
+  }
+  const Leaf* leaves[kTogether];
+  FetchLeaves({hashes, count}, leaves);
+}
+
+[[gnu::flatten]] uint32_t ElementTree::ContainsNear(std::span<const uint64_t> keys, const PackedBytes* elements) const {
   if (root_ == nullptr) return 0;
   const Leaf* leaves[kTogether];
   FetchLeaves(keys, leaves);
@@ -339,7 +366,7 @@ const ElementTree::Leaf* ElementTree::Finder::NextLeaf(uint64_t hash) {
   return leaf_;
 }
 
-uint32_t ElementTree::Finder::Contains(std::span<const PackedBytes> first_values, uint32_t wanted) {
+[[gnu::flatten]] uint32_t ElementTree::Finder::Contains(std::span<const PackedBytes> first_values, uint32_t wanted) {
   if (tree_->root_ == nullptr) return 0;
   uint64_t hashes[kTogether];
   const Leaf* leaves[kTogether];

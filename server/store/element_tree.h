@@ -100,14 +100,17 @@ class ElementTree {
   Cursor End() const;
   // rank <= count().
   Cursor At(uint64_t rank) const;
-  // kHash: the element whose first value has these packed bytes; not valid() if there is none.
+  // kHash: the element whose first value has these packed bytes. If there is none it is not valid(), and the place
+  // where Insert takes it.
   Cursor Find(PackedBytes first_value) const;
   uint64_t HashOf(PackedBytes first_value) const;
   // kHash: of the elements near the order key `key` the one that `rate` rates highest; not valid() if all rate 0.
   template <typename Rate>
   Cursor FindBest(uint64_t key, Rate rate) const;
   // Looking up a few at once, the processor waits for main memory once instead of once each.
-  static constexpr size_t kTogether = 16;
+  static constexpr size_t kTogether = kPrefetchMax;
+  // kHash: a hint that at most so many values, as clients name them, will be looked up next.
+  void Prefetch(std::span<const std::string_view> first_values) const;
   // kHash: for each of at most so many order keys visits the elements near it, until `visit(i, element)` returns true.
   template <typename Visit>
   void VisitNear(std::span<const uint64_t> keys, Visit visit) const;
@@ -133,7 +136,7 @@ class ElementTree {
   uint64_t ScanLeaf(uint64_t position, Visit visit) const;
 
   // ---- changes; `element` must not point into the tree
-  // kRank: before the element at the cursor. kSorted: where Seek led.
+  // kRank: before the element at the cursor. kSorted: where Seek led. kHash: where Find did.
   void Insert(const Cursor& at, PackedBytes element);
   // kRank, and kSorted when it belongs there.
   void PushBack(PackedBytes element);
@@ -209,7 +212,9 @@ class ElementTree {
   void DescendByKey(Path& path, uint64_t key) const;
   // The leaves there, on their way into the cache.
   void FetchLeaves(std::span<const uint64_t> keys, const Leaf** leaves) const;
-  static void Fetch(const Leaf* leaf);
+  // The nodes take more than the processor's caches are likely to hold of them.
+  bool OutgrowsCaches() const;
+  static void FetchLeaf(const Inner& parent, const Node* leaf);
   // To the last leaf whose first element has this key and fulfils the predicate, or a lower key, or to the first leaf.
   template <typename Before>
   void DescendSorted(Path& path, uint64_t key, Before before) const;
@@ -446,6 +451,7 @@ void ElementTree::DescendSorted(Path& path, uint64_t key, Before before) const {
     }
     path.steps[path.depth++] = {inner, low};
     node = children[low].node;
+    if (inner->level == 1 && OutgrowsCaches()) FetchLeaf(*inner, node);
   }
   path.leaf = static_cast<Leaf*>(node);
 }

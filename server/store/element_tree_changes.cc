@@ -107,7 +107,7 @@ void ElementTree::Fit(Path& path, size_t bytes) {
   Adjust(path, path.depth, 0, static_cast<int64_t>(malloc_usable_size(leaf)) - static_cast<int64_t>(held));
 }
 
-void ElementTree::Insert(const Cursor& at, PackedBytes element) {
+[[gnu::flatten]] void ElementTree::Insert(const Cursor& at, PackedBytes element) {
   if (root_ == nullptr) {
     root_ = NewLeaf(element);
     return;
@@ -135,7 +135,7 @@ void ElementTree::Add(PackedBytes element) {
   Insert(cursor, element);
 }
 
-void ElementTree::Replace(const Cursor& at, PackedBytes element) {
+[[gnu::flatten]] void ElementTree::Replace(const Cursor& at, PackedBytes element) {
   Path path = at.path_;
   const uint32_t offset = at.offset_;
   const auto old_size = static_cast<uint32_t>(at.bytes().size());
@@ -165,7 +165,7 @@ uint8_t* ElementTree::Resize(const Cursor& at, size_t bytes) {
   return path.leaf->data() + offset;
 }
 
-void ElementTree::Erase(const Cursor& at) {
+[[gnu::flatten]] void ElementTree::Erase(const Cursor& at) {
   Path path = at.path_;
   const size_t size = at.bytes().size();
   EraseBytes(path, at.offset_, static_cast<uint32_t>(size), 1);
@@ -227,7 +227,7 @@ void ElementTree::EraseElements(Path& path, std::vector<uint32_t>& offsets) {
   Shortened(path, path.leaf->used - static_cast<uint32_t>(to - data), static_cast<uint32_t>(offsets.size()));
 }
 
-void ElementTree::RemoveLeaf(Path& path) {
+[[gnu::noinline]] void ElementTree::RemoveLeaf(Path& path) {
   Own(path, OwnLeaf::kNo);
   Adjust(path, path.depth, -static_cast<int64_t>(path.leaf->count), 0);
   RemoveChild(path, path.depth);
@@ -260,7 +260,7 @@ bool ElementTree::Full(const Leaf& leaf, uint64_t bytes, uint64_t count) const {
 
 // Puts an element into a full leaf, in place of the `replaced` bytes at `offset`, and makes two leaves of it. False,
 // and nothing done, if it cannot be divided.
-bool ElementTree::SplitLeaf(Path& path, uint32_t offset, uint32_t replaced, PackedBytes element) {
+[[gnu::noinline]] bool ElementTree::SplitLeaf(Path& path, uint32_t offset, uint32_t replaced, PackedBytes element) {
   const Leaf& full = *path.leaf;
   const auto* const added = reinterpret_cast<const uint8_t*>(element.data());
   const bool by_hash = layout().order == Order::kHash;
@@ -403,16 +403,18 @@ void ElementTree::RemoveChild(Path& path, int level) {
   if (inner->count < kChildrenMin) MergeInner(path, level - 1);
 }
 
-void ElementTree::MergeLeaf(Path& path) {
+[[gnu::noinline]] void ElementTree::MergeLeaf(Path& path) {
   const auto [inner, index] = path.steps[path.depth - 1];
   Child* children = inner->children();
   for (const uint32_t left_index : {index, index - 1}) {  // with the right neighbour, or the left one
     if (left_index >= inner->count || left_index + 1 >= inner->count) continue;
+    // The parent knows the counts: a neighbour that is too full need not be fetched.
+    const size_t count = children[left_index].count + children[left_index + 1].count;
+    if (count > layout().leaf_count_max / 4 * 3) continue;
     auto* left = static_cast<Leaf*>(children[left_index].node);
     auto* right = static_cast<Leaf*>(children[left_index + 1].node);
     const size_t used = size_t{left->used} + right->used;
-    const size_t count = size_t{left->count} + right->count;
-    if (used > layout().leaf_bytes_max / 4 * 3 || count > layout().leaf_count_max / 4 * 3) continue;
+    if (used > layout().leaf_bytes_max / 4 * 3) continue;
     Leaf* merged = NewLeaf(used);
     memcpy(merged->data(), left->data(), left->used);
     memcpy(merged->data() + left->used, right->data(), right->used);

@@ -248,6 +248,22 @@ void WriteEntry(uint8_t* out, const EntryKey& key, int64_t expiry_ms, uint32_t a
   }
 }
 
+bool IsOfSameShape(const uint8_t* block, const EntryValue& value) {
+  if (EntryRef(block).encoding() != value.encoding) return false;
+  return IsInteger(value.encoding) || (value.encoding == Encoding::kRaw && value.zeros == 0 &&
+                                       ReadBytes(PartsOf(block).value).size() == value.bytes.size());
+}
+
+void OverwriteValue(uint8_t* block, const EntryValue& value) {
+  block[0] = (block[0] & ~EntryRef::kModifiedBit) | (value.modified ? EntryRef::kModifiedBit : 0);
+  auto* place = const_cast<uint8_t*>(PartsOf(block).value);
+  if (IsInteger(value.encoding)) {
+    memcpy(place, &value.integer, IntegerBytes(value.encoding));  // little endian
+  } else if (!value.bytes.empty()) {
+    memmove(place + VarintBytes(value.bytes.size()), value.bytes.data(), value.bytes.size());
+  }
+}
+
 HeapString* NewHeapString(StoreContext& context, size_t size, size_t capacity) {
   auto* string = static_cast<HeapString*>(malloc(sizeof(HeapString) + capacity));
   if (string == nullptr) return nullptr;

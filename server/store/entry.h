@@ -31,6 +31,9 @@ enum class Novelty : uint8_t { kNone, kProducers, kArray };
 // As TYPE prints it.
 std::string_view TypeName(Type type);
 
+// So many keys, or elements of a value, are fetched ahead together.
+inline constexpr size_t kPrefetchMax = 16;
+
 // Base of every value that is not a string. The entry owns it and deletes it with the key. Changed in place between
 // Database::BeginEdit and EndEdit only.
 class Object {
@@ -52,6 +55,8 @@ class Object {
   // What destroying it costs, in allocations to be freed; from kReclaimEffortMin on (reclaimer.h) the destructor runs
   // on another thread. O(1).
   virtual size_t FreeEffort() const { return 1; }
+  // A hint that these fields or members, at most kPrefetchMax, will be looked up next.
+  virtual void Prefetch(std::span<const std::string_view> /*elements*/) const {}
 };
 
 // A string (or key) too long for the arena. Others beside its entry may hold it (a copy of the key, a snapshot): it is

@@ -121,6 +121,11 @@ size_t EntryBytes(const EntryKey& key, int64_t expiry_ms, const EntryValue& valu
 // Writes a block of EntryBytes at `out`, which must not overlap any of the inputs.
 void WriteEntry(uint8_t* out, const EntryKey& key, int64_t expiry_ms, uint32_t access_bits, const EntryValue& value);
 
+// Whether the string `value` takes the very bytes that the block's value does, and none on the heap.
+bool IsOfSameShape(const uint8_t* block, const EntryValue& value);
+// Puts such a value there. It may be part of the block.
+void OverwriteValue(uint8_t* block, const EntryValue& value);
+
 // Heap strings, counted in `context.heap_bytes`. Null when the heap refuses. Growing one that others hold leaves it to
 // them and returns a copy.
 HeapString* NewHeapString(StoreContext& context, size_t size, size_t capacity);

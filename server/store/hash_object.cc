@@ -17,7 +17,8 @@ ElementTree::Cursor Hash::Find(std::string_view field) const {
   return tree_.Find(packed);
 }
 
-Hash::SetResult Hash::Update(std::string_view field, std::string_view value, const HashLimits& limits) {
+[[gnu::flatten]] Hash::SetResult Hash::Update(std::string_view field, std::string_view value,
+                                              const HashLimits& limits) {
   if (!tree_.limited() && (field.size() > limits.value_bytes_max || value.size() > limits.value_bytes_max ||
                            tree_.Outgrows(field.size() + value.size()))) {
     tree_.SetLimited();
@@ -28,7 +29,7 @@ Hash::SetResult Hash::Update(std::string_view field, std::string_view value, con
   AppendPacked(value, &element);
   const bool is_new = !found.valid();
   if (is_new) {
-    tree_.Add(element);
+    tree_.Insert(found, element);
   } else {
     tree_.Replace(found, element);
   }

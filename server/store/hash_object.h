@@ -33,6 +33,7 @@ class Hash final : public Object {
     return sizeof(*this) + tree_.MemoryBytes() +
            (expiries_ == nullptr ? 0 : sizeof(*expiries_) + expiries_->MemoryBytes());
   }
+  void Prefetch(std::span<const std::string_view> elements) const override { tree_.Prefetch(elements); }
   size_t FreeEffort() const override {
     return tree_.FreeEffort() + (expiries_ == nullptr ? 0 : expiries_->FreeEffort());
   }

@@ -37,10 +37,12 @@ Keyspace::~Keyspace() {
 }
 
 KeyRef Keyspace::Prepare(std::string_view key) const {
+  if (prepared_ != nullptr && prepared_->text().data() == key.data() && prepared_->text().size() == key.size())
+    return *prepared_;
   return Prepare(key, options_.slot_of != nullptr ? options_.slot_of(key) : 0);
 }
 
-KeyRef Keyspace::Prepare(std::string_view key, uint16_t slot) const {
+[[gnu::flatten]] KeyRef Keyspace::Prepare(std::string_view key, uint16_t slot) const {
   return KeyRef(key, HashKey(key, options_.hash_seed), slot);
 }
 
@@ -210,16 +212,18 @@ void Keyspace::ForgetElementExpiries() {
     auto& expiries = database->tables_->element_expiries;
     while (!expiries.empty()) {
       const std::string key = std::move(expiries.extract(expiries.begin()).value().second);
-      auto* hash = dynamic_cast<Hash*>(database->BeginEdit(key));
+      const Database::Editing editing = database->BeginEdit(key);
+      auto* hash = dynamic_cast<Hash*>(editing.object);
       if (hash == nullptr) continue;
       hash->ForgetExpiries();
-      database->EndEdit(key, Database::Edited::kNo);
+      database->EndEdit(editing, Database::Edited::kNo);
     }
   }
 }
 
 bool Keyspace::FreeStep(size_t entry_budget) {
-  constexpr size_t kReleasePages = 16;
+  constexpr size_t kEntriesPerPage = 64;  // take as long to free as a page takes to give back
+  const size_t pages = std::max<size_t>(entry_budget / kEntriesPerPage, 1);
   auto& graveyard = internals_->graveyard;
   bool more = false;
   const auto free_some = [&](Table& table, uint64_t& progress) {
@@ -250,7 +254,7 @@ bool Keyspace::FreeStep(size_t entry_budget) {
     more = true;
     return false;
   });
-  return internals_->context.arena.ReleaseStep(kReleasePages) || more;
+  return internals_->context.arena.ReleaseStep(pages) || more;
 }
 
 void Keyspace::ReleasePages() {

@@ -160,9 +160,11 @@ class Database {
   EntryRef Lookup(const KeyRef& key, LookupOptions options = {});
   // Neither touches nor deletes; sees expired entries too.
   EntryRef Peek(const KeyRef& key) const;
-  // Hints for a pipeline parsed ahead: bucket first, some commands later the entry itself.
+  // Hints that keys will be used next, so that the processor waits for all of them at once. Keys that are not prepared
+  // are passed over.
+  void Prefetch(std::span<const KeyRef> keys) const;
+  // The same for a key that is not there yet.
   void PrefetchBucket(const KeyRef& prepared) const;
-  void PrefetchEntry(const KeyRef& prepared) const;
 
   // ---- writing; a key past its expiry counts as missing in kDeleteExpired mode (it is deleted first)
   [[nodiscard]] bool SetString(const KeyRef& key, std::string_view value, Expiry expiry,
@@ -181,11 +183,19 @@ class Database {
                                ChangeKind replacing = ChangeKind::kOverwritten);
   // A change of an object in place: BeginEdit announces it (running snapshots take their share) and hands the object
   // out, EndEdit counts its memory and tells the observers, unless nothing changed after all. Nothing else of the
-  // keyspace may be called in between. BeginEdit: null when the key is missing or a string. EndEdit: a value left empty
-  // is deleted with its key; returns false then.
-  Object* BeginEdit(const KeyRef& key);
+  // keyspace may be called in between. EndEdit: a value left empty is deleted with its key; returns false then.
+  struct Editing {
+    Object* object = nullptr;  // null when the key is missing or a string
+    KeyRef key;
+    EntryRef entry;
+    // What the object had before.
+    size_t bytes = 0;
+    int64_t element_expiry_ms = kNoExpiry;
+    Novelty novelty = Novelty::kNone;
+  };
+  Editing BeginEdit(const KeyRef& key);
   enum class Edited : uint8_t { kNo, kYes, kInternally };
-  bool EndEdit(const KeyRef& key, Edited edited);
+  bool EndEdit(const Editing& editing, Edited edited);
   // Deletes elements of the object under `key` whose own time has come (hash fields), those of `wanted` and up to
   // `limit` others, as a change of its own; in kDeleteExpired mode only. False when the key is gone afterwards, or was.
   bool ExpireElements(const KeyRef& key, size_t limit = SIZE_MAX, std::span<const std::string_view> wanted = {});
@@ -261,6 +271,8 @@ class Database {
   EntryRef FindLive(const KeyRef& key);
   EntryRef Store(const KeyRef& key, EntryRef old_entry, EntryValue value, int64_t expiry_ms, uint32_t access_bits,
                  ChangeKind kind);
+  bool StoreString(const KeyRef& key, EntryRef old_entry, const EntryValue& value, Expiry expiry, uint32_t access_bits,
+                   ChangeKind kind);
   EntryRef StoreNew(const KeyRef& key, const EntryValue& value, int64_t expiry_ms, uint32_t access_bits,
                     ChangeKind kind);
   enum class ValueFate : uint8_t { kFree, kKeep };
@@ -273,10 +285,6 @@ class Database {
   Keyspace& keyspace_;
   int index_;
   std::shared_ptr<KeyspaceTables> tables_;
-  // Of the object being edited, before.
-  size_t edited_bytes_ = 0;
-  int64_t edited_expiry_ms_ = 0;
-  Novelty edited_novelty_ = Novelty::kNone;
   // Of the entry being changed, as far as it is counted.
   size_t counted_bytes_ = 0;
 };
@@ -335,6 +343,18 @@ class Keyspace {
 
   // Hash and slot, computed once for prefetch, routing and execution. The text must outlive the result.
   KeyRef Prepare(std::string_view key) const;
+  // While this lives, Prepare knows the key by the address of its text, which must not change meanwhile.
+  class PreparedKey {
+   public:
+    PreparedKey(Keyspace& keyspace, const KeyRef& key) : keyspace_(keyspace) {
+      keyspace.prepared_ = key.ready() ? &key : nullptr;
+    }
+    ~PreparedKey() { keyspace_.prepared_ = nullptr; }
+    PreparedKey(const PreparedKey&) = delete;
+
+   private:
+    Keyspace& keyspace_;
+  };
   // Below `limit`, which is above 0: good enough to choose keys and members.
   uint64_t RandomBelow(uint64_t limit);
   uint64_t hash_seed() const { return options_.hash_seed; }
@@ -438,7 +458,7 @@ class Keyspace {
   HeldBySnapshots held_by_snapshots() const;
   uint64_t freed_keys() const;
   // Moves running table resizes forward in idle time; true when some are left.
-  bool ResizeStep(size_t bucket_budget = 256);
+  bool ResizeStep(size_t bucket_budget = 32);
 
   KeyspaceMemory memory() const;
   // Parts of it that cost nothing to ask for: bytes in the arena, and of large strings and table segments in the heap.
@@ -455,6 +475,7 @@ class Keyspace {
   int64_t access_ms() const { return now_ms_ - clock_ahead_ms_; }
 
   KeyspaceOptions options_;
+  const KeyRef* prepared_ = nullptr;
   int64_t now_ms_ = 0;
   int64_t clock_ahead_ms_ = 0;  // of where it were if nobody had set it
   std::optional<ExpiryMode> expiry_mode_;

@@ -85,9 +85,9 @@ void List::Shrink(const ListLimits& limits) {
 
 void List::ChooseEncoding(const ListLimits& limits) { listpack_ = !limits.Exceeded(ListpackBytes(), size()); }
 
-void List::Push(Side side, std::string_view value) { Insert(side == Side::kHead ? 0 : size(), value); }
+[[gnu::flatten]] void List::Push(Side side, std::string_view value) { Insert(side == Side::kHead ? 0 : size(), value); }
 
-void List::Pop(Side side) {
+[[gnu::flatten]] void List::Pop(Side side) {
   const Cursor at = Last(side);
   Count(at.bytes(), -1);
   tree_.Erase(at);

@@ -137,8 +137,9 @@ bool Set::Add(const Unpacked& member, const SetLimits& limits) {
   }
   PackBuffer packed;
   Pack(member, &packed);
-  if (form_ != Form::kIntset && tree_.Find(packed).valid()) return false;
-  AddPacked(member, packed, limits);
+  const ElementTree::Cursor found = tree_.Find(packed);
+  if (found.valid()) return false;
+  form_ == Form::kHashtable ? tree_.Insert(found, packed) : AddPacked(member, packed, limits);
   return true;
 }
 

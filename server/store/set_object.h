@@ -26,6 +26,7 @@ class Set final : public Object {
   std::string_view encoding() const override;
   uint64_t size() const override { return form_ == Form::kIntset ? ints_.size() : tree_.count(); }
   size_t MemoryBytes() const override { return sizeof(*this) + tree_.MemoryBytes() + ints_.MemoryBytes(); }
+  void Prefetch(std::span<const std::string_view> elements) const override { tree_.Prefetch(elements); }
   size_t FreeEffort() const override { return 1 + tree_.FreeEffort(); }
   std::unique_ptr<Object> Clone() const override;
 

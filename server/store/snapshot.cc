@@ -182,7 +182,7 @@ bool Snapshot::Step(size_t entry_budget) {
   return false;
 }
 
-void Snapshot::BeforeChange(const KeyspaceTables* tables, uint16_t slot_number, uint64_t hash) {
+[[gnu::noinline]] void Snapshot::BeforeChange(const KeyspaceTables* tables, uint16_t slot_number, uint64_t hash) {
   State& state = *state_;
   size_t index = state.part;
   while (index < state.parts.size() && state.parts[index].tables.get() != tables) ++index;

@@ -122,7 +122,7 @@ SortedSet::Place::Place(const SortedSet& set, const Unpacked& member) : member_(
   Locate(set);
 }
 
-void SortedSet::Place::Locate(const SortedSet& set) {
+[[gnu::noinline, gnu::flatten]] void SortedSet::Place::Locate(const SortedSet& set) {
   const PackedBytes packed = packed_;
   if (set.index_ == nullptr) {
     for (in_order_ = set.sorted_.Begin(); in_order_.valid(); in_order_.Next()) {
@@ -175,7 +175,7 @@ void SortedSet::Scores(std::span<const Unpacked> members, std::optional<double>*
   }
 }
 
-void SortedSet::ScoresOfSome(std::span<const Unpacked> members, std::optional<double>* scores) const {
+[[gnu::flatten]] void SortedSet::ScoresOfSome(std::span<const Unpacked> members, std::optional<double>* scores) const {
   constexpr size_t kMax = ElementTree::kTogether;
   IntScratch scratch;
   PackBuffer packed[kMax];
@@ -258,7 +258,8 @@ RankRange SortedSet::InMembersOfSmall(const LexRange& range, From from) const {
 
 // ---- the index
 
-ElementTree::Cursor SortedSet::FindInIndex(uint32_t hash, double score, std::string_view member) const {
+[[gnu::flatten]] ElementTree::Cursor SortedSet::FindInIndex(uint32_t hash, double score,
+                                                            std::string_view member) const {
   return index_->FindBest(uint64_t{hash} << 32, [&](const uint8_t* element) -> size_t {
     if (!IsPackedInteger(element, static_cast<int32_t>(hash))) return 0;
     const IndexedMember candidate(element);
@@ -361,7 +362,7 @@ void SortedSet::EraseFromIndex(ElementTree::Cursor& at, uint64_t count) {
 
 // ---- changing
 
-uint64_t SortedSet::InsertSorted(const Place& place, double score, bool large) {
+[[gnu::flatten]] uint64_t SortedSet::InsertSorted(const Place& place, double score, bool large) {
   PackBuffer element;
   AppendPackedDouble(large ? score : WithoutSignOfZero(score), &element);
   element.append(place.packed_.view());
@@ -440,6 +441,13 @@ bool SortedSet::Erase(std::string_view member) {
 void SortedSet::EraseRange(RankRange range) {
   range.last = std::min(range.last, sorted_.count());
   if (range.empty()) return;
+  if (index_ != nullptr && range.count() == 1) {
+    const auto at = sorted_.At(range.first);
+    IntScratch scratch;
+    index_->Erase(
+        FindInIndex(HashOf(PackedMember(at.element())), ScoreOf(at.element()), MemberText(at.element(), scratch)));
+    return sorted_.Erase(at);
+  }
   if (index_ != nullptr) {
     // Many at a time, so that every leaf of the index is changed once.
     constexpr uint64_t kTogether = 1 << 20;

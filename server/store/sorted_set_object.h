@@ -58,6 +58,9 @@ class SortedSet final : public Object {
     return sizeof(*this) + sorted_.MemoryBytes() +
            (index_ ? sizeof(*index_) + index_->MemoryBytes() + index_->sample.capacity() : 0);
   }
+  void Prefetch(std::span<const std::string_view> elements) const override {
+    if (index_ != nullptr) index_->Prefetch(elements);
+  }
   size_t FreeEffort() const override { return 1 + sorted_.FreeEffort() + (index_ ? index_->FreeEffort() : 0); }
   std::unique_ptr<Object> Clone() const override;
 

@@ -92,18 +92,23 @@ void Table::Replace(StoreContext& context, uint64_t hash, EntryRef old_entry, En
 
 void Table::PrefetchBucket(uint64_t hash) const {
   const BucketArray& array = ArrayOf(PositionOf(hash));
-  if (!array.empty()) __builtin_prefetch(&array[array.HomeOf(PositionOf(hash))]);
+  if (array.empty()) return;
+  const Bucket* home = &array[array.HomeOf(PositionOf(hash))];
+  PrefetchLine(home);
+  PrefetchLine(home + 1);  // most foreigners live there
 }
 
 void Table::PrefetchEntry(const StoreContext& context, uint64_t hash) const {
   const BucketArray& array = ArrayOf(PositionOf(hash));
   if (array.empty()) return;
-  const Bucket& bucket = array[array.HomeOf(PositionOf(hash))];
-  const uint32_t mask = bucket.Match(FingerprintOf(hash));
-  if (mask != 0) __builtin_prefetch(EntryAt(context, bucket, __builtin_ctz(mask)).block());
+  const uint32_t home = array.HomeOf(PositionOf(hash));
+  const Bucket* bucket = &array[home];
+  if (bucket->Match(FingerprintOf(hash)) == 0 && bucket->reach() > 0) bucket = &array[home + 1];
+  ForEachBit(bucket->Match(FingerprintOf(hash)),
+             [&](uint32_t place) { PrefetchBlock(EntryAt(context, *bucket, place)); });
 }
 
-uint32_t Table::HomeOfEntry(const StoreContext& context, const BucketArray& array, EntryRef entry) {
+[[gnu::noinline]] uint32_t Table::HomeOfEntry(const StoreContext& context, const BucketArray& array, EntryRef entry) {
   return array.HomeOf(PositionOf(HashKey(KeyOf(entry.block()), context.hash_seed)));
 }
 

@@ -29,6 +29,7 @@
 #include "server/store/context.h"
 #include "server/store/entry.h"
 #include "server/store/hash.h"
+#include "server/store/prefetch_line.h"
 
 namespace tessera::store {
 
@@ -129,10 +130,16 @@ class Table {
   static EntryRef EntryAt(const StoreContext& context, const Bucket& bucket, uint32_t place) {
     return EntryRef(context.arena.At(RegionOf(bucket.fingerprints[place]), bucket.handles[place]));
   }
+  // Every second small entry reaches into the next cache line.
+  static void PrefetchBlock(EntryRef entry) {
+    constexpr size_t kUsualBytes = 32;
+    PrefetchLine(entry.block());
+    PrefetchLine(entry.block() + kUsualBytes);
+  }
   static void PrefetchEntries(const StoreContext& context, const BucketArray& array, uint32_t index) {
     if (index >= array.total() || !array.Exists(index)) return;
     const Bucket& bucket = array[index];
-    ForEachBit(bucket.Used(), [&](uint32_t place) { __builtin_prefetch(EntryAt(context, bucket, place).block()); });
+    ForEachBit(bucket.Used(), [&](uint32_t place) { PrefetchBlock(EntryAt(context, bucket, place)); });
   }
   static uint32_t HomeOfEntry(const StoreContext& context, const BucketArray& array, EntryRef entry);
   Location Locate(const StoreContext& context, uint64_t hash, EntryRef entry);

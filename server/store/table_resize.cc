@@ -35,7 +35,7 @@ uint32_t Table::NextTotal(uint32_t total) {
   return static_cast<uint32_t>(Arena::RoundUp(next * sizeof(Bucket)) / sizeof(Bucket));
 }
 
-void Table::Grow(StoreContext& context) {
+[[gnu::noinline]] void Table::Grow(StoreContext& context) {
   const uint32_t total = NextTotal(buckets_.total());
   if (buckets_.total() <= BucketArray::kSmallTotal) {
     (void)Rebuild(context, total);  // refused memory: the fuller table goes on as long as it finds places
@@ -110,7 +110,7 @@ void Table::Expect(StoreContext& context, uint64_t keys) {
   made ? void(buckets_ = std::move(array)) : array.FreeAll(context);  // without, the table grows as it must
 }
 
-bool Table::FillFrom(StoreContext& context, const BucketArray& source, BucketArray& target) {
+[[gnu::flatten]] bool Table::FillFrom(StoreContext& context, const BucketArray& source, BucketArray& target) {
   for (uint32_t index = 0; index < source.total(); ++index) {
     PrefetchEntries(context, source, index + 1);
     if (!source.Exists(index)) continue;
@@ -124,7 +124,7 @@ bool Table::FillFrom(StoreContext& context, const BucketArray& source, BucketArr
 }
 
 // All entries into one new array of `total` buckets, or more if they do not find places in it.
-bool Table::Rebuild(StoreContext& context, uint32_t total) {
+[[gnu::noinline]] bool Table::Rebuild(StoreContext& context, uint32_t total) {
   for (;; total = NextTotal(total)) {
     BucketArray target;
     if (!target.Allocate(context, total)) return false;
@@ -156,7 +156,7 @@ void Table::StartStreaming(StoreContext& context, uint32_t total) {
   shrink_below_ = kNoShrinkLimit;
 }
 
-bool Table::ResizeStep(StoreContext& context, size_t buckets) {
+[[gnu::noinline]] bool Table::ResizeStep(StoreContext& context, size_t buckets) {
   for (; buckets > 0 && resize_ != nullptr; --buckets) {
     const BucketArray& old = resize_->old;
     if (resize_->next == old.homes()) {
@@ -170,14 +170,11 @@ bool Table::ResizeStep(StoreContext& context, size_t buckets) {
     if (resize_ == nullptr) break;
     if (resize_->next == before) return true;  // out of memory: tried again with the next change
   }
-  if (resize_ == nullptr) return false;
-  // For the next call.
-  for (uint32_t ahead = 0; ahead < 3; ++ahead) PrefetchEntries(context, resize_->old, resize_->next + ahead);
-  return true;
+  return resize_ != nullptr;
 }
 
 // Moves the entries of one home to the new array and the frontier past it.
-void Table::MoveHome(StoreContext& context) {
+[[gnu::flatten]] void Table::MoveHome(StoreContext& context) {
   BucketArray& old = resize_->old;
   const uint32_t home = resize_->next;
   const uint64_t frontier = old.StartOf(home + 1);

@@ -24,8 +24,9 @@ TEST(AccessPolicy, ByLastChangeReadingIsNoUse) {
   ASSERT_TRUE(db.SetString("set", "y", Expiry::Keep()));
   ASSERT_TRUE(db.ResizeString("grown", 2001));
   ASSERT_TRUE(db.SetExpiry("expiring", now_ms + 1'000'000));
-  static_cast<List*>(db.BeginEdit("list"))->Push(List::Side::kTail, "a");
-  ASSERT_TRUE(db.EndEdit("list", Database::Edited::kYes));
+  const Database::Editing editing = db.BeginEdit("list");
+  static_cast<List*>(editing.object)->Push(List::Side::kTail, "a");
+  ASSERT_TRUE(db.EndEdit(editing, Database::Edited::kYes));
   ASSERT_TRUE(db.MoveEntry("old", db, "renamed"));
   const auto idle = [&](const char* key) { return keyspace.IdleSeconds(db.Peek(key)); };
   EXPECT_EQ(idle("read"), 100u);
