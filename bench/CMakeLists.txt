@@ -20,3 +20,8 @@ add_dependencies(benchmarks bench_memory)
 add_executable(bench_newcomers newcomers.cc)
 target_link_libraries(bench_newcomers PRIVATE OpenSSL::SSL)
 add_dependencies(benchmarks bench_newcomers)
+
+# The floor for bench/defaults.
+add_executable(bench_bare_loop bare_loop.cc)
+target_compile_options(bench_bare_loop PRIVATE -O3)  # counts requests by vectors
+add_dependencies(benchmarks bench_bare_loop)

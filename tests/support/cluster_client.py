@@ -19,6 +19,7 @@ class ClusterClient:
         self.seeds = list(ports)
         self.timeout_s = timeout_s
         self.patience_s = patience_s
+        self.retry_s = 0.05
         self.counts = collections.Counter()
         self._clients = {}
         self._owner = [None] * SLOTS
@@ -94,11 +95,10 @@ class ClusterClient:
             else:
                 return reply
 
-    def _wait(self, deadline, what, delay_s=0.05):
+    def _wait(self, deadline, what, delay_s=None):
         if time.monotonic() > deadline:
             raise Unavailable(what)
-        if delay_s:
-            time.sleep(delay_s)
+        time.sleep(self.retry_s if delay_s is None else delay_s)
 
 
 class Writer:
