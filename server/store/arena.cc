@@ -19,21 +19,22 @@ namespace tessera::store {
 namespace {
 
 // Per region.
-constexpr size_t kReservePages = 8;
-constexpr uint32_t kWritableStepPages = 256;  // 8 MiB
+constexpr size_t kReservePages = 4;
+constexpr uint32_t kWritableStepPages = 128;  // 4 MiB
 
 constexpr size_t kSystemPageBytes = 4096;
 constexpr size_t RoundDownToSystemPage(size_t bytes) { return bytes / kSystemPageBytes * kSystemPageBytes; }
 constexpr size_t RoundUpToSystemPage(size_t bytes) { return RoundDownToSystemPage(bytes + kSystemPageBytes - 1); }
 
-// Every multiple of 8 to 256, then steps of 12 to 6 percent. From 320 on most are multiples of 64, because tables of up
-// to 64 buckets live here too.
-constexpr int kClassCount = 32 + 8 + 8 + 22;
+// Every multiple of 4 from 8 to 96, of 8 to 256, then steps of 12 to 6 percent. From 320 on most are multiples of 64,
+// because tables of up to 64 buckets live here too.
+constexpr int kClassCount = 23 + 20 + 8 + 8 + 22;
 
 constexpr std::array<uint16_t, kClassCount> kClassBytes = [] {
   std::array<uint16_t, kClassCount> sizes{};
   int n = 0;
-  for (int bytes = 8; bytes <= 256; bytes += 8) sizes[n++] = bytes;
+  for (int bytes = 8; bytes <= 96; bytes += 4) sizes[n++] = bytes;
+  for (int bytes = 104; bytes <= 256; bytes += 8) sizes[n++] = bytes;
   for (int bytes = 288; bytes <= 512; bytes += 32) sizes[n++] = bytes;
   for (int bytes = 576; bytes <= 1024; bytes += 64) sizes[n++] = bytes;
   for (int bytes = 1088; bytes <= 1536; bytes += 64) sizes[n++] = bytes;
@@ -59,7 +60,7 @@ uint8_t ClassOf(size_t bytes) { return kClassOf[(bytes + Arena::kGranule - 1) / 
 }  // namespace
 
 Arena::Arena(size_t bytes) : with_room_(kClassCount) {
-  constexpr size_t kRegionBytesMax = size_t{32} << 30;
+  constexpr size_t kRegionBytesMax = kGranule << 32;
   constexpr size_t kRegionBytesMin = 4 * kPageBytes;
   for (region_bytes_ = std::min(bytes / kRegions, kRegionBytesMax);; region_bytes_ /= 2) {
     region_bytes_ = std::max(region_bytes_ / kPageBytes * kPageBytes, kRegionBytesMin);
@@ -78,7 +79,7 @@ Arena::Arena(size_t bytes) : with_room_(kClassCount) {
       regions_[0].frontier = kNoPage + 1;
       return;
     }
-    // Not even a megabyte: the first Allocate reports it.
+    // Not even two megabytes: the first Allocate reports it.
     if (region_bytes_ == kRegionBytesMin) {
       range_ = nullptr;
       return;

@@ -1,8 +1,8 @@
 // Slab arena for entries and small tables: blocks that 32 bits name, where it is known which region they are in.
 //
-// One large range of addresses is reserved at the start; nothing of it is resident until used. It consists of eight
+// One large range of addresses is reserved at the start; nothing of it is resident until used. It consists of sixteen
 // regions of the same size. Whoever allocates chooses one, by something that is at hand wherever the block is looked
-// for (RegionOf in hash.h), and a handle counts granules of 8 bytes from the start of the region: up to 32 GiB each.
+// for (RegionOf in hash.h), and a handle counts granules of 4 bytes from the start of the region: up to 16 GiB each.
 //
 // A region is cut into pages of 32 KiB, each serving one size class; what a page needs to know about itself lives in a
 // side array, so that a block has no header. A page whose last block is freed can serve any class again; beyond a small
@@ -22,10 +22,10 @@ namespace tessera::store {
 
 class Arena {
  public:
-  static constexpr size_t kGranule = 8;
+  static constexpr size_t kGranule = 4;
   static constexpr size_t kPageBytes = 32 * 1024;
   static constexpr size_t kBlockBytesMax = 4096;
-  static constexpr uint32_t kRegions = 8;
+  static constexpr uint32_t kRegions = 16;
 
   // Reserves `bytes` of address space (at most 256 GiB), or as much of it as the system allows.
   explicit Arena(size_t bytes);

@@ -11,10 +11,11 @@
 namespace tessera::store {
 namespace {
 
-TEST(Arena, RoundsSmallSizesToEight) {
+TEST(Arena, RoundsSmallSizesToFourOrEight) {
   EXPECT_EQ(Arena::RoundUp(1), 8u);
   EXPECT_EQ(Arena::RoundUp(38), 40u);
-  EXPECT_EQ(Arena::RoundUp(44), 48u);
+  EXPECT_EQ(Arena::RoundUp(44), 44u);
+  EXPECT_EQ(Arena::RoundUp(97), 104u);
   EXPECT_EQ(Arena::RoundUp(256), 256u);
   EXPECT_EQ(Arena::RoundUp(257), 288u);
   EXPECT_EQ(Arena::RoundUp(Arena::kBlockBytesMax), Arena::kBlockBytesMax);
@@ -79,7 +80,7 @@ TEST(Arena, NamesEveryGranuleOfLargeRegions) {
 }
 
 TEST(Arena, ReportsExhaustionAndRecovers) {
-  Arena arena(8 << 20);
+  Arena arena(Arena::kRegions << 20);
   std::vector<const uint8_t*> blocks;
   while (const uint8_t* block = arena.Allocate(3, 1000)) blocks.push_back(block);
   EXPECT_GT(blocks.size(), 900u);
