@@ -189,13 +189,37 @@ void SlotImports::Establish(Session& session, SlotMigration job) {
     const std::string error = Accept(source, wanted);
     error.empty() ? source.reply.Ok() : source.reply.Error(error);
   };
-  if (!IsDropping(job.slots)) return answer(session, job);
-  waiting_.push_back(session.id);
-  services_.blocking.Block(session, BlockKind::kExternal, loop_.now().mono_us + kDroppingMayTakeUs,
+  if (!IsDropping(job.slots) || FindRefused(job) != refused_.end()) return answer(session, job);
+  waiting_[session.id] = job.slots;
+  // The source gives up a target that is silent for repl-timeout.
+  const int64_t wait_us = std::min<int64_t>(kDroppingMayTakeUs, services_.config.repl_timeout * 1'000'000 / 2);
+  services_.blocking.Block(session, BlockKind::kExternal, loop_.now().mono_us + wait_us,
                            [this, answer, job = std::move(job)](Session& source, WakeReason) {
-                             std::erase(waiting_, source.id);
+                             waiting_.erase(source.id);
                              answer(source, job);
                            });
+}
+
+void SlotImports::WakeSources() {
+  for (const auto& [id, slots] : std::exchange(waiting_, {})) {
+    Session* source = services_.clients.Find(id);
+    if (source == nullptr) continue;
+    if (IsDropping(slots)) {
+      waiting_[id] = slots;
+    } else {
+      services_.blocking.Wake(*source, WakeReason::kReady);
+    }
+  }
+}
+
+std::vector<SlotImports::Refused>::const_iterator SlotImports::FindRefused(const SlotMigration& job) const {
+  return std::ranges::find_if(refused_,
+                              [&](const Refused& one) { return one.source == job.source && one.slots == job.slots; });
+}
+
+bool SlotImports::SendsSnapshot(const Session& source) {
+  const Job* job = Of(source);
+  return job != nullptr && job->record->state == State::kSnapshot;
 }
 
 bool SlotImports::IsDropping(const cluster::SlotSet& slots) const {
@@ -214,10 +238,7 @@ std::string SlotImports::Accept(Session& session, SlotMigration job) {
   });
   if (!owned) return "ERR Target node does not agree about current slot ownership";
   if (open) return "ERR Slots are being manually imported";
-  if (session.link == nullptr) return "ERR Slots come over connections of their own";
-  const auto refused = std::ranges::find_if(
-      refused_, [&](const Refused& one) { return one.source == job.source && one.slots == job.slots; });
-  if (refused != refused_.end()) {
+  if (const auto refused = FindRefused(job); refused != refused_.end()) {
     refused_.erase(refused);
     return "ERR The migration was cancelled at the target";
   }
@@ -374,6 +395,7 @@ void SlotImports::EndAll(State state, std::string_view why) {
 
 void SlotImports::Cron() {
   const int64_t now_ms = loop_.now().mono_ms();
+  WakeSources();
   std::erase_if(refused_, [&](const Refused& one) { return now_ms - one.since_ms > kCallsWithinMs; });
   for (const auto& job : jobs_) {
     if (job->ended()) continue;
@@ -489,10 +511,7 @@ bool SlotImports::DropSome() {
     if (now.slot == now.job->slots.size()) {
       EndDropping(*now.job);
       dropping_.pop_front();
-      if (dropping_.empty()) {
-        for (const uint64_t id : std::exchange(waiting_, {}))
-          if (Session* source = services_.clients.Find(id)) services_.blocking.Wake(*source, WakeReason::kReady);
-      }
+      WakeSources();
       return !dropping_.empty();
     }
     const auto slot = static_cast<uint16_t>(now.slot);

@@ -12,6 +12,7 @@
 
 #include <cstdint>
 #include <list>
+#include <map>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -48,6 +49,7 @@ class SlotImports final : public store::ChangeObserver {
   // the session is the source's from then on.
   void Establish(Session& session, SlotMigration job);
   void OnWord(Session& session, std::string_view word);
+  bool SendsSnapshot(const Session& source);  // and not yet the changes behind it
   // A command failed, or the connection ended.
   void Fail(const Session& session, std::string_view why);
 
@@ -94,6 +96,8 @@ class SlotImports final : public store::ChangeObserver {
   void Say(const Job& job, std::string_view word);
   void Hide(const cluster::SlotSet& slots, bool hidden);
   std::string Accept(Session& session, SlotMigration job);  // or why not
+  std::vector<Refused>::const_iterator FindRefused(const SlotMigration& job) const;
+  void WakeSources();  // whose slots are empty now
   bool IsDropping(const cluster::SlotSet& slots) const;
   void Observe();
   void Forget();  // jobs that have ended
@@ -110,7 +114,7 @@ class SlotImports final : public store::ChangeObserver {
   std::vector<Refused> refused_;
   std::list<std::shared_ptr<SlotMigration>> told_;  // of our primary, or of a life before
   std::list<Dropping> dropping_;                    // their slots are emptied
-  std::vector<uint64_t> waiting_;                   // for that: sessions of sources
+  std::map<uint64_t, cluster::SlotSet> waiting_;    // for that: sessions of sources, and what they bring
   cluster::SlotSet foreign_;                        // of all these
   bool observing_ = false;                          // the keyspace, for as long as there is something under way
   int64_t dropped_ms_ = 0;                          // monotonic; when keys were last dropped

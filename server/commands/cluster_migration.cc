@@ -12,6 +12,7 @@
 #include "server/commands/cluster.h"
 #include "server/commands/data.h"
 #include "server/commands/help.h"
+#include "server/execution/execution_unit.h"
 
 namespace tessera::cluster_commands {
 namespace {
@@ -343,6 +344,9 @@ void SyncSlots(CommandContext& ctx, ClusterShell& shell) {
   }
   auto job = ReadEstablish(ctx.argv);
   if (!job) return ctx.reply.Error(kSyntaxError);
+  // Neither a script nor a transaction can wait for its answer, or turn into a stream of keys.
+  if (session.link == nullptr || ctx.services.unit.nested())
+    return ctx.reply.Error("ERR Slots come over connections of their own");
   shell.imports().Establish(session, std::move(*job));
 }
 

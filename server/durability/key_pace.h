@@ -23,7 +23,7 @@ class KeyPace {
   int64_t due_ns_ = 0;  // monotonic, of the next key; 0: none was asked for yet
 };
 
-// When a slice of loading is over: after some milliseconds, after loading-process-events-interval-bytes, or because the
+// When a slice of loading is over: after its time, after loading-process-events-interval-bytes, or because the
 // next key has to wait.
 class LoadPace {
  public:

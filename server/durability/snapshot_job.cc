@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <chrono>
 #include <thread>
+#include <utility>
 
 #include "server/base/clock.h"
 
@@ -11,8 +12,10 @@ namespace {
 
 constexpr size_t kChunkBytes = 64 << 10;
 constexpr size_t kUnconsumedMax = 8 << 20;
-constexpr int64_t kSliceUs = 50;
-constexpr size_t kEntriesPerStep = 32;
+// A slice takes a quarter of the time that others took before it. Under load the snapshot so ends before what clients
+// write meanwhile outgrows the buffer of a replica.
+constexpr int64_t kSliceUsMin = 30, kSliceUsMax = 1000;
+constexpr size_t kEntriesPerStep = 16;
 constexpr size_t kPartsPerStep = 512;
 // Larger values are told in slices of about this size.
 constexpr size_t kValueBytesAtOnce = 64 << 10;
@@ -155,7 +158,9 @@ persistence::Status SnapshotJob::status() const {
 
 bool SnapshotJob::Step() {
   if (complete_) return false;
-  const int64_t until = MonotonicUs() + kSliceUs;
+  const int64_t now_us = MonotonicUs();
+  const int64_t others_us = interrupted_us_ == 0 ? 0 : now_us - std::exchange(interrupted_us_, 0);
+  const int64_t until = now_us + std::clamp(others_us / 4, kSliceUsMin, kSliceUsMax);
   while (unconsumed_ < kUnconsumedMax) {
     if (pace_.on() && pace_.WaitUs(MonotonicUs()) > 0) {
       if (!buffer_.empty()) HandOver();
@@ -168,7 +173,10 @@ bool SnapshotJob::Step() {
       Finish();
       return false;
     }
-    if (MonotonicUs() >= until) return true;
+    if (const int64_t then_us = MonotonicUs(); then_us >= until) {
+      interrupted_us_ = then_us;
+      return true;
+    }
   }
   return false;
 }

@@ -38,7 +38,7 @@ class SnapshotJob final : public store::SnapshotVisitor {
   SnapshotJob(store::Keyspace& keyspace, const Options& options, Sink sink);
   ~SnapshotJob() override;
 
-  // Works for about a millisecond, or until too much is unconsumed. Returns true while another call would do something
+  // Works for a slice of time, or until too much is unconsumed. Returns true while another call would do something
   // now; false when it waits for its consumer or for the time of the next key, or is complete.
   bool Step();
   // All in one go, for SAVE.
@@ -94,6 +94,7 @@ class SnapshotJob final : public store::SnapshotVisitor {
   KeyPace pace_;
   size_t unconsumed_ = 0;
   bool complete_ = false;
+  int64_t interrupted_us_ = 0;  // when the last slice ran out of time; 0 = it ended otherwise
   size_t waiting_bytes_ = 0, waiting_values_bytes_ = 0, held_bytes_max_ = 0;
   std::deque<Waiting> waiting_;  // the first one is being told while walk_ is set
   std::unique_ptr<ValueWalk> walk_;

@@ -10,6 +10,7 @@
 #include "server/clients/blocking.h"
 #include "server/clients/client_limits.h"
 #include "server/clients/clients.h"
+#include "server/cluster/cluster_shell.h"
 #include "server/config/config.h"
 #include "server/execution/dispatcher.h"
 #include "server/frontend/frontend.h"
@@ -33,11 +34,9 @@ constexpr size_t kOutputNotCounted = 16 << 10;
 // Of what has waited, this much is executed in one turn.
 constexpr size_t kRequestBytesPerTurn = 1 << 20;
 // Keys that arrive with their slots are read in small pieces while clients are around, who wait for each piece. A piece
-// grows by as much as they have asked for meanwhile, so that the slots arrive under any load.
-constexpr size_t kSlotBytesPerRead = 16 << 10, kSlotBytesBesideClients = 1 << 10;
+// grows with the time that clients have taken since the last one, so that the slots arrive under load too.
+constexpr size_t kSlotBytesPerRead = 16 << 10, kSlotBytesBesideClients = 1 << 10, kSlotBytesPerClientUs = 32;
 constexpr int64_t kClientsAroundUs = 10'000;
-// To read and answer a client at all takes as long as so many bytes of requests.
-constexpr size_t kWorkOfRead = 256;
 
 const config::OutputBufferLimit& LimitOf(const Session& session, const config::Config& config) {
   const config::ClientClass client_class = session.kind == SessionKind::kReplica ? config::kClientReplica
@@ -100,9 +99,11 @@ inline bool Connection::MayProcess() {
 
 size_t Connection::BytesPerRead() {
   if (session_.kind != SessionKind::kSlotSource) return SIZE_MAX;
+  // Behind the snapshot the source's writes are about to wait for this node.
+  if (!frontend_.services().cluster->imports().SendsSnapshot(session_)) return SIZE_MAX;
   const bool clients_around = frontend_.loop().now().mono_us - frontend_.client_heard_us_ < kClientsAroundUs;
-  const uint64_t their_work = frontend_.client_work_ - std::exchange(client_work_seen_, frontend_.client_work_);
-  return clients_around ? kSlotBytesBesideClients + their_work : kSlotBytesPerRead;
+  const uint64_t their_us = frontend_.clients_took_us_ - std::exchange(clients_took_us_, frontend_.clients_took_us_);
+  return clients_around ? kSlotBytesBesideClients + their_us * kSlotBytesPerClientUs : kSlotBytesPerRead;
 }
 
 bool Connection::BeginReadAhead(ReadingRoom& room) {
@@ -142,10 +143,6 @@ void Connection::OnReadable() {
   session_.network_in += static_cast<uint64_t>(room.got);
   stats.net_input_bytes += static_cast<uint64_t>(room.got);
   session_.last_interaction_us = frontend_.loop().now().mono_us;
-  if (session_.kind == SessionKind::kNormal) {
-    frontend_.client_heard_us_ = session_.last_interaction_us;
-    frontend_.client_work_ += kWorkOfRead + static_cast<uint64_t>(room.got);
-  }
   Process(room);
   GoOn();
 }
@@ -213,6 +210,7 @@ size_t Connection::Execute(ReadingRoom& room) {
   size_t used = 0;
   const Now& turn = frontend_.loop().now();
   dispatcher.CatchUp(turn.mono_us);
+  const int64_t begin_us = dispatcher.last_us();
   // Others may use the room while a command runs on; it is restored afterwards.
   for (bool starved = false; !starved && used < room.bytes.size() && MayProcess();) {
     if (used > kRequestBytesPerTurn) {
@@ -247,6 +245,10 @@ size_t Connection::Execute(ReadingRoom& room) {
       used = room.bytes.size();
       break;
     }
+  }
+  if (session_.kind == SessionKind::kNormal) {
+    frontend_.client_heard_us_ = dispatcher.last_us();
+    frontend_.clients_took_us_ += static_cast<uint64_t>(dispatcher.last_us() - begin_us);
   }
   if (!session_.out.empty()) {
     frontend_.ScheduleFlush(*this);

@@ -115,7 +115,7 @@ class Connection final : public SessionLink,
   uint64_t gated_to_ = 0;      // output position up to which marks were set
   int64_t gated_written_ = 0;  // the session's written_offset then
   int64_t soft_limit_since_ms_ = 0;
-  uint64_t client_work_seen_ = 0;  // of a node that sends slots: Frontend::client_work_ at its last read
+  uint64_t clients_took_us_ = 0;  // of a node that sends slots: the frontend's figure at its last read
 };
 
 }  // namespace tessera

@@ -67,9 +67,9 @@ class Frontend {
   std::unordered_map<uint64_t, std::shared_ptr<Connection>> connections_;
   size_t at_the_door_ = 0;  // newcomers that found no room and try again
   uint64_t cron_turn_ = 0;
-  // Of clients, not of other nodes: when one was last heard, and the work that all have made, as bytes of requests.
+  // Of clients, not of other nodes: when one was last heard, and how long the commands of all have taken.
   int64_t client_heard_us_ = 0;
-  uint64_t client_work_ = 0;
+  uint64_t clients_took_us_ = 0;
   std::vector<std::shared_ptr<Connection>> to_flush_, flushing_;
   std::vector<std::weak_ptr<Connection>> gated_;
   ReadingRoom reading_room_;

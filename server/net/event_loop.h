@@ -117,7 +117,7 @@ class EventLoop : public Reactor {
   void SleepNoLongerThan(std::function<int64_t()> next) { next_wake_us_ = std::move(next); }
   // In order of registration.
   void AtEndOfTurn(std::function<void()> hook) { end_of_turn_.push_back(std::move(hook)); }
-  // Called once a turn before its end for a bounded slice (some 50 microseconds) of background work; while any returns
+  // Called once a turn before its end for a short slice of background work; while any returns
   // true the loop does not sleep.
   void AddBackgroundWork(std::function<bool()> slice) { background_.push_back(std::move(slice)); }
 

@@ -23,8 +23,9 @@ namespace {
 
 using Descriptor = boost::asio::posix::stream_descriptor;
 constexpr size_t kReadBytes = 64 << 10, kPieceBytes = 16 << 10;
-// More waits for the next turn, so that clients do not wait for all of it.
-constexpr size_t kWriteBytesPerTurn = 32 << 10;
+// More waits for the next turn, so that clients do not wait for all of it. A turn also writes twice as much as
+// it has added, up to the greater limit: no stream outruns its link.
+constexpr size_t kWriteBytesPerTurn = 32 << 10, kWriteBytesPerTurnMax = 4 << 20;
 
 // Returns how many of the parts are left.
 int Shorten(iovec* parts, int count, size_t most) {
@@ -62,6 +63,7 @@ struct TcpLink::Impl {
   std::unique_ptr<EventLoop::Timer> connect_timeout;
   std::vector<SocketAddress> untried;  // addresses of a host name, last one first
   protocol::OutputBuffer out;
+  size_t added = 0;  // to it, since the last Flush
   std::shared_ptr<ByteStream> stream;
   bool connected = false, dead = false, reading = false, writing = false, paused = false, in_pieces = false;
   SocketAddress peer, local;
@@ -116,7 +118,7 @@ void TcpLink::Impl::OnReadable() {
 
 void TcpLink::Impl::Flush() {
   if (dead || !connected) return;
-  size_t budget = kWriteBytesPerTurn;
+  size_t budget = std::min(kWriteBytesPerTurn + 2 * std::exchange(added, 0), kWriteBytesPerTurnMax);
   while (!out.empty() && budget > 0) {
     iovec parts[64];
     const ssize_t n = stream->Write(parts, static_cast<size_t>(Shorten(parts, out.Peek(parts, 64), budget)));
@@ -267,6 +269,7 @@ void TcpLink::Send(std::string_view bytes) {
   if (impl_->dead) return;
   const bool was_empty = impl_->out.empty();
   impl_->out.Append(bytes);
+  impl_->added += bytes.size();
   if (was_empty && impl_->connected) impl_->reactor.Post([self = shared_from_this()] { self->impl_->Flush(); });
 }
 

@@ -3,6 +3,7 @@
 
 import glob
 import os
+import subprocess
 import sys
 import time
 
@@ -128,6 +129,43 @@ def slots_that_come_back_at_once_wait_until_their_old_keys_are_dropped(options):
             counts.append(client("CLUSTER", "COUNTKEYSINSLOT", SLOT))
         assert any(before > after > 0 for before, after in zip(counts, counts[1:]) if before < 250_000), counts
         equal((migrations(target)[0][b"state"], client("CLUSTER", "COUNTKEYSINSLOT", SLOT)), (b"success", 300_000))
+
+
+@case
+def scripts_and_transactions_do_not_wait_for_old_keys(options):
+    cluster = Cluster(options.server, 3)
+    cluster.create(replicas=0)
+    source, target = source_and_target(cluster)
+    # A replica that reads nothing keeps the source from dropping the keys.
+    with source.client() as client, source.client() as replica:
+        source.call("CONFIG", "SET", "repl-diskless-sync-delay", 0)
+        replica.socket.sendall(encode(["SYNC"]))
+        eventually(lambda: "state=online" in source.info("replication").get("slave0", ""), 20)
+        client.ok("EVAL", f"for i = 1, 3000 do redis.call('SET', '{{{TAG}}}' .. i, string.rep('v', 10000)) end", 1, TAG)
+        equal(move(source, target, SLOT, SLOT)[b"state"], b"success")
+        equal(client("CLUSTER", "COUNTKEYSINSLOT", SLOT), 3000)
+        words = ["CLUSTER", "SYNCSLOTS", "ESTABLISH", "SOURCE", node_id(target), "NAME", "a" * 40, "SLOTSRANGE", SLOT, SLOT]
+        contains(client("EVAL", "return redis.pcall(unpack(ARGV))", 0, *words), b"connections of their own")
+        contains(client.pipeline([["MULTI"], words, ["EXEC"]])[-1][0], b"connections of their own")
+
+
+@case
+def slots_move_while_clients_keep_both_ends_busy(options):
+    """The stream of their writes must not outrun the link, nor the target's slow commands starve it."""
+    cluster = Cluster(options.server, 3, node_timeout_ms=15000)
+    cluster.create(replicas=0)
+    source, target = source_and_target(cluster)
+    source.call("EVAL", f"for i = 1, 100000 do redis.call('SET', '{{{TAG}}}' .. i, i) end", 1, TAG)
+    loads = [[source.port, "-P", 16, "-r", 1000, "SET", f"{{{TAG}}}__rand_int__", "v" * 10], [target.port, "-c", 1, "EVAL", "for i = 1, 50000 do end", 0]]
+    clients = [subprocess.Popen(["redis-benchmark", "-n", "100000000", "-p", *map(str, load)], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) for load in loads]
+    try:
+        eventually(lambda: source.call("DBSIZE") == 101_000, 20, "the load has begun")
+        job = move(source, target, SLOT, SLOT)
+    finally:
+        for client in clients:
+            client.kill()
+            client.wait()
+    equal((job[b"state"], job[b"message"], target.call("CLUSTER", "COUNTKEYSINSLOT", SLOT)), (b"success", b"", 101_000))
 
 
 @case
