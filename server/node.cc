@@ -224,7 +224,8 @@ void Node::Shell::Cron() {
   stats.cycles.Sample(now.mono_us, stats.eventloop_cycles);
   stats.cycles_us.Sample(now.mono_us, stats.eventloop_duration_us);
   // The allocator takes a tenth of a millisecond to tell, which everybody waits for.
-  stats.peak_memory = std::max<size_t>(stats.peak_memory, config.maxmemory != 0 ? memory.Measure() : memory.Estimate());
+  if (config.maxmemory != 0 || memory.Estimate() > stats.peak_memory)
+    stats.peak_memory = std::max<size_t>(stats.peak_memory, memory.Measure());
   eviction.Check();
   resize_steps_left = kResizeStepsPerCron;
   frontend.Cron();

@@ -1,7 +1,7 @@
 // Used memory: what INFO shows and what maxmemory limits. One definition for both: the bytes the allocator has handed
 // out (values, clients, backlog, everything) and the keyspace's blocks, which do not come from the allocator.
 //
-// Asking the allocator for its total takes microseconds, too long before each command. Estimate adds what this thread
+// Asking the allocator for its total takes 0.1 ms, too long before each command. Estimate adds what this thread
 // has allocated since; what other threads did is known after the next Measure. Loop thread.
 #pragma once
 
