@@ -20,7 +20,7 @@ bool ReadFields(CommandContext& ctx, Argv& fields, std::string_view count_error_
 // Both the hash to be changed, if there is one, and these fields.
 bool FindHashAndFields(CommandContext& ctx, store::EntryRef& entry, Argv& fields);
 
-// The same at argv[at], with other arguments behind it; moves to the last that belongs to it. `width`: words per field.
+// FIELDS at argv[at], with other arguments behind it; moves to the last that belongs to it. `width`: words per field.
 struct FieldsAnywhere {
   size_t width = 1;
   std::string_view count_error, nothing_error;  // the number is none, or no word follows it

@@ -254,6 +254,7 @@ void Replicas::StartSnapshot() {
 }
 
 bool Replicas::Work() {
+  if (replicas_.empty() && snapshot_ == nullptr) return false;
   const auto all = replicas_;
   for (Session* session : all) {
     if (session->replica->image != nullptr) SendImage(*session);

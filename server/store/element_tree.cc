@@ -305,26 +305,27 @@ void ElementTree::FetchLeaf(const Inner& parent, const Node* leaf) {
 // All searches take each step together, so that the processor waits for none of them alone.
 void ElementTree::FetchLeaves(std::span<const uint64_t> keys, const Leaf** leaves) const {
   const Node* nodes[kTogether];
-  const Child* found[kTogether];
-  const Child* last[kTogether];
+  uint32_t found[kTogether], last[kTogether];
+  const auto inner = [&nodes](size_t i) { return static_cast<const Inner*>(nodes[i]); };
   const size_t size = keys.size();
   std::fill_n(nodes, size, root_);
   for (uint32_t level = root_->level; level > 0; --level) {
     uint32_t most = 0;
     for (size_t i = 0; i < size; ++i) {
-      found[i] = static_cast<const Inner*>(nodes[i])->children();
-      last[i] = found[i] + nodes[i]->count - 1;
-      most |= nodes[i]->count - 1u;
+      found[i] = 0;
+      last[i] = nodes[i]->count - 1u;
+      most = std::max(most, last[i]);
     }
-    for (ptrdiff_t step = std::bit_floor(most); step > 0; step /= 2) {
+    for (uint32_t step = std::bit_floor(most); step > 0; step /= 2) {
       for (size_t i = 0; i < size; ++i) {
-        const Child* const further = found[i] + std::min(step, last[i] - found[i]);
-        found[i] = further->key <= keys[i] ? further : found[i];
+        const uint32_t further = std::min(found[i] + step, last[i]);
+        found[i] += (further - found[i]) * uint32_t{inner(i)->children()[further].key <= keys[i]};  // no branch
       }
     }
     for (size_t i = 0; i < size; ++i) {
-      if (level == 1) FetchLeaf(*static_cast<const Inner*>(nodes[i]), found[i]->node);
-      nodes[i] = found[i]->node;
+      const Node* const child = inner(i)->children()[found[i]].node;
+      if (level == 1) FetchLeaf(*inner(i), child);
+      nodes[i] = child;
     }
   }
   for (size_t i = 0; i < size; ++i) leaves[i] = static_cast<const Leaf*>(nodes[i]);

@@ -1,6 +1,7 @@
 // Numbers, globs, sizes and arguments as text.
 #include <gtest/gtest.h>
 
+#include <cmath>
 #include <cstdlib>
 #include <cstring>
 #include <limits>
@@ -43,6 +44,17 @@ TEST(Number, ReadsFloatsAsStrtodWithoutSpacesAndNan) {
     }
   }
   EXPECT_FALSE(ParseDouble(std::string_view("1\0", 2)));
+}
+
+TEST(Number, ReadsDecimalsToTheSameBitsAsStrtod) {
+  std::mt19937_64 random(1);
+  for (int i = 0; i < 20'000; ++i) {
+    const std::string text = std::string(random() % 2, '-') + std::to_string(1 + random() % 9) + "." +
+                             std::to_string(random() >> random() % 64) + "e" +
+                             std::to_string(static_cast<int>(random() % 630) - 323);
+    ASSERT_EQ(ParseDouble(text), std::strtod(text.c_str(), nullptr)) << text;
+  }
+  EXPECT_TRUE(std::signbit(*ParseDouble("-0")));
 }
 
 TEST(Number, WritesDoublesShortest) {
