@@ -62,11 +62,11 @@ def on_another_machine() -> Iterator[None]:
         os.sched_setaffinity(0, before)
 
 
-def waits_ms(client: Client, key: str, over: Callable[[int], bool]) -> list[float]:
+def waits_ms(client: Client, key: str, over: Callable[[int], bool], pause_s: float = 0.0002) -> list[float]:
     """Of GETs with a pause between them, until `over` says so of their number."""
     waits: list[float] = []
     while not over(len(waits)):
-        time.sleep(0.0002)
+        time.sleep(pause_s)
         asked = time.perf_counter()
         client("GET", key)
         waits.append((time.perf_counter() - asked) * 1000)
