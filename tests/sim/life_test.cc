@@ -2,6 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include "tests/sim/blips.h"
+
 namespace tessera::sim {
 namespace {
 
@@ -15,6 +17,15 @@ TEST(Life, SameSeedGivesTheSameTrace) {
 }
 
 TEST(Life, OtherSeedsGiveOtherTraces) { EXPECT_NE(Live(7, false).trace_hash, Live(8, false).trace_hash); }
+
+TEST(Life, BlipsReplaceNoPrimary) {
+  for (uint64_t seed = 1; seed <= 20; ++seed) {
+    LifeResult life = LiveWithBlips(seed, false);
+    EXPECT_EQ(life.violation, "") << "seed " << seed;
+    EXPECT_GT(life.counters["blips"], 0u) << "seed " << seed;
+    EXPECT_EQ(life.counters["elections won"], 0u) << "seed " << seed;
+  }
+}
 
 }  // namespace
 }  // namespace tessera::sim
