@@ -33,7 +33,7 @@ struct Node::Shell : Parts {
   void CheckMemoryLimit();
   void FollowDirectory();
   void InformCrashReport();
-  void InformSystemd();  // of what `systemctl status` shows
+  void InformSystemd();        // of what `systemctl status` shows
   int resize_steps_left = 0;   // until the next Cron
   int64_t nothing_due_ms = 0;  // unix; when keys that have expired were last sought in vain
   uint64_t dirty_when_tended = 0;
