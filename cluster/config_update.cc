@@ -37,11 +37,12 @@ void Core::Impl::LearnClaims(NodeView* claimant, Epoch epoch, const SlotSet& cla
     if (current == me) {
       lost.set(slot);
       migrating_to.Close(slot);
+      WantDurableSave();
     }
     if (current && current == ours) ++taken_from_ours;
     AssignSlot(slot, claimant);
     state_check_wanted = true;
-    WantDurableSave();
+    WantSaveBeforeActing();
   }
   if (insisted_on.any() && BumpConfigEpoch()) {
     Say(Severity::kNotice, "{} claims {} slots that were moved here, as it does not know yet; insisting on them",
@@ -128,6 +129,8 @@ void Core::Impl::ResolveEpochCollision(NodeView* other) {
   if (other->id < me->id) return;  // the smaller id moves on
   if (!gifts.empty()) return;      // it has promised to keep its epoch
   if (manual.end_ms) return;       // a replica that may have won by now
+  // It has voted for a replica of its own, which may have won.
+  if (me->voted_at_ms != 0 && now - me->voted_at_ms <= options.node_timeout_ms * kInsistTimeouts) return;
   // Its successor was forgotten here, by a user's order, and has the slots all the same.
   if (superseded_ms != 0 && now - superseded_ms <= options.node_timeout_ms * kInsistTimeouts) return;
   // With an epoch greater than its successor's it would take back what it lost: a majority has to answer what was asked

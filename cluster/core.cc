@@ -1,8 +1,10 @@
 // Joins the subjects: events and commands come in here, every one of them a turn.
 #include "cluster/core.h"
 
+#include <algorithm>
 #include <cassert>
 #include <numeric>
+#include <utility>
 
 #include "cluster/core_impl.h"
 
@@ -42,8 +44,10 @@ void Core::Impl::EndTurn() {
   if (!gifts.empty() || claim.since_ms != 0) CheckSlotMigration();
   ReconcileReplication();
   // No message of this turn or a later one may tell an epoch that a crash could take back.
-  if (current_epoch != durable_epoch) WantDurableSave();
-  if (sync_wanted) durable_epoch = current_epoch;
+  if (std::exchange(saved_epoch, current_epoch) != current_epoch) WantSaveBeforeActing();
+  const auto acts = [](const Effect& effect) { return !std::holds_alternative<Note>(effect); };
+  if (sync_owed && std::any_of(out->begin() + static_cast<ptrdiff_t>(turn_begin), out->end(), acts)) WantDurableSave();
+  if (sync_wanted) sync_owed = false;
   if (save_wanted) out->insert(out->begin() + static_cast<ptrdiff_t>(turn_begin), SaveState{sync_wanted});
   if (promoted) out->insert(out->begin() + static_cast<ptrdiff_t>(turn_begin), StopFollowing{});
   if (map_changed) Emit(SlotMapChanged{});
@@ -68,7 +72,7 @@ std::unique_ptr<Core> Core::Load(Options options, uint64_t seed, Millis now, std
     return nullptr;
   }
   impl->ApplyOptions();
-  impl->durable_epoch = impl->current_epoch;
+  impl->saved_epoch = impl->current_epoch;
   impl->known_before = true;
   impl->save_wanted = impl->state_check_wanted = impl->map_changed = false;
   core->impl_ = std::move(impl);
@@ -86,6 +90,7 @@ Effects Core::Handle(Millis now, const Event& event) {
                  [&](const Tick& e) {
                    d.wall_ahead_ms = e.wall_ahead_ms;
                    d.OnTick();
+                   if (d.sync_owed) d.WantDurableSave();
                  },
                  [&](const LinkOpened& e) { d.OnLinkOpened(e.link); },
                  [&](const LinkClosed& e) { d.OnLinkClosed(e); },

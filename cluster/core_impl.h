@@ -66,7 +66,7 @@ struct Core::Impl {
   NodeView* me = nullptr;
   Epoch current_epoch = 0;
   Epoch last_vote_epoch = 0;
-  Epoch durable_epoch = 0;  // the current epoch of the last synced save
+  Epoch saved_epoch = 0;  // the current epoch as it was when a save was last asked for
 
   std::array<NodeView*, kSlotCount> owner{};
   OpenSlots migrating_to, importing_from;
@@ -225,6 +225,7 @@ struct Core::Impl {
   size_t turn_begin = 0;
   bool save_wanted = false;
   bool sync_wanted = false;
+  bool sync_owed = false;  // outlasts the turn
   bool state_check_wanted = false;
   bool doubt_check_wanted = false;
   bool failover_check_wanted = false;
@@ -245,6 +246,9 @@ struct Core::Impl {
   void EndTurn();
   void WantSave() { save_wanted = true; }
   void WantDurableSave() { save_wanted = sync_wanted = true; }
+  // For news about others; the next tick saves it at the latest. Until this node acts again, losing it is the same as
+  // never having heard it. Those who only watch a reshard so need not write to their disks at each slot.
+  void WantSaveBeforeActing() { sync_owed = true; }
   template <typename E>
   void Emit(E effect) {
     out->push_back(std::move(effect));

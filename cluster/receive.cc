@@ -84,10 +84,15 @@ void Core::Impl::LearnHeader(Received& r) {
   // A replica speaks with its primary's.
   if (h.primary.empty() && h.config_epoch > sender->config_epoch) {
     sender->config_epoch = h.config_epoch;
-    WantDurableSave();
+    WantSaveBeforeActing();
   }
   sender->offset = h.offset;
-  if (sender->id == predecessor && h.slots.none()) predecessor_votes_until_ms = 0;  // it knows that it is replaced
+  if (sender->id == predecessor && now < predecessor_votes_until_ms && (h.slots.none() || !h.primary.empty())) {
+    // It knows that it is replaced. Until then it may have given this shard's vote, in any epoch up to its own.
+    predecessor_votes_until_ms = 0;
+    last_vote_epoch = std::max(last_vote_epoch, h.current_epoch);
+    WantSaveBeforeActing();
+  }
   LearnPausedOffset(r);
 }
 

@@ -55,6 +55,11 @@ void NodesSaver::SaveAhead() {
   const std::string text =
       GoingBeyond({stored_sum_, saving_ ? storing_sum_ : stored_sum_}, WithNodesChecksum(state_()));
   if (!(*file)->Append(text).ok()) return;
+  // A renaming onto a file has ext4 write the new one out at once, which is not needed here.
+  if (ahead_ && files_.Exchange(temporary, AheadPath()).ok()) {
+    static_cast<void>(files_.Remove(temporary));  // or the next one empties it
+    return;
+  }
   ahead_ |= files_.Rename(temporary, AheadPath()).ok();
 }
 

@@ -23,6 +23,44 @@ TEST(ConfigUpdate, GivesASlotToTheGreaterConfigEpoch) {
   EXPECT_EQ(b.core->current_epoch(), 20u);
 }
 
+TEST(ConfigUpdate, MakesNewsAboutOthersDurableBeforeItSendsAgain) {
+  Bench b(SixNodes('a'));
+  b.Settle();
+  Message news = Claim(b, 'b', 11, Slots(5461, 10923));
+  news.header.type = MessageType::kPong;
+  news.header.current_epoch = 11;
+  const Effects heard = b.Deliver(news);
+  EXPECT_FALSE(Has<SaveState>(heard));
+  EXPECT_TRUE(Has<SlotMapChanged>(heard));
+
+  const Effects answer = b.Deliver(b.From('d'));
+  ASSERT_EQ(Position<SaveState>(answer), 0);
+  EXPECT_TRUE(All<SaveState>(answer)[0].must_sync);
+  EXPECT_TRUE(Has<Send>(answer));
+  EXPECT_FALSE(Has<SaveState>(b.Deliver(b.From('d'))));
+}
+
+TEST(ConfigUpdate, MakesNewsAboutOthersDurableAtTheNextTick) {
+  Bench b(SixNodes('a'));
+  b.Settle();
+  Message news = b.From('b', MessageType::kPong);
+  news.header.current_epoch = 11;
+  b.Deliver(news);
+  const std::vector<SaveState> saves = All<SaveState>(b.Tick());
+  ASSERT_EQ(saves.size(), 1u);
+  EXPECT_TRUE(saves[0].must_sync);
+}
+
+TEST(ConfigUpdate, MakesTheLossOfAnOwnSlotDurableAtOnce) {
+  Bench b(SixNodes('a'));
+  b.Settle();
+  Message news = Claim(b, 'b', 11, Slots(5460, 10922));
+  news.header.type = MessageType::kPong;
+  const Effects effects = b.Deliver(news);
+  ASSERT_EQ(Position<SaveState>(effects), 0);
+  EXPECT_TRUE(All<SaveState>(effects)[0].must_sync);
+}
+
 TEST(ConfigUpdate, KeepsASlotFromASmallerOrEqualEpochAndCorrectsTheClaimant) {
   Bench b(SixNodes('a'));
   b.Settle();
@@ -353,6 +391,19 @@ TEST(ConfigEpoch, CollisionIsNotSettledWhileAReplicaStandsByTheUsersOrder) {
   b.Deliver(b.From('d', MessageType::kMfStart));
   b.Deliver(Claim(b, 'f', 1, SlotSet()));
   b.Run(3000);
+  b.Deliver(Claim(b, 'f', 1, SlotSet()));
+  EXPECT_EQ(b.core->me().config_epoch, 1u);
+}
+
+TEST(ConfigEpoch, CollisionIsNotSettledAfterAVoteForAReplicaOfItsOwn) {
+  Bench b(SixNodes('a'));
+  b.Settle();
+  Message request = b.From('d', MessageType::kFailoverAuthRequest);
+  request.header.current_epoch = 11;
+  request.header.force_ack = true;
+  ASSERT_FALSE(b.SentOf(b.Deliver(request), MessageType::kFailoverAuthAck).empty());
+  b.Deliver(Claim(b, 'f', 1, SlotSet()));
+  b.Run(1000);
   b.Deliver(Claim(b, 'f', 1, SlotSet()));
   EXPECT_EQ(b.core->me().config_epoch, 1u);
 }

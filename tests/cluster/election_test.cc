@@ -518,6 +518,17 @@ TEST(Vote, IsTheSuccessorsOnceThePredecessorIsAReplica) {
   EXPECT_TRUE(b.VotesFor('e', 12));
 }
 
+TEST(Vote, IsNotTheSuccessorsInAnEpochThatThePredecessorReached) {
+  Successor b;
+  Message m = b.From('a', MessageType::kPing);
+  m.header.flags = kReplica;
+  m.header.primary = Id('d');
+  m.header.current_epoch = 12;
+  b.Deliver(m);
+  EXPECT_FALSE(b.VotesFor('e', 12));
+  EXPECT_TRUE(b.VotesFor('e', 13));
+}
+
 TEST(Vote, IsRefusedWhenASlotHasANewerConfigEpoch) {
   Voter b;
   Message m = b.Request(11);

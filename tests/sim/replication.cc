@@ -108,7 +108,7 @@ void World::ReplicationLoop(int node, uint32_t life) {
     ReplicationStep(node);
     std::erase_if(s.waits, [&](const Server::Wait& w) { return w.until < now() || s.following; });
   }
-  if (random_.Chance(0.1) && s.dataset == cluster::Dataset::kWhole) s.log_synced = s.log.size();
+  if (random_.Chance(config_.log_sync) && s.dataset == cluster::Dataset::kWhole) s.log_synced = s.log.size();
   scheduler_.After(kStepMs + random_.Below(60), [this, node, life] { ReplicationLoop(node, life); });
 }
 

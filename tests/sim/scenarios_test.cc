@@ -293,6 +293,8 @@ TEST_F(Scenario, AnEpochHeardFromOthersSurvivesAPowerLoss) {
   w.Admin(2, [&](Core& c, Millis at, Effects& e) { return c.BumpEpoch(at, reply, e); });
   cluster::Epoch told = w.core(2).current_epoch();
   ASSERT_TRUE(w.RunUntil(5 * kTimeout, [&] { return w.core(0).current_epoch() == told; }));
+  const uint64_t sent = w.core(0).Figures().messages_sent;
+  ASSERT_TRUE(w.RunUntil(kTimeout, [&] { return w.core(0).Figures().messages_sent > sent; }));
   w.Crash(0, World::Death::kPower);
   w.Restart(0);
   EXPECT_GE(w.core(0).current_epoch(), told);
@@ -427,6 +429,7 @@ TEST_F(Scenario, APlannedFailoverIsOffWhenThePrimaryCameBackWithLess) {
   World& w = Cluster();
   w.mutable_config().full_sync_ms = 100;
   const auto unsynced = [&] { return w.server(0).log.size() > w.server(0).log_synced + 3; };
+  w.mutable_config().log_sync = 0;
   ASSERT_TRUE(w.RunUntil(10 * kTimeout, unsynced));
   for (int n : {1, 2}) w.Crash(n, World::Death::kProcess);  // no votes yet
   ASSERT_EQ(w.Failover(3, FailoverMode::kPlain), "");

@@ -38,6 +38,7 @@ struct WorldConfig {
   double save_failure = 0;  // chance that a single save of nodes.conf fails
   double effect_crash = 0;  // chance, per durable save, that power is lost at one of its steps
   double taker_killed = 0;  // chance that who is given a slot dies when that is on disk and nobody knows
+  double log_sync = 0.1;    // chance, per step of replication, that the log of writes is synced
   double clock_drift = 0;   // largest deviation of a clock's rate
   Millis write_every_ms = 25;
   double wait_share = 0.5;      // of the writes, those that WAIT for replicas
