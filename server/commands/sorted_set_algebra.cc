@@ -3,10 +3,12 @@
 #include <fmt/core.h>
 
 #include <algorithm>
+#include <array>
 #include <boost/unordered/unordered_flat_map.hpp>
 #include <cmath>
 #include <memory>
 #include <optional>
+#include <span>
 #include <utility>
 #include <vector>
 
@@ -27,6 +29,9 @@ using store::Unpacked;
 enum class Operation : uint8_t { kUnion, kInter, kDiff };
 enum class Aggregate : uint8_t { kSum, kMin, kMax };
 
+// To search a set for one member costs about as much as to look at so many of its members in passing.
+constexpr uint64_t kPassedPerSearch = 4;
+
 // A sorted set, a set, or nothing under a key. Objects stay where they are while other keys are looked at.
 struct Input {
   const SortedSet* sorted = nullptr;
@@ -35,8 +40,14 @@ struct Input {
   bool counts = false;  // each member as 1, whatever its score
 
   uint64_t size() const { return sorted != nullptr ? sorted->size() : plain != nullptr ? plain->size() : 0; }
-  bool Has(const Unpacked& member) const {
-    return sorted != nullptr ? sorted->Score(member).has_value() : plain != nullptr && plain->Contains(member);
+  // Of at most kPrefetchMax members those that are there, moved to the front.
+  std::span<Unpacked> Keep(std::span<Unpacked> members) const {
+    std::optional<double> scores[store::kPrefetchMax];
+    if (sorted != nullptr) sorted->Scores(members, scores);
+    size_t kept = 0;
+    for (size_t i = 0; i < members.size(); ++i)
+      if (scores[i] || (plain != nullptr && plain->Contains(members[i]))) members[kept++] = members[i];
+    return members.first(kept);
   }
   // The scores of those that are there.
   std::vector<std::optional<double>> Find(const std::vector<Unpacked>& members) const {
@@ -170,8 +181,6 @@ using Places = boost::unordered_flat_map<Unpacked, size_t, MemberHash, SameMembe
 // Calls `visit(i, score)` for each members[i] that `input` has, once, in any order.
 template <typename Visit>
 void ForEachIn(const Input& input, const std::vector<Scored>& members, uint64_t hash_seed, Visit visit) {
-  // To search a set for one member costs about as much as to look at so many of its members in passing.
-  constexpr uint64_t kPassedPerSearch = 4;
   if (input.size() / kPassedPerSearch >= members.size()) {
     std::vector<Unpacked> wanted;
     wanted.reserve(members.size());
@@ -284,15 +293,25 @@ void ZDiffStore(CommandContext& ctx) { StoreComputed(ctx, Operation::kDiff, "zdi
 void ZInterCard(CommandContext& ctx) {
   Query query;
   if (!ReadQuery(ctx, Operation::kInter, Form::kCount, query)) return;
-  if (query.limit == 0) return ctx.reply.Integer(static_cast<int64_t>(Intersect(query).size()));
-  // One member after the other, to stop as soon as there are enough.
+  if (query.limit == 0 && query.inputs.back().size() / kPassedPerSearch < query.inputs.front().size())
+    return ctx.reply.Integer(static_cast<int64_t>(Intersect(query).size()));
+  // Some members at a time, to stop soon when there are enough.
+  const int64_t limit = query.limit == 0 ? std::numeric_limits<int64_t>::max() : query.limit;
+  std::array<Unpacked, store::kPrefetchMax> members;
+  size_t gathered = 0;
   int64_t count = 0;
+  const auto count_gathered = [&] {
+    std::span<Unpacked> common(members.data(), std::exchange(gathered, 0));
+    for (const Input& input : std::span(query.inputs).subspan(1)) common = input.Keep(common);
+    count += static_cast<int64_t>(common.size());
+  };
   query.inputs.front().ForEach([&](const Unpacked& member, double) {
-    count += std::all_of(query.inputs.begin() + 1, query.inputs.end(),
-                         [&](const Input& input) { return input.Has(member); });
-    return count != query.limit;
+    members[gathered++] = member;
+    if (gathered == members.size()) count_gathered();
+    return count < limit;
   });
-  ctx.reply.Integer(count);
+  count_gathered();
+  ctx.reply.Integer(std::min(count, limit));
 }
 
 // ---- rows

@@ -302,33 +302,38 @@ void ElementTree::FetchLeaf(const Inner& parent, const Node* leaf) {
   for (uint32_t at = 0; at < bytes; at += kLineBytes) PrefetchLine(reinterpret_cast<const char*>(leaf) + at);
 }
 
-// All searches take each step together, so that the processor waits for none of them alone.
+// All searches take each level together, and none has a branch, so that the processor waits for none of them alone.
 void ElementTree::FetchLeaves(std::span<const uint64_t> keys, const Leaf** leaves) const {
   const Node* nodes[kTogether];
-  uint32_t found[kTogether], last[kTogether];
-  const auto inner = [&nodes](size_t i) { return static_cast<const Inner*>(nodes[i]); };
   const size_t size = keys.size();
   std::fill_n(nodes, size, root_);
   for (uint32_t level = root_->level; level > 0; --level) {
-    uint32_t most = 0;
+    const Child* first[kTogether];
+    uint32_t count[kTogether], most = 0;
     for (size_t i = 0; i < size; ++i) {
-      found[i] = 0;
-      last[i] = nodes[i]->count - 1u;
-      most = std::max(most, last[i]);
+      first[i] = static_cast<const Inner*>(nodes[i])->children();
+      count[i] = nodes[i]->count;
+      most = std::max(most, count[i]);
     }
-    for (uint32_t step = std::bit_floor(most); step > 0; step /= 2) {
+    for (; most > 1; most -= most / 2) {
       for (size_t i = 0; i < size; ++i) {
-        const uint32_t further = std::min(found[i] + step, last[i]);
-        found[i] += (further - found[i]) * uint32_t{inner(i)->children()[further].key <= keys[i]};  // no branch
+        const uint32_t half = count[i] / 2;
+        const Child* const middle = first[i] + half;
+        first[i] = middle->key <= keys[i] ? middle : first[i];
+        count[i] -= half;
       }
     }
     for (size_t i = 0; i < size; ++i) {
-      const Node* const child = inner(i)->children()[found[i]].node;
-      if (level == 1) FetchLeaf(*inner(i), child);
-      nodes[i] = child;
+      if (level == 1) FetchLeaf(*static_cast<const Inner*>(nodes[i]), first[i]->node);
+      nodes[i] = first[i]->node;
     }
   }
   for (size_t i = 0; i < size; ++i) leaves[i] = static_cast<const Leaf*>(nodes[i]);
+}
+
+[[gnu::flatten]] void ElementTree::PrefetchNear(std::span<const uint64_t> keys) const {
+  const Leaf* leaves[kTogether];
+  if (root_ != nullptr) FetchLeaves(keys, leaves);
 }
 
 [[gnu::flatten]] void ElementTree::Prefetch(std::span<const std::string_view> first_values) const {
@@ -342,8 +347,7 @@ void ElementTree::FetchLeaves(std::span<const uint64_t> keys, const Leaf** leave
     AppendPacked(value, &packed);
     hashes[count++] = HashOf(packed);
   }
-  const Leaf* leaves[kTogether];
-  FetchLeaves({hashes, count}, leaves);
+  PrefetchNear({hashes, count});
 }
 
 [[gnu::flatten]] uint32_t ElementTree::ContainsNear(std::span<const uint64_t> keys, const PackedBytes* elements) const {

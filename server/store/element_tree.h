@@ -111,6 +111,10 @@ class ElementTree {
   static constexpr size_t kTogether = kPrefetchMax;
   // kHash: a hint that at most so many values, as clients name them, will be looked up next.
   void Prefetch(std::span<const std::string_view> first_values) const;
+  // The same by their order keys.
+  void PrefetchNear(std::span<const uint64_t> keys) const;
+  // The nodes take more than the processor's caches are likely to hold of them.
+  bool OutgrowsCaches() const;
   // kHash: for each of at most so many order keys visits the elements near it, until `visit(i, element)` returns true.
   template <typename Visit>
   void VisitNear(std::span<const uint64_t> keys, Visit visit) const;
@@ -212,8 +216,6 @@ class ElementTree {
   void DescendByKey(Path& path, uint64_t key) const;
   // The leaves there, on their way into the cache.
   void FetchLeaves(std::span<const uint64_t> keys, const Leaf** leaves) const;
-  // The nodes take more than the processor's caches are likely to hold of them.
-  bool OutgrowsCaches() const;
   static void FetchLeaf(const Inner& parent, const Node* leaf);
   // To the last leaf whose first element has this key and fulfils the predicate, or a lower key, or to the first leaf.
   template <typename Before>

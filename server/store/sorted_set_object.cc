@@ -438,11 +438,24 @@ bool SortedSet::Erase(std::string_view member) {
   return true;
 }
 
+// Who takes one member off an end mostly takes the next ones too, whose places in the index are anywhere.
+void SortedSet::PrefetchIndexAtEnd(uint64_t rank) const {
+  if (rank != 0 && rank + 1 != sorted_.count()) return;
+  uint64_t keys[ElementTree::kTogether];
+  auto at = sorted_.At(rank == 0 ? 0 : sorted_.count() - std::size(keys));
+  for (uint64_t& key : keys) {
+    key = uint64_t{HashOf(PackedMember(at.element()))} << 32;
+    at.Next();
+  }
+  index_->PrefetchNear(keys);
+}
+
 void SortedSet::EraseRange(RankRange range) {
   range.last = std::min(range.last, sorted_.count());
   if (range.empty()) return;
   if (index_ != nullptr && range.count() == 1) {
     const auto at = sorted_.At(range.first);
+    if (sorted_.count() % ElementTree::kTogether == 0 && index_->OutgrowsCaches()) PrefetchIndexAtEnd(range.first);
     IntScratch scratch;
     index_->Erase(
         FindInIndex(HashOf(PackedMember(at.element())), ScoreOf(at.element()), MemberText(at.element(), scratch)));

@@ -146,6 +146,7 @@ class SortedSet final : public Object {
   ElementTree::Cursor InOrder(const Place& place) const;
   // This member, if it has this score; the sign of a zero counts.
   ElementTree::Cursor FindInOrder(double score, std::string_view member, PackedBytes packed) const;
+  void PrefetchIndexAtEnd(uint64_t rank) const;
   void ScoresOfSome(std::span<const Unpacked> members, std::optional<double>* scores) const;
   // The index's entry for a member of this score.
   ElementTree::Cursor FindInIndex(uint32_t hash, double score, std::string_view member) const;

@@ -152,6 +152,20 @@ TEST(SortedSet, AgreesWithAMapWhereScoresAreSharedByMoreAndMoreAndLessAndLess) {
   }
 }
 
+TEST(SortedSet, ALargeOneIsTakenOffAtBothEnds) {
+  constexpr int kMembers = 40'000;  // its index is fetched ahead
+  SortedSet set(7);
+  for (int i = 0; i < kMembers; ++i) set.Set("member:" + std::to_string(i), i, {});
+  for (int low = 0, high = kMembers - 1; low <= high;) {
+    const bool lowest = set.size() % 3 != 0;
+    const std::string member = "member:" + std::to_string(lowest ? low++ : high--);
+    ASSERT_TRUE(set.Score(member).has_value()) << member;
+    set.EraseRange(lowest ? RankRange{0, 1} : RankRange{set.size() - 1, set.size()});
+    ASSERT_FALSE(set.Score(member).has_value()) << member;
+  }
+  EXPECT_EQ(set.size(), 0u);
+}
+
 TEST(SortedSet, TheIndexDoesNotRepeatACommonBeginning) {
   SortedSet set(1);
   const std::string beginning(500, 'p');
