@@ -23,6 +23,7 @@ const int64_t kAheadNanos = Nanos(CLOCK_REALTIME) - SteadyNanos();
 
 int64_t MonotonicUs() { return (kAheadNanos + SteadyNanos()) / 1000; }
 int64_t UnixUs() { return Nanos(CLOCK_REALTIME) / 1000; }
+int64_t ThreadUs() { return Nanos(CLOCK_THREAD_CPUTIME_ID) / 1000; }
 Now ReadClock() { return {.unix_ms = Nanos(CLOCK_REALTIME) / 1'000'000, .mono_us = MonotonicUs()}; }
 
 }  // namespace tessera

@@ -16,5 +16,26 @@ struct Now {
 Now ReadClock();  // the system's clocks
 int64_t MonotonicUs();
 int64_t UnixUs();
+// For how long this thread has had a processor. Takes a system call.
+int64_t ThreadUs();
+
+// MonotonicUs for who asks several times a microsecond. The system is asked only when the processor has counted about
+// that long since: its clock takes a tenth of a small command's time, and waits for all that is under way.
+class ThriftyClock {
+ public:
+  int64_t NowUs() {
+    const uint64_t ticks = __builtin_ia32_rdtsc();
+    if (ticks - read_at_ticks_ >= kTicksPerReading) {
+      read_at_ticks_ = ticks;
+      read_us_ = MonotonicUs();
+    }
+    return read_us_;
+  }
+
+ private:
+  static constexpr uint64_t kTicksPerReading = 2048;
+  uint64_t read_at_ticks_ = 0;
+  int64_t read_us_ = 0;
+};
 
 }  // namespace tessera

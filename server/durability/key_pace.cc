@@ -23,12 +23,19 @@ int64_t KeyPace::WaitUs(int64_t now_us) {
 void LoadPace::Begin(uint64_t offset) {
   keys_.Set(config_.key_load_delay);
   begin_ = offset;
-  const int64_t now_us = MonotonicUs();
-  until_us_ = now_us + std::clamp(kSliceOverOthers * (now_us - until_us_), kKeysSliceUsMin, kKeysSliceUsMax);
+  // By the thread's clock: time in which other processes had the processor is no sign of many clients.
+  const int64_t others_us = ThreadUs() - ended_thread_us_;
+  until_us_ = MonotonicUs() + std::clamp(kSliceOverOthers * others_us, kKeysSliceUsMin, kKeysSliceUsMax);
   asked_ = 0;
 }
 
 bool LoadPace::IsOver(uint64_t offset) {
+  if (!IsUsedUp(offset)) return false;
+  ended_thread_us_ = ThreadUs();
+  return true;
+}
+
+bool LoadPace::IsUsedUp(uint64_t offset) {
   resting_us_ = keys_.on() ? keys_.WaitUs(MonotonicUs()) : 0;
   if (resting_us_ > 0) return true;
   // Of another file there is less.

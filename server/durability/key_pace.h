@@ -35,10 +35,13 @@ class LoadPace {
   int64_t resting_us() const { return resting_us_; }  // 0: the next slice may begin at once
 
  private:
+  bool IsUsedUp(uint64_t offset);
+
   const config::Config& config_;
   KeyPace keys_;
   uint64_t begin_ = 0;
   int64_t until_us_ = 0, resting_us_ = 0;
+  int64_t ended_thread_us_ = 0;  // of the slice before
   uint32_t asked_ = 0;
 };
 
