@@ -9,9 +9,8 @@
 namespace tessera::protocol {
 namespace {
 
-constexpr char Lower(char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c + 32) : c; }
-
-// The same for all bytes of a word at once. Neither sum reaches the next byte; their highest bits differ for a letter.
+// Small letters for all bytes of a word at once. Neither sum reaches the next byte; their highest bits differ for a
+// letter.
 template <typename Word>
 constexpr Word Lower(Word word) {
   constexpr Word kEach = static_cast<Word>(~Word{0}) / 0xff, kHighest = kEach * 0x80;
@@ -20,31 +19,32 @@ constexpr Word Lower(Word word) {
   return word | ((from_a ^ past_z) & ~word & kHighest) >> 2;
 }
 
-// Of texts that are no shorter than a word. The last one may overlap the one before.
 template <typename Word>
-bool SameInWords(std::string_view a, std::string_view b) {
-  const auto same = [&](size_t at) {
-    Word first, second;
-    std::memcpy(&first, a.data() + at, sizeof first);
-    std::memcpy(&second, b.data() + at, sizeof second);
-    return Lower(first) == Lower(second);
-  };
-  const size_t last = a.size() - sizeof(Word);
-  for (size_t at = 0; at < last; at += sizeof(Word))
-    if (!same(at)) return false;
-  return same(last);
+Word Load(std::string_view text, size_t at) {
+  Word word;
+  std::memcpy(&word, text.data() + at, sizeof word);
+  return word;
 }
 
 }  // namespace
 
+uint64_t LowerEnds(std::string_view word) {
+  const size_t size = word.size();
+  if (size >= 4) return Lower(Load<uint32_t>(word, 0) | uint64_t{Load<uint32_t>(word, size - 4)} << 32);
+  if (size == 0) return 0;
+  return Lower(uint64_t{Load<uint8_t>(word, 0)} | uint64_t{Load<uint8_t>(word, size / 2)} << 8 |
+               uint64_t{Load<uint8_t>(word, size - 1)} << 16);
+}
+
 bool EqualsIgnoreCase(std::string_view a, std::string_view b) {
+  constexpr size_t kWord = sizeof(uint64_t);
   if (a.size() != b.size()) return false;
-  if (a.size() >= sizeof(uint64_t)) return SameInWords<uint64_t>(a, b);
-  if (a.size() >= sizeof(uint32_t)) return SameInWords<uint32_t>(a, b);
-  for (size_t i = 0; i < a.size(); ++i) {
-    if (Lower(a[i]) != Lower(b[i])) return false;
-  }
-  return true;
+  if (a.size() < kWord) return LowerEnds(a) == LowerEnds(b);
+  const auto same = [&](size_t at) { return Lower(Load<uint64_t>(a, at)) == Lower(Load<uint64_t>(b, at)); };
+  const size_t last = a.size() - kWord;  // may overlap the word before
+  for (size_t at = 0; at < last; at += kWord)
+    if (!same(at)) return false;
+  return same(last);
 }
 
 int64_t ArgReader::NextIn(int64_t min, int64_t max, std::string_view error) {

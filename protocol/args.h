@@ -26,6 +26,8 @@ inline constexpr std::string_view kOutOfRange = "ERR value is out of range";
 
 // ASCII only, as Redis compares command words.
 [[nodiscard]] bool EqualsIgnoreCase(std::string_view a, std::string_view b);
+// The first four letters and the last four, all small. With its length that is all of a word of up to eight letters.
+[[nodiscard]] uint64_t LowerEnds(std::string_view word);
 
 class ArgReader {
  public:

@@ -19,6 +19,12 @@ constexpr size_t kKeptWords = 1024;  // capacity worth keeping between commands
 // input; the careful path then decides. Otherwise the bytes used; a leading zero is only taken for the number zero
 // itself.
 inline size_t QuickHeader(const char* p, const char* end, int64_t& value) {
+  if (end - p >= 4) [[likely]] {  // most have one or two digits
+    const unsigned first = static_cast<unsigned char>(p[0]) - unsigned{'0'};
+    const unsigned second = static_cast<unsigned char>(p[1]) - unsigned{'0'};
+    if (p[1] == '\r' && first <= 9) return value = first, 3;
+    if (p[2] == '\r' && first - 1 <= 8 && second <= 9) return value = first * 10 + second, 4;
+  }
   const char* start = p;
   const char* stop = end - p > 8 ? p + 8 : end;
   if (p == stop) return 0;

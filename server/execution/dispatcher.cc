@@ -297,12 +297,23 @@ void Dispatcher::Queue(Session& session, const CommandRow& row, std::span<const 
 }
 
 void Dispatcher::NoteCost(const CommandContext& context, int64_t duration_us, size_t reply_bytes) {
+  constexpr uint64_t kFramingMax = 16;  // of a word, and of the request
+  uint64_t request_bytes_max = kFramingMax;
+  for (const std::string_view word : context.argv) request_bytes_max += kFramingMax + word.size();
+  // A limit of -1 is the greatest then.
+  if (request_bytes_max >= static_cast<uint64_t>(services_.config.commandlog_request_larger_than) ||
+      reply_bytes >= static_cast<uint64_t>(services_.config.commandlog_reply_larger_than) ||
+      services_.key_usage.wanted()) [[unlikely]]
+    NoteExactCost(context, duration_us, reply_bytes);
+}
+
+[[gnu::noinline]] void Dispatcher::NoteExactCost(const CommandContext& context, int64_t duration_us,
+                                                 size_t reply_bytes) {
   const config::Config& config = services_.config;
   const Argv argv = context.argv;
   const uint64_t request_bytes = protocol::RequestBytes(argv);
   const auto log_if_large = [&](SlowLog::Kind kind, uint64_t bytes, int64_t larger_than, int64_t max_len) {
-    if (larger_than < 0 || bytes < static_cast<uint64_t>(larger_than) || context.row.has(kSkipSlowlog)) [[likely]]
-      return;
+    if (larger_than < 0 || bytes < static_cast<uint64_t>(larger_than) || context.row.has(kSkipSlowlog)) return;
     services_.slowlog.Add(kind, argv, context.now.unix_ms / 1000, static_cast<int64_t>(bytes), context.session.peer,
                           context.session.name, context.secrets, max_len);
   };
@@ -311,8 +322,7 @@ void Dispatcher::NoteCost(const CommandContext& context, int64_t duration_us, si
   log_if_large(SlowLog::Kind::kLargeReply, reply_bytes, config.commandlog_reply_larger_than,
                config.commandlog_large_reply_max_len);
   KeyUsage& usage = services_.key_usage;
-  if (!usage.wanted()) [[likely]]
-    return;
+  if (!usage.wanted()) return;
   const CommandCost cost = {
       .us = static_cast<uint64_t>(duration_us), .bytes_in = request_bytes, .bytes_out = reply_bytes};
   std::vector<KeyPosition> positions;
@@ -352,7 +362,7 @@ void Dispatcher::Call(Session& session, Session& client, protocol::ReplyWriter& 
   if (client.tracking != nullptr && row.has(kReadOnly) && row.find_flags == nullptr) [[unlikely]]
     services_.tracking.OnRead(client, row, argv);
 
-  last_us_ = MonotonicUs();
+  last_us_ = std::max(last_us_, clock_.NowUs());
   const int64_t duration_us = last_us_ - start_us;
   Stats::PerCommand& figures = stats.Of(row);
   figures.usec += duration_us;

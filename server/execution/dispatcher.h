@@ -95,6 +95,7 @@ class Dispatcher {
 
  private:
   Outcome Import(Session& session, std::span<const std::string_view> argv, int64_t wall_ms);
+  void NoteExactCost(const CommandContext& context, int64_t duration_us, size_t reply_bytes);
   void CloseForHttp(Session& session);
   void Refuse(Session& session, const CommandRow* row, std::string_view error);
   void Queue(Session& session, const CommandRow& row, std::span<const std::string_view> argv);
@@ -113,6 +114,7 @@ class Dispatcher {
   std::vector<Failure> failed_in_transaction_;
   std::string refusal_;  // from the gates; a member, so that requests which pass need not make one
   bool asked_ = false;
+  ThriftyClock clock_;
   int64_t last_us_ = 0;
   int64_t http_said_us_ = 0;  // when the log last spoke of HTTP clients
 };

@@ -160,7 +160,9 @@ void Tracking::InvalidateAll() {
 }
 
 void Tracking::EndOfTurn() {
-  for (const auto& [prefix, changed] : std::exchange(changed_, {})) Broadcast(prefixes_.find(prefix)->second, changed);
+  if (!changed_.empty())
+    for (const auto& [prefix, changed] : std::exchange(changed_, {}))
+      Broadcast(prefixes_.find(prefix)->second, changed);
   unsent_bytes_ = 0;
   ForgetSurplus();
   all_invalid_at_ = kNever;

@@ -106,9 +106,9 @@ size_t Connection::BytesPerRead() {
   return clients_around ? kSlotBytesBesideClients + their_us * kSlotBytesPerClientUs : kSlotBytesPerRead;
 }
 
-bool Connection::BeginReadAhead(ReadingRoom& room) {
+bool Connection::BeginReadAhead(ReadingRoom& room, std::span<char> buffer) {
   if (closed_ || input_ended_ || session_.executing || read_ahead_ != nullptr) return false;
-  room.into = reader_.Room(room, BytesPerRead());
+  room.into = reader_.Room(buffer, BytesPerRead());
   read_ahead_ = &room;
   return true;
 }
@@ -131,7 +131,7 @@ void Connection::OnReadable() {
   ++stats.total_reads_processed;
   ReadingRoom& room = read_ahead_ != nullptr ? *read_ahead_ : frontend_.reading_room_;
   if (std::exchange(read_ahead_, nullptr) == nullptr) {
-    room.into = reader_.Room(room, BytesPerRead());
+    room.into = reader_.Room(frontend_.read_buffer_, BytesPerRead());
     Read(room);
     room.parsed = false;
   }
@@ -220,9 +220,12 @@ size_t Connection::Execute(ReadingRoom& room) {
     if (!std::exchange(room.parsed, false)) Parse(room, used);
     starved = room.starved;
     used = room.begin;
-    room.keys[0] = {};
-    if (room.count > 1) Prefetch(services.keyspace, session_.db, std::span(room.batch).first(room.count), room.keys);
+    if (room.count > 1) {
+      PrefetchBuckets(services.keyspace, session_.db, room);
+      PrefetchEntries(services.keyspace, session_.db, room);
+    }
     for (size_t i = 0; i < room.count; ++i) {
+      if (i % store::kPrefetchMax == 0 && room.count > 1) PrefetchElements(services.keyspace, session_.db, room, i);
       // Behind a slow command it is later than when the turn began.
       const int64_t wall_ms = turn.unix_ms + (dispatcher.last_us() - turn.mono_us) / 1000;
       const store::Keyspace::PreparedKey prepared(services.keyspace, room.keys[i]);

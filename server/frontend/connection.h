@@ -5,8 +5,8 @@
 // session's output and leave at the end of the turn, at most kBytesPerTurn per client, and not before the reply gate
 // lets them.
 //
-// When many clients are ready, threads read and parse (ReadAhead) or write (Send) for several connections at once,
-// while the loop's thread does nothing else (net/io_threads.h).
+// When several clients are ready, they are read and parsed first (read_ahead.h). When they are many, threads read or
+// write (Send) for several connections at once, while the loop's thread does nothing else (net/io_threads.h).
 #pragma once
 
 #include <sys/uio.h>
@@ -14,6 +14,7 @@
 #include <cstdint>
 #include <deque>
 #include <memory>
+#include <span>
 #include <string>
 #include <string_view>
 
@@ -48,7 +49,7 @@ class Connection final : public SessionLink,
   Session& session() { return session_; }
 
   // Before a socket is heard it may be read on any thread. False: not this one, or not now.
-  bool BeginReadAhead(ReadingRoom& room);
+  bool BeginReadAhead(ReadingRoom& room, std::span<char> buffer);
   void ReadAhead();  // any thread
 
   // End of turn.

@@ -32,11 +32,8 @@
 namespace tessera {
 namespace {
 
-constexpr size_t kReadBufferBytes = 64 << 10;
 // A client that is to be closed and takes nothing of its last replies for this long is closed without them.
 constexpr int64_t kLastWordsUs = 60'000'000;
-// Of a socket that is read ahead: there may be hundreds in a turn.
-constexpr size_t kAheadBufferBytes = 16 << 10;
 // Connections whose output is sent together.
 constexpr size_t kSendingsMax = 256;
 // The event loop hears so many at least in a turn.
@@ -87,9 +84,7 @@ Frontend::Frontend(EventLoop& loop, Services& services)
       services_(services),
       doors_(loop.urgent(), services.config,
              [this](Doors::Door door, int fd, const std::string& ip, uint16_t port) { Knock(door, fd, ip, port); }),
-      reading_room_(kReadBufferBytes) {
-  loop.BeforeHearing([this](EventLoop::Several ready) { ReadAhead(ready); });
-}
+      read_ahead_(loop, services) {}
 
 Frontend::~Frontend() = default;
 
@@ -199,23 +194,12 @@ void Frontend::FlushReplicas() {
 }
 
 void Frontend::HearOthers() {
-  if (others_.batch.empty()) others_ = ReadingRoom(kReadBufferBytes);
+  others_buffer_.resize(kBytesPerRead);
+  read_buffer_.swap(others_buffer_);
   std::swap(reading_room_, others_);
   loop_.HearClients();
+  read_buffer_.swap(others_buffer_);
   std::swap(reading_room_, others_);
-}
-
-void Frontend::ReadAhead(EventLoop::Several ready) {
-  IoThreads& threads = services_.io_threads;
-  if (!threads.Help(ready.size())) return;
-  while (rooms_ahead_.size() < ready.size()) rooms_ahead_.push_back(std::make_unique<ReadingRoom>(kAheadBufferBytes));
-  services_.stats.io_threads_used_us = loop_.now().mono_us;
-  readers_.clear();
-  for (EventLoop::SocketWatcher* const watcher : ready)
-    if (auto* const connection = static_cast<Connection*>(watcher);
-        connection->BeginReadAhead(*rooms_ahead_[readers_.size()]))
-      readers_.push_back(connection);
-  services_.stats.io_threaded_reads += threads.ForEach(readers_.size(), [this](size_t i) { readers_[i]->ReadAhead(); });
 }
 
 void Frontend::FlushTogether() {
@@ -267,13 +251,8 @@ void Frontend::OnLogSynced() {
 }
 
 void Frontend::Cron() {
-  const auto tidy = [](ReadingRoom& room) {
-    constexpr size_t kWordsKept = 1024;  // room for the words of a command
-    for (auto& words : room.batch)
-      if (words.capacity() > kWordsKept) std::vector<std::string_view>().swap(words);  // assigning {} keeps the room
-  };
-  tidy(reading_room_);
-  for (const auto& room : rooms_ahead_) tidy(*room);
+  reading_room_.ReleaseSpare();
+  read_ahead_.ReleaseSpare();
   const int64_t now_us = loop_.now().mono_us;
   const int64_t idle_us = int64_t{services_.config.timeout} * 1'000'000;
   const config::DebugSwitches& debug = services_.options.debug;

@@ -13,6 +13,7 @@
 #include "server/execution/services.h"
 #include "server/frontend/connection.h"
 #include "server/frontend/doors.h"
+#include "server/frontend/read_ahead.h"
 #include "server/net/event_loop.h"
 
 namespace tessera {
@@ -58,7 +59,6 @@ class Frontend {
   void Remove(Connection& connection);
   void ScheduleFlush(Connection& connection);
   // With the I/O threads' help, when it is worth it.
-  void ReadAhead(EventLoop::Several ready);
   void FlushTogether();
 
   EventLoop& loop_;
@@ -73,10 +73,12 @@ class Frontend {
   std::vector<std::shared_ptr<Connection>> to_flush_, flushing_;
   std::vector<std::weak_ptr<Connection>> gated_;
   ReadingRoom reading_room_;
-  std::vector<std::unique_ptr<ReadingRoom>> rooms_ahead_;  // one for each socket that is read ahead in a turn
-  std::vector<Connection*> readers_;
+  std::vector<char> read_buffer_ = std::vector<char>(kBytesPerRead);
+  ReadAhead read_ahead_;
   std::vector<Sending> sendings_;
-  ReadingRoom others_;  // that of a command that runs on while others are heard, and theirs afterwards
+  // Those of a command that runs on while others are heard, and theirs afterwards.
+  ReadingRoom others_;
+  std::vector<char> others_buffer_;
 };
 
 }  // namespace tessera

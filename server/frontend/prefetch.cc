@@ -1,20 +1,23 @@
 #include "server/frontend/prefetch.h"
 
-#include "server/frontend/request_reader.h"
+#include <algorithm>
+#include <span>
+#include <string_view>
+#include <vector>
 
 namespace tessera {
 namespace {
 
-static_assert(kCommandsAhead <= store::kPrefetchMax);
+using Fetched = ReadingRoom::Fetched;
 
 // The commands are all about this key. They name a field or a member right behind it, or behind a score.
-[[gnu::noinline]] void PrefetchElements(const store::Database& db, const store::KeyRef& key,
+[[gnu::noinline]] void PrefetchOfOneKey(const store::Database& db, const store::KeyRef& key,
                                         std::span<const std::vector<std::string_view>> commands) {
   const store::EntryRef entry = db.Peek(key);
   const store::Object* object = entry ? entry.object() : nullptr;
   if (object == nullptr) return;
   const bool scored = object->type() == store::Type::kZset;
-  std::string_view elements[kCommandsAhead];
+  std::string_view elements[store::kPrefetchMax];
   size_t count = 0;
   for (const auto& words : commands)
     if (words.size() > 2) elements[count++] = scored ? words.back() : words[2];
@@ -23,16 +26,28 @@ static_assert(kCommandsAhead <= store::kPrefetchMax);
 
 }  // namespace
 
-[[gnu::flatten]] void Prefetch(const store::Keyspace& keyspace, int db,
-                               std::span<const std::vector<std::string_view>> commands, std::span<store::KeyRef> keys) {
-  const size_t count = commands.size();
-  for (size_t i = 0; i < count; ++i)
-    keys[i] = commands[i].size() > 1 ? keyspace.Prepare(commands[i][1]) : store::KeyRef();
-  keyspace.db(db).Prefetch(keys.first(count));
-  for (size_t first = 0, end = 0; first < count; first = end) {
-    while (end < count && keys[end].hash() == keys[first].hash()) ++end;
-    if (end - first > 1 && keys[first].ready())
-      PrefetchElements(keyspace.db(db), keys[first], commands.subspan(first, end - first));
+[[gnu::flatten]] void PrefetchBuckets(const store::Keyspace& keyspace, int db, ReadingRoom& room) {
+  if (room.fetched != Fetched::kNothing) return;
+  room.fetched = Fetched::kBuckets;
+  for (size_t i = 0; i < room.count; ++i)
+    room.keys[i] = room.batch[i].size() > 1 ? keyspace.Prepare(room.batch[i][1]) : store::KeyRef();
+  for (size_t i = 0; i < room.count; ++i)
+    if (room.keys[i].ready()) keyspace.db(db).PrefetchBucket(room.keys[i]);
+}
+
+[[gnu::flatten]] void PrefetchEntries(const store::Keyspace& keyspace, int db, ReadingRoom& room) {
+  if (room.fetched != Fetched::kBuckets) return;
+  room.fetched = Fetched::kEntries;
+  for (size_t i = 0; i < room.count; ++i)
+    if (room.keys[i].ready()) keyspace.db(db).PrefetchEntry(room.keys[i]);
+}
+
+void PrefetchElements(const store::Keyspace& keyspace, int db, const ReadingRoom& room, size_t first) {
+  const size_t last = std::min(first + store::kPrefetchMax, room.count);
+  for (size_t end = first; first < last; first = end) {
+    while (end < last && room.keys[end].hash() == room.keys[first].hash()) ++end;
+    if (end - first > 1 && room.keys[first].ready())
+      PrefetchOfOneKey(keyspace.db(db), room.keys[first], std::span(room.batch).subspan(first, end - first));
   }
 }
 

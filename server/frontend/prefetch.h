@@ -2,16 +2,18 @@
 // a wrong one costs a little time and changes nothing. Loop thread.
 #pragma once
 
-#include <span>
-#include <string_view>
-#include <vector>
+#include <cstddef>
 
+#include "server/frontend/request_reader.h"
 #include "server/store/keyspace.h"
 
 namespace tessera {
 
-// For at most kCommandsAhead commands. `keys` gets the second word of each, prepared, if it has one.
-void Prefetch(const store::Keyspace& keyspace, int db, std::span<const std::vector<std::string_view>> commands,
-              std::span<store::KeyRef> keys);
+// Two steps for all commands that the room has parsed; each is taken once. The processor waits for many lines as long
+// as for one, if it is asked for them together. The room's `keys` get the second word of each command, if it has one.
+void PrefetchBuckets(const store::Keyspace& keyspace, int db, ReadingRoom& room);
+void PrefetchEntries(const store::Keyspace& keyspace, int db, ReadingRoom& room);
+// The third step, for store::kPrefetchMax commands from `first` on: the leaves of large values.
+void PrefetchElements(const store::Keyspace& keyspace, int db, const ReadingRoom& room, size_t first);
 
 }  // namespace tessera

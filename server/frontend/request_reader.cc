@@ -22,11 +22,17 @@ size_t GrownCapacity(size_t kept, size_t missing) {
 
 }  // namespace
 
-std::span<char> RequestReader::Room(ReadingRoom& shared, size_t most) {
+void ReadingRoom::ReleaseSpare() {
+  constexpr size_t kWordsKept = 256;  // room for the words of a command
+  for (auto& words : batch)
+    if (words.capacity() > kWordsKept) std::vector<std::string_view>().swap(words);  // assigning {} keeps the room
+}
+
+std::span<char> RequestReader::Room(std::span<char> shared, size_t most) {
   kept_ = rest_.size();
-  size_t room = std::min(shared.buffer.size(), most);
+  size_t room = std::min(shared.size(), most);
   if (kept_ == 0) {
-    into_ = shared.buffer.data();
+    into_ = shared.data();
     return {into_, room};
   }
   const size_t missing = parser_.needed_hint();
@@ -62,6 +68,8 @@ void RequestReader::Executed(std::string_view bytes, size_t used) {
   using Status = protocol::ParseResult::Status;
   room.begin = from;
   room.count = 0;
+  room.fetched = ReadingRoom::Fetched::kNothing;
+  room.keys[0] = {};
   room.starved = false;
   room.error_text.clear();
   size_t parsed = from;

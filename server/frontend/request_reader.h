@@ -8,6 +8,7 @@
 
 #include <array>
 #include <cstddef>
+#include <cstdint>
 #include <span>
 #include <string>
 #include <string_view>
@@ -19,15 +20,19 @@
 namespace tessera {
 
 // Commands parsed ahead of execution, so that their keys' cache lines are on their way.
-inline constexpr size_t kCommandsAhead = 16;
+inline constexpr size_t kCommandsAhead = 64;
+// The most that is read of a socket at once, but for the rest of a large argument.
+inline constexpr size_t kBytesPerRead = 64 << 10;
 
-// What reading takes: shared by all connections, and used within one call.
+// What reading takes: shared by all connections, and used within one turn.
 struct ReadingRoom {
-  ReadingRoom() = default;
-  explicit ReadingRoom(size_t bytes) : buffer(bytes), batch(kCommandsAhead), keys(kCommandsAhead) {}
-  std::vector<char> buffer;
-  std::vector<std::vector<std::string_view>> batch;  // commands parsed ahead, reused
-  std::vector<store::KeyRef> keys;                   // of those, as far as they were prefetched
+  // Gives back what long commands have taken.
+  void ReleaseSpare();
+
+  // Commands parsed ahead, reused.
+  std::vector<std::vector<std::string_view>> batch = std::vector<std::vector<std::string_view>>(kCommandsAhead);
+  std::vector<store::KeyRef> keys = std::vector<store::KeyRef>(kCommandsAhead);               // of those
+  enum class Fetched : uint8_t { kNothing, kBuckets, kEntries } fetched = Fetched::kNothing;  // see prefetch.h
 
   std::span<char> into;    // where the socket's bytes go
   ssize_t got = 0;         // how many came, as recv(2) says it
@@ -45,7 +50,7 @@ struct ReadingRoom {
 class RequestReader {
  public:
   // Where the next bytes go. They may be too few for a large argument, of which more are asked for later.
-  std::span<char> Room(ReadingRoom& shared, size_t most);
+  std::span<char> Room(std::span<char> shared, size_t most);
   // So many bytes went there. All that is to be executed now; good until Executed().
   std::string_view Arrived(size_t bytes);
   // The same when nothing has arrived.

@@ -15,6 +15,7 @@
 #include <system_error>
 
 #include "server/net/prompt_thread.h"
+#include "server/net/socket_calls.h"
 
 namespace tessera {
 namespace {
@@ -23,7 +24,7 @@ namespace {
 constexpr int kReadyPerTurn = 256;
 // Who sends no more is heard so often at once, to come to its end.
 constexpr int kLastReads = 16;
-constexpr int64_t kSleepMaxUs = 100'000;
+constexpr int kSleepMaxMs = 100;
 constexpr size_t kHelpers = 8;
 // The wall clock is corrected by less than this all the time. More is a step: somebody has set it.
 constexpr int64_t kClockStepMs = 500;
@@ -45,6 +46,10 @@ void Add(int epoll_set, int fd, uint32_t events) {
 // The client sends no more than what can be read now, or the connection is broken.
 bool HasEnded(const epoll_event& event) {
   return event.data.ptr != nullptr && (event.events & (EPOLLRDHUP | EPOLLERR | EPOLLHUP)) != 0;
+}
+
+bool IsOfLivingClient(const epoll_event& event) {
+  return event.data.ptr != nullptr && event.events != 0 && !HasEnded(event);
 }
 
 void Hear(const epoll_event& event) {
@@ -142,6 +147,8 @@ EventLoop::EventLoop()
   Add(sockets_, EpollSetOf(io()), EPOLLIN);
   Add(sockets_, EpollSetOf(urgent_.io()), EPOLLIN);
   Add(sockets_, wake_, EPOLLIN | EPOLLET);  // each write is heard once, and nobody reads
+  // This timer ends each sleep. A time limit of the wait would cost a timer of the system's for each request.
+  Every(kSleepMaxMs, [] {});
 }
 
 EventLoop::~EventLoop() {
@@ -176,17 +183,19 @@ bool EventLoop::SocketWatcher::Want(bool read, bool write) {
   if (epoll_ctl(loop_.sockets_, operation, fd_, &event) != 0) return false;
   events_ = events;
   // Who no longer wants to hear may be gone when the turn comes to it.
-  if (events == 0)
-    for (std::vector<epoll_event>* list : {&loop_.ready_, &loop_.rest_})
-      for (epoll_event& other : *list)
-        if (other.data.ptr == this) other.events = 0;
+  if (events != 0) return true;
+  for (std::vector<epoll_event>* list : {&loop_.ready_, &loop_.rest_})
+    for (epoll_event& other : *list)
+      if (other.data.ptr == this) other.events = 0;
+  std::replace(loop_.several_.begin(), loop_.several_.end(), this, static_cast<SocketWatcher*>(nullptr));
   return true;
 }
 
 int EventLoop::SleepMs() const {
   const int64_t wake_us = next_wake_us_ ? next_wake_us_() : 0;
-  const int64_t us = wake_us == 0 ? kSleepMaxUs : std::clamp<int64_t>(wake_us - MonotonicUs(), 0, kSleepMaxUs);
-  return static_cast<int>((us + 999) / 1000);
+  if (wake_us == 0) return -1;
+  const int64_t ms = (std::max<int64_t>(wake_us - MonotonicUs(), 0) + 999) / 1000;
+  return ms > kSleepMaxMs ? -1 : static_cast<int>(ms);
 }
 
 void EventLoop::ReadNow() const {
@@ -199,16 +208,26 @@ void EventLoop::ReadNow() const {
 
 void EventLoop::WaitForReady(int timeout_ms) {
   epoll_event ready[kReadyPerTurn];  // mostly one or two are, and a list would be cleared for all of them
-  const int count = epoll_wait(sockets_, ready, kReadyPerTurn, timeout_ms);
+  const int count = WaitForEvents(sockets_, ready, kReadyPerTurn, timeout_ms);
   ready_.assign(ready, ready + std::max(count, 0));
 }
 
-void EventLoop::TellOfSeveral() {
+void EventLoop::HearNext() {
+  if (const epoll_event& event = ready_[next_++]; IsOfLivingClient(event)) Hear(event);
+}
+
+void EventLoop::HearInGroups() {
   several_.clear();
-  for (const epoll_event& event : ready_)
-    if (event.data.ptr != nullptr && (event.events & EPOLLIN) != 0 && !HasEnded(event))
-      several_.push_back(static_cast<SocketWatcher*>(event.data.ptr));
-  if (several_.size() > 1) before_hearing_(several_);
+  for (const epoll_event& event : ready_) {
+    const bool sends = IsOfLivingClient(event) && (event.events & EPOLLIN) != 0;
+    several_.push_back(sends ? static_cast<SocketWatcher*>(event.data.ptr) : nullptr);
+  }
+  while (next_ < ready_.size() && !stopped_) {
+    if (next_ >= told_ && next_ + 1 < ready_.size() && before_hearing_)
+      told_ = next_ + before_hearing_(Several(several_).subspan(next_));
+    HearNext();
+  }
+  next_ = told_ = 0;
 }
 
 void EventLoop::Turn() {
@@ -230,9 +249,7 @@ void EventLoop::Turn() {
   // Those that have ended are heard first, and to their end, so that nobody's request finds a client that has gone.
   for (const epoll_event& event : ready_)
     for (int i = 0; HasEnded(event) && i < kLastReads && !stopped_; ++i) Hear(event);
-  if (before_hearing_ && ready_.size() > 1 && !stopped_) TellOfSeveral();
-  for (const epoll_event& event : ready_)
-    if (event.data.ptr != nullptr && event.events != 0 && !HasEnded(event) && !stopped_) Hear(event);
+  HearInGroups();
   const bool heard = !ready_.empty();
   ready_.clear();
   urgent_.RunPosted();
@@ -254,6 +271,8 @@ void EventLoop::ServeUrgent() {
 }
 
 void EventLoop::HearClients() {
+  // The sockets of these may have been read ahead, and would not be ready again.
+  while (next_ < told_ && !stopped_) HearNext();
   // The turn reads its list on when this is over.
   ready_.swap(rest_);
   WaitForReady(0);

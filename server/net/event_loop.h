@@ -109,9 +109,10 @@ class EventLoop : public Reactor {
     uint32_t events_ = 0;  // as epoll knows them
   };
 
-  // Told who will be heard next, when it is more than one: of these the sockets may be read ahead.
+  // Told who will be heard next, when it is more than one; null stands for who has nothing to read. It may read the
+  // sockets of the first few ahead and returns how many these are. It is told of the others when those were heard.
   using Several = std::span<SocketWatcher* const>;
-  void BeforeHearing(std::function<void(Several)> told) { before_hearing_ = std::move(told); }
+  void BeforeHearing(std::function<size_t(Several)> told) { before_hearing_ = std::move(told); }
 
   // `next` says the monotonic instant in microseconds by which the loop must not sleep any longer, 0 = none.
   void SleepNoLongerThan(std::function<int64_t()> next) { next_wake_us_ = std::move(next); }
@@ -138,17 +139,19 @@ class EventLoop : public Reactor {
   friend class Reactor;
   void Turn();
   void WaitForReady(int timeout_ms);
-  void TellOfSeveral();
-  void Wake();  // any thread
-  int SleepMs() const;
+  void HearInGroups();
+  void HearNext();
+  void Wake();          // any thread
+  int SleepMs() const;  // -1: until something is ready
   void ReadNow() const;
 
   Reactor urgent_;
-  int sockets_ = -1;                // the epoll set
-  std::vector<epoll_event> ready_;  // of the turn under way
-  std::vector<epoll_event> rest_;   // of the turn that HearClients interrupts
-  std::vector<SocketWatcher*> several_;
-  std::function<void(Several)> before_hearing_;
+  int sockets_ = -1;                     // the epoll set
+  std::vector<epoll_event> ready_;       // of the turn under way
+  std::vector<epoll_event> rest_;        // of the turn that HearClients interrupts
+  std::vector<SocketWatcher*> several_;  // place by place as in ready_
+  size_t next_ = 0, told_ = 0;  // places there: who is heard next, and the end of those that may have been read ahead
+  std::function<size_t(Several)> before_hearing_;
   int wake_ = -1;  // an eventfd, for Post
   std::atomic<bool> sleeping_ = false;
   std::unique_ptr<boost::asio::thread_pool> helper_;

@@ -2,10 +2,11 @@
 
 #include <openssl/bio.h>
 #include <openssl/ssl.h>
-#include <sys/socket.h>
 
 #include <cerrno>
 #include <cstdint>
+
+#include "server/net/socket_calls.h"
 
 namespace tessera {
 namespace {
@@ -15,14 +16,14 @@ int FdOf(BIO* bio) { return static_cast<int>(reinterpret_cast<intptr_t>(BIO_get_
 bool MayRetry(ssize_t result) { return result < 0 && (errno == EAGAIN || errno == EINTR); }
 
 int Read(BIO* bio, char* into, int room) {
-  const ssize_t n = recv(FdOf(bio), into, static_cast<size_t>(room), 0);
+  const ssize_t n = ReceiveBytes(FdOf(bio), into, static_cast<size_t>(room));
   BIO_clear_retry_flags(bio);
   if (MayRetry(n)) BIO_set_retry_read(bio);
   return static_cast<int>(n);
 }
 
 int Write(BIO* bio, const char* bytes, int count) {
-  const ssize_t n = send(FdOf(bio), bytes, static_cast<size_t>(count), MSG_NOSIGNAL);
+  const ssize_t n = SendBytes(FdOf(bio), bytes, static_cast<size_t>(count));
   BIO_clear_retry_flags(bio);
   if (MayRetry(n)) BIO_set_retry_write(bio);
   return static_cast<int>(n);

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <cstdlib>
-#include <cstring>
 #include <memory>
 #include <utility>
 
@@ -13,26 +12,18 @@ namespace {
 
 using Argv = std::span<const std::string_view>;
 
-// Names are told apart by their length, their first four letters and their last four.
-size_t HashOf(std::string_view name) {
-  constexpr uint64_t kSmallLetters = 0x2020202020202020, kSpread = 0x9e3779b97f4a7c15;
-  uint32_t first = 0, last = 0;
-  if (name.size() >= sizeof first) {
-    std::memcpy(&first, name.data(), sizeof first);
-    std::memcpy(&last, name.data() + name.size() - sizeof last, sizeof last);
-  } else {
-    for (char c : name) first = first << 8 | static_cast<unsigned char>(c);
-  }
-  const uint64_t letters = (uint64_t{last} << 32 | first) | kSmallLetters;
-  return ((letters + name.size()) * kSpread) >> 44;
-}
-
 }  // namespace
 
 size_t CommandTable::PlaceOf(std::string_view name) const {
+  constexpr uint64_t kSpread = 0x9e3779b97f4a7c15;
+  const uint64_t ends = protocol::LowerEnds(name);
+  const auto is_other = [&](const Name& known) {
+    return known.ends != ends || known.text.size() != name.size() ||
+           (name.size() > sizeof ends && !SameName(known.text, name));
+  };
   const size_t mask = names_.size() - 1;
-  size_t at = HashOf(name) & mask;
-  while (names_[at].row != nullptr && !SameName(names_[at].text, name)) at = (at + 1) & mask;
+  size_t at = ((ends + name.size()) * kSpread) >> 44 & mask;
+  while (names_[at].row != nullptr && is_other(names_[at])) at = (at + 1) & mask;
   return at;
 }
 

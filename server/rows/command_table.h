@@ -44,6 +44,7 @@ class CommandTable {
   struct Name {
     std::string_view text;
     const CommandRow* row = nullptr;
+    uint64_t ends = protocol::LowerEnds(text);
   };
   // Where a name is, or would be.
   size_t PlaceOf(std::string_view name) const;

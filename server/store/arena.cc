@@ -139,6 +139,7 @@ void Arena::Free(const void* freed) {
   if (--page.used == 0) {
     if (page.listed) Unlink(page_index);
     regions_[page.region].empty.push_back(page_index);
+    may_release_ = true;
   } else if (!page.listed) {
     Link(page_index);
   }
@@ -188,6 +189,7 @@ bool Arena::MakeWritable(Region& region) {
 }
 
 bool Arena::ReleaseStep(size_t pages) {
+  if (!may_release_) return false;
   for (Region& region : regions_) {
     for (; region.empty.size() > kReservePages; --pages) {
       if (pages == 0) return true;
@@ -198,6 +200,7 @@ bool Arena::ReleaseStep(size_t pages) {
       --pages_held_;
     }
   }
+  may_release_ = false;
   return false;
 }
 

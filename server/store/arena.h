@@ -88,6 +88,7 @@ class Arena {
   size_t range_bytes_ = 0;
   size_t pages_held_ = 0;
   size_t used_bytes_ = 0;
+  bool may_release_ = false;  // a page has become empty since ReleaseStep found no more
   std::array<Region, kRegions> regions_;
   std::vector<std::array<uint32_t, kRegions>> with_room_;  // per class: first page with a free block
 };

@@ -95,13 +95,12 @@ EntryRef Database::Find(const KeyRef& key) const { return TableOf(key).Find(cont
 EntryRef Database::Peek(const KeyRef& key) const { return Find(Resolve(key)); }
 
 [[gnu::flatten]] EntryRef Database::Lookup(const KeyRef& key, LookupOptions options) {
-  const KeyRef ready = Resolve(key);
-  const EntryRef entry = Find(ready);
+  const EntryRef entry = Peek(key);
   if (!entry) return {};
-  if (IsPastExpiry(entry)) {
+  if (IsPastExpiry(entry)) [[unlikely]] {
     switch (keyspace_.expiry_mode()) {
       case ExpiryMode::kDeleteExpired:
-        EraseFound(ready, entry, ChangeKind::kExpired);
+        EraseFound(Resolve(key), entry, ChangeKind::kExpired);
         return {};
       case ExpiryMode::kHideExpired:
         if (options.viewer == Viewer::kClient) return {};
@@ -123,11 +122,15 @@ EntryRef Database::FindLive(const KeyRef& key) {
 
 void Database::PrefetchBucket(const KeyRef& prepared) const { TableOf(prepared).PrefetchBucket(prepared.hash()); }
 
+void Database::PrefetchEntry(const KeyRef& prepared) const {
+  TableOf(prepared).PrefetchEntry(context(), prepared.hash());
+}
+
 [[gnu::flatten]] void Database::Prefetch(std::span<const KeyRef> keys) const {
   for (const KeyRef& key : keys)
     if (key.ready()) PrefetchBucket(key);
   for (const KeyRef& key : keys)
-    if (key.ready()) TableOf(key).PrefetchEntry(context(), key.hash());
+    if (key.ready()) PrefetchEntry(key);
 }
 
 // ---- writing

@@ -77,8 +77,14 @@ inline std::string_view KeyOf(const uint8_t* block) {
 }
 
 inline bool KeyEquals(const uint8_t* block, std::string_view key) {
+  constexpr size_t kWord = 8;
   const EntryParts parts = PartsOf(block);
-  return parts.key_size == key.size() && memcmp(parts.key, key.data(), key.size()) == 0;
+  const size_t size = key.size();
+  if (parts.key_size != size) return false;
+  // The library's memcmp costs a call, and waits for a cache line behind the end of a short key.
+  if (size < kWord || size > 4 * kWord) return memcmp(parts.key, key.data(), size) == 0;
+  const auto same = [&](size_t at) { return memcmp(parts.key + at, key.data() + at, kWord) == 0; };
+  return same(size - kWord) && same(0) && (size <= 2 * kWord || (same(kWord) && same(size - 2 * kWord)));
 }
 
 inline void StoreAccessBits(uint8_t* block, uint32_t bits) {

@@ -163,8 +163,9 @@ class Database {
   // Hints that keys will be used next, so that the processor waits for all of them at once. Keys that are not prepared
   // are passed over.
   void Prefetch(std::span<const KeyRef> keys) const;
-  // The same for a key that is not there yet.
+  // Its two steps. The first is enough for a key that is not there yet.
   void PrefetchBucket(const KeyRef& prepared) const;
+  void PrefetchEntry(const KeyRef& prepared) const;
 
   // ---- writing; a key past its expiry counts as missing in kDeleteExpired mode (it is deleted first)
   [[nodiscard]] bool SetString(const KeyRef& key, std::string_view value, Expiry expiry,

@@ -103,9 +103,12 @@ void Table::PrefetchEntry(const StoreContext& context, uint64_t hash) const {
   if (array.empty()) return;
   const uint32_t home = array.HomeOf(PositionOf(hash));
   const Bucket* bucket = &array[home];
-  if (bucket->Match(FingerprintOf(hash)) == 0 && bucket->reach() > 0) bucket = &array[home + 1];
-  ForEachBit(bucket->Match(FingerprintOf(hash)),
-             [&](uint32_t place) { PrefetchBlock(EntryAt(context, *bucket, place)); });
+  uint32_t places = bucket->Match(FingerprintOf(hash));
+  for (uint32_t distance = 1, reach = bucket->reach(); places == 0 && distance <= reach; ++distance) {
+    bucket = &array[home + distance];
+    places = bucket->Match(FingerprintOf(hash)) & bucket->Foreign();
+  }
+  ForEachBit(places, [&](uint32_t place) { PrefetchBlock(EntryAt(context, *bucket, place)); });
 }
 
 [[gnu::noinline]] uint32_t Table::HomeOfEntry(const StoreContext& context, const BucketArray& array, EntryRef entry) {

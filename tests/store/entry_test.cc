@@ -23,6 +23,17 @@ TEST(Entry, TakesThirtyEightBytesForSixteenAndSixteen) {
   EXPECT_EQ(Build(text, 1, {.bytes = text}).size(), 44u);
 }
 
+TEST(Entry, TellsKeysApartByEveryByte) {
+  for (size_t size = 0; size <= 40; ++size) {
+    const std::string key(size, 'k');
+    const std::vector<uint8_t> block = Build(key, kNoExpiry, {.bytes = "k"});
+    EXPECT_TRUE(KeyEquals(block.data(), key)) << size;
+    EXPECT_FALSE(KeyEquals(block.data(), key + 'k')) << size;
+    for (size_t at = 0; at < size; ++at)
+      EXPECT_FALSE(KeyEquals(block.data(), std::string(key).replace(at, 1, "x"))) << at << " of " << size;
+  }
+}
+
 TEST(Entry, ReadsBackWhatWasWritten) {
   for (const size_t key_size : {0, 1, 127, 128, 500}) {
     for (const size_t value_size : {0, 1, 44, 45, 127, 128, 400}) {

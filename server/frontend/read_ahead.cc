@@ -1,0 +1,63 @@
+#include "server/frontend/read_ahead.h"
+
+#include <algorithm>
+
+#include "server/frontend/connection.h"
+#include "server/frontend/prefetch.h"
+#include "server/net/io_threads.h"
+#include "server/records/stats.h"
+
+namespace tessera {
+namespace {
+
+// What was fetched for more clients would leave the processor's first cache before it is used.
+constexpr size_t kInARowMax = 8, kInARowBytes = 4 << 10;
+// Of a socket that a thread reads: there may be hundreds in a turn.
+constexpr size_t kBytesOnThread = 16 << 10;
+
+}  // namespace
+
+ReadAhead::ReadAhead(EventLoop& loop, Services& services)
+    : loop_(loop), services_(services), buffer_(kInARowBytes + kBytesPerRead) {
+  loop.BeforeHearing([this](EventLoop::Several ready) {
+    readers_.clear();
+    return services_.io_threads.Help(ready.size()) ? ReadOnThreads(ready) : ReadInARow(ready);
+  });
+}
+
+void ReadAhead::ReleaseSpare() {
+  for (const auto& room : rooms_) room->ReleaseSpare();
+}
+
+bool ReadAhead::Begin(EventLoop::SocketWatcher* watcher, std::span<char> buffer) {
+  if (rooms_.size() == readers_.size()) rooms_.push_back(std::make_unique<ReadingRoom>());
+  auto* const connection = static_cast<Connection*>(watcher);
+  if (connection == nullptr || !connection->BeginReadAhead(*rooms_[readers_.size()], buffer)) return false;
+  readers_.push_back(connection);
+  return true;
+}
+
+size_t ReadAhead::ReadInARow(EventLoop::Several ready) {
+  size_t count = 0;
+  for (size_t used = 0; count < std::min(ready.size(), kInARowMax) && used <= kInARowBytes; ++count) {
+    if (!Begin(ready[count], std::span(buffer_).subspan(used, kBytesPerRead))) continue;
+    readers_.back()->ReadAhead();
+    used += static_cast<size_t>(std::max<ssize_t>(rooms_[readers_.size() - 1]->got, 0));
+  }
+  for (const auto step : {PrefetchBuckets, PrefetchEntries})
+    for (size_t i = 0; i < readers_.size(); ++i)
+      if (rooms_[i]->parsed) step(services_.keyspace, readers_[i]->session().db, *rooms_[i]);
+  return count;
+}
+
+size_t ReadAhead::ReadOnThreads(EventLoop::Several ready) {
+  buffer_.resize(std::max(buffer_.size(), ready.size() * kBytesOnThread));
+  for (EventLoop::SocketWatcher* const watcher : ready)
+    Begin(watcher, std::span(buffer_).subspan(readers_.size() * kBytesOnThread, kBytesOnThread));
+  services_.stats.io_threads_used_us = loop_.now().mono_us;
+  services_.stats.io_threaded_reads +=
+      services_.io_threads.ForEach(readers_.size(), [this](size_t i) { readers_[i]->ReadAhead(); });
+  return ready.size();
+}
+
+}  // namespace tessera
