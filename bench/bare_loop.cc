@@ -14,6 +14,8 @@
 #include <utility>
 #include <vector>
 
+#include "server/net/socket_calls.h"
+
 namespace {
 
 constexpr std::string_view kReply = "+OK\r\n";
@@ -34,18 +36,18 @@ void Watch(int epoll_set, int fd) {
   std::array<epoll_event, 256> ready{};
   std::vector<std::pair<int, size_t>> owed;
   for (;; owed.clear()) {
-    const int count = epoll_wait(epoll_set, ready.data(), ready.size(), 100);
+    const int count = tessera::WaitForEvents(epoll_set, ready.data(), ready.size(), -1);
     for (int i = 0; i < count; ++i) {
       const int fd = ready[i].data.fd;
       if (fd == listener) {
         Watch(epoll_set, accept(listener, nullptr, nullptr));
-      } else if (const ssize_t got = recv(fd, input.data(), input.size(), 0); got > 0) {
+      } else if (const ssize_t got = tessera::ReceiveBytes(fd, input.data(), input.size()); got > 0) {
         owed.emplace_back(fd, std::count(input.begin(), input.begin() + got, '*'));
       } else {
         close(fd);
       }
     }
-    for (const auto& [fd, requests] : owed) send(fd, replies.data(), requests * kReply.size(), MSG_NOSIGNAL);
+    for (const auto& [fd, requests] : owed) tessera::SendBytes(fd, replies.data(), requests * kReply.size());
   }
 }
 
