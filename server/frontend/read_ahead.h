@@ -1,6 +1,6 @@
 // Reads and parses the sockets of several clients before the first of them is heard. I/O threads share that work when
-// many are ready. Otherwise the loop reads a few in a row: their keys come from main memory together, so
-// that clients without a pipeline gain what a pipeline does. Belongs to the frontend; loop thread.
+// many are ready. Otherwise the loop reads a few in a row: their keys come from main memory together, so that clients
+// without a pipeline gain what a pipeline does. Belongs to the frontend; loop thread.
 #pragma once
 
 #include <cstddef>

@@ -250,8 +250,8 @@ void History::Promoted(int node, const Claims& was, const Claims& is, How how) {
             *w,
             "restarted before it was synchronised, a replica may stand with what its disk holds (validity factor 0)");
       else if (s.synced_with != was.followed &&
-               (w->node == world_.IndexOf(was.followed) ||
-                (!s.synced && before_[static_cast<size_t>(w->node)].id == was.followed)))
+               (w->node == world_.IndexOf(was.followed) || ((!s.synced || s.log.size() < s.backlog_end) &&
+                                                            before_[static_cast<size_t>(w->node)].id == was.followed)))
         Excuse(*w,
                "its primary died before this replica of the shard had reached it (data within the validity factor)");
       else

@@ -185,7 +185,7 @@ bool World::Synchronise(int node, int source) {
   Count("partial resyncs");
   s.sync_at = -1;
   s.link_up = s.synced = true;
-  s.synced_with = s.primary;
+  s.backlog_end = p.log.size();
   s.last_io_ms = LocalTime(node);
   return true;
 }
@@ -200,6 +200,7 @@ void World::ApplyStream(int node, const Server& source) {
     Apply(s, s.log.back());
     s.last_io_ms = LocalTime(node);
   }
+  if (s.log.size() >= s.backlog_end) s.synced_with = s.primary;
   if (now() < s.next_heartbeat_ms) return;
   s.next_heartbeat_ms = now() + config_.options.repl_ping_replica_period_ms;
   s.last_io_ms = LocalTime(node);

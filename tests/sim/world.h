@@ -131,6 +131,7 @@ struct Server {
   bool synced = false;         // what it holds came from the primary it follows, or from one of its shard before
   bool back_unsynced = false;  // ... and a process that died before that does not know that it did not
   NodeId synced_with;          // the last primary that it was in step with
+  size_t backlog_end = 0;      // of the log: after a partial resync it is in step from there on
   enum class Sync { kNone, kReceiving, kLoading };
   Sync sync = Sync::kNone;
   std::vector<LogEntry> image;
