@@ -215,6 +215,7 @@ struct NodeView {
   // When the last ping that it answered had left: before that plus the node timeout it cannot take us for failing.
   Millis answered_ms = 0;
   Millis hung_up_ms = 0;     // when it ended its link to us; 0 = has answered since
+  bool gone = false;         // our link to it was ended or refused; no word and no new link since
   Millis introduced_ms = 0;  // when it was last told of this node for lack of a call
   Millis lost_since_ms = 0;  // without a link of ours; 0 = connected
   Millis claim_ms = 0;       // when it was last said to be elsewhere, see `claim`

@@ -375,6 +375,7 @@ struct Core::Impl {
   void RemoveFailureReport(NodeView* node, const NodeId& reporter);
   int CountFailureReports(NodeView* node);
   int Majority() const;  // of the primaries that serve slots, as known right now
+  bool HasGrace(const NodeView& node) const;
   void BecomeFailedIfMajorityAgrees(NodeView* node);
   void TellSuspicion(const NodeView& suspect);
   void DeclareFailed(const NodeView& node);

@@ -4,7 +4,8 @@
 // Who waits for a node's answer longer than usual says so in its gossip, and whoever hears it asks that node as well.
 // So all begin to wait soon after it fell silent, although each asks it rarely while it is well.
 //
-// Reports of PFAIL come from primaries, by gossip, and stay valid for twice the node timeout.
+// Reports of PFAIL come from primaries, by gossip, and stay valid for twice the node timeout. A node whose sockets were
+// closed has died, and a majority makes it FAIL at once. One that is only silent may be slow, and gets a short grace.
 //
 // A primary serves only while it holds a lease: a majority of the primaries answered pings that left less than a node
 // timeout ago. Each of them heard from us then, so none can suspect us before the lease ends, and no majority for our
@@ -38,6 +39,9 @@ constexpr Millis kHearAfterMinorityMs = 500;
 // See KeepLease.
 constexpr int kLeaseRenewalsMin = 2, kLeaseRenewalsMax = 4;
 constexpr int kAskedAtFullPace = 8;
+// The grace is this part of the node timeout, but not longer than the second figure.
+constexpr int kGrace = 2;
+constexpr Millis kGraceMsMax = 500;
 // An answer that takes longer than this part of the node timeout is late.
 constexpr int kLate = 16;
 
@@ -145,7 +149,8 @@ void Core::Impl::CheckNode(NodeView* node) {
   }
   if (!node->ping_sent_ms) return;
   // Any traffic is a sign of life: pongs may queue behind other data.
-  if (std::min(ping_delay, data_delay) <= timeout || node->is(kPfail | kFail)) return;
+  if (std::min(ping_delay, data_delay) <= timeout || Failed(*node)) return;
+  if (Suspected(*node)) return BecomeFailedIfMajorityAgrees(node);  // its grace may be over
   node->flags |= kPfail;
   state_check_wanted = true;
   Say(Severity::kVerbose, "Node {} has not answered for {} ms: possibly failing; waiting for other primaries' reports",
@@ -199,8 +204,14 @@ int Core::Impl::Majority() const {
   return static_cast<int>(voters) / 2 + 1;
 }
 
+bool Core::Impl::HasGrace(const NodeView& node) const {
+  const Millis timeout = options.node_timeout_ms;
+  const Millis silence = now - std::max(node.ping_sent_ms, node.data_received_ms);
+  return !node.gone && silence <= timeout + std::min(timeout / kGrace, kGraceMsMax);
+}
+
 void Core::Impl::BecomeFailedIfMajorityAgrees(NodeView* node) {
-  if (!Suspected(*node) || Failed(*node)) return;
+  if (!Suspected(*node) || Failed(*node) || HasGrace(*node)) return;
   // Back from a minority: our suspicions and the reports of others are about the partition. When it heals they may add
   // up to a majority before the suspected get a word in, and the failover would lose what a healthy primary had
   // acknowledged.

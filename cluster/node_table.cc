@@ -356,6 +356,7 @@ void Core::Impl::OnLinkOpened(LinkId id) {
     CloseLinkById(old);
   }
   node->outbound_connected = true;
+  node->gone = false;
   node->knows_only_hostnames = false;  // it may run another version now
   // The first ping goes out at once. A pong still owed from the link before keeps its date, or a node that accepts
   // and never answers would look alive for ever.
@@ -371,10 +372,11 @@ void Core::Impl::OnLinkClosed(const LinkClosed& event) {
   auto it = links.find(event.link);
   if (it == links.end()) return;
   if (event.over_buffer_limit) ++links_over_buffer_limit;
-  // Nobody may be there any more: the time counts from now. (Or nobody ever was, when it was refused.)
-  if (NodeView* node = it->second.node;
-      node && !it->second.inbound && !it->second.probe && !it->second.successor_of && !node->ping_sent_ms)
-    node->ping_sent_ms = now;
+  if (NodeView* node = it->second.node; node && !it->second.inbound && !it->second.probe && !it->second.successor_of) {
+    // Nobody may be there any more: the time counts from now. (Or nobody ever was, when it was refused.)
+    if (!node->ping_sent_ms) node->ping_sent_ms = now;
+    if (!event.over_buffer_limit) node->gone = true;
+  }
   DetachLink(event.link);
 }
 

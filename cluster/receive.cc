@@ -80,6 +80,7 @@ void Core::Impl::LearnHeader(Received& r) {
   if (h.extensions) sender->flags |= kExtensionsSupported;
   sender->abilities = h.abilities;
   sender->data_received_ms = now;
+  sender->gone = false;
   if (h.current_epoch > current_epoch) current_epoch = h.current_epoch;
   // A replica speaks with its primary's.
   if (h.primary.empty() && h.config_epoch > sender->config_epoch) {

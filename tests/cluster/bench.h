@@ -233,7 +233,8 @@ class Bench {
   Millis wall_ahead_ms = 0;
   Millis node_timeout_ms = 0;
   std::unique_ptr<Core> core;
-  std::set<char> dead;  // neither dialled nor answering
+  std::set<char> dead;    // neither dialled nor answering
+  std::set<char> paused;  // dialled, but not answering
   std::map<char, ReplicationOffset> offsets;
   std::map<LinkId, NodeId> outbound;
   std::set<LinkId> inbound;
@@ -246,6 +247,7 @@ class Bench {
   void Answer(const Send& send, Effects& more) {
     auto to = outbound.find(send.link);
     if (to == outbound.end() || dead.contains(NameOf(to->second)) || !core->Find(to->second.view())) return;
+    if (paused.contains(NameOf(to->second))) return;
     auto decoded = Decode(send.bytes);
     const Message* m = std::get_if<Message>(&decoded);
     if (!m || (m->header.type != MessageType::kPing && m->header.type != MessageType::kMeet)) return;

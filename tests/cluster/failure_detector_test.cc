@@ -114,6 +114,32 @@ TEST(FailureDetector, DeclaresFailureWhenAMajorityOfPrimariesAgrees) {
   EXPECT_EQ(std::get<FailBody>(fails[0].message.body).node, Id('b'));
 }
 
+// Runs until b is suspected here, and reported by c.
+void SuspectWithAMajority(Bench& b) {
+  for (int i = 0; i < 50 && !b.View('b').is(kPfail); ++i) b.Run(100);
+  ASSERT_TRUE(b.View('b').is(kPfail));
+  b.ReportFailing('b', "c");
+}
+
+TEST(FailureDetector, CondemnsANodeThatRefusesAtOnce) {
+  Bench b(SixNodes('a'));
+  b.Settle();
+  b.dead.insert('b');
+  SuspectWithAMajority(b);
+  EXPECT_TRUE(b.View('b').is(kFail));
+}
+
+TEST(FailureDetector, GivesANodeThatIsOnlySilentHalfATimeoutMore) {
+  Bench b(SixNodes('a'));
+  b.Settle();
+  b.paused.insert('b');
+  SuspectWithAMajority(b);
+  b.Run(300);
+  EXPECT_FALSE(b.View('b').is(kFail));
+  b.Run(300);
+  EXPECT_TRUE(b.View('b').is(kFail));
+}
+
 TEST(FailureDetector, DoesNotCountReplicasReports) {
   Bench b(SixNodes('a'));
   b.Settle();
