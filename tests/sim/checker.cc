@@ -1,5 +1,7 @@
 #include "tests/sim/checker.h"
 
+#include <utility>
+
 #include "cluster/message.h"
 #include "fmt/core.h"
 #include "tests/sim/history.h"
@@ -72,6 +74,7 @@ void Checker::OnSend(int node, int peer, std::string_view bytes) {
   if (type != cluster::MessageType::kFailoverAuthAck) return;
 
   world_.Count("votes given");
+  if (IsSecondVoter(node)) with_second_voter_.insert(epoch);
   std::string candidate = peer >= 0 && world_.IsAlive(peer) ? world_.core(peer).self().str() : "?";
   auto [vote, first] = identity.votes.emplace(epoch, candidate);
   if (!first)
@@ -108,17 +111,19 @@ void Checker::AfterStep(int node) {
     world_.Count("config epochs raised without election");
   }
   p.config_epoch = me.config_epoch;
+  if (!primary) p.followed = me.primary;
 }
 
 void Checker::RoleChanged(int node, Process& p) {
   const Core& core = world_.core(node);
   p.cut_since_ms = -1;
+  p.took_over = p.primary && p.forced_role;
   if (!p.primary) return world_.Count("primaries demoted");
   if (p.forced_role) return;
   Epoch epoch = core.me().config_epoch;
   world_.Count("elections won");
   auto [winner, first] = winners_.emplace(epoch, p.id);
-  if (!first && winner->second != p.id)
+  if (!first && winner->second != p.id && !with_second_voter_.contains(epoch))
     world_.Violate(fmt::format("n{} wins epoch {} that {} has won", node, epoch, winner->second));
   int votes = 0;
   for (auto& [id, identity] : identities_) {
@@ -131,26 +136,36 @@ void Checker::RoleChanged(int node, Process& p) {
     world_.Violate(fmt::format("n{} wins epoch {} with {} votes of {}", node, epoch, votes, electorate));
 }
 
-bool Checker::IsCutOff(int node, int& electorate) const {
-  int heard = 0;
-  electorate = 0;
-  for (auto& [id, view] : world_.core(node).nodes()) {
-    if (!Votes(view)) continue;
-    ++electorate;
+bool Checker::IsSecondVoter(int node) {
+  const Process& p = process(node);
+  const int replaced = world_.IndexOf(p.followed);
+  return p.took_over && replaced >= 0 && Votes(world_.core(replaced).me());
+}
+
+std::vector<cluster::NodeId> Checker::Electorate(int node) const {
+  std::vector<cluster::NodeId> voters;
+  for (auto& [id, view] : world_.core(node).nodes())
+    if (Votes(view)) voters.push_back(id);
+  return voters;
+}
+
+bool Checker::IsCutOff(int node) const {
+  const std::vector<cluster::NodeId> electorate = Electorate(node);
+  size_t heard = 0;
+  for (const cluster::NodeId& id : electorate) {
     int other = world_.IndexOf(id);
     if (other == node || (other >= 0 && world_.Running(other) && !world_.network().Blocked(other, node) &&
                           !world_.network().Blocked(node, other)))
       ++heard;
   }
-  return heard < electorate / 2 + 1;
+  return heard < electorate.size() / 2 + 1;
 }
 
 void Checker::BeforePathsChange() {
   if (paths_changed_ms_ == world_.now()) return;
   paths_changed_ms_ = world_.now();
-  int electorate;
   for (int node = 0; node < world_.size(); ++node)
-    if (world_.Running(node) && !IsCutOff(node, electorate)) process(node).cut_since_ms = -1;
+    if (world_.Running(node) && !IsCutOff(node)) process(node).cut_since_ms = -1;
 }
 
 void Checker::AfterTick(int node) {
@@ -160,10 +175,10 @@ void Checker::AfterTick(int node) {
     p.cut_since_ms = -1;
     return;
   }
-  int electorate;
-  const bool cut = IsCutOff(node, electorate);
-  if (!cut || electorate != p.cluster_size) p.cut_since_ms = -1;
-  p.cluster_size = electorate;
+  const bool cut = IsCutOff(node);
+  // A new voter may have answered later than the one it replaces.
+  const bool same_voters = std::exchange(p.electorate, Electorate(node)) == Electorate(node);
+  if (!cut || !same_voters) p.cut_since_ms = -1;
   if (!cut) return;
   if (p.cut_since_ms < 0) p.cut_since_ms = world_.now();
   // Nothing can be answered that was asked later than this.

@@ -70,7 +70,7 @@ std::string World::Failover(int node, cluster::FailoverMode mode) {
   s.asked = mode;  // what follows may follow at once
   s.asked_at_ms = now();
   std::string error = Admin(node, [&](Core& c, Millis at, Effects& e) { return c.Failover(at, mode, e); });
-  if (!error.empty()) std::tie(s.asked, s.asked_at_ms) = before;
+  if (!error.empty() && error != kNotOnDiskYet) std::tie(s.asked, s.asked_at_ms) = before;
   checker_.ExpectForcedRole(node, false);
   if (error.empty()) {
     static constexpr const char* kNames[] = {"failovers asked for", "failovers asked for (FORCE)",

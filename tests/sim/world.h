@@ -215,8 +215,9 @@ class World : private Hosts {
     AfterStep(node);
     operator_acts_ = false;
     CarryOut(node, std::move(effects));
-    return error.empty() && servers_[node].disk.silenced ? "not on disk yet" : error;
+    return error.empty() && servers_[node].disk.silenced ? kNotOnDiskYet : error;
   }
+  static constexpr char kNotOnDiskYet[] = "not on disk yet";  // the order is obeyed all the same
   std::string Meet(int node, int other);
   // A MEET at `node`, and when that is answered, as the server does it, at once what the operator does next.
   void Join(int node, int member, std::function<void()> next);
