@@ -61,7 +61,6 @@ void RdbReader::ForgetConsumed() {
   if (buffer_.capacity() > kKeptCapacityBytes && buffer_.size() < kKeptCapacityBytes / 2) buffer_.shrink_to_fit();
   base_offset_ += position_;
   summed_ -= position_;
-  ahead_.Forget(position_);
   position_ = 0;
 }
 
@@ -110,9 +109,9 @@ RdbReader::Step RdbReader::Fail(uint64_t offset, std::string reason, std::string
   return Step::kFailed;
 }
 
-const RdbError& RdbReader::RefuseValue(std::string reason, std::string advice) {
-  Fail(record_.offset, fmt::format("key {}: {}", Shown(record_.entry.key), reason), std::move(advice));
-  return error_;
+RdbError RefusalOf(const RdbRecord& record, std::string_view reason, std::string advice) {
+  return {record.offset, fmt::format("key {}: {}", Shown(record.entry.key), reason),
+          advice.empty() ? std::string(kDamaged) : std::move(advice)};
 }
 
 RdbError RdbReader::CutShort() const {

@@ -13,17 +13,15 @@
 // `values` gets Begin…, parts and EndValue only, during calls of Next: its caller has seen the kSelectDb record before
 // and gets a kValuePart record when parts were handed out and more are to come, kValue after EndValue. A visitor that
 // cannot go on (out of memory, a member twice) remembers that; its caller asks it after each of these records and
-// stops, reader.RefuseValue(reason) words the error. Whatever the visitor built without EndValue is to be thrown away.
+// stops, RefusalOf(record, reason) words the error. Whatever the visitor built without EndValue is to be thrown away.
 #pragma once
 
 #include <cstdint>
-#include <optional>
 #include <string>
 #include <string_view>
 
 #include "persistence/module_data.h"
 #include "persistence/rdb_format.h"
-#include "persistence/rdb_keys_ahead.h"
 #include "persistence/rdb_value_reader.h"
 #include "persistence/rdb_value_skipper.h"
 #include "persistence/snapshot_visitor.h"
@@ -62,6 +60,9 @@ struct RdbError {
   std::string ToText() const;  // "at byte 17: reason; advice"
 };
 
+// Error text for a record whose value cannot be taken.
+RdbError RefusalOf(const RdbRecord& record, std::string_view reason, std::string advice = {});
+
 struct RdbReaderOptions {
   bool verify_checksum = true;             // rdbchecksum
   uint64_t string_bytes_max = 4ull << 30;  // longer strings are an error
@@ -79,10 +80,6 @@ class RdbReader {
 
   const RdbRecord& record() const { return record_; }
   const RdbError& error() const { return error_; }
-  // Of the strings that follow: the next key that was not told yet, if it is near (rdb_keys_ahead.h).
-  std::optional<std::string_view> KeyAhead() {
-    return state_ == State::kRecords ? ahead_.Next(buffer_, position_) : std::nullopt;
-  }
   int version() const { return version_; }  // 0 before the header was read
   // Bytes consumed: the start of the record that comes next, or the end of the image after kEnd.
   uint64_t offset() const { return base_offset_ + position_; }
@@ -90,9 +87,6 @@ class RdbReader {
   std::string_view Rest() const { return std::string_view(buffer_).substr(position_); }
   // Error text for input that stops here, for a caller that got kNeedMore at the end of a file.
   RdbError CutShort() const;
-  // Error text for the value of the last record, for a caller whose visitor could not take it. Nothing more can be
-  // read.
-  const RdbError& RefuseValue(std::string reason, std::string advice = {});
 
  private:
   enum class State { kHeader, kRecords, kValue, kPassedOver, kModuleAux, kKeyMetadata, kChecksum, kEnd, kFailed };
@@ -122,7 +116,6 @@ class RdbReader {
   size_t summed_ = 0;         // in buffer_: in crc_ up to here
   uint64_t base_offset_ = 0;  // of buffer_[0] in the input
   uint64_t crc_ = 0;
-  RdbKeysAhead ahead_;
   uint32_t database_ = 0;
   uint64_t entry_start_ = 0;    // where the attributes of the pending entry began
   bool entry_pending_ = false;  // expiry, idle or frequency was read, the type has to follow

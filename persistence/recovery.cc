@@ -175,10 +175,6 @@ Loaded DatasetLoader::NextOfRdb(SnapshotVisitor* values) {
   }
 }
 
-void DatasetLoader::RefuseValue(std::string reason, std::string advice) {
-  Fail(Status::Invalid(rdb_->RefuseValue(std::move(reason), std::move(advice)).ToText(), file().path));
-}
-
 DatasetLoader::Proof DatasetLoader::ProveCommand() {
   constexpr size_t kPieceBytes = 8 << 10;  // the next line is mostly that near
   const uint64_t end = commands_->command_end();

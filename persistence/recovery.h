@@ -68,11 +68,9 @@ class DatasetLoader {
   Loaded Next(SnapshotVisitor* values = nullptr);
   // Valid until the next call of Next.
   const RdbRecord& rdb_record() const { return rdb_->record(); }
-  RdbReader& rdb() { return *rdb_; }  // after kRdbRecord
+  const RdbReader& rdb() const { return *rdb_; }  // after kRdbRecord
   std::span<const std::string_view> argv() const { return argv_; }
   const std::string& note() const { return note_; }
-  // After kRdbRecord: the value cannot be taken (RdbReader::RefuseValue). error() says why.
-  void RefuseValue(std::string reason, std::string advice = {});
   // After kCommand: where its file says it.
   uint64_t command_offset() const { return commands_->command_begin(); }
   // After a kCommand that is not known: what the next checksum line says of it.

@@ -22,46 +22,29 @@ void ExpectNoMoreKeys(store::Keyspace& keyspace) {
   for (int db = 0; db < keyspace.database_count(); ++db) keyspace.db(db).Expect(0);
 }
 
-void FetchAhead(store::Keyspace& keyspace, persistence::RdbReader& reader) {
-  const store::Database& db = keyspace.db(static_cast<int>(reader.record().database));
-  while (const auto key = reader.KeyAhead()) db.PrefetchBucket(keyspace.Prepare(*key));
-}
-
-bool ApplyRdbEntry(store::Keyspace& keyspace, const persistence::RdbRecord& record, ValueBuilder& values,
-                   int64_t now_ms, bool drop_expired, PresentKeys present, bool* expired, std::string* error) {
+Error ApplyRdbEntry(store::Keyspace& keyspace, ImageRecord& record, int64_t now_ms, bool drop_expired,
+                    PresentKeys present, bool* expired) {
   *expired = false;
-  const bool is_string = record.kind == persistence::RdbRecord::Kind::kString;
-  BuiltValue value;
-  if (!is_string) value = values.Take();
-  if (!value.error.empty()) {
-    *error = std::move(value.error);
-    return false;
-  }
-  if (record.database >= static_cast<uint32_t>(keyspace.database_count())) {
-    *error = MissingDatabaseText(record.database, keyspace.database_count());
-    return false;
-  }
+  if (!record.error.empty()) return std::string(record.error);
+  if (record.database >= static_cast<uint32_t>(keyspace.database_count()))
+    return MissingDatabaseText(record.database, keyspace.database_count());
   if (drop_expired && record.entry.expiry_ms != persistence::kNoExpiry && record.entry.expiry_ms <= now_ms) {
     *expired = true;
-    if (value.object != nullptr) keyspace.Discard(std::move(value.object));
-    return true;
+    if (record.object != nullptr) keyspace.Discard(std::move(record.object));
+    return {};
   }
   store::Database& db = keyspace.db(static_cast<int>(record.database));
   const uint64_t keys_before = db.size();
   const store::Expiry expiry = record.entry.expiry_ms == persistence::kNoExpiry
                                    ? store::Expiry::None()
                                    : store::Expiry::AtMs(record.entry.expiry_ms);
-  if (is_string ? !db.SetString(record.entry.key, record.value, expiry) : !value.Store(db, record.entry.key, expiry)) {
-    *error = "out of memory";
-    return false;
-  }
-  if (present == PresentKeys::kRefuse && db.size() == keys_before) {
-    *error = "the key occurs twice";
-    return false;
-  }
-  if (record.entry.idle_seconds) db.SetIdleSeconds(record.entry.key, *record.entry.idle_seconds);
-  if (record.entry.frequency) db.SetFrequency(record.entry.key, *record.entry.frequency);
-  return true;
+  const bool stored = record.object == nullptr ? db.SetString(record.key, record.value, expiry)
+                                               : db.SetObject(record.key, std::move(record.object), expiry);
+  if (!stored) return "out of memory";
+  if (present == PresentKeys::kRefuse && db.size() == keys_before) return "the key occurs twice";
+  if (record.entry.idle_seconds) db.SetIdleSeconds(record.key, *record.entry.idle_seconds);
+  if (record.entry.frequency) db.SetFrequency(record.key, *record.entry.frequency);
+  return {};
 }
 
 DatasetApplier::DatasetApplier(persistence::FileSystem& files, persistence::RecoveryPlan plan,
@@ -75,9 +58,22 @@ DatasetApplier::DatasetApplier(persistence::FileSystem& files, persistence::Reco
       session_(0, SessionKind::kLoader),
       present_(present),
       expired_(expired),
-      values_(config, keyspace.object_seed()),
       pace_(config),
-      file_started_us_(MonotonicUs()) {}
+      file_started_us_(MonotonicUs()) {
+  BeginFile();
+}
+
+void DatasetApplier::BeginFile() {
+  bytes_before_image_ = loader_.loaded_bytes();
+  image_offset_ = 0;
+  const auto read = [this](ValueBuilder& values) -> const persistence::RdbReader* {
+    const persistence::Loaded loaded = loader_.Next(&values);
+    if (loaded == persistence::Loaded::kRdbRecord) return &loader_.rdb();
+    after_image_ = loaded;
+    return nullptr;
+  };
+  records_.emplace(config_, keyspace_, read, HasSecondProcessor());
+}
 
 void DatasetApplier::Dropped(const persistence::RdbRecord& record) {
   constexpr int64_t kBytesAround = 40;
@@ -90,18 +86,21 @@ void DatasetApplier::Dropped(const persistence::RdbRecord& record) {
   dropped_.clear();
 }
 
-bool DatasetApplier::ApplyRecord(const persistence::RdbRecord& record, int64_t now_ms) {
+bool DatasetApplier::ApplyRecord(ImageRecord& record, int64_t now_ms) {
   using Kind = persistence::RdbRecord::Kind;
+  const auto refuse = [&](std::string_view reason) {
+    const bool lacks_database = record.database >= static_cast<uint32_t>(keyspace_.database_count());
+    const std::string advice(lacks_database ? kRaiseDatabases : "");
+    error_ = persistence::Status::Invalid(persistence::RefusalOf(record, reason, advice).ToText(), file().path).text();
+    return false;
+  };
   switch (record.kind) {
     case Kind::kString:
     case Kind::kValue: {
-      const bool drop = expired_ == ExpiredKeys::kDrop && loader_.file().kind == persistence::RecoveryFile::Kind::kRdb;
+      const bool drop = expired_ == ExpiredKeys::kDrop && file().kind == persistence::RecoveryFile::Kind::kRdb;
       bool expired;
-      if (!ApplyRdbEntry(keyspace_, record, values_, now_ms, drop, present_, &expired, &error_)) {
-        if (record.database >= static_cast<uint32_t>(keyspace_.database_count())) advice_ = kRaiseDatabases;
-        return false;
-      }
-      FetchAhead(keyspace_, loader_.rdb());
+      if (const Error error = ApplyRdbEntry(keyspace_, record, now_ms, drop, present_, &expired))
+        return refuse(error.text());
       pace_.CountKey();
       if (expired) {
         Dropped(record);
@@ -120,25 +119,33 @@ bool DatasetApplier::ApplyRecord(const persistence::RdbRecord& record, int64_t n
       if (record.name == "repl-offset") replication_offset_ = protocol::ParseInt64(record.value).value_or(0);
       return true;
     case Kind::kFunction:
-      log::Notice("{}: a function library is kept; it cannot be called here", loader_.file().path);
+      log::Notice("{}: a function library is kept; it cannot be called here", file().path);
       keyspace_.AddFunctionLibrary(record.value);
       return true;
     case Kind::kModuleAux:
-      log::Warning("{}: data of the module {} is skipped", loader_.file().path, record.name);
+      log::Warning("{}: data of the module {} is skipped", file().path, record.name);
       return true;
     case Kind::kNoValue:
-      log::Warning("{}: a key without a value is skipped", loader_.file().path);
+      log::Warning("{}: a key without a value is skipped", file().path);
       return true;
     case Kind::kValuePart:
-      error_ = values_.error();
-      return error_.empty();
+      return record.error.empty() || refuse(record.error);
     case Kind::kResizeDb:
-      ExpectKeys(keyspace_, record, loader_.file().bytes);
+      ExpectKeys(keyspace_, record, file().bytes);
       return true;
     case Kind::kSelectDb:
       return true;
   }
   return true;
+}
+
+bool DatasetApplier::ApplyRecords(int64_t now_ms) {
+  while (ImageRecord* const record = records_->Next()) {
+    if (!ApplyRecord(*record, now_ms)) return false;
+    image_offset_ = record->end;
+    if (pace_.IsOver(image_offset_)) return false;
+  }
+  return records_->ended();
 }
 
 bool DatasetApplier::ApplyCommand(int64_t now_ms) {
@@ -212,15 +219,14 @@ void DatasetApplier::TellProgress() {
 
 bool DatasetApplier::Step(int64_t now_ms) {
   keyspace_.SetNow(now_ms);
-  pace_.Begin(loader_.offset());
-  while (!pace_.IsOver(loader_.offset())) {
-    switch (loader_.Next(&values_)) {
-      case persistence::Loaded::kRdbRecord:
-        if (!ApplyRecord(loader_.rdb_record(), now_ms)) {
-          loader_.RefuseValue(std::move(error_), std::move(advice_));
-          error_ = loader_.error().text();
-          return false;
-        }
+  const auto offset = [this] { return records_ ? image_offset_ : loader_.offset(); };
+  pace_.Begin(offset());
+  while (!pace_.IsOver(offset())) {
+    if (records_ && !ApplyRecords(now_ms)) break;
+    const bool image_ended = records_.has_value();
+    records_.reset();
+    switch (image_ended ? after_image_ : loader_.Next()) {
+      case persistence::Loaded::kRdbRecord:  // these have all come by records_
         break;
       case persistence::Loaded::kCommand:
         if (!ApplyCommand(now_ms)) return false;
@@ -231,6 +237,7 @@ bool DatasetApplier::Step(int64_t now_ms) {
         break;
       case persistence::Loaded::kFileDone:
         EndOfFile();
+        BeginFile();
         break;
       case persistence::Loaded::kDone:
         if (failed_commands_ > 1) log::Warning("{} commands failed while loading", failed_commands_);
@@ -242,7 +249,7 @@ bool DatasetApplier::Step(int64_t now_ms) {
     }
   }
   TellProgress();
-  return true;
+  return error_.empty();
 }
 
 }  // namespace tessera

@@ -1,15 +1,16 @@
 // Applies what a data directory holds to the keyspace, in slices, so that the loop can answer LOADING meanwhile.
 #pragma once
 
-#include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "persistence/recovery.h"
+#include "server/base/error.h"
 #include "server/clients/session.h"
+#include "server/durability/image_records.h"
 #include "server/durability/key_pace.h"
-#include "server/values/value_builder.h"
 
 namespace tessera {
 
@@ -39,7 +40,7 @@ class DatasetApplier {
   int64_t resting_us() const { return pace_.resting_us(); }
   const std::string& error() const { return error_; }
   uint64_t total_bytes() const { return loader_.plan().bytes; }
-  uint64_t loaded_bytes() const { return loader_.loaded_bytes(); }
+  uint64_t loaded_bytes() const { return records_ ? bytes_before_image_ + image_offset_ : loader_.loaded_bytes(); }
   uint64_t keys_loaded() const { return keys_loaded_; }
   uint64_t keys_expired() const { return keys_expired_; }
   // The expired keys by database, if the history goes on and its replicas have to hear of them.
@@ -52,7 +53,11 @@ class DatasetApplier {
   uint64_t saved_memory() const { return saved_memory_; }  // what the data took where the RDB file was written
 
  private:
-  bool ApplyRecord(const persistence::RdbRecord& record, int64_t now_ms);
+  void BeginFile();
+  // False when the slice is over before the records are, or when one failed.
+  bool ApplyRecords(int64_t now_ms);
+  bool ApplyRecord(ImageRecord& record, int64_t now_ms);
+  const persistence::RecoveryFile& file() const { return loader_.plan().files[files_done_]; }
   bool ApplyCommand(int64_t now_ms);
   void TellProgress();
   void EndOfFile();
@@ -65,9 +70,8 @@ class DatasetApplier {
   Session session_;  // executes the AOF's commands
   const PresentKeys present_;
   const ExpiredKeys expired_;
-  ValueBuilder values_;
   LoadPace pace_;
-  std::string error_, advice_;
+  std::string error_;
   std::string replication_id_;
   int64_t replication_offset_ = 0;
   int stream_database_ = 0;
@@ -78,6 +82,9 @@ class DatasetApplier {
   size_t files_done_ = 0;
   int64_t file_started_us_;
   int progress_shown_ = 0;  // tenths
+  uint64_t bytes_before_image_ = 0, image_offset_ = 0;
+  persistence::Loaded after_image_ = persistence::Loaded::kDone;
+  std::optional<ImageRecords> records_;  // of the image that a file may begin with; they have the loader meanwhile
 };
 
 // The log's lines about an RDB image, in Redis's words.
@@ -88,13 +95,10 @@ void TellOfLoadedKeys(uint64_t loaded, uint64_t expired);
 void ExpectKeys(store::Keyspace& keyspace, const persistence::RdbRecord& record, uint64_t file_bytes);
 // After the image: what was too much room is given back.
 void ExpectNoMoreKeys(store::Keyspace& keyspace);
-// Has the processor fetch where the next keys will go. Each would have to wait for main memory otherwise.
-void FetchAhead(store::Keyspace& keyspace, persistence::RdbReader& reader);
 
-// Puts one entry of an RDB image into the keyspace: a string from the record itself (kString), anything else from what
-// the reader told `values` (kValue). False: out of memory, an unusable database number, value or key (`error`). Entries
-// past their expiry are dropped when `drop_expired`; `expired` tells.
-bool ApplyRdbEntry(store::Keyspace& keyspace, const persistence::RdbRecord& record, ValueBuilder& values,
-                   int64_t now_ms, bool drop_expired, PresentKeys present, bool* expired, std::string* error);
+// Puts a kString or kValue into the keyspace. Returns why it cannot: out of memory, an unusable database number, value
+// or key. An entry past its expiry is dropped when `drop_expired`; `expired` tells.
+Error ApplyRdbEntry(store::Keyspace& keyspace, ImageRecord& record, int64_t now_ms, bool drop_expired,
+                    PresentKeys present, bool* expired);
 
 }  // namespace tessera

@@ -67,6 +67,17 @@ size_t AllocatedBytes() {
   return info.uordblks + info.hblkhd;
 }
 
+unsigned ArenaOfThisThread() {
+  unsigned arena = 0;
+  size_t length = sizeof arena;
+  if (mallctl != nullptr) mallctl("thread.arena", &arena, &length, nullptr, 0);
+  return arena;
+}
+
+void AllocateFromArena(unsigned arena) {
+  if (mallctl != nullptr) mallctl("thread.arena", nullptr, nullptr, &arena, sizeof arena);
+}
+
 ThreadAllocations AllocationsOfThisThread() {
   ThreadAllocations of_thread;
   if (mallctl == nullptr) return of_thread;

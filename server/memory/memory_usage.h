@@ -26,6 +26,10 @@ struct ThreadAllocations {
   const uint64_t* freed = nullptr;
 };
 ThreadAllocations AllocationsOfThisThread();
+// jemalloc gives each thread an arena, and what is freed goes back to the arena it came from. Other allocators ignore
+// these two.
+unsigned ArenaOfThisThread();
+void AllocateFromArena(unsigned arena);
 // "jemalloc", "mimalloc" or "libc".
 std::string_view AllocatorName();
 // Memory of the machine in bytes; 0 when unknown.

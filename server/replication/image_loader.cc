@@ -13,50 +13,71 @@ namespace {
 
 constexpr size_t kChunkBytes = 256 << 10;
 
+uint64_t SizeOf(persistence::File& file) {
+  const auto bytes = file.Size();
+  return bytes.ok() ? *bytes : 0;
+}
+
 }  // namespace
 
 ImageLoader::ImageLoader(config::Options& options, store::Keyspace& keyspace, persistence::File& image, int64_t now_s)
-    : options_(options),
-      keyspace_(keyspace),
-      image_(image),
+    : keyspace_(keyspace),
+      image_bytes_(SizeOf(image)),
       start_s_(now_s),
+      pace_(options.config()),
+      image_(image),
       reader_({.verify_checksum = options.config().rdbchecksum && !options.debug.skip_checksums}),
-      values_(options.config(), keyspace.object_seed()),
-      pace_(options.config()) {}
+      records_(
+          options.config(), keyspace, [this](ValueBuilder& values) { return Read(values); }, HasSecondProcessor()) {}
 
-bool ImageLoader::Fail(std::string why) {
-  error_ = std::move(why);
-  return false;
-}
-
-bool ImageLoader::Step(int64_t now_ms) {
-  pace_.Begin(reader_.offset());
-  while (!pace_.IsOver(reader_.offset())) {
-    switch (reader_.Next(&values_)) {
+const persistence::RdbReader* ImageLoader::Read(ValueBuilder& values) {
+  const auto fail = [this](std::string why) {
+    read_error_ = std::move(why);
+    return nullptr;
+  };
+  while (true) {
+    switch (reader_.Next(&values)) {
       case persistence::RdbRead::kRecord:
-        if (!Apply(reader_.record(), now_ms)) return false;
-        continue;
+        return &reader_;
       case persistence::RdbRead::kNeedMore: {
         chunk_.resize(kChunkBytes);
         const auto count = image_.ReadAt(read_, chunk_);
-        if (!count.ok()) return Fail(count.status().text());
-        if (*count == 0) return Fail(reader_.CutShort().ToText());
+        if (!count.ok()) return fail(count.status().text());
+        if (*count == 0) return fail(reader_.CutShort().ToText());
         reader_.Feed(std::string_view(chunk_).substr(0, *count));
         read_ += *count;
         continue;
       }
       case persistence::RdbRead::kError:
-        return Fail(reader_.error().ToText());
+        return fail(reader_.error().ToText());
       case persistence::RdbRead::kEnd:
-        ExpectNoMoreKeys(keyspace_);
-        TellOfLoadedKeys(keys_loaded_, 0);
-        return false;
+        return nullptr;
     }
   }
-  return true;
 }
 
-bool ImageLoader::Apply(const persistence::RdbRecord& record, int64_t now_ms) {
+bool ImageLoader::Refuse(const ImageRecord& record, std::string_view why) {
+  error_ = persistence::RefusalOf(record, why).ToText();
+  return false;
+}
+
+bool ImageLoader::Step(int64_t now_ms) {
+  pace_.Begin(offset_);
+  while (!pace_.IsOver(offset_)) {
+    ImageRecord* const record = records_.Next();
+    if (record == nullptr) break;
+    if (!Apply(*record, now_ms)) return false;
+    offset_ = record->end;
+  }
+  if (!records_.ended() || resting()) return true;
+  error_ = read_error_;
+  if (!error_.empty()) return false;
+  ExpectNoMoreKeys(keyspace_);
+  TellOfLoadedKeys(keys_loaded_, 0);
+  return false;
+}
+
+bool ImageLoader::Apply(ImageRecord& record, int64_t now_ms) {
   using Kind = persistence::RdbRecord::Kind;
   switch (record.kind) {
     case Kind::kAux: {
@@ -67,24 +88,22 @@ bool ImageLoader::Apply(const persistence::RdbRecord& record, int64_t now_ms) {
       return true;
     }
     case Kind::kValuePart:
-      return values_.error().empty() || Fail(reader_.RefuseValue(values_.error()).ToText());
+      return record.error.empty() || Refuse(record, record.error);
     case Kind::kFunction:
       keyspace_.AddFunctionLibrary(record.value);
       return true;
     case Kind::kString:
     case Kind::kValue: {
       bool expired;
-      std::string error;
       // Replicas keep expired keys until the primary says otherwise.
-      if (!ApplyRdbEntry(keyspace_, record, values_, now_ms, false, PresentKeys::kRefuse, &expired, &error))
-        return Fail(reader_.RefuseValue(std::move(error)).ToText());
-      FetchAhead(keyspace_, reader_);
+      if (const Error error = ApplyRdbEntry(keyspace_, record, now_ms, false, PresentKeys::kRefuse, &expired))
+        return Refuse(record, error.text());
       ++keys_loaded_;
       pace_.CountKey();
       return true;
     }
     case Kind::kResizeDb:
-      if (const auto bytes = image_.Size(); bytes.ok()) ExpectKeys(keyspace_, record, *bytes);
+      ExpectKeys(keyspace_, record, image_bytes_);
       return true;
     case Kind::kSelectDb:
     case Kind::kNoValue:

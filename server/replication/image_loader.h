@@ -4,11 +4,12 @@
 
 #include <cstdint>
 #include <string>
+#include <string_view>
 
 #include "persistence/file_system.h"
 #include "persistence/rdb_reader.h"
+#include "server/durability/image_records.h"
 #include "server/durability/key_pace.h"
-#include "server/values/value_builder.h"
 
 namespace tessera {
 
@@ -30,25 +31,29 @@ class ImageLoader {
 
   int stream_database() const { return stream_database_; }  // in which the stream behind the image goes on
   uint64_t keys_loaded() const { return keys_loaded_; }
-  uint64_t bytes_loaded() const { return reader_.offset(); }
+  uint64_t bytes_loaded() const { return offset_; }
   uint64_t saved_memory() const { return saved_memory_; }  // what the data took at the primary
   int64_t start_s() const { return start_s_; }             // unix
 
  private:
-  bool Apply(const persistence::RdbRecord& record, int64_t now_ms);
-  bool Fail(std::string why);
+  const persistence::RdbReader* Read(ValueBuilder& values);
+  bool Apply(ImageRecord& record, int64_t now_ms);
+  bool Refuse(const ImageRecord& record, std::string_view why);
 
-  config::Options& options_;
   store::Keyspace& keyspace_;
-  persistence::File& image_;
+  const uint64_t image_bytes_;
   const int64_t start_s_;
-  persistence::RdbReader reader_;
-  ValueBuilder values_;
   LoadPace pace_;
-  std::string chunk_, error_;
-  uint64_t read_ = 0;  // of the image
-  uint64_t keys_loaded_ = 0, saved_memory_ = 0;
+  std::string error_;
+  uint64_t offset_ = 0, keys_loaded_ = 0, saved_memory_ = 0;
   int stream_database_ = 0;
+
+  // What Read works with, on the thread of the records if they have one.
+  persistence::File& image_;
+  persistence::RdbReader reader_;
+  std::string chunk_, read_error_;
+  uint64_t read_ = 0;  // of the image
+  ImageRecords records_;
 };
 
 }  // namespace tessera

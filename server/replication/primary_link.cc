@@ -428,12 +428,13 @@ void PrimaryLink::ReplaceDataset() {
 
 bool PrimaryLink::LoadSlice() {
   if (loader_->Step(loop_.now().unix_ms)) return !loader_->resting();
-  const std::unique_ptr<ImageLoader> loader = std::move(loader_);
-  if (!loader->error().empty()) {
+  std::unique_ptr<ImageLoader> loader = std::move(loader_);
+  if (const std::string error = loader->error(); !error.empty()) {
+    loader.reset();  // it may still be reading the image
     services_.keyspace.FlushAll();
     state_ = State::kWaiting;
     Drop(fmt::format("Failed trying to load the MASTER synchronization DB from {}: {}. The dataset is empty now",
-                     image_->in_memory() ? "socket" : "disk", loader->error()),
+                     image_->in_memory() ? "socket" : "disk", error),
          TryAgain::kLater);
     return false;
   }

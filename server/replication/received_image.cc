@@ -109,7 +109,7 @@ bool ReceivedImage::CheckRecord() {
   };
   if (record.kind == Kind::kValue) {
     if (std::string why = missing(record.database); !why.empty())
-      return Refuse(reader_.RefuseValue(std::move(why), std::string(kRaiseDatabases)));
+      return Refuse(persistence::RefusalOf(reader_.record(), why, std::string(kRaiseDatabases)));
   } else if (record.kind == Kind::kAux && record.name == "repl-stream-db") {
     // In which the stream behind the image goes on.
     if (std::string why = missing(protocol::ParseInt64(record.value).value_or(0)); !why.empty())

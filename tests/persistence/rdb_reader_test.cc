@@ -124,40 +124,6 @@ TEST(RdbReader, ReadsTheSameInPiecesOfEverySize) {
   }
 }
 
-TEST(RdbReader, TellsOfEachKeyBeforeItComes) {
-  constexpr int kKeys = 500;
-  std::string file;
-  RdbWriter writer(&file, {});
-  writer.Header({.created_s = 1});
-  writer.Database(0, kKeys, 0);
-  for (int i = 0; i < kKeys; ++i)  // texts and numbers, with an expiry and without
-    writer.String({.key = (i % 3 == 0 ? "" : "key:") + std::to_string(i), .expiry_ms = i % 2 == 0 ? kNoExpiry : 5},
-                  "value");
-  writer.End();
-  for (const size_t piece : {size_t{7}, size_t{1000}, file.size()}) {
-    RdbReader reader;
-    std::vector<std::string> read, told;
-    size_t fed = 0, before = 0;
-    for (RdbRead next; (next = reader.Next()) != RdbRead::kEnd;) {
-      ASSERT_NE(next, RdbRead::kError) << reader.error().ToText();
-      if (next == RdbRead::kNeedMore) {
-        reader.Feed(std::string_view(file).substr(fed, piece));
-        fed += piece;
-        continue;
-      }
-      if (reader.record().kind != RdbRecord::Kind::kString) continue;
-      read.emplace_back(reader.record().entry.key);
-      before += std::find(told.begin(), told.end(), read.back()) != told.end();
-      while (const auto key = reader.KeyAhead()) told.emplace_back(*key);
-    }
-    EXPECT_EQ(read.size(), size_t{kKeys});
-    for (const std::string& key : told) EXPECT_NE(std::find(read.begin(), read.end(), key), read.end()) << key;
-    if (piece == file.size()) {
-      EXPECT_EQ(before, size_t{kKeys - 1});  // the first is read before anybody asks
-    }
-  }
-}
-
 TEST(RdbReader, YieldsAPrefixOfAFileCutAnywhere) {
   std::string file = SampleFile();
   RdbReading whole = ReadRecords(file);
@@ -260,7 +226,7 @@ TEST(RdbReader, RefusesImpossibleLengthsWithoutWaitingForThem) {
 TEST(RdbReader, SkipsModuleDataAndHandsOutFunctions) {
   RdbReading reading =
       ReadRecords(RdbFile(Bytes("f7 81 00 00 00 00 00 00 00 05 02 02 01 07 02 40 80 03 01 02 03 04"
-                             "04 01 02 03 04 05 06 07 08 05 02 68 69 00 f5 03 61 62 63 fe 00 00 01 6b 01 76")),
+                                "04 01 02 03 04 05 06 07 08 05 02 68 69 00 f5 03 61 62 63 fe 00 00 01 6b 01 76")),
                   1);
   ASSERT_EQ(reading.end, RdbRead::kEnd) << reading.error.ToText();
   EXPECT_EQ(reading.lines, (std::vector<std::string>{"module", "function abc", "db 0", "0:k=v"}));

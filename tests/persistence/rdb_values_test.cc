@@ -193,7 +193,7 @@ TEST(RdbValues, ErrorsNameTheKeyAndTheValueCanBeRefused) {
   reader.Feed(image);
   while (reader.Next(&values) == RdbRead::kRecord && reader.record().kind != RdbRecord::Kind::kValue) {
   }
-  EXPECT_EQ(reader.RefuseValue("out of memory").reason, "key \"list\": out of memory");
+  EXPECT_EQ(RefusalOf(reader.record(), "out of memory").reason, "key \"list\": out of memory");
   EXPECT_EQ(reader.Next(&values), RdbRead::kError);
 
   ValuesReading cut = ReadValues(image.substr(0, image.size() - 500));

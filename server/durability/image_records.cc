@@ -1,0 +1,144 @@
+#include "server/durability/image_records.h"
+
+#include <sched.h>
+
+#include <algorithm>
+#include <chrono>
+#include <system_error>
+#include <utility>
+
+#include "server/memory/memory_usage.h"
+
+namespace tessera {
+namespace {
+
+// What is fetched for more keys would leave the processor's first cache before it is used.
+constexpr size_t kBatchRecords = 128;
+constexpr size_t kBatchBytes = 16 << 10;
+// The thread rests when it is this far ahead, until half of that is taken. So it is woken rarely.
+constexpr size_t kAheadBytes = 1 << 20;
+// A thread is no gain for a smaller image.
+constexpr uint64_t kThreadFromOffset = 1 << 20;
+// Clients wait meanwhile.
+constexpr std::chrono::microseconds kWaitForThread{100};
+
+}  // namespace
+
+bool HasSecondProcessor() {
+  cpu_set_t allowed;
+  return sched_getaffinity(0, sizeof allowed, &allowed) != 0 || CPU_COUNT(&allowed) > 1;
+}
+
+void ImageRecords::Batch::Clear() {
+  records.clear();
+  texts.clear();
+  texts.reserve(kBatchBytes);
+  long_texts.clear();
+  bytes = 0;
+}
+
+std::string_view ImageRecords::Batch::Keep(std::string_view text) {
+  if (text.empty()) return {};
+  bytes += text.size();
+  // The reader's own stays good: this one ends the batch, and no other is filled before it was handed out.
+  if (text.size() > kAheadBytes) return text;
+  if (text.size() > texts.capacity() - texts.size()) return long_texts.emplace_front(text);
+  return {&*texts.insert(texts.end(), text.begin(), text.end()), text.size()};
+}
+
+ImageRecords::ImageRecords(const config::Config& config, store::Keyspace& keyspace, Read read, bool may_use_thread)
+    : keyspace_(keyspace),
+      may_use_thread_(may_use_thread),
+      config_(config),
+      values_(config_, keyspace.object_seed()),
+      read_(std::move(read)) {}
+
+ImageRecords::~ImageRecords() {
+  if (!thread_.joinable()) return;
+  {
+    const std::lock_guard lock(mutex_);
+    stopping_ = true;
+  }
+  changed_.notify_one();
+  thread_.join();
+}
+
+void ImageRecords::Fill(Batch& batch) {
+  using Kind = persistence::RdbRecord::Kind;
+  batch.Clear();
+  const uint64_t begin = offset_;
+  while (batch.records.size() < kBatchRecords && std::max(batch.bytes, offset_ - begin) < kBatchBytes) {
+    const persistence::RdbReader* const reader = read_(values_);
+    if (reader == nullptr) {
+      batch.last = true;
+      break;
+    }
+    offset_ = reader->offset();
+    ImageRecord& record = batch.records.emplace_back(reader->record(), offset_);
+    for (std::string_view* text : {&record.name, &record.value, &record.entry.key}) *text = batch.Keep(*text);
+    if (record.kind == Kind::kValue || record.kind == Kind::kValuePart) record.error = batch.Keep(values_.error());
+    if (record.kind == Kind::kValue) record.object = values_.Take().object;
+  }
+  batch.bytes = std::max({batch.bytes, offset_ - begin, kBatchBytes});
+}
+
+bool ImageRecords::TakeBatch() {
+  if (batch_.last) return false;
+  if (may_use_thread_ && offset_ >= kThreadFromOffset) StartThread();
+  if (!thread_.joinable())
+    Fill(batch_);
+  else if (!TakeFromThread())
+    return false;
+  next_ = 0;
+  for (ImageRecord& record : batch_.records) record.key = keyspace_.Prepare(record.entry.key);
+  for (const ImageRecord& record : batch_.records)
+    if (record.database < static_cast<uint32_t>(keyspace_.database_count()))
+      keyspace_.db(static_cast<int>(record.database)).PrefetchBucket(record.key);
+  return !batch_.records.empty();
+}
+
+bool ImageRecords::TakeFromThread() {
+  batch_.long_texts.clear();  // a spare batch may lie for long
+  std::unique_lock lock(mutex_);
+  held_bytes_ -= std::exchange(batch_.bytes, 0);
+  if (held_bytes_ <= kAheadBytes / 2) changed_.notify_one();
+  if (!changed_.wait_for(lock, kWaitForThread, [this] { return !filled_.empty(); })) return false;
+  spare_.push_back(std::exchange(batch_, std::move(filled_.front())));
+  filled_.pop_front();
+  return true;
+}
+
+void ImageRecords::StartThread() {
+  may_use_thread_ = false;
+  batch_.bytes = 0;
+  try {
+    // The loop's thread frees what this one allocates, and can use that memory again only if it is of its own arena.
+    thread_ = std::thread([this, arena = ArenaOfThisThread()] {
+      AllocateFromArena(arena);
+      ReadOn();
+    });
+  } catch (const std::system_error&) {
+    // The system has no thread to give: the loop's thread reads on.
+  }
+}
+
+void ImageRecords::ReadOn() {
+  std::unique_lock lock(mutex_);
+  for (bool last = false; !last && !stopping_;) {
+    Batch batch;
+    if (!spare_.empty()) {
+      batch = std::move(spare_.back());
+      spare_.pop_back();
+    }
+    lock.unlock();
+    Fill(batch);
+    lock.lock();
+    last = batch.last;
+    held_bytes_ += batch.bytes;
+    filled_.push_back(std::move(batch));
+    changed_.notify_one();
+    if (held_bytes_ > kAheadBytes) changed_.wait(lock, [this] { return stopping_ || held_bytes_ <= kAheadBytes / 2; });
+  }
+}
+
+}  // namespace tessera

@@ -1,0 +1,86 @@
+// The records of an RDB image, read ahead in batches, so that the places of their keys come from main memory together.
+// Where the process has a second processor, a thread of its own reads a large image: it checks and unpacks the bytes
+// and builds the values, and the loop's thread only puts them into the keyspace.
+#pragma once
+
+#include <condition_variable>
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <forward_list>
+#include <functional>
+#include <memory>
+#include <mutex>
+#include <string>
+#include <string_view>
+#include <thread>
+#include <vector>
+
+#include "persistence/rdb_reader.h"
+#include "server/config/config.h"
+#include "server/store/keyspace.h"
+#include "server/values/value_builder.h"
+
+namespace tessera {
+
+struct ImageRecord : persistence::RdbRecord {
+  uint64_t end = 0;                       // the offset behind it
+  store::KeyRef key;                      // of its entry
+  std::unique_ptr<store::Object> object;  // of a kValue
+  std::string_view error;                 // of a kValue or kValuePart: why the value cannot be kept
+};
+
+class ImageRecords {
+ public:
+  // Moves a reader on to its next record and returns it; null when it has none. It may be called on any thread, so
+  // nobody else touches that reader while this object lives.
+  using Read = std::function<const persistence::RdbReader*(ValueBuilder&)>;
+
+  ImageRecords(const config::Config& config, store::Keyspace& keyspace, Read read, bool may_use_thread);
+  ~ImageRecords();
+
+  // Good until the next call. Null when they have ended, or when the next one takes a while.
+  ImageRecord* Next() { return next_ < batch_.records.size() || TakeBatch() ? &batch_.records[next_++] : nullptr; }
+  bool ended() const { return batch_.last && next_ == batch_.records.size(); }
+
+ private:
+  struct Batch {
+    void Clear();
+    std::string_view Keep(std::string_view text);
+
+    std::vector<ImageRecord> records;
+    std::vector<char> texts;                    // that the records refer to; never grows beyond its room
+    std::forward_list<std::string> long_texts;  // for which it had none
+    size_t bytes = 0;                           // about what the records hold
+    bool last = false;
+  };
+
+  void Fill(Batch& batch);
+  bool TakeBatch();
+  bool TakeFromThread();
+  void StartThread();
+  void ReadOn();
+
+  store::Keyspace& keyspace_;
+  bool may_use_thread_;
+  Batch batch_;  // that is being handed out
+  size_t next_ = 0;
+
+  // The thread's, once there is one.
+  const config::Config config_;  // a copy: CONFIG SET works while an image loads
+  ValueBuilder values_;
+  Read read_;
+  uint64_t offset_ = 0;
+
+  std::mutex mutex_;
+  std::condition_variable changed_;
+  std::deque<Batch> filled_, spare_;
+  size_t held_bytes_ = 0;  // of the filled batches and the one that is being handed out
+  bool stopping_ = false;
+  std::thread thread_;
+};
+
+// Whether this process may run on more than one.
+bool HasSecondProcessor();
+
+}  // namespace tessera
