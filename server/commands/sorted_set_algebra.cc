@@ -290,12 +290,8 @@ void ZUnionStore(CommandContext& ctx) { StoreComputed(ctx, Operation::kUnion, "z
 void ZInterStore(CommandContext& ctx) { StoreComputed(ctx, Operation::kInter, "zinterstore"); }
 void ZDiffStore(CommandContext& ctx) { StoreComputed(ctx, Operation::kDiff, "zdiffstore"); }
 
-void ZInterCard(CommandContext& ctx) {
-  Query query;
-  if (!ReadQuery(ctx, Operation::kInter, Form::kCount, query)) return;
-  if (query.limit == 0 && query.inputs.back().size() / kPassedPerSearch < query.inputs.front().size())
-    return ctx.reply.Integer(static_cast<int64_t>(Intersect(query).size()));
-  // Some members at a time, to stop soon when there are enough.
+// Some members at a time, to stop soon when there are enough.
+[[gnu::flatten]] int64_t CountCommon(const Query& query) {
   const int64_t limit = query.limit == 0 ? std::numeric_limits<int64_t>::max() : query.limit;
   std::array<Unpacked, store::kPrefetchMax> members;
   size_t gathered = 0;
@@ -311,7 +307,14 @@ void ZInterCard(CommandContext& ctx) {
     return count < limit;
   });
   count_gathered();
-  ctx.reply.Integer(std::min(count, limit));
+  return std::min(count, limit);
+}
+
+void ZInterCard(CommandContext& ctx) {
+  Query query;
+  if (!ReadQuery(ctx, Operation::kInter, Form::kCount, query)) return;
+  const bool alike = query.inputs.back().size() / kPassedPerSearch < query.inputs.front().size();
+  ctx.reply.Integer(query.limit == 0 && alike ? static_cast<int64_t>(Intersect(query).size()) : CountCommon(query));
 }
 
 // ---- rows

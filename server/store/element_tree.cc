@@ -302,30 +302,35 @@ void ElementTree::FetchLeaf(const Inner& parent, const Node* leaf) {
   for (uint32_t at = 0; at < bytes; at += kLineBytes) PrefetchLine(reinterpret_cast<const char*>(leaf) + at);
 }
 
-// All searches take each level together, and none has a branch, so that the processor waits for none of them alone.
-void ElementTree::FetchLeaves(std::span<const uint64_t> keys, const Leaf** leaves) const {
+// All searches take each step together, and none has a branch, so that the processor waits for none of them alone.
+[[gnu::noinline, gnu::flatten]] void ElementTree::FetchLeaves(std::span<const uint64_t> keys,
+                                                              const Leaf** leaves) const {
   const Node* nodes[kTogether];
   const size_t size = keys.size();
   std::fill_n(nodes, size, root_);
   for (uint32_t level = root_->level; level > 0; --level) {
-    const Child* first[kTogether];
-    uint32_t count[kTogether], most = 0;
+    const Child* low[kTogether];
+    uint32_t fewest = kChildrenMax, most = 0;
     for (size_t i = 0; i < size; ++i) {
-      first[i] = static_cast<const Inner*>(nodes[i])->children();
-      count[i] = nodes[i]->count;
-      most = std::max(most, count[i]);
+      low[i] = static_cast<const Inner*>(nodes[i])->children();
+      fewest = std::min<uint32_t>(fewest, nodes[i]->count);
+      most = std::max<uint32_t>(most, nodes[i]->count);
     }
-    for (; most > 1; most -= most / 2) {
-      for (size_t i = 0; i < size; ++i) {
-        const uint32_t half = count[i] / 2;
-        const Child* const middle = first[i] + half;
-        first[i] = middle->key <= keys[i] ? middle : first[i];
-        count[i] -= half;
-      }
+    const auto try_ahead = [&](size_t i, size_t step) {
+      const Child* const ahead = low[i] + step;
+      low[i] = ahead->key <= keys[i] ? ahead : low[i];
+    };
+    // First each search narrows its children to a number that all have, so that the other steps are alike.
+    const uint32_t alike = std::bit_floor(fewest);
+    for (uint32_t left = std::bit_ceil(most); left > alike; left /= 2)
+      for (size_t i = 0; i < size; ++i) try_ahead(i, std::clamp<uint32_t>(nodes[i]->count, left / 2, left) - left / 2);
+    for (uint32_t step = alike / 2; step > 0; step /= 2) {
+#pragma GCC unroll 4
+      for (size_t i = 0; i < size; ++i) try_ahead(i, step);
     }
     for (size_t i = 0; i < size; ++i) {
-      if (level == 1) FetchLeaf(*static_cast<const Inner*>(nodes[i]), first[i]->node);
-      nodes[i] = first[i]->node;
+      if (level == 1) FetchLeaf(*static_cast<const Inner*>(nodes[i]), low[i]->node);
+      nodes[i] = low[i]->node;
     }
   }
   for (size_t i = 0; i < size; ++i) leaves[i] = static_cast<const Leaf*>(nodes[i]);
@@ -348,16 +353,6 @@ void ElementTree::FetchLeaves(std::span<const uint64_t> keys, const Leaf** leave
     hashes[count++] = HashOf(packed);
   }
   PrefetchNear({hashes, count});
-}
-
-[[gnu::flatten]] uint32_t ElementTree::ContainsNear(std::span<const uint64_t> keys, const PackedBytes* elements) const {
-  if (root_ == nullptr) return 0;
-  const Leaf* leaves[kTogether];
-  FetchLeaves(keys, leaves);
-  uint32_t found = 0;
-  for (size_t i = 0; i < keys.size(); ++i)
-    found |= uint32_t{FindWholeInLeaf(*leaves[i], elements[i]) != UINT32_MAX} << i;
-  return found;
 }
 
 const ElementTree::Leaf* ElementTree::Finder::NextLeaf(uint64_t hash) {

@@ -115,12 +115,10 @@ class ElementTree {
   void PrefetchNear(std::span<const uint64_t> keys) const;
   // The nodes take more than the processor's caches are likely to hold of them.
   bool OutgrowsCaches() const;
-  // kHash: for each of at most so many order keys visits the elements near it, until `visit(i, element)` returns true.
-  template <typename Visit>
-  void VisitNear(std::span<const uint64_t> keys, Visit visit) const;
-  // kSorted: which of at most so many elements, whose order keys are `keys`, are there, a bit each. One that shares its
-  // key with others may be missed.
-  uint32_t ContainsNear(std::span<const uint64_t> keys, const PackedBytes* elements) const;
+  // For each of at most so many order keys the first element near it of which `fits(i, begin, end)` holds, or null.
+  // kSorted: one that shares its key with others may be missed.
+  template <typename Fits>
+  void FindNear(std::span<const uint64_t> keys, Fits fits, const uint8_t** found) const;
   // kSorted: the first element that is not before the target, or the end. `key` is the target's order key;
   // `before(element)` tells whether an element is before the target and is true for a beginning of the sequence.
   template <typename Before>
@@ -424,15 +422,22 @@ ElementTree::Cursor ElementTree::FindBest(uint64_t key, Rate rate) const {
   return cursor;
 }
 
-template <typename Visit>
-void ElementTree::VisitNear(std::span<const uint64_t> keys, Visit visit) const {
-  if (root_ == nullptr) return;
+// On its own, so that the stepper stays in registers.
+template <typename Fits>
+[[gnu::noinline, gnu::flatten]] void ElementTree::FindNear(std::span<const uint64_t> keys, Fits fits,
+                                                           const uint8_t** found) const {
+  if (root_ == nullptr) return void(std::fill_n(found, keys.size(), nullptr));
   const Leaf* leaves[kTogether];
   FetchLeaves(keys, leaves);
   Stepper stepper(*this);
   for (size_t i = 0; i < keys.size(); ++i) {
-    const uint8_t* const end = leaves[i]->data() + leaves[i]->used;
-    for (const uint8_t* p = leaves[i]->data(); p < end && !visit(i, p);) p = stepper.Next(p);
+    const uint8_t* p = leaves[i]->data();
+    const uint8_t* const end = p + leaves[i]->used;
+    for (const uint8_t* next; p < end; p = next) {
+      next = stepper.Next(p);
+      if (fits(i, p, next)) break;
+    }
+    found[i] = p < end ? p : nullptr;
   }
 }
 

@@ -32,6 +32,33 @@ void AppendMember(const Unpacked& member, PackBuffer* out) {
   }
 }
 
+// The last bytes of a member, in which members mostly differ.
+class Ending {
+ public:
+  Ending() = default;
+  explicit Ending(PackedBytes member) {
+    if (member.size() >= sizeof bytes_) {
+      memcpy(&bytes_, member.data() + member.size() - sizeof bytes_, sizeof bytes_);
+      mask_ = UINT64_MAX;
+      return;
+    }
+    bytes_ = mask_ = 0;
+    for (const char byte : member) {
+      bytes_ = bytes_ >> 8 | uint64_t{static_cast<uint8_t>(byte)} << 56;
+      mask_ = mask_ >> 8 | uint64_t{0xff} << 56;
+    }
+  }
+  // `end` is that of an element in a leaf, whose header stands before the first.
+  bool IsAt(const uint8_t* end) const {
+    uint64_t bytes;
+    memcpy(&bytes, end - sizeof bytes, sizeof bytes);
+    return (bytes & mask_) == bytes_;
+  }
+
+ private:
+  uint64_t bytes_, mask_;
+};
+
 bool IsBeforeMin(std::string_view member, const LexBound& min) {
   if (min.kind != LexBound::Kind::kMember) return min.kind == LexBound::Kind::kLast;
   return min.exclusive ? member <= min.text : member < min.text;
@@ -62,11 +89,6 @@ uint64_t SortedSet::OrderKey(double score) {
 PackedBytes SortedSet::PackedMember(const uint8_t* element) {
   const uint8_t* const member = SkipPacked(element);
   return {reinterpret_cast<const char*>(member), static_cast<size_t>(SkipPacked(member) - member)};
-}
-
-PackedBytes SortedSet::PackedScore(const uint8_t* index_element) {
-  const uint8_t* const score = SkipPacked(index_element);
-  return {reinterpret_cast<const char*>(score), static_cast<size_t>(SkipPacked(score) - score)};
 }
 
 std::unique_ptr<Object> SortedSet::Clone() const {
@@ -164,7 +186,7 @@ std::optional<double> SortedSet::Score(const Unpacked& member) const {
   return place.there() ? std::optional(place.score()) : std::nullopt;
 }
 
-void SortedSet::Scores(std::span<const Unpacked> members, std::optional<double>* scores) const {
+[[gnu::noinline]] void SortedSet::Scores(std::span<const Unpacked> members, std::optional<double>* scores) const {
   if (index_ == nullptr) {
     for (const Unpacked& member : members) *scores++ = Score(member);
     return;
@@ -186,27 +208,32 @@ void SortedSet::Scores(std::span<const Unpacked> members, std::optional<double>*
     scores[i].reset();
   }
   // The first of this hash is mostly the member itself. That shows in the other tree, unless the index holds all of it.
+  const uint8_t* found[kMax];
+  const auto has_hash = [&hashes](size_t i, const uint8_t* element, const uint8_t*) {
+    return IsPackedInteger(element, static_cast<int32_t>(hashes[i] >> 32));
+  };
+  index_->FindNear({hashes, members.size()}, has_hash, found);
   size_t count = 0, asked[kMax];
   uint64_t orders[kMax];
-  PackedBytes elements[kMax];
-  index_->VisitNear({hashes, members.size()}, [&](size_t i, const uint8_t* element) {
-    if (!IsPackedInteger(element, static_cast<int32_t>(hashes[i] >> 32))) return false;
-    const IndexedMember candidate(element);
-    scores[i] = candidate.score;
+  Ending endings[kMax];
+  for (size_t i = 0; i < members.size(); ++i) {
+    if (found[i] == nullptr) continue;
+    const IndexedMember candidate(found[i]);
     if (candidate.holds == IndexedMember::Holds::kMember &&
-        candidate.Fits(members[i].Text(scratch), index_->sample) != 0)
-      return true;
-    packed[i].clear();
-    packed[i].append(PackedScore(element));
-    AppendMember(members[i], &packed[i]);
+        candidate.Fits(members[i].Text(scratch), index_->sample) != 0) {
+      scores[i] = candidate.score;
+      continue;
+    }
     asked[count] = i;
     orders[count] = OrderKey(candidate.score);
-    elements[count++] = packed[i];
-    return true;
-  });
-  const uint32_t there = sorted_.ContainsNear({orders, count}, elements);
+    endings[count++] = Ending(packed[i]);
+  }
+  const auto is_member = [&](size_t k, const uint8_t* element, const uint8_t* end) {
+    return endings[k].IsAt(end) && PackedMember(element) == packed[asked[k]].view();
+  };
+  sorted_.FindNear({orders, count}, is_member, found);
   for (size_t k = 0; k < count; ++k)
-    if ((there >> k & 1) == 0) scores[asked[k]] = Score(members[asked[k]]);
+    scores[asked[k]] = found[k] != nullptr ? ScoreOf(found[k]) : Score(members[asked[k]]);
 }
 
 std::optional<SortedSet::Ranked> SortedSet::Rank(std::string_view member) const {

@@ -136,7 +136,6 @@ class SortedSet final : public Object {
   }
   uint32_t HashOf(PackedBytes member) const { return static_cast<uint32_t>(sorted_.HashOf(member) >> 32); }
   static PackedBytes PackedMember(const uint8_t* element);
-  static PackedBytes PackedScore(const uint8_t* index_element);
 
   ElementTree::Cursor LowerBound(double score, std::string_view member) const;
   // Behind all elements of lower scores, and of this one.
