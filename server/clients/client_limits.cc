@@ -43,7 +43,7 @@ size_t ClientLimits::limit() const {
   return std::max(static_cast<size_t>(part), kLimitMin);
 }
 
-void ClientLimits::Update(Session& session) {
+[[gnu::noinline]] void ClientLimits::Update(Session& session) {
   const size_t bytes = session.kind == SessionKind::kNormal && session.link != nullptr ? MemoryOf(session) : 0;
   total_ += bytes - session.counted_bytes;
   session.counted_bytes = bytes;

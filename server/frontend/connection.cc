@@ -50,6 +50,7 @@ const config::OutputBufferLimit& LimitOf(const Session& session, const config::C
 Connection::Connection(Frontend& frontend, uint64_t id, int fd, std::shared_ptr<ByteStream> stream)
     : SocketWatcher(frontend.loop(), fd), frontend_(frontend), session_(id), stream_(std::move(stream)) {
   session_.link = this;
+  plain_ = dynamic_cast<PlainStream*>(stream_.get());
   stream_->KeepSpare();
 }
 
@@ -82,7 +83,7 @@ void Connection::ReadOn() {
   });
 }
 
-void Connection::Watch() {
+[[gnu::noinline]] void Connection::Watch() {
   if (closed_) return;
   // Whoever is blocked is read on, or its end would not be heard: what it waits for would go to nobody.
   if (!Want(!close_after_reply_ && !input_ended_, socket_full_)) return CloseNow("out of system resources");
@@ -113,16 +114,17 @@ bool Connection::BeginReadAhead(ReadingRoom& room, std::span<char> buffer) {
   return true;
 }
 
-void Connection::ReadAhead() {
+[[gnu::flatten]] void Connection::ReadAhead() {
   ReadingRoom& room = *read_ahead_;
   Read(room);
   room.parsed = room.got > 0 && MayProcess();
   if (room.parsed) Parse(room, 0);
 }
 
-void Connection::Read(ReadingRoom& room) {
-  room.got = stream_->Read(room.into.data(), room.into.size());
-  room.error = errno;
+[[gnu::always_inline]] inline void Connection::Read(ReadingRoom& room) {
+  room.got = plain_ != nullptr ? plain_->Read(room.into.data(), room.into.size())
+                               : stream_->Read(room.into.data(), room.into.size());
+  if (room.got < 0) room.error = errno;
   room.bytes = reader_.Arrived(static_cast<size_t>(std::max<ssize_t>(room.got, 0)));
 }
 
@@ -196,7 +198,7 @@ void Connection::Process(ReadingRoom& room) {
   if (!closed_) reader_.Executed(bytes, used);
 }
 
-void Connection::Parse(ReadingRoom& room, size_t from) {
+[[gnu::noinline]] void Connection::Parse(ReadingRoom& room, size_t from) {
   // Until a client is authenticated, the next command may change how the one after it is to be read.
   const bool trusted = session_.logged_in();
   reader_.limits().authenticated = trusted;
@@ -308,8 +310,9 @@ bool Connection::Gather(Sending& sending) {
 }
 
 void Connection::Send(Sending& sending) {
-  sending.sent = stream_->Write(sending.parts, static_cast<size_t>(sending.count));
-  sending.error = errno;
+  const auto count = static_cast<size_t>(sending.count);
+  sending.sent = plain_ != nullptr ? plain_->Write(sending.parts, count) : stream_->Write(sending.parts, count);
+  if (sending.sent < 0) sending.error = errno;
 }
 
 bool Connection::Sent(Sending& sending) {
@@ -363,7 +366,7 @@ bool Connection::OutputFull() {
   return output_full_;
 }
 
-void Connection::CheckOutputLimit(int64_t now_ms) {
+[[gnu::noinline]] void Connection::CheckOutputLimit(int64_t now_ms) {
   const config::OutputBufferLimit& limit = LimitOf(session_, frontend_.services().config);
   auto used = frontend_.services().replication.replicas().StreamBytesWaiting(session_);
   if (session_.kind != SessionKind::kReplica) used -= std::min(used, kOutputNotCounted);
@@ -396,7 +399,7 @@ void Connection::CloseAfterReply() {
   frontend_.ScheduleFlush(*this);
 }
 
-void Connection::CloseNow(std::string_view reason) {
+[[gnu::noinline]] void Connection::CloseNow(std::string_view reason) {
   if (closed_) return;
   closed_ = true;
   if (!reason.empty()) log::Debug("Client {} ({}) gone: {}", session_.id, session_.peer, reason);

@@ -96,6 +96,7 @@ class Connection final : public SessionLink,
   Frontend& frontend_;
   Session session_;
   std::shared_ptr<ByteStream> stream_;
+  PlainStream* plain_ = nullptr;  // the same if it is one, so that its system calls are made without a function's
   RequestReader reader_;
   ReadingRoom* read_ahead_ = nullptr;  // has what the socket said, until it is heard
   bool socket_full_ = false, closed_ = false, in_flush_list_ = false, resume_posted_ = false;

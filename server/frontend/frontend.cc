@@ -202,6 +202,10 @@ void Frontend::HearOthers() {
   std::swap(reading_room_, others_);
 }
 
+[[gnu::flatten, gnu::noinline]] void Frontend::FlushInARow() {
+  for (auto connection = flushing_.rbegin(); connection != flushing_.rend(); ++connection) (*connection)->Flush();
+}
+
 void Frontend::FlushTogether() {
   sendings_.resize(std::min(flushing_.size(), kSendingsMax));
   for (size_t end = flushing_.size(); end > 0;) {
@@ -230,7 +234,7 @@ void Frontend::FlushReplies() {
   if (services_.io_threads.Help(flushing_.size()))
     FlushTogether();
   else
-    for (auto connection = flushing_.rbegin(); connection != flushing_.rend(); ++connection) (*connection)->Flush();
+    FlushInARow();
   flushing_.clear();
 }
 

@@ -59,6 +59,7 @@ class Frontend {
   void Remove(Connection& connection);
   void ScheduleFlush(Connection& connection);
   // With the I/O threads' help, when it is worth it.
+  void FlushInARow();
   void FlushTogether();
 
   EventLoop& loop_;

@@ -37,7 +37,7 @@ bool ReadAhead::Begin(EventLoop::SocketWatcher* watcher, std::span<char> buffer)
   return true;
 }
 
-size_t ReadAhead::ReadInARow(EventLoop::Several ready) {
+[[gnu::flatten]] size_t ReadAhead::ReadInARow(EventLoop::Several ready) {
   size_t count = 0;
   for (size_t used = 0; count < std::min(ready.size(), kInARowMax) && used <= kInARowBytes; ++count) {
     if (!Begin(ready[count], std::span(buffer_).subspan(used, kBytesPerRead))) continue;

@@ -8,6 +8,8 @@
 #include <cstddef>
 #include <string>
 
+#include "server/net/socket_calls.h"
+
 namespace tessera {
 
 class ByteStream {
@@ -36,10 +38,14 @@ class ByteStream {
 class PlainStream final : public ByteStream {
  public:
   explicit PlainStream(int fd) : fd_(fd) {}
-  ssize_t Read(char* into, size_t room) override;
-  ssize_t Write(iovec* parts, size_t count) override;
+  ssize_t Read(char* into, size_t room) override { return ReceiveBytes(fd_, into, room); }
+  ssize_t Write(iovec* parts, size_t count) override {
+    return count == 1 ? SendBytes(fd_, parts[0].iov_base, parts[0].iov_len) : WriteSeveral(parts, count);
+  }
 
  private:
+  ssize_t WriteSeveral(iovec* parts, size_t count);
+
   int fd_;
 };
 

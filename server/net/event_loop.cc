@@ -206,7 +206,7 @@ void EventLoop::ReadNow() const {
   if (before.mono_us != 0 && std::abs(forward_ms) >= kClockStepMs && clock_set_) clock_set_(forward_ms);
 }
 
-void EventLoop::WaitForReady(int timeout_ms) {
+[[gnu::always_inline]] inline void EventLoop::WaitForReady(int timeout_ms) {
   epoll_event ready[kReadyPerTurn];  // mostly one or two are, and a list would be cleared for all of them
   const int count = WaitForEvents(sockets_, ready, kReadyPerTurn, timeout_ms);
   ready_.assign(ready, ready + std::max(count, 0));
