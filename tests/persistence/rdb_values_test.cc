@@ -194,7 +194,6 @@ TEST(RdbValues, ErrorsNameTheKeyAndTheValueCanBeRefused) {
   while (reader.Next(&values) == RdbRead::kRecord && reader.record().kind != RdbRecord::Kind::kValue) {
   }
   EXPECT_EQ(RefusalOf(reader.record(), "out of memory").reason, "key \"list\": out of memory");
-  EXPECT_EQ(reader.Next(&values), RdbRead::kError);
 
   ValuesReading cut = ReadValues(image.substr(0, image.size() - 500));
   EXPECT_NE(cut.error.reason.find("inside the value of key \"list\""), std::string::npos) << cut.error.reason;

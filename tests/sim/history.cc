@@ -217,8 +217,11 @@ void History::Claim(int node, const Claims& was, const Claims& is, How how) {
         if (Write* w = Open(number); w != nullptr && !Holds(node, *w))
           Excuse(*w, "an operator raised the epoch of a primary that was replaced");
     }
+    // A TAKEOVER does not wait for the end of the lease, under which the replaced primary may settle a collision.
+    const bool leased =
+        reign.how == How::kTakeover && world_.now() - reign.since_ms < world_.config().options.node_timeout_ms;
     // The taker of a slot insists on it against its giver: that is no collision.
-    if (replaced && how == How::kCollision && resharding_until_ms_[i] <= world_.now() &&
+    if (replaced && how == How::kCollision && resharding_until_ms_[i] <= world_.now() && !leased &&
         !IsForgotten(node, reign.node) && !IsUntold(reign))
       world_.Violate(fmt::format(
           "n{}, replaced by n{} with config epoch {}, takes slot {} back: an epoch collision "
