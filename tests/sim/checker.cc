@@ -74,7 +74,6 @@ void Checker::OnSend(int node, int peer, std::string_view bytes) {
   if (type != cluster::MessageType::kFailoverAuthAck) return;
 
   world_.Count("votes given");
-  if (IsSecondVoter(node)) with_second_voter_.insert(epoch);
   std::string candidate = peer >= 0 && world_.IsAlive(peer) ? world_.core(peer).self().str() : "?";
   auto [vote, first] = identity.votes.emplace(epoch, candidate);
   if (!first)
@@ -111,19 +110,17 @@ void Checker::AfterStep(int node) {
     world_.Count("config epochs raised without election");
   }
   p.config_epoch = me.config_epoch;
-  if (!primary) p.followed = me.primary;
 }
 
 void Checker::RoleChanged(int node, Process& p) {
   const Core& core = world_.core(node);
   p.cut_since_ms = -1;
-  p.took_over = p.primary && p.forced_role;
   if (!p.primary) return world_.Count("primaries demoted");
   if (p.forced_role) return;
   Epoch epoch = core.me().config_epoch;
   world_.Count("elections won");
   auto [winner, first] = winners_.emplace(epoch, p.id);
-  if (!first && winner->second != p.id && !with_second_voter_.contains(epoch))
+  if (!first && winner->second != p.id)
     world_.Violate(fmt::format("n{} wins epoch {} that {} has won", node, epoch, winner->second));
   int votes = 0;
   for (auto& [id, identity] : identities_) {
@@ -134,12 +131,6 @@ void Checker::RoleChanged(int node, Process& p) {
   for (auto& [id, view] : core.nodes()) electorate += Votes(view);
   if (votes < electorate / 2 + 1)
     world_.Violate(fmt::format("n{} wins epoch {} with {} votes of {}", node, epoch, votes, electorate));
-}
-
-bool Checker::IsSecondVoter(int node) {
-  const Process& p = process(node);
-  const int replaced = world_.IndexOf(p.followed);
-  return p.took_over && replaced >= 0 && Votes(world_.core(replaced).me());
 }
 
 std::vector<cluster::NodeId> Checker::Electorate(int node) const {

@@ -5,8 +5,7 @@
 //               sent
 //   epochs      a node's current epoch never goes back; no message tells an epoch that is not on the sender's disk;
 //               a primary's config epoch never exceeds its current epoch
-//   elections   an epoch is won by one node, and with votes of a majority of the primaries that have slots; only a
-//               TAKEOVER, which gives a shard a second voter, can make two majorities
+//   elections   an epoch is won by one node, and with votes of a majority of the primaries that have slots
 //   cut off     a primary that for longer than a node timeout has no path to and from a majority of primaries
 //               refuses writes
 #pragma once
@@ -50,8 +49,6 @@ class Checker {
     bool primary = true;
     cluster::Epoch config_epoch = 0;
     bool forced_role = false;
-    cluster::NodeId followed;  // last, as a replica
-    bool took_over = false;    // it is a primary by TAKEOVER
     cluster::Epoch durable_current = 0, durable_vote = 0;
     cluster::Millis cut_since_ms = -1;
     std::vector<cluster::NodeId> electorate;  // at its last tick
@@ -60,8 +57,6 @@ class Checker {
   std::vector<cluster::NodeId> Electorate(int node) const;  // as this node knows it
   // Whether a majority of those cannot answer it.
   bool IsCutOff(int node) const;
-  // Whether it has taken over without an election from a primary that still votes.
-  bool IsSecondVoter(int node);
   Process& process(int node);
 
   World& world_;
@@ -69,7 +64,6 @@ class Checker {
   cluster::Millis paths_changed_ms_ = -1;
   std::map<std::string, Identity> identities_;
   std::map<cluster::Epoch, std::string> winners_;
-  std::set<cluster::Epoch> with_second_voter_;
 };
 
 }  // namespace tessera::sim
