@@ -226,7 +226,7 @@ TEST(RdbReader, RefusesImpossibleLengthsWithoutWaitingForThem) {
 TEST(RdbReader, SkipsModuleDataAndHandsOutFunctions) {
   RdbReading reading =
       ReadRecords(RdbFile(Bytes("f7 81 00 00 00 00 00 00 00 05 02 02 01 07 02 40 80 03 01 02 03 04"
-                                "04 01 02 03 04 05 06 07 08 05 02 68 69 00 f5 03 61 62 63 fe 00 00 01 6b 01 76")),
+                             "04 01 02 03 04 05 06 07 08 05 02 68 69 00 f5 03 61 62 63 fe 00 00 01 6b 01 76")),
                   1);
   ASSERT_EQ(reading.end, RdbRead::kEnd) << reading.error.ToText();
   EXPECT_EQ(reading.lines, (std::vector<std::string>{"module", "function abc", "db 0", "0:k=v"}));
