@@ -69,7 +69,7 @@ void Core::Impl::ReplicateNobody() {
 void Core::Impl::LeavePrimary() {
   BecomeKnownPrimary(me);
   ReconcileReplication();
-  Emit(EmptyDataset{});
+  left_primary = true;
   me->shard_id = RandomId();  // the old one belongs to the primary it left
 }
 

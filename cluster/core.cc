@@ -48,8 +48,12 @@ void Core::Impl::EndTurn() {
   const auto acts = [](const Effect& effect) { return !std::holds_alternative<Note>(effect); };
   if (sync_owed && std::any_of(out->begin() + static_cast<ptrdiff_t>(turn_begin), out->end(), acts)) WantDurableSave();
   if (sync_wanted) sync_owed = false;
-  if (save_wanted) out->insert(out->begin() + static_cast<ptrdiff_t>(turn_begin), SaveState{sync_wanted});
-  if (promoted) out->insert(out->begin() + static_cast<ptrdiff_t>(turn_begin), StopFollowing{});
+  const auto before_all = [this](Effect effect) {
+    out->insert(out->begin() + static_cast<ptrdiff_t>(turn_begin), std::move(effect));
+  };
+  if (save_wanted) before_all(SaveState{sync_wanted});
+  if (std::exchange(left_primary, false)) before_all(EmptyDataset{});
+  if (promoted) before_all(StopFollowing{});
   if (map_changed) Emit(SlotMapChanged{});
   promoted = save_wanted = sync_wanted = state_check_wanted = doubt_check_wanted = map_changed = false;
   out = nullptr;

@@ -158,7 +158,9 @@ struct FollowPrimary {
 // stay as it was until then.
 struct StopFollowing {};
 struct BecomePrimary {};  // stop replicating, keep the data, accept writes
-struct EmptyDataset {};   // CLUSTER RESET of a replica, as Redis does; follows BecomePrimary
+// A replica leaves its shard: stop replicating, and drop all keys, from the files too. It comes before the save. A
+// primary that started with those keys would claim their slots.
+struct EmptyDataset {};
 // Manual failover, or a doubt: clients' writes wait. The latest `until_ms` counts.
 struct PauseWrites {
   Millis until_ms;

@@ -232,6 +232,7 @@ struct Core::Impl {
   bool manual_check_wanted = false;
   bool map_changed = false;
   bool promoted = false;
+  bool left_primary = false;
 
   class Turn {
    public:

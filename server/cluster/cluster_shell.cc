@@ -317,7 +317,8 @@ bool ClusterShell::CarryOutSilenced(const cluster::Effect& effect) {
                   [](const cluster::Effect& older) { return std::holds_alternative<cluster::FollowPrimary>(older); });
   if (std::holds_alternative<cluster::OpenLink>(effect) || std::holds_alternative<cluster::CloseLink>(effect) ||
       std::holds_alternative<cluster::SlotMapChanged>(effect) || std::holds_alternative<cluster::Publish>(effect) ||
-      std::holds_alternative<cluster::StopFollowing>(effect) || std::holds_alternative<cluster::Note>(effect))
+      std::holds_alternative<cluster::StopFollowing>(effect) || std::holds_alternative<cluster::EmptyDataset>(effect) ||
+      std::holds_alternative<cluster::Note>(effect))
     return CarryOutOne(effect);
   return false;
 }
@@ -397,7 +398,9 @@ bool ClusterShell::CarryOutOne(const cluster::Effect& effect) {
       return true;
     }
     bool operator()(const cluster::EmptyDataset&) {
+      shell.services_.replication.BecomePrimary();
       shell.services_.keyspace.FlushAll();
+      shell.services_.durability.EmptyFiles();
       const std::string_view command[] = {"FLUSHALL"};
       shell.services_.unit.Propagate(0, command);
       return true;

@@ -310,7 +310,6 @@ void AppendOnlyFile::RewriteEnded(persistence::Status status) {
   }
 }
 
-// A rewrite that blocks, for the end of the process.
 Error AppendOnlyFile::RewriteNow() {
   auto file = BeginRewrite();
   if (!file.ok()) {

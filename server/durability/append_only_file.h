@@ -77,6 +77,8 @@ class AppendOnlyFile final : private StreamSink {
   // A slice of work on the loop; true while more can be done at once.
   bool StepRewrite() { return rewrite_ != nullptr && rewrite_->Step(); }
   void GiveUpRewrite();
+  // One that blocks, while no other is under way. Empty = done.
+  Error RewriteNow();
   bool rewriting() const { return rewrite_ != nullptr || rewrite_after_; }
   const BackgroundSave* rewrite() const { return rewrite_.get(); }  // under way, or null
   // On by configuration, but no log continues a complete base, nor is one being written.
@@ -130,7 +132,6 @@ class AppendOnlyFile final : private StreamSink {
   void BeginIncrement();
   void RewriteNotBegun(const persistence::Status& why);
   void RewriteEnded(persistence::Status status);
-  Error RewriteNow();
   int64_t RewriteRetryS(bool urgent) const;
   void DeleteHistory();
   persistence::AofBaseFormat BaseFormat() const;

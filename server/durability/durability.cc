@@ -341,6 +341,17 @@ void Durability::AllFlushed() {
   static_cast<void>(Save(History::kLeftOut));  // the log tells
 }
 
+void Durability::EmptyFiles() {
+  save_.reset();
+  aof_.LeaveOldLog();
+  disk_.Drain();  // what was given up must not come into force afterwards
+  if (config_.appendonly) static_cast<void>(aof_.RewriteNow());  // the log tells, and Cron tries again
+  // Beside an AOF and without save points, an RDB file is a user's backup.
+  if ((config_.appendonly && config_.save.empty()) || !files_.FileSize(config_.dbfilename).ok()) return;
+  // A full disk still lets a file go.
+  if (Save(History::kLeftOut)) static_cast<void>(files_.Remove(config_.dbfilename));
+}
+
 void Durability::DatasetDiscarded() {
   discarded_ = true;
   save_.reset();

@@ -103,6 +103,8 @@ class Durability {
 
   // FLUSHALL: what was flushed must not come back, neither from a save under way nor from the last RDB file.
   void AllFlushed();
+  // A replica has left its primary and dropped all keys. No start finds them when this returns. Blocks.
+  void EmptyFiles();
   // In a process that was forked off: files and what is written to them are its parent's.
   void LeaveFiles() { files_left_ = true; }
   bool files_left() const { return files_left_; }

@@ -94,7 +94,7 @@ TEST(Reset, HardGivesANewIdAndZeroEpochs) {
   EXPECT_NE(b.core->self(), Id('d'));
   EXPECT_EQ(b.core->current_epoch(), 0u);
   EXPECT_TRUE(b.core->me().is(kPrimary));
-  EXPECT_LT(Position<BecomePrimary>(e), Position<EmptyDataset>(e));
+  EXPECT_LT(Position<EmptyDataset>(e), Position<SaveState>(e));
   EXPECT_EQ(b.core->StateText().find(IdText('d')), std::string::npos);
 }
 

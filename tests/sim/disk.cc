@@ -216,7 +216,8 @@ bool World::CarryOutSilenced(int node, cluster::Effect& effect) {
       }) > 0)
     Count("orders to follow overtaken by a promotion");
   if (std::holds_alternative<cluster::OpenLink>(effect) || std::holds_alternative<cluster::CloseLink>(effect) ||
-      std::holds_alternative<cluster::StopFollowing>(effect) || std::holds_alternative<cluster::Note>(effect)) {
+      std::holds_alternative<cluster::StopFollowing>(effect) || std::holds_alternative<cluster::EmptyDataset>(effect) ||
+      std::holds_alternative<cluster::Note>(effect)) {
     CarryOutOne(node, effect);
     return true;
   }

@@ -364,6 +364,8 @@ void World::CarryOutOne(int node, cluster::Effect& effect) {
                    DropLeftovers(node);
                  },
                  [&](cluster::EmptyDataset&) {
+                   StopSynchronising(s);
+                   s.dataset = cluster::Dataset::kWhole;
                    s.log.clear();
                    s.log_synced = 0;
                    s.data.clear();
