@@ -41,7 +41,8 @@ uint8_t* MutableBlock(EntryRef entry) { return const_cast<uint8_t*>(entry.block(
 Database::Database(Keyspace& keyspace, int index)
     : keyspace_(keyspace),
       index_(index),
-      tables_(std::make_shared<KeyspaceTables>(keyspace.options_.cluster ? kSlotCount : 1)) {
+      tables_(std::make_shared<KeyspaceTables>(keyspace.options_.cluster ? kSlotCount : 1)),
+      stamp_(++keyspace.last_stamp_) {
   if (keyspace.options_.slot_memory) tables_->slot_bytes.resize(kSlotCount);
 }
 
@@ -90,7 +91,12 @@ void Database::AfterChange(const KeyRef& key, ChangeKind kind) {
 
 // ---- reading
 
-EntryRef Database::Find(const KeyRef& key) const { return TableOf(key).Find(context(), key.hash(), key.text()); }
+void Database::RenewStamp() { stamp_ = ++keyspace_.last_stamp_; }
+
+EntryRef Database::Find(const KeyRef& key) const {
+  if (key.stamp_ == stamp_ && KeyEquals(key.likely_.block(), key.text())) return key.likely_;
+  return TableOf(key).Find(context(), key.hash(), key.text());
+}
 
 EntryRef Database::Peek(const KeyRef& key) const { return Find(Resolve(key)); }
 
@@ -122,14 +128,15 @@ EntryRef Database::FindLive(const KeyRef& key) {
 
 void Database::PrefetchBucket(const KeyRef& prepared) const { TableOf(prepared).PrefetchBucket(prepared.hash()); }
 
-void Database::PrefetchEntry(const KeyRef& prepared) const {
-  TableOf(prepared).PrefetchEntry(context(), prepared.hash());
+void Database::PrefetchEntry(KeyRef& prepared) const {
+  prepared.likely_ = TableOf(prepared).PrefetchEntry(context(), prepared.hash());
+  prepared.stamp_ = prepared.likely_ ? stamp_ : 0;
 }
 
-[[gnu::flatten]] void Database::Prefetch(std::span<const KeyRef> keys) const {
+[[gnu::flatten]] void Database::Prefetch(std::span<KeyRef> keys) const {
   for (const KeyRef& key : keys)
     if (key.ready()) PrefetchBucket(key);
-  for (const KeyRef& key : keys)
+  for (KeyRef& key : keys)
     if (key.ready()) PrefetchEntry(key);
 }
 
@@ -198,6 +205,7 @@ void Database::Expect(uint64_t keys) {
   }
   const EntryRef entry(block);
   TableOf(key).Replace(context, key.hash(), old_entry, entry, old_expiry_ms, expiry_ms);
+  if (!in_place) RenewStamp();
   tables_->CountVolatile(key.slot(), int{has_expiry} - int{old_expiry_ms != kNoExpiry});
   // The caller's text may be the old block's.
   const KeyRef changed(entry.key(), key.hash(), key.slot());
@@ -253,6 +261,7 @@ EntryRef Database::StoreNew(const KeyRef& key, const EntryValue& value, int64_t 
   StoreContext& context = this->context();
   BeforeChange(key);
   TableOf(key).Remove(context, key.hash(), entry);
+  RenewStamp();
   tables_->CountKey(key.slot(), -1);
   if (entry.has_expiry()) tables_->CountVolatile(key.slot(), -1);
   NoteElementExpiry(key, FirstElementExpiryMs(entry), kNoExpiry);

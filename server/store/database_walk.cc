@@ -132,6 +132,7 @@ uint64_t Database::DropSlot(uint16_t slot) {
   if (!tables_->slot_bytes.empty()) tables_->slot_bytes[slot] = 0;
   for (const Novelty novelty : {Novelty::kProducers, Novelty::kArray}) tables_->novelties.erase({novelty, slot});
   const auto dropped = std::make_shared<Table>(std::move(table));
+  RenewStamp();
   for (Snapshot* snapshot : keyspace_.snapshots_) snapshot->BeforeDropSlot(tables_.get(), slot, dropped);
   keyspace_.internals_->graveyard.push_back({.one = dropped});
   return count;
@@ -146,6 +147,7 @@ void Database::Flush() {
   fresh->hidden = tables_->hidden;
   fresh->slot_bytes.resize(tables_->slot_bytes.size());
   keyspace_.internals_->graveyard.push_back({.all = std::exchange(tables_, std::move(fresh))});
+  RenewStamp();
 }
 
 void Keyspace::HideSlot(uint16_t slot, bool hidden) {

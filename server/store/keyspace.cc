@@ -121,6 +121,8 @@ uint64_t Keyspace::BytesInSlot(uint16_t slot) const {
 void Keyspace::Swap(int first, int second) {
   if (first == second) return;
   std::swap(databases_[first]->tables_, databases_[second]->tables_);
+  databases_[first]->RenewStamp();
+  databases_[second]->RenewStamp();
   for (ChangeObserver* observer : observers_) observer->OnSwap(first, second);
 }
 

@@ -127,10 +127,15 @@ class KeyRef {
   bool ready() const { return ready_; }
 
  private:
+  friend class Database;
+
   std::string_view text_;
   uint64_t hash_ = 0;
   uint16_t slot_ = 0;
   bool ready_ = false;
+  // What Database::PrefetchEntry saw: an entry that is probably the key's, and the stamp of its database then.
+  EntryRef likely_;
+  uint64_t stamp_ = 0;
 };
 
 // Called with each entry; must not change the keyspace.
@@ -161,11 +166,11 @@ class Database {
   // Neither touches nor deletes; sees expired entries too.
   EntryRef Peek(const KeyRef& key) const;
   // Hints that keys will be used next, so that the processor waits for all of them at once. Keys that are not prepared
-  // are passed over.
-  void Prefetch(std::span<const KeyRef> keys) const;
+  // are passed over. The others remember where they led, which spares their next look-up the table.
+  void Prefetch(std::span<KeyRef> keys) const;
   // Its two steps. The first is enough for a key that is not there yet.
   void PrefetchBucket(const KeyRef& prepared) const;
-  void PrefetchEntry(const KeyRef& prepared) const;
+  void PrefetchEntry(KeyRef& prepared) const;
 
   // ---- writing; a key past its expiry counts as missing in kDeleteExpired mode (it is deleted first)
   [[nodiscard]] bool SetString(const KeyRef& key, std::string_view value, Expiry expiry,
@@ -262,6 +267,9 @@ class Database {
   void TouchEntry(EntryRef entry);
   void ChangedEntry(EntryRef entry);  // in place
 
+  // An entry has left its block or this database: what keys remember of it is no longer true.
+  void RenewStamp();
+
   // The door.
   void BeforeChange(const KeyRef& key);
   void AfterChange(const KeyRef& key, ChangeKind kind);
@@ -286,6 +294,7 @@ class Database {
   Keyspace& keyspace_;
   int index_;
   std::shared_ptr<KeyspaceTables> tables_;
+  uint64_t stamp_;  // never 0, and never that of another database
   // Of the entry being changed, as far as it is counted.
   size_t counted_bytes_ = 0;
 };
@@ -476,6 +485,7 @@ class Keyspace {
   int64_t access_ms() const { return now_ms_ - clock_ahead_ms_; }
 
   KeyspaceOptions options_;
+  uint64_t last_stamp_ = 0;  // of any database
   const KeyRef* prepared_ = nullptr;
   int64_t now_ms_ = 0;
   int64_t clock_ahead_ms_ = 0;  // of where it were if nobody had set it

@@ -98,9 +98,9 @@ void Table::PrefetchBucket(uint64_t hash) const {
   PrefetchLine(home + 1);  // most foreigners live there
 }
 
-void Table::PrefetchEntry(const StoreContext& context, uint64_t hash) const {
+EntryRef Table::PrefetchEntry(const StoreContext& context, uint64_t hash) const {
   const BucketArray& array = ArrayOf(PositionOf(hash));
-  if (array.empty()) return;
+  if (array.empty()) return {};
   const uint32_t home = array.HomeOf(PositionOf(hash));
   const Bucket* bucket = &array[home];
   uint32_t places = bucket->Match(FingerprintOf(hash));
@@ -108,7 +108,12 @@ void Table::PrefetchEntry(const StoreContext& context, uint64_t hash) const {
     bucket = &array[home + distance];
     places = bucket->Match(FingerprintOf(hash)) & bucket->Foreign();
   }
-  ForEachBit(places, [&](uint32_t place) { PrefetchBlock(EntryAt(context, *bucket, place)); });
+  EntryRef entry;
+  ForEachBit(places, [&](uint32_t place) {
+    entry = EntryAt(context, *bucket, place);
+    PrefetchBlock(entry);
+  });
+  return entry;
 }
 
 [[gnu::noinline]] uint32_t Table::HomeOfEntry(const StoreContext& context, const BucketArray& array, EntryRef entry) {

@@ -63,7 +63,8 @@ class Table {
                int64_t new_expiry_ms);
 
   void PrefetchBucket(uint64_t hash) const;
-  void PrefetchEntry(const StoreContext& context, uint64_t hash) const;
+  // Returns one of the entries whose fingerprint fits, or null.
+  EntryRef PrefetchEntry(const StoreContext& context, uint64_t hash) const;
 
   // Visits the entries at home in the bucket of `position` and returns the position where the next bucket starts. A
   // walk from 0 to kEndPosition meets every entry that is in the table throughout, whatever changes between the calls;

@@ -1,7 +1,9 @@
 // What is done ahead for a pipeline changes no result.
 #include <gtest/gtest.h>
 
+#include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "server/store/hash_object.h"
@@ -34,11 +36,38 @@ TEST(Prefetch, OfKeysGoesThroughEveryShapeOfTheTable) {
   Database& db = keyspace.db(0);
   for (uint64_t i = 0; i < 2 * kKeys; ++i) {
     const std::string text = std::to_string(i % kKeys);
-    const KeyRef keys[] = {KeyRef(), keyspace.Prepare(text)};
+    KeyRef keys[] = {KeyRef(), keyspace.Prepare(text)};
     db.Prefetch(keys);
     ASSERT_TRUE(i < kKeys ? db.SetInteger(keys[1], 1) : db.Erase(keys[1])) << i;
   }
   EXPECT_EQ(db.size(), 0u);
+}
+
+TEST(Prefetch, OfAKeyIsNotBelievedWhenItsEntryHasLeft) {
+  using Change = void (*)(Keyspace&);
+  const std::pair<Change, std::optional<int64_t>> changes[] = {
+      {[](Keyspace&) {}, 1},
+      {[](Keyspace& keyspace) { keyspace.db(0).Erase("the key"); }, std::nullopt},
+      {[](Keyspace& keyspace) { ASSERT_TRUE(keyspace.db(0).SetInteger("the key", INT64_MAX)); }, INT64_MAX},
+      {[](Keyspace& keyspace) { keyspace.db(0).Flush(); }, std::nullopt},
+      {[](Keyspace& keyspace) { keyspace.db(0).DropSlot(0); }, std::nullopt},
+      {[](Keyspace& keyspace) { keyspace.Swap(0, 1); }, std::nullopt},
+      {[](Keyspace& keyspace) { keyspace.Swap(1, 0); }, std::nullopt},
+  };
+  for (const auto& [change, expected] : changes) {
+    Keyspace keyspace({.databases = 3,
+                       .cluster = true,
+                       .hash_seed = 7,
+                       .slot_of = [](std::string_view) { return uint16_t{0}; },
+                       .arena_bytes_max = size_t{1} << 26});
+    ASSERT_TRUE(keyspace.db(0).SetInteger("the key", 1));
+    KeyRef keys[] = {keyspace.Prepare("the key")};
+    keyspace.db(0).Prefetch(keys);
+    change(keyspace);
+    const EntryRef entry = keyspace.db(0).Peek(keys[0]);
+    EXPECT_EQ(entry ? entry.AsInteger() : std::nullopt, expected);
+    EXPECT_FALSE(keyspace.db(2).Peek(keys[0]));
+  }
 }
 
 TEST(Prefetch, OfFieldsGoesThroughEveryShapeOfTheTree) {
