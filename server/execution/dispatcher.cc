@@ -17,6 +17,7 @@
 #include "server/execution/context.h"
 #include "server/execution/known_words.h"
 #include "server/execution/permissions.h"
+#include "server/execution/read_run.h"
 #include "server/execution/stream.h"
 #include "server/execution/tracking.h"
 #include "server/records/key_usage.h"
@@ -92,7 +93,8 @@ void Dispatcher::CloseForHttp(Session& session) {
   session.link->CloseNow("HTTP");
 }
 
-Dispatcher::Outcome Dispatcher::Execute(Session& session, std::span<const std::string_view> argv, int64_t wall_ms) {
+Dispatcher::Outcome Dispatcher::Execute(Session& session, std::span<const std::string_view> argv, int64_t wall_ms,
+                                        ReadRun* run) {
   if (session.kind == SessionKind::kSlotSource) [[unlikely]]
     return Import(session, argv, wall_ms);
   const int64_t begin_us = last_us_;
@@ -132,7 +134,7 @@ Dispatcher::Outcome Dispatcher::Execute(Session& session, std::span<const std::s
       const bool asking = asked_ = std::exchange(session.asking, false);
       session.executing = true;
       unit_.Begin();
-      Call(session, *row, argv, wall_ms);
+      Call(session, session, session.reply, *row, argv, wall_ms, parent == nullptr ? run : nullptr);
       unit_.End();
       services_.stats.eventloop_commands_us += static_cast<uint64_t>(last_us_ - begin_us);
       session.executing = false;
@@ -342,7 +344,7 @@ void Dispatcher::CallNested(const Nested& nested, const CommandRow& row, std::sp
 }
 
 void Dispatcher::Call(Session& session, Session& client, protocol::ReplyWriter& reply, const CommandRow& row,
-                      std::span<const std::string_view> argv, int64_t wall_ms) {
+                      std::span<const std::string_view> argv, int64_t wall_ms, ReadRun* run) {
   Stats& stats = services_.stats;
   const int64_t start_us = last_us_;
   const uint64_t changes = reporter_.changes();
@@ -350,12 +352,17 @@ void Dispatcher::Call(Session& session, Session& client, protocol::ReplyWriter& 
   const uint64_t errors_counted = stats.total_error_replies;
   CommandContext context{row, argv, session, reply, services_.keyspace, Now{wall_ms, start_us}, services_};
   const int db = session.db;
-  const size_t replied = session.out.size();
+  size_t replied = session.out.size();
   const bool propagates = session.kind == SessionKind::kNormal || session.kind == SessionKind::kSlotSource;
   {
     const ExecutionUnit::Doing doing(unit_, propagates ? &client : nullptr, row.has(kWrite));
     NoteCommand(row);
-    row.handler(context);
+    if (run != nullptr && run->MayBegin(context)) {
+      replied = run->Execute(context, gates_);
+      argv = context.argv;
+    } else {
+      row.handler(context);
+    }
   }
   if (session.kind == SessionKind::kLoader) return;
   // Of a script only what its commands have read.

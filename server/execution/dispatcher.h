@@ -26,6 +26,7 @@ namespace tessera {
 
 class ChangeReporter;
 struct CommandContext;
+class ReadRun;
 class ReplicationStream;
 
 class Dispatcher {
@@ -41,8 +42,9 @@ class Dispatcher {
              Gatekeeper& gates)
       : services_(services), stream_(stream), unit_(unit), reporter_(reporter), gates_(gates) {}
 
-  // A client's command, with all gates. `wall_ms`: the turn's unix time.
-  Outcome Execute(Session& session, std::span<const std::string_view> argv, int64_t wall_ms);
+  // A client's command, with all gates. `wall_ms`: the turn's unix time. `run`: what follows it and may be executed
+  // too.
+  Outcome Execute(Session& session, std::span<const std::string_view> argv, int64_t wall_ms, ReadRun* run = nullptr);
 
   // A command accepted elsewhere: by our primary, or in the AOF. Refused are unknown commands, wrong arity and what
   // does not belong into a stream; MULTI queues; nothing is propagated. Returns an error text if it cannot be executed.
@@ -101,7 +103,7 @@ class Dispatcher {
   void Queue(Session& session, const CommandRow& row, std::span<const std::string_view> argv);
   // `client`: whose doing it is.
   void Call(Session& session, Session& client, protocol::ReplyWriter& reply, const CommandRow& row,
-            std::span<const std::string_view> argv, int64_t wall_ms);
+            std::span<const std::string_view> argv, int64_t wall_ms, ReadRun* run = nullptr);
   void Call(Session& session, const CommandRow& row, std::span<const std::string_view> argv, int64_t wall_ms) {
     Call(session, session, session.reply, row, argv, wall_ms);
   }

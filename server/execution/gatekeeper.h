@@ -22,6 +22,8 @@ class Gatekeeper {
   // All that is asked of a new request, in its order: IsUnderWay, Refusal, IsPaused.
   enum class Verdict : uint8_t { kPass, kRefuse, kHoldBack };
   virtual Verdict Judge(Session& session, const CommandRow& row, Argv argv, int64_t now_us, std::string& refusal) = 0;
+  // Whether a read that has just passed does so with these arguments too. Nothing is counted or logged.
+  virtual bool PassesAgain(Session& session, const CommandRow& row, Argv argv) = 0;
 
   // The first gate that refuses, as an error reply; empty = pass.
   virtual std::string Refusal(Session& session, const CommandRow& row, Argv argv) = 0;

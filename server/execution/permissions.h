@@ -44,6 +44,10 @@ class Permissions {
       return {};
     return Judge(client, row, argv, db, context);
   }
+  // The same verdict in the client's database, which is neither counted nor logged.
+  bool Allows(const Session& client, const CommandRow& row, Argv argv) const {
+    return client.user->unlimited() || Explanation(*client.user, row, argv, client.db).empty();
+  }
   // What ACL DRYRUN tells of somebody who tries it; empty = nothing stands against it.
   std::string Explanation(const acl::User& user, const CommandRow& row, Argv argv, int db) const;
 

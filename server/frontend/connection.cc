@@ -13,6 +13,7 @@
 #include "server/cluster/cluster_shell.h"
 #include "server/config/config.h"
 #include "server/execution/dispatcher.h"
+#include "server/execution/read_run.h"
 #include "server/frontend/frontend.h"
 #include "server/frontend/prefetch.h"
 #include "server/records/log.h"
@@ -231,12 +232,17 @@ size_t Connection::Execute(ReadingRoom& room) {
       // Behind a slow command it is later than when the turn began.
       const int64_t wall_ms = turn.unix_ms + (dispatcher.last_us() - turn.mono_us) / 1000;
       const store::Keyspace::PreparedKey prepared(services.keyspace, room.keys[i]);
-      const auto outcome = dispatcher.Execute(session_, room.batch[i], wall_ms);
+      // A run stays within what was fetched together.
+      const size_t following = std::min(room.count - 1 - i, store::kPrefetchMax - 1 - i % store::kPrefetchMax);
+      ReadRun run(std::span(room.batch).subspan(i + 1, following), std::span(room.keys).subspan(i + 1, following),
+                  room.ends[i + following] - used);
+      const auto outcome = dispatcher.Execute(session_, room.batch[i], wall_ms, following != 0 ? &run : nullptr);
       if (outcome == Dispatcher::Outcome::kPostponed) {
         reader_.StepBack();
         if (!session_.out.empty()) frontend_.ScheduleFlush(*this);
         return used;
       }
+      i += run.taken();
       used = room.ends[i];
       if (!MayProcess()) {
         reader_.StepBack();

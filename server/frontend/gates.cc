@@ -57,6 +57,11 @@ uint64_t FlagsOf(const Services& services, const CommandRow& row, std::span<cons
   return IsPaused(session, row, argv, now_us / 1000) ? Verdict::kHoldBack : Verdict::kPass;
 }
 
+[[gnu::flatten]] bool Gates::PassesAgain(Session& session, const CommandRow& row, Argv argv) {
+  return !IsUnderWay(session, row, argv) && services_.permissions.Allows(session, row, argv) &&
+         Redirection(session, row, argv).empty();
+}
+
 std::string Gates::Refusal(Session& session, const CommandRow& row, std::span<const std::string_view> argv) {
   const config::Config& config = services_.config;
   if (!session.logged_in() && !row.has(kNoAuth)) return "NOAUTH Authentication required.";

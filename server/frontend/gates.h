@@ -21,6 +21,7 @@ class Gates final : public Gatekeeper {
   explicit Gates(Services& services) : services_(services) {}
 
   Verdict Judge(Session& session, const CommandRow& row, Argv argv, int64_t now_us, std::string& refusal) override;
+  bool PassesAgain(Session& session, const CommandRow& row, Argv argv) override;
   std::string Refusal(Session& session, const CommandRow& row, Argv argv) override;
   std::string WriteRefusal() const override;
   bool IsStale() const override;

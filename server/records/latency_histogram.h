@@ -11,11 +11,11 @@ namespace tessera {
 
 class LatencyHistogram {
  public:
-  void Add(int64_t duration_us) {
+  void Add(int64_t duration_us, uint64_t calls = 1) {
     const size_t at = ClassOf(duration_us * 1000);
     if (at >= counts_.size()) counts_.resize(std::max(at, ClassOf(kUsualNs)) + 1);
-    ++counts_[at];
-    ++total_;
+    counts_[at] += calls;
+    total_ += calls;
   }
 
   // The duration in microseconds that `percent` of the calls did not exceed.

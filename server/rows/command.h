@@ -46,6 +46,7 @@ enum CommandFlag : uint64_t {
   kWhileSubscribed = 1ull << 46,     // allowed to a RESP2 client that listens to channels
   kSystemCommand = 1ull << 47,       // COMMAND DOCS calls it internal (syscmd)
   kKeepsCaching = 1ull << 49,        // CLIENT: what CLIENT CACHING said is still to come
+  kOnlyAnswers = 1ull << 50,         // reads no data and changes nothing, not even its client (execution/read_run.h)
   kInStream = 1ull << 48,  // in a primary's stream and in logs though it changes nothing itself (SELECT, MULTI, EXEC)
 };
 
