@@ -14,7 +14,7 @@ constexpr size_t kChunkBytes = 64 << 10;
 constexpr size_t kUnconsumedMax = 8 << 20;
 // A slice takes a quarter of the time that others took before it. Under load the snapshot so ends before what clients
 // write meanwhile outgrows the buffer of a replica.
-constexpr int64_t kSliceUsMin = 30, kSliceUsMax = 1000;
+constexpr int64_t kSliceUsMin = 10, kSliceUsMax = 1000;
 constexpr size_t kEntriesPerStep = 16;
 constexpr size_t kPartsPerStep = 512;
 // Larger values are told in slices of about this size.
