@@ -45,6 +45,8 @@ class RequestParser {
   // Replaces argv (kCommand only; on other results its content is unspecified). Its views point into `buffer`, or, for
   // quoted inline words, into the parser, and are good until the buffer moves or Parse is called again.
   ParseResult Parse(std::string_view buffer, std::vector<std::string_view>& argv);
+  // After an inline command: whether any of its words lives in the parser.
+  bool holds_words() const { return !scratch_.empty(); }
 
   // After kNeedMore: how many bytes beyond the end of the buffer the current bulk and its CRLF still need; 0 if
   // unknown.

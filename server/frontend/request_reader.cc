@@ -91,7 +91,7 @@ void RequestReader::Executed(std::string_view bytes, size_t used) {
       continue;
     }
     room.ends[room.count++] = parsed;
-    if (is_inline) return;  // its words live in the parser, which the next Parse call reuses
+    if (is_inline && parser_.holds_words()) return;  // the next Parse call would overwrite them
   }
 }
 

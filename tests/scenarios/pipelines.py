@@ -148,6 +148,17 @@ def with_those_who_want_every_command(options: argparse.Namespace) -> None:
 
 
 @case
+def of_inline_commands(options: argparse.Namespace) -> None:
+    """Words in quotes are kept in a place that the next such word takes over."""
+    draw = random.Random(1)
+    words = [f"word{number}".encode() for number in range(300)]
+    forms = (b"ECHO %s\r\n", b"ECHO %s\n\n", b'ECHO "%s"\r\n', b"'ECHO' '%s'\r\n")
+    with Server(options.server).start().client() as client:
+        client.send_raw(b"".join(draw.choice(forms) % word for word in words))
+        equal(client.read_many(len(words)), words)
+
+
+@case
 def with_a_reply_skipped(options: argparse.Namespace) -> None:
     with Server(options.server).start().client() as client:
         client.send_raw(b"".join(map(encode, [("CLIENT", "REPLY", "SKIP"), ("ECHO", "a"), ("ECHO", "b"), ("ECHO", "c"), ("PING",)])))
