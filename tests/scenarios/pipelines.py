@@ -12,7 +12,7 @@ import sys
 from collections.abc import Sequence
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
-from support.cluster import info_of
+from support.cluster import Cluster, info_of, node_id
 from support.process import Server
 from support.resp import Client, encode
 from support.scenario import case, equal, main
@@ -111,6 +111,24 @@ def plain(options: argparse.Namespace) -> None:
 @case
 def in_a_cluster_that_lacks_a_slot(options: argparse.Namespace) -> None:
     compare(options, cluster_enabled="yes", cluster_require_full_coverage="no")
+
+
+@case
+def for_a_slot_on_its_way(options: argparse.Namespace) -> None:
+    """ASKING is good for one command, and each key is where it is."""
+    cluster = Cluster(options.server, 2, 5000)
+    source, target = cluster.servers
+    source.call("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
+    target.call("CLUSTER", "MEET", "127.0.0.1", source.port)
+    cluster.wait_until_agreed()
+    slot = key_slot("tag")
+    source.call("SET", "{tag}old", "here")
+    target.call("CLUSTER", "SETSLOT", slot, "IMPORTING", node_id(source))
+    source.call("CLUSTER", "SETSLOT", slot, "MIGRATING", node_id(target))
+    old, new = ("GET", "{tag}old"), ("GET", "{tag}new")
+    with source.client() as giver, target.client() as taker:
+        equal(giver.pipeline([old, new, old]), [b"here", f"ASK {slot} {target.address}".encode(), b"here"])
+        equal(taker.pipeline([("ASKING",), new, new]), [b"OK", None, f"MOVED {slot} {source.address}".encode()])
 
 
 @case
