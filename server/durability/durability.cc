@@ -348,8 +348,15 @@ void Durability::EmptyFiles() {
   if (config_.appendonly) static_cast<void>(aof_.RewriteNow());  // the log tells, and Cron tries again
   // Beside an AOF and without save points, an RDB file is a user's backup.
   if ((config_.appendonly && config_.save.empty()) || !files_.FileSize(config_.dbfilename).ok()) return;
+  const Error not_saved = Save(History::kLeftOut);
+  if (!not_saved) return;
   // A full disk still lets a file go.
-  if (Save(History::kLeftOut)) static_cast<void>(files_.Remove(config_.dbfilename));
+  if (const auto status = files_.Remove(config_.dbfilename); status.ok()) {
+    log::Warning("{} is removed instead: it held keys of the primary that this node has left", config_.dbfilename);
+  } else {
+    log::Warning("{}. Remove it before the next start: it holds keys of the primary that this node has left",
+                 status.text());
+  }
 }
 
 void Durability::DatasetDiscarded() {

@@ -10,7 +10,7 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
 from support.cluster import Cluster, info_of, node_id
-from support.scenario import case, equal, main
+from support.scenario import case, contains, equal, main
 from support.wait import eventually
 
 FILES = ({"appendonly": "yes"}, {"appendonly": "no", "save": "3600 1"}, {"appendonly": "no", "save": ""})
@@ -64,6 +64,24 @@ def killed_before_nodes_conf_tells(options):
         equal(replica.call("DBSIZE"), 1, f"keys with {files}")
         primary.kill()
         replica.kill()
+
+
+@case
+def a_file_that_cannot_be_replaced_is_removed(options):
+    _, replica = primary_and_replica(options, {"appendonly": "no"}).servers
+    os.mkdir(replica.path(f"temp-{replica.pid}.rdb"))  # where the new file would be written
+    equal(replica.call("CLUSTER", "RESET"), b"OK")
+    equal(os.path.exists(replica.path("dump.rdb")), False, "the old file is there")
+    contains(replica.log(), "dump.rdb is removed instead")
+
+
+@case
+def a_backup_beside_the_aof_stays(options):
+    _, replica = primary_and_replica(options, {"appendonly": "yes", "save": ""}).servers
+    equal(replica.call("CLUSTER", "RESET"), b"OK")
+    replica.kill()
+    replica.start(appendonly="no")
+    equal(replica.call("DBSIZE"), 1)
 
 
 @case
