@@ -3,7 +3,8 @@
 set(below tessera_cluster tessera_persistence tessera_protocol fmt::fmt)
 foreach(room IN ITEMS base store config values rows acl records net clients memory execution durability replication scripting cluster process
                       metrics commands frontend)
-  file(GLOB sources CONFIGURE_DEPENDS ${room}/*.cc)
+  file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${room}/*.cc)
+  list(FILTER sources EXCLUDE REGEX "/scripting/lua[a-z0-9]*/")  # engines.cmake compiles these
   add_library(server_${room} ${sources})
   target_link_libraries(server_${room} PUBLIC ${below})
   set_target_properties(server_${room} PROPERTIES DEFINE_SYMBOL "")  # they share a precompiled header

@@ -20,8 +20,8 @@
 #include <string_view>
 #include <vector>
 
-#include "persistence/posix_file_system.h"
-#include "persistence/recovery.h"
+#include "persistence/aof/recovery.h"
+#include "persistence/files/posix_file_system.h"
 #include "server/acl/users.h"
 #include "server/commands/table.h"
 #include "server/config/config_file.h"

@@ -14,7 +14,7 @@
 #include <utility>
 
 #include "cluster/slot.h"
-#include "persistence/posix_file_system.h"
+#include "persistence/files/posix_file_system.h"
 #include "server/base/random.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/config/options.h"

@@ -1,11 +1,11 @@
-#include "persistence/aof_log.h"
+#include "persistence/aof/aof_log.h"
 
 #include <algorithm>
 #include <cassert>
 #include <cerrno>
 
 #include "fmt/core.h"
-#include "persistence/atomic_file.h"
+#include "persistence/files/atomic_file.h"
 
 namespace tessera::persistence {
 namespace {

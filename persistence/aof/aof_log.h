@@ -27,9 +27,9 @@
 #include <utility>
 #include <vector>
 
-#include "persistence/aof_manifest.h"
-#include "persistence/aof_sum.h"
-#include "persistence/file_system.h"
+#include "persistence/aof/aof_manifest.h"
+#include "persistence/aof/aof_sum.h"
+#include "persistence/files/file_system.h"
 
 namespace tessera::persistence {
 

@@ -1,4 +1,4 @@
-#include "persistence/aof_manifest.h"
+#include "persistence/aof/aof_manifest.h"
 
 #include <algorithm>
 #include <cctype>

@@ -1,4 +1,4 @@
-#include "persistence/aof_reader.h"
+#include "persistence/aof/aof_reader.h"
 
 #include <algorithm>
 #include <cctype>

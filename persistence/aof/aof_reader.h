@@ -13,7 +13,7 @@
 #include <string_view>
 #include <vector>
 
-#include "persistence/aof_sum.h"
+#include "persistence/aof/aof_sum.h"
 
 namespace tessera::persistence {
 

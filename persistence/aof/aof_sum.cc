@@ -1,4 +1,4 @@
-#include "persistence/aof_sum.h"
+#include "persistence/aof/aof_sum.h"
 
 #include "fmt/core.h"
 #include "persistence/crc64.h"

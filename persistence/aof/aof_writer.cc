@@ -1,4 +1,4 @@
-#include "persistence/aof_writer.h"
+#include "persistence/aof/aof_writer.h"
 
 #include <algorithm>
 #include <cassert>

@@ -6,7 +6,7 @@
 #include <string_view>
 #include <vector>
 
-#include "persistence/snapshot_visitor.h"
+#include "persistence/rdb/snapshot_visitor.h"
 
 namespace tessera::persistence {
 

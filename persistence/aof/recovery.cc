@@ -1,4 +1,4 @@
-#include "persistence/recovery.h"
+#include "persistence/aof/recovery.h"
 
 #include <algorithm>
 #include <cerrno>

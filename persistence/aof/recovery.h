@@ -20,10 +20,10 @@
 #include <string_view>
 #include <vector>
 
-#include "persistence/aof_log.h"
-#include "persistence/aof_reader.h"
-#include "persistence/file_system.h"
-#include "persistence/rdb_reader.h"
+#include "persistence/aof/aof_log.h"
+#include "persistence/aof/aof_reader.h"
+#include "persistence/files/file_system.h"
+#include "persistence/rdb/rdb_reader.h"
 
 namespace tessera::persistence {
 

@@ -1,4 +1,4 @@
-#include "persistence/atomic_file.h"
+#include "persistence/files/atomic_file.h"
 
 #include <algorithm>
 #include <bit>

@@ -6,7 +6,7 @@
 #include <string>
 #include <string_view>
 
-#include "persistence/file_system.h"
+#include "persistence/files/file_system.h"
 
 namespace tessera::persistence {
 

@@ -1,4 +1,4 @@
-#include "persistence/file_system.h"
+#include "persistence/files/file_system.h"
 
 #include <cerrno>
 

@@ -1,4 +1,4 @@
-#include "persistence/posix_file_system.h"
+#include "persistence/files/posix_file_system.h"
 
 #include <dirent.h>
 #include <fcntl.h>

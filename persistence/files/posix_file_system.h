@@ -1,7 +1,7 @@
 // FileSystem on the operating system's files. Stateless; any number may exist.
 #pragma once
 
-#include "persistence/file_system.h"
+#include "persistence/files/file_system.h"
 
 namespace tessera::persistence {
 

@@ -1,13 +1,13 @@
-#include "persistence/dump.h"
+#include "persistence/rdb/dump.h"
 
 #include <algorithm>
 
 #include "fmt/core.h"
 #include "persistence/crc64.h"
-#include "persistence/module_data.h"
-#include "persistence/rdb_cursor.h"
-#include "persistence/rdb_format.h"
-#include "persistence/rdb_value_reader.h"
+#include "persistence/rdb/module_data.h"
+#include "persistence/rdb/rdb_cursor.h"
+#include "persistence/rdb/rdb_format.h"
+#include "persistence/rdb/rdb_value_reader.h"
 
 namespace tessera::persistence {
 namespace {

@@ -6,8 +6,8 @@
 #include <string_view>
 #include <vector>
 
-#include "persistence/rdb_value_writer.h"
-#include "persistence/snapshot_visitor.h"
+#include "persistence/rdb/rdb_value_writer.h"
+#include "persistence/rdb/snapshot_visitor.h"
 
 namespace tessera::persistence {
 

@@ -1,9 +1,9 @@
-#include "persistence/listpack.h"
+#include "persistence/rdb/listpack.h"
 
 #include <limits>
 #include <optional>
 
-#include "persistence/integer_text.h"
+#include "persistence/rdb/integer_text.h"
 
 namespace tessera::persistence {
 namespace {

@@ -1,4 +1,4 @@
-#include "persistence/lzf.h"
+#include "persistence/rdb/lzf.h"
 
 #include <liblzf/lzf.h>
 

@@ -1,7 +1,7 @@
-#include "persistence/module_data.h"
+#include "persistence/rdb/module_data.h"
 
 #include "fmt/core.h"
-#include "persistence/rdb_format.h"
+#include "persistence/rdb/rdb_format.h"
 
 namespace tessera::persistence {
 namespace {

@@ -9,7 +9,7 @@
 #include <cstdint>
 #include <string>
 
-#include "persistence/rdb_cursor.h"
+#include "persistence/rdb/rdb_cursor.h"
 
 namespace tessera::persistence {
 

@@ -1,7 +1,7 @@
 // A visitor that ignores everything: a base for those that care for some of the calls only.
 #pragma once
 
-#include "persistence/snapshot_visitor.h"
+#include "persistence/rdb/snapshot_visitor.h"
 
 namespace tessera::persistence {
 

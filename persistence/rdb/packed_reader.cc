@@ -1,8 +1,8 @@
-#include "persistence/packed_reader.h"
+#include "persistence/rdb/packed_reader.h"
 
 #include <charconv>
 
-#include "persistence/listpack.h"
+#include "persistence/rdb/listpack.h"
 
 namespace tessera::persistence {
 namespace {

@@ -1,4 +1,4 @@
-#include "persistence/rdb_array.h"
+#include "persistence/rdb/rdb_array.h"
 
 #include <bit>
 #include <charconv>

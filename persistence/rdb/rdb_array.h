@@ -6,9 +6,9 @@
 #include <cstdint>
 #include <string>
 
-#include "persistence/rdb_cursor.h"
-#include "persistence/rdb_stream_reader.h"
-#include "persistence/snapshot_visitor.h"
+#include "persistence/rdb/rdb_cursor.h"
+#include "persistence/rdb/rdb_stream_reader.h"
+#include "persistence/rdb/snapshot_visitor.h"
 
 namespace tessera::persistence {
 

@@ -1,9 +1,9 @@
-#include "persistence/rdb_cursor.h"
+#include "persistence/rdb/rdb_cursor.h"
 
 #include <algorithm>
 
 #include "fmt/core.h"
-#include "persistence/lzf.h"
+#include "persistence/rdb/lzf.h"
 
 namespace tessera::persistence {
 RdbGot RdbCursor::Bad(size_t position, std::string reason) {

@@ -1,4 +1,4 @@
-#include "persistence/rdb_decompressor.h"
+#include "persistence/rdb/rdb_decompressor.h"
 
 #include <lz4frame.h>
 #include <zstd.h>

@@ -12,7 +12,7 @@
 #include <string>
 #include <string_view>
 
-#include "persistence/rdb_cursor.h"
+#include "persistence/rdb/rdb_cursor.h"
 
 namespace tessera::persistence {
 

@@ -1,4 +1,4 @@
-#include "persistence/rdb_format.h"
+#include "persistence/rdb/rdb_format.h"
 
 namespace tessera::persistence {
 namespace {

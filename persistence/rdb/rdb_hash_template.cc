@@ -1,10 +1,10 @@
-#include "persistence/rdb_hash_template.h"
+#include "persistence/rdb/rdb_hash_template.h"
 
 #include <algorithm>
 
 #include "fmt/core.h"
-#include "persistence/packed_reader.h"
-#include "persistence/rdb_format.h"
+#include "persistence/rdb/packed_reader.h"
+#include "persistence/rdb/rdb_format.h"
 
 namespace tessera::persistence {
 namespace {

@@ -15,9 +15,9 @@
 #include <string_view>
 #include <vector>
 
-#include "persistence/rdb_cursor.h"
-#include "persistence/rdb_stream_reader.h"
-#include "persistence/snapshot_visitor.h"
+#include "persistence/rdb/rdb_cursor.h"
+#include "persistence/rdb/rdb_stream_reader.h"
+#include "persistence/rdb/snapshot_visitor.h"
 
 namespace tessera::persistence {
 

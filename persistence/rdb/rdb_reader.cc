@@ -1,4 +1,4 @@
-#include "persistence/rdb_reader.h"
+#include "persistence/rdb/rdb_reader.h"
 
 #include <algorithm>
 #include <cassert>
@@ -6,8 +6,8 @@
 
 #include "fmt/core.h"
 #include "persistence/crc64.h"
-#include "persistence/null_visitor.h"
-#include "persistence/rdb_cursor.h"
+#include "persistence/rdb/null_visitor.h"
+#include "persistence/rdb/rdb_cursor.h"
 #include "protocol/split_args.h"
 
 namespace tessera::persistence {

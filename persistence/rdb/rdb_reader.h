@@ -22,13 +22,13 @@
 #include <string>
 #include <string_view>
 
-#include "persistence/module_data.h"
-#include "persistence/rdb_decompressor.h"
-#include "persistence/rdb_format.h"
-#include "persistence/rdb_hash_template.h"
-#include "persistence/rdb_value_reader.h"
-#include "persistence/rdb_value_skipper.h"
-#include "persistence/snapshot_visitor.h"
+#include "persistence/rdb/module_data.h"
+#include "persistence/rdb/rdb_decompressor.h"
+#include "persistence/rdb/rdb_format.h"
+#include "persistence/rdb/rdb_hash_template.h"
+#include "persistence/rdb/rdb_value_reader.h"
+#include "persistence/rdb/rdb_value_skipper.h"
+#include "persistence/rdb/snapshot_visitor.h"
 
 namespace tessera::persistence {
 

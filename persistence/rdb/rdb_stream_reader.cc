@@ -1,9 +1,9 @@
-#include "persistence/rdb_stream_reader.h"
+#include "persistence/rdb/rdb_stream_reader.h"
 
 #include <algorithm>
 
-#include "persistence/rdb_format.h"
-#include "persistence/rdb_stream.h"
+#include "persistence/rdb/rdb_format.h"
+#include "persistence/rdb/rdb_stream.h"
 
 namespace tessera::persistence {
 namespace {

@@ -8,9 +8,9 @@
 #include <string_view>
 #include <vector>
 
-#include "persistence/packed_reader.h"
-#include "persistence/rdb_cursor.h"
-#include "persistence/snapshot_visitor.h"
+#include "persistence/rdb/packed_reader.h"
+#include "persistence/rdb/rdb_cursor.h"
+#include "persistence/rdb/snapshot_visitor.h"
 
 namespace tessera::persistence {
 

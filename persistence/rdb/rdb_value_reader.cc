@@ -1,4 +1,4 @@
-#include "persistence/rdb_value_reader.h"
+#include "persistence/rdb/rdb_value_reader.h"
 
 #include <algorithm>
 #include <bit>
@@ -7,7 +7,7 @@
 #include <limits>
 
 #include "fmt/core.h"
-#include "persistence/rdb_format.h"
+#include "persistence/rdb/rdb_format.h"
 
 namespace tessera::persistence {
 namespace {

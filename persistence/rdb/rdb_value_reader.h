@@ -12,12 +12,12 @@
 #include <string_view>
 #include <vector>
 
-#include "persistence/packed_reader.h"
-#include "persistence/rdb_array.h"
-#include "persistence/rdb_cursor.h"
-#include "persistence/rdb_hash_template.h"
-#include "persistence/rdb_stream_reader.h"
-#include "persistence/snapshot_visitor.h"
+#include "persistence/rdb/packed_reader.h"
+#include "persistence/rdb/rdb_array.h"
+#include "persistence/rdb/rdb_cursor.h"
+#include "persistence/rdb/rdb_hash_template.h"
+#include "persistence/rdb/rdb_stream_reader.h"
+#include "persistence/rdb/snapshot_visitor.h"
 
 namespace tessera::persistence {
 

@@ -1,7 +1,7 @@
-#include "persistence/rdb_value_skipper.h"
+#include "persistence/rdb/rdb_value_skipper.h"
 
-#include "persistence/rdb_array.h"
-#include "persistence/rdb_format.h"
+#include "persistence/rdb/rdb_array.h"
+#include "persistence/rdb/rdb_format.h"
 
 namespace tessera::persistence {
 namespace {

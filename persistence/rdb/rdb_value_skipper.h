@@ -7,7 +7,7 @@
 #include <string_view>
 #include <vector>
 
-#include "persistence/rdb_cursor.h"
+#include "persistence/rdb/rdb_cursor.h"
 
 namespace tessera::persistence {
 

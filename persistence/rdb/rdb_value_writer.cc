@@ -1,15 +1,15 @@
-#include "persistence/rdb_value_writer.h"
+#include "persistence/rdb/rdb_value_writer.h"
 
 #include <algorithm>
 #include <bit>
 #include <cassert>
 #include <limits>
 
-#include "persistence/integer_text.h"
-#include "persistence/lzf.h"
-#include "persistence/rdb_array.h"
-#include "persistence/rdb_format.h"
-#include "persistence/rdb_stream.h"
+#include "persistence/rdb/integer_text.h"
+#include "persistence/rdb/lzf.h"
+#include "persistence/rdb/rdb_array.h"
+#include "persistence/rdb/rdb_format.h"
+#include "persistence/rdb/rdb_stream.h"
 
 namespace tessera::persistence {
 namespace {

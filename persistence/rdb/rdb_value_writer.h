@@ -10,8 +10,8 @@
 #include <string_view>
 #include <vector>
 
-#include "persistence/listpack.h"
-#include "persistence/snapshot_visitor.h"
+#include "persistence/rdb/listpack.h"
+#include "persistence/rdb/snapshot_visitor.h"
 
 namespace tessera::persistence {
 

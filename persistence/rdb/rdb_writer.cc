@@ -1,8 +1,8 @@
-#include "persistence/rdb_writer.h"
+#include "persistence/rdb/rdb_writer.h"
 
 #include "fmt/core.h"
 #include "persistence/crc64.h"
-#include "persistence/rdb_format.h"
+#include "persistence/rdb/rdb_format.h"
 
 namespace tessera::persistence {
 

@@ -13,7 +13,7 @@
 #include <string>
 #include <string_view>
 
-#include "persistence/rdb_value_writer.h"
+#include "persistence/rdb/rdb_value_writer.h"
 
 namespace tessera::persistence {
 

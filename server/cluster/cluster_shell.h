@@ -21,7 +21,7 @@
 #include <vector>
 
 #include "cluster/core.h"
-#include "persistence/file_system.h"
+#include "persistence/files/file_system.h"
 #include "server/base/error.h"
 #include "server/clients/session.h"
 #include "server/cluster/bus.h"

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <random>
 
-#include "persistence/atomic_file.h"
+#include "persistence/files/atomic_file.h"
 #include "protocol/number.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/config/config.h"

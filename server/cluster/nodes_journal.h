@@ -21,7 +21,7 @@
 #include <string>
 #include <string_view>
 
-#include "persistence/file_system.h"
+#include "persistence/files/file_system.h"
 #include "server/cluster/nodes_file.h"
 
 namespace tessera {

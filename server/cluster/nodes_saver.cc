@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "persistence/atomic_file.h"
+#include "persistence/files/atomic_file.h"
 #include "server/cluster/nodes_file.h"
 #include "server/records/log.h"
 

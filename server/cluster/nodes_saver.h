@@ -14,7 +14,7 @@
 #include <memory>
 #include <string>
 
-#include "persistence/file_system.h"
+#include "persistence/files/file_system.h"
 #include "server/cluster/nodes_journal.h"
 #include "server/net/disk_thread.h"
 #include "server/net/event_loop.h"

@@ -8,7 +8,7 @@
 #include <string>
 #include <string_view>
 
-#include "persistence/aof_log.h"
+#include "persistence/aof/aof_log.h"
 #include "server/base/error.h"
 #include "server/clients/reply_gate.h"
 #include "server/config/config.h"

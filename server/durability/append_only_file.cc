@@ -7,13 +7,13 @@
 #include <thread>
 #include <utility>
 
-#include "persistence/aof_reader.h"
+#include "persistence/aof/aof_reader.h"
 #include "protocol/request_writer.h"
 #include "server/base/clock.h"
 #include "server/config/config.h"
 #include "server/config/options.h"
 #include "server/durability/rdb_options.h"
-#include "server/execution/standing.h"
+#include "server/execution/server_state.h"
 #include "server/net/disk_thread.h"
 #include "server/net/event_loop.h"
 #include "server/records/latency_monitor.h"

@@ -1,6 +1,6 @@
 // The append-only file as the server runs it: fed from the propagation stream while it is on, rewritten in the
 // background beside what goes on being logged, replaced by a new one when the disk fails it. The files and the order
-// in which they change are in persistence/aof_log.h; writing and syncing by policy in aof_feed.h.
+// in which they change are in persistence/aof/aof_log.h; writing and syncing by policy in aof_feed.h.
 // Loop thread; what blocks goes to the disk thread and to the feed's own. An error of the disk refuses writes
 // (WriteRefusal) and may hold replies back (gate), until the same log takes the bytes or a new one is whole.
 // A new base is a picture of the dataset: whoever starts one vouches that the dataset is complete.
@@ -14,8 +14,8 @@
 #include <string>
 #include <string_view>
 
-#include "persistence/aof_log.h"
-#include "persistence/file_system.h"
+#include "persistence/aof/aof_log.h"
+#include "persistence/files/file_system.h"
 #include "server/base/error.h"
 #include "server/clients/reply_gate.h"
 #include "server/durability/aof_feed.h"

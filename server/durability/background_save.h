@@ -9,8 +9,8 @@
 #include <optional>
 #include <string>
 
-#include "persistence/atomic_file.h"
-#include "persistence/file_system.h"
+#include "persistence/files/atomic_file.h"
+#include "persistence/files/file_system.h"
 #include "server/durability/snapshot_job.h"
 
 namespace tessera {

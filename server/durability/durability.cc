@@ -8,7 +8,7 @@
 #include <thread>
 #include <utility>
 
-#include "persistence/atomic_file.h"
+#include "persistence/files/atomic_file.h"
 #include "server/config/config.h"
 #include "server/config/options.h"
 #include "server/durability/background_save.h"
@@ -17,7 +17,7 @@
 #include "server/durability/rdb_options.h"
 #include "server/durability/snapshot_job.h"
 #include "server/execution/execution_unit.h"
-#include "server/execution/standing.h"
+#include "server/execution/server_state.h"
 #include "server/net/disk_thread.h"
 #include "server/net/event_loop.h"
 #include "server/records/log.h"

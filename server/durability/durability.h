@@ -12,8 +12,8 @@
 #include <utility>
 #include <vector>
 
-#include "persistence/file_system.h"
-#include "persistence/recovery.h"
+#include "persistence/aof/recovery.h"
+#include "persistence/files/file_system.h"
 #include "server/base/error.h"
 #include "server/clients/reply_gate.h"
 #include "server/durability/append_only_file.h"

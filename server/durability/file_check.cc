@@ -5,7 +5,7 @@
 #include <filesystem>
 #include <utility>
 
-#include "persistence/null_visitor.h"
+#include "persistence/rdb/null_visitor.h"
 #include "protocol/split_args.h"
 #include "server/rows/command_table.h"
 

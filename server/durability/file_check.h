@@ -5,8 +5,8 @@
 #include <cstdint>
 #include <string>
 
-#include "persistence/file_system.h"
-#include "persistence/recovery.h"
+#include "persistence/aof/recovery.h"
+#include "persistence/files/file_system.h"
 
 namespace tessera {
 

@@ -4,7 +4,7 @@
 
 #include <string_view>
 
-#include "persistence/file_system.h"
+#include "persistence/files/file_system.h"
 
 namespace tessera {
 

@@ -6,11 +6,11 @@
 #include <utility>
 #include <vector>
 
-#include "persistence/recovery.h"
+#include "persistence/aof/recovery.h"
 #include "server/base/error.h"
 #include "server/clients/session.h"
-#include "server/durability/image_records.h"
 #include "server/durability/key_pace.h"
+#include "server/durability/rdb_records.h"
 
 namespace tessera {
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "server/config/config.h"
-#include "server/execution/standing.h"
+#include "server/execution/server_state.h"
 
 namespace tessera {
 

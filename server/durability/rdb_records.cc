@@ -1,4 +1,4 @@
-#include "server/durability/image_records.h"
+#include "server/durability/rdb_records.h"
 
 #include <sched.h>
 

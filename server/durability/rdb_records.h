@@ -16,7 +16,7 @@
 #include <thread>
 #include <vector>
 
-#include "persistence/rdb_reader.h"
+#include "persistence/rdb/rdb_reader.h"
 #include "server/config/config.h"
 #include "server/store/keyspace.h"
 #include "server/values/value_builder.h"

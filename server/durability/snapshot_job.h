@@ -8,9 +8,9 @@
 #include <memory>
 #include <string>
 
-#include "persistence/aof_sum.h"
-#include "persistence/aof_writer.h"
-#include "persistence/rdb_writer.h"
+#include "persistence/aof/aof_sum.h"
+#include "persistence/aof/aof_writer.h"
+#include "persistence/rdb/rdb_writer.h"
 #include "persistence/result.h"
 #include "server/durability/key_pace.h"
 #include "server/store/keyspace.h"

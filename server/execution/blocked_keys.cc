@@ -10,7 +10,7 @@
 #include "server/execution/context.h"
 #include "server/execution/dispatcher.h"
 #include "server/execution/execution_unit.h"
-#include "server/execution/standing.h"
+#include "server/execution/server_state.h"
 
 namespace tessera {
 

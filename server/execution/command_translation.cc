@@ -1,4 +1,4 @@
-#include "server/execution/known_words.h"
+#include "server/execution/command_translation.h"
 
 #include "protocol/args.h"
 

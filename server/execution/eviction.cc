@@ -8,7 +8,7 @@
 #include "server/clients/clients.h"
 #include "server/clients/pubsub.h"
 #include "server/config/config.h"
-#include "server/execution/standing.h"
+#include "server/execution/server_state.h"
 #include "server/execution/tracking.h"
 #include "server/memory/compaction.h"
 #include "server/memory/container_memory.h"

@@ -10,7 +10,7 @@
 #include "server/clients/clients.h"
 #include "server/config/config.h"
 #include "server/execution/execution_unit.h"
-#include "server/execution/standing.h"
+#include "server/execution/server_state.h"
 #include "server/records/stats.h"
 #include "server/rows/command_table.h"
 

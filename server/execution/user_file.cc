@@ -7,7 +7,7 @@
 #include <string_view>
 #include <vector>
 
-#include "persistence/atomic_file.h"
+#include "persistence/files/atomic_file.h"
 #include "server/acl/users.h"
 #include "server/config/options.h"
 #include "server/records/log.h"

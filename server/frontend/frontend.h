@@ -12,7 +12,7 @@
 #include "server/clients/reply_gate.h"
 #include "server/execution/services.h"
 #include "server/frontend/connection.h"
-#include "server/frontend/doors.h"
+#include "server/frontend/listeners.h"
 #include "server/frontend/read_ahead.h"
 #include "server/net/event_loop.h"
 

@@ -1,4 +1,4 @@
-#include "server/frontend/doors.h"
+#include "server/frontend/listeners.h"
 
 #include <fmt/ranges.h>
 

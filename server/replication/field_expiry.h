@@ -10,7 +10,7 @@
 #include <string>
 #include <string_view>
 
-#include "persistence/rdb_value_writer.h"
+#include "persistence/rdb/rdb_value_writer.h"
 
 namespace tessera {
 

@@ -6,7 +6,7 @@
 #include <deque>
 #include <utility>
 
-#include "persistence/dump.h"
+#include "persistence/rdb/dump.h"
 #include "protocol/request_writer.h"
 #include "protocol/resp_reply.h"
 #include "server/base/reused_buffer.h"

@@ -15,15 +15,15 @@
 #include <string_view>
 #include <vector>
 
-#include "persistence/file_system.h"
+#include "persistence/files/file_system.h"
 #include "protocol/resp_parser.h"
 #include "server/clients/session.h"
 #include "server/execution/services.h"
 #include "server/execution/stream.h"
 #include "server/net/tcp_link.h"
 #include "server/replication/applied_stream.h"
-#include "server/replication/image_loader.h"
-#include "server/replication/received_image.h"
+#include "server/replication/rdb_loader.h"
+#include "server/replication/received_rdb.h"
 
 namespace tessera {
 

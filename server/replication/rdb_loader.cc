@@ -1,4 +1,4 @@
-#include "server/replication/image_loader.h"
+#include "server/replication/rdb_loader.h"
 
 #include <utility>
 

@@ -6,10 +6,10 @@
 #include <string>
 #include <string_view>
 
-#include "persistence/file_system.h"
-#include "persistence/rdb_reader.h"
-#include "server/durability/image_records.h"
+#include "persistence/files/file_system.h"
+#include "persistence/rdb/rdb_reader.h"
 #include "server/durability/key_pace.h"
+#include "server/durability/rdb_records.h"
 
 namespace tessera {
 

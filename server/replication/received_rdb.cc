@@ -1,11 +1,11 @@
-#include "server/replication/received_image.h"
+#include "server/replication/received_rdb.h"
 
 #include <fmt/core.h>
 
 #include <algorithm>
 #include <utility>
 
-#include "persistence/posix_file_system.h"
+#include "persistence/files/posix_file_system.h"
 #include "protocol/number.h"
 #include "server/durability/missing_database.h"
 

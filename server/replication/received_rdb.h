@@ -8,8 +8,8 @@
 #include <string>
 #include <string_view>
 
-#include "persistence/file_system.h"
-#include "persistence/rdb_reader.h"
+#include "persistence/files/file_system.h"
+#include "persistence/rdb/rdb_reader.h"
 
 namespace tessera {
 

@@ -14,7 +14,7 @@
 #include "server/config/config.h"
 #include "server/durability/background_save.h"
 #include "server/durability/rdb_options.h"
-#include "server/execution/standing.h"
+#include "server/execution/server_state.h"
 #include "server/memory/container_memory.h"
 #include "server/memory/memory_usage.h"
 #include "server/net/event_loop.h"

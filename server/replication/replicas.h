@@ -18,8 +18,8 @@
 #include <string_view>
 #include <vector>
 
-#include "persistence/file_system.h"
-#include "persistence/rdb_value_writer.h"
+#include "persistence/files/file_system.h"
+#include "persistence/rdb/rdb_value_writer.h"
 #include "server/clients/session.h"
 #include "server/execution/services.h"
 #include "server/execution/stream.h"

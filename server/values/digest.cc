@@ -6,7 +6,7 @@
 #include <boost/uuid/detail/sha1.hpp>
 #include <iterator>
 
-#include "persistence/null_visitor.h"
+#include "persistence/rdb/null_visitor.h"
 #include "server/values/value_walk.h"
 
 namespace tessera {

@@ -11,7 +11,7 @@
 #include <string>
 #include <string_view>
 
-#include "persistence/snapshot_visitor.h"
+#include "persistence/rdb/snapshot_visitor.h"
 #include "server/config/config.h"
 #include "server/store/keyspace.h"
 #include "server/store/stream_group.h"

@@ -5,7 +5,7 @@
 #include <cstddef>
 #include <memory>
 
-#include "persistence/snapshot_visitor.h"
+#include "persistence/rdb/snapshot_visitor.h"
 #include "server/store/entry.h"
 
 namespace tessera {

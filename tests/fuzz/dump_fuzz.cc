@@ -2,7 +2,7 @@
 // input says whose payload it is.
 #include <cstdlib>
 
-#include "persistence/dump.h"
+#include "persistence/rdb/dump.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/persistence/newest_formats.h"
 #include "tests/persistence/value_model.h"

@@ -17,7 +17,7 @@
 
 #include <fmt/core.h>
 
-#include "persistence/rdb_writer.h"
+#include "persistence/rdb/rdb_writer.h"
 #include "server/records/log.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/persistence/value_model.h"

@@ -1,9 +1,9 @@
 // RDB files of every type: read whole and in pieces they mean the same, and what was read survives being written.
 #include <cstdlib>
 
-#include "persistence/aof_writer.h"
-#include "persistence/rdb_reader.h"
-#include "persistence/rdb_writer.h"
+#include "persistence/aof/aof_writer.h"
+#include "persistence/rdb/rdb_reader.h"
+#include "persistence/rdb/rdb_writer.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/persistence/newest_formats.h"
 #include "tests/persistence/value_model.h"

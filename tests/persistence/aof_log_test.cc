@@ -1,4 +1,4 @@
-#include "persistence/aof_log.h"
+#include "persistence/aof/aof_log.h"
 
 #include <gtest/gtest.h>
 
@@ -9,10 +9,10 @@
 #include <thread>
 
 #include "fmt/core.h"
-#include "persistence/aof_reader.h"
-#include "persistence/aof_writer.h"
-#include "persistence/rdb_writer.h"
-#include "persistence/recovery.h"
+#include "persistence/aof/aof_reader.h"
+#include "persistence/aof/aof_writer.h"
+#include "persistence/aof/recovery.h"
+#include "persistence/rdb/rdb_writer.h"
 #include "protocol/request_writer.h"
 #include "tests/support/faulty_file_system.h"
 #include "tests/support/memory_file_system.h"

@@ -1,11 +1,11 @@
-#include "persistence/aof_reader.h"
+#include "persistence/aof/aof_reader.h"
 
 #include <gtest/gtest.h>
 
 #include <random>
 
 #include "fmt/core.h"
-#include "persistence/aof_writer.h"
+#include "persistence/aof/aof_writer.h"
 #include "tests/persistence/samples.h"
 
 namespace tessera::persistence {

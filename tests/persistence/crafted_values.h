@@ -9,9 +9,9 @@
 #include <vector>
 
 #include "persistence/crc64.h"
-#include "persistence/integer_text.h"
-#include "persistence/listpack.h"
-#include "persistence/rdb_format.h"
+#include "persistence/rdb/integer_text.h"
+#include "persistence/rdb/listpack.h"
+#include "persistence/rdb/rdb_format.h"
 
 namespace tessera::persistence {
 

@@ -7,9 +7,9 @@
 #include <functional>
 
 #include "fmt/core.h"
-#include "persistence/aof_sum.h"
-#include "persistence/rdb_writer.h"
-#include "persistence/recovery.h"
+#include "persistence/aof/aof_sum.h"
+#include "persistence/aof/recovery.h"
+#include "persistence/rdb/rdb_writer.h"
 #include "tests/persistence/samples.h"
 #include "tests/persistence/value_model.h"
 #include "tests/support/memory_file_system.h"

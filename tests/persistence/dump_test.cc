@@ -1,4 +1,4 @@
-#include "persistence/dump.h"
+#include "persistence/rdb/dump.h"
 
 #include <gtest/gtest.h>
 
@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "persistence/crc64.h"
-#include "persistence/null_visitor.h"
+#include "persistence/rdb/null_visitor.h"
 #include "tests/persistence/crafted_values.h"
 #include "tests/persistence/samples.h"
 #include "tests/persistence/value_model.h"

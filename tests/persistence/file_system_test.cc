@@ -1,4 +1,4 @@
-#include "persistence/file_system.h"
+#include "persistence/files/file_system.h"
 
 #include <gtest/gtest.h>
 #include <stdlib.h>
@@ -7,8 +7,8 @@
 #include <filesystem>
 #include <functional>
 
-#include "persistence/atomic_file.h"
-#include "persistence/posix_file_system.h"
+#include "persistence/files/atomic_file.h"
+#include "persistence/files/posix_file_system.h"
 #include "tests/support/faulty_file_system.h"
 #include "tests/support/memory_file_system.h"
 

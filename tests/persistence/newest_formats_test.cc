@@ -2,8 +2,8 @@
 
 #include <gtest/gtest.h>
 
-#include "persistence/dump.h"
-#include "persistence/rdb_reader.h"
+#include "persistence/rdb/dump.h"
+#include "persistence/rdb/rdb_reader.h"
 #include "tests/persistence/value_model.h"
 
 namespace tessera::persistence {

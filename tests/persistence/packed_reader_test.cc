@@ -1,4 +1,4 @@
-#include "persistence/packed_reader.h"
+#include "persistence/rdb/packed_reader.h"
 
 #include <gtest/gtest.h>
 

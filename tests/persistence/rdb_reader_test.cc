@@ -1,4 +1,4 @@
-#include "persistence/rdb_reader.h"
+#include "persistence/rdb/rdb_reader.h"
 
 #include <gtest/gtest.h>
 
@@ -9,7 +9,7 @@
 
 #include "fmt/core.h"
 #include "persistence/crc64.h"
-#include "persistence/rdb_writer.h"
+#include "persistence/rdb/rdb_writer.h"
 #include "tests/persistence/samples.h"
 
 namespace tessera::persistence {

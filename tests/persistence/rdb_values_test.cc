@@ -5,8 +5,8 @@
 #include <random>
 
 #include "fmt/core.h"
-#include "persistence/rdb_reader.h"
-#include "persistence/rdb_writer.h"
+#include "persistence/rdb/rdb_reader.h"
+#include "persistence/rdb/rdb_writer.h"
 #include "tests/persistence/crafted_values.h"
 #include "tests/persistence/value_model.h"
 

@@ -1,10 +1,10 @@
-#include "persistence/rdb_writer.h"
-#include "persistence/dump.h"
+#include "persistence/rdb/rdb_writer.h"
+#include "persistence/rdb/dump.h"
 
 #include <gtest/gtest.h>
 
 #include "persistence/crc64.h"
-#include "persistence/rdb_format.h"
+#include "persistence/rdb/rdb_format.h"
 #include "tests/persistence/samples.h"
 
 namespace tessera::persistence {

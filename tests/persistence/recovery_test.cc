@@ -1,11 +1,11 @@
-#include "persistence/recovery.h"
+#include "persistence/aof/recovery.h"
 
 #include <gtest/gtest.h>
 
 #include <cerrno>
 
 #include "fmt/core.h"
-#include "persistence/rdb_writer.h"
+#include "persistence/rdb/rdb_writer.h"
 #include "tests/persistence/samples.h"
 #include "tests/support/memory_file_system.h"
 

@@ -5,14 +5,14 @@
 #include <random>
 
 #include "fmt/core.h"
-#include "persistence/aof_log.h"
-#include "persistence/aof_writer.h"
-#include "persistence/atomic_file.h"
-#include "persistence/dump.h"
-#include "persistence/null_visitor.h"
-#include "persistence/posix_file_system.h"
-#include "persistence/rdb_writer.h"
-#include "persistence/recovery.h"
+#include "persistence/aof/aof_log.h"
+#include "persistence/aof/aof_writer.h"
+#include "persistence/aof/recovery.h"
+#include "persistence/files/atomic_file.h"
+#include "persistence/files/posix_file_system.h"
+#include "persistence/rdb/dump.h"
+#include "persistence/rdb/null_visitor.h"
+#include "persistence/rdb/rdb_writer.h"
 #include "protocol/request_writer.h"
 #include "tests/persistence/redis_process.h"
 

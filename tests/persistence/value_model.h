@@ -14,7 +14,7 @@
 #include <utility>
 #include <vector>
 
-#include "persistence/snapshot_visitor.h"
+#include "persistence/rdb/snapshot_visitor.h"
 
 namespace tessera::persistence {
 

@@ -1,7 +1,7 @@
 #include <fmt/core.h>
 #include <gtest/gtest.h>
 
-#include "server/commands/latency_text.h"
+#include "server/commands/admin/latency_text.h"
 #include "server/records/latency_histogram.h"
 #include "server/records/latency_monitor.h"
 #include "tests/support/command_fixture.h"

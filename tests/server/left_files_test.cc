@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "persistence/posix_file_system.h"
+#include "persistence/files/posix_file_system.h"
 
 namespace tessera {
 namespace {

@@ -1,4 +1,4 @@
-#include "server/durability/image_records.h"
+#include "server/durability/rdb_records.h"
 
 #include <gtest/gtest.h>
 
@@ -10,7 +10,7 @@
 #include <string_view>
 #include <thread>
 
-#include "persistence/rdb_writer.h"
+#include "persistence/rdb/rdb_writer.h"
 
 namespace tessera {
 namespace {

@@ -1,11 +1,11 @@
-#include "server/replication/received_image.h"
+#include "server/replication/received_rdb.h"
 
 #include <gtest/gtest.h>
 
 #include <string>
 #include <string_view>
 
-#include "persistence/rdb_writer.h"
+#include "persistence/rdb/rdb_writer.h"
 #include "tests/support/memory_file_system.h"
 
 namespace tessera {

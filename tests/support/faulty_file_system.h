@@ -10,7 +10,7 @@
 #include <memory>
 #include <string>
 
-#include "persistence/file_system.h"
+#include "persistence/files/file_system.h"
 
 namespace tessera::persistence {
 

@@ -1,6 +1,7 @@
 // Makes a program see pages of PAGE_BYTES bytes, as on arm64 kernels with pages of 16 or 64 KiB. As in those kernels,
 // an address that is not at the start of a page is refused, and a length is rounded up to whole pages. Shared libraries
-// still see the real pages: jemalloc for x86-64 would refuse to start otherwise. Preloaded by scenarios/page_sizes.py.
+// still see the real pages: jemalloc for x86-64 would refuse to start otherwise. Preloaded by
+// scenarios/data/page_sizes.py.
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>

@@ -1,5 +1,5 @@
 """Commands whose cost must not depend on how many functions, groups, clients and so on the server has, and the measurement of that
-cost in the server's own CPU time. Used by tests/scenarios/lookup_costs.py and bench/growth."""
+cost in the server's own CPU time. Used by tests/scenarios/clients/lookup_costs.py and bench/growth."""
 
 import contextlib
 import dataclasses

@@ -16,7 +16,7 @@
 #include <string>
 #include <vector>
 
-#include "persistence/file_system.h"
+#include "persistence/files/file_system.h"
 
 namespace tessera::persistence {
 

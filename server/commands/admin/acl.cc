@@ -5,7 +5,7 @@
 
 #include "server/acl/selector.h"
 #include "server/acl/users.h"
-#include "server/commands/acl.h"
+#include "server/commands/admin/acl.h"
 #include "server/commands/help.h"
 #include "server/commands/table.h"
 #include "server/config/password_hash.h"

@@ -8,7 +8,7 @@
 #include "server/acl/users.h"
 #include "server/clients/clients.h"
 #include "server/clients/pubsub.h"
-#include "server/commands/acl.h"
+#include "server/commands/admin/acl.h"
 #include "server/config/config.h"
 #include "server/execution/context.h"
 #include "server/execution/user_file.h"

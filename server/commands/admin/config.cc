@@ -1,6 +1,6 @@
 // CONFIG: the options themselves, their texts and their rewriting are in server/config/.
-#include "server/commands/config_info.h"
-#include "server/commands/guard.h"
+#include "server/commands/admin/config_info.h"
+#include "server/commands/admin/guard.h"
 #include "server/commands/help.h"
 #include "server/commands/table.h"
 #include "server/config/option.h"

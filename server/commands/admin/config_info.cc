@@ -1,4 +1,4 @@
-#include "server/commands/config_info.h"
+#include "server/commands/admin/config_info.h"
 
 #include <fmt/format.h>
 

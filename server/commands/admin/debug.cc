@@ -11,8 +11,8 @@
 
 #include "protocol/glob.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/commands/admin/guard.h"
 #include "server/commands/data.h"
-#include "server/commands/guard.h"
 #include "server/commands/table.h"
 #include "server/config/options.h"
 #include "server/durability/durability.h"

@@ -4,8 +4,8 @@
 #include <algorithm>
 #include <cmath>
 
+#include "server/commands/admin/latency_text.h"
 #include "server/commands/help.h"
-#include "server/commands/latency_text.h"
 #include "server/commands/table.h"
 #include "server/config/config.h"
 #include "server/execution/context.h"

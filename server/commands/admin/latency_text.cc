@@ -1,4 +1,4 @@
-#include "server/commands/latency_text.h"
+#include "server/commands/admin/latency_text.h"
 
 #include <fmt/core.h>
 

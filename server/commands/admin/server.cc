@@ -2,7 +2,7 @@
 #include <fmt/core.h>
 
 #include "server/base/version.h"
-#include "server/commands/guard.h"
+#include "server/commands/admin/guard.h"
 #include "server/commands/help.h"
 #include "server/commands/specs.h"
 #include "server/commands/table.h"

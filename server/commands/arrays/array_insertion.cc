@@ -1,7 +1,7 @@
 // Arrays as logs and rings: an array remembers where the next value goes.
 #include <algorithm>
 
-#include "server/commands/arrays.h"
+#include "server/commands/arrays/arrays.h"
 #include "server/commands/specs.h"
 #include "server/commands/table.h"
 

@@ -8,7 +8,7 @@
 #include <optional>
 
 #include "protocol/glob.h"
-#include "server/commands/arrays.h"
+#include "server/commands/arrays/arrays.h"
 #include "server/commands/specs.h"
 #include "server/commands/table.h"
 

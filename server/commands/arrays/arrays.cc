@@ -1,5 +1,5 @@
 // Arrays by index: what is set, read and deleted where the client says.
-#include "server/commands/arrays.h"
+#include "server/commands/arrays/arrays.h"
 
 #include <cstring>
 

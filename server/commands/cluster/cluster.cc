@@ -1,6 +1,6 @@
 // CLUSTER's rows, and ASKING, READONLY, READWRITE, by which a client tells how it wants to be routed. TRIMSLOTS is what
 // a primary of Redis 8.4 and later tells its replicas when it has given slots away.
-#include "server/commands/cluster.h"
+#include "server/commands/cluster/cluster.h"
 
 #include <bitset>
 #include <string>

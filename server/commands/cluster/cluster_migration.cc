@@ -10,7 +10,7 @@
 
 #include "cluster/core.h"
 #include "server/cluster/cluster_shell.h"
-#include "server/commands/cluster.h"
+#include "server/commands/cluster/cluster.h"
 #include "server/commands/data.h"
 #include "server/commands/help.h"
 #include "server/execution/execution_unit.h"

@@ -9,7 +9,7 @@
 #include "cluster/core.h"
 #include "cluster/slot.h"
 #include "server/cluster/cluster_shell.h"
-#include "server/commands/cluster.h"
+#include "server/commands/cluster/cluster.h"
 #include "server/execution/context.h"
 #include "server/replication/replication.h"
 

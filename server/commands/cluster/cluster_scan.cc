@@ -13,7 +13,7 @@
 #include "cluster/slot.h"
 #include "protocol/glob.h"
 #include "server/cluster/cluster_shell.h"
-#include "server/commands/cluster.h"
+#include "server/commands/cluster/cluster.h"
 #include "server/commands/element_scan.h"
 #include "server/store/hash.h"
 

@@ -1,4 +1,4 @@
-#include "server/commands/client_tracking.h"
+#include "server/commands/connection/client_tracking.h"
 
 #include <fmt/core.h>
 

@@ -4,8 +4,8 @@
 
 #include "server/clients/watches.h"
 #include "server/commands/specs.h"
+#include "server/commands/strings/value_condition.h"
 #include "server/commands/table.h"
-#include "server/commands/value_condition.h"
 #include "server/execution/context.h"
 #include "server/execution/dispatcher.h"
 

@@ -1,5 +1,5 @@
 // Places as scores of a sorted set: adding and reading them. Searching is in geo_search.cc.
-#include "server/commands/geo.h"
+#include "server/commands/geo/geo.h"
 
 #include <fmt/format.h>
 

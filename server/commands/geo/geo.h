@@ -3,8 +3,8 @@
 
 #include <optional>
 
-#include "server/commands/geohash.h"
-#include "server/commands/sorted_sets.h"
+#include "server/commands/geo/geohash.h"
+#include "server/commands/sorted_sets/sorted_sets.h"
 
 namespace tessera {
 

@@ -7,8 +7,8 @@
 #include <string>
 #include <vector>
 
-#include "server/commands/geo.h"
-#include "server/commands/partial_sort.h"
+#include "server/commands/geo/geo.h"
+#include "server/commands/keys/partial_sort.h"
 #include "server/commands/specs.h"
 #include "server/commands/table.h"
 

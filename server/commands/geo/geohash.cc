@@ -1,4 +1,4 @@
-#include "server/commands/geohash.h"
+#include "server/commands/geo/geohash.h"
 
 #include <algorithm>
 #include <cmath>

@@ -1,4 +1,4 @@
-#include "server/commands/hash_words.h"
+#include "server/commands/hashes/hash_arguments.h"
 
 #include <limits>
 #include <optional>

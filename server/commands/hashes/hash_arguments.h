@@ -6,7 +6,7 @@
 #include <cstdint>
 #include <string_view>
 
-#include "server/commands/hash_view.h"
+#include "server/commands/hashes/hash_view.h"
 
 namespace tessera {
 

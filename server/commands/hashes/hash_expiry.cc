@@ -1,5 +1,5 @@
 // Expiry of single fields of a hash, as Redis 7.4 has it: HEXPIRE and its relatives.
-#include "server/commands/hash_expiry.h"
+#include "server/commands/hashes/hash_expiry.h"
 
 #include <fmt/format.h>
 
@@ -7,7 +7,7 @@
 #include <optional>
 #include <string>
 
-#include "server/commands/hash_words.h"
+#include "server/commands/hashes/hash_arguments.h"
 #include "server/commands/specs.h"
 #include "server/commands/table.h"
 

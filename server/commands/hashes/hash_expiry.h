@@ -5,7 +5,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/commands/hash_view.h"
+#include "server/commands/hashes/hash_view.h"
 
 namespace tessera {
 

@@ -4,8 +4,8 @@
 
 #include <vector>
 
-#include "server/commands/hash_expiry.h"
-#include "server/commands/hash_words.h"
+#include "server/commands/hashes/hash_arguments.h"
+#include "server/commands/hashes/hash_expiry.h"
 #include "server/commands/specs.h"
 #include "server/commands/table.h"
 #include "server/values/limits.h"

@@ -1,4 +1,4 @@
-#include "server/commands/hash_view.h"
+#include "server/commands/hashes/hash_view.h"
 
 namespace tessera {
 namespace {

@@ -8,7 +8,7 @@
 
 #include "server/commands/edit.h"
 #include "server/commands/element_scan.h"
-#include "server/commands/hash_view.h"
+#include "server/commands/hashes/hash_view.h"
 #include "server/commands/specs.h"
 #include "server/commands/table.h"
 #include "server/store/hash_object.h"

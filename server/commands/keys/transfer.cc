@@ -7,13 +7,13 @@
 #include <string>
 #include <vector>
 
-#include "persistence/dump.h"
-#include "persistence/null_visitor.h"
+#include "persistence/rdb/dump.h"
+#include "persistence/rdb/null_visitor.h"
 #include "protocol/split_args.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/commands/data.h"
 #include "server/commands/specs.h"
-#include "server/commands/streams.h"
+#include "server/commands/streams/streams.h"
 #include "server/commands/table.h"
 #include "server/config/config.h"
 #include "server/config/options.h"

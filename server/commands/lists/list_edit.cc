@@ -3,7 +3,7 @@
 #include <cstdlib>
 #include <limits>
 
-#include "server/commands/lists.h"
+#include "server/commands/lists/lists.h"
 #include "server/commands/specs.h"
 #include "server/commands/table.h"
 

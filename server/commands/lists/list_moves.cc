@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "server/commands/lists.h"
+#include "server/commands/lists/lists.h"
 #include "server/commands/table.h"
 #include "server/execution/blocked_keys.h"
 

@@ -6,10 +6,10 @@
 #include <string>
 #include <vector>
 
-#include "persistence/dump.h"
+#include "persistence/rdb/dump.h"
 #include "protocol/glob.h"
 #include "server/commands/help.h"
-#include "server/commands/script_rows.h"
+#include "server/commands/scripting/script_specs.h"
 #include "server/commands/specs.h"
 #include "server/config/config.h"
 #include "server/config/options.h"

@@ -2,7 +2,7 @@
 #include <vector>
 
 #include "server/commands/help.h"
-#include "server/commands/script_rows.h"
+#include "server/commands/scripting/script_specs.h"
 #include "server/execution/context.h"
 #include "server/scripting/debug_session.h"
 #include "server/scripting/scripts.h"

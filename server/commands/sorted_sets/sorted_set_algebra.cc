@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-#include "server/commands/sorted_sets.h"
+#include "server/commands/sorted_sets/sorted_sets.h"
 #include "server/commands/table.h"
 #include "server/store/hash.h"
 #include "server/store/set_object.h"

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "server/commands/sorted_sets.h"
+#include "server/commands/sorted_sets/sorted_sets.h"
 #include "server/commands/table.h"
 #include "server/execution/blocked_keys.h"
 

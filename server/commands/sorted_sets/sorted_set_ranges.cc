@@ -6,7 +6,7 @@
 #include <optional>
 #include <string>
 
-#include "server/commands/sorted_sets.h"
+#include "server/commands/sorted_sets/sorted_sets.h"
 #include "server/commands/specs.h"
 #include "server/commands/table.h"
 

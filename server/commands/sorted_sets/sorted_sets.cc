@@ -1,5 +1,5 @@
 // Sorted sets by member: adding, removing, scores and ranks.
-#include "server/commands/sorted_sets.h"
+#include "server/commands/sorted_sets/sorted_sets.h"
 
 #include <algorithm>
 #include <cmath>

@@ -3,9 +3,9 @@
 #include <boost/container/small_vector.hpp>
 #include <optional>
 
-#include "persistence/snapshot_visitor.h"
+#include "persistence/rdb/snapshot_visitor.h"
 #include "server/commands/specs.h"
-#include "server/commands/stream_changes.h"
+#include "server/commands/streams/stream_changes.h"
 #include "server/commands/table.h"
 
 namespace tessera {

@@ -1,4 +1,4 @@
-#include "server/commands/stream_changes.h"
+#include "server/commands/streams/stream_changes.h"
 
 namespace tessera {
 namespace {

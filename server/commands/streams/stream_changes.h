@@ -9,7 +9,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/commands/streams.h"
+#include "server/commands/streams/streams.h"
 
 namespace tessera {
 

@@ -4,7 +4,7 @@
 #include <vector>
 
 #include "server/commands/specs.h"
-#include "server/commands/streams.h"
+#include "server/commands/streams/streams.h"
 #include "server/commands/table.h"
 
 namespace tessera {

@@ -2,7 +2,7 @@
 #include <vector>
 
 #include "server/commands/specs.h"
-#include "server/commands/stream_changes.h"
+#include "server/commands/streams/stream_changes.h"
 #include "server/commands/table.h"
 
 namespace tessera {

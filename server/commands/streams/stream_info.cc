@@ -3,7 +3,7 @@
 
 #include "server/commands/help.h"
 #include "server/commands/specs.h"
-#include "server/commands/streams.h"
+#include "server/commands/streams/streams.h"
 #include "server/commands/table.h"
 
 namespace tessera {

@@ -1,7 +1,7 @@
 // Messages that producers may send again (XADD with IDMP): for how long a stream remembers them, and what replicas and
 // logs are told of each, behind the XADD itself.
 #include "server/commands/specs.h"
-#include "server/commands/streams.h"
+#include "server/commands/streams/streams.h"
 #include "server/commands/table.h"
 
 namespace tessera {

@@ -7,7 +7,7 @@
 #include <map>
 #include <vector>
 
-#include "server/commands/streams.h"
+#include "server/commands/streams/streams.h"
 #include "server/commands/table.h"
 #include "server/execution/blocked_keys.h"
 

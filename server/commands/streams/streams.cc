@@ -2,7 +2,7 @@
 #include <algorithm>
 
 #include "server/commands/specs.h"
-#include "server/commands/streams.h"
+#include "server/commands/streams/streams.h"
 #include "server/commands/table.h"
 
 namespace tessera {

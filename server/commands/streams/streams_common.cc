@@ -3,7 +3,7 @@
 #include <cstring>
 
 #include "server/base/version.h"
-#include "server/commands/streams.h"
+#include "server/commands/streams/streams.h"
 
 namespace tessera {
 namespace {

@@ -4,9 +4,9 @@
 #include <optional>
 #include <vector>
 
-#include "server/commands/bit_offset.h"
 #include "server/commands/data.h"
 #include "server/commands/specs.h"
+#include "server/commands/strings/bit_offset.h"
 #include "server/commands/table.h"
 #include "server/store/bits.h"
 

@@ -8,9 +8,9 @@
 #include <new>
 #include <vector>
 
-#include "server/commands/bit_offset.h"
 #include "server/commands/data.h"
 #include "server/commands/specs.h"
+#include "server/commands/strings/bit_offset.h"
 #include "server/commands/table.h"
 #include "server/store/bits.h"
 

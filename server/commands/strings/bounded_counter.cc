@@ -7,8 +7,8 @@
 #include <optional>
 #include <string>
 
-#include "server/commands/expiry_option.h"
 #include "server/commands/specs.h"
+#include "server/commands/strings/expiry_option.h"
 #include "server/commands/table.h"
 
 namespace tessera {

@@ -1,4 +1,4 @@
-#include "server/commands/expiry_option.h"
+#include "server/commands/strings/expiry_option.h"
 
 namespace tessera {
 

@@ -3,10 +3,10 @@
 // long ones from there into the socket.
 #include <vector>
 
-#include "server/commands/expiry_option.h"
 #include "server/commands/specs.h"
+#include "server/commands/strings/expiry_option.h"
+#include "server/commands/strings/value_condition.h"
 #include "server/commands/table.h"
-#include "server/commands/value_condition.h"
 
 namespace tessera {
 namespace {

@@ -1,4 +1,4 @@
-#include "server/commands/value_condition.h"
+#include "server/commands/strings/value_condition.h"
 
 #include <fmt/core.h>
 

@@ -8,7 +8,7 @@ import socket
 import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.cluster import nodes_seen_by
 from support.crowd import Crowd, Latencies, connect, one_byte_a_second, raise_file_limit, silent, slow_readers, storm
 from support.process import Server

@@ -6,7 +6,7 @@ count. support/lookups.py has the commands."""
 import os
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.lookups import SUBJECTS, costs_us
 from support.process import Server
 from support.scenario import case, equal, main

@@ -11,7 +11,7 @@ import random
 import sys
 from collections.abc import Sequence
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.cluster import Cluster, info_of, node_id
 from support.process import Server
 from support.resp import Client, encode

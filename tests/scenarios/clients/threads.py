@@ -2,7 +2,7 @@
 """Everything that helper threads do, at once and under load; meant for a server built with ThreadSanitizer:
 
     cmake --preset tsan -DTESSERA_BENCH=OFF && cmake --build build/tsan --target tessera-server
-    tests/scenarios/threads.py --server build/tsan/server/tessera-server
+    tests/scenarios/clients/threads.py --server build/tsan/server/tessera-server
 """
 
 import argparse
@@ -11,7 +11,7 @@ import subprocess
 import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.certificates import Authority
 from support.ports import free_port
 from support.process import Server

@@ -8,7 +8,7 @@ import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.clocks import settable_clocks, shift_clocks
 from support.cluster import Cluster, nodes_seen_by
 from support.cluster_client import Writer

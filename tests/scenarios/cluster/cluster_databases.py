@@ -5,7 +5,7 @@ all of them. Where TESSERA_VALKEY names a server of Valkey 9, its valkey-cli mov
 import os
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.cluster import Cluster, node_id
 from support.process import run
 from support.resp import Error

@@ -5,7 +5,7 @@ import os
 import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.cluster import Cluster, node_id, nodes_seen_by
 from support.cluster_client import ClusterClient, Writer
 from support.scenario import case, equal, main

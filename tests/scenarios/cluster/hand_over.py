@@ -8,7 +8,7 @@ import statistics
 import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.cluster import Cluster, node_id, nodes_seen_by
 from support.cluster_client import ClusterClient, Writer
 from support.gap import GapWriter

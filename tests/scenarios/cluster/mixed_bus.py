@@ -5,7 +5,7 @@ import itertools
 import sys
 import os
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.cluster import Cluster, info_of, node_id, nodes_seen_by, redis_cli
 from support.cluster_client import ClusterClient
 from support.process import Server

@@ -13,7 +13,7 @@ import os
 import random
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support import process
 from support.all_types import commands_of_every_type, differences
 from support.cluster import Cluster, node_id, nodes_seen_by, redis_cli

@@ -9,7 +9,7 @@ import os
 import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.cluster import parse_nodes
 from support.moving import LIMIT_S, NODE_TIMEOUT_MS, NODES, Host, Hosts, is_written_down, moves
 from support.process import Server, run

@@ -11,7 +11,7 @@ import os
 import shutil
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.fault_rounds import Harness, parser
 from support.resp import ReplyError
 from support.scenario import case, main

@@ -6,7 +6,7 @@ import glob
 import os
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.cluster import Cluster, info_of, node_id, nodes_seen_by
 from support.process import Server
 from support.resp import Error

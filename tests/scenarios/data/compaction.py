@@ -5,7 +5,7 @@ import os
 import random
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support import fragmenting
 from support.fragmenting import MB, is_compact
 from support.memory_group import MemoryGroup

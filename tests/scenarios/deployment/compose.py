@@ -13,7 +13,7 @@ import shutil
 import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.certificates import Authority
 from support.cluster import parse_nodes
 from support.cluster_client import ClusterClient

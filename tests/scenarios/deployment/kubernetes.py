@@ -11,7 +11,7 @@ import sys
 import time
 from hashlib import sha256
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.http import get
 from support.ports import free_port
 from support.process import Server, run, temporary_directory

@@ -10,7 +10,7 @@ import re
 import shlex
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.containers import Engine, skip, skip_case
 from support.ports import free_port
 from support.process import Server, temporary_directory

@@ -9,7 +9,7 @@ import os
 import shutil
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.containers import BASE, Engine, debian_package, skip, skip_case
 from support.process import run, temporary_directory
 from support.scenario import case, contains, equal, main

@@ -8,7 +8,7 @@ import shutil
 import subprocess
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.process import temporary_directory
 from support.scenario import ROOT, Skip, case, main
 
@@ -23,7 +23,7 @@ def build_and_test(options, directory, *definitions):
     flags = shlex.join(f"-D{definition}" for definition in [*definitions, *options.define])
     return (
         f"cmake --preset release -B {directory} {flags} && cmake --build {directory} --target tessera-server && "
-        f"python3 -B tests/scenarios/walkthrough.py --keys 300 --server {directory}/server/tessera-server"
+        f"python3 -B tests/scenarios/deployment/walkthrough.py --keys 300 --server {directory}/server/tessera-server"
     )
 
 

@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 """The tutorial in real containers: the image, its entrypoint, one node with a redis.conf and a volume, then steps 2 to 12.
 
-    tests/scenarios/walkthrough_in_containers.py            builds the image around the release server
-    tests/scenarios/walkthrough_in_containers.py --compile  builds it as users do, from the sources
-    tests/scenarios/walkthrough_in_containers.py --image I  takes an image that is there
+    tests/scenarios/deployment/walkthrough_in_containers.py            builds the image around the release server
+    tests/scenarios/deployment/walkthrough_in_containers.py --compile  builds it as users do, from the sources
+    tests/scenarios/deployment/walkthrough_in_containers.py --image I  takes an image that is there
 
 Uses docker or podman, or what $CONTAINER_ENGINE names. Ends with 77 where containers cannot run, and says why; with
 TESSERA_CONTAINERS=required that is a failure.
@@ -17,7 +17,7 @@ import shutil
 import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.certificates import Authority
 from support.containers import ContainerCluster, Engine, skip, skip_case
 from support.ports import bindable, free_port

@@ -5,7 +5,7 @@ import os
 import shutil
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.cluster import node_id, nodes_seen_by
 from support.resp import ReplyError
 from support.scenario import case, contains, equal, main

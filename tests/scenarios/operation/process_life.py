@@ -10,7 +10,7 @@ import socket
 import subprocess
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.process import Server, run, temporary_directory
 from support.resp import Error
 from support.scenario import ROOT, case, contains, equal, main
@@ -56,7 +56,7 @@ def faults_of_its_own_leave_a_report(options):
     for command, number, parts in (
         ("SEGFAULT", signal.SIGSEGV, []),
         ("PANIC", signal.SIGABRT, []),
-        ("ASSERT", signal.SIGABRT, ["=== ASSERTION FAILED ===", "server/commands/debug.cc:", "'ctx.argv.empty()' is not true"]),
+        ("ASSERT", signal.SIGABRT, ["=== ASSERTION FAILED ===", "server/commands/admin/debug.cc:", "'ctx.argv.empty()' is not true"]),
     ):
         server = Server(options.server, enable_debug_command="yes").start()
         equal(crash(server, "DEBUG", command), -number, command)

@@ -12,7 +12,7 @@ import random
 import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support import process
 from support.all_types import Families, Load, fill_all, fill_bytes, link_is_up, same, wait_until_caught_up
 from support.dataset import Held

@@ -5,7 +5,7 @@ callable."""
 import os
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.all_types import link_is_up, wait_until_caught_up
 from support.process import Server, end_all
 from support.rdb import encode_text, make_file, sign_dump

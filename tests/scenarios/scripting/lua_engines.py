@@ -6,7 +6,7 @@
 import os
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.all_types import link_is_up, wait_until_caught_up
 from support.lua import ENGINE_NAME, GOTO, each_engine, fails, is_error, library, returns
 from support.process import Server

@@ -7,7 +7,7 @@ import argparse
 import os
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.all_types import link_is_up
 from support.lua import each_engine, fails, is_error, library, returns, wait_until_busy
 from support.process import Server

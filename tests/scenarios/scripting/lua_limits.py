@@ -8,7 +8,7 @@ import os
 import select
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.lua import GOTO, each_engine, fails, is_error, library, returns, wait_until_busy
 from support.memory_group import MemoryGroup
 from support.process import Server

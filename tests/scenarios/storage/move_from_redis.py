@@ -6,7 +6,7 @@ import re
 import sys
 import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.all_types import commands_of_every_type, differences, fill_all, same
 from support.cluster import Cluster, node_id, nodes_seen_by
 from support.cluster_client import Writer

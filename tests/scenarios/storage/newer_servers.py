@@ -5,7 +5,7 @@ what cannot be taken over."""
 import os
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.all_types import commands_of_every_type, differences, fill_all, same, wait_until_caught_up
 from support.cluster import Cluster, node_id
 from support.dataset import Held, read_all

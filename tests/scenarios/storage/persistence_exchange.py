@@ -7,7 +7,7 @@ import shutil
 import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from compat.filling import fill_at_random, fill_every_encoding, known_families
 from support.dataset import Held, not_expired, read_all
 from support.process import Server, StartFailed, run, temporary_directory
