@@ -165,7 +165,7 @@ void Core::Impl::ResolveEpochCollision(NodeView* other) {
   // joined a moment ago has none.
   if (collision.with != other->id || collision.epoch != me->config_epoch)
     collision = {other->id, me->config_epoch, now};
-  if (me->slot_count > 0 && !IsNewcomer() &&
+  if (me->slot_count > 0 && !JoinedRecently() &&
       (MayBeReplaced() || Lease() <= collision.seen_ms + options.node_timeout_ms))
     return;
   // A node that joins with slots may not have met their real owner yet, and would take them with the new epoch.

@@ -151,7 +151,7 @@ struct Core::Impl {
   Millis wall_ahead_ms = 0;          // see Tick
   bool own_address_guessed = false;  // see OwnAddress
   Millis joining_since_ms = 0;       // 0 = it is not
-  Millis newcomer_since_ms = 0;      // when it began to join; 0 = it never did, or may have been replaced before
+  Millis joined_ms = 0;              // when it began to join; 0 = it never did, or may have been replaced before
   bool known_before = false;         // others may know it, with slots, and have replaced it since
   Millis last_tick_ms = 0;
   Millis next_random_ping_ms = 0;
@@ -331,7 +331,7 @@ struct Core::Impl {
   void StartJoining();  // if this node knows nobody
   void CheckJoining();
   bool KnownToAll() const;
-  bool IsNewcomer() const;
+  bool JoinedRecently() const;
   std::vector<const NodeView*> Everybody() const;
 
   // ---- receive.cc: one message ----
@@ -423,9 +423,9 @@ struct Core::Impl {
   // ---- slot_migration.cc ----
   Millis TakeWithinMs() const;
   void ClaimAnew(Epoch step);
-  void AskVoters(Millis since_ms);
+  void PingVoters(Millis since_ms);
   bool MajorityAnsweredSince(Millis instant) const;
-  bool GiverHasHeard();
+  bool SourceKnowsClaim();
   void CheckClaim();
   void CheckGifts();
   void CheckSlotMigration();
@@ -448,7 +448,7 @@ struct Core::Impl {
   Copy OwnCopy() const;
   void OnFilesLoaded(const SlotsWithKeys& event);
   void TrackCopy();
-  void AskForPrimaryOffset();
+  void RequestPrimaryOffset();
   void ReportCopyIfChanged();
   bool CheckRestart(bool about_to_serve);  // false: this primary must not serve yet
 

@@ -70,7 +70,7 @@ void Core::Impl::OnTick() {
   CheckManualFailoverTimeout();
   if (IsReplica(*me)) {
     LeaveSubReplication();
-    AskForPrimaryOffset();
+    RequestPrimaryOffset();
     failover_check_wanted = true;
     MigrateToOrphanIfBest();
   }
@@ -353,7 +353,7 @@ void Core::Impl::UpdateState() {
   state_check_wanted = false;
   if (!first_state_check_ms) first_state_check_ms = now;
   // A primary fresh from a restart may have been replaced: let the others say so before it accepts writes.
-  if (IsPrimary(*me) && !state_ok && !IsNewcomer() && now - first_state_check_ms < kWritableDelayMs) return;
+  if (IsPrimary(*me) && !state_ok && !JoinedRecently() && now - first_state_check_ms < kWritableDelayMs) return;
 
   bool covered = assigned.all();
   int reachable = 0;
@@ -367,7 +367,7 @@ void Core::Impl::UpdateState() {
   }
   lease_until_ms = Lease();
   const bool majority = reachable >= size / 2 + 1;
-  if (!majority) minority_since_ms = IsNewcomer() ? 0 : now;  // which was not cut off from anybody
+  if (!majority) minority_since_ms = JoinedRecently() ? 0 : now;  // which was not cut off from anybody
   const bool new_ok = majority && (covered || !options.require_full_coverage);
   if (new_ok == state_ok) return;
   // Back from a minority: a configuration update may be on its way.

@@ -26,7 +26,7 @@ void Core::Impl::StartJoining() {
   if (!alone || !IsPrimary(*me)) return;
   joining_since_ms = now;
   if (me->slot_count == 0 || !known_before) {  // else it may have begun a moment ago
-    newcomer_since_ms = now;
+    joined_ms = now;
     minority_since_ms = 0;  // alone and without slots it belonged to no majority, but was not cut off from one
   }
   known_before = true;
@@ -39,8 +39,8 @@ void Core::Impl::CheckJoining() {
   BroadcastPong(PongTo::kEverybody);
 }
 
-bool Core::Impl::IsNewcomer() const {
-  return newcomer_since_ms && now >= newcomer_since_ms && now - newcomer_since_ms < options.node_timeout_ms;
+bool Core::Impl::JoinedRecently() const {
+  return joined_ms && now >= joined_ms && now - joined_ms < options.node_timeout_ms;
 }
 
 // Links lead both ways, and what either side says on them is believed.

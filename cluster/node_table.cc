@@ -178,7 +178,7 @@ void Core::Impl::BecomeReplicaOf(NodeView* primary) {
   // Votes gathered for the old primary's slots must not win the new one's.
   election = Election{};
   ReconcileReplication();
-  AskForPrimaryOffset();
+  RequestPrimaryOffset();
   ResetManualFailover();
   state_check_wanted = map_changed = true;
   WantDurableSave();

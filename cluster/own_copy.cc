@@ -36,7 +36,7 @@ void Core::Impl::TrackCopy() {
     WantSave();
 }
 
-void Core::Impl::AskForPrimaryOffset() {
+void Core::Impl::RequestPrimaryOffset() {
   const NodeView* primary = IsReplica(*me) ? PrimaryOf(*me) : nullptr;
   if (primary != nullptr && copy.NeedsPrimaryOffset() && primary->outbound_connected && primary->ping_sent_ms == 0)
     SendPing(primary->outbound, MessageType::kPing);

@@ -7,7 +7,7 @@
 namespace tessera::cluster {
 namespace {
 
-constexpr Millis kAskAgainMsMin = 1000, kAskAgainMsMax = 5000;
+constexpr Millis kRetryMsMin = 1000, kRetryMsMax = 5000;
 constexpr ReplicationOffset kOffsetsSkipped = ReplicationOffset{1} << 40;  // more than any restart loses
 
 bool HasMore(const Copy& copy, const LoadedFiles& files) {
@@ -63,7 +63,7 @@ bool Core::Impl::CheckRestart(bool about_to_serve) {
   }
   const NodeView& replica = *comparison.longer;
   if (now < restart->next_request_ms || now > Lease() || !replica.outbound_connected) return false;
-  restart->next_request_ms = now + std::clamp(options.node_timeout_ms, kAskAgainMsMin, kAskAgainMsMax);
+  restart->next_request_ms = now + std::clamp(options.node_timeout_ms, kRetryMsMin, kRetryMsMax);
   Say(Severity::kWarning,
       "This node restarted with less data than its replica {} has (offset {} against {}): asking the replica to take "
       "over",

@@ -20,7 +20,7 @@ namespace {
 
 constexpr Millis kTakeWithinMsMax = 1000;
 constexpr int kClocksDifferBy = 16;  // one of so many milliseconds
-constexpr Millis kHearOfClaimMs = 500;
+constexpr Millis kClaimSpreadMs = 500;
 
 }  // namespace
 
@@ -64,7 +64,7 @@ Core::Error Core::TakeSlots(Millis now, const SlotSet& slots, std::string_view f
   d.ClaimAnew(1);
   d.state_check_wanted = true;
   d.claim = {.giver = giver->id, .slots = slots, .since_ms = now};
-  d.AskVoters(now);
+  d.PingVoters(now);
   return "";
 }
 
@@ -82,7 +82,7 @@ void Core::Impl::ClaimAnew(Epoch step) {
 }
 
 // Whoever has a ping to answer is asked again when it has: only what left later counts.
-void Core::Impl::AskVoters(Millis since_ms) {
+void Core::Impl::PingVoters(Millis since_ms) {
   for (auto& [id, node] : nodes)
     if (&node != me && Votes(node) && node.outbound_connected && !node.ping_sent_ms && node.answered_ms < since_ms)
       SendPing(node.outbound, MessageType::kPing);
@@ -90,22 +90,22 @@ void Core::Impl::AskVoters(Millis since_ms) {
 
 bool Core::Impl::MajorityAnsweredSince(Millis instant) const { return Lease() - options.node_timeout_ms >= instant; }
 
-bool Core::Impl::GiverHasHeard() {
+bool Core::Impl::SourceKnowsClaim() {
   NodeView* giver = Lookup(claim.giver);
   if (!giver || giver->answered_ms >= claim.since_ms) return true;
   if (!Failed(*giver)) {
     if (giver->outbound_connected && !giver->ping_sent_ms) SendPing(giver->outbound, MessageType::kPing);
     return false;
   }
-  if (MajorityAnsweredSince(giver->fail_since_ms)) return now - giver->fail_since_ms >= kHearOfClaimMs;
-  AskVoters(giver->fail_since_ms);
+  if (MajorityAnsweredSince(giver->fail_since_ms)) return now - giver->fail_since_ms >= kClaimSpreadMs;
+  PingVoters(giver->fail_since_ms);
   return false;
 }
 
 void Core::Impl::CheckClaim() {
   if (IsPrimary(*me) && (claim.slots & me->slots).any()) {
-    if (!MajorityAnsweredSince(claim.since_ms)) return AskVoters(claim.since_ms);
-    if (!GiverHasHeard()) return;
+    if (!MajorityAnsweredSince(claim.since_ms)) return PingVoters(claim.since_ms);
+    if (!SourceKnowsClaim()) return;
   }
   claim = {};
   map_changed = true;
@@ -118,11 +118,11 @@ void Core::Impl::CheckGifts() {
     const Millis forfeited_ms = gift.given_ms + TakeWithinMs() + TakeWithinMs() / kClocksDifferBy + 1;
     if (now < forfeited_ms) return false;
     if (!MajorityAnsweredSince(forfeited_ms)) {
-      AskVoters(forfeited_ms);
+      PingVoters(forfeited_ms);
       return false;
     }
     if (gift.answered_ms == 0) gift.answered_ms = now;
-    return now - gift.answered_ms >= kHearOfClaimMs;
+    return now - gift.answered_ms >= kClaimSpreadMs;
   };
   if (gifts.empty() || !std::ranges::all_of(gifts, is_forfeited)) return;
   for (const Gift& gift : std::exchange(gifts, {})) {

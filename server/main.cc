@@ -193,7 +193,7 @@ int main(int argc, char** argv) {
       .is_command = [&](std::string_view name) { return commands.FindTop(name) != nullptr; },
       .refuse_user =
           [&](const Config& config, const tessera::config::UserLine& line) {
-            users.NewOnesHear(config.acl_pubsub_default);
+            users.SetPubsubDefault(config.acl_pubsub_default);
             return users.Define(line.name, std::vector<std::string_view>(line.rules.begin(), line.rules.end()));
           }};
   tessera::config::Environment environment;

@@ -102,13 +102,13 @@ store::ExpiryMode Node::Shell::CurrentExpiryMode() const {
 
 // As in a turn, but nobody's command runs.
 void Node::Shell::ServeAmidScript(bool busy) {
-  const bool hears_before = busy && cluster != nullptr && cluster->HearsBeforeAnswers();
+  const bool hears_before = busy && cluster != nullptr && cluster->MustPollBusBeforeReplies();
   replication.PingReplicas();
   frontend.FlushReplicas();
   loop.ServeUrgent();
-  if (hears_before) cluster->HeardBeforeAnswers();
+  if (hears_before) cluster->OnBusPolled();
   if (!busy) return;
-  frontend.HearOthers();
+  frontend.PollOtherClients();
   durability.WriteLog();
   frontend.FlushReplies();
 }
@@ -121,12 +121,12 @@ void Node::Shell::WireTurn() {
     return deadline_us == 0 || retry_us == 0 ? deadline_us + retry_us : std::min(deadline_us, retry_us);
   });
   loop.AtEndOfTurn([this] {
-    if (cluster != nullptr && cluster->HearsBeforeAnswers()) {
+    if (cluster != nullptr && cluster->MustPollBusBeforeReplies()) {
       // The AOF comes first, or a kill in between would leave a replica with more data and cost a failover.
       durability.WriteLogEarly();
       frontend.FlushReplicas();
       loop.urgent().io().poll();
-      cluster->HeardBeforeAnswers();
+      cluster->OnBusPolled();
     }
     if (clients.any_pause()) clients.ReleasePaused(loop.now().mono_ms());
     dispatcher.CatchUp(loop.now().mono_us);
@@ -158,8 +158,8 @@ void Node::Shell::WireTurn() {
   loop.Every(kMemoryLimitCheckMs, [this] { CheckMemoryLimit(); });
   loop.Every(kCrashInfoMs, [this] { InformCrashReport(); });
   if (!IsUnderSystemd(config)) return;
-  loop.Every(kAskForTimeMs, [this] {
-    if (!ready || lifecycle.shutting_down()) AskSystemdForTime(config, kTimeAskedForMs);
+  loop.Every(kExtendTimeoutEveryMs, [this] {
+    if (!ready || lifecycle.shutting_down()) ExtendSystemdTimeout(config, kTimeoutExtensionMs);
   });
   loop.Every(kStatusMs, [this] {
     if (ready && !lifecycle.shutting_down()) InformSystemd();
@@ -181,7 +181,7 @@ bool Node::Shell::TendKeyspace() {
 
 bool Node::Shell::CompactSome() {
   // A loader runs the loop from within its own work, and may hold entries meanwhile.
-  if (services.standing.is_loading() || services.options.debug.pause_cron) return false;
+  if (services.server_state.is_loading() || services.options.debug.pause_cron) return false;
   const bool more = compaction.Step(loop.now().mono_us);
   eviction.SetCeiling(compaction.ceiling(), compaction.pressure());
   return more;
@@ -249,9 +249,9 @@ void Node::Shell::Cron() {
 void Node::Shell::InformSystemd() {
   const std::string reason = NotReadyReason(services);
   std::string status = reason.empty() ? "STATUS=Ready to accept connections" : "STATUS=Not ready: " + reason;
-  if (status == told_systemd) return;
+  if (status == systemd_notified) return;
   TellSystemd(config, status.c_str());
-  told_systemd = std::move(status);
+  systemd_notified = std::move(status);
 }
 
 void Node::Shell::InformCrashReport() {
@@ -357,12 +357,12 @@ int Node::Run(const StartHooks& hooks) {
     log::Warning("Failed to configure TLS: {}. Exiting.", error.text());
     return 1;
   }
-  if (const Error error = p.frontend.doors().Open()) {
+  if (const Error error = p.frontend.listeners().Open()) {
     log::Warning("Failed listening on port {}: {}. Exiting.", p.config.port != 0 ? p.config.port : p.config.tls_port,
                  error.text());
     return 1;
   }
-  if (p.frontend.doors().addresses().empty()) {
+  if (p.frontend.listeners().addresses().empty()) {
     log::Warning("Configured to not listen anywhere, exiting.");
     return 1;
   }
@@ -378,12 +378,12 @@ int Node::Run(const StartHooks& hooks) {
     }
   }
   p.memory.MarkStartup();
-  log::Notice("Listening on {}", fmt::join(p.frontend.doors().addresses(), ", "));
+  log::Notice("Listening on {}", fmt::join(p.frontend.listeners().addresses(), ", "));
   log::Notice("Server initialized");
   p.InformCrashReport();
   hooks.listening();
   TellSystemd(p.config, "STATUS=Loading the dataset");
-  AskSystemdForTime(p.config, kTimeAskedForMs);
+  ExtendSystemdTimeout(p.config, kTimeoutExtensionMs);
   const Error error = p.durability.LoadAtStart();
   if (const auto past = p.durability.TakePast()) p.replication.RestoreHistory(*past);
   if (p.loop.stopped()) return p.lifecycle.exit_code();
@@ -407,7 +407,7 @@ int Node::Run(const StartHooks& hooks) {
   p.InformSystemd();
   TellSystemd(p.config, "READY=1");
   p.loop.Run();
-  p.frontend.doors().Close();
+  p.frontend.listeners().Close();
   p.frontend.CloseAll();
   if (p.cluster != nullptr) p.cluster->Finish();
   return p.lifecycle.exit_code();

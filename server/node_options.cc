@@ -77,7 +77,7 @@ void Node::Shell::WireConfig(config::Options& options) {
       });
   options.Subscribe({"port", "tls-port", "bind", "unixsocket", "unixsocketperm", "tcp-backlog"},
                     [this](const Config& now, const Config& before) {
-                      const Error error = frontend.doors().Open();
+                      const Error error = frontend.listeners().Open();
                       if (!error) return std::string();
                       log::Warning("{}", error.text());
                       return std::string(now.port != before.port || now.tls_port != before.tls_port

@@ -40,7 +40,7 @@ struct Node::Shell : Parts {
   uint64_t dirty_when_tended = 0;
   bool follows_directory = false;
   bool ready = false;
-  std::string told_systemd;
+  std::string systemd_notified;
 };
 
 }  // namespace tessera

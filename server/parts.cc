@@ -29,7 +29,7 @@ Parts::Parts(config::Options& options, persistence::FileSystem& files, const sto
                .commands = commands,
                .dispatcher = dispatcher,
                .unit = unit,
-               .standing = *this,
+               .server_state = *this,
                .clients = clients,
                .blocking = blocking,
                .blocked_keys = blocked_keys,

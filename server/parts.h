@@ -54,7 +54,7 @@ namespace persistence {
 class FileSystem;
 }
 
-struct Parts : private Standing {
+struct Parts : private ServerState {
   // `options` and `files` must outlive the parts.
   Parts(config::Options& options, persistence::FileSystem& files, const store::KeyspaceOptions& keyspace_options);
   ~Parts() override;

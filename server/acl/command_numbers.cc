@@ -18,7 +18,7 @@ void CommandNumbers::Add(const CommandRow& row, const std::string& prefix) {
   const size_t number = size();
   commands_.push_back({prefix + std::string(row.name), AclCategories(row), number + 1});
   by_name_.emplace(commands_.back().name, number);
-  by_row_.emplace(&row, number);
+  by_command_.emplace(&row, number);
 }
 
 std::optional<size_t> CommandNumbers::Find(std::string_view name) const {

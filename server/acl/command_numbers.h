@@ -32,14 +32,14 @@ class CommandNumbers {
   size_t size() const { return commands_.size(); }
   std::optional<size_t> Find(std::string_view name) const;  // in lower case
   // Of a row of the table.
-  size_t Of(const CommandRow& row) const { return by_row_.at(&row); }
+  size_t Of(const CommandRow& row) const { return by_command_.at(&row); }
 
  private:
   void Add(const CommandRow& row, const std::string& prefix);
 
   std::vector<Command> commands_;
   std::unordered_map<std::string, size_t> by_name_;
-  std::unordered_map<const CommandRow*, size_t> by_row_;
+  std::unordered_map<const CommandRow*, size_t> by_command_;
 };
 
 }  // namespace tessera::acl

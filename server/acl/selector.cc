@@ -44,12 +44,12 @@ std::string Lowered(std::string_view text) {
 
 std::string_view Selector::Apply(std::string_view rule) {
   bool known = true;
-  const std::string_view error = ApplyWord(rule, known);
+  const std::string_view error = ApplyRule(rule, known);
   if (known) return error;
   if (rule.empty() || BreaksRules(rule)) return kSyntax;
   switch (rule[0]) {
     case '~':
-      if (rule == "~*") return ApplyWord("allkeys", known);
+      if (rule == "~*") return ApplyRule("allkeys", known);
       return AddKeys(rule.substr(1), kReads | kWrites);
     case '%':
       return AddKeysByAccess(rule.substr(1));
@@ -64,7 +64,7 @@ std::string_view Selector::Apply(std::string_view rule) {
   }
 }
 
-std::string_view Selector::ApplyWord(std::string_view word, bool& known) {
+std::string_view Selector::ApplyRule(std::string_view word, bool& known) {
   const auto is = [word](std::string_view name) { return protocol::EqualsIgnoreCase(word, name); };
   if (is("allkeys")) {
     all_keys_ = refuses_key_patterns_ = true;

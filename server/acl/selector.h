@@ -52,7 +52,7 @@ class Selector {
   using Numbers = std::map<size_t, std::vector<std::string>>;
 
   bool AllowsKey(std::string_view name, uint8_t access) const;
-  std::string_view ApplyWord(std::string_view word, bool& known);
+  std::string_view ApplyRule(std::string_view word, bool& known);
   std::string_view AddKeys(std::string_view pattern, uint8_t access);
   std::string_view AddKeysByAccess(std::string_view rule);
   std::string_view AddChannels(std::string_view pattern);

@@ -28,7 +28,7 @@ class Users {
   Users(const Users&) = delete;
 
   // acl-pubsub-default: whether new users, new selectors and `reset` allow all channels.
-  void NewOnesHear(bool all_channels) { all_channels_ = all_channels; }
+  void SetPubsubDefault(bool all_channels) { all_channels_ = all_channels; }
 
   const ByName& all() const { return by_name_; }
   std::shared_ptr<const User> Find(std::string_view name) const;

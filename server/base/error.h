@@ -1,6 +1,6 @@
 // Why something could not be done, for the log or a reply; nothing when it was done. True when it failed:
 //
-//   if (const Error error = frontend.Listen()) log::Warning("{}", error.text());
+//   if (const Error error = listeners.Open()) log::Warning("{}", error.text());
 #pragma once
 
 #include <concepts>

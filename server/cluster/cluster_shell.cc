@@ -55,7 +55,7 @@ ClusterShell::ClusterShell(EventLoop& loop, persistence::FileSystem& files, Serv
       saver_(loop, disk_, files, services.config.cluster_config_file, [this] { return core_->StateText(); }),
       disk_(loop) {
   stream.OnNewBeginning([this] {
-    imports_.TellAgain();
+    imports_.PropagateAgain();
     marks_.SendAll();
   });
 }

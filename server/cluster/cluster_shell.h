@@ -49,8 +49,8 @@ class ClusterShell {
   // After loading: claims slots that hold keys though nobody owns them, as Redis does; then takes part in the cluster.
   void DatasetLoaded();
   // Something was written since, so the bus is to be heard before clients are answered (lease.cc).
-  bool HearsBeforeAnswers() const;
-  void HeardBeforeAnswers();
+  bool MustPollBusBeforeReplies() const;
+  void OnBusPolled();
   bool MayAnswer(const Session& session) const;
   // End of a turn: while a manual failover waits for an offset, the core hears of it at once.
   void EndOfTurn();

@@ -38,13 +38,13 @@ void ClusterShell::RenewLease() {
 
 bool ClusterShell::Reigns() const { return core_->ok() && !core_->me().is(cluster::kReplica); }
 
-bool ClusterShell::HearsBeforeAnswers() const {
+bool ClusterShell::MustPollBusBeforeReplies() const {
   if (unanswered_) return true;
   return services_.replication.offset() != certain_offset_ && core_->ok() && core_->me().slot_count > 0 &&
          core_->nodes().size() > 1;
 }
 
-void ClusterShell::HeardBeforeAnswers() {
+void ClusterShell::OnBusPolled() {
   // Amid a script its client cannot be told that its last write may be lost: then everyone who wrote waits.
   unanswered_ = core_->in_doubt() || (AmidScript() && !Reigns());
   if (unanswered_) return;

@@ -50,7 +50,7 @@ struct SlotExports::Job {
   int answers_due = 0;       // to AUTH and ESTABLISH
   std::string changes = {};  // since the snapshot, not handed to the link yet
   int db = kNoDatabase;      // selected by `changes`
-  bool in_transaction = false, told_transaction = false;
+  bool in_transaction = false, multi_sent = false;
   bool pause_wanted = false, grant_wanted = false;
   int64_t heard_ms = 0, acknowledged_ms = 0, pause_began_ms = 0;  // monotonic
 
@@ -77,10 +77,11 @@ SlotExports::Job& SlotExports::Add(SlotMigration record) {
   return job;
 }
 
-void SlotExports::Begin(const cluster::SlotSet& slots, const cluster::NodeView& target, std::string_view asker) {
-  const bool is_id = cluster::NodeId::IsValid(asker) &&
-                     std::ranges::none_of(log_.entries(), [asker](const auto& known) { return known->id == asker; });
-  Add({.id = is_id ? std::string(asker) : RandomId(), .slots = slots, .target = target.id});
+void SlotExports::Begin(const cluster::SlotSet& slots, const cluster::NodeView& target, std::string_view requester) {
+  const bool is_id =
+      cluster::NodeId::IsValid(requester) &&
+      std::ranges::none_of(log_.entries(), [requester](const auto& known) { return known->id == requester; });
+  Add({.id = is_id ? std::string(requester) : RandomId(), .slots = slots, .target = target.id});
   StartNext();
 }
 
@@ -150,7 +151,7 @@ void SlotExports::Connect(Job& job, const cluster::NodeView& target) {
   job.link = TcpLink::Connect(loop_, std::move(to), std::move(events));
   std::string out;
   job.answers_due += AppendLogin(config, out) + 1;
-  const std::vector<std::string> words = EstablishWords(*job.record);
+  const std::vector<std::string> words = EstablishCommand(*job.record);
   protocol::AppendCommand(std::vector<std::string_view>(words.begin(), words.end()), &out);
   job.link->Send(out);
 }
@@ -176,13 +177,13 @@ void SlotExports::OnReceived(Job& job, std::string_view bytes) {
     if (result.status == Status::kNeedMore) break;
     if (result.status == Status::kError) return End(job, State::kFailed, result.error);
     if (result.status == Status::kCommand && argv.size() >= 3 && EqualsIgnoreCase(argv[1], "SYNCSLOTS"))
-      OnWord(job, argv[2], argv.size() > 3 ? argv[3] : std::string_view());
+      OnSubcommand(job, argv[2], argv.size() > 3 ? argv[3] : std::string_view());
     used += result.consumed;
   }
   job.input.erase(0, used);
 }
 
-void SlotExports::OnWord(Job& job, std::string_view word, std::string_view argument) {
+void SlotExports::OnSubcommand(Job& job, std::string_view word, std::string_view argument) {
   if (EqualsIgnoreCase(word, "REQUEST-PAUSE")) {
     job.pause_wanted = true;
   } else if (EqualsIgnoreCase(word, "REQUEST-FAILOVER")) {
@@ -212,9 +213,9 @@ void SlotExports::OnCommand(int db, std::span<const std::string_view> command) {
   const bool ends = command.size() == 1 && command[0] == "EXEC";
   if (begins || ends) {
     for (const auto& job : jobs_) {
-      if (ends && job->told_transaction) protocol::AppendCommand({"EXEC"}, &job->changes);
+      if (ends && job->multi_sent) protocol::AppendCommand({"EXEC"}, &job->changes);
       job->in_transaction = begins;
-      job->told_transaction = false;
+      job->multi_sent = false;
     }
     return;
   }
@@ -239,8 +240,7 @@ void SlotExports::OnCommand(int db, std::span<const std::string_view> command) {
     }
     if (job->db != db) protocol::AppendCommand({"SELECT", std::to_string(db)}, &job->changes);
     job->db = db;
-    if (job->in_transaction && !std::exchange(job->told_transaction, true))
-      protocol::AppendCommand({"MULTI"}, &job->changes);
+    if (job->in_transaction && !std::exchange(job->multi_sent, true)) protocol::AppendCommand({"MULTI"}, &job->changes);
     protocol::AppendCommand(command, &job->changes);
   }
 }
@@ -306,7 +306,8 @@ void SlotExports::Grant(Job& job) {
     return End(job, State::kFailed, "The target requested the slots at an unexpected stage");
   // Two nodes that exchange slots: who gives cannot take at the same time, so one of them gives first.
   const cluster::NodeId& target = job.record->target;
-  job.grant_wanted = target < services_.cluster->core().self() && services_.cluster->imports().AsksFrom(target);
+  job.grant_wanted =
+      target < services_.cluster->core().self() && services_.cluster->imports().RequestsSlotsFrom(target);
   if (job.grant_wanted) return;
   const std::string error = services_.cluster->Run([&](cluster::Core& core, int64_t now_ms, cluster::Effects& effects) {
     return core.GiveSlots(now_ms, job.record->slots, job.record->target.view(), effects);

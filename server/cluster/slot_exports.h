@@ -46,7 +46,7 @@ class SlotExports final : public CommandListener {
 
   // The slots are served here, no migration concerns them, and the target is a primary. `asker`: the name of the client
   // who wants it. A target that asks by itself is called as it calls the migration, so that both know it by one id.
-  void Begin(const cluster::SlotSet& slots, const cluster::NodeView& target, std::string_view asker);
+  void Begin(const cluster::SlotSet& slots, const cluster::NodeView& target, std::string_view requester);
   // For a target that calls by itself. Its second connection is for the snapshot; empty = done, otherwise the error
   // reply.
   void Begin(Session& session, std::string_view task, const cluster::SlotSet& slots, const cluster::NodeView& target);
@@ -72,7 +72,7 @@ class SlotExports final : public CommandListener {
   void Send(const Job& job, std::string_view bytes);
   size_t Unsent(const Job& job) const;
   void OnReceived(Job& job, std::string_view bytes);
-  void OnWord(Job& job, std::string_view word, std::string_view argument);
+  void OnSubcommand(Job& job, std::string_view word, std::string_view argument);
   void StartSnapshot(Job& job);
   void Acknowledge(Job& job);
   void Grant(Job& job);

@@ -35,7 +35,7 @@ constexpr int64_t kImportAckEveryMs = 1000;
 // A source that was asked for slots.
 constexpr int64_t kCallsWithinMs = 5000;
 // The import fails if a replica that could be elected lacks the snapshot and has been silent for this long.
-constexpr int64_t kReplicaSilentMaxMs = 5000;
+constexpr int64_t kReplicaTimeoutMs = 5000;
 // Writes wait at the source while the replicas confirm the last changes. Those that could be elected must do so before
 // the source gives up (Valkey after 5 s). The import goes on without the others.
 constexpr int64_t kElectableMayTakeMs = 4000, kReplicasMayTakeMs = 500;
@@ -72,7 +72,7 @@ struct SlotImports::Job {
   bool ended() const { return record->ended(); }
 };
 
-std::vector<std::string> EstablishWords(const SlotMigration& job) {
+std::vector<std::string> EstablishCommand(const SlotMigration& job) {
   std::vector<std::string> words = {"CLUSTER",        "SYNCSLOTS", "ESTABLISH", "SOURCE",
                                     job.source.str(), "NAME",      job.id,      "SLOTSRANGE"};
   AppendRanges(job.slots, words);
@@ -102,14 +102,14 @@ void SlotImports::Hide(const cluster::SlotSet& slots, bool hidden) {
 
 // ---- what replicas and the log are told
 
-void SlotImports::Tell(const SlotMigration& job, Keys keys) {
-  std::vector<std::string> words = EstablishWords(job);
+void SlotImports::PropagateStart(const SlotMigration& job, Keys keys) {
+  std::vector<std::string> words = EstablishCommand(job);
   if (keys == Keys::kPresent) words[1] = kSyncSlotsWithKeys;
   const std::vector<std::string_view> command(words.begin(), words.end());
   services_.unit.Propagate(0, command);
 }
 
-void SlotImports::TellEnd(const SlotMigration& job, Keys keys) {
+void SlotImports::PropagateEnd(const SlotMigration& job, Keys keys) {
   const std::string_view subcommand = keys == Keys::kPresent ? kSyncSlotsWithKeys : "SYNCSLOTS";
   const std::string_view command[] = {
       "CLUSTER", subcommand, "FINISH",  "STATE",    job.state == State::kSucceeded ? "SUCCESS" : "FAILED",
@@ -117,30 +117,30 @@ void SlotImports::TellEnd(const SlotMigration& job, Keys keys) {
   services_.unit.Propagate(0, command);
 }
 
-void SlotImports::TellAgain() {
+void SlotImports::PropagateAgain() {
   for (const auto& job : jobs_)
-    if (!job->ended()) Tell(*job->record);
-  for (const Dropping& one : dropping_) Tell(*one.job);
-  for (const auto& job : told_) Tell(*job);
+    if (!job->ended()) PropagateStart(*job->record);
+  for (const Dropping& one : dropping_) PropagateStart(*one.job);
+  for (const auto& job : replicated_) PropagateStart(*job);
 }
 
-void SlotImports::Told(SlotMigration job) {
+void SlotImports::OnReplicated(SlotMigration job) {
   const auto same = [&](const auto& known) { return known->id == job.id; };
-  if (std::ranges::any_of(told_, same)) return;
+  if (std::ranges::any_of(replicated_, same)) return;
   Hide(job.slots, true);
   job.state = State::kOnPrimary;
   job.created_ms = job.updated_ms = job.heard_ms = loop_.now().unix_ms;
-  told_.push_back(log_.Add(std::move(job)));
+  replicated_.push_back(log_.Add(std::move(job)));
   Observe();
 }
 
-void SlotImports::ToldEnd(std::string_view id, bool succeeded) {
-  const auto known = std::ranges::find_if(told_, [id](const auto& job) { return job->id == id; });
-  if (known == told_.end()) return;
+void SlotImports::OnReplicatedEnd(std::string_view id, bool succeeded) {
+  const auto known = std::ranges::find_if(replicated_, [id](const auto& job) { return job->id == id; });
+  if (known == replicated_.end()) return;
   (*known)->state = succeeded ? State::kSucceeded : State::kFailed;
   (*known)->updated_ms = loop_.now().unix_ms;
   Hide((*known)->slots, false);
-  told_.erase(known);
+  replicated_.erase(known);
   Forget();
 }
 
@@ -178,7 +178,7 @@ std::shared_ptr<SlotMigration> SlotImports::Request(const cluster::SlotSet& slot
   return record;
 }
 
-bool SlotImports::AsksFrom(const cluster::NodeId& source) const {
+bool SlotImports::RequestsSlotsFrom(const cluster::NodeId& source) const {
   return std::ranges::any_of(
       jobs_, [&](const auto& job) { return !job->ended() && job->asked_ms != 0 && job->record->source == source; });
 }
@@ -276,7 +276,7 @@ void SlotImports::Begin(Job& job, Session& session) {
   record.updated_ms = record.heard_ms = loop_.now().unix_ms;
   Observe();
   Hide(record.slots, true);
-  Tell(record, Keys::kNone);
+  PropagateStart(record, Keys::kNone);
   session.kind = SessionKind::kSlotSource;
   log::Notice("Slot migration {}: receiving slots {} from {}", record.id, RangesText(record.slots, " "),
               record.source.view());
@@ -291,7 +291,7 @@ void SlotImports::Say(const Job& job, std::string_view word) {
   });
 }
 
-void SlotImports::OnWord(Session& session, std::string_view word) {
+void SlotImports::OnSubcommand(Session& session, std::string_view word) {
   Job* job = Of(session);
   if (job == nullptr) return;
   job->heard_ms = loop_.now().mono_ms();
@@ -300,13 +300,13 @@ void SlotImports::OnWord(Session& session, std::string_view word) {
     if (job->redis == nullptr) job->record->state = State::kStream;
     session.db = 0;  // Valkey's changes begin there without a SELECT, wherever its snapshot ended
     RequestConfirmation(*job);
-    AskForPause(*job);
+    RequestPause(*job);
   } else if (EqualsIgnoreCase(word, job->redis != nullptr ? "STREAM-EOF" : "PAUSED") &&
              job->record->state == State::kStream) {
     job->record->state = State::kPaused;
     job->record->pause_began_ms = loop_.now().unix_ms;
     RequestConfirmation(*job);
-    AskForSlots(*job);
+    RequestSlots(*job);
   } else if (EqualsIgnoreCase(word, "FAILOVER-GRANTED") && job->asked_ms != 0) {
     Take(*job);
   }
@@ -366,21 +366,21 @@ bool SlotImports::ReplicasConfirmed(Job& job, int64_t deadline_ms, void (SlotImp
 }
 
 // The replicas load the snapshot first, so that writes need not wait for that.
-void SlotImports::AskForPause(Job& job) {
+void SlotImports::RequestPause(Job& job) {
   const int64_t heard_ms =
       std::max(job.confirm_since_ms, services_.replication.replicas().LaggardsHeardMs(job.confirm_offset));
-  if (!ReplicasConfirmed(job, heard_ms + kReplicaSilentMaxMs, &SlotImports::AskForPause)) return;
+  if (!ReplicasConfirmed(job, heard_ms + kReplicaTimeoutMs, &SlotImports::RequestPause)) return;
   job.record->state = State::kStream;
   job.redis != nullptr ? job.redis->SnapshotArrived() : Say(job, "REQUEST-PAUSE");
 }
 
 // What the source's replicas had confirmed to a client is to be with ours as well. With appendfsync always the reply
 // gate lets the question go when the log is synced.
-void SlotImports::AskForSlots(Job& job) {
-  if (!ReplicasConfirmed(job, job.confirm_since_ms + kElectableMayTakeMs, &SlotImports::AskForSlots)) return;
+void SlotImports::RequestSlots(Job& job) {
+  if (!ReplicasConfirmed(job, job.confirm_since_ms + kElectableMayTakeMs, &SlotImports::RequestSlots)) return;
   if (!services_.replication.replicas().AllAcknowledge(job.confirm_offset) &&
       loop_.now().mono_ms() - job.confirm_since_ms < kReplicasMayTakeMs)
-    return RetryLater(job, &SlotImports::AskForSlots);
+    return RetryLater(job, &SlotImports::RequestSlots);
   job.asked_ms = loop_.now().mono_ms();
   job.redis != nullptr ? Take(job) : Say(job, "REQUEST-FAILOVER");  // the former has granted them already
 }
@@ -411,7 +411,7 @@ void SlotImports::End(Job& job, State state, std::string_view why) {
     Hide(record.slots, false);
     // A file that was begun meanwhile has left them out.
     ForEachSlot(record.slots, [&](uint16_t slot) { services_.stats.dirty += services_.keyspace.CountInSlot(slot); });
-    TellEnd(record);
+    PropagateEnd(record);
     log::Notice("Slot migration {}: this node owns the slots now", record.id);
   } else {
     log::Warning("Slot migration {} ended, and the imported keys are dropped: {}", record.id, why);
@@ -443,7 +443,7 @@ void SlotImports::Forget() {
 }
 
 void SlotImports::Observe() {
-  const bool wanted = !jobs_.empty() || !told_.empty();
+  const bool wanted = !jobs_.empty() || !replicated_.empty();
   if (wanted == std::exchange(observing_, wanted)) return;
   wanted ? services_.keyspace.AddObserver(this) : services_.keyspace.RemoveObserver(this);
 }
@@ -453,13 +453,13 @@ void SlotImports::Observe() {
 void SlotImports::OnFlush(int) {
   cluster::SlotSet told;
   if (services_.replication.is_replica())
-    for (const auto& job : std::exchange(told_, {})) {
+    for (const auto& job : std::exchange(replicated_, {})) {
       job->state = State::kFailed;
       told |= job->slots;
     }
   loop_.Post([this, told] {
     cluster::SlotSet revealed = told;
-    for (const auto& job : told_) revealed &= ~job->slots;
+    for (const auto& job : replicated_) revealed &= ~job->slots;
     Hide(revealed, false);
     EndAll(State::kFailed, "the dataset was flushed");
     Observe();
@@ -503,7 +503,7 @@ void SlotImports::Drop(const cluster::SlotSet& slots, const cluster::NodeId& own
   Hide(slots, true);
   dropping_.push_back(
       {std::make_shared<SlotMigration>(SlotMigration{.id = RandomId(), .slots = slots, .source = owner})});
-  Tell(*dropping_.back().job);
+  PropagateStart(*dropping_.back().job);
 }
 
 // What is this node's by now, by whatever way, stays.
@@ -517,24 +517,24 @@ void SlotImports::DropForeign(const std::shared_ptr<SlotMigration>& job) {
 void SlotImports::BecomeReplica(std::string_view why) {
   for (const auto& job : jobs_) {
     if (job->ended()) continue;
-    if (job->record->state != State::kConnecting) told_.push_back(std::make_shared<SlotMigration>(*job->record));
+    if (job->record->state != State::kConnecting) replicated_.push_back(std::make_shared<SlotMigration>(*job->record));
     job->record->state = State::kFailed;
     job->record->message = why;
     Disconnect(*job);
   }
-  for (const Dropping& one : std::exchange(dropping_, {})) told_.push_back(one.job);
-  for (const auto& job : told_) job->state = State::kOnPrimary;
+  for (const Dropping& one : std::exchange(dropping_, {})) replicated_.push_back(one.job);
+  for (const auto& job : replicated_) job->state = State::kOnPrimary;
   loop_.Post([this] { Forget(); });
 }
 
 void SlotImports::DropLeftovers() {
   const cluster::SlotSet& mine = services_.cluster->core().me().slots;
-  for (const auto& job : std::exchange(told_, {})) {
+  for (const auto& job : std::exchange(replicated_, {})) {
     if ((job->slots & ~mine).none()) {
       // It succeeded, and only that was not told any more.
       job->state = State::kSucceeded;
       Hide(job->slots, false);
-      TellEnd(*job);
+      PropagateEnd(*job);
       continue;
     }
     job->state = State::kFailed;
@@ -556,7 +556,7 @@ void SlotImports::EndDropping(SlotMigration& job) {
   Hide(job.slots, false);
   const bool was_import = job.ended();
   if (!was_import) job.state = State::kFailed;
-  TellEnd(job, was_import ? Keys::kNone : Keys::kPresent);
+  PropagateEnd(job, was_import ? Keys::kNone : Keys::kPresent);
 }
 
 void SlotImports::SlotMapChanged() {

@@ -31,7 +31,7 @@ namespace tessera {
 class Session;
 
 // What is said of a migration when it begins, as a command.
-std::vector<std::string> EstablishWords(const SlotMigration& job);
+std::vector<std::string> EstablishCommand(const SlotMigration& job);
 
 class SlotImports final : public store::ChangeObserver {
  public:
@@ -44,13 +44,13 @@ class SlotImports final : public store::ChangeObserver {
   bool Cancel(const SlotMigration& record);
 
   // It is asked for slots at this moment.
-  bool AsksFrom(const cluster::NodeId& source) const;
+  bool RequestsSlotsFrom(const cluster::NodeId& source) const;
 
   // ---- from the source
   // Its first words. They are answered when the keys that these slots have left behind are dropped; without an error
   // the session is the source's from then on.
   void Establish(Session& session, SlotMigration job);
-  void OnWord(Session& session, std::string_view word);
+  void OnSubcommand(Session& session, std::string_view word);
   // Why this command is no part of the source's import; empty if it is. It may change only the imported slots.
   std::string Refusal(const Session& source, const CommandRow& row, std::span<const std::string_view> argv);
   // True while a script runs: the source's commands must not become part of it. The sources resume after it.
@@ -60,8 +60,8 @@ class SlotImports final : public store::ChangeObserver {
   void Fail(const Session& session, std::string_view why);
 
   // ---- from our primary, or from the log
-  void Told(SlotMigration job);
-  void ToldEnd(std::string_view id, bool succeeded);
+  void OnReplicated(SlotMigration job);
+  void OnReplicatedEnd(std::string_view id, bool succeeded);
 
   // The keys of slots that are another's now, or never became ours.
   void Drop(const cluster::SlotSet& slots, const cluster::NodeId& owner);
@@ -73,7 +73,7 @@ class SlotImports final : public store::ChangeObserver {
   // What is half here stays for now: the new primary knows which keys these are, and drops them.
   void BecomeReplica(std::string_view why);
   // The log or a replica begins with an image that holds what is here so far.
-  void TellAgain();
+  void PropagateAgain();
   void Cron();
   void SlotMapChanged();
   const cluster::SlotSet& foreign() const { return foreign_; }
@@ -95,16 +95,16 @@ class SlotImports final : public store::ChangeObserver {
   Job* Of(const Session& session);
   void Begin(Job& job, Session& session);
   void RequestConfirmation(Job& job);
-  void AskForPause(Job& job);
-  void AskForSlots(Job& job);
+  void RequestPause(Job& job);
+  void RequestSlots(Job& job);
   bool ReplicasConfirmed(Job& job, int64_t deadline_ms, void (SlotImports::*retry)(Job&));
   void RetryLater(Job& job, void (SlotImports::*step)(Job&));
   void Disconnect(const Job& job);
   void Take(Job& job);
   void End(Job& job, SlotMigration::State state, std::string_view why);
   enum class Keys : uint8_t { kNone, kPresent };  // in the job's slots, when it is announced
-  void Tell(const SlotMigration& job, Keys keys = Keys::kPresent);
-  void TellEnd(const SlotMigration& job, Keys keys = Keys::kNone);
+  void PropagateStart(const SlotMigration& job, Keys keys = Keys::kPresent);
+  void PropagateEnd(const SlotMigration& job, Keys keys = Keys::kNone);
   void Say(const Job& job, std::string_view word);
   void Hide(const cluster::SlotSet& slots, bool hidden);
   std::string Accept(Session& session, SlotMigration job);  // or why not
@@ -124,7 +124,7 @@ class SlotImports final : public store::ChangeObserver {
   SlotMigrationLog& log_;
   std::list<std::unique_ptr<Job>> jobs_;
   std::vector<Refused> refused_;
-  std::list<std::shared_ptr<SlotMigration>> told_;  // of our primary, or of a life before
+  std::list<std::shared_ptr<SlotMigration>> replicated_;  // of our primary, or of a life before
   std::list<Dropping> dropping_;                    // their slots are emptied
   std::map<uint64_t, cluster::SlotSet> waiting_;    // for that: sessions of sources, and what they bring
   cluster::SlotSet foreign_;                        // of all these

@@ -73,7 +73,7 @@ bool HoldsArguments(const Variable& variable) {
   return variable.name == "REDIS_ARGS" || variable.name.ends_with("_EXTRA_FLAGS");
 }
 
-CommandLine ParseWords(const std::vector<std::string>& words) {
+CommandLine ParseArguments(const std::vector<std::string>& words) {
   return ParseCommandLine(std::vector<std::string_view>(words.begin(), words.end()));
 }
 
@@ -207,10 +207,10 @@ void Environment::AddArguments(const Assignment& variable, CommandLine& command_
   const std::vector<std::string> words = SplitList(variable.value);
   const auto is_requirepass = [](std::string_view word) { return protocol::EqualsIgnoreCase(word, "--requirepass"); };
   if (std::ranges::any_of(words, is_requirepass)) effects_.need_password.push_back(variable.name);
-  CommandLine parsed = ParseWords(words);
+  CommandLine parsed = ParseArguments(words);
   // A start script may have put the variable on the command line, and its shell may have interpreted the quotes.
   if (const auto unquoted = protocol::SplitArgs(variable.value)) {
-    if (CommandLine passed = ParseWords(*unquoted); ContainsLines(command_line.directives, passed.directives))
+    if (CommandLine passed = ParseArguments(*unquoted); ContainsLines(command_line.directives, passed.directives))
       parsed = std::move(passed);
   }
   if (command_line.file.empty()) command_line.file = parsed.file;

@@ -33,14 +33,14 @@ constexpr size_t kUnwrittenBytesMax = 64 << 20;
 }  // namespace
 
 AppendOnlyFile::AppendOnlyFile(EventLoop& loop, DiskThread& disk, persistence::FileSystem& files,
-                               config::Options& options, store::Keyspace& keyspace, const Standing& standing,
+                               config::Options& options, store::Keyspace& keyspace, const ServerState& server_state,
                                LatencyMonitor& latency, Stats& stats, ReplicationStream& stream)
     : loop_(loop),
       disk_(disk),
       files_(files),
       options_(options),
       keyspace_(keyspace),
-      standing_(standing),
+      server_state_(server_state),
       latency_(latency),
       stats_(stats),
       config_(options.config()),
@@ -158,7 +158,7 @@ void AppendOnlyFile::Watch(int64_t now_ms) {
   }
   if (feed_.last_write_ok()) return;
   if (feed_.sync_broken()) return Abandon(feed_.failure());
-  if (standing_.is_replica() && now_ms - reminded_ms_ > kRemindMs) {
+  if (server_state_.is_replica() && now_ms - reminded_ms_ > kRemindMs) {
     reminded_ms_ = now_ms;
     log::Warning("Replica is applying commands it was unable to write to disk: {}", feed_.last_error());
   }
@@ -262,7 +262,7 @@ persistence::Result<std::shared_ptr<persistence::File>> AppendOnlyFile::BeginRew
   if (config_.appendonly) {
     const int db = stream_.selected_db();
     if (!attached_) Attach();
-    if (standing_.is_replica()) stream_.set_selected_db(db);
+    if (server_state_.is_replica()) stream_.set_selected_db(db);
     BeginIncrement();
   }
   rewritten_up_to_ = log_->SyncPoint();
@@ -275,7 +275,7 @@ persistence::Result<std::shared_ptr<persistence::File>> AppendOnlyFile::BeginRew
 // we pass our primary's bytes on unchanged, so the log gets a SELECT of its own.
 void AppendOnlyFile::BeginIncrement() {
   stamped_s_ = 0;
-  if (!standing_.is_replica()) return stream_.BeginAnew();
+  if (!server_state_.is_replica()) return stream_.BeginAnew();
   const std::string db = std::to_string(std::max(0, stream_.selected_db()));
   std::string frame;
   protocol::AppendCommand({"SELECT", db}, &frame);
@@ -290,7 +290,7 @@ persistence::AofBaseFormat AppendOnlyFile::BaseFormat() const {
 }
 
 SnapshotJob::Options AppendOnlyFile::BaseOptions(persistence::AofBaseFormat format) const {
-  SnapshotJob::Options options = RdbOptions(config_, keyspace_, standing_, stream_, now_s());
+  SnapshotJob::Options options = RdbOptions(config_, keyspace_, server_state_, stream_, now_s());
   options.info.aof_base = true;
   if (format == persistence::AofBaseFormat::kCommands) options.format = SnapshotJob::Format::kCommands;
   return options;

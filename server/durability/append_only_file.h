@@ -31,7 +31,7 @@ namespace store {
 class Keyspace;
 }
 class LatencyMonitor;
-class Standing;
+class ServerState;
 struct Stats;
 
 class DiskThread;
@@ -40,7 +40,7 @@ class EventLoop;
 class AppendOnlyFile final : private StreamSink {
  public:
   AppendOnlyFile(EventLoop& loop, DiskThread& disk, persistence::FileSystem& files, config::Options& options,
-                 store::Keyspace& keyspace, const Standing& standing, LatencyMonitor& latency, Stats& stats,
+                 store::Keyspace& keyspace, const ServerState& server_state, LatencyMonitor& latency, Stats& stats,
                  ReplicationStream& stream);
 
   static persistence::AofPaths PathsOf(const config::Config& config);
@@ -147,7 +147,7 @@ class AppendOnlyFile final : private StreamSink {
   persistence::FileSystem& files_;
   config::Options& options_;
   store::Keyspace& keyspace_;
-  const Standing& standing_;
+  const ServerState& server_state_;
   LatencyMonitor& latency_;
   Stats& stats_;
   const config::Config& config_;

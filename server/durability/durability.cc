@@ -38,8 +38,8 @@ Durability::Durability(EventLoop& loop, DiskThread& disk, persistence::FileSyste
       services_(services),
       config_(services.config),
       stream_(stream),
-      aof_(loop, disk, files, services.options, services.keyspace, services.standing, services.latency, services.stats,
-           stream) {
+      aof_(loop, disk, files, services.options, services.keyspace, services.server_state, services.latency,
+           services.stats, stream) {
   loop.AddBackgroundWork([this] { return Work(); });
 }
 
@@ -60,7 +60,7 @@ bool Durability::Work() {
 int64_t Durability::now_s() const { return loop_.now().unix_s(); }
 
 bool Durability::dataset_incomplete() const {
-  return services_.standing.is_loading() || (discarded_ && services_.standing.is_replica());
+  return services_.server_state.is_loading() || (discarded_ && services_.server_state.is_replica());
 }
 
 // ---- start
@@ -105,7 +105,7 @@ Error Durability::LoadAtStart() {
   }
   if (plan->files.empty()) return {};
   // Who goes on as a primary tells its replicas what has expired meanwhile; a replica waits for its primary's word.
-  const bool as_replica = services_.standing.starts_as_replica();
+  const bool as_replica = services_.server_state.starts_as_replica();
   loader_ = std::make_unique<DatasetApplier>(files_, std::move(*plan), options, config_, services_.keyspace,
                                              services_.dispatcher, PresentKeys::kRefuse,
                                              as_replica ? ExpiredKeys::kKeep : ExpiredKeys::kDrop);
@@ -182,7 +182,7 @@ void Durability::EndOfTurn() {
 
 void Durability::Cron() {
   aof_.WatchAndSync(save_ != nullptr);
-  if (!services_.standing.is_replica()) discarded_ = false;
+  if (!services_.server_state.is_replica()) discarded_ = false;
   if (dataset_incomplete() || services_.options.debug.pause_cron) return;
   SaveIfDue();
   aof_.RewriteIfDue();
@@ -228,7 +228,8 @@ Error Durability::Save(History history) {
   auto file = persistence::AtomicFile::Create(files_, config_.dbfilename, temporary);
   persistence::Status status = file.ok() ? persistence::Status() : file.status();
   if (status.ok()) {
-    SnapshotJob::Options options = OwnFileOptions(config_, services_.keyspace, services_.standing, stream_, now_s());
+    SnapshotJob::Options options =
+        OwnFileOptions(config_, services_.keyspace, services_.server_state, stream_, now_s());
     if (history == History::kLeftOut) options.info.replication_id = {};
     SnapshotJob job(services_.keyspace, options, [&](std::string chunk) {
       if (status.ok()) status = file->Append(chunk);
@@ -270,7 +271,7 @@ Durability::Started Durability::StartBackgroundSave() {
   // A name of its own: of a save that was given up the disk thread may still hold the file.
   save_ = BackgroundSave::ToReplacedFile(
       disk_, files_, config_.dbfilename, fmt::format("temp-bg-{}.{}.rdb", getpid(), ++saves_started_),
-      services_.keyspace, OwnFileOptions(config_, services_.keyspace, services_.standing, stream_, now_s()),
+      services_.keyspace, OwnFileOptions(config_, services_.keyspace, services_.server_state, stream_, now_s()),
       [this](const persistence::Status& status) { SaveEnded(status); }, &error);
   if (save_ == nullptr) {
     figures_.last_bgsave_ok = false;

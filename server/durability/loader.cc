@@ -22,7 +22,7 @@ void ExpectNoMoreKeys(store::Keyspace& keyspace) {
   for (int db = 0; db < keyspace.database_count(); ++db) keyspace.db(db).Expect(0);
 }
 
-Error ApplyRdbEntry(store::Keyspace& keyspace, ImageRecord& record, int64_t now_ms, bool drop_expired,
+Error ApplyRdbEntry(store::Keyspace& keyspace, LoadedRecord& record, int64_t now_ms, bool drop_expired,
                     PresentKeys present, bool* expired) {
   *expired = false;
   if (!record.error.empty()) return std::string(record.error);
@@ -86,7 +86,7 @@ void DatasetApplier::Dropped(const persistence::RdbRecord& record) {
   dropped_.clear();
 }
 
-bool DatasetApplier::ApplyRecord(ImageRecord& record, int64_t now_ms) {
+bool DatasetApplier::ApplyRecord(LoadedRecord& record, int64_t now_ms) {
   using Kind = persistence::RdbRecord::Kind;
   const auto refuse = [&](std::string_view reason) {
     const bool lacks_database = record.database >= static_cast<uint32_t>(keyspace_.database_count());
@@ -110,7 +110,7 @@ bool DatasetApplier::ApplyRecord(ImageRecord& record, int64_t now_ms) {
       return true;
     }
     case Kind::kAux:
-      TellOfRdb(record, now_ms / 1000);
+      LogRdbHeader(record, now_ms / 1000);
       if (record.name == "repl-id") replication_id_ = record.value;
       if (record.name == "repl-stream-db")
         stream_database_ = static_cast<int>(protocol::ParseInt64(record.value).value_or(0));
@@ -140,7 +140,7 @@ bool DatasetApplier::ApplyRecord(ImageRecord& record, int64_t now_ms) {
 }
 
 bool DatasetApplier::ApplyRecords(int64_t now_ms) {
-  while (ImageRecord* const record = records_->Next()) {
+  while (LoadedRecord* const record = records_->Next()) {
     if (!ApplyRecord(*record, now_ms)) return false;
     image_offset_ = record->end;
     file_offset_ = record->input_end;
@@ -187,7 +187,7 @@ bool DatasetApplier::ApplyCommand(int64_t now_ms) {
   return false;
 }
 
-void TellOfRdb(const persistence::RdbRecord& aux, int64_t now_s) {
+void LogRdbHeader(const persistence::RdbRecord& aux, int64_t now_s) {
   const int64_t number = protocol::ParseInt64(aux.value).value_or(0);
   if (aux.name == "redis-ver") log::Notice("Loading RDB produced by version {}", aux.value);
   if (aux.name == "ctime") log::Notice("RDB age {} seconds", std::max<int64_t>(now_s - number, 0));
@@ -195,7 +195,7 @@ void TellOfRdb(const persistence::RdbRecord& aux, int64_t now_s) {
     log::Notice("RDB memory usage when created {:.2f} Mb", static_cast<double>(number) / (1 << 20));
 }
 
-void TellOfLoadedKeys(uint64_t loaded, uint64_t expired) {
+void LogLoadedKeys(uint64_t loaded, uint64_t expired) {
   log::Notice("Done loading RDB, keys loaded: {}, keys expired: {}.", loaded, expired);
 }
 
@@ -205,7 +205,7 @@ void DatasetApplier::EndOfFile() {
   const persistence::RecoveryFile& file = loader_.plan().files[files_done_++];
   const int64_t now_us = MonotonicUs();
   const double seconds = static_cast<double>(now_us - std::exchange(file_started_us_, now_us)) / 1e6;
-  if (file.kind == persistence::RecoveryFile::Kind::kRdb) return TellOfLoadedKeys(keys_loaded_, keys_expired_);
+  if (file.kind == persistence::RecoveryFile::Kind::kRdb) return LogLoadedKeys(keys_loaded_, keys_expired_);
   const bool base = file.kind == persistence::RecoveryFile::Kind::kAofBase;
   log::Notice("DB loaded from {} file {}: {:.3f} seconds", base ? "base" : "incr", file.path, seconds);
 }

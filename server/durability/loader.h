@@ -60,7 +60,7 @@ class DatasetApplier {
   void BeginFile();
   // False when the slice is over before the records are, or when one failed.
   bool ApplyRecords(int64_t now_ms);
-  bool ApplyRecord(ImageRecord& record, int64_t now_ms);
+  bool ApplyRecord(LoadedRecord& record, int64_t now_ms);
   const persistence::RecoveryFile& file() const { return loader_.plan().files[files_done_]; }
   bool ApplyCommand(int64_t now_ms);
   void TellProgress();
@@ -89,12 +89,12 @@ class DatasetApplier {
   uint64_t bytes_before_image_ = 0, image_offset_ = 0;
   uint64_t file_offset_ = 0;  // differs from image_offset_ if the file is compressed
   persistence::Loaded after_image_ = persistence::Loaded::kDone;
-  std::optional<ImageRecords> records_;  // of the image that a file may begin with; they have the loader meanwhile
+  std::optional<RdbRecords> records_;  // of the image that a file may begin with; they have the loader meanwhile
 };
 
 // The log's lines about an RDB image, in Redis's words.
-void TellOfRdb(const persistence::RdbRecord& aux, int64_t now_s);
-void TellOfLoadedKeys(uint64_t loaded, uint64_t expired);
+void LogRdbHeader(const persistence::RdbRecord& aux, int64_t now_s);
+void LogLoadedKeys(uint64_t loaded, uint64_t expired);
 
 // After a kResizeDb record of a file of so many bytes: makes room for the keys that it announces.
 void ExpectKeys(store::Keyspace& keyspace, const persistence::RdbRecord& record, uint64_t file_bytes);
@@ -103,7 +103,7 @@ void ExpectNoMoreKeys(store::Keyspace& keyspace);
 
 // Puts a kString or kValue into the keyspace. Returns why it cannot: out of memory, an unusable database number, value
 // or key. An entry past its expiry is dropped when `drop_expired`; `expired` tells.
-Error ApplyRdbEntry(store::Keyspace& keyspace, ImageRecord& record, int64_t now_ms, bool drop_expired,
+Error ApplyRdbEntry(store::Keyspace& keyspace, LoadedRecord& record, int64_t now_ms, bool drop_expired,
                     PresentKeys present, bool* expired);
 
 }  // namespace tessera

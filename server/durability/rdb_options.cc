@@ -7,8 +7,8 @@
 
 namespace tessera {
 
-SnapshotJob::Options RdbOptions(const config::Config& config, const store::Keyspace& keyspace, const Standing& standing,
-                                const ReplicationStream& stream, int64_t now_s) {
+SnapshotJob::Options RdbOptions(const config::Config& config, const store::Keyspace& keyspace,
+                                const ServerState& server_state, const ReplicationStream& stream, int64_t now_s) {
   SnapshotJob::Options options;
   options.rdb = {.compress = config.rdbcompression, .checksum = config.rdbchecksum};
   options.key_delay_us = config.rdb_key_save_delay;
@@ -21,7 +21,7 @@ SnapshotJob::Options RdbOptions(const config::Config& config, const store::Keysp
                   .fields_expire = keyspace.HasElementExpiries(),
                   .has_producers = keyspace.Has(store::Novelty::kProducers),
                   .has_arrays = keyspace.Has(store::Novelty::kArray),
-                  .replication_id = standing.known_as(),
+                  .replication_id = server_state.known_as(),
                   .replication_offset = stream.offset(),
                   .replication_database = std::max(0, stream.selected_db()),
                   .offset_without_id = config.cluster_enabled};
@@ -29,8 +29,8 @@ SnapshotJob::Options RdbOptions(const config::Config& config, const store::Keysp
 }
 
 SnapshotJob::Options OwnFileOptions(const config::Config& config, const store::Keyspace& keyspace,
-                                    const Standing& standing, const ReplicationStream& stream, int64_t now_s) {
-  SnapshotJob::Options options = RdbOptions(config, keyspace, standing, stream, now_s);
+                                    const ServerState& server_state, const ReplicationStream& stream, int64_t now_s) {
+  SnapshotJob::Options options = RdbOptions(config, keyspace, server_state, stream, now_s);
   if (!keyspace.hidden_slots().any()) return options;
   options.slot_filter = [hidden = keyspace.hidden_slots()](uint16_t slot) { return !hidden.contains(slot); };
   options.info.replication_id = {};

@@ -37,7 +37,7 @@ bool HasSecondProcessor() {
   return sched_getaffinity(0, sizeof allowed, &allowed) != 0 || CPU_COUNT(&allowed) > 1;
 }
 
-void ImageRecords::Batch::Clear() {
+void RdbRecords::Batch::Clear() {
   records.clear();
   texts.clear();
   texts.reserve(kBatchBytes);
@@ -45,7 +45,7 @@ void ImageRecords::Batch::Clear() {
   bytes = 0;
 }
 
-std::string_view ImageRecords::Batch::Keep(std::string_view text) {
+std::string_view RdbRecords::Batch::Keep(std::string_view text) {
   if (text.empty()) return {};
   bytes += text.size();
   // The reader's own stays good: this one ends the batch, and no other is filled before it was handed out.
@@ -54,14 +54,14 @@ std::string_view ImageRecords::Batch::Keep(std::string_view text) {
   return {&*texts.insert(texts.end(), text.begin(), text.end()), text.size()};
 }
 
-ImageRecords::ImageRecords(const config::Config& config, store::Keyspace& keyspace, Read read, bool may_use_thread)
+RdbRecords::RdbRecords(const config::Config& config, store::Keyspace& keyspace, Read read, bool may_use_thread)
     : keyspace_(keyspace),
       may_use_thread_(may_use_thread),
       config_(config),
       values_(config_, keyspace.object_seed()),
       read_(std::move(read)) {}
 
-ImageRecords::~ImageRecords() {
+RdbRecords::~RdbRecords() {
   if (!thread_.joinable()) return;
   {
     const std::lock_guard lock(mutex_);
@@ -71,7 +71,7 @@ ImageRecords::~ImageRecords() {
   thread_.join();
 }
 
-void ImageRecords::Fill(Batch& batch) {
+void RdbRecords::Fill(Batch& batch) {
   using Kind = persistence::RdbRecord::Kind;
   batch.Clear();
   const uint64_t begin = offset_;
@@ -82,7 +82,7 @@ void ImageRecords::Fill(Batch& batch) {
       break;
     }
     offset_ = reader->offset();
-    ImageRecord& record = batch.records.emplace_back(ImageRecord{reader->record(), offset_, reader->input_offset()});
+    LoadedRecord& record = batch.records.emplace_back(LoadedRecord{reader->record(), offset_, reader->input_offset()});
     for (std::string_view* text : {&record.name, &record.value, &record.entry.key}) *text = batch.Keep(*text);
     if (record.kind == Kind::kValue || record.kind == Kind::kValuePart) record.error = batch.Keep(values_.error());
     if (record.kind != Kind::kValue) continue;
@@ -93,7 +93,7 @@ void ImageRecords::Fill(Batch& batch) {
   batch.bytes = std::max({batch.bytes, offset_ - begin, kBatchBytes});
 }
 
-bool ImageRecords::TakeBatch() {
+bool RdbRecords::TakeBatch() {
   if (batch_.last) return false;
   if (may_use_thread_ && offset_ >= kThreadFromOffset) StartThread();
   if (!thread_.joinable())
@@ -101,7 +101,7 @@ bool ImageRecords::TakeBatch() {
   else if (!TakeFromThread())
     return false;
   next_ = 0;
-  for (ImageRecord& record : batch_.records) {
+  for (LoadedRecord& record : batch_.records) {
     record.key = keyspace_.Prepare(record.entry.key);
     if (!record.repaired.empty() && record.error.empty())
       WarnOfRepair(config_.hide_user_data_from_log ? "*redacted*" : std::string_view(record.entry.key),
@@ -111,13 +111,13 @@ bool ImageRecords::TakeBatch() {
           "The RDB has keys that BLESS protected from eviction. They are loaded without that protection: check "
           "maxmemory-policy.");
   }
-  for (const ImageRecord& record : batch_.records)
+  for (const LoadedRecord& record : batch_.records)
     if (record.database < static_cast<uint32_t>(keyspace_.database_count()))
       keyspace_.db(static_cast<int>(record.database)).PrefetchBucket(record.key);
   return !batch_.records.empty();
 }
 
-bool ImageRecords::TakeFromThread() {
+bool RdbRecords::TakeFromThread() {
   batch_.long_texts.clear();  // a spare batch may lie for long
   std::unique_lock lock(mutex_);
   held_bytes_ -= std::exchange(batch_.bytes, 0);
@@ -128,7 +128,7 @@ bool ImageRecords::TakeFromThread() {
   return true;
 }
 
-void ImageRecords::StartThread() {
+void RdbRecords::StartThread() {
   may_use_thread_ = false;
   batch_.bytes = 0;
   try {
@@ -142,7 +142,7 @@ void ImageRecords::StartThread() {
   }
 }
 
-void ImageRecords::ReadOn() {
+void RdbRecords::ReadOn() {
   std::unique_lock lock(mutex_);
   for (bool last = false; !last && !stopping_;) {
     Batch batch;

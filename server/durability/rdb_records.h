@@ -23,7 +23,7 @@
 
 namespace tessera {
 
-struct ImageRecord : persistence::RdbRecord {
+struct LoadedRecord : persistence::RdbRecord {
   uint64_t end = 0;                       // the offset behind it
   uint64_t input_end = 0;                 // the same in the file, which may be compressed
   store::KeyRef key;                      // of its entry
@@ -32,17 +32,17 @@ struct ImageRecord : persistence::RdbRecord {
   std::string_view repaired;              // of a kValue: the flaw that it had
 };
 
-class ImageRecords {
+class RdbRecords {
  public:
   // Moves a reader on to its next record and returns it; null when it has none. It may be called on any thread, so
   // nobody else touches that reader while this object lives.
   using Read = std::function<const persistence::RdbReader*(ValueBuilder&)>;
 
-  ImageRecords(const config::Config& config, store::Keyspace& keyspace, Read read, bool may_use_thread);
-  ~ImageRecords();
+  RdbRecords(const config::Config& config, store::Keyspace& keyspace, Read read, bool may_use_thread);
+  ~RdbRecords();
 
   // Good until the next call. Null when they have ended, or when the next one takes a while.
-  ImageRecord* Next() { return next_ < batch_.records.size() || TakeBatch() ? &batch_.records[next_++] : nullptr; }
+  LoadedRecord* Next() { return next_ < batch_.records.size() || TakeBatch() ? &batch_.records[next_++] : nullptr; }
   bool ended() const { return batch_.last && next_ == batch_.records.size(); }
 
  private:
@@ -50,7 +50,7 @@ class ImageRecords {
     void Clear();
     std::string_view Keep(std::string_view text);
 
-    std::vector<ImageRecord> records;
+    std::vector<LoadedRecord> records;
     std::vector<char> texts;                    // that the records refer to; never grows beyond its room
     std::forward_list<std::string> long_texts;  // for which it had none
     size_t bytes = 0;                           // about what the records hold

@@ -78,12 +78,12 @@ bool ReadTimeout(CommandContext& ctx, std::string_view text, TimeoutUnit unit, i
 }
 
 BlockedKeys::BlockedKeys(store::Keyspace& keyspace, Blocking& blocking, Dispatcher& dispatcher, ExecutionUnit& unit,
-                         const Standing& standing)
+                         const ServerState& server_state)
     : keyspace_(keyspace),
       blocking_(blocking),
       dispatcher_(dispatcher),
       unit_(unit),
-      standing_(standing),
+      server_state_(server_state),
       queues_(static_cast<size_t>(keyspace.database_count())) {
   blocking_.WhenKeyWaitEnds([this](Session& session) { Remove(session); });
 }
@@ -222,7 +222,7 @@ void BlockedKeys::NoteDue(int64_t mono_us) {
 }
 
 void BlockedKeys::Serve(int64_t wall_ms) {
-  if (serving_ || standing_.is_loading()) return;
+  if (serving_ || server_state_.is_loading()) return;
   serving_ = true;
   keyspace_.SetNow(wall_ms);  // what has expired meanwhile serves nobody
   for (Place& place : std::exchange(held_, {})) ready_.push_back(std::move(place));

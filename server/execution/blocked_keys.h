@@ -49,7 +49,7 @@ namespace tessera {
 class Blocking;
 class Dispatcher;
 class ExecutionUnit;
-class Standing;
+class ServerState;
 
 struct CommandContext;
 struct CommandRow;
@@ -74,9 +74,9 @@ bool ReadTimeout(CommandContext& ctx, std::string_view text, TimeoutUnit unit, i
 
 class BlockedKeys : public store::ChangeObserver {
  public:
-  // `dispatcher` and `standing` may still be under construction.
+  // `dispatcher` and `server_state` may still be under construction.
   BlockedKeys(store::Keyspace& keyspace, Blocking& blocking, Dispatcher& dispatcher, ExecutionUnit& unit,
-              const Standing& standing);
+              const ServerState& server_state);
   ~BlockedKeys() override;
 
   // CommandContext::BlockOnKeys.
@@ -126,7 +126,7 @@ class BlockedKeys : public store::ChangeObserver {
   Blocking& blocking_;
   Dispatcher& dispatcher_;
   ExecutionUnit& unit_;
-  const Standing& standing_;
+  const ServerState& server_state_;
   std::vector<Queues> queues_;  // by database
   std::unordered_map<Session*, std::unique_ptr<Wait>> waits_;
   std::set<std::pair<int64_t, Session*>> retries_;

@@ -4,8 +4,8 @@
 
 namespace tessera {
 
-std::span<const std::string_view> InKnownWords(std::span<const std::string_view> command,
-                                               std::vector<std::string_view>& words) {
+std::span<const std::string_view> TranslateCommand(std::span<const std::string_view> command,
+                                                   std::vector<std::string_view>& words) {
   using protocol::EqualsIgnoreCase;
   if (command.size() < 2 || !EqualsIgnoreCase(command[0], "CLUSTER") || !EqualsIgnoreCase(command[1], "SYNCSLOTS"))
     return command;

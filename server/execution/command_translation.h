@@ -11,7 +11,7 @@ namespace tessera {
 
 // The command itself, or what it means here: one that changes nothing becomes a PING, so that a transaction has as many
 // commands as it was sent with. `words` holds what is returned if need be.
-std::span<const std::string_view> InKnownWords(std::span<const std::string_view> command,
-                                               std::vector<std::string_view>& words);
+std::span<const std::string_view> TranslateCommand(std::span<const std::string_view> command,
+                                                   std::vector<std::string_view>& words);
 
 }  // namespace tessera

@@ -48,8 +48,8 @@ int64_t Eviction::TimeLimitUs() const {
 
 bool Eviction::Applies() const {
   const config::Config& config = services_.config;
-  if (limit() == 0 || config.import_mode || services_.standing.is_loading()) return false;
-  if (services_.standing.is_replica() && config.replica_ignore_maxmemory) return false;
+  if (limit() == 0 || config.import_mode || services_.server_state.is_loading()) return false;
+  if (services_.server_state.is_replica() && config.replica_ignore_maxmemory) return false;
   return !services_.clients.any_pause() || !services_.clients.writes_paused(MonotonicUs() / 1000);
 }
 
@@ -73,7 +73,8 @@ void Eviction::SettleTold(int64_t now_us) {
 }
 
 size_t Eviction::NotCounted() const {
-  return services_.standing.bytes_to_propagate() + services_.tracking.unsent_bytes() + told_ + meter_.script_growth();
+  return services_.server_state.bytes_to_propagate() + services_.tracking.unsent_bytes() + told_ +
+         meter_.script_growth();
 }
 
 // Deleted, but not free yet: what its thread is freeing, what FLUSHALL left to the loop, what only snapshots still

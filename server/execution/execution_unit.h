@@ -41,14 +41,14 @@ class ExecutionUnit {
   void Propagate(int db, std::span<const std::string_view> command, Audience audience = Audience::kAll);
 
   // Not everybody is told of what is propagated from here on, until the script that wants it so has ended.
-  void TellOnly(bool file, bool replicas) {
+  void PropagateOnlyTo(bool file, bool replicas) {
     to_file_ = file;
     to_replicas_ = replicas;
   }
   class Listeners {
    public:
     explicit Listeners(ExecutionUnit& unit) : unit_(unit) {}
-    ~Listeners() { unit_.TellOnly(true, true); }
+    ~Listeners() { unit_.PropagateOnlyTo(true, true); }
     Listeners(const Listeners&) = delete;
 
    private:

@@ -14,7 +14,7 @@ namespace tessera {
 namespace {
 
 // The last command of a run is given the time of all, so the others must be quick. These limits see to that.
-constexpr size_t kRunWordsMax = 8;
+constexpr size_t kRunArgumentsMax = 8;
 constexpr size_t kRunBytesMax = 16 << 10;  // of the requests, and of the replies
 // A slow log that asks for less would take a run for a slow command.
 constexpr uint64_t kRunUsMax = 100;
@@ -32,7 +32,7 @@ bool IsSameName(std::string_view one, std::string_view other) {
 bool ReadRun::MayBegin(const CommandContext& context) const {
   const CommandRow& row = context.row;
   if (!row.has(kFast) || !row.has(kReadOnly | kOnlyAnswers)) return false;
-  if (context.argv.size() > kRunWordsMax || bytes_ > kRunBytesMax) return false;
+  if (context.argv.size() > kRunArgumentsMax || bytes_ > kRunBytesMax) return false;
   const Session& session = context.session;
   const Services& services = context.services;
   const config::Config& config = context.config;

@@ -1,5 +1,4 @@
-// How the server stands, for those parts that must not reach for the ones above them that know it. Whoever builds the
-// parts answers (parts.h).
+// The role and the phase of the server, for layers below those that manage them. parts.h implements it.
 #pragma once
 
 #include <cstddef>
@@ -7,14 +6,14 @@
 
 namespace tessera {
 
-class Standing {
+class ServerState {
  public:
-  virtual ~Standing() = default;
+  virtual ~ServerState() = default;
   virtual bool is_replica() const = 0;         // follows a primary
   virtual bool starts_as_replica() const = 0;  // will follow one once its own files are loaded
   virtual bool is_loading() const = 0;         // its own files, or its primary's dataset
   virtual bool is_shutting_down() const = 0;
-  // By which replication id others may know this dataset; empty: nobody does.
+  // The replication id under which other nodes know this dataset. Empty if none does.
   virtual std::string_view known_as() const = 0;
   // Changes that the log and the replicas have still to take.
   virtual size_t bytes_to_propagate() const = 0;

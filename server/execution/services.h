@@ -1,5 +1,5 @@
-// The parts a node is made of, by reference: main (through Node) builds them and hands each what it needs. Only
-// commands that administer the server reach for them.
+// References to the components of a node, which parts.h builds. Command handlers use them, and so do the few components
+// that depend on many others.
 #pragma once
 
 namespace tessera {
@@ -39,7 +39,7 @@ class Replication;
 class Scripts;
 class SlowLog;
 struct KeyUsage;
-class Standing;
+class ServerState;
 class Tracking;
 class UserFile;
 class Watches;
@@ -54,7 +54,7 @@ struct Services {
   const CommandTable& commands;
   Dispatcher& dispatcher;     // EXEC runs queued commands through it
   ExecutionUnit& unit;        // what the running command belongs to, and what that propagates
-  const Standing& standing;   // role, loading, shutdown
+  const ServerState& server_state;  // role, loading, shutdown
   Clients& clients;           // who is connected; pause
   Blocking& blocking;         // commands that finish later
   BlockedKeys& blocked_keys;  // and of those the ones that wait for keys

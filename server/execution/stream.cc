@@ -25,7 +25,7 @@ void ReplicationStream::BeginAnew() {
     data_offset_ = offset_;  // a replica that synchronises now starts here
   }
   for (StreamSink* sink : sinks_) sink->OnNewBeginning();
-  if (say_again_) say_again_();
+  if (on_new_beginning_) on_new_beginning_();
 }
 
 void ReplicationStream::Feed(int db, std::span<const std::string_view> command) {

@@ -61,7 +61,7 @@ class ReplicationStream {
   // A new replica or a new AOF file begins here: the next Feed selects its database afresh, and whoever has said what
   // an image does not hold says it again.
   void BeginAnew();
-  void OnNewBeginning(std::function<void()> say_again) { say_again_ = std::move(say_again); }
+  void OnNewBeginning(std::function<void()> say_again) { on_new_beginning_ = std::move(say_again); }
   int selected_db() const { return selected_db_; }
   void set_selected_db(int db) { selected_db_ = db; }
 
@@ -79,7 +79,7 @@ class ReplicationStream {
 
   std::vector<StreamSink*> sinks_;
   CommandListener* listener_ = nullptr;
-  std::function<void()> say_again_;
+  std::function<void()> on_new_beginning_;
   std::string frame_;
   bool following_ = false;
   int64_t offset_ = 0;

@@ -29,14 +29,19 @@ struct Config;
 }
 class Clients;
 class ExecutionUnit;
-class Standing;
+class ServerState;
 struct Stats;
 
 class Tracking final : private store::ChangeObserver {
  public:
-  Tracking(const config::Config& config, store::Keyspace& keyspace, ExecutionUnit& unit, const Standing& standing,
-           Clients& clients, Stats& stats)
-      : config_(config), keyspace_(keyspace), unit_(unit), standing_(standing), clients_(clients), stats_(stats) {}
+  Tracking(const config::Config& config, store::Keyspace& keyspace, ExecutionUnit& unit,
+           const ServerState& server_state, Clients& clients, Stats& stats)
+      : config_(config),
+        keyspace_(keyspace),
+        unit_(unit),
+        server_state_(server_state),
+        clients_(clients),
+        stats_(stats) {}
 
   // Prefixes that the client broadcasts already are kept.
   void Start(Session& session, ClientTracking wanted);
@@ -76,7 +81,7 @@ class Tracking final : private store::ChangeObserver {
   const config::Config& config_;
   store::Keyspace& keyspace_;
   ExecutionUnit& unit_;
-  const Standing& standing_;
+  const ServerState& server_state_;
   Clients& clients_;
   Stats& stats_;
   size_t client_count_ = 0;

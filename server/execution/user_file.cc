@@ -26,7 +26,7 @@ void WarnIfPasswordIsOverridden(const config::Config& config, const acl::Users& 
 UserFile::UserFile(config::Options& options, persistence::FileSystem& files, acl::Users& users)
     : options_(options), files_(files), users_(users) {
   const config::Config& config = options.config();
-  users.NewOnesHear(config.acl_pubsub_default);
+  users.SetPubsubDefault(config.acl_pubsub_default);
   users.default_user()->SetOnlyPassword(config.requirepass);
   for (const config::UserLine& line : config.users)  // they were checked when they were read
     (void)users.Define(line.name, std::vector<std::string_view>(line.rules.begin(), line.rules.end()));
@@ -36,7 +36,7 @@ UserFile::UserFile(config::Options& options, persistence::FileSystem& files, acl
     return std::string();
   });
   options.Subscribe({"acl-pubsub-default"}, [this](const config::Config& now, const config::Config&) {
-    users_.NewOnesHear(now.acl_pubsub_default);
+    users_.SetPubsubDefault(now.acl_pubsub_default);
     return std::string();
   });
 }
@@ -56,7 +56,7 @@ std::string UserFile::Save() const {
   return status.text();
 }
 
-void UserFile::TellConfiguration() {
+void UserFile::UpdateConfiguration() {
   config::Config& config = options_.mutable_config();
   config.users.clear();
   if (!config.aclfile.empty()) return;

@@ -25,7 +25,7 @@ class UserFile {
   std::string Load();
   std::string Save() const;
   // Before the configuration is written: puts the users into it that have to be there.
-  void TellConfiguration();
+  void UpdateConfiguration();
 
  private:
   config::Options& options_;

@@ -110,12 +110,12 @@ size_t Connection::BytesPerRead() {
   if (session_.kind != SessionKind::kSlotSource) return SIZE_MAX;
   // Behind the snapshot the source's writes are about to wait for this node.
   if (!frontend_.services().cluster->imports().SendsSnapshot(session_)) return SIZE_MAX;
-  const bool clients_around = frontend_.loop().now().mono_us - frontend_.client_heard_us_ < kClientsAroundUs;
+  const bool clients_around = frontend_.loop().now().mono_us - frontend_.last_client_request_us_ < kClientsAroundUs;
   const uint64_t their_us = frontend_.clients_took_us_ - std::exchange(clients_took_us_, frontend_.clients_took_us_);
   return clients_around ? kSlotBytesBesideClients + their_us * kSlotBytesPerClientUs : kSlotBytesPerRead;
 }
 
-bool Connection::BeginReadAhead(ReadingRoom& room, std::span<char> buffer) {
+bool Connection::BeginReadAhead(ReadBuffers& room, std::span<char> buffer) {
   if (closed_ || input_ended_ || session_.executing || read_ahead_ != nullptr) return false;
   room.into = reader_.Room(buffer, BytesPerRead(), frontend_.spare_input_);
   read_ahead_ = &room;
@@ -123,13 +123,13 @@ bool Connection::BeginReadAhead(ReadingRoom& room, std::span<char> buffer) {
 }
 
 [[gnu::flatten]] void Connection::ReadAhead() {
-  ReadingRoom& room = *read_ahead_;
+  ReadBuffers& room = *read_ahead_;
   Read(room);
   room.parsed = room.got > 0 && MayProcess();
   if (room.parsed) Parse(room, 0);
 }
 
-[[gnu::always_inline]] inline void Connection::Read(ReadingRoom& room) {
+[[gnu::always_inline]] inline void Connection::Read(ReadBuffers& room) {
   room.got = plain_ != nullptr ? plain_->Read(room.into.data(), room.into.size())
                                : stream_->Read(room.into.data(), room.into.size());
   if (room.got < 0) room.error = errno;
@@ -139,7 +139,7 @@ bool Connection::BeginReadAhead(ReadingRoom& room, std::span<char> buffer) {
 void Connection::OnReadable() {
   Stats& stats = frontend_.services().stats;
   ++stats.total_reads_processed;
-  ReadingRoom& room = read_ahead_ != nullptr ? *read_ahead_ : frontend_.reading_room_;
+  ReadBuffers& room = read_ahead_ != nullptr ? *read_ahead_ : frontend_.read_buffers_;
   if (std::exchange(read_ahead_, nullptr) == nullptr) {
     room.into = reader_.Room(frontend_.read_buffer_, BytesPerRead(), frontend_.spare_input_);
     Read(room);
@@ -191,13 +191,13 @@ void Connection::OnEndOfInput() {
 }
 
 void Connection::ProcessWaiting() {
-  ReadingRoom& room = frontend_.reading_room_;
+  ReadBuffers& room = frontend_.read_buffers_;
   room.bytes = reader_.Waiting();
   room.parsed = false;
   Process(room);
 }
 
-void Connection::Process(ReadingRoom& room) {
+void Connection::Process(ReadBuffers& room) {
   const std::string_view bytes = room.bytes;
   size_t used = 0;
   if (MayProcess())
@@ -207,7 +207,7 @@ void Connection::Process(ReadingRoom& room) {
   if (!closed_) reader_.Executed(bytes, used, frontend_.spare_input_);
 }
 
-[[gnu::noinline]] void Connection::Parse(ReadingRoom& room, size_t from) {
+[[gnu::noinline]] void Connection::Parse(ReadBuffers& room, size_t from) {
   // Until a client is authenticated, the next command may change how the one after it is to be read.
   const bool trusted = session_.logged_in();
   reader_.limits().authenticated = trusted;
@@ -215,7 +215,7 @@ void Connection::Process(ReadingRoom& room) {
   reader_.ParseAhead(room.bytes, from, trusted ? kCommandsAhead : 1, room);
 }
 
-size_t Connection::Execute(ReadingRoom& room) {
+size_t Connection::Execute(ReadBuffers& room) {
   Services& services = frontend_.services();
   Dispatcher& dispatcher = services.dispatcher;
   size_t used = 0;
@@ -267,7 +267,7 @@ size_t Connection::Execute(ReadingRoom& room) {
     }
   }
   if (session_.kind == SessionKind::kNormal) {
-    frontend_.client_heard_us_ = dispatcher.last_us();
+    frontend_.last_client_request_us_ = dispatcher.last_us();
     frontend_.clients_took_us_ += static_cast<uint64_t>(dispatcher.last_us() - begin_us);
   }
   if (!session_.out.empty()) {
@@ -419,7 +419,7 @@ void Connection::CloseAfterReply() {
   if (closed_) return;
   closed_ = true;
   if (!reason.empty()) log::Debug("Client {} ({}) gone: {}", session_.id, session_.peer, reason);
-  stream_->SayGoodbye();
+  stream_->SendCloseNotify();
   Want(false, false);
   close(fd());
   frontend_.Remove(*this);

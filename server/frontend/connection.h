@@ -49,7 +49,7 @@ class Connection final : public SessionLink,
   Session& session() { return session_; }
 
   // Before a socket is heard it may be read on any thread. False: not this one, or not now.
-  bool BeginReadAhead(ReadingRoom& room, std::span<char> buffer);
+  bool BeginReadAhead(ReadBuffers& room, std::span<char> buffer);
   void ReadAhead();  // any thread
 
   // End of turn.
@@ -81,13 +81,13 @@ class Connection final : public SessionLink,
   // After something may have been executed: closes what is over its limits, ends what has ended.
   void GoOn();
   size_t BytesPerRead();
-  void Read(ReadingRoom& room);
-  void Parse(ReadingRoom& room, size_t from);
+  void Read(ReadBuffers& room);
+  void Parse(ReadBuffers& room, size_t from);
   // Executes what the room's bytes hold, as far as that may be, and keeps the rest.
-  void Process(ReadingRoom& room);
+  void Process(ReadBuffers& room);
   void ProcessWaiting();
   // Returns how many bytes were used up.
-  size_t Execute(ReadingRoom& room);
+  size_t Execute(ReadBuffers& room);
   bool MayProcess();
   // How many bytes of output may leave now.
   size_t Sendable();
@@ -99,7 +99,7 @@ class Connection final : public SessionLink,
   std::shared_ptr<ByteStream> stream_;
   PlainStream* plain_ = nullptr;  // the same if it is one, so that its system calls are made without a function's
   RequestReader reader_;
-  ReadingRoom* read_ahead_ = nullptr;  // has what the socket said, until it is heard
+  ReadBuffers* read_ahead_ = nullptr;  // has what the socket said, until it is heard
   bool socket_full_ = false, closed_ = false, in_flush_list_ = false, resume_posted_ = false;
   bool read_posted_ = false;
   bool in_gated_list_ = false;

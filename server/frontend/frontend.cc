@@ -38,9 +38,9 @@ constexpr int64_t kLastWordsUs = 60'000'000;
 // Connections whose output is sent together.
 constexpr size_t kSendingsMax = 256;
 // The event loop hears so many at least in a turn.
-constexpr size_t kHeardPerTurn = 256;
+constexpr size_t kEventsPerIteration = 256;
 // Newcomers beyond maxclients that may wait for a moment; they take descriptors that are kept for files.
-constexpr size_t kAtTheDoorMax = 16;
+constexpr size_t kPendingConnectionsMax = 16;
 
 constexpr std::string_view kProtectedModeRefusal =
     "-DENIED Redis is running in protected mode: no password is set for the default user, so only clients of the "
@@ -83,17 +83,19 @@ std::string LocalAddress(int fd) {
 Frontend::Frontend(EventLoop& loop, Services& services)
     : loop_(loop),
       services_(services),
-      doors_(loop.urgent(), services.config,
-             [this](Doors::Door door, int fd, const std::string& ip, uint16_t port) { Knock(door, fd, ip, port); }),
+      listeners_(loop.urgent(), services.config,
+                 [this](Listeners::Listener listener, int fd, const std::string& ip, uint16_t port) {
+                   OnAccept(listener, fd, ip, port);
+                 }),
       read_ahead_(loop, services) {}
 
 Frontend::~Frontend() = default;
 
 ReplyGate& Frontend::gate() { return services_.durability.gate(); }
 
-void Frontend::Knock(Doors::Door door, int fd, const std::string& ip, uint16_t port) {
-  if (door == Doors::Door::kTls) return Encrypt(fd, ip, port);
-  Accept({fd, std::make_shared<PlainStream>(fd), ip, port, door});
+void Frontend::OnAccept(Listeners::Listener listener, int fd, const std::string& ip, uint16_t port) {
+  if (listener == Listeners::Listener::kTls) return Encrypt(fd, ip, port);
+  Accept({fd, std::make_shared<PlainStream>(fd), ip, port, listener});
 }
 
 bool Frontend::IsFull() const {
@@ -102,49 +104,48 @@ bool Frontend::IsFull() const {
   return connections_.size() + bus >= static_cast<size_t>(services_.config.maxclients);
 }
 
-void Frontend::Refuse(const Newcomer& newcomer, std::string_view why) {
+void Frontend::Refuse(const PendingConnection& pending, std::string_view why) {
   // One try; the client may not even be reading.
   iovec part{const_cast<char*>(why.data()), why.size()};
-  [[maybe_unused]] const ssize_t ignored = newcomer.stream->Write(&part, 1);
-  newcomer.stream->SayGoodbye();
-  close(newcomer.fd);
+  [[maybe_unused]] const ssize_t ignored = pending.stream->Write(&part, 1);
+  pending.stream->SendCloseNotify();
+  close(pending.fd);
   ++services_.stats.rejected_connections;
 }
 
 void Frontend::Encrypt(int fd, const std::string& ip, uint16_t port) {
   // Who is in the midst of a handshake takes a descriptor like others.
   if (connections_.size() + services_.tls.handshakes() >=
-      static_cast<size_t>(services_.config.maxclients) + kAtTheDoorMax) {
+      static_cast<size_t>(services_.config.maxclients) + kPendingConnectionsMax) {
     ++services_.stats.rejected_connections;
     close(fd);
     return;
   }
   services_.tls.AnswerClient(loop_, fd, [this, ip, port](const TlsHandshake::Outcome& outcome) {
-    if (outcome.stream != nullptr) return Accept({outcome.fd, outcome.stream, ip, port, Doors::Door::kTls});
+    if (outcome.stream != nullptr) return Accept({outcome.fd, outcome.stream, ip, port, Listeners::Listener::kTls});
     log::Warning("Error accepting a client connection: {} (addr={})", outcome.error, Bracketed(ip, port));
   });
 }
 
-void Frontend::Accept(Newcomer newcomer) {
+void Frontend::Accept(PendingConnection pending) {
   const config::Config& config = services_.config;
-  const auto& [fd, stream, peer_ip, peer_port, door, tries] = newcomer;
-  const bool unix_socket = door == Doors::Door::kUnix;
-  at_the_door_ -= tries > 0;
+  const auto& [fd, stream, peer_ip, peer_port, listener, tries] = pending;
+  const bool unix_socket = listener == Listeners::Listener::kUnix;
+  pending_connections_ -= tries > 0;
   if (IsFull()) {
     // Somebody may have left before this one came: that is known when all that was ready has been heard, and the last
     // replies of this turn and the next are sent.
-    const size_t enough = 3 + connections_.size() / kHeardPerTurn;
-    if (static_cast<size_t>(tries) < enough && at_the_door_ < kAtTheDoorMax) {
-      ++at_the_door_;
-      ++newcomer.tries;
-      return loop_.Post([this, newcomer = std::move(newcomer)] { Accept(newcomer); });
+    const size_t enough = 3 + connections_.size() / kEventsPerIteration;
+    if (static_cast<size_t>(tries) < enough && pending_connections_ < kPendingConnectionsMax) {
+      ++pending_connections_;
+      ++pending.tries;
+      return loop_.Post([this, pending = std::move(pending)] { Accept(pending); });
     }
-    return Refuse(newcomer, services_.cluster != nullptr
-                                ? "-ERR max number of clients + cluster connections reached\r\n"
-                                : "-ERR max number of clients reached\r\n");
+    return Refuse(pending, services_.cluster != nullptr ? "-ERR max number of clients + cluster connections reached\r\n"
+                                                        : "-ERR max number of clients reached\r\n");
   }
   if (config.protected_mode && services_.users.default_user()->enters_freely() && !unix_socket && !IsLoopback(peer_ip))
-    return Refuse(newcomer, kProtectedModeRefusal);
+    return Refuse(pending, kProtectedModeRefusal);
   if (!unix_socket && config.tcp_keepalive > 0) SetKeepAlive(fd, config.tcp_keepalive);
   auto connection = std::make_shared<Connection>(*this, services_.clients.NextId(), fd, stream);
   Session& session = connection->session();
@@ -155,7 +156,7 @@ void Frontend::Accept(Newcomer newcomer) {
   session.peer = unix_socket ? config.unixsocket + ":0" : Bracketed(peer_ip, peer_port);
   session.local = unix_socket ? config.unixsocket + ":0" : LocalAddress(fd);
   services_.permissions.LogInByCertificate(session, stream->certified_names());
-  if (!connection->Start()) return Refuse(newcomer, "-ERR out of system resources\r\n");
+  if (!connection->Start()) return Refuse(pending, "-ERR out of system resources\r\n");
   ++services_.stats.connections_received;
   services_.clients.Add(session);
   connections_.emplace(session.id, std::move(connection));
@@ -194,16 +195,16 @@ void Frontend::FlushReplicas() {
     if (const auto connection = to_flush_[i]; connection->session().kind == SessionKind::kReplica) connection->Flush();
 }
 
-void Frontend::HearOthers() {
+void Frontend::PollOtherClients() {
   others_buffer_.resize(kBytesPerRead);
   read_buffer_.swap(others_buffer_);
-  std::swap(reading_room_, others_);
-  loop_.HearClients();
+  std::swap(read_buffers_, others_);
+  loop_.PollClients();
   read_buffer_.swap(others_buffer_);
-  std::swap(reading_room_, others_);
+  std::swap(read_buffers_, others_);
 }
 
-[[gnu::flatten, gnu::noinline]] void Frontend::FlushInARow() {
+[[gnu::flatten, gnu::noinline]] void Frontend::FlushOnLoopThread() {
   for (auto connection = flushing_.rbegin(); connection != flushing_.rend(); ++connection) (*connection)->Flush();
 }
 
@@ -237,7 +238,7 @@ void Frontend::FlushReplies() {
   if (services_.io_threads.Help(flushing_.size()))
     FlushTogether();
   else
-    FlushInARow();
+    FlushOnLoopThread();
   flushing_.clear();
 }
 
@@ -259,7 +260,7 @@ void Frontend::OnLogSynced() {
 
 void Frontend::Cron() {
   spare_input_ = {};
-  reading_room_.ReleaseSpare();
+  read_buffers_.ReleaseSpare();
   read_ahead_.ReleaseSpare();
   const int64_t now_us = loop_.now().mono_us;
   const int64_t idle_us = int64_t{services_.config.timeout} * 1'000'000;

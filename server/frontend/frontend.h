@@ -23,14 +23,14 @@ class Frontend {
   Frontend(EventLoop& loop, Services& services);
   ~Frontend();
 
-  Doors& doors() { return doors_; }
+  Listeners& listeners() { return listeners_; }
   // Last words: flushes what can be flushed without waiting and closes everyone.
   void CloseAll();
 
   void FlushReplicas();
   void EndOfTurn();  // after the log was written
   // Amid a command that runs on: hears the other clients. What they are told leaves by FlushReplies.
-  void HearOthers();
+  void PollOtherClients();
   void FlushReplies();  // but for who waits for the command that runs
   void Cron();          // every 100 ms: idle timeouts, output limits
   void OnLogSynced();   // the reply gate moved
@@ -41,45 +41,45 @@ class Frontend {
 
  private:
   friend class Connection;
-  struct Newcomer {
+  struct PendingConnection {
     int fd;
     std::shared_ptr<ByteStream> stream;
     std::string ip;
     uint16_t port;
-    Doors::Door door;
+    Listeners::Listener listener;
     int tries = 0;  // that found no room
   };
-  void Knock(Doors::Door door, int fd, const std::string& ip, uint16_t port);
+  void OnAccept(Listeners::Listener listener, int fd, const std::string& ip, uint16_t port);
   void Encrypt(int fd, const std::string& ip, uint16_t port);
-  void Accept(Newcomer newcomer);
+  void Accept(PendingConnection pending);
   bool IsFull() const;
-  void Refuse(const Newcomer& newcomer, std::string_view why);
+  void Refuse(const PendingConnection& pending, std::string_view why);
   // It sends and hears no more, but for its last replies.
   void EndInterests(Session& session);
   void Remove(Connection& connection);
   void ScheduleFlush(Connection& connection);
   // With the I/O threads' help, when it is worth it.
-  void FlushInARow();
+  void FlushOnLoopThread();
   void FlushTogether();
 
   EventLoop& loop_;
   Services& services_;
-  Doors doors_;
+  Listeners listeners_;
   std::unordered_map<uint64_t, std::shared_ptr<Connection>> connections_;
-  size_t at_the_door_ = 0;  // newcomers that found no room and try again
+  size_t pending_connections_ = 0;  // newcomers that found no room and try again
   uint64_t cron_turn_ = 0;
   // Of clients, not of other nodes: when one was last heard, and how long the commands of all have taken.
-  int64_t client_heard_us_ = 0;
+  int64_t last_client_request_us_ = 0;
   uint64_t clients_took_us_ = 0;
   std::vector<std::shared_ptr<Connection>> to_flush_, flushing_;
   std::vector<std::weak_ptr<Connection>> gated_;
-  ReadingRoom reading_room_;
+  ReadBuffers read_buffers_;
   std::vector<char> read_buffer_ = std::vector<char>(kBytesPerRead);
   InputBlock spare_input_;
   ReadAhead read_ahead_;
   std::vector<Sending> sendings_;
   // Those of a command that runs on while others are heard, and theirs afterwards.
-  ReadingRoom others_;
+  ReadBuffers others_;
   std::vector<char> others_buffer_;
 };
 

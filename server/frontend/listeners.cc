@@ -20,50 +20,50 @@ void CheckBacklog(int64_t wanted) {
 
 }  // namespace
 
-Error Doors::Open() {
-  Error error = OpenPort(Door::kTcp, config_.port);
-  if (!error) error = OpenPort(Door::kTls, config_.tls_port);
+Error Listeners::Open() {
+  Error error = OpenPort(Listener::kTcp, config_.port);
+  if (!error) error = OpenPort(Listener::kTls, config_.tls_port);
   if (!error) error = OpenUnixSocket();
   if (!error) CheckBacklog(config_.tcp_backlog);
   return error;
 }
 
-void Doors::Close() { listeners_ = {}; }
+void Listeners::Close() { listeners_ = {}; }
 
-Error Doors::OpenPort(Door door, int64_t port) {
+Error Listeners::OpenPort(Listener listener, int64_t port) {
   std::string place = port == 0 ? "" : fmt::format("{} {} {}", fmt::join(config_.bind, " "), port, config_.tcp_backlog);
-  if (place == at(door).place) return {};
-  at(door) = {};
+  if (place == at(listener).place) return {};
+  at(listener) = {};
   if (port == 0) return {};
-  Listeners listeners{.place = std::move(place), .acceptors = {}};
+  Acceptors listeners{.place = std::move(place), .acceptors = {}};
   const Error error = TcpAcceptor::Listen(
       reactor_, config_.bind, static_cast<uint16_t>(port), config_.tcp_backlog,
-      [this, door](int fd, const std::string& ip, uint16_t from) { accepted_(door, fd, ip, from); },
+      [this, listener](int fd, const std::string& ip, uint16_t from) { accepted_(listener, fd, ip, from); },
       listeners.acceptors);
   if (error) return "Could not listen: " + error.text();
-  at(door) = std::move(listeners);
+  at(listener) = std::move(listeners);
   return {};
 }
 
-Error Doors::OpenUnixSocket() {
+Error Listeners::OpenUnixSocket() {
   const std::string& path = config_.unixsocket;
   std::string place = path.empty() ? "" : fmt::format("{} {} {}", path, config_.unixsocketperm, config_.tcp_backlog);
-  if (place == at(Door::kUnix).place) return {};
-  at(Door::kUnix) = {};
+  if (place == at(Listener::kUnix).place) return {};
+  at(Listener::kUnix) = {};
   if (path.empty()) return {};
   std::string error;
   auto acceptor = TcpAcceptor::ListenUnix(
       reactor_, path, static_cast<unsigned>(config_.unixsocketperm), config_.tcp_backlog,
-      [this](int fd, const std::string&, uint16_t) { accepted_(Door::kUnix, fd, config_.unixsocket, 0); }, &error);
+      [this](int fd, const std::string&, uint16_t) { accepted_(Listener::kUnix, fd, config_.unixsocket, 0); }, &error);
   if (acceptor == nullptr) return fmt::format("Could not listen on Unix socket {}: {}", path, error);
-  at(Door::kUnix).place = std::move(place);
-  at(Door::kUnix).acceptors.push_back(std::move(acceptor));
+  at(Listener::kUnix).place = std::move(place);
+  at(Listener::kUnix).acceptors.push_back(std::move(acceptor));
   return {};
 }
 
-std::vector<std::string> Doors::addresses() const {
+std::vector<std::string> Listeners::addresses() const {
   std::vector<std::string> all;
-  for (const Listeners& listeners : listeners_)
+  for (const Acceptors& listeners : listeners_)
     for (const auto& acceptor : listeners.acceptors) all.push_back(acceptor->address());
   return all;
 }

@@ -1,4 +1,4 @@
-// Where clients come in: the plain port, the one for TLS, the Unix socket. Loop thread.
+// The sockets that accept clients: the plain port, the TLS port and the Unix socket. Loop thread only.
 #pragma once
 
 #include <array>
@@ -16,32 +16,31 @@ namespace tessera {
 
 class Reactor;
 
-class Doors {
+class Listeners {
  public:
-  enum class Door : uint8_t { kTcp, kTls, kUnix };
-  using Accepted = std::function<void(Door, int fd, const std::string& ip, uint16_t port)>;
-  Doors(Reactor& reactor, const config::Config& config, Accepted accepted)
+  enum class Listener : uint8_t { kTcp, kTls, kUnix };
+  using Accepted = std::function<void(Listener, int fd, const std::string& ip, uint16_t port)>;
+  Listeners(Reactor& reactor, const config::Config& config, Accepted accepted)
       : reactor_(reactor), config_(config), accepted_(std::move(accepted)) {}
 
-  // Listens where the options say. A door that is there already stays as it is: who knocks just then would be turned
-  // away. Empty = done, otherwise why not.
+  // Listens where the options say. An unchanged listener stays open, so that no connection is refused meanwhile.
   Error Open();
   void Close();
   std::vector<std::string> addresses() const;  // for the log
 
  private:
-  struct Listeners {
-    std::string place;  // all that the options say of it
+  struct Acceptors {
+    std::string place;  // the values of its options
     std::vector<std::unique_ptr<TcpAcceptor>> acceptors;
   };
-  Error OpenPort(Door door, int64_t port);
+  Error OpenPort(Listener listener, int64_t port);
   Error OpenUnixSocket();
-  Listeners& at(Door door) { return listeners_[static_cast<size_t>(door)]; }
+  Acceptors& at(Listener listener) { return listeners_[static_cast<size_t>(listener)]; }
 
   Reactor& reactor_;
   const config::Config& config_;
   const Accepted accepted_;
-  std::array<Listeners, 3> listeners_;
+  std::array<Acceptors, 3> listeners_;
 };
 
 }  // namespace tessera

@@ -8,7 +8,7 @@
 namespace tessera {
 namespace {
 
-using Fetched = ReadingRoom::Fetched;
+using Fetched = ReadBuffers::Fetched;
 
 // The commands are all about this key. They name a field or a member right behind it, or behind a score.
 [[gnu::noinline]] void PrefetchOfOneKey(const store::Database& db, const store::KeyRef& key,
@@ -26,7 +26,7 @@ using Fetched = ReadingRoom::Fetched;
 
 }  // namespace
 
-[[gnu::flatten]] void PrefetchBuckets(const store::Keyspace& keyspace, int db, ReadingRoom& room) {
+[[gnu::flatten]] void PrefetchBuckets(const store::Keyspace& keyspace, int db, ReadBuffers& room) {
   if (room.fetched != Fetched::kNothing) return;
   room.fetched = Fetched::kBuckets;
   for (size_t i = 0; i < room.count; ++i)
@@ -35,14 +35,14 @@ using Fetched = ReadingRoom::Fetched;
     if (room.keys[i].ready()) keyspace.db(db).PrefetchBucket(room.keys[i]);
 }
 
-[[gnu::flatten]] void PrefetchEntries(const store::Keyspace& keyspace, int db, ReadingRoom& room) {
+[[gnu::flatten]] void PrefetchEntries(const store::Keyspace& keyspace, int db, ReadBuffers& room) {
   if (room.fetched != Fetched::kBuckets) return;
   room.fetched = Fetched::kEntries;
   for (size_t i = 0; i < room.count; ++i)
     if (room.keys[i].ready()) keyspace.db(db).PrefetchEntry(room.keys[i]);
 }
 
-void PrefetchElements(const store::Keyspace& keyspace, int db, const ReadingRoom& room, size_t first) {
+void PrefetchElements(const store::Keyspace& keyspace, int db, const ReadBuffers& room, size_t first) {
   const size_t last = std::min(first + store::kPrefetchMax, room.count);
   for (size_t end = first; first < last; first = end) {
     while (end < last && room.keys[end].hash() == room.keys[first].hash()) ++end;

@@ -11,42 +11,42 @@ namespace tessera {
 namespace {
 
 // What was fetched for more clients would leave the processor's first cache before it is used.
-constexpr size_t kInARowMax = 8, kInARowBytes = 4 << 10;
+constexpr size_t kLoopReadsMax = 8, kLoopBufferBytes = 4 << 10;
 // Of a socket that a thread reads: there may be hundreds in a turn.
 constexpr size_t kBytesOnThread = 16 << 10;
 
 }  // namespace
 
 ReadAhead::ReadAhead(EventLoop& loop, Services& services)
-    : loop_(loop), services_(services), buffer_(kInARowBytes + kBytesPerRead) {
+    : loop_(loop), services_(services), buffer_(kLoopBufferBytes + kBytesPerRead) {
   loop.BeforeHearing([this](EventLoop::Several ready) {
     readers_.clear();
-    return services_.io_threads.Help(ready.size()) ? ReadOnThreads(ready) : ReadInARow(ready);
+    return services_.io_threads.Help(ready.size()) ? ReadOnThreads(ready) : ReadOnLoopThread(ready);
   });
 }
 
 void ReadAhead::ReleaseSpare() {
-  for (const auto& room : rooms_) room->ReleaseSpare();
+  for (const auto& room : buffer_sets_) room->ReleaseSpare();
 }
 
 bool ReadAhead::Begin(EventLoop::SocketWatcher* watcher, std::span<char> buffer) {
-  if (rooms_.size() == readers_.size()) rooms_.push_back(std::make_unique<ReadingRoom>());
+  if (buffer_sets_.size() == readers_.size()) buffer_sets_.push_back(std::make_unique<ReadBuffers>());
   auto* const connection = static_cast<Connection*>(watcher);
-  if (connection == nullptr || !connection->BeginReadAhead(*rooms_[readers_.size()], buffer)) return false;
+  if (connection == nullptr || !connection->BeginReadAhead(*buffer_sets_[readers_.size()], buffer)) return false;
   readers_.push_back(connection);
   return true;
 }
 
-[[gnu::flatten]] size_t ReadAhead::ReadInARow(EventLoop::Several ready) {
+[[gnu::flatten]] size_t ReadAhead::ReadOnLoopThread(EventLoop::Several ready) {
   size_t count = 0;
-  for (size_t used = 0; count < std::min(ready.size(), kInARowMax) && used <= kInARowBytes; ++count) {
+  for (size_t used = 0; count < std::min(ready.size(), kLoopReadsMax) && used <= kLoopBufferBytes; ++count) {
     if (!Begin(ready[count], std::span(buffer_).subspan(used, kBytesPerRead))) continue;
     readers_.back()->ReadAhead();
-    used += static_cast<size_t>(std::max<ssize_t>(rooms_[readers_.size() - 1]->got, 0));
+    used += static_cast<size_t>(std::max<ssize_t>(buffer_sets_[readers_.size() - 1]->got, 0));
   }
   for (const auto step : {PrefetchBuckets, PrefetchEntries})
     for (size_t i = 0; i < readers_.size(); ++i)
-      if (rooms_[i]->parsed) step(services_.keyspace, readers_[i]->session().db, *rooms_[i]);
+      if (buffer_sets_[i]->parsed) step(services_.keyspace, readers_[i]->session().db, *buffer_sets_[i]);
   return count;
 }
 

@@ -24,7 +24,7 @@ class ReadAhead {
 
  private:
   // Both return how many of `ready` they have dealt with.
-  size_t ReadInARow(EventLoop::Several ready);
+  size_t ReadOnLoopThread(EventLoop::Several ready);
   size_t ReadOnThreads(EventLoop::Several ready);
   // False: not this one, or not now.
   bool Begin(EventLoop::SocketWatcher* watcher, std::span<char> buffer);
@@ -32,7 +32,7 @@ class ReadAhead {
   EventLoop& loop_;
   Services& services_;
   std::vector<char> buffer_;                         // for all of them, one behind the other
-  std::vector<std::unique_ptr<ReadingRoom>> rooms_;  // one for each reader
+  std::vector<std::unique_ptr<ReadBuffers>> buffer_sets_;  // one for each reader
   std::vector<Connection*> readers_;                 // of the last call
 };
 

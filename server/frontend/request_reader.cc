@@ -23,7 +23,7 @@ size_t GrownCapacity(size_t kept, size_t missing) {
 
 }  // namespace
 
-void ReadingRoom::ReleaseSpare() {
+void ReadBuffers::ReleaseSpare() {
   constexpr size_t kWordsKept = 256;  // room for the words of a command
   for (auto& words : batch)
     if (words.capacity() > kWordsKept) std::vector<std::string_view>().swap(words);  // assigning {} keeps the room
@@ -67,11 +67,11 @@ void RequestReader::Executed(std::string_view bytes, size_t used, InputBlock& sp
   rest_.Commit(bytes.size());
 }
 
-[[gnu::flatten]] void RequestReader::ParseAhead(std::string_view bytes, size_t from, size_t most, ReadingRoom& room) {
+[[gnu::flatten]] void RequestReader::ParseAhead(std::string_view bytes, size_t from, size_t most, ReadBuffers& room) {
   using Status = protocol::ParseResult::Status;
   room.begin = from;
   room.count = 0;
-  room.fetched = ReadingRoom::Fetched::kNothing;
+  room.fetched = ReadBuffers::Fetched::kNothing;
   room.keys[0] = {};
   room.starved = false;
   room.error_text.clear();

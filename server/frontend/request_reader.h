@@ -26,7 +26,7 @@ inline constexpr size_t kCommandsAhead = 64;
 inline constexpr size_t kBytesPerRead = 64 << 10;
 
 // What reading takes: shared by all connections, and used within one turn.
-struct ReadingRoom {
+struct ReadBuffers {
   // Gives back what long commands have taken.
   void ReleaseSpare();
 
@@ -62,7 +62,7 @@ class RequestReader {
   bool awaits_argument() const { return parser_.needed_hint() != 0; }
 
   // Parses up to `most` commands from `bytes[from]` on.
-  void ParseAhead(std::string_view bytes, size_t from, size_t most, ReadingRoom& room);
+  void ParseAhead(std::string_view bytes, size_t from, size_t most, ReadBuffers& room);
   protocol::RequestParser::Limits& limits() { return parser_.limits(); }
   // Some commands that were parsed are not executed now: they will be parsed again.
   void StepBack() { parser_.Reset(); }

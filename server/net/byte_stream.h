@@ -27,7 +27,7 @@ class ByteStream {
   // There is more to read, though the socket need not say so any more.
   virtual bool HasBuffered() const { return false; }
   // The other end is to know that nothing follows. Before the socket is closed; never waits.
-  virtual void SayGoodbye() {}
+  virtual void SendCloseNotify() {}
   // A busy connection had better keep its buffers between reads and writes, until it is told to give them back.
   virtual void KeepSpare() {}
   virtual void ReleaseSpare() {}

@@ -291,7 +291,7 @@ void EventLoop::ServeUrgent() {
   urgent_.RunPosted();
 }
 
-void EventLoop::HearClients() {
+void EventLoop::PollClients() {
   // The sockets of these may have been read ahead, and would not be ready again.
   while (next_ < told_ && !stopped_) HearNext();
   // The turn reads its list on when this is over.

@@ -8,7 +8,7 @@
 // ours. That spares a system call per request.
 //
 // A command may run on for long, as scripts do. Then the loop is called back amid its turn: for what is urgent, and for
-// clients, who are to be told why they wait (ServeUrgent, HearClients).
+// clients, who are to be told why they wait (ServeUrgent, PollClients).
 #pragma once
 
 #include <atomic>
@@ -95,7 +95,7 @@ class EventLoop : public Reactor {
   // Others are heard amid a command that runs on; the clock goes on for them, while the command keeps the time it was
   // given.
   void ServeUrgent();
-  void HearClients();
+  void PollClients();
 
   // Hears when a client's socket is ready, in each turn until it no longer wants to.
   class SocketWatcher {
@@ -160,7 +160,7 @@ class EventLoop : public Reactor {
   Reactor urgent_;
   int sockets_ = -1;                     // the epoll set
   std::vector<epoll_event> ready_;       // of the turn under way
-  std::vector<epoll_event> rest_;        // of the turn that HearClients interrupts
+  std::vector<epoll_event> rest_;        // of the turn that PollClients interrupts
   std::vector<SocketWatcher*> several_;  // place by place as in ready_
   size_t next_ = 0, told_ = 0;  // places there: who is heard next, and the end of those that may have been read ahead
   std::function<size_t(Several)> before_hearing_;

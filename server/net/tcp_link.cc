@@ -83,7 +83,7 @@ void TcpLink::Impl::Die(const std::string& reason) {
   dead = true;
   connect_timeout.reset();
   resolver.Cancel();
-  if (connected) stream->SayGoodbye();
+  if (connected) stream->SendCloseNotify();
   boost::system::error_code ignored;
   fd.close(ignored);
   auto closed = std::move(events.closed);

@@ -28,7 +28,7 @@ FileOfCertificates FilesOf(const config::Config& config, TlsSide side) {
   return {config.tls_cert_file, config.tls_key_file, config.tls_key_file_pass};
 }
 
-int TellPassword(char* buffer, int room, int /*for_writing*/, void* password) {
+int ProvidePassword(char* buffer, int room, int /*for_writing*/, void* password) {
   const auto& text = *static_cast<const std::string*>(password);
   if (text.size() > static_cast<size_t>(room)) return -1;
   text.copy(buffer, text.size());  // OpenSSL goes by the length
@@ -81,7 +81,7 @@ Error UseDhParameters(SSL_CTX* context, const std::string& path) {
 Error UseCertificate(SSL_CTX* context, const FileOfCertificates& files) {
   if (files.certificate.empty()) return "No tls-cert-file configured!";
   if (files.key.empty()) return "No tls-key-file configured!";
-  SSL_CTX_set_default_passwd_cb(context, TellPassword);
+  SSL_CTX_set_default_passwd_cb(context, ProvidePassword);
   SSL_CTX_set_default_passwd_cb_userdata(context, const_cast<std::string*>(&files.password));
   Error error;
   if (SSL_CTX_use_certificate_chain_file(context, files.certificate.c_str()) != 1) {

@@ -84,7 +84,7 @@ void TlsStream::KeepSpare() { SSL_clear_mode(session_.get(), SSL_MODE_RELEASE_BU
 
 void TlsStream::ReleaseSpare() { SSL_free_buffers(session_.get()); }
 
-void TlsStream::SayGoodbye() {
+void TlsStream::SendCloseNotify() {
   if (broken_) return;
   broken_ = true;
   SSL_shutdown(session_.get());

@@ -18,7 +18,7 @@ class TlsStream final : public ByteStream {
   ssize_t Write(iovec* parts, size_t count) override;
   std::string Why() const override;
   bool HasBuffered() const override { return buffered_; }
-  void SayGoodbye() override;
+  void SendCloseNotify() override;
   void KeepSpare() override;
   void ReleaseSpare() override;
   bool encrypted() const override { return true; }

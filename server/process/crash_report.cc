@@ -50,61 +50,61 @@ uintptr_t program_start = 0, program_end = 0;
 alignas(16) char stack[kStackBytes];  // the usual one may be what has run out
 
 template <typename... Args>
-void Say(fmt::format_string<Args...> format, Args&&... args) {
+void Write(fmt::format_string<Args...> format, Args&&... args) {
   std::array<char, 1536> line;
   const auto end = fmt::format_to_n(line.data(), line.size(), format, std::forward<Args>(args)...);
   log::WriteInSignalHandler({line.data(), std::min(end.size, line.size())});
 }
 
-void SayCause(int signal, const siginfo_t& cause, uintptr_t instruction) {
+void WriteCause(int signal, const siginfo_t& cause, uintptr_t instruction) {
   const char* name = sigabbrev_np(signal);
-  Say("Tessera {} (compatible with Redis {}) crashed by signal: {}, si_code: {}", kTesseraVersion, kRedisVersion,
-      signal, cause.si_code);
-  Say("Signal: SIG{}, process {}, build id {}", name == nullptr ? "?" : name, getpid(), build_id.data());
+  Write("Tessera {} (compatible with Redis {}) crashed by signal: {}, si_code: {}", kTesseraVersion, kRedisVersion,
+        signal, cause.si_code);
+  Write("Signal: SIG{}, process {}, build id {}", name == nullptr ? "?" : name, getpid(), build_id.data());
   if (cause.si_code <= 0) {
-    if (cause.si_pid != getpid()) Say("Killed by PID: {}, UID: {}", cause.si_pid, cause.si_uid);
+    if (cause.si_pid != getpid()) Write("Killed by PID: {}, UID: {}", cause.si_pid, cause.si_uid);
   } else if (signal == SIGSEGV || signal == SIGBUS) {
-    Say("Accessing address: {}", cause.si_addr);
+    Write("Accessing address: {}", cause.si_addr);
   }
-  Say("Crashed running the instruction at: {:#x}", instruction);
+  Write("Crashed running the instruction at: {:#x}", instruction);
   if (const FailedAssertion* failed = failed_assertion) {
-    Say("=== ASSERTION FAILED ===");
-    Say("==> {}:{} '{}' is not true", failed->file, failed->line, failed->expression);
+    Write("=== ASSERTION FAILED ===");
+    Write("==> {}:{} '{}' is not true", failed->file, failed->line, failed->expression);
   }
   if (signal == SIGABRT)
     if (const std::type_info* type = abi::__cxa_current_exception_type())
-      Say("Uncaught exception: {}", ReadableName::OfType(*type).view());
+      Write("Uncaught exception: {}", ReadableName::OfType(*type).view());
   const CommandTable* table = commands;
   if (const CommandRow* command = last_command; command != nullptr && table != nullptr) {
     const CommandRow* parent = table->ParentOf(*command);
-    Say("Last command: {}{}{}", parent == nullptr ? "" : parent->name, parent == nullptr ? "" : "|", command->name);
+    Write("Last command: {}{}{}", parent == nullptr ? "" : parent->name, parent == nullptr ? "" : "|", command->name);
   }
 }
 
-void SayStack(uintptr_t instruction) {
-  Say("");
-  Say("------ STACK TRACE ------");
+void WriteStack(uintptr_t instruction) {
+  Write("");
+  Write("------ STACK TRACE ------");
   const StackTrace trace(instruction);
   for (size_t i = 0; i < trace.size(); ++i) {
     const uintptr_t address = trace.address(i);
     if (address >= program_start && address < program_end)
-      Say("#{} {:#x} (addr2line -Cfie tessera-server {:#x})", i, address, address - program_start);
+      Write("#{} {:#x} (addr2line -Cfie tessera-server {:#x})", i, address, address - program_start);
     else
-      Say("#{} {:#x}", i, address);
+      Write("#{} {:#x}", i, address);
     trace.Name(
         i,
         [](void*, std::string_view function, std::string_view file, int line) {
-          if (file.empty()) return Say("    {}", function);
-          Say("    {} at {}:{}", function, file, line);
+          if (file.empty()) return Write("    {}", function);
+          Write("    {} at {}:{}", function, file, line);
         },
         nullptr);
   }
-  if (!trace.complete()) Say("... further frames omitted");
+  if (!trace.complete()) Write("... further frames omitted");
 }
 
-void SayInfo() {
-  Say("");
-  Say("------ INFO OUTPUT ------");
+void WriteInfo() {
+  Write("");
+  Write("------ INFO OUTPUT ------");
   std::string_view text = *info.load();
   while (!text.empty()) {
     const size_t end = std::min(text.find('\n'), text.size());
@@ -119,14 +119,15 @@ void OnCrash(int signal, siginfo_t* cause, void* context) {
   // Whatever fails from here on ends the process at once.
   for (int each : kSignals) std::signal(each, SIG_DFL);
   const uintptr_t instruction = processor::InstructionOf(*static_cast<const ucontext_t*>(context));
-  Say("");
-  Say("=== REDIS BUG REPORT START: Cut & paste starting from here ===");
-  SayCause(signal, *cause, instruction);
-  SayStack(instruction);
-  SayInfo();
-  Say("");
-  Say("=== REDIS BUG REPORT END. ===");
-  Say("Please send the lines from START to END to the provider of this Tessera build, and describe what the server was "
+  Write("");
+  Write("=== REDIS BUG REPORT START: Cut & paste starting from here ===");
+  WriteCause(signal, *cause, instruction);
+  WriteStack(instruction);
+  WriteInfo();
+  Write("");
+  Write("=== REDIS BUG REPORT END. ===");
+  Write(
+      "Please send the lines from START to END to the provider of this Tessera build, and describe what the server was "
       "doing. They contain no keys and no values.");
   pid_file::Remove();
   // Blocked until this returns, so that the core shows the place itself.

@@ -247,7 +247,8 @@ bool Lifecycle::Finish() {
   const bool elsewhere_too = handed_over_ || services_.replication.primary_link_up();
   std::optional<ImpatientInterrupt> exits_at_once;
   if (signalled_) exits_at_once.emplace();
-  AskSystemdForTime(services_.config, kTimeAskedForMs + kSlowDisk * SaveMs());  // the loop stands still meanwhile
+  ExtendSystemdTimeout(services_.config,
+                       kTimeoutExtensionMs + kSlowDisk * SaveMs());  // the loop stands still meanwhile
   // Half of what a script does must not be on disk.
   const bool amid_script = services_.scripts.running().active();
   const Error error = services_.durability.FinishForShutdown(

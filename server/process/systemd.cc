@@ -40,7 +40,7 @@ void TellSystemd(const config::Config& config, const char* state) {
   close(fd);
 }
 
-void AskSystemdForTime(const config::Config& config, int64_t ms) {
+void ExtendSystemdTimeout(const config::Config& config, int64_t ms) {
   TellSystemd(config, fmt::format("EXTEND_TIMEOUT_USEC={}", ms * 1000).c_str());
 }
 

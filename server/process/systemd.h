@@ -15,10 +15,10 @@ bool IsUnderSystemd(const config::Config& config);
 // "READY=1", "STOPPING=1", several with line ends between them.
 void TellSystemd(const config::Config& config, const char* state);
 // The start or the end, which has a time limit of systemd's, is under way and takes no longer than this from now on.
-void AskSystemdForTime(const config::Config& config, int64_t ms);
+void ExtendSystemdTimeout(const config::Config& config, int64_t ms);
 
-// Said every kAskForTimeMs, while the loop turns.
-inline constexpr int kAskForTimeMs = 2000;
-inline constexpr int64_t kTimeAskedForMs = 60'000;
+// Said every kExtendTimeoutEveryMs, while the loop turns.
+inline constexpr int kExtendTimeoutEveryMs = 2000;
+inline constexpr int64_t kTimeoutExtensionMs = 60'000;
 
 }  // namespace tessera

@@ -18,7 +18,7 @@ void Ignore(void*, const char*, int) {}
 
 // Calls are told one late: the last one is the function that the others were put into, and the linker knows its whole
 // name.
-struct Told {
+struct OnReplicated {
   StackTrace::Tell tell;
   void* data;
   const char* function = nullptr;
@@ -70,11 +70,11 @@ StackTrace::StackTrace(uintptr_t instruction) : names_(backtrace_create_state(nu
 }
 
 void StackTrace::Name(size_t i, Tell tell, void* data) const {
-  Told told{tell, data};
+  OnReplicated told{tell, data};
   backtrace_pcinfo(
       names_, frames_[i],
       [](void* data, uintptr_t, const char* file, int line, const char* function) {
-        auto& told = *static_cast<Told*>(data);
+        auto& told = *static_cast<OnReplicated*>(data);
         told.Flush();
         told = {told.tell, told.data, function, file, line};
         return 0;
@@ -83,7 +83,7 @@ void StackTrace::Name(size_t i, Tell tell, void* data) const {
   backtrace_syminfo(
       names_, frames_[i],
       [](void* data, uintptr_t, const char* function, uintptr_t, uintptr_t) {
-        if (function != nullptr) static_cast<Told*>(data)->function = function;
+        if (function != nullptr) static_cast<OnReplicated*>(data)->function = function;
       },
       Ignore, &told);
   told.Flush();

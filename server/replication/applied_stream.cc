@@ -17,7 +17,7 @@ namespace {
 
 using Content = ReplicationStream::Content;
 
-constexpr size_t kFailuresToldMax = 128;
+constexpr size_t kFailuresLoggedMax = 128;
 
 // Messages and the marks of open slots go on to replicas, and are not for the log.
 bool IsMessage(std::span<const std::string_view> command) {
@@ -88,7 +88,7 @@ void AppliedStream::EndTransaction() {
 void AppliedStream::CountFailure(std::string_view name, std::string_view error) {
   ++stats_.unexpected_error_replies;
   std::string kind = fmt::format("{} {}", name, error.substr(0, error.find(' ')));
-  if (failures_told_.size() >= kFailuresToldMax || !failures_told_.insert(std::move(kind)).second) return;
+  if (failures_logged_.size() >= kFailuresLoggedMax || !failures_logged_.insert(std::move(kind)).second) return;
   // Redis's words, which alerts look for.
   log::Warning(
       "== CRITICAL == This replica is sending an error to its master: '{}' after processing the command '{}'. The "

@@ -59,7 +59,7 @@ class AppliedStream {
   Stats& stats_;
   ReplicationStream& stream_;
   Transaction transaction_;
-  std::set<std::string> failures_told_;
+  std::set<std::string> failures_logged_;
 };
 
 }  // namespace tessera

@@ -387,11 +387,11 @@ bool PrimaryLink::ReadImageHeader() {
   const DisklessLoad diskless = services_.config.repl_diskless_load;
   const bool in_memory =
       diskless == DisklessLoad::kSwapDb || (diskless == DisklessLoad::kOnEmptyDb && services_.keyspace.size() == 0);
-  image_ = std::make_unique<ReceivedImage>(
+  image_ = std::make_unique<ReceivedRdb>(
       files_,
-      ReceivedImage::Options{.path = in_memory ? "" : fmt::format("temp-{}.{}.rdb", loop_.now().unix_s(), getpid()),
-                             .verify_checksum = services_.config.rdbchecksum,
-                             .databases = services_.keyspace.database_count()});
+      ReceivedRdb::Options{.path = in_memory ? "" : fmt::format("temp-{}.{}.rdb", loop_.now().unix_s(), getpid()),
+                           .verify_checksum = services_.config.rdbchecksum,
+                           .databases = services_.keyspace.database_count()});
   if (!image_->Begin(line)) return Drop(image_->error()), false;
   log::Notice("MASTER <-> REPLICA sync: receiving {} from master{} to {}",
               image_->diskless() ? "streamed RDB" : fmt::format("{} bytes", image_->total_bytes()),
@@ -424,14 +424,14 @@ void PrimaryLink::ReplaceDataset() {
   services_.keyspace.FlushAll();
   services_.keyspace.DropFunctionLibraries();
   log::Notice("MASTER <-> REPLICA sync: Loading DB in memory");
-  loader_ = std::make_unique<ImageLoader>(services_.options, services_.keyspace, image_->file(),
-                                          loop_.now().mono_ms() / 1000);
+  loader_ =
+      std::make_unique<RdbLoader>(services_.options, services_.keyspace, image_->file(), loop_.now().mono_ms() / 1000);
   LoadSlice();  // a small image is in place before anybody could be told that it is not
 }
 
 bool PrimaryLink::LoadSlice() {
   if (loader_->Step(loop_.now().unix_ms)) return !loader_->resting();
-  std::unique_ptr<ImageLoader> loader = std::move(loader_);
+  std::unique_ptr<RdbLoader> loader = std::move(loader_);
   if (const std::string error = loader->error(); !error.empty()) {
     loader.reset();  // it may still be reading the image
     services_.keyspace.FlushAll();
@@ -459,7 +459,7 @@ bool PrimaryLink::LoadSlice() {
 
 // A file on disk is as good as a save of our own: it takes the place of the old one, once it is safely there.
 void PrimaryLink::KeepImage() {
-  const std::unique_ptr<ReceivedImage> image = std::move(image_);
+  const std::unique_ptr<ReceivedRdb> image = std::move(image_);
   if (image->in_memory()) return;
   auto file = std::shared_ptr<persistence::File>(image->Take());
   disk_.Run(

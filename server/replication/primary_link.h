@@ -59,8 +59,8 @@ class PrimaryLink {
   // Bytes of the stream that were received and are not applied yet.
   size_t unapplied_bytes() const { return online() ? input_.size() + applied_.pending_bytes() : 0; }
   // Of a full synchronisation; each is null while there is none.
-  const ReceivedImage* image() const { return image_.get(); }
-  const ImageLoader* loader() const { return loader_.get(); }
+  const ReceivedRdb* image() const { return image_.get(); }
+  const RdbLoader* loader() const { return loader_.get(); }
   void Rest();  // for good
   // The same primary has another address. A dataset that has arrived is loaded to its end before we go there.
   void MoveTo(const std::string& host, uint16_t port);
@@ -122,8 +122,8 @@ class PrimaryLink {
   // Full synchronisation.
   std::string new_id_;
   int64_t new_offset_ = 0;
-  std::unique_ptr<ReceivedImage> image_;
-  std::unique_ptr<ImageLoader> loader_;
+  std::unique_ptr<ReceivedRdb> image_;
+  std::unique_ptr<RdbLoader> loader_;
 
   // Stream.
   // The primary is a client too: CLIENT LIST shows it, CLIENT KILL TYPE master disconnects it.

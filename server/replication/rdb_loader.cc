@@ -20,17 +20,17 @@ uint64_t SizeOf(persistence::File& file) {
 
 }  // namespace
 
-ImageLoader::ImageLoader(config::Options& options, store::Keyspace& keyspace, persistence::File& image, int64_t now_s)
+RdbLoader::RdbLoader(config::Options& options, store::Keyspace& keyspace, persistence::File& rdb, int64_t now_s)
     : keyspace_(keyspace),
-      image_bytes_(SizeOf(image)),
+      rdb_bytes_(SizeOf(rdb)),
       start_s_(now_s),
       pace_(options.config()),
-      image_(image),
+      rdb_(rdb),
       reader_({.verify_checksum = options.config().rdbchecksum && !options.debug.skip_checksums}),
       records_(
           options.config(), keyspace, [this](ValueBuilder& values) { return Read(values); }, HasSecondProcessor()) {}
 
-const persistence::RdbReader* ImageLoader::Read(ValueBuilder& values) {
+const persistence::RdbReader* RdbLoader::Read(ValueBuilder& values) {
   const auto fail = [this](std::string why) {
     read_error_ = std::move(why);
     return nullptr;
@@ -41,7 +41,7 @@ const persistence::RdbReader* ImageLoader::Read(ValueBuilder& values) {
         return &reader_;
       case persistence::RdbRead::kNeedMore: {
         chunk_.resize(kChunkBytes);
-        const auto count = image_.ReadAt(read_, chunk_);
+        const auto count = rdb_.ReadAt(read_, chunk_);
         if (!count.ok()) return fail(count.status().text());
         if (*count == 0) return fail(reader_.CutShort().ToText());
         reader_.Feed(std::string_view(chunk_).substr(0, *count));
@@ -56,15 +56,15 @@ const persistence::RdbReader* ImageLoader::Read(ValueBuilder& values) {
   }
 }
 
-bool ImageLoader::Refuse(const ImageRecord& record, std::string_view why) {
+bool RdbLoader::Refuse(const LoadedRecord& record, std::string_view why) {
   error_ = persistence::RefusalOf(record, why).ToText();
   return false;
 }
 
-bool ImageLoader::Step(int64_t now_ms) {
+bool RdbLoader::Step(int64_t now_ms) {
   pace_.Begin(offset_);
   while (!pace_.IsOver(offset_)) {
-    ImageRecord* const record = records_.Next();
+    LoadedRecord* const record = records_.Next();
     if (record == nullptr) break;
     if (!Apply(*record, now_ms)) return false;
     offset_ = record->end;
@@ -74,15 +74,15 @@ bool ImageLoader::Step(int64_t now_ms) {
   error_ = read_error_;
   if (!error_.empty()) return false;
   ExpectNoMoreKeys(keyspace_);
-  TellOfLoadedKeys(keys_loaded_, 0);
+  LogLoadedKeys(keys_loaded_, 0);
   return false;
 }
 
-bool ImageLoader::Apply(ImageRecord& record, int64_t now_ms) {
+bool RdbLoader::Apply(LoadedRecord& record, int64_t now_ms) {
   using Kind = persistence::RdbRecord::Kind;
   switch (record.kind) {
     case Kind::kAux: {
-      TellOfRdb(record, start_s_);
+      LogRdbHeader(record, start_s_);
       const int64_t number = protocol::ParseInt64(record.value).value_or(0);
       if (record.name == "repl-stream-db") stream_database_ = static_cast<int>(number);
       if (record.name == "cluster-slot-states") slot_marks_ = record.value;
@@ -105,7 +105,7 @@ bool ImageLoader::Apply(ImageRecord& record, int64_t now_ms) {
       return true;
     }
     case Kind::kResizeDb:
-      ExpectKeys(keyspace_, record, image_bytes_);
+      ExpectKeys(keyspace_, record, rdb_bytes_);
       return true;
     case Kind::kSelectDb:
     case Kind::kNoValue:

@@ -20,9 +20,9 @@ namespace store {
 class Keyspace;
 }
 
-class ImageLoader {
+class RdbLoader {
  public:
-  ImageLoader(config::Options& options, store::Keyspace& keyspace, persistence::File& image, int64_t now_s);
+  RdbLoader(config::Options& options, store::Keyspace& keyspace, persistence::File& rdb, int64_t now_s);
 
   // A few milliseconds of loading. False when done, or when it failed: error().
   bool Step(int64_t now_ms);
@@ -38,11 +38,11 @@ class ImageLoader {
 
  private:
   const persistence::RdbReader* Read(ValueBuilder& values);
-  bool Apply(ImageRecord& record, int64_t now_ms);
-  bool Refuse(const ImageRecord& record, std::string_view why);
+  bool Apply(LoadedRecord& record, int64_t now_ms);
+  bool Refuse(const LoadedRecord& record, std::string_view why);
 
   store::Keyspace& keyspace_;
-  const uint64_t image_bytes_;
+  const uint64_t rdb_bytes_;
   const int64_t start_s_;
   LoadPace pace_;
   std::string error_, slot_marks_;
@@ -50,11 +50,11 @@ class ImageLoader {
   int stream_database_ = 0;
 
   // What Read works with, on the thread of the records if they have one.
-  persistence::File& image_;
+  persistence::File& rdb_;
   persistence::RdbReader reader_;
   std::string chunk_, read_error_;
   uint64_t read_ = 0;  // of the image
-  ImageRecords records_;
+  RdbRecords records_;
 };
 
 }  // namespace tessera

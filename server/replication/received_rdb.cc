@@ -16,28 +16,28 @@ constexpr size_t kEndMarkBytes = 40;
 
 }  // namespace
 
-ReceivedImage::ReceivedImage(persistence::FileSystem& files, Options options)
+ReceivedRdb::ReceivedRdb(persistence::FileSystem& files, Options options)
     : files_(files),
       options_(std::move(options)),
       reader_({.verify_checksum = options_.verify_checksum, .skim = true}) {}
 
-ReceivedImage::~ReceivedImage() {
+ReceivedRdb::~ReceivedRdb() {
   if (file_ == nullptr || in_memory()) return;
   file_.reset();
   (void)files_.Remove(options_.path).ok();
 }
 
-bool ReceivedImage::Fail(std::string why) {
+bool ReceivedRdb::Fail(std::string why) {
   error_ = std::move(why);
   return false;
 }
 
-bool ReceivedImage::Refuse(const persistence::RdbError& why) {
+bool ReceivedRdb::Refuse(const persistence::RdbError& why) {
   unreadable_ = true;
   return Fail(why.ToText());
 }
 
-bool ReceivedImage::Begin(std::string_view head) {
+bool ReceivedRdb::Begin(std::string_view head) {
   if (head.starts_with('-')) return Fail(fmt::format("MASTER aborted replication with an error: {}", head.substr(1)));
   if (!head.starts_with('$')) {
     return Fail(
@@ -61,7 +61,7 @@ bool ReceivedImage::Begin(std::string_view head) {
   return true;
 }
 
-size_t ReceivedImage::Receive(std::string_view bytes) {
+size_t ReceivedRdb::Receive(std::string_view bytes) {
   if (!diskless()) bytes = bytes.substr(0, total_ - read_);
   if (auto status = file_->Append(bytes); !status.ok()) return Fail(status.text()), 0;
   read_ += bytes.size();
@@ -82,7 +82,7 @@ size_t ReceivedImage::Receive(std::string_view bytes) {
   return bytes.size();
 }
 
-bool ReceivedImage::Skim(std::string_view bytes) {
+bool ReceivedRdb::Skim(std::string_view bytes) {
   if (read_to_end_) return true;  // as Redis, which does not look at what follows
   reader_.Feed(bytes);
   while (true) {
@@ -101,7 +101,7 @@ bool ReceivedImage::Skim(std::string_view bytes) {
   }
 }
 
-bool ReceivedImage::CheckRecord() {
+bool ReceivedRdb::CheckRecord() {
   using Kind = persistence::RdbRecord::Kind;
   const persistence::RdbRecord& record = reader_.record();
   const auto missing = [&](int64_t database) {

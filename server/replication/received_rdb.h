@@ -13,16 +13,16 @@
 
 namespace tessera {
 
-class ReceivedImage {
+class ReceivedRdb {
  public:
   struct Options {
     std::string path;  // empty: in memory
     bool verify_checksum = true;
     int databases = 16;
   };
-  ReceivedImage(persistence::FileSystem& files, Options options);
-  ~ReceivedImage();  // removes the file, unless it was taken
-  ReceivedImage(const ReceivedImage&) = delete;
+  ReceivedRdb(persistence::FileSystem& files, Options options);
+  ~ReceivedRdb();  // removes the file, unless it was taken
+  ReceivedRdb(const ReceivedRdb&) = delete;
 
   // The line before the bytes. False: error().
   bool Begin(std::string_view head);

@@ -60,8 +60,8 @@ class Replicas::Snapshot {
   Snapshot(Replicas& owner, std::vector<Session*> targets, bool diskless) : owner_(owner) {
     for (Session* session : targets) targets_.push_back(session->id);
     Services& services = owner.services_;
-    SnapshotJob::Options options =
-        RdbOptions(services.config, services.keyspace, services.standing, owner.stream_, owner.loop_.now().unix_s());
+    SnapshotJob::Options options = RdbOptions(services.config, services.keyspace, services.server_state, owner.stream_,
+                                              owner.loop_.now().unix_s());
     const Contents contents(*targets.front()->replica);
     options.rdb.field_expiry = contents.field_expiry;
     options.rdb.producers = contents.producers;
@@ -505,7 +505,7 @@ void Replicas::StartSnapshotIfDue() {
   if (waiting == 0 || snapshot_ != nullptr) return;
   // Diskless: a little patience lets several replicas share one snapshot, unless this process is about to end. Who
   // cannot take such a one is not kept waiting.
-  const bool delay = config.repl_diskless_sync && all_understand_eof && !services_.standing.is_shutting_down() &&
+  const bool delay = config.repl_diskless_sync && all_understand_eof && !services_.server_state.is_shutting_down() &&
                      longest_wait_ms < config.repl_diskless_sync_delay * 1000 &&
                      (config.repl_diskless_sync_max_replicas == 0 || waiting < config.repl_diskless_sync_max_replicas);
   if (!delay) StartSnapshot();

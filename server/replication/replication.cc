@@ -275,12 +275,12 @@ Replication::Figures Replication::figures() const {
   if (primary_ != nullptr) {
     f.read_offset += static_cast<int64_t>(primary_->unapplied_bytes());
     f.sync_in_progress = primary_->state() == PrimaryLink::State::kReceiving || primary_->loading();
-    const ReceivedImage* image = primary_->image();
+    const ReceivedRdb* image = primary_->image();
     f.sync_total_bytes =
         image != nullptr && image->total_bytes() != 0 ? static_cast<int64_t>(image->total_bytes()) : -1;
     f.sync_read_bytes = image != nullptr ? static_cast<int64_t>(image->bytes()) : 0;
     f.sync_last_io_ms = primary_->heard_ms();
-    if (const ImageLoader* loader = primary_->loader(); loader != nullptr) {
+    if (const RdbLoader* loader = primary_->loader(); loader != nullptr) {
       f.loading_start_s = loader->start_s();
       f.loading_loaded_bytes = loader->bytes_loaded();
       f.loading_saved_memory = loader->saved_memory();

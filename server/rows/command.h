@@ -1,4 +1,4 @@
-// One declarative row per command: everything anybody asks of a command is asked of its row, and nobody compares names.
+// The definition of a command: its name, flags, keys, documentation and handler.
 // Rows are constexpr, stand beside their handlers, and reach the table as one span per file (table.cc names the spans).
 // Source of the fields: COMMAND INFO and COMMAND DOCS of Redis 7.2.
 #pragma once

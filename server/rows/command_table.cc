@@ -50,8 +50,8 @@ CommandTable::Result CommandTable::FindInLog(std::span<const std::string_view> a
   const Result result = Find(argv);
   if (result.found != Found::kUnknown) return result;
   const auto row =
-      std::ranges::find_if(renamed_rows_, [&](const CommandRow* one) { return SameName(one->name, argv[0]); });
-  return row == renamed_rows_.end() ? result : FindUnder(*row, argv);
+      std::ranges::find_if(renamed_commands_, [&](const CommandRow* one) { return SameName(one->name, argv[0]); });
+  return row == renamed_commands_.end() ? result : FindUnder(*row, argv);
 }
 
 [[gnu::flatten]] CommandTable::Result CommandTable::Find(std::span<const std::string_view> argv) const {
@@ -70,7 +70,7 @@ bool CommandTable::Rename(std::string_view from, std::string_view to) {
   const CommandRow* row = FindTop(from);
   if (row == nullptr || (!to.empty() && FindTop(to) != nullptr)) return false;
   RemoveName(from);
-  renamed_rows_.push_back(row);
+  renamed_commands_.push_back(row);
   if (!to.empty()) AddName({*renamed_.emplace_back(std::make_unique<std::string>(to)), row});
   return true;
 }

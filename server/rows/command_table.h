@@ -57,7 +57,7 @@ class CommandTable {
   // full.
   std::vector<Name> names_ = std::vector<Name>(64);
   size_t name_count_ = 0;
-  std::vector<const CommandRow*> renamed_rows_;
+  std::vector<const CommandRow*> renamed_commands_;
   std::unordered_map<const CommandRow*, const CommandRow*> parents_;
   std::vector<std::unique_ptr<std::string>> renamed_;
 };

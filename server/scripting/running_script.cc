@@ -196,7 +196,7 @@ void RunningScript::Log(int level, std::string_view text) { log::Write(static_ca
 
 std::string_view RunningScript::RedisVersion() const { return services_.config.redis_version; }
 
-void RunningScript::SetAudience(bool file, bool replicas) { services_.unit.TellOnly(file, replicas); }
+void RunningScript::SetAudience(bool file, bool replicas) { services_.unit.PropagateOnlyTo(file, replicas); }
 
 std::string_view RunningScript::Interrupt() {
   if (loading_until_us_ != 0) return MonotonicUs() > loading_until_us_ ? "ERR FUNCTION LOAD timeout" : "";

@@ -4,7 +4,7 @@
 // told). Time comes in through Keyspace::SetNow, once per command or loop turn; the store never reads a clock. One
 // thread owns all of it. Nothing here allocates per operation except the entry itself.
 //
-// In cluster mode there is one database with a table per slot, otherwise a table per database. Keys are hashed by XXH3
+// In cluster mode each database has a table per slot, otherwise one table. Keys are hashed by XXH3
 // with the seed of the process. Slots come from a function handed in, so that the store does not depend on cluster/.
 //
 // Failure: mutators return false when the arena's address space or the heap is exhausted; the key is then unchanged.

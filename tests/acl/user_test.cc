@@ -51,7 +51,7 @@ class UserTest : public testing::Test {
 TEST_F(UserTest, BeginsWithNothing) {
   EXPECT_EQ(Normal(""), "off sanitize-payload resetchannels -@all");
   EXPECT_EQ(users_.default_user()->Text(), "on nopass sanitize-payload ~* &* +@all");
-  users_.NewOnesHear(true);
+  users_.SetPubsubDefault(true);
   EXPECT_EQ(Rights(""), "&* -@all");
   EXPECT_EQ(Rights("resetchannels (+get)"), "resetchannels -@all (&* -@all +get)");
 }

@@ -37,7 +37,7 @@ class AppliedStreamTest : public ::testing::Test, private StreamSink {
     const std::vector<std::string_view> command(words->begin(), words->end());
     return applied.Apply(primary, command, Frame(line), CommandFixture::kStartMs).text();
   }
-  void SayAll(std::initializer_list<std::string_view> lines) {
+  void SendAll(std::initializer_list<std::string_view> lines) {
     for (std::string_view line : lines) EXPECT_EQ(Say(line), "") << line;
   }
   static std::string Frames(std::initializer_list<std::string_view> lines) {
@@ -63,7 +63,7 @@ class AppliedStreamTest : public ::testing::Test, private StreamSink {
 TEST_F(AppliedStreamTest, WhatFailsHereGoesToReplicasAndNotIntoTheLog) {
   const std::initializer_list<std::string_view> said = {"SET a 1",          "VADD b 2",         "SET a",  "LPUSH a x",
                                                         "SET a 2 NOSUCH 1", "REPLICAOF no one", "SET c 3"};
-  SayAll(said);
+  SendAll(said);
   EXPECT_EQ(replicas, Frames(said));
   EXPECT_EQ(log, Frames({"SET a 1", "SET c 3"}));
   EXPECT_EQ(server.stream.offset(), static_cast<int64_t>(replicas.size()));
@@ -77,7 +77,7 @@ TEST_F(AppliedStreamTest, OfATransactionTheLogGetsWhatSucceeded) {
   const std::initializer_list<std::string_view> said = {"MULTI", "SET a 1", "VADD b 2", "LPUSH a x", "SET c 3", "EXEC"};
   for (std::string_view line : said) {
     EXPECT_EQ(replicas, "") << "not before its end";
-    SayAll({line});
+    SendAll({line});
   }
   EXPECT_EQ(replicas, Frames(said));
   EXPECT_EQ(log, Frames({"MULTI", "SET a 1", "SET c 3", "EXEC"}));
@@ -86,21 +86,21 @@ TEST_F(AppliedStreamTest, OfATransactionTheLogGetsWhatSucceeded) {
 
   replicas.clear();
   log.clear();
-  SayAll({"MULTI", "VADD b 2", "EXEC"});
+  SendAll({"MULTI", "VADD b 2", "EXEC"});
   EXPECT_EQ(replicas, Frames({"MULTI", "VADD b 2", "EXEC"}));
   EXPECT_EQ(log, "");
-  SayAll({"MULTI", "SET a 5", "EXEC", "PUBLISH channel text"});
+  SendAll({"MULTI", "SET a 5", "EXEC", "PUBLISH channel text"});
   EXPECT_EQ(log, Frames({"MULTI", "SET a 5", "EXEC"}));
 }
 
 TEST_F(AppliedStreamTest, StopsBeforeWhatIsMeantForADatabaseThatIsNotHere) {
-  SayAll({"SELECT 3", "SET a 1"});
+  SendAll({"SELECT 3", "SET a 1"});
   const std::string before = replicas;
   for (std::string_view line : {"SELECT 16", "MOVE a 20", "COPY a b DB 99 REPLACE", "SWAPDB 3 16", "SWAPDB 16 0"}) {
     EXPECT_NE(Say(line).find("does not exist here"), std::string::npos) << line;
     EXPECT_EQ(replicas, before) << line;
   }
-  SayAll({"MULTI", "SET a 2"});
+  SendAll({"MULTI", "SET a 2"});
   EXPECT_NE(Say("SELECT 16"), "");
   EXPECT_EQ(replicas, before);
   EXPECT_EQ(server.stream.selected_db(), 3);
@@ -121,17 +121,17 @@ TEST(MissingDatabase, IsFoundWhereACommandNamesOne) {
 }
 
 TEST_F(AppliedStreamTest, UnderstandsMessagesThatCameFromKnownProducers) {
-  SayAll({"SELECT 0", "XADD s NOMKSTREAM IDMP IDMPAUTO maxlen 1-1 f v",  // a producer and a message may have any name
-          "XADD s IDMP p m 1-1 f v", "XADD s MAXLEN = 100 IDMPAUTO p 2-1 IDMP v", "XADD s IDMP p m * f v",
-          "XIDMPRECORD s p m 1-1", "XCFGSET s IDMP-DURATION 50"});
+  SendAll({"SELECT 0", "XADD s NOMKSTREAM IDMP IDMPAUTO maxlen 1-1 f v",  // a producer and a message may have any name
+           "XADD s IDMP p m 1-1 f v", "XADD s MAXLEN = 100 IDMPAUTO p 2-1 IDMP v", "XADD s IDMP p m * f v",
+           "XIDMPRECORD s p m 1-1", "XCFGSET s IDMP-DURATION 50"});
   EXPECT_EQ(server("XRANGE s - +"), R"([["1-1", ["f", "v"]], ["2-1", ["IDMP", "v"]]])")
       << "what came twice is there once";
-  SayAll({"MULTI", "XADD s IDMP p m * f v", "XADD s 3-1 f v", "EXEC"});
+  SendAll({"MULTI", "XADD s IDMP p m * f v", "XADD s 3-1 f v", "EXEC"});
   EXPECT_EQ(server("XLEN s"), ":3");
 }
 
 TEST_F(AppliedStreamTest, TakesWhatPrimariesSayOfSlotsOnTheirWay) {
-  SayAll({"SELECT 0", "CLUSTER SYNCSLOTS ACK", "CLUSTER SYNCSLOTS CONF SLOT-INFO 8943:2:0", "SET k v"});
+  SendAll({"SELECT 0", "CLUSTER SYNCSLOTS ACK", "CLUSTER SYNCSLOTS CONF SLOT-INFO 8943:2:0", "SET k v"});
   EXPECT_EQ(server.services.stats.unexpected_error_replies, 0u);
   EXPECT_EQ(server("GET k"), "\"v\"");
 }

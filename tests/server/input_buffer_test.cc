@@ -43,7 +43,7 @@ TEST(RequestReader, ReadsALargeValueAndItsOptionsWithoutMovingThem) {
   std::vector<char> shared(kBytesPerRead);
   InputBlock spare;
   RequestReader reader;
-  ReadingRoom room;
+  ReadBuffers room;
   std::string_view unread = request;
   for (size_t commands : {0u, 1u}) {
     const std::span<char> into = reader.Room(shared, SIZE_MAX, spare);

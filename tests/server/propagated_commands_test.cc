@@ -8,7 +8,7 @@ namespace {
 
 using Commands = std::vector<std::string>;
 
-class PropagatedWords : public ::testing::Test {
+class PropagatedCommands : public ::testing::Test {
  protected:
   // What the stream gets of the line.
   Commands Of(std::string_view line) {
@@ -23,7 +23,7 @@ class PropagatedWords : public ::testing::Test {
   std::string reply;
 };
 
-TEST_F(PropagatedWords, OfSetWithAConditionOnTheValue) {
+TEST_F(PropagatedCommands, OfSetWithAConditionOnTheValue) {
   Do({"SET k v"});
   EXPECT_EQ(Of("SET k w IFEQ x"), Commands{});
   EXPECT_EQ(Of("SET k w IFEQ v"), Commands{"SET k w"});
@@ -31,7 +31,7 @@ TEST_F(PropagatedWords, OfSetWithAConditionOnTheValue) {
   EXPECT_EQ(Of("SET k y IFDNE 0000000000000000 PX 5"), Commands{"SET k y PXAT 1700000000005"});
 }
 
-TEST_F(PropagatedWords, OfConditionalDeletion) {
+TEST_F(PropagatedCommands, OfConditionalDeletion) {
   Do({"MSET a 1 b 1 c 1"});
   EXPECT_EQ(Of("DELEX a"), Commands{"DEL a"});
   EXPECT_EQ(Of("DELEX b IFEQ 2"), Commands{});
@@ -40,14 +40,14 @@ TEST_F(PropagatedWords, OfConditionalDeletion) {
   EXPECT_EQ(Of("DELIFEQ c 1"), Commands{"DEL c"});
 }
 
-TEST_F(PropagatedWords, OfMSetEx) {
+TEST_F(PropagatedCommands, OfMSetEx) {
   EXPECT_EQ(Of("MSETEX 2 a 1 b 2 NX"), Commands{"MSET a 1 b 2"});
   EXPECT_EQ(Of("MSETEX 2 a 1 b 2 NX"), Commands{});
   EXPECT_EQ(Of("MSETEX 1 a 1 EX 1"), Commands{"SET a 1 PXAT 1700000001000"});
   EXPECT_EQ(Of("MSETEX 2 a 3 b 4 KEEPTTL"), (Commands{"MULTI", "SET a 3 KEEPTTL", "SET b 4 KEEPTTL", "EXEC"}));
 }
 
-TEST_F(PropagatedWords, OfACounterWithBounds) {
+TEST_F(PropagatedCommands, OfACounterWithBounds) {
   EXPECT_EQ(Of("INCREX k BYINT 5 UBOUND 3"), Commands{});
   EXPECT_EQ(Of("INCREX k BYINT 5 UBOUND 3 SATURATE PX 5"), Commands{"SET k 3 PXAT 1700000000005"});
   EXPECT_EQ(Of("INCREX k BYFLOAT 0.5"), Commands{"SET k 3.5 KEEPTTL"});
@@ -56,7 +56,7 @@ TEST_F(PropagatedWords, OfACounterWithBounds) {
 }
 
 // Those that 7.2 cannot compute it is told.
-TEST_F(PropagatedWords, OfWhatIsCombinedAndStored) {
+TEST_F(PropagatedCommands, OfWhatIsCombinedAndStored) {
   Do({"SET a ab", "SET b a", "ZADD y 5 m 6 n", "ZADD z 7 m", "GEOADD g 14 38 Palermo"});
   EXPECT_EQ(Of("BITOP AND d a b"), Commands{"BITOP AND d a b"});
   EXPECT_EQ(Of("BITOP ONE d a"), Commands{"SET d ab"});
@@ -69,7 +69,7 @@ TEST_F(PropagatedWords, OfWhatIsCombinedAndStored) {
   EXPECT_EQ(Of("GEOSEARCHSTORE o g BYPOLYGON 3 12 36 16 36 14 40"), Commands{"ZADD o 3479107959090919 Palermo"});
 }
 
-TEST_F(PropagatedWords, OfFieldsSetWithALife) {
+TEST_F(PropagatedCommands, OfFieldsSetWithALife) {
   EXPECT_EQ(Of("HSETEX h FNX FIELDS 2 a 1 b 2"), Commands{"HSET h a 1 b 2"});
   EXPECT_EQ(Of("HSETEX h PX 5 FIELDS 1 a 2"),
             (Commands{"MULTI", "HSET h a 2", "HPEXPIREAT h 1700000000005 FIELDS 1 a", "EXEC"}));
@@ -80,7 +80,7 @@ TEST_F(PropagatedWords, OfFieldsSetWithALife) {
   EXPECT_EQ(Of("HSETEX h FXX FIELDS 1 c 4"), Commands{});
 }
 
-TEST_F(PropagatedWords, OfFieldsReadAndChanged) {
+TEST_F(PropagatedCommands, OfFieldsReadAndChanged) {
   Do({"HSET h a 1 b 2 c 3"});
   EXPECT_EQ(Of("HGETEX h FIELDS 1 a"), Commands{});
   EXPECT_EQ(Of("HGETEX h EX 1 FIELDS 2 a x"), Commands{"HPEXPIREAT h 1700000001000 FIELDS 1 a"});
@@ -91,16 +91,16 @@ TEST_F(PropagatedWords, OfFieldsReadAndChanged) {
   EXPECT_EQ(Of("HGETDEL h FIELDS 1 x"), Commands{});
 }
 
-class PropagatedStreamWords : public PropagatedWords {
+class PropagatedStreamCommands : public PropagatedCommands {
  protected:
   // Entries 1-0 to 6-0; the group has read five of them and acknowledged 2-0 and 4-0.
-  PropagatedStreamWords() {
+  PropagatedStreamCommands() {
     for (int id = 1; id <= 6; ++id) server("XADD s " + std::to_string(id) + "-0 a 1");
     Do({"XGROUP CREATE s g 0", "XREADGROUP GROUP g c COUNT 5 STREAMS s >", "XACK s g 2-0 4-0"});
   }
 };
 
-TEST_F(PropagatedStreamWords, OfDeletionWithReferences) {
+TEST_F(PropagatedStreamCommands, OfDeletionWithReferences) {
   EXPECT_EQ(Of("XDELEX s IDS 2 1-0 9-0"), Commands{"XDEL s 1-0"});
   EXPECT_EQ(Of("XDELEX s DELREF IDS 1 1-0"), Commands{"XACK s g 1-0"});  // the entry is gone already
   EXPECT_EQ(Of("XDELEX s ACKED IDS 2 2-0 3-0"), Commands{"XDEL s 2-0"});
@@ -108,14 +108,14 @@ TEST_F(PropagatedStreamWords, OfDeletionWithReferences) {
   EXPECT_EQ(Of("XACKDEL s g IDS 1 3-0"), Commands{});
 }
 
-TEST_F(PropagatedStreamWords, OfTrimmingWithReferences) {
+TEST_F(PropagatedStreamCommands, OfTrimmingWithReferences) {
   EXPECT_EQ(Of("XTRIM s MAXLEN 5 KEEPREF"), Commands{"XTRIM s MAXLEN = 5"});
   EXPECT_EQ(Of("XTRIM s MINID ~ 4 DELREF"), (Commands{"MULTI", "XTRIM s MAXLEN = 3", "XACK s g 3-0", "EXEC"}));
   EXPECT_EQ(Of("XTRIM s MAXLEN 0 ACKED"), Commands{"XDEL s 4-0"});
   EXPECT_EQ(Of("XTRIM s MAXLEN 0 ACKED"), Commands{});
 }
 
-TEST_F(PropagatedStreamWords, OfAddingWithReferences) {
+TEST_F(PropagatedStreamCommands, OfAddingWithReferences) {
   EXPECT_EQ(Of("XADD s KEEPREF 7-0 a 1"), Commands{"XADD s 7-0 a 1"});
   EXPECT_EQ(Of("XADD s NOMKSTREAM MAXLEN 6 DELREF 8-* a 1"),
             (Commands{"MULTI", "XADD s MAXLEN = 6 8-0 a 1", "XACK s g 1-0", "EXEC"}));
@@ -123,7 +123,7 @@ TEST_F(PropagatedStreamWords, OfAddingWithReferences) {
   EXPECT_EQ(Of("XADD s MAXLEN ~ 100 10-0 a 1"), Commands{"XADD s MAXLEN = 7 10-0 a 1"});
 }
 
-TEST_F(PropagatedStreamWords, OfMessagesThatMayComeAgain) {
+TEST_F(PropagatedStreamCommands, OfMessagesThatMayComeAgain) {
   EXPECT_EQ(Of("XADD s IDMP p m * a 1"),
             (Commands{"MULTI", "XADD s 1700000000000-0 a 1", "XIDMPRECORD s p m 1700000000000-0", "EXEC"}));
   EXPECT_EQ(Of("XADD s IDMP p m * a 1"), Commands{});
@@ -133,7 +133,7 @@ TEST_F(PropagatedStreamWords, OfMessagesThatMayComeAgain) {
 }
 
 // To 7.2 what nobody has is with a consumer without a name.
-TEST_F(PropagatedStreamWords, OfDeliveriesGivenBackAndClaimed) {
+TEST_F(PropagatedStreamCommands, OfDeliveriesGivenBackAndClaimed) {
   EXPECT_EQ(Of("XNACK s g SILENT IDS 2 1-0 9-0"),
             Commands{"XCLAIM s g  0 1-0 TIME 0 RETRYCOUNT 0 FORCE JUSTID LASTID 5-0"});
   EXPECT_EQ(reply, ":1");
@@ -144,7 +144,7 @@ TEST_F(PropagatedStreamWords, OfDeliveriesGivenBackAndClaimed) {
 }
 
 // A primary or log of the newer kind says it in its own words, and repeats an option where its client did.
-class NewerPrimary : public PropagatedWords {
+class NewerPrimary : public PropagatedCommands {
  protected:
   std::string Hear(std::string_view line) {
     const auto words = protocol::SplitArgs(line);

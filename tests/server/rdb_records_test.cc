@@ -18,7 +18,7 @@ namespace {
 using Kind = persistence::RdbRecord::Kind;
 
 // The parameter: whether a thread may read.
-class ImageRecordsTest : public ::testing::TestWithParam<bool> {
+class RdbRecordsTest : public ::testing::TestWithParam<bool> {
  protected:
   static constexpr int kKeys = 60'000;  // some megabytes: a thread begins after the first
 
@@ -29,7 +29,7 @@ class ImageRecordsTest : public ::testing::TestWithParam<bool> {
     return std::string(bytes, static_cast<char>('a' + i % 26)) + std::to_string(i);
   }
 
-  ImageRecordsTest() {
+  RdbRecordsTest() {
     writer.Header({});
     writer.Database(0, kKeys, 0);
     for (int i = 0; i < kKeys; ++i) writer.String({.key = KeyOf(i), .expiry_ms = i}, ValueOf(i));
@@ -54,9 +54,9 @@ class ImageRecordsTest : public ::testing::TestWithParam<bool> {
   }
 
   // Null at the end.
-  ImageRecord* NextOf(Kind kind) {
+  LoadedRecord* NextOf(Kind kind) {
     while (!records->ended())
-      if (ImageRecord* const record = records->Next(); record != nullptr && record->kind == kind) return record;
+      if (LoadedRecord* const record = records->Next(); record != nullptr && record->kind == kind) return record;
     return nullptr;
   }
 
@@ -69,14 +69,14 @@ class ImageRecordsTest : public ::testing::TestWithParam<bool> {
   bool read_elsewhere = false;
   config::Config config;
   store::Keyspace keyspace{store::KeyspaceOptions{}};
-  std::optional<ImageRecords> records;
+  std::optional<RdbRecords> records;
 };
 
-TEST_P(ImageRecordsTest, ComeWholeAndInOrder) {
+TEST_P(RdbRecordsTest, ComeWholeAndInOrder) {
   Begin();
   uint64_t end = 0;
   for (int i = 0; i < kKeys; ++i) {
-    const ImageRecord* const record = NextOf(Kind::kString);
+    const LoadedRecord* const record = NextOf(Kind::kString);
     ASSERT_NE(record, nullptr) << i;
     ASSERT_EQ(record->key.text(), KeyOf(i));
     ASSERT_EQ(record->key.hash(), keyspace.Prepare(KeyOf(i)).hash());
@@ -89,14 +89,14 @@ TEST_P(ImageRecordsTest, ComeWholeAndInOrder) {
   EXPECT_EQ(read_elsewhere, GetParam());
 }
 
-TEST_P(ImageRecordsTest, BringValuesOrWhatIsWrongWithThem) {
+TEST_P(RdbRecordsTest, BringValuesOrWhatIsWrongWithThem) {
   for (const std::string_view last : {"c", "a"}) {
     writer.BeginSet({.key = last}, 3);
     for (const std::string_view member : {std::string_view("a"), std::string_view("b"), last}) writer.Item(member);
     writer.EndValue();
   }
   Begin();
-  const ImageRecord* record = NextOf(Kind::kValue);
+  const LoadedRecord* record = NextOf(Kind::kValue);
   ASSERT_NE(record, nullptr);
   EXPECT_EQ(record->error, "");
   EXPECT_EQ(record->object->size(), 3u);
@@ -105,11 +105,11 @@ TEST_P(ImageRecordsTest, BringValuesOrWhatIsWrongWithThem) {
   EXPECT_EQ(record->error, "a set member occurs twice");
 }
 
-TEST_P(ImageRecordsTest, ReadOnlyALittleAheadAndMayBeGivenUp) {
+TEST_P(RdbRecordsTest, ReadOnlyALittleAheadAndMayBeGivenUp) {
   Begin();
   uint64_t most_ahead = 0;
   for (int i = 0; i < kKeys / 2; ++i) {
-    const ImageRecord* const record = NextOf(Kind::kString);
+    const LoadedRecord* const record = NextOf(Kind::kString);
     ASSERT_NE(record, nullptr);
     most_ahead = std::max(most_ahead, read_to - record->end);
   }
@@ -118,7 +118,7 @@ TEST_P(ImageRecordsTest, ReadOnlyALittleAheadAndMayBeGivenUp) {
   EXPECT_LT(read_to, image.size() - 100'000);
 }
 
-INSTANTIATE_TEST_SUITE_P(WithAndWithoutThread, ImageRecordsTest, ::testing::Bool());
+INSTANTIATE_TEST_SUITE_P(WithAndWithoutThread, RdbRecordsTest, ::testing::Bool());
 
 }  // namespace
 }  // namespace tessera

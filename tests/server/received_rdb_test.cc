@@ -21,11 +21,11 @@ std::string Image(uint32_t database, int stream_database = 0) {
   return out;
 }
 
-class ReceivedImageTest : public ::testing::Test {
+class ReceivedRdbTest : public ::testing::Test {
  protected:
   // What is wrong with `bytes` behind `head`; in pieces, until it is said.
   std::string Receive(std::string_view head, std::string_view bytes, size_t piece = 100) {
-    ReceivedImage image(files, {.path = "temp.rdb", .databases = 16});
+    ReceivedRdb image(files, {.path = "temp.rdb", .databases = 16});
     if (!image.Begin(head)) return image.error();
     std::string input;
     taken = 0;
@@ -50,7 +50,7 @@ class ReceivedImageTest : public ::testing::Test {
   std::string rest;
 };
 
-TEST_F(ReceivedImageTest, EndsWhereItsLengthOrItsMarkSays) {
+TEST_F(ReceivedRdbTest, EndsWhereItsLengthOrItsMarkSays) {
   const std::string image = Image(0), mark(40, 'm');
   for (size_t piece : {size_t{1}, size_t{39}, size_t{4000}}) {
     EXPECT_EQ(Receive("$" + std::to_string(image.size()), image + "*1\r\n", piece), "");
@@ -62,7 +62,7 @@ TEST_F(ReceivedImageTest, EndsWhereItsLengthOrItsMarkSays) {
   EXPECT_FALSE(*files.Exists("temp.rdb")) << "nobody took it";
 }
 
-TEST_F(ReceivedImageTest, IsRefusedAsSoonAsItCannotBeLoaded) {
+TEST_F(ReceivedRdbTest, IsRefusedAsSoonAsItCannotBeLoaded) {
   const std::string image = Image(0), head = "$" + std::to_string(image.size());
   std::string other = image;
   other.replace(5, 4, "0000");

@@ -29,7 +29,7 @@ namespace tessera {
 namespace {
 
 // How many turns the loop made from the first failure until the client was there.
-int TurnsUntilAccepted(std::vector<int> failures) {
+int IterationsUntilAccepted(std::vector<int> failures) {
   EventLoop loop;
   std::vector<std::unique_ptr<TcpAcceptor>> acceptors;
   int accepted = 0, turns = 0;
@@ -54,12 +54,12 @@ int TurnsUntilAccepted(std::vector<int> failures) {
 }
 
 TEST(TcpAcceptor, WhatBefellOneConnectionHoldsUpNoOther) {
-  EXPECT_EQ(TurnsUntilAccepted({ENETUNREACH, EPROTO, EHOSTUNREACH, ENETDOWN, ENOPROTOOPT, EHOSTDOWN, ENONET, EOPNOTSUPP,
-                                ECONNABORTED, EINTR}),
+  EXPECT_EQ(IterationsUntilAccepted({ENETUNREACH, EPROTO, EHOSTUNREACH, ENETDOWN, ENOPROTOOPT, EHOSTDOWN, ENONET,
+                                     EOPNOTSUPP, ECONNABORTED, EINTR}),
             1);
 }
 
-TEST(TcpAcceptor, WithoutDescriptorsItWaits) { EXPECT_GT(TurnsUntilAccepted({EMFILE}), 1); }
+TEST(TcpAcceptor, WithoutDescriptorsItWaits) { EXPECT_GT(IterationsUntilAccepted({EMFILE}), 1); }
 
 }  // namespace
 }  // namespace tessera

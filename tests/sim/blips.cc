@@ -6,7 +6,7 @@
 namespace tessera::sim {
 namespace {
 
-constexpr int kBlipsPerLife = 8;
+constexpr int kBlipsPerRun = 8;
 enum Blip { kNodePaused, kPacketsLost, kPacketsLate, kLinksReset, kBlipKinds };
 
 void SufferBlip(World& world, Random& random, Millis duration) {
@@ -40,7 +40,7 @@ LifeResult LiveWithBlips(uint64_t seed, bool trace) {
   config.write_every_ms = timeout / 10;
   World world(config);
   world.CreateCluster();
-  for (int i = 0; i < kBlipsPerLife && !world.violated(); ++i) {
+  for (int i = 0; i < kBlipsPerRun && !world.violated(); ++i) {
     SufferBlip(world, random, random.Between(1, timeout - 1));
     world.Run(random.Between(1, timeout));
   }

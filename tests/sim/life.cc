@@ -312,7 +312,7 @@ class Life {
     if (random_.Chance(0.5)) {
       SlotSet whole;
       for (const Slot slot : slots) whole.set(slot);
-      if (whole.any()) world_.MigrateWhole(whole, source, target);
+      if (whole.any()) world_.MigrateAtomically(whole, source, target);
       return;
     }
     int steps = calm_ || random_.Chance(0.7) ? -1 : static_cast<int>(random_.Between(1, 40));

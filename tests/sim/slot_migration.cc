@@ -10,13 +10,13 @@ namespace tessera::sim {
 struct World::SlotMigration {
   SlotSet slots;
   int source, target;
-  uint32_t source_life, target_life;
+  uint32_t source_incarnation, target_incarnation;
   NodeId source_id, target_id;
   Millis asked_ms = 0, granted_ms = 0;  // the target's clock
   int patience = 20;                    // questions whether the target's replicas have all of it
 };
 
-void World::MigrateWhole(const SlotSet& slots, int source, int target) {
+void World::MigrateAtomically(const SlotSet& slots, int source, int target) {
   if (!Serves(source) || !Serves(target) || source == target) return;
   // Keys that an operator moves one by one are at both.
   bool open = false;
@@ -25,8 +25,8 @@ void World::MigrateWhole(const SlotSet& slots, int source, int target) {
   auto job = std::make_shared<SlotMigration>(SlotMigration{.slots = slots,
                                                            .source = source,
                                                            .target = target,
-                                                           .source_life = servers_[source].life,
-                                                           .target_life = servers_[target].life,
+                                                           .source_incarnation = servers_[source].life,
+                                                           .target_incarnation = servers_[target].life,
                                                            .source_id = core(source).self(),
                                                            .target_id = core(target).self()});
   ++reshards_running_;
@@ -63,7 +63,7 @@ void World::EndMigration(const std::shared_ptr<SlotMigration>& job, const char* 
   Count(how);
   Server& target = servers_[job->target];
   // Who died or was replaced drops what it has of them when it starts, or becomes a primary.
-  if (target.core == nullptr || target.life != job->target_life || target.following) return;
+  if (target.core == nullptr || target.life != job->target_incarnation || target.following) return;
   ForEachSlot(job->slots, [&](Slot slot) {
     if (core(job->target).me().slots.test(slot))
       Append(job->target, LogEntry::Op::kImported, slot, 0);
@@ -76,25 +76,26 @@ void World::EndMigration(const std::shared_ptr<SlotMigration>& job, const char* 
 // it gives up.
 void World::HoldAndCopy(const std::shared_ptr<SlotMigration>& job) {
   Server &source = servers_[job->source], &target = servers_[job->target];
-  if (!IsParty(job->source, job->source_life, job->source_id) ||
-      !IsParty(job->target, job->target_life, job->target_id) || (job->slots & ~core(job->source).me().slots).any() ||
-      (job->slots & core(job->source).InTransit()).any() || WritesPaused(job->source) || WritesPaused(job->target))
+  if (!IsParty(job->source, job->source_incarnation, job->source_id) ||
+      !IsParty(job->target, job->target_incarnation, job->target_id) ||
+      (job->slots & ~core(job->source).me().slots).any() || (job->slots & core(job->source).InTransit()).any() ||
+      WritesPaused(job->source) || WritesPaused(job->target))
     return EndMigration(job, "atomic slot migrations given up");
   source.held |= job->slots;
   scheduler_.After(2 * config_.options.node_timeout_ms + 2000, [this, job] {
-    if (servers_[job->source].life == job->source_life) servers_[job->source].held &= ~job->slots;
+    if (servers_[job->source].life == job->source_incarnation) servers_[job->source].held &= ~job->slots;
   });
   ForEachSlot(job->slots, [&](Slot slot) {
     const auto values = source.data.find(slot);
     if (values == source.data.end() || target.following) return;
     for (const uint64_t value : values->second.all()) Append(job->target, LogEntry::Op::kWrite, slot, value);
   });
-  After(job, &World::AskForSlots);
+  After(job, &World::RequestSlots);
 }
 
 // What clients had confirmed by the source's replicas is to be with the target's as well.
-void World::AskForSlots(const std::shared_ptr<SlotMigration>& job) {
-  if (!IsParty(job->target, job->target_life, job->target_id))
+void World::RequestSlots(const std::shared_ptr<SlotMigration>& job) {
+  if (!IsParty(job->target, job->target_incarnation, job->target_id))
     return EndMigration(job, "atomic slot migrations given up");
   const NodeId& id = job->target_id;
   const ReplicationOffset end = servers_[job->target].offset();
@@ -102,7 +103,7 @@ void World::AskForSlots(const std::shared_ptr<SlotMigration>& job) {
     return s.last_primary != id || (s.core != nullptr && s.link_up && s.offset() >= end);
   });
   if (!all) {
-    if (--job->patience > 0) return After(job, &World::AskForSlots);
+    if (--job->patience > 0) return After(job, &World::RequestSlots);
     return EndMigration(job, "atomic slot migrations given up");
   }
   job->asked_ms = LocalTime(job->target);
@@ -111,7 +112,7 @@ void World::AskForSlots(const std::shared_ptr<SlotMigration>& job) {
 
 void World::GiveSlots(const std::shared_ptr<SlotMigration>& job) {
   std::string error = "the source is gone";
-  if (IsParty(job->source, job->source_life, job->source_id) && !network_.Blocked(job->target, job->source) &&
+  if (IsParty(job->source, job->source_incarnation, job->source_id) && !network_.Blocked(job->target, job->source) &&
       (job->slots & ~servers_[job->source].held).none())
     error = Admin(job->source, [&](Core& c, Millis at, Effects& e) {
       return c.GiveSlots(at, job->slots, job->target_id.view(), e);
@@ -125,7 +126,7 @@ void World::GiveSlots(const std::shared_ptr<SlotMigration>& job) {
 }
 
 void World::TakeSlots(const std::shared_ptr<SlotMigration>& job) {
-  if (!IsParty(job->target, job->target_life, job->target_id) || network_.Blocked(job->source, job->target))
+  if (!IsParty(job->target, job->target_incarnation, job->target_id) || network_.Blocked(job->source, job->target))
     return EndMigration(job, "atomic slot migrations broken off after the grant");
   if (job->granted_ms == 0) job->granted_ms = LocalTime(job->target);
   if (random_.Chance(config_.taker_killed)) dies_after_save_ = job->target;

@@ -227,7 +227,7 @@ class World : private Hosts {
   // Moves `slots` by the SETSLOT dance, a step every few milliseconds; stops for good after `steps_max` steps.
   void Reshard(std::vector<Slot> slots, int source, int target, int steps_max);
   // The same as one atomic slot migration.
-  void MigrateWhole(const SlotSet& slots, int source, int target);
+  void MigrateAtomically(const SlotSet& slots, int source, int target);
   bool ReshardRunning() const { return reshards_running_ > 0; }
   void SettleOpenSlots();  // SETSLOT STABLE wherever a slot is still migrating or importing
 
@@ -336,7 +336,7 @@ class World : private Hosts {
   static void ForEachSlot(const SlotSet& slots, const std::function<void(Slot)>& visit);
   bool IsParty(int node, uint32_t life, const NodeId& id) const;
   void HoldAndCopy(const std::shared_ptr<SlotMigration>& job);
-  void AskForSlots(const std::shared_ptr<SlotMigration>& job);
+  void RequestSlots(const std::shared_ptr<SlotMigration>& job);
   void GiveSlots(const std::shared_ptr<SlotMigration>& job);
   void TakeSlots(const std::shared_ptr<SlotMigration>& job);
   void EndMigration(const std::shared_ptr<SlotMigration>& job, const char* how);

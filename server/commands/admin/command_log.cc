@@ -131,9 +131,9 @@ constexpr ArgSpec kKinds[] = {{.name = "slow", .type = ArgType::kPureToken, .tok
 constexpr ArgSpec kKindArg[] = {{.name = "type", .type = ArgType::kOneOf, .children = kKinds}};
 constexpr ArgSpec kCommandlogGetArgs[] = {{.name = "count", .type = ArgType::kInteger}, kKindArg[0]};
 
-constexpr CommandRow CommandlogRow(std::string_view name, int arity, CommandHandler handler,
-                                   std::string_view complexity, std::string_view summary, std::span<const ArgSpec> args,
-                                   std::span<const std::string_view> tips) {
+constexpr CommandRow CommandlogSubcommand(std::string_view name, int arity, CommandHandler handler,
+                                          std::string_view complexity, std::string_view summary,
+                                          std::span<const ArgSpec> args, std::span<const std::string_view> tips) {
   return {.name = name,
           .arity = arity,
           .flags = kAdmin | kLoading | kStale,
@@ -147,9 +147,9 @@ constexpr CommandRow CommandlogRow(std::string_view name, int arity, CommandHand
 }
 
 constexpr CommandRow kCommandlogSubcommands[] = {
-    CommandlogRow("get", 4, CommandlogGet, "O(N) in the number of entries shown.",
-                  "Shows the newest slow commands, large requests or large replies.", kCommandlogGetArgs,
-                  kSlowlogGetTips),
+    CommandlogSubcommand("get", 4, CommandlogGet, "O(N) in the number of entries shown.",
+                         "Shows the newest slow commands, large requests or large replies.", kCommandlogGetArgs,
+                         kSlowlogGetTips),
     {.name = "help",
      .arity = 2,
      .flags = kLoading | kStale,
@@ -158,9 +158,10 @@ constexpr CommandRow kCommandlogSubcommands[] = {
      .since = "8.1.0",
      .complexity = "O(1)",
      .summary = "Lists the subcommands."},
-    CommandlogRow("len", 3, CommandlogLen, "O(1)", "Counts the entries of one of the logs.", kKindArg, kSlowlogLenTips),
-    CommandlogRow("reset", 3, CommandlogReset, "O(N) in the number of entries.", "Empties one of the logs.", kKindArg,
-                  kSlowlogResetTips),
+    CommandlogSubcommand("len", 3, CommandlogLen, "O(1)", "Counts the entries of one of the logs.", kKindArg,
+                         kSlowlogLenTips),
+    CommandlogSubcommand("reset", 3, CommandlogReset, "O(N) in the number of entries.", "Empties one of the logs.",
+                         kKindArg, kSlowlogResetTips),
 };
 
 constexpr CommandRow kRows[] = {

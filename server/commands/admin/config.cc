@@ -40,7 +40,7 @@ void ConfigSet(CommandContext& ctx) {
 }
 
 void ConfigRewrite(CommandContext& ctx) {
-  ctx.services.user_file.TellConfiguration();
+  ctx.services.user_file.UpdateConfiguration();
   const std::string refusal = ctx.services.options.Rewrite();
   if (!refusal.empty()) {
     log::Warning("CONFIG REWRITE failed: {}", refusal);

@@ -174,7 +174,7 @@ void DebugProtocol(CommandContext& ctx) {
 }
 
 void DebugConfigRewriteForceAll(CommandContext& ctx) {
-  ctx.services.user_file.TellConfiguration();
+  ctx.services.user_file.UpdateConfiguration();
   if (const std::string error = ctx.services.options.Rewrite(true); !error.empty()) return ctx.reply.Error(error);
   ctx.reply.Ok();
 }

@@ -137,7 +137,7 @@ bool ReadSearch(CommandContext& ctx, Search& search) {
 }
 
 void ArGrep(CommandContext& ctx) {
-  const std::string_view from_word = ctx.argv[2], to_word = ctx.argv[3];
+  const std::string_view from_argument = ctx.argv[2], to_argument = ctx.argv[3];
   // "-" and "+" are the ends of the array.
   const auto read_end = [&](std::string_view word, uint64_t& index) {
     if (word != "-" && word != "+") return ReadIndex(ctx, word, index);
@@ -146,7 +146,7 @@ void ArGrep(CommandContext& ctx) {
   };
   uint64_t from, to;
   Search search;
-  if (!read_end(from_word, from) || !read_end(to_word, to) || !ReadSearch(ctx, search)) return;
+  if (!read_end(from_argument, from) || !read_end(to_argument, to) || !ReadSearch(ctx, search)) return;
   const EntryRef entry = ctx.Find(ctx.argv[1]);
   if (!CheckType(ctx, entry, store::Type::kArray)) return;
   if (!entry) return ctx.reply.Array(0);

@@ -88,18 +88,18 @@ void ArGetRange(CommandContext& ctx) {
   if (distance >= kRangeMax) return ctx.reply.Error("ERR range exceeds maximum of 1000000 items");
   ctx.reply.Array(static_cast<int64_t>(distance + 1));
   uint64_t told = 0;
-  const auto tell_holes_up_to = [&](uint64_t place) {
+  const auto reply_holes_up_to = [&](uint64_t place) {
     for (; told < place; ++told) ctx.reply.Null();
   };
   if (entry) {
     for (Array::Reader at(*ValueOf<Array>(entry), from, to); at.Next() && !ctx.ReplyIsLost(static_cast<int64_t>(told));
          ++told) {
-      tell_holes_up_to(from < to ? at.index() - from : from - at.index());
+      reply_holes_up_to(from < to ? at.index() - from : from - at.index());
       store::IntScratch scratch;
       ctx.reply.Bulk(at.value().Text(scratch));
     }
   }
-  tell_holes_up_to(distance + 1);
+  reply_holes_up_to(distance + 1);
 }
 
 void ArScan(CommandContext& ctx) {

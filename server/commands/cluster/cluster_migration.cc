@@ -254,13 +254,13 @@ SlotSet ImportedByRedis(std::string_view task) {
 }
 
 // Of our primary, or of the log.
-void HearOfMigration(CommandContext& ctx, ClusterShell& shell) {
+void ApplyReplicatedMigration(CommandContext& ctx, ClusterShell& shell) {
   const Argv argv = ctx.argv;
   SlotImports& imports = shell.imports();
   if (EqualsIgnoreCase(argv[2], "ESTABLISH")) {
-    if (auto job = ReadEstablish(argv)) imports.Told(std::move(*job));
+    if (auto job = ReadEstablish(argv)) imports.OnReplicated(std::move(*job));
   } else if (EqualsIgnoreCase(argv[2], "FINISH") && argv.size() >= 7) {
-    imports.ToldEnd(argv[6], EqualsIgnoreCase(argv[4], "SUCCESS"));
+    imports.OnReplicatedEnd(argv[6], EqualsIgnoreCase(argv[4], "SUCCESS"));
   } else if (argv.size() == 5 && EqualsIgnoreCase(argv[3], "ASM-TASK") && ctx.session.kind == SessionKind::kPrimary) {
     shell.marks().CopiesArrive(ImportedByRedis(argv[4]));
   }
@@ -349,8 +349,8 @@ void Migration(CommandContext& ctx, ClusterShell& shell) {
 void SyncSlots(CommandContext& ctx, ClusterShell& shell) {
   ctx.PropagateNothing();
   Session& session = ctx.session;
-  if (session.kind == SessionKind::kSlotSource) return shell.imports().OnWord(session, ctx.argv[2]);
-  if (IsReplay(session)) return HearOfMigration(ctx, shell);
+  if (session.kind == SessionKind::kSlotSource) return shell.imports().OnSubcommand(session, ctx.argv[2]);
+  if (IsReplay(session)) return ApplyReplicatedMigration(ctx, shell);
   if (session.of_node) return AnswerRedis(ctx, shell);
   if (!EqualsIgnoreCase(ctx.argv[2], "ESTABLISH")) {
     for (const std::string_view word : {"ACK", "SNAPSHOT-EOF", "PAUSED", "FAILOVER-GRANTED"})

@@ -31,16 +31,16 @@ std::optional<uint16_t> ReadSlot(CommandContext& ctx, std::string_view text) {
 // ---- SLOT-STATS
 
 // The figures of a slot, in order; which are counted, cluster-slot-stats-enabled says.
-struct Figure {
+struct SlotMetric {
   std::string_view name;
   uint8_t flag;  // 0: always
 };
-constexpr Figure kFigures[] = {{"key-count", 0},
-                               {"memory-bytes", config::kSlotMemory},
-                               {"cpu-usec", config::kSlotTime},
-                               {"network-bytes-in", config::kSlotTraffic},
-                               {"network-bytes-out", config::kSlotTraffic}};
-using Values = std::array<uint64_t, std::size(kFigures)>;
+constexpr SlotMetric kMetrics[] = {{"key-count", 0},
+                                   {"memory-bytes", config::kSlotMemory},
+                                   {"cpu-usec", config::kSlotTime},
+                                   {"network-bytes-in", config::kSlotTraffic},
+                                   {"network-bytes-out", config::kSlotTraffic}};
+using Values = std::array<uint64_t, std::size(kMetrics)>;
 
 Values ValuesOf(CommandContext& ctx, uint16_t slot) {
   const std::vector<CommandCost>& costs = ctx.services.key_usage.slots;
@@ -48,9 +48,9 @@ Values ValuesOf(CommandContext& ctx, uint16_t slot) {
   return {ctx.keyspace.CountInSlot(slot), ctx.keyspace.BytesInSlot(slot), cost.us, cost.bytes_in, cost.bytes_out};
 }
 
-bool IsCounted(const CommandContext& ctx, const Figure& figure) {
-  if (figure.flag == config::kSlotMemory && (ctx.session.of_valkey || !ctx.keyspace.counts_slot_memory())) return false;
-  return figure.flag == 0 || (ctx.config.cluster_slot_stats_enabled & figure.flag) != 0;
+bool IsCounted(const CommandContext& ctx, const SlotMetric& metric) {
+  if (metric.flag == config::kSlotMemory && (ctx.session.of_valkey || !ctx.keyspace.counts_slot_memory())) return false;
+  return metric.flag == 0 || (ctx.config.cluster_slot_stats_enabled & metric.flag) != 0;
 }
 
 // Whether this node or its primary serves the slot.
@@ -61,7 +61,7 @@ bool IsOurs(const ClusterShell& shell, uint16_t slot) {
 }
 
 void ReplyStats(CommandContext& ctx, const std::vector<uint16_t>& slots) {
-  const auto count = std::ranges::count_if(kFigures, [&](const Figure& figure) { return IsCounted(ctx, figure); });
+  const auto count = std::ranges::count_if(kMetrics, [&](const SlotMetric& metric) { return IsCounted(ctx, metric); });
   ctx.reply.Array(static_cast<int64_t>(slots.size()));
   for (const uint16_t slot : slots) {
     const Values values = ValuesOf(ctx, slot);
@@ -69,8 +69,8 @@ void ReplyStats(CommandContext& ctx, const std::vector<uint16_t>& slots) {
     ctx.reply.Integer(slot);
     ctx.reply.Map(count);
     for (size_t i = 0; i < values.size(); ++i) {
-      if (!IsCounted(ctx, kFigures[i])) continue;
-      ctx.reply.Bulk(kFigures[i].name);
+      if (!IsCounted(ctx, kMetrics[i])) continue;
+      ctx.reply.Bulk(kMetrics[i].name);
       ctx.reply.Integer(static_cast<int64_t>(values[i]));
     }
   }
@@ -91,9 +91,9 @@ void ReplyRange(CommandContext& ctx, const ClusterShell& shell) {
 
 void ReplyOrdered(CommandContext& ctx, const ClusterShell& shell) {
   constexpr std::string_view kRepeated = "ERR Multiple filters of the same type are disallowed.";
-  const auto* const figure =
-      std::ranges::find_if(kFigures, [&](const Figure& f) { return EqualsIgnoreCase(ctx.argv[3], f.name); });
-  if (figure == std::end(kFigures) || !IsCounted(ctx, *figure))
+  const auto* const metric =
+      std::ranges::find_if(kMetrics, [&](const SlotMetric& f) { return EqualsIgnoreCase(ctx.argv[3], f.name); });
+  if (metric == std::end(kMetrics) || !IsCounted(ctx, *metric))
     return ctx.reply.Error("ERR Unrecognized sort metric for ORDERBY.");
   std::optional<size_t> limit;
   std::optional<bool> ascending;
@@ -115,7 +115,7 @@ void ReplyOrdered(CommandContext& ctx, const ClusterShell& shell) {
   std::vector<std::pair<uint64_t, uint16_t>> order;
   for (int slot = 0; slot < cluster::kSlotCount; ++slot)
     if (const auto number = static_cast<uint16_t>(slot); IsOurs(shell, number))
-      order.emplace_back(ValuesOf(ctx, number)[static_cast<size_t>(figure - kFigures)], number);
+      order.emplace_back(ValuesOf(ctx, number)[static_cast<size_t>(metric - kMetrics)], number);
   std::ranges::stable_sort(order, [up = ascending.value_or(false)](const auto& a, const auto& b) {
     return up ? a.first < b.first : a.first > b.first;
   });

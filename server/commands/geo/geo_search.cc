@@ -275,7 +275,7 @@ void Search(CommandContext& ctx, Variant variant, Storing storing) {
   if (!hits.empty()) ctx.CountAs(hits.size());
   StoreSortedSet(ctx, query.target, MakeSortedSet(ctx, members),
                  variant == Variant::kSearch ? "geosearchstore" : "georadiusstore",
-                 query.by_polygon ? Told::kMembers : Told::kCommand);
+                 query.by_polygon ? OnReplicated::kMembers : OnReplicated::kCommand);
 }
 
 void GeoSearch(CommandContext& ctx) { Search(ctx, Variant::kSearch, Storing::kNever); }

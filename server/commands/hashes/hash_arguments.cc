@@ -36,7 +36,7 @@ bool FindHashAndFields(CommandContext& ctx, store::EntryRef& entry, Argv& fields
     entry = FindHashForWrite(ctx, ctx.argv[1]);
     return CheckType(ctx, entry, store::Type::kHash);
   };
-  return CheckKeyAndWords(ctx, find, [&] { return ReadFields(ctx, fields); });
+  return CheckKeyAndArguments(ctx, find, [&] { return ReadFields(ctx, fields); });
 }
 
 bool ReadFieldsAnywhere(CommandContext& ctx, const FieldsAnywhere& wanted, size_t& at, Argv& fields) {

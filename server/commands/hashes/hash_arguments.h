@@ -32,9 +32,9 @@ bool ReadFieldsAnywhere(CommandContext& ctx, const FieldsAnywhere& wanted, size_
 bool ReadFieldExpiry(CommandContext& ctx, std::string_view text, int64_t unit_ms, int64_t base_ms, int64_t& expiry_ms);
 
 // Of the key and the words, Redis looks at the key first, Valkey at the words. Both checks reply what is wrong.
-template <typename KeyCheck, typename WordCheck>
-bool CheckKeyAndWords(const CommandContext& ctx, KeyCheck key_is_right, WordCheck words_are_right) {
-  return ctx.session.of_valkey ? words_are_right() && key_is_right() : key_is_right() && words_are_right();
+template <typename KeyCheck, typename ArgumentCheck>
+bool CheckKeyAndArguments(const CommandContext& ctx, KeyCheck key_is_right, ArgumentCheck arguments_are_right) {
+  return ctx.session.of_valkey ? arguments_are_right() && key_is_right() : key_is_right() && arguments_are_right();
 }
 
 // ---- for clients that were made for Valkey
@@ -46,7 +46,7 @@ bool ReadCountedFieldsOfValkey(CommandContext& ctx, size_t at, size_t width, std
 // Options from argv[at] on, which stand before FIELDS there. `take(at, end)` reads the one at argv[at] and may move on
 // to its value; it replies and returns false on an error.
 template <typename Take>
-bool ReadWordsOfValkey(CommandContext& ctx, size_t at, size_t width, Argv& fields, Take take) {
+bool ReadValkeyArguments(CommandContext& ctx, size_t at, size_t width, Argv& fields, Take take) {
   const auto is_fields = [](std::string_view word) { return protocol::EqualsIgnoreCase(word, "FIELDS"); };
   const size_t end = std::ranges::find_if(ctx.argv.subspan(at), is_fields) - ctx.argv.begin();
   if (end + 1 >= ctx.argv.size()) return ctx.reply.Error(kFieldCountInValkey), false;

@@ -20,7 +20,8 @@ void PropagateFields(CommandContext& ctx, std::vector<std::string_view> command,
   ctx.PropagateIn(ctx.session.db, command);
 }
 
-void FieldExpiryChange::Tell(CommandContext& ctx, std::string_view key, int64_t expiry_ms, bool hash_removed) const {
+void FieldExpiryChange::Announce(CommandContext& ctx, std::string_view key, int64_t expiry_ms,
+                                 bool hash_removed) const {
   if (!set.empty()) ctx.NotifyFields("hexpire", key, set);
   if (!deleted.empty()) ctx.NotifyFields("hdel", key, deleted);
   if (hash_removed) ctx.Notify('g', "del", key);
@@ -79,7 +80,7 @@ bool ReadConditionsAndFields(CommandContext& ctx, Conditions& conditions, Argv& 
 }
 
 bool ReadConditionsAndFieldsOfValkey(CommandContext& ctx, Conditions& conditions, Argv& fields) {
-  return ReadWordsOfValkey(ctx, 3, 1, fields, [&](size_t& at, size_t) {
+  return ReadValkeyArguments(ctx, 3, 1, fields, [&](size_t& at, size_t) {
     const std::string_view word = ctx.argv[at];
     bool* condition = conditions.Called(word);
     if (condition == nullptr) {
@@ -139,7 +140,7 @@ void Expire(CommandContext& ctx, int64_t unit_ms, int64_t base_ms) {
       ctx.reply.Integer(kExpirySet);
     }
   }
-  if (hash.Commit(change.count())) change.Tell(ctx, key, expiry_ms, hash.removed());
+  if (hash.Commit(change.count())) change.Announce(ctx, key, expiry_ms, hash.removed());
 }
 
 void HExpire(CommandContext& ctx) { Expire(ctx, 1000, ctx.now.unix_ms); }
@@ -151,7 +152,7 @@ void TellExpiries(CommandContext& ctx, int64_t unit_ms, int64_t base_ms) {
   std::optional<HashView> view;
   Argv fields;
   const auto check_key = [&] { return view.emplace(ctx, ctx.argv[1], ctx.argv.subspan(2)).ok(); };
-  if (!CheckKeyAndWords(ctx, check_key, [&] { return ReadFields(ctx, fields, kSyntaxError); })) return;
+  if (!CheckKeyAndArguments(ctx, check_key, [&] { return ReadFields(ctx, fields, kSyntaxError); })) return;
   ctx.reply.Array(static_cast<int64_t>(fields.size()));
   for (std::string_view field : fields) {
     const auto found = view->Find(field);

@@ -15,7 +15,7 @@ struct FieldExpiryChange {
 
   size_t count() const { return set.size() + deleted.size(); }
   // To listeners and replicas: an instant in place of the remaining life, and the outcome in place of conditions.
-  void Tell(CommandContext& ctx, std::string_view key, int64_t expiry_ms, bool hash_removed) const;
+  void Announce(CommandContext& ctx, std::string_view key, int64_t expiry_ms, bool hash_removed) const;
 };
 
 // `command` with `fields` behind it, unless there are none.

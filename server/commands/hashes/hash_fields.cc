@@ -22,18 +22,18 @@ using store::Hash;
 enum class Use : uint8_t { kSets, kReads };
 
 // When the fields are to expire: which word says it.
-enum class Life : uint8_t { kNotSaid, kEx, kPx, kExAt, kPxAt, kStays };
+enum class ExpiryKind : uint8_t { kNotGiven, kEx, kPx, kExAt, kPxAt, kStays };
 
 struct Options {
   Argv fields;  // HSETEX: each with its value behind it
-  Life life = Life::kNotSaid;
+  ExpiryKind expiry_kind = ExpiryKind::kNotGiven;
   std::string_view time;
   int64_t expiry_ms = 0;
   bool nx = false, xx = false;                // of the key (Valkey)
   bool no_field = false, all_fields = false;  // FNX, FXX
 
-  bool expires() const { return life != Life::kNotSaid && !stays(); }
-  bool stays() const { return life == Life::kStays; }  // KEEPTTL, or PERSIST
+  bool expires() const { return expiry_kind != ExpiryKind::kNotGiven && !stays(); }
+  bool stays() const { return expiry_kind == ExpiryKind::kStays; }  // KEEPTTL, or PERSIST
   // NX, XX, FNX or FXX. `other`: what it does not go with.
   bool* Condition(std::string_view word, bool*& other) {
     const auto pair = [&](bool& first, bool& second) { return other = &second, &first; };
@@ -45,20 +45,20 @@ struct Options {
   }
 };
 
-Life LifeCalled(std::string_view word, Use use) {
-  return EqualsIgnoreCase(word, "EX")                                        ? Life::kEx
-         : EqualsIgnoreCase(word, "PX")                                      ? Life::kPx
-         : EqualsIgnoreCase(word, "EXAT")                                    ? Life::kExAt
-         : EqualsIgnoreCase(word, "PXAT")                                    ? Life::kPxAt
-         : EqualsIgnoreCase(word, use == Use::kSets ? "KEEPTTL" : "PERSIST") ? Life::kStays
-                                                                             : Life::kNotSaid;
+ExpiryKind ParseExpiryOption(std::string_view word, Use use) {
+  return EqualsIgnoreCase(word, "EX")                                        ? ExpiryKind::kEx
+         : EqualsIgnoreCase(word, "PX")                                      ? ExpiryKind::kPx
+         : EqualsIgnoreCase(word, "EXAT")                                    ? ExpiryKind::kExAt
+         : EqualsIgnoreCase(word, "PXAT")                                    ? ExpiryKind::kPxAt
+         : EqualsIgnoreCase(word, use == Use::kSets ? "KEEPTTL" : "PERSIST") ? ExpiryKind::kStays
+                                                                             : ExpiryKind::kNotGiven;
 }
 
 // Replies and returns false on an error.
 bool ReadTime(CommandContext& ctx, Options& options) {
   if (!options.expires()) return true;
-  const bool in_seconds = options.life == Life::kEx || options.life == Life::kExAt;
-  const bool from_now = options.life == Life::kEx || options.life == Life::kPx;
+  const bool in_seconds = options.expiry_kind == ExpiryKind::kEx || options.expiry_kind == ExpiryKind::kExAt;
+  const bool from_now = options.expiry_kind == ExpiryKind::kEx || options.expiry_kind == ExpiryKind::kPx;
   return ReadFieldExpiry(ctx, options.time, in_seconds ? 1000 : 1, from_now ? ctx.now.unix_ms : 0, options.expiry_ms);
 }
 
@@ -70,15 +70,17 @@ bool ReadOptionsOfValkey(CommandContext& ctx, Use use, Options& options) {
       *condition = true;
       return !*other;
     }
-    const Life life = LifeCalled(ctx.argv[at], use);
-    if (life == Life::kNotSaid || (options.life != Life::kNotSaid && options.life != life)) return false;
-    options.life = life;
+    const ExpiryKind expiry_kind = ParseExpiryOption(ctx.argv[at], use);
+    if (expiry_kind == ExpiryKind::kNotGiven ||
+        (options.expiry_kind != ExpiryKind::kNotGiven && options.expiry_kind != expiry_kind))
+      return false;
+    options.expiry_kind = expiry_kind;
     if (options.stays()) return true;
     if (++at == end) return false;
     options.time = ctx.argv[at];
     return true;
   };
-  return ReadWordsOfValkey(ctx, 2, use == Use::kSets ? 2 : 1, options.fields, [&](size_t& at, size_t end) {
+  return ReadValkeyArguments(ctx, 2, use == Use::kSets ? 2 : 1, options.fields, [&](size_t& at, size_t end) {
     return take(at, end) || (ctx.reply.Error(kSyntaxError), false);
   });
 }
@@ -98,13 +100,13 @@ bool ReadOptions(CommandContext& ctx, Use use, Options& options) {
       if (of_fields && (*condition || *other)) return refuse("ERR Only one of FXX or FNX arguments can be specified");
       if (*other) return refuse(kSyntaxError);
       *condition = true;
-    } else if (const Life life = LifeCalled(word, use); life != Life::kNotSaid) {
+    } else if (const ExpiryKind expiry_kind = ParseExpiryOption(word, use); expiry_kind != ExpiryKind::kNotGiven) {
       // Valkey takes a repeated one, and logs it as what it was and PXAT.
-      if (options.life != Life::kNotSaid && !IsReplay(ctx.session)) {
+      if (options.expiry_kind != ExpiryKind::kNotGiven && !IsReplay(ctx.session)) {
         return refuse(fmt::format("ERR Only one of EX, PX, EXAT, PXAT or {} arguments can be specified",
                                   use == Use::kSets ? "KEEPTTL" : "PERSIST"));
       }
-      options.life = life;
+      options.expiry_kind = expiry_kind;
       if (options.stays()) continue;
       if (++at == ctx.argv.size()) return refuse("ERR missing expire time");
       options.time = ctx.argv[at];
@@ -133,7 +135,7 @@ void DeleteAtOnce(CommandContext& ctx, std::string_view key, const std::vector<s
   Edit<Hash> hash(ctx, key, ctx.db().Peek(key));
   for (std::string_view field : fields) (void)hash->Erase(field);
   if (!hash.Commit(fields.size())) return;
-  FieldExpiryChange{.set = {}, .deleted = fields}.Tell(ctx, key, 0, hash.removed());
+  FieldExpiryChange{.set = {}, .deleted = fields}.Announce(ctx, key, 0, hash.removed());
 }
 
 void HSetEx(CommandContext& ctx) {
@@ -165,7 +167,7 @@ void HSetEx(CommandContext& ctx) {
   ctx.reply.Integer(1);
   if (in_the_past) return DeleteAtOnce(ctx, key, names);
   PropagateFields(ctx, {"HSET", key}, {options.fields.begin(), options.fields.end()});
-  if (options.expires()) FieldExpiryChange{.set = names, .deleted = {}}.Tell(ctx, key, options.expiry_ms, false);
+  if (options.expires()) FieldExpiryChange{.set = names, .deleted = {}}.Announce(ctx, key, options.expiry_ms, false);
   for (size_t i = 0; i < kept_ms.size(); ++i)
     if (kept_ms[i] != store::kNoExpiry)
       ctx.Propagate({"HPEXPIREAT", key, NumberText(kept_ms[i]), "FIELDS", "1", names[i]});
@@ -190,7 +192,7 @@ void HGetEx(CommandContext& ctx) {
     entry = FindHashForWrite(ctx, key);
     return CheckType(ctx, entry, store::Type::kHash);
   };
-  if (!CheckKeyAndWords(ctx, find, [&] { return ReadOptions(ctx, Use::kReads, options); })) return;
+  if (!CheckKeyAndArguments(ctx, find, [&] { return ReadOptions(ctx, Use::kReads, options); })) return;
   if (ctx.session.of_valkey && !ReadTime(ctx, options)) return;
   ctx.reply.Array(static_cast<int64_t>(options.fields.size()));
   if (!entry) {
@@ -220,7 +222,7 @@ void HGetEx(CommandContext& ctx) {
     }
   }
   if (!hash.Commit(change.count() + persisted.size())) return;
-  change.Tell(ctx, key, options.expiry_ms, hash.removed());
+  change.Announce(ctx, key, options.expiry_ms, hash.removed());
   if (!persisted.empty()) ctx.NotifyFields("hpersist", key, persisted);
   const std::string count = fmt::to_string(persisted.size());
   PropagateFields(ctx, {"HPERSIST", key, "FIELDS", count}, persisted);
@@ -243,7 +245,7 @@ void HGetDel(CommandContext& ctx) {
     (void)hash->Erase(field);
     change.deleted.push_back(field);
   }
-  if (hash.Commit(change.count())) change.Tell(ctx, key, 0, hash.removed());
+  if (hash.Commit(change.count())) change.Announce(ctx, key, 0, hash.removed());
 }
 
 // ---- rows
@@ -259,16 +261,16 @@ constexpr ArgSpec kSeconds = {.name = "seconds", .type = ArgType::kInteger, .tok
 constexpr ArgSpec kMilliseconds = {.name = "milliseconds", .type = ArgType::kInteger, .token = "PX"};
 constexpr ArgSpec kUnixSeconds = {.name = "unix-time-seconds", .type = ArgType::kUnixTime, .token = "EXAT"};
 constexpr ArgSpec kUnixMilliseconds = {.name = "unix-time-milliseconds", .type = ArgType::kUnixTime, .token = "PXAT"};
-constexpr ArgSpec kSetLives[] = {kSeconds,
-                                 kMilliseconds,
-                                 kUnixSeconds,
-                                 kUnixMilliseconds,
-                                 {.name = "keepttl", .type = ArgType::kPureToken, .token = "KEEPTTL"}};
-constexpr ArgSpec kGetLives[] = {kSeconds,
-                                 kMilliseconds,
-                                 kUnixSeconds,
-                                 kUnixMilliseconds,
-                                 {.name = "persist", .type = ArgType::kPureToken, .token = "PERSIST"}};
+constexpr ArgSpec kSetExpiries[] = {kSeconds,
+                                    kMilliseconds,
+                                    kUnixSeconds,
+                                    kUnixMilliseconds,
+                                    {.name = "keepttl", .type = ArgType::kPureToken, .token = "KEEPTTL"}};
+constexpr ArgSpec kGetExpiries[] = {kSeconds,
+                                    kMilliseconds,
+                                    kUnixSeconds,
+                                    kUnixMilliseconds,
+                                    {.name = "persist", .type = ArgType::kPureToken, .token = "PERSIST"}};
 constexpr ArgSpec kFieldAndValue[] = {{.name = "field"}, {.name = "value"}};
 constexpr ArgSpec kPairs[] = {
     {.name = "numfields", .type = ArgType::kInteger},
@@ -282,11 +284,13 @@ constexpr ArgSpec kHSetExArgs[] = {
      .since = "9.0.0",
      .children = kKeyConditions},
     {.name = "condition", .type = ArgType::kOneOf, .flags = kOptional, .children = kFieldConditions},
-    {.name = "expiration", .type = ArgType::kOneOf, .flags = kOptional, .children = kSetLives},
+    {.name = "expiration", .type = ArgType::kOneOf, .flags = kOptional, .children = kSetExpiries},
     {.name = "fields", .type = ArgType::kBlock, .token = "FIELDS", .children = kPairs}};
 constexpr ArgSpec kNamedFields = {.name = "fields", .type = ArgType::kBlock, .token = "FIELDS", .children = kNames};
 constexpr ArgSpec kHGetExArgs[] = {
-    kKeyArg, {.name = "expiration", .type = ArgType::kOneOf, .flags = kOptional, .children = kGetLives}, kNamedFields};
+    kKeyArg,
+    {.name = "expiration", .type = ArgType::kOneOf, .flags = kOptional, .children = kGetExpiries},
+    kNamedFields};
 constexpr ArgSpec kHGetDelArgs[] = {kKeyArg, kNamedFields};
 constexpr std::string_view kPerField = "O(N) for N fields given.";
 

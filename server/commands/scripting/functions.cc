@@ -262,8 +262,9 @@ constexpr CommandRow kSubcommands[] = {
      .complexity = "O(1)",
      .summary = "Serialises all libraries for FUNCTION RESTORE."},
     Writer("flush", -2, 0, Flush, kFlushArgs, "Deletes all libraries."),
-    ScriptHelpRow("7.0.0"),
-    ScriptKillRow<RunningScript::Purpose::kFunctions>("7.0.0", "Stops the running function, unless it has written."),
+    ScriptHelpCommand("7.0.0"),
+    ScriptKillCommand<RunningScript::Purpose::kFunctions>("7.0.0",
+                                                          "Stops the running function, unless it has written."),
     {.name = "list",
      .arity = -2,
      .flags = kNoScript,
@@ -299,9 +300,9 @@ constexpr CommandRow kRows[] = {
      .complexity = "Depends on the subcommand.",
      .summary = "Commands for function libraries.",
      .subcommands = kSubcommands},
-    ScriptRow("fcall", "7.0.0", Call, FlagsOfCall, ScriptAccess::kAny, kFunctionArgs, "Calls a function."),
-    ScriptRow("fcall_ro", "7.0.0", CallReadOnly, FlagsOfCall, ScriptAccess::kReadOnly, kFunctionArgs,
-              "Calls a read-only function."),
+    ScriptCommand("fcall", "7.0.0", Call, FlagsOfCall, ScriptAccess::kAny, kFunctionArgs, "Calls a function."),
+    ScriptCommand("fcall_ro", "7.0.0", CallReadOnly, FlagsOfCall, ScriptAccess::kReadOnly, kFunctionArgs,
+                  "Calls a read-only function."),
 };
 
 }  // namespace

@@ -24,9 +24,9 @@ inline constexpr KeySpec kKeysOfReader[] = {
 
 enum class ScriptAccess : uint8_t { kAny, kReadOnly };
 
-constexpr CommandRow ScriptRow(std::string_view name, std::string_view since, CommandHandler handler,
-                               FlagsFinder find_flags, ScriptAccess access, std::span<const ArgSpec> args,
-                               std::string_view summary) {
+constexpr CommandRow ScriptCommand(std::string_view name, std::string_view since, CommandHandler handler,
+                                   FlagsFinder find_flags, ScriptAccess access, std::span<const ArgSpec> args,
+                                   std::string_view summary) {
   const bool reads = access == ScriptAccess::kReadOnly;
   return {.name = name,
           .arity = -3,
@@ -43,7 +43,7 @@ constexpr CommandRow ScriptRow(std::string_view name, std::string_view since, Co
           .args = args};
 }
 
-constexpr CommandRow ScriptHelpRow(std::string_view since) {
+constexpr CommandRow ScriptHelpCommand(std::string_view since) {
   return {.name = "help",
           .arity = 2,
           .flags = kLoading | kStale,
@@ -64,7 +64,7 @@ void Kill(CommandContext& ctx) {
 inline constexpr std::string_view kKillTips[] = {"request_policy:all_shards", "response_policy:one_succeeded"};
 
 template <RunningScript::Purpose purpose>
-constexpr CommandRow ScriptKillRow(std::string_view since, std::string_view summary) {
+constexpr CommandRow ScriptKillCommand(std::string_view since, std::string_view summary) {
   return {.name = "kill",
           .arity = 2,
           .flags = kNoScript | kAllowBusy,

@@ -280,7 +280,7 @@ void StoreComputed(CommandContext& ctx, Operation operation, std::string_view ev
   Query query;
   if (!ReadQuery(ctx, operation, Form::kStore, query)) return;
   StoreSortedSet(ctx, ctx.argv[1], MakeSortedSet(ctx, Compute(query, operation)), event,
-                 query.counts ? Told::kMembers : Told::kCommand);
+                 query.counts ? OnReplicated::kMembers : OnReplicated::kCommand);
 }
 
 void ZUnion(CommandContext& ctx) { ReplyComputed(ctx, Operation::kUnion); }

@@ -99,9 +99,9 @@ void PropagateMembers(CommandContext& ctx, std::string_view key, const SortedSet
 }  // namespace
 
 void StoreSortedSet(CommandContext& ctx, std::string_view key, std::unique_ptr<SortedSet> result,
-                    std::string_view event, Told told) {
+                    std::string_view event, OnReplicated told) {
   const auto count = static_cast<int64_t>(result->size());
-  const bool replaces = told == Told::kMembers && ctx.db().Peek(key);
+  const bool replaces = told == OnReplicated::kMembers && ctx.db().Peek(key);
   if (count == 0) {
     EraseTarget(ctx, key);
     if (replaces) ctx.Propagate({"DEL", key});
@@ -110,7 +110,7 @@ void StoreSortedSet(CommandContext& ctx, std::string_view key, std::unique_ptr<S
   const SortedSet& stored = *result;
   if (!ctx.db().SetObject(key, std::move(result), store::Expiry::None())) return ctx.reply.Error(kOutOfMemory);
   if (replaces) ctx.Propagate({"DEL", key});
-  if (told == Told::kMembers) PropagateMembers(ctx, key, stored);
+  if (told == OnReplicated::kMembers) PropagateMembers(ctx, key, stored);
   ctx.Notify('z', event, key);
   ctx.reply.Integer(count);
 }

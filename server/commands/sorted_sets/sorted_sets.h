@@ -48,8 +48,8 @@ std::unique_ptr<store::SortedSet> MakeSortedSet(CommandContext& ctx, const std::
 
 // Ends a command that stores a result: the key then holds it, or nothing if it is empty. Replies the number of
 // elements. Replicas get the command, or its outcome if Redis 7.2 could not compute it.
-enum class Told : uint8_t { kCommand, kMembers };
+enum class OnReplicated : uint8_t { kCommand, kMembers };
 void StoreSortedSet(CommandContext& ctx, std::string_view key, std::unique_ptr<store::SortedSet> result,
-                    std::string_view event, Told told = Told::kCommand);
+                    std::string_view event, OnReplicated told = OnReplicated::kCommand);
 
 }  // namespace tessera

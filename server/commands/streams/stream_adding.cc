@@ -56,13 +56,13 @@ bool ReadTrimOption(CommandContext& ctx, StreamTrim::By by, size_t& i, AddOrTrim
   return true;
 }
 
-// "IDMP producer message" or "IDMPAUTO producer", when `word_count` words follow the first one.
-bool ReadProducer(CommandContext& ctx, size_t word_count, size_t& i, AddOrTrim& options) {
+// "IDMP producer message" or "IDMPAUTO producer", when `argument_count` words follow the first one.
+bool ReadProducer(CommandContext& ctx, size_t argument_count, size_t& i, AddOrTrim& options) {
   const auto refuse = [&ctx](std::string_view why) {
     ctx.reply.Error(why);
     return false;
   };
-  const bool names_message = word_count == 2;
+  const bool names_message = argument_count == 2;
   if (!options.producer.empty()) return refuse("ERR syntax error, IDMP/IDMPAUTO specified multiple times");
   options.producer = ctx.argv[++i];
   if (options.producer.empty()) {
@@ -147,14 +147,14 @@ class Trimming {
   uint64_t gone() const { return gone_; }
 
   // Whether the command as it came might mean something else to a replica, or nothing.
-  bool NeedsOtherWords() const { return options_.trim.whole_blocks || options_.references.has_value(); }
+  bool NeedsRewriting() const { return options_.trim.whole_blocks || options_.references.has_value(); }
   // XADD or XTRIM, whose own arguments are `rest`; then what it cannot say.
   void Propagate(CommandContext& ctx, std::string_view command, std::initializer_list<Argv> rest) const {
     const std::string_view key = ctx.argv[1];
     const NumberText length(static_cast<int64_t>(left_));
     boost::container::small_vector<std::string_view, 24> words = {command, key};
-    const bool says_all = options_.references != References::kAcknowledged;
-    if (options_.trim.by != StreamTrim::By::kNothing && says_all) words.insert(words.end(), {"MAXLEN", "=", length});
+    const bool is_complete = options_.references != References::kAcknowledged;
+    if (options_.trim.by != StreamTrim::By::kNothing && is_complete) words.insert(words.end(), {"MAXLEN", "=", length});
     for (const Argv part : rest) words.insert(words.end(), part.begin(), part.end());
     if (words.size() > 2) ctx.PropagateIn(ctx.session.db, {words.data(), words.size()});
     changes_.Propagate(ctx, key);
@@ -248,10 +248,10 @@ void XAdd(CommandContext& ctx) {
   const Trimming trimming(ctx.session, *stream, options);
   if (!stream.Commit()) return;
   const StreamIdText id_text(id);
-  if (!options.id_given || !options.sequence_given || trimming.NeedsOtherWords()) {
-    const std::string_view id_word = id_text;
-    trimming.Propagate(ctx, "XADD", {{&id_word, 1}, pairs});
-    if (!options.producer.empty()) ctx.Propagate({"XIDMPRECORD", key, options.producer, options.message, id_word});
+  if (!options.id_given || !options.sequence_given || trimming.NeedsRewriting()) {
+    const std::string_view id_argument = id_text;
+    trimming.Propagate(ctx, "XADD", {{&id_argument, 1}, pairs});
+    if (!options.producer.empty()) ctx.Propagate({"XIDMPRECORD", key, options.producer, options.message, id_argument});
   }
   ctx.Notify('t', "xadd", key);
   if (trimming.gone() > 0) ctx.Notify('t', "xtrim", key);
@@ -272,7 +272,7 @@ void XTrim(CommandContext& ctx) {
   const Trimming trimming(ctx.session, *stream, options);
   if (!stream.Commit(trimming.gone())) return;
   if (trimming.gone() > 0) {
-    if (trimming.NeedsOtherWords()) trimming.Propagate(ctx, "XTRIM", {});
+    if (trimming.NeedsRewriting()) trimming.Propagate(ctx, "XTRIM", {});
     ctx.Notify('t', "xtrim", key);
   }
   ctx.reply.Integer(static_cast<int64_t>(trimming.gone()));

@@ -127,7 +127,7 @@ std::string_view Debugger::OnHook(lua_State* lua, lua_Debug& where) {
   current_line_ = where.currentline;
   stepping_ = stop_wanted_ = shows_commands_ = false;
   console_.Say(fmt::format("* Stopped at {}, stop reason = {}", current_line_, reason));
-  SayLine(current_line_);
+  PrintLine(current_line_);
   is_stopped_ = true;
   const std::string_view ending = Converse(lua);
   is_stopped_ = false;
@@ -175,7 +175,7 @@ void Debugger::Break(lua_State*, Words words) {
   if (words.size() > 1) return;
   if (breakpoints_.empty()) return console_.Say("No breakpoints set. Use 'b <line>' to add one.");
   console_.Say(fmt::format("{} breakpoints set:", breakpoints_.size()));
-  for (int64_t line : breakpoints_) SayLine(line);
+  for (int64_t line : breakpoints_) PrintLine(line);
 }
 
 void Debugger::SetBreakpoint(std::string_view word) {
@@ -192,25 +192,25 @@ void Debugger::SetBreakpoint(std::string_view word) {
   if (breakpoints_.size() == kBreakpointsMax) return console_.Say("Too many breakpoints set.");
   if (*line > static_cast<int64_t>(lines_.size()) || !breakpoints_.insert(*line).second)
     return console_.Say("Wrong line number.");
-  SayLines(*line, 1);
+  PrintLines(*line, 1);
 }
 
 // ---- what there is to see
 
-void Debugger::SayLine(int64_t line) {
+void Debugger::PrintLine(int64_t line) {
   const bool exists = line >= 1 && line <= static_cast<int64_t>(lines_.size());
   console_.Say(fmt::format("{}{}{:<3} {}", line == current_line_ ? "->" : "  ", breakpoints_.contains(line) ? '#' : ' ',
                            line, exists ? lines_[static_cast<size_t>(line - 1)] : "<out of range source code line>"));
 }
 
-void Debugger::SayLines(int64_t around, int64_t context) {
+void Debugger::PrintLines(int64_t around, int64_t context) {
   const auto count = static_cast<int64_t>(lines_.size());
   around = std::clamp<int64_t>(around, 0, count + context + 1);
   for (int64_t line = std::max<int64_t>(around - context, 1); line <= std::min(around + context, count); ++line)
-    SayLine(line);
+    PrintLine(line);
 }
 
-void Debugger::SayValue(std::string text) {
+void Debugger::PrintValue(std::string text) {
   if (value_max_ == 0 || text.size() <= value_max_) return console_.Say(std::move(text));
   text.resize(value_max_);
   console_.Say(text + " ...");
@@ -225,10 +225,10 @@ void Debugger::Help(lua_State*, Words) {
 void Debugger::List(lua_State*, Words words) {
   const int64_t line = NumberIn(words, 1, 0), context = NumberIn(words, 2, kContext);
   const auto count = static_cast<int64_t>(lines_.size());
-  SayLines(line <= 0 ? current_line_ : line, std::clamp<int64_t>(context, 0, count));
+  PrintLines(line <= 0 ? current_line_ : line, std::clamp<int64_t>(context, 0, count));
 }
 
-void Debugger::ListAll(lua_State*, Words) { SayLines(1, static_cast<int64_t>(lines_.size())); }
+void Debugger::ListAll(lua_State*, Words) { PrintLines(1, static_cast<int64_t>(lines_.size())); }
 
 void Debugger::PrintVariables(lua_State* lua, Words words) {
   if (words.size() == 2) return PrintNamed(lua, words[1]);
@@ -238,7 +238,7 @@ void Debugger::PrintVariables(lua_State* lua, Words words) {
   const char* name = nullptr;
   lua_getstack(lua, 0, &frame);
   while ((name = lua_getlocal(lua, &frame, count + 1)) != nullptr && !IsTemporary(name)) {
-    SayValue(fmt::format("<value> {} = {}", name, ValueText(lua, -1)));
+    PrintValue(fmt::format("<value> {} = {}", name, ValueText(lua, -1)));
     lua_settop(lua, top);
     ++count;
   }
@@ -256,7 +256,7 @@ void Debugger::PrintNamed(lua_State* lua, std::string_view name) {
     }
     if (found == 0) continue;
     lua_getlocal(lua, &frame, found);
-    SayValue("<value> " + ValueText(lua, -1));
+    PrintValue("<value> " + ValueText(lua, -1));
     return lua_pop(lua, 1);
   }
   if (name != "KEYS" && name != "ARGV") return console_.Say("No such variable.");
@@ -270,7 +270,7 @@ void Debugger::Trace(lua_State* lua, Words) {
     lua_getinfo(lua, "Snl", &frame);
     if (frame.source != kSource || frame.currentline <= 0) continue;
     console_.Say(fmt::format("{} {}:", word, frame.name != nullptr ? frame.name : "top level"));
-    SayLine(frame.currentline);
+    PrintLine(frame.currentline);
     word = "From";
   }
 }
@@ -294,7 +294,7 @@ void Debugger::Evaluate(lua_State* lua, std::string_view code, std::string_view 
   if (dialect::LoadScript(lua, fmt::format("return {}", code), "@ldb_eval") != 0) lua_settop(lua, top);
   const bool ok =
       (lua_gettop(lua) > top || dialect::LoadText(lua, code, "@ldb_eval") == 0) && lua_pcall(lua, 0, 1, 0) == 0;
-  SayValue(ok ? fmt::format("{}{}", label, ValueText(lua, -1)) : "<error> " + ErrorOnTop(lua));
+  PrintValue(ok ? fmt::format("{}{}", label, ValueText(lua, -1)) : "<error> " + ErrorOnTop(lua));
   lua_settop(lua, top);
 }
 
@@ -321,7 +321,7 @@ void Debugger::OnCommand(lua_State* lua, std::span<const std::string_view> argv)
     lua_pop(lua, 1);
     if (is_error) return console_.Say("<error> " + ErrorOnTop(lua));
   }
-  SayValue("<reply> " + ReplyText(lua, -1, interpreter_.version()));
+  PrintValue("<reply> " + ReplyText(lua, -1, interpreter_.version()));
 }
 
 void Debugger::Print(lua_State* lua) {

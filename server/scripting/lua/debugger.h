@@ -61,10 +61,10 @@ class Debugger {
   void SetBreakpoint(std::string_view word);
   void Evaluate(lua_State* lua, std::string_view code, std::string_view label);
   void PrintNamed(lua_State* lua, std::string_view name);
-  void SayLine(int64_t line);
-  void SayLines(int64_t around, int64_t context);
+  void PrintLine(int64_t line);
+  void PrintLines(int64_t around, int64_t context);
   // Cut to what the client wants to see of a value.
-  void SayValue(std::string text);
+  void PrintValue(std::string text);
 
   Interpreter& interpreter_;
   DebugConsole& console_;

@@ -148,7 +148,7 @@ void* Interpreter::Allocate(void* self, void* block, size_t old_size, size_t new
 void Interpreter::Reserve(lua_State* lua, size_t bytes) {
   if (!limited_ || !budget_.NeedsCollection(bytes)) return;
   CollectGarbage();
-  EndIfAsked(lua);
+  StopIfKilled(lua);
   if (!budget_.Fits(bytes)) FailForMemory(lua);
 }
 
@@ -219,7 +219,7 @@ void Interpreter::set_debugger(Debugger* debugger) {
 void Interpreter::Look(lua_State* lua) {
   allocated_since_look_ = 0;
   PollHost();
-  EndIfAsked(lua);
+  StopIfKilled(lua);
   Reserve(lua, 0);
 }
 
@@ -228,7 +228,7 @@ void Interpreter::PollHost() {
   if (const std::string_view reason = host_.Interrupt(); !reason.empty() && !ended()) ended_by_ = reason;
 }
 
-void Interpreter::EndIfAsked(lua_State* lua) {
+void Interpreter::StopIfKilled(lua_State* lua) {
   if (!ended()) return;
   LookSoon();  // code that catches the error ends at its next instruction
   lua_createtable(lua, 0, 1);

@@ -95,7 +95,7 @@ class Interpreter final : public Engine {
   static void Hook(lua_State* lua, lua_Debug* where);
   void SetHook(int instructions);
   void PollHost();
-  void EndIfAsked(lua_State* lua);
+  void StopIfKilled(lua_State* lua);
   static int DescribeError(lua_State* lua);
   Outcome RunCall(const Call& call, protocol::ReplyWriter& reply);
   // As lua_pcall. An uncaught error becomes a table {err, source, line}.
