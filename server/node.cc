@@ -75,8 +75,9 @@ Node::Node(config::Options& options)
     : files_(std::make_unique<persistence::PosixFileSystem>()), shell_(std::make_unique<Shell>(options, *files_)) {
   const std::string_view huge_pages[] = {"disable-thp"};
   if (options.Get(huge_pages).at(0).second == "yes") DisableHugePages();
-  shell_->WireConfig(options);
-  shell_->WireTurn();
+  shell_->WireOptions(options);
+  shell_->WireLoop();
+  shell_->StartTimers();
   crash_report::SetCommands(&shell_->commands);
 }
 
@@ -113,44 +114,60 @@ void Node::Shell::ServeAmidScript(bool busy) {
   frontend.FlushReplies();
 }
 
-void Node::Shell::WireTurn() {
+// The order matters: all commands of this iteration must have run before the AOF is written, and the AOF must be
+// written before their replies are sent.
+void Node::Shell::EndIteration() {
+  if (cluster != nullptr && cluster->MustPollBusBeforeReplies()) PollBusBeforeReplies();
+  ResumeWaitingClients();
+  eviction.Tell([this] { tracking.EndOfTurn(); });
+  durability.EndOfTurn();
+  if (cluster != nullptr) cluster->EndOfTurn();
+  frontend.EndOfIteration();
+  CountIteration();
+}
+
+// cluster/lease.cc explains why replies wait for this.
+void Node::Shell::PollBusBeforeReplies() {
+  // The AOF comes first, or a kill in between would leave a replica with more data and cost a failover.
+  durability.WriteLogEarly();
+  frontend.FlushReplicas();
+  loop.urgent().io().poll();
+  cluster->OnBusPolled();
+}
+
+// Pauses end, timeouts pass and keys become ready (by expiry, for example) outside of commands too.
+void Node::Shell::ResumeWaitingClients() {
+  if (clients.any_pause()) clients.ReleasePaused(loop.now().mono_ms());
+  dispatcher.CatchUp(loop.now().mono_us);
+  if (blocked_keys.NextRetryUs() != 0) blocked_keys.NoteDue(MonotonicUs());
+  if (blocked_keys.any_ready() || blocked_keys.any_held()) blocked_keys.Serve(dispatcher.UnixMs(loop.now()));
+  if (blocking.NextDeadlineUs() != 0) blocking.WakeExpired(MonotonicUs());
+}
+
+void Node::Shell::CountIteration() {
+  const int64_t end_us = MonotonicUs();
+  ++stats.eventloop_cycles;
+  stats.eventloop_duration_us += static_cast<uint64_t>(std::max<int64_t>(end_us - loop.now().mono_us, 0));
+  dispatcher.set_last_us(end_us);
+}
+
+void Node::Shell::WireLoop() {
   keyspace.AskForExpiryMode([this] { return CurrentExpiryMode(); });
   loop.OnClockSet([this](int64_t forward_ms) { keyspace.ClockWasSet(forward_ms); });
   loop.SleepNoLongerThan([this] {
     const int64_t deadline_us = blocking.NextDeadlineUs(), retry_us = blocked_keys.NextRetryUs();
     return deadline_us == 0 || retry_us == 0 ? deadline_us + retry_us : std::min(deadline_us, retry_us);
   });
-  loop.AtEndOfTurn([this] {
-    if (cluster != nullptr && cluster->MustPollBusBeforeReplies()) {
-      // The AOF comes first, or a kill in between would leave a replica with more data and cost a failover.
-      durability.WriteLogEarly();
-      frontend.FlushReplicas();
-      loop.urgent().io().poll();
-      cluster->OnBusPolled();
-    }
-    if (clients.any_pause()) clients.ReleasePaused(loop.now().mono_ms());
-    dispatcher.CatchUp(loop.now().mono_us);
-    // Expired keys, ended pauses and the like make keys ready outside of commands.
-    const int64_t since_ms = (dispatcher.last_us() - loop.now().mono_us) / 1000;  // of the turn
-    if (blocked_keys.NextRetryUs() != 0) blocked_keys.NoteDue(MonotonicUs());
-    if (blocked_keys.any_ready() || blocked_keys.any_held()) blocked_keys.Serve(loop.now().unix_ms + since_ms);
-    if (blocking.NextDeadlineUs() != 0) blocking.WakeExpired(MonotonicUs());
-    eviction.Tell([this] { tracking.EndOfTurn(); });
-    durability.EndOfTurn();
-    if (cluster != nullptr) cluster->EndOfTurn();
-    frontend.EndOfTurn();
-    const int64_t begin_us = loop.now().mono_us;
-    const int64_t end_us = MonotonicUs();
-    ++stats.eventloop_cycles;
-    stats.eventloop_duration_us += static_cast<uint64_t>(std::max<int64_t>(end_us - begin_us, 0));
-    dispatcher.set_last_us(end_us);
-  });
+  loop.AtEndOfTurn([this] { EndIteration(); });
   scripts.running().Meanwhile([this](bool busy) { ServeAmidScript(busy); });
   durability.OnSynced([this] {
     frontend.OnLogSynced();
     replication.replicas().CheckWaiters();
   });
   loop.AddBackgroundWork([this] { return TendKeyspace(); });
+}
+
+void Node::Shell::StartTimers() {
   loop.Every(kCronMs, [this] { Cron(); });
   loop.Every(kDirectoryCheckMs, [this] { FollowDirectory(); });
   loop.Every(kCertificateCheckMs, [this] { tls.Cron(); });

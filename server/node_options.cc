@@ -1,4 +1,4 @@
-// What happens when an option is changed in a running server: who is told, and what may refuse it.
+// Applies option changes to a running server. A subscriber returns an error text to reject the change.
 #include <fmt/core.h>
 #include <unistd.h>
 
@@ -16,8 +16,20 @@
 
 namespace tessera {
 
-void Node::Shell::WireConfig(config::Options& options) {
-  using config::Config;
+using config::Config;
+
+// Subscribers run in this order. For example, TLS must be configured before the TLS port opens.
+void Node::Shell::WireOptions(config::Options& options) {
+  WireMemoryOptions(options);
+  WireTlsOptions(options);
+  WireNetworkOptions(options);
+  WireProcessOptions(options);
+  WireStatisticsOptions(options);
+  WirePersistenceOptions(options);
+  WireClusterOptions(options);
+}
+
+void Node::Shell::WireMemoryOptions(config::Options& options) {
   auto access_policy = [this](const Config& now) {
     using Policy = config::MaxmemoryPolicy;
     const bool lfu = now.maxmemory_policy == Policy::kVolatileLfu || now.maxmemory_policy == Policy::kAllKeysLfu;
@@ -46,6 +58,34 @@ void Node::Shell::WireConfig(config::Options& options) {
         client_limits.OptionsChanged();
         return std::string();
       });
+  options.Subscribe({"maxmemory-clients"}, [this](const Config&, const Config&) {
+    client_limits.OptionsChanged();
+    return std::string();
+  });
+}
+
+void Node::Shell::WireTlsOptions(config::Options& options) {
+  const auto tls_result = [](const Error& error) {
+    if (!error) return std::string();
+    log::Warning("{}", error.text());
+    return std::string("Unable to update TLS configuration. Check server logs.");
+  };
+  // Each handshake reads these two.
+  options.Subscribe({"tls-port", "tls-auth-clients"},
+                    [this, tls_result](const Config&, const Config&) { return tls_result(tls.Prepare()); });
+  options.Subscribe(
+      {"tls-replication", "tls-cluster", "tls-cluster-mixed", "tls-cert-file", "tls-key-file", "tls-key-file-pass",
+       "tls-client-cert-file", "tls-client-key-file", "tls-client-key-file-pass", "tls-ca-cert-file", "tls-ca-cert-dir",
+       "tls-dh-params-file", "tls-protocols", "tls-ciphers", "tls-ciphersuites", "tls-prefer-server-ciphers",
+       "tls-session-caching", "tls-session-cache-size", "tls-session-cache-timeout"},
+      [this, tls_result](const Config& now, const Config&) {
+        if (Tls::Wanted(now)) return tls_result(tls.Configure());
+        tls.Forget();
+        return std::string();
+      });
+}
+
+void Node::Shell::WireNetworkOptions(config::Options& options) {
   const auto use_io_threads = [this](const Config& now, const Config&) {
     io_threads.Resize(static_cast<size_t>(now.io_threads));
     io_threads.HelpAlways(now.io_threads_always_active);
@@ -53,28 +93,6 @@ void Node::Shell::WireConfig(config::Options& options) {
   };
   use_io_threads(config, config);
   options.Subscribe({"io-threads", "io-threads-always-active"}, use_io_threads);
-  options.Subscribe({"maxmemory-clients"}, [this](const Config&, const Config&) {
-    client_limits.OptionsChanged();
-    return std::string();
-  });
-  const auto tls_answer = [](const Error& error) {
-    if (!error) return std::string();
-    log::Warning("{}", error.text());
-    return std::string("Unable to update TLS configuration. Check server logs.");
-  };
-  // These two are asked at each handshake.
-  options.Subscribe({"tls-port", "tls-auth-clients"},
-                    [this, tls_answer](const Config&, const Config&) { return tls_answer(tls.Prepare()); });
-  options.Subscribe(
-      {"tls-replication", "tls-cluster", "tls-cluster-mixed", "tls-cert-file", "tls-key-file", "tls-key-file-pass",
-       "tls-client-cert-file", "tls-client-key-file", "tls-client-key-file-pass", "tls-ca-cert-file", "tls-ca-cert-dir",
-       "tls-dh-params-file", "tls-protocols", "tls-ciphers", "tls-ciphersuites", "tls-prefer-server-ciphers",
-       "tls-session-caching", "tls-session-cache-size", "tls-session-cache-timeout"},
-      [this, tls_answer](const Config& now, const Config&) {
-        if (Tls::Wanted(now)) return tls_answer(tls.Configure());
-        tls.Forget();
-        return std::string();
-      });
   options.Subscribe({"port", "tls-port", "bind", "unixsocket", "unixsocketperm", "tcp-backlog"},
                     [this](const Config& now, const Config& before) {
                       const Error error = frontend.listeners().Open();
@@ -90,6 +108,9 @@ void Node::Shell::WireConfig(config::Options& options) {
     if (error) log::Warning("Monitoring: {}", error.text());
     return std::string(error ? "Unable to listen for monitoring. Check server logs." : "");
   });
+}
+
+void Node::Shell::WireProcessOptions(config::Options& options) {
   options.Subscribe({"loglevel"}, [](const Config& now, const Config&) {
     log::SetLevel(static_cast<log::Level>(now.loglevel));
     return std::string();
@@ -116,6 +137,9 @@ void Node::Shell::WireConfig(config::Options& options) {
                ? std::string()
                : std::string("Failed to set current oom_score_adj. Check server logs.");
   });
+}
+
+void Node::Shell::WireStatisticsOptions(config::Options& options) {
   options.Subscribe({"slowlog-max-len", "commandlog-large-request-max-len", "commandlog-large-reply-max-len"},
                     [this](const Config& now, const Config&) {
                       using Kind = SlowLog::Kind;
@@ -135,6 +159,9 @@ void Node::Shell::WireConfig(config::Options& options) {
   });
   key_usage.CountSlots(config.cluster_enabled && config.cluster_slot_stats_enabled != 0);
   key_usage.replica_count = [this] { return replication.replicas().all().size(); };
+}
+
+void Node::Shell::WirePersistenceOptions(config::Options& options) {
   options.Subscribe({"dir"}, [this](const Config& now, const Config& before) {
     std::error_code code;
     if (now.dir == before.dir || std::filesystem::equivalent(now.dir, ".", code)) return std::string();
@@ -157,6 +184,9 @@ void Node::Shell::WireConfig(config::Options& options) {
     replication.ResizeBacklog(static_cast<size_t>(now.repl_backlog_size));
     return std::string();
   });
+}
+
+void Node::Shell::WireClusterOptions(config::Options& options) {
   options.Subscribe({"cluster-node-timeout",
                      "cluster-ping-interval",
                      "cluster-replica-validity-factor",

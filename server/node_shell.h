@@ -21,13 +21,30 @@ struct Node::Shell : Parts {
   OomScore oom_score;
   std::unique_ptr<boost::asio::signal_set> signals;
 
-  void WireTurn();
+  void WireLoop();
+  void StartTimers();
+
+  // The end of each loop iteration, and its steps.
+  void EndIteration();
+  void PollBusBeforeReplies();
+  void ResumeWaitingClients();
+  void CountIteration();
+
+  // These apply the options and subscribe to their changes (node_options.cc).
+  void WireOptions(config::Options& options);
+  void WireMemoryOptions(config::Options& options);
+  void WireTlsOptions(config::Options& options);
+  void WireNetworkOptions(config::Options& options);
+  void WireProcessOptions(config::Options& options);
+  void WireStatisticsOptions(config::Options& options);
+  void WirePersistenceOptions(config::Options& options);
+  void WireClusterOptions(config::Options& options);
+
   bool TendKeyspace();  // a slice of background work; true while there is more
   bool ExpireSome();
   bool CompactSome();
   void ServeAmidScript(bool busy);
   store::ExpiryMode CurrentExpiryMode() const;
-  void WireConfig(config::Options& options);  // node_options.cc
   void WatchSignals();
   void Cron();
   void SayMemoryLimit() const;

@@ -14,6 +14,7 @@
 #include "server/config/config.h"
 #include "server/execution/blocked_keys.h"
 #include "server/execution/change_reporter.h"
+#include "server/execution/command_accounting.h"
 #include "server/execution/command_translation.h"
 #include "server/execution/context.h"
 #include "server/execution/permissions.h"
@@ -69,6 +70,15 @@ std::string ErrorOf(const Session& session) {
     if (reply.starts_with('-')) return std::string(reply.substr(1, reply.find('\r') - 1));
   }
   return std::string(session.reply.last_error_code());
+}
+
+// A cheap upper bound for the size limits of COMMANDLOG. A limit of -1 (off) converts to the largest value.
+bool MayBeLarge(const config::Config& config, Argv argv, size_t reply_bytes) {
+  constexpr uint64_t kFramingMax = 16;  // per argument, and once per request
+  uint64_t request_bytes_max = kFramingMax;
+  for (const std::string_view argument : argv) request_bytes_max += kFramingMax + argument.size();
+  return request_bytes_max >= static_cast<uint64_t>(config.commandlog_request_larger_than) ||
+         reply_bytes >= static_cast<uint64_t>(config.commandlog_reply_larger_than);
 }
 
 }  // namespace
@@ -163,7 +173,7 @@ Dispatcher::Outcome Dispatcher::Execute(Session& session, std::span<const std::s
   if (session.reply_mode == ReplyMode::kSkip) session.reply_mode = ReplyMode::kOn;
   if (session.reply_mode == ReplyMode::kSkipNext) session.reply_mode = ReplyMode::kSkip;
   if (alone && services_.blocked_keys.any_ready()) {
-    // Who waited for this is answered first: replies leave in the opposite order (Frontend::EndOfTurn).
+    // Who waited for this is answered first: replies leave in the opposite order (Frontend::FlushReplies).
     if (session.link != nullptr && !session.out.empty()) session.link->OutputPending();
     services_.blocked_keys.Serve(wall_ms + (last_us_ - begin_us) / 1000);
   }
@@ -257,12 +267,10 @@ void Dispatcher::Retry(Session& session, const CommandRow& row, const CommandRow
 }
 
 void Dispatcher::CountAnswered(Session& session, const CommandRow& row, uint64_t errors) {
-  ++services_.stats.commands_processed;
-  ++session.commands;
-  Stats::PerCommand& figures = services_.stats.per_command[&row];
-  ++figures.calls;
+  Stats::PerCommand& command_stats = services_.stats.Of(row);
+  CountCalls(services_, session, command_stats, 1, std::nullopt);
   if (session.reply.error_count() == errors) return;
-  ++figures.failed_calls;
+  ++command_stats.failed_calls;
   CountError(session.reply.last_error_code());
 }
 
@@ -310,19 +318,7 @@ void Dispatcher::Queue(Session& session, const CommandRow& row, std::span<const 
   session.transaction.commands.push_back(std::move(command));
 }
 
-void Dispatcher::NoteCost(const CommandContext& context, int64_t duration_us, size_t reply_bytes) {
-  constexpr uint64_t kFramingMax = 16;  // of a word, and of the request
-  uint64_t request_bytes_max = kFramingMax;
-  for (const std::string_view word : context.argv) request_bytes_max += kFramingMax + word.size();
-  // A limit of -1 is the greatest then.
-  if (request_bytes_max >= static_cast<uint64_t>(services_.config.commandlog_request_larger_than) ||
-      reply_bytes >= static_cast<uint64_t>(services_.config.commandlog_reply_larger_than) ||
-      services_.key_usage.wanted()) [[unlikely]]
-    NoteExactCost(context, duration_us, reply_bytes);
-}
-
-[[gnu::noinline]] void Dispatcher::NoteExactCost(const CommandContext& context, int64_t duration_us,
-                                                 size_t reply_bytes) {
+[[gnu::noinline]] void Dispatcher::LogIfLarge(const CommandContext& context, size_t reply_bytes) {
   const config::Config& config = services_.config;
   const Argv argv = context.argv;
   const uint64_t request_bytes = protocol::RequestBytes(argv);
@@ -335,17 +331,34 @@ void Dispatcher::NoteCost(const CommandContext& context, int64_t duration_us, si
                config.commandlog_large_request_max_len);
   log_if_large(SlowLog::Kind::kLargeReply, reply_bytes, config.commandlog_reply_larger_than,
                config.commandlog_large_reply_max_len);
-  KeyUsage& usage = services_.key_usage;
-  if (CountsSlots()) slot_meter_.OnExecuted(context.session, context.row, argv, duration_us, reply_bytes);
-  if (!usage.hot_keys.on()) return;
+}
+
+[[gnu::noinline]] void Dispatcher::NotifyObservers(const CommandContext& context, Session& client, int64_t duration_us,
+                                                   size_t reply_bytes) {
+  Session& session = context.session;
+  const CommandRow& row = context.row;
+  // For a script, only the keys that its commands read are tracked.
+  if (client.tracking != nullptr && row.has(kReadOnly) && row.find_flags == nullptr)
+    services_.tracking.OnRead(client, row, context.argv);
+  if (!services_.monitors.empty() && !row.has(kSkipMonitor | kAdmin) && !services_.blocked_keys.IsTryingAgain(session))
+    services_.monitors.Show(session, context.argv, context.secrets);
+  // A blocked command is charged when it completes, and a script is charged as a whole.
+  if (session.blocked.kind == BlockKind::kKeys || &session != &client) return;
+  const bool gets_replies = session.kind == SessionKind::kNormal;
+  if (CountsSlots()) slot_meter_.OnExecuted(session, row, context.argv, duration_us, gets_replies ? reply_bytes : 0);
+  if (gets_replies && services_.key_usage.hot_keys.on()) CountHotKeys(context, duration_us, reply_bytes);
+}
+
+void Dispatcher::CountHotKeys(const CommandContext& context, int64_t duration_us, size_t reply_bytes) {
+  const Argv argv = context.argv;
   const CommandCost cost = {
-      .us = static_cast<uint64_t>(duration_us), .bytes_in = request_bytes, .bytes_out = reply_bytes};
+      .us = static_cast<uint64_t>(duration_us), .bytes_in = protocol::RequestBytes(argv), .bytes_out = reply_bytes};
   std::vector<KeyPosition> positions;
   FindRoutedKeys(context.row, argv, positions);
   std::vector<std::string_view> keys;
   for (const KeyPosition& position : positions) keys.push_back(argv[static_cast<size_t>(position.index)]);
   const uint16_t slot = keys.empty() ? 0 : services_.keyspace.Prepare(keys.front()).slot();
-  usage.hot_keys.Add(keys, slot, cost, services_.keyspace.RandomBelow(UINT32_MAX), context.now.unix_ms);
+  services_.key_usage.hot_keys.Add(keys, slot, cost, services_.keyspace.RandomBelow(UINT32_MAX), context.now.unix_ms);
 }
 
 void Dispatcher::CallNested(const Nested& nested, const CommandRow& row, std::span<const std::string_view> argv,
@@ -376,28 +389,22 @@ void Dispatcher::Call(Session& session, Session& client, protocol::ReplyWriter& 
     }
   }
   if (session.kind == SessionKind::kLoader) return;
-  // Of a script only what its commands have read.
-  if (client.tracking != nullptr && row.has(kReadOnly) && row.find_flags == nullptr) [[unlikely]]
-    services_.tracking.OnRead(client, row, argv);
 
   last_us_ = std::max(last_us_, clock_.NowUs());
   const int64_t duration_us = last_us_ - start_us;
-  Stats::PerCommand& figures = stats.Of(row);
-  figures.usec += duration_us;
-  if (!services_.monitors.empty() && !row.has(kSkipMonitor | kAdmin) && session.kind != SessionKind::kLoader &&
-      !services_.blocked_keys.IsTryingAgain(session)) [[unlikely]]
-    services_.monitors.Show(session, argv, context.secrets);
+  Stats::PerCommand& command_stats = stats.Of(row);
+  command_stats.usec += duration_us;
+  const size_t reply_bytes = session.out.size() - std::min(replied, session.out.size());
+  if (CountCommandObservers(services_, client) != 0) [[unlikely]]
+    NotifyObservers(context, client, duration_us, reply_bytes);
   if (session.blocked.kind == BlockKind::kKeys) return;  // counts when it is answered
-  ++stats.commands_processed;
-  ++session.commands;
-  ++figures.calls;
-  if (services_.config.latency_tracking) figures.latency.Add(duration_us);
+  CountCalls(services_, session, command_stats, 1, duration_us);
   using Failure = CommandContext::Failure;
   Failure failure = context.failure;
   if (failure == Failure::kByReply)
     failure =
         reply.error_count() != errors && stats.total_error_replies == errors_counted ? Failure::kNew : Failure::kNone;
-  figures.failed_calls += failure != Failure::kNone;
+  command_stats.failed_calls += failure != Failure::kNone;
   if (failure == Failure::kNew) CountError(reply.last_error_code());
   if (LatencyMonitor& latency = services_.latency; latency.on() && !session.is_blocked())
     latency.Offer(row.has(kFast) ? "fast-command" : "command", duration_us);
@@ -405,10 +412,9 @@ void Dispatcher::Call(Session& session, Session& client, protocol::ReplyWriter& 
   if (slow_us >= 0 && duration_us >= slow_us && !row.has(kSkipSlowlog) && !session.is_blocked())
     services_.slowlog.Add(SlowLog::Kind::kSlow, argv, wall_ms / 1000, duration_us, session.peer, session.name,
                           context.secrets, services_.config.slowlog_max_len);
-  if (&session == &client && session.kind == SessionKind::kNormal)
-    NoteCost(context, duration_us, session.out.size() - std::min(replied, session.out.size()));
-  else if (&session == &client && CountsSlots())  // a stream from another node gets no replies
-    slot_meter_.OnExecuted(session, row, argv, duration_us, 0);
+  if (&session == &client && session.kind == SessionKind::kNormal && MayBeLarge(services_.config, argv, reply_bytes))
+      [[unlikely]]
+    LogIfLarge(context, reply_bytes);
 
   const bool verbatim = context.propagation == CommandContext::Propagation::kForced ||
                         (context.propagation == CommandContext::Propagation::kAsChanged &&

@@ -78,8 +78,6 @@ class Dispatcher {
   // The client of the command that runs has said ASKING before.
   bool asked() const { return asked_; }
 
-  // For COMMANDLOG, HOTKEYS and CLUSTER SLOT-STATS.
-  void NoteCost(const CommandContext& context, int64_t duration_us, size_t reply_bytes);
   // For INFO errorstats.
   void CountError(std::string_view code);
   // Of the last transaction, in order.
@@ -92,13 +90,20 @@ class Dispatcher {
 
   // Monotonic instant of the latest clock reading, good to a few microseconds while commands run.
   int64_t last_us() const { return last_us_; }
+  // The Unix time at last_us(). After a slow command it is later than the start of the loop iteration.
+  int64_t UnixMs(const Now& iteration_start) const {
+    return iteration_start.unix_ms + (last_us_ - iteration_start.mono_us) / 1000;
+  }
   void set_last_us(int64_t us) { last_us_ = us; }
   // What came before in this turn, or the sleep before it, is not the next command's time.
   void CatchUp(int64_t turn_us) { last_us_ = std::max(last_us_, turn_us); }
 
  private:
   Outcome Import(Session& session, std::span<const std::string_view> argv, int64_t wall_ms);
-  void NoteExactCost(const CommandContext& context, int64_t duration_us, size_t reply_bytes);
+  // Reports an executed command to the observers that command_accounting.h counts.
+  void NotifyObservers(const CommandContext& context, Session& client, int64_t duration_us, size_t reply_bytes);
+  void CountHotKeys(const CommandContext& context, int64_t duration_us, size_t reply_bytes);
+  void LogIfLarge(const CommandContext& context, size_t reply_bytes);  // COMMANDLOG
   bool CountsSlots() const;
   void CloseForHttp(Session& session);
   void Refuse(Session& session, const CommandRow* row, std::string_view error);

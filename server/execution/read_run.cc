@@ -3,26 +3,24 @@
 #include <algorithm>
 #include <cstdint>
 
-#include "server/clients/client_limits.h"
-#include "server/clients/monitors.h"
 #include "server/config/config.h"
+#include "server/execution/command_accounting.h"
 #include "server/execution/context.h"
 #include "server/execution/execution_unit.h"
-#include "server/records/key_usage.h"
 
 namespace tessera {
 namespace {
 
-// The last command of a run is given the time of all, so the others must be quick. These limits see to that.
+// The last command of a run is charged the time of the whole run. These limits keep that time short.
 constexpr size_t kRunArgumentsMax = 8;
-constexpr size_t kRunBytesMax = 16 << 10;  // of the requests, and of the replies
-// A slow log that asks for less would take a run for a slow command.
+constexpr size_t kRunBytesMax = 16 << 10;  // for the requests, and for the replies
+// With a lower threshold, the slow log would report a run as one slow command.
 constexpr uint64_t kRunUsMax = 100;
 
-// A limit of -1 is the greatest.
+// A limit of -1 (off) converts to the largest value.
 bool IsAbove(int64_t limit, uint64_t amount) { return static_cast<uint64_t>(limit) > amount; }
 
-// Names are a few letters long: a call of memcmp would take longer than this.
+// Command names are short, so this is faster than a call of memcmp.
 bool IsSameName(std::string_view one, std::string_view other) {
   return one.size() == other.size() && std::mismatch(one.begin(), one.end(), other.begin()).first == one.end();
 }
@@ -34,14 +32,12 @@ bool ReadRun::MayBegin(const CommandContext& context) const {
   if (!row.has(kFast) || !row.has(kReadOnly | kOnlyAnswers)) return false;
   if (context.argv.size() > kRunArgumentsMax || bytes_ > kRunBytesMax) return false;
   const Session& session = context.session;
-  const Services& services = context.services;
   const config::Config& config = context.config;
-  const bool is_watched = session.tracking != nullptr || !services.monitors.empty() || services.key_usage.wanted() ||
-                          services.client_limits.on();
   const bool may_be_logged = !IsAbove(config.slowlog_log_slower_than, kRunUsMax) ||
                              !IsAbove(config.commandlog_request_larger_than, kRunBytesMax) ||
                              !IsAbove(config.commandlog_reply_larger_than, kRunBytesMax);
-  return session.kind == SessionKind::kNormal && session.reply_mode == ReplyMode::kOn && !is_watched && !may_be_logged;
+  return session.kind == SessionKind::kNormal && session.reply_mode == ReplyMode::kOn && !may_be_logged &&
+         CountCommandObservers(context.services, session) == 0;
 }
 
 [[gnu::flatten]] size_t ReadRun::Execute(CommandContext& context, Gatekeeper& gates) {
@@ -51,27 +47,22 @@ bool ReadRun::MayBegin(const CommandContext& context) const {
   const uint64_t errors = session.reply.error_count();
   size_t replied = session.out.size();
   const size_t replied_max = replied + kRunBytesMax;
-  // A read propagates when it finds its key expired, and pushes when the client listens to what it causes.
-  const auto was_plain = [&] {
+  // A read propagates a deletion if its key has expired, and pushes a message if the client subscribes to that event.
+  const auto needs_only_counting = [&] {
     return session.reply.error_count() == errors && session.out.size() <= replied_max && unit.alone() &&
            session.pushes.empty();
   };
   row.handler(context);
-  for (; taken_ < requests_.size() && was_plain(); ++taken_) {
-    const Argv next = requests_[taken_];
+  for (; executed_ < requests_.size() && needs_only_counting(); ++executed_) {
+    const Argv next = requests_[executed_];
     if (next.size() != context.argv.size() || !IsSameName(next[0], context.argv[0])) break;
-    const store::Keyspace::PreparedKey prepared(context.keyspace, keys_[taken_]);
+    const store::Keyspace::PreparedKey prepared(context.keyspace, keys_[executed_]);
     if (!gates.PassesAgain(session, row, next)) break;
     context.argv = next;
     replied = session.out.size();
     row.handler(context);
   }
-  Stats& stats = context.services.stats;
-  Stats::PerCommand& figures = stats.Of(row);
-  stats.commands_processed += taken_;
-  session.commands += taken_;
-  figures.calls += taken_;
-  if (context.config.latency_tracking) figures.latency.Add(0, taken_);
+  CountCalls(context.services, session, context.services.stats.Of(row), executed_, 0);
   return replied;
 }
 

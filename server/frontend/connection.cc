@@ -15,7 +15,7 @@
 #include "server/execution/dispatcher.h"
 #include "server/execution/read_run.h"
 #include "server/frontend/frontend.h"
-#include "server/frontend/prefetch.h"
+#include "server/frontend/request_batch.h"
 #include "server/records/log.h"
 #include "server/records/stats.h"
 #include "server/replication/replicas.h"
@@ -27,19 +27,15 @@ namespace {
 
 // What one client may send in one turn: a slow reader of gigabytes must not starve the others.
 constexpr size_t kBytesPerTurn = 256 << 10;
-// A client with more than this unsent is not executed further until it has read half of it. Its requests are taken
-// nevertheless: many write their whole pipeline before they read. (client-query-buffer-limit ends that.)
+// Execution pauses for a client with this much unsent output, until it has read half of it. Its input is still read, up
+// to client-query-buffer-limit, because many clients write their whole pipeline before they read.
 constexpr size_t kOutputPause = 32 << 20;
-// What client-output-buffer-limit does not see of a client that is no replica: the fixed buffer that Redis fills first.
+// Except for replicas, client-output-buffer-limit ignores this much output: the fixed buffer that Redis fills first.
 constexpr size_t kOutputNotCounted = 16 << 10;
 // The input limit of a client that is not logged in. Its requests can pile up only while they are held back.
 constexpr size_t kInputBeforeLoginMax = 1 << 20;
-// Of what has waited, this much is executed in one turn.
-constexpr size_t kRequestBytesPerTurn = 1 << 20;
-// Keys that arrive with their slots are read in small pieces while clients are around, who wait for each piece. A piece
-// grows with the time that clients have taken since the last one, so that the slots arrive under load too.
-constexpr size_t kSlotBytesPerRead = 16 << 10, kSlotBytesBesideClients = 1 << 10, kSlotBytesPerClientUs = 32;
-constexpr int64_t kClientsAroundUs = 10'000;
+// The most buffered input that one client may execute in one loop iteration.
+constexpr size_t kRequestBytesPerIteration = 1 << 20;
 
 const config::OutputBufferLimit& LimitOf(const Session& session, const config::Config& config) {
   const config::ClientClass client_class = session.kind == SessionKind::kReplica ? config::kClientReplica
@@ -62,12 +58,12 @@ bool Connection::Start() {
   reader_.limits().max_bulk = static_cast<size_t>(config.proto_max_bulk_len);
   reader_.limits().authenticated = session_.logged_in();
   if (!Want(true, false)) return false;
-  if (stream_->HasBuffered()) ReadOn();
+  if (stream_->HasBuffered()) PostRead();
   return true;
 }
 
 void Connection::OnReady(bool readable, bool writable) {
-  if (session_.executing) return;  // and others are heard meanwhile
+  if (session_.executing) return;  // its script is running, and the loop is polling the other clients
   if (writable && socket_full_) {
     socket_full_ = false;
     frontend_.ScheduleFlush(*this);
@@ -82,8 +78,8 @@ void Connection::OnReady(bool readable, bool writable) {
   Watch();
 }
 
-// What the stream has taken from the socket the loop cannot know of.
-void Connection::ReadOn() {
+// The loop gets no event for input that the stream has already buffered.
+void Connection::PostRead() {
   if (closed_ || input_ended_ || close_after_reply_ || std::exchange(read_posted_, true)) return;
   frontend_.loop().Post([self = shared_from_this()] {
     self->read_posted_ = false;
@@ -93,83 +89,81 @@ void Connection::ReadOn() {
 
 [[gnu::noinline]] void Connection::Watch() {
   if (closed_) return;
-  // Whoever is blocked is read on, or its end would not be heard: what it waits for would go to nobody.
+  // Keep reading from blocked clients to detect a disconnect. Otherwise BLPOP could pop an element for a closed client.
   if (!Want(!close_after_reply_ && !input_ended_, socket_full_)) return CloseNow("out of system resources");
-  if (stream_->HasBuffered()) ReadOn();
+  if (stream_->HasBuffered()) PostRead();
 }
 
 inline bool Connection::MayProcess() {
   reads_slowly_ = session_.out.size() >= (reads_slowly_ ? kOutputPause / 2 : kOutputPause);
-  // What is executed after the last save of a shutdown would be acknowledged and lost.
-  // A replica's acknowledgements are heard however much it has still to read.
+  // A write executed after a shutdown's last save would be acknowledged and lost.
+  // A replica's acknowledgements are processed however much output it has pending.
   return !closed_ && !close_after_reply_ && !session_.is_blocked() && !frontend_.loop().stopped() &&
          (!reads_slowly_ || session_.kind == SessionKind::kReplica);
 }
 
 size_t Connection::BytesPerRead() {
   if (session_.kind != SessionKind::kSlotSource) return SIZE_MAX;
-  // Behind the snapshot the source's writes are about to wait for this node.
+  // After the snapshot, the source soon pauses its writes until this node has caught up.
   if (!frontend_.services().cluster->imports().SendsSnapshot(session_)) return SIZE_MAX;
-  const bool clients_around = frontend_.loop().now().mono_us - frontend_.last_client_request_us_ < kClientsAroundUs;
-  const uint64_t their_us = frontend_.clients_took_us_ - std::exchange(clients_took_us_, frontend_.clients_took_us_);
-  return clients_around ? kSlotBytesBesideClients + their_us * kSlotBytesPerClientUs : kSlotBytesPerRead;
+  return frontend_.import_pacer_.NextReadBytes(frontend_.loop().now().mono_us, client_time_seen_us_);
 }
 
-bool Connection::BeginReadAhead(ReadBuffers& room, std::span<char> buffer) {
+bool Connection::BeginReadAhead(ReadBuffers& input, std::span<char> buffer) {
   if (closed_ || input_ended_ || session_.executing || read_ahead_ != nullptr) return false;
-  room.into = reader_.Room(buffer, BytesPerRead(), frontend_.spare_input_);
-  read_ahead_ = &room;
+  input.destination = reader_.PrepareRead(buffer, BytesPerRead(), frontend_.spare_input_);
+  read_ahead_ = &input;
   return true;
 }
 
 [[gnu::flatten]] void Connection::ReadAhead() {
-  ReadBuffers& room = *read_ahead_;
-  Read(room);
-  room.parsed = room.got > 0 && MayProcess();
-  if (room.parsed) Parse(room, 0);
+  ReadBuffers& input = *read_ahead_;
+  Read(input);
+  input.parsed = input.received > 0 && MayProcess();
+  if (input.parsed) Parse(input, 0);
 }
 
-[[gnu::always_inline]] inline void Connection::Read(ReadBuffers& room) {
-  room.got = plain_ != nullptr ? plain_->Read(room.into.data(), room.into.size())
-                               : stream_->Read(room.into.data(), room.into.size());
-  if (room.got < 0) room.error = errno;
-  room.bytes = reader_.Arrived(static_cast<size_t>(std::max<ssize_t>(room.got, 0)));
+[[gnu::always_inline]] inline void Connection::Read(ReadBuffers& input) {
+  input.received = plain_ != nullptr ? plain_->Read(input.destination.data(), input.destination.size())
+                                     : stream_->Read(input.destination.data(), input.destination.size());
+  if (input.received < 0) input.error = errno;
+  input.bytes = reader_.CommitRead(static_cast<size_t>(std::max<ssize_t>(input.received, 0)));
 }
 
 void Connection::OnReadable() {
   Stats& stats = frontend_.services().stats;
   ++stats.total_reads_processed;
-  ReadBuffers& room = read_ahead_ != nullptr ? *read_ahead_ : frontend_.read_buffers_;
+  ReadBuffers& input = read_ahead_ != nullptr ? *read_ahead_ : frontend_.read_buffers_;
   if (std::exchange(read_ahead_, nullptr) == nullptr) {
-    room.into = reader_.Room(frontend_.read_buffer_, BytesPerRead(), frontend_.spare_input_);
-    Read(room);
-    room.parsed = false;
+    input.destination = reader_.PrepareRead(frontend_.read_buffer_, BytesPerRead(), frontend_.spare_input_);
+    Read(input);
+    input.parsed = false;
   }
-  if (room.got == 0) return OnEndOfInput();
-  if (room.got < 0) {
-    if (room.error != EAGAIN && room.error != EINTR) return CloseNow(std::strerror(room.error));
+  if (input.received == 0) return OnEndOfInput();
+  if (input.received < 0) {
+    if (input.error != EAGAIN && input.error != EINTR) return CloseNow(std::strerror(input.error));
     return;
   }
-  session_.network_in += static_cast<uint64_t>(room.got);
-  stats.net_input_bytes += static_cast<uint64_t>(room.got);
+  session_.network_in += static_cast<uint64_t>(input.received);
+  stats.net_input_bytes += static_cast<uint64_t>(input.received);
   session_.last_interaction_us = frontend_.loop().now().mono_us;
-  Process(room);
-  GoOn();
+  Process(input);
+  AfterProcessing();
 }
 
-void Connection::GoOn() {
+void Connection::AfterProcessing() {
   if (closed_) return;
   if (ClientLimits& limits = frontend_.services().client_limits; limits.on()) limits.Update(session_);
   const size_t limit = session_.logged_in() ? static_cast<size_t>(frontend_.services().config.client_query_buffer_limit)
                                             : kInputBeforeLoginMax;
-  if (limit != 0 && reader_.waiting() + session_.transaction.bytes > limit) {
+  if (limit != 0 && reader_.buffered_bytes() + session_.transaction.bytes > limit) {
     ++frontend_.services().stats.client_query_buffer_limit_disconnections;
     log::Warning("Closing client {} ({}): its unexecuted input exceeds {}", session_.id, session_.peer,
                  session_.logged_in() ? "client-query-buffer-limit" : "the limit for clients that are not logged in");
     return CloseNow("query buffer limit");
   }
   if (!input_ended_) return;
-  // In Redis these are done before the end of the input is read, and what stands behind them too.
+  // Redis completes these commands, and the requests after them, before it sees the end of the input.
   if (session_.blocked.kind == BlockKind::kFreeing || session_.blocked.kind == BlockKind::kExternal) return;
   if (session_.is_blocked()) {
     frontend_.services().blocking.Forget(session_);
@@ -178,103 +172,97 @@ void Connection::GoOn() {
   }
   if (!MayProcess() || resume_posted_) return;
   if (session_.out.empty()) return CloseNow("closed by client");
-  frontend_.EndInterests(session_);
+  frontend_.Unsubscribe(session_);
   CloseAfterReply();
 }
 
-// What the client has asked for is still answered, as far as it reads on (`printf ... | nc`); what it waits for is not.
+// Requests that were already sent still get replies (`printf ... | nc`). A blocked command is abandoned.
 void Connection::OnEndOfInput() {
   if (session_.kind != SessionKind::kNormal) return CloseNow("closed by client");
   input_ended_ = true;
-  ProcessWaiting();  // there may be something that waited for the client to read
-  GoOn();
+  ProcessBuffered();  // execution may have paused until the client reads its replies
+  AfterProcessing();
 }
 
-void Connection::ProcessWaiting() {
-  ReadBuffers& room = frontend_.read_buffers_;
-  room.bytes = reader_.Waiting();
-  room.parsed = false;
-  Process(room);
+void Connection::ProcessBuffered() {
+  ReadBuffers& input = frontend_.read_buffers_;
+  input.bytes = reader_.Buffered();
+  input.parsed = false;
+  Process(input);
 }
 
-void Connection::Process(ReadBuffers& room) {
-  const std::string_view bytes = room.bytes;
+void Connection::Process(ReadBuffers& input) {
+  const std::string_view bytes = input.bytes;
   size_t used = 0;
   if (MayProcess())
-    used = Execute(room);
-  else if (room.parsed)
-    reader_.StepBack();
-  if (!closed_) reader_.Executed(bytes, used, frontend_.spare_input_);
+    used = Execute(input);
+  else if (input.parsed)
+    reader_.Rewind();
+  if (!closed_) reader_.Consume(bytes, used, frontend_.spare_input_);
 }
 
-[[gnu::noinline]] void Connection::Parse(ReadBuffers& room, size_t from) {
-  // Until a client is authenticated, the next command may change how the one after it is to be read.
+[[gnu::noinline]] void Connection::Parse(ReadBuffers& input, size_t from) {
+  // Before authentication, a request may change the limits for parsing the next one.
   const bool trusted = session_.logged_in();
   reader_.limits().authenticated = trusted;
   reader_.limits().max_bulk = static_cast<size_t>(frontend_.services().config.proto_max_bulk_len);
-  reader_.ParseAhead(room.bytes, from, trusted ? kCommandsAhead : 1, room);
+  reader_.ParseAhead(input.bytes, from, trusted ? kRequestsAhead : 1, input.requests);
 }
 
-size_t Connection::Execute(ReadBuffers& room) {
+[[gnu::always_inline]] inline bool Connection::ExecuteBatch(RequestBatch& batch) {
   Services& services = frontend_.services();
   Dispatcher& dispatcher = services.dispatcher;
+  const Now& iteration_start = frontend_.loop().now();
+  while (batch.Next(session_.db)) {
+    const store::Keyspace::PreparedKey prepared(services.keyspace, batch.key());
+    ReadRun run = batch.FollowingRun();
+    session_.inline_request = batch.is_inline();
+    const auto outcome =
+        dispatcher.Execute(session_, batch.argv(), dispatcher.UnixMs(iteration_start), run.empty() ? nullptr : &run);
+    if (outcome == Dispatcher::Outcome::kPostponed) return false;
+    batch.MarkExecuted(1 + run.executed());
+    if (!MayProcess()) return false;
+  }
+  return true;
+}
+
+size_t Connection::Execute(ReadBuffers& input) {
+  Services& services = frontend_.services();
+  services.dispatcher.CatchUp(frontend_.loop().now().mono_us);
+  const int64_t begin_us = services.dispatcher.last_us();
   size_t used = 0;
-  const Now& turn = frontend_.loop().now();
-  dispatcher.CatchUp(turn.mono_us);
-  const int64_t begin_us = dispatcher.last_us();
-  // Others may use the room while a command runs on; it is restored afterwards.
-  for (bool starved = false; !starved && used < room.bytes.size() && MayProcess();) {
-    if (used > kRequestBytesPerTurn) {
+  while (used < input.bytes.size() && MayProcess()) {
+    if (used > kRequestBytesPerIteration) {
       Resume();
       break;
     }
-    if (!std::exchange(room.parsed, false)) Parse(room, used);
-    starved = room.starved;
-    used = room.begin;
-    if (room.count > 1) {
-      PrefetchBuckets(services.keyspace, session_.db, room);
-      PrefetchEntries(services.keyspace, session_.db, room);
-    }
-    for (size_t i = 0; i < room.count; ++i) {
-      if (i % store::kPrefetchMax == 0 && room.count > 1) PrefetchElements(services.keyspace, session_.db, room, i);
-      // Behind a slow command it is later than when the turn began.
-      const int64_t wall_ms = turn.unix_ms + (dispatcher.last_us() - turn.mono_us) / 1000;
-      const store::Keyspace::PreparedKey prepared(services.keyspace, room.keys[i]);
-      // A run stays within what was fetched together.
-      const size_t following = std::min(room.count - 1 - i, store::kPrefetchMax - 1 - i % store::kPrefetchMax);
-      ReadRun run(std::span(room.batch).subspan(i + 1, following), std::span(room.keys).subspan(i + 1, following),
-                  room.ends[i + following] - used);
-      session_.inline_request = room.bytes[used] != '*';
-      const auto outcome = dispatcher.Execute(session_, room.batch[i], wall_ms, following != 0 ? &run : nullptr);
-      if (outcome == Dispatcher::Outcome::kPostponed) {
-        reader_.StepBack();
-        if (!session_.out.empty()) frontend_.ScheduleFlush(*this);
-        return used;
-      }
-      i += run.taken();
-      used = room.ends[i];
-      if (!MayProcess()) {
-        reader_.StepBack();
-        break;
-      }
-    }
-    if (!room.error_text.empty() && MayProcess()) {
-      log::Verbose("Protocol error from client {} ({}): {}", session_.id, session_.peer, room.error_text);
-      session_.reply.Error("ERR " + room.error_text);
-      CloseAfterReply();
-      used = room.bytes.size();
+    if (!std::exchange(input.parsed, false)) Parse(input, used);
+    RequestBatch batch(input, services.keyspace, session_.db);
+    const bool completed = ExecuteBatch(batch);
+    used = batch.position();
+    if (!completed) {
+      reader_.Rewind();
       break;
     }
+    if (!input.requests.protocol_error.empty()) {
+      RejectInput(input.requests.protocol_error);
+      used = input.bytes.size();
+    }
+    if (input.requests.incomplete) break;
   }
-  if (session_.kind == SessionKind::kNormal) {
-    frontend_.last_client_request_us_ = dispatcher.last_us();
-    frontend_.clients_took_us_ += static_cast<uint64_t>(dispatcher.last_us() - begin_us);
-  }
+  if (session_.kind == SessionKind::kNormal)
+    frontend_.import_pacer_.OnClientRequests(begin_us, services.dispatcher.last_us());
   if (!session_.out.empty()) {
     frontend_.ScheduleFlush(*this);
     CheckOutputLimit(frontend_.loop().now().mono_ms());
   }
   return used;
+}
+
+[[gnu::noinline]] void Connection::RejectInput(const std::string& protocol_error) {
+  log::Verbose("Protocol error from client {} ({}): {}", session_.id, session_.peer, protocol_error);
+  session_.reply.Error("ERR " + protocol_error);
+  CloseAfterReply();
 }
 
 size_t Connection::Sendable() {
@@ -373,7 +361,7 @@ void Connection::EndFlush(Sending& sending) {
   }
 }
 
-// Asked in the midst of a turn, where the connection cannot be closed yet.
+// Called during a command, when the connection cannot be closed yet.
 bool Connection::OutputFull() {
   if (session_.out.size() <= kOutputNotCounted || output_full_) return output_full_;
   const int64_t hard_bytes = LimitOf(session_, frontend_.services().config).hard_bytes;
@@ -387,12 +375,12 @@ bool Connection::OutputFull() {
   auto used = frontend_.services().replication.replicas().StreamBytesWaiting(session_);
   if (session_.kind != SessionKind::kReplica) used -= std::min(used, kOutputNotCounted);
   auto hard_bytes = static_cast<size_t>(limit.hard_bytes);
-  // To be as far behind as the backlog reaches is no fault of a replica.
+  // A replica may lag by as much as the backlog holds.
   if (session_.kind == SessionKind::kReplica)
     hard_bytes = std::max(hard_bytes, static_cast<size_t>(frontend_.services().config.repl_backlog_size));
-  // Who has still to say the password gets refusals only, and no memory to pile them up.
-  const bool stranger = !session_.logged_in();
-  bool over = output_full_ || (limit.hard_bytes != 0 && used > hard_bytes) || (stranger && used > 0);
+  // An unauthenticated client gets only errors, and must not be able to fill memory with them.
+  const bool unauthenticated = !session_.logged_in();
+  bool over = output_full_ || (limit.hard_bytes != 0 && used > hard_bytes) || (unauthenticated && used > 0);
   if (limit.soft_bytes != 0 && used > static_cast<size_t>(limit.soft_bytes)) {
     if (soft_limit_since_ms_ == 0) soft_limit_since_ms_ = now_ms;
     over |= now_ms - soft_limit_since_ms_ > limit.soft_seconds * 1000;
@@ -410,7 +398,7 @@ void Connection::OutputPending() { frontend_.ScheduleFlush(*this); }
 
 void Connection::CloseAfterReply() {
   close_after_reply_ = true;
-  // What it takes of its last replies counts from here on: a replica's activity was not counted before.
+  // Start the timeout for reading the last replies. A replica's reads did not count as activity until now.
   session_.last_interaction_us = frontend_.loop().now().mono_us;
   frontend_.ScheduleFlush(*this);
 }
@@ -431,16 +419,16 @@ void Connection::Resume() {
   frontend_.loop().Post([self = shared_from_this()] {
     self->resume_posted_ = false;
     if (self->closed_) return;
-    self->ProcessWaiting();
-    self->GoOn();
+    self->ProcessBuffered();
+    self->AfterProcessing();
     self->Watch();
   });
 }
 
 SessionLink::Figures Connection::figures() const {
   return {.fd = closed_ ? -1 : fd(),
-          .query_buffer = reader_.waiting(),
-          .query_buffer_free = reader_.spare(),
+          .query_buffer = reader_.buffered_bytes(),
+          .query_buffer_free = reader_.free_bytes(),
           .read_buffer_capacity = reader_.capacity(),
           .output_bytes = session_.out.size(),
           .want_write = socket_full_};

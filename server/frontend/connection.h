@@ -1,12 +1,12 @@
-// One client's socket: bytes in, commands through the dispatcher, replies out. Owns the client's session.
+// One client's socket and session. Reads requests, passes them to the dispatcher, and sends the replies.
 //
-// Reading: a readable socket is read once per turn (byte_stream.h) and its bytes are cut into commands
-// (request_reader.h). Their keys are prefetched, then they are executed in order. Writing: replies gather in the
-// session's output and leave at the end of the turn, about kBytesPerTurn per client, and not before the reply gate
-// lets them.
+// Input: a readable socket is read once per loop iteration (byte_stream.h), and the bytes are split into requests
+// (request_reader.h). Their keys are prefetched, and they are executed in order (request_batch.h).
+// Output: replies collect in the session's buffer. They are sent at the end of the iteration, a limited amount per
+// client, once the reply gate allows it.
 //
-// When several clients are ready, they are read and parsed first (read_ahead.h). When they are many, threads read or
-// write (Send) for several connections at once, while the loop's thread does nothing else (net/io_threads.h).
+// When several clients are ready, all are read and parsed first (read_ahead.h). When many are, the I/O threads call
+// ReadAhead or Send for several connections at once, while the loop thread does nothing else (net/io_threads.h).
 #pragma once
 
 #include <sys/uio.h>
@@ -26,6 +26,7 @@
 namespace tessera {
 
 class Frontend;
+class RequestBatch;
 
 // What a connection sends in one turn.
 struct Sending {
@@ -44,12 +45,12 @@ class Connection final : public SessionLink,
  public:
   Connection(Frontend& frontend, uint64_t id, int fd, std::shared_ptr<ByteStream> stream);
 
-  // Takes over the socket; false when the system has no room for it, and the socket stays the caller's.
+  // Takes ownership of the socket. Returns false if the system lacks the resources; the caller then still owns it.
   bool Start();
   Session& session() { return session_; }
 
-  // Before a socket is heard it may be read on any thread. False: not this one, or not now.
-  bool BeginReadAhead(ReadBuffers& room, std::span<char> buffer);
+  // Prepares a read that precedes OnReady. Returns false if this connection cannot be read ahead now.
+  bool BeginReadAhead(ReadBuffers& input, std::span<char> buffer);
   void ReadAhead();  // any thread
 
   // End of turn.
@@ -59,7 +60,7 @@ class Connection final : public SessionLink,
   void Send(Sending& sending);  // any thread
   void EndFlush(Sending& sending);
   bool closed() const { return closed_; }
-  // Enforces client-output-buffer-limit; called by the frontend after turns and by cron.
+  // Enforces client-output-buffer-limit; called after requests are executed, and by cron.
   void CheckOutputLimit(int64_t now_ms);
 
   void OutputPending() override;
@@ -73,21 +74,24 @@ class Connection final : public SessionLink,
  private:
   friend class Frontend;
   void OnReady(bool readable, bool writable) override;
-  // Says what the socket is watched for, from what the connection can do next.
+  // Registers the socket for the events that the connection can handle next.
   void Watch();
   void OnReadable();
-  void ReadOn();
+  void PostRead();
   void OnEndOfInput();
-  // After something may have been executed: closes what is over its limits, ends what has ended.
-  void GoOn();
+  // Closes the connection if it exceeds its input limit, or if its input has ended and is fully executed.
+  void AfterProcessing();
   size_t BytesPerRead();
-  void Read(ReadBuffers& room);
-  void Parse(ReadBuffers& room, size_t from);
-  // Executes what the room's bytes hold, as far as that may be, and keeps the rest.
-  void Process(ReadBuffers& room);
-  void ProcessWaiting();
-  // Returns how many bytes were used up.
-  size_t Execute(ReadBuffers& room);
+  void Read(ReadBuffers& input);
+  void Parse(ReadBuffers& input, size_t from);
+  // Executes as much of the input as is allowed now, and buffers the rest.
+  void Process(ReadBuffers& input);
+  void ProcessBuffered();
+  // Returns the number of bytes consumed.
+  size_t Execute(ReadBuffers& input);
+  // Returns false if it had to stop because the client was postponed, blocked or closed.
+  bool ExecuteBatch(RequestBatch& batch);
+  void RejectInput(const std::string& protocol_error);
   bool MayProcess();
   // How many bytes of output may leave now.
   size_t Sendable();
@@ -97,16 +101,16 @@ class Connection final : public SessionLink,
   Frontend& frontend_;
   Session session_;
   std::shared_ptr<ByteStream> stream_;
-  PlainStream* plain_ = nullptr;  // the same if it is one, so that its system calls are made without a function's
+  PlainStream* plain_ = nullptr;  // `stream_` if it is not encrypted, to avoid virtual calls
   RequestReader reader_;
-  ReadBuffers* read_ahead_ = nullptr;  // has what the socket said, until it is heard
+  ReadBuffers* read_ahead_ = nullptr;  // the result of ReadAhead, until OnReadable takes it
   bool socket_full_ = false, closed_ = false, in_flush_list_ = false, resume_posted_ = false;
   bool read_posted_ = false;
   bool in_gated_list_ = false;
   bool close_after_reply_ = false;
-  bool output_full_ = false;   // something was left out: only the end is left
+  bool output_full_ = false;   // some output was dropped, so the connection must be closed
   bool reads_slowly_ = false;  // see kOutputPause
-  bool input_ended_ = false;   // the client sends no more, but what it has sent is not all executed yet
+  bool input_ended_ = false;   // the client has closed its side, but some input is not executed yet
 
   uint64_t sent_ = 0;  // bytes of output that left, since the connection's start
   struct GateMark {
@@ -118,7 +122,7 @@ class Connection final : public SessionLink,
   uint64_t gated_to_ = 0;      // output position up to which marks were set
   int64_t gated_written_ = 0;  // the session's written_offset then
   int64_t soft_limit_since_ms_ = 0;
-  uint64_t clients_took_us_ = 0;  // of a node that sends slots: the frontend's figure at its last read
+  uint64_t client_time_seen_us_ = 0;  // the state of ImportPacer for this connection
 };
 
 }  // namespace tessera

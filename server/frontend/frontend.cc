@@ -33,13 +33,13 @@
 namespace tessera {
 namespace {
 
-// A client that is to be closed and takes nothing of its last replies for this long is closed without them.
-constexpr int64_t kLastWordsUs = 60'000'000;
+// A closing client that reads none of its last replies for this long is closed without them.
+constexpr int64_t kLastRepliesTimeoutUs = 60'000'000;
 // Connections whose output is sent together.
 constexpr size_t kSendingsMax = 256;
-// The event loop hears so many at least in a turn.
+// The event loop handles at least this many ready sockets per iteration.
 constexpr size_t kEventsPerIteration = 256;
-// Newcomers beyond maxclients that may wait for a moment; they take descriptors that are kept for files.
+// Connections beyond maxclients that may wait briefly. They use descriptors that are reserved for files.
 constexpr size_t kPendingConnectionsMax = 16;
 
 constexpr std::string_view kProtectedModeRefusal =
@@ -53,7 +53,7 @@ std::string Bracketed(const std::string& ip, uint16_t port) {
   return ip.find(':') == std::string::npos ? fmt::format("{}:{}", ip, port) : fmt::format("[{}]:{}", ip, port);
 }
 
-// The system refuses longer times, and would keep its own of two hours.
+// Linux rejects longer times, and would keep its default of two hours.
 constexpr int kKeepAliveMax = 32767;
 
 void SetKeepAlive(int fd, int seconds) {
@@ -94,12 +94,12 @@ Frontend::~Frontend() = default;
 ReplyGate& Frontend::gate() { return services_.durability.gate(); }
 
 void Frontend::OnAccept(Listeners::Listener listener, int fd, const std::string& ip, uint16_t port) {
-  if (listener == Listeners::Listener::kTls) return Encrypt(fd, ip, port);
+  if (listener == Listeners::Listener::kTls) return StartTlsHandshake(fd, ip, port);
   Accept({fd, std::make_shared<PlainStream>(fd), ip, port, listener});
 }
 
 bool Frontend::IsFull() const {
-  // Each node of the cluster takes two connections of its own, there and back.
+  // The bus has two connections to each other node: one inbound and one outbound.
   const size_t bus = services_.cluster != nullptr ? (services_.cluster->core().nodes().size() - 1) * 2 : 0;
   return connections_.size() + bus >= static_cast<size_t>(services_.config.maxclients);
 }
@@ -113,8 +113,8 @@ void Frontend::Refuse(const PendingConnection& pending, std::string_view why) {
   ++services_.stats.rejected_connections;
 }
 
-void Frontend::Encrypt(int fd, const std::string& ip, uint16_t port) {
-  // Who is in the midst of a handshake takes a descriptor like others.
+void Frontend::StartTlsHandshake(int fd, const std::string& ip, uint16_t port) {
+  // A connection uses a descriptor during its handshake too.
   if (connections_.size() + services_.tls.handshakes() >=
       static_cast<size_t>(services_.config.maxclients) + kPendingConnectionsMax) {
     ++services_.stats.rejected_connections;
@@ -133,10 +133,10 @@ void Frontend::Accept(PendingConnection pending) {
   const bool unix_socket = listener == Listeners::Listener::kUnix;
   pending_connections_ -= tries > 0;
   if (IsFull()) {
-    // Somebody may have left before this one came: that is known when all that was ready has been heard, and the last
-    // replies of this turn and the next are sent.
-    const size_t enough = 3 + connections_.size() / kEventsPerIteration;
-    if (static_cast<size_t>(tries) < enough && pending_connections_ < kPendingConnectionsMax) {
+    // Another client may already have disconnected. That is known only after all ready sockets are handled, and the
+    // last replies of this iteration and the next are sent.
+    const size_t tries_max = 3 + connections_.size() / kEventsPerIteration;
+    if (static_cast<size_t>(tries) < tries_max && pending_connections_ < kPendingConnectionsMax) {
       ++pending_connections_;
       ++pending.tries;
       return loop_.Post([this, pending = std::move(pending)] { Accept(pending); });
@@ -162,7 +162,7 @@ void Frontend::Accept(PendingConnection pending) {
   connections_.emplace(session.id, std::move(connection));
 }
 
-void Frontend::EndInterests(Session& session) {
+void Frontend::Unsubscribe(Session& session) {
   services_.watches.Unwatch(session);
   services_.pubsub.Forget(session);
   services_.tracking.Stop(session);
@@ -172,14 +172,14 @@ void Frontend::EndInterests(Session& session) {
 
 void Frontend::Remove(Connection& connection) {
   Session& session = connection.session();
-  EndInterests(session);
+  Unsubscribe(session);
   services_.clients.Remove(session);
   services_.client_limits.Forget(session);
   if (session.kind == SessionKind::kReplica) services_.replication.ForgetReplica(session);
   if (session.kind == SessionKind::kSlotSource) services_.cluster->imports().Fail(session, "Connection lost to source");
   auto it = connections_.find(session.id);
   if (it == connections_.end()) return;
-  // The caller is a member function of the connection: it dies after the turn's handler.
+  // The caller is a member function of the connection, so destroy it later.
   loop_.Post([dying = std::move(it->second)] {});
   connections_.erase(it);
 }
@@ -196,19 +196,19 @@ void Frontend::FlushReplicas() {
 }
 
 void Frontend::PollOtherClients() {
-  others_buffer_.resize(kBytesPerRead);
-  read_buffer_.swap(others_buffer_);
-  std::swap(read_buffers_, others_);
+  nested_read_buffer_.resize(kBytesPerRead);
+  read_buffer_.swap(nested_read_buffer_);
+  std::swap(read_buffers_, nested_read_buffers_);
   loop_.PollClients();
-  read_buffer_.swap(others_buffer_);
-  std::swap(read_buffers_, others_);
+  read_buffer_.swap(nested_read_buffer_);
+  std::swap(read_buffers_, nested_read_buffers_);
 }
 
 [[gnu::flatten, gnu::noinline]] void Frontend::FlushOnLoopThread() {
   for (auto connection = flushing_.rbegin(); connection != flushing_.rend(); ++connection) (*connection)->Flush();
 }
 
-void Frontend::FlushTogether() {
+void Frontend::FlushOnThreads() {
   sendings_.resize(std::min(flushing_.size(), kSendingsMax));
   for (size_t end = flushing_.size(); end > 0;) {
     const size_t count = std::min(end, kSendingsMax);
@@ -234,15 +234,15 @@ void Frontend::FlushReplies() {
       connection->in_flush_list_ = false;
     return waits;
   });
-  // Backwards, as Redis does: who publishes a message is answered before the message is at its listeners.
+  // In reverse order, as in Redis: a publisher gets its reply before the subscribers get the message.
   if (services_.io_threads.Help(flushing_.size()))
-    FlushTogether();
+    FlushOnThreads();
   else
     FlushOnLoopThread();
   flushing_.clear();
 }
 
-void Frontend::EndOfTurn() {
+void Frontend::EndOfIteration() {
   FlushReplies();
   if (services_.client_limits.on()) services_.client_limits.EvictIfOver();
 }
@@ -260,19 +260,19 @@ void Frontend::OnLogSynced() {
 
 void Frontend::Cron() {
   spare_input_ = {};
-  read_buffers_.ReleaseSpare();
+  read_buffers_.requests.ReleaseSpare();
   read_ahead_.ReleaseSpare();
   const int64_t now_us = loop_.now().mono_us;
   const int64_t idle_us = int64_t{services_.config.timeout} * 1'000'000;
   const config::DebugSwitches& debug = services_.options.debug;
   const int64_t spare_after_us = debug.resize_reply_buffers ? debug.reply_buffer_idle_ms * 1000 : INT64_MAX;
-  // Of a crowd a tenth each time, so that everyone is looked at about once a second.
-  constexpr size_t kCrowd = 500, kTurns = 10;
-  const uint64_t turn = ++cron_turn_ % kTurns;
-  std::vector<std::shared_ptr<Connection>> some;
+  // With many clients, check a tenth of them per run, so that each is checked about once a second.
+  constexpr size_t kManyClients = 500, kGroups = 10;
+  const uint64_t group = ++cron_runs_ % kGroups;
+  std::vector<std::shared_ptr<Connection>> due;
   for (auto& [id, connection] : connections_)
-    if (connections_.size() < kCrowd || id % kTurns == turn) some.push_back(connection);
-  for (auto& connection : some) {
+    if (connections_.size() < kManyClients || id % kGroups == group) due.push_back(connection);
+  for (auto& connection : due) {
     Session& session = connection->session();
     connection->CheckOutputLimit(now_us / 1000);
     if (now_us - session.last_interaction_us > spare_after_us) {
@@ -284,7 +284,7 @@ void Frontend::Cron() {
       log::Verbose("Closing idle client {} ({})", session.id, session.peer);
       connection->CloseNow("idle timeout");
     }
-    if (connection->close_after_reply_ && now_us - session.last_interaction_us > kLastWordsUs)
+    if (connection->close_after_reply_ && now_us - session.last_interaction_us > kLastRepliesTimeoutUs)
       connection->CloseNow("does not read its last replies");
   }
 }

@@ -1,5 +1,5 @@
-// Clients from their coming to their end: admission (maxclients, protected mode), the connections and their end-of-turn
-// flush.
+// Owns the client connections. Admits them (maxclients, protected mode), flushes their output at the end of each loop
+// iteration, and closes them. Loop thread.
 #pragma once
 
 #include <cstdint>
@@ -12,6 +12,7 @@
 #include "server/clients/reply_gate.h"
 #include "server/execution/services.h"
 #include "server/frontend/connection.h"
+#include "server/frontend/import_pacer.h"
 #include "server/frontend/listeners.h"
 #include "server/frontend/read_ahead.h"
 #include "server/net/event_loop.h"
@@ -24,14 +25,14 @@ class Frontend {
   ~Frontend();
 
   Listeners& listeners() { return listeners_; }
-  // Last words: flushes what can be flushed without waiting and closes everyone.
+  // For shutdown: sends the output that can be sent without waiting, and closes all connections.
   void CloseAll();
 
   void FlushReplicas();
-  void EndOfTurn();  // after the log was written
-  // Amid a command that runs on: hears the other clients. What they are told leaves by FlushReplies.
+  void EndOfIteration();  // call after the AOF is written
+  // Handles the other clients' requests during a long-running command. FlushReplies sends their replies.
   void PollOtherClients();
-  void FlushReplies();  // but for who waits for the command that runs
+  void FlushReplies();  // skips the client whose command is running
   void Cron();          // every 100 ms: idle timeouts, output limits
   void OnLogSynced();   // the reply gate moved
 
@@ -47,30 +48,27 @@ class Frontend {
     std::string ip;
     uint16_t port;
     Listeners::Listener listener;
-    int tries = 0;  // that found no room
+    int tries = 0;  // failed because of maxclients
   };
   void OnAccept(Listeners::Listener listener, int fd, const std::string& ip, uint16_t port);
-  void Encrypt(int fd, const std::string& ip, uint16_t port);
+  void StartTlsHandshake(int fd, const std::string& ip, uint16_t port);
   void Accept(PendingConnection pending);
   bool IsFull() const;
   void Refuse(const PendingConnection& pending, std::string_view why);
-  // It sends and hears no more, but for its last replies.
-  void EndInterests(Session& session);
+  // Ends the session's watches, subscriptions, tracking, monitoring and blocking.
+  void Unsubscribe(Session& session);
   void Remove(Connection& connection);
   void ScheduleFlush(Connection& connection);
-  // With the I/O threads' help, when it is worth it.
   void FlushOnLoopThread();
-  void FlushTogether();
+  void FlushOnThreads();
 
   EventLoop& loop_;
   Services& services_;
   Listeners listeners_;
   std::unordered_map<uint64_t, std::shared_ptr<Connection>> connections_;
-  size_t pending_connections_ = 0;  // newcomers that found no room and try again
-  uint64_t cron_turn_ = 0;
-  // Of clients, not of other nodes: when one was last heard, and how long the commands of all have taken.
-  int64_t last_client_request_us_ = 0;
-  uint64_t clients_took_us_ = 0;
+  size_t pending_connections_ = 0;  // over maxclients, and waiting to try again
+  uint64_t cron_runs_ = 0;
+  ImportPacer import_pacer_;
   std::vector<std::shared_ptr<Connection>> to_flush_, flushing_;
   std::vector<std::weak_ptr<Connection>> gated_;
   ReadBuffers read_buffers_;
@@ -78,9 +76,9 @@ class Frontend {
   InputBlock spare_input_;
   ReadAhead read_ahead_;
   std::vector<Sending> sendings_;
-  // Those of a command that runs on while others are heard, and theirs afterwards.
-  ReadBuffers others_;
-  std::vector<char> others_buffer_;
+  // PollOtherClients swaps these in, because the running command's arguments point into the usual buffers.
+  ReadBuffers nested_read_buffers_;
+  std::vector<char> nested_read_buffer_;
 };
 
 }  // namespace tessera

@@ -19,7 +19,7 @@
 namespace tessera {
 namespace {
 
-// Only strings may be that long.
+// Only string values may exceed kPackedStringBytesMax.
 bool HasOverlongElement(const CommandRow& row, std::span<const std::string_view> argv) {
   switch (row.group) {
     case Group::kList:
@@ -35,7 +35,7 @@ bool HasOverlongElement(const CommandRow& row, std::span<const std::string_view>
   }
 }
 
-// What it needs now: scripts say it themselves.
+// The command's flags for these arguments. Scripts declare their own.
 uint64_t FlagsOf(const Services& services, const CommandRow& row, std::span<const std::string_view> argv) {
   return row.find_flags == nullptr ? row.flags : row.find_flags(services, argv);
 }
@@ -57,6 +57,7 @@ uint64_t FlagsOf(const Services& services, const CommandRow& row, std::span<cons
   return IsPaused(session, row, argv, now_us / 1000) ? Verdict::kHoldBack : Verdict::kPass;
 }
 
+// Repeats the checks of Judge that depend on a read's keys. The others cannot change during a read run.
 [[gnu::flatten]] bool Gates::PassesAgain(Session& session, const CommandRow& row, Argv argv) {
   return !IsUnderWay(session, row, argv) && services_.permissions.Allows(session, row, argv) &&
          Redirection(session, row, argv).empty();
@@ -73,7 +74,7 @@ std::string Gates::Refusal(Session& session, const CommandRow& row, std::span<co
   if (services_.scripts.running().busy() && !row.has(kAllowBusy))
     return std::string(services_.scripts.running().BusyText());
   const uint64_t flags = FlagsOf(services_, row, argv);
-  // EXEC is judged by what it would execute.
+  // EXEC is checked with the flags of its queued commands.
   const bool exec = row.has(kEndsTransaction) && session.transaction.open && !session.transaction.failed;
   const auto queued = [&](uint64_t flag) {
     return exec &&
@@ -87,7 +88,7 @@ std::string Gates::Refusal(Session& session, const CommandRow& row, std::span<co
                                                        }));
   };
   const bool writes = (flags & kWrite) != 0 || queued(kWrite);
-  // Every command makes room first; only those that take memory are refused if there is none. Queuing takes memory too.
+  // Every command evicts first. If memory is still full, only commands that need more are refused, including queuing.
   if (IsFull() &&
       ((flags & kDenyOom) != 0 || queued(kDenyOom) || (session.transaction.open && !row.has(kTransactionControl))))
     return std::string(kOutOfMemoryRefusal);
@@ -163,8 +164,8 @@ bool Gates::IsPaused(const Session& session, const CommandRow& row, std::span<co
   if (!services_.clients.any_pause() || session.kind != SessionKind::kNormal || row.has(kWhilePaused)) return false;
   if (services_.clients.all_paused(now_ms)) return true;
   if (!services_.clients.writes_paused(now_ms)) return false;
-  const auto may_write = [this](const CommandRow& of, const auto& words) {
-    return of.can_write() && (FlagsOf(services_, of, words) & (kWrite | kMayReplicate)) != 0;
+  const auto may_write = [this](const CommandRow& command, const auto& arguments) {
+    return command.can_write() && (FlagsOf(services_, command, arguments) & (kWrite | kMayReplicate)) != 0;
   };
   if (may_write(row, argv)) return true;
   return row.has(kEndsTransaction) && session.transaction.open &&

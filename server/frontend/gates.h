@@ -1,6 +1,5 @@
-// What stands between a client's request and its handler: the state of the server, of its disk, its cluster and its
-// replicas, that of the client, and its user's rights. Nothing is changed here, but that memory is made free for what
-// needs some.
+// The checks between a client's request and its handler: the state of the server, its disk, its cluster and its
+// replicas, the state of the client, and the user's permissions. They change nothing, except that they may evict keys.
 #pragma once
 
 #include <cstdint>

@@ -11,7 +11,7 @@
 namespace tessera {
 namespace {
 
-// The system cuts a longer queue without a word.
+// Linux silently shortens a longer backlog.
 void CheckBacklog(int64_t wanted) {
   int64_t longest = 0;
   if (std::ifstream("/proc/sys/net/core/somaxconn") >> longest && longest < wanted)
@@ -31,11 +31,12 @@ Error Listeners::Open() {
 void Listeners::Close() { listeners_ = {}; }
 
 Error Listeners::OpenPort(Listener listener, int64_t port) {
-  std::string place = port == 0 ? "" : fmt::format("{} {} {}", fmt::join(config_.bind, " "), port, config_.tcp_backlog);
-  if (place == at(listener).place) return {};
+  std::string settings =
+      port == 0 ? "" : fmt::format("{} {} {}", fmt::join(config_.bind, " "), port, config_.tcp_backlog);
+  if (settings == at(listener).settings) return {};
   at(listener) = {};
   if (port == 0) return {};
-  Acceptors listeners{.place = std::move(place), .acceptors = {}};
+  Acceptors listeners{.settings = std::move(settings), .acceptors = {}};
   const Error error = TcpAcceptor::Listen(
       reactor_, config_.bind, static_cast<uint16_t>(port), config_.tcp_backlog,
       [this, listener](int fd, const std::string& ip, uint16_t from) { accepted_(listener, fd, ip, from); },
@@ -47,8 +48,8 @@ Error Listeners::OpenPort(Listener listener, int64_t port) {
 
 Error Listeners::OpenUnixSocket() {
   const std::string& path = config_.unixsocket;
-  std::string place = path.empty() ? "" : fmt::format("{} {} {}", path, config_.unixsocketperm, config_.tcp_backlog);
-  if (place == at(Listener::kUnix).place) return {};
+  std::string settings = path.empty() ? "" : fmt::format("{} {} {}", path, config_.unixsocketperm, config_.tcp_backlog);
+  if (settings == at(Listener::kUnix).settings) return {};
   at(Listener::kUnix) = {};
   if (path.empty()) return {};
   std::string error;
@@ -56,7 +57,7 @@ Error Listeners::OpenUnixSocket() {
       reactor_, path, static_cast<unsigned>(config_.unixsocketperm), config_.tcp_backlog,
       [this](int fd, const std::string&, uint16_t) { accepted_(Listener::kUnix, fd, config_.unixsocket, 0); }, &error);
   if (acceptor == nullptr) return fmt::format("Could not listen on Unix socket {}: {}", path, error);
-  at(Listener::kUnix).place = std::move(place);
+  at(Listener::kUnix).settings = std::move(settings);
   at(Listener::kUnix).acceptors.push_back(std::move(acceptor));
   return {};
 }

@@ -30,7 +30,7 @@ class Listeners {
 
  private:
   struct Acceptors {
-    std::string place;  // the values of its options
+    std::string settings;  // the option values that they were opened with
     std::vector<std::unique_ptr<TcpAcceptor>> acceptors;
   };
   Error OpenPort(Listener listener, int64_t port);

@@ -8,9 +8,9 @@
 namespace tessera {
 namespace {
 
-using Fetched = ReadBuffers::Fetched;
+using Prefetched = ParsedRequests::Prefetched;
 
-// The commands are all about this key. They name a field or a member right behind it, or behind a score.
+// All `commands` use `key`. The field or member follows the key, or is the last argument for a sorted set.
 [[gnu::noinline]] void PrefetchOfOneKey(const store::Database& db, const store::KeyRef& key,
                                         std::span<const std::vector<std::string_view>> commands) {
   const store::EntryRef entry = db.Peek(key);
@@ -19,35 +19,35 @@ using Fetched = ReadBuffers::Fetched;
   const bool scored = object->type() == store::Type::kZset;
   std::string_view elements[store::kPrefetchMax];
   size_t count = 0;
-  for (const auto& words : commands)
-    if (words.size() > 2) elements[count++] = scored ? words.back() : words[2];
+  for (const auto& argv : commands)
+    if (argv.size() > 2) elements[count++] = scored ? argv.back() : argv[2];
   object->Prefetch({elements, count});
 }
 
 }  // namespace
 
-[[gnu::flatten]] void PrefetchBuckets(const store::Keyspace& keyspace, int db, ReadBuffers& room) {
-  if (room.fetched != Fetched::kNothing) return;
-  room.fetched = Fetched::kBuckets;
-  for (size_t i = 0; i < room.count; ++i)
-    room.keys[i] = room.batch[i].size() > 1 ? keyspace.Prepare(room.batch[i][1]) : store::KeyRef();
-  for (size_t i = 0; i < room.count; ++i)
-    if (room.keys[i].ready()) keyspace.db(db).PrefetchBucket(room.keys[i]);
+[[gnu::flatten]] void PrefetchBuckets(const store::Keyspace& keyspace, int db, ParsedRequests& requests) {
+  if (requests.prefetched != Prefetched::kNothing) return;
+  requests.prefetched = Prefetched::kBuckets;
+  for (size_t i = 0; i < requests.count; ++i)
+    requests.keys[i] = requests.argv[i].size() > 1 ? keyspace.Prepare(requests.argv[i][1]) : store::KeyRef();
+  for (size_t i = 0; i < requests.count; ++i)
+    if (requests.keys[i].ready()) keyspace.db(db).PrefetchBucket(requests.keys[i]);
 }
 
-[[gnu::flatten]] void PrefetchEntries(const store::Keyspace& keyspace, int db, ReadBuffers& room) {
-  if (room.fetched != Fetched::kBuckets) return;
-  room.fetched = Fetched::kEntries;
-  for (size_t i = 0; i < room.count; ++i)
-    if (room.keys[i].ready()) keyspace.db(db).PrefetchEntry(room.keys[i]);
+[[gnu::flatten]] void PrefetchEntries(const store::Keyspace& keyspace, int db, ParsedRequests& requests) {
+  if (requests.prefetched != Prefetched::kBuckets) return;
+  requests.prefetched = Prefetched::kEntries;
+  for (size_t i = 0; i < requests.count; ++i)
+    if (requests.keys[i].ready()) keyspace.db(db).PrefetchEntry(requests.keys[i]);
 }
 
-void PrefetchElements(const store::Keyspace& keyspace, int db, const ReadBuffers& room, size_t first) {
-  const size_t last = std::min(first + store::kPrefetchMax, room.count);
+void PrefetchElements(const store::Keyspace& keyspace, int db, const ParsedRequests& requests, size_t first) {
+  const size_t last = std::min(first + store::kPrefetchMax, requests.count);
   for (size_t end = first; first < last; first = end) {
-    while (end < last && room.keys[end].hash() == room.keys[first].hash()) ++end;
-    if (end - first > 1 && room.keys[first].ready())
-      PrefetchOfOneKey(keyspace.db(db), room.keys[first], std::span(room.batch).subspan(first, end - first));
+    while (end < last && requests.keys[end].hash() == requests.keys[first].hash()) ++end;
+    if (end - first > 1 && requests.keys[first].ready())
+      PrefetchOfOneKey(keyspace.db(db), requests.keys[first], std::span(requests.argv).subspan(first, end - first));
   }
 }
 

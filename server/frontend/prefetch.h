@@ -1,5 +1,5 @@
-// Fetches from main memory what the next commands of a pipeline will look at. These are guesses by the place of a word:
-// a wrong one costs a little time and changes nothing. Loop thread.
+// Prefetches the memory that the next requests of a pipeline will access. Keys and elements are guessed from argument
+// positions. A wrong guess costs a little time and has no other effect. Loop thread.
 #pragma once
 
 #include <cstddef>
@@ -9,11 +9,11 @@
 
 namespace tessera {
 
-// Two steps for all commands that the room has parsed; each is taken once. The processor waits for many lines as long
-// as for one, if it is asked for them together. The room's `keys` get the second word of each command, if it has one.
-void PrefetchBuckets(const store::Keyspace& keyspace, int db, ReadBuffers& room);
-void PrefetchEntries(const store::Keyspace& keyspace, int db, ReadBuffers& room);
-// The third step, for store::kPrefetchMax commands from `first` on: the leaves of large values.
-void PrefetchElements(const store::Keyspace& keyspace, int db, const ReadBuffers& room, size_t first);
+// The first two stages cover all parsed requests, so that their cache misses overlap. Repeating a stage does nothing.
+// PrefetchBuckets also sets `requests.keys` to the first argument of each request that has one.
+void PrefetchBuckets(const store::Keyspace& keyspace, int db, ParsedRequests& requests);
+void PrefetchEntries(const store::Keyspace& keyspace, int db, ParsedRequests& requests);
+// The third stage fetches the leaves of large values, for store::kPrefetchMax requests starting at `first`.
+void PrefetchElements(const store::Keyspace& keyspace, int db, const ParsedRequests& requests, size_t first);
 
 }  // namespace tessera

@@ -10,9 +10,9 @@
 namespace tessera {
 namespace {
 
-// What was fetched for more clients would leave the processor's first cache before it is used.
+// With more clients, prefetched data would leave the L1 cache before it is used.
 constexpr size_t kLoopReadsMax = 8, kLoopBufferBytes = 4 << 10;
-// Of a socket that a thread reads: there may be hundreds in a turn.
+// The buffer for each socket that an I/O thread reads. One loop iteration may have hundreds.
 constexpr size_t kBytesOnThread = 16 << 10;
 
 }  // namespace
@@ -26,13 +26,13 @@ ReadAhead::ReadAhead(EventLoop& loop, Services& services)
 }
 
 void ReadAhead::ReleaseSpare() {
-  for (const auto& room : buffer_sets_) room->ReleaseSpare();
+  for (const auto& input : inputs_) input->requests.ReleaseSpare();
 }
 
 bool ReadAhead::Begin(EventLoop::SocketWatcher* watcher, std::span<char> buffer) {
-  if (buffer_sets_.size() == readers_.size()) buffer_sets_.push_back(std::make_unique<ReadBuffers>());
+  if (inputs_.size() == readers_.size()) inputs_.push_back(std::make_unique<ReadBuffers>());
   auto* const connection = static_cast<Connection*>(watcher);
-  if (connection == nullptr || !connection->BeginReadAhead(*buffer_sets_[readers_.size()], buffer)) return false;
+  if (connection == nullptr || !connection->BeginReadAhead(*inputs_[readers_.size()], buffer)) return false;
   readers_.push_back(connection);
   return true;
 }
@@ -42,11 +42,11 @@ bool ReadAhead::Begin(EventLoop::SocketWatcher* watcher, std::span<char> buffer)
   for (size_t used = 0; count < std::min(ready.size(), kLoopReadsMax) && used <= kLoopBufferBytes; ++count) {
     if (!Begin(ready[count], std::span(buffer_).subspan(used, kBytesPerRead))) continue;
     readers_.back()->ReadAhead();
-    used += static_cast<size_t>(std::max<ssize_t>(buffer_sets_[readers_.size() - 1]->got, 0));
+    used += static_cast<size_t>(std::max<ssize_t>(inputs_[readers_.size() - 1]->received, 0));
   }
   for (const auto step : {PrefetchBuckets, PrefetchEntries})
     for (size_t i = 0; i < readers_.size(); ++i)
-      if (buffer_sets_[i]->parsed) step(services_.keyspace, readers_[i]->session().db, *buffer_sets_[i]);
+      if (inputs_[i]->parsed) step(services_.keyspace, readers_[i]->session().db, inputs_[i]->requests);
   return count;
 }
 

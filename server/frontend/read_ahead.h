@@ -1,6 +1,6 @@
-// Reads and parses the sockets of several clients before the first of them is heard. I/O threads share that work when
-// many are ready. Otherwise the loop reads a few in a row: their keys come from main memory together, so that clients
-// without a pipeline gain what a pipeline does. Belongs to the frontend; loop thread.
+// Reads and parses the input of several clients before any of it is executed. When many sockets are ready, the I/O
+// threads share that work. Otherwise the loop reads a few sockets and prefetches their keys together, which gives
+// clients without pipelines the same benefit as a pipeline. Owned by the frontend. Loop thread.
 #pragma once
 
 #include <cstddef>
@@ -23,17 +23,17 @@ class ReadAhead {
   void ReleaseSpare();
 
  private:
-  // Both return how many of `ready` they have dealt with.
+  // Both return how many sockets of `ready` they have handled.
   size_t ReadOnLoopThread(EventLoop::Several ready);
   size_t ReadOnThreads(EventLoop::Several ready);
-  // False: not this one, or not now.
+  // Adds the connection to `readers_`. Returns false if it cannot be read ahead now.
   bool Begin(EventLoop::SocketWatcher* watcher, std::span<char> buffer);
 
   EventLoop& loop_;
   Services& services_;
-  std::vector<char> buffer_;                         // for all of them, one behind the other
-  std::vector<std::unique_ptr<ReadBuffers>> buffer_sets_;  // one for each reader
-  std::vector<Connection*> readers_;                 // of the last call
+  std::vector<char> buffer_;                          // divided among the readers
+  std::vector<std::unique_ptr<ReadBuffers>> inputs_;  // one for each reader
+  std::vector<Connection*> readers_;                  // the connections that were last read ahead
 };
 
 }  // namespace tessera

@@ -1,7 +1,7 @@
-// Cuts one client's bytes into commands. They are read into a buffer that all connections share; what is not executed
-// yet moves to a buffer of the client's own, so that idle clients need none.
+// Splits one client's input into requests. Input is read into a buffer that all connections share. Bytes that are not
+// executed at once move to the client's own buffer, so an idle client needs none.
 //
-//   Room() --bytes arrive--> Arrived() --> ParseAhead(), again and again --> Executed()
+//   PrepareRead() --read the socket--> CommitRead() --> ParseAhead(), repeatedly --> Consume()
 #pragma once
 
 #include <sys/types.h>
@@ -20,66 +20,70 @@
 
 namespace tessera {
 
-// Commands parsed ahead of execution, so that their keys' cache lines are on their way.
-inline constexpr size_t kCommandsAhead = 64;
-// The most that is read of a socket at once, but for the rest of a large argument.
+// Requests are parsed ahead of execution, so that their keys can be prefetched.
+inline constexpr size_t kRequestsAhead = 64;
+// The most that one read takes from a socket, except for the rest of a large argument.
 inline constexpr size_t kBytesPerRead = 64 << 10;
 
-// What reading takes: shared by all connections, and used within one turn.
-struct ReadBuffers {
-  // Gives back what long commands have taken.
+// The result of RequestReader::ParseAhead. The arguments are views into the input, and positions are offsets in it.
+struct ParsedRequests {
+  // Frees the memory that requests with many arguments have left behind.
   void ReleaseSpare();
 
-  // Commands parsed ahead, reused.
-  std::vector<std::vector<std::string_view>> batch = std::vector<std::vector<std::string_view>>(kCommandsAhead);
-  std::vector<store::KeyRef> keys = std::vector<store::KeyRef>(kCommandsAhead);               // of those
-  enum class Fetched : uint8_t { kNothing, kBuckets, kEntries } fetched = Fetched::kNothing;  // see prefetch.h
+  // The first `count` elements are valid. The others keep their memory for reuse.
+  std::vector<std::vector<std::string_view>> argv = std::vector<std::vector<std::string_view>>(kRequestsAhead);
+  std::vector<store::KeyRef> keys = std::vector<store::KeyRef>(kRequestsAhead);  // set by PrefetchBuckets
+  enum class Prefetched : uint8_t { kNothing, kBuckets, kEntries } prefetched = Prefetched::kNothing;
 
-  std::span<char> into;    // where the socket's bytes go
-  ssize_t got = 0;         // how many came, as recv(2) says it
-  int error = 0;           // and why none did
-  std::string_view bytes;  // all that is to be executed now
-  bool parsed = false;     // its first commands are in the batch already
+  size_t begin = 0;  // of the first request, after any empty ones
+  size_t count = 0;
+  std::array<size_t, kRequestsAhead> ends = {};
+  bool incomplete = false;     // an incomplete request follows
+  std::string protocol_error;  // not empty if invalid input follows
+};
 
-  size_t begin = 0;                              // of the first of them, behind what needs no execution
-  size_t count = 0;                              // how many they are
-  std::array<size_t, kCommandsAhead> ends = {};  // where each of them ends
-  bool starved = false;                          // what follows is not complete
-  std::string error_text;                        // what follows is no request
+// The state of one read from a socket. Connections share these, and use one only within a loop iteration.
+struct ReadBuffers {
+  std::span<char> destination;
+  ssize_t received = 0;    // the result of recv(2)
+  int error = 0;           // errno, if `received` is negative
+  std::string_view bytes;  // all unexecuted input of the client
+  bool parsed = false;     // `requests` already holds the first requests of `bytes`
+  ParsedRequests requests;
 };
 
 class RequestReader {
  public:
-  // Where the next bytes go. They may be too few for a large argument, of which more are asked for later.
-  std::span<char> Room(std::span<char> shared, size_t most, InputBlock& spare);
-  // So many bytes went there. All that is to be executed now; good until Executed().
-  std::string_view Arrived(size_t bytes);
-  // The same when nothing has arrived.
-  std::string_view Waiting() const { return rest_.view().substr(done_); }
-  // The first `used` of those bytes are done with; the others are kept.
-  void Executed(std::string_view bytes, size_t used, InputBlock& spare);
-  // Whether the last command stops in the middle of an argument.
+  // Returns the buffer for the next read. A large argument may need several reads.
+  std::span<char> PrepareRead(std::span<char> shared, size_t max_bytes, InputBlock& spare);
+  // Records that `bytes` were read. Returns all unexecuted input, which is valid until Consume().
+  std::string_view CommitRead(size_t bytes);
+  // The unexecuted input that earlier reads have left.
+  std::string_view Buffered() const { return buffer_.view().substr(consumed_); }
+  // Drops the first `used` bytes of the unexecuted input `bytes`, and keeps the rest.
+  void Consume(std::string_view bytes, size_t used, InputBlock& spare);
+  // Whether the input ends in the middle of an argument.
   bool awaits_argument() const { return parser_.needed_hint() != 0; }
 
-  // Parses up to `most` commands from `bytes[from]` on.
-  void ParseAhead(std::string_view bytes, size_t from, size_t most, ReadBuffers& room);
+  // Parses up to `max_requests` requests, starting at `bytes[from]`.
+  void ParseAhead(std::string_view bytes, size_t from, size_t max_requests, ParsedRequests& requests);
   protocol::RequestParser::Limits& limits() { return parser_.limits(); }
-  // Some commands that were parsed are not executed now: they will be parsed again.
-  void StepBack() { parser_.Reset(); }
+  // Call this if some parsed requests were not executed. They will be parsed again.
+  void Rewind() { parser_.Reset(); }
 
-  void Clear();  // whatever waits is not executed
-  size_t waiting() const { return rest_.size() - done_; }
-  size_t capacity() const { return rest_.capacity(); }
-  size_t spare() const { return rest_.capacity() - rest_.size(); }
+  void Clear();  // discards the buffered input
+  size_t buffered_bytes() const { return buffer_.size() - consumed_; }
+  size_t capacity() const { return buffer_.capacity(); }
+  size_t free_bytes() const { return buffer_.capacity() - buffer_.size(); }
 
  private:
   size_t BytesExpected() const;
 
   protocol::RequestParser parser_;
-  InputBuffer rest_;      // bytes not yet executed, from a command's first byte on ...
-  size_t done_ = 0;       // ... which stands here
-  size_t kept_ = 0;       // bytes of `rest_` before the room that was given
-  char* into_ = nullptr;  // the room in the shared buffer, if nothing was kept
+  InputBuffer buffer_;
+  size_t consumed_ = 0;     // the offset of the first unexecuted request in `buffer_`
+  size_t kept_ = 0;         // the size of `buffer_` at the last PrepareRead()
+  char* shared_ = nullptr;  // the destination of the last read, if `kept_` is 0
 };
 
 }  // namespace tessera

@@ -43,18 +43,18 @@ TEST(RequestReader, ReadsALargeValueAndItsOptionsWithoutMovingThem) {
   std::vector<char> shared(kBytesPerRead);
   InputBlock spare;
   RequestReader reader;
-  ReadBuffers room;
+  ParsedRequests requests;
   std::string_view unread = request;
   for (size_t commands : {0u, 1u}) {
-    const std::span<char> into = reader.Room(shared, SIZE_MAX, spare);
+    const std::span<char> into = reader.PrepareRead(shared, SIZE_MAX, spare);
     const size_t got = unread.copy(into.data(), into.size());
     unread.remove_prefix(got);
-    const std::string_view bytes = reader.Arrived(got);
-    reader.ParseAhead(bytes, 0, 1, room);
-    ASSERT_EQ(room.count, commands);
-    if (commands == 0) reader.Executed(bytes, 0, spare);
+    const std::string_view bytes = reader.CommitRead(got);
+    reader.ParseAhead(bytes, 0, 1, requests);
+    ASSERT_EQ(requests.count, commands);
+    if (commands == 0) reader.Consume(bytes, 0, spare);
   }
-  EXPECT_EQ(room.batch[0], (std::vector<std::string_view>{"SET", "k", value, "EX", "60"}));
+  EXPECT_EQ(requests.argv[0], (std::vector<std::string_view>{"SET", "k", value, "EX", "60"}));
 }
 
 TEST(StreamingCopy, CopiesExactlyTheRangeAtEveryAlignment) {

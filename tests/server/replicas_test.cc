@@ -231,9 +231,9 @@ TEST_F(ReplicasTest, ABackupMayTakeMinutes) {
     Frontend frontend(server.loop, server.services);
     bool there = true;
     server.loop.AtEndOfTurn([&] {
-      if (there) frontend.EndOfTurn();
+      if (there) frontend.EndOfIteration();
     });
-    ASSERT_EQ(frontend.doors().Open().text(), "");
+    ASSERT_EQ(frontend.listeners().Open().text(), "");
     Fill(6);
     const int backup = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0);
     sockaddr_un address{.sun_family = AF_UNIX, .sun_path = {}};
