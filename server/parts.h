@@ -31,6 +31,7 @@
 #include "server/net/disk_thread.h"
 #include "server/net/event_loop.h"
 #include "server/net/io_threads.h"
+#include "server/net/peer_client.h"
 #include "server/net/tls.h"
 #include "server/process/lifecycle.h"
 #include "server/records/key_usage.h"
@@ -81,6 +82,7 @@ struct Parts : private ServerState {
   DiskThread disk;
   IoThreads io_threads;
   Tls tls;
+  PeerClient peers;
   MemoryMeter memory;
   LatencyMonitor latency;
   ContainerMemory container_memory;

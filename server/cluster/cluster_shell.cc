@@ -439,12 +439,10 @@ bool ClusterShell::CarryOutOne(const cluster::Effect& effect) {
       return true;
     }
     bool operator()(const cluster::AskToTakeOver& ask) {
-      const std::string_view command[] = {"CLUSTER", "FAILOVER"};
-      shell.take_over_request_ =
-          std::make_unique<PeerRequest>(shell.loop_, shell.services_.config, shell.services_.tls, ask.endpoint, command,
-                                        [&shell = shell, id = ask.id](const std::string& reason) {
-                                          shell.Tell(cluster::TakeOverRefused{id, reason});
-                                        });
+      shell.take_over_request_ = RequestFromNode(shell.services_, ask.endpoint, {"CLUSTER", "FAILOVER"},
+                                                 [&shell = shell, id = ask.id](const std::string& reason) {
+                                                   shell.Tell(cluster::TakeOverRefused{id, reason});
+                                                 });
       return true;
     }
     bool operator()(const cluster::AskSeeds&) {

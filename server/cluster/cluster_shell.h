@@ -192,7 +192,7 @@ class ClusterShell {
   std::set<std::string> seeds_asked_;
   int64_t told_offset_ = -1;
   std::function<void(bool)> hand_over_ended_;
-  std::unique_ptr<PeerRequest> take_over_request_;
+  std::unique_ptr<PeerCall> take_over_request_;
   std::vector<uint64_t> meeting_;  // clients that AnswerWhenAcquainted is for; some may have left
   bool routing_changed_ = false;   // since clients that wait for keys were last looked at
   // Slots that are ours, settled, in a cluster that is ok: the data plane's fast answer.

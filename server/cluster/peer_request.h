@@ -1,39 +1,24 @@
-// Asks another node for something as an operator would: one connection to its client port, AUTH with this node's own
-// masterauth (nodes of a cluster share it), one command. `name`: the connection's, if it is to have one. Only failure
-// is told; what comes of a success is seen on the bus, or when the other node calls. Loop thread; dropping the request
-// closes its connection.
+// Requests to the client port of another node of the cluster. Loop thread.
 #pragma once
 
 #include <functional>
 #include <memory>
-#include <span>
 #include <string>
 #include <string_view>
 
 #include "cluster/types.h"
-#include "server/config/config.h"
-#include "server/net/event_loop.h"
-#include "server/net/tcp_link.h"
+#include "server/execution/services.h"
+#include "server/net/peer_client.h"
 
 namespace tessera {
 
-class Tls;
+PeerAddress ClientPortOf(const cluster::Endpoint& node, const config::Config& config);
 
-class PeerRequest {
- public:
-  using Refused = std::function<void(const std::string& reason)>;
-  PeerRequest(EventLoop& loop, const config::Config& config, Tls& tls, const cluster::Endpoint& peer,
-              std::span<const std::string_view> command, Refused refused, std::string_view name = {});
-  ~PeerRequest() { link_->Close(); }
-
- private:
-  void Received(std::string_view bytes);
-  void Fail(const std::string& reason);
-
-  Refused refused_;
-  std::string input_;
-  int answers_due_ = 1;
-  std::shared_ptr<TcpLink> link_;
-};
+// Sends one command as an operator would, on a connection of its own with the client name `name`, if any. Only a
+// failure is reported: the result of a success shows on the bus, or the node connects back.
+[[nodiscard]] std::unique_ptr<PeerCall> RequestFromNode(Services& services, const cluster::Endpoint& node,
+                                                        PeerClient::Command command,
+                                                        std::function<void(const std::string& reason)> refused,
+                                                        std::string_view name = {});
 
 }  // namespace tessera

@@ -7,11 +7,11 @@
 #include "protocol/request_writer.h"
 #include "server/clients/clients.h"
 #include "server/cluster/cluster_shell.h"
-#include "server/cluster/peer_port.h"
+#include "server/cluster/peer_request.h"
 #include "server/config/config.h"
 #include "server/execution/dispatcher.h"
 #include "server/net/event_loop.h"
-#include "server/net/tcp_link.h"
+#include "server/net/peer_client.h"
 
 namespace tessera {
 
@@ -35,53 +35,44 @@ RedisSlotSource::RedisSlotSource(EventLoop& loop, Services& services, const Slot
 RedisSlotSource::~RedisSlotSource() {
   *alive_ = false;
   services_.clients.Remove(session_);
-  for (Channel* channel : {&main_, &snapshot_})
-    if (channel->link != nullptr) channel->link->Close();
 }
 
 void RedisSlotSource::Open(Channel& channel, const std::vector<std::vector<std::string>>& commands) {
   const config::Config& config = services_.config;
-  const int timeout_ms = static_cast<int>(config.repl_timeout * 1000);
-  channel.link = TcpLink::Connect(loop_, ClientPortOf(source_.endpoint, config, services_.tls, timeout_ms),
-                                  {.connected = [] {},
-                                   .received = [this, &channel](std::string_view bytes) { Received(channel, bytes); },
-                                   .closed =
-                                       [this, &channel](const std::string& reason) {
-                                         // The source closes the snapshot's connection when all is sent.
-                                         if (&channel == &main_ || !channel.questions.empty())
-                                           failed_("Connection lost to source: " + reason);
-                                       }});
-  protocol::AppendCommand({"AUTH", "internal connection", source_.internal_secret}, &channel.questions.emplace_back());
+  PeerConnection::Events events;
+  events.received = [this, &channel](std::string_view bytes) { Received(channel, bytes); };
+  events.closed = [this, &channel](const std::string& reason) {
+    // The source closes the snapshot's connection when all is sent.
+    if (&channel == &main_ || !channel.handshake.empty()) failed_("Connection lost to source: " + reason);
+  };
+  channel.link = services_.peers.Connect(ClientPortOf(source_.endpoint, config),
+                                         {.timeout_ms = config.repl_timeout * 1000}, std::move(events));
+  protocol::AppendCommand({"AUTH", "internal connection", source_.internal_secret}, &channel.handshake.emplace_back());
   for (const std::vector<std::string>& words : commands)
     protocol::AppendCommand(std::vector<std::string_view>(words.begin(), words.end()),
-                            &channel.questions.emplace_back());
-  channel.link->Send(channel.questions.front());
+                            &channel.handshake.emplace_back());
+  ContinueHandshake(channel);
+}
+
+void RedisSlotSource::ContinueHandshake(Channel& channel) {
+  channel.link->Send(channel.handshake.front());
+  channel.link->Await(1, [this, &channel](const protocol::Reply& reply) {
+    if (reply.IsError()) return failed_(fmt::format("The source refused: -{}", reply.text));
+    channel.handshake.pop_front();
+    if (!channel.handshake.empty()) return ContinueHandshake(channel);
+    if (&channel == &snapshot_) {
+      snapshot_.executes = true;
+      return;
+    }
+    main_.link->PauseReading(true);
+    Open(snapshot_, {{"CLUSTER", "SYNCSLOTS", "RDBCHANNEL", task_}});
+  });
 }
 
 void RedisSlotSource::Received(Channel& channel, std::string_view bytes) {
   if (ended_) return;
   channel.input.append(bytes);
-  if (ReadAnswers(channel)) Execute(channel);
-}
-
-// True when there are commands to be read.
-bool RedisSlotSource::ReadAnswers(Channel& channel) {
-  if (channel.questions.empty()) return true;
-  for (size_t end; !channel.questions.empty() && (end = channel.input.find("\r\n")) != std::string::npos;) {
-    const std::string line = channel.input.substr(0, end);
-    channel.input.erase(0, end + 2);
-    if (line.starts_with('-')) {
-      failed_(fmt::format("The source refused: {}", line));
-      return false;
-    }
-    channel.questions.pop_front();
-    if (!channel.questions.empty()) channel.link->Send(channel.questions.front());
-  }
-  if (!channel.questions.empty()) return false;
-  if (&channel == &snapshot_) return true;
-  main_.link->PauseReading(true);
-  Open(snapshot_, {{"CLUSTER", "SYNCSLOTS", "RDBCHANNEL", task_}});
-  return false;
+  if (channel.executes) Execute(channel);
 }
 
 void RedisSlotSource::Execute(Channel& channel) {
@@ -109,12 +100,13 @@ void RedisSlotSource::Execute(Channel& channel) {
 void RedisSlotSource::Resume() {
   loop_.Post([this, alive = alive_] {
     for (Channel* channel : {&snapshot_, &main_})
-      if (*alive && channel->questions.empty() && !channel->input.empty()) Execute(*channel);
+      if (*alive && channel->executes && !channel->input.empty()) Execute(*channel);
   });
 }
 
 void RedisSlotSource::SnapshotArrived() {
   main_.executed = 0;
+  main_.executes = true;
   main_.link->PauseReading(false);
   Acknowledge();
   Resume();

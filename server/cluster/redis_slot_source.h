@@ -25,11 +25,9 @@
 #include "server/clients/session.h"
 #include "server/cluster/slot_migration.h"
 #include "server/execution/services.h"
+#include "server/net/peer_connection.h"
 
 namespace tessera {
-
-class EventLoop;
-class TcpLink;
 
 class RedisSlotSource final : public SessionLink {
  public:
@@ -46,15 +44,16 @@ class RedisSlotSource final : public SessionLink {
 
  private:
   struct Channel {
-    std::shared_ptr<TcpLink> link = nullptr;
+    std::unique_ptr<PeerConnection> link = nullptr;
     std::string input = {};
-    std::deque<std::string> questions = {};  // the first is on its way, each follows the answer to the one before it
+    std::deque<std::string> handshake = {};  // commands without a reply yet; only the first has been sent
+    bool executes = false;                   // its input, as opposed to keeping it for later
     protocol::RequestParser parser = {};
     uint64_t executed = 0;  // bytes
   };
   void Open(Channel& channel, const std::vector<std::vector<std::string>>& commands);
   void Received(Channel& channel, std::string_view bytes);
-  bool ReadAnswers(Channel& channel);
+  void ContinueHandshake(Channel& channel);
   void Execute(Channel& channel);
   // SessionLink
   void OutputPending() override {}

@@ -12,12 +12,12 @@
 #include "server/base/random.h"
 #include "server/clients/clients.h"
 #include "server/cluster/cluster_shell.h"
-#include "server/cluster/peer_port.h"
+#include "server/cluster/peer_request.h"
 #include "server/cluster/slot_imports.h"
 #include "server/config/config.h"
 #include "server/durability/snapshot_job.h"
 #include "server/net/event_loop.h"
-#include "server/net/tcp_link.h"
+#include "server/net/peer_client.h"
 #include "server/records/log.h"
 #include "server/replication/migrator.h"
 #include "server/store/keyspace.h"
@@ -41,13 +41,12 @@ struct SlotExports::Job {
   explicit Job(std::shared_ptr<SlotMigration> entry) : record(std::move(entry)) {}
 
   std::shared_ptr<SlotMigration> record;
-  std::shared_ptr<TcpLink> link;
+  std::unique_ptr<PeerConnection> link;
   // In place of it, to a target that called by itself: its sessions.
   uint64_t session_id = 0, snapshot_session_id = 0;
   std::unique_ptr<SnapshotJob> snapshot;
   std::string input;
   protocol::RequestParser parser;
-  int answers_due = 0;       // to AUTH and ESTABLISH
   std::string changes = {};  // since the snapshot, not handed to the link yet
   int db = kNoDatabase;      // selected by `changes`
   bool in_transaction = false, multi_sent = false;
@@ -114,8 +113,7 @@ std::string SlotExports::BeginSnapshot(Session& session, std::string_view task) 
 void SlotExports::Heard(const Session& session, std::string_view word) {
   for (const auto& job : jobs_) {
     if (job->ended() || job->session_id != session.id) continue;
-    job->heard_ms = loop_.now().mono_ms();
-    job->record->heard_ms = loop_.now().unix_ms;
+    RecordActivity(*job);
     if (EqualsIgnoreCase(word, "ACK") && job->record->state == State::kStream) job->pause_wanted = true;
     if (EqualsIgnoreCase(word, "FAIL")) End(*job, State::kFailed, "The target failed");
   }
@@ -137,41 +135,42 @@ size_t SlotExports::Unsent(const Job& job) const {
 
 void SlotExports::Connect(Job& job, const cluster::NodeView& target) {
   const config::Config& config = services_.config;
-  TcpLink::Events events;
-  events.connected = [] {};
+  PeerConnection::Events events;
   events.received = [this, &job](std::string_view bytes) { OnReceived(job, bytes); };
   events.closed = [this, &job](const std::string& reason) {
     // After the grant the target hangs up; whether it took the slots is told by its claim.
     if (!job.ended() && job.record->state != State::kGranted)
       End(job, State::kFailed, fmt::format("Connection lost to target: {}", reason));
   };
-  const int timeout_ms = static_cast<int>(config.repl_timeout * 1000);
-  TcpLink::Target to = ClientPortOf(target.endpoint, config, services_.tls, timeout_ms);
-  to.unsent_bytes_max = kExportBurstBytes;
-  job.link = TcpLink::Connect(loop_, std::move(to), std::move(events));
-  std::string out;
-  job.answers_due += AppendLogin(config, out) + 1;
+  job.link = services_.peers.Connect(ClientPortOf(target.endpoint, config),
+                                     {.timeout_ms = config.repl_timeout * 1000, .unsent_bytes_max = kExportBurstBytes},
+                                     std::move(events));
+  std::string out = services_.peers.LoginCommand();
+  // An error for AUTH is ignored, because the target may need no password.
+  if (!out.empty()) job.link->Await(1, [](const protocol::Reply&) {});
   const std::vector<std::string> words = EstablishCommand(*job.record);
   protocol::AppendCommand(std::vector<std::string_view>(words.begin(), words.end()), &out);
   job.link->Send(out);
+  job.link->Await(1, [this, &job](const protocol::Reply& reply) {
+    if (job.ended()) return;
+    RecordActivity(job);
+    if (reply.IsError()) return End(job, State::kFailed, fmt::format("The target refused: -{}", reply.text));
+    StartSnapshot(job);
+  });
+}
+
+void SlotExports::RecordActivity(Job& job) {
+  job.heard_ms = loop_.now().mono_ms();
+  job.record->heard_ms = loop_.now().unix_ms;
 }
 
 void SlotExports::OnReceived(Job& job, std::string_view bytes) {
   if (job.ended()) return;
-  job.heard_ms = loop_.now().mono_ms();
-  job.record->heard_ms = loop_.now().unix_ms;
+  RecordActivity(job);
   job.input.append(bytes);
-  for (size_t end; job.answers_due > 0 && (end = job.input.find("\r\n")) != std::string::npos;) {
-    const std::string line = job.input.substr(0, end);
-    job.input.erase(0, end + 2);
-    // A password where none is needed is no reason to give up.
-    const bool is_auth = --job.answers_due > 0;
-    if (line.starts_with('-') && !is_auth) return End(job, State::kFailed, fmt::format("The target refused: {}", line));
-    if (job.answers_due == 0) StartSnapshot(job);
-  }
   std::vector<std::string_view> argv;
   size_t used = 0;
-  while (!job.ended() && job.answers_due == 0) {
+  while (!job.ended()) {
     using Status = protocol::ParseResult::Status;
     const auto result = job.parser.Parse(std::string_view(job.input).substr(used), argv);
     if (result.status == Status::kNeedMore) break;
@@ -363,8 +362,6 @@ void SlotExports::End(Job& job, State state, std::string_view why) {
 }
 
 void SlotExports::Forget() {
-  for (const auto& job : jobs_)
-    if (job->ended() && job->link != nullptr) job->link->Close();
   jobs_.remove_if([](const auto& job) { return job->ended(); });
   StartNext();
   if (jobs_.empty()) stream_.SetListener(nullptr);

@@ -71,6 +71,7 @@ class SlotExports final : public CommandListener {
   void Connect(Job& job, const cluster::NodeView& target);
   void Send(const Job& job, std::string_view bytes);
   size_t Unsent(const Job& job) const;
+  void RecordActivity(Job& job);
   void OnReceived(Job& job, std::string_view bytes);
   void OnSubcommand(Job& job, std::string_view word, std::string_view argument);
   void StartSnapshot(Job& job);

@@ -19,7 +19,6 @@
 #include "server/execution/execution_unit.h"
 #include "server/records/log.h"
 #include "server/records/stats.h"
-#include "server/replication/field_expiry.h"
 #include "server/replication/replicas.h"
 #include "server/replication/replication.h"
 #include "server/rows/command_table.h"
@@ -39,22 +38,8 @@ constexpr int64_t kReplicaTimeoutMs = 5000;
 // Writes wait at the source while the replicas confirm the last changes. Those that could be elected must do so before
 // the source gives up (Valkey after 5 s). The import goes on without the others.
 constexpr int64_t kElectableMayTakeMs = 4000, kReplicasMayTakeMs = 500;
-// Slots with no more keys than this are emptied at once.
-constexpr uint64_t kKeysDroppedAtOnce = 1000;
-// As many take a tenth of a millisecond; a table that goes as a whole need not be kept dense on the way.
-constexpr uint64_t kKeysPerSlotAtOnce = 400;
-constexpr size_t kKeysPerSlice = 50;
 // Slots that come back before their old keys are dropped wait so long; then the rest is dropped at once.
 constexpr int64_t kDroppingMayTakeUs = 5'000'000;
-// Keys are dropped slowly while a replica lags at all, and not while it lags far.
-constexpr size_t kUnreadByReplicaUsual = 32 << 10, kUnreadByReplicaMax = 4 << 20;
-constexpr int64_t kSlowDropMs = 5;
-
-template <typename Visit>
-void ForEachSlot(const cluster::SlotSet& slots, Visit visit) {
-  for (size_t slot = slots._Find_first(); slot < slots.size(); slot = slots._Find_next(slot))
-    visit(static_cast<uint16_t>(slot));
-}
 
 }  // namespace
 
@@ -66,7 +51,7 @@ struct SlotImports::Job {
   // The offset of our own stream that the replicas have to confirm, and since when.
   int64_t confirm_offset = 0, confirm_since_ms = 0;
   std::unique_ptr<EventLoop::Timer> timer = nullptr;
-  std::unique_ptr<PeerRequest> request = nullptr;    // to the source, should this node have asked first
+  std::unique_ptr<PeerCall> request = nullptr;       // to the source, should this node have asked first
   std::unique_ptr<RedisSlotSource> redis = nullptr;  // ... and the source be one of Redis 8
 
   bool ended() const { return record->ended(); }
@@ -92,56 +77,11 @@ SlotImports::Job* SlotImports::Of(const Session& session) {
   return nullptr;
 }
 
-void SlotImports::Hide(const cluster::SlotSet& slots, bool hidden) {
-  if (hidden)
-    foreign_ |= slots;
-  else
-    foreign_ &= ~slots;
-  ForEachSlot(slots, [&](uint16_t slot) { services_.keyspace.HideSlot(slot, hidden); });
-}
-
-// ---- what replicas and the log are told
-
-void SlotImports::PropagateStart(const SlotMigration& job, Keys keys) {
-  std::vector<std::string> words = EstablishCommand(job);
-  if (keys == Keys::kPresent) words[1] = kSyncSlotsWithKeys;
-  const std::vector<std::string_view> command(words.begin(), words.end());
-  services_.unit.Propagate(0, command);
-}
-
-void SlotImports::PropagateEnd(const SlotMigration& job, Keys keys) {
-  const std::string_view subcommand = keys == Keys::kPresent ? kSyncSlotsWithKeys : "SYNCSLOTS";
-  const std::string_view command[] = {
-      "CLUSTER", subcommand, "FINISH",  "STATE",    job.state == State::kSucceeded ? "SUCCESS" : "FAILED",
-      "NAME",    job.id,     "MESSAGE", job.message};
-  services_.unit.Propagate(0, command);
-}
-
 void SlotImports::PropagateAgain() {
   for (const auto& job : jobs_)
     if (!job->ended()) PropagateStart(*job->record);
   for (const Dropping& one : dropping_) PropagateStart(*one.job);
   for (const auto& job : replicated_) PropagateStart(*job);
-}
-
-void SlotImports::OnReplicated(SlotMigration job) {
-  const auto same = [&](const auto& known) { return known->id == job.id; };
-  if (std::ranges::any_of(replicated_, same)) return;
-  Hide(job.slots, true);
-  job.state = State::kOnPrimary;
-  job.created_ms = job.updated_ms = job.heard_ms = loop_.now().unix_ms;
-  replicated_.push_back(log_.Add(std::move(job)));
-  Observe();
-}
-
-void SlotImports::OnReplicatedEnd(std::string_view id, bool succeeded) {
-  const auto known = std::ranges::find_if(replicated_, [id](const auto& job) { return job->id == id; });
-  if (known == replicated_.end()) return;
-  (*known)->state = succeeded ? State::kSucceeded : State::kFailed;
-  (*known)->updated_ms = loop_.now().unix_ms;
-  Hide((*known)->slots, false);
-  replicated_.erase(known);
-  Forget();
 }
 
 // ---- the source
@@ -167,9 +107,8 @@ std::shared_ptr<SlotMigration> SlotImports::Request(const cluster::SlotSet& slot
   std::vector<std::string> words = {"CLUSTER", "MIGRATESLOTS", "SLOTSRANGE"};
   AppendRanges(slots, words);
   words.insert(words.end(), {"NODE", self.str()});
-  const std::vector<std::string_view> command(words.begin(), words.end());
-  job.request = std::make_unique<PeerRequest>(
-      loop_, services_.config, services_.tls, source.endpoint, command,
+  job.request = RequestFromNode(
+      services_, source.endpoint, std::move(words),
       [this, &job](const std::string& reason) {
         if (job.record->state == State::kConnecting)
           End(job, State::kFailed, fmt::format("The source did not send the slots: {}", reason));
@@ -230,10 +169,6 @@ std::vector<SlotImports::Refused>::const_iterator SlotImports::FindRefused(const
 bool SlotImports::SendsSnapshot(const Session& source) {
   const Job* job = Of(source);
   return job != nullptr && job->record->state == State::kSnapshot;
-}
-
-bool SlotImports::IsDropping(const cluster::SlotSet& slots) const {
-  return std::ranges::any_of(dropping_, [&](const Dropping& one) { return (one.job->slots & slots).any(); });
 }
 
 std::string SlotImports::Accept(Session& session, SlotMigration job) {
@@ -489,31 +424,6 @@ void SlotImports::Cron() {
   }
 }
 
-// ---- keys that are not ours
-
-void SlotImports::Drop(const cluster::SlotSet& slots, const cluster::NodeId& owner) {
-  uint64_t keys = 0;
-  ForEachSlot(slots, [&](uint16_t slot) { keys += services_.keyspace.CountInSlot(slot); });
-  if (keys <= kKeysDroppedAtOnce) {
-    ForEachSlot(slots, [&](uint16_t slot) { services_.cluster->DropSlot(slot); });
-    if (keys != 0) log::Notice("Dropped {} keys of slots that now belong to another node", keys);
-    return;
-  }
-  log::Notice("Dropping {} keys of slots that now belong to another node, in the background", keys);
-  Hide(slots, true);
-  dropping_.push_back(
-      {std::make_shared<SlotMigration>(SlotMigration{.id = RandomId(), .slots = slots, .source = owner})});
-  PropagateStart(*dropping_.back().job);
-}
-
-// What is this node's by now, by whatever way, stays.
-void SlotImports::DropForeign(const std::shared_ptr<SlotMigration>& job) {
-  const cluster::SlotSet& mine = services_.cluster->core().me().slots;
-  Hide(job->slots & mine, false);
-  dropping_.push_back({std::make_shared<SlotMigration>(*job)});
-  dropping_.back().job->slots &= ~mine;
-}
-
 void SlotImports::BecomeReplica(std::string_view why) {
   for (const auto& job : jobs_) {
     if (job->ended()) continue;
@@ -525,38 +435,6 @@ void SlotImports::BecomeReplica(std::string_view why) {
   for (const Dropping& one : std::exchange(dropping_, {})) replicated_.push_back(one.job);
   for (const auto& job : replicated_) job->state = State::kOnPrimary;
   loop_.Post([this] { Forget(); });
-}
-
-void SlotImports::DropLeftovers() {
-  const cluster::SlotSet& mine = services_.cluster->core().me().slots;
-  for (const auto& job : std::exchange(replicated_, {})) {
-    if ((job->slots & ~mine).none()) {
-      // It succeeded, and only that was not told any more.
-      job->state = State::kSucceeded;
-      Hide(job->slots, false);
-      PropagateEnd(*job);
-      continue;
-    }
-    job->state = State::kFailed;
-    job->message = "the target stopped before the migration finished";
-    DropForeign(job);
-  }
-}
-
-void SlotImports::FinishDropping(const cluster::SlotSet& slots) {
-  dropping_.remove_if([&](const Dropping& one) {
-    if ((one.job->slots & slots).none()) return false;
-    ForEachSlot(one.job->slots, [&](uint16_t slot) { services_.cluster->DropSlot(slot); });
-    EndDropping(*one.job);
-    return true;
-  });
-}
-
-void SlotImports::EndDropping(SlotMigration& job) {
-  Hide(job.slots, false);
-  const bool was_import = job.ended();
-  if (!was_import) job.state = State::kFailed;
-  PropagateEnd(job, was_import ? Keys::kNone : Keys::kPresent);
 }
 
 void SlotImports::SlotMapChanged() {
@@ -574,56 +452,6 @@ void SlotImports::SlotMapChanged() {
   cluster::SlotSet wanted = core.me().slots;
   ForEachSlot(foreign_, [&](uint16_t slot) { wanted[slot] = wanted[slot] || core.ImportingFrom(slot) != nullptr; });
   FinishDropping(wanted);
-}
-
-// True while there is more to do.
-bool SlotImports::DropSome() {
-  // A deletion is a write, which a replica that takes over would not wait for.
-  if (services_.clients.writes_paused(loop_.now().mono_ms()) || ReplicasAreBehind()) return false;
-  services_.keyspace.SetNow(loop_.now().unix_ms);
-  dropped_ms_ = loop_.now().mono_ms();
-  Dropping& now = dropping_.front();
-  for (uint64_t dropped = 0; dropped < kKeysPerSlice; ++now.slot) {
-    while (now.slot < now.job->slots.size() && !now.job->slots.test(now.slot)) ++now.slot;
-    if (now.slot == now.job->slots.size()) {
-      EndDropping(*now.job);
-      dropping_.pop_front();
-      WakeSources();
-      return !dropping_.empty();
-    }
-    const auto slot = static_cast<uint16_t>(now.slot);
-    if (services_.keyspace.CountInSlot(slot) > kKeysPerSlotAtOnce) {
-      DropSomeOf(slot, now.cursor);
-      return true;
-    }
-    dropped += services_.cluster->DropSlot(slot);
-    now.cursor = 0;
-  }
-  return true;
-}
-
-// A key is deleted as soon as the others are told of it: an image that begins in between would bring it back.
-void SlotImports::DropSomeOf(uint16_t slot, uint64_t& cursor) {
-  for (int i = 0; i < services_.keyspace.database_count(); ++i) {
-    store::Database& db = services_.keyspace.db(i);
-    if (db.CountInSlot(slot) == 0) continue;
-    std::vector<std::string> keys;
-    cursor = db.ScanSlot(slot, cursor, kKeysPerSlice, [&](store::EntryRef entry) { keys.emplace_back(entry.key()); });
-    for (const std::string& key : keys) {
-      const std::string_view command[] = {"DEL", key};
-      services_.unit.Propagate(i, command);
-      db.Erase(key);
-    }
-    return;
-  }
-}
-
-// They take longer for a deletion than this node, and are cut off when too much waits for them.
-bool SlotImports::ReplicasAreBehind() const {
-  const Replicas& replicas = services_.replication.replicas();
-  const size_t most = loop_.now().mono_ms() - dropped_ms_ < kSlowDropMs ? kUnreadByReplicaUsual : kUnreadByReplicaMax;
-  return std::ranges::any_of(replicas.all(),
-                             [&](const Session* session) { return replicas.StreamBytesWaiting(*session) > most; });
 }
 
 }  // namespace tessera

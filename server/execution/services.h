@@ -33,6 +33,7 @@ class Lifecycle;
 class MemoryMeter;
 class Migrator;
 class Monitors;
+class PeerClient;
 class Permissions;
 class PubSub;
 class Replication;
@@ -82,6 +83,7 @@ struct Services {
   LatencyMonitor& latency;
   IoThreads& io_threads;                    // who read and write for clients
   Tls& tls;                                 // certificates
+  PeerClient& peers;                        // requests to other servers
   const ContainerMemory& container_memory;  // what the container may use
 };
 

@@ -7,6 +7,7 @@
 #include "server/clients/pubsub.h"
 #include "server/execution/eviction.h"
 #include "server/execution/tracking.h"
+#include "server/replication/migrator.h"
 
 namespace tessera::metrics {
 namespace {
@@ -278,7 +279,7 @@ constexpr MetricRow kStats[] = {
     {"total_forks", kCounter, Zero},
     {"migrate_cached_sockets",
      kGauge,
-     Count<&Stats::migrate_cached_sockets>,
+     [](Source s) -> Value { return static_cast<uint64_t>(s.services.migrator.idle_connections()); },
      {"migrate_cached_sockets_total", "Connections MIGRATE keeps open."}},
     {"slave_expires_tracked_keys",
      kGauge,

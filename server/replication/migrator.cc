@@ -9,14 +9,12 @@
 #include "persistence/rdb/dump.h"
 #include "protocol/request_writer.h"
 #include "protocol/resp_reply.h"
-#include "server/base/reused_buffer.h"
 #include "server/clients/blocking.h"
 #include "server/clients/clients.h"
 #include "server/config/config.h"
 #include "server/execution/execution_unit.h"
 #include "server/net/event_loop.h"
-#include "server/net/tcp_link.h"
-#include "server/records/stats.h"
+#include "server/net/peer_client.h"
 #include "server/replication/replication.h"
 #include "server/rows/command_table.h"
 #include "server/store/keyspace.h"
@@ -26,33 +24,18 @@ namespace tessera {
 namespace {
 
 constexpr int64_t kPauseCheckMs = 10;
-constexpr int64_t kIdleLinkMs = 10'000;
 constexpr size_t kIdleLinksMax = 64;
 
 }  // namespace
 
-// A connection to a target; idle in the cache or working for one job.
-struct Migrator::Link {
-  std::string target;  // host:port
-  std::shared_ptr<TcpLink> tcp;
-  protocol::ReplyParser parser;
-  std::string buffer;
-  std::weak_ptr<Job> job;
-  int64_t db = 0;  // selected over there
-  bool connected = false;
-  int64_t last_used_ms = 0;  // monotonic
-};
-
-struct Migrator::Job {
+struct Migrator::Job : std::enable_shared_from_this<Job> {
   enum class Awaited : uint8_t { kAuth, kSelect, kRestore };
 
   Request request;
   uint64_t session_id = 0;  // 0: nobody waits for the answer any more
-  std::shared_ptr<Link> link;
-  std::unique_ptr<EventLoop::Timer> timer;
-  uint64_t timer_number = 0;
-  size_t unsent = 0;  // when the timer was set
-  bool link_was_idle = false, retried = false, heard = false;
+  std::unique_ptr<PeerConnection> link;
+  bool link_was_idle = false;
+  std::unique_ptr<EventLoop::Timer> timer;  // while the deletion waits for the end of a pause
   std::deque<Awaited> awaited;
   // Of the request's keys, in its order. Sent ones are answered in the order of their sending.
   std::vector<std::string_view> sent, arrived;
@@ -61,11 +44,12 @@ struct Migrator::Job {
   persistence::FieldExpiryWords words = persistence::FieldExpiryWords::kRedis;
   std::vector<std::string_view> refused;
   std::string error;  // the first one
+
+  std::string target() const { return fmt::format("{}:{}", request.host, request.port); }
 };
 
-Migrator::Migrator(EventLoop& loop, Services& services) : loop_(loop), services_(services) {
-  loop_.Every(1000, [this] { DropIdleLinks(); });
-}
+Migrator::Migrator(EventLoop& loop, Services& services)
+    : loop_(loop), services_(services), pool_(loop, kIdleLinksMax) {}
 
 Migrator::~Migrator() = default;
 
@@ -114,49 +98,26 @@ void Migrator::Start(Session& session, Request request) {
   // None is under way already, or this very command would have been held back; but one may be named twice.
   std::erase_if(job->request.keys, [this](const std::string& key) { return !under_way_.insert(key).second; });
   jobs_.push_back(job);
-  OpenLink(job);
+  job->link = pool_.Take(job->target(), EventsOf(*job));
+  job->link_was_idle = job->link != nullptr;
+  if (!job->link_was_idle) return Connect(*job);
+  job->link->SetStallTimeout(job->request.timeout_ms);
+  SendPrelude(*job);
 }
 
-void Migrator::OpenLink(const std::shared_ptr<Job>& job) {
-  const std::string target = fmt::format("{}:{}", job->request.host, job->request.port);
-  if (auto it = idle_.find(target); it != idle_.end()) {
-    job->link = it->second;
-    job->link_was_idle = true;
-    idle_.erase(it);
-    services_.stats.migrate_cached_sockets = idle_.size();
-    job->link->job = job;
-    return SendPrelude(*job);
-  }
-  job->link_was_idle = false;
-  auto link = std::make_shared<Link>();
-  link->target = target;
-  link->job = job;
-  job->link = link;
-  ArmTimer(*job);
-  // The callbacks hold the link only weakly: the link owns the socket that owns them.
-  const std::weak_ptr<Link> weak = link;
-  TcpLink::Events events;
-  events.connected = [this, weak] {
-    const auto self = weak.lock();
-    const auto job = self ? self->job.lock() : nullptr;
-    if (!job) return;
-    self->connected = true;
-    SendPrelude(*job);
-  };
-  events.received = [this, weak](std::string_view bytes) {
-    if (const auto self = weak.lock()) OnReceived(*self, bytes);
-  };
-  events.closed = [this, weak](const std::string&) {
-    if (const auto self = weak.lock()) OnClosed(*self, false);
-  };
-  link->tcp = TcpLink::Connect(
-      loop_,
-      {.host = job->request.host,
-       .port = job->request.port,
-       .source_address = services_.config.bind_source_addr,
-       .timeout_ms = static_cast<int>(std::min<int64_t>(job->request.timeout_ms, 1'000'000'000)) + 1000,
-       .tls = services_.config.tls_cluster ? &services_.tls : nullptr},
-      std::move(events));
+// The job owns the connection, so no callback outlives it.
+PeerConnection::Events Migrator::EventsOf(Job& job) {
+  return {.connected = [this, &job] { SendPrelude(job); },
+          .closed = [this, &job](const std::string&) { OnClosed(job); }};
+}
+
+void Migrator::Connect(Job& job) {
+  const Request& request = job.request;
+  // The stall timeout comes first, and tells a timeout from a refused connection.
+  const int64_t timeout_ms = std::min<int64_t>(request.timeout_ms, INT32_MAX) + 1000;
+  job.link = services_.peers.Connect({.host = request.host, .port = request.port, .tls = services_.config.tls_cluster},
+                                     {.timeout_ms = timeout_ms}, EventsOf(job));
+  job.link->SetStallTimeout(request.timeout_ms);
 }
 
 // Rights and database come first and are waited for: keys must not land in the wrong database.
@@ -171,13 +132,12 @@ void Migrator::SendPrelude(Job& job) {
     }
     job.awaited.push_back(Job::Awaited::kAuth);
   }
-  if (job.link->db != request.target_db) {
+  if (job.link->selected_db != request.target_db) {
     protocol::AppendCommand({"SELECT", fmt::to_string(request.target_db)}, &out);
     job.awaited.push_back(Job::Awaited::kSelect);
   }
   if (out.empty()) return SendKeys(job);
-  job.link->tcp->Send(out);
-  ArmTimer(job);
+  Send(job, out);
 }
 
 void Migrator::SendKeys(Job& job) {
@@ -210,31 +170,19 @@ void Migrator::SendKeys(Job& job) {
     job.sent.push_back(key);
     job.awaited.push_back(Job::Awaited::kRestore);
   }
-  if (job.awaited.empty()) return End(job.link->job.lock(), {});
-  job.link->tcp->Send(out);
-  ArmTimer(job);
+  if (job.awaited.empty()) return End(job.shared_from_this(), {});
+  Send(job, out);
 }
 
-void Migrator::OnReceived(Link& link, std::string_view bytes) {
-  const std::shared_ptr<Job> job = link.job.lock();
-  if (!job) return OnClosed(link, false);  // an idle connection has nothing to tell
-  link.buffer.append(bytes);
-  job->heard = true;
-  protocol::Reply reply;
-  size_t used = 0;
-  while (!job->awaited.empty()) {
-    size_t consumed = 0;
-    const auto status = link.parser.Parse(std::string_view(link.buffer).substr(used), consumed, reply);
-    used += consumed;
-    if (status == protocol::ReplyParser::Status::kNeedMore) break;
-    if (status == protocol::ReplyParser::Status::kError) return OnClosed(link, false);
-    OnReply(*job, reply.IsError(), reply.text);
-  }
-  link.buffer.erase(0, used);
-  if (!job->awaited.empty()) return ArmTimer(*job);
-  const bool prelude_passed = job->sent.empty() && job->error.empty();
-  if (prelude_passed || !job->refused.empty()) return SendKeys(*job);
-  End(job, {});
+void Migrator::Send(Job& job, std::string_view commands) {
+  job.link->Send(commands);
+  job.link->Await(job.awaited.size(), [this, &job](const protocol::Reply& reply) {
+    OnReply(job, reply.IsError(), reply.text);
+    if (!job.awaited.empty()) return;
+    const bool prelude_passed = job.sent.empty() && job.error.empty();
+    if (prelude_passed || !job.refused.empty()) return SendKeys(job);
+    End(job.shared_from_this(), {});
+  });
 }
 
 void Migrator::OnReply(Job& job, bool is_error, std::string_view text) {
@@ -246,54 +194,29 @@ void Migrator::OnReply(Job& job, bool is_error, std::string_view text) {
     return;
   }
   if (is_error && job.error.empty()) job.error = fmt::format("ERR Target instance replied with error: {}", text);
-  if (what == Job::Awaited::kSelect) job.link->db = is_error ? -1 : job.request.target_db;
+  if (what == Job::Awaited::kSelect) job.link->selected_db = is_error ? -1 : job.request.target_db;
   if (what != Job::Awaited::kRestore) return;
   const std::string_view key = job.sent[job.answered++];
   if (!is_error) job.arrived.push_back(key);
 }
 
-void Migrator::ArmTimer(Job& job) {
-  // A timer that has fired cannot be stopped any more; its number tells that it was replaced.
-  const std::weak_ptr<Link> weak = job.link;
-  job.unsent = job.link->tcp != nullptr ? job.link->tcp->pending() : 0;
-  job.timer = loop_.After(job.request.timeout_ms, [this, weak, number = ++job.timer_number] {
-    const auto link = weak.lock();
-    const auto job = link ? link->job.lock() : nullptr;
-    if (!job || job->timer_number != number) return;
-    if (link->tcp->pending() < job->unsent) return ArmTimer(*job);  // a large value is on its way
-    OnClosed(*link, true);
-  });
-}
-
-void Migrator::OnClosed(Link& link, bool timed_out) {
-  link.tcp->Close();
-  const std::shared_ptr<Job> job = link.job.lock();
-  if (!job) {
-    const auto [first, last] = idle_.equal_range(link.target);
-    const auto it = std::find_if(first, last, [&](const auto& entry) { return entry.second.get() == &link; });
-    if (it != last) idle_.erase(it);
-    services_.stats.migrate_cached_sockets = idle_.size();
-    return;
+void Migrator::OnClosed(Job& job) {
+  // The target may have closed an idle connection without our noticing. Try once more on a new one.
+  if (std::exchange(job.link_was_idle, false) && !job.link->has_received() && !job.link->stalled()) {
+    job.awaited.clear();
+    job.sent.clear();
+    return Connect(job);
   }
-  // A kept connection may have died in its sleep: once more with a fresh one, if nothing was heard on this one.
-  if (job->link_was_idle && !job->heard && !timed_out && !job->retried) {
-    job->retried = true;
-    job->awaited.clear();
-    job->sent.clear();
-    idle_.erase(link.target);
-    const auto keep = std::exchange(job->link, nullptr);
-    keep->job.reset();
-    return OpenLink(job);
-  }
-  const std::string_view doing = link.connected ? "reading to target instance"
-                                 : timed_out    ? "connecting to the client"
-                                                : "writing to target instance";
-  End(job, fmt::format("IOERR error or timeout {}", doing));
+  const std::string_view doing = job.link->was_established() ? "reading to target instance"
+                                 : job.link->stalled()       ? "connecting to the client"
+                                                             : "writing to target instance";
+  End(job.shared_from_this(), fmt::format("IOERR error or timeout {}", doing));
 }
 
 // `error`: the connection failed, and with it what was not confirmed yet. Empty: all replies are in.
 void Migrator::End(const std::shared_ptr<Job>& job, std::string_view error) {
-  ReleaseLink(*job, error.empty());
+  if (error.empty()) pool_.Keep(job->target(), std::move(job->link));
+  job->link.reset();
   if (job->error.empty()) job->error = error;
   Settle(job);
 }
@@ -331,30 +254,6 @@ void Migrator::Abandon() {
     job->arrived.clear();
     End(job, "READONLY You can't write against a read only replica.");
   }
-}
-
-void Migrator::ReleaseLink(Job& job, bool reusable) {
-  const std::shared_ptr<Link> link = std::exchange(job.link, nullptr);
-  if (link == nullptr) return;
-  link->job.reset();
-  if (!reusable || idle_.size() >= kIdleLinksMax) {
-    link->tcp->Close();
-    return;
-  }
-  link->last_used_ms = loop_.now().mono_ms();
-  Empty(link->buffer);
-  idle_.emplace(link->target, link);
-  services_.stats.migrate_cached_sockets = idle_.size();
-}
-
-void Migrator::DropIdleLinks() {
-  const int64_t now_ms = loop_.now().mono_ms();
-  std::erase_if(idle_, [&](const auto& entry) {
-    if (now_ms - entry.second->last_used_ms < kIdleLinkMs) return false;
-    entry.second->tcp->Close();
-    return true;
-  });
-  services_.stats.migrate_cached_sockets = idle_.size();
 }
 
 }  // namespace tessera

@@ -21,7 +21,6 @@
 #include <cstdint>
 #include <functional>
 #include <list>
-#include <map>
 #include <memory>
 #include <set>
 #include <span>
@@ -31,11 +30,10 @@
 
 #include "server/clients/session.h"
 #include "server/execution/services.h"
+#include "server/net/peer_pool.h"
 #include "server/rows/command.h"
 
 namespace tessera {
-
-class EventLoop;
 
 class Migrator {
  public:
@@ -64,24 +62,22 @@ class Migrator {
   bool busy() const { return !jobs_.empty(); }
   // We follow another server now: the data is no longer ours to delete, and nobody needs to wait.
   void Abandon();
+  size_t idle_connections() const { return pool_.size(); }
 
  private:
   struct Job;
-  struct Link;
 
   bool Concerns(const Session& session, const CommandRow& row, std::span<const std::string_view> argv);
-  void OpenLink(const std::shared_ptr<Job>& job);
+  PeerConnection::Events EventsOf(Job& job);
+  void Connect(Job& job);
   void SendPrelude(Job& job);
   void SendKeys(Job& job);
-  void OnReceived(Link& link, std::string_view bytes);
+  void Send(Job& job, std::string_view commands);
   void OnReply(Job& job, bool is_error, std::string_view text);
-  void OnClosed(Link& link, bool timed_out);
-  void ArmTimer(Job& job);
+  void OnClosed(Job& job);
   void End(const std::shared_ptr<Job>& job, std::string_view error);
   void Settle(const std::shared_ptr<Job>& job);
   void DeleteArrived(Job& job);
-  void ReleaseLink(Job& job, bool reusable);
-  void DropIdleLinks();
 
   EventLoop& loop_;
   Services& services_;
@@ -89,7 +85,8 @@ class Migrator {
   // By name, in whatever database: MOVE, COPY and SELECT in a transaction reach into others.
   std::set<std::string, std::less<>> under_way_;
   std::vector<KeyPosition> positions_;  // reused
-  std::multimap<std::string, std::shared_ptr<Link>> idle_;
+  // Not the pool of PeerClient: a client's MIGRATE must not inherit this node's login.
+  PeerPool pool_;
 };
 
 }  // namespace tessera

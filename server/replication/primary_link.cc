@@ -18,6 +18,7 @@
 #include "server/execution/dispatcher.h"
 #include "server/net/disk_thread.h"
 #include "server/net/event_loop.h"
+#include "server/net/peer_client.h"
 #include "server/records/log.h"
 #include "server/records/stats.h"
 #include "server/replication/field_expiry.h"
@@ -85,24 +86,17 @@ void PrimaryLink::Connect() {
   if (last_refusal_.empty()) log::Notice("Connecting to MASTER {}:{}", host_, port_);
   input_.clear();
   last_io_ms_ = loop_.now().mono_ms();
-  link_ = TcpLink::Connect(loop_,
-                           {.host = host_,
-                            .port = port_,
-                            .source_address = services_.config.bind_source_addr,
-                            .timeout_ms = static_cast<int>(services_.config.repl_timeout * 1000),
-                            .tls = services_.config.tls_replication ? &services_.tls : nullptr},
-                           {.connected =
-                                [this] {
-                                  state_ = State::kHandshake;
-                                  last_refusal_.clear();
-                                  log::Notice(
-                                      "MASTER <-> REPLICA sync started: connected to primary {}:{}, beginning the "
-                                      "handshake",
-                                      host_, port_);
-                                  NextStep(Step::kPing);
-                                },
-                            .received = [this](std::string_view bytes) { Received(bytes); },
-                            .closed = [this](const std::string& reason) { LinkClosed(reason); }});
+  PeerConnection::Events events;
+  events.connected = [this] {
+    state_ = State::kHandshake;
+    last_refusal_.clear();
+    log::Notice("MASTER <-> REPLICA sync started: connected to primary {}:{}, beginning the handshake", host_, port_);
+    NextStep(Step::kPing);
+  };
+  events.received = [this](std::string_view bytes) { Received(bytes); };
+  events.closed = [this](const std::string& reason) { LinkClosed(reason); };
+  link_ = services_.peers.Connect({.host = host_, .port = port_, .tls = services_.config.tls_replication},
+                                  {.timeout_ms = services_.config.repl_timeout * 1000}, std::move(events));
 }
 
 // The reasons begin with Redis's words: alerts look for them.
@@ -227,8 +221,7 @@ void PrimaryLink::NextStep(Step step) {
       return SendCommand({"PING"});
     case Step::kAuth:
       if (config.masterauth.empty()) return NextStep(Step::kIdentity);
-      if (config.masteruser.empty()) return SendCommand({"AUTH", config.masterauth});
-      return SendCommand({"AUTH", config.masteruser, config.masterauth});
+      return link_->Send(services_.peers.LoginCommand());
     case Step::kIdentity:
       // Addresses go from hand to hand when containers restart. Whoever has the primary's now would make us drop its
       // data for that of another shard.

@@ -20,7 +20,7 @@
 #include "server/clients/session.h"
 #include "server/execution/services.h"
 #include "server/execution/stream.h"
-#include "server/net/tcp_link.h"
+#include "server/net/peer_connection.h"
 #include "server/replication/applied_stream.h"
 #include "server/replication/rdb_loader.h"
 #include "server/replication/received_rdb.h"
@@ -105,7 +105,7 @@ class PrimaryLink {
   bool resting_ = false;
   bool synchronised_fully_ = false;
   bool held_back_ = false;  // the stream, by CLIENT PAUSE
-  std::shared_ptr<TcpLink> link_;
+  std::unique_ptr<PeerConnection> link_;
   std::string input_;
   int64_t heard_ms_ = 0, last_io_ms_ = 0, down_since_ms_ = 0;
   int64_t next_try_ms_ = 0, last_ack_ms_ = 0, last_newline_ms_ = 0;

@@ -1,0 +1,157 @@
+#include "server/net/peer_client.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "protocol/request_writer.h"
+#include "server/config/config.h"
+
+namespace tessera {
+namespace {
+
+constexpr size_t kIdlePeerConnectionsMax = 256;
+constexpr int64_t kConnectTimeoutMaxMs = 1'000'000'000;
+
+std::string EncodeCommands(const std::vector<PeerClient::Command>& commands) {
+  std::string out;
+  for (const PeerClient::Command& command : commands) {
+    protocol::AppendNumberLine('*', command.size(), &out);
+    for (const std::string& argument : command) protocol::AppendWord(argument, &out);
+  }
+  return out;
+}
+
+}  // namespace
+
+// One request to one peer.
+class PeerClient::Exchange final : public PeerCall {
+ public:
+  Exchange(PeerClient& client, Request request, std::function<void(Result)> done)
+      : client_(client), request_(std::move(request)), done_(std::move(done)) {
+    if (request_.timeout_ms > 0) {
+      deadline_ = client.loop_.After(request_.timeout_ms, [this, running = std::weak_ptr(running_)] {
+        if (!running.expired())
+          Finish(
+              {.replies = {}, .failure = fmt::format("no reply within {} ms", request_.timeout_ms), .timed_out = true});
+      });
+    }
+    const PeerAddress& peer = request_.peer;
+    pool_key_ = fmt::format("{} {} {} {}{}", peer.port, peer.tls, peer.host, client.LoginCommand(),
+                            EncodeCommands(request_.setup));
+    if (request_.pooled) connection_ = client.pool_.Take(pool_key_, Events());
+    may_be_stale_ = connection_ != nullptr;
+    may_be_stale_ ? SendCommands() : Open();
+  }
+
+ private:
+  PeerConnection::Events Events() {
+    return {.closed = [this](const std::string& reason) {
+      if (std::exchange(may_be_stale_, false) && !connection_->has_received()) return Open();
+      Finish({.replies = {}, .failure = reason});
+    }};
+  }
+
+  void Open() {
+    connection_ = client_.Connect(request_.peer, {.timeout_ms = request_.connect_timeout_ms}, Events());
+    if (const std::string login = client_.LoginCommand(); !login.empty()) {
+      connection_->Send(login);
+      // The peer may need no password. If it does, it refuses the commands, and the next request logs in again.
+      connection_->Await(1, [this](const protocol::Reply& reply) {
+        if (reply.IsError() && reply.text.starts_with("WRONGPASS")) request_.pooled = false;
+      });
+    }
+    if (request_.setup.empty()) return SendCommands();
+    connection_->Send(EncodeCommands(request_.setup));
+    connection_->Await(request_.setup.size(), [this, replied = size_t{0}](const protocol::Reply& reply) mutable {
+      if (reply.IsError())
+        return Finish({.replies = {}, .failure = fmt::format("{} failed: {}", request_.setup[replied][0], reply.text)});
+      if (++replied == request_.setup.size()) SendCommands();
+    });
+  }
+
+  void SendCommands() {
+    connection_->Send(EncodeCommands(request_.commands));
+    connection_->Await(request_.commands.size(), [this](protocol::Reply& reply) {
+      replies_.push_back(std::move(reply));
+      if (replies_.size() < request_.commands.size()) return;
+      if (request_.pooled) client_.pool_.Keep(pool_key_, std::move(connection_));
+      Finish({.replies = std::move(replies_), .failure = {}});
+    });
+  }
+
+  void Finish(Result result) {
+    running_.reset();
+    deadline_.reset();
+    connection_.reset();
+    std::exchange(done_, nullptr)(std::move(result));
+  }
+
+  PeerClient& client_;
+  Request request_;
+  std::function<void(Result)> done_;
+  std::string pool_key_;  // everything that determines the state of the connection
+  std::unique_ptr<PeerConnection> connection_;
+  bool may_be_stale_ = false;  // the connection came from the pool
+  std::vector<protocol::Reply> replies_;
+  std::unique_ptr<Reactor::Timer> deadline_;
+  std::shared_ptr<bool> running_ = std::make_shared<bool>();  // an expired timer cannot be cancelled
+};
+
+class PeerClient::Batch final : public PeerCall {
+ public:
+  Batch(PeerClient& client, std::vector<Request> requests, std::function<void(std::vector<Result>)> done)
+      : done_(std::move(done)), results_(requests.size()), missing_(requests.size()) {
+    for (size_t i = 0; i < requests.size(); ++i) {
+      calls_.push_back(client.Call(std::move(requests[i]), [this, i](Result result) {
+        results_[i] = std::move(result);
+        if (--missing_ == 0) Finish();
+      }));
+    }
+    if (!requests.empty()) return;
+    client.loop_.Post([this, alive = std::weak_ptr(alive_)] {
+      if (!alive.expired()) Finish();
+    });
+  }
+
+ private:
+  void Finish() { std::exchange(done_, nullptr)(std::move(results_)); }
+
+  std::function<void(std::vector<Result>)> done_;
+  std::vector<Result> results_;
+  size_t missing_;
+  std::vector<std::unique_ptr<PeerCall>> calls_;
+  std::shared_ptr<bool> alive_ = std::make_shared<bool>();
+};
+
+PeerClient::PeerClient(EventLoop& loop, const config::Config& config, Tls& tls)
+    : loop_(loop), config_(config), tls_(tls), pool_(loop, kIdlePeerConnectionsMax) {}
+
+std::unique_ptr<PeerCall> PeerClient::Call(Request request, std::function<void(Result)> done) {
+  return std::make_unique<Exchange>(*this, std::move(request), std::move(done));
+}
+
+std::unique_ptr<PeerCall> PeerClient::CallAll(std::vector<Request> requests,
+                                              std::function<void(std::vector<Result>)> done) {
+  return std::make_unique<Batch>(*this, std::move(requests), std::move(done));
+}
+
+std::unique_ptr<PeerConnection> PeerClient::Connect(const PeerAddress& peer, ConnectOptions options,
+                                                    PeerConnection::Events events) {
+  TcpLink::Target target{.host = peer.host,
+                         .port = peer.port,
+                         .source_address = config_.bind_source_addr,
+                         .timeout_ms = static_cast<int>(std::min(options.timeout_ms, kConnectTimeoutMaxMs)),
+                         .tls = peer.tls ? &tls_ : nullptr,
+                         .unsent_bytes_max = options.unsent_bytes_max};
+  return std::make_unique<PeerConnection>(loop_, std::move(target), std::move(events));
+}
+
+std::string PeerClient::LoginCommand() const {
+  if (config_.masterauth.empty()) return {};
+  if (config_.masteruser.empty()) return EncodeCommands({{"AUTH", config_.masterauth}});
+  return EncodeCommands({{"AUTH", config_.masteruser, config_.masterauth}});
+}
+
+}  // namespace tessera
