@@ -9,6 +9,8 @@
 #include <array>
 #include <cstdio>
 
+#include "protocol/grisu.h"
+
 namespace tessera::protocol {
 namespace {
 
@@ -100,21 +102,10 @@ size_t WriteDouble(double value, char* out) {
     if (static_cast<double>(whole) == value) return WriteInt64(whole, out);
   }
 
-  // to_chars finds the shortest digits; where they go relative to the point follows the reference server.
-  std::array<char, 40> text;
-  char* const text_end =
-      std::to_chars(text.data(), text.data() + text.size(), std::fabs(value), std::chars_format::scientific).ptr;
-  char* mark = text.data();
-  while (*mark != 'e') ++mark;
-  std::array<char, 20> digits;
-  size_t count = 0;
-  for (const char* p = text.data(); p != mark; ++p) {
-    if (*p != '.') digits[count++] = *p;
-  }
-  int exponent = 0;  // of the first digit
-  std::from_chars(mark[1] == '+' ? mark + 2 : mark + 1, text_end, exponent);
-  const int n = static_cast<int>(count);
-  const int last = exponent - n + 1;  // power of ten of the last digit
+  // Where the digits go relative to the point follows the reference server.
+  const auto [digits, n, last] = Grisu2(std::fabs(value));  // `last` is the power of ten of the last digit
+  const auto count = static_cast<size_t>(n);
+  const int exponent = last + n - 1;  // of the first digit
   const int magnitude = std::abs(exponent);
   char* p = out;
   if (value < 0) *p++ = '-';

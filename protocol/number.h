@@ -34,7 +34,7 @@ inline size_t WriteUint64(uint64_t value, char* out) {
   return static_cast<size_t>(std::to_chars(out, out + kMaxIntegerChars, value).ptr - out);
 }
 
-// Shortest text that reads back as the same double: whole numbers plain up to 2^62, else digits with a point, else
+// Redis's text, which reads back as the same double: whole numbers plain up to 2^62, else digits with a point, else
 // with an exponent ("1e+20", "1.5e-10"); "inf", "-inf", "nan", "-0". `out` has room for kMaxDoubleChars.
 size_t WriteDouble(double value, char* out);
 [[nodiscard]] std::string DoubleText(double value);

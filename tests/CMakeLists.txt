@@ -193,7 +193,8 @@ if(TESSERA_PROCESS_TESTS)
   tessera_process_test(compat/random_scripts 400 --seed 1 --rounds 30 --programs 50)
   # Against the server that TESSERA_REDIS_7_2 names.
   tessera_process_test(compat/random_lua 400 --seed 1 --programs 3000)
-  set_tests_properties(compat/random_lua PROPERTIES SKIP_RETURN_CODE 77)
+  tessera_process_test(compat/random_doubles 100 --seed 1)
+  set_tests_properties(compat/random_lua compat/random_doubles PROPERTIES SKIP_RETURN_CODE 77)
   tessera_process_test(compat/acl_rules 400 --seed 1)
   tessera_process_test(compat/waiting 400 --seed 1)
   tessera_heavy(scenarios/data/memory scenarios/data/memory_limit scenarios/data/expiry scenarios/data/streams scenarios/clients/threads scenarios/clients/benchmark_tools

@@ -99,8 +99,6 @@ def main():
     parser.add_argument("--first", type=int, default=0, help="number of the first program")
     parser.add_argument("--programs", type=int, default=2000)
     parser.add_argument("--failures", type=int, default=5, help="how many differing programs are printed")
-    parser.add_argument("--known", type=int, nargs="*", default=[], metavar="N",
-                        help="programs that are known to differ; they are printed and counted, but do not fail the test")  # fmt: skip
     options = parser.parse_args()
     if not options.reference:
         print("skipped: TESSERA_REDIS_7_2 names no server")
@@ -127,7 +125,7 @@ def main():
     print(f"seed {options.seed}: {options.programs} programs, {completed} ran to their end, {len(differing)} differ")
     # A mistake in the grammar that ends most programs early would hide every difference.
     assert options.programs < 100 or completed > 0.8 * options.programs, "too few programs ran to their end"
-    sys.exit(1 if set(differing) - set(options.known) else 0)
+    sys.exit(1 if differing else 0)
 
 
 if __name__ == "__main__":

@@ -57,7 +57,7 @@ TEST(Number, ReadsDecimalsToTheSameBitsAsStrtod) {
   EXPECT_TRUE(std::signbit(*ParseDouble("-0")));
 }
 
-TEST(Number, WritesDoublesShortest) {
+TEST(Number, WritesDoubles) {
   const std::pair<double, const char*> cases[] = {
       {0.1, "0.1"},
       {-0.0, "-0"},
@@ -87,6 +87,33 @@ TEST(Number, WritesDoublesShortest) {
     const std::string text = DoubleText(value);
     ASSERT_LT(text.size(), kMaxDoubleChars);
     EXPECT_EQ(std::strtod(text.c_str(), nullptr), value) << text;
+  }
+}
+
+// Each text is Redis 7.2's reply to ZSCORE. Most are not the shortest, or not the closest, that read back.
+TEST(Number, WritesTheDigitsThatRedisWrites) {
+  const std::pair<double, const char*> cases[] = {
+      {-63.74849025030937, "-63.748490250309374"},
+      {0.5199434, "0.5199433999999999"},
+      {4e23, "399999999999999970000000"},
+      {8.2861643222e38, "8.286164322200001e+38"},
+      {0x1.096988p+6, "66.35305786132813"},
+      {0x1.7bfd99fcc0ccap+49, "835608234262937.3"},
+      {0x1.0000000000001p-440, "3.5221018286841346e-133"},
+      {0x1.0f574fc4b539p+931, "1.9239842679544135e+280"},
+      {std::numeric_limits<double>::denorm_min(), "5e-324"},
+      {std::numeric_limits<double>::min(), "2.2250738585072014e-308"},
+      {std::numeric_limits<double>::max(), "1.7976931348623157e+308"},
+  };
+  for (const auto& [value, text] : cases) EXPECT_EQ(DoubleText(value), text);
+}
+
+TEST(Number, PowersOfTwoAndTheirNeighboursReadBack) {
+  for (int exponent = -1074; exponent <= 1023; ++exponent) {
+    const double power = std::ldexp(1, exponent);
+    for (const double value : {std::nextafter(power, 0.0), power, std::nextafter(power, HUGE_VAL)}) {
+      ASSERT_EQ(ParseDouble(DoubleText(value)), value) << DoubleText(value);
+    }
   }
 }
 
