@@ -1,4 +1,5 @@
 #include "server/store/hyperloglog.h"
+#include "server/store/murmur.h"
 
 #include <fmt/core.h>
 #include <fmt/format.h>
@@ -31,22 +32,6 @@ uint64_t LoadLittleEndian(const char* at, size_t size) {
   uint64_t value = 0;
   for (size_t i = size; i-- > 0;) value = value << 8 | static_cast<uint8_t>(at[i]);
   return value;
-}
-
-// Austin Appleby's MurmurHash2, the variant for 64-bit machines.
-uint64_t Murmur64A(std::string_view text, uint64_t seed) {
-  constexpr uint64_t kMultiplier = 0xc6a4a7935bd1e995;
-  constexpr int kShift = 47;
-  uint64_t hash = seed ^ (text.size() * kMultiplier);
-  for (; text.size() >= 8; text.remove_prefix(8)) {
-    uint64_t word = LoadLittleEndian(text.data(), 8) * kMultiplier;
-    word ^= word >> kShift;
-    hash = (hash ^ (word * kMultiplier)) * kMultiplier;
-  }
-  if (!text.empty()) hash = (hash ^ LoadLittleEndian(text.data(), text.size())) * kMultiplier;
-  hash ^= hash >> kShift;
-  hash *= kMultiplier;
-  return hash ^ (hash >> kShift);
 }
 
 // ---- dense
