@@ -1,8 +1,8 @@
 # The shell that owns sockets, clocks and the event loop: one library per room. A room may use those that stand before it here and
 # no other. Where libraries are shared (preset asan) the linker refuses what reaches up.
 set(below tessera_cluster tessera_persistence tessera_protocol fmt::fmt)
-foreach(room IN ITEMS base store config values rows acl records net clients memory execution durability replication scripting cluster process
-                      metrics commands frontend)
+foreach(room IN ITEMS base store config rows values acl records net clients memory execution durability replication scripting cluster process
+                      metrics commands types frontend)
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${room}/*.cc)
   list(FILTER sources EXCLUDE REGEX "/scripting/lua[a-z0-9]*/")  # engines.cmake compiles these
   add_library(server_${room} ${sources})
@@ -12,6 +12,18 @@ foreach(room IN ITEMS base store config values rows acl records net clients memo
 endforeach()
 # Their files name functions alike, after commands and Lua's libraries.
 set_target_properties(server_commands server_scripting PROPERTIES UNITY_BUILD OFF)
+# Each data type is compiled as one unit. A type that needs a library names it in a libraries.cmake of its folder.
+set_target_properties(server_types PROPERTIES UNITY_BUILD_MODE GROUP)
+get_target_property(sources server_types SOURCES)
+foreach(source IN LISTS sources)
+  cmake_path(GET source PARENT_PATH folder)
+  cmake_path(GET folder FILENAME type)
+  set_source_files_properties(${source} PROPERTIES UNITY_GROUP ${type})
+endforeach()
+file(GLOB type_libraries CONFIGURE_DEPENDS types/*/libraries.cmake)
+foreach(libraries IN LISTS type_libraries)
+  include(${libraries})
+endforeach()
 target_link_libraries(server_store PUBLIC ${XXHASH_LIBRARY} PRIVATE ${LZF_LIBRARY})
 target_link_libraries(server_config PUBLIC ${MD_LIBRARY})
 target_link_libraries(server_commands PRIVATE ${TRE_LIBRARY})
@@ -31,7 +43,7 @@ if(TESSERA_SANITIZE)
                             <random> <set> <span> <string> <string_view> <unordered_map> <utility> <vector>)
   target_compile_options(server_values PRIVATE -O0)
   foreach(part IN ITEMS rows acl records net clients memory execution durability replication scripting cluster process metrics commands
-                        frontend parts)
+                        types frontend parts)
     target_compile_options(server_${part} PRIVATE -O0)
     target_precompile_headers(server_${part} REUSE_FROM server_values)
   endforeach()

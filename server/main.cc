@@ -23,7 +23,6 @@
 #include "persistence/aof/recovery.h"
 #include "persistence/files/posix_file_system.h"
 #include "server/acl/users.h"
-#include "server/commands/table.h"
 #include "server/config/config_file.h"
 #include "server/config/environment.h"
 #include "server/config/option.h"
@@ -40,6 +39,7 @@
 #include "server/process/pid_file.h"
 #include "server/process/systemd.h"
 #include "server/records/log.h"
+#include "server/types/all.h"
 
 namespace {
 
@@ -83,14 +83,15 @@ bool Configure(tessera::config::Options& options, tessera::config::Environment& 
 
 // The image's entrypoint and health check learn the data directory, the port and the password this way.
 int PrintOption(std::string_view name, std::span<const std::string_view> args) {
-  const tessera::config::Option* option = tessera::config::FindOption(name);
+  const tessera::config::Option* option = tessera::config::FindOption(name, tessera::AllOptionsWithTypes());
   if (option == nullptr) {
     fmt::print(stderr, "There is no option '{}'\n", name);
     return 1;
   }
-  tessera::config::Options options;
+  tessera::config::Options options(tessera::AllOptionsWithTypes());
   tessera::config::Environment environment;
-  if (!Configure(options, environment, args, {.only_read = true})) return 1;
+  if (!Configure(options, environment, args, {.is_built_in_module = tessera::IsBuiltInModule, .only_read = true}))
+    return 1;
   fmt::print("{}\n", tessera::config::OptionText(options.config(), *option));
   return 0;
 }
@@ -154,8 +155,8 @@ int CheckFiles(bool is_aof, std::span<const std::string_view> paths) {
   }
   tessera::persistence::PosixFileSystem files;
   const std::string path(paths[0]);
-  const tessera::FileCheck check =
-      is_aof ? tessera::CheckAof(files, path, tessera::AllCommands()) : tessera::CheckRdb(files, path);
+  const tessera::FileCheck check = is_aof ? tessera::CheckAof(files, path, tessera::AllTypes(), tessera::AllCommands())
+                                          : tessera::CheckRdb(files, path, tessera::AllTypes());
   // Scripts look for the verdicts of Redis's tools.
   if (!check.error.empty()) {
     fmt::print("{}\n{}\n", is_aof ? "AOF is not valid" : "--- RDB ERROR DETECTED ---", check.error);
@@ -179,18 +180,19 @@ int main(int argc, char** argv) {
     return 0;
   }
   if (args.size() == 1 && (args[0] == "-h" || args[0] == "--help")) {
-    fmt::print("{}\n{}", kHelp, tessera::config::OptionsHelp());
+    fmt::print("{}\n{}", kHelp, tessera::config::OptionsHelp(tessera::AllOptionsWithTypes()));
     return 0;
   }
   if (args.size() >= 2 && args[0] == "--print-option") return PrintOption(args[1], std::span(args).subspan(2));
 
-  tessera::config::Options options;
+  tessera::config::Options options(tessera::AllOptionsWithTypes());
   options.mutable_config().memory_limit =
       tessera::UsableMemory(tessera::ReadContainerMemory(), tessera::SystemMemory());
   const tessera::CommandTable commands = tessera::AllCommands();
   tessera::acl::Users users(commands);  // which only tell whether the rules are good
   const tessera::config::LoadHooks hooks{
       .is_command = [&](std::string_view name) { return commands.FindTop(name) != nullptr; },
+      .is_built_in_module = tessera::IsBuiltInModule,
       .refuse_user =
           [&](const Config& config, const tessera::config::UserLine& line) {
             users.SetPubsubDefault(config.acl_pubsub_default);
@@ -226,6 +228,8 @@ int main(int argc, char** argv) {
     tessera::log::Warning("supervised upstart has no effect: only systemd is supported");
   if (const auto inert = options.InertInUse(); !inert.empty())
     tessera::log::Warning("Accepted, but without effect in this version: {}", fmt::join(inert, ", "));
+  for (const std::string& line : options.built_in_modules())
+    tessera::log::Notice("loadmodule {}: this module is built in, so the file and its arguments are not used", line);
   if (!options.invalid().empty())
     tessera::log::Warning("Ignored, because the value is invalid: {}", fmt::join(options.invalid(), ", "));
 

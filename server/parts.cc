@@ -1,15 +1,16 @@
 #include "server/parts.h"
 
 #include "server/cluster/cluster_shell.h"
-#include "server/commands/table.h"
 #include "server/config/config.h"
 #include "server/config/options.h"
+#include "server/types/all.h"
 
 namespace tessera {
 
 Parts::Parts(config::Options& options, persistence::FileSystem& files, const store::KeyspaceOptions& keyspace_options)
     : config(options.config()),
       keyspace(keyspace_options),
+      types(AllTypes()),
       commands(AllCommands()),
       users(commands),
       user_file(options, files, users),
@@ -27,6 +28,7 @@ Parts::Parts(config::Options& options, persistence::FileSystem& files, const sto
       services{.config = config,
                .options = options,
                .keyspace = keyspace,
+               .types = types,
                .commands = commands,
                .dispatcher = dispatcher,
                .unit = unit,
@@ -77,12 +79,12 @@ Parts::Parts(config::Options& options, persistence::FileSystem& files, const sto
   keyspace.SetReclaimer(&lazy_free);
   keyspace.AddObserver(&reporter);
   keyspace.AddObserver(&watches);
-  if (!config.cluster_enabled) return;
-  cluster = std::make_unique<ClusterShell>(loop, files, services, stream);
+  if (config.cluster_enabled) cluster = std::make_unique<ClusterShell>(loop, files, services, stream);
   services.cluster = cluster.get();
+  types.Start(services);
 }
 
-Parts::~Parts() = default;
+Parts::~Parts() { types.Stop(); }
 
 bool Parts::is_replica() const { return replication.is_replica(); }
 

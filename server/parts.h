@@ -43,6 +43,7 @@
 #include "server/rows/command_table.h"
 #include "server/scripting/scripts.h"
 #include "server/store/keyspace.h"
+#include "server/values/types.h"
 
 namespace tessera {
 
@@ -65,6 +66,7 @@ struct Parts : private ServerState {
   EventLoop loop;
   LazyFree lazy_free;  // before the keyspace that uses it
   store::Keyspace keyspace;
+  Types types;
   CommandTable commands;
   acl::Users users;
   UserFile user_file;

@@ -47,10 +47,16 @@ void AofCommandWriter::Database(uint32_t index, uint64_t, uint64_t) {
   AppendCommand({"SELECT", NumberText(index)}, out_);
 }
 
+void AofCommandWriter::Command(std::span<const std::string_view> command) { AppendCommand(command, out_); }
+
+void AofCommandWriter::Expiry(const EntryHeader& header) {
+  if (header.expiry_ms != kNoExpiry) AppendCommand({"PEXPIREAT", header.key, NumberText(header.expiry_ms)}, out_);
+}
+
 void AofCommandWriter::String(const EntryHeader& header, std::string_view value) {
   AppendCommand({"SET", header.key, value}, out_);
   // Not SET ... PXAT: servers before 6.2 read this form too.
-  if (header.expiry_ms != kNoExpiry) AppendCommand({"PEXPIREAT", header.key, NumberText(header.expiry_ms)}, out_);
+  Expiry(header);
 }
 
 bool AofCommandWriter::StringStep(const EntryHeader& header, std::string_view value) {
@@ -67,7 +73,7 @@ bool AofCommandWriter::StringStep(const EntryHeader& header, std::string_view va
   if (told_ < value.size()) return true;
   told_ = 0;
   out_->append("\r\n");
-  if (header.expiry_ms != kNoExpiry) AppendCommand({"PEXPIREAT", header.key, NumberText(header.expiry_ms)}, out_);
+  Expiry(header);
   return false;
 }
 

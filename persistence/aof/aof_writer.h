@@ -40,6 +40,9 @@ class AofCommandWriter final : public SnapshotVisitor {
   void BeginArray(const EntryHeader& header, const ArrayInfo& info) override;
   void Element(uint64_t index, std::string_view value) override;
   void EndValue() override;
+  // For values that come with commands of their own: each command, and then the key's expiry.
+  void Command(std::span<const std::string_view> command);
+  void Expiry(const EntryHeader& header);
   // No command is begun.
   bool at_boundary() const { return batch_left_ == 0 && told_ == 0; }
 

@@ -45,9 +45,14 @@ void DumpWriter::FunctionLibrary(std::string_view code) {
   AppendString(code);
 }
 
+void DumpWriter::Drain() {
+  drained_crc_ = Crc64(drained_crc_, std::string_view(out()).substr(begin_));
+  out().resize(begin_);
+}
+
 void DumpWriter::Finish() {
   AppendLittleEndian(static_cast<uint64_t>(std::max(version(), kRdbVersionWritten)), 2);
-  AppendLittleEndian(Crc64(0, std::string_view(out()).substr(begin_)), kCrc64Bytes);
+  AppendLittleEndian(Crc64(drained_crc_, std::string_view(out()).substr(begin_)), kCrc64Bytes);
 }
 
 bool IsNewerThanWritten(std::string_view payload) {
@@ -90,18 +95,19 @@ DumpResult ReadDump(std::string_view payload, const EntryHeader& header, Snapsho
       return {DumpRead::kUnsupportedType, fmt::format("metadata of the class {} of a module", metadata.needed())};
   }
   type = RdbTypeOf(origin.dialect, type);
-  if (type == kRdbTypeModule || type == kRdbTypeModulePreGa) {
-    uint64_t module = 0;
-    const bool named = type == kRdbTypeModule && cursor.Length(&module) == RdbGot::kOk;
+  uint64_t module = 0;
+  const bool named = type == kRdbTypeModule && RdbCursor(cursor).Length(&module) == RdbGot::kOk;
+  const bool known = RdbValueReader::Knows(type) || (named && visitor.KnowsModule(module));
+  if (!known && (type == kRdbTypeModule || type == kRdbTypeModulePreGa)) {
     return {DumpRead::kUnsupportedType,
             named ? fmt::format("a value of the module {}", RdbModuleName(module)) : std::string(RdbTypeName(type))};
   }
-  if (!RdbValueReader::Knows(type) && origin.is_newer) {
+  if (!known && origin.is_newer) {
     const UnsupportedRdbType unsupported = DescribeUnsupportedType(type);
     return {DumpRead::kUnsupportedType, fmt::format("{} (type {})", unsupported.what, RdbTypeNumber(type)),
             unsupported.remedy};
   }
-  if (!RdbValueReader::Knows(type)) return {DumpRead::kBadData, fmt::format("unknown type {}", RdbTypeNumber(type))};
+  if (!known) return {DumpRead::kBadData, fmt::format("unknown type {}", RdbTypeNumber(type))};
   RdbValueReader reader;
   reader.Start(type, header);
   while (true) {

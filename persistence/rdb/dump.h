@@ -15,12 +15,14 @@ namespace tessera::persistence {
 //   DumpWriter dump(&payload, compress);  VisitTheValue(dump);  dump.Finish();
 class DumpWriter final : public RdbValueWriter {
  public:
-  // Appends to `out`, which must outlive the writer and not be drained before Finish.
+  // Appends to `out`, which must outlive the writer. Only Drain may remove bytes from it before Finish.
   DumpWriter(std::string* out, bool compress, FieldExpiryWords field_expiry = FieldExpiryWords::kRedis)
       : RdbValueWriter(out, compress, field_expiry, field_expiry == FieldExpiryWords::kRedis), begin_(out->size()) {}
 
   void Database(uint32_t, uint64_t, uint64_t) override {}
   void FunctionLibrary(std::string_view code);  // any number in place of a value: FUNCTION DUMP
+  // Removes what was written so far from `out`, for a caller that has sent it.
+  void Drain();
   void Finish();
 
  private:
@@ -28,6 +30,7 @@ class DumpWriter final : public RdbValueWriter {
   void Appended(size_t) override {}
 
   size_t begin_;
+  uint64_t drained_crc_ = 0;
 };
 
 // Of a payload that is whole: servers that read most of what DumpWriter writes may refuse it.
@@ -37,7 +40,7 @@ enum class DumpRead {
   kOk,
   kBadFooter,        // too short, no such version or wrong checksum: "DUMP payload version or checksum are wrong"
   kBadData,          // "Bad data format"
-  kUnsupportedType,  // a type that cannot be restored (modules, later versions); `reason` names it
+  kUnsupportedType,  // a type that cannot be restored (unknown modules, later versions); `reason` names it
 };
 struct DumpResult {
   DumpRead read = DumpRead::kBadFooter;

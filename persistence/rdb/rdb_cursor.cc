@@ -24,6 +24,11 @@ RdbGot RdbCursor::Skip(uint64_t count) {
   return RdbGot::kOk;
 }
 
+RdbGot RdbCursor::Bytes(uint64_t count, std::string_view* bytes) {
+  *bytes = bytes_.substr(position_, count);
+  return Skip(count);
+}
+
 RdbGot RdbCursor::LittleEndian(int bytes, uint64_t* number) {
   size_t begin = position_;
   if (RdbGot got = Skip(static_cast<uint64_t>(bytes)); got != RdbGot::kOk) return got;

@@ -37,6 +37,7 @@ class RdbCursor {
 
   RdbGot Byte(uint8_t* byte);
   RdbGot Skip(uint64_t count);
+  RdbGot Bytes(uint64_t count, std::string_view* bytes);
   RdbGot LittleEndian(int bytes, uint64_t* number);
   RdbGot Length(uint64_t* length);
   RdbGot String(RdbString* string);

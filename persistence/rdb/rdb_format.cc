@@ -5,9 +5,9 @@ namespace {
 
 // Names of modules are kept as `count` characters of 6 bits each, above `unused` other bits.
 std::string Characters(uint64_t packed, int count, int unused) {
-  constexpr std::string_view kCharacters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
   std::string name;
-  for (int shift = unused + 6 * (count - 1); shift >= unused; shift -= 6) name += kCharacters[(packed >> shift) & 63];
+  for (int shift = unused + 6 * (count - 1); shift >= unused; shift -= 6)
+    name += kModuleNameCharacters[(packed >> shift) & 63];
   return name;
 }
 

@@ -17,7 +17,7 @@
 //   3 sorted set           count:length (string text-score)*      text-score = byte text | 253 NaN | 254 inf | 255 -inf
 //   4 hash                 count:length (field:string value:string)*
 //   5 sorted set           count:length (string float64le)*
-//   7 module value         module-id:length ...
+//   7 module value         see module_io.h
 //   9 zipmap, 10 12 13 ziplist, 11 intset, 16 17 20 listpack: one blob
 //   14 list                count:length ziplist-blob*
 //   18 list                count:length (1 string | 2 listpack-blob)*
@@ -126,6 +126,8 @@ struct UnsupportedRdbType {
   std::string_view what, remedy;
 };
 UnsupportedRdbType DescribeUnsupportedType(uint8_t type);
+inline constexpr std::string_view kModuleNameCharacters =
+    "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 // Of the module behind a module id: 9 characters of 6 bits each, above 10 bits of a version.
 std::string RdbModuleName(uint64_t module_id);
 // Of a class of metadata that a module attaches to keys: 4 such characters above 8 other bits.

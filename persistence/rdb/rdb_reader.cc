@@ -78,7 +78,7 @@ RdbRead RdbReader::Next(SnapshotVisitor* values) {
         step = ReadHeader();
         break;
       case State::kRecords:
-        step = ReadRecord(values != nullptr);
+        step = ReadRecord(values);
         break;
       case State::kValue:
         step = ReadValue(values);
@@ -211,7 +211,7 @@ RdbReader::Step RdbReader::ReadHeader() {
   return Step::kAgain;
 }
 
-RdbReader::Step RdbReader::ReadRecord(bool take_values) {
+RdbReader::Step RdbReader::ReadRecord(const SnapshotVisitor* values) {
   RdbCursor cursor(buffer_, position_, options_.string_bytes_max);
   auto stopped = [&](RdbGot got) {
     if (got == RdbGot::kNeedMore) return Step::kNeedMore;
@@ -325,7 +325,7 @@ RdbReader::Step RdbReader::ReadRecord(bool take_values) {
       state_ = version_ >= kRdbVersionWithChecksum ? State::kChecksum : State::kFrameEnd;
       return Step::kAgain;
     default:
-      return ReadEntry(opcode, start, take_values);
+      return ReadEntry(opcode, start, values);
   }
   Consume(cursor.position());
   if (belongs_to_entry) {
@@ -336,7 +336,7 @@ RdbReader::Step RdbReader::ReadRecord(bool take_values) {
   return Step::kRecord;
 }
 
-RdbReader::Step RdbReader::ReadEntry(uint8_t number, uint64_t start, bool take_values) {
+RdbReader::Step RdbReader::ReadEntry(uint8_t number, uint64_t start, const SnapshotVisitor* values) {
   RdbCursor cursor(buffer_, position_ + 1, options_.string_bytes_max);
   auto stopped = [&](RdbGot got) {
     if (got == RdbGot::kNeedMore) return Step::kNeedMore;
@@ -369,13 +369,17 @@ RdbReader::Step RdbReader::ReadEntry(uint8_t number, uint64_t start, bool take_v
                 std::string(kRemove));
   }
   if (!now) {
-    if (!(take_values || options_.skim) || !RdbValueReader::Knows(type)) return RefuseType(type, start, cursor);
+    uint64_t module = 0;
+    const bool of_known_module = type == kRdbTypeModule && values != nullptr &&
+                                 RdbCursor(cursor).Length(&module) == RdbGot::kOk && values->KnowsModule(module);
+    const bool known = (values != nullptr || options_.skim) && RdbValueReader::Knows(type);
+    if (!known && !of_known_module) return RefuseType(type, start, cursor);
     value_key_ = record_.entry.key;
     value_entry_ = record_.entry;
     value_entry_.key = value_key_;
     value_type_ = type;
     // The length of a hash with a template depends on the template, so even a skim reads it.
-    if (options_.skim && !TemplateHashReader::Reads(type)) {
+    if (options_.skim && !of_known_module && !TemplateHashReader::Reads(type)) {
       skipper_.Start(type);
       state_ = State::kPassedOver;
     } else {

@@ -83,7 +83,7 @@ class RdbReader {
   explicit RdbReader(RdbReaderOptions options = {}) : options_(options) {}
 
   void Feed(std::string_view bytes);
-  // Without `values`, anything but strings is an error.
+  // Without `values`, anything but strings is an error. A skim only asks it which modules it knows.
   RdbRead Next(SnapshotVisitor* values = nullptr);
 
   const RdbRecord& record() const { return record_; }
@@ -119,8 +119,8 @@ class RdbReader {
   Step ReadHeader();
   Step StartDecompressing();
   Step Decompress();
-  Step ReadRecord(bool take_values);
-  Step ReadEntry(uint8_t type, uint64_t start, bool take_values);
+  Step ReadRecord(const SnapshotVisitor* values);
+  Step ReadEntry(uint8_t type, uint64_t start, const SnapshotVisitor* values);
   Step RefuseRecord(uint8_t opcode, uint64_t start);
   Step RefuseType(uint8_t type, uint64_t start, const RdbCursor& body);
   Step ReadValue(SnapshotVisitor* values);

@@ -94,6 +94,8 @@ void RdbValueReader::Start(uint8_t type, const EntryHeader& header, const HashTe
   if (IsStream(type)) stream_.emplace(type, header);
   array_.reset();
   if (type == kRdbTypeArray) array_.emplace(header);
+  module_.reset();
+  if (type == kRdbTypeModule) module_.emplace(header);
   template_hash_.reset();
   if (TemplateHashReader::Reads(type)) template_hash_.emplace(type, header, templates);
 }
@@ -142,6 +144,7 @@ RdbStep RdbValueReader::Stopped(const RdbCursor& cursor, RdbGot got) {
 RdbStep RdbValueReader::Read(RdbCursor& cursor, SnapshotVisitor& visitor) {
   if (stream_) return stream_->Read(cursor, visitor, &bad_);
   if (array_) return array_->Read(cursor, visitor, &bad_);
+  if (module_) return module_->Read(cursor, visitor, &bad_);
   if (template_hash_) {
     const RdbStep step = template_hash_->Read(cursor, visitor);
     return step == RdbStep::kFailed ? Stopped(cursor, RdbGot::kBad) : step;

@@ -1,5 +1,5 @@
 // Reads one value of an RDB file or a DUMP payload, of which perhaps only a beginning is there yet, and hands its parts
-// to a visitor as they arrive: every type but module values. Grammars in rdb_format.h, rdb_stream.h and rdb_array.h.
+// to a visitor as they arrive: every type. Grammars in rdb_format.h, rdb_stream.h, rdb_array.h and module_io.h.
 //
 // Everything that can be checked is: blobs down to each length, counts, orders, members that come twice in a blob,
 // scores that are no number, and that each pending entry of a consumer group has one owner. Memory: the bytes of one
@@ -12,6 +12,7 @@
 #include <string_view>
 #include <vector>
 
+#include "persistence/rdb/module_io.h"
 #include "persistence/rdb/packed_reader.h"
 #include "persistence/rdb/rdb_array.h"
 #include "persistence/rdb/rdb_cursor.h"
@@ -23,9 +24,10 @@ namespace tessera::persistence {
 
 class RdbValueReader {
  public:
+  // For a module value, the caller asks the visitor instead.
   static bool Knows(uint8_t type);
 
-  // A new value, of a type that Knows. `header` goes to the visitor; what it views must live until the value is read.
+  // A new value of a known type. `header` goes to the visitor; what it views must live until the value is read.
   // So must `templates`, which are those of the file.
   void Start(uint8_t type, const EntryHeader& header, const HashTemplates* templates = nullptr);
 
@@ -74,6 +76,7 @@ class RdbValueReader {
   std::string number_texts_;
   std::optional<RdbStreamReader> stream_;
   std::optional<RdbArrayReader> array_;
+  std::optional<RdbModuleReader> module_;
   std::optional<TemplateHashReader> template_hash_;
 };
 

@@ -4,6 +4,7 @@
 #include <bit>
 #include <cassert>
 #include <limits>
+#include <utility>
 
 #include "persistence/rdb/integer_text.h"
 #include "persistence/rdb/lzf.h"
@@ -365,7 +366,37 @@ void RdbValueWriter::Element(uint64_t index, std::string_view value) {
   }
 }
 
+void RdbValueWriter::BeginModuleValue(const EntryHeader& header, uint64_t module_id) {
+  Record record(this);
+  Begin(header, kRdbTypeModule, 0);
+  AppendLength(module_id);
+  in_module_value_ = true;
+}
+
+void RdbValueWriter::ModulePart(const ModuleItem& item) {
+  Record record(this);
+  if (item.offset == 0) AppendLength(static_cast<uint64_t>(item.kind));
+  switch (item.kind) {
+    case ModuleItem::Kind::kSigned:
+    case ModuleItem::Kind::kUnsigned:
+      return AppendLength(item.number);
+    case ModuleItem::Kind::kFloat:
+      return AppendLittleEndian(item.number, 4);
+    case ModuleItem::Kind::kDouble:
+      return AppendLittleEndian(item.number, 8);
+    case ModuleItem::Kind::kString:
+      if (item.piece.size() == item.number) return AppendString(item.piece);
+      // A compressed string begins with its length, so compressing this one would need a copy of all pieces.
+      if (item.offset == 0) AppendLength(item.number);
+      out_->append(item.piece);
+  }
+}
+
 void RdbValueWriter::EndValue() {
+  if (std::exchange(in_module_value_, false)) {
+    Record record(this);
+    AppendByte(0);
+  }
   assert(parts_left_ == 0 && groups_left_ == 0 && pending_left_ == 0 && consumers_left_ == 0 &&
          consumer_pending_left_ == 0);
   in_stream_ = false;

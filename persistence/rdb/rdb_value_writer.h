@@ -44,6 +44,8 @@ class RdbValueWriter : public SnapshotVisitor {
   void ProducerTotals(uint64_t added, uint64_t repeated) final;
   void BeginArray(const EntryHeader& header, const ArrayInfo& info) final;
   void Element(uint64_t index, std::string_view value) final;
+  void BeginModuleValue(const EntryHeader& header, uint64_t module_id) final;
+  void ModulePart(const ModuleItem& item) final;
   void EndValue() final;
 
   // The format cannot hold a value: 100 consecutive entries of a stream had more than 4 GiB. What was written since is
@@ -106,6 +108,7 @@ class RdbValueWriter : public SnapshotVisitor {
   } long_string_;
   uint64_t parts_left_ = 0;  // of list, set, hash, sorted set; entries of a stream
   bool some_expire_ = false;
+  bool in_module_value_ = false;
   // Streams.
   bool in_stream_ = false;
   StreamInfo stream_;

@@ -88,6 +88,15 @@ struct StreamConsumer {
   uint64_t pending_count = 0;
 };
 
+// An item of a module's value, or a piece of a long string item (module_io.h).
+struct ModuleItem {
+  enum class Kind : uint8_t { kSigned = 1, kUnsigned, kFloat, kDouble, kString };  // as in the file
+  Kind kind;
+  uint64_t number = 0;  // the bits of a number, or the length of the whole string
+  std::string_view piece;
+  uint64_t offset = 0;  // of the piece in its string
+};
+
 // A contradiction within a value, with which Redis 7.2 and Valkey still load it.
 enum class Flaw : uint8_t {
   kSummary,    // a count or the last id of a stream disagrees with its entries; their RESTORE never checks these
@@ -140,6 +149,11 @@ class SnapshotVisitor {
 
   virtual void BeginArray(const EntryHeader& header, const ArrayInfo& info) = 0;  // info.count × Element, ascending
   virtual void Element(uint64_t index, std::string_view value) = 0;
+
+  // A reader refuses the value of a module that its visitor does not know.
+  virtual bool KnowsModule(uint64_t /*module_id*/) const { return false; }
+  virtual void BeginModuleValue(const EntryHeader& /*header*/, uint64_t /*module_id*/) {}  // any number of ModulePart
+  virtual void ModulePart(const ModuleItem& /*item*/) {}
 
   // Only from a reader, possibly before the value begins. False: the value is refused. True: the reader goes by the
   // elements it finds. They may then come out of order, and members of small sets, hashes and sorted sets twice.

@@ -5,18 +5,19 @@
 
 namespace tessera::acl {
 
-CommandNumbers::CommandNumbers(const CommandTable& table) {
+CommandNumbers::CommandNumbers(const CommandTable& table)
+    : categories_(table.categories().begin(), table.categories().end()) {
   for (const CommandRow* row : table.rows()) {
     const size_t container = size();
-    Add(*row, {});
-    for (const CommandRow& subcommand : row->subcommands) Add(subcommand, std::string(row->name) + '|');
+    Add(table, *row, {});
+    for (const CommandRow& subcommand : row->subcommands) Add(table, subcommand, std::string(row->name) + '|');
     commands_[container].end = size();
   }
 }
 
-void CommandNumbers::Add(const CommandRow& row, const std::string& prefix) {
+void CommandNumbers::Add(const CommandTable& table, const CommandRow& row, const std::string& prefix) {
   const size_t number = size();
-  commands_.push_back({prefix + std::string(row.name), AclCategories(row), number + 1});
+  commands_.push_back({prefix + std::string(row.name), table.CategoriesOf(row), number + 1});
   by_name_.emplace(commands_.back().name, number);
   by_command_.emplace(&row, number);
 }

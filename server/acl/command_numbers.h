@@ -11,7 +11,7 @@
 #include <unordered_map>
 #include <vector>
 
-#include "server/rows/command.h"
+#include "server/rows/categories.h"
 
 namespace tessera {
 class CommandTable;
@@ -31,12 +31,14 @@ class CommandNumbers {
   const std::vector<Command>& all() const { return commands_; }
   size_t size() const { return commands_.size(); }
   std::optional<size_t> Find(std::string_view name) const;  // in lower case
+  uint32_t FindCategory(std::string_view name) const { return AclCategoryByName(categories_, name); }
   // Of a row of the table.
   size_t Of(const CommandRow& row) const { return by_command_.at(&row); }
 
  private:
-  void Add(const CommandRow& row, const std::string& prefix);
+  void Add(const CommandTable& table, const CommandRow& row, const std::string& prefix);
 
+  std::vector<BitName<uint32_t>> categories_;
   std::vector<Command> commands_;
   std::unordered_map<std::string, size_t> by_name_;
   std::unordered_map<const CommandRow*, size_t> by_command_;

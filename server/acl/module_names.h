@@ -1,5 +1,5 @@
-// Commands and categories of the modules that come with Redis 8 and Valkey's bundle. Tessera does not have them, but
-// ACL files of those servers name them. Such a rule is accepted, kept in the user's text, and has no effect.
+// Commands and categories of the modules that come with Redis 8 and Valkey's bundle. ACL files of those servers name
+// them. If Tessera lacks one, the rule is accepted, kept in the user's text, and has no effect.
 #pragma once
 
 #include <string_view>

@@ -154,7 +154,7 @@ std::string_view Selector::SetCommands(bool allow, std::string_view name) {
     return {};
   }
   if (name.starts_with('@')) {
-    const uint32_t category = AclCategoryByName(name.substr(1));
+    const uint32_t category = commands_->FindCategory(name.substr(1));
     if (category == 0 && !IsModuleCategory(name.substr(1))) return kUnknown;
     for (size_t number = 0; number < commands_->size(); ++number)
       if ((commands_->all()[number].categories & category) != 0) Set(number, number + 1, allow);

@@ -11,6 +11,7 @@ constexpr BitName<uint64_t> kCommandFlagNames[] = {
     {kWrite, "write"},
     {kReadOnly, "readonly"},
     {kDenyOom, "denyoom"},
+    {kOfModule, "module"},
     {kAdmin, "admin"},
     {kPubsub, "pubsub"},
     {kNoScript, "noscript"},
@@ -99,7 +100,8 @@ uint64_t ShownFlags(const CommandRow& row) {
   const bool movable = std::any_of(row.keys.begin(), row.keys.end(), [](const KeySpec& spec) {
     return spec.begin != KeySpec::Begin::kIndex || spec.find != KeySpec::Find::kRange;
   });
-  return movable ? row.flags | kMovableKeys : row.flags;
+  const uint64_t flags = row.group == Group::kModule ? row.flags | kOfModule : row.flags;
+  return movable ? flags | kMovableKeys : flags;
 }
 
 LegacyKeys LegacyKeysOf(const CommandRow& row) {

@@ -48,6 +48,11 @@ class Edit {
       object_ = created_.get();
     }
   }
+  // For a key that exists.
+  Edit(CommandContext& ctx, std::string_view key)
+      : ctx_(ctx), db_(ctx.db()), key_(key), editing_(db_.BeginEdit(key)), object_(static_cast<T*>(editing_.object)) {
+    STORE_CHECK(object_ != nullptr);
+  }
   Edit(const Edit&) = delete;
   Edit& operator=(const Edit&) = delete;
   ~Edit() { STORE_CHECK(committed_); }
@@ -77,7 +82,7 @@ class Edit {
       return true;
     }
     if (edited == store::Database::Edited::kNo) return true;
-    if (created_->size() == 0 && created_->type() != store::Type::kStream) return true;
+    if (created_->size() == 0 && !created_->stays_when_empty()) return true;
     if (db_.SetObject(key_, std::move(created_), store::Expiry::None())) return true;
     ctx_.reply.Error(kOutOfMemory);
     return false;

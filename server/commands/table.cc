@@ -2,7 +2,7 @@
 
 namespace tessera {
 
-CommandTable AllCommands() {
+CommandTable CoreCommands() {
   CommandTable table;
   // clang-format off
   for (auto file : {

@@ -8,8 +8,8 @@
 
 namespace tessera {
 
-// Applies nothing but the rows; `rename-command` of the configuration renames or hides afterwards.
-CommandTable AllCommands();
+// types/all.h adds the commands of the other data types.
+CommandTable CoreCommands();
 
 std::span<const CommandRow> ArrayCommands();
 std::span<const CommandRow> ArrayInsertionCommands();  // ARINSERT, ARRING ...

@@ -9,7 +9,9 @@
 
 #include <array>
 #include <cstdint>
+#include <map>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -329,8 +331,8 @@ struct Config {
   int64_t stream_idmp_duration;  // seconds
   int64_t stream_idmp_maxsize;
 
-  // Text of the options without a member, by row.
-  std::vector<std::string> inert;
+  // Text of the options without a member, by name. A missing one has its default.
+  std::map<std::string_view, std::string> inert;
 };
 
 }  // namespace tessera::config

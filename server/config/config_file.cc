@@ -1,5 +1,6 @@
 #include "server/config/config_file.h"
 
+#include <fmt/ranges.h>
 #include <glob.h>
 
 #include <algorithm>
@@ -145,7 +146,7 @@ class Loader {
       if (reason.empty() && hooks_.applied) hooks_.applied(source, directive);
       return reason;
     };
-    if (const Option* option = FindOption(name)) return noted(option->name, LoadOption(*option, values));
+    if (const Option* option = options_.Find(name)) return noted(option->name, LoadOption(*option, values));
     if (IsRemovedOption(name) && !values.empty()) return {};
     if (EqualsIgnoreCase(name, "include") && values.size() == 1) {
       nested = Include(std::string(values[0]));
@@ -154,7 +155,7 @@ class Loader {
     if (EqualsIgnoreCase(name, "rename-command") && values.size() == 2)
       return noted("rename-command", RenameCommand(values[0], values[1]));
     if (EqualsIgnoreCase(name, "user") && values.size() >= 1) return noted("user", AddUser(values));
-    if (EqualsIgnoreCase(name, "loadmodule") && values.size() >= 1) return "modules are not supported by this version";
+    if (EqualsIgnoreCase(name, "loadmodule") && values.size() >= 1) return LoadModule(values);
     if (name.find('.') != std::string_view::npos) {
       if (values.size() != 1) return "Module config specified without value";
       module_option_ = true;
@@ -162,6 +163,13 @@ class Loader {
     }
     if (EqualsIgnoreCase(name, "sentinel") && !values.empty()) return "sentinel directive while not in sentinel mode";
     return std::string(kBadDirective);
+  }
+
+  std::string LoadModule(Words words) {
+    if (!hooks_.is_built_in_module || !hooks_.is_built_in_module(words[0]))
+      return "modules are not supported by this version, except those whose data types are built in";
+    options_.NoteBuiltInModule(fmt::format("{}", fmt::join(words, " ")));
+    return {};
   }
 
   std::string AddUser(Words words) {

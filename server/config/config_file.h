@@ -56,6 +56,8 @@ struct LoadHooks {
   std::function<std::string()> read_stdin;
   // Whether there is a command of this name; without it rename-command takes any name.
   std::function<bool(std::string_view)> is_command;
+  // Whether a `loadmodule` line with this path is accepted.
+  std::function<bool(std::string_view)> is_built_in_module;
   // Why a `user` line is refused, or nothing; asked when the rest of the configuration is known.
   std::function<std::string(const Config&, const UserLine&)> refuse_user;
   // Called for each line that was applied, with an option's primary name.

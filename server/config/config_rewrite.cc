@@ -102,7 +102,8 @@ int ReplaceFile(const std::string& path, std::string_view text) {
 
 }  // namespace
 
-std::string RewrittenText(const Config& config, std::string_view old_text, bool with_defaults, const Config& defaults) {
+std::string RewrittenText(const Config& config, std::string_view old_text, bool with_defaults, const Config& defaults,
+                          std::span<const Option> definitions) {
   std::vector<std::string> lines;
   std::map<const Option*, std::deque<size_t>> places;  // lines of each option that are not yet used again
   std::deque<size_t> users;                            // the same of `user` lines
@@ -117,7 +118,7 @@ std::string RewrittenText(const Config& config, std::string_view old_text, bool 
       continue;
     }
     const auto words = protocol::SplitArgs(line);
-    const Option* option = words && !words->empty() ? FindOption((*words)[0]) : nullptr;
+    const Option* option = words && !words->empty() ? FindOption((*words)[0], definitions) : nullptr;
     if (option != nullptr) {
       places[option].push_back(lines.size() - 1);
     } else if (words && !words->empty() && Lowered((*words)[0]) == "user") {
@@ -144,7 +145,7 @@ std::string RewrittenText(const Config& config, std::string_view old_text, bool 
       lines.push_back(line.text);
     }
   };
-  for (const Option& option : AllOptions()) {
+  for (const Option& option : definitions) {
     std::deque<size_t>& free_places = places[&option];
     for (const SpecialKind::Line& line : OptionLines(config, defaults, option)) put(free_places, line);
     for (const size_t place : free_places) lines[place].clear();
@@ -168,7 +169,8 @@ std::string Options::Rewrite(bool with_defaults) const {
   const auto text = ReadFile(config_file_);
   int error = text || errno == ENOENT ? 0 : errno;  // a missing file counts as empty
   if (error == 0)
-    error = ReplaceFile(config_file_, RewrittenText(config_, text.value_or(""), with_defaults, defaults_));
+    error =
+        ReplaceFile(config_file_, RewrittenText(config_, text.value_or(""), with_defaults, defaults_, definitions_));
   if (error != 0) return fmt::format("ERR Rewriting config file: {}", std::strerror(error));
   return {};
 }

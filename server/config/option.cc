@@ -160,14 +160,10 @@ std::string NumberText(const Option& option, int64_t value) {
   return protocol::Int64Text(value);
 }
 
-size_t RowIndex(const Option& option) { return static_cast<size_t>(&option - AllOptions().data()); }
-
 }  // namespace
 
 Config::Config() {
-  const auto options = AllOptions();
-  inert.resize(options.size());
-  for (const Option& option : options) {
+  for (const Option& option : AllOptions()) {
     std::string error;
     [[maybe_unused]] const bool set = SetOptionFromText(*this, option, option.initial, error);
     assert(set);
@@ -196,7 +192,7 @@ bool SetOption(Config& config, const Option& option, Words words, std::string& e
     if (option.set_text != nullptr) {
       option.set_text(config, value);
     } else {
-      config.inert[RowIndex(option)] = value;
+      config.inert[option.name] = value;
     }
     return true;
   }
@@ -205,7 +201,7 @@ bool SetOption(Config& config, const Option& option, Words words, std::string& e
   if (option.set_number != nullptr) {
     option.set_number(config, *value);
   } else {
-    config.inert[RowIndex(option)] = NumberText(option, *value);
+    config.inert[option.name] = NumberText(option, *value);
   }
   return true;
 }
@@ -229,7 +225,8 @@ std::string OptionText(const Config& config, const Option& option) {
   if (option.kind == Kind::kSpecial) return option.special->get(config);
   if (option.get_text != nullptr) return option.get_text(config);
   if (option.get_number != nullptr) return NumberText(option, option.get_number(config));
-  return config.inert[RowIndex(option)];
+  const auto text = config.inert.find(option.name);
+  return text != config.inert.end() ? text->second : std::string(option.initial);
 }
 
 }  // namespace tessera::config

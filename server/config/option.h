@@ -96,11 +96,11 @@ struct Option {
   }
 };
 
-// All rows, in the order CONFIG GET and REWRITE use.
+// All rows but those of data types (types/all.h), in the order CONFIG GET and REWRITE use.
 std::span<const Option> AllOptions();
 
 // By name or alias in any case; null if there is none.
-const Option* FindOption(std::string_view name);
+const Option* FindOption(std::string_view name, std::span<const Option> options = AllOptions());
 
 // Sets from the words behind the option's name. False with the reason in `error` leaves `config` as it was.
 bool SetOption(Config& config, const Option& option, Words words, std::string& error);

@@ -45,11 +45,11 @@ std::string UsageNotes(const Option& option) {
   return notes;
 }
 
-std::string OptionsHelp() {
+std::string OptionsHelp(std::span<const Option> options) {
   std::string text =
       "Options marked \"run time\" can also be changed with CONFIG SET; \"protected\" ones need\n"
       "enable-protected-configs for that. Options marked \"no effect\" are accepted and ignored.\n";
-  for (const Option& option : AllOptions()) {
+  for (const Option& option : options) {
     if (!option.heading.empty()) text += fmt::format("\n{}:\n", option.heading);
     if ((option.flags & kHidden) != 0) continue;
     text += fmt::format("  --{} <{}>\n      {}\n      ({})\n", option.name, ValueSyntax(option), option.description,

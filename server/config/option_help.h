@@ -24,6 +24,6 @@ std::string_view Changeability(const Option& option);
 std::string UsageNotes(const Option& option);
 
 // The list of options that --help prints. Hidden options are left out.
-std::string OptionsHelp();
+std::string OptionsHelp(std::span<const Option> options = AllOptions());
 
 }  // namespace tessera::config

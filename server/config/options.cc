@@ -40,10 +40,10 @@ Options::Pairs Options::Get(std::span<const std::string_view> globs) const {
   };
   for (const std::string_view glob : globs) {
     if (!protocol::IsLiteralGlob(glob)) continue;
-    const Option* option = FindOption(glob);
+    const Option* option = Find(glob);
     if (option != nullptr && !known(glob)) pairs.emplace_back(glob, OptionText(config_, *option));
   }
-  for (const Option& option : AllOptions()) {
+  for (const Option& option : definitions_) {
     if ((option.flags & kHidden) != 0) continue;
     if ((option.flags & kListedIfSet) != 0 && OptionText(config_, option) == option.initial) continue;
     for (const std::string_view name : {option.name, option.alias}) {
@@ -62,7 +62,7 @@ std::string Options::Set(std::span<const std::string_view> pairs, const Caller& 
 
   std::vector<Named> targets;
   for (size_t i = 0; i < pairs.size(); i += 2) {
-    const Option* option = FindOption(pairs[i]);
+    const Option* option = Find(pairs[i]);
     if (option == nullptr) {
       return fmt::format("ERR Unknown option or number of arguments for CONFIG SET - '{}'", pairs[i]);
     }
@@ -127,7 +127,7 @@ bool Options::IsSensitive(std::string_view name) {
 std::vector<std::string> Options::InertInUse() const {
   const Config defaults;
   std::vector<std::string> names;
-  for (const Option& option : AllOptions()) {
+  for (const Option& option : definitions_) {
     if (!option.InEffect() && OptionText(config_, option) != OptionText(defaults, option)) {
       names.emplace_back(option.name);
     }

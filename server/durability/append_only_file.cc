@@ -285,7 +285,7 @@ void AppendOnlyFile::BeginIncrement() {
 
 // Function libraries cannot be told as commands, because there is none yet that loads them.
 persistence::AofBaseFormat AppendOnlyFile::BaseFormat() const {
-  const bool rdb = config_.aof_use_rdb_preamble || !keyspace_.function_libraries().empty();
+  const bool rdb = config_.aof_use_rdb_preamble || keyspace_.HasSectionItems();
   return rdb ? persistence::AofBaseFormat::kRdb : persistence::AofBaseFormat::kCommands;
 }
 

@@ -22,6 +22,7 @@
 #include "server/net/event_loop.h"
 #include "server/records/log.h"
 #include "server/records/stats.h"
+#include "server/values/types.h"
 
 namespace tessera {
 namespace {
@@ -106,8 +107,7 @@ Error Durability::LoadAtStart() {
   if (plan->files.empty()) return {};
   // Who goes on as a primary tells its replicas what has expired meanwhile; a replica waits for its primary's word.
   const bool as_replica = services_.server_state.starts_as_replica();
-  loader_ = std::make_unique<DatasetApplier>(files_, std::move(*plan), options, config_, services_.keyspace,
-                                             services_.dispatcher, PresentKeys::kRefuse,
+  loader_ = std::make_unique<DatasetApplier>(files_, std::move(*plan), options, services_, PresentKeys::kRefuse,
                                              as_replica ? ExpiredKeys::kKeep : ExpiredKeys::kDrop);
   const int64_t started_us = MonotonicUs();
   figures_.loading_start_s = started_us / 1'000'000;
@@ -115,17 +115,17 @@ Error Durability::LoadAtStart() {
   loop_.RunUntil([this] { return !load_busy_; });
   if (std::exchange(load_busy_, false)) return {};  // stopped; the dataset stays marked as incomplete
   const std::string error = loader_->error();
-  figures_.last_load_keys_loaded = loader_->keys_loaded();
-  figures_.last_load_keys_expired = loader_->keys_expired();
+  figures_.last_load_keys_loaded = loader_->rdb().keys_loaded;
+  figures_.last_load_keys_expired = loader_->rdb().keys_expired;
   // An outdated AOF may be from before a full synchronisation, and so from another history.
   loaded_offset_ = options.append_only && aof_.outdated() ? 0 : loader_->replication_offset();
   // What an AOF begins with belongs to no history.
-  if (!loader_->replication_id().empty() && !config_.appendonly) {
-    past_ = {.replication_id = loader_->replication_id(),
+  if (!loader_->rdb().replication_id.empty() && !config_.appendonly) {
+    past_ = {.replication_id = loader_->rdb().replication_id,
              .offset = loaded_offset_.value_or(0),
-             .database = loader_->stream_database(),
+             .database = loader_->rdb().stream_database,
              .as_replica = as_replica,
-             .dropped = loader_->dropped()};
+             .dropped = loader_->rdb().dropped};
   } else if (config_.cluster_enabled) {
     past_ = {.offset = loaded_offset_.value_or(0)};
   }
@@ -153,13 +153,15 @@ Error Durability::Reload(Source source, Room room) {
   if (plan->files.empty()) return "there is nothing to load";
   if (source != Source::kAof) {  // the file may be another server's, and has to be readable before ours is dropped
     const persistence::RdbReaderOptions skim = {.verify_checksum = options.rdb.verify_checksum, .skim = true};
-    if (FileCheck check = CheckRdb(files_, plan->files.front().path, skim); !check.error.empty()) return check.error;
+    if (FileCheck check = CheckRdb(files_, plan->files.front().path, services_.types.list(), skim);
+        !check.error.empty())
+      return check.error;
   }
   store::Keyspace& keyspace = services_.keyspace;
   if (room == Room::kFlush) keyspace.FlushAll();
-  keyspace.DropFunctionLibraries();
+  keyspace.ClearSections();
   const auto mode = keyspace.SetExpiryMode(store::ExpiryMode::kIgnore);
-  DatasetApplier applier(files_, std::move(*plan), options, config_, services_.keyspace, services_.dispatcher,
+  DatasetApplier applier(files_, std::move(*plan), options, services_,
                          room == Room::kFlush ? PresentKeys::kRefuse : PresentKeys::kReplace, ExpiredKeys::kKeep);
   while (applier.Step(loop_.now().unix_ms))
     std::this_thread::sleep_for(std::chrono::microseconds(applier.resting_us()));
@@ -406,7 +408,7 @@ Durability::Figures Durability::figures() const {
   if (loader_ != nullptr) {
     f.loading_total_bytes = loader_->total_bytes();
     f.loading_loaded_bytes = loader_->loaded_bytes();
-    f.loading_saved_memory = loader_->saved_memory();
+    f.loading_saved_memory = loader_->rdb().saved_memory;
   }
   f.changes_since_last_save = services_.stats.dirty - dirty_at_last_save_;
   f.bgsave_in_progress = save_ != nullptr;

@@ -5,18 +5,12 @@
 #include <filesystem>
 #include <utility>
 
-#include "persistence/rdb/null_visitor.h"
 #include "protocol/split_args.h"
 #include "server/rows/command_table.h"
+#include "server/values/types.h"
 
 namespace tessera {
 namespace {
-
-// Accepts the flaws that the server repairs when it loads a file.
-class TolerantVisitor final : public persistence::NullVisitor {
- public:
-  bool Tolerate(persistence::Flaw /*flaw*/, std::string_view /*reason*/) override { return true; }
-};
 
 persistence::Result<persistence::RecoveryPlan> PlanOfOneFile(persistence::FileSystem& files, const std::string& path,
                                                              persistence::RecoveryFile::Kind kind) {
@@ -37,12 +31,12 @@ std::string CommandError(persistence::DatasetLoader& loader, const CommandTable&
 }
 
 // `commands` is null for an RDB file.
-FileCheck CheckPlan(persistence::FileSystem& files, persistence::Result<persistence::RecoveryPlan> plan,
+FileCheck CheckPlan(persistence::FileSystem& files, persistence::Result<persistence::RecoveryPlan> plan, TypeList types,
                     persistence::RdbReaderOptions options, const CommandTable* commands) {
   using Kind = persistence::RdbRecord::Kind;
   if (!plan.ok()) return {.error = plan.status().text()};
   persistence::DatasetLoader loader(files, std::move(*plan), {.load_truncated = false, .rdb = options});
-  TolerantVisitor values;
+  ValueChecker values(types);
   FileCheck check;
   while (check.error.empty()) {
     const persistence::Loaded loaded = loader.Next(&values);
@@ -62,11 +56,13 @@ FileCheck CheckPlan(persistence::FileSystem& files, persistence::Result<persiste
 
 }  // namespace
 
-FileCheck CheckRdb(persistence::FileSystem& files, const std::string& path, persistence::RdbReaderOptions options) {
-  return CheckPlan(files, PlanOfOneFile(files, path, persistence::RecoveryFile::Kind::kRdb), options, nullptr);
+FileCheck CheckRdb(persistence::FileSystem& files, const std::string& path, TypeList types,
+                   persistence::RdbReaderOptions options) {
+  return CheckPlan(files, PlanOfOneFile(files, path, persistence::RecoveryFile::Kind::kRdb), types, options, nullptr);
 }
 
-FileCheck CheckAof(persistence::FileSystem& files, const std::string& path, const CommandTable& commands) {
+FileCheck CheckAof(persistence::FileSystem& files, const std::string& path, TypeList types,
+                   const CommandTable& commands) {
   const std::filesystem::path given(path);
   auto plan = PlanOfOneFile(files, path, persistence::RecoveryFile::Kind::kAofBase);
   if (plan.ok() && given.extension() == ".manifest") {
@@ -75,7 +71,7 @@ FileCheck CheckAof(persistence::FileSystem& files, const std::string& path, cons
                                          .append_file_name = given.stem().string()};
     plan = persistence::PlanRecovery(files, {.aof = paths, .append_only = true});
   }
-  return CheckPlan(files, std::move(plan), {}, &commands);
+  return CheckPlan(files, std::move(plan), types, {}, &commands);
 }
 
 }  // namespace tessera

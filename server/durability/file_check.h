@@ -7,6 +7,7 @@
 
 #include "persistence/aof/recovery.h"
 #include "persistence/files/file_system.h"
+#include "server/values/type_descriptor.h"
 
 namespace tessera {
 
@@ -17,8 +18,10 @@ struct FileCheck {
   uint64_t keys = 0, commands = 0;
 };
 
-FileCheck CheckRdb(persistence::FileSystem& files, const std::string& path, persistence::RdbReaderOptions options = {});
+FileCheck CheckRdb(persistence::FileSystem& files, const std::string& path, TypeList types,
+                   persistence::RdbReaderOptions options = {});
 // `path` is a manifest or a single file. An incomplete last command is reported too.
-FileCheck CheckAof(persistence::FileSystem& files, const std::string& path, const CommandTable& commands);
+FileCheck CheckAof(persistence::FileSystem& files, const std::string& path, TypeList types,
+                   const CommandTable& commands);
 
 }  // namespace tessera

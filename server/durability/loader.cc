@@ -2,63 +2,30 @@
 
 #include <fmt/core.h>
 
-#include <algorithm>
+#include <utility>
 
-#include "protocol/number.h"
 #include "server/base/clock.h"
 #include "server/durability/missing_database.h"
 #include "server/execution/dispatcher.h"
+#include "server/execution/services.h"
 #include "server/records/log.h"
 #include "server/store/keyspace.h"
+#include "server/values/types.h"
 
 namespace tessera {
-void ExpectKeys(store::Keyspace& keyspace, const persistence::RdbRecord& record, uint64_t file_bytes) {
-  constexpr uint64_t kRecordBytesMin = 4;  // a damaged number asks for no more than the file can hold
-  if (record.database >= static_cast<uint32_t>(keyspace.database_count())) return;
-  keyspace.db(static_cast<int>(record.database)).Expect(std::min(record.key_count, file_bytes / kRecordBytesMin));
-}
-
-void ExpectNoMoreKeys(store::Keyspace& keyspace) {
-  for (int db = 0; db < keyspace.database_count(); ++db) keyspace.db(db).Expect(0);
-}
-
-Error ApplyRdbEntry(store::Keyspace& keyspace, LoadedRecord& record, int64_t now_ms, bool drop_expired,
-                    PresentKeys present, bool* expired) {
-  *expired = false;
-  if (!record.error.empty()) return std::string(record.error);
-  if (record.database >= static_cast<uint32_t>(keyspace.database_count()))
-    return MissingDatabaseText(record.database, keyspace.database_count());
-  if (drop_expired && record.entry.expiry_ms != persistence::kNoExpiry && record.entry.expiry_ms <= now_ms) {
-    *expired = true;
-    if (record.object != nullptr) keyspace.Discard(std::move(record.object));
-    return {};
-  }
-  store::Database& db = keyspace.db(static_cast<int>(record.database));
-  const uint64_t keys_before = db.size();
-  const store::Expiry expiry = record.entry.expiry_ms == persistence::kNoExpiry
-                                   ? store::Expiry::None()
-                                   : store::Expiry::AtMs(record.entry.expiry_ms);
-  const bool stored = record.object == nullptr ? db.SetString(record.key, record.value, expiry)
-                                               : db.SetObject(record.key, std::move(record.object), expiry);
-  if (!stored) return "out of memory";
-  if (present == PresentKeys::kRefuse && db.size() == keys_before) return "the key occurs twice";
-  if (record.entry.idle_seconds) db.SetIdleSeconds(record.key, *record.entry.idle_seconds);
-  if (record.entry.frequency) db.SetFrequency(record.key, *record.entry.frequency);
-  return {};
-}
 
 DatasetApplier::DatasetApplier(persistence::FileSystem& files, persistence::RecoveryPlan plan,
-                               const persistence::RecoveryOptions& options, const config::Config& config,
-                               store::Keyspace& keyspace, Dispatcher& dispatcher, PresentKeys present,
+                               const persistence::RecoveryOptions& options, Services& services, PresentKeys present,
                                ExpiredKeys expired)
     : loader_(files, std::move(plan), options),
-      config_(config),
-      keyspace_(keyspace),
-      dispatcher_(dispatcher),
+      config_(services.config),
+      types_(services.types.list()),
+      keyspace_(services.keyspace),
+      dispatcher_(services.dispatcher),
       session_(0, SessionKind::kLoader),
-      present_(present),
       expired_(expired),
-      pace_(config),
+      pace_(config_),
+      applier_(config_, keyspace_, pace_, present),
       file_started_us_(MonotonicUs()) {
   BeginFile();
 }
@@ -72,76 +39,19 @@ void DatasetApplier::BeginFile() {
     after_image_ = loaded;
     return nullptr;
   };
-  records_.emplace(config_, keyspace_, read, HasSecondProcessor());
-}
-
-void DatasetApplier::Dropped(const persistence::RdbRecord& record) {
-  constexpr int64_t kBytesAround = 40;
-  ++keys_expired_;
-  if (replication_id_.empty()) return;
-  dropped_.emplace_back(static_cast<int>(record.database), record.entry.key);
-  dropped_bytes_ += static_cast<int64_t>(record.entry.key.size()) + kBytesAround;
-  if (dropped_bytes_ < config_.repl_backlog_size) return;
-  replication_id_.clear();
-  dropped_.clear();
-}
-
-bool DatasetApplier::ApplyRecord(LoadedRecord& record, int64_t now_ms) {
-  using Kind = persistence::RdbRecord::Kind;
-  const auto refuse = [&](std::string_view reason) {
-    const bool lacks_database = record.database >= static_cast<uint32_t>(keyspace_.database_count());
-    const std::string advice(lacks_database ? kRaiseDatabases : "");
-    error_ = persistence::Status::Invalid(persistence::RefusalOf(record, reason, advice).ToText(), file().path).text();
-    return false;
-  };
-  switch (record.kind) {
-    case Kind::kString:
-    case Kind::kValue: {
-      const bool drop = expired_ == ExpiredKeys::kDrop && file().kind == persistence::RecoveryFile::Kind::kRdb;
-      bool expired;
-      if (const Error error = ApplyRdbEntry(keyspace_, record, now_ms, drop, present_, &expired))
-        return refuse(error.text());
-      pace_.CountKey();
-      if (expired) {
-        Dropped(record);
-      } else {
-        ++keys_loaded_;
-      }
-      return true;
-    }
-    case Kind::kAux:
-      LogRdbHeader(record, now_ms / 1000);
-      if (record.name == "repl-id") replication_id_ = record.value;
-      if (record.name == "repl-stream-db")
-        stream_database_ = static_cast<int>(protocol::ParseInt64(record.value).value_or(0));
-      if (record.name == "used-mem")
-        saved_memory_ = static_cast<uint64_t>(protocol::ParseInt64(record.value).value_or(0));
-      if (record.name == "repl-offset") replication_offset_ = protocol::ParseInt64(record.value).value_or(0);
-      return true;
-    case Kind::kFunction:
-      keyspace_.AddFunctionLibrary(record.value);
-      return true;
-    case Kind::kModuleAux:
-      log::Warning("{}: data of the module {} is skipped", file().path, record.name);
-      return true;
-    case Kind::kNoValue:
-      log::Warning("{}: a key without a value is skipped", file().path);
-      return true;
-    case Kind::kValuePart:
-      return record.error.empty() || refuse(record.error);
-    case Kind::kResizeDb:
-      ExpectKeys(keyspace_, record, file().bytes);
-      return true;
-    case Kind::kSelectDb:
-    case Kind::kNoEvict:
-      return true;
+  if (files_done_ < loader_.plan().files.size()) {
+    const bool is_rdb = file().kind == persistence::RecoveryFile::Kind::kRdb;
+    applier_.Begin({.name = file().path, .bytes = file().bytes, .expired = is_rdb ? expired_ : ExpiredKeys::kKeep});
   }
-  return true;
+  records_.emplace(config_, types_, keyspace_, read, HasSecondProcessor());
 }
 
 bool DatasetApplier::ApplyRecords(int64_t now_ms) {
   while (LoadedRecord* const record = records_->Next()) {
-    if (!ApplyRecord(*record, now_ms)) return false;
+    if (const Error error = applier_.Apply(*record, now_ms)) {
+      error_ = persistence::Status::Invalid(error.text(), file().path).text();
+      return false;
+    }
     image_offset_ = record->end;
     file_offset_ = record->input_end;
     if (pace_.IsOver(image_offset_)) return false;
@@ -187,25 +97,13 @@ bool DatasetApplier::ApplyCommand(int64_t now_ms) {
   return false;
 }
 
-void LogRdbHeader(const persistence::RdbRecord& aux, int64_t now_s) {
-  const int64_t number = protocol::ParseInt64(aux.value).value_or(0);
-  if (aux.name == "redis-ver") log::Notice("Loading RDB produced by version {}", aux.value);
-  if (aux.name == "ctime") log::Notice("RDB age {} seconds", std::max<int64_t>(now_s - number, 0));
-  if (aux.name == "used-mem")
-    log::Notice("RDB memory usage when created {:.2f} Mb", static_cast<double>(number) / (1 << 20));
-}
-
-void LogLoadedKeys(uint64_t loaded, uint64_t expired) {
-  log::Notice("Done loading RDB, keys loaded: {}, keys expired: {}.", loaded, expired);
-}
-
 void DatasetApplier::EndOfFile() {
-  ExpectNoMoreKeys(keyspace_);
+  applier_.End();
   session_.db = 0;  // each file selects its databases afresh
   const persistence::RecoveryFile& file = loader_.plan().files[files_done_++];
   const int64_t now_us = MonotonicUs();
   const double seconds = static_cast<double>(now_us - std::exchange(file_started_us_, now_us)) / 1e6;
-  if (file.kind == persistence::RecoveryFile::Kind::kRdb) return LogLoadedKeys(keys_loaded_, keys_expired_);
+  if (file.kind == persistence::RecoveryFile::Kind::kRdb) return applier_.LogKeys();
   const bool base = file.kind == persistence::RecoveryFile::Kind::kAofBase;
   log::Notice("DB loaded from {} file {}: {:.3f} seconds", base ? "base" : "incr", file.path, seconds);
 }

@@ -54,11 +54,12 @@ std::string_view RdbRecords::Batch::Keep(std::string_view text) {
   return {&*texts.insert(texts.end(), text.begin(), text.end()), text.size()};
 }
 
-RdbRecords::RdbRecords(const config::Config& config, store::Keyspace& keyspace, Read read, bool may_use_thread)
+RdbRecords::RdbRecords(const config::Config& config, TypeList types, store::Keyspace& keyspace, Read read,
+                       bool may_use_thread)
     : keyspace_(keyspace),
       may_use_thread_(may_use_thread),
       config_(config),
-      values_(config_, keyspace.object_seed()),
+      values_(config_, types, keyspace.object_seed()),
       read_(std::move(read)) {}
 
 RdbRecords::~RdbRecords() {

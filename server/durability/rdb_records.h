@@ -38,7 +38,7 @@ class RdbRecords {
   // nobody else touches that reader while this object lives.
   using Read = std::function<const persistence::RdbReader*(ValueBuilder&)>;
 
-  RdbRecords(const config::Config& config, store::Keyspace& keyspace, Read read, bool may_use_thread);
+  RdbRecords(const config::Config& config, TypeList types, store::Keyspace& keyspace, Read read, bool may_use_thread);
   ~RdbRecords();
 
   // Good until the next call. Null when they have ended, or when the next one takes a while.

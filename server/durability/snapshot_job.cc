@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "server/base/clock.h"
+#include "server/values/module_walk.h"
 
 namespace tessera {
 namespace {
@@ -40,8 +41,14 @@ SnapshotJob::SnapshotJob(store::Keyspace& keyspace, const Options& options, Sink
       pace_(options.key_delay_us) {
   if (format_ == Format::kRdb) {
     rdb_.Header(options.info);
-    if (options.functions)
-      for (const std::string& code : keyspace.function_libraries()) rdb_.FunctionLibrary(code);
+    for (const auto& [name, section] : keyspace.sections()) {
+      for (const std::string& item : section.items()) {
+        if (name != store::kFunctionsSection)
+          rdb_.Aux(std::string(kSectionAuxPrefix) + name, item);
+        else if (options.functions)
+          rdb_.FunctionLibrary(item);
+      }
+    }
   }
   snapshot_ = std::make_unique<store::Snapshot>(keyspace, *this, options.slot_filter);
 }
@@ -61,6 +68,11 @@ void SnapshotJob::SelectDatabase(int db) {
   writer_->Database(static_cast<uint32_t>(db), first ? database.size() : 0, first ? database.volatile_count() : 0);
 }
 
+std::unique_ptr<ValueWalk> SnapshotJob::Walk(const store::Object& value, const persistence::EntryHeader& header) {
+  if (format_ == Format::kRdb || value.type() != store::Type::kModule) return WalkValue(value, header);
+  return WalkModuleValueAsCommands(static_cast<const ModuleValue&>(value), header, commands_);
+}
+
 // Values are told one after the other: while a large one is under way, whatever a change hands out waits behind it.
 bool SnapshotJob::OnEntry(int db, uint16_t, store::EntryRef entry) {
   persistence::EntryHeader header{.key = entry.key(), .expiry_ms = entry.expiry_ms()};
@@ -70,7 +82,10 @@ bool SnapshotJob::OnEntry(int db, uint16_t, store::EntryRef entry) {
   const bool large = (object != nullptr ? object->MemoryBytes() : entry.string_length()) > kValueBytesAtOnce;
   if (walk_ == nullptr && waiting_.empty() && !large) {
     SelectDatabase(db);
-    TellEntry(entry, header, *writer_);
+    if (object == nullptr)
+      TellEntry(entry, header, *writer_);
+    else
+      (void)Walk(*object, header)->Step(*writer_, SIZE_MAX);
     if (buffer_.size() >= kChunkBytes) HandOver();
     return unconsumed_ < kUnconsumedMax;
   }
@@ -108,7 +123,7 @@ bool SnapshotJob::StepWaiting() {
   } else {
     if (walk_ == nullptr) {
       SelectDatabase(next.db);
-      walk_ = WalkValue(*next.value, next.header);
+      walk_ = Walk(*next.value, next.header);
     }
     if (walk_->Step(*writer_, PartsPerStep(*next.value))) {
       if (buffer_.size() >= kChunkBytes) HandOver();

@@ -19,6 +19,10 @@
 
 namespace tessera {
 
+// Each item of a section other than the functions is an aux field with this prefix and the section's name. Other
+// servers skip such fields.
+inline constexpr std::string_view kSectionAuxPrefix = "tessera-section-";
+
 class SnapshotJob final : public store::SnapshotVisitor {
  public:
   enum class Format : uint8_t { kRdb, kCommands };
@@ -73,6 +77,7 @@ class SnapshotJob final : public store::SnapshotVisitor {
     size_t value_bytes = 0;                // of held or value
   };
   void SelectDatabase(int db);
+  std::unique_ptr<ValueWalk> Walk(const store::Object& value, const persistence::EntryHeader& header);
   // False when nothing waits (any more).
   bool StepWaiting();
   void HandOver();

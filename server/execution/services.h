@@ -42,6 +42,7 @@ class SlowLog;
 struct KeyUsage;
 class ServerState;
 class Tracking;
+class Types;
 class UserFile;
 class Watches;
 struct ContainerMemory;
@@ -52,6 +53,7 @@ struct Services {
   const config::Config& config;  // values in effect, plain reads
   config::Options& options;      // CONFIG GET / SET / REWRITE
   store::Keyspace& keyspace;
+  const Types& types;
   const CommandTable& commands;
   Dispatcher& dispatcher;     // EXEC runs queued commands through it
   ExecutionUnit& unit;        // what the running command belongs to, and what that propagates

@@ -23,7 +23,7 @@ std::span<const MetricSection> MetricSections() {
       {"replication", "Replication", Shown::kByDefault, kReplicationRows, ReplicaLines, kHistoryRows, kReplicaSeries},
       {"cpu", "CPU", Shown::kByDefault, kCpuRows, IoThreadLines, {}, kIoThreadSeries},
       {"tls", "TLS", Shown::kOnRequest, kTlsRows, nullptr},
-      {"modules", "Modules", Shown::kByDefault, {}, nullptr},
+      {"modules", "Modules", Shown::kByDefault, {}, ModuleLines},
       {"commandstats", "Commandstats", Shown::kOnRequest, {}, CommandLines, {}, kCommandSeries},
       {"errorstats", "Errorstats", Shown::kByDefault, {}, ErrorLines, {}, kErrorSeries},
       {"latencystats", "Latencystats", Shown::kOnRequest, {}, LatencyLines, {}, kLatencySeries},

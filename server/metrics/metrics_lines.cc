@@ -10,6 +10,7 @@
 #include "server/records/latency_monitor.h"
 #include "server/records/stats.h"
 #include "server/rows/command_table.h"
+#include "server/values/types.h"
 
 namespace tessera {
 namespace {
@@ -42,6 +43,15 @@ void IoThreadLines(const MetricSources& s, std::string& out) {
   for (const auto& helper : s.services.io_threads.helpers())
     out +=
         fmt::format("used_active_time_io_thread_{}:{:.6f}\r\n", ++number, static_cast<double>(helper->busy_us) / 1e6);
+}
+
+void ModuleLines(const MetricSources& sources, std::string& out) {
+  const TypeList types = sources.services.types.list();
+  for (const Module* module : ModulesOf(types))
+    out += fmt::format("module:name={},ver={},api=1,filters=0,usedby=[],using=[],options=[]\r\n", module->name,
+                       module->version);
+  for (const TypeDescriptor* type : types)
+    if (type->info != nullptr) type->info(sources.services, out);
 }
 
 void CommandLines(const MetricSources& s, std::string& out) {

@@ -9,6 +9,7 @@ namespace tessera {
 struct MetricSources;
 void ReplicaLines(const MetricSources& sources, std::string& out);
 void IoThreadLines(const MetricSources& sources, std::string& out);
+void ModuleLines(const MetricSources& sources, std::string& out);
 void CommandLines(const MetricSources& sources, std::string& out);
 void ErrorLines(const MetricSources& sources, std::string& out);
 void LatencyLines(const MetricSources& sources, std::string& out);

@@ -15,8 +15,6 @@
 namespace tessera {
 
 inline constexpr std::string_view kFieldExpiryCapability = "tessera-field-expiry";
-// Arrays, and what streams remember of producers.
-inline constexpr std::string_view kArraysCapability = "tessera-arrays";
 
 // CLUSTER SETSLOT in the stream (cluster/slot_marks.h).
 inline constexpr std::string_view kSlotMarksCapability = "tessera-slot-marks";

@@ -24,6 +24,7 @@
 #include "server/replication/field_expiry.h"
 #include "server/replication/replication.h"
 #include "server/store/keyspace.h"
+#include "server/values/types.h"
 
 namespace tessera {
 namespace {
@@ -198,7 +199,7 @@ bool PrimaryLink::Work() {
   return false;
 }
 
-void PrimaryLink::SendCommand(std::initializer_list<std::string_view> words) {
+void PrimaryLink::SendCommand(const std::vector<std::string_view>& words) {
   std::string frame;
   protocol::AppendCommand(words, &frame);
   link_->Send(frame);
@@ -235,12 +236,17 @@ void PrimaryLink::NextStep(Step step) {
     case Step::kAddress:
       if (config.replica_announce_ip.empty()) return NextStep(Step::kCapabilities);
       return SendCommand({"REPLCONF", "ip-address", config.replica_announce_ip});
-    case Step::kCapabilities:
-      if (config.cluster_enabled)
-        return SendCommand({"REPLCONF", "capa", "eof", "capa", "psync2", "capa", kFieldExpiryCapability, "capa",
-                            kArraysCapability, "capa", kSlotMarksCapability});
-      return SendCommand(
-          {"REPLCONF", "capa", "eof", "capa", "psync2", "capa", kFieldExpiryCapability, "capa", kArraysCapability});
+    case Step::kCapabilities: {
+      std::vector<std::string_view> command = {"REPLCONF"};
+      const auto offer = [&](std::string_view capability) { command.insert(command.end(), {"capa", capability}); };
+      offer("eof");
+      offer("psync2");
+      offer(kFieldExpiryCapability);
+      offer(store::kArrays.capability);
+      if (config.cluster_enabled) offer(kSlotMarksCapability);
+      for (const TypeDescriptor* type : services_.types.list()) offer(type->feature.capability);
+      return SendCommand(command);
+    }
     case Step::kVersion:
       return SendCommand({"REPLCONF", "version", kValkeyUnderstood});
     case Step::kFieldExpiry:
@@ -384,7 +390,8 @@ bool PrimaryLink::ReadImageHeader() {
       files_,
       ReceivedRdb::Options{.path = in_memory ? "" : fmt::format("temp-{}.{}.rdb", loop_.now().unix_s(), getpid()),
                            .verify_checksum = services_.config.rdbchecksum,
-                           .databases = services_.keyspace.database_count()});
+                           .databases = services_.keyspace.database_count(),
+                           .types = services_.types.list()});
   if (!image_->Begin(line)) return Drop(image_->error()), false;
   log::Notice("MASTER <-> REPLICA sync: receiving {} from master{} to {}",
               image_->diskless() ? "streamed RDB" : fmt::format("{} bytes", image_->total_bytes()),
@@ -415,10 +422,9 @@ void PrimaryLink::ReplaceDataset() {
   services_.durability.DatasetDiscarded();
   replication_.ForsakeHistory();
   services_.keyspace.FlushAll();
-  services_.keyspace.DropFunctionLibraries();
+  services_.keyspace.ClearSections();
   log::Notice("MASTER <-> REPLICA sync: Loading DB in memory");
-  loader_ =
-      std::make_unique<RdbLoader>(services_.options, services_.keyspace, image_->file(), loop_.now().mono_ms() / 1000);
+  loader_ = std::make_unique<RdbLoader>(services_, image_->file(), loop_.now().mono_ms() / 1000);
   LoadSlice();  // a small image is in place before anybody could be told that it is not
 }
 
@@ -435,10 +441,10 @@ bool PrimaryLink::LoadSlice() {
     return false;
   }
   KeepImage();
-  log::Notice("MASTER <-> REPLICA sync: Finished with success: {} keys", loader->keys_loaded());
+  log::Notice("MASTER <-> REPLICA sync: Finished with success: {} keys", loader->rdb().keys_loaded);
   refusals_ = 0;
   synchronised_fully_ = true;
-  replication_.AdoptHistory(new_id_, new_offset_, loader->stream_database(), loader->slot_marks());
+  replication_.AdoptHistory(new_id_, new_offset_, loader->rdb().stream_database, loader->rdb().slot_marks);
   services_.durability.DatasetReplaced();
   if (link_ == nullptr) {
     state_ = State::kWaiting;

@@ -87,7 +87,7 @@ class PrimaryLink {
   void KeepImage();
   void GoOnline();
   void ReadStream();
-  void SendCommand(std::initializer_list<std::string_view> words);
+  void SendCommand(const std::vector<std::string_view>& words);
   void SendAcknowledgement();
 
   EventLoop& loop_;

@@ -2,11 +2,10 @@
 
 #include <utility>
 
-#include "protocol/number.h"
 #include "server/config/config.h"
 #include "server/config/options.h"
-#include "server/durability/loader.h"
-#include "server/store/keyspace.h"
+#include "server/execution/services.h"
+#include "server/values/types.h"
 
 namespace tessera {
 namespace {
@@ -20,15 +19,17 @@ uint64_t SizeOf(persistence::File& file) {
 
 }  // namespace
 
-RdbLoader::RdbLoader(config::Options& options, store::Keyspace& keyspace, persistence::File& rdb, int64_t now_s)
-    : keyspace_(keyspace),
-      rdb_bytes_(SizeOf(rdb)),
-      start_s_(now_s),
-      pace_(options.config()),
+RdbLoader::RdbLoader(Services& services, persistence::File& rdb, int64_t now_s)
+    : start_s_(now_s),
+      pace_(services.config),
+      applier_(services.config, services.keyspace, pace_, PresentKeys::kRefuse),
       rdb_(rdb),
-      reader_({.verify_checksum = options.config().rdbchecksum && !options.debug.skip_checksums}),
+      reader_({.verify_checksum = services.config.rdbchecksum && !services.options.debug.skip_checksums}),
       records_(
-          options.config(), keyspace, [this](ValueBuilder& values) { return Read(values); }, HasSecondProcessor()) {}
+          services.config, services.types.list(), services.keyspace,
+          [this](ValueBuilder& values) { return Read(values); }, HasSecondProcessor()) {
+  applier_.Begin({.name = "The primary's RDB", .bytes = SizeOf(rdb), .expired = ExpiredKeys::kKeep});
+}
 
 const persistence::RdbReader* RdbLoader::Read(ValueBuilder& values) {
   const auto fail = [this](std::string why) {
@@ -56,64 +57,24 @@ const persistence::RdbReader* RdbLoader::Read(ValueBuilder& values) {
   }
 }
 
-bool RdbLoader::Refuse(const LoadedRecord& record, std::string_view why) {
-  error_ = persistence::RefusalOf(record, why).ToText();
-  return false;
-}
-
 bool RdbLoader::Step(int64_t now_ms) {
   pace_.Begin(offset_);
   while (!pace_.IsOver(offset_)) {
     LoadedRecord* const record = records_.Next();
     if (record == nullptr) break;
-    if (!Apply(*record, now_ms)) return false;
+    if (const Error error = applier_.Apply(*record, now_ms)) {
+      error_ = error.text();
+      return false;
+    }
     offset_ = record->end;
     bytes_loaded_ = record->input_end;
   }
   if (!records_.ended() || resting()) return true;
   error_ = read_error_;
   if (!error_.empty()) return false;
-  ExpectNoMoreKeys(keyspace_);
-  LogLoadedKeys(keys_loaded_, 0);
+  applier_.End();
+  applier_.LogKeys();
   return false;
-}
-
-bool RdbLoader::Apply(LoadedRecord& record, int64_t now_ms) {
-  using Kind = persistence::RdbRecord::Kind;
-  switch (record.kind) {
-    case Kind::kAux: {
-      LogRdbHeader(record, start_s_);
-      const int64_t number = protocol::ParseInt64(record.value).value_or(0);
-      if (record.name == "repl-stream-db") stream_database_ = static_cast<int>(number);
-      if (record.name == "cluster-slot-states") slot_marks_ = record.value;
-      if (record.name == "used-mem") saved_memory_ = static_cast<uint64_t>(number);
-      return true;
-    }
-    case Kind::kValuePart:
-      return record.error.empty() || Refuse(record, record.error);
-    case Kind::kFunction:
-      keyspace_.AddFunctionLibrary(record.value);
-      return true;
-    case Kind::kString:
-    case Kind::kValue: {
-      bool expired;
-      // Replicas keep expired keys until the primary says otherwise.
-      if (const Error error = ApplyRdbEntry(keyspace_, record, now_ms, false, PresentKeys::kRefuse, &expired))
-        return Refuse(record, error.text());
-      ++keys_loaded_;
-      pace_.CountKey();
-      return true;
-    }
-    case Kind::kResizeDb:
-      ExpectKeys(keyspace_, record, rdb_bytes_);
-      return true;
-    case Kind::kSelectDb:
-    case Kind::kNoValue:
-    case Kind::kModuleAux:
-    case Kind::kNoEvict:
-      return true;
-  }
-  return true;
 }
 
 }  // namespace tessera

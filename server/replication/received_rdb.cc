@@ -8,6 +8,7 @@
 #include "persistence/files/posix_file_system.h"
 #include "protocol/number.h"
 #include "server/durability/missing_database.h"
+#include "server/values/types.h"
 
 namespace tessera {
 namespace {
@@ -85,8 +86,9 @@ size_t ReceivedRdb::Receive(std::string_view bytes) {
 bool ReceivedRdb::Skim(std::string_view bytes) {
   if (read_to_end_) return true;  // as Redis, which does not look at what follows
   reader_.Feed(bytes);
+  ValueChecker values(options_.types);
   while (true) {
-    switch (reader_.Next()) {
+    switch (reader_.Next(&values)) {
       case persistence::RdbRead::kRecord:
         if (!CheckRecord()) return false;
         continue;

@@ -10,6 +10,7 @@
 
 #include "persistence/files/file_system.h"
 #include "persistence/rdb/rdb_reader.h"
+#include "server/values/type_descriptor.h"
 
 namespace tessera {
 
@@ -19,6 +20,7 @@ class ReceivedRdb {
     std::string path;  // empty: in memory
     bool verify_checksum = true;
     int databases = 16;
+    TypeList types;
   };
   ReceivedRdb(persistence::FileSystem& files, Options options);
   ~ReceivedRdb();  // removes the file, unless it was taken

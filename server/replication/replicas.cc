@@ -43,7 +43,7 @@ struct Contents {
   explicit Contents(const Session::ReplicaSide& side)
       : keys(side.wants_keys),
         functions(side.wants_functions),
-        producers(side.only_image || side.knows_producers),
+        producers(side.only_image || side.features.Knows(store::kStreamProducers)),
         field_expiry(side.only_image && side.field_expiry == FieldExpiryWords::kNone ? FieldExpiryWords::kRedis
                                                                                      : side.field_expiry) {}
   bool operator==(const Contents&) const = default;
@@ -70,6 +70,7 @@ class Replicas::Snapshot {
     options.info.replication_id = services.replication.replication_id();
     for (Session* session : targets) {
       session->replica->state = State::kReceiving;
+      session->replica->features.OnSnapshot(services.keyspace);
       session->replica->acknowledged = session->replica->fsynced = 0;
       session->replica->image_taken_ms = owner.loop_.now().mono_ms();
       if (!session->replica->only_image) session->replica->fed = services.replication.offset();
@@ -166,7 +167,7 @@ class Replicas::Snapshot {
 
 Replicas::Replicas(EventLoop& loop, DiskThread& disk, persistence::FileSystem& files, Services& services,
                    ReplicationStream& stream)
-    : loop_(loop), disk_(disk), files_(files), services_(services), stream_(stream) {
+    : loop_(loop), disk_(disk), files_(files), services_(services), stream_(stream), features_(services.keyspace) {
   loop.AddBackgroundWork([this] { return Work(); });
 }
 
@@ -189,20 +190,14 @@ int64_t Replicas::HeardMs(const Session& session) {
   return std::max(session.replica->acknowledged_ms, session.last_interaction_us / 1000);
 }
 
-// A replica that does not know arrays would lose them without a word. By the first word of the answer Redis tries again
-// later, and not in the old protocol.
+// With this error code Redis tries again later, and not in the old protocol.
 std::string Replicas::RefusalOf(const Session& session) const {
-  const bool may_follow = session.replica && (session.replica->knows_arrays || session.replica->only_image);
-  if (may_follow || !services_.keyspace.Has(store::Novelty::kArray)) return {};
-  return "NOMASTERLINK the dataset has arrays, which this replica does not support: use Redis 8.8 or Tessera";
-}
-
-void Replicas::NoteArrays() {
-  const bool has_arrays = services_.keyspace.Has(store::Novelty::kArray);
-  const uint64_t made = services_.keyspace.arrays_made();
-  if (has_arrays || had_arrays_ || made != arrays_made_) arrays_until_ = stream_.offset();
-  had_arrays_ = has_arrays;
-  arrays_made_ = made;
+  if (session.replica && session.replica->only_image) return {};
+  const store::Feature* missing =
+      features_.MissingForSnapshot(session.replica ? session.replica->features : ReplicaFeatures());
+  if (missing == nullptr) return {};
+  return fmt::format("NOMASTERLINK the dataset has {}, which this replica does not support: use {}", missing->name,
+                     missing->servers);
 }
 
 void Replicas::Synchronise(Session& session, std::string_view id, int64_t offset) {
@@ -218,8 +213,8 @@ void Replicas::Synchronise(Session& session, std::string_view id, int64_t offset
     setsockopt(session.link->figures().fd, IPPROTO_TCP, TCP_NODELAY, &off, sizeof off);
   }
   log::Notice("Replica {}:{} asks for synchronization", AddressOf(session), side.port);
-  NoteArrays();
-  const bool understands_all = side.knows_arrays || offset > arrays_until_;
+  features_.Update(stream_.offset());
+  const bool understands_all = features_.MissingAfter(offset - 1, side.features) == nullptr;
   if (!id.empty() && id != "?" && understands_all && replication.CanContinue(id, offset)) {
     // An older replica must not be told our id: it would not understand the word behind CONTINUE.
     session.out.Append(side.understands_psync2 ? fmt::format("+CONTINUE {}\r\n", replication.replication_id())
@@ -398,13 +393,13 @@ size_t Replicas::StreamBytesWaiting(const Session& session) const {
 
 void Replicas::SendStream(Session& session) {
   Session::ReplicaSide& side = *session.replica;
-  if (side.state != State::kOnline || (!side.knows_arrays && side.fed < arrays_until_)) return;
-  const UnknownWords unknown = {
-      .field_expiry = side.field_expiry == FieldExpiryWords::kNone,
-      .producers = !side.knows_producers,
-      .slot_migrations = !side.knows_producers && side.field_expiry != FieldExpiryWords::kValkey,
-      .slot_marks = !side.knows_slot_marks && side.field_expiry != FieldExpiryWords::kValkey,
-      .imports_with_keys = !side.knows_producers};
+  if (side.state != State::kOnline || features_.MissingAfter(side.fed, side.features) != nullptr) return;
+  const bool knows_producers = side.features.Knows(store::kStreamProducers);
+  const UnknownWords unknown = {.field_expiry = side.field_expiry == FieldExpiryWords::kNone,
+                                .producers = !knows_producers,
+                                .slot_migrations = !knows_producers && side.field_expiry != FieldExpiryWords::kValkey,
+                                .slot_marks = !side.knows_slot_marks && side.field_expiry != FieldExpiryWords::kValkey,
+                                .imports_with_keys = !knows_producers};
   const Backlog& backlog = *services_.replication.backlog();
   while (side.fed < backlog.end() && session.out.size() < kUnsentMax) {
     const std::string_view commands = backlog.Read(side.fed);
@@ -419,7 +414,7 @@ void Replicas::SendStream(Session& session) {
 }
 
 void Replicas::Feed() {
-  NoteArrays();
+  features_.Update(stream_.offset());
   for (Session* session : replicas_) SendStream(*session);
 }
 
@@ -451,8 +446,14 @@ void Replicas::CronOf(Session& session) {
     session.link->OutputPending();
     return;
   }
-  if (side.state == State::kOnline && !side.knows_arrays && side.fed < arrays_until_)
-    return give_up("the dataset now has arrays, which it does not support: use Redis 8.8 or Tessera");
+  if (const store::Feature* missing = features_.MissingAfter(side.fed, side.features);
+      side.state == State::kOnline && missing != nullptr) {
+    if (side.features.MayLoad(*missing))
+      return give_up(
+          fmt::format("the dataset now has {}; a full sync will show whether it supports them", missing->name));
+    return give_up(
+        fmt::format("the dataset now has {}, which it does not support: use {}", missing->name, missing->servers));
+  }
   const int64_t beyond_backlog = services_.replication.backlog()->first() - side.fed;
   const size_t held = session.out.size() + static_cast<size_t>(std::max<int64_t>(0, beyond_backlog));
   const size_t held_always = std::min(kHeldAlways, services_.container_memory.limit_bytes / 100 * kHeldAlwaysPercent);

@@ -23,6 +23,7 @@
 #include "server/clients/session.h"
 #include "server/execution/services.h"
 #include "server/execution/stream.h"
+#include "server/replication/stream_features.h"
 
 namespace tessera {
 
@@ -39,8 +40,7 @@ struct Session::ReplicaSide {
   bool understands_psync2 = false;
   // How it wants to be told when fields expire; for none see field_expiry.h.
   persistence::FieldExpiryWords field_expiry = persistence::FieldExpiryWords::kNone;
-  bool knows_producers = false;  // the memory that streams have of them; without, it goes without
-  bool knows_arrays = false;     // without, it cannot follow while there are any
+  ReplicaFeatures features;
   bool knows_slot_marks = false;  // CLUSTER SETSLOT in the stream
   bool only_image = false;       // REPLCONF rdb-only: a backup, not a replica
   bool wants_keys = true;        // in its image; REPLCONF rdb-filter-only
@@ -108,7 +108,6 @@ class Replicas {
  private:
   class Snapshot;
   static bool Acknowledges(const Session& session, int64_t offset);
-  void NoteArrays();
   void StartSnapshotIfDue();
   void StartSnapshot();
   void BecomeOnline(Session& session);
@@ -127,10 +126,7 @@ class Replicas {
   std::vector<Session*> replicas_;
   std::map<uint64_t, std::function<bool()>> waiters_;  // by session: whether it has what it waits for
   std::unique_ptr<Snapshot> snapshot_;
-  // Up to where the stream may speak of arrays, and what was known when that was looked at.
-  int64_t arrays_until_ = 0;
-  uint64_t arrays_made_ = 0;
-  bool had_arrays_ = false;
+  StreamFeatures features_;
 };
 
 }  // namespace tessera

@@ -283,7 +283,7 @@ Replication::Figures Replication::figures() const {
     if (const RdbLoader* loader = primary_->loader(); loader != nullptr) {
       f.loading_start_s = loader->start_s();
       f.loading_loaded_bytes = loader->bytes_loaded();
-      f.loading_saved_memory = loader->saved_memory();
+      f.loading_saved_memory = loader->rdb().saved_memory;
     }
     if (!primary_->online()) f.link_down_since_ms = primary_->down_since_ms();
   }

@@ -47,8 +47,8 @@ uint32_t AclCategories(const CommandRow& row) {
   return acl;
 }
 
-uint32_t AclCategoryByName(std::string_view name) {
-  for (const auto& category : kAclCategoryNames)
+uint32_t AclCategoryByName(std::span<const BitName<uint32_t>> categories, std::string_view name) {
+  for (const auto& category : categories)
     if (CommandTable::SameName(category.name, name)) return category.bit;
   return 0;
 }

@@ -16,10 +16,11 @@ struct BitName {
   std::string_view name;
 };
 
+// CommandTable adds the categories of modules to these two.
 std::span<const BitName<uint32_t>> AclCategoryNames();
 // Categories of the row and those its flags imply.
 uint32_t AclCategories(const CommandRow& row);
 // In any case; 0 when there is no category of that name (without '@').
-uint32_t AclCategoryByName(std::string_view name);
+uint32_t AclCategoryByName(std::span<const BitName<uint32_t>> categories, std::string_view name);
 
 }  // namespace tessera

@@ -36,6 +36,7 @@ enum CommandFlag : uint64_t {
   kMovableKeys = 1ull << 17,
   kAllowBusy = 1ull << 18,
   kNoMandatoryKeys = 1ull << 19,
+  kOfModule = 1ull << 20,  // implied by Group::kModule
   // not shown by COMMAND
   kTransactionControl = 1ull << 40,  // runs at once inside MULTI instead of being queued
   kNeedsDisk = 1ull << 41,           // refused like a write while the disk fails (PING, so that health checks see it)

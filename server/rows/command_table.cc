@@ -1,6 +1,7 @@
 #include "server/rows/command_table.h"
 
 #include <algorithm>
+#include <cassert>
 #include <cstdlib>
 #include <memory>
 #include <utility>
@@ -44,6 +45,26 @@ void CommandTable::Add(const CommandRow& row) {
   rows_.push_back(&row);
   AddName({row.name, &row});
   for (const CommandRow& sub : row.subcommands) parents_.emplace(&sub, &row);
+}
+
+void CommandTable::AddOfModule(const CommandRow& row, std::string_view module, std::string_view category) {
+  Add(row);
+  if (!category.empty() && AclCategoryByName(categories_, category) == 0)
+    categories_.push_back({categories_.back().bit << 1, category});
+  assert(categories_.back().bit != 0);
+  const OfModule of_module = {module, AclCategoryByName(categories_, category)};
+  of_modules_.emplace(&row, of_module);
+  for (const CommandRow& sub : row.subcommands) of_modules_.emplace(&sub, of_module);
+}
+
+std::string_view CommandTable::ModuleOf(const CommandRow& row) const {
+  const auto found = of_modules_.find(&row);
+  return found == of_modules_.end() ? std::string_view() : found->second.module;
+}
+
+uint32_t CommandTable::CategoriesOf(const CommandRow& row) const {
+  const auto found = of_modules_.find(&row);
+  return AclCategories(row) | (found == of_modules_.end() ? 0 : found->second.category);
 }
 
 CommandTable::Result CommandTable::FindInLog(std::span<const std::string_view> argv) const {

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "protocol/args.h"
+#include "server/rows/categories.h"
 #include "server/rows/command.h"
 
 namespace tessera {
@@ -32,6 +33,13 @@ class CommandTable {
   static bool SameName(std::string_view a, std::string_view b) { return protocol::EqualsIgnoreCase(a, b); }
   // One more row, which must outlive the table.
   void Add(const CommandRow& row);
+  // The same for a command that Redis has in a module. `category` is an ACL category of its own, or empty.
+  void AddOfModule(const CommandRow& row, std::string_view module, std::string_view category);
+  // Empty for other commands.
+  std::string_view ModuleOf(const CommandRow& row) const;
+  // ACL categories, with those of modules.
+  std::span<const BitName<uint32_t>> categories() const { return categories_; }
+  uint32_t CategoriesOf(const CommandRow& row) const;
   // Empty `to` removes the command. False when `from` is unknown or `to` is taken.
   bool Rename(std::string_view from, std::string_view to);
   // "config|get" for subcommands.
@@ -60,6 +68,12 @@ class CommandTable {
   std::vector<const CommandRow*> renamed_commands_;
   std::unordered_map<const CommandRow*, const CommandRow*> parents_;
   std::vector<std::unique_ptr<std::string>> renamed_;
+  struct OfModule {
+    std::string_view module;
+    uint32_t category = 0;
+  };
+  std::unordered_map<const CommandRow*, OfModule> of_modules_;
+  std::vector<BitName<uint32_t>> categories_{AclCategoryNames().begin(), AclCategoryNames().end()};
 };
 
 // The keys of a request as COMMAND GETKEYS tells them: from its row's key specifications, and where those fail, as

@@ -121,8 +121,8 @@ std::string FunctionLibraries::FindNameConflict(const Libraries& added, bool flu
 
 void FunctionLibraries::Install(FunctionLibrary library, std::string_view code) {
   if (const auto present = libraries_.find(library.name); present != libraries_.end()) Remove(present);
-  library.code = keyspace_.AddFunctionLibrary(code);
-  seen_changes_ = keyspace_.function_changes();
+  library.code = keyspace_.functions().Add(code);
+  seen_changes_ = keyspace_.functions().changes();
   code_bytes_ += code.size();
   FunctionLibrary& installed = libraries_[library.name];
   installed = std::move(library);
@@ -133,8 +133,8 @@ void FunctionLibraries::Install(FunctionLibrary library, std::string_view code) 
 void FunctionLibraries::Remove(Libraries::iterator place) {
   FunctionLibrary& library = place->second;
   code_bytes_ -= library.code->size();
-  keyspace_.RemoveFunctionLibrary(library.code);
-  seen_changes_ = keyspace_.function_changes();
+  keyspace_.functions().Remove(library.code);
+  seen_changes_ = keyspace_.functions().changes();
   uncompiled_.erase(library.name);
   index_.Remove(library.functions);
   Release(library);
@@ -142,27 +142,27 @@ void FunctionLibraries::Remove(Libraries::iterator place) {
 }
 
 void FunctionLibraries::Follow() {
-  if (seen_changes_ == keyspace_.function_changes() && choice_ == config_.lua_engine) return;
+  if (seen_changes_ == keyspace_.functions().changes() && choice_ == config_.lua_engine) return;
   choice_ = config_.lua_engine;
   for (auto& [name, library] : libraries_) Release(library);
   libraries_.clear();
   uncompiled_.clear();
   index_ = {};
   code_bytes_ = 0;
-  const std::list<std::string>& codes = keyspace_.function_libraries();
+  const std::list<std::string>& codes = keyspace_.functions().items();
   for (auto next = codes.begin(); next != codes.end();) {
     const auto code = next++;
     const std::string name = KeyOf(*code);
     if (!libraries_.try_emplace(name, FunctionLibrary{.name = name, .code = code, .functions = {}}).second) {
       log::Warning("The data has two function libraries with the name {}. The second one is dropped.",
                    protocol::Quoted(name));
-      keyspace_.RemoveFunctionLibrary(code);
+      keyspace_.functions().Remove(code);
       continue;
     }
     uncompiled_.insert(name);
     code_bytes_ += code->size();
   }
-  seen_changes_ = keyspace_.function_changes();
+  seen_changes_ = keyspace_.functions().changes();
 }
 
 // Libraries that do not compile stay in the dataset: they may be worth something elsewhere.
@@ -219,7 +219,7 @@ std::string FunctionLibraries::Add(const std::vector<std::string>& codes, Presen
 }
 
 void FunctionLibraries::Take(const std::vector<std::string>& codes, bool flush) {
-  if (flush) keyspace_.DropFunctionLibraries();
+  if (flush) keyspace_.functions().Clear();
   Follow();
   for (const std::string& code : codes) Install({.name = KeyOf(code), .code = {}, .functions = {}}, code);
 }

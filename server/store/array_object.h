@@ -32,7 +32,7 @@ class Array final : public Object {
   uint64_t size() const override { return count_; }
   size_t MemoryBytes() const override { return sizeof(*this) + blocks_.MemoryBytes(); }
   size_t FreeEffort() const override { return 1 + blocks_.FreeEffort(); }
-  Novelty novelty() const override { return Novelty::kArray; }
+  const Feature* feature() const override { return &kArrays; }
   std::unique_ptr<Object> Clone() const override;
   Object* Relocate(Relocator& relocator) override;
 

@@ -33,9 +33,9 @@ int64_t FirstElementExpiryMs(EntryRef entry) {
   return object != nullptr ? object->FirstElementExpiryMs() : kNoExpiry;
 }
 
-Novelty NoveltyOf(EntryRef entry) {
+const Feature* FeatureOf(EntryRef entry) {
   const Object* object = entry.object();
-  return object != nullptr ? object->novelty() : Novelty::kNone;
+  return object != nullptr ? object->feature() : nullptr;
 }
 
 uint8_t* MutableBlock(EntryRef entry) { return const_cast<uint8_t*>(entry.block()); }
@@ -182,6 +182,7 @@ void Database::Expect(uint64_t keys) {
 
   uint8_t* old_block = MutableBlock(old_entry);
   const Type old_type = old_entry.type();
+  const Feature* const old_feature = FeatureOf(old_entry);
   const int64_t old_expiry_ms = old_entry.expiry_ms();
   const EntryValue old_value = EntryValue::Of(old_block);
   const size_t old_bytes = EntryBytes(entry_key, old_expiry_ms, old_value);
@@ -198,7 +199,7 @@ void Database::Expect(uint64_t keys) {
   BeforeChange(key);
   if (old_value.pointer != value.pointer) {
     NoteElementExpiry(key, FirstElementExpiryMs(old_entry), kNoExpiry);
-    NoteNovelty(key, NoveltyOf(old_entry), Novelty::kNone);
+    NoteFeature(key, old_feature, nullptr);
   }
   if (in_place) {
     // By way of the stack: the new text may be part of the old block.
@@ -217,7 +218,7 @@ void Database::Expect(uint64_t keys) {
   // The caller's text may be the old block's.
   const KeyRef changed(entry.key(), key.hash(), key.slot());
   AfterChange(changed, kind);
-  if (entry.type() != old_type)
+  if (entry.type() != old_type || (old_type == Type::kModule && FeatureOf(entry) != old_feature))
     for (ChangeObserver* observer : keyspace_.observers_) observer->OnTypeChanged(index_, changed.text());
   if (!in_place) context.arena.Free(old_block);
   return entry;
@@ -272,7 +273,7 @@ EntryRef Database::StoreNew(const KeyRef& key, const EntryValue& value, int64_t 
   tables_->CountKey(key.slot(), -1);
   if (entry.has_expiry()) tables_->CountVolatile(key.slot(), -1);
   NoteElementExpiry(key, FirstElementExpiryMs(entry), kNoExpiry);
-  NoteNovelty(key, NoveltyOf(entry), Novelty::kNone);
+  NoteFeature(key, FeatureOf(entry), nullptr);
   // The caller's text may be the entry's own, and the other way round it may be gone: the block is still here.
   const KeyRef name(entry.key(), key.hash(), key.slot());
   if (kind == ChangeKind::kExpired) {
@@ -321,7 +322,7 @@ bool Database::SetObject(const KeyRef& key, std::unique_ptr<Object> object, Expi
   }
   context().heap_bytes += object->MemoryBytes();
   NoteElementExpiry(ready, kNoExpiry, object->FirstElementExpiryMs());
-  NoteNovelty(ready, Novelty::kNone, object->novelty());
+  NoteFeature(ready, nullptr, object->feature());
   (void)object.release();
   return true;
 }
@@ -349,15 +350,15 @@ uint64_t Database::CountWithElementExpiry() const {
   return total;
 }
 
-void Database::NoteNovelty(const KeyRef& key, Novelty before, Novelty now) {
+void Database::NoteFeature(const KeyRef& key, const Feature* before, const Feature* now) {
   if (before == now) return;
-  auto& novelties = tables_->novelties;
-  if (before != Novelty::kNone) {
-    const auto count = novelties.find({before, key.slot()});
-    if (--count->second == 0) novelties.erase(count);
+  if (before != nullptr) {
+    auto& counts = tables_->features[before];
+    if (--counts[key.slot()] == 0) counts.erase(key.slot());
   }
-  if (now != Novelty::kNone) ++novelties[{now, key.slot()}];
-  if (now == Novelty::kArray) ++keyspace_.arrays_made_;
+  if (now == nullptr) return;
+  ++tables_->features[now][key.slot()];
+  ++keyspace_.features_created_[now];
 }
 
 bool Database::ExpireElements(const KeyRef& key, size_t limit, std::span<const std::string_view> wanted) {
@@ -386,17 +387,17 @@ bool Database::ExpireElements(const KeyRef& key, size_t limit, std::span<const s
   if (!entry || entry.encoding() != Encoding::kObject) return {};
   BeforeChange(ready);
   Object* object = entry.object();
-  return {object, ready, entry, object->MemoryBytes(), object->FirstElementExpiryMs(), object->novelty()};
+  return {object, ready, entry, object->MemoryBytes(), object->FirstElementExpiryMs(), object->feature()};
 }
 
 [[gnu::flatten]] bool Database::EndEdit(const Editing& editing, Edited edited) {
-  const auto& [object, ready, entry, bytes, element_expiry_ms, novelty] = editing;
+  const auto& [object, ready, entry, bytes, element_expiry_ms, feature] = editing;
   context().heap_bytes += object->MemoryBytes() - bytes;
   if (keyspace_.options_.slot_memory) CountMemory(ready);
   NoteElementExpiry(ready, element_expiry_ms, object->FirstElementExpiryMs());
-  NoteNovelty(ready, novelty, object->novelty());
+  NoteFeature(ready, feature, object->feature());
   if (edited == Edited::kNo) return true;
-  if (object->size() == 0 && object->type() != Type::kStream) {
+  if (object->size() == 0 && !object->stays_when_empty()) {
     EraseFound(ready, entry, ChangeKind::kDeleted);
     return false;
   }
@@ -487,7 +488,7 @@ bool Database::MoveEntry(const KeyRef& from, Database& target, const KeyRef& to)
     return false;
   }
   target.NoteElementExpiry(destination, kNoExpiry, FirstElementExpiryMs(entry));
-  target.NoteNovelty(destination, Novelty::kNone, NoveltyOf(entry));
+  target.NoteFeature(destination, nullptr, FeatureOf(entry));
   EraseFound(source, entry, ChangeKind::kMovedAway, is_copy ? ValueFate::kFree : ValueFate::kKeep);
   return true;
 }

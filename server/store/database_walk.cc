@@ -130,7 +130,7 @@ uint64_t Database::DropSlot(uint16_t slot) {
   tables_->CountKey(slot, -static_cast<int64_t>(count));
   tables_->CountVolatile(slot, -static_cast<int64_t>(table.volatile_count()));
   if (!tables_->slot_bytes.empty()) tables_->slot_bytes[slot] = 0;
-  for (const Novelty novelty : {Novelty::kProducers, Novelty::kArray}) tables_->novelties.erase({novelty, slot});
+  for (auto& [feature, counts] : tables_->features) counts.erase(slot);
   if (const auto counted = tables_->element_expiry_counts.extract(slot))
     tables_->element_expiry_total -= counted.mapped();
   const auto dropped = std::make_shared<Table>(std::move(table));

@@ -76,6 +76,8 @@ std::string_view TypeName(Type type) {
       return "stream";
     case Type::kArray:
       return "array";
+    case Type::kModule:
+      break;
   }
   return "none";
 }

@@ -21,12 +21,12 @@
 #include <span>
 #include <string_view>
 
+#include "server/store/feature.h"
+
 namespace tessera::store {
 
-enum class Type : uint8_t { kString, kList, kSet, kZset, kHash, kStream, kArray };
-
-// What a value holds that servers of 7.2 have no words for.
-enum class Novelty : uint8_t { kNone, kProducers, kArray };
+// kModule stands for all types that have a descriptor (values/type_descriptor.h).
+enum class Type : uint8_t { kString, kList, kSet, kZset, kHash, kStream, kArray, kModule };
 
 // As TYPE prints it.
 std::string_view TypeName(Type type);
@@ -42,10 +42,12 @@ class Object {
  public:
   virtual ~Object() = default;
   virtual Type type() const = 0;
+  virtual std::string_view type_name() const { return TypeName(type()); }
   // As OBJECT ENCODING prints it.
   virtual std::string_view encoding() const = 0;
-  // Elements; a value without any goes away with its key, streams apart.
+  // Elements; a value without any goes away with its key, unless it stays when empty.
   virtual uint64_t size() const = 0;
+  virtual bool stays_when_empty() const { return false; }
   // Heap bytes held, this object included. O(1).
   virtual size_t MemoryBytes() const = 0;
   // A value of its own with the same elements. O(1) for large values: what is equal is shared until one of them
@@ -53,7 +55,8 @@ class Object {
   virtual std::unique_ptr<Object> Clone() const = 0;
   // When the first of its elements expires (hash fields), in unix milliseconds; kNoExpiry: none does. O(log n).
   virtual int64_t FirstElementExpiryMs() const { return -1; }
-  virtual Novelty novelty() const { return Novelty::kNone; }
+  // What older servers do not know of this value, or null.
+  virtual const Feature* feature() const { return nullptr; }
   // What destroying it costs, in allocations to be freed; from kReclaimEffortMin on (reclaimer.h) the destructor runs
   // on another thread. O(1).
   virtual size_t FreeEffort() const { return 1; }
@@ -96,6 +99,7 @@ class EntryRef {
   explicit operator bool() const { return block_ != nullptr; }
 
   Type type() const;
+  std::string_view type_name() const { return object() != nullptr ? object()->type_name() : TypeName(Type::kString); }
   // OBJECT ENCODING: int, embstr, raw, or the object's own name.
   std::string_view encoding_name() const;
   std::string_view key() const;

@@ -202,12 +202,20 @@ bool Keyspace::HasElementExpiries() const {
                      [](const auto& database) { return !database->tables_->element_expiries.empty(); });
 }
 
-bool Keyspace::Has(Novelty novelty) const {
-  return std::any_of(databases_.begin(), databases_.end(), [novelty](const auto& database) {
-    const auto& novelties = database->tables_->novelties;
-    const auto first = novelties.lower_bound({novelty, 0});
-    return first != novelties.end() && first->first.first == novelty;
+bool Keyspace::Has(const Feature& feature) const {
+  return std::any_of(databases_.begin(), databases_.end(), [&feature](const auto& database) {
+    const auto counts = database->tables_->features.find(&feature);
+    return counts != database->tables_->features.end() && !counts->second.empty();
   });
+}
+
+bool Keyspace::HasSectionItems() const {
+  return std::any_of(sections_.begin(), sections_.end(),
+                     [](const auto& named) { return !named.second.items().empty(); });
+}
+
+void Keyspace::ClearSections() {
+  for (auto& [name, section] : sections_) section.Clear();
 }
 
 void Keyspace::ForgetElementExpiries() {

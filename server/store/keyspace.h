@@ -14,7 +14,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
-#include <list>
+#include <map>
 #include <memory>
 #include <optional>
 #include <span>
@@ -24,6 +24,7 @@
 #include <vector>
 
 #include "server/store/entry.h"
+#include "server/store/section.h"
 
 namespace tessera::store {
 
@@ -200,7 +201,7 @@ class Database {
     // What the object had before.
     size_t bytes = 0;
     int64_t element_expiry_ms = kNoExpiry;
-    Novelty novelty = Novelty::kNone;
+    const Feature* feature = nullptr;
   };
   Editing BeginEdit(const KeyRef& key);
   enum class Edited : uint8_t { kNo, kYes, kInternally };
@@ -293,7 +294,7 @@ class Database {
   size_t ExpireStep(size_t entry_budget, size_t& cost_budget, bool force, bool* more_due);
   // For the active expiry: the first of an object's elements expires then and no longer then (kNoExpiry: none does).
   void NoteElementExpiry(const KeyRef& key, int64_t before_ms, int64_t now_ms);
-  void NoteNovelty(const KeyRef& key, Novelty before, Novelty now);
+  void NoteFeature(const KeyRef& key, const Feature* before, const Feature* now);
 
   Keyspace& keyspace_;
   int index_;
@@ -430,24 +431,13 @@ class Keyspace {
   const HiddenSlots& hidden_slots() const;
   void FlushAll();
 
-  // The code of function libraries belongs to the dataset. Nothing here runs it: it is kept as it came and handed on to
-  // files and replicas. FlushAll leaves it.
-  using LibraryPlace = std::list<std::string>::const_iterator;
-  const std::list<std::string>& function_libraries() const { return function_libraries_; }
-  LibraryPlace AddFunctionLibrary(std::string_view code) {
-    ++function_changes_;
-    return function_libraries_.emplace(function_libraries_.end(), code);
-  }
-  void RemoveFunctionLibrary(LibraryPlace place) {
-    function_libraries_.erase(place);
-    ++function_changes_;
-  }
-  void DropFunctionLibraries() {
-    function_libraries_.clear();
-    ++function_changes_;
-  }
-  // Whoever has compiled them sees by this that they are others now.
-  uint64_t function_changes() const { return function_changes_; }
+  // The parts of the dataset that are not keys. A section exists from its first use and never moves.
+  using Sections = std::map<std::string, Section, std::less<>>;
+  const Sections& sections() const { return sections_; }
+  Section& section(std::string_view name) { return sections_[std::string(name)]; }
+  Section& functions() { return functions_; }
+  bool HasSectionItems() const;
+  void ClearSections();
 
   // Active expiry in all databases: bounded work per call (well below 1 ms with the default), resumed by the next one.
   // Only in kDeleteExpired mode. Each deletion passes the door.
@@ -457,9 +447,9 @@ class Keyspace {
   // Expiries of elements: whether there are any, and the end of all of them; the elements stay.
   bool HasElementExpiries() const;
   void ForgetElementExpiries();
-  bool Has(Novelty novelty) const;
-  // Ever: more since then means that the stream speaks of some.
-  uint64_t arrays_made() const { return arrays_made_; }
+  bool Has(const Feature& feature) const;
+  // How many values with each feature were ever created. A higher count means that the stream has used the feature.
+  const std::map<const Feature*, uint64_t>& features_created() const { return features_created_; }
 
   // Frees what Flush and DropSlot left behind, and gives empty pages back to the system; true when there is more to do
   // now (running snapshots may hold some back). A call takes some 100 us.
@@ -518,9 +508,9 @@ class Keyspace {
   std::vector<Snapshot*> snapshots_;
   std::unique_ptr<Internals> internals_;
   std::vector<std::unique_ptr<Database>> databases_;
-  std::list<std::string> function_libraries_;
-  uint64_t function_changes_ = 0;
-  uint64_t arrays_made_ = 0;
+  Sections sections_;
+  Section& functions_ = section(kFunctionsSection);
+  std::map<const Feature*, uint64_t> features_created_;
 };
 
 }  // namespace tessera::store

@@ -78,8 +78,8 @@ struct KeyspaceTables {
   std::map<uint16_t, uint64_t> element_expiry_counts;
   uint64_t element_expiry_total = 0;  // their sum
 
-  // How many values have what servers of 7.2 do not know, by slot.
-  std::map<std::pair<Novelty, uint32_t>, uint64_t> novelties;
+  // How many values have each feature, by slot. No count is zero.
+  std::map<const Feature*, std::map<uint16_t, uint64_t>> features;
 
   // Where RandomVolatileEntry goes on.
   struct {

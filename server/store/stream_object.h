@@ -59,7 +59,8 @@ class Stream final : public Object {
     return sizeof(*this) + blocks_.MemoryBytes() + groups_.MemoryBytes() + (producers_ ? producers_->MemoryBytes() : 0);
   }
   size_t FreeEffort() const override { return 1 + blocks_.count() + groups_.MemoryBytes() / 512; }
-  Novelty novelty() const override { return producers_ ? Novelty::kProducers : Novelty::kNone; }
+  const Feature* feature() const override { return producers_ ? &kStreamProducers : nullptr; }
+  bool stays_when_empty() const override { return true; }
   std::unique_ptr<Object> Clone() const override;
   Object* Relocate(Relocator& relocator) override;
 

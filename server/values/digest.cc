@@ -44,7 +44,7 @@ class Digest {
 };
 
 // Redis's numbers of the types.
-enum : uint32_t { kStringType, kListType, kSetType, kSortedSetType, kHashType, kStreamType = 6, kArrayType };
+enum : uint32_t { kStringType, kListType, kSetType, kSortedSetType, kHashType, kModuleType, kStreamType, kArrayType };
 
 // Adds the values it is told to a digest.
 class ValueDigest final : public persistence::NullVisitor {
@@ -70,9 +70,16 @@ class ValueDigest final : public persistence::NullVisitor {
   void Pair(std::string_view field, std::string_view value, int64_t expiry_ms) override {
     JoinPair(field, value, expiry_ms != persistence::kNoExpiry);
   }
-  // Of arrays the digest is our own.
+  // Of arrays and module values the digest is our own.
   void BeginArray(const Header&, const persistence::ArrayInfo&) override { Begin(kArrayType); }
   void Element(uint64_t index, std::string_view value) override { JoinPair(fmt::to_string(index), value, false); }
+  void BeginModuleValue(const Header&, uint64_t module_id) override {
+    Begin(kModuleType);
+    digest_.Mix(fmt::to_string(module_id));
+  }
+  void ModulePart(const persistence::ModuleItem& item) override {
+    digest_.Mix(item.kind == persistence::ModuleItem::Kind::kString ? item.piece : fmt::to_string(item.number));
+  }
   void Entry(persistence::StreamId id, std::span<const std::string_view> fields_and_values) override {
     digest_.Mix(fmt::format("{}.{}", id.ms, id.sequence));
     for (std::string_view word : fields_and_values) digest_.Mix(word);

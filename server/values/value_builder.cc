@@ -2,11 +2,13 @@
 
 #include <utility>
 
+#include "persistence/rdb/module_io.h"
 #include "server/store/array_object.h"
 #include "server/store/check.h"
 #include "server/store/hash_object.h"
 #include "server/store/list_object.h"
 #include "server/values/limits.h"
+#include "server/values/types.h"
 
 namespace tessera {
 
@@ -206,7 +208,27 @@ void ValueBuilder::Element(uint64_t index, std::string_view value) {
   if (error().empty() && Fits(value)) (void)As<store::Array>().Set(index, value);
 }
 
+bool ValueBuilder::KnowsModule(uint64_t module_id) const { return FindType(types_, module_id) != nullptr; }
+
+void ValueBuilder::BeginModuleValue(const EntryHeader& header, uint64_t module_id) {
+  Begin(header, nullptr);
+  module_id_ = module_id;
+  payload_ = std::make_unique<ModulePayload>();
+}
+
+void ValueBuilder::ModulePart(const persistence::ModuleItem& item) { payload_->Add(item); }
+
+void ValueBuilder::LoadModuleValue() {
+  const std::unique_ptr<ModulePayload> payload = std::move(payload_);
+  const TypeDescriptor& type = *FindType(types_, module_id_);
+  value_.object = type.load(*payload, persistence::ModuleVersion(module_id_));
+  if (value_.object == nullptr || !payload->ok() || !payload->empty())
+    Fail("the value of type " + std::string(type.name) + " is not valid");
+  complete_ = true;
+}
+
 void ValueBuilder::EndValue() {
+  if (payload_ != nullptr) return LoadModuleValue();
   if (value_.object->type() == store::Type::kList) As<store::List>().ChooseEncoding(ListLimitsOf(config_));
   if (value_.object->type() == store::Type::kStream) {
     SetStreamState();

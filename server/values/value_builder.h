@@ -1,6 +1,6 @@
 // Builds values from what a reader of RDB files or DUMP payloads tells about them.
 //
-//   ValueBuilder builder(config, keyspace.object_seed());
+//   ValueBuilder builder(config, types, keyspace.object_seed());
 //   ... the reader calls the visitor's functions; whenever builder.complete(): Take it.
 //
 // Input is checked before it comes here as far as its format goes; what only the value itself can tell (a field twice)
@@ -16,6 +16,7 @@
 #include "server/store/keyspace.h"
 #include "server/store/stream_group.h"
 #include "server/store/stream_producers.h"
+#include "server/values/type_descriptor.h"
 
 namespace tessera {
 
@@ -33,8 +34,9 @@ struct BuiltValue {
 class ValueBuilder final : public persistence::SnapshotVisitor {
  public:
   // `tolerated`: the worst flaw that is repaired. A client can be refused, but a file or a primary has to be loaded.
-  ValueBuilder(const config::Config& config, uint32_t seed, persistence::Flaw tolerated = persistence::Flaw::kStructure)
-      : config_(config), seed_(seed), tolerated_(tolerated) {}
+  ValueBuilder(const config::Config& config, TypeList types, uint32_t seed,
+               persistence::Flaw tolerated = persistence::Flaw::kStructure)
+      : config_(config), types_(types), seed_(seed), tolerated_(tolerated) {}
 
   bool complete() const { return complete_; }
   // The finished value; its key is good until the next call of the visitor.
@@ -65,6 +67,9 @@ class ValueBuilder final : public persistence::SnapshotVisitor {
   void ProducerTotals(uint64_t added, uint64_t repeated) override;
   void BeginArray(const persistence::EntryHeader& header, const persistence::ArrayInfo& info) override;
   void Element(uint64_t index, std::string_view value) override;
+  bool KnowsModule(uint64_t module_id) const override;
+  void BeginModuleValue(const persistence::EntryHeader& header, uint64_t module_id) override;
+  void ModulePart(const persistence::ModuleItem& item) override;
   bool Tolerate(persistence::Flaw flaw, std::string_view reason) override;
   void EndValue() override;
 
@@ -77,8 +82,10 @@ class ValueBuilder final : public persistence::SnapshotVisitor {
     return static_cast<T&>(*value_.object);
   }
   void SetStreamState();
+  void LoadModuleValue();
 
   const config::Config& config_;
+  TypeList types_;
   uint32_t seed_;
   persistence::Flaw tolerated_;
   std::string flaw_;  // of the value that is being read
@@ -91,6 +98,8 @@ class ValueBuilder final : public persistence::SnapshotVisitor {
   uint64_t pending_unowned_ = 0;
   store::StreamProducers* producers_ = nullptr;
   std::string producer_;
+  uint64_t module_id_ = 0;
+  std::unique_ptr<ModulePayload> payload_;  // while a module value is read
   bool complete_ = false;
 };
 

@@ -8,6 +8,7 @@
 #include "server/store/list_object.h"
 #include "server/store/set_object.h"
 #include "server/store/sorted_set_object.h"
+#include "server/values/module_walk.h"
 #include "server/values/stream_walk.h"
 
 namespace tessera {
@@ -143,6 +144,8 @@ std::unique_ptr<ValueWalk> WalkValue(const store::Object& value, const EntryHead
       return std::make_unique<StreamWalk>(static_cast<const store::Stream&>(value), header);
     case store::Type::kArray:
       return std::make_unique<ArrayWalk>(static_cast<const store::Array&>(value), header);
+    case store::Type::kModule:
+      return WalkModuleValue(static_cast<const ModuleValue&>(value), header);
     case store::Type::kString:
       break;
   }

@@ -3,12 +3,15 @@
 import re
 import time
 
+from support.samples import SAMPLES
+
 # A time to live is either so short that it runs out during an event, or longer than any run.
 LONG_MS = 30 * 86_400_000
 DATABASES = 4
 SCRATCH_DATABASES = (2, 3)
 
 _TYPES = ("string", "number", "fraction", "bits", "hll", "list", "queue", "set", "hash", "zset", "ranking", "words", "geo", "stream", "feed", "array")  # fmt: skip
+_TYPES += tuple(sample.KEY for sample in SAMPLES)
 _INNERMOST_CHOICE = re.compile(r"\(([^()\[\]]*)\)|\[([^()\[\]]*)\]")
 
 CALL = "return redis.call(unpack(ARGV))"

@@ -5,6 +5,8 @@
     a; b    commands that prepare the last one, which is the command that the template is for
 """
 
+from support.samples import SAMPLES
+
 _EXPIRY = "EX $seconds|PX $ms|EXAT $at_seconds|PXAT $at_ms"
 _CONDITION = "[NX|XX|GT|LT]"
 _FIELDS = "FIELDS (1 $member|2 $member $member)"
@@ -166,6 +168,8 @@ TEMPLATES = {
     "arring": "ARRING $array (3|8) $value $value",
     "arseek": f"[{_ARRAY};] ARSEEK $array $small",
     "arset": "ARSET $array $small $members",
+    # The types in server/types/
+    **{name: template for sample in SAMPLES for name, template in sample.TEMPLATES.items()},
     # Functions
     "function|delete": "[FUNCTION LOAD REPLACE $library;] FUNCTION DELETE $library_name",
     "function|flush": "FUNCTION FLUSH [SYNC|ASYNC]",
@@ -186,7 +190,10 @@ TEMPLATES_WITHOUT_FLAG = {
 SENT_BY_EVENT = {"migrate": "key-migration", "flushall": "flush", "cluster|flushslot": "flush"}
 
 # Write commands that no client can send, and how they reach a server.
-SENT_BY_SERVERS = {"trimslots": "a Redis 8 primary sends it to its replicas in the event migration-from-peer"}
+SENT_BY_SERVERS = {
+    "trimslots": "a Redis 8 primary sends it to its replicas in the event migration-from-peer",
+    "restore-appended": "the source of a slot migration sends it after a large value",
+}
 
 # More of what fills, less of what empties. All others weigh 1.
 WEIGHTS = {

@@ -13,10 +13,10 @@
 #include <vector>
 
 #include "server/commands/describe.h"
-#include "server/commands/table.h"
 #include "server/config/option_help.h"
 #include "server/metrics/metrics.h"
 #include "server/rows/categories.h"
+#include "server/types/all.h"
 
 namespace tessera {
 namespace {
@@ -85,15 +85,15 @@ std::string TableHead(const std::vector<std::string>& titles) {
   return TableRow(titles) + TableRow(std::vector<std::string>(titles.size(), "---"));
 }
 
-std::string CommandEntry(const std::string& name, const CommandRow& command) {
+std::string CommandEntry(const CommandTable& table, const std::string& name, const CommandRow& command) {
   std::string syntax = name;
   for (char& c : syntax) c = static_cast<char>(std::toupper(static_cast<unsigned char>(c)));
   if (!command.args.empty()) syntax += " " + Outline(command.args);
   std::string description = Prose(command.summary);
   if (!command.replaced_by.empty()) description += fmt::format(" Deprecated; use {}.", command.replaced_by);
   std::vector<std::string_view> categories;
-  for (const auto& category : AclCategoryNames())
-    if ((AclCategories(command) & category.bit) != 0) categories.push_back(category.name);
+  for (const auto& category : table.categories())
+    if ((table.CategoriesOf(command) & category.bit) != 0) categories.push_back(category.name);
   return TableRow({Code(syntax), description, fmt::format("{}", fmt::join(categories, ", "))});
 }
 
@@ -101,7 +101,7 @@ std::string CommandsPage() {
   std::map<std::string_view, std::map<std::string, const CommandRow*>> groups;
   const CommandTable table = AllCommands();
   for (const CommandRow* command : table.rows()) {
-    auto& group = groups[GroupName(command->group)];
+    auto& group = groups[table.ModuleOf(*command).empty() ? GroupName(command->group) : table.ModuleOf(*command)];
     if (command->handler != nullptr) group[std::string(command->name)] = command;
     for (const CommandRow& subcommand : command->subcommands)
       group[fmt::format("{} {}", command->name, subcommand.name)] = &subcommand;
@@ -111,14 +111,14 @@ std::string CommandsPage() {
   for (const auto& [title, commands] : groups) {
     links.push_back(fmt::format("[{0}](#{0})", title));
     sections += fmt::format("\n## {}\n{}", title, TableHead({"command", "description", "ACL categories"}));
-    for (const auto& [name, command] : commands) sections += CommandEntry(name, *command);
+    for (const auto& [name, command] : commands) sections += CommandEntry(table, name, *command);
   }
   return fmt::format("{}\nGroups: {}.\n{}", kCommandsIntroduction, fmt::join(links, ", "), sections);
 }
 
 std::string OptionsPage() {
   std::string page(kOptionsIntroduction);
-  for (const config::Option& option : config::AllOptions()) {
+  for (const config::Option& option : AllOptionsWithTypes()) {
     if (!option.heading.empty())
       page += fmt::format("\n## {}\n{}", option.heading,
                           TableHead({"option", "values", "default", "changes", "description"}));

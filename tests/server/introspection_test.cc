@@ -4,7 +4,7 @@
 #include <set>
 
 #include "server/commands/describe.h"
-#include "server/commands/table.h"
+#include "server/types/all.h"
 #include "tests/support/command_fixture.h"
 
 namespace tessera {

@@ -1,6 +1,6 @@
 #include <gtest/gtest.h>
 
-#include "server/commands/table.h"
+#include "server/types/all.h"
 
 namespace tessera {
 namespace {

@@ -27,7 +27,7 @@ TEST(OverlongElements, AreRefusedInCommands) {
 
 TEST(OverlongElements, AreRefusedInImages) {
   CommandFixture server;
-  ValueBuilder builder(server.options.config(), 1);
+  ValueBuilder builder(server.options.config(), {}, 1);
   const persistence::EntryHeader header{.key = "k"};
   builder.BeginList(header, 1);
   builder.Item(kOverlong);

@@ -38,7 +38,7 @@ class RdbRecordsTest : public ::testing::TestWithParam<bool> {
   void Begin() {
     writer.End();
     records.emplace(
-        config, keyspace, [this](ValueBuilder& values) { return Read(values); }, GetParam());
+        config, TypeList(), keyspace, [this](ValueBuilder& values) { return Read(values); }, GetParam());
   }
 
   const persistence::RdbReader* Read(ValueBuilder& values) {

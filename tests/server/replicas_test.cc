@@ -202,7 +202,7 @@ TEST_F(ReplicasTest, ABackupGathersNoStream) {
 
 TEST_F(ReplicasTest, WhoWantsOnlyFunctionsGetsAnImageOfThem) {
   Fill(2);
-  server.keyspace.AddFunctionLibrary("#!lua name=mylib");
+  server.keyspace.functions().Add("#!lua name=mylib");
   Follower functions(server), nothing(server), all(server);
   Ask(functions, {"REPLCONF", "capa", "eof", "rdb-only", "1", "rdb-filter-only", "functions"});
   Ask(nothing, {"REPLCONF", "capa", "eof", "rdb-only", "1", "rdb-filter-only", ""});

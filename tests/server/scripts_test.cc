@@ -117,12 +117,12 @@ TEST(Scripts, WhileWritesArePausedThoseThatReadRun) {
 TEST(FunctionLibraries, ThoseThatDoNotCompileAreKept) {
   CommandFixture server;
   const std::string broken = "#!lua name=broken\nthis is none", old = "without a first line";
-  server.keyspace.AddFunctionLibrary(broken);
-  server.keyspace.AddFunctionLibrary(old);
+  server.keyspace.functions().Add(broken);
+  server.keyspace.functions().Add(old);
   EXPECT_EQ(server("FUNCTION LOAD \"#!lua name=good\\nredis.register_function('f', function() return 7 end)\""),
             "\"good\"");
   EXPECT_EQ(server("FCALL f 0"), ":7");
-  const auto& kept = server.keyspace.function_libraries();
+  const auto& kept = server.keyspace.functions().items();
   ASSERT_EQ(kept.size(), 3u);
   EXPECT_NE(std::ranges::find(kept, broken), kept.end());
   EXPECT_NE(std::ranges::find(kept, old), kept.end());
@@ -152,7 +152,7 @@ TEST(FunctionLibraries, APrimaryOrAFileNeedNotAsk) {
   EXPECT_EQ(replay("#!lua name=other\nfor a later engine"), "");
   EXPECT_EQ(replay("#!lua name=same\nredis.register_function('f', function() return 2 end)"), "");
   EXPECT_EQ(server("FCALL f 0"), ":2");
-  EXPECT_EQ(server.keyspace.function_libraries().size(), 2u);
+  EXPECT_EQ(server.keyspace.functions().items().size(), 2u);
 }
 
 }  // namespace

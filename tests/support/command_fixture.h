@@ -18,6 +18,7 @@
 #include "server/cluster/cluster_shell.h"
 #include "server/config/options.h"
 #include "server/parts.h"
+#include "server/types/all.h"
 #include "tests/support/memory_file_system.h"
 
 namespace tessera {
@@ -35,7 +36,7 @@ inline std::string Drain(Session& session) {
 
 // What the parts are built from.
 struct FixtureInputs {
-  config::Options options;
+  config::Options options{AllOptionsWithTypes()};
   persistence::MemoryFileSystem files;
 };
 

@@ -2,6 +2,7 @@
 must have in common. Streams include their groups, consumers and pending entries."""
 
 from .resp import Error
+from .samples import SAMPLES
 
 # Of the implementation or of the moment of asking, not of the contents.
 _FREE_STREAM_FIELDS = {b"radix-tree-keys", b"radix-tree-nodes"}
@@ -59,6 +60,7 @@ _READS = {
     b"zset": lambda key: [("ZRANGE", key, 0, -1, "WITHSCORES")],
     b"array": lambda key: [("ARSCAN", key, 0, 2**64 - 2), ("ARNEXT", key)],
     b"stream": lambda key: [("XRANGE", key, "-", "+"), ("XINFO", "STREAM", key, "FULL", "COUNT", 0)],
+    **{sample.TYPE: lambda key: [("DUMP", key)] for sample in SAMPLES},
 }
 
 

@@ -80,16 +80,16 @@ void AclGetuser(CommandContext& ctx) {
 void AclCat(CommandContext& ctx) {
   if (ctx.argv.size() > 3) return RefuseSubcommandSyntax(ctx);
   if (ctx.argv.size() == 2) {
-    ctx.reply.Array(static_cast<int64_t>(AclCategoryNames().size()));
-    for (const auto& category : AclCategoryNames()) ctx.reply.Bulk(category.name);
+    ctx.reply.Array(static_cast<int64_t>(ctx.services.commands.categories().size()));
+    for (const auto& category : ctx.services.commands.categories()) ctx.reply.Bulk(category.name);
     return;
   }
-  const uint32_t category = AclCategoryByName(ctx.argv[2]);
+  const uint32_t category = AclCategoryByName(ctx.services.commands.categories(), ctx.argv[2]);
   if (category == 0) return ctx.reply.Error(fmt::format("ERR Unknown category '{}'", ctx.argv[2]));
   const auto at = ctx.reply.Defer();
   int64_t count = 0;
   auto offer = [&](const CommandRow& row) {
-    if (!(AclCategories(row) & category)) return;
+    if (!(ctx.services.commands.CategoriesOf(row) & category)) return;
     ctx.reply.Bulk(ctx.services.commands.FullName(row));
     ++count;
   };

@@ -9,6 +9,7 @@
 
 #include "protocol/glob.h"
 #include "server/config/option.h"
+#include "server/config/options.h"
 #include "server/execution/context.h"
 
 namespace tessera {
@@ -86,7 +87,7 @@ void ReplyOption(protocol::ReplyWriter& reply, const Option& option, std::string
 
 void ConfigInfo(CommandContext& ctx) {
   std::map<std::string_view, const Option*> found;
-  for (const Option& option : config::AllOptions()) {
+  for (const Option& option : ctx.services.options.definitions()) {
     for (const std::string_view name : {option.name, option.alias}) {
       const auto matches = [&](std::string_view pattern) { return Matches(option, name, pattern); };
       if (!name.empty() && std::ranges::any_of(ctx.argv.subspan(2), matches)) found.emplace(name, &option);

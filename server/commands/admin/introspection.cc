@@ -97,7 +97,7 @@ void WriteInfo(ReplyWriter& reply, const CommandTable& table, const CommandRow& 
   reply.Integer(keys.first);
   reply.Integer(keys.last);
   reply.Integer(keys.step);
-  WriteNames(reply, AclCategoryNames(), AclCategories(row), "@");
+  WriteNames(reply, table.categories(), table.CategoriesOf(row), "@");
   WriteTexts(reply, row.tips);
   reply.Set(static_cast<int64_t>(row.keys.size()));
   for (const KeySpec& spec : row.keys) WriteKeySpec(reply, spec);
@@ -150,6 +150,7 @@ void WriteDocs(ReplyWriter& reply, const CommandTable& table, const CommandRow& 
   fields.Text("since", row.since);
   fields.Text("group", GroupName(row.group));
   fields.Text("complexity", row.complexity);
+  fields.Text("module", table.ModuleOf(row));
   const bool deprecated = !row.deprecated_since.empty(), internal = row.has(kSystemCommand);
   if (deprecated || internal) {
     fields.Name("doc_flags").Set(int64_t{deprecated} + int64_t{internal});
@@ -243,12 +244,13 @@ void CommandList(CommandContext& ctx) {
     }
     value = args.Next();
   }
-  const uint32_t category = filter == Filter::kCategory ? AclCategoryByName(value) : 0;
+  const uint32_t category = filter == Filter::kCategory ? AclCategoryByName(table.categories(), value) : 0;
   int64_t count = 0;
   const auto at = ctx.reply.Defer();
   auto offer = [&](const CommandRow& row) {
     const std::string name = table.FullName(row);
-    if (filter == Filter::kModule || (filter == Filter::kCategory && !(AclCategories(row) & category)) ||
+    if ((filter == Filter::kModule && (value.empty() || table.ModuleOf(row) != value)) ||
+        (filter == Filter::kCategory && !(table.CategoriesOf(row) & category)) ||
         (filter == Filter::kPattern && !protocol::GlobMatch(value, name, protocol::GlobCase::kInsensitive)))
       return;
     ctx.reply.Bulk(name);

@@ -209,10 +209,7 @@ void ReplConf(CommandContext& ctx) {
       side().understands_eof |= EqualsIgnoreCase(value, "eof");
       side().understands_psync2 |= EqualsIgnoreCase(value, "psync2");
       side().knows_slot_marks |= EqualsIgnoreCase(value, kSlotMarksCapability);
-      const bool knows_arrays = EqualsIgnoreCase(value, kArraysCapability);
-      side().knows_producers |= knows_arrays;
-      // Redis 8 does not say which one it is; before 8.8 it refuses an image with arrays by its version.
-      side().knows_arrays |= knows_arrays || EqualsIgnoreCase(value, "rdb-channel-repl");
+      side().features.AddCapability(value);
     } else if (EqualsIgnoreCase(option, "version")) {
       // Looked at above.
     } else if (EqualsIgnoreCase(option, "ack")) {

@@ -11,6 +11,7 @@
 #include "server/metrics/info.h"
 #include "server/records/log.h"
 #include "server/scripting/scripts.h"
+#include "server/values/types.h"
 
 namespace tessera {
 namespace {
@@ -40,7 +41,21 @@ void Lolwut(CommandContext& ctx) {
       "txt", fmt::format("{}Tessera ver. {} (Redis ver. {})\n", picture, kTesseraVersion, ctx.config.redis_version));
 }
 
-void ModuleList(CommandContext& ctx) { ctx.reply.Array(0); }
+void ModuleList(CommandContext& ctx) {
+  const std::vector<const Module*> modules = ModulesOf(ctx.services.types.list());
+  ctx.reply.Array(static_cast<int64_t>(modules.size()));
+  for (const Module* module : modules) {
+    ctx.reply.Map(4);
+    ctx.reply.Bulk("name");
+    ctx.reply.Bulk(module->name);
+    ctx.reply.Bulk("ver");
+    ctx.reply.Integer(module->version);
+    ctx.reply.Bulk("path");
+    ctx.reply.Bulk("");
+    ctx.reply.Bulk("args");
+    ctx.reply.Array(0);
+  }
+}
 
 constexpr std::string_view kModuleNotAllowed =
     "ERR MODULE command not allowed. If the enable-module-command option is set to \"local\", you can run it from a "
@@ -54,6 +69,8 @@ void ModuleLoad(CommandContext& ctx) {
 
 void ModuleUnload(CommandContext& ctx) {
   if (!MayUse(ctx.config.enable_module_command, ctx.session)) return ctx.reply.Error(kModuleNotAllowed);
+  for (const Module* module : ModulesOf(ctx.services.types.list()))
+    if (module->name == ctx.argv[2]) return ctx.reply.Error("ERR Error unloading module: the module is built in");
   ctx.reply.Error("ERR Error unloading module: no such module with that name");
 }
 
@@ -89,7 +106,7 @@ constexpr CommandRow kModuleSubcommands[] = {
      .group = Group::kServer,
      .since = "4.0.0",
      .complexity = "O(N) in the number of modules.",
-     .summary = "Lists the loaded modules.",
+     .summary = "Lists the modules of Redis whose data types are built in.",
      .tips = kUnordered},
     {.name = "load",
      .arity = -3,
@@ -98,7 +115,7 @@ constexpr CommandRow kModuleSubcommands[] = {
      .group = Group::kServer,
      .since = "4.0.0",
      .complexity = "O(1)",
-     .summary = "Replies with an error: modules are not supported.",
+     .summary = "Replies with an error: modules cannot be loaded.",
      .args = kModuleLoadArgs},
     {.name = "loadex",
      .arity = -3,
@@ -107,7 +124,7 @@ constexpr CommandRow kModuleSubcommands[] = {
      .group = Group::kServer,
      .since = "7.0.0",
      .complexity = "O(1)",
-     .summary = "Replies with an error: modules are not supported.",
+     .summary = "Replies with an error: modules cannot be loaded.",
      .args = kModuleLoadexArgs},
     {.name = "unload",
      .arity = 3,
@@ -116,7 +133,7 @@ constexpr CommandRow kModuleSubcommands[] = {
      .group = Group::kServer,
      .since = "4.0.0",
      .complexity = "O(1)",
-     .summary = "Replies with an error: no module is ever loaded.",
+     .summary = "Replies with an error: built-in modules cannot be unloaded.",
      .args = kModuleUnloadArgs},
 };
 constexpr CommandRow kRows[] = {

@@ -16,6 +16,7 @@
 #include "server/commands/cluster/cluster.h"
 #include "server/commands/element_scan.h"
 #include "server/store/hash.h"
+#include "server/values/types.h"
 
 namespace tessera::cluster_commands {
 namespace {
@@ -66,7 +67,9 @@ struct Options {
   std::optional<int> slot;
 };
 
-bool IsTypeName(std::string_view text) {
+bool IsTypeName(TypeList types, std::string_view text) {
+  for (const TypeDescriptor* type : types)
+    if (EqualsIgnoreCase(text, type->name)) return true;
   using enum store::Type;
   constexpr store::Type kAll[] = {kString, kList, kSet, kZset, kHash, kStream, kArray};
   return std::ranges::any_of(kAll, [text](store::Type type) { return EqualsIgnoreCase(text, store::TypeName(type)); });
@@ -90,7 +93,8 @@ bool ReadOptions(CommandContext& ctx, Options& options) {
       options.pattern = args.Next();
     } else if (args.Check("TYPE", 1)) {
       options.type = args.Next();
-      if (!IsTypeName(options.type)) args.Fail(fmt::format("ERR unknown type name '{}'", options.type));
+      if (!IsTypeName(ctx.services.types.list(), options.type))
+        args.Fail(fmt::format("ERR unknown type name '{}'", options.type));
     } else if (args.Check("SLOT", 1)) {
       if (options.slot) args.Fail("ERR SLOT option can only be specified once");
       const auto slot = protocol::ParseInt64(args.Next());
@@ -151,7 +155,7 @@ void Scan(CommandContext& ctx, ClusterShell& shell) {
   const auto visit = [&](store::EntryRef entry) {
     ++looked_at;
     if (options.pattern != "*" && !protocol::GlobMatch(options.pattern, entry.key())) return;
-    if (!options.type.empty() && !EqualsIgnoreCase(options.type, store::TypeName(entry.type()))) return;
+    if (!options.type.empty() && !EqualsIgnoreCase(options.type, entry.type_name())) return;
     if (db.IsExpired(entry)) return expired.emplace_back(entry.key()), void();
     ctx.reply.Bulk(entry.key());
     ++found;

@@ -38,7 +38,7 @@ void Exists(CommandContext& ctx) {
 
 void TypeOf(CommandContext& ctx) {
   const EntryRef entry = ctx.FindUntouched(ctx.argv[1]);
-  ctx.reply.SimpleString(entry ? store::TypeName(entry.type()) : "none");
+  ctx.reply.SimpleString(entry ? entry.type_name() : "none");
 }
 
 void Touch(CommandContext& ctx) {

@@ -60,7 +60,7 @@ void Scan(CommandContext& ctx) {
   const auto mark = ctx.reply.Defer();
   const uint64_t cursor = ctx.db().Scan(*start, static_cast<size_t>(count), [&walk](EntryRef entry) {
     if (walk.pattern != "*" && !protocol::GlobMatch(walk.pattern, entry.key())) return;
-    if (!walk.any_type && !protocol::EqualsIgnoreCase(walk.type, store::TypeName(entry.type()))) return;
+    if (!walk.any_type && !protocol::EqualsIgnoreCase(walk.type, entry.type_name())) return;
     if (walk.ctx.db().IsExpired(entry)) {
       walk.expired.emplace_back(entry.key());
       return;

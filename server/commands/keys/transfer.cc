@@ -18,6 +18,7 @@
 #include "server/config/config.h"
 #include "server/config/options.h"
 #include "server/records/stats.h"
+#include "server/values/types.h"
 #include "server/values/value_builder.h"
 #include "server/values/value_walk.h"
 
@@ -114,7 +115,7 @@ void Restore(CommandContext& ctx) {
   int64_t expiry_ms;
   if (!ReadInteger(ctx, ctx.argv[2], expiry_ms)) return;
   if (expiry_ms < 0) return ctx.reply.Error("ERR Invalid TTL value, must be >= 0");
-  ValueBuilder restored(ctx.config, ctx.keyspace.object_seed(),
+  ValueBuilder restored(ctx.config, ctx.services.types.list(), ctx.keyspace.object_seed(),
                         IsReplay(ctx.session) ? persistence::Flaw::kStructure : persistence::Flaw::kSummary);
   // Redis 8.4 tells its replicas without a checksum of keys that came with their slots.
   const bool verify_checksum = !ctx.services.options.debug.skip_checksums && !IsReplay(ctx.session);
@@ -174,6 +175,27 @@ void Restore(CommandContext& ctx) {
   ctx.reply.Ok();
 }
 
+// The last command of a value that was too large for one RESTORE (values/module_walk.h).
+void RestoreAppended(CommandContext& ctx) {
+  const std::string_view key = ctx.argv[1];
+  const EntryRef entry = ctx.FindForWrite(key);
+  if (!entry) return ctx.reply.Error(kNoSuchKey);
+  if (!CheckString(ctx, entry)) return;
+  ValueBuilder restored(ctx.config, ctx.services.types.list(), ctx.keyspace.object_seed(), persistence::Flaw::kSummary);
+  store::IntScratch scratch;
+  const std::string_view payload = entry.AsString(scratch);
+  const uint64_t string_bytes_max = std::max<uint64_t>(kRedisStringBytesMax, payload.size());
+  if (persistence::ReadDump(payload, {.key = key}, restored, string_bytes_max).read != persistence::DumpRead::kOk ||
+      !restored.error().empty())
+    return ctx.reply.Error("ERR Bad data format");
+  BuiltValue value = restored.Take();
+  if (value.object == nullptr || value.object->type() != store::Type::kModule)
+    return ctx.reply.Error("ERR Bad data format");
+  if (!value.Store(ctx.db(), key, Expiry::Keep())) return ctx.reply.Error(kOutOfMemory);
+  ctx.Notify('g', "restore", key);
+  ctx.reply.Ok();
+}
+
 // ---- rows
 
 constexpr KeySpec kSetsKey[] = {{.flags = kKeyOW | kKeyUpdate, .index = 1}};
@@ -213,6 +235,17 @@ constexpr CommandRow kRows[] = {
      .summary = "Creates a key from the output of DUMP.",
      .args = kRestoreArgs,
      .history = kRestoreHistory},
+    {.name = "restore-appended",
+     .arity = 2,
+     .flags = kWrite | kDenyOom | kSystemCommand,
+     .acl = kAclKeyspace | kAclDangerous,
+     .handler = RestoreAppended,
+     .keys = kReadsAndUpdatesKey,
+     .group = Group::kServer,
+     .since = "7.2.0",
+     .complexity = "O(N) in the length of the string.",
+     .summary = "Converts a string that holds the output of DUMP into that value (internal).",
+     .args = kOneKey},
     {.name = "restore-asking",
      .arity = -4,
      .flags = kWrite | kDenyOom | kAsking | kSystemCommand,

@@ -42,7 +42,7 @@ std::string Payload(const CommandContext& ctx, const Codes& libraries) {
   return payload;
 }
 
-void Dump(CommandContext& ctx) { ctx.reply.Bulk(Payload(ctx, ctx.keyspace.function_libraries())); }
+void Dump(CommandContext& ctx) { ctx.reply.Bulk(Payload(ctx, ctx.keyspace.functions().items())); }
 
 void ReplyWithFunctions(CommandContext& ctx, const FunctionLibrary& library) {
   ctx.reply.Array(static_cast<int64_t>(library.functions.size()));
@@ -142,7 +142,7 @@ void Flush(CommandContext& ctx) {
       !protocol::EqualsIgnoreCase(ctx.argv[2], "ASYNC")) {
     return ctx.reply.Error("ERR FUNCTION FLUSH only supports SYNC|ASYNC option");
   }
-  ctx.keyspace.DropFunctionLibraries();
+  ctx.keyspace.functions().Clear();
   ctx.PropagateAlways();
   CountChange(ctx);
   ctx.reply.Ok();

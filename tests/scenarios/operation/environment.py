@@ -215,7 +215,7 @@ def bad_and_ignored_variables_are_named(options):
     for variables, message in (
         ({"REDIS_REPLICATION_MODE": "slave"}, "no primary is named"),
         ({"REDIS_IO_THREADS": "many"}, "File: REDIS_IO_THREADS"),
-        ({"REDIS_ARGS": "--loadmodule /rejson.so"}, "modules are not supported"),
+        ({"REDIS_ARGS": "--loadmodule /redisgears.so"}, "modules are not supported"),
     ):
         contains(refusal(options, variables), message)
 

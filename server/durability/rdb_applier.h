@@ -1,0 +1,68 @@
+// Puts the records of an RDB into the dataset. Files at startup, DEBUG RELOAD and full synchronisations all use it.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "server/base/error.h"
+#include "server/durability/key_pace.h"
+#include "server/durability/rdb_records.h"
+
+namespace tessera {
+
+// An RDB has each key once, so a key that exists already means damage, unless the RDB is loaded over a dataset.
+enum class PresentKeys : uint8_t { kRefuse, kReplace };
+// A replica keeps expired keys until its primary deletes them. Commands that follow an AOF base may need them too.
+enum class ExpiredKeys : uint8_t { kKeep, kDrop };
+
+// What an RDB says about itself, and what came of loading it.
+struct LoadedRdb {
+  // Empty if the RDB names no history, or if more keys were dropped than a backlog could pass on.
+  std::string replication_id;
+  std::optional<int64_t> replication_offset;
+  int stream_database = 0;    // selected at that offset
+  std::string slot_marks;     // the open slots of a Valkey primary
+  uint64_t saved_memory = 0;  // used by the server that wrote it
+  uint64_t keys_loaded = 0, keys_expired = 0;
+  // The expired keys by database, if the history continues: its replicas need their deletion.
+  std::vector<std::pair<int, std::string>> dropped;
+};
+
+class RdbApplier {
+ public:
+  RdbApplier(const config::Config& config, store::Keyspace& keyspace, LoadPace& pace, PresentKeys present)
+      : config_(config), keyspace_(keyspace), pace_(pace), present_(present) {}
+
+  struct Source {
+    std::string name;  // for the log
+    uint64_t bytes = 0;
+    ExpiredKeys expired = ExpiredKeys::kKeep;
+  };
+  void Begin(Source source) { source_ = std::move(source); }
+  // The error names the key and its offset, and gives advice.
+  Error Apply(LoadedRecord& record, int64_t now_ms);
+  // Releases the capacity that the RDB announced and did not use.
+  void End();
+  void LogKeys() const;
+
+  const LoadedRdb& loaded() const { return loaded_; }
+
+ private:
+  void ApplyAux(const LoadedRecord& record, int64_t now_ms);
+  Error ApplyEntry(LoadedRecord& record, int64_t now_ms);
+  void DropExpired(LoadedRecord& record);
+  bool HasDatabase(const LoadedRecord& record) const;
+
+  const config::Config& config_;
+  store::Keyspace& keyspace_;
+  LoadPace& pace_;
+  const PresentKeys present_;
+  Source source_;
+  LoadedRdb loaded_;
+  int64_t dropped_bytes_ = 0;  // of the commands that will delete the dropped keys
+};
+
+}  // namespace tessera

@@ -1,0 +1,41 @@
+#include "server/types/all.h"
+
+#include <algorithm>
+#include <vector>
+
+#include "server/commands/table.h"
+#include "server/types/bloom/type.h"
+
+namespace tessera {
+
+TypeList AllTypes() {
+  static constexpr const TypeDescriptor* kTypes[] = {
+      &bloom::kType,
+  };
+  return kTypes;
+}
+
+CommandTable AllCommands() {
+  CommandTable table = CoreCommands();
+  for (const TypeDescriptor* type : AllTypes())
+    for (const CommandRow& command : type->commands) table.AddOfModule(command, type->module.name, type->acl_category);
+  return table;
+}
+
+std::span<const config::Option> AllOptionsWithTypes() {
+  static const std::vector<config::Option> kOptions = [] {
+    std::vector<config::Option> options(config::AllOptions().begin(), config::AllOptions().end());
+    for (const TypeDescriptor* type : AllTypes())
+      options.insert(options.end(), type->options.begin(), type->options.end());
+    return options;
+  }();
+  return kOptions;
+}
+
+bool IsBuiltInModule(std::string_view path) {
+  const std::string_view file = path.substr(path.rfind('/') + 1);
+  return std::ranges::any_of(
+      AllTypes(), [file](const TypeDescriptor* type) { return std::ranges::count(type->module.files, file) != 0; });
+}
+
+}  // namespace tessera

@@ -1,0 +1,14 @@
+// The BF.* commands, and the options for the filters that BF.ADD creates.
+#pragma once
+
+#include <span>
+
+#include "server/config/option.h"
+#include "server/rows/command.h"
+
+namespace tessera::bloom {
+
+std::span<const CommandRow> Commands();
+std::span<const config::Option> Options();
+
+}  // namespace tessera::bloom

@@ -1,0 +1,24 @@
+#include "server/types/bloom/type.h"
+
+#include "server/types/bloom/codec.h"
+#include "server/types/bloom/commands.h"
+
+namespace tessera::bloom {
+
+const TypeDescriptor kType = {
+    .name = "MBbloom--",
+    .module = kModule,
+    .version = 4,
+    .oldest_version = 1,
+    .newest_version = 4,
+    .load = Load,
+    .feature = {.capability = "tessera-bloom",
+                .name = "Bloom filters",
+                .servers = "Redis 8 or a newer Tessera",
+                .needs_redis_module = true},
+    .acl_category = "bloom",
+    .commands = Commands(),
+    .options = Options(),
+};
+
+}  // namespace tessera::bloom

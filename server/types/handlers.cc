@@ -1,0 +1,36 @@
+#include "server/types/handlers.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "server/execution/eviction.h"
+#include "server/memory/memory_meter.h"
+
+namespace tessera {
+
+bool CreateKey(CommandContext& ctx, std::string_view key, std::unique_ptr<ModuleValue> value) {
+  if (ctx.db().SetObject(key, std::move(value), store::Expiry::None())) return true;
+  ctx.reply.Error(kOutOfMemory);
+  return false;
+}
+
+uint64_t AllocatableBytes(const CommandContext& ctx) {
+  // Any write may exceed maxmemory by a little; the next one is then refused.
+  constexpr uint64_t kAlwaysAllowed = 64 << 10;
+  const uint64_t maxmemory = ctx.services.eviction.limit();
+  const uint64_t limit = maxmemory != 0 ? maxmemory : ctx.config.memory_limit;
+  if (IsReplay(ctx.session) || limit == 0) return UINT64_MAX;
+  const bool evicts = maxmemory != 0 && ctx.config.maxmemory_policy != config::MaxmemoryPolicy::kNoEviction;
+  const uint64_t kept = evicts ? ctx.services.memory.startup_bytes() : ctx.services.memory.Estimate();
+  return std::max(kAlwaysAllowed, limit - std::min(limit, kept));
+}
+
+int64_t IntegerOption(const config::Config& config, const config::Option& option) {
+  return protocol::ParseInt64(config::OptionText(config, option)).value_or(0);
+}
+
+double DoubleOption(const config::Config& config, const config::Option& option) {
+  return protocol::ParseDouble(config::OptionText(config, option)).value_or(0);
+}
+
+}  // namespace tessera

@@ -1,0 +1,69 @@
+// What the command handlers of all types share. A value class T has `static const TypeDescriptor& Descriptor()`.
+// Change an existing value through `Edit<T> value(ctx, key)`, see commands/edit.h.
+#pragma once
+
+#include <memory>
+#include <string_view>
+
+#include "server/commands/edit.h"
+#include "server/commands/specs.h"
+#include "server/values/type_descriptor.h"
+
+namespace tessera {
+
+// Null if the key is missing or holds another type.
+template <typename T>
+const T* ValueIf(store::EntryRef entry) {
+  if (!entry || entry.type() != store::Type::kModule) return nullptr;
+  const auto* value = static_cast<const ModuleValue*>(entry.object());
+  return &value->descriptor() == &T::Descriptor() ? static_cast<const T*>(value) : nullptr;
+}
+
+// Replies WRONGTYPE and returns false if the key holds another type. A missing key passes.
+template <typename T>
+bool CheckType(CommandContext& ctx, store::EntryRef entry) {
+  if (!entry || ValueIf<T>(entry) != nullptr) return true;
+  ctx.reply.Error(kWrongType);
+  return false;
+}
+
+// Returns the value, or replies with `missing` or WRONGTYPE and returns null.
+template <typename T>
+const T* ValueOrError(CommandContext& ctx, store::EntryRef entry, std::string_view missing) {
+  const T* value = ValueIf<T>(entry);
+  if (value == nullptr) ctx.reply.Error(entry ? kWrongType : missing);
+  return value;
+}
+
+// Stores a new key. Replies with an error and returns false if memory is exhausted.
+bool CreateKey(CommandContext& ctx, std::string_view key, std::unique_ptr<ModuleValue> value);
+
+// How many bytes a client may ask to allocate at once: what maxmemory, the container and the machine leave. Commands
+// from the primary or the AOF have no limit, because they have succeeded before.
+uint64_t AllocatableBytes(const CommandContext& ctx);
+
+// The definition of a command whose only key is its first argument.
+constexpr CommandRow KeyCommand(std::string_view name, int arity, uint64_t flags, CommandHandler handler,
+                                std::span<const ArgSpec> args, std::string_view since, std::string_view complexity,
+                                std::string_view summary) {
+  return {.name = name,
+          .arity = arity,
+          .flags = flags,
+          .handler = handler,
+          .keys = (flags & kWrite) != 0 ? kReadsAndUpdatesKey : kReadsKey,
+          .group = Group::kModule,
+          .since = since,
+          .complexity = complexity,
+          .summary = summary,
+          .args = args};
+}
+
+constexpr ArgSpec Token(std::string_view name, std::string_view token, uint8_t flags = 0) {
+  return {.name = name, .type = ArgType::kPureToken, .flags = flags, .token = token};
+}
+
+// The value of one of a type's options.
+int64_t IntegerOption(const config::Config& config, const config::Option& option);
+double DoubleOption(const config::Config& config, const config::Option& option);
+
+}  // namespace tessera

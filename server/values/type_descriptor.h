@@ -1,0 +1,78 @@
+// What the server needs to know about a data type that Redis has as a module: Bloom filters, for example.
+// Each such type is a folder of server/types/ and a line in server/types/all.cc. No other code names it.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <span>
+#include <string>
+#include <string_view>
+
+#include "server/config/option.h"
+#include "server/rows/command.h"
+#include "server/store/entry.h"
+#include "server/values/module_payload.h"
+
+namespace tessera {
+
+class ModuleValue;
+
+// The module that Redis 8 has the type in. Libraries look for its name and version.
+struct Module {
+  std::string_view name;
+  int version = 0;
+  std::span<const std::string_view> files;  // that `loadmodule` lines name, without a directory
+};
+
+// What a type keeps per node besides its keys, such as an index of labels.
+class TypeState {
+ public:
+  virtual ~TypeState() = default;
+};
+
+struct TypeDescriptor {
+  std::string_view name;  // nine characters, as TYPE replies and RDB files hold it
+  Module module;
+  // The encoding version that is written, and those that are read.
+  int version = 0, oldest_version = 0, newest_version = 0;
+  // Takes all items of the payload. Returns null if they are not a valid value. The payload may come from a client, and
+  // the function may run on any thread.
+  std::unique_ptr<ModuleValue> (*load)(ModulePayload& payload, int version) = nullptr;
+  bool stays_when_empty = true;
+  store::Feature feature;  // that a replica needs
+  std::string_view acl_category;
+  std::span<const CommandRow> commands;
+  std::span<const config::Option> options;  // made with kReadAsText, see config/option_builders.h
+  // Optional. Called once, when all components exist.
+  std::unique_ptr<TypeState> (*start)(Services& services) = nullptr;
+  // Optional. Appends "name:value\r\n" lines to INFO modules.
+  void (*info)(const Services& services, std::string& out) = nullptr;
+};
+
+using TypeList = std::span<const TypeDescriptor* const>;
+
+// A value of such a type. Clone() and MemoryBytes() must be O(1), because snapshots clone large values.
+class ModuleValue : public store::Object {
+ public:
+  virtual const TypeDescriptor& descriptor() const = 0;
+
+  // The returned function appends the next items and returns true while more follow. Each call should take well under
+  // a millisecond. The value stays unchanged until the last call. Equal values must give equal items, because DEBUG
+  // DIGEST hashes them.
+  using SaveSteps = std::function<bool(ModulePayload&)>;
+  virtual SaveSteps Save() const = 0;
+
+  // The same as commands that create the key, for slot migrations and an AOF without RDB preamble. Without a function,
+  // the value is written as RESTORE.
+  using Emit = std::function<void(std::span<const std::string_view> command)>;
+  using CommandSteps = std::function<bool(const Emit&)>;
+  virtual CommandSteps SaveAsCommands(std::string_view /*key*/) const { return nullptr; }
+
+  store::Type type() const final { return store::Type::kModule; }
+  std::string_view type_name() const final { return descriptor().name; }
+  std::string_view encoding() const final { return "raw"; }
+  bool stays_when_empty() const final { return descriptor().stays_when_empty; }
+  const store::Feature* feature() const final { return &descriptor().feature; }
+};
+
+}  // namespace tessera
