@@ -9,6 +9,26 @@ function(tessera_heavy)
   set_tests_properties(${ARGN} PROPERTIES PROCESSORS 2)
 endfunction()
 
+# The process tests mostly wait, and tests/run gives them the release server. So it compiles this build while they run: the test
+# `build` does that with the CPU time that they leave, and all other tests start after it.
+set(TESSERA_BUILD_JOBS "" CACHE STRING "If set, the test `build` compiles the test programs with this many jobs")
+function(tessera_start_after_build)
+  get_directory_property(tests TESTS)
+  foreach(test IN LISTS tests)
+    get_test_property(${test} LABELS labels)
+    if(NOT test STREQUAL "build" AND NOT "process" IN_LIST labels)
+      # With this cost, each takes over the processors of the one before, and the cores stay busy.
+      set_tests_properties(${test} PROPERTIES FIXTURES_REQUIRED programs COST 1000)
+    endif()
+  endforeach()
+endfunction()
+if(TESSERA_BUILD_JOBS)
+  add_test(NAME build
+    COMMAND nice ${CMAKE_COMMAND} --build ${PROJECT_BINARY_DIR} -j ${TESSERA_BUILD_JOBS} --target unit_tests benchmarks)
+  set_tests_properties(build PROPERTIES FIXTURES_SETUP programs PROCESSORS 2 COST 3600 TIMEOUT 3600)
+  cmake_language(DEFER CALL tessera_start_after_build)
+endif()
+
 # What tests/lint says of new files.
 add_test(NAME lint COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/lint)
 set_tests_properties(lint PROPERTIES PROCESSORS 2 COST 1000 TIMEOUT 1800)
