@@ -39,13 +39,14 @@ set_target_properties(server_parts PROPERTIES DEFINE_SYMBOL "")
 
 if(TESSERA_SANITIZE)
   # Most of the sources, of which tests run little for long: what optimising them would save is less than it takes.
-  target_precompile_headers(server_values PRIVATE <fmt/format.h> <algorithm> <chrono> <deque> <functional> <map> <memory> <optional>
+  # The lowest of these libraries owns the precompiled header, because the others then depend on it.
+  target_precompile_headers(server_rows PRIVATE <fmt/format.h> <algorithm> <chrono> <deque> <functional> <map> <memory> <optional>
                             <random> <set> <span> <string> <string_view> <unordered_map> <utility> <vector>)
-  target_compile_options(server_values PRIVATE -O0)
-  foreach(part IN ITEMS rows acl records net clients memory execution durability replication scripting cluster process metrics commands
+  target_compile_options(server_rows PRIVATE -O0)
+  foreach(part IN ITEMS values acl records net clients memory execution durability replication scripting cluster process metrics commands
                         types frontend parts)
     target_compile_options(server_${part} PRIVATE -O0)
-    target_precompile_headers(server_${part} REUSE_FROM server_values)
+    target_precompile_headers(server_${part} REUSE_FROM server_rows)
   endforeach()
 else()
   target_precompile_headers(server_commands PRIVATE <algorithm> <cmath> <limits> <memory> <optional> <vector> <fmt/format.h>
