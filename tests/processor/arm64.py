@@ -20,7 +20,8 @@ from support.process import Server, temporary_directory
 from support.scenario import ROOT, case, contains, equal, main
 from support.tutorial import walk
 
-QEMU = ["qemu-aarch64", "-L", os.path.join(ROOT, "build/arm64-root")]
+# qemu 7 needs seconds and gigabytes to keep track of the addresses that each arena reserves. -R makes it reserve fewer.
+QEMU = ["qemu-aarch64", "-L", os.path.join(ROOT, "build/arm64-root"), "-R", "12G"]
 UNIT_TESTS = ["processor", "protocol", "persistence", "cluster", "config", "acl", "store", "server"]
 
 parser = argparse.ArgumentParser(description=__doc__)
@@ -43,8 +44,7 @@ def program(options, path):
 def emulated_server(options):
     """A script that starts the arm64 server, for use wherever a test takes the path of a server."""
     script = os.path.join(temporary_directory(), "tessera-arm64")
-    # qemu 7 needs seconds and gigabytes to keep track of the addresses that the arena reserves. -R makes it reserve fewer.
-    command = [*QEMU, "-R", "12G", program(options, "server/tessera-server")]
+    command = [*QEMU, program(options, "server/tessera-server")]
     with open(script, "w") as file:
         file.write(f'#!/bin/sh\nexec {shlex.join(command)} "$@"\n')
     os.chmod(script, 0o755)
