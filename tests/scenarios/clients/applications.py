@@ -6,37 +6,21 @@ come. What is not from Debian comes from the npm registry; without node, npm and
 ends with 77.
 """
 
-import functools
 import os
-import shutil
 import subprocess
 import sys
-import tempfile
 import threading
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.certificates import Authority
+from support.npm import npm_install
 from support.ports import free_port
-from support.process import Server, run
+from support.process import Server
 from support.scenario import Skip, case, contains, equal, main
 from support.wait import eventually
 
 HERE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "applications")
 DEBIANS_PYTHON = "/usr/bin/python3"  # the one that has Debian's packages
-installed = tempfile.TemporaryDirectory(prefix="tessera-applications-")
-
-
-@functools.cache
-def npm_programs():
-    """The folder with what package-lock.json names, or None and why there is none."""
-    if not (shutil.which("node") and shutil.which("npm")):
-        return None, "there is no node or npm"
-    if subprocess.run(["npm", "ping", "--fetch-retries=1"], capture_output=True).returncode != 0:
-        return None, "the npm registry does not answer"
-    folder = os.path.join(installed.name, "npm")
-    shutil.copytree(HERE, folder)
-    run(["npm", "ci", "--prefix", folder, "--omit=optional", "--ignore-scripts", "--no-audit", "--no-fund"])
-    return folder, None
 
 
 def python(file, arguments, interrupt):
@@ -44,7 +28,7 @@ def python(file, arguments, interrupt):
 
 
 def node(file, arguments, interrupt):
-    folder, missing = npm_programs()
+    folder, missing = npm_install(HERE)
     if missing:
         raise Skip(missing)
     play(["node", os.path.join(folder, file), *arguments], interrupt)
@@ -181,5 +165,5 @@ def node_redis(options):
 try:
     main()
 except SystemExit as end:
-    skipped = npm_programs.cache_info().currsize and npm_programs()[1]
+    skipped = npm_install.cache_info().currsize and npm_install(HERE)[1]
     sys.exit(end.code or (77 if skipped else 0))
