@@ -125,12 +125,12 @@ class SlotImports final : public store::ChangeObserver {
   std::list<std::unique_ptr<Job>> jobs_;
   std::vector<Refused> refused_;
   std::list<std::shared_ptr<SlotMigration>> replicated_;  // of our primary, or of a life before
-  std::list<Dropping> dropping_;                    // their slots are emptied
-  std::map<uint64_t, cluster::SlotSet> waiting_;    // for that: sessions of sources, and what they bring
-  cluster::SlotSet foreign_;                        // of all these
-  bool observing_ = false;                          // the keyspace, for as long as there is something under way
-  std::vector<KeyPosition> positions_;              // reused
-  int64_t dropped_ms_ = 0;                          // monotonic; when keys were last dropped
+  std::list<Dropping> dropping_;                          // their slots are emptied
+  std::map<uint64_t, cluster::SlotSet> waiting_;          // for that: sessions of sources, and what they bring
+  cluster::SlotSet foreign_;                              // of all these
+  bool observing_ = false;                                // the keyspace, for as long as there is something under way
+  std::vector<KeyPosition> positions_;                    // reused
+  int64_t dropped_ms_ = 0;                                // monotonic; when keys were last dropped
 };
 
 }  // namespace tessera

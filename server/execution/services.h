@@ -55,16 +55,16 @@ struct Services {
   store::Keyspace& keyspace;
   const Types& types;
   const CommandTable& commands;
-  Dispatcher& dispatcher;     // EXEC runs queued commands through it
-  ExecutionUnit& unit;        // what the running command belongs to, and what that propagates
+  Dispatcher& dispatcher;           // EXEC runs queued commands through it
+  ExecutionUnit& unit;              // what the running command belongs to, and what that propagates
   const ServerState& server_state;  // role, loading, shutdown
-  Clients& clients;           // who is connected; pause
-  Blocking& blocking;         // commands that finish later
-  BlockedKeys& blocked_keys;  // and of those the ones that wait for keys
-  Watches& watches;           // WATCH
-  Monitors& monitors;         // MONITOR
-  PubSub& pubsub;             // channels and who listens to them; keyspace events
-  Tracking& tracking;         // client-side caching
+  Clients& clients;                 // who is connected; pause
+  Blocking& blocking;               // commands that finish later
+  BlockedKeys& blocked_keys;        // and of those the ones that wait for keys
+  Watches& watches;                 // WATCH
+  Monitors& monitors;               // MONITOR
+  PubSub& pubsub;                   // channels and who listens to them; keyspace events
+  Tracking& tracking;               // client-side caching
   Stats& stats;
   SlowLog& slowlog;
   KeyUsage& key_usage;

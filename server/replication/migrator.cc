@@ -65,7 +65,7 @@ Migrator::~Migrator() = default;
     if (std::ranges::any_of(session.transaction.commands, concerns)) return true;
   }
   const bool writes = row.has(kWrite);
-  if (row.keys.empty()) return writes;  // FLUSHALL, SWAPDB: all keys there are
+  if (row.keys.empty()) return writes;                                 // FLUSHALL, SWAPDB: all keys there are
   if (row.group == Group::kScripting && row.can_write()) return true;  // it may write to keys that it has not named
   FindRoutedKeys(row, argv, positions_);
   return std::any_of(positions_.begin(), positions_.end(), [&](const KeyPosition& position) {

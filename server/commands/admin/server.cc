@@ -32,9 +32,9 @@ void Lolwut(CommandContext& ctx) {
   if (!args.ok()) return ctx.reply.Error(args.error());
   // A mosaic: one tile in a different colour.
   std::string picture;
-  for (int row = 0; row < 4; ++row) {
-    for (int column = 0; column < 12; ++column)
-      picture += static_cast<uint64_t>(row * 12 + column) == ctx.session.id % 48 ? "[#]" : "[ ]";
+  for (uint64_t row = 0; row < 4; ++row) {
+    for (uint64_t column = 0; column < 12; ++column)
+      picture += row * 12 + column == ctx.session.id % 48 ? "[#]" : "[ ]";
     picture += '\n';
   }
   ctx.reply.Verbatim(
