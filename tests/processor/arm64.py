@@ -20,8 +20,11 @@ from support.process import Server, temporary_directory
 from support.scenario import ROOT, case, contains, equal, main
 from support.tutorial import walk
 
-# qemu 7 needs seconds and gigabytes to keep track of the addresses that each arena reserves. -R makes it reserve fewer.
-QEMU = ["qemu-aarch64", "-L", os.path.join(ROOT, "build/arm64-root"), "-R", "12G"]
+QEMU = ["qemu-aarch64", "-L", os.path.join(ROOT, "build/arm64-root")]
+# qemu 7 needs seconds and gigabytes to keep track of the addresses that each arena reserves. This makes it reserve fewer.
+FEW_ADDRESSES = ["-R", "12G"]
+NEEDS_ALL_ADDRESSES = "Arena.NamesEveryGranuleOfLargeRegions"
+NEEDS_SECCOMP = "OwnAddresses.AreFoundWithoutNetlink"  # which qemu-user does not emulate
 UNIT_TESTS = ["processor", "protocol", "persistence", "cluster", "config", "acl", "store", "server"]
 
 parser = argparse.ArgumentParser(description=__doc__)
@@ -44,7 +47,7 @@ def program(options, path):
 def emulated_server(options):
     """A script that starts the arm64 server, for use wherever a test takes the path of a server."""
     script = os.path.join(temporary_directory(), "tessera-arm64")
-    command = [*QEMU, program(options, "server/tessera-server")]
+    command = [*QEMU, *FEW_ADDRESSES, program(options, "server/tessera-server")]
     with open(script, "w") as file:
         file.write(f'#!/bin/sh\nexec {shlex.join(command)} "$@"\n')
     os.chmod(script, 0o755)
@@ -58,8 +61,12 @@ def both_directions(options):
 
 @case
 def unit_tests(options):
-    results = {name: subprocess.run([*QEMU, program(options, f"tests/{name}_tests"), "--gtest_brief=1"]) for name in UNIT_TESTS}
-    equal([name for name, result in results.items() if result.returncode != 0], [], "failed programs")
+    def passes(name, limit, pattern):
+        command = [*QEMU, *limit, program(options, f"tests/{name}_tests"), "--gtest_brief=1", f"--gtest_filter={pattern}"]
+        return subprocess.run(command).returncode == 0
+
+    assert passes("store", [], NEEDS_ALL_ADDRESSES)
+    equal([name for name in UNIT_TESTS if not passes(name, FEW_ADDRESSES, f"-{NEEDS_ALL_ADDRESSES}:{NEEDS_SECCOMP}")], [], "failed programs")
 
 
 @case
@@ -139,7 +146,7 @@ def crash_report_names_the_function(options):
         pass
     server.wait()
     contains(server.log(), "crashed by signal: 11")
-    contains(server.log(), "DebugSegfault")
+    contains(server.log(), "tessera::Dispatcher::Call at")  # the handler itself ends in a tail call
 
 
 if __name__ == "__main__":
