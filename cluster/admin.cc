@@ -96,7 +96,7 @@ Core::Error Core::Impl::Reset(ResetMode mode, bool dataset_empty) {
     ++it;
     if (node != me) RemoveNode(node);
   }
-  me->failure_reports.clear();
+  me->failure_reports = {};
   me->flags &= ~kMigrateTo;
   forgotten.clear();
   Emit(SaveSecret{});

@@ -95,7 +95,7 @@ void Core::Impl::LearnClaims(NodeView* claimant, Epoch epoch, const SlotSet& cla
 NodeView* Core::Impl::SuccessorOf(const NodeView& primary) {
   NodeView* successor = nullptr;
   for (NodeView* node : AllNodes())
-    if (node != me && Votes(*node) && node->shard_id == primary.shard_id &&
+    if (node != me && ServesSlots(*node) && node->shard_id == primary.shard_id &&
         node->config_epoch > (successor ? *successor : primary).config_epoch)
       successor = node;
   return successor;

@@ -2,7 +2,6 @@
 #include "cluster/core.h"
 
 #include <algorithm>
-#include <cassert>
 #include <numeric>
 #include <utility>
 
@@ -26,7 +25,7 @@ Core::Impl::Impl(Options new_options, uint64_t seed, Millis start)
 }
 
 void Core::Impl::BeginTurn(Millis turn_now, Effects& effects) {
-  assert(out == nullptr);
+  CLUSTER_INVARIANT(out == nullptr);
   now = turn_now;
   out = &effects;
   turn_begin = effects.size();
@@ -62,8 +61,12 @@ void Core::Impl::EndTurn() {
   if (std::exchange(left_primary, false)) before_all(EmptyDataset{});
   if (promoted) before_all(StopFollowing{});
   if (map_changed) Emit(SlotMapChanged{});
+  CLUSTER_INVARIANT(IsPrimary(*me) != IsReplica(*me));
+  CLUSTER_INVARIANT(!IsPrimary(*me) || !following);
+  // A vote must be on disk before the message that carries it leaves.
+  CLUSTER_INVARIANT(!voted || (save_wanted && sync_wanted));
   save_wanted = sync_wanted = slot_sync_wanted = false;
-  promoted = state_check_wanted = doubt_check_wanted = map_changed = false;
+  voted = promoted = state_check_wanted = doubt_check_wanted = map_changed = false;
   out = nullptr;
 }
 
@@ -199,8 +202,7 @@ int Core::FailureReports(Millis now, std::string_view id, Error* error) const {
     if (error) *error = fmt::format("ERR Unknown node {}", id);
     return 0;
   }
-  impl_->now = now;
-  return impl_->CountFailureReports(node);
+  return node->failure_reports.Expire(now, impl_->options.node_timeout_ms);
 }
 
 InfoFigures Core::Figures() const {

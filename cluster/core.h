@@ -26,6 +26,7 @@
 #include <vector>
 
 #include "cluster/copy.h"
+#include "cluster/failure_reports.h"
 #include "cluster/types.h"
 
 namespace tessera::cluster {
@@ -252,7 +253,7 @@ struct NodeView {
   Millis inbound_created_ms = 0;
   std::string internal_secret;        // by which nodes of Redis 8 know each other as clients; empty: of another make
   bool knows_only_hostnames = false;  // of extensions: Redis 7.0 logs every other one
-  std::vector<std::pair<NodeId, Millis>> failure_reports;  // reporter, when
+  FailureReports failure_reports;
   // ---- how sure we are of its address (addresses.cc)
   bool proven = false;            // knew the cluster's secret since this process runs
   bool ordered = false;           // in handshake because an operator said MEET here

@@ -13,7 +13,9 @@
 #include <fmt/core.h>
 
 #include "cluster/core.h"
+#include "cluster/invariant.h"
 #include "cluster/message.h"
+#include "cluster/quorum.h"
 #include "cluster/restart.h"
 
 namespace tessera::cluster {
@@ -23,8 +25,6 @@ inline bool IsReplica(const NodeView& n) { return n.is(kReplica); }
 inline bool Failed(const NodeView& n) { return n.is(kFail); }
 inline bool Suspected(const NodeView& n) { return n.is(kPfail); }
 inline bool InHandshake(const NodeView& n) { return n.is(kHandshake); }
-// Members of the electorate: primaries that serve slots.
-inline bool Votes(const NodeView& n) { return IsPrimary(n) && n.slot_count > 0; }
 
 // The role of `flags` as somebody else sent them: one at most.
 inline uint16_t RoleIn(uint16_t flags) { return flags & kReplica ? kReplica : flags & kPrimary; }
@@ -243,6 +243,7 @@ struct Core::Impl {
   bool manual_check_wanted = false;
   bool map_changed = false;
   bool promoted = false;
+  bool voted = false;
   bool left_primary = false;
 
   class Turn {
@@ -279,6 +280,7 @@ struct Core::Impl {
   // `nodes` in order. What runs ten times a second goes through this: it need not wait for one node's memory to find
   // the next one. Not to be held while nodes come or go.
   const std::vector<NodeView*>& AllNodes() const;
+  Quorum quorum() const { return Quorum(AllNodes()); }
   NodeView* RandomNode();
   NodeView* AddNode(const NodeId& id, uint16_t flags);
   void RemoveNode(NodeView* node);
@@ -387,10 +389,6 @@ struct Core::Impl {
   void AskWhoIsLate(NodeView* node);        // as somebody else says
   void IntroduceSelf(NodeView* node);
   Millis HandshakeTimeout() const;
-  void AddFailureReport(NodeView* node, NodeView* reporter);
-  void RemoveFailureReport(NodeView* node, const NodeId& reporter);
-  int CountFailureReports(NodeView* node);
-  int Majority() const;  // of the primaries that serve slots, as known right now
   bool HasGrace(const NodeView& node) const;
   void BecomeFailedIfMajorityAgrees(NodeView* node);
   void TellSuspicion(const NodeView& suspect);
@@ -434,7 +432,6 @@ struct Core::Impl {
   void HandleFailover();
   CannotFailOver ReasonNotToStand(const NodeView& primary);
   int RankAmongSiblings();
-  bool VotersAreQuick() const;
   bool SiblingsHaveSpoken() const;
   void NoticeRival(const Received& r);
   Millis DataAge() const;

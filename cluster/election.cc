@@ -74,13 +74,6 @@ Core::Impl::CannotFailOver Core::Impl::ReasonNotToStand(const NodeView& primary)
   return sibling_missing || RankAmongSiblings() > 0 ? CannotFailOver::kBetterCopy : CannotFailOver::kNone;
 }
 
-bool Core::Impl::VotersAreQuick() const {
-  return std::ranges::all_of(nodes, [](const auto& entry) {
-    const NodeView& node = entry.second;
-    return !Votes(node) || node.is(kMyself | kPfail | kFail) || (node.abilities & kVotesAgain) != 0;
-  });
-}
-
 bool Core::Impl::SiblingsHaveSpoken() const {
   return std::ranges::all_of(nodes, [this](const auto& entry) {
     const NodeView& node = entry.second;
@@ -175,7 +168,7 @@ void Core::Impl::HandleFailover() {
       failover_check_wanted = true;
     } else {
       election.rank = RankAmongSiblings();
-      election.prompt = VotersAreQuick();
+      election.prompt = VotersVoteAgain(AllNodes());
       election.begun_ms = now;
       const Millis delay =
           election.prompt ? kOffsetsToldMs : kElectionDelayMs + static_cast<Millis>(rng() % kElectionJitterMs);
@@ -204,7 +197,7 @@ void Core::Impl::HandleFailover() {
     election.requested = true;
     election.asked_ms = now;
     election.voters.clear();
-    election.needed = Majority();
+    election.needed = quorum().majority();
     election.epoch = ++current_epoch;
     // Who stands gives no vote in that epoch: its shard's may have gone to it already, by the primary it replaces.
     last_vote_epoch = current_epoch;
@@ -219,13 +212,15 @@ void Core::Impl::HandleFailover() {
     return;
   }
   // While others hand over, their slots are nobody's here for a moment: no reason to do with fewer votes.
-  election.needed = std::max(election.needed, Majority());
+  election.needed = std::max(election.needed, quorum().majority());
   if (static_cast<int>(election.voters.size()) < election.needed) {
     // Whoever could not hear it, or vote yet, is asked again; the others repeat their votes.
     if (election.prompt && now - election.asked_ms > kAskVotersAgainMs) election.requested = false;
     return NoteCannotFailOver(CannotFailOver::kWaitingVotes);
   }
 
+  CLUSTER_INVARIANT(election.requested && !election.voters.empty());
+  CLUSTER_INVARIANT(replication.dataset != Dataset::kLoading);
   Say(Severity::kNotice, "Election won in epoch {}: this node is now the primary", election.epoch);
   me->config_epoch = std::max(me->config_epoch, election.epoch);
   TakeOverPrimary();

@@ -18,7 +18,6 @@
 // (CheckNode), and that waits in the sockets. So a primary that a majority hung up on is in doubt: its writes wait
 // until a majority has answered what was asked since, and then for as long as it takes to hear of a successor.
 #include <algorithm>
-#include <functional>
 #include <vector>
 
 #include "cluster/core_impl.h"
@@ -28,7 +27,6 @@ namespace {
 
 constexpr Millis kRandomPingPeriodMs = 1000;
 constexpr int kRandomPingCandidates = 5;
-constexpr int kReportValidityTimeouts = 2;
 constexpr int kFailUndoTimeouts = 2;
 constexpr Millis kHandshakeTimeoutMsMin = 1000;
 constexpr Millis kWritableDelayMs = 2000;
@@ -181,31 +179,6 @@ void Core::Impl::TellSuspicion(const NodeView& suspect) {
   }
 }
 
-void Core::Impl::AddFailureReport(NodeView* node, NodeView* reporter) {
-  for (auto& [id, when] : node->failure_reports)
-    if (id == reporter->id) {
-      when = now;
-      return;
-    }
-  node->failure_reports.emplace_back(reporter->id, now);
-  Say(Severity::kVerbose, "Node {} reports node {} as not reachable", NodeName(*reporter), NodeName(*node));
-}
-
-void Core::Impl::RemoveFailureReport(NodeView* node, const NodeId& reporter) {
-  std::erase_if(node->failure_reports, [&](const auto& report) { return report.first == reporter; });
-}
-
-int Core::Impl::CountFailureReports(NodeView* node) {
-  const Millis validity = options.node_timeout_ms * kReportValidityTimeouts;
-  std::erase_if(node->failure_reports, [&](const auto& report) { return now - report.second > validity; });
-  return static_cast<int>(node->failure_reports.size());
-}
-
-int Core::Impl::Majority() const {
-  const auto voters = std::ranges::count_if(AllNodes(), [](const NodeView* node) { return Votes(*node); });
-  return static_cast<int>(voters) / 2 + 1;
-}
-
 bool Core::Impl::HasGrace(const NodeView& node) const {
   const Millis timeout = options.node_timeout_ms;
   const Millis silence = now - std::max(node.ping_sent_ms, node.data_received_ms);
@@ -218,13 +191,12 @@ void Core::Impl::BecomeFailedIfMajorityAgrees(NodeView* node) {
   // up to a majority before the suspected get a word in, and the failover would lose what a healthy primary had
   // acknowledged.
   if (now - minority_since_ms < RejoinDelay()) return;
-  CountFailureReports(node);
-  int agreeing = Votes(*me) ? 1 : 0;
-  for (const auto& [id, when] : node->failure_reports)
-    if (NodeView* reporter = Lookup(id); reporter && Votes(*reporter)) ++agreeing;
-  if (agreeing < Majority()) return;
-  Say(Severity::kNotice, "Marking node {} as failing: {} primaries agree, {} are a majority", NodeName(*node), agreeing,
-      Majority());
+  node->failure_reports.Expire(now, options.node_timeout_ms);
+  const Tally tally =
+      quorum().Count([&](const NodeView& voter) { return &voter == me || node->failure_reports.Has(voter.id); });
+  if (!tally.reached()) return;
+  Say(Severity::kNotice, "Marking node {} as failing: {} primaries agree, {} are a majority", NodeName(*node),
+      tally.agreeing, tally.needed());
   BecomeFailed(node);
   DeclareFailed(*node);
 }
@@ -262,14 +234,11 @@ void Core::Impl::ClearFailureIfAllowed(NodeView* node) {
 
 // The end of the time granted by the majority that answered last.
 Millis Core::Impl::Lease() const {
-  std::vector<Millis> answered;
-  for (const NodeView* node : AllNodes())
-    if (Votes(*node)) answered.push_back(node == me ? now : node->is(kFail | kPfail) ? 0 : node->answered_ms);
-  if (answered.empty()) return 0;
-  const size_t majority = answered.size() / 2;  // an index: the last one that is needed
-  std::nth_element(answered.begin(), answered.begin() + static_cast<ptrdiff_t>(majority), answered.end(),
-                   std::greater<>());
-  return answered[majority] + options.node_timeout_ms;
+  if (quorum().empty()) return 0;
+  const auto answered = [this](const NodeView& voter) {
+    return &voter == me ? now : voter.is(kFail | kPfail) ? 0 : voter.answered_ms;
+  };
+  return quorum().MajorityValue(answered) + options.node_timeout_ms;
 }
 
 bool Core::Impl::MayBeReplaced() const {
@@ -290,7 +259,7 @@ void Core::Impl::KeepLease() {
   std::vector<NodeView*> others;
   for (NodeView* node : AllNodes())
     if (Votes(*node) && node != me) others.push_back(node);
-  const int needed = (static_cast<int>(others.size()) + (Votes(*me) ? 1 : 0)) / 2 + (Votes(*me) ? 0 : 1);
+  const int needed = quorum().majority() - (Votes(*me) ? 1 : 0);
   const Millis period = std::clamp(timeout * needed / (kLeaseRenewalsMax * kAskedAtFullPace),
                                    timeout / kLeaseRenewalsMax, timeout / kLeaseRenewalsMin);
   // Of two epochs that collide one waits for answers to what was asked since.
@@ -325,21 +294,20 @@ void Core::Impl::CheckLease() {
 bool Core::in_doubt() const {
   const Impl& d = *impl_;
   const bool leased = d.now <= d.lease_until_ms && d.now - d.minority_since_ms >= kHearAfterMinorityMs;
-  return Votes(*d.me) && (!leased || d.doubt_until_ms != 0);
+  return ServesSlots(*d.me) && (!leased || d.doubt_until_ms != 0);
 }
 
 void Core::Impl::CheckDoubt() {
   const bool was = doubt_until_ms != 0;
-  const auto hung_up =
-      std::ranges::count_if(AllNodes(), [](const NodeView* node) { return node->hung_up_ms && Votes(*node); });
+  const Tally hung_up = quorum().Count([](const NodeView& voter) { return voter.hung_up_ms != 0; });
   if (!state_ok || !IsPrimary(*me)) {
     doubt_until_ms = 0;
-  } else if (hung_up != 0 && hung_up >= Majority()) {
+  } else if (hung_up.reached()) {
     doubt_until_ms = now + kHearAfterMinorityMs;
     Emit(PauseWrites{doubt_until_ms});
     if (!was)
       Say(Severity::kNotice, "{} primaries closed their links to this node: writes wait until they have answered",
-          hung_up);
+          hung_up.agreeing);
   } else if (now >= doubt_until_ms) {
     doubt_until_ms = 0;
   }
@@ -356,29 +324,31 @@ void Core::Impl::UpdateState() {
   if (IsPrimary(*me) && !state_ok && !JoinedRecently() && now - first_state_check_ms < kWritableDelayMs) return;
 
   bool covered = assigned.all();
-  int reachable = 0;
   size = 0;
   for (const auto& [id, node] : nodes) {
     if (node.slot_count > 0 && Failed(node)) covered = false;
-    if (!Votes(node)) continue;
-    ++size;
-    const bool answers = !IsPrimary(*me) || &node == me || now - node.answered_ms <= options.node_timeout_ms;
-    if (answers && !node.is(kFail | kPfail)) ++reachable;
+    if (ServesSlots(node)) ++size;
   }
+  const Tally reachable = quorum().Count([this](const NodeView& voter) {
+    const bool answers = !IsPrimary(*me) || &voter == me || now - voter.answered_ms <= options.node_timeout_ms;
+    return answers && !voter.is(kFail | kPfail);
+  });
   lease_until_ms = Lease();
-  const bool majority = reachable >= size / 2 + 1;
+  const bool majority = reachable.reached();
   if (!majority) minority_since_ms = JoinedRecently() ? 0 : now;  // which was not cut off from anybody
   const bool new_ok = majority && (covered || !options.require_full_coverage);
   if (new_ok == state_ok) return;
   // Back from a minority: a configuration update may be on its way.
   if (new_ok && IsPrimary(*me) && now - minority_since_ms < RejoinDelay()) return;
   if (new_ok && IsPrimary(*me) && !CheckRestart(/*about_to_serve=*/true)) return;
+  CLUSTER_INVARIANT(!new_ok || !IsPrimary(*me) || now <= lease_until_ms);
   state_ok = new_ok;
   map_changed = true;
   if (new_ok)
     Say(Severity::kNotice, "Cluster state changed: ok");
   else if (!majority)
-    Say(Severity::kWarning, "Cluster state changed: fail ({} of {} primaries reachable, no majority)", reachable, size);
+    Say(Severity::kWarning, "Cluster state changed: fail ({} of {} primaries reachable, no majority)",
+        reachable.agreeing, reachable.voters);
   else
     Say(
         Severity::kWarning, "Cluster state changed: fail ({} slots unassigned or owned by a failed node)",

@@ -32,6 +32,7 @@ Message Core::Impl::MakeMessage(MessageType type) {
       static_cast<uint16_t>(kOwnAbilities | (joining_since_ms ? kJoining : 0) | (options.tls_cluster ? kBusIsTls : 0));
   h.paused = IsPrimary(*me) && manual.end_ms && manual.writes_paused;
   m.body = EmptyBody{};
+  voted |= type == MessageType::kFailoverAuthAck || type == MessageType::kFailoverAuthRequest;
   return m;
 }
 
@@ -97,7 +98,7 @@ void Core::Impl::SendPing(LinkId link_id, MessageType type, const std::vector<co
   // A failed primary without an address travels too, or a replica that missed the FAIL message would never replace it.
   for (const NodeView* node : AllNodes()) {
     const bool late = IsLate(*node) && !node->is(kNoAddress | kFail);
-    const bool vanished = Failed(*node) && (node->volume_lost || (Votes(*node) && node->is(kNoAddress)));
+    const bool vanished = Failed(*node) && (node->volume_lost || (ServesSlots(*node) && node->is(kNoAddress)));
     if ((Suspected(*node) || late || vanished) && !InHandshake(*node) && !told.contains(node)) tell(*node);
   }
 
@@ -186,10 +187,11 @@ void Core::Impl::LearnGossip(const Header& header, const GossipBody& body, NodeV
     }
     if (sender && IsPrimary(*sender)) {
       if (failing) {
-        AddFailureReport(node, sender);
+        if (node->failure_reports.Add(sender->id, now))
+          Say(Severity::kVerbose, "Node {} reports node {} as not reachable", NodeName(*sender), NodeName(*node));
         BecomeFailedIfMajorityAgrees(node);
       } else {
-        RemoveFailureReport(node, sender->id);
+        node->failure_reports.Remove(sender->id);
       }
     }
     // A replica that starts late finds the new node already joined, and cannot see this for itself.
@@ -198,7 +200,8 @@ void Core::Impl::LearnGossip(const Header& header, const GossipBody& body, NodeV
     if (sender && sender->abilities != 0 && g.ping_sent_s != 0) AskWhoIsLate(node);
     // Somebody else heard from it lately, and nobody suspects it: no need to ping it ourselves yet. Never believe a
     // date from the future.
-    if (!failing && node->ping_sent_ms == 0 && !node->is(kFail | kPfail) && CountFailureReports(node) == 0) {
+    if (!failing && node->ping_sent_ms == 0 && !node->is(kFail | kPfail) &&
+        node->failure_reports.Expire(now, options.node_timeout_ms) == 0) {
       Millis heard = static_cast<Millis>(g.pong_received_s) * 1000 - wall_ahead_ms;
       if (heard <= now + 500 && heard > node->pong_received_ms) node->pong_received_ms = heard;
     }

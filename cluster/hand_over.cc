@@ -70,10 +70,10 @@ void Core::Impl::CheckHandOver() {
     Say(Severity::kNotice, "The slots are handed over, after {} ms", now - leaving.begin_ms);
     return EndHandOver(HandOverState::kDone);
   }
-  int voters = 1;
-  for (const auto& [id, node] : nodes)
-    if (&node != me && Votes(node) && node.outbound_connected && !Failed(node)) ++voters;
-  const bool majority = voters >= Majority();
+  const auto reachable = [this](const NodeView& voter) {
+    return &voter == me || (voter.outbound_connected && !Failed(voter));
+  };
+  const bool majority = quorum().Count(reachable).reached();
   if (!majority || now >= leaving.end_ms) {
     Say(Severity::kWarning, "The slots are not handed over: {}",
         majority ? "no replica took over in time" : "no majority of primaries is there to elect a replica");

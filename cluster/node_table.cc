@@ -2,7 +2,6 @@
 #include <arpa/inet.h>
 
 #include <algorithm>
-#include <cassert>
 
 #include "cluster/core_impl.h"
 
@@ -52,7 +51,7 @@ NodeView* Core::Impl::RandomNode() {
 
 NodeView* Core::Impl::AddNode(const NodeId& id, uint16_t flags) {
   auto [it, inserted] = nodes.try_emplace(id);
-  assert(inserted);
+  CLUSTER_INVARIANT(inserted);
   NodeView& node = it->second;
   node.id = id;
   node.shard_id = RandomId();
@@ -65,7 +64,7 @@ NodeView* Core::Impl::AddNode(const NodeId& id, uint16_t flags) {
 }
 
 void Core::Impl::RemoveNode(NodeView* node) {
-  assert(node != me);
+  CLUSTER_INVARIANT(node != me);
   met.erase(node->id);
   migrating_to.CloseThoseOf(node);
   importing_from.CloseThoseOf(node);
@@ -73,7 +72,7 @@ void Core::Impl::RemoveNode(NodeView* node) {
   if (manual.replica == node) ResetManualFailover();
   SetPrimary(node, nullptr);
   for (auto& [id, other] : nodes) {
-    RemoveFailureReport(&other, node->id);
+    other.failure_reports.Remove(node->id);
     if (other.primary == node->id) other.primary = NodeId();
   }
   if (node->outbound) CloseLinkById(node->outbound);
@@ -131,7 +130,7 @@ void Core::Impl::BecomeKnownPrimary(NodeView* node) {
   if (IsReplica(*node) && node->is(kPfail | kFail)) {
     if (Failed(*node)) ClearFailureIfAllowed(node);
     node->flags &= ~kPfail;
-    node->failure_reports.clear();
+    node->failure_reports = {};
     if (node->ping_sent_ms) node->ping_sent_ms = now;
   }
   if (!node->primary.empty()) {
@@ -161,7 +160,7 @@ void Core::Impl::BecomeKnownReplica(NodeView* node, NodeView* primary) {
 }
 
 void Core::Impl::BecomeReplicaOf(NodeView* primary) {
-  assert(primary != me);
+  CLUSTER_INVARIANT(primary != me);
   if (IsPrimary(*me)) {
     me->flags = static_cast<uint16_t>((me->flags & ~(kPrimary | kMigrateTo)) | kReplica);
     UnassignSlotsOf(me);
@@ -240,6 +239,7 @@ void Core::Impl::UnassignSlot(Slot slot) {
   NodeView* old = owner[slot];
   if (!old) return;
   owner[slot] = nullptr;
+  CLUSTER_INVARIANT(old->slot_count > 0 && old->slots.test(slot));
   assigned.reset(slot);
   old->slots.reset(slot);
   --old->slot_count;

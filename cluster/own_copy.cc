@@ -21,7 +21,7 @@ Copy Core::Impl::OwnCopy() const {
 
 void Core::Impl::OnFilesLoaded(const SlotsWithKeys& event) {
   if (IsReplica(*me) && copy.OnFilesLoaded(event.offset)) WantSave();
-  if (Votes(*me)) restart = Restart{.files = {.offset = event.offset, .has_keys = event.slots.any()}};
+  if (ServesSlots(*me)) restart = Restart{.files = {.offset = event.offset, .has_keys = event.slots.any()}};
 }
 
 void Core::Impl::TrackCopy() {

@@ -48,7 +48,7 @@ CopyComparison CompareWithReplicas(const NodeView& primary, const LoadedFiles& f
 bool Core::Impl::CheckRestart(bool about_to_serve) {
   if (loading && replication.dataset == Dataset::kLoading) return false;  // nothing to compare yet
   if (!restart) return true;
-  if (!Votes(*me)) {
+  if (!ServesSlots(*me)) {
     restart.reset();
     return true;
   }
