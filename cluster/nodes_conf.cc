@@ -15,6 +15,8 @@
 #include <iterator>
 #include <set>
 
+#include <fmt/format.h>
+
 #include "cluster/core_impl.h"
 
 namespace tessera::cluster {

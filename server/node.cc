@@ -91,7 +91,7 @@ store::ExpiryMode Node::Shell::CurrentExpiryMode() const {
   if (unit.client() != nullptr && unit.client()->kind == SessionKind::kSlotSource)
     return store::ExpiryMode::kHideExpired;
   // A node may be a replica before it knows where its primary is.
-  const bool replica = replication.is_replica() || (cluster != nullptr && cluster->core().me().is(cluster::kReplica));
+  const bool replica = replication.is_replica() || (bus != nullptr && bus->core().me().is(cluster::kReplica));
   const int64_t now_us = std::max(loop.now().mono_us, dispatcher.last_us());  // as for the commands that are held back
   if (!replica && !config.import_mode && !clients.writes_paused(now_us / 1000))
     return store::ExpiryMode::kDeleteExpired;
@@ -103,11 +103,11 @@ store::ExpiryMode Node::Shell::CurrentExpiryMode() const {
 
 // As in a turn, but nobody's command runs.
 void Node::Shell::ServeAmidScript(bool busy) {
-  const bool hears_before = busy && cluster != nullptr && cluster->MustPollBusBeforeReplies();
+  const bool hears_before = busy && bus != nullptr && bus->MustPollBusBeforeReplies();
   replication.PingReplicas();
   frontend.FlushReplicas();
   loop.ServeUrgent();
-  if (hears_before) cluster->OnBusPolled();
+  if (hears_before) bus->OnBusPolled();
   if (!busy) return;
   frontend.PollOtherClients();
   durability.WriteLog();
@@ -117,11 +117,11 @@ void Node::Shell::ServeAmidScript(bool busy) {
 // The order matters: all commands of this iteration must have run before the AOF is written, and the AOF must be
 // written before their replies are sent.
 void Node::Shell::EndIteration() {
-  if (cluster != nullptr && cluster->MustPollBusBeforeReplies()) PollBusBeforeReplies();
+  if (bus != nullptr && bus->MustPollBusBeforeReplies()) PollBusBeforeReplies();
   ResumeWaitingClients();
   eviction.Tell([this] { tracking.EndOfTurn(); });
   durability.EndOfTurn();
-  if (cluster != nullptr) cluster->EndOfTurn();
+  if (bus != nullptr) bus->EndOfTurn();
   frontend.EndOfIteration();
   CountIteration();
 }
@@ -132,7 +132,7 @@ void Node::Shell::PollBusBeforeReplies() {
   durability.WriteLogEarly();
   frontend.FlushReplicas();
   loop.urgent().io().poll();
-  cluster->OnBusPolled();
+  bus->OnBusPolled();
 }
 
 // Pauses end, timeouts pass and keys become ready (by expiry, for example) outside of commands too.
@@ -234,7 +234,7 @@ void Node::Shell::FollowDirectory() {
   if (!elsewhere || !(gone || follows_directory) || chdir(config.dir.c_str()) != 0) return;
   follows_directory = true;
   log::Warning("The data directory {} was replaced: writing all files to it again", config.dir);
-  if (cluster != nullptr) cluster->DirectoryReplaced();
+  if (bus != nullptr) bus->DirectoryReplaced();
   durability.DirectoryReplaced();
 }
 
@@ -333,7 +333,7 @@ void Node::Shell::WatchSignals() {
         if (again && signal == SIGINT) std::_Exit(1);
         auto options =
             ShutdownOptionsOf(signal == SIGTERM ? parts.config.shutdown_on_sigterm : parts.config.shutdown_on_sigint,
-                              parts.cluster != nullptr);
+                              parts.bus != nullptr);
         options.now |= again;
         options.failover &= !again;
         static_cast<void>(parts.lifecycle.RequestShutdown(options, nullptr));  // the log tells
@@ -359,8 +359,7 @@ int Node::Run(const StartHooks& hooks) {
     return 1;
   }
   p.WatchSignals();
-  if (const int64_t possible = ReserveFiles(p.config.maxclients, p.config.cluster_enabled);
-      possible < p.config.maxclients) {
+  if (const int64_t possible = ReserveFiles(p.config.maxclients, p.config.has_bus()); possible < p.config.maxclients) {
     if (possible == 0) {
       log::Warning("The limit on open files ('ulimit -n') is too low to run a server. Exiting.");
       return 1;
@@ -369,7 +368,7 @@ int Node::Run(const StartHooks& hooks) {
                  p.config.maxclients, possible);
     p.services.options.mutable_config().maxclients = possible;
   }
-  log::Notice("Running mode={}, port={}.", p.cluster != nullptr ? "cluster" : "standalone", p.config.port);
+  log::Notice("Running mode={}, port={}.", p.config.cluster_enabled ? "cluster" : "standalone", p.config.port);
   if (const Error error = Tls::Wanted(p.config) ? p.tls.Configure() : Error()) {
     log::Warning("Failed to configure TLS: {}. Exiting.", error.text());
     return 1;
@@ -388,8 +387,8 @@ int Node::Run(const StartHooks& hooks) {
     return 1;
   }
   p.SayMemoryLimit();
-  if (p.cluster != nullptr) {
-    if (const Error error = p.cluster->Start()) {
+  if (p.bus != nullptr) {
+    if (const Error error = p.bus->Start()) {
       log::Warning("{}. Exiting.", error.text());
       return 1;
     }
@@ -412,8 +411,8 @@ int Node::Run(const StartHooks& hooks) {
     log::Warning("{}. Exiting.", error.text());
     return 1;
   }
-  if (p.cluster != nullptr) p.cluster->DatasetLoaded();
-  if (!p.config.replicaof_host.empty() && p.cluster == nullptr)
+  if (p.bus != nullptr) p.bus->DatasetLoaded();
+  if (!p.config.replicaof_host.empty() && p.bus == nullptr)
     p.replication.Follow(p.config.replicaof_host, static_cast<uint16_t>(p.config.replicaof_port));
   hooks.loaded();
   // Alerts and test libraries wait for these very words.
@@ -426,7 +425,7 @@ int Node::Run(const StartHooks& hooks) {
   p.loop.Run();
   p.frontend.listeners().Close();
   p.frontend.CloseAll();
-  if (p.cluster != nullptr) p.cluster->Finish();
+  if (p.bus != nullptr) p.bus->Finish();
   return p.lifecycle.exit_code();
 }
 

@@ -127,7 +127,7 @@ void Node::Shell::WireProcessOptions(config::Options& options) {
   report_crashes(config, config);
   options.Subscribe({"crash-log-enabled"}, report_crashes);
   options.Subscribe({"maxclients"}, [](const Config& now, const Config&) {
-    const int64_t possible = ReserveFiles(now.maxclients, now.cluster_enabled);
+    const int64_t possible = ReserveFiles(now.maxclients, now.has_bus());
     if (possible >= now.maxclients) return std::string();
     return fmt::format("The operating system is not able to handle the specified number of clients, try with {}",
                        possible);
@@ -217,7 +217,7 @@ void Node::Shell::WireClusterOptions(config::Options& options) {
                      "tls-cluster-mixed",
                      "tls-replication"},
                     [this](const Config&, const Config&) {
-                      if (cluster != nullptr) cluster->OptionsChanged();
+                      if (bus != nullptr) bus->OptionsChanged();
                       return std::string();
                     });
 }

@@ -49,6 +49,7 @@ Parts::Parts(config::Options& options, persistence::FileSystem& files, const sto
                .replication = replication,
                .durability = durability,
                .lifecycle = lifecycle,
+               .bus = nullptr,
                .cluster = nullptr,
                .scripts = scripts,
                .migrator = migrator,
@@ -79,8 +80,9 @@ Parts::Parts(config::Options& options, persistence::FileSystem& files, const sto
   keyspace.SetReclaimer(&lazy_free);
   keyspace.AddObserver(&reporter);
   keyspace.AddObserver(&watches);
-  if (config.cluster_enabled) cluster = std::make_unique<ClusterShell>(loop, files, services, stream);
-  services.cluster = cluster.get();
+  if (config.has_bus()) bus = std::make_unique<ClusterShell>(loop, files, services, stream);
+  services.bus = bus.get();
+  if (config.cluster_enabled) services.cluster = bus.get();
   types.Start(services);
 }
 
@@ -89,7 +91,7 @@ Parts::~Parts() { types.Stop(); }
 bool Parts::is_replica() const { return replication.is_replica(); }
 
 bool Parts::starts_as_replica() const {
-  return cluster != nullptr ? cluster->core().me().is(cluster::kReplica) : !config.replicaof_host.empty();
+  return bus != nullptr ? bus->core().me().is(cluster::kReplica) : !config.replicaof_host.empty();
 }
 
 bool Parts::is_loading() const { return durability.loading() || replication.loading(); }

@@ -104,7 +104,7 @@ struct Parts : private ServerState {
   Migrator migrator;
   Eviction eviction;
   ClientLimits client_limits;
-  std::unique_ptr<ClusterShell> cluster;  // null unless cluster-enabled
+  std::unique_ptr<ClusterShell> bus;  // null unless Config::has_bus()
 
  private:
   bool is_replica() const override;

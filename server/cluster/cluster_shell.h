@@ -122,7 +122,7 @@ class ClusterShell {
   // Before the process ends: what was still to be written is.
   void Finish();
   // For the DEBUG command.
-  ClusterBus& bus() { return bus_; }
+  ClusterBus& links() { return bus_; }
   size_t send_buffer_bytes(cluster::LinkId link) const;
   size_t bus_links() const;         // open or being opened, either way
   size_t bus_buffer_bytes() const;  // received in part, or not yet sent
@@ -140,6 +140,7 @@ class ClusterShell {
   void SaveSecretLater();
   void FindOwnAddress();
   void AskSeeds();
+  // effects.cc
   void CarryOut(cluster::Effects effects);
   void CarryOutCommand(cluster::Effects effects);
   void CarryOutQueued();
@@ -148,11 +149,13 @@ class ClusterShell {
   bool CarryOutOne(const cluster::Effect& effect);
   bool CarryOutSilenced(const cluster::Effect& effect);
   void Follow(const cluster::NodeId& id, const cluster::Endpoint& endpoint);
+  bool SaveDurably(bool slot_moved);
+  // slot_contents.cc
   void DropKeys(const cluster::SlotSet& slots);
   void DropShardChannels();
-  bool SaveDurably(bool slot_moved);
-  Error Lock();
   void RefreshRouting();
+  // startup.cc
+  Error Lock();
   cluster::Options CoreOptions() const;
   // lease.cc
   void CheckLease();

@@ -258,6 +258,8 @@ struct Config {
 
   // Cluster
   bool cluster_enabled;
+  // The node takes part in gossip and elections. `cluster_enabled` means that it also has slots.
+  bool has_bus() const { return cluster_enabled; }
   std::string cluster_config_file;
   int64_t cluster_node_timeout;          // milliseconds
   int64_t cluster_stuck_script_timeout;  // milliseconds; 0: never

@@ -217,7 +217,7 @@ std::string GetReplicaOf(const Config& config) {
 
 Lines ReplicaOfLines(const Config& config, std::string_view name) {
   // In a cluster the primary is the cluster's business.
-  if (config.replicaof_host.empty() || config.cluster_enabled) return {};
+  if (config.replicaof_host.empty() || config.has_bus()) return {};
   return {{fmt::format("{} {} {}", name, FileWord(config.replicaof_host), config.replicaof_port), true}};
 }
 

@@ -97,7 +97,7 @@ void AppendOnlyFile::OnLocal(std::string_view bytes) {
 // Only cluster nodes compare their files with each other after a restart.
 void AppendOnlyFile::LogOffset(int64_t offset) {
   logged_offset_ = offset;
-  if (config_.cluster_enabled) feed_.Add(fmt::format("{}{}\r\n", persistence::kAofOffsetMark, offset));
+  if (config_.has_bus()) feed_.Add(fmt::format("{}{}\r\n", persistence::kAofOffsetMark, offset));
 }
 
 void AppendOnlyFile::Log(std::string_view commands) {

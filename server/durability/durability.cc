@@ -126,7 +126,7 @@ Error Durability::LoadAtStart() {
              .database = loader_->rdb().stream_database,
              .as_replica = as_replica,
              .dropped = loader_->rdb().dropped};
-  } else if (config_.cluster_enabled) {
+  } else if (config_.has_bus()) {
     past_ = {.offset = loaded_offset_.value_or(0)};
   }
   loader_.reset();

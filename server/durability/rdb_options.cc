@@ -24,7 +24,7 @@ SnapshotJob::Options RdbOptions(const config::Config& config, const store::Keysp
                   .replication_id = server_state.known_as(),
                   .replication_offset = stream.offset(),
                   .replication_database = std::max(0, stream.selected_db()),
-                  .offset_without_id = config.cluster_enabled};
+                  .offset_without_id = config.has_bus()};
   return options;
 }
 

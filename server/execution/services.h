@@ -74,7 +74,8 @@ struct Services {
   Replication& replication;     // role, stream, replicas, the link to the primary
   Durability& durability;       // RDB and AOF
   Lifecycle& lifecycle;         // shutdown
-  ClusterShell* cluster;        // null unless cluster-enabled
+  ClusterShell* bus;            // gossip, elections and the lease; null on a node without a bus
+  ClusterShell* cluster;        // the same object, but only if keys are routed by slot (cluster-enabled)
   Scripts& scripts;             // EVAL, functions
   Migrator& migrator;           // MIGRATE
   MemoryMeter& memory;          // used memory

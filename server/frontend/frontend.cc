@@ -100,7 +100,7 @@ void Frontend::OnAccept(Listeners::Listener listener, int fd, const std::string&
 
 bool Frontend::IsFull() const {
   // The bus has two connections to each other node: one inbound and one outbound.
-  const size_t bus = services_.cluster != nullptr ? (services_.cluster->core().nodes().size() - 1) * 2 : 0;
+  const size_t bus = services_.bus != nullptr ? (services_.bus->core().nodes().size() - 1) * 2 : 0;
   return connections_.size() + bus >= static_cast<size_t>(services_.config.maxclients);
 }
 

@@ -43,8 +43,8 @@ constexpr int64_t kSlowDisk = 10;
 bool IsLoading(const Services& services) { return services.durability.loading() || services.replication.loading(); }
 
 bool ServesSlots(const Services& services) {
-  if (services.cluster == nullptr) return false;
-  const cluster::NodeView& me = services.cluster->core().me();
+  if (services.bus == nullptr) return false;
+  const cluster::NodeView& me = services.bus->core().me();
   return me.is(cluster::kPrimary) && me.slot_count != 0;
 }
 
@@ -112,7 +112,7 @@ void Lifecycle::Join(const ShutdownOptions& options, bool by_signal) {
   if (!options.now) return;
   const bool handing_over = stage_ == Stage::kHandingOver || stage_ == Stage::kRedirecting;
   if (options.failover && (handing_over || StartHandOver())) return;
-  if (stage_ == Stage::kHandingOver) services_.cluster->CancelHandOver();
+  if (stage_ == Stage::kHandingOver) services_.bus->CancelHandOver();
   FinishOrAnswer();
 }
 
@@ -128,7 +128,7 @@ bool Lifecycle::StartHandOver() {
   const int64_t limit_ms = std::min(kHandOverMsMax, deadline_ms_ - loop_.now().mono_ms());
   if (!options_.failover || !ServesSlots(services_) || limit_ms <= 0) return false;
   const Stage before = std::exchange(stage_, Stage::kHandingOver);
-  const Error error = services_.cluster->HandOver(limit_ms, [this](bool handed_over) { HandOverEnded(handed_over); });
+  const Error error = services_.bus->HandOver(limit_ms, [this](bool handed_over) { HandOverEnded(handed_over); });
   if (!error) return true;
   stage_ = before;
   log::Notice("The slots are not handed over: {}", error.text().substr(4));
@@ -165,7 +165,7 @@ void Lifecycle::Stay() {
   TellSystemd(services_.config, "STATUS=Still serving after a failed or aborted shutdown");
   redirecting_.reset();
   services_.clients.Unpause(Clients::PauseReason::kShutdown);
-  if (services_.cluster != nullptr) services_.cluster->CancelHandOver();
+  if (services_.bus != nullptr) services_.bus->CancelHandOver();
 }
 
 bool Lifecycle::Abort() {

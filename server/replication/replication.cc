@@ -50,8 +50,7 @@ void Replication::EnsureBacklog() {
 void Replication::PrepareFullSynchronisation() {
   // Without a backlog, writes may not have moved the offset. In a cluster, a replica with keys must be ahead of what
   // this node would restart with (cluster/restart.h).
-  if (!backlog_ && !is_replica())
-    SkipOffsets(services_.config.cluster_enabled && services_.keyspace.size() != 0 ? 1 : 0);
+  if (!backlog_ && !is_replica()) SkipOffsets(services_.config.has_bus() && services_.keyspace.size() != 0 ? 1 : 0);
   EnsureBacklog();
   has_past_ = true;
 }
@@ -95,7 +94,7 @@ void Replication::Follow(const std::string& host, uint16_t port, std::string_vie
     log::SetRole('S');
   }
   // The cluster core takes any later time as proof of a synchronisation with the new primary.
-  if (was_primary || services_.cluster != nullptr) heard_primary_ms_ = 0;
+  if (was_primary || services_.bus != nullptr) heard_primary_ms_ = 0;
   services_.blocking.WakeForRoleChange();
   services_.migrator.Abandon();
   // Those who follow us stay: should our history change, they learn it when we do.
@@ -103,8 +102,8 @@ void Replication::Follow(const std::string& host, uint16_t port, std::string_vie
   stream_.set_following(true);
   primary_ =
       std::make_unique<PrimaryLink>(loop_, disk_, files_, services_, stream_, *this, host, port, std::string(node_id));
-  services_.options.mutable_config().replicaof_host = services_.cluster == nullptr ? host : "";
-  services_.options.mutable_config().replicaof_port = services_.cluster == nullptr ? port : 0;
+  services_.options.mutable_config().replicaof_host = services_.bus == nullptr ? host : "";
+  services_.options.mutable_config().replicaof_port = services_.bus == nullptr ? port : 0;
 }
 
 void Replication::HurryLink() {

@@ -231,7 +231,7 @@ void RunningScript::JudgeDuration() {
         "command. Script name is: {}.",
         duration_ms, purpose == Purpose::kScripts ? "SCRIPT KILL" : "FUNCTION KILL", name);
   }
-  if (!given_up_ && wrote_ && services_.cluster != nullptr && config.cluster_stuck_script_timeout != 0 &&
+  if (!given_up_ && wrote_ && services_.bus != nullptr && config.cluster_stuck_script_timeout != 0 &&
       duration_ms >= config.cluster_stuck_script_timeout) {
     given_up_ = true;
     log::Warning(

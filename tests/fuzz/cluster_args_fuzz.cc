@@ -75,14 +75,14 @@ class Node {
     for (int tries = 0; shell == nullptr; ++tries) {
       config.cluster_port = FreePort();
       auto made = std::make_unique<ClusterShell>(server.loop, server.files, server.services, server.stream);
-      server.services.cluster = made.get();
+      server.services.bus = server.services.cluster = made.get();
       const Error error = made->Start();
       if (!error) shell = std::move(made);
       Require(tries < 20, error.text());
     }
     shell->DatasetLoaded();
   }
-  ~Node() { server.services.cluster = nullptr; }
+  ~Node() { server.services.bus = server.services.cluster = nullptr; }
 
   void Run(const std::vector<std::string>& words, std::string_view line) {
     const std::string before = shell->core().StateText();

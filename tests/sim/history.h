@@ -16,12 +16,11 @@
 #include <vector>
 
 #include "cluster/core.h"
+#include "cluster/quorum.h"
 
 namespace tessera::sim {
 
 class World;
-
-inline bool Votes(const cluster::NodeView& node) { return node.is(cluster::kPrimary) && node.slot_count > 0; }
 
 class History {
  public:

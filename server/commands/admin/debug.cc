@@ -226,21 +226,21 @@ void DebugReplyBuffer(CommandContext& ctx) {
 void DebugDropClusterPacketFilter(CommandContext& ctx) {
   const auto type = protocol::ParseInt64(ctx.argv[2]);
   if (!type) return ctx.reply.Error(kNotAnInteger);
-  if (ctx.services.cluster != nullptr) ctx.services.cluster->bus().Drop(*type);
+  if (ctx.services.bus != nullptr) ctx.services.bus->links().Drop(*type);
   ctx.reply.Ok();
 }
 
 void DebugClusterLink(CommandContext& ctx) {
   if (!protocol::EqualsIgnoreCase(ctx.argv[2], "kill")) return RefuseSyntax(ctx);
-  if (ctx.services.cluster == nullptr)
+  if (ctx.services.bus == nullptr)
     return ctx.reply.Error("ERR Debug option only available for cluster mode enabled setup!");
-  const cluster::NodeView* node = ctx.services.cluster->core().Find(ctx.argv[4]);
+  const cluster::NodeView* node = ctx.services.bus->core().Find(ctx.argv[4]);
   if (node == nullptr) return ctx.reply.Error(fmt::format("ERR Unknown node {}", ctx.argv[4]));
   const bool all = protocol::EqualsIgnoreCase(ctx.argv[3], "all");
   const bool to = all || protocol::EqualsIgnoreCase(ctx.argv[3], "to");
   const bool from = all || protocol::EqualsIgnoreCase(ctx.argv[3], "from");
   if (!to && !from) return ctx.reply.Error(fmt::format("ERR Unknown direction {}", ctx.argv[3]));
-  ClusterBus& bus = ctx.services.cluster->bus();
+  ClusterBus& bus = ctx.services.bus->links();
   if (to) bus.Break(node->outbound);
   if (from) bus.Break(node->inbound);
   ctx.reply.Ok();

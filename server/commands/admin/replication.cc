@@ -28,7 +28,7 @@ using protocol::EqualsIgnoreCase;
 
 void ReplicaOf(CommandContext& ctx) {
   Replication& replication = ctx.services.replication;
-  if (ctx.services.cluster != nullptr) return ctx.reply.Error("ERR REPLICAOF not allowed in cluster mode.");
+  if (ctx.services.bus != nullptr) return ctx.reply.Error("ERR REPLICAOF not allowed in cluster mode.");
   if (replication.failover().state() != PlannedFailover::State::kNone)
     return ctx.reply.Error("ERR REPLICAOF not allowed while failing over.");
   ctx.PropagateNothing();
@@ -47,7 +47,7 @@ void ReplicaOf(CommandContext& ctx) {
 }
 
 void Failover(CommandContext& ctx) {
-  if (ctx.services.cluster != nullptr) return ctx.reply.Error("ERR FAILOVER not allowed in cluster mode.");
+  if (ctx.services.bus != nullptr) return ctx.reply.Error("ERR FAILOVER not allowed in cluster mode.");
   PlannedFailover& failover = ctx.services.replication.failover();
   if (ctx.argv.size() == 2 && EqualsIgnoreCase(ctx.argv[1], "abort")) {
     if (!failover.Abort("FAILOVER ABORT")) return ctx.reply.Error("ERR No failover in progress.");
@@ -248,7 +248,7 @@ void Synchronise(CommandContext& ctx, std::string_view id, int64_t offset) {
   if (ctx.session.link == nullptr) return ctx.reply.Error("ERR SYNC and PSYNC need a connection");
   if (replication.is_replica() && !replication.primary_link_up())
     return ctx.reply.Error("NOMASTERLINK Can't SYNC while not connected with my master");
-  if (ctx.services.cluster != nullptr && ctx.services.cluster->core().ComparesWithReplicas())
+  if (ctx.services.bus != nullptr && ctx.services.bus->core().ComparesWithReplicas())
     return ctx.reply.Error("NOMASTERLINK this node has restarted, and a replica may have more data");
   if (const std::string refusal = replication.replicas().RefusalOf(ctx.session); !refusal.empty())
     return ctx.reply.Error(refusal);

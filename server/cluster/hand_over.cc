@@ -1,0 +1,51 @@
+// The shell's side of a hand-over (cluster/hand_over.cc): finds the synchronised replicas, and reports the outcome.
+#include <utility>
+
+#include "server/cluster/cluster_shell.h"
+#include "server/replication/replicas.h"
+#include "server/replication/replication.h"
+
+namespace tessera {
+
+Error ClusterShell::HandOver(int64_t limit_ms, std::function<void(bool)> ended) {
+  // Replicas that are synchronised, and what they have, found among the nodes by the address they are known by.
+  std::vector<cluster::ReplicaProgress> online;
+  bool any_online = false;
+  for (const Session* session : services_.replication.replicas().all()) {
+    if (session->replica->state != Session::ReplicaSide::State::kOnline) continue;
+    any_online = true;
+    const std::string address = Replicas::AddressOf(*session);
+    for (const auto& [id, node] : core_->nodes())
+      if (node.primary == core_->self() &&
+          (node.endpoint.port == session->replica->port || node.endpoint.tls_port == session->replica->port) &&
+          node.endpoint.ip == address)
+        online.push_back({id, session->replica->acknowledged});
+  }
+  // Behind an address translation: then by what they say of themselves on the bus.
+  if (any_online && online.empty())
+    for (const auto& [id, node] : core_->nodes())
+      if (node.primary == core_->self()) online.push_back({id, node.offset});
+  std::string error = Run([&](cluster::Core& core, int64_t now_ms, cluster::Effects& effects) {
+    return core.HandOver(now_ms, limit_ms, std::move(online), effects);
+  });
+  if (!error.empty()) return error;
+  hand_over_ended_ = std::move(ended);
+  NoticeEndOfHandOver();  // it may be over already
+  return {};
+}
+
+void ClusterShell::CancelHandOver() {
+  hand_over_ended_ = nullptr;
+  Run([](cluster::Core& core, int64_t now_ms, cluster::Effects& effects) {
+    core.CancelHandOver(now_ms, effects);
+    return 0;
+  });
+}
+
+void ClusterShell::NoticeEndOfHandOver() {
+  if (!hand_over_ended_ || core_->hand_over() == cluster::HandOverState::kUnderWay || AmidScript()) return;
+  take_over_request_.reset();
+  std::exchange(hand_over_ended_, nullptr)(core_->hand_over() == cluster::HandOverState::kDone);
+}
+
+}  // namespace tessera

@@ -1,0 +1,107 @@
+// Starts the shell: translates the options for the core, locks and loads nodes.conf, and opens the bus port.
+#include <fmt/core.h>
+#include <cerrno>
+#include <utility>
+
+#include "server/base/random.h"
+#include "server/cluster/cluster_shell.h"
+#include "server/cluster/nodes_file.h"
+#include "server/config/config.h"
+#include "server/records/log.h"
+
+namespace tessera {
+
+cluster::Options ClusterShell::CoreOptions() const {
+  const config::Config& config = services_.config;
+  cluster::Options options;
+  options.node_timeout_ms = config.cluster_node_timeout;
+  options.ping_interval_ms = config.cluster_ping_interval;
+  options.replica_validity_factor = static_cast<int>(config.cluster_replica_validity_factor);
+  options.migration_barrier = static_cast<int>(config.cluster_migration_barrier);
+  options.allow_replica_migration = config.cluster_allow_replica_migration;
+  options.require_full_coverage = config.cluster_require_full_coverage;
+  options.replica_no_failover = config.cluster_replica_no_failover;
+  options.allow_reads_when_down = config.cluster_allow_reads_when_down;
+  options.allow_pubsubshard_when_down = config.cluster_allow_pubsubshard_when_down;
+  options.repl_ping_replica_period_ms = config.repl_ping_replica_period * 1000;
+  options.human_nodename = config.cluster_announce_human_nodename;
+  options.preferred_endpoint_type = static_cast<int>(config.cluster_preferred_endpoint_type);
+  options.has_seeds = !config.cluster_seeds.empty();
+  options.tls_cluster = config.tls_cluster;
+  options.announced.ip = config.cluster_announce_ip;
+  options.announced.hostname = config.cluster_announce_hostname;
+  options.announced.port =
+      static_cast<uint16_t>(config.cluster_announce_port != 0 ? config.cluster_announce_port : config.port);
+  options.announced.tls_port =
+      static_cast<uint16_t>(config.cluster_announce_tls_port != 0 ? config.cluster_announce_tls_port : config.tls_port);
+  options.announced.client = {.ipv4 = config.cluster_announce_client_ipv4,
+                              .ipv6 = config.cluster_announce_client_ipv6,
+                              .port = static_cast<uint16_t>(config.cluster_announce_client_port),
+                              .tls_port = static_cast<uint16_t>(config.cluster_announce_client_tls_port)};
+  options.announced.bus_port =
+      static_cast<uint16_t>(config.cluster_announce_bus_port != 0 ? config.cluster_announce_bus_port : bus_port_);
+  return options;
+}
+
+Error ClusterShell::Start() {
+  const config::Config& config = services_.config;
+  const std::string& path = config.cluster_config_file;
+  const int64_t main_port = config.tls_cluster ? config.tls_port : config.port;
+  if (main_port == 0 && config.cluster_port == 0)
+    return fmt::format("The cluster bus has no port: set {}, or cluster-port",
+                       config.tls_cluster ? "tls-port" : "port");
+  bus_port_ = config.cluster_port != 0 ? config.cluster_port : main_port + cluster::kBusPortOffset;
+  if (bus_port_ > 65535)
+    return fmt::format(
+        "Port {} is too high for cluster mode: the bus port is {} higher. Choose a port below {} or set cluster-port",
+        main_port, cluster::kBusPortOffset, 65536 - cluster::kBusPortOffset);
+  if (Error error = Lock()) return error;
+  auto text = saver_.Read();
+  if (!text.ok() && text.status().code() != ENOENT)
+    return fmt::format("Cannot read the cluster configuration: {}. Starting without it would make this a new node",
+                       text.status().text());
+  const int64_t now_ms = loop_.now().mono_ms();
+  if (!text.ok() || text->empty()) {
+    if (text.ok()) log::Warning("The cluster configuration file {} is empty: starting as a new node", path);
+    core_ = std::make_unique<cluster::Core>(CoreOptions(), RandomSeed(), now_ms);
+    log::Notice("No cluster configuration found, I'm {}", core_->self().view());
+  } else {
+    std::string error = CheckNodesChecksum(*text);
+    if (error.empty()) core_ = cluster::Core::Load(CoreOptions(), RandomSeed(), now_ms, *text, &error);
+    if (core_ == nullptr)
+      return fmt::format(
+          "Unrecoverable error: corrupted cluster config file {}: {}. Restore it from a copy, or remove it "
+          "to start as a new node",
+          path, error);
+    log::Notice("Node configuration loaded, I'm {}", core_->self().view());
+  }
+  LoadSecret();
+  static_cast<void>(saver_.Save());  // the log tells
+  RefreshRouting();
+  FindOwnAddress();
+  return bus_.Listen(config.bind, static_cast<uint16_t>(bus_port_), static_cast<int>(config.tcp_backlog));
+}
+
+Error ClusterShell::Lock() {
+  const std::string& path = services_.config.cluster_config_file;
+  // A file of its own: nodes.conf is replaced by renaming, and a lock stays with the old inode.
+  auto lock = files_.Lock(path + ".lock");
+  if (lock.ok()) {
+    lock_ = std::move(*lock);
+    return {};
+  }
+  const int code = lock.status().code();
+  if (code == EWOULDBLOCK)
+    return fmt::format(
+        "Sorry, the cluster configuration file {} is already used by a different node: make sure that "
+        "different nodes use different cluster configuration files",
+        path);
+  if (code != ENOSPC && code != EROFS && code != EDQUOT)
+    return fmt::format("Cannot lock the cluster configuration: {}", lock.status().text());
+  log::Warning(
+      "Cannot lock the cluster configuration: {}. Continuing without the lock: make sure that no other node uses {}",
+      lock.status().text(), path);
+  return {};
+}
+
+}  // namespace tessera
