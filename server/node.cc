@@ -160,10 +160,6 @@ void Node::Shell::WireLoop() {
   });
   loop.AtEndOfTurn([this] { EndIteration(); });
   scripts.running().Meanwhile([this](bool busy) { ServeAmidScript(busy); });
-  durability.OnSynced([this] {
-    frontend.OnLogSynced();
-    replication.replicas().CheckWaiters();
-  });
   loop.AddBackgroundWork([this] { return TendKeyspace(); });
 }
 

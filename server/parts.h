@@ -18,6 +18,7 @@
 #include "server/execution/eviction.h"
 #include "server/execution/execution_unit.h"
 #include "server/execution/permissions.h"
+#include "server/execution/reply_barrier.h"
 #include "server/execution/server_state.h"
 #include "server/execution/services.h"
 #include "server/execution/stream.h"
@@ -79,6 +80,7 @@ struct Parts : private ServerState {
   SlowLog slowlog;
   KeyUsage key_usage;
   ReplicationStream stream;
+  ReplyBarrier barrier;
   ExecutionUnit unit;
   ChangeReporter reporter;
   DiskThread disk;

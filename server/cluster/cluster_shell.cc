@@ -136,7 +136,7 @@ void ClusterShell::Tell(const cluster::Event& event) {
   const bool reigned = AmidScript() && Reigns();
   CarryOut(core_->Handle(loop_.now().mono_ms(), event));
   // The script's client must not hear that it was done before this is settled.
-  if (reigned && !Reigns()) unanswered_ = true;
+  if (reigned && !Reigns()) HoldWriteReplies();
   NoticeEndOfHandOver();
 }
 

@@ -51,7 +51,6 @@ class ClusterShell {
   // Something was written since, so the bus is to be heard before clients are answered (lease.cc).
   bool MustPollBusBeforeReplies() const;
   void OnBusPolled();
-  bool MayAnswer(const Session& session) const;
   // End of a turn: while a manual failover waits for an offset, the core hears of it at once.
   void EndOfTurn();
 
@@ -160,7 +159,7 @@ class ClusterShell {
   // lease.cc
   void CheckLease();
   void RenewLease();
-  void CloseUnanswered();
+  void HoldWriteReplies();
   bool Reigns() const;  // as the core sees it now
   // Adds the keys of a command to the query; empty or the error.
   struct Query;
@@ -189,7 +188,7 @@ class ClusterShell {
   // Later than this the core is asked before a client is served (cluster::Core::lease_until_ms); never for a replica.
   int64_t lease_until_ms_ = 0;
   // Up to here what was written had gone to the replicas when the bus said nothing against it.
-  int64_t certain_offset_ = 0;
+  uint64_t certain_position_ = 0;
   bool unanswered_ = false;  // what was written since waits for the end of a doubt
   Resolver resolver_;
   std::set<std::string> seeds_asked_;

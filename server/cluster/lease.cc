@@ -18,9 +18,10 @@
 // Not excluded: that the news is not in the sockets yet, because the machine's network needs longer than this process
 // to go on, or leads to clients but not to the other nodes. Then it may acknowledge writes for a node timeout at most,
 // by its own clock.
-#include "server/clients/clients.h"
+#include <utility>
+
 #include "server/cluster/cluster_shell.h"
-#include "server/replication/replication.h"
+#include "server/execution/reply_barrier.h"
 
 namespace tessera {
 
@@ -40,29 +41,25 @@ bool ClusterShell::Reigns() const { return core_->ok() && !core_->me().is(cluste
 
 bool ClusterShell::MustPollBusBeforeReplies() const {
   if (unanswered_) return true;
-  return services_.replication.offset() != certain_offset_ && core_->ok() && core_->me().slot_count > 0 &&
+  return services_.barrier.position() != certain_position_ && core_->ok() && core_->me().slot_count > 0 &&
          core_->nodes().size() > 1;
 }
 
 void ClusterShell::OnBusPolled() {
   // Amid a script its client cannot be told that its last write may be lost: then everyone who wrote waits.
-  unanswered_ = core_->in_doubt() || (AmidScript() && !Reigns());
-  if (unanswered_) return;
-  if (core_->me().is(cluster::kReplica)) CloseUnanswered();
-  certain_offset_ = services_.replication.offset();
+  if (core_->in_doubt() || (AmidScript() && !Reigns())) return HoldWriteReplies();
+  ReplyBarrier& barrier = services_.barrier;
+  if (core_->me().is(cluster::kReplica)) {
+    HoldWriteReplies();
+    barrier.Lose(ReplyBarrier::kLease, "another node has taken over, possibly without this client's last write");
+  }
+  if (std::exchange(unanswered_, false)) barrier.Report(ReplyBarrier::kLease, {});
+  certain_position_ = barrier.position();
 }
 
-bool ClusterShell::MayAnswer(const Session& session) const {
-  return !unanswered_ || session.written_offset <= certain_offset_;
-}
-
-void ClusterShell::CloseUnanswered() {
-  std::vector<SessionLink*> unanswered;
-  for (const auto& [id, session] : services_.clients.all())
-    if (session->kind == SessionKind::kNormal && session->written_offset > certain_offset_ && !session->out.empty())
-      unanswered.push_back(session->link);
-  for (SessionLink* link : unanswered)
-    link->CloseNow("another node has taken over, possibly without this client's last write");
+void ClusterShell::HoldWriteReplies() {
+  unanswered_ = true;
+  services_.barrier.Report(ReplyBarrier::kLease, {.scope = ReplyBarrier::Scope::kWrites, .reached = certain_position_});
 }
 
 }  // namespace tessera

@@ -28,56 +28,71 @@ void AofFeed::Use(persistence::AofLog* log) {
   const bool broken = abandoned_ && log != nullptr;
   syncing_ = abandoned_ = false;
   buffer_.clear();
-  if (log != nullptr) gate_base_ = gate.appended - log->appended_offset();
+  if (log != nullptr) log_base_ = appended_ - log->appended_offset();
   if (broken) {
     sync_broken_ = true;
     broken_up_to_ = log->appended_offset();
   } else {
     sync_broken_ = false;
-    // Marks that connections hold refer to the log before: they count as reached.
-    gate.synced = gate.appended;
-    gate.disk_failing = failed_before_this_turn_ = false;
+    // Held replies refer to the previous log, so they are released.
+    synced_ = appended_;
+    checkpoints_.clear();
+    synced_position_ = barrier_.position();
+    disk_failing_ = failed_before_this_turn_ = false;
     failure_ = {};
   }
-  UpdateGate();
-  if (on_synced) on_synced();
+  Refresh();
 }
 
 void AofFeed::Abandon(const persistence::Status& why) {
   failure_ = why;
   ++generation_;
-  if (log_ != nullptr) gate.appended = gate_base_ + log_->appended_offset() + buffer_.size();
+  if (log_ != nullptr) appended_ = log_base_ + log_->appended_offset() + buffer_.size();
   log_ = nullptr;
   syncing_ = sync_broken_ = false;
   abandoned_ = true;
   Empty(buffer_, 0);
 }
 
-void AofFeed::UpdateGate() {
-  gate.active = (log_ != nullptr || abandoned_) && config_.appendfsync == config::AppendFsync::kAlways;
-  if (log_ != nullptr) gate.appended = gate_base_ + log_->appended_offset() + buffer_.size();
-  if (log_ != nullptr && !sync_broken_) gate.synced = gate_base_ + log_->synced_offset();
-  if (!gate.active && on_synced) on_synced();
+void AofFeed::Refresh() {
+  holds_replies_ = (log_ != nullptr || abandoned_) && config_.appendfsync == config::AppendFsync::kAlways;
+  if (log_ != nullptr) appended_ = log_base_ + log_->appended_offset() + buffer_.size();
+  if (log_ != nullptr && !sync_broken_) synced_ = log_base_ + log_->synced_offset();
+  ReportProgress();
+  barrier_.CheckWaiters();
+}
+
+void AofFeed::ReportProgress() {
+  using Scope = ReplyBarrier::Scope;
+  if (!holds_replies_) {
+    checkpoints_.clear();
+  } else if (barrier_.position() != (checkpoints_.empty() ? synced_position_ : checkpoints_.back().position)) {
+    checkpoints_.push_back({fed(), barrier_.position()});
+  }
+  for (; !checkpoints_.empty() && checkpoints_.front().fed <= synced_; checkpoints_.pop_front())
+    synced_position_ = checkpoints_.front().position;
+  const Scope scope = !holds_replies_ ? Scope::kNone : disk_failing_ ? Scope::kHeldWrites : Scope::kAll;
+  barrier_.Report(ReplyBarrier::kDisk, {.scope = scope, .reached = synced_position_});
 }
 
 void AofFeed::PublishSynced() {
-  if (log_ == nullptr || sync_broken_ || gate.synced == gate_base_ + log_->synced_offset()) return;
-  gate.synced = gate_base_ + log_->synced_offset();
-  if (on_synced) on_synced();
+  if (log_ == nullptr || sync_broken_ || synced_ == log_base_ + log_->synced_offset()) return;
+  synced_ = log_base_ + log_->synced_offset();
+  ReportProgress();
+  barrier_.CheckWaiters();
 }
 
-void AofFeed::UpdateGateAtEndOfTurn() {
+void AofFeed::EndOfTurn() {
   // Replies of the turn in which the disk began to refuse wait: their writes are not on disk.
-  const bool failing = failed_before_this_turn_ && !last_write_ok();
+  disk_failing_ = failed_before_this_turn_ && !last_write_ok();
   failed_before_this_turn_ = !last_write_ok();
-  if (failing == std::exchange(gate.disk_failing, failing)) return;
-  if (on_synced) on_synced();  // those who only read need not wait any longer
+  if (holds_replies_) ReportProgress();
 }
 
 bool AofFeed::Write(int64_t now_ms) {
   if (log_ == nullptr) return true;
   if (buffer_.empty()) return true;
-  gate.appended = gate_base_ + log_->appended_offset() + buffer_.size();
+  appended_ = log_base_ + log_->appended_offset() + buffer_.size();
   if (!last_write_ok() && now_ms - last_try_ms_ < kRetryMs) return false;
   last_try_ms_ = now_ms;
   const persistence::Status status = log_->Append(buffer_);
@@ -135,7 +150,7 @@ void AofFeed::StartSync(int64_t now_ms) {
   auto point = log_->SyncPoint();
   auto status = in_flight_ = std::make_shared<persistence::Status>();
   next_sync_us_ = 0;
-  if (gate.active) loop_.BeforeSleeping([this] { WaitForBatch(); });
+  if (holds_replies_) loop_.BeforeSleeping([this] { WaitForBatch(); });
   sync_thread_.Run([point, status] { *status = point.file->Sync(); },
                    [this, point, status, generation = generation_] {
                      loop_.BeforeSleeping(nullptr);
@@ -194,8 +209,9 @@ void AofFeed::MadeWhole(const persistence::AofSyncPoint& rewritten_up_to) {
     failure_ = {};
     log::Notice("The append-only file is complete again; writes are accepted");
   }
-  gate.synced = gate_base_ + log_->synced_offset();
-  if (on_synced) on_synced();  // also when nothing moved: WAITAOF waits for the base as well
+  synced_ = log_base_ + log_->synced_offset();
+  ReportProgress();
+  barrier_.CheckWaiters();  // also when nothing moved: WAITAOF waits for the base as well
 }
 
 Error AofFeed::WriteAndSync() {

@@ -34,7 +34,7 @@ constexpr size_t kUnwrittenBytesMax = 64 << 20;
 
 AppendOnlyFile::AppendOnlyFile(EventLoop& loop, DiskThread& disk, persistence::FileSystem& files,
                                config::Options& options, store::Keyspace& keyspace, const ServerState& server_state,
-                               LatencyMonitor& latency, Stats& stats, ReplicationStream& stream)
+                               LatencyMonitor& latency, Stats& stats, ReplicationStream& stream, ReplyBarrier& barrier)
     : loop_(loop),
       disk_(disk),
       files_(files),
@@ -45,7 +45,7 @@ AppendOnlyFile::AppendOnlyFile(EventLoop& loop, DiskThread& disk, persistence::F
       stats_(stats),
       config_(options.config()),
       stream_(stream),
-      feed_(loop, options.config()) {
+      feed_(loop, options.config(), barrier) {
   feed_.on_sync_took = [&latency](int64_t duration_us) { latency.Offer("aof-fsync-always", duration_us); };
 }
 
@@ -131,7 +131,7 @@ bool AppendOnlyFile::Write(bool saving) {
 void AppendOnlyFile::EndOfTurn(bool saving) {
   const int64_t now_ms = loop_.now().mono_ms();
   if (Write(saving) && config_.appendfsync == config::AppendFsync::kAlways) feed_.SyncIfDue(now_ms, false);
-  feed_.UpdateGateAtEndOfTurn();
+  feed_.EndOfTurn();
   MarkStreamOffset(now_ms);
 }
 
@@ -139,7 +139,7 @@ void AppendOnlyFile::WatchAndSync(bool saving) {
   const int64_t now_ms = loop_.now().mono_ms();
   Watch(now_ms);
   feed_.SyncIfDue(now_ms, saving || rewrite_ != nullptr);
-  if (rewrite_after_ && (feed_.gate.synced >= *rewrite_after_ || !feed_.SyncAhead())) StartRewrite();
+  if (rewrite_after_ && (feed_.synced() >= *rewrite_after_ || !feed_.SyncAhead())) StartRewrite();
 }
 
 // Looks after a log in trouble, now and then.
@@ -201,23 +201,23 @@ std::string AppendOnlyFile::WriteRefusal() const {
 
 // ---- what is on disk
 
-bool AppendOnlyFile::IsSynced(uint64_t logged) const { return loadable() && feed_.gate.synced >= logged; }
+bool AppendOnlyFile::IsSynced(uint64_t logged) const { return loadable() && feed_.synced() >= logged; }
 
 int64_t AppendOnlyFile::SyncedStreamOffset() const {
   if (!loadable()) return -1;
   // What is not logged (PING, requests for acknowledgements) needs no disk.
-  if (feed_.gate.synced >= feed_.fed()) return stream_.offset();
+  if (feed_.synced() >= feed_.fed()) return stream_.offset();
   for (auto mark = stream_marks_.rbegin(); mark != stream_marks_.rend(); ++mark)
-    if (mark->logged <= feed_.gate.synced) return mark->stream_offset;
+    if (mark->logged <= feed_.synced()) return mark->stream_offset;
   return synced_stream_offset_;
 }
 
 void AppendOnlyFile::MarkStreamOffset(int64_t now_ms) {
-  while (!stream_marks_.empty() && stream_marks_.front().logged <= feed_.gate.synced) {
+  while (!stream_marks_.empty() && stream_marks_.front().logged <= feed_.synced()) {
     synced_stream_offset_ = stream_marks_.front().stream_offset;
     stream_marks_.pop_front();
   }
-  if (!attached_ || feed_.gate.synced >= feed_.fed() || feed_.buffered() != 0) return;
+  if (!attached_ || feed_.synced() >= feed_.fed() || feed_.buffered() != 0) return;
   if (config_.appendfsync == config::AppendFsync::kNo) return;  // who knows when it will be synced
   if (!stream_marks_.empty() && now_ms - stream_marks_.back().at_ms < kMarkEveryMs) return;
   // What changes no data is not logged: the old mark goes on.

@@ -2,7 +2,7 @@
 // background beside what goes on being logged, replaced by a new one when the disk fails it. The files and the order
 // in which they change are in persistence/aof/aof_log.h; writing and syncing by policy in aof_feed.h.
 // Loop thread; what blocks goes to the disk thread and to the feed's own. An error of the disk refuses writes
-// (WriteRefusal) and may hold replies back (gate), until the same log takes the bytes or a new one is whole.
+// (WriteRefusal) and may hold replies back, until the same log takes the bytes or a new one is whole.
 // A new base is a picture of the dataset: whoever starts one vouches that the dataset is complete.
 #pragma once
 
@@ -17,7 +17,6 @@
 #include "persistence/aof/aof_log.h"
 #include "persistence/files/file_system.h"
 #include "server/base/error.h"
-#include "server/clients/reply_gate.h"
 #include "server/durability/aof_feed.h"
 #include "server/durability/background_save.h"
 #include "server/execution/stream.h"
@@ -41,7 +40,7 @@ class AppendOnlyFile final : private StreamSink {
  public:
   AppendOnlyFile(EventLoop& loop, DiskThread& disk, persistence::FileSystem& files, config::Options& options,
                  store::Keyspace& keyspace, const ServerState& server_state, LatencyMonitor& latency, Stats& stats,
-                 ReplicationStream& stream);
+                 ReplicationStream& stream, ReplyBarrier& barrier);
 
   static persistence::AofPaths PathsOf(const config::Config& config);
 
@@ -59,8 +58,6 @@ class AppendOnlyFile final : private StreamSink {
   void WatchAndSync(bool saving);  // every 100 ms
   // Automatically, or because the log has no complete base. Every 100 ms, while the dataset is complete.
   void RewriteIfDue();
-  ReplyGate& gate() { return feed_.gate; }
-  void OnSynced(std::function<void()> hook) { feed_.on_synced = std::move(hook); }
   void SyncPolicyChanged() { feed_.PolicyChanged(); }
   // Gathered and not written yet.
   size_t buffered() const { return feed_.buffered(); }

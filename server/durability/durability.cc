@@ -40,7 +40,7 @@ Durability::Durability(EventLoop& loop, DiskThread& disk, persistence::FileSyste
       config_(services.config),
       stream_(stream),
       aof_(loop, disk, files, services.options, services.keyspace, services.server_state, services.latency,
-           services.stats, stream) {
+           services.stats, stream, services.barrier) {
   loop.AddBackgroundWork([this] { return Work(); });
 }
 

@@ -15,7 +15,6 @@
 #include "persistence/aof/recovery.h"
 #include "persistence/files/file_system.h"
 #include "server/base/error.h"
-#include "server/clients/reply_gate.h"
 #include "server/durability/append_only_file.h"
 #include "server/execution/services.h"
 #include "server/execution/stream.h"
@@ -63,15 +62,12 @@ class Durability {
   void EndOfTurn();
   void WriteLog();  // that alone, amid a script
   void WriteLogEarly() { aof_.Write(save_ != nullptr); }  // only the write; EndOfTurn still follows
-  ReplyGate& gate() { return aof_.gate(); }
   // For WAITAOF. Log offset of everything that is logged up to now; whether the log is on disk up to there, base
   // included.
   uint64_t LoggedUpTo() const { return aof_.LoggedUpTo(); }
   bool IsSynced(uint64_t logged) const { return aof_.IsSynced(logged); }
   // Up to which offset of the stream the log is known to be on disk; -1 without a complete AOF.
   int64_t SyncedStreamOffset() const { return aof_.SyncedStreamOffset(); }
-  // Called when gate().synced moved.
-  void OnSynced(std::function<void()> hook) { aof_.OnSynced(std::move(hook)); }
   void Cron();  // every 100 ms: save points, everysec, automatic rewriting
   // Gathered for the AOF and not written yet.
   size_t aof_buffer_bytes() const { return aof_.buffered(); }

@@ -37,6 +37,7 @@ class PeerClient;
 class Permissions;
 class PubSub;
 class Replication;
+class ReplyBarrier;
 class Scripts;
 class SlowLog;
 struct KeyUsage;
@@ -61,6 +62,7 @@ struct Services {
   Clients& clients;                 // who is connected; pause
   Blocking& blocking;               // commands that finish later
   BlockedKeys& blocked_keys;        // and of those the ones that wait for keys
+  ReplyBarrier& barrier;            // replies that wait for the disk, the lease or replicas
   Watches& watches;                 // WATCH
   Monitors& monitors;               // MONITOR
   PubSub& pubsub;                   // channels and who listens to them; keyspace events

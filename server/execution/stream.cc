@@ -53,6 +53,7 @@ void ReplicationStream::FeedFile(int db, std::span<const std::string_view> comma
   // The stream's next bytes go on in the database that they selected.
   if (db != selected_db_) AppendSelect(std::max(0, selected_db_), &frame_);
   for (StreamSink* sink : sinks_) sink->OnLocal(frame_);
+  position_ += frame_.size();
   Empty(frame_);
 }
 
@@ -81,11 +82,13 @@ void ReplicationStream::FeedRaw(std::string_view bytes, Content content) {
       sink->OnControl(bytes, offset_);
     }
   }
+  if (content == Content::kData) position_ += bytes.size();
 }
 
 void ReplicationStream::FeedLog(std::string_view bytes) {
   data_offset_ = offset_;
   for (StreamSink* sink : sinks_) sink->OnLocal(bytes);
+  position_ += bytes.size();
 }
 
 void ReplicationStream::FeedMulti(int db) {
@@ -102,6 +105,7 @@ void ReplicationStream::Emit() {
   offset_ += static_cast<int64_t>(frame_.size());
   data_offset_ = offset_;
   for (StreamSink* sink : sinks_) sink->OnStream(frame_, offset_);
+  position_ += frame_.size();
   Empty(frame_);
 }
 

@@ -13,6 +13,10 @@
 
 namespace tessera {
 
+// The number of bytes of changes since the process started. Unlike the replication offset it never goes back, and it
+// includes local changes.
+using StreamPosition = uint64_t;
+
 class StreamSink {
  public:
   virtual ~StreamSink() = default;
@@ -66,6 +70,7 @@ class ReplicationStream {
   void set_selected_db(int db) { selected_db_ = db; }
 
   int64_t offset() const { return offset_; }
+  StreamPosition position() const { return position_; }
   // Grows like the offset, but not by the SELECTs that the stream adds.
   int64_t command_bytes() const { return offset_ - select_bytes_; }
   void set_offset(int64_t offset) { offset_ = data_offset_ = offset; }
@@ -83,6 +88,7 @@ class ReplicationStream {
   std::string frame_;
   bool following_ = false;
   int64_t offset_ = 0;
+  StreamPosition position_ = 0;
   int64_t select_bytes_ = 0;
   int64_t data_offset_ = 0;
   int selected_db_ = -1;

@@ -18,31 +18,18 @@
 #include "server/frontend/request_batch.h"
 #include "server/records/log.h"
 #include "server/records/stats.h"
-#include "server/replication/replicas.h"
-#include "server/replication/replication.h"
 #include "server/store/keyspace.h"
 
 namespace tessera {
 namespace {
 
-// What one client may send in one turn: a slow reader of gigabytes must not starve the others.
-constexpr size_t kBytesPerTurn = 256 << 10;
 // Execution pauses for a client with this much unsent output, until it has read half of it. Its input is still read, up
 // to client-query-buffer-limit, because many clients write their whole pipeline before they read.
 constexpr size_t kOutputPause = 32 << 20;
-// Except for replicas, client-output-buffer-limit ignores this much output: the fixed buffer that Redis fills first.
-constexpr size_t kOutputNotCounted = 16 << 10;
 // The input limit of a client that is not logged in. Its requests can pile up only while they are held back.
 constexpr size_t kInputBeforeLoginMax = 1 << 20;
 // The most buffered input that one client may execute in one loop iteration.
 constexpr size_t kRequestBytesPerIteration = 1 << 20;
-
-const config::OutputBufferLimit& LimitOf(const Session& session, const config::Config& config) {
-  const config::ClientClass client_class = session.kind == SessionKind::kReplica ? config::kClientReplica
-                                           : session.subscribed.any()            ? config::kClientPubSub
-                                                                                 : config::kClientNormal;
-  return config.client_output_buffer_limit[client_class];
-}
 
 }  // namespace
 
@@ -264,137 +251,6 @@ size_t Connection::Execute(ReadBuffers& input) {
   session_.reply.Error("ERR " + protocol_error);
   CloseAfterReply();
 }
-
-size_t Connection::Sendable() {
-  const size_t pending = session_.out.size();
-  ReplyGate& gate = frontend_.gate();
-  if (session_.kind == SessionKind::kReplica) return pending;
-  if (!gate.active) gate_.clear();  // appendfsync was changed: nobody may ever sync up to the marks
-  while (!gate_.empty() && gate_.front().synced <= gate.synced) gate_.pop_front();
-  // Replies to reads alone do not wait for a disk that may never come back.
-  while (gate.disk_failing && !gate_.empty() && !gate_.front().wrote) gate_.pop_front();
-  if (gate.closed() && sent_ + pending > gated_to_) {
-    const bool wrote = session_.written_offset != std::exchange(gated_written_, session_.written_offset);
-    gate_.push_back({std::max(gated_to_, sent_), gate.appended, wrote});
-    gated_to_ = sent_ + pending;
-  }
-  if (gate_.empty()) return pending;
-  return static_cast<size_t>(
-      std::min<uint64_t>(pending, gate_.front().position - std::min(gate_.front().position, sent_)));
-}
-
-void Connection::Flush() {
-  Sending sending;
-  if (BeginFlush(sending)) Send(sending);
-  EndFlush(sending);
-}
-
-bool Connection::BeginFlush(Sending& sending) {
-  sending.count = 0;
-  if (output_full_) CheckOutputLimit(frontend_.loop().now().mono_ms());
-  if (closed_) return false;
-  sending.sendable = Sendable();
-  // A small remainder is not worth another loop iteration and three more system calls.
-  sending.budget = sending.sendable <= kBytesPerTurn + kBytesPerTurn / 4 ? sending.sendable : kBytesPerTurn;
-  return Gather(sending);
-}
-
-bool Connection::Gather(Sending& sending) {
-  const size_t allowed = std::min(sending.sendable, sending.budget);
-  sending.count = 0;
-  sending.total = 0;
-  if (allowed == 0) return false;
-  const int most = session_.out.Peek(sending.parts, Sending::kPartsMax);
-  while (sending.count < most && sending.total < allowed) {
-    iovec& part = sending.parts[sending.count++];
-    part.iov_len = std::min(part.iov_len, allowed - sending.total);
-    sending.total += part.iov_len;
-  }
-  return true;
-}
-
-void Connection::Send(Sending& sending) {
-  const auto count = static_cast<size_t>(sending.count);
-  sending.sent = plain_ != nullptr ? plain_->Write(sending.parts, count) : stream_->Write(sending.parts, count);
-  if (sending.sent < 0) sending.error = errno;
-}
-
-bool Connection::Sent(Sending& sending) {
-  Stats& stats = frontend_.services().stats;
-  ++stats.total_writes_processed;
-  if (sending.sent < 0) {
-    if (sending.error != EINTR && sending.error != EAGAIN) CloseNow(std::strerror(sending.error));
-    return sending.error == EINTR;
-  }
-  const auto sent = static_cast<size_t>(sending.sent);
-  session_.out.Consume(sent);
-  sent_ += sent;
-  sending.sendable -= sent;
-  sending.budget -= sent;
-  session_.network_out += sent;
-  if (session_.kind == SessionKind::kNormal || close_after_reply_)
-    session_.last_interaction_us = frontend_.loop().now().mono_us;
-  stats.net_output_bytes += sent;
-  if (session_.kind == SessionKind::kReplica) stats.net_repl_output_bytes += sent;
-  return sent == sending.total;  // otherwise it is full: no need to hear it again
-}
-
-void Connection::EndFlush(Sending& sending) {
-  while (!closed_ && sending.count != 0 && Sent(sending) && Gather(sending)) Send(sending);
-  if (closed_) return;
-  if (ClientLimits& limits = frontend_.services().client_limits; limits.on()) limits.Update(session_);
-  if (session_.out.empty()) {
-    if (close_after_reply_) return CloseNow("done");
-    return;
-  }
-  // What others fill is measured here: a listener may never send a command of its own.
-  if (session_.subscribed.any() || session_.monitoring) {
-    CheckOutputLimit(frontend_.loop().now().mono_ms());
-    if (closed_) return;
-  }
-  if (sending.sendable > 0) {
-    socket_full_ = true;
-    Watch();
-  } else if (!gate_.empty() && !in_gated_list_) {
-    in_gated_list_ = true;
-    frontend_.gated_.push_back(weak_from_this());
-  }
-}
-
-// Called during a command, when the connection cannot be closed yet.
-bool Connection::OutputFull() {
-  if (session_.out.size() <= kOutputNotCounted || output_full_) return output_full_;
-  const int64_t hard_bytes = LimitOf(session_, frontend_.services().config).hard_bytes;
-  output_full_ = hard_bytes != 0 && session_.out.size() - kOutputNotCounted > static_cast<size_t>(hard_bytes);
-  if (output_full_) frontend_.ScheduleFlush(*this);
-  return output_full_;
-}
-
-[[gnu::noinline]] void Connection::CheckOutputLimit(int64_t now_ms) {
-  const config::OutputBufferLimit& limit = LimitOf(session_, frontend_.services().config);
-  auto used = frontend_.services().replication.replicas().StreamBytesWaiting(session_);
-  if (session_.kind != SessionKind::kReplica) used -= std::min(used, kOutputNotCounted);
-  auto hard_bytes = static_cast<size_t>(limit.hard_bytes);
-  // A replica may lag by as much as the backlog holds.
-  if (session_.kind == SessionKind::kReplica)
-    hard_bytes = std::max(hard_bytes, static_cast<size_t>(frontend_.services().config.repl_backlog_size));
-  // An unauthenticated client gets only errors, and must not be able to fill memory with them.
-  const bool unauthenticated = !session_.logged_in();
-  bool over = output_full_ || (limit.hard_bytes != 0 && used > hard_bytes) || (unauthenticated && used > 0);
-  if (limit.soft_bytes != 0 && used > static_cast<size_t>(limit.soft_bytes)) {
-    if (soft_limit_since_ms_ == 0) soft_limit_since_ms_ = now_ms;
-    over |= now_ms - soft_limit_since_ms_ > limit.soft_seconds * 1000;
-  } else {
-    soft_limit_since_ms_ = 0;
-  }
-  if (!over || closed_) return;
-  ++frontend_.services().stats.client_output_buffer_limit_disconnections;
-  log::Warning("Closing client {} ({}): {} bytes of unread replies exceed client-output-buffer-limit", session_.id,
-               session_.peer, used);
-  CloseNow("output buffer limit");
-}
-
-void Connection::OutputPending() { frontend_.ScheduleFlush(*this); }
 
 void Connection::CloseAfterReply() {
   close_after_reply_ = true;

@@ -3,7 +3,7 @@
 // Input: a readable socket is read once per loop iteration (byte_stream.h), and the bytes are split into requests
 // (request_reader.h). Their keys are prefetched, and they are executed in order (request_batch.h).
 // Output: replies collect in the session's buffer. They are sent at the end of the iteration, a limited amount per
-// client, once the reply gate allows it.
+// client, once the reply barrier releases them (connection_output.cc).
 //
 // When several clients are ready, all are read and parsed first (read_ahead.h). When many are, the I/O threads call
 // ReadAhead or Send for several connections at once, while the loop thread does nothing else (net/io_threads.h).
@@ -12,13 +12,13 @@
 #include <sys/uio.h>
 
 #include <cstdint>
-#include <deque>
 #include <memory>
 #include <span>
 #include <string>
 #include <string_view>
 
 #include "server/clients/session.h"
+#include "server/execution/held_output.h"
 #include "server/frontend/request_reader.h"
 #include "server/net/byte_stream.h"
 #include "server/net/event_loop.h"
@@ -28,14 +28,14 @@ namespace tessera {
 class Frontend;
 class RequestBatch;
 
-// What a connection sends in one turn.
+// The output that a connection sends in one loop iteration.
 struct Sending {
   static constexpr int kPartsMax = 64;
   size_t sendable = 0, budget = 0;  // bytes that may still leave
   iovec parts[kPartsMax];
   int count = 0;     // of the parts; none: nothing to send
   size_t total = 0;  // bytes in them
-  ssize_t sent = 0;  // as writev(2) says it
+  ssize_t sent = 0;  // the result of writev(2)
   int error = 0;
 };
 
@@ -53,7 +53,7 @@ class Connection final : public SessionLink,
   bool BeginReadAhead(ReadBuffers& input, std::span<char> buffer);
   void ReadAhead();  // any thread
 
-  // End of turn.
+  // At the end of a loop iteration.
   void Flush();
   // Its steps. False when there is nothing to send, which any thread may do.
   bool BeginFlush(Sending& sending);
@@ -95,6 +95,7 @@ class Connection final : public SessionLink,
   bool MayProcess();
   // How many bytes of output may leave now.
   size_t Sendable();
+  bool WaitsFor(ReplyBarrier::Condition condition);
   bool Gather(Sending& sending);  // what is sent next, if anything
   bool Sent(Sending& sending);    // whether the socket takes more
 
@@ -106,21 +107,13 @@ class Connection final : public SessionLink,
   ReadBuffers* read_ahead_ = nullptr;  // the result of ReadAhead, until OnReadable takes it
   bool socket_full_ = false, closed_ = false, in_flush_list_ = false, resume_posted_ = false;
   bool read_posted_ = false;
-  bool in_gated_list_ = false;
+  bool in_held_list_ = false;
   bool close_after_reply_ = false;
   bool output_full_ = false;   // some output was dropped, so the connection must be closed
   bool reads_slowly_ = false;  // see kOutputPause
   bool input_ended_ = false;   // the client has closed its side, but some input is not executed yet
 
-  uint64_t sent_ = 0;  // bytes of output that left, since the connection's start
-  struct GateMark {
-    uint64_t position;  // bytes of output from here on ...
-    uint64_t synced;    // ... wait until the log is synced up to here
-    bool wrote;         // this client changed something since the mark before
-  };
-  std::deque<GateMark> gate_;
-  uint64_t gated_to_ = 0;      // output position up to which marks were set
-  int64_t gated_written_ = 0;  // the session's written_offset then
+  HeldOutput held_;
   int64_t soft_limit_since_ms_ = 0;
   uint64_t client_time_seen_us_ = 0;  // the state of ImportPacer for this connection
 };

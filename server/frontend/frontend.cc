@@ -20,7 +20,6 @@
 #include "server/cluster/cluster_shell.h"
 #include "server/config/config.h"
 #include "server/config/options.h"
-#include "server/durability/durability.h"
 #include "server/execution/permissions.h"
 #include "server/execution/tracking.h"
 #include "server/net/io_threads.h"
@@ -87,11 +86,11 @@ Frontend::Frontend(EventLoop& loop, Services& services)
                  [this](Listeners::Listener listener, int fd, const std::string& ip, uint16_t port) {
                    OnAccept(listener, fd, ip, port);
                  }),
-      read_ahead_(loop, services) {}
+      read_ahead_(loop, services) {
+  services.barrier.SetListener(this);
+}
 
-Frontend::~Frontend() = default;
-
-ReplyGate& Frontend::gate() { return services_.durability.gate(); }
+Frontend::~Frontend() { services_.barrier.SetListener(nullptr); }
 
 void Frontend::OnAccept(Listeners::Listener listener, int fd, const std::string& ip, uint16_t port) {
   if (listener == Listeners::Listener::kTls) return StartTlsHandshake(fd, ip, port);
@@ -226,8 +225,7 @@ void Frontend::FlushReplies() {
   if (!services_.replication.replicas().empty()) FlushReplicas();
   flushing_.swap(to_flush_);
   std::erase_if(flushing_, [this](const std::shared_ptr<Connection>& connection) {
-    const Session& session = connection->session();
-    const bool waits = session.executing || (services_.cluster != nullptr && !services_.cluster->MayAnswer(session));
+    const bool waits = connection->session().executing;
     if (waits) [[unlikely]]
       to_flush_.push_back(connection);
     else
@@ -247,15 +245,21 @@ void Frontend::EndOfIteration() {
   if (services_.client_limits.on()) services_.client_limits.EvictIfOver();
 }
 
-void Frontend::OnLogSynced() {
-  auto waiting = std::move(gated_);
-  gated_.clear();
-  for (const auto& known : waiting) {
+void Frontend::OnBarrierMoved() {
+  for (const auto& known : held_) {
     const auto connection = known.lock();
     if (connection == nullptr) continue;
-    connection->in_gated_list_ = false;
+    connection->in_held_list_ = false;
     ScheduleFlush(*connection);
   }
+  held_.clear();
+}
+
+void Frontend::OnConditionLost(ReplyBarrier::Condition condition, std::string_view reason) {
+  std::vector<std::shared_ptr<Connection>> affected;
+  for (const auto& [id, connection] : connections_)
+    if (connection->WaitsFor(condition)) affected.push_back(connection);
+  for (const auto& connection : affected) connection->CloseNow(reason);
 }
 
 void Frontend::Cron() {

@@ -9,7 +9,7 @@
 #include <unordered_map>
 #include <vector>
 
-#include "server/clients/reply_gate.h"
+#include "server/execution/reply_barrier.h"
 #include "server/execution/services.h"
 #include "server/frontend/connection.h"
 #include "server/frontend/import_pacer.h"
@@ -19,10 +19,10 @@
 
 namespace tessera {
 
-class Frontend {
+class Frontend : private ReplyBarrier::Listener {
  public:
   Frontend(EventLoop& loop, Services& services);
-  ~Frontend();
+  ~Frontend() override;
 
   Listeners& listeners() { return listeners_; }
   // For shutdown: sends the output that can be sent without waiting, and closes all connections.
@@ -34,11 +34,9 @@ class Frontend {
   void PollOtherClients();
   void FlushReplies();  // skips the client whose command is running
   void Cron();          // every 100 ms: idle timeouts, output limits
-  void OnLogSynced();   // the reply gate moved
 
   EventLoop& loop() { return loop_; }
   Services& services() { return services_; }
-  ReplyGate& gate();
 
  private:
   friend class Connection;
@@ -59,6 +57,8 @@ class Frontend {
   void Unsubscribe(Session& session);
   void Remove(Connection& connection);
   void ScheduleFlush(Connection& connection);
+  void OnBarrierMoved() override;
+  void OnConditionLost(ReplyBarrier::Condition condition, std::string_view reason) override;
   void FlushOnLoopThread();
   void FlushOnThreads();
 
@@ -70,7 +70,7 @@ class Frontend {
   uint64_t cron_runs_ = 0;
   ImportPacer import_pacer_;
   std::vector<std::shared_ptr<Connection>> to_flush_, flushing_;
-  std::vector<std::weak_ptr<Connection>> gated_;
+  std::vector<std::weak_ptr<Connection>> held_;  // their output waits at the barrier
   ReadBuffers read_buffers_;
   std::vector<char> read_buffer_ = std::vector<char>(kBytesPerRead);
   InputBlock spare_input_;

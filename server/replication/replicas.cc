@@ -9,11 +9,11 @@
 #include <algorithm>
 
 #include "server/base/random.h"
-#include "server/clients/blocking.h"
 #include "server/clients/clients.h"
 #include "server/config/config.h"
 #include "server/durability/background_save.h"
 #include "server/durability/rdb_options.h"
+#include "server/execution/reply_barrier.h"
 #include "server/execution/server_state.h"
 #include "server/memory/container_memory.h"
 #include "server/memory/memory_usage.h"
@@ -341,27 +341,7 @@ void Replicas::Acknowledge(Session& session, int64_t offset, int64_t fsynced) {
   side.acknowledged = std::max(side.acknowledged, offset);
   side.fsynced = std::max(side.fsynced, fsynced);
   if (side.state == State::kAwaitingAck) BecomeOnline(session);
-  CheckWaiters();
-}
-
-void Replicas::CheckWaiters() {
-  if (waiters_.empty()) return;
-  std::vector<uint64_t> woken;
-  std::erase_if(waiters_, [&](const auto& waiter) {
-    const auto& [id, satisfied] = waiter;
-    const Session* client = services_.clients.Find(id);
-    const bool waits =
-        client != nullptr && (client->blocked.kind == BlockKind::kWait || client->blocked.kind == BlockKind::kWaitAof);
-    if (waits && !satisfied()) return false;
-    if (waits) woken.push_back(id);
-    return true;
-  });
-  for (uint64_t id : woken)
-    if (Session* client = services_.clients.Find(id)) services_.blocking.Wake(*client, WakeReason::kReady);
-}
-
-void Replicas::AddWaiter(Session& session, std::function<bool()> satisfied) {
-  waiters_.insert_or_assign(session.id, std::move(satisfied));
+  services_.barrier.CheckWaiters();
 }
 
 void Replicas::Forget(Session& session) {
@@ -485,7 +465,7 @@ void Replicas::CronOf(Session& session) {
 }
 
 void Replicas::Cron() {
-  CheckWaiters();  // some have left
+  services_.barrier.CheckWaiters();  // some have left
   const auto all = replicas_;
   for (Session* session : all) CronOf(*session);
   StartSnapshotIfDue();

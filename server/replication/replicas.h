@@ -101,10 +101,6 @@ class Replicas {
   // The address clients know a replica by.
   static std::string AddressOf(const Session& session);
 
-  // WAIT and WAITAOF: wakes the blocked session when `satisfied`, asked after each acknowledgement and sync.
-  void AddWaiter(Session& session, std::function<bool()> satisfied);
-  void CheckWaiters();
-
  private:
   class Snapshot;
   static bool Acknowledges(const Session& session, int64_t offset);
@@ -124,7 +120,6 @@ class Replicas {
   Services& services_;
   ReplicationStream& stream_;
   std::vector<Session*> replicas_;
-  std::map<uint64_t, std::function<bool()>> waiters_;  // by session: whether it has what it waits for
   std::unique_ptr<Snapshot> snapshot_;
   StreamFeatures features_;
 };

@@ -63,6 +63,7 @@ void SendReply(Session& client, DebugConsole& console) {
   while (client.out.Peek(&part, 1) == 1) {
     if (!console.SendBytes({static_cast<const char*>(part.iov_base), part.iov_len})) return;
     client.out.Consume(part.iov_len);
+    client.network_out += part.iov_len;
   }
 }
 

@@ -4,6 +4,8 @@
 
 #include <future>
 
+#include "server/clients/blocking.h"
+#include "server/clients/clients.h"
 #include "tests/support/faulty_file_system.h"
 #include "tests/support/memory_file_system.h"
 
@@ -20,10 +22,16 @@ TEST(AofFeed, KeepsServingAndHoldsRepliesWhileASyncHangs) {
   config::Config config;
   config.appendfsync = config::AppendFsync::kAlways;
   EventLoop loop;
-  AofFeed feed(loop, config);
+  ReplicationStream stream;
+  Clients clients;
+  Blocking blocking;
+  ReplyBarrier barrier(stream, clients, blocking);
+  const auto is_held = [&](StreamPosition position) { return barrier.Required({.shown = position}) != 0; };
+  AofFeed feed(loop, config, barrier);
   feed.Use(&*log);
   loop.AtEndOfTurn([&] {
     if (feed.Write(0)) feed.SyncIfDue(0, false);
+    feed.EndOfTurn();
   });
   std::promise<void> disk_returns;
   files.before_sync = [returned = disk_returns.get_future().share()] { returned.wait(); };
@@ -31,20 +39,29 @@ TEST(AofFeed, KeepsServingAndHoldsRepliesWhileASyncHangs) {
   for (const std::string_view write : {"first", "second"}) {
     bool served = false;
     auto request = loop.After(5, [&] {
+      stream.FeedLog(write);
       feed.Add(write);
       served = true;
     });
     loop.RunUntil([&] { return served; });
     EXPECT_TRUE(feed.sync_in_flight());
-    EXPECT_TRUE(feed.gate.closed());
-    EXPECT_EQ(feed.gate.synced, 0u);
+    EXPECT_TRUE(is_held(1));
+    EXPECT_EQ(feed.synced(), 0u);
   }
 
   // The second write came after the first sync had started, so it needs another.
+  Session waiter(clients.NextId());
+  clients.Add(waiter);
+  blocking.Block(waiter, BlockKind::kWaitAof, 0, [](Session&, WakeReason) {});
   std::vector<uint64_t> synced;
-  feed.on_synced = [&] { synced.push_back(feed.gate.synced); };
+  barrier.AddWaiter(waiter, [&] {
+    synced.push_back(feed.synced());
+    EXPECT_FALSE(is_held(feed.synced()));
+    EXPECT_TRUE(is_held(feed.synced() + 1));
+    return feed.synced() == feed.fed();
+  });
   disk_returns.set_value();
-  loop.RunUntil([&] { return !feed.gate.closed(); });
+  loop.RunUntil([&] { return !waiter.is_blocked(); });
   EXPECT_EQ(synced, (std::vector<uint64_t>{5, 11}));
   disk.Crash(persistence::CrashKeeps::kOnlySynced);
   EXPECT_EQ(disk.Contents(persistence::AofPaths().Part(log->manifest().increments.back().name)), "firstsecond");

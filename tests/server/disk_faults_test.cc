@@ -50,7 +50,7 @@ class CountingServer {
     if (!reply.starts_with(':')) return reply;
     ++counted_;
     server_.durability.EndOfTurn();
-    pending_.push_back({counted_, server_.durability.gate().appended});
+    pending_.push_back({counted_, server_.barrier.position()});
     return {};
   }
   std::string Do(std::string_view command) { return server_(command); }
@@ -61,8 +61,10 @@ class CountingServer {
       return !f.bgsave_in_progress && !f.aof_rewrite_in_progress && f.aof_pending_bio_fsync == 0;
     });
     server_.durability.EndOfTurn();
-    const ReplyGate& gate = server_.durability.gate();
-    while (!pending_.empty() && pending_.front().mark <= gate.synced) {
+    const auto is_released = [this](StreamPosition write) {
+      return server_.barrier.Unmet(ReplyBarrier::Only(ReplyBarrier::kDisk), {.shown = write, .written = write}) == 0;
+    };
+    while (!pending_.empty() && is_released(pending_.front().mark)) {
       promised_ = pending_.front().count;
       pending_.pop_front();
     }
@@ -98,7 +100,7 @@ class CountingServer {
  private:
   struct Pending {
     int64_t count;
-    uint64_t mark;
+    StreamPosition mark;
   };
   CommandFixture server_;
   int64_t counted_ = 0, promised_ = 0;
@@ -237,10 +239,11 @@ TEST(DiskFaults, NothingIsPromisedBeforeTheNewBaseIsComplete) {
   const uint64_t logged = durability.LoggedUpTo();
   EXPECT_FALSE(durability.IsSynced(logged));
   EXPECT_EQ(durability.SyncedStreamOffset(), -1);
-  bool told = false;
-  durability.OnSynced([&] { told |= durability.IsSynced(logged); });
+  Session& client = server.server().session;
+  server.server().Execute(client, {"WAITAOF", "1", "0", "0"});
+  EXPECT_TRUE(client.is_blocked());
   server.Settle();
-  EXPECT_TRUE(told) << "WAITAOF waits for it";
+  EXPECT_EQ(Drain(client), "*2\r\n:1\r\n:0\r\n");
   EXPECT_EQ(durability.SyncedStreamOffset(), server.server().stream.offset());
 }
 

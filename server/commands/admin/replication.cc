@@ -10,6 +10,7 @@
 #include "server/durability/durability.h"
 #include "server/execution/blocked_keys.h"
 #include "server/execution/execution_unit.h"
+#include "server/execution/reply_barrier.h"
 #include "server/records/log.h"
 #include "server/replication/field_expiry.h"
 #include "server/replication/primary_link.h"
@@ -133,7 +134,7 @@ void Wait(CommandContext& ctx) {
   const int64_t offset = ctx.session.written_offset;
   const int acknowledged = replication.ReplicasAcknowledging(offset);
   if (acknowledged >= wanted || ctx.services.unit.nested()) return ctx.reply.Integer(acknowledged);
-  replication.replicas().AddWaiter(
+  ctx.services.barrier.AddWaiter(
       ctx.session, [&replication, offset, wanted] { return replication.ReplicasAcknowledging(offset) >= wanted; });
   ctx.services.blocking.Block(ctx.session, BlockKind::kWait, deadline_us,
                               [&replication, offset](Session& session, WakeReason reason) {
@@ -175,7 +176,7 @@ void WaitAof(CommandContext& ctx) {
            ((local == 0 || durability.IsSynced(logged)) && replication.replicas().CountSynced(offset) >= remote);
   };
   if (satisfied() || ctx.services.unit.nested()) return answer(ctx.reply);
-  replication.replicas().AddWaiter(ctx.session, satisfied);
+  ctx.services.barrier.AddWaiter(ctx.session, satisfied);
   ctx.services.blocking.Block(ctx.session, BlockKind::kWaitAof, deadline_us,
                               [answer](Session& session, WakeReason reason) {
                                 if (!ReplyIfForced(session, reason)) answer(session.reply);
