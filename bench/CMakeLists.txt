@@ -16,6 +16,11 @@ add_executable(bench_memory memory_bench.cc)
 target_link_libraries(bench_memory PRIVATE server_store tessera_cluster fmt::fmt ${TESSERA_ALLOCATOR_LIBRARY})
 add_dependencies(benchmarks bench_memory)
 
+# The HNSW index beside hnswlib, which chooses its kernels at compile time. Built only on request.
+add_executable(bench_hnsw EXCLUDE_FROM_ALL hnsw_bench.cc)
+target_compile_options(bench_hnsw PRIVATE -O3 -march=native)
+target_link_libraries(bench_hnsw PRIVATE server_vectors ${TESSERA_ALLOCATOR_LIBRARY})
+
 # Clients for bench/tls.
 add_executable(bench_newcomers newcomers.cc)
 target_link_libraries(bench_newcomers PRIVATE OpenSSL::SSL)

@@ -1,7 +1,7 @@
 # The shell that owns sockets, clocks and the event loop: one library per room. A room may use those that stand before it here and
 # no other. Where libraries are shared (preset asan) the linker refuses what reaches up.
 set(below tessera_cluster tessera_persistence tessera_protocol fmt::fmt)
-foreach(room IN ITEMS base store config rows values acl records net clients memory execution durability replication scripting cluster process
+foreach(room IN ITEMS base vectors store config rows values acl records net clients memory execution durability replication scripting cluster process
                       metrics commands types frontend)
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${room}/*.cc)
   list(FILTER sources EXCLUDE REGEX "/scripting/lua[a-z0-9]*/")  # engines.cmake compiles these
@@ -24,6 +24,8 @@ file(GLOB type_libraries CONFIGURE_DEPENDS types/*/libraries.cmake)
 foreach(libraries IN LISTS type_libraries)
   include(${libraries})
 endforeach()
+# Distances must round alike on every processor, and AVX-512 would otherwise fuse products with sums.
+target_compile_options(server_vectors PRIVATE -ffp-contract=off)
 target_link_libraries(server_store PUBLIC ${XXHASH_LIBRARY} PRIVATE ${LZF_LIBRARY})
 target_link_libraries(server_config PUBLIC ${MD_LIBRARY})
 target_link_libraries(server_commands PRIVATE ${TRE_LIBRARY})

@@ -59,6 +59,8 @@ tessera_test(config LIBS server_config)
 tessera_test(acl LIBS server_acl)
 tessera_test(server LIBS server_parts HEADERS <gtest/gtest.h> "${CMAKE_CURRENT_SOURCE_DIR}/support/command_fixture.h")
 tessera_test(processor)
+target_compile_options(processor_tests PRIVATE -ffp-contract=off)  # as for server_vectors
+tessera_test(vectors LIBS server_vectors)
 add_subdirectory(docs)
 
 # The processor-specific code, cross-compiled and emulated. tests/long does the same with the whole server.

@@ -25,7 +25,7 @@ QEMU = ["qemu-aarch64", "-L", os.path.join(ROOT, "build/arm64-root")]
 FEW_ADDRESSES = ["-R", "12G"]
 NEEDS_ALL_ADDRESSES = "Arena.NamesEveryGranuleOfLargeRegions"
 NEEDS_SECCOMP = "OwnAddresses.AreFoundWithoutNetlink"  # which qemu-user does not emulate
-UNIT_TESTS = ["processor", "protocol", "persistence", "cluster", "config", "acl", "store", "server"]
+UNIT_TESTS = ["processor", "protocol", "persistence", "cluster", "config", "acl", "store", "vectors", "server"]
 
 parser = argparse.ArgumentParser(description=__doc__)
 parser.add_argument("--built", metavar="DIRECTORY", help="use this arm64 build as it is (default: bring build/arm64 up to date)")

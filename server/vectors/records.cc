@@ -1,0 +1,62 @@
+#include "server/vectors/records.h"
+
+#include <algorithm>
+#include <bit>
+#include <cstring>
+#include <new>
+
+namespace tessera::vectors {
+
+Records::Page::Page(size_t bytes)
+    : header_(new (::operator new (kHeaderBytes + bytes, std::align_val_t{kHeaderBytes})) Header{{1}, bytes}) {}
+
+Records::Page::~Page() {
+  if (header_ != nullptr && header_->holders.fetch_sub(1, std::memory_order_acq_rel) == 1)
+    ::operator delete (header_, std::align_val_t{kHeaderBytes});
+}
+
+// A page fills a power of two, which the allocator serves without waste.
+Records::Records(size_t record_bytes) : record_bytes_(static_cast<uint32_t>(record_bytes)) {
+  const size_t page_bytes = std::bit_ceil(std::clamp<size_t>(64 * record_bytes, 16 << 10, 2 << 20));
+  per_page_ = static_cast<uint32_t>((page_bytes - Page::kHeaderBytes) / record_bytes);
+  reciprocal_ = UINT64_MAX / per_page_ + 1;
+}
+
+size_t Records::MemoryBytes() const {
+  if (size_ == 0) return 0;
+  return pages_->size() * (pages_->front().size() + Page::kHeaderBytes) + pages_->capacity() * sizeof(Page);
+}
+
+void Records::Reallocate(uint32_t page, size_t bytes) {
+  Page& old = pages_.Edit()[page];
+  Page fresh(bytes);
+  std::memcpy(fresh.data(), old.data(), std::min(bytes, old.size()));
+  old = std::move(fresh);
+}
+
+char* Records::Edit(uint32_t index) {
+  const Page& page = pages_.Edit()[PageOf(index)];
+  if (page.shared()) Reallocate(PageOf(index), page.size());
+  return page.data() + OffsetOf(index);
+}
+
+char* Records::Append() {
+  std::vector<Page>& pages = pages_.Edit();
+  const size_t full = size_t{per_page_} * record_bytes_;
+  if (PageOf(size_) == pages.size()) {
+    pages.emplace_back(size_ == 0 ? record_bytes_ : full);
+  } else if (const size_t used = OffsetOf(size_); used == pages.back().size()) {
+    Reallocate(0, std::min(2 * used, full));
+  }
+  return static_cast<char*>(std::memset(Edit(size_++), 0, record_bytes_));
+}
+
+void Records::Remove(uint32_t index) {
+  if (index != --size_) {
+    char* to = Edit(index);
+    std::memcpy(to, (*this)[size_], record_bytes_);
+  }
+  if (OffsetOf(size_) == 0) pages_.Edit().pop_back();
+}
+
+}  // namespace tessera::vectors
