@@ -313,6 +313,8 @@ EntryRef Database::StoreNew(const KeyRef& key, const EntryValue& value, int64_t 
 }
 
 bool Database::SetObject(const KeyRef& key, std::unique_ptr<Object> object, Expiry expiry, ChangeKind replacing) {
+  if (const Feature* feature = object->feature())
+    if (const auto first_use = keyspace_.first_uses_.extract(feature)) first_use.mapped()();
   const KeyRef ready = Resolve(key);
   const EntryRef old_entry = FindLive(ready);
   const EntryValue value{.encoding = Encoding::kObject, .pointer = object.get()};

@@ -448,6 +448,11 @@ class Keyspace {
   bool HasElementExpiries() const;
   void ForgetElementExpiries();
   bool Has(const Feature& feature) const;
+  // Calls `callback` once, before the first value with the feature is stored. It may add an observer, so that a server
+  // without such values pays nothing for one.
+  void BeforeFirstUse(const Feature& feature, std::function<void()> callback) {
+    first_uses_[&feature] = std::move(callback);
+  }
   // How many values with each feature were ever created. A higher count means that the stream has used the feature.
   const std::map<const Feature*, uint64_t>& features_created() const { return features_created_; }
 
@@ -511,6 +516,7 @@ class Keyspace {
   Sections sections_;
   Section& functions_ = section(kFunctionsSection);
   std::map<const Feature*, uint64_t> features_created_;
+  std::map<const Feature*, std::function<void()>> first_uses_;
 };
 
 }  // namespace tessera::store

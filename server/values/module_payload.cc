@@ -65,6 +65,11 @@ store::PagedBytes ModulePayload::TakeBytes() {
   return bytes;
 }
 
+size_t ModulePayload::NumbersBeforeNextString() const {
+  const auto is_string = [](Kind kind) { return kind == Kind::kString || kind == Kind::kBytes; };
+  return static_cast<size_t>(std::ranges::find_if(kinds_, is_string) - kinds_.begin());
+}
+
 void ModulePayload::Add(const persistence::ModuleItem& item) {
   switch (item.kind) {
     case ItemKind::kSigned:

@@ -30,6 +30,10 @@ class ModulePayload {
   std::string TakeString();
   store::PagedBytes TakeBytes();  // a string item; a long one is not copied
 
+  // For fields that a loader does not need and whose number varies.
+  size_t NumbersBeforeNextString() const;
+  void SkipNumber() { TakeNumber(NextIs(Kind::kDouble) ? Kind::kDouble : Kind::kInteger); }
+
   bool ok() const { return ok_; }
   size_t size() const { return kinds_.size(); }
   bool empty() const { return kinds_.empty(); }

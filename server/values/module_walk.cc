@@ -24,7 +24,7 @@ class SteppedWalk : public ValueWalk {
 class ItemWalk final : public SteppedWalk {
  public:
   ItemWalk(const ModuleValue& value, const persistence::EntryHeader& header)
-      : type_(value.descriptor()), header_(header), save_(value.Save()) {}
+      : type_(value.descriptor()), header_(header), save_(value.SaveWithKey(header.key)) {}
 
   bool StepOnce(persistence::SnapshotVisitor& visitor) override {
     if (!std::exchange(begun_, true))

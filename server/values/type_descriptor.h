@@ -45,6 +45,8 @@ struct TypeDescriptor {
   std::span<const config::Option> options;  // made with kReadAsText, see config/option_builders.h
   // Optional. Called once, when all components exist.
   std::unique_ptr<TypeState> (*start)(Services& services) = nullptr;
+  // Optional. Called after RENAME, for values that refer to each other by key.
+  void (*renamed)(CommandContext& ctx, std::string_view from, std::string_view to) = nullptr;
   // Optional. Appends "name:value\r\n" lines to INFO modules.
   void (*info)(const Services& services, std::string& out) = nullptr;
 };
@@ -61,6 +63,8 @@ class ModuleValue : public store::Object {
   // DIGEST hashes them.
   using SaveSteps = std::function<bool(ModulePayload&)>;
   virtual SaveSteps Save() const = 0;
+  // For a payload that repeats its key. The key is empty in DUMP and DEBUG DIGEST.
+  virtual SaveSteps SaveWithKey(std::string_view /*key*/) const { return Save(); }
 
   // The same as commands that create the key, for slot migrations and an AOF without RDB preamble. Without a function,
   // the value is written as RESTORE.

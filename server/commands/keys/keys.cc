@@ -10,6 +10,7 @@
 #include "server/durability/durability.h"
 #include "server/execution/execution_unit.h"
 #include "server/memory/lazy_free.h"
+#include "server/values/type_descriptor.h"
 
 namespace tessera {
 namespace {
@@ -65,6 +66,9 @@ void RenameTo(CommandContext& ctx, bool replace) {
   if (replaces) ctx.Notify('n', "new", to);
   ctx.Notify('g', "rename_from", from);
   ctx.Notify('g', "rename_to", to);
+  if (const store::EntryRef entry = ctx.db().Peek(to); entry && entry.type() == store::Type::kModule)
+    if (const auto renamed = static_cast<const ModuleValue*>(entry.object())->descriptor().renamed)
+      renamed(ctx, from, to);
   replace ? ctx.reply.Ok() : ctx.reply.Integer(1);
 }
 
