@@ -13,6 +13,7 @@
 #include <fmt/core.h>
 
 #include "cluster/core.h"
+#include "cluster/disk_failover.h"
 #include "cluster/invariant.h"
 #include "cluster/message.h"
 #include "cluster/quorum.h"
@@ -226,6 +227,7 @@ struct Core::Impl {
     bool speaks = false;       // although it has handed over
   };
   HandOver leaving;
+  DiskFailover disk_failover;
 
   Millis UnixTime(Millis instant) const { return instant == 0 ? 0 : instant + wall_ahead_ms; }
 
@@ -464,6 +466,7 @@ struct Core::Impl {
   void AskNextToTakeOver();
   void TellSuccessor(const NodeView& successor);
   void CheckHandOver();
+  void CheckDisk();  // disk_failover.cc
   // Its slots are with another and it is about to leave: from then on it says nothing.
   bool HandedOver() const {
     return leaving.state == HandOverState::kDone || (leaving.state == HandOverState::kUnderWay && IsReplica(*me));

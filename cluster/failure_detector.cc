@@ -66,6 +66,7 @@ void Core::Impl::OnTick() {
   if (IsReplica(*me) && now > lease_until_ms) minority_since_ms = now;
 
   CheckManualFailoverTimeout();
+  CheckDisk();
   if (IsReplica(*me)) {
     LeaveSubReplication();
     RequestPrimaryOffset();

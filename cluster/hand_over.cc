@@ -150,7 +150,8 @@ void Core::Impl::OnAskedToTakeOver(const Received& r) {
     StartManualFailover(FailoverMode::kForce);
     return;
   }
-  Say(Severity::kNotice, "Primary {} is about to leave and asks this node to take over", NodeName(*r.sender));
+  Say(Severity::kNotice, "Primary {} {} and asks this node to take over", NodeName(*r.sender),
+      r.header.copy.disk_fails ? "has a failing disk" : "is about to leave");
   StartManualFailover(FailoverMode::kPlain);
 }
 

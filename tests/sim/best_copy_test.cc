@@ -78,6 +78,31 @@ TEST_F(Scenario, APrimaryThatLostWritesWithThePowerGivesWayToItsReplica) {
   EXPECT_GE(w.server(0).log.size(), held);
 }
 
+TEST_F(Scenario, APrimaryWithAFullDiskHandsOverToAHealthyReplica) {
+  World& w = Cluster(3, 6);  // 3 and 6 are the replicas of 0
+  for (const int n : {0, 3}) w.SetDisk(n, true, false, 0);
+  w.Run(kTimeout / 2);
+  EXPECT_TRUE(OwnsSlots(0));
+  ASSERT_TRUE(w.RunUntil(kTimeout, [&] { return OwnsSlots(6); }));
+  for (const int n : {0, 3}) w.SetDisk(n, false, false, 0);
+  ASSERT_TRUE(Agreement());
+  w.history().CheckAtEnd();
+  EXPECT_EQ(Counted("hand-overs requested for a failing disk"), 1u);
+  EXPECT_EQ(Counted("confirmed writes lost"), 0u);
+}
+
+TEST_F(Scenario, TheRoleStaysWhereItIsWhileAllDisksOfAShardFail) {
+  World& w = Cluster();
+  w.SetDisk(0, true, false, 0);
+  for (int round = 0; round < 20; ++round) {  // the replica's disk looks healthy half of the time
+    w.SetDisk(3, round % 2 == 0, false, 0);
+    w.Run(3 * kTimeout);
+  }
+  EXPECT_TRUE(OwnsSlots(0));
+  EXPECT_EQ(Counted("hand-overs requested for a failing disk"), 0u);
+  EXPECT_TRUE(w.RunUntil(10 * kTimeout, [&] { return OwnsSlots(3); }));
+}
+
 TEST_F(Scenario, APrimaryThatRestartsDoesNotWaitForADeadReplica) {
   World& w = Cluster();
   for (const int n : {0, 3}) w.Crash(n, World::Death::kProcess);

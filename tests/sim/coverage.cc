@@ -25,6 +25,7 @@ constexpr Noted kNotes[] = {
     {"cannot write to its disk. A", "elections not stood for: failing disk"},
     {"another replica may have a better copy", "elections not stood for: a better copy may exist"},
     {"restarted with less data than its replica", "restarted primaries that gave way"},
+    {"disk keeps failing", "hand-overs requested for a failing disk"},
     {"skipping to epoch", "votes denied: epochs skipped after a TAKEOVER"},
     {"votes and expired", "elections expired"},
     {"Election won", "elections won by votes"},

@@ -134,7 +134,7 @@ def a_forced_primary_with_a_full_disk_does_not_come_back_with_less(options):
     cluster, first = start_cluster(options, 0)
     second, ballast = replica_with_full_disk(cluster, first, 1)
     second.call("CLUSTER", "FAILOVER", "FORCE")
-    eventually(lambda: first.info("replication").get("master_link_status") == "up", what="the roles are exchanged")
+    wait_for_log(first, "MASTER <-> REPLICA sync: Master accepted")  # the roles are exchanged, at least for a node timeout
     second.kill()
     os.remove(ballast)
     second.start()

@@ -1,0 +1,52 @@
+#include "cluster/disk_failover.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "cluster/core_impl.h"
+
+namespace tessera::cluster {
+
+void DiskFailover::Observe(Millis now, Millis node_timeout_ms, const NodeView& me, std::span<NodeView* const> nodes) {
+  std::erase_if(distrusted_until_ms_, [now](const auto& entry) { return entry.second <= now; });
+  for (const NodeView* node : nodes)
+    if (node->copy.disk_fails) distrusted_until_ms_[node->id] = now + kDistrustTimeouts * node_timeout_ms;
+  if (!ServesSlots(me) || !me.copy.disk_fails) {
+    next_request_ms_ = 0;
+    asked_.clear();
+  } else if (next_request_ms_ == 0) {
+    next_request_ms_ = now + node_timeout_ms;
+  }
+}
+
+bool DiskFailover::IsEligible(const NodeView& node, const NodeView& me) const {
+  return node.primary == me.id && node.outbound_connected && !node.is(kPfail | kFail | kNoFailover) &&
+         (node.abilities & kTakesOverWhenAsked) != 0 && node.copy.state == CopyState::kCurrent &&
+         !distrusted_until_ms_.contains(node.id);
+}
+
+const NodeView* DiskFailover::NextSuccessor(Millis now, Millis node_timeout_ms, const NodeView& me,
+                                            std::span<NodeView* const> nodes) {
+  if (next_request_ms_ == 0 || now < next_request_ms_) return nullptr;
+  const auto rank = [this](const NodeView* node) { return std::pair(!asked_.contains(node->id), node->copy.offset); };
+  const NodeView* best = nullptr;
+  for (const NodeView* node : nodes)
+    if (IsEligible(*node, me) && (best == nullptr || rank(node) > rank(best))) best = node;
+  if (best == nullptr) return nullptr;
+  if (asked_.contains(best->id)) asked_.clear();
+  asked_.insert(best->id);
+  next_request_ms_ = now + node_timeout_ms;
+  return best;
+}
+
+void Core::Impl::CheckDisk() {
+  disk_failover.Observe(now, options.node_timeout_ms, *me, AllNodes());
+  // Without a majority no replica can be elected, and the attempt would only make clients wait.
+  if (restart || manual.end_ms != 0 || leaving.state == HandOverState::kUnderWay || now > lease_until_ms) return;
+  const NodeView* replica = disk_failover.NextSuccessor(now, options.node_timeout_ms, *me, AllNodes());
+  if (replica == nullptr) return;
+  Say(Severity::kWarning, "This node's disk keeps failing: asking replica {} to take over", NodeName(*replica));
+  SendMessage(replica->outbound, MakeMessage(MessageType::kMfStart));
+}
+
+}  // namespace tessera::cluster
