@@ -93,7 +93,9 @@ store::ExpiryMode Node::Shell::CurrentExpiryMode() const {
   // A node may be a replica before it knows where its primary is.
   const bool replica = replication.is_replica() || (bus != nullptr && bus->core().me().is(cluster::kReplica));
   const int64_t now_us = std::max(loop.now().mono_us, dispatcher.last_us());  // as for the commands that are held back
-  if (!replica && !config.import_mode && !clients.writes_paused(now_us / 1000))
+  // A restarted primary may have been replaced. A deletion would keep it from continuing its successor's stream.
+  const bool unconfirmed = bus != nullptr && bus->core().ComparesWithReplicas();
+  if (!replica && !unconfirmed && !config.import_mode && !clients.writes_paused(now_us / 1000))
     return store::ExpiryMode::kDeleteExpired;
   if (config.import_mode && unit.client() != nullptr && unit.client()->import_source)
     return store::ExpiryMode::kHideExpired;
@@ -397,7 +399,7 @@ int Node::Run(const StartHooks& hooks) {
   TellSystemd(p.config, "STATUS=Loading the dataset");
   ExtendSystemdTimeout(p.config, kTimeoutExtensionMs);
   const Error error = p.durability.LoadAtStart();
-  if (const auto past = p.durability.TakePast()) p.replication.RestoreHistory(*past);
+  if (auto past = p.durability.TakePast()) p.replication.RestoreHistory(std::move(*past));
   if (p.loop.stopped()) return p.lifecycle.exit_code();
   if (error) {
     log::Warning("Fatal error loading the DB: {}. Exiting.", error.text());

@@ -15,7 +15,6 @@ constexpr size_t kAnnotationBytesMax = 64 << 10;
 constexpr size_t kNumberLineBytesMax = 24;  // mark, 20 digits, CRLF
 constexpr uint64_t kArgumentsMax = std::numeric_limits<int32_t>::max();
 constexpr uint64_t kArgumentBytesMax = 4ull << 30;
-constexpr int64_t kReplicationOffsetMax = std::numeric_limits<int64_t>::max() / 2;  // leaves room to grow
 
 bool IsCommand(std::string_view name, std::string_view upper_case) {
   return std::equal(name.begin(), name.end(), upper_case.begin(), upper_case.end(),
@@ -66,18 +65,10 @@ AofRead AofReader::CheckSum(std::string_view line) {
   return AofRead::kCommand;
 }
 
-// A line that makes no sense costs no data, so it is no error: the offset is unknown from there on.
-void AofReader::ReadOffset(std::string_view line) {
-  int64_t offset = 0;
-  const auto [end, error] = std::from_chars(line.data(), line.data() + line.size(), offset);
-  const bool valid = error == std::errc() && *end == '\r' && offset >= 0 && offset <= kReplicationOffsetMax;
-  replication_offset_ = valid ? std::optional(offset) : std::nullopt;
-}
-
 void AofReader::MarkSafe() {
   if (in_transaction_) return;
   safe_offset_ = base_offset_ + scan_;
-  safe_replication_offset_ = replication_offset_;
+  stream_position_.Commit();
 }
 
 AofRead AofReader::Fail(size_t at, std::string reason) {
@@ -126,7 +117,7 @@ AofRead AofReader::Next() {
       }
       const std::string_view line = std::string_view(buffer_).substr(scan_, end + 1 - scan_);
       if (line.starts_with(kAofSumMark) && CheckSum(line) == AofRead::kError) return AofRead::kError;
-      if (line.starts_with(kAofOffsetMark)) ReadOffset(line.substr(kAofOffsetMark.size()));
+      stream_position_.OnAnnotation(line);
       position_ = scan_ = end + 1;
       MarkSafe();
       continue;
@@ -184,7 +175,8 @@ AofRead AofReader::FinishCommand() {
   arguments_.clear();
   if (argv_.size() == 1 && IsCommand(argv_[0], "MULTI")) in_transaction_ = true;
   if (argv_.size() == 1 && IsCommand(argv_[0], "EXEC")) in_transaction_ = false;
-  if (replication_offset_) *replication_offset_ += static_cast<int64_t>(command_end_ - command_begin_);
+  const bool is_select = !in_transaction_ && argv_.size() == 2 && IsCommand(argv_[0], "SELECT");
+  command_stream_offset_ = stream_position_.OnCommand(command_end_ - command_begin_, is_select);
   MarkSafe();
   return AofRead::kCommand;
 }

@@ -1,8 +1,6 @@
 // Decodes the commands of an AOF file, pushed in pieces of any size:
 //   command    = "*" count CRLF ("$" length CRLF bytes CRLF){count}
-//   annotation = "#" text CRLF          (checksum lines are checked, see aof_sum.h; unknown ones are skipped)
-//   offset     = "#OFFSET:" n CRLF      (an annotation: the replication offset here; each command after it adds its
-//   length)
+//   annotation = "#" text CRLF          (see aof_sum.h and aof_position.h; unknown ones are skipped)
 // It tells an incomplete end, which a crash leaves, from bytes that are wrong. Memory follows the bytes received.
 #pragma once
 
@@ -13,11 +11,10 @@
 #include <string_view>
 #include <vector>
 
+#include "persistence/aof/aof_position.h"
 #include "persistence/aof/aof_sum.h"
 
 namespace tessera::persistence {
-
-inline constexpr std::string_view kAofOffsetMark = "#OFFSET:";
 
 enum class AofRead { kCommand, kNeedMore, kError };
 
@@ -36,6 +33,7 @@ class AofReader {
   std::span<const std::string_view> argv() const { return argv_; }
   uint64_t command_begin() const { return command_begin_; }
   uint64_t command_end() const { return command_end_; }
+  std::optional<int64_t> command_stream_offset() const { return command_stream_offset_; }  // see AofPosition
 
   bool AtBoundary() const { return position_ == buffer_.size() && !in_transaction_; }
   bool in_transaction() const { return in_transaction_; }
@@ -43,7 +41,8 @@ class AofReader {
   // complete transaction.
   uint64_t safe_offset() const { return safe_offset_; }
   // The replication offset at safe_offset(); none before the first offset line.
-  std::optional<int64_t> replication_offset() const { return safe_replication_offset_; }
+  std::optional<int64_t> replication_offset() const { return stream_position_.data_offset(); }
+  std::optional<AofHistory> history() const { return stream_position_.history(); }  // at safe_offset()
   bool read_a_command() const { return command_end_ != 0; }
 
   // Everything before this is proven by checksum lines to be as it was written, or was before the first of them.
@@ -63,7 +62,6 @@ class AofReader {
   void ForgetConsumed();
   AofRead CheckSum(std::string_view line);
   void SumUpTo(size_t end);
-  void ReadOffset(std::string_view line);
   void MarkSafe();
 
   struct Argument {
@@ -87,7 +85,8 @@ class AofReader {
   uint64_t command_end_ = 0;
   bool in_transaction_ = false;
   uint64_t safe_offset_ = 0;
-  std::optional<int64_t> replication_offset_, safe_replication_offset_;
+  AofPosition stream_position_;
+  std::optional<int64_t> command_stream_offset_;
   AofSum sum_;
   bool proven_ = false;
   size_t summed_ = 0;  // up to here the buffer is in sum_

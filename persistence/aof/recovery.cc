@@ -208,9 +208,10 @@ Loaded DatasetLoader::NextCommand() {
     switch (commands_->Next()) {
       case AofRead::kCommand: {
         argv_ = commands_->argv();
+        stream_offset_ = commands_->command_stream_offset();
         bool ends_transaction = !transaction_.empty() && !commands_->in_transaction();
         if (!commands_->in_transaction() && !ends_transaction) return Loaded::kCommand;
-        transaction_.emplace_back(argv_.begin(), argv_.end());
+        transaction_.push_back({std::vector<std::string>(argv_.begin(), argv_.end()), stream_offset_});
         if (!ends_transaction) continue;
         phase_ = Phase::kTransaction;
         transaction_next_ = 0;
@@ -244,8 +245,9 @@ Loaded DatasetLoader::NextOfTransaction() {
     phase_ = Phase::kCommands;
     return NextCommand();
   }
-  const std::vector<std::string>& command = transaction_[transaction_next_++];
-  transaction_argv_.assign(command.begin(), command.end());
+  const HeldCommand& command = transaction_[transaction_next_++];
+  transaction_argv_.assign(command.argv.begin(), command.argv.end());
+  stream_offset_ = command.stream_offset;
   argv_ = transaction_argv_;
   return Loaded::kCommand;
 }
@@ -253,6 +255,12 @@ Loaded DatasetLoader::NextOfTransaction() {
 Loaded DatasetLoader::EndOfFile() {
   if (commands_ && (commands_->replication_offset() || commands_->read_a_command()))
     replication_offset_ = commands_->replication_offset();
+  if (commands_ && file().bytes != 0) {
+    history_ = commands_->history();
+    // An edited file loads only after its checksum lines are removed.
+    edited_ |= file().kind == RecoveryFile::Kind::kAofIncrement && commands_->read_a_command() &&
+               commands_->checked_offset() == 0;
+  }
   file_.reset();
   transaction_.clear();
   done_bytes_ += std::exchange(file_offset_, 0);

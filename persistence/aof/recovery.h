@@ -73,6 +73,8 @@ class DatasetLoader {
   const std::string& note() const { return note_; }
   // After kCommand: where its file says it.
   uint64_t command_offset() const { return commands_->command_begin(); }
+  // After kCommand: its offset in the replication stream, if it is part of a history.
+  std::optional<int64_t> stream_offset() const { return stream_offset_; }
   // After a kCommand that is not known: what the next checksum line says of it.
   enum class Proof {
     kNone,     // another server may have written it, or a newer version, or it was written right before a crash
@@ -88,6 +90,8 @@ class DatasetLoader {
   uint64_t offset() const { return commands_ ? commands_->command_end() : rdb_ ? rdb_->offset() : 0; }
   // After kDone: where the AOF ends in the replication stream, if it says.
   std::optional<int64_t> replication_offset() const { return replication_offset_; }
+  // After kDone: the history that the AOF holds, if it names one and has not been edited.
+  std::optional<AofHistory> history() const { return edited_ ? std::nullopt : history_; }
   const RecoveryPlan& plan() const { return plan_; }
   const RecoveryFile& file() const { return plan_.files[index_]; }  // being loaded; not after kFileDone and kDone
 
@@ -117,9 +121,15 @@ class DatasetLoader {
   std::vector<char> chunk_;
   std::optional<RdbReader> rdb_;
   std::optional<AofReader> commands_;
-  std::optional<int64_t> replication_offset_;
+  std::optional<int64_t> replication_offset_, stream_offset_;
+  std::optional<AofHistory> history_;
+  bool edited_ = false;
   uint64_t proven_begin_ = 0, proven_end_ = 0;         // of commands_: known to be ours
-  std::vector<std::vector<std::string>> transaction_;  // held back until its EXEC is seen
+  struct HeldCommand {
+    std::vector<std::string> argv;
+    std::optional<int64_t> stream_offset;
+  };
+  std::vector<HeldCommand> transaction_;  // held back until its EXEC is seen
   size_t transaction_next_ = 0;
   std::vector<std::string_view> transaction_argv_;
   std::span<const std::string_view> argv_;

@@ -7,7 +7,6 @@
 #include <thread>
 #include <utility>
 
-#include "persistence/aof/aof_reader.h"
 #include "protocol/request_writer.h"
 #include "server/base/clock.h"
 #include "server/config/config.h"
@@ -83,30 +82,32 @@ Error AppendOnlyFile::Start() {
 // ---- the turn
 
 void AppendOnlyFile::OnStream(std::string_view bytes, int64_t offset) {
-  const int64_t begin = offset - static_cast<int64_t>(bytes.size());
-  if (begin != logged_offset_) LogOffset(begin);
-  Log(bytes);
-  logged_offset_ = offset;
+  LogTime();
+  positions_.BeforeStreamCommands(bytes, offset);
+  feed_.Add(bytes);
 }
 
 void AppendOnlyFile::OnLocal(std::string_view bytes) {
-  Log(bytes);
-  LogOffset(stream_.data_offset());
+  LogTime();
+  positions_.BeforeLocalCommands();
+  feed_.Add(bytes);
+  positions_.AfterLocalCommands();
 }
 
-// Only cluster nodes compare their files with each other after a restart.
-void AppendOnlyFile::LogOffset(int64_t offset) {
-  logged_offset_ = offset;
-  if (config_.has_bus()) feed_.Add(fmt::format("{}{}\r\n", persistence::kAofOffsetMark, offset));
+void AppendOnlyFile::OnNewBeginning() {
+  positions_.OnNewHistory();
+  // If the offset has moved back, the next commands reuse offsets that were reported as synced.
+  synced_stream_offset_ = std::min(synced_stream_offset_, stream_.offset());
+  rewritten_stream_offset_ = std::min(rewritten_stream_offset_, stream_.offset());
+  for (StreamMark& mark : stream_marks_) mark.stream_offset = std::min(mark.stream_offset, stream_.offset());
 }
 
-void AppendOnlyFile::Log(std::string_view commands) {
+void AppendOnlyFile::LogTime() {
   // Never in the midst of a transaction: that is told within one turn, which has one time.
   if (config_.aof_timestamp_enabled && now_s() > stamped_s_) {
     stamped_s_ = now_s();
     feed_.Add(fmt::format("#TS:{}\r\n", stamped_s_));
   }
-  feed_.Add(commands);
 }
 
 bool AppendOnlyFile::Write(bool saving) {
@@ -116,6 +117,7 @@ bool AppendOnlyFile::Write(bool saving) {
   LatencyMonitor* latency = latency_.on() ? &latency_ : nullptr;
   const int64_t start_us = latency != nullptr && feed_.buffered() != 0 ? MonotonicUs() : 0;
   const bool written = feed_.Write(now_ms);
+  if (written && attached_ && positions_.TakeChecksumRequest()) log_->Seal();
   if (start_us != 0) {
     // As a whole, and by what else kept the disk busy.
     const int64_t duration_us = MonotonicUs() - start_us;
@@ -138,6 +140,8 @@ void AppendOnlyFile::EndOfTurn(bool saving) {
 void AppendOnlyFile::WatchAndSync(bool saving) {
   const int64_t now_ms = loop_.now().mono_ms();
   Watch(now_ms);
+  // Messages alone can push the offset of the last logged command out of the primary's backlog.
+  if (attached_ && feed_.last_write_ok()) positions_.CatchUp(config_.repl_backlog_size / 4);
   feed_.SyncIfDue(now_ms, saving || rewrite_ != nullptr);
   if (rewrite_after_ && (feed_.synced() >= *rewrite_after_ || !feed_.SyncAhead())) StartRewrite();
 }
@@ -437,6 +441,8 @@ Error AppendOnlyFile::FinishForShutdown(bool write_missing_base) {
   const bool whole = attached_ && log_->appending() && !feed_.sync_broken();
   if (whole) {
     if (Error error = feed_.WriteAndSync()) return error;
+    // No data depends on this, so a failure does not stop the shutdown.
+    if (positions_.CatchUp(0)) static_cast<void>(feed_.WriteAndSync());
     log::Notice("The append-only file is written and synced");
     return {};
   }

@@ -19,6 +19,7 @@
 #include "server/base/error.h"
 #include "server/durability/aof_feed.h"
 #include "server/durability/background_save.h"
+#include "server/durability/position_recorder.h"
 #include "server/execution/stream.h"
 
 namespace tessera {
@@ -116,9 +117,8 @@ class AppendOnlyFile final : private StreamSink {
 
   void OnStream(std::string_view bytes, int64_t offset) override;
   void OnLocal(std::string_view bytes) override;
-  void OnNewBeginning() override { LogOffset(stream_.data_offset()); }
-  void Log(std::string_view commands);
-  void LogOffset(int64_t offset);
+  void OnNewBeginning() override;
+  void LogTime();
 
   void Attach();
   void Detached();
@@ -151,6 +151,7 @@ class AppendOnlyFile final : private StreamSink {
   ReplicationStream& stream_;
 
   AofFeed feed_;
+  PositionRecorder positions_{feed_, stream_, server_state_, config_};
   std::optional<persistence::AofLog> log_;
   uint64_t log_generation_ = 0;  // changes when log_ goes
   bool attached_ = false;        // the stream is logged
@@ -164,7 +165,6 @@ class AppendOnlyFile final : private StreamSink {
 
   std::deque<StreamMark> stream_marks_;  // those not synced yet, about one in kMarkEveryMs
   int64_t synced_stream_offset_ = 0;     // of the last mark that was passed
-  int64_t logged_offset_ = 0;            // the stream offset that a reader of the log arrives at
   int64_t stamped_s_ = 0;                // aof-timestamp-enabled: of the last line
   int64_t reminded_ms_ = 0;              // when the log last said that a replica's disk refuses
   int64_t looked_ms_ = 0;                // after the file

@@ -119,13 +119,20 @@ Error Durability::LoadAtStart() {
   figures_.last_load_keys_expired = loader_->rdb().keys_expired;
   // An outdated AOF may be from before a full synchronisation, and so from another history.
   loaded_offset_ = options.append_only && aof_.outdated() ? 0 : loader_->replication_offset();
-  // What an AOF begins with belongs to no history.
+  // The id in an AOF's base is that of its beginning, not of its end.
   if (!loader_->rdb().replication_id.empty() && !config_.appendonly) {
     past_ = {.replication_id = loader_->rdb().replication_id,
              .offset = loaded_offset_.value_or(0),
              .database = loader_->rdb().stream_database,
              .as_replica = as_replica,
              .dropped = loader_->rdb().dropped};
+  } else if (const auto history = loader_->history(); history && config_.has_bus() && !aof_.outdated()) {
+    past_ = {.replication_id = history->id,
+             .offset = history->offset,
+             .database = loader_->last_database(),
+             .as_replica = services_.server_state.starts_as_replica(),  // the role may change during the load
+             .bytes_after_last_change = history->offset - loaded_offset_.value_or(0),
+             .recent = loader_->TakeRecentCommands()};
   } else if (config_.has_bus()) {
     past_ = {.offset = loaded_offset_.value_or(0)};
   }

@@ -16,6 +16,7 @@
 #include "persistence/files/file_system.h"
 #include "server/base/error.h"
 #include "server/durability/append_only_file.h"
+#include "server/durability/recent_commands.h"
 #include "server/execution/services.h"
 #include "server/execution/stream.h"
 
@@ -44,6 +45,9 @@ class Durability {
     int database = 0;  // the selected one
     bool as_replica = false;
     std::vector<std::pair<int, std::string>> dropped;  // keys that have expired meanwhile
+    // An AOF knows more than an RDB file: how many bytes before `offset` changed no data, and the commands before them.
+    int64_t bytes_after_last_change = 0;
+    RecentCommands recent = {};
   };
   std::optional<Past> TakePast() { return std::exchange(past_, std::nullopt); }
   // Where the files that were loaded at the start end in the replication stream: 0 without files, none if they do not

@@ -67,6 +67,8 @@ bool DatasetApplier::ApplyCommand(int64_t now_ms) {
     error_ = fmt::format("{}: at byte {}: '{}': {}", path, offset, argv[0], *missing);
     return false;
   }
+  if (loader_.loaded_bytes() + static_cast<uint64_t>(config_.repl_backlog_size) >= total_bytes())
+    recent_.Add(argv, loader_.stream_offset());
   const Error refused = dispatcher_.Replay(session_, argv, now_ms);
   if (!refused) return true;
   if (!refused.text().starts_with("ERR unknown command")) {
@@ -99,6 +101,7 @@ bool DatasetApplier::ApplyCommand(int64_t now_ms) {
 
 void DatasetApplier::EndOfFile() {
   applier_.End();
+  if (loader_.plan().files[files_done_].bytes != 0) last_database_ = session_.db;
   session_.db = 0;  // each file selects its databases afresh
   const persistence::RecoveryFile& file = loader_.plan().files[files_done_++];
   const int64_t now_us = MonotonicUs();

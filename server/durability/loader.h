@@ -9,6 +9,7 @@
 #include "server/clients/session.h"
 #include "server/durability/key_pace.h"
 #include "server/durability/rdb_applier.h"
+#include "server/durability/recent_commands.h"
 
 namespace tessera {
 
@@ -35,6 +36,12 @@ class DatasetApplier {
     const bool is_rdb = loader_.plan().files.front().kind == persistence::RecoveryFile::Kind::kRdb;
     return is_rdb ? rdb().replication_offset : loader_.replication_offset();
   }
+  // The replication history that the AOF ends in. None if a command failed, because the data may then differ.
+  std::optional<persistence::AofHistory> history() const {
+    return failed_commands_ + passed_over_ == 0 ? loader_.history() : std::nullopt;
+  }
+  int last_database() const { return last_database_; }  // selected at the end of the AOF
+  RecentCommands TakeRecentCommands() { return std::move(recent_); }
 
  private:
   void BeginFile();
@@ -56,6 +63,8 @@ class DatasetApplier {
   RdbApplier applier_;
   std::string error_;
   uint64_t failed_commands_ = 0, passed_over_ = 0;
+  RecentCommands recent_;
+  int last_database_ = 0;
   size_t files_done_ = 0;
   int64_t file_started_us_;
   int progress_shown_ = 0;  // tenths

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "protocol/args.h"
 #include "protocol/request_writer.h"
 #include "server/base/reused_buffer.h"
 
@@ -24,8 +25,12 @@ void ReplicationStream::BeginAnew() {
     selected_db_ = -1;
     data_offset_ = offset_;  // a replica that synchronises now starts here
   }
-  for (StreamSink* sink : sinks_) sink->OnNewBeginning();
+  HistoryChanged();
   if (on_new_beginning_) on_new_beginning_();
+}
+
+void ReplicationStream::HistoryChanged() {
+  for (StreamSink* sink : sinks_) sink->OnNewBeginning();
 }
 
 void ReplicationStream::Feed(int db, std::span<const std::string_view> command) {
@@ -63,6 +68,9 @@ void ReplicationStream::FeedReplicas(int db, std::span<const std::string_view> c
   Select(db);
   if (!frame_.empty()) Emit();
   FeedControl(command);
+  // A script can keep a write out of the AOF (redis.set_repl). It is a change all the same.
+  if (!protocol::EqualsIgnoreCase(command[0], "PUBLISH") && !protocol::EqualsIgnoreCase(command[0], "SPUBLISH"))
+    data_offset_ = offset_;
 }
 
 void ReplicationStream::FeedControl(std::span<const std::string_view> command) {

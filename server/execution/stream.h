@@ -26,7 +26,7 @@ class StreamSink {
   virtual void OnControl(std::string_view /*bytes*/, int64_t /*offset*/) {}
   // Changes a replica makes by itself (writable replicas, dropped slots): worth logging, but no part of the history.
   virtual void OnLocal(std::string_view /*bytes*/) {}
-  // See BeginAnew.
+  // See BeginAnew and HistoryChanged.
   virtual void OnNewBeginning() {}
 };
 
@@ -66,6 +66,8 @@ class ReplicationStream {
   // an image does not hold says it again.
   void BeginAnew();
   void OnNewBeginning(std::function<void()> say_again) { on_new_beginning_ = std::move(say_again); }
+  // The replication id has changed, or the offset has moved without commands.
+  void HistoryChanged();
   int selected_db() const { return selected_db_; }
   void set_selected_db(int db) { selected_db_ = db; }
 
@@ -74,6 +76,8 @@ class ReplicationStream {
   // Grows like the offset, but not by the SELECTs that the stream adds.
   int64_t command_bytes() const { return offset_ - select_bytes_; }
   void set_offset(int64_t offset) { offset_ = data_offset_ = offset; }
+  // Moves the offset, in either direction, over bytes that change no data.
+  void SkipTo(int64_t offset) { offset_ = offset; }
   // Where the last change ends, or the last snapshot was taken. PINGs and messages do not move it, so a node whose
   // data offset is greater has more data.
   int64_t data_offset() const { return data_offset_; }

@@ -2,6 +2,9 @@
 
 #include <algorithm>
 #include <iterator>
+#include <string>
+
+#include "server/replication/filler.h"
 
 namespace tessera {
 
@@ -16,11 +19,29 @@ void Backlog::Append(std::string_view commands) {
   end_ += static_cast<int64_t>(commands.size());
 }
 
+void Backlog::AppendGapUpTo(int64_t offset) {
+  const int64_t length = offset - end_;
+  if (length == 0) return;
+  std::string filler;
+  if (length < 0 || length > capacity_ || !AppendFiller(filler, static_cast<size_t>(length))) {
+    *this = Backlog(static_cast<size_t>(capacity_), offset);
+    return;
+  }
+  gaps_.push_back({end_, offset});
+  Append(filler);
+}
+
+int64_t Backlog::SkipGap(int64_t offset) const {
+  const auto gap = std::ranges::upper_bound(gaps_, offset, {}, &Gap::end);
+  return gap != gaps_.end() && gap->first < offset ? gap->end : offset;
+}
+
 void Backlog::Trim(int64_t unread) {
   while (!blocks_.empty() && blocks_.front().end() <= unread) {
     // Nobody comes back to the midst of a command: one that is longer than the capacity is of no use once it is read.
     const bool useless = static_cast<int64_t>(blocks_.front().bytes.size()) > capacity_;
     if (!useless && blocks_.front().end() > end_ - capacity_) return;
+    while (!gaps_.empty() && gaps_.front().end <= blocks_.front().end()) gaps_.pop_front();
     blocks_.pop_front();
   }
 }

@@ -19,6 +19,11 @@ class Backlog {
   // `start` is the stream offset of the first byte to come.
   Backlog(size_t capacity, int64_t start) : capacity_(static_cast<int64_t>(capacity)), end_(start) {}
   void Append(std::string_view commands);  // whole ones
+  // Continues at `offset`, after bytes that changed no data and are not known any more. A filler takes their place. If
+  // that is impossible, the earlier contents are dropped.
+  void AppendGapUpTo(int64_t offset);
+  // The end of the gap if `offset` is inside one, because a reader cannot start within a filler. Otherwise `offset`.
+  int64_t SkipGap(int64_t offset) const;
   void Resize(size_t capacity) { capacity_ = static_cast<int64_t>(capacity); }
   // Frees what is beyond the capacity, but nothing from offset `unread` on.
   void Trim(int64_t unread);
@@ -41,6 +46,10 @@ class Backlog {
   };
   int64_t capacity_, end_;
   std::deque<Block> blocks_;
+  struct Gap {
+    int64_t first, end;
+  };
+  std::deque<Gap> gaps_;
 };
 
 }  // namespace tessera

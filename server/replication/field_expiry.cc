@@ -7,12 +7,11 @@
 
 #include "protocol/args.h"
 #include "protocol/number.h"
+#include "server/replication/filler.h"
 
 namespace tessera {
 namespace {
 
-constexpr std::string_view kPing = "*1\r\n$4\r\nPING\r\n";
-constexpr std::string_view kPingWithText = "*2\r\n$4\r\nPING\r\n$";
 // All of them, in the words that primaries pass on.
 constexpr std::array<std::string_view, 5> kOfFieldExpiry = {"HPEXPIREAT", "HPERSIST", "HEXPIREAT", "HPEXPIRE",
                                                             "HEXPIRE"};
@@ -66,21 +65,6 @@ std::optional<Frame> ReadFrame(std::string_view bytes) {
 
 constexpr size_t kShortest = 49;  // HPERSIST "" FIELDS 1 "" and CLUSTER SETSLOT 0 STABLE; the others are longer
 
-// A command of `length` bytes that does nothing.
-void AppendFiller(std::string& out, size_t length) {
-  for (size_t digits = 1; digits < 12; ++digits) {
-    const size_t around = kPingWithText.size() + digits + 4;
-    if (length < around) break;
-    const std::string text = std::to_string(length - around);
-    if (text.size() != digits) continue;
-    out.append(kPingWithText).append(text).append("\r\n").append(length - around, '-').append("\r\n");
-    return;
-  }
-  // Where the length of the text's length jumps there is a gap of one byte.
-  out.append(kPing);
-  AppendFiller(out, length - kPing.size());
-}
-
 }  // namespace
 
 persistence::FieldExpiryWords FieldExpiryWordsOf(std::string_view option, std::string_view value) {
@@ -116,7 +100,11 @@ std::string Without(UnknownWords unknown, std::string_view stream) {
     const std::optional<Frame> frame = ReadFrame(stream);
     if (!frame) break;
     if (IsUnknown(unknown, frame->name) && frame->length >= kShortest) {
-      AppendFiller(out, frame->length);
+      size_t left = frame->length;
+      while (!AppendFiller(out, left)) {
+        out.append(kShortestFiller);
+        left -= kShortestFiller.size();
+      }
     } else {
       out.append(stream.substr(0, frame->length));
     }

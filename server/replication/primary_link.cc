@@ -264,7 +264,9 @@ void PrimaryLink::NextStep(Step step) {
       const std::string next = std::to_string(stream_.offset() + 1);
       if (replication_.failover().giving_way())
         return SendCommand({"PSYNC", replication_.replication_id(), next, "FAILOVER"});
-      return SendCommand({"PSYNC", replication_.replication_id(), next});
+      if (node_id_.empty()) return SendCommand({"PSYNC", replication_.replication_id(), next});
+      return SendCommand(
+          {"PSYNC", replication_.replication_id(), next, kDataOffsetArgument, std::to_string(stream_.data_offset())});
     }
   }
 }
@@ -324,10 +326,15 @@ bool PrimaryLink::OnHandshakeLine(std::string_view line) {
       return Drop(fmt::format("replied '{}', but there is no replication history to continue", line)), false;
     std::string_view id = line.size() > 10 ? line.substr(10) : std::string_view();
     while (!id.empty() && (id.back() == ' ' || id.back() == '\r')) id.remove_suffix(1);
+    int64_t next = stream_.offset() + 1;
+    // The reply to DATA-OFFSET may name another offset, but never one that would repeat a change.
+    if (const size_t space = id.find(' '); space != std::string_view::npos && !node_id_.empty() &&
+                                           ReadNumber(id.substr(space + 1), next) && next > stream_.data_offset() &&
+                                           next <= kOffsetMax)
+      id = id.substr(0, space);
     if (!id.empty() && !IsReplicationId(id)) return Drop(fmt::format("unintelligible answer '{}'", line)), false;
-    log::Notice("MASTER <-> REPLICA sync: Master accepted a Partial Resynchronization from offset {}.",
-                stream_.offset() + 1);
-    replication_.ContinueHistory(id);
+    log::Notice("MASTER <-> REPLICA sync: Master accepted a Partial Resynchronization from offset {}.", next);
+    replication_.ContinueHistory(id, next - 1);
     if (fields_live_for_ever_) services_.keyspace.ForgetElementExpiries();
     GoOnline();
     return true;

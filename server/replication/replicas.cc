@@ -200,8 +200,11 @@ std::string Replicas::RefusalOf(const Session& session) const {
                      missing->servers);
 }
 
-void Replicas::Synchronise(Session& session, std::string_view id, int64_t offset) {
+void Replicas::Synchronise(Session& session, std::string_view id, int64_t requested,
+                           std::optional<int64_t> data_offset) {
   Replication& replication = services_.replication;
+  const int64_t offset = data_offset ? replication.NearestResumePoint(id, requested, *data_offset) : requested;
+  replication.OnReplicaAccepted();
   if (!session.replica) session.replica = std::make_shared<Session::ReplicaSide>();
   Session::ReplicaSide& side = *session.replica;
   session.kind = SessionKind::kReplica;
@@ -217,8 +220,10 @@ void Replicas::Synchronise(Session& session, std::string_view id, int64_t offset
   const bool understands_all = features_.MissingAfter(offset - 1, side.features) == nullptr;
   if (!id.empty() && id != "?" && understands_all && replication.CanContinue(id, offset)) {
     // An older replica must not be told our id: it would not understand the word behind CONTINUE.
-    session.out.Append(side.understands_psync2 ? fmt::format("+CONTINUE {}\r\n", replication.replication_id())
-                                               : std::string("+CONTINUE\r\n"));
+    const std::string_view own_id = replication.replication_id();
+    session.out.Append(offset != requested       ? fmt::format("+CONTINUE {} {}\r\n", own_id, offset)
+                       : side.understands_psync2 ? fmt::format("+CONTINUE {}\r\n", own_id)
+                                                 : std::string("+CONTINUE\r\n"));
     side.fed = offset - 1;
     log::Notice(
         "Partial resynchronization request from {}:{} accepted. Sending {} bytes of backlog starting from offset {}.",
@@ -233,7 +238,7 @@ void Replicas::Synchronise(Session& session, std::string_view id, int64_t offset
     log::Notice(
         "Partial resynchronization not accepted: replica {}:{} cannot continue from {}:{}; this server's replication "
         "ID is {}",
-        AddressOf(session), side.port, id, offset, replication.replication_id());
+        AddressOf(session), side.port, id, requested, replication.replication_id());
   }
   ++services_.stats.sync_full;
   replication.PrepareFullSynchronisation();

@@ -68,7 +68,8 @@ class Replicas {
   // Why nobody can follow who knows no more than this one says; empty if it can.
   std::string RefusalOf(const Session& session) const;
   // PSYNC and SYNC (`id` empty): takes the connection over. `id` "?" asks for everything.
-  void Synchronise(Session& session, std::string_view id, int64_t offset);
+  // A replica that reports its `data_offset` can continue from another offset (Replication::NearestResumePoint).
+  void Synchronise(Session& session, std::string_view id, int64_t offset, std::optional<int64_t> data_offset = {});
   void Acknowledge(Session& session, int64_t offset, int64_t fsynced);
   void Forget(Session& session);
   void DisconnectAll(std::string_view reason);

@@ -1,5 +1,6 @@
 #include "server/replication/replication.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "server/base/random.h"
@@ -100,10 +101,21 @@ void Replication::Follow(const std::string& host, uint16_t port, std::string_vie
   // Those who follow us stay: should our history change, they learn it when we do.
   EnsureBacklog();
   stream_.set_following(true);
+  ResumeRestoredHistory();
   primary_ =
       std::make_unique<PrimaryLink>(loop_, disk_, files_, services_, stream_, *this, host, port, std::string(node_id));
   services_.options.mutable_config().replicaof_host = services_.bus == nullptr ? host : "";
   services_.options.mutable_config().replicaof_port = services_.bus == nullptr ? port : 0;
+}
+
+// A restarted primary may learn that it has been replaced before it has written anything. Its successor knows the data
+// only by the id from before the restart.
+void Replication::ResumeRestoredHistory() {
+  const std::optional<int> database = std::exchange(restored_database_, std::nullopt);
+  if (!database || stream_.offset() + 1 != history_.second_offset) return;
+  history_ = {.id = history_.second_id};
+  stream_.set_selected_db(*database);
+  stream_.HistoryChanged();
 }
 
 void Replication::HurryLink() {
@@ -175,8 +187,20 @@ void Replication::ForgetReplica(Session& session) {
 }
 
 bool Replication::CanContinue(std::string_view id, int64_t offset) const {
-  if (!backlog_ || !backlog_->Holds(offset - 1)) return false;
+  if (!backlog_ || !backlog_->Holds(offset - 1) || backlog_->SkipGap(offset - 1) != offset - 1) return false;
   return id == history_.id || (id == history_.second_id && offset <= history_.second_offset);
+}
+
+int64_t Replication::NearestResumePoint(std::string_view id, int64_t offset, int64_t data_offset) const {
+  if (id == history_.second_id && data_offset < history_.second_offset)
+    offset = std::min(offset, history_.second_offset);
+  return backlog_ ? backlog_->SkipGap(offset - 1) + 1 : offset;
+}
+
+void Replication::ForgetPast() {
+  history_.Forget();
+  stream_.set_following(is_replica());  // RestoreHistory may have expected a primary
+  stream_.HistoryChanged();
 }
 
 void Replication::ForsakeHistory() {
@@ -191,6 +215,7 @@ void Replication::ForsakeHistory() {
 void Replication::AdoptHistory(std::string_view id, int64_t offset, int db, std::string_view slot_marks) {
   history_.id = id;
   has_past_ = true;
+  restored_ = false;
   // It may be gone since. The data's age counts from here, as in Redis: what takes long to load would never be served
   // else.
   HeardPrimary();
@@ -202,16 +227,38 @@ void Replication::AdoptHistory(std::string_view id, int64_t offset, int db, std:
   if (history_listener_) history_listener_(true, slot_marks);
 }
 
-void Replication::ContinueHistory(std::string_view new_id) {
-  if (new_id.empty() || new_id == history_.id) return;
-  history_.second_id = history_.id;
-  history_.second_offset = stream_.offset() + 1;
-  history_.id = new_id;
-  replicas_->DisconnectAll("the replication id changed");
-  if (history_listener_) history_listener_(false, {});
+void Replication::ContinueHistory(std::string_view new_id, int64_t offset) {
+  const bool moved = offset != stream_.offset(), renamed = !new_id.empty() && new_id != history_.id;
+  if (moved || renamed)
+    replicas_->DisconnectAll(renamed ? "the replication id changed" : "the replication offset changed");
+  if (moved) {
+    stream_.SkipTo(offset);
+    backlog_->AppendGapUpTo(offset);
+  }
+  if (renamed) {
+    history_.second_id = history_.id;
+    history_.second_offset = offset + 1;
+    history_.id = new_id;
+  }
+  if (moved || renamed) stream_.HistoryChanged();
+  // After a crash, state that the stream has changed outside the dataset may be older than the AOF.
+  const bool restored = std::exchange(restored_, false);
+  if ((renamed || restored) && history_listener_) history_listener_(false, {});
 }
 
-void Replication::RestoreHistory(const Durability::Past& past) {
+void Replication::RestoreBacklog(RecentCommands recent) {
+  std::deque<RecentCommands::Run>& runs = recent.runs;
+  backlog_.emplace(static_cast<size_t>(services_.config.repl_backlog_size),
+                   runs.empty() ? stream_.data_offset() : runs.front().offset);
+  for (; !runs.empty(); runs.pop_front()) {
+    backlog_->AppendGapUpTo(runs.front().offset);
+    backlog_->Append(runs.front().bytes);
+  }
+  backlog_->AppendGapUpTo(stream_.offset());
+  TrimBacklog();
+}
+
+void Replication::RestoreHistory(Durability::Past past) {
   const int64_t offset = past.offset;
   if (offset < 0) return;
   if (past.replication_id.empty()) {
@@ -222,14 +269,18 @@ void Replication::RestoreHistory(const Durability::Past& past) {
   // The stream would go on in a database that is gone.
   if (past.as_replica && past.database >= services_.keyspace.database_count()) return;
   history_.id = past.replication_id;
-  has_past_ = true;
-  stream_.set_offset(offset);
+  has_past_ = restored_ = true;
+  // From now on nothing but the primary's bytes may advance a replica's offset.
+  if (past.as_replica) stream_.set_following(true);
   EnsureBacklog();
-  backlog_.emplace(static_cast<size_t>(services_.config.repl_backlog_size), offset);
+  stream_.set_offset(offset - past.bytes_after_last_change);
+  stream_.SkipTo(offset);
+  RestoreBacklog(std::move(past.recent));
   if (past.as_replica) {
     stream_.set_selected_db(past.database);
   } else {
     history_.Renew(offset);
+    if (services_.bus != nullptr && !is_replica()) restored_database_ = past.database;
     alone_since_ms_ = loop_.now().mono_ms();
   }
   for (const auto& [db, key] : past.dropped) {
@@ -315,6 +366,7 @@ void Replication::Cron() {
     backlog_.reset();
     history_.Forget();
     has_past_ = false;
+    stream_.HistoryChanged();
     log::Notice("No replicas for {} seconds: the replication backlog is freed", config.repl_backlog_ttl);
   }
 }

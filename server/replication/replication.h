@@ -30,6 +30,9 @@ class EventLoop;
 class PrimaryLink;
 class Replicas;
 
+// PSYNC id offset DATA-OFFSET n, which the primary may answer with +CONTINUE id offset. Other servers ignore it.
+inline constexpr std::string_view kDataOffsetArgument = "DATA-OFFSET";
+
 // A dataset's past by name: up to `second_offset` it is also known under the second id (before a promotion).
 struct History {
   std::string id;
@@ -126,8 +129,15 @@ class Replication : public StreamSink {
   // The byte position a replica named in PSYNC can be continued from, under the id it named.
   bool CanContinue(std::string_view id, int64_t offset) const;
 
+  // The same for a replica that also reports `data_offset`, the end of its last change. After a restart, this node may
+  // not know the PINGs and messages that the replica has received since then. Returns the byte position to continue
+  // from instead, or `offset` itself.
+  int64_t NearestResumePoint(std::string_view id, int64_t offset, int64_t data_offset) const;
+  // A replica is about to learn the current replication id.
+  void OnReplicaAccepted() { restored_database_.reset(); }
+
   // Nobody may continue from here.
-  void ForgetPast() { history_.Forget(); }
+  void ForgetPast();
 
   // Starts a new history that far ahead. No replica may be connected.
   void SkipOffsets(int64_t distance);
@@ -137,15 +147,17 @@ class Replication : public StreamSink {
   void ForsakeHistory();
   // After a full synchronisation; the stream goes on in database `db`.
   void AdoptHistory(std::string_view id, int64_t offset, int db, std::string_view slot_marks);
-  void ContinueHistory(std::string_view new_id);  // +CONTINUE with another id
+  // After +CONTINUE. The id may be new or empty, and the offset may have moved (see NearestResumePoint).
+  void ContinueHistory(std::string_view new_id, int64_t offset);
   void HeardPrimary();                            // while synchronised
-  // The listener is called after AdoptHistory, and after ContinueHistory if the id has changed.
+  // The listener is called after AdoptHistory, and after ContinueHistory if the id has changed or this node has
+  // restarted.
   using HistoryListener = std::function<void(bool from_snapshot, std::string_view slot_marks)>;
   void OnNewHistory(HistoryListener listener) { history_listener_ = std::move(listener); }
-  // ---- state that survives a restart in RDB aux fields
+  // ---- state that survives a restart in the RDB file or the AOF
   // A replica goes on where it was. A primary may have made changes that the file does not know: it begins a history of
   // its own, which continues the old one up to `offset` only.
-  void RestoreHistory(const Durability::Past& past);
+  void RestoreHistory(Durability::Past past);
 
   void Cron();          // every 100 ms
   void PingReplicas();  // when it is due: they take silence for a broken link
@@ -155,6 +167,8 @@ class Replication : public StreamSink {
  private:
   // The primary of a paused write side neither pings nor asks: its offset stands still for the replica that takes over.
   bool Silent() const;
+  void RestoreBacklog(RecentCommands recent);
+  void ResumeRestoredHistory();
 
   EventLoop& loop_;
   DiskThread& disk_;
@@ -172,6 +186,9 @@ class Replication : public StreamSink {
   int64_t heard_primary_ms_ = 0;  // steady
   bool acknowledgements_wanted_ = false;
   bool has_past_ = false;
+  bool restored_ = false;  // from files, and not yet continued from a primary
+  // The stream's database at a restart as primary. Set for as long as no replica knows the new replication id.
+  std::optional<int> restored_database_;
   int64_t alone_since_ms_ = 0;  // no replicas: the backlog is freed some time later
 };
 

@@ -72,6 +72,27 @@ def cut_replica(world):
         world.workload.wait_for_writes(40, [tag])
 
 
+def rolling_restart(world):
+    """Each node of a shard is stopped and continues from its AOF. None may need a full synchronisation."""
+    shard = world.deployment.shard_of(world.any_node())
+
+    def full_syncs():
+        return sum(node.log().count("Full resync from master") for node in shard)
+
+    for node in shard:
+        node.configure(repl_backlog_size="64mb")
+        node.options["repl-backlog-size"] = "64mb"
+        wait_for(node.persistence_is_idle, f"{node} has a complete AOF")
+    before = full_syncs()
+    for node in world.chance.sample(shard, len(shard)):
+        faults.terminate(world, node)
+        world.deployment.settle()
+    assert full_syncs() == before, "a rolling restart has caused a full synchronisation"
+    for node in shard:
+        node.configure(repl_backlog_size="1mb")
+        del node.options["repl-backlog-size"]
+
+
 def crash_of_all(world):
     world.note("kill -9 and start " + ", ".join("{}" for _ in world.deployment.nodes), *world.deployment.nodes)
     for node in world.deployment.nodes:
@@ -109,6 +130,12 @@ def crash_in_rewrite(world):
 def full_disk(world):
     with faults.full_disk(world, world.any_node()):
         time.sleep(world.chance.uniform(0, 1))
+
+
+def hand_over_from_full_disk(world):
+    primary = world.any_primary()
+    with faults.full_disk(world, primary):
+        wait_for(lambda: not primary.is_primary(), f"{primary} hands over")
 
 
 def hand_over_to_full_disk(world):
@@ -263,6 +290,7 @@ EVENTS = {
     "primary-dies": Event(_at("any_primary", faults.die), peers="also"),
     "hand-over": Event(_at("any_primary", faults.terminate), peers="also"),
     "restart-replica": Event(_at("any_replica", faults.terminate), peers="also"),
+    "rolling-restart": Event(rolling_restart, cluster_only=True),
     "restart-from-rdb": Event(_at("any_node", faults.restart_from_rdb)),
     "crash": Event(_at("any_node", faults.crash)),
     "crash-of-all": Event(crash_of_all),
@@ -278,6 +306,7 @@ EVENTS = {
     "isolate-primary": Event(_at("any_primary", faults.isolate), isolation=True),
     "cut-replica": Event(cut_replica, isolation=True),
     "full-disk": Event(full_disk, isolation=True),
+    "hand-over-from-full-disk": Event(hand_over_from_full_disk, cluster_only=True, isolation=True),
     "hand-over-to-full-disk": Event(hand_over_to_full_disk, isolation=True),
     "eviction": Event(eviction, peers="also"),
     "flush": Event(flush, peers="also"),

@@ -23,6 +23,24 @@ std::string ReadFrom(int64_t offset, const Backlog& backlog) {
   return bytes;
 }
 
+TEST(Backlog, FillsAGapWithOneCommandOrStartsAfterIt) {
+  Backlog backlog(Backlog::kBlockBytes, 100);
+  backlog.Append("first");
+  backlog.AppendGapUpTo(133);
+  backlog.Append("second");
+  EXPECT_EQ(ReadFrom(100, backlog), "first*2\r\n$4\r\nPING\r\n$8\r\n--------\r\nsecond");
+  for (const int64_t offset : {100, 105, 133, 139}) EXPECT_EQ(backlog.SkipGap(offset), offset);
+  for (const int64_t offset : {106, 119, 132}) EXPECT_EQ(backlog.SkipGap(offset), 133);
+
+  for (const int64_t length : {1, 30, -14, 1 << 20}) {  // no PING has the first two lengths
+    backlog.Append("more");
+    const int64_t end = backlog.end() + length;
+    backlog.AppendGapUpTo(end);
+    EXPECT_EQ(backlog.first(), end);
+    EXPECT_EQ(backlog.end(), end);
+  }
+}
+
 TEST(Backlog, HoldsWhatItsCapacityAndItsReadersNeed) {
   // Never as much as it may grow to: there is no such machine.
   Backlog backlog(size_t{1} << 60, 100);

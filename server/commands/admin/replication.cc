@@ -243,7 +243,7 @@ void ReplConf(CommandContext& ctx) {
   ctx.reply.Ok();
 }
 
-void Synchronise(CommandContext& ctx, std::string_view id, int64_t offset) {
+void Synchronise(CommandContext& ctx, std::string_view id, int64_t offset, std::optional<int64_t> data_offset = {}) {
   Replication& replication = ctx.services.replication;
   if (ctx.session.kind == SessionKind::kReplica) return;
   if (ctx.session.link == nullptr) return ctx.reply.Error("ERR SYNC and PSYNC need a connection");
@@ -253,7 +253,7 @@ void Synchronise(CommandContext& ctx, std::string_view id, int64_t offset) {
     return ctx.reply.Error("NOMASTERLINK this node has restarted, and a replica may have more data");
   if (const std::string refusal = replication.replicas().RefusalOf(ctx.session); !refusal.empty())
     return ctx.reply.Error(refusal);
-  replication.replicas().Synchronise(ctx.session, id, offset);
+  replication.replicas().Synchronise(ctx.session, id, offset, data_offset);
 }
 
 void PSync(CommandContext& ctx) {
@@ -268,7 +268,12 @@ void PSync(CommandContext& ctx) {
     log::Notice("The primary handed over in a planned failover: this server is now the primary");
     replication.BecomePrimary();
   }
-  Synchronise(ctx, ctx.argv[1], *offset);
+  std::optional<int64_t> data_offset;
+  if (ctx.argv.size() == 5 && EqualsIgnoreCase(ctx.argv[3], kDataOffsetArgument)) {
+    data_offset = protocol::ParseInt64(ctx.argv[4]);
+    if (!data_offset || *data_offset < 0 || *data_offset >= *offset) return ctx.reply.Error(kNotAnInteger);
+  }
+  Synchronise(ctx, ctx.argv[1], *offset, data_offset);
 }
 
 void Sync(CommandContext& ctx) { Synchronise(ctx, {}, -1); }

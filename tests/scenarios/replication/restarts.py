@@ -1,0 +1,201 @@
+#!/usr/bin/env python3
+"""A node that restarts from its AOF continues by a partial resynchronisation, unless its data may differ."""
+
+import glob
+import os
+import random
+import sys
+import threading
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+from support.cluster import Cluster
+from support.process import Server
+from support.resp import Error, ReplyError
+from support.scenario import case, equal, main
+from support.one_shard import cluster_shard, is_primary, offset_of, primary_of, wait_until_in_sync
+from support.wait import eventually
+
+# The node timeout is long, so that a restart causes no failover even on a busy machine.
+OPTIONS = {"appendonly": "yes", "repl_ping_replica_period": 1, "repl_backlog_size": "32mb", "cluster_node_timeout": 30000}
+NOT_READY = (OSError, ReplyError)
+
+
+class Load(threading.Thread):
+    """Sends writes that change the result if they are lost, repeated or applied to another database."""
+
+    def __init__(self, servers, tag="b", databases=4):
+        super().__init__(daemon=True)
+        self.servers, self.tag, self.databases = servers, tag, databases
+        self.chance, self.batches, self.stopping = random.Random(tag), 0, threading.Event()
+
+    def batch(self):
+        key = lambda name: f"{{{self.tag}}}{name}{self.chance.randrange(20)}"
+        script = "redis.call('INCR', KEYS[1]) redis.call('PUBLISH', 'news', 'script') redis.call('INCR', KEYS[1])"
+        choices = [
+            [("SELECT", self.chance.randrange(self.databases))],
+            [("MULTI",), ("INCR", key("n")), ("APPEND", key("s"), self.batches), ("EXEC",)],
+            [("SET", key("short"), 1, "PX", 30)],
+            [("PUBLISH", "news", "x" * self.chance.randrange(200))],
+            [("EVAL", script, 1, key("n"))],
+            [("WAIT", 2, 1)],
+        ]
+        return [("INCR", key("n")), *self.chance.choice(choices), ("INCR", key("n"))]
+
+    def run(self):
+        while not self.stopping.wait(0.02):
+            try:
+                with self.chance.choice(self.servers).client() as client:
+                    while not self.stopping.wait(0.005) and not isinstance(client.pipeline(self.batch())[-1], Error):
+                        self.batches += 1
+            except (OSError, EOFError):
+                pass
+
+    def wait_for_writes(self):
+        goal = self.batches + 20
+        eventually(lambda: self.batches >= goal, 60, "writes are accepted")
+
+    def stop(self):
+        self.stopping.set()
+        self.join()
+
+
+def full_syncs(servers):
+    """From the logs, because the counters start again with each process."""
+    return sum(server.log().count("Full resync from master") for server in servers)
+
+
+def converge(servers):
+    wait_until_in_sync(servers)
+    eventually(lambda: len({server.call("DEBUG", "DIGEST") for server in servers}) == 1, what="equal digests")
+
+
+def increment(server, count, database=0):
+    with server.client() as client:
+        client.ok("SELECT", database)
+        eventually(lambda: client.ok("INCR", "{b}n"), 60, f"{server} accepts writes", ignore=ReplyError)
+        for _ in range(count - 1):
+            client.ok("INCR", "{b}n")
+
+
+def wait_for_ping(primary, *replicas):
+    offset = offset_of(primary)
+    eventually(lambda: all(offset_of(server) > offset for server in (primary, *replicas)), what="a PING")
+
+
+def last_increment(server):
+    return max(glob.glob(server.path("appendonlydir", "*.incr.aof")), key=lambda path: int(path.split(".")[-3]))
+
+
+def restart_in_turn(shards, loads, stop):
+    for shard, load in zip(shards, loads):
+        # The primary first and last, so that a node which has taken over restarts too.
+        for server in (primary_of(shard), *shard):
+            load.wait_for_writes()
+            stop(server)
+            server.start()
+            wait_until_in_sync(shard)
+
+
+def check_rolling_restarts(shards, loads, stops):
+    servers = [server for shard in shards for server in shard]
+    before = full_syncs(servers)
+    for load in loads:
+        load.start()
+    for stop in stops:
+        restart_in_turn(shards, loads, stop)
+    for shard, load in zip(shards, loads):
+        load.wait_for_writes()
+        load.stop()
+        converge(shard)
+    equal(full_syncs(servers), before, "full synchronisations")
+
+
+@case
+def a_rolling_restart_of_a_cluster(options):
+    cluster = Cluster(options.server, 6, 30000, repl_diskless_sync_delay=0, enable_debug_command="yes", repl_backlog_size="32mb")
+    cluster.create()
+    cluster.wait_until_replicas_online()
+    primaries = [cluster.primary_of(slot) for slot in (3300, 7365, 15495)]  # {b}, {c} and {a}
+    port_followed = lambda server: int(server.info("replication").get("master_port", server.port))
+    shards = [[server for server in cluster.servers if port_followed(server) == primary.port] for primary in primaries]
+    for shard in shards:
+        wait_until_in_sync(shard)
+    check_rolling_restarts(shards, [Load(shard, tag, 1) for shard, tag in zip(shards, "bca")], [Server.terminate])
+
+
+@case
+def each_node_of_a_shard_is_killed(options):
+    shard = cluster_shard(options.server, **OPTIONS)
+    check_rolling_restarts([shard], [Load(shard)], [Server.kill])
+
+
+@case
+def a_restarted_primary_serves_replicas_that_are_behind_or_ahead_by_pings(options):
+    shard = primary, behind, ahead = cluster_shard(options.server, **OPTIONS)
+    before = full_syncs(shard)
+    increment(primary, 5, database=2)
+    wait_for_ping(primary, behind)
+    behind.terminate()  # it stops between two PINGs, which the primary's AOF does not have
+    for _ in range(2):
+        wait_for_ping(primary)
+        increment(primary, 5, database=2)
+    wait_for_ping(primary, ahead)
+    primary.kill()
+    primary.start()
+    increment(primary, 1)
+    behind.start()
+    converge(shard)
+    equal(full_syncs(shard), before)
+
+
+@case
+def a_replica_continues_after_a_rewrite_and_from_a_cut_tail(options):
+    shard = primary, replica = cluster_shard(options.server, 2, **OPTIONS)
+    before = full_syncs(shard)
+    increment(primary, 5, database=3)
+    converge(shard)
+    replica.call("BGREWRITEAOF")
+    wait_until_in_sync(shard)
+    with primary.client() as client:
+        client.ok("SELECT", 3)  # the stream has selected it before the rewrite, and does not repeat that
+        for cut_bytes in (0, 3, 20, 60):  # nothing, within EXEC, within the transaction, before it
+            client.pipeline([("INCR", "{b}n"), ("MULTI",), ("INCR", "{b}n"), ("INCR", "{b}m"), ("EXEC",)])
+            converge(shard)
+            replica.kill()
+            with open(last_increment(replica), "r+b") as file:
+                file.truncate(file.read().rindex(b"EXEC\r\n") + 6 - cut_bytes)
+            client.ok("INCR", "{b}n")
+            replica.start()
+            converge(shard)
+    equal(full_syncs(shard), before)
+
+
+@case
+def a_file_that_was_changed_by_others_is_not_continued(options):
+    def append_with_redis(server):
+        redis = Server(options.reference, server.directory, appendonly="yes").start()
+        equal(redis.call("INCR", "{b}n"), int(primary.call("GET", "{b}n")) + 1)
+        redis.terminate()
+
+    def edit(server):
+        with open(last_increment(server), "r+b") as file:
+            lines = [line.replace(b"INCR", b"DECR") for line in file if not line.startswith(b"#SUM:")]
+            file.seek(0)
+            file.truncate()
+            file.writelines(lines)
+
+    shard = primary, replica = cluster_shard(options.server, 2, **OPTIONS)
+    for change in (append_with_redis, edit):
+        before = full_syncs(shard)
+        increment(primary, 5)
+        converge(shard)
+        replica.terminate()
+        change(replica)
+        increment(primary, 20)
+        replica.start()
+        converge(shard)
+        equal(full_syncs(shard), before + 1, change.__name__)
+
+
+if __name__ == "__main__":
+    main()
