@@ -85,10 +85,7 @@ void* Relocator::MoveBytes(void* block) {
 }
 
 void Relocator::MoveTree(ElementTree& tree) {
-  const uint32_t index = trees_++;
-  if (index < from_.tree || stopped_at_) return;
-  const uint64_t rank = tree.Relocate(index == from_.tree ? from_.rank : 0, *this);
-  if (rank < tree.count()) stopped_at_ = {index, rank};
+  MoveInSteps(tree.count(), [&](uint64_t from) { return tree.Relocate(from, *this); });
 }
 
 std::optional<Relocator::Place> Relocator::MoveValue(Object*& value, Place from) {

@@ -38,6 +38,15 @@ class Relocator {
   }
   // A value must offer its trees in the same order each time: a Place counts them.
   void MoveTree(ElementTree& tree);
+  // The same for another structure of `count` parts. `move(from)` offers parts until the budget is spent, and returns
+  // the number of the next one.
+  template <typename Move>
+  void MoveInSteps(uint64_t count, const Move& move) {
+    const uint32_t index = trees_++;
+    if (index < from_.tree || stopped_at_) return;
+    const uint64_t rank = move(index == from_.tree ? from_.rank : 0);
+    if (rank < count) stopped_at_ = {index, rank};
+  }
 
   // ---- for the pass
   // How far a large value is done. The value may change in between; then some blocks are skipped or offered twice.
