@@ -5,12 +5,14 @@
 
 #include "server/commands/table.h"
 #include "server/types/bloom/type.h"
+#include "server/types/json/type.h"
 
 namespace tessera {
 
 TypeList AllTypes() {
   static constexpr const TypeDescriptor* kTypes[] = {
       &bloom::kType,
+      &json::kType,
   };
   return kTypes;
 }

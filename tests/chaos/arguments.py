@@ -87,6 +87,10 @@ class Arguments:
             return self._chance.randbytes(20_000)
         return self._chance.choice((b"", b"\x00\xff\r\n", "v" * 100, self._chance.randrange(10**6), f"v{self._chance.randrange(10**6)}"))
 
+    def _draw_document(self):
+        numbers = ",".join(map(str, range(self._count() * 7)))
+        return f'{{"list":[{numbers}],"n":{self._draw_small()},"in":{{"list":[],"n":0.5,"on":true,"text":"{self._draw_member()}"}}}}'
+
     def _draw_small(self):
         return self._chance.randrange(12)
 

@@ -194,13 +194,13 @@ def variables_set_their_options(options):
 
 @case
 def commands_are_disabled(options):
-    server = start(options, {"REDIS_DISABLE_COMMANDS": "FLUSHDB,JSON.SET, flushall,KEYS,FLUSHDB"}, rename_command=["KEYS", "NAMES"])
+    server = start(options, {"REDIS_DISABLE_COMMANDS": "FLUSHDB,GRAPH.QUERY, flushall,KEYS,FLUSHDB"}, rename_command=["KEYS", "NAMES"])
     with server.client() as client:
         for command in ("FLUSHDB", "FLUSHALL"):
             contains(client(command), b"unknown command")
         equal(client("NAMES", "*"), [])
-    equal(re.findall(r"REDIS_DISABLE_COMMANDS does not disable (\S+):", server.log()), ["JSON.SET"])
-    contains(refusal(options, {}, rename_command=["JSON.SET", "X"]), "No such command")
+    equal(re.findall(r"REDIS_DISABLE_COMMANDS does not disable (\S+):", server.log()), ["GRAPH.QUERY"])
+    contains(refusal(options, {}, rename_command=["GRAPH.QUERY", "X"]), "No such command")
 
 
 @case

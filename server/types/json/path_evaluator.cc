@@ -1,0 +1,191 @@
+#include <algorithm>
+#include <list>
+
+#include "server/types/json/limits.h"
+#include "server/types/json/path.h"
+#include "server/types/json/path_functions.h"
+
+namespace tessera::json {
+namespace {
+
+using Segments = std::span<const Segment>;
+
+// The member that a name or an index selects.
+std::optional<Member> SelectOne(const Selector& selector, View parent) {
+  if (selector.type == Selector::Type::kName) return parent.is_object() ? parent.Find(selector.label) : std::nullopt;
+  if (!parent.is_array()) return std::nullopt;
+  const int64_t index = *selector.start + (*selector.start < 0 ? static_cast<int64_t>(parent.size()) : 0);
+  return index >= 0 ? parent.At(static_cast<size_t>(index)) : std::nullopt;
+}
+
+class Evaluator {
+ public:
+  Evaluator(View root, uint64_t budget) : root_(root), work_(budget) {}
+
+  struct Output {
+    std::vector<View>& matches;
+    Locations* locations = nullptr;
+    std::vector<uint32_t> steps;  // to the current value, if locations are wanted
+  };
+
+  void Walk(Segments segments, View value, Output& out) {
+    // Filters that start again at the root could otherwise overflow the stack.
+    constexpr size_t kRecursionMax = 2 * kForeignDepthMax;
+    if (segments.empty()) {
+      if (!work_.Spend(1 + out.steps.size() / 4)) return;
+      out.matches.push_back(value);
+      if (out.locations != nullptr) out.locations->Add(out.steps);
+      return;
+    }
+    if (!value.has_members()) return;
+    if (++recursion_ > kRecursionMax) work_.Spend(work_.budget());
+    for (const Selector& selector : segments[0].selectors)
+      if (SpendOnScan(value)) Apply(selector, segments.subspan(1), value, out);
+    if (segments[0].descends && SpendOnScan(value))
+      for (Members member = value.members(); !member.done() && work_.Spend(1); ++member) Enter(segments, *member, out);
+    --recursion_;
+  }
+
+  uint64_t budget() const { return work_.budget(); }
+
+ private:
+  bool SpendOnScan(View parent) { return work_.Spend(1 + parent.slot().size() / 32); }
+
+  void Enter(Segments segments, const Member& member, Output& out) {
+    if (out.locations == nullptr) return Walk(segments, member.value, out);
+    out.steps.push_back(member.position);
+    Walk(segments, member.value, out);
+    out.steps.pop_back();
+  }
+
+  void Apply(const Selector& selector, Segments rest, View parent, Output& out) {
+    if (selector.type <= Selector::Type::kIndex) {
+      if (const std::optional<Member> member = SelectOne(selector, parent)) Enter(rest, *member, out);
+    } else if (selector.type == Selector::Type::kSlice) {
+      if (parent.is_array() && selector.step != 0) ApplySlice(selector, rest, parent, out);
+    } else {
+      for (Members member = parent.members(); !member.done() && work_.Spend(1); ++member)
+        if (selector.filter.empty() || Test(selector.filter[0], member->value)) Enter(rest, *member, out);
+    }
+  }
+
+  void ApplySlice(const Selector& slice, Segments rest, View array, Output& out) {
+    std::vector<Member> of_text;
+    if (array.container() == nullptr)
+      for (const Member& member : array.members()) of_text.push_back(member);
+    work_.Spend(of_text.size());
+    const auto size = static_cast<int64_t>(array.container() == nullptr ? of_text.size() : array.size());
+    const bool forward = slice.step > 0;
+    const auto bound = [&](int64_t index) {
+      return std::clamp<int64_t>(index < 0 ? index + size : index, forward ? 0 : -1, forward ? size : size - 1);
+    };
+    const int64_t end = bound(slice.end.value_or(forward ? size : -size - 1));
+    for (int64_t index = bound(slice.start.value_or(forward ? 0 : size));
+         (forward ? index < end : index > end) && work_.Spend(1); index += slice.step)
+      Enter(rest, of_text.empty() ? *array.At(static_cast<size_t>(index)) : of_text[static_cast<size_t>(index)], out);
+  }
+
+  bool Test(const Expression& expression, View current) {
+    const auto passes = [&](const Expression& operand) { return Test(operand, current); };
+    if (!work_.Spend(1)) return false;
+    if (expression.type == Expression::Type::kNot) return !passes(expression.operands[0]);
+    if (expression.type == Expression::Type::kAnd) return std::ranges::all_of(expression.operands, passes);
+    if (expression.type == Expression::Type::kOr) return std::ranges::any_of(expression.operands, passes);
+
+    const size_t base = values_.size(), computed = computed_.size();
+    bool result = false;
+    if (expression.type == Expression::Type::kCall && expression.function->test != nullptr) {
+      result = CallTest(expression, current);
+    } else {
+      Push(expression, current);
+      result = values_.size() > base;
+    }
+    PopTo(base);
+    while (computed_.size() > computed) computed_.pop_back();
+    return result;
+  }
+
+  bool CallTest(const Expression& call, View current) {
+    const Function& function = *call.function;
+    const size_t left = values_.size();
+    if (function.takes == Function::Takes::kOneEach)
+      return PushArguments(call, current) && function.test(Arguments(values_).subspan(left), work_);
+    Push(call.operands[0], current);
+    const size_t right = values_.size();
+    Push(call.operands[1], current);
+    if (left == right || right == values_.size()) return function.takes == Function::Takes::kAnyPairOrNone;
+    for (size_t i = left; i < right; ++i) {
+      for (size_t j = right; j < values_.size(); ++j) {
+        const View pair[] = {values_[i], values_[j]};
+        if (!work_.Spend(ReadingCost(pair[0]) + ReadingCost(pair[1]) + 1)) return false;
+        if (function.test(pair, work_)) return true;
+      }
+    }
+    return false;
+  }
+
+  static uint64_t ReadingCost(View value) { return value.text_bytes() / 16; }
+
+  // Returns false if the call has no result because of its arguments.
+  bool PushArguments(const Expression& call, View current) {
+    const Function& function = *call.function;
+    if (function.operands != 0 && function.operands != call.operands.size()) return false;
+    return std::ranges::all_of(call.operands, [&](const Expression& operand) {
+      const size_t base = values_.size();
+      Push(operand, current);
+      if (function.takes == Function::Takes::kAllValues) return work_.Spend(1);
+      return values_.size() == base + 1 && work_.Spend(1 + ReadingCost(values_.back()));
+    });
+  }
+
+  // Appends the expression's values to values_.
+  void Push(const Expression& expression, View current) {
+    if (expression.type == Expression::Type::kLiteral) {
+      values_.push_back(expression.literal.view());
+    } else if (expression.type == Expression::Type::kQuery) {
+      Output out{values_};
+      Walk(expression.query.segments, expression.query.relative ? current : root_, out);
+    } else if (expression.type == Expression::Type::kCall && expression.function->compute != nullptr) {
+      const size_t base = values_.size();
+      Document result;
+      if (PushArguments(expression, current)) result = expression.function->compute(Arguments(values_).subspan(base));
+      PopTo(base);
+      if (!result.empty()) values_.push_back(computed_.emplace_back(std::move(result)).view());
+    } else {
+      values_.emplace_back(Test(expression, current) ? "true" : "false");
+    }
+  }
+
+  void PopTo(size_t size) { values_.erase(values_.begin() + static_cast<ptrdiff_t>(size), values_.end()); }
+
+  const View root_;
+  Work work_;
+  size_t recursion_ = 0;
+  std::vector<View> values_;      // a stack of operands
+  std::list<Document> computed_;  // the operands that are not in the document
+};
+
+}  // namespace
+
+bool Path::Select(View root, std::vector<View>& matches) const {
+  uint64_t budget = PathBudget(root.text_bytes());
+  return Select(root, matches, nullptr, budget);
+}
+
+bool Path::Select(View root, std::vector<View>& matches, Locations* locations, uint64_t& budget) const {
+  Evaluator evaluator(root, budget);
+  Evaluator::Output out{matches, locations};
+  if (locations != nullptr) out.steps.reserve(query_.segments.size());
+  evaluator.Walk(query_.segments, root, out);
+  budget = evaluator.budget();
+  return budget > 0;
+}
+
+std::optional<View> Path::SelectParent(View root, Locations& location) const {
+  std::vector<View> matches;
+  Evaluator::Output out{matches, &location};
+  Evaluator(root, UINT64_MAX).Walk(Segments(query_.segments).first(query_.segments.size() - 1), root, out);
+  return matches.empty() ? std::nullopt : std::optional(matches[0]);
+}
+
+}  // namespace tessera::json

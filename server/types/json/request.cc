@@ -1,0 +1,111 @@
+#include "server/types/json/request.h"
+
+#include "server/types/handlers.h"
+#include "server/values/types.h"
+
+namespace tessera::json {
+namespace {
+
+size_t DepthLimit(const CommandContext& ctx) { return IsReplay(ctx.session) ? kForeignDepthMax : kDepthMax; }
+
+}  // namespace
+
+std::optional<Document> OpenKey(CommandContext& ctx, store::EntryRef entry) {
+  if (!entry) return Document();
+  if (const Value* value = ValueIf<Value>(entry)) return value->Open();
+  ctx.reply.Error("Existing key has wrong Redis type");
+  return std::nullopt;
+}
+
+std::optional<Path> ReadPath(CommandContext& ctx, std::string_view text) {
+  std::string error;
+  std::optional<Path> path =
+      Path::Compile(text, error, IsReplay(ctx.session) ? Path::Spelling::kLenient : Path::Spelling::kStrict);
+  if (!path) ctx.reply.Error(error);
+  return path;
+}
+
+std::optional<Input> ReadJson(CommandContext& ctx, std::string_view text, std::string_view error_prefix,
+                              const FloatType* float_type) {
+  Parser& parser = ctx.services.types.StateOf<State>(kType).parser;
+  if (std::optional<Document> value = parser.Parse(text, DepthLimit(ctx), float_type))
+    return Input{std::move(*value), parser.depth()};
+  ctx.reply.Error(std::string(error_prefix) + parser.error());
+  return std::nullopt;
+}
+
+uint64_t BudgetFor(const CommandContext& ctx, View root) {
+  return IsReplay(ctx.session) ? UINT64_MAX : PathBudget(root.text_bytes());
+}
+
+bool FindMatches(CommandContext& ctx, const Path& path, View root, Matches& matches, uint64_t& budget) {
+  if (path.Select(root, matches.values, ctx.row.can_write() ? &matches.locations : nullptr, budget)) return true;
+  ctx.reply.Error("ERR the path is too expensive to evaluate on this document");
+  return false;
+}
+
+bool FindMatches(CommandContext& ctx, const Path& path, View root, Matches& matches) {
+  uint64_t budget = BudgetFor(ctx, root);
+  return FindMatches(ctx, path, root, matches, budget);
+}
+
+bool CheckGrowth(CommandContext& ctx, View root, const Locations& locations, Growth growth) {
+  const auto refuse = [&](std::string_view error) {
+    ctx.reply.Error(error);
+    return false;
+  };
+  for (size_t i = 0; growth.depth > 0 && i < locations.size(); ++i)
+    if (locations[i].size() + growth.depth > DepthLimit(ctx)) return refuse("ERR recursion limit exceeded");
+  const uint64_t bytes = locations.size() * growth.text_bytes;
+  if (bytes == 0 || IsReplay(ctx.session)) return true;
+  if (root.text_bytes() + bytes > kTextBytesMax) return refuse("ERR the document would be larger than 512 MiB");
+  // With one location, the request itself was as large as the growth.
+  return locations.size() == 1 || bytes <= AllocatableBytes(ctx) || refuse(kOutOfMemory);
+}
+
+void ChangeKey(CommandContext& ctx, std::string_view key, Document& document, const std::function<bool()>& change) {
+  Edit<Value> value(ctx, key);
+  value->Detach();
+  const bool changed = change();
+  value->Store(document);
+  if (value.Commit(changed ? 1 : 0) && changed)
+    ctx.Notify('d', ctx.row.name == "json.forget" ? "json.del" : ctx.row.name, key);
+}
+
+std::optional<Expansion> ReadExpansion(CommandContext& ctx, std::string_view word, std::string_view word_for_none) {
+  if (ctx.reply.version() == 2 && !IsReplay(ctx.session)) {
+    ctx.reply.Error("ERR FORMAT argument is not supported on RESP2");
+    return std::nullopt;
+  }
+  if (word == word_for_none) return Expansion::kNone;
+  if (word == "EXPAND1") return Expansion::kOneLevel;
+  if (word == "EXPAND") return Expansion::kAll;
+  ctx.reply.Error("ERR wrong reply format");
+  return std::nullopt;
+}
+
+void ReplyExpanded(protocol::ReplyWriter& reply, View value, Expansion expansion) {
+  switch (value.kind()) {
+    case Kind::kNull:
+      return reply.Null();
+    case Kind::kBool:
+      return reply.Bool(value.AsBool());
+    case Kind::kInteger:
+      if (value.AsInteger() <= INT64_MAX) return reply.Integer(static_cast<int64_t>(value.AsInteger()));
+      return reply.BigNumber(value.slot());
+    case Kind::kDouble:
+      return reply.Double(value.AsDouble());
+    case Kind::kString:
+      return reply.Bulk(value.AsString());
+    default:
+      if (expansion == Expansion::kNone) return reply.Bulk(value.Text());
+  }
+  const auto size = static_cast<int64_t>(value.size());
+  value.is_object() ? reply.Map(size) : reply.Array(size);
+  for (const Member& member : value.members()) {
+    if (!member.label.empty()) reply.Bulk(member.name());
+    ReplyExpanded(reply, member.value, expansion == Expansion::kAll ? expansion : Expansion::kNone);
+  }
+}
+
+}  // namespace tessera::json

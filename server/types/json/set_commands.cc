@@ -1,0 +1,228 @@
+#include <algorithm>
+#include <map>
+
+#include "server/types/handlers.h"
+#include "server/types/json/commands.h"
+#include "server/types/json/request.h"
+
+namespace tessera::json {
+namespace {
+
+enum class Condition : uint8_t { kAlways, kIfMissing, kIfPresent };
+enum class Existing : uint8_t { kReplace, kMerge };
+
+// A write that has passed all checks. It stays valid as long as its document is unchanged.
+struct Assignment {
+  Document value;
+  Existing existing = Existing::kReplace;
+  Locations locations;    // none if the command has no effect
+  std::string new_label;  // if set, the value becomes a new member of the object at the location
+
+  void ApplyTo(Document& document) const {
+    const auto assign = [this](Document& target, size_t /*index*/) {
+      if (!new_label.empty())
+        target.Add(new_label, value.view());
+      else if (existing == Existing::kMerge && !target.empty())
+        target.Merge(value.view());
+      else
+        target = value;
+    };
+    document.Edit(locations, Document::Overlaps::kSkip, assign);
+  }
+};
+
+std::optional<Assignment> PlanAssignment(CommandContext& ctx, const Document& document, std::string_view path_text,
+                                         Input input, Condition condition, Existing existing) {
+  const auto refuse = [&](std::string_view error) {
+    ctx.reply.Error(error);
+    return std::nullopt;
+  };
+  const std::optional<Path> path = ReadPath(ctx, path_text);
+  if (!path) return std::nullopt;
+  Growth growth{input.depth, input.value.view().text_bytes()};
+  Assignment plan{std::move(input.value), existing};
+  if (document.empty()) {
+    if (condition == Condition::kIfPresent) return plan;
+    if (!path->is_root()) return refuse("ERR new objects must be created at the root");
+    plan.locations.Add({});
+    return CheckGrowth(ctx, View(""), plan.locations, growth) ? std::optional(std::move(plan)) : std::nullopt;
+  }
+
+  const View root = document.view();
+  Matches matches;
+  if (!FindMatches(ctx, *path, root, matches)) return std::nullopt;
+  if (!matches.values.empty() && condition != Condition::kIfMissing) {
+    plan.locations = std::move(matches.locations);
+    if (matches.values.size() == 1 && existing == Existing::kReplace)
+      growth.text_bytes -= std::min<uint64_t>(growth.text_bytes, matches.values[0].text_bytes());
+  } else if (condition != Condition::kIfPresent) {
+    if (!path->singular()) return refuse("Err wrong static path");
+    if (!matches.values.empty()) return plan;
+    if (path->last_label().empty()) return refuse("ERR array index out of range");
+    Locations location;
+    const std::optional<View> parent = path->SelectParent(root, location);
+    if (!parent || !parent->is_object()) return plan;
+    plan.locations = std::move(location);
+    plan.new_label = path->last_label();
+    growth = {growth.depth + 1, growth.text_bytes + plan.new_label.size() + 1};
+  }
+  return CheckGrowth(ctx, root, plan.locations, growth) ? std::optional(std::move(plan)) : std::nullopt;
+}
+
+bool Assign(CommandContext& ctx, std::string_view key, bool exists, Document& document, const Assignment& plan) {
+  const auto apply = [&] {
+    plan.ApplyTo(document);
+    return true;
+  };
+  if (exists) {
+    ChangeKey(ctx, key, document, apply);
+    return true;
+  }
+  apply();
+  if (!CreateKey(ctx, key, std::make_unique<Value>(document))) return false;
+  ctx.Notify('d', ctx.row.name, key);
+  return true;
+}
+
+void SetOrMerge(CommandContext& ctx, Existing existing) {
+  Condition condition = Condition::kAlways;
+  const FloatType* float_type = nullptr;
+  const bool sets = existing == Existing::kReplace;
+  protocol::ArgReader args(ctx.argv, 4);
+  while (args.HasNext()) {
+    if (sets && condition == Condition::kAlways && args.Check("NX")) {
+      condition = Condition::kIfMissing;
+    } else if (sets && condition == Condition::kAlways && args.Check("XX")) {
+      condition = Condition::kIfPresent;
+    } else if (sets && args.Check("FPHA", 1)) {
+      float_type = std::ranges::find_if(kFloatTypes, [name = args.Next()](const FloatType& type) {
+        return protocol::EqualsIgnoreCase(type.name, name);
+      });
+      if (float_type == std::end(kFloatTypes)) args.Fail("ERR invalid FPHA type");
+    } else if (args.Check("FORMAT", 1)) {
+      if (const std::string_view format = args.Next(); format != "JSON" && format != "STRING")
+        args.Fail("ERR wrong format");
+    } else {
+      args.SyntaxError();
+    }
+  }
+  if (!args.ok()) return ctx.reply.Error(args.error());
+  const std::string_view key = ctx.argv[1];
+  std::optional<Document> document = OpenKey(ctx, ctx.FindForWrite(key));
+  std::optional<Input> input = document ? ReadJson(ctx, ctx.argv[3], "", float_type) : std::nullopt;
+  if (!input) return;
+  const std::optional<Assignment> plan =
+      PlanAssignment(ctx, *document, ctx.argv[2], std::move(*input), condition, existing);
+  if (!plan) return;
+  if (plan->locations.size() == 0) return ctx.reply.Null();
+  if (Assign(ctx, key, !document->empty(), *document, *plan)) ctx.reply.Ok();
+}
+
+// The part of JSON.DEL and JSON.CLEAR that finds the matches. The document is empty if the key is missing.
+bool FindForRemoval(CommandContext& ctx, Document& document, Matches& matches) {
+  if (ctx.argv.size() > 3) {
+    RefuseArity(ctx);
+    return false;
+  }
+  std::optional<Document> opened = OpenKey(ctx, ctx.FindForWrite(ctx.argv[1]));
+  const std::optional<Path> path = opened ? ReadPath(ctx, PathArgument(ctx)) : std::nullopt;
+  if (!path) return false;
+  document = std::move(*opened);
+  return document.empty() || FindMatches(ctx, *path, document.view(), matches);
+}
+
+// Empty if the value stays as it is.
+std::string_view ClearedText(View value) {
+  if (value.is_number()) return value.AsDouble() != 0 ? "0" : "";
+  if (!value.has_members() || value.members().done()) return "";
+  return value.is_array() ? "[]" : "{}";
+}
+
+}  // namespace
+
+void Set(CommandContext& ctx) { SetOrMerge(ctx, Existing::kReplace); }
+
+void Merge(CommandContext& ctx) { SetOrMerge(ctx, Existing::kMerge); }
+
+// No key changes until all triples have passed. Only a key that is named again needs a private copy for that.
+void SetMany(CommandContext& ctx) {
+  if (ctx.argv.size() % 3 != 1) return RefuseArity(ctx);
+  struct Staged {
+    std::string_view key;
+    bool exists = false;
+    Document document;
+    std::optional<Assignment> last;
+  };
+  std::vector<Staged> staged;
+  std::map<std::string_view, size_t> index_of;
+  for (size_t i = 1; i < ctx.argv.size(); i += 3) {
+    const auto [index, is_new] = index_of.try_emplace(ctx.argv[i], staged.size());
+    if (is_new) {
+      std::optional<Document> document = OpenKey(ctx, ctx.FindForWrite(ctx.argv[i]));
+      if (!document) return;
+      staged.push_back({ctx.argv[i], !document->empty(), std::move(*document)});
+    }
+    Staged& one = staged[index->second];
+    const bool has_changed = one.last.has_value();
+    if (has_changed) one.last->ApplyTo(one.document);
+    std::optional<Input> input = ReadJson(ctx, ctx.argv[i + 2]);
+    if (!input) return;
+    one.last =
+        PlanAssignment(ctx, one.document, ctx.argv[i + 1], std::move(*input), Condition::kAlways, Existing::kReplace);
+    if (!one.last) return;
+    if (!has_changed && one.last->locations.size() == 0) one.last.reset();
+  }
+  for (Staged& one : staged)
+    if (one.last && !Assign(ctx, one.key, one.exists, one.document, *one.last)) return;
+  ctx.reply.Ok();
+}
+
+void Delete(CommandContext& ctx) {
+  const std::string_view key = ctx.argv[1];
+  Document document;
+  Matches matches;
+  if (!FindForRemoval(ctx, document, matches)) return;
+  if (matches.values.empty()) return ctx.reply.Integer(0);
+  int64_t deleted = 1;
+  bool deletes_key = matches.locations[0].empty();
+  if (!deletes_key) {
+    deleted = 0;
+    ChangeKey(ctx, key, document, [&] {
+      document.Edit(matches.locations, Document::Overlaps::kSkip, [&](Document& value, size_t /*index*/) {
+        value = {};
+        ++deleted;
+      });
+      deletes_key = document.view().members().done();
+      return !deletes_key;
+    });
+  }
+  if (deletes_key) {
+    // The key must be the last holder, so that a large document can be freed in the background.
+    document = {};
+    ctx.db().Erase(key);
+    ctx.Notify('d', "json.del", key);
+    // Valkey and older versions of Redis keep a document that has become empty.
+    ctx.Propagate({"JSON.DEL", key});
+  }
+  ctx.reply.Integer(deleted);
+}
+
+void Clear(CommandContext& ctx) {
+  Document document;
+  Matches matches;
+  if (!FindForRemoval(ctx, document, matches)) return;
+  if (document.empty()) return ctx.reply.Error(kMissingKey);
+  int64_t cleared = 0;
+  ChangeKey(ctx, ctx.argv[1], document, [&] {
+    document.Edit(matches.locations, Document::Overlaps::kSkip, [&](Document& value, size_t /*index*/) {
+      const std::string_view text = ClearedText(value.view());
+      if (text.empty()) return;
+      value = Document(View(text));
+      ++cleared;
+    });
+    return cleared > 0;
+  });
+  ctx.reply.Integer(cleared);
+}
+
+}  // namespace tessera::json
