@@ -118,7 +118,7 @@ class Evaluator {
       for (size_t j = right; j < values_.size(); ++j) {
         const View pair[] = {values_[i], values_[j]};
         if (!work_.Spend(ReadingCost(pair[0]) + ReadingCost(pair[1]) + 1)) return false;
-        if (function.test(pair, work_)) return true;
+        if (function.test(Arguments(pair), work_)) return true;
       }
     }
     return false;
