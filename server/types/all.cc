@@ -5,15 +5,25 @@
 
 #include "server/commands/table.h"
 #include "server/types/bloom/type.h"
+#include "server/types/count_min/type.h"
+#include "server/types/cuckoo/type.h"
 #include "server/types/json/type.h"
+#include "server/types/t_digest/type.h"
+#include "server/types/top_k/type.h"
 
 namespace tessera {
 
 TypeList AllTypes() {
+  // clang-format off
   static constexpr const TypeDescriptor* kTypes[] = {
       &bloom::kType,
+      &count_min::kType,
+      &cuckoo::kType,
       &json::kType,
+      &t_digest::kType,
+      &top_k::kType,
   };
+  // clang-format on
   return kTypes;
 }
 

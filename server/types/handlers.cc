@@ -14,6 +14,14 @@ bool CreateKey(CommandContext& ctx, std::string_view key, std::unique_ptr<Module
   return false;
 }
 
+void ReplyWithCounts(CommandContext& ctx, std::initializer_list<NamedCount> counts) {
+  ctx.reply.Map(static_cast<int64_t>(counts.size()));
+  for (const auto& [name, count] : counts) {
+    ctx.reply.SimpleString(name);
+    ctx.reply.Integer(static_cast<int64_t>(count));
+  }
+}
+
 uint64_t AllocatableBytes(const CommandContext& ctx) {
   // Any write may exceed maxmemory by a little; the next one is then refused.
   constexpr uint64_t kAlwaysAllowed = 64 << 10;

@@ -2,8 +2,10 @@
 // Change an existing value through `Edit<T> value(ctx, key)`, see commands/edit.h.
 #pragma once
 
+#include <initializer_list>
 #include <memory>
 #include <string_view>
+#include <utility>
 
 #include "server/commands/edit.h"
 #include "server/commands/specs.h"
@@ -38,6 +40,10 @@ const T* ValueOrError(CommandContext& ctx, store::EntryRef entry, std::string_vi
 // Stores a new key. Replies with an error and returns false if memory is exhausted.
 bool CreateKey(CommandContext& ctx, std::string_view key, std::unique_ptr<ModuleValue> value);
 
+// Replies with a map of names and integers, as most INFO commands do.
+using NamedCount = std::pair<std::string_view, uint64_t>;
+void ReplyWithCounts(CommandContext& ctx, std::initializer_list<NamedCount> counts);
+
 // How many bytes a client may ask to allocate at once: what maxmemory, the container and the machine leave. Commands
 // from the primary or the AOF have no limit, because they have succeeded before.
 uint64_t AllocatableBytes(const CommandContext& ctx);
@@ -56,6 +62,26 @@ constexpr CommandRow KeyCommand(std::string_view name, int arity, uint64_t flags
           .complexity = complexity,
           .summary = summary,
           .args = args};
+}
+
+constexpr CommandRow WithKeys(std::span<const KeySpec> keys, CommandRow command) {
+  command.keys = keys;
+  return command;
+}
+
+// target numkeys source [source ...]
+inline constexpr KeySpec kTargetAndCountedSources[] = {
+    kReadsAndUpdatesKey[0], {.flags = kKeyRO | kKeyAccess, .index = 2, .find = KeySpec::Find::kKeyNum, .first_key = 1}};
+
+inline constexpr ArgSpec kKeyArg = kOneKey[0];
+inline constexpr ArgSpec kKeyAndItem[] = {kKeyArg, {.name = "item"}};
+inline constexpr ArgSpec kKeyAndItems[] = {kKeyArg, {.name = "item", .flags = kMultiple}};
+inline constexpr ArgSpec kItemAndIncrement[] = {{.name = "item"}, {.name = "increment", .type = ArgType::kInteger}};
+inline constexpr ArgSpec kKeyAndIncrements[] = {
+    kKeyArg, {.name = "items", .type = ArgType::kBlock, .flags = kMultiple, .children = kItemAndIncrement}};
+
+constexpr ArgSpec OptionalInteger(std::string_view name, std::string_view token) {
+  return {.name = name, .type = ArgType::kInteger, .flags = kOptional, .token = token};
 }
 
 constexpr ArgSpec Token(std::string_view name, std::string_view token, uint8_t flags = 0) {

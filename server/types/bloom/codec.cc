@@ -1,10 +1,6 @@
 #include "server/types/bloom/codec.h"
 
-#include <algorithm>
-#include <array>
-#include <cstring>
-
-#include "server/store/relocator.h"
+#include <vector>
 
 namespace tessera::bloom {
 namespace {
@@ -22,19 +18,6 @@ struct [[gnu::packed]] ChunkLayer {
   uint8_t log2_bits;
 };
 
-template <typename T>
-void AppendStruct(const T& value, std::string& out) {
-  out.append(reinterpret_cast<const char*>(&value), sizeof value);
-}
-
-template <typename T>
-T TakeStruct(std::string_view& bytes) {
-  T value;
-  std::memcpy(&value, bytes.data(), sizeof value);
-  bytes.remove_prefix(sizeof value);
-  return value;
-}
-
 std::string HeaderOf(const Filter& filter) {
   std::string out;
   AppendStruct(ChunkHeader{filter.items, static_cast<uint32_t>(filter.layers.size()),
@@ -45,14 +28,6 @@ std::string HeaderOf(const Filter& filter) {
                             static_cast<uint32_t>(layer.hashes), layer.capacity, static_cast<uint8_t>(layer.log2_bits)},
                  out);
   return out;
-}
-
-// Returns the layer that holds this byte of all bitmaps, or null. Makes `offset` relative to that layer.
-template <typename Layers>
-auto* LayerAt(Layers& layers, uint64_t& offset) {
-  auto layer = layers.begin();
-  for (; layer != layers.end() && offset >= layer->bitmap.size(); ++layer) offset -= layer->bitmap.size();
-  return layer == layers.end() ? nullptr : &*layer;
 }
 
 }  // namespace
@@ -69,9 +44,8 @@ size_t Value::FreeEffort() const {
   return effort;
 }
 
-store::Object* Value::Relocate(store::Relocator& relocator) {
+void Value::RelocateParts(store::Relocator& relocator) {
   for (Layer& layer : filter.layers) layer.bitmap.Relocate(relocator);
-  return relocator.MoveObject(this);
 }
 
 ModuleValue::SaveSteps Value::Save() const {
@@ -92,18 +66,8 @@ ModuleValue::SaveSteps Value::Save() const {
   };
 }
 
-// With BF.LOADCHUNK, the receiver of a large filter needs neither a second copy nor one long step.
 ModuleValue::CommandSteps Value::SaveAsCommands(std::string_view key) const {
-  constexpr uint64_t kChunkBytes = 128 << 10;
-  if (filter.bitmap_bytes() <= kChunkBytes) return nullptr;
-  return [this, key, cursor = int64_t{0}](const Emit& emit) mutable {
-    const Chunk chunk = NextChunk(filter, cursor, kChunkBytes);
-    cursor = chunk.cursor;
-    const std::string cursor_text = std::to_string(cursor);
-    if (chunk.bytes.find_first_not_of('\0') != std::string::npos)
-      emit(std::array<std::string_view, 4>{"BF.LOADCHUNK", key, cursor_text, chunk.bytes});
-    return cursor != 0;
-  };
+  return SaveAsChunks("BF.LOADCHUNK", key, ChunksOf(filter));
 }
 
 std::unique_ptr<ModuleValue> Load(ModulePayload& payload, int version) {
@@ -126,13 +90,10 @@ std::unique_ptr<ModuleValue> Load(ModulePayload& payload, int version) {
   return filter.IsValid() ? std::make_unique<Value>(std::move(filter)) : nullptr;
 }
 
-Chunk NextChunk(const Filter& filter, int64_t cursor, uint64_t bytes_max) {
-  if (cursor == 0) return {1, HeaderOf(filter)};
-  uint64_t offset = static_cast<uint64_t>(cursor) - 1;
-  const Layer* layer = LayerAt(filter.layers, offset);
-  if (layer == nullptr) return {};
-  const uint64_t count = std::min(bytes_max, layer->bitmap.size() - offset);
-  return {cursor + static_cast<int64_t>(count), layer->bitmap.Read(offset, count)};
+ChunkedFilter ChunksOf(const Filter& filter) {
+  ChunkedFilter chunks = {.header = HeaderOf(filter)};
+  for (const Layer& layer : filter.layers) chunks.layers.push_back(layer.bitmap);
+  return chunks;
 }
 
 std::optional<Filter> FilterFromHeader(std::string_view header) {
@@ -150,14 +111,13 @@ std::optional<Filter> FilterFromHeader(std::string_view header) {
   return filter;
 }
 
-std::string_view WriteChunk(Filter& filter, int64_t cursor, std::string_view bytes) {
-  if (cursor <= static_cast<int64_t>(bytes.size())) return kBadChunk;
-  uint64_t offset = static_cast<uint64_t>(cursor) - 1 - bytes.size();
-  Layer* layer = LayerAt(filter.layers, offset);
-  if (layer == nullptr) return "ERR invalid offset - no link found";
-  if (bytes.size() > layer->bitmap.size() - offset) return "ERR invalid chunk - Too big for current filter";
-  layer->bitmap.Write(offset, bytes);
-  return {};
+std::string_view LoadChunkInto(Filter& filter, int64_t cursor, std::string_view bytes) {
+  std::vector<store::PagedBytes*> bitmaps;
+  for (Layer& layer : filter.layers) bitmaps.push_back(&layer.bitmap);
+  const ChunkError error = WriteChunk(bitmaps, cursor, bytes);
+  if (error == ChunkError::kPastTheEnd) return "ERR invalid offset - no link found";
+  if (error == ChunkError::kTooLong) return "ERR invalid chunk - Too big for current filter";
+  return error == ChunkError::kBadCursor ? kBadChunk : "";
 }
 
 }  // namespace tessera::bloom

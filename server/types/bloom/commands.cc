@@ -232,12 +232,11 @@ void Debug(CommandContext& ctx) {
 }
 
 void ScanDump(CommandContext& ctx) {
-  constexpr uint64_t kChunkBytes = 16 << 20;
   const Filter* filter = FindFilter(ctx);
   if (filter == nullptr) return;
   const std::optional<int64_t> cursor = protocol::ParseInt64(ctx.argv[2]);
   if (!cursor) return ctx.reply.Error("Second argument must be numeric");
-  const Chunk chunk = NextChunk(*filter, *cursor, kChunkBytes);
+  const Chunk chunk = ChunksOf(*filter).Next(*cursor, kScanDumpChunkBytes);
   ctx.reply.Array(2);
   ctx.reply.Integer(chunk.cursor);
   ctx.reply.Bulk(chunk.bytes);
@@ -257,45 +256,40 @@ void LoadChunk(CommandContext& ctx) {
   }
   if (ValueOrError<Value>(ctx, entry, kNotFound) == nullptr) return;
   Edit<Value> value(ctx, key);
-  const std::string_view error = WriteChunk(value->filter, *cursor, bytes);
+  const std::string_view error = LoadChunkInto(value->filter, *cursor, bytes);
   if (value.Commit(error.empty() ? 1 : 0)) error.empty() ? ctx.reply.Ok() : ctx.reply.Error(error);
 }
 
-constexpr ArgSpec kKey = kOneKey[0];
-constexpr ArgSpec kExpansion = {
-    .name = "expansion", .type = ArgType::kInteger, .flags = kOptional, .token = "EXPANSION"};
+constexpr ArgSpec kExpansion = OptionalInteger("expansion", "EXPANSION");
 constexpr ArgSpec kCursor = {.name = "iterator", .type = ArgType::kInteger};
-constexpr ArgSpec kItemArgs[] = {kKey, {.name = "item"}};
-constexpr ArgSpec kItemsArgs[] = {kKey, {.name = "item", .flags = kMultiple}};
-constexpr ArgSpec kReserveArgs[] = {kKey,
+constexpr ArgSpec kReserveArgs[] = {kKeyArg,
                                     {.name = "error_rate", .type = ArgType::kDouble},
                                     {.name = "capacity", .type = ArgType::kInteger},
                                     kExpansion,
                                     Token("nonscaling", "NONSCALING", kOptional)};
-constexpr ArgSpec kInsertArgs[] = {
-    kKey,
-    {.name = "capacity", .type = ArgType::kInteger, .flags = kOptional, .token = "CAPACITY"},
-    {.name = "error", .type = ArgType::kDouble, .flags = kOptional, .token = "ERROR"},
-    kExpansion,
-    Token("nocreate", "NOCREATE", kOptional),
-    Token("nonscaling", "NONSCALING", kOptional),
-    {.name = "item", .flags = kMultiple, .token = "ITEMS"}};
+constexpr ArgSpec kInsertArgs[] = {kKeyArg,
+                                   OptionalInteger("capacity", "CAPACITY"),
+                                   {.name = "error", .type = ArgType::kDouble, .flags = kOptional, .token = "ERROR"},
+                                   kExpansion,
+                                   Token("nocreate", "NOCREATE", kOptional),
+                                   Token("nonscaling", "NONSCALING", kOptional),
+                                   {.name = "item", .flags = kMultiple, .token = "ITEMS"}};
 constexpr ArgSpec kInfoFields[] = {Token("capacity", "CAPACITY"), Token("size", "SIZE"), Token("filters", "FILTERS"),
                                    Token("items", "ITEMS"), Token("expansion", "EXPANSION")};
 constexpr ArgSpec kInfoArgs[] = {
-    kKey, {.name = "single_value", .type = ArgType::kOneOf, .flags = kOptional, .children = kInfoFields}};
-constexpr ArgSpec kScanDumpArgs[] = {kKey, kCursor};
-constexpr ArgSpec kLoadChunkArgs[] = {kKey, kCursor, {.name = "data"}};
+    kKeyArg, {.name = "single_value", .type = ArgType::kOneOf, .flags = kOptional, .children = kInfoFields}};
+constexpr ArgSpec kScanDumpArgs[] = {kKeyArg, kCursor};
+constexpr ArgSpec kLoadChunkArgs[] = {kKeyArg, kCursor, {.name = "data"}};
 
 constexpr uint64_t kWrites = kWrite | kDenyOom, kReads = kReadOnly | kFast;
 constexpr std::string_view kPerItem = "O(k) for each item, with k hash functions.";
 
 constexpr CommandRow kCommands[] = {
-    KeyCommand("bf.add", 3, kWrites, Add, kItemArgs, "1.0.0", kPerItem,
+    KeyCommand("bf.add", 3, kWrites, Add, kKeyAndItem, "1.0.0", kPerItem,
                "Adds an item to a Bloom filter, and creates the filter if needed."),
     KeyCommand("bf.card", 2, kReads, Card, kOneKey, "2.4.4", "O(1)", "Returns the number of items in a Bloom filter."),
     KeyCommand("bf.debug", 2, kReads, Debug, kOneKey, "1.0.0", "O(1)", "Describes the layers of a Bloom filter."),
-    KeyCommand("bf.exists", 3, kReads, ReplyWithPresence, kItemArgs, "1.0.0", kPerItem,
+    KeyCommand("bf.exists", 3, kReads, ReplyWithPresence, kKeyAndItem, "1.0.0", kPerItem,
                "Checks whether an item may be in a Bloom filter."),
     KeyCommand("bf.info", -2, kReads, Info, kInfoArgs, "1.0.0", "O(1)",
                "Returns the capacity and size of a Bloom filter."),
@@ -303,9 +297,9 @@ constexpr CommandRow kCommands[] = {
                "Adds items to a Bloom filter, and creates it with the given parameters if needed."),
     KeyCommand("bf.loadchunk", 4, kWrites, LoadChunk, kLoadChunkArgs, "1.0.0", "O(N) in the size of the chunk.",
                "Restores a chunk from BF.SCANDUMP."),
-    KeyCommand("bf.madd", -3, kWrites, AddMany, kItemsArgs, "1.0.0", kPerItem,
+    KeyCommand("bf.madd", -3, kWrites, AddMany, kKeyAndItems, "1.0.0", kPerItem,
                "Adds items to a Bloom filter, and creates the filter if needed."),
-    KeyCommand("bf.mexists", -3, kReads, ExistsMany, kItemsArgs, "1.0.0", kPerItem,
+    KeyCommand("bf.mexists", -3, kReads, ExistsMany, kKeyAndItems, "1.0.0", kPerItem,
                "Checks whether each item may be in a Bloom filter."),
     KeyCommand("bf.reserve", -4, kWrites | kFast, Reserve, kReserveArgs, "1.0.0", "O(1)",
                "Creates an empty Bloom filter."),
