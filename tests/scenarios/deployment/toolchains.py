@@ -43,7 +43,8 @@ def debian_13(options):
     with open(f"{root}/usr/sbin/policy-rc.d", "w") as file:  # or Debian's redis-server would start as a service
         file.write("#!/bin/sh\nexit 101\n")
         os.chmod(file.name, 0o755)
-    shutil.copytree(ROOT, f"{root}/src", ignore=shutil.ignore_patterns("build", ".git"), dirs_exist_ok=True)
+    shutil.rmtree(f"{root}/src", ignore_errors=True)  # a root that is used again may hold files that have since moved
+    shutil.copytree(ROOT, f"{root}/src", ignore=shutil.ignore_patterns("build", ".git"))
     command = "cd /src && conf/install-packages && " + build_and_test(options, "build/release")
     # The mounts end with their namespace, before the root is removed.
     enter = 'mount -t proc proc "$0/proc" && mount --rbind /dev "$0/dev" && exec chroot "$0" env -i PATH=/usr/sbin:/usr/bin sh -c "$1"'
