@@ -50,11 +50,6 @@ constexpr KeySpec kAllButLast[] = {{.flags = kKeyRO | kKeyAccess, .index = 1, .l
 constexpr KeySpec kEveryThird[] = {{.flags = kKeyRW | kKeyAccess | kKeyUpdate, .index = 1, .last_key = -1, .step = 3}};
 constexpr KeySpec kSecondArgument[] = {{.flags = kKeyRO, .index = 2}};
 
-constexpr CommandRow WithKeys(std::span<const KeySpec> keys, CommandRow command) {
-  command.keys = keys;
-  return command;
-}
-
 constexpr uint64_t kGrows = kWrite | kDenyOom;
 constexpr std::string_view kPerMatch = "O(1) for each match.", kBySize = "O(N) in the size of the values.";
 
