@@ -60,6 +60,7 @@ class Users {
   bool MayReadEveryKey(const User& user, const CommandRow& row, Request::Argv argv) {
     return user.unlimited() || user.AllowsEveryKey(Begin(row, argv, 0));
   }
+  size_t NumberOf(const CommandRow& row) const { return commands_.Of(row); }
 
  private:
   Request& Begin(const CommandRow& row, Request::Argv argv, int db) {

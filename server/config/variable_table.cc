@@ -44,6 +44,7 @@ std::string_view DynamicIps(Context c) {
 }
 std::string_view NoSentinel(Context) { return "Sentinel is not supported"; }
 std::string_view NoModules(Context) { return "modules are not supported"; }
+std::string_view BuiltIn(Context) { return "the module is built in and takes options in REDIS_ARGS"; }
 std::string_view NoDnsWait(Context) { return "host names are resolved again until the nodes respond"; }
 std::string_view NoEffect(Context) { return "it has no effect in this image"; }
 
@@ -222,9 +223,9 @@ constexpr Variable kVariables[] = {
     // redis-stack.
     {.name = "REDIS_ARGS", .apply = UseArguments, .flags = kHasFileForm},
     {.name = "REDISEARCH_ARGS", .unless = NoModules},
-    {.name = "REDISJSON_ARGS", .unless = NoModules},
-    {.name = "REDISTIMESERIES_ARGS", .unless = NoModules},
-    {.name = "REDISBLOOM_ARGS", .unless = NoModules},
+    {.name = "REDISJSON_ARGS", .unless = BuiltIn},
+    {.name = "REDISTIMESERIES_ARGS", .unless = BuiltIn},
+    {.name = "REDISBLOOM_ARGS", .unless = BuiltIn},
     {.name = "REDISGRAPH_ARGS", .unless = NoModules},
     {.name = "REDISGEARS_ARGS", .unless = NoModules},
 

@@ -9,6 +9,7 @@
 #include "server/types/cuckoo/type.h"
 #include "server/types/json/type.h"
 #include "server/types/t_digest/type.h"
+#include "server/types/time_series/type.h"
 #include "server/types/top_k/type.h"
 
 namespace tessera {
@@ -21,6 +22,7 @@ TypeList AllTypes() {
       &cuckoo::kType,
       &json::kType,
       &t_digest::kType,
+      &time_series::kType,
       &top_k::kType,
   };
   // clang-format on

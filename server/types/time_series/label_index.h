@@ -1,0 +1,49 @@
+// Finds the series of a node by their labels. It observes the keyspace from the first series on.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <set>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "server/store/keyspace.h"
+#include "server/types/time_series/labels.h"
+#include "server/values/type_descriptor.h"
+
+namespace tessera::time_series {
+
+class LabelIndex final : public TypeState, private store::ChangeObserver {
+ public:
+  explicit LabelIndex(store::Keyspace& keyspace);
+  ~LabelIndex() override;
+
+  // After a series' labels were changed in place.
+  void Update(int db, std::string_view key);
+  // The matching keys, sorted. They may have expired. Slots that are being imported are left out.
+  std::vector<std::string> Find(int db, std::span<const Matcher> matchers) const;
+
+ private:
+  using Key = std::pair<uint16_t, std::string>;  // with its slot in front, so that a slot is one range
+  struct Database {
+    using Entry = std::pair<const Key, Labels>;
+    void Erase(std::map<Key, Labels>::iterator entry);
+
+    std::map<Key, Labels> series;
+    std::map<Labels::value_type, std::set<const Entry*>> by_label;
+  };
+
+  void OnChange(int db, uint16_t slot, std::string_view key, store::ChangeKind kind) override;
+  void OnFlush(int db) override { databases_.erase(db); }
+  void OnDropSlot(int db, uint16_t slot) override;
+  void OnSwap(int first, int second) override { std::swap(databases_[first], databases_[second]); }
+
+  store::Keyspace& keyspace_;
+  bool observing_ = false;
+  std::map<int, Database> databases_;
+};
+
+}  // namespace tessera::time_series

@@ -1,0 +1,37 @@
+// TS.MGET, TS.MRANGE, TS.MREVRANGE, TS.QUERYINDEX and TS.QUERYLABELS. Each is parsed, run on every shard, and then
+// answered from the series that all shards found.
+#pragma once
+
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "server/types/time_series/commands.h"
+
+namespace tessera::time_series {
+
+struct FoundSeries {
+  Labels labels;
+  Rows rows;
+};
+using Found = std::map<std::string, FoundSeries>;  // by key
+
+struct LabelQuery {
+  enum class Kind : uint8_t { kKeys, kLabelNames, kLabelValues, kLastSamples, kRanges };
+
+  // `command` is the name in lower case. The error, if any, is in `args`.
+  static LabelQuery Parse(std::string_view command, protocol::ArgReader& args);
+  bool reads_samples() const { return kind >= Kind::kLastSamples; }
+  void Reply(protocol::ReplyWriter& reply, const Found& found) const;
+
+  Kind kind = Kind::kKeys;
+  std::vector<Matcher> matchers;
+  RangeQuery range;
+  bool all_labels = false, exclude_empty = false;
+  std::vector<std::string> selected_labels;
+  std::string label;  // of GROUPBY, or of TS.QUERYLABELS VALUES
+  std::optional<Aggregator> reducer;
+};
+
+}  // namespace tessera::time_series

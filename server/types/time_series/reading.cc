@@ -1,0 +1,250 @@
+// The commands that read series by key.
+#include <algorithm>
+#include <cctype>
+#include <cmath>
+#include <vector>
+
+#include "server/execution/blocked_keys.h"
+#include "server/types/time_series/commands.h"
+
+namespace tessera::time_series {
+namespace {
+
+using protocol::ReplyWriter;
+
+void RangeOfOneKey(CommandContext& ctx, Direction direction) {
+  const Series* series = ValueOrError<Series>(ctx, ctx.Find(ctx.argv[1]), kNoSeries);
+  if (series == nullptr) return;
+  protocol::ArgReader args(ctx.argv, 2);
+  RangeArguments range(args, direction);
+  while (args.HasNext())
+    if (!range.ReadNext()) args.Skip();  // as Redis does
+  const RangeQuery query = range.Finish();
+  if (!args.ok()) return ctx.reply.Error(args.error());
+  const std::optional<Rows> rows = QuerySeries(ctx, ctx.argv[1], *series, query);
+  rows ? ReplyWithRows(ctx.reply, *rows) : ctx.reply.Error(kTooManyBuckets);
+}
+
+// One row for each time that any series has. A series without that time shows NaN.
+void ReplyWithJoined(ReplyWriter& reply, const std::vector<Rows>& parts, const RangeQuery& query) {
+  std::vector<int64_t> times;
+  size_t width = 0;
+  for (const Rows& rows : parts) {
+    times.insert(times.end(), rows.times.begin(), rows.times.end());
+    width += rows.width;
+  }
+  std::ranges::sort(times);
+  times.erase(std::unique(times.begin(), times.end()), times.end());
+  if (query.direction == Direction::kReverse) std::ranges::reverse(times);
+  times.resize(std::min<uint64_t>(times.size(), query.count));
+  std::vector<size_t> next(parts.size());
+  reply.Array(static_cast<int64_t>(times.size()));
+  for (const int64_t time : times) {
+    reply.Array(2);
+    reply.Integer(time);
+    reply.Array(static_cast<int64_t>(width));
+    for (size_t part = 0; part < parts.size(); ++part) {
+      const Rows& rows = parts[part];
+      const bool present = next[part] < rows.size() && rows.times[next[part]] == time;
+      for (size_t i = 0; i < rows.width; ++i) ReplyWithValue(reply, present ? rows.at(next[part])[i] : kNan);
+      next[part] += present;
+    }
+  }
+}
+
+void RangeOfSeveralKeys(CommandContext& ctx, Direction direction) {
+  protocol::ArgReader args(ctx.argv, 1);
+  const int64_t keys_max = static_cast<int64_t>(ctx.argv.size()) - 4;
+  const auto keys = static_cast<size_t>(args.NextIntBetween(1, keys_max, "ERR TSDB: invalid numkeys"));
+  if (!args.ok()) return ctx.reply.Error(args.error());
+  args.Skip(keys);
+  RangeArguments range(args, direction, keys);
+  while (args.HasNext())
+    if (!range.ReadNext()) args.SyntaxError();
+  std::vector<Rows> parts;
+  for (size_t i = 0; i < keys; ++i) {
+    const RangeQuery query = range.Finish(i);
+    if (!args.ok()) return ctx.reply.Error(args.error());
+    const Series* series = ValueOrError<Series>(ctx, ctx.Find(ctx.argv[2 + i]), kNoSeries);
+    if (series == nullptr) return;
+    std::optional<Rows> rows = QuerySeries(ctx, ctx.argv[2 + i], *series, query);
+    if (!rows) return ctx.reply.Error(kTooManyBuckets);
+    parts.push_back(std::move(*rows));
+  }
+  ReplyWithJoined(ctx.reply, parts, range.Finish());
+}
+
+int64_t NextCursor(protocol::ArgReader& args, const Series* series) {
+  const bool has_samples = series != nullptr && !series->samples().empty();
+  const int64_t last = has_samples ? series->samples().last().time : 0;
+  if (args.Check("-")) return 0;
+  if (args.Check("+")) return last;
+  if (args.Check("$")) return has_samples ? std::min(last, kLastTime - 1) + 1 : 0;
+  return args.NextIntBetween(0, kLastTime, "ERR TSDB: invalid timestamp");
+}
+
+void ReplyWithRules(CommandContext& ctx, const Series& series) {
+  std::vector<const Rule*> rules;
+  for (const Rule& rule : series.rules)
+    if (AreLinked(ctx, ctx.argv[1], rule.destination)) rules.push_back(&rule);
+  const bool as_map = ctx.reply.version() == 3;
+  as_map ? ctx.reply.Map(static_cast<int64_t>(rules.size())) : ctx.reply.Array(static_cast<int64_t>(rules.size()));
+  for (const Rule* rule : rules) {
+    if (!as_map) ctx.reply.Array(4);
+    ctx.reply.Bulk(rule->destination);
+    if (as_map) ctx.reply.Array(3);
+    ctx.reply.Integer(rule->buckets.duration);
+    std::string name(NameOf(rule->aggregator));
+    for (char& c : name) c = static_cast<char>(std::toupper(c));
+    ctx.reply.SimpleString(name);
+    ctx.reply.Integer(rule->buckets.alignment);
+  }
+}
+
+ReplyWriter& Field(ReplyWriter& reply, std::string_view name) {
+  reply.SimpleString(name);
+  return reply;
+}
+
+void ReplyWithChunk(ReplyWriter& reply, const Chunk& chunk) {
+  reply.Map(5);
+  Field(reply, "startTimestamp").Integer(chunk.first_time());
+  Field(reply, "endTimestamp").Integer(chunk.last().time);
+  Field(reply, "samples").Integer(static_cast<int64_t>(chunk.count()));
+  Field(reply, "size").Integer(static_cast<int64_t>(chunk.data_bytes()));
+  Field(reply, "bytesPerSample")
+      .Double(static_cast<double>(chunk.data_bytes()) / static_cast<double>(std::max<size_t>(chunk.count(), 1)));
+}
+
+}  // namespace
+
+void ReplyWithValue(ReplyWriter& reply, double value) {
+  if (reply.version() == 3) return reply.Double(value);
+  char text[protocol::kMaxDoubleChars];
+  reply.SimpleString(std::isnan(value) ? "NaN" : std::string_view(text, protocol::WriteDouble(value, text)));
+}
+
+void ReplyWithRows(ReplyWriter& reply, const Rows& rows) {
+  reply.Array(static_cast<int64_t>(rows.size()));
+  for (size_t row = 0; row < rows.size(); ++row) {
+    reply.Array(static_cast<int64_t>(1 + rows.width));
+    reply.Integer(rows.times[row]);
+    for (const double value : rows.at(row)) ReplyWithValue(reply, value);
+  }
+}
+
+void BeginLabels(ReplyWriter& reply, size_t count) {
+  reply.version() == 3 ? reply.Map(static_cast<int64_t>(count)) : reply.Array(static_cast<int64_t>(count));
+}
+
+void ReplyWithLabel(ReplyWriter& reply, std::string_view name, const std::string* value) {
+  if (reply.version() == 2) reply.Array(2);
+  reply.Bulk(name);
+  value != nullptr ? reply.Bulk(*value) : reply.Null();
+}
+
+std::optional<Rows> QuerySeries(CommandContext& ctx, std::string_view key, const Series& series,
+                                const RangeQuery& query) {
+  return RunQuery(series.samples(), query, query.latest ? PendingSample(ctx, key, series) : std::nullopt);
+}
+
+void Get(CommandContext& ctx) {
+  if (ctx.argv.size() > 3) return RefuseArity(ctx);
+  const bool latest = ctx.argv.size() == 3;
+  if (latest && !protocol::EqualsIgnoreCase(ctx.argv[2], "LATEST"))
+    return ctx.reply.Error("ERR TSDB: wrong 3rd argument");
+  const Series* series = ValueOrError<Series>(ctx, ctx.Find(ctx.argv[1]), kNoSeries);
+  if (series == nullptr) return;
+  std::optional<Sample> sample = latest ? PendingSample(ctx, ctx.argv[1], *series) : std::nullopt;
+  if (const Samples& stored = series->samples(); !stored.empty() && (!sample || sample->time <= stored.last().time))
+    sample = stored.last();
+  ctx.reply.Array(sample ? 2 : 0);
+  if (!sample) return;
+  ctx.reply.Integer(sample->time);
+  ReplyWithValue(ctx.reply, sample->value);
+}
+
+void Range(CommandContext& ctx) { RangeOfOneKey(ctx, Direction::kForward); }
+void ReverseRange(CommandContext& ctx) { RangeOfOneKey(ctx, Direction::kReverse); }
+void JoinedRange(CommandContext& ctx) { RangeOfSeveralKeys(ctx, Direction::kForward); }
+void JoinedReverseRange(CommandContext& ctx) { RangeOfSeveralKeys(ctx, Direction::kReverse); }
+
+// A blocked client runs this again with its cursor resolved, and with two internal arguments: "_UNTIL deadline" in
+// place of the timeout, because it gets the samples so far then, and "_FOUND" once the key has existed.
+void Read(CommandContext& ctx) {
+  const store::EntryRef entry = ctx.Find(ctx.argv[1]);
+  if (!CheckType<Series>(ctx, entry)) return;
+  const Series* series = ValueIf<Series>(entry);
+  protocol::ArgReader args(ctx.argv, 2);
+  const int64_t cursor = NextCursor(args, series);
+  int64_t min_count = 0, max_count = INT64_MAX, deadline_us = 0;
+  bool was_found = false;
+  while (args.HasNext()) {
+    if (args.Check("BLOCK", 2)) {
+      if (!ReadTimeout(ctx, args.Next(), TimeoutUnit::kMilliseconds, deadline_us)) return;
+      min_count = args.NextIntBetween(1, INT64_MAX, "ERR TSDB: min_count must be a positive integer");
+    } else if (args.Check("MAX_COUNT", 1)) {
+      max_count = args.NextIntBetween(1, INT64_MAX, "ERR TSDB: max_count must be a positive integer");
+    } else if (args.Check("_UNTIL", 1)) {
+      deadline_us = args.NextInt();
+    } else if (args.Check("_FOUND")) {
+      was_found = true;
+    } else {
+      return RefuseArity(ctx);
+    }
+  }
+  if (min_count > max_count) args.Fail("ERR TSDB: min_count must not be greater than max_count");
+  if (!args.ok()) return ctx.reply.Error(args.error());
+
+  const RangeQuery query = {.interval = {.from = cursor}, .count = static_cast<uint64_t>(max_count)};
+  const Rows rows = series != nullptr ? RunQuery(series->samples(), query).value_or(Rows()) : Rows();
+  const bool timed_out = deadline_us != 0 && MonotonicUs() >= deadline_us;
+  if (rows.size() >= static_cast<uint64_t>(min_count) || timed_out || (was_found && series == nullptr))
+    return ReplyWithRows(ctx.reply, rows);
+  const NumberText cursor_text(cursor), min_text(min_count), max_text(max_count), deadline_text(deadline_us);
+  const std::string_view again[] = {ctx.argv[0], ctx.argv[1], cursor_text, "BLOCK",       "0",     min_text,
+                                    "MAX_COUNT", max_text,    "_UNTIL",    deadline_text, "_FOUND"};
+  ctx.BlockOnKeys({.keys = ctx.argv.subspan(1, 1),
+                   .type = store::Type::kModule,
+                   .retry_us = deadline_us,
+                   .wakes_on_loss = true,
+                   .argv = std::span(again).first(std::size(again) - (series == nullptr))});
+}
+
+void Info(CommandContext& ctx) {
+  if (ctx.argv.size() > 3) return RefuseArity(ctx);
+  const std::string_view key = ctx.argv[1];
+  const Series* series = ValueOrError<Series>(ctx, ctx.Find(key), kNoSeries);
+  if (series == nullptr) return;
+  const bool debug = ctx.argv.size() == 3 && protocol::EqualsIgnoreCase(ctx.argv[2], "DEBUG");
+  const Samples& samples = series->samples();
+  const Settings& settings = series->settings;
+  // As in Redis, an empty series reports one chunk.
+  const auto chunks = static_cast<int64_t>(std::max<size_t>(samples.chunks().size(), 1));
+  ReplyWriter& reply = ctx.reply;
+  reply.Map(debug ? 16 : 14);
+  Field(reply, "totalSamples").Integer(static_cast<int64_t>(samples.Count()));
+  Field(reply, "memoryUsage").Integer(static_cast<int64_t>(series->MemoryBytes()));
+  Field(reply, "firstTimestamp").Integer(samples.First({}, Direction::kForward).value_or(Sample{}).time);
+  Field(reply, "lastTimestamp").Integer(samples.empty() ? 0 : samples.last().time);
+  Field(reply, "retentionTime").Integer(settings.retention_ms);
+  Field(reply, "chunkCount").Integer(chunks);
+  Field(reply, "chunkSize").Integer(settings.chunk_bytes);
+  Field(reply, "chunkType").SimpleString(samples.compressed() ? "compressed" : "uncompressed");
+  Field(reply, "duplicatePolicy").SimpleString(NameOf(settings.policy));
+  BeginLabels(Field(reply, "labels"), series->labels().size());
+  for (const auto& [name, value] : series->labels()) ReplyWithLabel(reply, name, &value);
+  Field(reply, "sourceKey");
+  series->source&& AreLinked(ctx, *series->source, key) ? reply.Bulk(*series->source) : reply.Null();
+  Field(reply, "rules");
+  ReplyWithRules(ctx, *series);
+  Field(reply, "ignoreMaxTimeDiff").Integer(settings.ignored_ms);
+  Field(reply, "ignoreMaxValDiff").Double(settings.ignored_difference);
+  if (!debug) return;
+  Field(reply, "keySelfName").Bulk(key);
+  Field(reply, "Chunks").Array(chunks);
+  for (const auto& chunk : samples.chunks()) ReplyWithChunk(reply, *chunk);
+  if (samples.empty()) ReplyWithChunk(reply, Chunk(true));
+}
+
+}  // namespace tessera::time_series

@@ -1,0 +1,115 @@
+// Compaction rules: the links between a source series and its destinations (series.h).
+#include <algorithm>
+#include <vector>
+
+#include "server/types/time_series/commands.h"
+
+namespace tessera::time_series {
+namespace {
+
+bool HasSource(CommandContext& ctx, std::string_view key, const Series& series) {
+  return series.source && AreLinked(ctx, *series.source, key);
+}
+
+bool HasDestination(CommandContext& ctx, std::string_view key, const Series& series) {
+  return std::ranges::any_of(series.rules, [&](const Rule& rule) { return AreLinked(ctx, key, rule.destination); });
+}
+
+template <typename Change>
+void ChangeSeries(CommandContext& ctx, std::string_view key, Change change) {
+  Edit<Series> series(ctx, key);
+  change(*series);
+  (void)series.Commit();
+}
+
+void RemoveRule(Series& series, std::string_view destination) {
+  std::erase_if(series.rules, [&](const Rule& rule) { return rule.destination == destination; });
+}
+
+}  // namespace
+
+const Series* PeekSeries(CommandContext& ctx, std::string_view key) {
+  const store::Viewer viewer = IsReplay(ctx.session) ? store::Viewer::kPrimary : store::Viewer::kClient;
+  return ValueIf<Series>(ctx.db().Lookup(key, {store::Touch::kNo, viewer}));
+}
+
+bool AreLinked(CommandContext& ctx, std::string_view source, std::string_view destination) {
+  const Series* to = source != destination ? PeekSeries(ctx, destination) : nullptr;
+  if (to == nullptr || to->source != source) return false;
+  const Series* from = PeekSeries(ctx, source);
+  return from != nullptr && from->FindRule(destination) != nullptr;
+}
+
+std::optional<Sample> PendingSample(CommandContext& ctx, std::string_view key, const Series& series) {
+  const Series* source = series.source ? PeekSeries(ctx, *series.source) : nullptr;
+  const Rule* rule = source != nullptr ? source->FindRule(key) : nullptr;
+  return rule != nullptr ? source->OpenResult(*rule) : std::nullopt;
+}
+
+void CreateRule(CommandContext& ctx) {
+  if (ctx.argv.size() > 7) return RefuseArity(ctx);
+  const std::string_view from = ctx.argv[1], to = ctx.argv[2];
+  protocol::ArgReader args(ctx.argv, 3);
+  if (!args.Check("AGGREGATION")) return RefuseArity(ctx);
+  const std::optional<Aggregator> aggregator = ParseAggregator(args.Next());
+  if (!aggregator) return ctx.reply.Error("ERR TSDB: Unknown aggregation type");
+  Buckets buckets = {.duration = args.NextInt("ERR TSDB: Couldn't parse AGGREGATION")};
+  if (buckets.duration <= 0) args.Fail("ERR TSDB: bucketDuration must be greater than zero");
+  if (args.HasNext()) buckets.alignment = args.NextIntBetween(0, INT64_MAX, "ERR TSDB: Couldn't parse alignTimestamp");
+  if (from == to) args.Fail("ERR TSDB: the source key and destination key should be different");
+  if (!args.ok()) return ctx.reply.Error(args.error());
+
+  const Series* source = ValueOrError<Series>(ctx, ctx.FindForWrite(from), kNoSeries);
+  const Series* destination = source != nullptr ? ValueOrError<Series>(ctx, ctx.FindForWrite(to), kNoSeries) : nullptr;
+  if (destination == nullptr) return;
+  if (HasSource(ctx, from, *source)) return ctx.reply.Error("ERR TSDB: the source key already has a source rule");
+  if (HasSource(ctx, to, *destination)) return ctx.reply.Error("ERR TSDB: the destination key already has a src rule");
+  if (HasDestination(ctx, to, *destination))
+    return ctx.reply.Error("ERR TSDB: the destination key already has a dst rule");
+
+  // Links that lost their other side end here, so that they do not pile up.
+  std::vector<Rule> rules = source->rules;
+  std::erase_if(rules, [&](const Rule& rule) { return !AreLinked(ctx, from, rule.destination); });
+  rules.push_back({.destination = std::string(to), .aggregator = *aggregator, .buckets = buckets});
+  ChangeSeries(ctx, from, [&](Series& series) {
+    series.rules = std::move(rules);
+    series.source.reset();
+  });
+  ChangeSeries(ctx, to, [&](Series& series) {
+    series.rules.clear();
+    series.source = from;
+  });
+  ctx.Notify('d', "ts.createrule:src", from);
+  ctx.Notify('d', "ts.createrule:dest", to);
+  ctx.reply.Ok();
+}
+
+void DeleteRule(CommandContext& ctx) {
+  const std::string_view from = ctx.argv[1], to = ctx.argv[2];
+  if (ValueOrError<Series>(ctx, ctx.FindForWrite(from), kNoSeries) == nullptr) return;
+  if (!AreLinked(ctx, from, to)) return ctx.reply.Error("ERR TSDB: compaction rule does not exist");
+  ChangeSeries(ctx, from, [&](Series& series) { RemoveRule(series, to); });
+  ChangeSeries(ctx, to, [](Series& series) { series.source.reset(); });
+  ctx.Notify('d', "ts.deleterule:src", from);
+  ctx.Notify('d', "ts.deleterule:dest", to);
+  ctx.reply.Ok();
+}
+
+void OnRenamed(CommandContext& ctx, std::string_view from, std::string_view to) {
+  const Series* renamed = PeekSeries(ctx, to);
+  if (renamed == nullptr) return;
+  for (const Rule& rule : renamed->rules) {
+    const Series* destination = rule.destination != to ? PeekSeries(ctx, rule.destination) : nullptr;
+    if (destination != nullptr && destination->source == from)
+      ChangeSeries(ctx, rule.destination, [&](Series& series) { series.source = to; });
+  }
+  const Series* source = renamed->source && renamed->source != to ? PeekSeries(ctx, *renamed->source) : nullptr;
+  if (source == nullptr || source->FindRule(from) == nullptr) return;
+  ChangeSeries(ctx, *renamed->source, [&](Series& series) {
+    RemoveRule(series, to);
+    for (Rule& rule : series.rules)
+      if (rule.destination == from) rule.destination = to;
+  });
+}
+
+}  // namespace tessera::time_series

@@ -1,0 +1,156 @@
+// The commands that add and delete samples. They propagate the timestamps that they used.
+#include <cmath>
+#include <vector>
+
+#include "server/types/time_series/commands.h"
+
+namespace tessera::time_series {
+namespace {
+
+constexpr std::string_view kNotASeries = "ERR TSDB: the key is not a TSDB key";
+
+int64_t NextSampleTime(const CommandContext& ctx, protocol::ArgReader& args) {
+  if (args.Check("*")) return ctx.now.unix_ms;
+  const int64_t time = args.NextInt("ERR TSDB: invalid timestamp");
+  if (time < 0) args.Fail("ERR TSDB: invalid timestamp, must be a nonnegative integer");
+  return time;
+}
+
+Sample NextSample(const CommandContext& ctx, protocol::ArgReader& args) {
+  constexpr std::string_view kBadValue = "ERR TSDB: invalid value";
+  const int64_t time = NextSampleTime(ctx, args);
+  if (args.Check("NaN") || args.Check("-NaN") || args.Check("+NaN")) return {time, kNan};
+  const double value = args.NextDouble(kBadValue);
+  if (!std::isfinite(value)) args.Fail(kBadValue);
+  return {time, value};
+}
+
+void WriteCompactions(CommandContext& ctx, std::string_view source, const std::vector<Compaction>& compactions) {
+  for (const Compaction& compaction : compactions) {
+    if (!AreLinked(ctx, source, compaction.destination)) continue;
+    Edit<Series> destination(ctx, compaction.destination);
+    destination->Apply(compaction);
+    if (!destination.Commit()) continue;
+    ctx.SignalKey(compaction.destination);
+    if (!compaction.samples.empty()) ctx.Notify('d', "ts.add:dest", compaction.destination);
+  }
+}
+
+// Adds a sample to a series that exists, and replies. Returns whether the series changed.
+bool AddSample(CommandContext& ctx, std::string_view key, Sample sample, std::optional<DuplicatePolicy> policy,
+               std::string_view event) {
+  std::vector<Compaction> compactions;
+  Edit<Series> series(ctx, key);
+  const Series::Added added = series->Add(sample, policy.value_or(series->settings.policy), compactions);
+  const int64_t time = added == Series::Added::kIgnored ? series->samples().last().time : sample.time;
+  if (!series.Commit(added == Series::Added::kYes)) return false;
+  switch (added) {
+    case Series::Added::kTooOld:
+      ctx.reply.Error("ERR TSDB: Timestamp is older than retention");
+      return false;
+    case Series::Added::kBlocked:
+      ctx.reply.Error("ERR TSDB: Error at upsert, update is not supported when DUPLICATE_POLICY is set to BLOCK mode");
+      return false;
+    case Series::Added::kMixesNan:
+      ctx.reply.Error("ERR TSDB: Error at upsert, NaN and a number cannot be combined by MIN, MAX or SUM");
+      return false;
+    case Series::Added::kIgnored:
+      ctx.reply.Integer(time);
+      return false;
+    case Series::Added::kYes:
+      break;
+  }
+  WriteCompactions(ctx, key, compactions);
+  ctx.SignalKey(key);
+  ctx.Notify('d', event, key);
+  ctx.reply.Integer(time);
+  return true;
+}
+
+// Null after an error reply.
+const Series* FindOrCreate(CommandContext& ctx, const GivenSettings& given) {
+  const std::string_view key = ctx.argv[1];
+  if (!ctx.FindForWrite(key) && !CreateSeries(ctx, key, given)) return nullptr;
+  const Series* series = ValueIf<Series>(ctx.FindForWrite(key));
+  if (series == nullptr) ctx.reply.Error(kNotASeries);
+  return series;
+}
+
+void Increment(CommandContext& ctx, double sign, std::string_view event) {
+  constexpr std::string_view kBadIncrement = "ERR TSDB: invalid increase/decrease value";
+  protocol::ArgReader args(ctx.argv, 2);
+  const double increment = args.NextDouble(kBadIncrement);
+  if (!std::isfinite(increment)) args.Fail(kBadIncrement);
+  int64_t time = ctx.now.unix_ms;
+  GivenSettings given;
+  while (args.HasNext()) {
+    if (args.Check("TIMESTAMP"))
+      time = NextSampleTime(ctx, args);
+    else
+      given.ReadNext(args);
+  }
+  if (!args.ok()) return ctx.reply.Error(args.error());
+  const Series* series = FindOrCreate(ctx, given);
+  if (series == nullptr) return;
+  const Sample last = series->samples().empty() ? Sample{} : series->samples().last();
+  if (time < last.time)
+    return ctx.reply.Error("ERR TSDB: timestamp must be equal to or higher than the maximum existing timestamp");
+  if (std::isnan(last.value)) return ctx.reply.Error("ERR TSDB: cannot increment/decrement NaN value");
+  if (AddSample(ctx, ctx.argv[1], {time, last.value + sign * increment}, DuplicatePolicy::kLast, event))
+    ctx.Propagate({event, ctx.argv[1], ctx.argv[2], "TIMESTAMP", NumberText(time)});
+}
+
+}  // namespace
+
+void Add(CommandContext& ctx) {
+  protocol::ArgReader args(ctx.argv, 2);
+  const Sample sample = NextSample(ctx, args);
+  GivenSettings given;
+  while (args.HasNext()) given.ReadNext(args);
+  if (!args.ok()) return ctx.reply.Error(args.error());
+  if (FindOrCreate(ctx, given) == nullptr || !AddSample(ctx, ctx.argv[1], sample, given.on_duplicate, "ts.add")) return;
+  if (given.on_duplicate)
+    ctx.Propagate(
+        {"TS.ADD", ctx.argv[1], NumberText(sample.time), ctx.argv[3], "ON_DUPLICATE", NameOf(*given.on_duplicate)});
+  else
+    ctx.Propagate({"TS.ADD", ctx.argv[1], NumberText(sample.time), ctx.argv[3]});
+}
+
+void AddMany(CommandContext& ctx) {
+  if (ctx.argv.size() % 3 != 1) return RefuseArity(ctx);
+  const NumberText now(ctx.now.unix_ms);
+  std::vector<std::string_view> command = {"TS.MADD"};
+  ctx.reply.Array(static_cast<int64_t>(ctx.argv.size() / 3));
+  for (size_t at = 1; at < ctx.argv.size(); at += 3) {
+    const std::string_view key = ctx.argv[at], time = ctx.argv[at + 1];
+    protocol::ArgReader args(ctx.argv, at + 1);
+    const Sample sample = NextSample(ctx, args);
+    if (ValueIf<Series>(ctx.FindForWrite(key)) == nullptr) args.Fail(kNotASeries);
+    if (!args.ok())
+      ctx.reply.Error(args.error());
+    else if (AddSample(ctx, key, sample, std::nullopt, "ts.add"))
+      command.insert(command.end(), {key, time == "*" ? now : time, ctx.argv[at + 2]});
+  }
+  if (command.size() > 1) ctx.PropagateIn(ctx.session.db, command);
+}
+
+void IncrementBy(CommandContext& ctx) { Increment(ctx, 1, "ts.incrby"); }
+
+void DecrementBy(CommandContext& ctx) { Increment(ctx, -1, "ts.decrby"); }
+
+void Delete(CommandContext& ctx) {
+  const std::string_view key = ctx.argv[1];
+  protocol::ArgReader args(ctx.argv, 2);
+  const Interval interval = NextInterval(args);
+  if (!args.ok()) return ctx.reply.Error(args.error());
+  if (ValueOrError<Series>(ctx, ctx.FindForWrite(key), kNoSeries) == nullptr) return;
+  std::vector<Compaction> compactions;
+  Edit<Series> series(ctx, key);
+  const uint64_t deleted = series->Delete(interval, compactions);
+  if (!series.Commit(deleted)) return;
+  WriteCompactions(ctx, key, compactions);
+  if (deleted > 0) ctx.Notify('d', "ts.del", key);
+  ctx.reply.Integer(static_cast<int64_t>(deleted));
+}
+
+}  // namespace tessera::time_series
