@@ -384,6 +384,14 @@ void Core::Impl::ReceiveOnProbe(Received& r) {
   if (r.header.type != MessageType::kPong) return;
   Link& link = *r.link;
   NodeView* node = r.known;
+  if (!link.member.empty()) {
+    const std::string name = link.member;
+    Endpoint dialled = EndpointFrom(r);
+    dialled.ip = link.target.ip;
+    dialled.bus_port = link.target.bus_port;
+    CloseLinkById(r.link_id);
+    return group.OnProbeAnswered(name, r.header, dialled);
+  }
   if (link.by_name && link.node != nullptr) NoticeNewcomerInPlaceOf(link.node, r);
   if (!node || node == me) return CloseLinkById(r.link_id);
   Endpoint place = EndpointFrom(r);

@@ -26,6 +26,8 @@ Core::Error Core::Impl::ForgetCommand(std::string_view id) {
   }
   if (node == me) return "ERR I tried hard but I can't forget myself...";
   if (IsReplica(*me) && me->primary == node->id) return "ERR Can't forget my master!";
+  if (node->in_voter_list && !quorum().Count([node](const NodeView& voter) { return &voter != node; }).reached())
+    return "TRYAGAIN The remaining nodes would be no majority of the voters. Forget one node at a time";
   Say(Severity::kNotice, "Forgetting node {} for {} s (user request)", NodeName(*node), kForgetMs / 1000);
   Forget(node, now + kForgetMs);
   return "";
@@ -99,6 +101,7 @@ Core::Error Core::Impl::Reset(ResetMode mode, bool dataset_empty) {
   me->failure_reports = {};
   me->flags &= ~kMigrateTo;
   forgotten.clear();
+  electorate.Reset();
   Emit(SaveSecret{});
   if (mode == ResetMode::kHard) {
     current_epoch = last_vote_epoch = me->config_epoch = 0;

@@ -153,6 +153,7 @@ void Core::Impl::CorrectStaleClaims(const Received& r) {
 
 void Core::Impl::ResolveEpochCollision(NodeView* other) {
   if (!IsPrimary(*me) || !IsPrimary(*other) || other->config_epoch != me->config_epoch) return;
+  if (options.in_group() && me->slot_count == 0) return;  // only the primary's epoch matters
   if (other->id < me->id) return;  // the smaller id moves on
   if (!gifts.empty()) return;      // it has promised to keep its epoch
   if (manual.end_ms) return;       // a replica that may have won by now
@@ -199,6 +200,7 @@ void Core::Impl::OnSlotsWithKeys(const SlotsWithKeys& event) {
   const SlotSet lost = std::exchange(lost_while_loading, {});
   loading = false;
   if (IsReplica(*me)) return;  // replication decides what a replica holds
+  if (options.in_group()) return;  // its keys have no slots
   if (event.promoted) CloseOutdatedMarks();
   SlotSet claimed, foreign, dropped;
   for (size_t s = FirstSlot(slots); s < kSlotCount; s = NextSlot(slots, s)) {

@@ -20,7 +20,7 @@ Overloaded(Ts...) -> Overloaded<Ts...>;  // Clang before 17 does not deduce this
 }  // namespace
 
 Core::Impl::Impl(Options new_options, uint64_t seed, Millis start)
-    : options(std::move(new_options)), rng(seed), now(start) {
+    : options(std::move(new_options)), rng(seed), lease(*this, seed), now(start) {
   DrawSecret();
 }
 
@@ -38,6 +38,9 @@ void Core::Impl::EndTurn() {
     CheckManualFailover();
     HandleFailover();
   }
+  electorate.OnEndOfTurn();
+  if (options.in_group()) group.TakeRole();
+  lease.OnEndOfTurn();
   if (leaving.state == HandOverState::kUnderWay) CheckHandOver();
   CheckRestart(/*about_to_serve=*/false);
   if (state_check_wanted) UpdateState();
@@ -119,7 +122,7 @@ Effects Core::Handle(Millis now, const Event& event) {
                  },
                  [&](const TakeOverRefused& e) { d.OnTakeOverRefused(e); },
                  [&](const OwnAddress& e) { d.OnOwnAddress(e); },
-                 [&](const SeedsResolved& e) { d.OnSeeds(e); },
+                 [&](const SeedsResolved& e) { d.options.in_group() ? d.group.OnResolved(e) : d.OnSeeds(e); },
              },
              event);
   return effects;
@@ -138,6 +141,7 @@ void Core::SetOptions(Millis now, Options options, Effects& effects) {
   if (was_announced && options.announced.ip.empty()) impl_->me->endpoint.ip.clear();  // to be learned anew
   impl_->options = std::move(options);
   impl_->ApplyOptions();
+  impl_->group.OnOptionsChanged();
   impl_->state_check_wanted = true;
 }
 
@@ -193,6 +197,9 @@ const NodeView* Core::ImportingFrom(Slot slot) const { return impl_->importing_f
 HandOverState Core::hand_over() const { return impl_->leaving.state; }
 bool Core::ManualFailoverInProgress() const { return impl_->manual.end_ms != 0; }
 Epoch Core::current_epoch() const { return impl_->current_epoch; }
+const Voters& Core::voters() const { return impl_->electorate.voters(); }
+std::string_view Core::MemberName(const NodeId& id) const { return impl_->group.NameOf(id); }
+const std::string& Core::GroupWaitsFor() const { return impl_->group.waiting_for(); }
 Millis Core::UnixTime(Millis instant) const { return impl_->UnixTime(instant); }
 std::string Core::StateText() const { return impl_->StateText(); }
 
@@ -219,6 +226,9 @@ InfoFigures Core::Figures() const {
   figures.size = static_cast<size_t>(d.size);
   figures.current_epoch = d.current_epoch;
   figures.my_epoch = primary ? primary->config_epoch : d.me->config_epoch;
+  const Tally reachable = d.quorum().Count(IsReachable);
+  figures.voters = reachable.voters;
+  figures.reachable_voters = reachable.agreeing;
   figures.messages_sent = std::accumulate(d.sent.begin(), d.sent.end(), uint64_t{0});
   figures.messages_received = std::accumulate(d.received.begin(), d.received.end(), uint64_t{0});
   figures.links_over_buffer_limit = d.links_over_buffer_limit;
@@ -233,6 +243,12 @@ std::string Core::InfoText() const {
       "cluster_my_epoch:{}\r\n",
       figures.ok ? "ok" : "fail", figures.slots_assigned, figures.slots_ok, figures.slots_pfail, figures.slots_fail,
       figures.known_nodes, figures.size, figures.current_epoch, figures.my_epoch);
+  if (voters().listed() || options().all_vote)
+    text += fmt::format("cluster_voters:{}\r\ncluster_voters_count:{}\r\ncluster_voters_reachable:{}\r\n",
+                        voters().next       ? "changing"
+                        : voters().listed() ? "all"
+                                            : "primaries",
+                        figures.voters, figures.reachable_voters);
   auto append = [&](const std::array<uint64_t, kMessageTypeCount>& counts, const char* what, uint64_t total) {
     for (int i = 0; i < kMessageTypeCount; ++i) {
       if (counts[i])

@@ -28,8 +28,16 @@
 #include "cluster/copy.h"
 #include "cluster/failure_reports.h"
 #include "cluster/types.h"
+#include "cluster/voters.h"
 
 namespace tessera::cluster {
+
+struct GroupOptions {
+  std::string name;                  // empty: the node belongs to a cluster
+  std::vector<std::string> members;  // AskSeeds is answered with their addresses
+  bool witness = false;
+  uint16_t sentinel_port = 0, primary_port = 0;  // only passed on to the other members
+};
 
 // The cluster-* options of the configuration, plus what the node announces. May be replaced at run time (SetOptions).
 struct Options {
@@ -48,6 +56,10 @@ struct Options {
   std::string human_nodename;       // cluster-announce-human-nodename
   int preferred_endpoint_type = 0;  // 0 ip, 1 hostname, 2 unknown-endpoint
   bool has_seeds = false;           // AskSeeds is answered
+  bool all_vote = false;            // cluster-voters all
+  GroupOptions group;
+
+  bool in_group() const { return !group.name.empty(); }
 };
 
 using LinkId = uint64_t;  // given by the core for outbound links, by the shell (high bit set) for inbound ones
@@ -101,6 +113,7 @@ struct ReplicationStatus {
   bool resumed = false;               // as replica: this primary has sent no full synchronisation, only its backlog
   bool disk_fails = false;            // see Copy
   bool leftover = false;              // see Copy
+  Keys keys = Keys::kNone;
 };
 // The replica named by AskToTakeOver did not do as it was asked.
 struct TakeOverRefused {
@@ -123,6 +136,7 @@ struct OwnAddress {
 // The answer to AskSeeds: where nodes of this cluster might be found (ip and bus_port count).
 struct SeedsResolved {
   std::vector<Endpoint> addresses;
+  std::string member = {};  // in a group: the name that has these addresses
 };
 
 using Event = std::variant<Tick, LinkOpened, LinkClosed, LinkAccepted, LinkOutdated, MessageReceived, ReplicationStatus,
@@ -212,6 +226,7 @@ struct InfoFigures {
   size_t known_nodes = 0;
   size_t size = 0;  // primaries with slots
   Epoch current_epoch = 0, my_epoch = 0;
+  int voters = 0, reachable_voters = 0;
   uint64_t messages_sent = 0, messages_received = 0;
   uint64_t links_over_buffer_limit = 0;
 };
@@ -222,6 +237,7 @@ struct NodeView {
   uint16_t flags = 0;
   uint16_t abilities = 0;  // Ability bits, as last told
   int slot_count = 0;
+  bool in_voter_list = false, in_next_voter_list = false, votes_with_slots = true;  // see Votes()
   LinkId outbound = 0;  // 0 = none
   bool outbound_connected = false;
   // By a link of its own: it knows this node. Nodes of nodes.conf count as if they had, for who was removed from the
@@ -231,6 +247,7 @@ struct NodeView {
   Millis created_ms = 0, ping_sent_ms = 0, pong_received_ms = 0, data_received_ms = 0, outbound_created_ms = 0;
   // When the last ping that it answered had left: before that plus the node timeout it cannot take us for failing.
   Millis answered_ms = 0;
+  Millis granted_until_ms = 0;  // see exclusive_lease.h
   Millis hung_up_ms = 0;     // when it ended its link to us; 0 = has answered since
   bool gone = false;         // our link to it was ended or refused; no word and no new link since
   Millis introduced_ms = 0;  // when it was last told of this node for lack of a call
@@ -245,6 +262,9 @@ struct NodeView {
   Epoch config_epoch = 0;
   ReplicationOffset offset = 0;
   Copy copy;
+  uint64_t voters_version = 0;
+  bool claims_slots = false;  // in its last message, whether or not they are its own here
+  MemberReport member;
   bool volume_lost = false;  // a new, empty node answers in its place
   Millis fail_since_ms = 0, orphaned_since_ms = 0, voted_at_ms = 0;
   NodeId voted_for;  // at voted_at_ms
@@ -347,6 +367,8 @@ class Core {
   // bus; CancelHandOver, also then, is for who stays after all.
   Error HandOver(Millis now, Millis limit_ms, std::vector<ReplicaProgress> online, Effects& effects);
   void CancelHandOver(Millis now, Effects& effects);
+  // In a group, on any member: the primary hands over to `to`, or to its best replica if `to` is empty.
+  Error StartGroupFailover(Millis now, const NodeId& to, Effects& effects);
   Error Reset(Millis now, ResetMode mode, bool dataset_empty, Effects& effects);
   Error SetConfigEpoch(Millis now, Epoch epoch, Effects& effects);
   // Returns "BUMPED n" or "STILL n" in `reply`.
@@ -381,10 +403,14 @@ class Core {
   HandOverState hand_over() const;
   int FailureReports(Millis now, std::string_view id, Error* error) const;
   Epoch current_epoch() const;
+  const Voters& voters() const;
+  std::string_view MemberName(const NodeId& id) const;  // in a group; empty if the node is no member
+  const std::string& GroupWaitsFor() const;             // why this member has no role yet; empty if it has one
   Millis UnixTime(Millis instant) const;  // of an instant in a NodeView; 0 stays 0
 
+  struct Impl;  // core_impl.h
+
  private:
-  struct Impl;
   std::unique_ptr<Impl> impl_;
 };
 

@@ -14,6 +14,9 @@
 
 #include "cluster/core.h"
 #include "cluster/disk_failover.h"
+#include "cluster/electorate.h"
+#include "cluster/exclusive_lease.h"
+#include "cluster/group.h"
 #include "cluster/invariant.h"
 #include "cluster/message.h"
 #include "cluster/quorum.h"
@@ -111,6 +114,7 @@ struct Core::Impl {
     bool probe = false;
     bool by_name = false;
     Endpoint target = {};
+    std::string member = {};  // the group member whose name leads there
     // Who is at the other end: abilities as told on this link, the question put there and the one to be answered.
     uint16_t abilities = 0;
     std::string nonce = {}, owed = {};
@@ -136,6 +140,10 @@ struct Core::Impl {
   Millis next_seeds_ms = 0;
   // Whether `links` has to be looked through at all, which it is ten times a second.
   bool unproven_links = true, probing = true;
+
+  Electorate electorate{*this};
+  ExclusiveLease lease;
+  Group group{*this};
 
   bool state_ok = false;
   int size = 1;  // primaries that serve slots as of the last UpdateState, for CLUSTER INFO
@@ -282,7 +290,7 @@ struct Core::Impl {
   // `nodes` in order. What runs ten times a second goes through this: it need not wait for one node's memory to find
   // the next one. Not to be held while nodes come or go.
   const std::vector<NodeView*>& AllNodes() const;
-  Quorum quorum() const { return Quorum(AllNodes()); }
+  Quorum quorum() const { return Quorum(AllNodes(), electorate.voters()); }
   NodeView* RandomNode();
   NodeView* AddNode(const NodeId& id, uint16_t flags);
   void RemoveNode(NodeView* node);
@@ -318,6 +326,7 @@ struct Core::Impl {
   void AttachInbound(LinkId id, Link& link, NodeView* node);
 
   // ---- gossip.cc: what is sent, and what is learned of third nodes ----
+  uint16_t OwnAbilities() const;
   Message MakeMessage(MessageType type);
   void SendMessage(LinkId link, const Message& message);
   void Broadcast(const Message& message);
@@ -467,8 +476,10 @@ struct Core::Impl {
   void TellSuccessor(const NodeView& successor);
   void CheckHandOver();
   void CheckDisk();  // disk_failover.cc
-  // Its slots are with another and it is about to leave: from then on it says nothing.
+  // Its slots are with another and it is about to leave: from then on it says nothing. Listed voters
+  // need to hear that it has stepped down, or its lease would block the successor.
   bool HandedOver() const {
+    if (electorate.voters().listed()) return false;
     return leaving.state == HandOverState::kDone || (leaving.state == HandOverState::kUnderWay && IsReplica(*me));
   }
   void EndHandOver(HandOverState state);

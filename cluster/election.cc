@@ -150,6 +150,7 @@ void Core::Impl::HandleFailover() {
     cannot_fail_over = CannotFailOver::kNone;
     return;
   }
+  if (options.in_group() && !Votes(*me) && !by_hand) return;  // it is no member
   // Whoever asks: half of the data would be taken for all of it. The primary's death does not end the loading.
   if (replication.dataset == Dataset::kLoading) {
     election = Election{};
@@ -197,13 +198,15 @@ void Core::Impl::HandleFailover() {
     election.requested = true;
     election.asked_ms = now;
     election.voters.clear();
+    if (Votes(*me)) election.voters.insert(me->id);
+    failover_check_wanted |= Votes(*me);  // its own vote may be enough
     election.needed = quorum().majority();
     election.epoch = ++current_epoch;
     // Who stands gives no vote in that epoch: its shard's may have gone to it already, by the primary it replaces.
     last_vote_epoch = current_epoch;
     WantDurableSave();
     state_check_wanted = true;
-    Say(Severity::kNotice, "Asking the primaries for their votes in epoch {}; {} needed", election.epoch,
+    Say(Severity::kNotice, "Asking the {} for their votes in epoch {}; {} needed", electorate.noun(), election.epoch,
         election.needed);
     if (election.prompt) DeclareFailed(*primary);  // some voters may not have heard
     Message m = MakeMessage(MessageType::kFailoverAuthRequest);
@@ -213,7 +216,9 @@ void Core::Impl::HandleFailover() {
   }
   // While others hand over, their slots are nobody's here for a moment: no reason to do with fewer votes.
   election.needed = std::max(election.needed, quorum().majority());
-  if (static_cast<int>(election.voters.size()) < election.needed) {
+  const auto has_voted = [this](const NodeView& voter) { return election.voters.contains(voter.id); };
+  if (electorate.voters().listed() ? !quorum().Count(has_voted).reached()
+                                   : static_cast<int>(election.voters.size()) < election.needed) {
     // Whoever could not hear it, or vote yet, is asked again; the others repeat their votes.
     if (election.prompt && now - election.asked_ms > kAskVotersAgainMs) election.requested = false;
     return NoteCannotFailOver(CannotFailOver::kWaitingVotes);
@@ -260,7 +265,7 @@ bool Core::Impl::PredecessorMayVote() {
 // Another shard's replica asks in the epoch in which this one does.
 void Core::Impl::NoticeRival(const Received& r) {
   if (!election.requested || !election.prompt || r.header.current_epoch != election.epoch) return;
-  if (r.sender->primary == me->primary) return;
+  if (r.sender->primary == me->primary && !Votes(*me)) return;
   election.requested = false;
   election.at_ms = now + (r.sender->id < me->id ? kRivalFirstMs : 0);
   failover_check_wanted = true;
@@ -276,11 +281,18 @@ void Core::Impl::VoteIfAllowed(const Received& r) {
   };
   if (h.current_epoch < current_epoch) return deny(fmt::format("this node is in epoch {} already", current_epoch));
   if (last_vote_epoch == current_epoch) return deny("this node voted in that epoch already");
-  if (MayBeReplaced()) return deny("this node has not reached a majority and may have been replaced");
-  if (PredecessorMayVote()) return deny("the primary that this node replaced may have voted for their shard");
+  if (h.voters_version < electorate.voters().version) {
+    if (candidate->outbound_connected) SendPing(candidate->outbound, MessageType::kPong);
+    return deny("its list of voters is outdated");
+  }
+  // Under the default rule a vote belongs to a shard, which may have two primaries for a moment.
+  const bool for_shard = me->votes_with_slots && ServesSlots(*me);
+  if (for_shard && MayBeReplaced()) return deny("this node has not reached a majority and may have been replaced");
+  if (for_shard && PredecessorMayVote())
+    return deny("the primary that this node replaced may have voted for their shard");
   // No majority has ended the lease of a primary that a TAKEOVER replaced. It may go on voting beyond a partition for
   // as long as it lives. The two sides never elect in the same epoch if this side leaves the next ones to the other.
-  if (std::exchange(predecessor_overruled, false) && Lookup(predecessor) != nullptr) {
+  if (for_shard && std::exchange(predecessor_overruled, false) && Lookup(predecessor) != nullptr) {
     current_epoch += kEpochsSkippedMin + rng() % kEpochsSkippedMin;
     WantDurableSave();
     if (candidate->outbound_connected) SendPing(candidate->outbound, MessageType::kPong);
@@ -291,6 +303,9 @@ void Core::Impl::VoteIfAllowed(const Received& r) {
   if (IsPrimary(*candidate)) return deny("it is a primary itself");
   if (!primary) return deny("its primary is not known here");
   if (!Failed(*primary) && !h.force_ack) return deny("its primary is not failing");
+  if (!h.force_ack && primary->id == me->primary && IsBetter(OwnCopy(), candidate->copy) &&
+      !options.replica_no_failover && ReasonNotToStand(*primary) == CannotFailOver::kNone && now <= Lease())
+    return deny("this node has more of the shard's data");
   // A new primary shall have time to make itself known before its shard elects again: what it acknowledged would be
   // lost. When an operator, or the primary before it leaves, wants another one, that time is short (Valkey takes none,
   // Redis no less than otherwise).
@@ -302,6 +317,11 @@ void Core::Impl::VoteIfAllowed(const Received& r) {
     if (!current || unclaimed.test(slot) || current->config_epoch <= h.config_epoch) continue;
     return deny(
         fmt::format("slot {} has config epoch {} here, it claims {}", slot, current->config_epoch, h.config_epoch));
+  }
+  if (primary->id == me->primary && election.at_ms != 0) {  // give the sibling time to win
+    election.requested = false;
+    election.begun_ms = now;
+    election.at_ms = now + kRankDelayMs;
   }
   primary->voted_at_ms = now;
   primary->voted_for = candidate->id;

@@ -61,6 +61,8 @@ void Core::Impl::OnTick() {
     CheckNode(node);
     IntroduceSelf(node);
   }
+  if (options.in_group()) group.OnTick();
+  electorate.OnTick();
   KeepLease();
   // Before it suspects the others: see BecomeFailedIfMajorityAgrees.
   if (IsReplica(*me) && now > lease_until_ms) minority_since_ms = now;
@@ -196,8 +198,8 @@ void Core::Impl::BecomeFailedIfMajorityAgrees(NodeView* node) {
   const Tally tally =
       quorum().Count([&](const NodeView& voter) { return &voter == me || node->failure_reports.Has(voter.id); });
   if (!tally.reached()) return;
-  Say(Severity::kNotice, "Marking node {} as failing: {} primaries agree, {} are a majority", NodeName(*node),
-      tally.agreeing, tally.needed());
+  Say(Severity::kNotice, "Marking node {} as failing: {} {} agree, {} are a majority", NodeName(*node), tally.agreeing,
+      electorate.noun(), tally.needed());
   BecomeFailed(node);
   DeclareFailed(*node);
 }
@@ -235,11 +237,11 @@ void Core::Impl::ClearFailureIfAllowed(NodeView* node) {
 
 // The end of the time granted by the majority that answered last.
 Millis Core::Impl::Lease() const {
-  if (quorum().empty()) return 0;
+  if (quorum().empty()) return lease.earlier_answers_until_ms();
   const auto answered = [this](const NodeView& voter) {
     return &voter == me ? now : voter.is(kFail | kPfail) ? 0 : voter.answered_ms;
   };
-  return quorum().MajorityValue(answered) + options.node_timeout_ms;
+  return std::max(quorum().MajorityValue(answered) + options.node_timeout_ms, lease.earlier_answers_until_ms());
 }
 
 bool Core::Impl::MayBeReplaced() const {
@@ -252,7 +254,7 @@ bool Core::Impl::MayBeReplaced() const {
 // A few answers are renewed four times in a node timeout, so that a network may fail for three quarters of it before
 // writes are refused. With many primaries that would be most of what the bus costs, and it is twice.
 void Core::Impl::KeepLease() {
-  lease_until_ms = Lease();
+  lease_until_ms = std::min(Lease(), lease.until_ms());
   if (state_ok && now > lease_until_ms) state_check_wanted = true;
   doubt_check_wanted = true;
 
@@ -267,35 +269,38 @@ void Core::Impl::KeepLease() {
   const bool collides = collision.epoch == me->config_epoch && now - collision.seen_ms < timeout;
   const Millis since = std::max(now - period, collides ? collision.seen_ms + 1 : 0);
   const Millis answered = lease_until_ms - timeout;
-  if (answered >= since && doubt_until_ms == 0) return;
+  const bool unsettled = doubt_until_ms != 0 || lease.pending() || lease.earlier_answers_until_ms() != 0;
+  if (answered >= since && !unsettled) return;
 
   std::vector<NodeView*> may_ask;
   int missing = needed;
   for (NodeView* node : others) {
-    if (std::max(node->answered_ms, node->ping_sent_ms) >= since && node->hung_up_ms == 0 && !node->is(kFail | kPfail))
+    if (std::max(lease.RenewedMs(*node), node->ping_sent_ms) >= since && node->hung_up_ms == 0 &&
+        !node->is(kFail | kPfail))
       --missing;  // it has answered, or is about to
     else if (node->outbound_connected && !node->ping_sent_ms)
       may_ask.push_back(node);
   }
   // Some do not answer: then whoever can is asked, while there is time.
-  const bool urgent = doubt_until_ms != 0 || now - answered > period + timeout / 8;
+  const bool urgent = unsettled || electorate.voters().next || now - answered > period + timeout / 8;
   const size_t count = urgent ? may_ask.size() : std::min(static_cast<size_t>(std::max(missing, 0)), may_ask.size());
   if (count < may_ask.size())
-    std::nth_element(may_ask.begin(), may_ask.begin() + static_cast<ptrdiff_t>(count), may_ask.end(),
-                     [](const NodeView* a, const NodeView* b) { return a->answered_ms < b->answered_ms; });
+    std::nth_element(
+        may_ask.begin(), may_ask.begin() + static_cast<ptrdiff_t>(count), may_ask.end(),
+        [this](const NodeView* a, const NodeView* b) { return lease.RenewedMs(*a) < lease.RenewedMs(*b); });
   for (size_t i = 0; i < count; ++i) SendPing(may_ask[i]->outbound, MessageType::kPing);
 }
 
 void Core::Impl::CheckLease() {
   if (!state_ok || !IsPrimary(*me) || now <= lease_until_ms) return;
-  lease_until_ms = Lease();
+  lease_until_ms = std::min(Lease(), lease.until_ms());
   if (now > lease_until_ms) UpdateState();
 }
 
 bool Core::in_doubt() const {
   const Impl& d = *impl_;
   const bool leased = d.now <= d.lease_until_ms && d.now - d.minority_since_ms >= kHearAfterMinorityMs;
-  return ServesSlots(*d.me) && (!leased || d.doubt_until_ms != 0);
+  return ServesSlots(*d.me) && (!leased || d.doubt_until_ms != 0 || d.lease.pending());
 }
 
 void Core::Impl::CheckDoubt() {
@@ -307,8 +312,8 @@ void Core::Impl::CheckDoubt() {
     doubt_until_ms = now + kHearAfterMinorityMs;
     Emit(PauseWrites{doubt_until_ms});
     if (!was)
-      Say(Severity::kNotice, "{} primaries closed their links to this node: writes wait until they have answered",
-          hung_up.agreeing);
+      Say(Severity::kNotice, "{} {} closed their links to this node: writes wait until they have answered",
+          hung_up.agreeing, electorate.noun());
   } else if (now >= doubt_until_ms) {
     doubt_until_ms = 0;
   }
@@ -320,9 +325,13 @@ Millis Core::Impl::RejoinDelay() const {
 
 void Core::Impl::UpdateState() {
   state_check_wanted = false;
+  lease.TrackRole();
   if (!first_state_check_ms) first_state_check_ms = now;
+  // Listed voters grant no lease to a primary that was replaced, so it need not wait long for news of a successor.
+  const bool exclusive = !electorate.voters().counts_primaries();
   // A primary fresh from a restart may have been replaced: let the others say so before it accepts writes.
-  if (IsPrimary(*me) && !state_ok && !JoinedRecently() && now - first_state_check_ms < kWritableDelayMs) return;
+  if (IsPrimary(*me) && !state_ok && !exclusive && !JoinedRecently() && now - first_state_check_ms < kWritableDelayMs)
+    return;
 
   bool covered = assigned.all();
   size = 0;
@@ -334,13 +343,14 @@ void Core::Impl::UpdateState() {
     const bool answers = !IsPrimary(*me) || &voter == me || now - voter.answered_ms <= options.node_timeout_ms;
     return answers && !voter.is(kFail | kPfail);
   });
-  lease_until_ms = Lease();
-  const bool majority = reachable.reached();
+  lease_until_ms = std::min(Lease(), lease.until_ms());
+  const bool majority = reachable.reached() || now <= lease.earlier_answers_until_ms();
+  const bool granted = now <= lease.until_ms();
   if (!majority) minority_since_ms = JoinedRecently() ? 0 : now;  // which was not cut off from anybody
-  const bool new_ok = majority && (covered || !options.require_full_coverage);
+  const bool new_ok = majority && granted && (covered || !options.require_full_coverage);
   if (new_ok == state_ok) return;
   // Back from a minority: a configuration update may be on its way.
-  if (new_ok && IsPrimary(*me) && now - minority_since_ms < RejoinDelay()) return;
+  if (new_ok && IsPrimary(*me) && now - minority_since_ms < (exclusive ? kHearAfterMinorityMs : RejoinDelay())) return;
   if (new_ok && IsPrimary(*me) && !CheckRestart(/*about_to_serve=*/true)) return;
   CLUSTER_INVARIANT(!new_ok || !IsPrimary(*me) || now <= lease_until_ms);
   state_ok = new_ok;
@@ -348,8 +358,10 @@ void Core::Impl::UpdateState() {
   if (new_ok)
     Say(Severity::kNotice, "Cluster state changed: ok");
   else if (!majority)
-    Say(Severity::kWarning, "Cluster state changed: fail ({} of {} primaries reachable, no majority)",
-        reachable.agreeing, reachable.voters);
+    Say(Severity::kWarning, "Cluster state changed: fail ({} of {} {} reachable, no majority)", reachable.agreeing,
+        reachable.voters, electorate.noun());
+  else if (!granted)
+    Say(Severity::kWarning, "Cluster state changed: fail (no majority of the voters grants this node the lease)");
   else
     Say(
         Severity::kWarning, "Cluster state changed: fail ({} slots unassigned or owned by a failed node)",

@@ -7,6 +7,12 @@ namespace tessera::cluster {
 
 // ---- sending ----
 
+uint16_t Core::Impl::OwnAbilities() const {
+  return static_cast<uint16_t>(kOwnAbilities | (joining_since_ms ? kJoining : 0) |
+                               (options.tls_cluster ? kBusIsTls : 0) | (options.all_vote ? kWantsAllVoters : 0) |
+                               (options.group.witness ? kWitness : 0));
+}
+
 Message Core::Impl::MakeMessage(MessageType type) {
   Message m;
   Header& h = m.header;
@@ -28,8 +34,8 @@ Message Core::Impl::MakeMessage(MessageType type) {
   h.bus_port = me->endpoint.bus_port;
   h.flags = me->flags;
   h.cluster_ok = state_ok;
-  h.abilities =
-      static_cast<uint16_t>(kOwnAbilities | (joining_since_ms ? kJoining : 0) | (options.tls_cluster ? kBusIsTls : 0));
+  h.abilities = OwnAbilities();
+  h.voters_version = electorate.voters().version;
   h.paused = IsPrimary(*me) && manual.end_ms && manual.writes_paused;
   m.body = EmptyBody{};
   voted |= type == MessageType::kFailoverAuthAck || type == MessageType::kFailoverAuthRequest;
@@ -112,6 +118,9 @@ void Core::Impl::SendPing(LinkId link_id, MessageType type, const std::vector<co
       x.shard_id = me->shard_id;
       x.client = me->endpoint.client;
     }
+    x.voters = electorate.ReportFor(*peer);
+    if (x.voters) lease.AddTo(*x.voters, *peer, type);
+    if (options.in_group()) x.member = me->member;
   }
   AddProof(it->second, peer, body.extensions);
   m.body = std::move(body);
@@ -171,6 +180,7 @@ void Core::Impl::LearnGossip(const Header& header, const GossipBody& body, NodeV
     if (!node) {
       // Only somebody known may introduce nodes, or two clusters would merge by an address used twice.
       if (!sender || (g.flags & (kNoAddress | kHandshake)) || IsForgotten(g.id) || g.ip.empty()) continue;
+      if (options.in_group()) continue;  // members are found by their names
       // Who is about to tell its name here need not be dialled twice.
       if (HandshakeInProgress(g.ip, options.tls_cluster ? tls_port : port, g.bus_port)) continue;
       uint16_t flags = static_cast<uint16_t>(RoleIn(g.flags) | (g.flags & (kFail | kNoFailover)));
@@ -185,7 +195,7 @@ void Core::Impl::LearnGossip(const Header& header, const GossipBody& body, NodeV
       WantSave();
       continue;
     }
-    if (sender && IsPrimary(*sender)) {
+    if (sender && (IsPrimary(*sender) || Votes(*sender))) {
       if (failing) {
         if (node->failure_reports.Add(sender->id, now))
           Say(Severity::kVerbose, "Node {} reports node {} as not reachable", NodeName(*sender), NodeName(*node));
@@ -219,6 +229,7 @@ void Core::Impl::LearnExtensions(const Extensions& extensions, NodeView* sender)
   // Who tells its name and no shard is a Redis 7.0, unless it has abilities that those do not know either.
   if (extensions.hostname) sender->knows_only_hostnames = !extensions.shard_id && sender->abilities == 0;
   if (extensions.internal_secret) sender->internal_secret = *extensions.internal_secret;
+  if (extensions.member && std::exchange(sender->member, *extensions.member) != *extensions.member) map_changed = true;
   // What a sender does not say it does not have.
   std::string hostname = extensions.hostname.value_or("");
   std::string human_nodename = extensions.human_nodename.value_or("");

@@ -24,6 +24,11 @@ Core::Error Core::HandOver(Millis now, Millis limit_ms, std::vector<ReplicaProgr
   return impl_->StartHandOver(limit_ms, std::move(online));
 }
 
+Core::Error Core::StartGroupFailover(Millis now, const NodeId& to, Effects& effects) {
+  Impl::Turn turn(*impl_, now, effects);
+  return impl_->group.StartFailover(to);
+}
+
 void Core::CancelHandOver(Millis now, Effects& effects) {
   Impl::Turn turn(*impl_, now, effects);
   impl_->EndHandOver(HandOverState::kNone);

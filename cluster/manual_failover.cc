@@ -15,6 +15,11 @@ constexpr int kPauseTimeouts = 2;
 }  // namespace
 
 Core::Error Core::Impl::StartManualFailover(FailoverMode mode) {
+  // Without a majority of listed voters, no node gets a lease, not even after a takeover.
+  if (mode == FailoverMode::kTakeover && electorate.voters().listed() && !quorum().Count(IsReachable).reached()) {
+    electorate.ForceReachable();
+    if (IsPrimary(*me)) return "";
+  }
   if (IsPrimary(*me)) return "ERR You should send CLUSTER FAILOVER to a replica";
   NodeView* primary = PrimaryOf(*me);
   if (!primary) return "ERR I'm a replica but my master is unknown to me";

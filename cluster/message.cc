@@ -18,7 +18,8 @@
 //   2128  40    id of the sender's primary, zeros if it is one
 //   2168  46    announced address as text, zero-terminated; empty = take it from the socket
 //   2214  u16   number of extensions
-//   2216  16    unused, zero
+//   2216  8     zero; from Tessera, the version of its voters (voters.h)
+//   2224  8     unused, zero
 //   2232  10    zero; from Tessera, its copy of the data (copy.h): offset u64, state u8,
 //               flags u8 (bit 0 its disk fails, bit 1 leftover)
 //   2242  4     zero; from Tessera: "Ts", abilities u16 (enum Ability)
@@ -120,7 +121,8 @@ void WriteHeader(FieldWriter& w, const Header& h, uint16_t count, uint16_t exten
   w.Id(h.primary);
   w.Padded(std::string_view(h.ip).substr(0, kAddressSize - 1), kAddressSize);
   w.U16(extensions);
-  w.Zeros(16);
+  w.U64(h.voters_version);
+  w.Zeros(8);
   w.U64(static_cast<uint64_t>(h.copy.offset));
   w.U8(static_cast<uint8_t>(h.copy.state));
   w.U8((h.copy.disk_fails ? kDiskFailsFlag : 0) | (h.copy.leftover ? kLeftoverFlag : 0));
@@ -220,7 +222,8 @@ std::variant<Message, DecodeError> Decode(std::string_view bytes) {
   h.primary = r.IdOrNone();
   h.ip = r.Word(kAddressSize);
   uint16_t extensions = r.U16();
-  r.Raw(16);
+  const uint64_t voters_version = r.U64();
+  r.Raw(8);
   Copy copy;
   copy.offset = static_cast<ReplicationOffset>(r.U64());
   copy.state = static_cast<CopyState>(r.U8());
@@ -231,6 +234,7 @@ std::variant<Message, DecodeError> Decode(std::string_view bytes) {
   const uint16_t abilities = r.U16();
   h.abilities = mark == kTesseraMark ? abilities : 0;
   if (h.abilities != 0 && copy.state <= CopyState::kCurrent) h.copy = copy;
+  if ((h.abilities & kListsVoters) != 0) h.voters_version = voters_version;
   h.pport = r.U16();
   h.bus_port = r.U16();
   h.flags = r.U16();

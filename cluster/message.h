@@ -11,8 +11,10 @@
 #include <vector>
 
 #include "cluster/copy.h"
+#include "cluster/lease_grants.h"
 #include "cluster/secret.h"
 #include "cluster/types.h"
+#include "cluster/voters.h"
 
 namespace tessera::cluster {
 
@@ -52,6 +54,7 @@ struct Header {
   bool extensions = false;  // mflags bit 2: an extension section follows
   uint16_t abilities = 0;   // Ability bits; 0 = a node of another make
   Copy copy;                // only with abilities
+  uint64_t voters_version = 0;  // likewise
 };
 
 // What a Tessera node can do beyond Redis's bus, told in bytes of the header that Redis leaves zero and ignores. A peer
@@ -62,8 +65,11 @@ enum Ability : uint16_t {
   kJoining = 4,             // a state rather: it is still getting to know the others (joining.cc)
   kBusIsTls = 8,            // likewise: of the two ports it tells of each node, the first is the one for TLS
   kVotesAgain = 16,         // for whom it has voted, in a later epoch (election.cc)
+  kListsVoters = 32,        // understands VoterReport
+  kWantsAllVoters = 64,     // a state: it has `cluster-voters all`
+  kWitness = 128,           // a state: it has `failover-witness yes`
 };
-inline constexpr uint16_t kOwnAbilities = kTakesOverWhenAsked | kProvesItself | kVotesAgain;
+inline constexpr uint16_t kOwnAbilities = kTakesOverWhenAsked | kProvesItself | kVotesAgain | kListsVoters;
 
 // What a ping, pong or meet tells of a third node.
 struct GossipEntry {
@@ -76,6 +82,14 @@ struct GossipEntry {
   uint16_t bus_port = 0;
   uint16_t flags = 0;
   bool volume_lost = false;  // only from a sender with abilities
+};
+
+// See electorate.h and exclusive_lease.h. Everything but `voters` refers to the header's voters_version.
+struct VoterReport {
+  std::optional<Voters> voters;  // if the receiver's are older
+  AgreementState agreement;
+  bool confirmed = false, settled = false;
+  std::optional<LeaseRequest> request, grant;
 };
 
 struct Extensions {
@@ -98,6 +112,8 @@ struct Extensions {
   };
   std::optional<Proof> proof;
   std::optional<Secret> secret;
+  std::optional<VoterReport> voters;
+  std::optional<MemberReport> member;
 };
 
 struct GossipBody {

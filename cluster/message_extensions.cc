@@ -15,6 +15,10 @@
 //      type 0x7401 challenge  nonce 16
 //      type 0x7402 proof      code 16, bus port u16, address 46
 //      type 0x7403 secret     created u64 (ms), key 16
+//      type 0x7404 voters     flags u64 (bit 0 confirmed, bit 1 settled), request, grant, zero-terminated text
+//                             request, grant := term u64 (0 = none), until u64, duration u64
+//                             text := the agreement's state [ SP the voters ], see voters.h
+//      type 0x7405 member     list digest u64, Sentinel port u16, primary port u16, keys u8, unused 3
 #include "cluster/message_extensions.h"
 
 #include <arpa/inet.h>
@@ -36,6 +40,8 @@ enum ExtensionType : uint16_t {
   kChallenge = 0x7401,
   kProof = 0x7402,
   kSecret = 0x7403,
+  kVoterReport = 0x7404,
+  kMemberReport = 0x7405,
 };
 
 void WriteTextExtension(FieldWriter& w, ExtensionType type, std::string_view text) {
@@ -52,6 +58,52 @@ void WritePortExtension(FieldWriter& w, ExtensionType type, uint16_t port) {
   w.U16(0);
   w.U16(port);
   w.Zeros(6);
+}
+
+void WriteVoterReport(FieldWriter& w, const VoterReport& report) {
+  constexpr size_t kFixedSize = 56;
+  const std::string text = report.agreement.Text() + (report.voters ? " " + report.voters->Text() : "");
+  const size_t padded = (text.size() + 1 + 7) / 8 * 8;
+  w.U32(static_cast<uint32_t>(kExtensionHeaderSize + kFixedSize + padded));
+  w.U16(kVoterReport);
+  w.U16(0);
+  w.U64((report.confirmed ? 1 : 0) | (report.settled ? 2 : 0));
+  for (const LeaseRequest& lease : {report.request.value_or(LeaseRequest()), report.grant.value_or(LeaseRequest())}) {
+    w.U64(lease.term);
+    w.U64(static_cast<uint64_t>(lease.until_ms));
+    w.U64(static_cast<uint64_t>(lease.duration_ms));
+  }
+  w.Padded(text, padded);
+}
+
+std::optional<VoterReport> ReadVoterReport(FieldReader& r) {
+  VoterReport report;
+  const uint64_t flags = r.U64();
+  report.confirmed = (flags & 1) != 0;
+  report.settled = (flags & 2) != 0;
+  for (std::optional<LeaseRequest>* field : {&report.request, &report.grant}) {
+    const LeaseRequest lease = {r.U64(), static_cast<Millis>(r.U64()), static_cast<Millis>(r.U64())};
+    if (lease.duration_ms < 0 || lease.duration_ms > kLeaseMsMax) return std::nullopt;
+    if (lease.term != 0) *field = lease;
+  }
+  const std::string text = r.Padded(r.left());
+  const size_t space = text.find(' ');
+  const std::optional<AgreementState> agreement = AgreementState::Parse(text.substr(0, space));
+  if (space != std::string::npos) report.voters = Voters::Parse(text.substr(space + 1));
+  if (!agreement || (space != std::string::npos && !report.voters)) return std::nullopt;
+  report.agreement = *agreement;
+  return report;
+}
+
+void WriteMemberReport(FieldWriter& w, const MemberReport& report) {
+  w.U32(kExtensionHeaderSize + 16);
+  w.U16(kMemberReport);
+  w.U16(0);
+  w.U64(report.list_digest);
+  w.U16(report.sentinel_port);
+  w.U16(report.primary_port);
+  w.U8(static_cast<uint8_t>(report.keys));
+  w.Zeros(3);
 }
 
 bool IsAddress(int family, const std::string& text) {
@@ -95,6 +147,8 @@ void WriteExtensions(FieldWriter& w, const Extensions& e) {
     w.U16(e.proof->bus_port);
     w.Padded(std::string_view(e.proof->ip).substr(0, kAddressSize - 1), kAddressSize);
   }
+  if (e.voters) WriteVoterReport(w, *e.voters);
+  if (e.member) WriteMemberReport(w, *e.member);
   if (e.secret) {
     w.U32(kExtensionHeaderSize + 8 + sizeof e.secret->key);
     w.U16(kSecret);
@@ -107,7 +161,7 @@ void WriteExtensions(FieldWriter& w, const Extensions& e) {
 size_t CountExtensions(const Extensions& e) {
   return (e.hostname ? 1 : 0) + (e.human_nodename ? 1 : 0) + e.forgotten.size() + (e.shard_id ? 1 : 0) +
          !e.client.ipv4.empty() + !e.client.ipv6.empty() + (e.client.port != 0) + (e.client.tls_port != 0) +
-         (e.challenge ? 1 : 0) + (e.proof ? 1 : 0) + (e.secret ? 1 : 0);
+         (e.challenge ? 1 : 0) + (e.proof ? 1 : 0) + (e.secret ? 1 : 0) + (e.voters ? 1 : 0) + (e.member ? 1 : 0);
 }
 
 void ReadExtension(FieldReader& message, Extensions& e) {
@@ -170,6 +224,13 @@ void ReadExtension(FieldReader& message, Extensions& e) {
       e.secret = secret;
       break;
     }
+    case kVoterReport:
+      e.voters = ReadVoterReport(payload);
+      if (!e.voters) payload.Fail("malformed report on the voters");
+      break;
+    case kMemberReport:
+      e.member = MemberReport{payload.U64(), payload.U16(), payload.U16(), static_cast<Keys>(payload.U8())};
+      break;
     default:
       break;  // of a newer version: skipped
   }

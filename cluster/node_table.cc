@@ -57,6 +57,7 @@ NodeView* Core::Impl::AddNode(const NodeId& id, uint16_t flags) {
   node.shard_id = RandomId();
   node.flags = flags;
   node.created_ms = now;
+  MarkVoter(node, electorate.voters());
   if (flags & kFail) node.fail_since_ms = now;
   index.clear();
   map_changed = true;
@@ -93,6 +94,7 @@ void Core::Impl::RenameNode(NodeView* node, const NodeId& id) {
   auto handle = nodes.extract(node->id);
   handle.key() = id;
   handle.mapped().id = id;
+  MarkVoter(handle.mapped(), electorate.voters());
   nodes.insert(std::move(handle));
   index.clear();
   map_changed = true;
@@ -221,7 +223,7 @@ void Core::Impl::SetShard(NodeView* node, const NodeId& shard) {
 void Core::Impl::AssignSlot(Slot slot, NodeView* node) {
   // The lease rests on voters that cannot have reported this node as failing. What a new voter answered earlier says
   // nothing about the voter that it replaces.
-  if (const NodeView* old = owner[slot]; old != nullptr && old != me && node->slot_count == 0)
+  if (const NodeView* old = owner[slot]; old != nullptr && old != me && node->slot_count == 0 && node->votes_with_slots)
     node->answered_ms = std::min(node->answered_ms, old->answered_ms);
   UnassignSlot(slot);
   owner[slot] = node;

@@ -11,13 +11,13 @@
 //
 // Redis 6.2 and 7.0 files (no names, perhaps no hostname) are read as well.
 #include <algorithm>
-#include <charconv>
 #include <iterator>
 #include <set>
 
 #include <fmt/format.h>
 
 #include "cluster/core_impl.h"
+#include "cluster/text.h"
 
 namespace tessera::cluster {
 namespace {
@@ -29,23 +29,6 @@ struct FlagName {
 constexpr FlagName kFlagNames[] = {
     {kMyself, "myself"}, {kPrimary, "master"},      {kReplica, "slave"},    {kPfail, "fail?"},
     {kFail, "fail"},     {kHandshake, "handshake"}, {kNoAddress, "noaddr"}, {kNoFailover, "nofailover"}};
-
-template <typename N>
-bool ParseNumber(std::string_view text, N& n) {
-  auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), n);
-  return error == std::errc() && end == text.data() + text.size() && !text.empty();
-}
-
-std::vector<std::string_view> Split(std::string_view text, char separator, bool skip_empty) {
-  std::vector<std::string_view> parts;
-  for (;;) {
-    size_t at = text.find(separator);
-    std::string_view part = text.substr(0, at);
-    if (!part.empty() || !skip_empty) parts.push_back(part);
-    if (at == text.npos) return parts;
-    text.remove_prefix(at + 1);
-  }
-}
 
 void AppendSlotRanges(std::string& text, const SlotSet& slots) {
   const SlotSet others = ~slots;
@@ -216,6 +199,9 @@ std::string Core::Impl::StateText() const {
   if (predecessor_overruled && nodes.contains(predecessor)) text += " overruled " + predecessor.str();
   for (const auto& [id, node] : nodes)
     if (node.volume_lost) text += " volumeLost " + id.str();
+  electorate.AppendVariables(text);
+  lease.AppendVariables(text);
+  group.AppendVariables(text);
   text += '\n';
   return text;
 }
@@ -253,6 +239,9 @@ std::string Core::Impl::ParseState(std::string_view text) {
           return fault(line_number, "unclaimed is not a list of slot ranges");
         if (fields[i] == "copy" && !copy.Parse(fields[i + 1]))
           return fault(line_number, "copy is not foreign, behind or an offset");
+        if (!electorate.ParseVariable(fields[i], fields[i + 1]) || !lease.ParseVariable(fields[i], fields[i + 1]) ||
+            !group.ParseVariable(fields[i], fields[i + 1]))
+          return fault(line_number, fmt::format("the value of {} is malformed", fields[i]));
         if (NodeView* node = LookupText(fields[i + 1]); node != nullptr && fields[i] == "volumeLost") {
           node->volume_lost = true;
         } else if (node != nullptr && fields[i] == "overruled") {
@@ -349,7 +338,8 @@ std::string Core::Impl::ParseState(std::string_view text) {
     (open.migrating ? migrating_to : importing_from).Open(open.slot, other);
   }
   current_epoch = std::max(current_epoch, MaxEpoch());
-  return "";
+  for (NodeView* node : AllNodes()) MarkVoter(*node, electorate.voters());
+  return group.CheckLoadedState();
 }
 
 }  // namespace tessera::cluster

@@ -1,5 +1,6 @@
 // Which nodes vote, and what a majority of them is. Failure reports, elections and leases all count through this file,
-// so that any two of their majorities share a voter.
+// so that any two of their majorities share a voter. While the voters change (voters.h), a majority means one of the
+// old voters and one of the new.
 #pragma once
 
 #include <algorithm>
@@ -9,11 +10,16 @@
 #include <vector>
 
 #include "cluster/core.h"
+#include "cluster/voters.h"
 
 namespace tessera::cluster {
 
 inline bool ServesSlots(const NodeView& node) { return node.is(kPrimary) && node.slot_count > 0; }
-inline bool Votes(const NodeView& node) { return ServesSlots(node); }
+inline bool Votes(const NodeView& node) {
+  return node.in_voter_list || node.in_next_voter_list || (node.votes_with_slots && ServesSlots(node));
+}
+// Sets the fields that Votes() reads.
+void MarkVoter(NodeView& node, const Voters& voters);
 
 struct Tally {
   int agreeing = 0;
@@ -23,33 +29,31 @@ struct Tally {
   bool reached() const { return agreeing >= needed(); }
 };
 
-// A view of the node table. It must not be kept while nodes are added or removed.
+// A view of the node table. It must not be kept while nodes are added or removed. A listed voter that is not in the
+// table counts as one that never agrees.
 class Quorum {
  public:
-  explicit Quorum(std::span<NodeView* const> nodes) : nodes_(nodes) {}
+  Quorum(std::span<NodeView* const> nodes, const Voters& voters) : nodes_(nodes), voters_(voters) {}
 
-  // Counts the voters for which `agrees(node)` is true.
+  // Counts the voters for which `agrees(node)` is true. During a change, returns the worse of the two counts.
   template <typename Predicate>
   Tally Count(Predicate agrees) const {
-    Tally tally;
-    for (const NodeView* node : nodes_) {
-      if (!Votes(*node)) continue;
-      ++tally.voters;
-      if (agrees(*node)) ++tally.agreeing;
-    }
-    return tally;
+    const Tally old = CountOld(agrees);
+    if (!voters_.next) return old;
+    const Tally next = CountIn(*voters_.next, &NodeView::in_next_voter_list, agrees);
+    return next.agreeing - next.needed() < old.agreeing - old.needed() ? next : old;
+  }
+  // Leaves out the new voters of a change.
+  template <typename Predicate>
+  Tally CountOld(Predicate agrees) const {
+    return CountIn(voters_.list, &NodeView::in_voter_list, agrees);
   }
 
-  // The greatest value that `value_of(node)` reaches on a majority of the voters. 0 if there are no voters.
+  // The greatest value that `value_of(node)` reaches on a majority of the voters. 0 if no majority is in the table.
   template <typename Function>
   int64_t MajorityValue(Function value_of) const {
-    std::vector<int64_t> values;
-    for (const NodeView* node : nodes_)
-      if (Votes(*node)) values.push_back(value_of(*node));
-    if (values.empty()) return 0;
-    const auto last_needed = values.begin() + static_cast<ptrdiff_t>(values.size() / 2);
-    std::nth_element(values.begin(), last_needed, values.end(), std::greater<>());
-    return *last_needed;
+    const int64_t old = ValueIn(voters_.list, &NodeView::in_voter_list, value_of);
+    return voters_.next ? std::min(old, ValueIn(*voters_.next, &NodeView::in_next_voter_list, value_of)) : old;
   }
 
   bool empty() const {
@@ -60,10 +64,45 @@ class Quorum {
   }
 
  private:
+  using Mark = bool NodeView::*;
+  static bool IsIn(const VoterList& list, Mark mark, const NodeView& node) {
+    return list.empty() ? ServesSlots(node) : node.*mark;
+  }
+
+  template <typename Predicate>
+  Tally CountIn(const VoterList& list, Mark mark, Predicate agrees) const {
+    Tally tally;
+    for (const NodeView* node : nodes_) {
+      if (!IsIn(list, mark, *node)) continue;
+      ++tally.voters;
+      if (agrees(*node)) ++tally.agreeing;
+    }
+    tally.voters = std::max(tally.voters, static_cast<int>(list.size()));
+    return tally;
+  }
+
+  template <typename Function>
+  int64_t ValueIn(const VoterList& list, Mark mark, Function value_of) const {
+    std::vector<int64_t> values;
+    for (const NodeView* node : nodes_)
+      if (IsIn(list, mark, *node)) values.push_back(value_of(*node));
+    const size_t last_needed = std::max(values.size(), list.size()) / 2;
+    if (last_needed >= values.size()) return 0;
+    std::ranges::nth_element(values, values.begin() + static_cast<ptrdiff_t>(last_needed), std::greater<>());
+    return values[last_needed];
+  }
+
   std::span<NodeView* const> nodes_;
+  const Voters& voters_;
 };
 
 // Whether every voter that is still reachable can vote twice for one shard, in different epochs.
 bool VotersVoteAgain(std::span<NodeView* const> nodes);
+
+// This node, or one that is connected, has answered and is not suspected.
+inline bool IsReachable(const NodeView& node) {
+  return node.is(kMyself) ||
+         (node.outbound_connected && node.answered_ms != 0 && !node.is(kHandshake | kPfail | kFail));
+}
 
 }  // namespace tessera::cluster

@@ -63,6 +63,7 @@ void Core::Impl::Receive(const MessageReceived& event) {
     case MessageType::kFailoverAuthAck:
       return CountVote(r);
     case MessageType::kMfStart:
+      if (options.in_group() && h.force_ack) return group.OnFailoverRequested();
       return OnManualFailoverStart(r);
     case MessageType::kUpdate:
       return OnUpdate(r, std::get<UpdateBody>(message.body));
@@ -89,6 +90,14 @@ void Core::Impl::LearnHeader(Received& r) {
   }
   sender->offset = h.offset;
   sender->copy = h.copy;
+  sender->voters_version = h.voters_version;
+  sender->claims_slots = h.primary.empty() && h.slots.any();
+  lease.OnHeader(h);
+  // Before this message renews any lease: the voters may have changed.
+  if (const auto* body = std::get_if<GossipBody>(&r.message.body); body != nullptr && body->extensions.voters) {
+    electorate.OnReport(*sender, *body->extensions.voters);
+    lease.OnReport(*sender, body->extensions);
+  }
   if (std::exchange(sender->volume_lost, false)) WantSave();
   if (sender->id == predecessor && (now < predecessor_votes_until_ms || predecessor_overruled) &&
       (h.slots.none() || !h.primary.empty())) {
@@ -169,6 +178,7 @@ bool Core::Impl::CompleteHandshake(Received& r) {
     peer->endpoint.ip.clear();
     peer->endpoint.port = peer->endpoint.tls_port = peer->endpoint.bus_port = 0;
     peer->flags |= kNoAddress;
+    peer->gone |= options.in_group();  // its process has ended, so it needs no grace
     map_changed = true;
     WantSave();
     if (r.known && r.known != me && !r.known->outbound_connected) Probe(r.known, place, false);
@@ -208,7 +218,8 @@ void Core::Impl::ReceiveGossipMessage(Received& r) {
   if (!r.link->inbound && h.type == MessageType::kPong) {
     peer->pong_received_ms = now;
     // Who does not believe that it is this node, and says so by leaving out its shard, may elect a successor.
-    const bool believes = h.abilities == 0 || body.extensions.shard_id;
+    const bool believes =
+        (h.abilities == 0 || body.extensions.shard_id) && h.voters_version <= electorate.voters().version;
     if (peer->ping_sent_ms && believes) peer->answered_ms = peer->ping_sent_ms;
     if (peer->id == me->primary && h.copy.state != CopyState::kStarting)
       copy.OnPrimaryOffset(peer->ping_sent_ms, h.offset);

@@ -34,6 +34,7 @@ CopyComparison CompareWithReplicas(const NodeView& primary, const LoadedFiles& f
     if (node.is(kNoFailover)) continue;
     if (silent) {
       result.all_answered = false;
+      result.voter_missing |= node.in_voter_list && !node.volume_lost;
       result.answer_expected |= files.offset && !node.is(kPfail | kFail) && (!node.gone || files.blank());
     } else if (node.copy.state == CopyState::kLoading || (node.copy.state == CopyState::kStarting && files.blank())) {
       result.all_answered = false;
@@ -55,6 +56,8 @@ bool Core::Impl::CheckRestart(bool about_to_serve) {
   const CopyComparison comparison = CompareWithReplicas(*me, restart->files, nodes);
   if (comparison.answer_expected) return false;
   if (comparison.longer == nullptr) {
+    if (options.in_group() && comparison.voter_missing && (restart->files.blank() || replication.leftover))
+      return false;
     // The answers of replicas that cannot take over still decide whether the histories part.
     if (!about_to_serve && (!comparison.all_answered || comparison.histories_part)) return false;
     if (comparison.histories_part) Emit(SkipOffsets{kOffsetsSkipped});

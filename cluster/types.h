@@ -84,6 +84,21 @@ inline uint16_t PlainPortFor(const Endpoint& e) { return e.client.port != 0 ? e.
 inline uint16_t TlsPortFor(const Endpoint& e) { return e.client.tls_port != 0 ? e.client.tls_port : e.tls_port; }
 inline uint16_t PortFor(const Endpoint& e, Audience who) { return who.tls ? TlsPortFor(e) : PlainPortFor(e); }
 
+// What a member of a failover group holds. The numbers are sent on the bus.
+enum class Keys : uint8_t {
+  kNone = 0,
+  kCopied = 1,  // the node is a replica, or is configured as one
+  kOwn = 2,
+};
+
+// What a member of a failover group reports about itself.
+struct MemberReport {
+  uint64_t list_digest = 0;  // of its member names
+  uint16_t sentinel_port = 0, primary_port = 0;
+  Keys keys = Keys::kNone;
+  bool operator==(const MemberReport&) const = default;
+};
+
 // Node flags with the bus protocol's bit values (Redis Cluster bus, flags field).
 enum NodeFlag : uint16_t {
   kPrimary = 1,

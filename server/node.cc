@@ -390,6 +390,9 @@ int Node::Run(const StartHooks& hooks) {
       log::Warning("{}. Exiting.", error.text());
       return 1;
     }
+  } else if (const Error error = RefuseToLeaveGroup(*files_, p.config)) {
+    log::Warning("{}. Exiting.", error.text());
+    return 1;
   }
   p.memory.MarkStartup();
   log::Notice("Listening on {}", fmt::join(p.frontend.listeners().addresses(), ", "));

@@ -8,6 +8,7 @@
 
 #include "server/cluster/cluster_shell.h"
 #include "server/config/options.h"
+#include "server/config/special_options.h"
 #include "server/node_shell.h"
 #include "server/process/crash_report.h"
 #include "server/process/open_files.h"
@@ -187,6 +188,12 @@ void Node::Shell::WirePersistenceOptions(config::Options& options) {
 }
 
 void Node::Shell::WireClusterOptions(config::Options& options) {
+  options.Subscribe({"failover-group", "failover-group-members"}, [this](const Config& now, const Config&) {
+    if (services.group != nullptr && services.group->name() != now.failover_group)
+      return std::string("the failover group of a running node cannot be changed");
+    if (const std::string_view reason = config::RefuseGroup(now); !reason.empty()) return std::string(reason);
+    return now.in_group() && bus == nullptr ? std::string(JoinGroup().text()) : std::string();
+  });
   options.Subscribe({"cluster-node-timeout",
                      "cluster-ping-interval",
                      "cluster-replica-validity-factor",
@@ -209,6 +216,8 @@ void Node::Shell::WireClusterOptions(config::Options& options) {
                      "cluster-preferred-endpoint-type",
                      "cluster-link-sendbuf-limit",
                      "cluster-seeds",
+                     "cluster-voters",
+                     "failover-group-members",
                      "repl-ping-replica-period",
                      "requirepass",
                      "port",

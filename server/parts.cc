@@ -76,7 +76,8 @@ Parts::Parts(config::Options& options, persistence::FileSystem& files, const sto
       replication(loop, disk, files, services, stream),
       migrator(loop, services),
       eviction(services, memory, lazy_free),
-      client_limits(config, clients, commands, stats) {
+      client_limits(config, clients, commands, stats),
+      files_(files) {
   for (const auto& [from, to] : config.rename_commands) commands.Rename(from, to);
   memory.MarkStartup();  // the script engines exist now
   keyspace.SetReclaimer(&lazy_free);
@@ -85,15 +86,31 @@ Parts::Parts(config::Options& options, persistence::FileSystem& files, const sto
   if (config.has_bus()) bus = std::make_unique<ClusterShell>(loop, files, services, stream);
   services.bus = bus.get();
   if (config.cluster_enabled) services.cluster = bus.get();
+  if (config.in_group()) services.group = &bus->group();
   types.Start(services);
 }
 
 Parts::~Parts() { types.Stop(); }
 
+Error Parts::JoinGroup() {
+  if (unstarted_bus_ == nullptr) unstarted_bus_ = std::make_unique<ClusterShell>(loop, files_, services, stream);
+  if (Error error = unstarted_bus_->Start()) return error;
+  bus = std::move(unstarted_bus_);
+  services.bus = bus.get();
+  services.group = &bus->group();
+  if (keyspace.size() != 0) services.group->KeepServingUntilFormed();
+  bus->DatasetLoaded();
+  return {};
+}
+
+bool Parts::is_idle_member() const { return services.group != nullptr && !services.group->serves_writes(); }
+
 bool Parts::is_replica() const { return replication.is_replica(); }
 
 bool Parts::starts_as_replica() const {
-  return bus != nullptr ? bus->core().me().is(cluster::kReplica) : !config.replicaof_host.empty();
+  if (bus != nullptr && bus->core().OwnerOf(0) != nullptr && config.in_group())
+    return bus->core().me().is(cluster::kReplica);
+  return (bus != nullptr && bus->core().me().is(cluster::kReplica)) || !config.replicaof_host.empty();
 }
 
 bool Parts::is_loading() const { return durability.loading() || replication.loading(); }

@@ -63,6 +63,9 @@ struct Parts : private ServerState {
   ~Parts() override;
   Parts(const Parts&) = delete;
 
+  // Makes a running standalone server a member of the configured failover group.
+  Error JoinGroup();
+
   const config::Config& config;
   EventLoop loop;
   LazyFree lazy_free;  // before the keyspace that uses it
@@ -109,7 +112,11 @@ struct Parts : private ServerState {
   std::unique_ptr<ClusterShell> bus;  // null unless Config::has_bus()
 
  private:
+  persistence::FileSystem& files_;
+  std::unique_ptr<ClusterShell> unstarted_bus_;  // after JoinGroup has failed; the loop keeps references to it
+
   bool is_replica() const override;
+  bool is_idle_member() const override;
   bool starts_as_replica() const override;
   bool is_loading() const override;
   bool is_shutting_down() const override;

@@ -71,7 +71,7 @@ endif()
 
 # The cluster on virtual time (sim/README.md). Optimised in every build: a life is a few hundred thousand steps.
 add_library(tessera_sim STATIC sim/blips.cc sim/checker.cc sim/coverage.cc sim/disk.cc sim/history.cc sim/life.cc sim/network.cc
-            sim/operator.cc sim/replication.cc sim/slot_migration.cc sim/world.cc)
+            sim/operator.cc sim/replication.cc sim/slot_migration.cc sim/voters.cc sim/world.cc)
 target_compile_options(tessera_sim PRIVATE -O1)
 target_link_libraries(tessera_sim PUBLIC tessera_cluster fmt::fmt)
 add_executable(sim sim/main.cc)
@@ -81,6 +81,8 @@ set(TESSERA_TEST_SIM "$<TARGET_FILE:sim>" CACHE STRING "Simulator that lives the
 # Seconds are of CPU. Every rare branch must be reached, for which some hundreds of lives are needed.
 add_test(NAME sim_lives COMMAND ${TESSERA_TEST_SIM} --seed 1 --seeds 600 --seconds 180 --keep-going --require-branches)
 set_tests_properties(sim_lives PROPERTIES PROCESSORS 2 COST 1000)
+add_test(NAME sim_groups COMMAND ${TESSERA_TEST_SIM} --shape group --seed 1 --seeds 200 --seconds 6 --keep-going)
+add_test(NAME sim_all_voters COMMAND ${TESSERA_TEST_SIM} --shape all-voters --seed 1 --seeds 100 --seconds 6 --keep-going)
 tessera_test(sim LIBS tessera_sim)
 
 # Tests with processes: each file is a program of its own, run against TESSERA_TEST_SERVER. They are timed and share the machine's
@@ -151,6 +153,11 @@ if(TESSERA_PROCESS_TESTS)
   tessera_process_test(scenarios/cluster/best_copy 600)
   tessera_process_test(scenarios/cluster/failing_disks 300)
   tessera_process_test(scenarios/replication/restarts 600)
+  tessera_process_test(scenarios/group/basics 600)
+  tessera_process_test(scenarios/group/members 600)
+  tessera_process_test(scenarios/group/all_voters 600)
+  tessera_process_test(scenarios/group/network 600)
+  set_tests_properties(scenarios/group/network PROPERTIES SKIP_RETURN_CODE 77)
   tessera_process_test(scenarios/cluster/leaving_replicas 300)
   tessera_process_test(scenarios/cluster/cluster_databases 200)
   tessera_process_test(scenarios/migration/slot_migration 600)

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "cluster/message.h"
+#include "server/base/clock.h"
 #include "server/base/reused_buffer.h"
 #include "server/net/event_loop.h"
 #include "server/net/tls.h"
@@ -18,6 +19,7 @@ namespace {
 // Longest message of somebody unknown: a ping that tells of ten thousand nodes.
 constexpr uint32_t kStrangersMessageMax = 1u << 20;
 constexpr int kBetweenReplacementsMs = 200, kGraceMs = 10'000;
+constexpr int64_t kRefusalLogPeriodUs = 10'000'000;
 
 }  // namespace
 
@@ -25,14 +27,17 @@ Error ClusterBus::Listen(const std::vector<std::string>& addresses, uint16_t por
   const Error error = TcpAcceptor::Listen(
       reactor_, addresses, port, backlog, [this](int fd, const std::string& ip, uint16_t) { Accept(fd, ip); },
       acceptors_);
-  if (error) return fmt::format("Could not listen for the cluster bus: {}", error.text());
+  if (error) {
+    acceptors_.clear();
+    return fmt::format("Could not listen for the cluster bus: {}", error.text());
+  }
   if (acceptors_.empty())
     return fmt::format("Could not listen for the cluster bus on port {}: no address available", port);
   return {};
 }
 
 TcpLink::Events ClusterBus::EventsOf(cluster::LinkId id) {
-  return {.connected = [this, id] { on_event_(cluster::LinkOpened{id}); },
+  return {.connected = [this, id] { OnConnected(id); },
           .received = [this, id](std::string_view bytes) { Received(id, bytes); },
           .closed =
               [this, id](const std::string& reason) {
@@ -52,6 +57,7 @@ void ClusterBus::Accept(int fd, const std::string& ip) {
 void ClusterBus::Begin(int fd, std::shared_ptr<ByteStream> stream) {
   const cluster::LinkId id = ++next_inbound_;
   links_[id].tcp = TcpLink::Adopt(reactor_, fd, std::move(stream), EventsOf(id));
+  ExpectHandshake(links_[id], GroupHandshake::Side::kListener);
   on_event_(cluster::LinkAccepted{id});
 }
 
@@ -65,6 +71,44 @@ void ClusterBus::Open(const cluster::OpenLink& open, int timeout_ms, const std::
                                            EventsOf(open.link));
 }
 
+void ClusterBus::ExpectHandshake(Link& link, GroupHandshake::Side side) const {
+  if (config_.in_group())
+    link.handshake =
+        std::make_unique<GroupHandshake>(side, config_.failover_group, config_.requirepass, config_.masterauth);
+}
+
+void ClusterBus::OnConnected(cluster::LinkId id) {
+  const auto it = links_.find(id);
+  if (it == links_.end()) return;
+  Link& link = it->second;
+  ExpectHandshake(link, GroupHandshake::Side::kDialler);
+  link.handshake != nullptr ? link.tcp->Send(link.handshake->Greeting()) : on_event_(cluster::LinkOpened{id});
+}
+
+bool ClusterBus::ContinueHandshake(cluster::LinkId id, std::string_view& input) {
+  using Result = GroupHandshake::Result;
+  Link& link = links_.at(id);
+  std::string output;
+  const Result result = link.handshake->Receive(input, output);
+  if (result == Result::kNoGroup || result == Result::kWrongProof) {
+    if (MonotonicUs() >= next_refusal_log_us_) {
+      next_refusal_log_us_ = MonotonicUs() + kRefusalLogPeriodUs;
+      log::Warning("Closing the bus link with {}: {}", link.tcp->peer_ip(),
+                   result == Result::kNoGroup ? "it is no member of a failover group"
+                                              : "its failover-group or its password differs from this node's");
+    }
+    link.tcp->Close();
+    Lost(id, false);
+    return false;
+  }
+  if (!output.empty()) link.tcp->Send(output);
+  if (result == Result::kDone) {
+    link.handshake.reset();
+    if ((id & cluster::kInboundLinkBit) == 0) on_event_(cluster::LinkOpened{id});
+  }
+  return links_.contains(id);
+}
+
 void ClusterBus::Received(cluster::LinkId id, std::string_view bytes) {
   auto it = links_.find(id);
   if (it == links_.end()) return;
@@ -74,7 +118,8 @@ void ClusterBus::Received(cluster::LinkId id, std::string_view bytes) {
   std::string pending = std::exchange(it->second.received, {});
   pending.append(bytes);
   std::string_view rest = pending;
-  while (rest.size() >= cluster::kMessagePrefix) {
+  if (it->second.handshake != nullptr && !ContinueHandshake(id, rest)) return;
+  while (it->second.handshake == nullptr && rest.size() >= cluster::kMessagePrefix) {
     const auto length = cluster::FramedLength(rest);
     if (!length || (*length > kStrangersMessageMax && !is_known_(id))) {
       log::Warning("A peer at {} does not use the cluster bus protocol; closing the link", peer_ip);
@@ -94,7 +139,7 @@ void ClusterBus::Received(cluster::LinkId id, std::string_view bytes) {
 
 void ClusterBus::Send(cluster::LinkId id, std::string_view bytes, size_t limit) {
   auto it = links_.find(id);
-  if (it == links_.end()) return;
+  if (it == links_.end() || it->second.handshake != nullptr) return;
   TcpLink& tcp = *it->second.tcp;
   if (limit != 0 && tcp.pending() + bytes.size() > limit) {
     log::Warning("Cluster bus link to {} holds {} unsent bytes, more than cluster-link-sendbuf-limit; closing it",

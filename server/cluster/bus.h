@@ -11,6 +11,7 @@
 
 #include "cluster/core.h"
 #include "server/base/error.h"
+#include "server/cluster/group_handshake.h"
 #include "server/config/config.h"
 #include "server/net/event_loop.h"
 #include "server/net/tcp_acceptor.h"
@@ -59,7 +60,12 @@ class ClusterBus {
   struct Link {
     std::shared_ptr<TcpLink> tcp;
     std::string received;  // not yet a whole message
+    std::unique_ptr<GroupHandshake> handshake;  // in a failover group, until it is done
   };
+  void ExpectHandshake(Link& link, GroupHandshake::Side side) const;
+  void OnConnected(cluster::LinkId id);
+  // Consumes the handshake's part of `input`. False if the link is gone.
+  bool ContinueHandshake(cluster::LinkId id, std::string_view& input);
   void ReplacePlainLink();
   void Accept(int fd, const std::string& ip);
   void Begin(int fd, std::shared_ptr<ByteStream> stream);
@@ -80,6 +86,7 @@ class ClusterBus {
   cluster::LinkId replaced_last_ = 0;
   int grace_ = 0;  // turns until links are ended that others opened
   int64_t dropped_type_ = kDropNothing;
+  int64_t next_refusal_log_us_ = 0;
 };
 
 }  // namespace tessera

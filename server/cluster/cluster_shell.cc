@@ -13,6 +13,7 @@
 #include "server/execution/blocked_keys.h"
 #include "server/replication/primary_link.h"
 #include "server/replication/replication.h"
+#include "server/store/keyspace.h"
 
 namespace tessera {
 namespace {
@@ -34,9 +35,11 @@ ClusterShell::ClusterShell(EventLoop& loop, persistence::FileSystem& files, Serv
       exports_(loop, services, stream, migrations_),
       imports_(loop, services, migrations_),
       marks_(services, stream),
+      group_(loop, services, *this),
       saver_(loop, disk_, files, services.config.cluster_config_file, [this] { return core_->StateText(); }),
       disk_(loop) {
   stream.OnNewBeginning([this] {
+    if (!has_slots()) return;
     imports_.PropagateAgain();
     marks_.SendAll();
   });
@@ -50,9 +53,12 @@ void ClusterShell::Finish() {
 }
 
 void ClusterShell::DatasetLoaded() {
-  if (!core_->me().is(cluster::kReplica)) imports_.DropLeftovers();
+  if (has_slots() && !core_->me().is(cluster::kReplica)) imports_.DropLeftovers();
   ready_ = true;
-  marks_.Start();
+  if (has_slots())
+    marks_.Start();
+  else
+    TellReplicationStatus();  // the group chooses its first primary by who holds keys
   Tell(cluster::SlotsWithKeys{.slots = SlotsWithKeys(), .offset = services_.durability.loaded_offset()});
   Tick();
   // Whose primary cannot be found yet belongs to no history: what happens here meanwhile is not the primary's.
@@ -78,11 +84,12 @@ void ClusterShell::Tick() {
   // An election begins at its moment.
   if (const int64_t wait_ms = core_->NextTick() - loop_.now().mono_ms(); wait_ms < kTickMs)
     early_tick_ = loop_.urgent().After(std::max<int64_t>(wait_ms, 1), [this] { Tick(); });
-  if (std::exchange(routing_changed_, false))
+  if (has_slots() && std::exchange(routing_changed_, false))
     services_.blocked_keys.EndWhere([this](const Session& session, const CommandRow& row, std::string_view key) {
       return RouteWaiting(session, row, key);
     });
   silenced_ ? CarryOutQueued() : saver_.Cron();
+  if (!has_slots()) return group_.NotifyIfChanged();
   exports_.Cron();
   imports_.Cron();
   marks_.Cron();
@@ -118,6 +125,10 @@ void ClusterShell::TellReplicationStatus() {
                                                                                   : Dataset::kWhole;
   const PrimaryLink* link = replication.primary();
   const config::Config& config = services_.config;
+  const bool copies = replication.is_replica() || !config.replicaof_host.empty();
+  const cluster::Keys keys = services_.keyspace.size() == 0 ? cluster::Keys::kNone
+                             : copies                       ? cluster::Keys::kCopied
+                                                            : cluster::Keys::kOwn;
   told_offset_ = replication.offset();
   Tell(cluster::ReplicationStatus{.offset = replication.offset(),
                                   .primary_link_up = replication.primary_link_up(),
@@ -128,7 +139,8 @@ void ClusterShell::TellReplicationStatus() {
                                   .resumed = link != nullptr && !link->synchronised_fully(),
                                   .disk_fails = services_.durability.refuses_writes(),
                                   .leftover = !config.appendonly && config.save.empty() &&
-                                              services_.durability.loaded_offset() == replication.data_offset()});
+                                              services_.durability.loaded_offset() == replication.data_offset(),
+                                  .keys = keys});
 }
 
 void ClusterShell::Tell(const cluster::Event& event) {

@@ -25,6 +25,7 @@
 #include "server/base/error.h"
 #include "server/clients/session.h"
 #include "server/cluster/bus.h"
+#include "server/cluster/failover_group.h"
 #include "server/cluster/nodes_saver.h"
 #include "server/cluster/peer_request.h"
 #include "server/cluster/slot_exports.h"
@@ -81,6 +82,12 @@ class ClusterShell {
   // By the way the client is connected.
   static cluster::Audience AudienceOf(const Session& session);
 
+  // Call before serving a client.
+  void CheckLeaseIfDue() {
+    if (loop_.now().mono_ms() > lease_until_ms_) CheckLease();
+  }
+
+  FailoverGroup& group() { return group_; }  // only meaningful if Config::in_group()
   const cluster::Core& core() const { return *core_; }
   // Atomic slot migrations, from here and to here.
   SlotExports& exports() { return exports_; }
@@ -127,6 +134,7 @@ class ClusterShell {
   size_t bus_buffer_bytes() const;  // received in part, or not yet sent
 
  private:
+  bool has_slots() const { return services_.cluster != nullptr; }
   void Tick();
   void Tell(const cluster::Event& event);
   void OnBusEvent(const cluster::Event& event);
@@ -204,8 +212,12 @@ class ClusterShell {
   SlotExports exports_;
   SlotImports imports_;
   SlotMarks marks_;
+  FailoverGroup group_;
   NodesSaver saver_;
   DiskThread disk_;  // last: its job ends before the rest goes
 };
+
+// A former member of a failover group must not start as a second primary by mistake. Empty if it was none.
+Error RefuseToLeaveGroup(persistence::FileSystem& files, const config::Config& config);
 
 }  // namespace tessera

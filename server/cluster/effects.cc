@@ -141,7 +141,7 @@ bool ClusterShell::CarryOutOne(const cluster::Effect& effect) {
     bool operator()(const cluster::BecomePrimary&) {
       shell.services_.replication.BecomePrimary();
       shell.followed_ = {};
-      shell.imports_.DropLeftovers();
+      if (shell.has_slots()) shell.imports_.DropLeftovers();
       shell.Tell(cluster::SlotsWithKeys{.slots = shell.SlotsWithKeys(), .promoted = true});
       return true;
     }
@@ -206,7 +206,7 @@ bool ClusterShell::CarryOutOne(const cluster::Effect& effect) {
 }
 
 void ClusterShell::Follow(const cluster::NodeId& id, const cluster::Endpoint& endpoint) {
-  if (followed_ != id) {
+  if (has_slots() && followed_ != id) {
     constexpr std::string_view kWhy = "this node is a replica now";
     exports_.EndAll(SlotMigration::State::kFailed, kWhy);
     imports_.BecomeReplica(kWhy);

@@ -6,8 +6,8 @@
 #include <random>
 
 #include "persistence/files/atomic_file.h"
-#include "protocol/number.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/node_address.h"
 #include "server/config/config.h"
 #include "server/net/own_addresses.h"
 #include "server/records/log.h"
@@ -16,46 +16,6 @@ namespace tessera {
 namespace {
 
 constexpr int64_t kSecretLaterMs = 1000;
-
-std::vector<std::string_view> Words(std::string_view text) {
-  std::vector<std::string_view> words;
-  while (!text.empty()) {
-    const size_t end = std::min(text.find_first_of(" ,"), text.size());
-    if (end != 0) words.push_back(text.substr(0, end));
-    text.remove_prefix(std::min(end + 1, text.size()));
-  }
-  return words;
-}
-
-std::optional<uint16_t> Port(std::string_view text) {
-  const auto port = protocol::ParseInt64(text);
-  if (!port || *port <= 0 || *port > 65535) return std::nullopt;
-  return static_cast<uint16_t>(*port);
-}
-
-struct Seed {
-  std::string host;
-  std::optional<uint16_t> port, bus_port;
-};
-
-// host[:port[@bus-port]], an IPv6 address in brackets when a port follows.
-Seed ParseSeed(std::string_view word) {
-  Seed seed;
-  if (const size_t at = word.find('@'); at != word.npos) {
-    seed.bus_port = Port(word.substr(at + 1));
-    word = word.substr(0, at);
-  }
-  const size_t colon = word.rfind(':');
-  const bool bracket = word.starts_with('[');
-  const bool has_port = colon != word.npos && (bracket ? word[colon - 1] == ']' : word.find(':') == colon);
-  if (has_port) {
-    seed.port = Port(word.substr(colon + 1));
-    word = word.substr(0, colon);
-  }
-  if (bracket && word.ends_with(']')) word = word.substr(1, word.size() - 2);
-  seed.host = word;
-  return seed;
-}
 
 bool IsV6(std::string_view ip) { return ip.find(':') != ip.npos; }
 bool IsLoopback(std::string_view ip) { return ip.starts_with("127.") || ip == "::1"; }
@@ -142,19 +102,20 @@ void ClusterShell::FindOwnAddress() {
 
 void ClusterShell::AskSeeds() {
   const config::Config& config = services_.config;
-  const auto own_port = static_cast<uint16_t>(config.port);
+  const auto own_port = static_cast<uint16_t>(config.in_group() && config.tls_cluster ? config.tls_port : config.port);
   const int bus_distance =
-      config.cluster_port != 0 ? static_cast<int>(config.cluster_port - config.port) : cluster::kBusPortOffset;
-  for (std::string_view word : Words(config.cluster_seeds)) {
-    const Seed seed = ParseSeed(word);
+      config.cluster_port != 0 ? static_cast<int>(config.cluster_port - own_port) : cluster::kBusPortOffset;
+  for (const std::string& key :
+       SplitNodeAddresses(config.in_group() ? config.failover_group_members : config.cluster_seeds)) {
+    const NodeAddress seed = ParseNodeAddress(key);
     cluster::Endpoint where;
     where.port = seed.port.value_or(own_port);
     where.bus_port = seed.bus_port.value_or(static_cast<uint16_t>(where.port + bus_distance));
-    const std::string key(word);
     if (!seeds_asked_.insert(key).second) continue;  // the answer to the last question is not there yet
     resolver_.Resolve(seed.host, [this, key, where](const std::vector<std::string>& addresses, const std::string&) {
       seeds_asked_.erase(key);
       cluster::SeedsResolved found;
+      found.member = key;
       for (const std::string& ip : addresses) {
         found.addresses.push_back(where);
         found.addresses.back().ip = ip;

@@ -83,7 +83,7 @@ std::string ClusterShell::AddKeys(Query& query, const CommandRow& row, std::span
                                                   std::span<const std::string_view> argv) {
   const bool exec = row.has(kEndsTransaction) && session.transaction.open;
   if (row.keys.empty() && !exec) return {};
-  if (loop_.now().mono_ms() > lease_until_ms_) CheckLease();
+  CheckLeaseIfDue();
   // The usual case: one key, at a fixed place, in a slot that is settled here.
   if (!exec && row.keys.size() == 1) {
     const KeySpec& spec = row.keys[0];

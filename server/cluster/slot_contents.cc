@@ -9,6 +9,7 @@ namespace tessera {
 
 cluster::SlotSet ClusterShell::SlotsWithKeys() const {
   cluster::SlotSet slots;
+  if (!has_slots()) return services_.keyspace.size() != 0 ? ~slots : slots;
   for (int slot = 0; slot < cluster::kSlotCount; ++slot)
     slots[static_cast<size_t>(slot)] = services_.keyspace.CountInSlot(static_cast<uint16_t>(slot)) != 0;
   return slots & ~imports_.foreign();
@@ -36,6 +37,7 @@ uint64_t ClusterShell::DropSlot(uint16_t slot) {
 }
 
 void ClusterShell::DropKeys(const cluster::SlotSet& slots) {
+  if (!has_slots()) return;
   const cluster::NodeView* owner = core_->OwnerOf(static_cast<cluster::Slot>(slots._Find_first()));
   imports_.Drop(slots, owner != nullptr ? owner->id : cluster::NodeId());
 }
@@ -43,7 +45,7 @@ void ClusterShell::DropKeys(const cluster::SlotSet& slots) {
 // A replica serves the shard channels of its primary. After a failover the slots stay within the shard, and so do the
 // listeners of all its nodes.
 void ClusterShell::DropShardChannels() {
-  if (services_.pubsub.size(PubSub::Kind::kShardChannel) == 0) return;
+  if (!has_slots() || services_.pubsub.size(PubSub::Kind::kShardChannel) == 0) return;
   const cluster::NodeView& me = core_->me();
   services_.pubsub.DropShardChannels([&](uint16_t slot) {
     const cluster::NodeView* owner = core_->OwnerOf(slot);
@@ -55,6 +57,7 @@ void ClusterShell::RefreshRouting() {
   if (AmidScript()) return WaitForScript(cluster::SlotMapChanged{});
   routing_changed_ = true;
   RenewLease();
+  if (!has_slots()) return group_.NotifyIfChanged();
   serve_ = core_->ok() ? core_->me().slots & ~core_->Migrating() : cluster::SlotSet();
   const cluster::NodeView& me = core_->me();
   const auto primary = core_->nodes().find(me.is(cluster::kReplica) ? me.primary : me.id);

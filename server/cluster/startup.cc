@@ -3,8 +3,10 @@
 #include <cerrno>
 #include <utility>
 
+#include "persistence/files/atomic_file.h"
 #include "server/base/random.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/node_address.h"
 #include "server/cluster/nodes_file.h"
 #include "server/config/config.h"
 #include "server/records/log.h"
@@ -26,7 +28,14 @@ cluster::Options ClusterShell::CoreOptions() const {
   options.repl_ping_replica_period_ms = config.repl_ping_replica_period * 1000;
   options.human_nodename = config.cluster_announce_human_nodename;
   options.preferred_endpoint_type = static_cast<int>(config.cluster_preferred_endpoint_type);
-  options.has_seeds = !config.cluster_seeds.empty();
+  options.has_seeds = !config.cluster_seeds.empty() && !config.in_group();
+  options.all_vote = config.cluster_voters == config::ClusterVoters::kAll && !config.in_group();
+  if (config.in_group())
+    options.group = {.name = config.failover_group,
+                     .members = SplitNodeAddresses(config.failover_group_members),
+                     .witness = config.failover_witness,
+                     .sentinel_port = static_cast<uint16_t>(config.sentinel_port),
+                     .primary_port = static_cast<uint16_t>(config.primary_port)};
   options.tls_cluster = config.tls_cluster;
   options.announced.ip = config.cluster_announce_ip;
   options.announced.hostname = config.cluster_announce_hostname;
@@ -55,6 +64,7 @@ Error ClusterShell::Start() {
     return fmt::format(
         "Port {} is too high for cluster mode: the bus port is {} higher. Choose a port below {} or set cluster-port",
         main_port, cluster::kBusPortOffset, 65536 - cluster::kBusPortOffset);
+  lock_.reset();  // of an earlier attempt
   if (Error error = Lock()) return error;
   auto text = saver_.Read();
   if (!text.ok() && text.status().code() != ENOENT)
@@ -67,6 +77,7 @@ Error ClusterShell::Start() {
     log::Notice("No cluster configuration found, I'm {}", core_->self().view());
   } else {
     std::string error = CheckNodesChecksum(*text);
+    core_.reset();
     if (error.empty()) core_ = cluster::Core::Load(CoreOptions(), RandomSeed(), now_ms, *text, &error);
     if (core_ == nullptr)
       return fmt::format(
@@ -75,11 +86,23 @@ Error ClusterShell::Start() {
           path, error);
     log::Notice("Node configuration loaded, I'm {}", core_->self().view());
   }
+  if (Error error = bus_.Listen(config.bind, static_cast<uint16_t>(bus_port_), static_cast<int>(config.tcp_backlog)))
+    return error;
   LoadSecret();
   static_cast<void>(saver_.Save());  // the log tells
   RefreshRouting();
   FindOwnAddress();
-  return bus_.Listen(config.bind, static_cast<uint16_t>(bus_port_), static_cast<int>(config.tcp_backlog));
+  return {};
+}
+
+Error RefuseToLeaveGroup(persistence::FileSystem& files, const config::Config& config) {
+  const auto text = persistence::ReadFile(files, config.cluster_config_file);
+  const size_t vars = text.ok() ? text->rfind("\nvars ") : std::string::npos;
+  if (vars == std::string::npos || text->find(" group ", vars) == std::string::npos) return {};
+  return fmt::format(
+      "This node is a member of a failover group according to {0}, but failover-group is not set. Set it, or remove "
+      "{0} to run as a standalone server",
+      config.cluster_config_file);
 }
 
 Error ClusterShell::Lock() {

@@ -38,6 +38,7 @@ enum class MaxmemoryPolicy : uint8_t {
 };
 // Who may use a guarded feature.
 enum class Allowed : uint8_t { kNo, kYes, kLocal };
+enum class ClusterVoters : uint8_t { kPrimaries, kAll };
 enum class EndpointType : uint8_t { kIp, kHostname, kUnknown };
 // Whether clients have to show a certificate; the cluster's nodes always do.
 enum class TlsAuthClients : uint8_t { kNo, kYes, kOptional };
@@ -259,7 +260,7 @@ struct Config {
   // Cluster
   bool cluster_enabled;
   // The node takes part in gossip and elections. `cluster_enabled` means that it also has slots.
-  bool has_bus() const { return cluster_enabled; }
+  bool has_bus() const { return cluster_enabled || in_group(); }
   std::string cluster_config_file;
   int64_t cluster_node_timeout;          // milliseconds
   int64_t cluster_stuck_script_timeout;  // milliseconds; 0: never
@@ -289,6 +290,15 @@ struct Config {
   int64_t cluster_announce_client_tls_port;
   EndpointType cluster_preferred_endpoint_type;
   std::string cluster_seeds;  // words host[:port[@bus-port]]
+  ClusterVoters cluster_voters;
+
+  // Failover group
+  std::string failover_group;
+  std::string failover_group_members;  // like cluster_seeds
+  bool failover_witness;
+  int64_t sentinel_port = 0;
+  int64_t primary_port = 0;
+  bool in_group() const { return !failover_group.empty(); }
 
   // TLS
   int64_t tls_port;  // 0: none

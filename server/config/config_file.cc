@@ -14,6 +14,7 @@
 #include "protocol/args.h"
 #include "protocol/split_args.h"
 #include "server/config/option.h"
+#include "server/config/special_options.h"
 #include "server/config/text_file.h"
 
 namespace tessera::config {
@@ -117,6 +118,7 @@ class Loader {
     if (config_.cluster_enabled && !config_.replicaof_host.empty()) {
       return "replicaof directive not allowed in cluster mode";
     }
+    if (const std::string_view reason = RefuseGroup(config_); !reason.empty()) return std::string(reason);
     if (config_.cluster_enabled) config_.databases = config_.cluster_databases;
     if (!config_.aclfile.empty() && !config_.users.empty())
       return "users are defined both by an ACL file (aclfile) and by 'user' lines: use only one of the two";

@@ -52,6 +52,7 @@ constexpr Choice kAllowedChoices[] = {
 constexpr Choice kEndpointChoices[] = {{"ip", V(EndpointType::kIp)},
                                        {"hostname", V(EndpointType::kHostname)},
                                        {"unknown-endpoint", V(EndpointType::kUnknown)}};
+constexpr Choice kVoterChoices[] = {{"primaries", V(ClusterVoters::kPrimaries)}, {"all", V(ClusterVoters::kAll)}};
 constexpr Choice kPropagationErrorChoices[] = {{"ignore", 0}, {"panic", 1}, {"panic-on-replicas", 2}};
 constexpr Choice kShutdownChoices[] = {{"default", 0},
                                        {"save", kShutdownSave},
@@ -495,6 +496,18 @@ constexpr Option kOptions[] = {
             "Hosts, each as host[:port[@bus-port]], at which to look for known nodes whose address has changed."),
     Enum<&Config::cluster_preferred_endpoint_type>("cluster-preferred-endpoint-type", "ip", kEndpointChoices)
         .Described("Kind of address in redirections and in CLUSTER SLOTS."),
+    Enum<&Config::cluster_voters>("cluster-voters", "primaries", kVoterChoices)
+        .Described("Nodes that vote in elections. 'all' takes effect once every node has it, and needs at least three "
+                   "nodes, all of them Tessera."),
+
+    Heading("Failover group",
+            String<&Config::failover_group>("failover-group", "", kEmptyIsUnset | kDenyLoading, {}, RefuseGroupName)
+                .Described("Name of the failover group that this node belongs to. It can be set on a running server, "
+                           "but not changed.")),
+    String<&Config::failover_group_members>("failover-group-members", "", kMultiWord | kEmptyIsUnset, {}, RefuseMembers)
+        .Described("All members of the failover group, this node included, each as host[:port[@bus-port]]."),
+    Bool<&Config::failover_witness>("failover-witness", "no", kImmutable)
+        .Described("Vote in the failover group without holding data."),
 
     Heading("Access control",
             String<&Config::aclfile>("aclfile", "", kImmutable)

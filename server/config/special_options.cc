@@ -437,6 +437,44 @@ std::string_view RefuseSeeds(std::string_view value) {
   return "";
 }
 
+std::string_view RefuseGroupName(std::string_view value) {
+  const bool printable = std::ranges::all_of(value, [](char c) { return c > ' ' && c <= '~'; });
+  return printable && value.size() <= 255 ? "" : "failover-group is one word of at most 255 printable ASCII characters";
+}
+
+std::string_view RefuseMembers(std::string_view value) {
+  constexpr std::string_view kForm = "failover-group-members are host[:port[@bus-port]], separated by spaces";
+  if (!RefuseSeeds(value).empty()) return kForm;
+  // Removes a valid port from the end of `word`.
+  const auto cut_port = [](std::string_view& word, size_t separator) {
+    const auto port = protocol::ParseInt64(word.substr(separator + 1));
+    word = word.substr(0, separator);
+    return port && *port > 0 && *port <= 65535;
+  };
+  std::vector<std::string_view> seen;
+  while (!value.empty()) {
+    std::string_view word = value.substr(0, value.find(' '));
+    value.remove_prefix(std::min(word.size() + 1, value.size()));
+    if (word.empty()) continue;
+    if (std::ranges::count(seen, word) != 0) return "failover-group-members names a member twice";
+    seen.push_back(word);
+    if (const size_t at = word.find('@'); at != word.npos && !cut_port(word, at)) return kForm;
+    const size_t colon = word.rfind(':');
+    const bool has_port =
+        colon != word.npos && (word.starts_with('[') ? !word.ends_with(']') : word.find(':') == colon);
+    if ((has_port && !cut_port(word, colon)) || word.empty() || word.starts_with('[') != word.ends_with(']'))
+      return kForm;
+  }
+  return "";
+}
+
+std::string_view RefuseGroup(const Config& config) {
+  if (!config.in_group()) return config.failover_witness ? "failover-witness needs failover-group" : "";
+  if (config.cluster_enabled) return "failover-group cannot be combined with cluster-enabled";
+  const bool has_members = config.failover_group_members.find_first_not_of(' ') != std::string::npos;
+  return has_members ? "" : "failover-group needs failover-group-members";
+}
+
 std::string_view RefuseHostname(std::string_view value) {
   if (value.size() >= 256) return "Hostnames must be less than 256 characters";
   for (const char c : value) {

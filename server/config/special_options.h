@@ -26,6 +26,10 @@ std::string_view RefuseAppendDirname(std::string_view value);
 std::string_view RefuseAnnouncedIp(std::string_view value);
 std::string_view RefuseHostname(std::string_view value);
 std::string_view RefuseSeeds(std::string_view value);
+std::string_view RefuseGroupName(std::string_view value);
+std::string_view RefuseMembers(std::string_view value);
+// Whether the options of a failover group fit together: the reason if not.
+std::string_view RefuseGroup(const Config& config);
 std::string_view RefuseHumanNodename(std::string_view value);
 std::string_view RefuseIpv4(std::string_view value);
 std::string_view RefuseIpv6(std::string_view value);

@@ -2,6 +2,9 @@
 // that depend on many others.
 #pragma once
 
+#include <functional>
+#include <vector>
+
 namespace tessera {
 
 namespace config {
@@ -26,6 +29,7 @@ class Dispatcher;
 class Durability;
 class Eviction;
 class ExecutionUnit;
+class FailoverGroup;
 class IoThreads;
 class LatencyMonitor;
 class LazyFree;
@@ -90,6 +94,9 @@ struct Services {
   Tls& tls;                                 // certificates
   PeerClient& peers;                        // requests to other servers
   const ContainerMemory& container_memory;  // what the container may use
+
+  FailoverGroup* group = nullptr;  // null outside a failover group; CONFIG SET can set it, along with `bus`
+  std::vector<std::function<void()>> group_listeners = {};  // see FailoverGroup::NotifyIfChanged
 };
 
 }  // namespace tessera

@@ -45,6 +45,9 @@ uint64_t FlagsOf(const Services& services, const CommandRow& row, std::span<cons
   return row.find_flags(services, std::vector<std::string_view>(queued.begin(), queued.end()));
 }
 
+// A read, or a script or transaction that may contain one.
+bool MayReadData(const CommandRow& row) { return row.has(kReadOnly) || row.find_flags != nullptr; }
+
 }  // namespace
 
 [[gnu::flatten]] Gates::Verdict Gates::Judge(Session& session, const CommandRow& row, Argv argv, int64_t now_us,
@@ -114,6 +117,8 @@ std::string Gates::Refusal(Session& session, const CommandRow& row, std::span<co
 
 std::string Gates::WriteRefusal() const {
   if (std::string disk = services_.durability.WriteRefusal(); !disk.empty()) return disk;
+  if (services_.group != nullptr)
+    if (std::string refusal = services_.group->WriteRefusal(); !refusal.empty()) return refusal;
   const Replication& replication = services_.replication;
   if (!replication.is_replica() && !replication.EnoughReplicasToWrite())
     return "NOREPLICAS Not enough good replicas to write.";
@@ -134,6 +139,8 @@ bool Gates::IsFull() {
 std::string Gates::Redirection(Session& session, const CommandRow& row, Argv argv) {
   if (session.kind != SessionKind::kNormal) return {};
   if (services_.cluster != nullptr) return services_.cluster->Route(session, row, argv);
+  if (services_.group != nullptr && MayReadData(row))
+    if (std::string refusal = services_.group->ReadRefusal(); !refusal.empty()) return refusal;
   const Replication& replication = services_.replication;
   const bool elsewhere = row.has(kWrite) || (row.has(kReadOnly) && !session.readonly);
   if (!session.follows || !elsewhere || row.keys.empty() || !replication.is_replica()) return {};

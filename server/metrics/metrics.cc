@@ -27,7 +27,7 @@ std::span<const MetricSection> MetricSections() {
       {"commandstats", "Commandstats", Shown::kOnRequest, {}, CommandLines, {}, kCommandSeries},
       {"errorstats", "Errorstats", Shown::kByDefault, {}, ErrorLines, {}, kErrorSeries},
       {"latencystats", "Latencystats", Shown::kOnRequest, {}, LatencyLines, {}, kLatencySeries},
-      {"cluster", "Cluster", Shown::kByDefault, kClusterRows, nullptr},
+      {"cluster", "Cluster", Shown::kByDefault, kClusterRows, GroupMemberLines, kGroupRows},
       {"keyspace", "Keyspace", Shown::kByDefault, {}, KeyspaceLines, {}, kKeyspaceSeries},
       {"cluster info", "", Shown::kElsewhere, kClusterInfoRows, nullptr},
       {"exported", "", Shown::kElsewhere, kExportedRows, nullptr, {}, kSpikeSeries},

@@ -31,6 +31,7 @@ std::string NotReadyReason(const Services& services) {
   // A crash after a failover would lose what the shard has: the start would load what the files held before.
   if (services.replication.is_replica() && services.config.appendonly && services.durability.SyncedStreamOffset() < 0)
     return "the append-only file has no complete base yet";
+  if (services.group != nullptr) return services.group->NotReadyReason();
   if (services.cluster != nullptr) {
     const cluster::InfoFigures cluster = services.cluster->core().Figures();
     if (!cluster.ok)

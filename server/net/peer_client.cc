@@ -149,6 +149,9 @@ std::unique_ptr<PeerConnection> PeerClient::Connect(const PeerAddress& peer, Con
 }
 
 std::string PeerClient::LoginCommand() const {
+  // The members of a failover group have the same options, and each may become a replica.
+  if (config_.masterauth.empty() && config_.in_group() && !config_.requirepass.empty())
+    return EncodeCommands({{"AUTH", config_.requirepass}});
   if (config_.masterauth.empty()) return {};
   if (config_.masteruser.empty()) return EncodeCommands({{"AUTH", config_.masterauth}});
   return EncodeCommands({{"AUTH", config_.masteruser, config_.masterauth}});

@@ -221,7 +221,7 @@ void PrimaryLink::NextStep(Step step) {
     case Step::kPing:
       return SendCommand({"PING"});
     case Step::kAuth:
-      if (config.masterauth.empty()) return NextStep(Step::kIdentity);
+      if (services_.peers.LoginCommand().empty()) return NextStep(Step::kIdentity);
       return link_->Send(services_.peers.LoginCommand());
     case Step::kIdentity:
       // Addresses go from hand to hand when containers restart. Whoever has the primary's now would make us drop its
@@ -290,6 +290,8 @@ bool PrimaryLink::OnHandshakeLine(std::string_view line) {
     case Step::kIdentity:
       if (line[0] == '$') return true;  // the id is the next line
       // An ACL user for replication may be refused; then the address has to do.
+      if (line.find("cluster support disabled") != line.npos && services_.group != nullptr)
+        return Drop("a standalone server responds at the primary's address"), false;
       if (!refused && line != node_id_)
         return Drop(fmt::format("node {} responds at that address, not the primary {}", line, node_id_)), false;
       NextStep(Step::kPort);

@@ -7,6 +7,7 @@
 #include "server/clients/blocking.h"
 #include "server/clients/clients.h"
 #include "server/config/options.h"
+#include "server/execution/server_state.h"
 #include "server/net/event_loop.h"
 #include "server/records/log.h"
 #include "server/replication/migrator.h"
@@ -144,7 +145,12 @@ void Replication::BecomePrimary() {
   alone_since_ms_ = loop_.now().mono_ms();
 }
 
-bool Replication::shown_as_replica() const { return is_replica() || !services_.config.replicaof_host.empty(); }
+bool Replication::shown_as_replica() const {
+  if (is_replica()) return true;
+  // Proxies and clients look for the one node that calls itself master.
+  return services_.group != nullptr ? services_.server_state.is_idle_member()
+                                    : !services_.config.replicaof_host.empty();
+}
 std::string Replication::primary_host() const {
   return primary_ != nullptr ? primary_->host() : services_.config.replicaof_host;
 }

@@ -1,4 +1,4 @@
-"""The nodes of a run and what an operator does with them, for both shapes: a cluster, and one primary with its replicas.
+"""The nodes of a run and what an operator does with them, for each shape: a cluster, a failover group, and one primary with its replicas.
 
 A shard is a fixed list of nodes. Roles change, also by surprise on a busy machine, so they are always read from the nodes.
 """
@@ -149,6 +149,52 @@ class Standalone(Deployment):
 
     def rejoin(self, node):
         """Nothing is left to do: `restart` has told the node its primary."""
+
+
+class Group(Deployment):
+    """The members do everything themselves."""
+
+    def start(self):
+        for node in self.nodes:
+            node.options |= {"failover-group": "chaos", "failover-group-members": [member.address for member in self.nodes]}
+        super().start()
+
+    def _join(self):
+        """The options say it all."""
+
+    def rejoin(self, node):
+        """A member without files finds the others by itself."""
+
+    def owner(self, slot):
+        return self.primary(self.nodes)
+
+    def promote(self, replica):
+        """A failover gives up after five seconds, so it is requested again."""
+        for _ in range(4):
+            try:
+                replica.call("FAILOVER", "TO", replica.host, replica.port)
+                return wait_for(replica.is_primary, "", timeout_s=6)
+            except (TimedOut, ReplyError):
+                if replica.is_primary():
+                    return None
+                self.settle()
+        raise AssertionError(f"{replica} does not take over")
+
+    def replace_dead_primary(self, dead):
+        wait_for(lambda: any(node.is_primary() for node in self.siblings(dead)), f"a replica of {dead} is elected")
+
+    def _disorder(self):
+        if disorder := super()._disorder():
+            return disorder
+        for node in self.nodes:
+            info = node.info("cluster")
+            healthy = sum("health=up,votes=1" in line for line in info.values())
+            if info["failover_group_state"] != "ok" or {healthy, int(info["failover_group_voters"])} != {len(self.nodes)}:
+                return f"{node} does not see all members as healthy voters"
+        return None
+
+    def _describe(self, node):
+        return "\n    ".join([super()._describe(node), *(f"{name}:{value}" for name, value in node.info("cluster").items())])
 
 
 class Cluster(Deployment):

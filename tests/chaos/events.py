@@ -15,12 +15,13 @@ from .workload import TAGS
 class Event:
     action: object
     cluster_only: bool = False
+    elections: bool = False  # it needs nodes that elect: a cluster or a failover group
     isolation: bool = False  # it needs namespaces, for a partition or a small disk
     peers: str = "without"  # runs with Redis or Valkey: "without" them, "also" with them, or "only" with them
 
     def fits(self, setup, isolated):
         with_peers = self.peers != ("without" if setup.peer else "only")
-        return with_peers and (setup.cluster or not self.cluster_only) and (isolated or not self.isolation)
+        return (setup.elects or not self.elections) and with_peers and (setup.cluster or not self.cluster_only) and (isolated or not self.isolation)
 
 
 def _any_fault(world, node):
@@ -294,8 +295,8 @@ EVENTS = {
     "restart-from-rdb": Event(_at("any_node", faults.restart_from_rdb)),
     "crash": Event(_at("any_node", faults.crash)),
     "crash-of-all": Event(crash_of_all),
-    "crash-of-all-with-lost-volume": Event(crash_of_all_with_lost_volume, cluster_only=True),
-    "lost-aof": Event(_at("any_primary", faults.lose_aof), cluster_only=True),
+    "crash-of-all-with-lost-volume": Event(crash_of_all_with_lost_volume, elections=True),
+    "lost-aof": Event(_at("any_primary", faults.lose_aof), elections=True),
     "freeze": Event(_at("any_node", faults.freeze)),
     "lost-volume": Event(_at("any_node", faults.lose_volume)),
     "rewrite": Event(_at("any_node", faults.rewrite_aof)),

@@ -11,7 +11,7 @@ from .setup import NODE_TIMEOUT_MS
 
 def _outage(world):
     """Lets the time of an outage pass: one that nobody should notice, or one that causes a failover in a cluster."""
-    timeouts = world.chance.choice((0.2, 1.0, 1.8) if world.setup.cluster else (0.2, 0.5))
+    timeouts = world.chance.choice((0.2, 1.0, 1.8) if world.setup.elects else (0.2, 0.5))
     time.sleep(timeouts * NODE_TIMEOUT_MS / 1000)
 
 
@@ -111,7 +111,7 @@ def cut_off(world, node, others):
 def isolate(world, node):
     with cut_off(world, node, [other for other in world.deployment.nodes if other is not node]):
         _outage(world)
-    if world.setup.cluster:
+    if world.setup.elects:
         # The election may still be under way when the network has healed.
         world.deployment.settle()
         if not node.is_primary():

@@ -18,6 +18,7 @@ _PASSWORD = "secret"
 class Setup:
     server: str
     cluster: bool
+    group: bool  # a failover group
     peer: str  # a key of PEER_VARIABLES, or None
     exact_streams: bool  # also compare what Redis and Valkey do not replicate
     replicas: int  # of each primary
@@ -35,9 +36,10 @@ class Setup:
         setup = cls(
             server=server,
             cluster=cluster,
+            group=shape == "group",
             peer=peer,
             exact_streams=not (peer or loose_streams),
-            replicas=chance.choice((1, 1, 1, 2) if cluster else (1, 2)),
+            replicas=chance.choice((1, 1, 1, 2) if cluster else (2,) if shape == "group" else (1, 2)),
             # Redis has one database in a cluster. Valkey 9.1 confuses them in what it sends to its replicas during an import.
             databases=1 if cluster and peer else DATABASES,
             security=chance.choice(("open", "password", "acl")),
@@ -54,6 +56,10 @@ class Setup:
         }
         return setup
 
+    @property
+    def elects(self):
+        return self.cluster or self.group
+
     def __post_init__(self):
         self.peer_server = os.environ[PEER_VARIABLES[self.peer]] if self.peer else None
         self.login = {"open": None, "password": ("default", _PASSWORD), "acl": ("admin", _PASSWORD)}[self.security]
@@ -66,7 +72,7 @@ class Setup:
     def __str__(self):
         options = ", ".join(f"{name} {value}" for name, value in self.options.items())
         return (
-            f"{'cluster' if self.cluster else 'standalone'}, peer {self.peer}, replicas {self.replicas}, databases {self.databases}, "
+            f"{'cluster' if self.cluster else 'group' if self.group else 'standalone'}, peer {self.peer}, replicas {self.replicas}, databases {self.databases}, "
             f"{self.security}, {'TLS' if self.tls else 'no TLS'}, io-threads {self.io_threads}, "
             f"{'constant' if self.compacts else 'normal'} compaction, {options}"
         )
@@ -82,7 +88,7 @@ class Setup:
             "appendonly": "yes", "auto-aof-rewrite-min-size": "2mb", "repl-diskless-sync-delay": 0, "repl-ping-replica-period": 1,
             "protected-mode": "no", "enable-debug-command": "yes", **self.data_options(), **self.options, **self._tls_options,
         }  # fmt: skip
-        if self.cluster:
+        if self.elects:
             options |= {"cluster-node-timeout": NODE_TIMEOUT_MS, "cluster-allow-replica-migration": "no"}
         if is_peer:
             # Their own files are not under test. Redis 8.8 loses fields whose TTL was removed when it loads its AOF.

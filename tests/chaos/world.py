@@ -7,7 +7,7 @@ from support.namespaces import Network
 from support.process import Server
 from support.slots import key_slot
 
-from .deployment import Cluster, Standalone
+from .deployment import Cluster, Group, Standalone
 from .history import Excuse
 from .invariants import Allowances, Invariants
 from .mix import Vocabulary
@@ -27,7 +27,7 @@ class World:
         """`isolated`: this program runs in namespaces of its own, so nodes can have their own addresses and disks."""
         self.seed, self.setup = seed, setup
         self.chance = random.Random(f"{seed}:start")
-        shape = Cluster if setup.cluster else Standalone
+        shape = Cluster if setup.cluster else Group if setup.group else Standalone
         self.network = Network(shape.SHARDS * (1 + setup.replicas)) if isolated else None
         self.deployment = shape(setup, logs, self.network)
         self.workload = Workload(seed, setup, self.deployment.nodes, _vocabulary(setup))

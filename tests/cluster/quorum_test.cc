@@ -17,13 +17,15 @@ class QuorumTest : public testing::Test {
     nodes_.push_back(&node);
     return node;
   }
-  Quorum quorum() const { return Quorum(nodes_); }
+  Quorum quorum() const { return Quorum(nodes_, voters_); }
   Millis Answered() const {
     return quorum().MajorityValue([](const NodeView& node) { return node.answered_ms; });
   }
   bool AnsweredSince(Millis ms) const {
     return quorum().Count([ms](const NodeView& node) { return node.answered_ms >= ms; }).reached();
   }
+
+  Voters voters_;
 
  private:
   std::deque<NodeView> storage_;

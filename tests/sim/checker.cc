@@ -1,5 +1,6 @@
 #include "tests/sim/checker.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "cluster/message.h"
@@ -84,7 +85,45 @@ void Checker::OnSend(int node, int peer, std::string_view bytes) {
         fmt::format("n{} sends its vote of epoch {} before it is on disk ({})", node, epoch, p.durable_vote));
 }
 
+void Checker::ForgetGroup() {
+  voters_.clear();
+  winners_.clear();
+}
+
+void Checker::CheckVoters(int node) {
+  const cluster::Voters& voters = world_.core(node).voters();
+  if (std::exchange(process(node).voters_version, voters.version) == voters.version) return;
+  voters_forced_ |= process(node).forced_role && voters.version != 0;
+  process(node).cut_since_ms = -1;
+  // A node may die before its decision is on disk, but only with a value that any later ballot decides again.
+  const auto [known, first] = voters_.emplace(voters.version, voters);
+  if (first && voters.version != 0) world_.Count(voters.next ? "changes of the voters begun" : "lists of voters");
+  if (known->second != voters && !voters_forced_)
+    world_.Violate(
+        fmt::format("n{} has the voters {}, another node had {}", node, voters.Text(), known->second.Text()));
+}
+
+bool Checker::HoldsLease(int node) const {
+  const Server& s = world_.server(node);
+  if (!s.core || !s.core->ok() || !ServesSlots(s.core->me()) || s.core->voters().counts_primaries()) return false;
+  const cluster::Millis timeout = s.core->options().node_timeout_ms;
+  const bool clock_stood = s.stands_still_since_ms != 0 ||
+                           (s.clock_stood_until_ms >= 0 && world_.now() - s.clock_stood_until_ms <= 2 * timeout);
+  return !clock_stood && !s.core->in_doubt() && world_.LocalTime(node) <= s.core->lease_until_ms();
+}
+
+void Checker::CheckOnePrimary(int node) {
+  if (voters_forced_ || !HoldsLease(node)) return;
+  const Core& core = world_.core(node);
+  for (int other = 0; other < world_.size(); ++other)
+    if (other != node && HoldsLease(other) &&
+        (core.options().in_group() || world_.core(other).me().shard_id == core.me().shard_id))
+      world_.Violate(fmt::format("n{} and n{} both hold the lease of their shard", node, other));
+}
+
 void Checker::AfterStep(int node) {
+  CheckVoters(node);
+  CheckOnePrimary(node);
   const Core& core = world_.core(node);
   Process& p = process(node);
   if (core.self().view() != p.id) {  // a hard reset made a new node of it
@@ -116,7 +155,7 @@ void Checker::RoleChanged(int node, Process& p) {
   const Core& core = world_.core(node);
   p.cut_since_ms = -1;
   if (!p.primary) return world_.Count("primaries demoted");
-  if (p.forced_role) return;
+  if (p.forced_role || world_.server(node).founds) return;
   Epoch epoch = core.me().config_epoch;
   world_.Count("elections won");
   auto [winner, first] = winners_.emplace(epoch, p.id);
@@ -129,7 +168,16 @@ void Checker::RoleChanged(int node, Process& p) {
   }
   int electorate = 0;
   for (auto& [id, view] : core.nodes()) electorate += Votes(view);
-  if (votes < electorate / 2 + 1)
+  if (const cluster::Voters& voters = core.voters(); voters.listed()) {
+    for (const cluster::VoterList& list : {voters.list, voters.next.value_or(voters.list)}) {
+      const auto voted = std::ranges::count_if(list, [&](const cluster::NodeId& id) {
+        const auto& given = identities_[id.str()].votes;
+        return id == core.self() || (given.contains(epoch) && given.at(epoch) == p.id);
+      });
+      if (!list.empty() && static_cast<size_t>(voted) <= list.size() / 2)
+        world_.Violate(fmt::format("n{} wins epoch {} with {} votes of {}", node, epoch, voted, list.size()));
+    }
+  } else if (votes < electorate / 2 + 1)
     world_.Violate(fmt::format("n{} wins epoch {} with {} votes of {}", node, epoch, votes, electorate));
 }
 
@@ -162,7 +210,7 @@ void Checker::BeforePathsChange() {
 void Checker::AfterTick(int node) {
   const Core& core = world_.core(node);
   Process& p = process(node);
-  if (!Votes(core.me())) {
+  if (!ServesSlots(core.me()) || core.voters().next) {
     p.cut_since_ms = -1;
     return;
   }

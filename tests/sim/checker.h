@@ -8,6 +8,9 @@
 //   elections   an epoch is won by one node, and with votes of a majority of the primaries that have slots
 //   cut off     a primary that for longer than a node timeout has no path to and from a majority of primaries
 //               refuses writes
+//   voters      all nodes have the same voters under one version
+//   one primary with listed voters, two nodes of one shard never hold a lease at the same instant; excused are a clock
+//               that stood still, and voters that an operator forced
 #pragma once
 
 #include <map>
@@ -35,6 +38,8 @@ class Checker {
   void OnSaved(int node);  // the disk's nodes.conf changed
   // Something that lets bytes arrive again, or a change of a node's own clock: waiting times start anew.
   void RestartWaiting();
+  // No node remembers the voters or the epochs any more.
+  void ForgetGroup();
   // The next role change of `node` is the operator's doing and needs no election.
   void ExpectForcedRole(int node, bool expected);
 
@@ -49,10 +54,14 @@ class Checker {
     bool primary = true;
     cluster::Epoch config_epoch = 0;
     bool forced_role = false;
+    uint64_t voters_version = 0;
     cluster::Epoch durable_current = 0, durable_vote = 0;
     cluster::Millis cut_since_ms = -1;
     std::vector<cluster::NodeId> electorate;  // at its last tick
   };
+  void CheckVoters(int node);
+  bool HoldsLease(int node) const;
+  void CheckOnePrimary(int node);
   void RoleChanged(int node, Process& p);
   std::vector<cluster::NodeId> Electorate(int node) const;  // as this node knows it
   // Whether a majority of those cannot answer it.
@@ -64,6 +73,8 @@ class Checker {
   cluster::Millis paths_changed_ms_ = -1;
   std::map<std::string, Identity> identities_;
   std::map<cluster::Epoch, std::string> winners_;
+  std::map<uint64_t, cluster::Voters> voters_;
+  bool voters_forced_ = false;
 };
 
 }  // namespace tessera::sim

@@ -1,5 +1,7 @@
 #include "tests/sim/history.h"
 
+#include <algorithm>
+
 #include "fmt/core.h"
 #include "tests/sim/world.h"
 
@@ -84,6 +86,21 @@ void History::Moving(cluster::Slot slot, Millis until) {
   }
   for (size_t number : confirmed_[tracked]) Excuse(writes_[number], "the slot was moved");
   confirmed_[tracked].clear();
+}
+
+// A write must survive this if every other node with data still has it.
+void History::LosesData(int node) {
+  for (auto& [tracked, numbers] : confirmed_)
+    for (const size_t number : numbers) {
+      Write* w = Open(number);
+      if (w == nullptr) continue;
+      int copies = 0, data_nodes = 0;
+      for (int n = 0; n < world_.size(); ++n) {
+        data_nodes += world_.IsWitness(n) ? 0 : 1;
+        copies += n != node && std::ranges::count(world_.server(n).log, w->value, &LogEntry::value) != 0 ? 1 : 0;
+      }
+      if (copies < std::max(data_nodes - 1, 1)) Excuse(*w, "more than one node has lost it with its data");
+    }
 }
 
 void History::Read(int node, cluster::Slot slot) {

@@ -42,6 +42,8 @@ class History {
 
   void Started(int node);
   void AfterStep(int node);
+  // The dead node is about to lose its data.
+  void LosesData(int node);
   // An operator moves the slot: what it holds is copied, unconfirmed, and no rule protects it until `until`.
   void Moving(cluster::Slot slot, cluster::Millis until);
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <set>
+#include <utility>
 
 #include "fmt/core.h"
 #include "tests/sim/world.h"
@@ -37,18 +38,25 @@ enum Trouble : uint32_t {
   kEffectCrashes = 1 << 22,
   kNewAddresses = 1 << 23,
   kGrowths = 1 << 24,
+  // Only where voters are listed.
+  kVoterChanges = 1 << 25,
+  kLostVolumes = 1 << 26,
+  kLostData = 1 << 27,
 };
+constexpr int kClusterTroubleCount = 25;
+constexpr uint32_t kOnlyInClusters = kReshards | kReplicates | kForgets | kBumps | kGrowths | kForcedFailovers;
+constexpr uint32_t kOnlyInGroups = kLostVolumes | kLostData;
 constexpr uint32_t kCalmTroubles = kReshards | kFailovers | kLags | kClockJumps | kGrowths;
 constexpr const char* kTroubleNames[] = {
-    "kills",         "power-losses",   "pauses",        "partitions", "one-way",    "mesh",          "stalls",
-    "cuts",          "clock-jumps",    "shard-deaths",  "slow-disks", "full-disks", "failing-syncs", "lags",
-    "reshards",      "failovers",      "forced",        "takeovers",  "replicates", "forgets",       "bumps",
-    "save-failures", "effect-crashes", "new-addresses", "growths"};
+    "kills",         "power-losses",   "pauses",        "partitions", "one-way",       "mesh",          "stalls",
+    "cuts",          "clock-jumps",    "shard-deaths",  "slow-disks", "full-disks",    "failing-syncs", "lags",
+    "reshards",      "failovers",      "forced",        "takeovers",  "replicates",    "forgets",       "bumps",
+    "save-failures", "effect-crashes", "new-addresses", "growths",    "voter-changes", "lost-volumes",  "lost-data"};
 
 class Life {
  public:
-  Life(uint64_t seed, bool trace, uint32_t troubles)
-      : random_(seed * 0x9e3779b97f4a7c15ull + 1), troubles_(troubles), world_(Shape(seed, trace)) {}
+  Life(uint64_t seed, bool trace, uint32_t troubles, Shape shape)
+      : kind_(shape), random_(seed * 0x9e3779b97f4a7c15ull + 1), troubles_(troubles), world_(Draw(seed, trace)) {}
 
   LifeResult Run(bool trace) {
     world_.CreateCluster();
@@ -69,20 +77,26 @@ class Life {
   }
 
  private:
-  WorldConfig Shape(uint64_t seed, bool trace) {
+  int64_t TroubleCount() const {
+    return kind_ == Shape::kCluster ? kClusterTroubleCount : static_cast<int64_t>(std::size(kTroubleNames));
+  }
+
+  WorldConfig Draw(uint64_t seed, bool trace) {
     calm_ = random_.Chance(0.1);
     // Lives with few kinds of trouble show what lives with many drown.
     const double share = random_.Chance(0.4) ? 0.12 : 0.4;
-    for (uint32_t bit = 1; bit <= kGrowths; bit <<= 1)
+    for (uint32_t bit = 1; bit < 1u << TroubleCount(); bit <<= 1)
       if (random_.Chance(share)) troubles_ |= bit;
     if (random_.Chance(0.3)) troubles_ |= kReshards;  // what else happens should find slots in flight
     if (calm_) troubles_ &= kCalmTroubles;
+    troubles_ &= kind_ == Shape::kGroup ? ~kOnlyInClusters : ~kOnlyInGroups;
     WorldConfig c;
     c.seed = seed;
     c.trace = trace;
-    ShapeNodes(c);
+    kind_ == Shape::kCluster ? ShapeNodes(c) : ShapeVoters(c);
     static constexpr Millis kTimeouts[] = {500, 1000, 1000, 2000, 2000, 5000, 15000};
-    const Millis node_timeout = kTimeouts[random_.Below(std::size(kTimeouts))];
+    const Millis node_timeout =
+        kTimeouts[random_.Below(kind_ == Shape::kCluster || random_.Chance(0.1) ? std::size(kTimeouts) : 4)];
     c.options.node_timeout_ms = node_timeout;
     c.options.replica_validity_factor = random_.Chance(0.6) ? 10 : random_.Chance(0.5) ? 1 : 0;
     c.options.allow_replica_migration = random_.Chance(0.7);
@@ -95,13 +109,17 @@ class Life {
     c.wait_share = random_.Chance(0.2) ? 0.1 : 0.6;
     c.reshard_step_ms = random_.Chance(0.4) ? 10 : node_timeout / 4;
     c.full_sync_ms = random_.Chance(0.5) ? 200 : 2 * node_timeout;
-    c.options.has_seeds = (troubles_ & kNewAddresses) && random_.Chance(0.6);
+    c.options.has_seeds = kind_ != Shape::kGroup && (troubles_ & kNewAddresses) && random_.Chance(0.6);
     if (troubles_ & kSaveFailures) c.save_failure = 0.05;
     if (troubles_ & kEffectCrashes) c.effect_crash = 0.01;
     if ((troubles_ & kReshards) && (troubles_ & kKills)) c.taker_killed = 0.3;
     const int nodes = c.primaries + c.replicas + c.spares;
     trouble_ms_ = node_timeout * (nodes > 9 ? random_.Between(12, 18) : random_.Between(15, 30));
     pace_ms_ = node_timeout * random_.Between(1, 9) / 5;
+    if (kind_ != Shape::kCluster) {  // shorter runs with more faults in them
+      trouble_ms_ /= 2;
+      pace_ms_ /= 2;
+    }
     shape_ = fmt::format("{}+{}+{} nodes, timeout {}, validity factor {}", c.primaries, c.replicas, c.spares,
                          node_timeout, c.options.replica_validity_factor);
     if (calm_) shape_ += ", calm";
@@ -126,6 +144,38 @@ class Life {
     if (c.primaries + c.replicas < 15 && random_.Chance(troubles_ & kGrowths ? 0.8 : 0.2)) c.spares = 1;
   }
 
+  // 3 to 6 nodes that all vote.
+  void ShapeVoters(WorldConfig& c) {
+    const int nodes = static_cast<int>(random_.Chance(0.5) ? 3 : random_.Between(4, kind_ == Shape::kGroup ? 5 : 6));
+    if (kind_ == Shape::kGroup) c.options.group.name = "g";
+    c.options.all_vote = kind_ == Shape::kAllVoters;
+    c.primaries = kind_ == Shape::kGroup ? 1 : static_cast<int>(random_.Between(1, nodes / 2));
+    c.spares = random_.Chance(0.3) ? 1 : 0;
+    c.replicas = nodes - c.primaries - c.spares;
+  }
+
+  // The operator changes an option on one node after the other.
+  void ChangeVoters(int n) {
+    const bool back = std::exchange(voters_changed_, !voters_changed_);
+    const int unlisted = back || kind_ != Shape::kGroup ? -1 : n;
+    const int change = ++voter_changes_;
+    for (int i = 0; i < world_.size(); ++i)
+      world_.scheduler().After(random_.Below(timeout()), [=, this] {
+        if (change == voter_changes_) world_.Configure(i, unlisted, back || kind_ == Shape::kGroup);
+      });
+  }
+
+  void LoseFiles(int n, bool volume) {
+    world_.Crash(n, World::Death::kProcess);
+    world_.history().LosesData(n);
+    volume ? world_.LoseVolume(n) : world_.LoseData(n);
+    world_.Count(volume ? "volumes lost" : "datasets lost");
+    if (random_.Chance(0.5)) world_.Restart(n);
+  }
+
+  // An operator must not remove a voter while the cluster lacks another.
+  bool MayRemoveNode() const { return kind_ == Shape::kCluster || (world_.size() > 3 && world_.Converged()); }
+
   int AnyNode() { return static_cast<int>(random_.Below(world_.size())); }
   Millis timeout() const { return world_.config().options.node_timeout_ms; }
   // A while that is short, near the detection time, or long.
@@ -145,8 +195,7 @@ class Life {
     while (!world_.violated() && world_.now() < end) {
       world_.Run(random_.Between(1, 2 * pace_ms_));
       uint32_t kind = 0;
-      for (int tries = 0; tries < 20 && !(troubles_ & kind); ++tries)
-        kind = 1u << random_.Below(std::size(kTroubleNames));
+      for (int tries = 0; tries < 20 && !(troubles_ & kind); ++tries) kind = 1u << random_.Below(TroubleCount());
       if (troubles_ & kind) Cause(kind);
       RestartTheDead();
     }
@@ -243,7 +292,18 @@ class Life {
       case kReshards:
         Reshard(n);
         break;
+      case kVoterChanges:
+        ChangeVoters(n);
+        break;
+      case kLostVolumes:
+      case kLostData:
+        LoseFiles(n, kind == kLostVolumes);
+        break;
       case kFailovers:
+        if (kind_ == Shape::kGroup) {
+          world_.FailOverGroup(n);
+          break;
+        }
         AskForFailover(n, cluster::FailoverMode::kPlain);
         if (random_.Chance(0.3))  // a script goes round: elections that cross each other
           for (int i = 0; i < 3; ++i) AskForFailover(AnyNode(), cluster::FailoverMode::kPlain);
@@ -259,10 +319,10 @@ class Life {
           world_.Count("replicas re-pointed");
         break;
       case kForgets:
-        ForgetSomebody(n);
+        if (MayRemoveNode()) ForgetSomebody(n);
         break;
       case kGrowths:
-        Grow(n);
+        if (MayRemoveNode()) Grow(n);
         break;
       default:  // the rest happen along the way
         break;
@@ -298,7 +358,7 @@ class Life {
     if (target == source || !world_.Running(target) || !world_.core(target).me().is(cluster::kPrimary)) return;
     std::vector<Slot> slots;
     const SlotSet& owned = world_.core(source).me().slots;
-    bool all = random_.Chance(0.02);
+    bool all = random_.Chance(0.02) && kind_ == Shape::kCluster;
     int wanted = static_cast<int>(random_.Between(1, 12));
     size_t first = static_cast<size_t>(random_.Below(cluster::kSlotCount));
     if (random_.Chance(0.7)) {  // where the clients are
@@ -385,7 +445,7 @@ class Life {
 
   // Two that moved while neither could hear of it find each other by seeds, or by an operator who knows both.
   void ReintroduceTheLost() {
-    if (!(troubles_ & kNewAddresses) || world_.config().options.has_seeds) return;
+    if (!(troubles_ & kNewAddresses) || world_.config().options.has_seeds || kind_ == Shape::kGroup) return;
     for (int a = 0; a < world_.size(); ++a)
       for (int b = 0; b < world_.size(); ++b)
         if (const cluster::NodeView* seen = world_.core(a).Find(world_.core(b).self().view());
@@ -393,8 +453,18 @@ class Life {
           world_.Count("nodes introduced anew at their new address");
   }
 
+  // A group cannot tell that its voters are gone if they lost their volumes while the list of members was different.
+  void ForceLostVoters() {
+    if (!(troubles_ & kLostVolumes) || !(troubles_ & (kVoterChanges | kTakeovers))) return;
+    const cluster::InfoFigures figures = world_.core(0).Figures();
+    if (figures.reachable_voters > figures.voters / 2) return;
+    world_.Count("groups whose voters an operator had to force");
+    world_.Failover(0, cluster::FailoverMode::kTakeover);
+  }
+
   void Recover() {
     world_.RunUntil(1000000, [&] { return !world_.ReshardRunning(); });  // all slots of a node take minutes
+    ++voter_changes_;
     world_.Heal();
     // A forgotten node may come back a minute later, not before.
     if (CounterOf("nodes forgotten") + CounterOf("nodes reset and forgotten") > 0) world_.Run(70000);
@@ -409,6 +479,7 @@ class Life {
     for (int round = 0; round < 5 && !agreed; ++round) {
       if (troubles_ & (kForgets | kGrowths)) Invite();
       if (round > 0) ReintroduceTheLost();
+      if (round == 3) ForceLostVoters();
       agreed = world_.RunUntil(limit / 5, [&] { return world_.Converged(&why); });
     }
     if (world_.violated()) return;
@@ -437,6 +508,9 @@ class Life {
     return it == world_.counters().end() ? 0 : it->second;
   }
 
+  Shape kind_;
+  bool voters_changed_ = false;
+  int voter_changes_ = 0;
   Random random_;
   bool calm_ = false;
   std::set<int> newcomers_;  // which were told to join, and have not yet
@@ -454,6 +528,8 @@ uint32_t TroubleNamed(std::string_view name) {
   return found == std::end(kTroubleNames) ? 0 : 1u << (found - std::begin(kTroubleNames));
 }
 
-LifeResult Live(uint64_t seed, bool trace, uint32_t troubles) { return Life(seed, trace, troubles).Run(trace); }
+LifeResult Live(uint64_t seed, bool trace, uint32_t troubles, Shape shape) {
+  return Life(seed, trace, troubles, shape).Run(trace);
+}
 
 }  // namespace tessera::sim

@@ -19,8 +19,10 @@ struct LifeResult {
   std::map<std::string, uint64_t> counters;
 };
 
+enum class Shape { kCluster, kAllVoters, kGroup };
+
 // `troubles`: bits of TroubleNamed, which the run has besides those that its seed draws.
-LifeResult Live(uint64_t seed, bool trace, uint32_t troubles = 0);
+LifeResult Live(uint64_t seed, bool trace, uint32_t troubles = 0, Shape shape = Shape::kCluster);
 uint32_t TroubleNamed(std::string_view name);  // 0 if there is no such kind
 
 }  // namespace tessera::sim

@@ -1,4 +1,5 @@
-// sim [--seed N] [--seeds N] [--seconds N] [--with FAULT]... [--blips] [--trace] [--keep-going] [--require-branches]
+// sim [--seed N] [--seeds N] [--seconds N] [--shape group|all-voters] [--with FAULT]... [--blips] [--trace]
+//     [--keep-going] [--require-branches]
 //
 // Simulates one random cluster for each seed, for at most so many seconds of CPU. --with adds a kind of fault to those
 // that each seed draws. The exit status is 1 when a rule was broken, or when a rare branch was never reached.
@@ -24,6 +25,7 @@ int main(int argc, char** argv) {
   uint64_t seed = 1, seeds = 1, seconds = 0, failed = 0;
   bool blips = false, trace = false, keep_going = false, require_branches = false;
   uint32_t troubles = 0;
+  tessera::sim::Shape shape = tessera::sim::Shape::kCluster;
   std::string repeated_options;
   for (int i = 1; i < argc; ++i) {
     auto number = [&] { return i + 1 < argc ? std::strtoull(argv[++i], nullptr, 10) : 0; };
@@ -39,6 +41,10 @@ int main(int argc, char** argv) {
     } else if (!std::strcmp(argv[i], "--with") && i + 1 < argc && tessera::sim::TroubleNamed(argv[i + 1]) != 0) {
       troubles |= tessera::sim::TroubleNamed(argv[++i]);
       repeated_options += fmt::format(" --with {}", argv[i]);
+    } else if (!std::strcmp(argv[i], "--shape") && i + 1 < argc &&
+               (!std::strcmp(argv[i + 1], "group") || !std::strcmp(argv[i + 1], "all-voters"))) {
+      shape = !std::strcmp(argv[++i], "group") ? tessera::sim::Shape::kGroup : tessera::sim::Shape::kAllVoters;
+      repeated_options += fmt::format(" --shape {}", argv[i]);
     } else if (!std::strcmp(argv[i], "--trace")) {
       trace = true;
     } else if (!std::strcmp(argv[i], "--keep-going")) {
@@ -48,7 +54,7 @@ int main(int argc, char** argv) {
     } else {
       fmt::print(stderr,
                  "usage: sim [--seed N] [--seeds N] [--seconds N] [--with FAULT]... [--blips] [--trace] [--keep-going] "
-                 "[--require-branches]\n");
+                 "[--require-branches] [--shape group|all-voters]\n");
       return 2;
     }
   }
@@ -59,7 +65,8 @@ int main(int argc, char** argv) {
   auto elapsed = [] { return static_cast<double>(std::clock()) / CLOCKS_PER_SEC; };
   for (uint64_t s = seed; s < seed + seeds; ++s) {
     if (seconds > 0 && elapsed() > static_cast<double>(seconds)) break;
-    tessera::sim::LifeResult r = blips ? tessera::sim::LiveWithBlips(s, trace) : tessera::sim::Live(s, trace, troubles);
+    tessera::sim::LifeResult r =
+        blips ? tessera::sim::LiveWithBlips(s, trace) : tessera::sim::Live(s, trace, troubles, shape);
     ++done;
     lived += r.lived_ms;
     heal_max = std::max(heal_max, r.heal_ms);

@@ -14,6 +14,7 @@ using cluster::NodeView;
 constexpr Millis kNever = 1'000'000'000'000;
 
 void World::CreateCluster() {
+  if (config_.options.in_group()) return CreateGroup();
   for (int n = 0; n < size(); ++n) Restart(n);
   for (int p = 0; p < config_.primaries; ++p) {
     SlotSet slots;
@@ -242,6 +243,7 @@ bool World::Converged(std::string* why) const {
       }
     }
   }
+  if (std::string disorder = DisorderOfVoters(); !disorder.empty()) return no(std::move(disorder));
   if (covered != cluster::kSlotCount) return no(fmt::format("{} slots claimed by their owners", covered));
   for (int a = 0; a < size(); ++a) {
     int known = 0;

@@ -75,7 +75,10 @@ cluster::ReplicationStatus World::ReplicationStatusOf(int node) const {
           .dataset = s.starting ? cluster::Dataset::kLoading : s.dataset,
           .data_offset = s.offset(),
           .resumed = !s.synchronised_fully,
-          .disk_fails = s.disk.full || s.disk.sync_fails};
+          .disk_fails = s.disk.full || s.disk.sync_fails,
+          .keys = s.data.empty() ? cluster::Keys::kNone
+                  : s.following  ? cluster::Keys::kCopied
+                                 : cluster::Keys::kOwn};
 }
 
 void World::StopSynchronising(Server& s) {

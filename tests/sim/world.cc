@@ -103,6 +103,10 @@ cluster::Options World::OptionsOf(int node) const {
   o.announced.port = kPort;
   o.announced.bus_port = kBusPort;
   if (config_.announce_ip) o.announced.ip = servers_[node].ip;
+  o.all_vote &= servers_[node].all_vote;
+  o.group.witness = IsWitness(node);
+  for (int member = 0; member < size() && o.in_group(); ++member)
+    if (member != servers_[node].unlisted) o.group.members.push_back(MemberName(member));
   return o;
 }
 
@@ -209,6 +213,9 @@ void World::LoseVolume(int node) {
   LoseData(node);
   servers_[node].disk = {};
   servers_[node].secret.clear();
+  servers_[node].last_primary = {};
+  const auto remembers = [](const Server& s) { return s.core != nullptr || !s.disk.durable.empty(); };
+  if (std::ranges::none_of(servers_, remembers)) checker_.ForgetGroup();
 }
 
 void World::SwapAddresses(int a, int b) {
@@ -234,6 +241,7 @@ void World::Resume(int node) {
   Trace(node, "goes on");
   s.paused = false;
   const Millis stood_at = LocalTime(node);
+  if (s.stands_still_since_ms != 0) s.clock_stood_until_ms = now();
   s.stands_still_since_ms = 0;
   const Millis behind = LocalTime(node) - stood_at;
   s.clock_offset_ms -= behind;
@@ -285,6 +293,8 @@ void World::Heal() {
   for (int n = 0; n < size(); ++n) Restart(n);
   MendNetwork();
   for (int n = 0; n < size(); ++n) Resume(n);
+  for (int n = 0; n < size(); ++n)
+    if (servers_[n].unlisted != -1 || !servers_[n].all_vote) Configure(n, -1, true);
 }
 
 // ---- the loops of a process ----
@@ -319,7 +329,12 @@ void World::Deliver(int node, std::initializer_list<cluster::Event> events) {
     Mix(event.index());
     std::ranges::move(s.core->Handle(LocalTime(node), event), std::back_inserter(effects));
   }
+  s.founds = std::ranges::any_of(effects, [](const cluster::Effect& effect) {
+    const auto* note = std::get_if<cluster::Note>(&effect);
+    return note != nullptr && note->text.starts_with("All members are present");
+  });
   AfterStep(node);
+  s.founds = false;
   CarryOut(node, std::move(effects));
 }
 
@@ -389,6 +404,7 @@ void World::CarryOutOne(int node, cluster::Effect& effect) {
                  },
                  [&](cluster::ResumeWrites&) { s.writes_paused_until_ms = 0; },
                  [&](cluster::AskSeeds&) {
+                   if (config_.options.in_group()) return ResolveMembers(node);
                    cluster::SeedsResolved seeds;
                    for (const Server& other : servers_)
                      seeds.addresses.push_back({.ip = other.ip, .bus_port = kBusPort});

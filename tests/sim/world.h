@@ -33,7 +33,7 @@ struct WorldConfig {
   uint64_t seed = 1;
   int primaries = 3;
   int replicas = 3;  // in all; spread over the primaries
-  int spares = 0;    // nodes that join without slots
+  int spares = 0;    // nodes that join without slots; in a group, witnesses
   cluster::Options options;
   double save_failure = 0;  // chance that a single save of nodes.conf fails
   double effect_crash = 0;  // chance, per durable save, that power is lost at one of its steps
@@ -99,6 +99,8 @@ struct Server {
   Disk disk;
   size_t log_synced = 0;  // how much of the log is on the platter
   std::string secret;     // small, and synced at once
+  int unlisted = -1;      // the node that its list of members leaves out
+  bool all_vote = true;   // if the world's options say so too
   // the process
   std::unique_ptr<Core> core;
   uint32_t life = 0;
@@ -115,6 +117,8 @@ struct Server {
   Millis writes_paused_until_ms = 0;                            // own clock
   cluster::FailoverMode asked = cluster::FailoverMode::kPlain;  // the last manual failover asked of it
   Millis asked_at_ms = -1;
+  bool founds = false;  // in this step it takes a group's slots without an election
+  Millis clock_stood_until_ms = -1;
   // the data
   std::vector<LogEntry> log;
   std::map<Slot, Values> data;
@@ -161,6 +165,7 @@ class World : private Hosts {
   // Starts all nodes and builds the cluster as redis-cli --cluster create does. A cluster that does not form is a
   // violation.
   void CreateCluster();
+  void CreateGroup();  // voters.cc
   void Run(Millis duration);
   template <class Condition>
   bool RunUntil(Millis limit, Condition condition) {
@@ -224,6 +229,8 @@ class World : private Hosts {
   std::string Forget(int node, const NodeId& id);
   std::string Reset(int node, cluster::ResetMode mode);
   std::string BumpEpoch(int node);
+  std::string FailOverGroup(int node);
+  void Configure(int node, int unlisted, bool all_vote);  // see Server
   // Moves `slots` by the SETSLOT dance, a step every few milliseconds; stops for good after `steps_max` steps.
   void Reshard(std::vector<Slot> slots, int source, int target, int steps_max);
   // The same as one atomic slot migration.
@@ -247,6 +254,7 @@ class World : private Hosts {
   Millis clock_deviation_ms(Millis span) const {
     return static_cast<Millis>(config_.clock_drift * static_cast<double>(span)) + 1;
   }
+  bool IsWitness(int node) const { return config_.options.in_group() && node >= size() - config_.spares; }
   int IndexOf(const NodeId& id) const;  // -1 = no running node has it
   // All nodes up, agreeing about every slot, config epochs unique, replicas following owners. `why` says what lacks.
   bool Converged(std::string* why = nullptr) const;
@@ -284,6 +292,9 @@ class World : private Hosts {
   void OnBrokenStream(int node, LinkId link) override;
 
   cluster::Options OptionsOf(int node) const;
+  static std::string MemberName(int node);
+  void ResolveMembers(int node);
+  std::string DisorderOfVoters() const;
   bool Busy(int node) const { return servers_[node].busy_until_ms > now(); }  // its disk makes it wait
   void DatasetLoaded(int node, uint32_t life);
   void StartTimers(int node);

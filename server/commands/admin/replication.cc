@@ -29,6 +29,8 @@ using protocol::EqualsIgnoreCase;
 
 void ReplicaOf(CommandContext& ctx) {
   Replication& replication = ctx.services.replication;
+  if (ctx.services.group != nullptr)
+    return ctx.reply.Error("ERR REPLICAOF not allowed in a failover group. Use FAILOVER to change the primary.");
   if (ctx.services.bus != nullptr) return ctx.reply.Error("ERR REPLICAOF not allowed in cluster mode.");
   if (replication.failover().state() != PlannedFailover::State::kNone)
     return ctx.reply.Error("ERR REPLICAOF not allowed while failing over.");
@@ -47,9 +49,28 @@ void ReplicaOf(CommandContext& ctx) {
   ctx.reply.Ok();
 }
 
+Error FailOverGroup(FailoverGroup& group, const PlannedFailover::Order& order) {
+  if (order.force || order.timeout_ms != 0)
+    return std::string("ERR FAILOVER takes neither FORCE nor TIMEOUT in a failover group.");
+  if (order.host.empty()) return group.StartHandOver();
+  for (const GroupMember& member : group.Members())
+    if ((order.host == member.host || order.host == member.ip) && order.port != 0 &&
+        (order.port == member.port || order.port == member.tls_port))
+      return group.StartHandOver(member.id);
+  return std::string("ERR FAILOVER target HOST and PORT is not a replica.");
+}
+
 void Failover(CommandContext& ctx) {
-  if (ctx.services.bus != nullptr) return ctx.reply.Error("ERR FAILOVER not allowed in cluster mode.");
+  if (ctx.services.cluster != nullptr) return ctx.reply.Error("ERR FAILOVER not allowed in cluster mode.");
+  FailoverGroup* group = ctx.services.group;
   PlannedFailover& failover = ctx.services.replication.failover();
+  if (group != nullptr && ctx.argv.size() == 2 && EqualsIgnoreCase(ctx.argv[1], "takeover")) {
+    const Error refusal = group->TakeOver();
+    return refusal ? ctx.reply.Error(refusal.text()) : ctx.reply.Ok();
+  }
+  if (group != nullptr && group->failover_in_progress() && ctx.argv.size() == 2 &&
+      EqualsIgnoreCase(ctx.argv[1], "abort"))
+    return ctx.reply.Error("ERR The failover of a group cannot be aborted. It ends within five seconds.");
   if (ctx.argv.size() == 2 && EqualsIgnoreCase(ctx.argv[1], "abort")) {
     if (!failover.Abort("FAILOVER ABORT")) return ctx.reply.Error("ERR No failover in progress.");
     return ctx.reply.Ok();
@@ -70,7 +91,8 @@ void Failover(CommandContext& ctx) {
     }
   }
   if (!args.ok()) return ctx.reply.Error(args.error());
-  if (const Error refusal = failover.Start(std::move(order))) return ctx.reply.Error(refusal.text());
+  if (const Error refusal = group != nullptr ? FailOverGroup(*group, order) : failover.Start(std::move(order)))
+    return ctx.reply.Error(refusal.text());
   ctx.reply.Ok();
 }
 
@@ -251,6 +273,8 @@ void Synchronise(CommandContext& ctx, std::string_view id, int64_t offset, std::
     return ctx.reply.Error("NOMASTERLINK Can't SYNC while not connected with my master");
   if (ctx.services.bus != nullptr && ctx.services.bus->core().ComparesWithReplicas())
     return ctx.reply.Error("NOMASTERLINK this node has restarted, and a replica may have more data");
+  if (ctx.services.group != nullptr && !ctx.services.group->accepts_replicas())
+    return ctx.reply.Error("NOMASTERLINK this node does not hold the data of its failover group");
   if (const std::string refusal = replication.replicas().RefusalOf(ctx.session); !refusal.empty())
     return ctx.reply.Error(refusal);
   replication.replicas().Synchronise(ctx.session, id, offset, data_offset);
@@ -262,6 +286,7 @@ void PSync(CommandContext& ctx) {
   // Our primary wants to follow us from here on (FAILOVER).
   if (ctx.argv.size() > 3 && EqualsIgnoreCase(ctx.argv[3], "failover")) {
     Replication& replication = ctx.services.replication;
+    if (ctx.services.group != nullptr) return ctx.reply.Error("ERR PSYNC FAILOVER not allowed in a failover group.");
     if (!replication.is_replica()) return ctx.reply.Error("ERR PSYNC FAILOVER can't be sent to a master.");
     if (!EqualsIgnoreCase(ctx.argv[1], replication.replication_id()))
       return ctx.reply.Error("ERR PSYNC FAILOVER replid must match my replid.");

@@ -26,6 +26,12 @@ void InCluster(CommandContext& ctx) {
   handler(ctx, *ctx.services.cluster);
 }
 
+// The replicas of a failover group use it to check that they have reached their primary.
+void NodeIdOnBus(CommandContext& ctx) {
+  if (ctx.services.bus == nullptr) return ctx.reply.Error(kDisabled);
+  on::MyId(ctx, *ctx.services.bus);
+}
+
 void Help(CommandContext& ctx, ClusterShell&) { ReplyWithHelp(ctx); }
 
 void Asking(CommandContext& ctx, ClusterShell&) {
@@ -236,7 +242,7 @@ constexpr CommandRow kSubcommands[] = {
                               "Starts an atomic migration of slots from this node to others.", kMigrateSlotsArgs)),
     OfAllDatabases(Subcommand("migration", -4, kAdministers, InCluster<on::Migration>, "8.4.0", kPerSlot,
                               "Starts, shows or cancels atomic migrations of slots to this node.", kMigrationArgs)),
-    Subcommand("myid", 2, kTells, InCluster<on::MyId>, "3.0.0", "O(1)", "Returns this node's ID."),
+    Subcommand("myid", 2, kTells, NodeIdOnBus, "3.0.0", "O(1)", "Returns this node's ID."),
     Subcommand("myshardid", 2, kTells, InCluster<on::MyShardId>, "7.2.0", "O(1)",
                "Returns the ID of the shard this node belongs to.", {}, kNondeterministic),
     Subcommand("nodes", 2, kTells, InCluster<on::Nodes>, "3.0.0", kPerNode, "Lists all known nodes, one per line.", {},

@@ -1,0 +1,164 @@
+#include "server/cluster/failover_group.h"
+
+#include <fmt/core.h>
+
+#include <utility>
+
+#include "cluster/message.h"
+#include "cluster/quorum.h"
+#include "server/cluster/cluster_shell.h"
+#include "server/cluster/node_address.h"
+#include "server/config/config.h"
+#include "server/execution/server_state.h"
+#include "server/replication/replication.h"
+
+namespace tessera {
+
+std::string_view NameOf(GroupMember::Role role) {
+  constexpr std::string_view kNames[] = {"primary", "replica", "witness", "joining"};
+  return kNames[static_cast<size_t>(role)];
+}
+
+std::string_view NameOf(GroupMember::Health health) {
+  constexpr std::string_view kNames[] = {"up", "suspected", "failed"};
+  return kNames[static_cast<size_t>(health)];
+}
+
+const cluster::Core& FailoverGroup::core() const { return shell_.core(); }
+const std::string& FailoverGroup::name() const { return core().options().group.name; }
+int FailoverGroup::voters() const { return core().Figures().voters; }
+int FailoverGroup::reachable_voters() const { return core().Figures().reachable_voters; }
+
+uint64_t FailoverGroup::epoch() const {
+  const cluster::NodeView* primary = core().OwnerOf(0);
+  return primary != nullptr ? primary->config_epoch : 0;
+}
+
+GroupMember FailoverGroup::Describe(const cluster::NodeView& node) const {
+  using Role = GroupMember::Role;
+  using Health = GroupMember::Health;
+  const cluster::Endpoint& endpoint = node.endpoint;
+  const NodeAddress listed = ParseNodeAddress(core().MemberName(node.id));
+  GroupMember member;
+  member.id = node.id;
+  member.myself = node.is(cluster::kMyself);
+  for (const std::string& host : {endpoint.hostname, endpoint.client.ipv4, listed.host, endpoint.ip})
+    if (member.host.empty()) member.host = host;
+  member.ip = endpoint.ip;
+  member.port = cluster::PlainPortFor(endpoint);
+  member.tls_port = cluster::TlsPortFor(endpoint);
+  if (node.is(cluster::kNoAddress))
+    (services_.config.tls_cluster ? member.tls_port : member.port) = listed.port.value_or(0);
+  member.sentinel_port = node.member.sentinel_port;
+  member.primary_port = node.member.primary_port;
+  const bool witness = member.myself ? core().options().group.witness : (node.abilities & cluster::kWitness) != 0;
+  member.role = cluster::ServesSlots(node)   ? Role::kPrimary
+                : node.is(cluster::kReplica) ? Role::kReplica
+                : witness                    ? Role::kWitness
+                                             : Role::kJoining;
+  member.health = node.is(cluster::kFail)    ? Health::kFailed
+                  : node.is(cluster::kPfail) ? Health::kSuspected
+                                             : Health::kUp;
+  member.connected = member.myself || node.outbound_connected;
+  member.votes = cluster::Votes(node);
+  member.synchronised = member.role == Role::kReplica && node.copy.state == cluster::CopyState::kCurrent;
+  member.may_be_elected = !witness && !node.is(cluster::kNoFailover);
+  member.follows = node.primary;
+  member.offset = member.myself ? services_.replication.offset() : node.offset;
+  member.silent_ms = member.myself ? 0 : loop_.now().mono_ms() - std::max(node.data_received_ms, node.created_ms);
+  return member;
+}
+
+std::vector<GroupMember> FailoverGroup::Members() const {
+  std::vector<GroupMember> members;
+  for (const auto& [id, node] : core().nodes())
+    if (node.is(cluster::kMyself) || cluster::ServesSlots(node) || !core().MemberName(id).empty() ||
+        (cluster::Votes(node) && !node.volume_lost))
+      members.push_back(Describe(node));
+  return members;
+}
+
+std::optional<GroupMember> FailoverGroup::Primary() const {
+  const cluster::NodeView* primary = core().OwnerOf(0);
+  return primary != nullptr ? std::optional(Describe(*primary)) : std::nullopt;
+}
+
+bool FailoverGroup::serves_writes() const {
+  if (services_.replication.is_replica()) return false;
+  const cluster::NodeView* primary = core().OwnerOf(0);
+  if (primary == nullptr) return serves_alone_;
+  return primary->is(cluster::kMyself) && core().ok();
+}
+
+bool FailoverGroup::failover_in_progress() const {
+  return core().ManualFailoverInProgress() || core().hand_over() == cluster::HandOverState::kUnderWay;
+}
+
+bool FailoverGroup::accepts_replicas() const {
+  return services_.replication.is_replica() || cluster::ServesSlots(core().me()) || serves_writes();
+}
+
+std::string FailoverGroup::WhyNotServing() const {
+  if (core().options().group.witness) return "This node is a witness and holds no data";
+  if (core().me().is(cluster::kReplica)) return "This replica has not found its primary";
+  if (core().ComparesWithReplicas()) return "This node has restarted, and a replica may have more data";
+  if (cluster::ServesSlots(core().me())) return "No majority of the failover group confirms this node as its primary";
+  return "This node has not joined its failover group yet";
+}
+
+std::string FailoverGroup::NotReadyReason() const {
+  if (serves_writes()) return {};
+  if (!core().GroupWaitsFor().empty()) return core().GroupWaitsFor();
+  if (!has_majority()) return "no majority of the failover group is reachable";
+  // A rolling restart must not stop the next member before this one counts.
+  if (core().voters().next || (!cluster::Votes(core().me()) && !core().MemberName(core().self()).empty()))
+    return "the voters of the failover group are changing";
+  return core().options().group.witness || services_.replication.is_replica() ? "" : WhyNotServing();
+}
+
+bool FailoverGroup::MayServe() {
+  shell_.CheckLeaseIfDue();
+  // The gates have their own replies for replicas and for loading.
+  return serves_writes() || services_.replication.is_replica() || services_.server_state.is_loading();
+}
+
+// Sentinel clients look for the new primary when they receive READONLY.
+std::string FailoverGroup::WriteRefusal() {
+  return MayServe() ? std::string() : "READONLY You can't write against a read only replica. " + WhyNotServing();
+}
+
+std::string FailoverGroup::ReadRefusal() {
+  if (MayServe()) return {};
+  const bool allowed = services_.config.cluster_allow_reads_when_down || shell_.silenced();
+  return allowed && cluster::ServesSlots(core().me()) ? std::string() : "MASTERDOWN " + WhyNotServing();
+}
+
+Error FailoverGroup::StartHandOver(const cluster::NodeId& to) {
+  return shell_.Run([&](cluster::Core& core, int64_t now_ms, cluster::Effects& effects) {
+    return core.StartGroupFailover(now_ms, to, effects);
+  });
+}
+
+Error FailoverGroup::TakeOver() {
+  if (has_majority()) return std::string("ERR A majority of the voters is reachable and elects the primary by itself");
+  if (!core().me().is(cluster::kReplica) && !cluster::ServesSlots(core().me()))
+    return std::string("ERR This node does not hold the data of the failover group");
+  return shell_.Run([](cluster::Core& core, int64_t now_ms, cluster::Effects& effects) {
+    return core.Failover(now_ms, cluster::FailoverMode::kTakeover, effects);
+  });
+}
+
+void FailoverGroup::NotifyIfChanged() {
+  if (services_.group_listeners.empty()) return;
+  std::string state = fmt::format("{} {}", epoch(), serves_writes());
+  for (const GroupMember& m : Members())
+    state +=
+        fmt::format(",{} {} {} {} {} {} {} {} {} {} {}", m.id.view(), m.host, m.ip, m.port, m.tls_port, m.sentinel_port,
+                    m.primary_port, NameOf(m.role), NameOf(m.health), m.synchronised, m.follows.view());
+  if (std::exchange(notified_state_, state) == state) return;
+  loop_.Post([this] {
+    for (const auto& listener : services_.group_listeners) listener();
+  });
+}
+
+}  // namespace tessera

@@ -1,0 +1,46 @@
+#include "server/cluster/node_address.h"
+
+#include <algorithm>
+
+#include "protocol/number.h"
+
+namespace tessera {
+namespace {
+
+std::optional<uint16_t> Port(std::string_view text) {
+  const auto port = protocol::ParseInt64(text);
+  if (!port || *port <= 0 || *port > 65535) return std::nullopt;
+  return static_cast<uint16_t>(*port);
+}
+
+}  // namespace
+
+std::vector<std::string> SplitNodeAddresses(std::string_view text) {
+  std::vector<std::string> words;
+  while (!text.empty()) {
+    const size_t end = std::min(text.find_first_of(" ,"), text.size());
+    if (end != 0) words.emplace_back(text.substr(0, end));
+    text.remove_prefix(std::min(end + 1, text.size()));
+  }
+  return words;
+}
+
+NodeAddress ParseNodeAddress(std::string_view word) {
+  NodeAddress address;
+  if (const size_t at = word.find('@'); at != word.npos) {
+    address.bus_port = Port(word.substr(at + 1));
+    word = word.substr(0, at);
+  }
+  const size_t colon = word.rfind(':');
+  const bool bracket = word.starts_with('[');
+  const bool has_port = colon != word.npos && (bracket ? word[colon - 1] == ']' : word.find(':') == colon);
+  if (has_port) {
+    address.port = Port(word.substr(colon + 1));
+    word = word.substr(0, colon);
+  }
+  if (bracket && word.ends_with(']')) word = word.substr(1, word.size() - 2);
+  address.host = word;
+  return address;
+}
+
+}  // namespace tessera
