@@ -191,6 +191,8 @@ struct Core::Impl {
     int rank = 0;
     Epoch epoch = 0;
     std::set<NodeId> voters;
+    int collisions = 0;          // with rivals that are voters
+    Millis yields_until_ms = 0;  // to such rivals
   };
   Election election;
   // The living primary that this one replaced, and until when that one may vote for their shard still.

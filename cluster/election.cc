@@ -25,6 +25,7 @@ constexpr Millis kElectionJitterMs = 500;
 constexpr Millis kRankDelayMs = 1000;
 constexpr Millis kOffsetsToldMs = 50;
 constexpr Millis kRivalFirstMs = 100;
+constexpr int kRivalDoublingsMax = 4;
 constexpr Millis kAskVotersAgainMs = 1000;
 constexpr Millis kAuthTimeoutMsMin = 2000;
 constexpr Millis kRenotePeriodMs = 10000;
@@ -189,7 +190,8 @@ void Core::Impl::HandleFailover() {
           (rank - election.rank) * kRankDelayMs);
       election.rank = rank;
     }
-    if (election.prompt && rank == 0 && SiblingsHaveSpoken()) election.at_ms = std::min(election.at_ms, now);
+    if (election.prompt && rank == 0 && SiblingsHaveSpoken())
+      election.at_ms = std::min(election.at_ms, std::max(now, election.yields_until_ms));
   }
   if (now < election.at_ms) return NoteCannotFailOver(CannotFailOver::kWaitingDelay);
   if (auth_age > auth_timeout) return NoteCannotFailOver(CannotFailOver::kExpired);
@@ -264,8 +266,17 @@ bool Core::Impl::PredecessorMayVote() {
 
 // Another shard's replica asks in the epoch in which this one does.
 void Core::Impl::NoticeRival(const Received& r) {
+  if (Votes(*me) && election.at_ms != 0 && r.header.current_epoch == election.epoch) {
+    // Rivals that vote may need each other's votes. They go in the order of their IDs, further apart each time.
+    if (std::exchange(election.requested, false)) ++election.collisions;
+    const Millis delay = r.sender->id < me->id ? kRivalFirstMs << std::min(election.collisions, kRivalDoublingsMax) : 0;
+    election.yields_until_ms = std::max(election.yields_until_ms, now) + delay;
+    election.at_ms = election.yields_until_ms;
+    failover_check_wanted = true;
+    return;
+  }
   if (!election.requested || !election.prompt || r.header.current_epoch != election.epoch) return;
-  if (r.sender->primary == me->primary && !Votes(*me)) return;
+  if (r.sender->primary == me->primary) return;
   election.requested = false;
   election.at_ms = now + (r.sender->id < me->id ? kRivalFirstMs : 0);
   failover_check_wanted = true;
@@ -320,8 +331,7 @@ void Core::Impl::VoteIfAllowed(const Received& r) {
   }
   if (primary->id == me->primary && election.at_ms != 0) {  // give the sibling time to win
     election.requested = false;
-    election.begun_ms = now;
-    election.at_ms = now + kRankDelayMs;
+    election.at_ms = election.yields_until_ms = now + kRankDelayMs;
   }
   primary->voted_at_ms = now;
   primary->voted_for = candidate->id;

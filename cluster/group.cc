@@ -14,7 +14,7 @@ constexpr Millis kMeetAgainMs = 500;
 // An election is the better way to replace a lost primary, so it gets this much time first.
 constexpr Millis kElectionFirstMs = 2000;
 constexpr Millis kFirstWaitingLogMs = 2000, kWaitingLogPeriodMs = 30000;
-constexpr Millis kFailoverMsMax = 5000;
+constexpr Millis kFailoverBeginsMs = 1000;
 
 bool HasGroupData(const NodeView& node) { return IsReplica(node) && node.copy.state != CopyState::kForeign; }
 
@@ -83,6 +83,7 @@ void Group::OnOptionsChanged() {
   if (std::erase_if(members_, [&](const auto& entry) { return std::ranges::count(names, entry.first) == 0; }) != 0)
     d_.WantSave();
   next_resolve_ms_ = 0;
+  d_.me->member.list_digest = 0;
 }
 
 void Group::DropFormerMembers() {
@@ -109,16 +110,16 @@ void Group::OnTick() {
 
 // ---- voters ----
 
-MemberReport Group::OwnReport() const {
+void Group::RefreshOwnReport() {
   const GroupOptions& options = d_.options.group;
+  MemberReport& report = d_.me->member;
+  report.sentinel_port = options.sentinel_port;
+  report.primary_port = options.primary_port;
+  report.keys = d_.replication.keys;
+  if (report.list_digest != 0) return;
   std::string names;
   for (const std::string& name : std::set(options.members.begin(), options.members.end())) names += name + " ";
-  MemberReport report = {.list_digest = 0,
-                         .sentinel_port = options.sentinel_port,
-                         .primary_port = options.primary_port,
-                         .keys = d_.replication.keys};
   std::memcpy(&report.list_digest, AuthenticationCode({}, names).data(), sizeof report.list_digest);
-  return report;
 }
 
 // The group is new, or new nodes have replaced a majority of its voters.
@@ -185,7 +186,7 @@ void Group::Wait(std::string reason) {
 }
 
 void Group::TakeRole() {
-  d_.me->member = OwnReport();
+  RefreshOwnReport();
   if (d_.loading) return;
   NodeView* primary = d_.owner[0];
   const bool vacant = primary == nullptr || (!Votes(*primary) && !IsReachable(*primary));
@@ -278,19 +279,26 @@ std::vector<ReplicaProgress> Group::Successors(const NodeView& primary, const No
 
 Core::Error Group::StartFailover(const NodeId& to) {
   const NodeView* primary = d_.owner[0];
-  if (d_.manual.end_ms != 0 || d_.leaving.state == HandOverState::kUnderWay)
+  const bool requested = primary != nullptr && primary->config_epoch == requested_in_ && d_.now < requested_until_ms_;
+  if (requested || d_.manual.end_ms != 0 || d_.leaving.state == HandOverState::kUnderWay)
     return "INPROG Failover already in progress";
   if (primary == nullptr || !IsReachable(*primary)) return "ERR The primary is not reachable";
   if (!d_.quorum().Count(IsReachable).reached()) return "ERR No majority of the voters is reachable";
-  std::vector<ReplicaProgress> fit = Successors(*primary, to);
+  const std::vector<ReplicaProgress> fit = Successors(*primary, to);
   if (fit.empty()) return "NOGOODSLAVE No suitable replica to promote";
-  if (primary == d_.me) return d_.StartHandOver(kFailoverMsMax, std::move(fit));
   if (d_.replication.primary_link_up && std::ranges::count(fit, d_.me->id, &ReplicaProgress::id) != 0)
     return d_.StartManualFailover(FailoverMode::kPlain);
-  if (!to.empty()) return "ERR A failover to a given member must be started on that member or on the primary";
+  if (primary != d_.me && !to.empty())
+    return "ERR A failover to a given member must be started on that member or on the primary";
+  // The primary asks a replica to begin a manual failover. Any other member asks the primary to do so. The hand-over of
+  // a shutdown would not do: it gives up on a slow replica that may still win.
+  const NodeView* asked =
+      primary == d_.me ? d_.Lookup(std::ranges::max(fit, {}, &ReplicaProgress::offset).id) : primary;
   Message request = d_.MakeMessage(MessageType::kMfStart);
-  request.header.force_ack = true;
-  d_.SendMessage(primary->outbound, request);
+  request.header.force_ack = primary != d_.me;
+  d_.SendMessage(asked->outbound, request);
+  requested_in_ = primary->config_epoch;
+  requested_until_ms_ = d_.now + kFailoverBeginsMs;
   return "";
 }
 

@@ -32,7 +32,6 @@ class Group {
   // Takes the slots or follows their owner, if it is time to.
   void TakeRole();
 
-  MemberReport OwnReport() const;
   std::optional<VoterChange> WantedVoters() const;
   std::string_view NameOf(const NodeId& id) const;  // empty if it is no member
   // Why this node has no role yet; empty if it has one.
@@ -52,6 +51,7 @@ class Group {
     Millis met_ms = 0;
   };
 
+  void RefreshOwnReport();
   void Map(const std::string& name, const NodeId& id);
   NodeView* NodeOf(const std::string& name) const;
   // The first member that is not reachable, or that leads to the same node as another. Null if there is none.
@@ -69,6 +69,8 @@ class Group {
   std::string loaded_name_;
   Millis next_resolve_ms_ = 0, remapped_ms_ = 0;
   Millis vacant_since_ms_ = 0;  // since when the group seems to have no primary; 0 while it has one
+  Epoch requested_in_ = 0;      // the primary's epoch when this node last requested a failover
+  Millis requested_until_ms_ = 0;
   std::string waiting_for_;
   Millis waiting_logged_ms_ = 0;
 };

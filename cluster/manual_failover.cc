@@ -111,6 +111,10 @@ bool Core::Impl::MayReplaceByHand() const {
 
 void Core::Impl::CheckManualFailoverTimeout() {
   if (!manual.end_ms || now <= manual.end_ms) return;
+  // A slow replica may have won without having said so yet. Its next answer will tell, and the pause still lasts.
+  if (electorate.voters().listed() && manual.replica != nullptr && IsReachable(*manual.replica) &&
+      manual.replica->answered_ms <= manual.end_ms && now <= manual.end_ms + kManualFailoverTimeoutMs)
+    return;
   Say(Severity::kWarning, "Manual failover timed out; {}",
       manual.replica ? "this node accepts writes again" : "the primary stays, try again");
   ResetManualFailover();

@@ -141,8 +141,8 @@ Error FailoverGroup::StartHandOver(const cluster::NodeId& to) {
 
 Error FailoverGroup::TakeOver() {
   if (has_majority()) return std::string("ERR A majority of the voters is reachable and elects the primary by itself");
-  if (!core().me().is(cluster::kReplica) && !cluster::ServesSlots(core().me()))
-    return std::string("ERR This node does not hold the data of the failover group");
+  if (!core().voters().listed()) return std::string("ERR The failover group has not formed yet");
+  if (core().options().group.witness) return std::string("ERR A witness cannot become the primary");
   return shell_.Run([](cluster::Core& core, int64_t now_ms, cluster::Effects& effects) {
     return core.Failover(now_ms, cluster::FailoverMode::kTakeover, effects);
   });

@@ -447,7 +447,7 @@ TEST_F(Scenario, AGiverWithoutSlotsTakesOverFromTheTaker) {
     for (auto [from, to] : {std::pair(taker, 6), std::pair(6, taker)}) {
       w.Reshard({slot}, from, to, 50);
       ASSERT_TRUE(w.RunUntil(20000, [&] { return !w.ReshardRunning(); }));
-      ASSERT_TRUE(w.RunUntil(kTimeout, [&] { return w.core(to).me().slots.test(slot); }));
+      ASSERT_TRUE(w.RunUntil(kTimeout, [&, to = to] { return w.core(to).me().slots.test(slot); }));
     }
     ASSERT_TRUE(w.RunUntil(kTimeout, [&] { return w.core(6).me().primary == w.core(taker).self(); }));
     const int replica = successor == 6 ? 6 : taker + 3;
