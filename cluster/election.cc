@@ -33,6 +33,7 @@ constexpr Millis kRenotePeriodMs = 10000;
 // The second is for what is on its way.
 constexpr int kPredecessorVotesTimeouts = 2;
 constexpr Millis kKnownAfterManualMs = 1000;
+constexpr Millis kManualElectionMs = 5000;  // for so long a manual failover may still be won
 constexpr Epoch kEpochsSkippedMin = 1000;
 
 }  // namespace
@@ -320,7 +321,9 @@ void Core::Impl::VoteIfAllowed(const Received& r) {
   // A new primary shall have time to make itself known before its shard elects again: what it acknowledged would be
   // lost. When an operator, or the primary before it leaves, wants another one, that time is short (Valkey takes none,
   // Redis no less than otherwise).
-  const Millis known_after = h.force_ack ? kKnownAfterManualMs : options.node_timeout_ms * 2;
+  const bool undecided = electorate.voters().listed() && primary->config_epoch < last_vote_epoch;
+  const Millis known_after_manual = undecided ? kManualElectionMs : kKnownAfterManualMs;
+  const Millis known_after = h.force_ack ? known_after_manual : options.node_timeout_ms * 2;
   if (now - primary->voted_at_ms < known_after && primary->voted_for != candidate->id)
     return deny(fmt::format("a replica of the same primary got a vote {} ms ago", now - primary->voted_at_ms));
   for (size_t slot = FirstSlot(h.slots); slot < kSlotCount; slot = NextSlot(h.slots, slot)) {

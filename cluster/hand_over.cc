@@ -97,6 +97,8 @@ void Core::Impl::CheckHandOver() {
     why = "does not respond";
   }
   if (!why) return;
+  // With this node's vote a slow replica may have won already. A second winner would lose what the first acknowledges.
+  if (electorate.voters().listed() && me->voted_for == leaving.asked && me->voted_at_ms >= leaving.asked_ms) return;
   Say(Severity::kWarning, "Replica {} {}: it does not take over", leaving.asked.view(), why);
   if (manual.replica == replica) ResetManualFailover();
   AskNextToTakeOver();

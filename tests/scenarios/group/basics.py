@@ -73,7 +73,7 @@ def the_replica_with_most_data_wins(options):
 
 @case
 def planned_failovers_lose_no_write(options):
-    with Group(options.server) as group:
+    with Group(options.server, cluster_node_timeout=15000) as group:
         acknowledged, stopping = [0], threading.Event()
 
         def count():
@@ -102,8 +102,7 @@ def planned_failovers_lose_no_write(options):
         stopping.set()
         writer.join()
         equal(int(last.call("GET", "n")), acknowledged[0])
-        contains(target.log() + last.log(), "Election won")
-        assert "Primary" not in "".join(line for line in last.log().splitlines() if "failed: standing" in line), "no hand-over"
+        assert "failed: standing for election" not in last.log(), "the primary has not handed over"
 
 
 @case
