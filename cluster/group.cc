@@ -246,6 +246,9 @@ void Group::FoundIfBest() {
   if (best == nullptr) return Wait("all members are witnesses");
   if (with_own_keys > 1 && !HasGroupData(*best))
     return Wait("several members hold keys of their own. Empty all but one, or start them once with replicaof");
+  const auto has_data = [](const NodeView* node) { return HasGroupData(*node) && IsReachable(*node); };
+  if (!HasGroupData(*best) && std::ranges::any_of(d_.AllNodes(), has_data))
+    return Wait("only a former member has the group's data. Add it to the members again, or stop it");
   if (best != d_.me) return Wait(fmt::format("member {} is about to become the primary", NameOf(best->id)));
   if (may_found) TakeAllSlots();
 }

@@ -165,6 +165,9 @@ void History::AfterStep(int node) {
   stored = is;
   if (was.id != is.id) return;  // a hard reset made a new node of it
   if (was.primary == is.primary && was.epoch == is.epoch && was.slots == is.slots) return;
+  if (const Server& s = world_.server(node); s.founds && s.unlisted >= 0)
+    for (Write& w : writes_)
+      if (!Holds(node, w)) Excuse(w, "the operator has removed the last member that had it");
   How how = How::kFormation;
   if (!was.primary && is.primary) {
     const Server& s = world_.server(node);
