@@ -11,6 +11,7 @@
 #include "server/types/t_digest/type.h"
 #include "server/types/time_series/type.h"
 #include "server/types/top_k/type.h"
+#include "server/types/vector_set/type.h"
 
 namespace tessera {
 
@@ -24,6 +25,7 @@ TypeList AllTypes() {
       &t_digest::kType,
       &time_series::kType,
       &top_k::kType,
+      &vector_set::kType,
   };
   // clang-format on
   return kTypes;

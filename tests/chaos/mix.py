@@ -28,6 +28,9 @@ class Vocabulary:
             names -= {"swapdb"}
         if cluster and peer and "valkey_version" in peer.info("server"):
             names -= {"msetex"}  # Valkey 9.1 executes it for slots that it does not own
+        if peer:
+            # Redis 8.8 does not propagate a VADD that replaces a vector, and each server builds a graph of its own.
+            names -= {"vadd", "vrem", "vsetattr"}
         self.templates = {name: template for name, template in TEMPLATES.items() if name in names} | TEMPLATES_WITHOUT_FLAG
         self.databases = databases
         self.payloads = Payloads(server)

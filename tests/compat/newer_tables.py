@@ -12,11 +12,6 @@ from support import process
 from support.process import Server
 from support.scenario import add_server_options, resolve
 
-MODULES = "modules are not there, vector sets among them"
-# Names without what follows "*".
-MISSING = {
-    "V*": MODULES,
-}  # fmt: skip
 MISSING_OPTIONS = {
     "MIGRATE": {""},  # the empty key before KEYS
     "TRIMSLOTS": {"RANGES"},  # said by primaries only
@@ -40,7 +35,10 @@ def rows(client):
     found = {}
 
     def add(row):
-        found[row[0].decode().upper()] = row[1], {bytes(flag) for flag in row[2]}, {bytes(category) for category in row[6]}
+        flags = {bytes(flag) for flag in row[2]}
+        # Redis puts the commands of vector sets into no category. Here, -@write forbids VADD.
+        categories = set() if b"module" in flags else {bytes(category) for category in row[6]}
+        found[row[0].decode().upper()] = row[1], flags, categories
         for subcommand in row[9]:
             add(subcommand)
 
@@ -72,17 +70,12 @@ def options(client):
     return found
 
 
-def is_listed(name):
-    return name in MISSING or any(entry[-1] == "*" and name.startswith(entry[:-1]) for entry in MISSING)
-
-
 def differences(ours, theirs, older):
     """Lines of what differs and has no reason. What 7.0 has like us is theirs to explain."""
     our_rows, their_rows, older_rows = rows(ours), rows(theirs), rows(older)
     for name in sorted(their_rows):
         if name not in our_rows:
-            if not is_listed(name):
-                yield f"{name} is missing"
+            yield f"{name} is missing"
         elif our_rows[name] not in (their_rows[name], older_rows.get(name)) and name not in OTHER_ROWS:
             yield f"{name}: {our_rows[name]} here, {their_rows[name]} there"
     our_options, their_options = options(ours), options(theirs)

@@ -61,7 +61,7 @@ class AppliedStreamTest : public ::testing::Test, private StreamSink {
 };
 
 TEST_F(AppliedStreamTest, WhatFailsHereGoesToReplicasAndNotIntoTheLog) {
-  const std::initializer_list<std::string_view> said = {"SET a 1",          "VADD b 2",         "SET a",  "LPUSH a x",
+  const std::initializer_list<std::string_view> said = {"SET a 1",          "NONE b 2",         "SET a",  "LPUSH a x",
                                                         "SET a 2 NOSUCH 1", "REPLICAOF no one", "SET c 3"};
   SendAll(said);
   EXPECT_EQ(replicas, Frames(said));
@@ -74,7 +74,7 @@ TEST_F(AppliedStreamTest, WhatFailsHereGoesToReplicasAndNotIntoTheLog) {
 }
 
 TEST_F(AppliedStreamTest, OfATransactionTheLogGetsWhatSucceeded) {
-  const std::initializer_list<std::string_view> said = {"MULTI", "SET a 1", "VADD b 2", "LPUSH a x", "SET c 3", "EXEC"};
+  const std::initializer_list<std::string_view> said = {"MULTI", "SET a 1", "NONE b 2", "LPUSH a x", "SET c 3", "EXEC"};
   for (std::string_view line : said) {
     EXPECT_EQ(replicas, "") << "not before its end";
     SendAll({line});
@@ -86,8 +86,8 @@ TEST_F(AppliedStreamTest, OfATransactionTheLogGetsWhatSucceeded) {
 
   replicas.clear();
   log.clear();
-  SendAll({"MULTI", "VADD b 2", "EXEC"});
-  EXPECT_EQ(replicas, Frames({"MULTI", "VADD b 2", "EXEC"}));
+  SendAll({"MULTI", "NONE b 2", "EXEC"});
+  EXPECT_EQ(replicas, Frames({"MULTI", "NONE b 2", "EXEC"}));
   EXPECT_EQ(log, "");
   SendAll({"MULTI", "SET a 5", "EXEC", "PUBLISH channel text"});
   EXPECT_EQ(log, Frames({"MULTI", "SET a 5", "EXEC"}));

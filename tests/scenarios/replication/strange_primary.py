@@ -57,8 +57,8 @@ def what_fails_here_goes_on_to_replicas_and_not_into_the_log(options):
         follower = Server(options.server, replicaof=["127.0.0.1", server.port]).start()
         eventually(lambda: link_is_up(server) and link_is_up(follower), 60, "links up")
         for command in (
-            ("VADD", "b", 2), ("VADD", "b", 2), ("SET", "a"), ("LPUSH", "a", "x"), ("SET", "a", 2, "NOSUCH", 1),
-            ("MULTI",), ("SET", "c", 3), ("VADD", "b", 2), ("EXEC",), ("SET", "d", 4),
+            ("NOSUCH", "b", 2), ("NOSUCH", "b", 2), ("SET", "a"), ("LPUSH", "a", "x"), ("SET", "a", 2, "NOSUCH", 1),
+            ("MULTI",), ("SET", "c", 3), ("NOSUCH", "b", 2), ("EXEC",), ("SET", "d", 4),
         ):  # fmt: skip
             primary.say(*command)
         for each in (server, follower):
@@ -66,7 +66,7 @@ def what_fails_here_goes_on_to_replicas_and_not_into_the_log(options):
             offset = int(each.info("replication")["master_repl_offset"])
             equal(offset, len(primary.stream), "the history is the primary's")
             equal(each.info("stats")["unexpected_error_replies"], "6")
-            equal(each.log().count("after processing the command 'VADD'"), 1, "said once")
+            equal(each.log().count("after processing the command 'NOSUCH'"), 1, "said once")
         server.terminate()
     server.options.pop("replicaof")
     server.start()

@@ -10,7 +10,9 @@ from support.all_types import commands_of_every_type, differences, fill_all, sam
 from support.cluster import Cluster, node_id
 from support.dataset import Held, read_all
 from support.process import Server, StartFailed, run
+from support.rdb import crc64, sign_dump
 from support.scenario import Skip, case, contains, equal, main
+from support.scripted_primary import ScriptedPrimary
 from support.slots import key_slot
 from support.wait import eventually
 
@@ -206,29 +208,36 @@ def a_trim_of_acknowledged_entries_is_replicated_exactly(options):
 
 @case
 def what_has_no_type_here(options):
+    """Tessera knows all types of this Redis, so a vector set gets the name of an unknown module."""
     old = Server(options.reference, save="900 1").start()
     if is_valkey(old):
         raise Skip("it has no such types")
-    for command, key, kind in ((("VADD", "points", "VALUES", 2, 1, 2, "e"), "points", "a value of the module vectorset"),):
-        old.call("FLUSHALL")
-        old.call("SET", "theirs", 1)
-        old.call(*command)
-        payload = old.call("DUMP", key)
-        new = Server(options.server).start()
-        new.call("SET", "ours", 1)
-        with new.client() as client:
-            contains(client("RESTORE", "k", 0, payload), f"ERR Bad data format: {kind}".encode())
-        new.call("REPLICAOF", "127.0.0.1", old.port)
-        eventually(lambda: f'"{key}" holds {kind}' in new.log(), 60, "the log names the key and its type")
+    old.call("SET", "theirs", 1)
+    old.call("VADD", "points", "VALUES", 2, 1, 2, "e")
+    old.call("SAVE")
+    payload = old.call("DUMP", "points")
+    known = payload[2:10]  # nine letters of 6 bits, then 10 bits of version
+    unknown, kind = (int.from_bytes(known, "big") + (1 << 10)).to_bytes(8, "big"), "a value of the module vectorseu"
+    with open(old.path("dump.rdb"), "rb") as file:
+        image = file.read()[:-8].replace(known, unknown)
+    image += crc64(image).to_bytes(8, "little")
+    old.kill()
+
+    new = Server(options.server).start()
+    new.call("SET", "ours", 1)
+    with new.client() as client:
+        contains(client("RESTORE", "k", 0, sign_dump(payload[:-10].replace(known, unknown))), f"ERR Bad data format: {kind}".encode())
+    with ScriptedPrimary(image) as primary:
+        new.call("REPLICAOF", "127.0.0.1", primary.port)
+        eventually(lambda: f'"points" holds {kind}' in new.log(), 60, "the log names the key and its type")
         equal(new.call("GET", "ours"), b"1", "our own data")
-        new.kill()
-        with old.client() as client:  # it may still write an image for the one that has gone
-            eventually(lambda: client("SAVE") == b"OK", 60, "a file with it")
-        try:
-            Server(options.server, directory=old.directory).start()
-            raise AssertionError("it started with what it cannot hold")
-        except StartFailed as refused:
-            contains(str(refused), f'"{key}" holds {kind}')
+    with open(old.path("dump.rdb"), "wb") as file:
+        file.write(image)
+    try:
+        Server(options.server, directory=old.directory).start()
+        raise AssertionError("it started with what it cannot hold")
+    except StartFailed as refused:
+        contains(str(refused), f'"points" holds {kind}')
 
 
 @case

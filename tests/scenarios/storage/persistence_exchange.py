@@ -432,18 +432,18 @@ def a_log_with_commands_that_failed_on_a_replica_loads(options):
         with open(server.path("appendonlydir", "appendonly.aof.1.incr.aof"), "wb") as file:
             file.write(log)
 
-    text = b"".join(encode(command) for command in (("SET", "a", 1), ("VADD", "b", 2), ("SET", "c", 3)))
+    text = b"".join(encode(command) for command in (("SET", "a", 1), ("NOSUCH", "b", 2), ("SET", "c", 3)))
     write(text + sum_line(len(text), text))
     server.start()
     equal(server.call("MGET", "a", "b", "c"), [b"1", None, b"3"])
-    contains(server.log(), "Unknown command 'VADD'")
+    contains(server.log(), "Unknown command 'NOSUCH'")
     server.terminate()
     # Another server may have meant it.
     write(text)
     try:
         server.start()
     except StartFailed as failure:
-        contains(str(failure), "Unknown command 'VADD' reading the append only file")
+        contains(str(failure), "Unknown command 'NOSUCH' reading the append only file")
     else:
         raise AssertionError("it was passed over")
     write(encode(("SELECT", 20)) + encode(("SET", "a", 1)))
