@@ -163,7 +163,9 @@ class Loader {
       module_option_ = true;
       return {};
     }
-    if (EqualsIgnoreCase(name, "sentinel") && !values.empty()) return "sentinel directive while not in sentinel mode";
+    if (EqualsIgnoreCase(name, "sentinel"))
+      return "Tessera cannot watch other servers as a Sentinel. Use a failover group instead: its nodes fail over by "
+             "themselves and answer Sentinel clients (--failover-group, --failover-group-members, --sentinel-port)";
     return std::string(kBadDirective);
   }
 

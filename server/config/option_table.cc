@@ -508,6 +508,12 @@ constexpr Option kOptions[] = {
         .Described("All members of the failover group, this node included, each as host[:port[@bus-port]]."),
     Bool<&Config::failover_witness>("failover-witness", "no", kImmutable)
         .Described("Vote in the failover group without holding data."),
+    Int<&Config::sentinel_port>("sentinel-port", "0", 0, 65535)
+        .Described("Port on which this member of a failover group answers as a Sentinel. 0 disables it."),
+    String<&Config::sentinel_password>("sentinel-password", "", kSensitive | kEmptyIsUnset)
+        .Described("Password of sentinel-port."),
+    Int<&Config::primary_port>("primary-port", "0", 0, 65535)
+        .Described("Port that leads to the failover group's current primary from every member. 0 disables it."),
 
     Heading("Access control",
             String<&Config::aclfile>("aclfile", "", kImmutable)

@@ -22,6 +22,7 @@
 #include "server/config/options.h"
 #include "server/execution/permissions.h"
 #include "server/execution/tracking.h"
+#include "server/frontend/group/group_ports.h"
 #include "server/net/io_threads.h"
 #include "server/net/tls.h"
 #include "server/records/log.h"
@@ -41,12 +42,11 @@ constexpr size_t kEventsPerIteration = 256;
 // Connections beyond maxclients that may wait briefly. They use descriptors that are reserved for files.
 constexpr size_t kPendingConnectionsMax = 16;
 
+constexpr std::string_view kMaxClientsRefusal = "-ERR max number of clients reached\r\n";
 constexpr std::string_view kProtectedModeRefusal =
     "-DENIED Redis is running in protected mode: no password is set for the default user, so only clients of the "
     "loopback interface are served. To let others in, set a password (requirepass), or switch the protection off with "
     "'protected-mode no' in the configuration file, on the command line or by CONFIG SET from a local client.\r\n";
-
-bool IsLoopback(const std::string& ip) { return ip.starts_with("127.") || ip == "::1"; }
 
 std::string Bracketed(const std::string& ip, uint16_t port) {
   return ip.find(':') == std::string::npos ? fmt::format("{}:{}", ip, port) : fmt::format("[{}]:{}", ip, port);
@@ -86,6 +86,7 @@ Frontend::Frontend(EventLoop& loop, Services& services)
                  [this](Listeners::Listener listener, int fd, const std::string& ip, uint16_t port) {
                    OnAccept(listener, fd, ip, port);
                  }),
+      group_ports_(std::make_unique<GroupPorts>(loop, services, std::bind_front(&Frontend::Admit, this))),
       read_ahead_(loop, services) {
   services.barrier.SetListener(this);
 }
@@ -93,14 +94,22 @@ Frontend::Frontend(EventLoop& loop, Services& services)
 Frontend::~Frontend() { services_.barrier.SetListener(nullptr); }
 
 void Frontend::OnAccept(Listeners::Listener listener, int fd, const std::string& ip, uint16_t port) {
-  if (listener == Listeners::Listener::kTls) return StartTlsHandshake(fd, ip, port);
+  if (listener != Listeners::Listener::kSentinel && listener != Listeners::Listener::kPrimary)
+    return Admit(listener, fd, ip, port, listener == Listeners::Listener::kTls);
+  if (IsFull()) return Refuse({fd, std::make_shared<PlainStream>(fd), ip, port, listener}, kMaxClientsRefusal);
+  if (services_.config.tcp_keepalive > 0) SetKeepAlive(fd, services_.config.tcp_keepalive);
+  group_ports_->OnAccept(listener, fd, ip, port);
+}
+
+void Frontend::Admit(Listeners::Listener listener, int fd, const std::string& ip, uint16_t port, bool tls) {
+  if (tls) return StartTlsHandshake(listener, fd, ip, port);
   Accept({fd, std::make_shared<PlainStream>(fd), ip, port, listener});
 }
 
 bool Frontend::IsFull() const {
   // The bus has two connections to each other node: one inbound and one outbound.
   const size_t bus = services_.bus != nullptr ? (services_.bus->core().nodes().size() - 1) * 2 : 0;
-  return connections_.size() + bus >= static_cast<size_t>(services_.config.maxclients);
+  return connections_.size() + group_ports_->sockets() + bus >= static_cast<size_t>(services_.config.maxclients);
 }
 
 void Frontend::Refuse(const PendingConnection& pending, std::string_view why) {
@@ -112,7 +121,7 @@ void Frontend::Refuse(const PendingConnection& pending, std::string_view why) {
   ++services_.stats.rejected_connections;
 }
 
-void Frontend::StartTlsHandshake(int fd, const std::string& ip, uint16_t port) {
+void Frontend::StartTlsHandshake(Listeners::Listener listener, int fd, const std::string& ip, uint16_t port) {
   // A connection uses a descriptor during its handshake too.
   if (connections_.size() + services_.tls.handshakes() >=
       static_cast<size_t>(services_.config.maxclients) + kPendingConnectionsMax) {
@@ -120,8 +129,8 @@ void Frontend::StartTlsHandshake(int fd, const std::string& ip, uint16_t port) {
     close(fd);
     return;
   }
-  services_.tls.AnswerClient(loop_, fd, [this, ip, port](const TlsHandshake::Outcome& outcome) {
-    if (outcome.stream != nullptr) return Accept({outcome.fd, outcome.stream, ip, port, Listeners::Listener::kTls});
+  services_.tls.AnswerClient(loop_, fd, [this, listener, ip, port](const TlsHandshake::Outcome& outcome) {
+    if (outcome.stream != nullptr) return Accept({outcome.fd, outcome.stream, ip, port, listener});
     log::Warning("Error accepting a client connection: {} (addr={})", outcome.error, Bracketed(ip, port));
   });
 }
@@ -141,16 +150,23 @@ void Frontend::Accept(PendingConnection pending) {
       return loop_.Post([this, pending = std::move(pending)] { Accept(pending); });
     }
     return Refuse(pending, services_.cluster != nullptr ? "-ERR max number of clients + cluster connections reached\r\n"
-                                                        : "-ERR max number of clients reached\r\n");
+                                                        : kMaxClientsRefusal);
   }
-  if (config.protected_mode && services_.users.default_user()->enters_freely() && !unix_socket && !IsLoopback(peer_ip))
+  const bool is_sentinel = listener == Listeners::Listener::kSentinel;
+  const bool has_password =
+      !services_.users.default_user()->enters_freely() || (is_sentinel && !config.sentinel_password.empty());
+  if (config.protected_mode && !has_password && !unix_socket && !IsLoopback(peer_ip))
     return Refuse(pending, kProtectedModeRefusal);
+  if (is_sentinel) return group_ports_->sentinel().Serve(fd, stream, peer_ip);
+  // The role may have changed during the TLS handshake.
+  if (listener == Listeners::Listener::kPrimary && !group_ports_->serves()) return Refuse(pending, "");
   if (!unix_socket && config.tcp_keepalive > 0) SetKeepAlive(fd, config.tcp_keepalive);
   auto connection = std::make_shared<Connection>(*this, services_.clients.NextId(), fd, stream);
   Session& session = connection->session();
   services_.permissions.LogOut(session);
   session.unix_socket = unix_socket;
   session.tls = stream->encrypted();
+  session.via_primary_port = listener == Listeners::Listener::kPrimary;
   session.created_us = session.last_interaction_us = loop_.now().mono_us;
   session.peer = unix_socket ? config.unixsocket + ":0" : Bracketed(peer_ip, peer_port);
   session.local = unix_socket ? config.unixsocket + ":0" : LocalAddress(fd);
@@ -241,6 +257,7 @@ void Frontend::FlushReplies() {
 }
 
 void Frontend::EndOfIteration() {
+  if (services_.group != nullptr) group_ports_->CheckRole();
   FlushReplies();
   if (services_.client_limits.on()) services_.client_limits.EvictIfOver();
 }
@@ -263,6 +280,7 @@ void Frontend::OnConditionLost(ReplyBarrier::Condition condition, std::string_vi
 }
 
 void Frontend::Cron() {
+  group_ports_->Cron();
   spare_input_ = {};
   read_buffers_.requests.ReleaseSpare();
   read_ahead_.ReleaseSpare();

@@ -19,6 +19,8 @@
 
 namespace tessera {
 
+class GroupPorts;
+
 class Frontend : private ReplyBarrier::Listener {
  public:
   Frontend(EventLoop& loop, Services& services);
@@ -49,7 +51,8 @@ class Frontend : private ReplyBarrier::Listener {
     int tries = 0;  // failed because of maxclients
   };
   void OnAccept(Listeners::Listener listener, int fd, const std::string& ip, uint16_t port);
-  void StartTlsHandshake(int fd, const std::string& ip, uint16_t port);
+  void Admit(Listeners::Listener listener, int fd, const std::string& ip, uint16_t port, bool tls);
+  void StartTlsHandshake(Listeners::Listener listener, int fd, const std::string& ip, uint16_t port);
   void Accept(PendingConnection pending);
   bool IsFull() const;
   void Refuse(const PendingConnection& pending, std::string_view why);
@@ -65,6 +68,7 @@ class Frontend : private ReplyBarrier::Listener {
   EventLoop& loop_;
   Services& services_;
   Listeners listeners_;
+  std::unique_ptr<GroupPorts> group_ports_;
   std::unordered_map<uint64_t, std::shared_ptr<Connection>> connections_;
   size_t pending_connections_ = 0;  // over maxclients, and waiting to try again
   uint64_t cron_runs_ = 0;

@@ -1,4 +1,5 @@
-// The sockets that accept clients: the plain port, the TLS port and the Unix socket. Loop thread only.
+// The sockets that accept clients: the plain port, the TLS port, the Unix socket, and the two ports of a failover
+// group. Loop thread only.
 #pragma once
 
 #include <array>
@@ -16,9 +17,11 @@ namespace tessera {
 
 class Reactor;
 
+inline bool IsLoopback(const std::string& ip) { return ip.starts_with("127.") || ip == "::1"; }
+
 class Listeners {
  public:
-  enum class Listener : uint8_t { kTcp, kTls, kUnix };
+  enum class Listener : uint8_t { kTcp, kTls, kUnix, kSentinel, kPrimary };
   using Accepted = std::function<void(Listener, int fd, const std::string& ip, uint16_t port)>;
   Listeners(Reactor& reactor, const config::Config& config, Accepted accepted)
       : reactor_(reactor), config_(config), accepted_(std::move(accepted)) {}
@@ -40,7 +43,7 @@ class Listeners {
   Reactor& reactor_;
   const config::Config& config_;
   const Accepted accepted_;
-  std::array<Acceptors, 3> listeners_;
+  std::array<Acceptors, 5> listeners_;
 };
 
 }  // namespace tessera

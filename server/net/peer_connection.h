@@ -36,6 +36,7 @@ class PeerConnection {
 
   // Output is buffered until the connection is established.
   void Send(std::string_view bytes) { link_->Send(bytes); }
+  void FinishSending() { link_->FinishSending(); }
   // Passes each of the next `count` replies to `on_reply`, after those that are awaited already.
   void Await(size_t count, OnReply on_reply);
   // Closes the connection if it makes no progress for this long while it connects or awaits a reply. 0 = never.

@@ -66,6 +66,7 @@ struct TcpLink::Impl {
   size_t added = 0;  // to it, since the last Flush
   std::shared_ptr<ByteStream> stream;
   bool connected = false, dead = false, reading = false, writing = false, paused = false, in_pieces = false;
+  bool input_ended = false, output_ends = false;
   SocketAddress peer, local;
 };
 
@@ -92,7 +93,7 @@ void TcpLink::Impl::Die(const std::string& reason) {
 }
 
 void TcpLink::Impl::WaitReadable() {
-  if (dead || reading || paused || !connected) return;
+  if (dead || reading || paused || !connected || input_ended) return;
   reading = true;
   auto read = [this, self = Self()](const boost::system::error_code& error) {
     reading = false;
@@ -105,6 +106,10 @@ void TcpLink::Impl::WaitReadable() {
 void TcpLink::Impl::OnReadable() {
   char bytes[kReadBytes];
   const ssize_t n = stream->Read(bytes, in_pieces ? kPieceBytes : sizeof bytes);
+  if (n == 0 && events.ended) {
+    input_ended = true;
+    return std::exchange(events.ended, nullptr)();
+  }
   if (n == 0) return Die("connection closed by peer");
   if (n < 0 && errno != EAGAIN && errno != EINTR) return Die(stream->Why());
   if (n > 0 && events.received) {
@@ -129,6 +134,7 @@ void TcpLink::Impl::Flush() {
     budget -= static_cast<size_t>(n);
   }
   if (out.empty()) {
+    if (output_ends) shutdown(fd.native_handle(), SHUT_WR);
     if (events.drained) {
       auto drained = events.drained;
       drained();
@@ -271,6 +277,11 @@ void TcpLink::Send(std::string_view bytes) {
   impl_->out.Append(bytes);
   impl_->added += bytes.size();
   if (was_empty && impl_->connected) impl_->reactor.Post([self = shared_from_this()] { self->impl_->Flush(); });
+}
+
+void TcpLink::FinishSending() {
+  impl_->output_ends = true;
+  if (impl_->out.empty()) impl_->reactor.Post([self = shared_from_this()] { self->impl_->Flush(); });
 }
 
 size_t TcpLink::pending() const { return impl_->out.size(); }

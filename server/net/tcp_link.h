@@ -25,6 +25,8 @@ class TcpLink : public std::enable_shared_from_this<TcpLink> {
     std::function<void(std::string_view bytes)> received;   // everything that arrived; the receiver keeps what it needs
     std::function<void(const std::string& reason)> closed;  // once; the link is dead afterwards
     std::function<void()> drained = {};                     // everything sent has left; optional
+    // The peer sends no more, but may still read. Without this callback, that closes the link.
+    std::function<void()> ended = {};
   };
   struct Target {
     std::string host;  // numeric address or host name; names are resolved on a helper thread
@@ -40,6 +42,8 @@ class TcpLink : public std::enable_shared_from_this<TcpLink> {
 
   void Send(std::string_view bytes);
   size_t pending() const;  // bytes not yet handed to the kernel
+  // Signals the end of the output to the peer, after what is pending. The link goes on reading. Not for TLS.
+  void FinishSending();
   // No more callbacks; what is pending is dropped.
   void Close();
   bool open() const;

@@ -1,0 +1,192 @@
+#!/usr/bin/env python3
+"""Real programs keep working while their group loses its primary, is partitioned, and restarts.
+
+redis-py, ioredis, node-redis and redis-rb ask the Sentinels. Celery and Sidekiq use one address, a load balancer over the nodes'
+primary ports. Each program is started once and counts its work in a key (client_programs/). After each fault, every count must grow.
+"""
+
+import argparse
+import contextlib
+import os
+import random
+import socket
+import subprocess
+import sys
+import threading
+import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+from support import namespaces
+from support.group_ports import NAME, GroupWithPorts
+from support.npm import npm_install
+from support.process import temporary_directory
+from support.resp import ReplyError
+from support.scenario import case, main
+from support.wait import eventually
+
+HERE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "client_programs")
+DEBIANS_PYTHON = "/usr/bin/python3"
+NPM_FOLDER = "TESSERA_TEST_NPM_FOLDER"
+COUNTS = ["redis-py", "ioredis", "node-redis", "redis-rb", "celery-tasks", "sidekiq"]
+
+parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+parser.add_argument("--rounds", type=int, default=0, help="further faults, chosen at random (default: %(default)s)")
+parser.add_argument("--seed", type=int, default=1)
+
+
+class LoadBalancer:
+    """Passes each connection to a random backend that accepts it. It knows nothing about roles."""
+
+    def __init__(self, backends, seed):
+        self.backends, self.random = backends, random.Random(seed)
+        self.listener = socket.create_server(("127.0.0.1", 0))
+        self.port = self.listener.getsockname()[1]
+        threading.Thread(target=self._accept, daemon=True).start()
+
+    def _accept(self):
+        while True:
+            threading.Thread(target=self._serve, args=[self.listener.accept()[0]], daemon=True).start()
+
+    def _serve(self, client):
+        with client:
+            for address in self.random.sample(self.backends, len(self.backends)):
+                with contextlib.suppress(OSError), socket.create_connection(address, 0.5) as backend:
+                    backend.settimeout(None)
+                    # Like any load balancer, it gives up a backend that acknowledges nothing.
+                    backend.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+                    for option, value in ((socket.TCP_KEEPIDLE, 1), (socket.TCP_KEEPINTVL, 1), (socket.TCP_USER_TIMEOUT, 3000)):
+                        backend.setsockopt(socket.IPPROTO_TCP, option, value)
+                    threading.Thread(target=self._copy, args=[client, backend], daemon=True).start()
+                    return self._copy(backend, client)
+
+    @staticmethod
+    def _copy(source, target):
+        with contextlib.suppress(OSError):
+            while data := source.recv(1 << 16):
+                target.sendall(data)
+        with contextlib.suppress(OSError):
+            target.shutdown(socket.SHUT_RDWR)
+
+
+@contextlib.contextmanager
+def programs(group, balancer):
+    environment = {
+        **os.environ,
+        "SENTINELS": " ".join(f"{node.host}:{node.options['sentinel-port']}" for node in group.nodes),
+        "SENTINEL_PASSWORD": "watch",
+        "PASSWORD": "secret",
+        "REDIS_URL": f"redis://:secret@127.0.0.1:{balancer.port}/1",
+    }
+    # With gossip, mingle and heartbeats, Celery 5.2 may stop consuming after any reconnect, to Redis too.
+    worker = "-A by_celery worker --pool solo -l warning --without-gossip --without-mingle --without-heartbeat".split()
+    commands = {
+        "redis-py": [os.environ.get("TESSERA_REDIS_PY", DEBIANS_PYTHON), "-B", "by_redis_py.py"],
+        "ioredis": ["node", os.path.join(os.environ[NPM_FOLDER], "by_ioredis.js")],
+        "node-redis": ["node", os.path.join(os.environ[NPM_FOLDER], "by_node_redis.js")],
+        "redis-rb": ["ruby", "by_redis_rb.rb"],
+        "celery-client": [DEBIANS_PYTHON, "-B", "by_celery.py"],
+        "celery-worker": [DEBIANS_PYTHON, "-B", "-m", "celery", *worker],
+        "sidekiq-client": ["ruby", "by_sidekiq.rb"],
+        "sidekiq-worker": ["sidekiq", "-r", "./by_sidekiq.rb", "-c", "2"],
+    }
+    logs, running = temporary_directory(), {}
+    try:
+        for name, command in commands.items():
+            with open(os.path.join(logs, name), "w") as log:
+                running[name] = subprocess.Popen(
+                    ["setpriv", "--pdeathsig", "KILL", *command], cwd=HERE, env=environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log
+                )
+        yield running
+    except Exception:
+        for name in running:
+            with open(os.path.join(logs, name)) as log:
+                print("".join(f"{name}: {line}" for line in log.readlines()[-8:]))
+        raise
+    finally:
+        for process in running.values():
+            process.kill()
+            process.wait()
+
+
+@case
+def keep_working(options):
+    with namespaces.Network(3) as network:
+        group = GroupWithPorts(
+            options.server, network.hosts, cluster_node_timeout=2000, appendonly="yes", requirepass="secret", sentinel_password="watch"
+        )
+        balancer = LoadBalancer([(node.host, node.options["primary-port"]) for node in group.nodes], options.seed)
+
+        def counts(among):
+            with group.primary(among).client() as client:
+                client.ok("SELECT", 1)
+                return [int(count or 0) for count in client.ok("MGET", *COUNTS)]
+
+        def all_work(after, among=None):
+            start = time.monotonic()
+            before = eventually(lambda: counts(among), 60, ignore=(OSError, ReplyError))
+            stuck = list(COUNTS)
+
+            def all_grow():
+                ended = [name for name, process in running.items() if process.poll() is not None]
+                assert not ended, f"{ended} ended after {after}"
+                stuck[:] = [name for name, old, new in zip(COUNTS, before, counts(among)) if new < old + 3]
+                return not stuck
+
+            try:
+                eventually(all_grow, 120, f"all programs work after {after}", interval_s=0.2, ignore=(OSError, ReplyError))
+            finally:
+                print(f"  {after}: {f'{stuck} make no progress' if stuck else 'all work'} after {time.monotonic() - start:.1f} s", flush=True)
+
+        def kill(primary, others):
+            primary.kill()
+            all_work("a kill", others)
+            primary.start()
+
+        def partition(primary, others, with_clients=True):
+            """The programs still reach the old primary, which is the harder case for a Sentinel."""
+            far = [network.hosts[group.nodes.index(node)] for node in others]
+            network.split([network.hosts[group.nodes.index(primary)]], far if with_clients else [*far, network.CLIENT])
+            all_work("a partition" if with_clients else "an isolation", others)
+            network.heal()
+
+        def isolate(primary, others):
+            partition(primary, others, with_clients=False)
+
+        def restart_all(primary, others):
+            for node in group.nodes:
+                node.kill()
+            for node in (*others, primary):
+                node.start()
+            all_work("a restart of all nodes")
+
+        def hand_over(primary, others):
+            with others[0].sentinel() as sentinel:
+                sentinel.ok("AUTH", "watch")
+                eventually(lambda: sentinel("SENTINEL", "FAILOVER", NAME) == b"OK")
+            all_work("SENTINEL FAILOVER", others)
+
+        def terminate(primary, others):
+            primary.terminate()
+            all_work("SIGTERM", others)
+            primary.start()
+
+        every_fault = [kill, partition, restart_all, hand_over, isolate, terminate]
+        chance = random.Random(options.seed)
+        faults = every_fault[:4] + (every_fault[4:] + chance.choices(every_fault, k=options.rounds) if options.rounds else [])
+        with programs(group, balancer) as running:
+            all_work("the start")
+            for fault in faults:
+                group.wait_until_settled()
+                fault(group.primary(), group.replicas())
+
+
+if __name__ == "__main__":
+    # The namespace has no network, so the packages are installed first. This process keeps them while a child runs the test.
+    if NPM_FOLDER not in os.environ:
+        folder, missing = npm_install(HERE)
+        if missing:
+            namespaces.skip(missing)
+        child = ["setpriv", "--pdeathsig", "KILL", sys.executable, "-B", *sys.argv]
+        sys.exit(subprocess.run(child, env={**os.environ, NPM_FOLDER: folder}).returncode)
+    namespaces.enter()
+    main(parser)

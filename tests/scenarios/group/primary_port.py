@@ -1,0 +1,212 @@
+#!/usr/bin/env python3
+"""primary-port leads to the primary from every node, with the rights and limits of a direct connection."""
+
+import os
+import socket
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+from support import namespaces
+from support.certificates import Authority
+from support.group_ports import NAME, GroupWithPorts
+from support.ports import free_port
+from support.process import run
+from support.resp import Client, encode
+from support.scenario import Skip, case, contains, equal, main
+from support.wait import eventually
+
+
+def raw(node, **options):
+    """A connection that has sent nothing yet."""
+    return Client(node.options["primary-port"], host=node.host, **options)
+
+
+def address_seen(client):
+    return dict(field.split("=", 1) for field in client("CLIENT", "INFO").decode().split())["addr"]
+
+
+def is_refused(connect):
+    try:
+        connect()("PING")
+    except OSError:
+        return True
+    return False
+
+
+@case
+def every_node_leads_to_the_primary(options):
+    group = GroupWithPorts(options.server, witnesses=1, requirepass="secret")
+    primary = group.primary()
+    primary.call("ACL", "SETUSER", "reader", "on", ">read", "~*", "+get")
+    value = os.urandom(3 << 20)
+    for count, node in enumerate(group.nodes, 1):
+        client = raw(node)
+        equal(client("INCR", "count").code, "NOAUTH")
+        client.ok("AUTH", "reader", "read")
+        equal(client("INCR", "count").code, "NOPERM")
+        client.ok("HELLO", 3, "AUTH", "default", "secret")
+        equal(client("INCR", "count"), count)
+        equal(address_seen(client), "%s:%d" % client.socket.getsockname())
+        equal(client.pipeline([("SET", "large", value), ("GET", "large")]), [b"OK", value])
+        # A client that stops sending still gets its replies.
+        client.send("GET", "large")
+        client.socket.shutdown(socket.SHUT_WR)
+        equal(client.read(), value)
+        assert client.at_end()
+        # The primary notices that a blocked client has gone, and its last error arrives.
+        with node.via_primary_port() as blocked:
+            blocked.send("BLPOP", "queue", 0)
+            eventually(lambda: primary.info("clients")["blocked_clients"] == "1")
+        eventually(lambda: primary.info("clients")["blocked_clients"] == "0")
+        with node.via_primary_port() as broken:
+            broken.send_raw(b"*1\r\n$x\r\n")
+            contains(broken.read(), b"Protocol error")
+            assert broken.at_end()
+        for header in (b"\0RELAY nonsense 1\r\n", b"\0RELAY 10.0.0.1 70000\r\n", b"\0"):
+            with raw(node) as broken:
+                broken.send_raw(header)
+                assert broken.at_end(), header
+
+
+@case
+def a_change_of_primary_closes_connections(options):
+    group = GroupWithPorts(options.server, cluster_node_timeout=3000)
+    for count, change in enumerate((lambda old: old.sentinel().ok("SENTINEL", "FAILOVER", NAME), lambda old: old.stop())):
+        old, others = group.primary(), group.replicas()
+        clients = [node.via_primary_port() for node in group.nodes]
+        for client in clients:
+            client.ok("PING")
+            client.send("BLPOP", "nothing", 0)
+        eventually(lambda: old.info("clients")["blocked_clients"] == "3")
+        change(old)
+        for node, client in zip(group.nodes, clients):
+            if node is not old:
+                equal(client.socket.recv(100), b"", "closed without an error reply")
+        group.primary(among=others)
+        old.cont()
+        equal(clients[group.nodes.index(old)].socket.recv(100), b"")
+        group.wait_until_settled()
+        equal([node.via_primary_port()("INCR", "count") for node in group.nodes], [3 * count + 1, 3 * count + 2, 3 * count + 3])
+
+
+@case
+def new_clients_wait_for_a_primary(options):
+    group = GroupWithPorts(options.server, cluster_node_timeout=2000)
+    old, others = group.primary(), group.replicas()
+    old.kill()
+    with raw(others[0]) as impatient:
+        impatient.send("SET", "abandoned", 1)
+
+    def write():
+        reply = raw(others[0])("SET", "waited", 1)
+        assert reply == b"OK" or reply.code == "MASTERDOWN", reply  # the latter if a busy machine delays the election
+        return reply == b"OK"
+
+    eventually(write, 60)
+    equal(group.primary().call("EXISTS", "abandoned"), 0)
+    others[1].kill()
+    eventually(lambda: others[0].info("replication")["role"] != "master")
+    contains(raw(others[0])("PING"), b"MASTERDOWN The failover group has no primary")
+
+
+@case
+def limits_and_back_pressure(options):
+    group = GroupWithPorts(options.server)
+    primary, relay = group.primary(), group.replicas()[0]
+    admin, relay_admin = primary.client(), relay.client()
+
+    def relay_memory():
+        return int(relay_admin.info("memory")["used_memory"])
+
+    # A client that does not read: its replies pile up on the primary, whose limit applies, and not on the relay.
+    admin.ok("SET", "large", "x" * (1 << 20))
+    equal(admin("WAIT", 2, 0), 2)
+    before = relay_memory()
+    slow = relay.via_primary_port()
+    slow.send_raw(encode(["GET", "large"]) * 100)
+    eventually(lambda: int(admin.info("clients")["client_recent_max_output_buffer"]) > 20 << 20)
+    assert relay_memory() - before < 8 << 20
+    admin.ok("CONFIG", "SET", "client-output-buffer-limit", "normal 10mb 0 0")
+    eventually(lambda: admin.info("stats")["client_output_buffer_limit_disconnections"] == "1")
+    assert slow.at_end()
+
+    # A primary that does not read: the client's writes block.
+    fast = relay.via_primary_port()
+    fast.ok("PING")
+    primary.stop()
+    fast.socket.settimeout(0.5)
+    try:
+        fast.send_raw(b"*2\r\n$4\r\nECHO\r\n$%d\r\n" % (200 << 20) + bytes(100 << 20))
+        raise AssertionError("the relay has buffered 100 MB")
+    except TimeoutError:
+        assert relay_memory() - before < 8 << 20
+    finally:
+        primary.cont()
+    fast.close()
+
+    for node, client in ((primary, admin), (relay, relay_admin)):
+        client.ok("CONFIG", "SET", "maxclients", 1)
+        contains(raw(relay)("PING"), b"max number of clients", str(node))
+        client.ok("CONFIG", "SET", "maxclients", 100)
+    relay_admin.ok("CONFIG", "SET", "timeout", 1)
+    assert raw(relay).at_end()
+
+
+@case
+def tls_and_client_certificates(options):
+    authority = Authority()
+    context = authority.client(authority.issue("alice"))
+    group = GroupWithPorts(options.server, tls_auth_clients_user="CN", **authority.server_options())
+    group.primary().call("ACL", "SETUSER", "alice", "on", "~*", "+@all")
+    assert is_refused(lambda: raw(group.nodes[0], tls=context)), "no tls-port"
+    for node in group.nodes:
+        node.call("CONFIG", "SET", "tls-port", free_port())
+    for node in group.nodes:
+        client = node.via_primary_port(tls=context)
+        equal(client("ACL", "WHOAMI"), b"alice")
+        equal(client("SET", "key", "value"), b"OK")
+        equal(address_seen(client), "%s:%d" % client.socket.getsockname())
+        assert is_refused(lambda: raw(node, tls=authority.client())), "no certificate"
+        equal(raw(node)("ACL", "WHOAMI"), b"default")
+    replica = group.replicas()[0]
+    replica.call("CONFIG", "SET", "port", 0)
+    assert is_refused(lambda: raw(replica)), "no plain port"
+    assert is_refused(replica.sentinel), "no plain port"
+
+
+@case
+def a_relay_does_not_make_a_client_local(options):
+    """The nodes reach each other on the loopback interface, and the client comes from another address of this namespace."""
+    if no_namespace:
+        raise Skip(no_namespace)
+    with namespaces.Network(0) as network:
+        group = GroupWithPorts(options.server, bind="0.0.0.0", enable_debug_command="local")
+        primary = group.primary()
+
+        def remote(node, port="primary-port"):
+            return Client(node.options[port], host=network.CLIENT)
+
+        for node in group.nodes:
+            equal(remote(node)("PING").code, "DENIED")
+            equal(remote(node, "sentinel-port")("PING").code, "DENIED")
+            equal(raw(node)("DEBUG", "SLEEP", 0), b"OK")
+        forger = remote(primary)
+        forger.send_raw(b"\0RELAY 127.0.0.1 1\r\n")
+        equal(forger("PING").code, "DENIED")
+
+        primary.call("CONFIG", "SET", "protected-mode", "no")
+        for node in group.nodes:
+            contains(remote(node)("DEBUG", "SLEEP", 0), b"not allowed")
+        forger = remote(primary)
+        forger.send_raw(b"\0RELAY 192.0.2.1 1\r\n")
+        equal(address_seen(forger), "%s:%d" % forger.socket.getsockname())
+
+        primary.call("ACL", "SETUSER", "default", ">secret")
+        equal(remote(primary, "sentinel-port")("SENTINEL", "FAILOVER", NAME).code, "NOPERM")
+
+
+if __name__ == "__main__":
+    no_namespace = namespaces.try_to_enter()
+    if not no_namespace:
+        run(["ip", "link", "set", "lo", "up"])
+    main()
