@@ -30,20 +30,34 @@ def bindable(port):
     return True
 
 
-def free_port():
+def _lock(port):
+    """The open lock file of a port that is free, or None."""
     directory = os.path.join(tempfile.gettempdir(), f"tessera-test-ports-{os.getuid()}")
     os.makedirs(directory, exist_ok=True)
+    lock = open(os.path.join(directory, str(port)), "w")
+    try:
+        fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        if bindable(port) and bindable(port + _BUS_OFFSET):
+            return lock
+    except OSError:
+        pass
+    lock.close()
+    return None
+
+
+def free_port():
+    return free_ports_in_a_row(1)
+
+
+def free_ports_in_a_row(count):
+    """Returns the first."""
     chance = random.SystemRandom()
     for _ in range(2000):
-        port = chance.randint(_FIRST, _LAST)
-        lock = open(os.path.join(directory, str(port)), "w")
-        try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except OSError:
+        first = chance.randint(_FIRST, _LAST - count + 1)
+        locks = [_lock(port) for port in range(first, first + count)]
+        if all(locks):
+            _locks.extend(locks)
+            return first
+        for lock in filter(None, locks):
             lock.close()
-            continue
-        if bindable(port) and bindable(port + _BUS_OFFSET):
-            _locks.append(lock)
-            return port
-        lock.close()
     raise RuntimeError("no free port")

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""conf/compose.yaml and conf/compose.host.yaml as users start them, and clients outside that follow redirections.
+"""The compose files in conf/ as users start them, with clients outside that follow redirections or ask a Sentinel.
 
 Takes docker compose or podman-compose. Ends with 77 where containers cannot run, and says why; with
 TESSERA_CONTAINERS=required that is a failure.
@@ -231,6 +231,57 @@ def encrypted(options, file, tls_arguments):
     finally:
         run([*compose, "down", "-v"], timeout_s=300, check=False)
         engine("network", "rm", f"{project}_default", check=False)
+
+
+@case
+def a_failover_group(options):
+    command, project = prepare(options, "compose.group.yaml")
+    sentinel_ports, primary_ports = range(26379, 26382), range(7381, 7384)
+    if busy := [port for port in (*sentinel_ports, *primary_ports) if not bindable(port)]:
+        skip_case(f"the ports of the compose file are taken: {busy}")
+    compose = [*command, "-p", project]
+    nodes = {port: f"node-{number}" for number, port in enumerate(PORTS[:3], 1)}
+    os.environ["TESSERA_PASSWORD"] = PASSWORD
+
+    def call(port, *arguments):
+        with Client(port, timeout_s=60) as client:
+            client.ok("AUTH", PASSWORD)
+            return client.ok(*arguments)
+
+    def primary_by(sentinel_port):
+        with Client(sentinel_port, timeout_s=5) as sentinel:
+            host, port = sentinel.ok("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster") or (b"127.0.0.1", 0)
+        equal(host, b"127.0.0.1")
+        return int(port) if int(port) and call(int(port), "ROLE")[0] == b"master" else None
+
+    def wait(condition):
+        return eventually(condition, 240, interval_s=0.3, ignore=(OSError, ReplyError))
+
+    def up():
+        run([*compose, "up", "-d"], timeout_s=600)
+        for name in (container(project, node) for node in nodes.values()):
+            wait(lambda: engine("exec", name, "tessera-health", "ready", check=False).strip() == "ready")
+
+    try:
+        up()
+        old = wait(lambda: primary_by(sentinel_ports[0]))
+        for port in primary_ports:
+            wait(lambda: call(port, "SADD", "ports", port) is not None)
+        engine("stop", container(project, nodes[old]))
+        other = (old - PORTS[0] + 1) % 3
+        wait(lambda: primary_by(sentinel_ports[other]) not in (None, old))
+        wait(lambda: call(primary_ports[other], "SADD", "ports", "after") is not None)
+        run([*compose, "down"], timeout_s=600)
+        up()
+        equal([wait(lambda: call(port, "SCARD", "ports")) for port in primary_ports], [4] * 3)
+    except Exception:
+        for node in nodes.values():
+            print("".join(f"{node}: {line}\n" for line in engine.logs(container(project, node)).splitlines()[-15:]))
+        raise
+    finally:
+        run([*compose, "down", "-v"], timeout_s=300, check=False)
+        engine("network", "rm", f"{project}_default", check=False)
+        del os.environ["TESSERA_PASSWORD"]
 
 
 if __name__ == "__main__":
