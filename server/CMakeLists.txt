@@ -26,6 +26,7 @@ foreach(libraries IN LISTS type_libraries)
 endforeach()
 # Distances must round alike on every processor, and AVX-512 would otherwise fuse products with sums.
 target_compile_options(server_vectors PRIVATE -ffp-contract=off)
+include(search/search.cmake)
 target_link_libraries(server_store PUBLIC ${XXHASH_LIBRARY} PRIVATE ${LZF_LIBRARY})
 target_link_libraries(server_config PUBLIC ${MD_LIBRARY})
 target_link_libraries(server_commands PRIVATE ${TRE_LIBRARY})

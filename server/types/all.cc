@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "server/commands/table.h"
+#include "server/search/type.h"
 #include "server/types/bloom/type.h"
 #include "server/types/count_min/type.h"
 #include "server/types/cuckoo/type.h"
@@ -26,6 +27,7 @@ TypeList AllTypes() {
       &time_series::kType,
       &top_k::kType,
       &vector_set::kType,
+      &search::kType,
   };
   // clang-format on
   return kTypes;

@@ -1,0 +1,162 @@
+#include "server/search/catalog.h"
+
+#include "server/execution/server_state.h"
+#include "server/execution/services.h"
+#include "server/net/event_loop.h"
+#include "server/records/log.h"
+#include "server/search/indexer.h"
+#include "server/search/json_document.h"
+#include "server/search/state.h"
+
+namespace tessera::search {
+namespace {
+
+// Lets the thread that frees large values free an index.
+class DroppedIndex final : public store::Object {
+ public:
+  explicit DroppedIndex(LiveIndex* live) : live_(live) {}
+  store::Type type() const override { return store::Type::kModule; }
+  std::string_view encoding() const override { return "raw"; }
+  uint64_t size() const override { return live_->index.size(); }
+  size_t MemoryBytes() const override { return live_->index.statistics().total_bytes(); }
+  std::unique_ptr<Object> Clone() const override { return nullptr; }
+  size_t FreeEffort() const override { return size(); }
+
+ private:
+  std::unique_ptr<LiveIndex> live_;
+};
+
+std::string CheckPaths(const Schema& schema) {
+  if (schema.on != DocumentType::kJson) return {};
+  for (const Field& field : schema.fields)
+    if (!IsValidJsonPath(field.path))
+      return "Invalid JSONPath '" + field.path + "' in attribute '" + field.name + "' in index '" + schema.name + "'";
+  return {};
+}
+
+}  // namespace
+
+Catalog::Catalog(Services& services)
+    : services_(services),
+      section_(services.keyspace.section(kIndexesSection)),
+      indexer_(std::make_unique<Indexer>(services.keyspace, indexes_, [this] { DropAll(); })) {
+  indexer_->Observe(true);
+  LoopOf(services).AtEndOfTurn([this] { EndIteration(); });
+  LoopOf(services).AddBackgroundWork([this] {
+    if (indexes_.empty() && section_.changes() == section_changes_) return false;
+    Refresh();
+    for (const auto& [name, live] : indexes_)
+      if (live->backfilling) {
+        indexer_->Backfill(*live);
+        return true;
+      }
+    return false;
+  });
+}
+
+Catalog::~Catalog() = default;
+
+void Catalog::EndIteration() {
+  if (section_.changes() != section_changes_ || indexer_->has_noted_keys()) Refresh();
+  // While a file loads, a FLUSHALL may follow definitions that have not been read yet.
+  indexer_->Observe(!indexes_.empty() || services_.server_state.is_loading());
+}
+
+void Catalog::Refresh() {
+  if (section_.changes() != section_changes_) ReadSection();
+  indexer_->CatchUp();
+}
+
+std::shared_ptr<LiveIndex> Catalog::Find(std::string_view name) const {
+  if (const auto found = indexes_.find(name); found != indexes_.end()) return found->second;
+  for (const auto& [index_name, live] : indexes_)
+    if (live->schema().aliases.contains(std::string(name))) return live;
+  return nullptr;
+}
+
+std::string Catalog::Put(Schema schema, bool scan) {
+  const std::string name = schema.name;
+  if (std::string error = Install(std::move(schema), scan); !error.empty()) return error;
+  WriteSection();
+  if (LiveIndex& live = *indexes_.at(name); live.backfilling) indexer_->Backfill(live);
+  return {};
+}
+
+void Catalog::Drop(std::string_view name) {
+  Remove(name);
+  WriteSection();
+}
+
+void Catalog::Backfill(LiveIndex& live) { indexer_->Backfill(live); }
+
+std::string Catalog::Install(Schema schema, bool scan) {
+  if (std::string error = CheckPaths(schema); !error.empty()) return error;
+  if (const auto found = indexes_.find(schema.name);
+      found != indexes_.end() && Extends(schema, found->second->schema())) {
+    LiveIndex& live = *found->second;
+    if (scan && (schema.fields.size() != live.schema().fields.size() || schema.synonyms != live.schema().synonyms))
+      Indexer::StartBackfill(live);
+    live.index.Extend(std::move(schema));
+    return {};
+  }
+  decltype(LiveIndex::filter) filter;
+  if (!schema.filter.empty()) return "FILTER is not supported";  // CompileFilter
+  Remove(schema.name);
+  store::Keyspace& keyspace = services_.keyspace;
+  const std::shared_ptr<LiveIndex> live(new LiveIndex(std::move(schema)), [&keyspace](LiveIndex* dropped) {
+    keyspace.Discard(std::make_unique<DroppedIndex>(dropped));
+  });
+  live->filter = std::move(filter);
+  if (scan && keyspace.db(0).size() + keyspace.hidden_slots().any() > 0) Indexer::StartBackfill(*live);
+  indexes_[live->schema().name] = live;
+  indexer_->Observe(true);
+  return {};
+}
+
+void Catalog::Remove(std::string_view name) {
+  const auto found = indexes_.find(name);
+  if (found == indexes_.end()) return;
+  found->second->dropped = true;
+  indexes_.erase(found);
+}
+
+void Catalog::DropAll() {
+  while (!indexes_.empty()) Remove(indexes_.begin()->first);
+  unusable_.clear();
+  WriteSection();
+}
+
+void Catalog::ReadSection() {
+  std::set<std::string> names;
+  unusable_.clear();
+  for (const std::string& item : section_.items()) {
+    Schema schema;
+    std::string error = DecodeSchema(item, schema);
+    const std::string name = schema.name;
+    if (error.empty()) error = Install(std::move(schema), true);
+    if (error.empty()) {
+      names.insert(name);
+    } else {
+      log::Warning("The search index '{}' cannot be used: {}", name, error);
+      unusable_.push_back(item);
+    }
+  }
+  for (auto next = indexes_.begin(); next != indexes_.end();)
+    if (const auto index = next++; !names.contains(index->first)) Remove(index->first);
+  section_changes_ = section_.changes();
+}
+
+void Catalog::WriteSection() {
+  section_.Clear();
+  for (const std::string& item : unusable_) section_.Add(item);
+  for (const auto& [name, live] : indexes_) section_.Add(EncodeSchema(live->schema()));
+  section_changes_ = section_.changes();
+}
+
+Catalog& CatalogOf(Services& services) {
+  Catalog& catalog = StateOf(services).catalog;
+  catalog.Refresh();
+  return catalog;
+}
+
+}  // namespace tessera::search

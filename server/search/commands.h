@@ -1,0 +1,30 @@
+// The FT.* commands, by file. type.cc lists them.
+#pragma once
+
+#include <span>
+#include <string_view>
+
+#include "server/rows/command.h"
+
+namespace tessera::search {
+
+inline constexpr std::string_view kUnknownIndex = "Unknown index name";
+
+// The definition of a command without keys.
+constexpr CommandRow SearchCommand(std::string_view name, int arity, uint64_t flags, CommandHandler handler,
+                                   std::string_view summary, std::string_view complexity = "O(1)") {
+  return {.name = name,
+          .arity = arity,
+          .flags = flags,
+          .handler = handler,
+          .group = Group::kModule,
+          .since = "8.0.0",
+          .complexity = complexity,
+          .summary = summary};
+}
+
+std::span<const CommandRow> DefinitionCommands();
+std::span<const CommandRow> InfoCommands();
+std::span<const CommandRow> QueryCommands();
+
+}  // namespace tessera::search

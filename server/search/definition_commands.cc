@@ -1,0 +1,201 @@
+// The commands that create, change and drop indexes, aliases and synonyms.
+#include <algorithm>
+
+#include "server/commands/data.h"
+#include "server/search/catalog.h"
+#include "server/search/commands.h"
+#include "server/search/fan_out.h"
+
+namespace tessera::search {
+namespace {
+
+// A Redis primary sends forms such as FT._CREATEIFNX, which succeed if there is nothing to do.
+enum class IfDone : uint8_t { kFail, kSucceed };
+
+void ReplyAlreadyDone(CommandContext& ctx, IfDone if_done, std::string_view error) {
+  if_done == IfDone::kSucceed ? ctx.reply.Ok() : ctx.reply.Error(error);
+}
+
+void Store(CommandContext& ctx, Schema schema, bool scan) {
+  const std::string name = schema.name;
+  if (const std::string error = CatalogOf(ctx.services).Put(std::move(schema), scan); !error.empty())
+    return ctx.reply.Error(error);
+  ++ctx.services.stats.dirty;
+  ctx.PropagateAlways();
+  FinishDefinitionChange(ctx, name);
+}
+
+std::shared_ptr<LiveIndex> IndexToChange(CommandContext& ctx, std::string_view name) {
+  std::shared_ptr<LiveIndex> live = CatalogOf(ctx.services).Find(name);
+  if (live == nullptr) ctx.reply.Error(kUnknownIndex);
+  return live;
+}
+
+template <IfDone kIfDone>
+void FtCreate(CommandContext& ctx) {
+  if (ctx.session.db != 0) return ctx.reply.Error("Cannot create index on db != 0");
+  if (CatalogOf(ctx.services).Find(ctx.argv[1]) != nullptr)
+    return ReplyAlreadyDone(ctx, kIfDone, "Index already exists");
+  Schema schema;
+  if (const std::string error = ParseSchema(ctx.argv.subspan(1), schema); !error.empty()) return ctx.reply.Error(error);
+  const bool scan = !schema.skip_initial_scan;
+  Store(ctx, std::move(schema), scan);
+}
+
+template <IfDone kIfDone>
+void FtAlter(CommandContext& ctx) {
+  const auto live = IndexToChange(ctx, ctx.argv[1]);
+  if (live == nullptr) return;
+  protocol::ArgReader args(ctx.argv, 2);
+  const bool scan = !args.Check("SKIPINITIALSCAN");
+  if (!args.Check("SCHEMA") || !args.Check("ADD")) return ctx.reply.Error("ALTER must be followed by SCHEMA ADD");
+  Schema schema = live->schema();
+  const std::string error = AddFields(ctx.argv.subspan(args.index()), schema);
+  if (error.starts_with("Duplicate field")) return ReplyAlreadyDone(ctx, kIfDone, error);
+  if (!error.empty()) return ctx.reply.Error(error);
+  Store(ctx, std::move(schema), scan);
+}
+
+// Deletes the keys of this node that the index contains.
+void DeleteDocuments(CommandContext& ctx, const std::vector<std::string>& keys) {
+  for (const std::string& key : keys) {
+    if (ctx.keyspace.hidden_slots().contains(ctx.keyspace.Prepare(key).slot()) || !ctx.keyspace.db(0).Erase(key))
+      continue;
+    ctx.PropagateIn(0, {"DEL", key});
+    ctx.NotifyIn(0, 'g', "del", key);
+  }
+}
+
+void DropIndex(CommandContext& ctx, IfDone if_done, bool deletes_documents) {
+  Catalog& catalog = CatalogOf(ctx.services);
+  const auto live = catalog.Find(ctx.argv[1]);
+  if (live == nullptr) return ReplyAlreadyDone(ctx, if_done, kUnknownIndex);
+  std::vector<std::string> keys;
+  if (deletes_documents) {
+    while (live->backfilling) catalog.Backfill(*live);
+    keys = live->index.Keys();
+    if (const auto deletable = PermittedKeys(ctx, KeyUse::kDelete); deletable && !std::ranges::all_of(keys, deletable))
+      return ctx.reply.Error("NOPERM No permissions to delete a key of the index");
+  }
+  const std::string name = live->schema().name;
+  catalog.Drop(name);
+  ++ctx.services.stats.dirty;
+  ctx.Propagate({"FT.DROPINDEX", name});
+  DeleteDocuments(ctx, keys);
+  FinishDefinitionChange(ctx, name);
+}
+
+// Some clients send an empty argument in place of none.
+std::optional<bool> HasDropOption(CommandContext& ctx, std::string_view option) {
+  protocol::ArgReader args(ctx.argv, 2);
+  const bool given = args.Check(option);
+  if (!given && !args.Check("")) args.Check("_FORCEKEEPDOCS");
+  if (!args.HasNext()) return given;
+  ctx.reply.Error("Unknown argument");
+  return std::nullopt;
+}
+
+template <IfDone kIfDone>
+void FtDropIndex(CommandContext& ctx) {
+  if (const auto deletes = HasDropOption(ctx, "DD")) DropIndex(ctx, kIfDone, *deletes);
+}
+
+template <IfDone kIfDone>
+void FtDrop(CommandContext& ctx) {
+  if (const auto keeps = HasDropOption(ctx, "KEEPDOCS"))
+    DropIndex(ctx, kIfDone, !*keeps && !protocol::EqualsIgnoreCase(ctx.argv.back(), "_FORCEKEEPDOCS"));
+}
+
+// The definition of the index that has this alias, without the alias.
+std::optional<Schema> WithoutAlias(const Catalog& catalog, std::string_view alias) {
+  const auto live = catalog.Find(alias);
+  if (live == nullptr || live->schema().name == alias) return std::nullopt;
+  Schema schema = live->schema();
+  schema.aliases.erase(std::string(alias));
+  return schema;
+}
+
+void SetAlias(CommandContext& ctx, bool may_move, IfDone if_done) {
+  Catalog& catalog = CatalogOf(ctx.services);
+  const std::string_view alias = ctx.argv[1];
+  const auto target = catalog.indexes().find(ctx.argv[2]);
+  if (target == catalog.indexes().end()) return ctx.reply.Error("Unknown index name (or name is an alias itself)");
+  if (catalog.indexes().contains(alias)) return ctx.reply.Error("Alias conflicts with an existing index name");
+  if (std::optional<Schema> previous = WithoutAlias(catalog, alias)) {
+    if (!may_move) return ReplyAlreadyDone(ctx, if_done, "Alias already exists");
+    catalog.Put(std::move(*previous));
+  }
+  Schema schema = target->second->schema();
+  schema.aliases.emplace(alias);
+  Store(ctx, std::move(schema), false);
+}
+
+template <IfDone kIfDone>
+void FtAliasAdd(CommandContext& ctx) {
+  SetAlias(ctx, false, kIfDone);
+}
+
+void FtAliasUpdate(CommandContext& ctx) { SetAlias(ctx, true, IfDone::kFail); }
+
+template <IfDone kIfDone>
+void FtAliasDel(CommandContext& ctx) {
+  std::optional<Schema> schema = WithoutAlias(CatalogOf(ctx.services), ctx.argv[1]);
+  if (!schema) return ReplyAlreadyDone(ctx, kIfDone, "Alias does not exist");
+  Store(ctx, std::move(*schema), false);
+}
+
+void FtSynUpdate(CommandContext& ctx) {
+  const auto live = IndexToChange(ctx, ctx.argv[1]);
+  if (live == nullptr) return;
+  const std::string group(ctx.argv[2]);
+  protocol::ArgReader args(ctx.argv, 3);
+  const bool scan = !args.Check("SKIPINITIALSCAN");
+  Schema schema = live->schema();
+  while (args.HasNext()) {
+    std::vector<std::string>& groups = schema.synonyms[FoldCase(args.Next())];
+    if (std::ranges::count(groups, group) == 0) groups.push_back(group);
+  }
+  Store(ctx, std::move(schema), scan);
+}
+
+constexpr uint64_t kDefines = kWrite | kDenyOom;
+constexpr std::string_view kScansKeys = "O(N) in the background, where N is the number of keys";
+constexpr std::string_view kMayDeleteKeys = "O(1), or O(N) to delete N documents";
+
+constexpr CommandRow OfRedisPrimary(std::string_view name, int arity, CommandHandler handler) {
+  return SearchCommand(name, arity, kWrite | kSystemCommand, handler,
+                       "An internal command that a Redis primary sends.");
+}
+
+constexpr CommandRow kDefinitionCommands[] = {
+    SearchCommand("ft.create", -2, kDefines, FtCreate<IfDone::kFail>, "Creates an index.", kScansKeys),
+    SearchCommand("ft.alter", -5, kDefines, FtAlter<IfDone::kFail>, "Adds fields to an index.", kScansKeys),
+    SearchCommand("ft.dropindex", -2, kWrite, FtDropIndex<IfDone::kFail>,
+                  "Drops an index, and with DD deletes its documents.", kMayDeleteKeys),
+    SearchCommand("ft.drop", -2, kWrite, FtDrop<IfDone::kFail>,
+                  "Drops an index, and without KEEPDOCS deletes its documents.", kMayDeleteKeys),
+    SearchCommand("ft.aliasadd", 3, kDefines, FtAliasAdd<IfDone::kFail>, "Adds an alias to an index."),
+    SearchCommand("ft.aliasupdate", 3, kDefines, FtAliasUpdate, "Adds an alias to an index, or moves it there."),
+    SearchCommand("ft.aliasdel", 2, kWrite, FtAliasDel<IfDone::kFail>, "Deletes an alias."),
+    SearchCommand("ft.synupdate", -4, kDefines, FtSynUpdate, "Adds terms to a synonym group.", kScansKeys),
+    OfRedisPrimary("_ft._createifnx", -2, FtCreate<IfDone::kSucceed>),
+    OfRedisPrimary("_ft._alterifnx", -5, FtAlter<IfDone::kSucceed>),
+    OfRedisPrimary("_ft._dropindexifx", -2, FtDropIndex<IfDone::kSucceed>),
+    OfRedisPrimary("_ft._dropifx", -2, FtDrop<IfDone::kSucceed>),
+    OfRedisPrimary("_ft._aliasaddifnx", 3, FtAliasAdd<IfDone::kSucceed>),
+    OfRedisPrimary("_ft._aliasdelifx", 2, FtAliasDel<IfDone::kSucceed>),
+    OfRedisPrimary("_ft.aliasupdate", 3, FtAliasUpdate),
+    OfRedisPrimary("_ft.synupdate", -4, FtSynUpdate),
+    OfRedisPrimary("ft._createifnx", -2, FtCreate<IfDone::kSucceed>),
+    OfRedisPrimary("ft._alterifnx", -5, FtAlter<IfDone::kSucceed>),
+    OfRedisPrimary("ft._dropindexifx", -2, FtDropIndex<IfDone::kSucceed>),
+    OfRedisPrimary("ft._dropifx", -2, FtDrop<IfDone::kSucceed>),
+    OfRedisPrimary("ft._aliasaddifnx", 3, FtAliasAdd<IfDone::kSucceed>),
+    OfRedisPrimary("ft._aliasdelifx", 2, FtAliasDel<IfDone::kSucceed>),
+};
+
+}  // namespace
+
+std::span<const CommandRow> DefinitionCommands() { return kDefinitionCommands; }
+
+}  // namespace tessera::search

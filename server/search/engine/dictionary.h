@@ -1,0 +1,58 @@
+// The terms of an index, each with the documents that contain it.
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "server/search/engine/hit.h"
+#include "server/search/engine/sorted_blocks.h"
+
+namespace tessera::search {
+
+using TermId = uint32_t;
+
+// All kinds of terms share one dictionary. The first byte of a term gives its kind.
+inline std::string WordTerm(std::string_view word) { return std::string(1, 'w').append(word); }
+inline std::string StemTerm(std::string_view stem) { return std::string(1, '+').append(stem); }
+inline std::string PhoneticTerm(std::string_view key) { return std::string(1, '<').append(key); }
+inline std::string SynonymTerm(std::string_view group) { return std::string(1, '~').append(group); }
+inline std::string FieldTerm(char kind, uint16_t field) {
+  return {kind, static_cast<char>(field >> 8), static_cast<char>(field)};
+}
+inline std::string TagTerm(uint16_t field, std::string_view tag) { return FieldTerm('t', field).append(tag); }
+inline std::string MissingTerm(uint16_t field) { return FieldTerm('m', field); }
+
+class Dictionary {
+ public:
+  std::optional<TermId> Find(std::string_view term) const;
+  const SortedBlocks<DocId>& Documents(TermId term) const { return terms_[term].documents; }
+  // Visits the terms that start with `prefix` in order, without the prefix, until `visit` returns false.
+  void ForEach(std::string_view prefix, const std::function<bool(std::string_view rest, TermId)>& visit) const;
+
+  TermId Add(std::string_view term, DocId document);
+  // A term disappears with its last document, and its id is used again.
+  void Remove(TermId term, DocId document);
+
+  size_t size() const { return ids_.size(); }
+  size_t records() const { return records_; }  // pairs of a term and a document
+  size_t MemoryBytes() const;                  // an estimate
+
+ private:
+  using Ids = std::map<std::string, TermId, std::less<>>;
+  struct Term {
+    Ids::iterator name;
+    SortedBlocks<DocId> documents;
+  };
+  Ids ids_;
+  std::deque<Term> terms_;
+  std::vector<TermId> free_;
+  size_t records_ = 0;
+};
+
+}  // namespace tessera::search

@@ -1,0 +1,13 @@
+// The text of FT.EXPLAIN.
+#pragma once
+
+#include <string>
+
+#include "server/search/engine/index.h"
+#include "server/search/engine/query.h"
+
+namespace tessera::search {
+
+std::string ExplainQuery(const Query& query, const Index& index);
+
+}  // namespace tessera::search

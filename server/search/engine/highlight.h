@@ -1,0 +1,41 @@
+// HIGHLIGHT and SUMMARIZE: marks the matching words of a text, and cuts it down to fragments around them.
+#pragma once
+
+#include <map>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "server/search/engine/index.h"
+#include "server/search/engine/query.h"
+
+namespace tessera::search {
+
+struct HighlightOptions {
+  std::vector<std::string> fields;  // empty: all TEXT fields
+  std::string open = "<b>", close = "</b>";
+};
+
+struct SummaryOptions {
+  std::vector<std::string> fields;  // empty: all TEXT fields
+  size_t fragments = 3, words = 20;
+  std::string separator = "... ";
+};
+
+class Highlighter {
+ public:
+  Highlighter(const Query& query, const Index& index);
+  // `field` is a TEXT field. Either of the options may be null.
+  std::string Apply(std::string_view text, const Field& field, const HighlightOptions* highlight,
+                    const SummaryOptions* summary) const;
+
+ private:
+  void AddTerms(const QueryNode& node, const QueryOptions& options);
+  bool Matches(const std::string& word, const Field& field) const;
+
+  const Index& index_;
+  std::string language_;
+  std::map<TermId, TextFields> terms_;
+};
+
+}  // namespace tessera::search

@@ -1,0 +1,62 @@
+// A query bound to the terms of an index. The cheapest branch of each intersection supplies the candidates, and each
+// candidate is then checked against the whole plan.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <unordered_map>
+#include <vector>
+
+#include "server/search/engine/index.h"
+#include "server/search/engine/query.h"
+
+namespace tessera::search {
+
+struct PlanTerm {
+  TermId id = 0;
+  TextFields fields;
+  double rarity = 0, bm25_rarity = 0;  // two forms of the inverse document frequency
+};
+
+struct Plan {
+  enum class Kind : uint8_t { kNothing, kAll, kWords, kTags, kNumeric, kGeo, kNear, kAnd, kOr, kNot, kOptional };
+  Kind kind = Kind::kNothing;
+  const QueryNode* node = nullptr;
+  size_t estimate = 0;                          // of the candidates
+  std::vector<PlanTerm> terms;                  // kWords and kTags: any of these, ordered by id
+  double min = 0, max = 0;                      // kNumeric, and the latitudes of kGeo; both included
+  std::unordered_map<DocId, double> distances;  // kNear: the documents within a vector range
+  int slop = -1;
+  bool in_order = false;
+  std::vector<Plan> children;
+
+  bool Matches(DocId id, const DocumentRecord& record) const;
+  // The sorted positions of the words that match. Empty if this part of the query has no words.
+  std::vector<uint32_t> Positions(DocId id, const DocumentRecord& record) const;
+  // For kWords and kTags: visits each term that the document contains, until `visit` returns false.
+  void ForEachTermIn(const DocumentRecord& record,
+                     const std::function<bool(const PlanTerm&, std::span<const Occurrence>)>& visit) const;
+};
+
+// The plan refers to `query`. It is incomplete if `expired` has returned true.
+Plan MakePlan(const Query& query, const Index& index, const std::function<bool()>& expired);
+
+// A superset of the documents that match, each once.
+class Candidates {
+ public:
+  Candidates(const Plan& plan, const Index& index, const std::function<bool()>& expired);
+  explicit Candidates(std::vector<DocId> ids);
+  bool Next(DocId& id);
+
+ private:
+  void Collect(const Plan& plan, const Index& index, const std::function<bool()>& expired);
+  void Add(DocId id);
+
+  // Few candidates are a list, and many are a bitmap.
+  std::vector<DocId> ids_;
+  std::vector<uint64_t> bits_;
+  DocId all_below_ = 0;  // if not 0, every id below this is a candidate
+  size_t next_ = 0;
+};
+
+}  // namespace tessera::search

@@ -1,0 +1,120 @@
+// A parsed query. It refers to fields by their position in the schema, and owns all its strings.
+#pragma once
+
+#include <bitset>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "server/search/engine/schema.h"
+
+namespace tessera::search {
+
+using TextFields = std::bitset<kTextFieldsMax>;  // by Field::text_ordinal
+
+struct NumberRange {
+  double min = 0, max = 0;
+  bool min_excluded = false, max_excluded = false;
+};
+
+struct Circle {
+  double longitude = 0, latitude = 0, radius = 0;
+  std::string unit;
+  double meters = 0;
+};
+
+struct VectorClause {
+  uint16_t field = 0;
+  std::string blob;
+  uint64_t count = 0;  // KNN
+  double radius = 0;   // VECTOR_RANGE
+  uint32_t ef_runtime = 0;
+  double epsilon = 0;
+  enum class Policy : uint8_t { kAutomatic, kExact, kGraph } policy = Policy::kAutomatic;
+  int distance = -1;  // position in Query::distance_names, or -1
+};
+
+struct QueryNode {
+  enum class Kind : uint8_t {
+    kNothing,
+    kAll,
+    // Words. Below a kTag node they stand for tags.
+    kTerm,
+    kPrefix,
+    kSuffix,
+    kInfix,
+    kWildcard,
+    kFuzzy,
+    // With children.
+    kPhrase,
+    kAnd,
+    kOr,
+    kNot,
+    kOptional,
+    kTag,
+    // Of one field.
+    kNumeric,
+    kGeo,
+    kMissing,
+    kVectorRange,
+  };
+  Kind kind = Kind::kNothing;
+  std::string text;
+  size_t offset = 0;  // of a word in the query string
+  bool verbatim = false;
+  std::optional<bool> phonetic;
+  int edits = 0;  // kFuzzy
+  TextFields text_fields = TextFields().set();
+  uint16_t field = 0;
+  double weight = 1;
+  int slop = -1;  // kAnd; -1 allows any distance
+  bool in_order = false;
+  NumberRange range;
+  Circle circle;
+  VectorClause vector;
+  std::vector<QueryNode> children;
+};
+
+enum class Scorer : uint8_t {
+  kBm25Std,
+  kBm25StdNorm,
+  kBm25StdTanh,
+  kBm25,
+  kTfIdf,
+  kTfIdfDocNorm,
+  kDisMax,
+  kDocScore,
+  kHamming
+};
+std::optional<Scorer> ScorerNamed(std::string_view name);
+
+struct QueryOptions {
+  int dialect = 1;
+  std::map<std::string, std::string, std::less<>> parameters;
+  bool verbatim = false, no_stop_words = false, in_order = false;
+  int slop = -1;
+  std::string language;  // empty: the index's
+  std::optional<std::vector<std::string>> in_fields, in_keys;
+  Scorer scorer = Scorer::kBm25Std;
+  double tanh_factor = 4;
+  std::string payload;  // for the HAMMING scorer
+  size_t prefix_length_min = 2, expansions_max = 200;
+};
+
+struct Query {
+  QueryOptions options;
+  QueryNode root;
+  std::optional<VectorClause> knn;  // the nearest among the matches of `root`
+  // The names under which vector clauses yield their distances.
+  std::vector<std::string> distance_names;
+};
+
+// Reads `query.options`, and fills in the rest of `query`.
+std::string ParseQuery(std::string_view text, const Schema& schema, Query& query);
+// The FILTER and GEOFILTER arguments of FT.SEARCH: a field and 2 or 4 values. Call it after ParseQuery.
+std::string AddRangeFilter(std::string_view field, Arguments values, const Schema& schema, Query& query);
+
+}  // namespace tessera::search

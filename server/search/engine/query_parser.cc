@@ -1,0 +1,553 @@
+// The query language. From dialect 2 on:
+//
+//   query        = union ["=>" "[" KNN count @field $vector options "]" [attributes]]
+//   union        = intersection ("|" intersection)*
+//   intersection = factor+
+//   factor       = ("-" factor | "~" factor | @field condition | atom) [attributes]
+//   condition    = ":" "{" tag ("|" tag)* "}" | ":" "[" values "]" | comparison number | ("|" field)* ":" factor
+//   atom         = "(" union ")" | "*" | word | word* | *word | *word* | %word% | "phrase" | w'pattern' | $parameter
+//                | ismissing(@field)
+//   attributes   = "=>" "{" ($name ":" value ";")* "}"
+//
+// In dialect 1, adjacent words form one factor, "|" binds more tightly than an intersection of other factors, and there
+// are no parameters, comparisons or vectors. Dialects 3 and 4 differ from 2 only in their replies.
+#include <algorithm>
+#include <cmath>
+
+#include "protocol/args.h"
+#include "protocol/number.h"
+#include "server/search/engine/geo.h"
+#include "server/search/engine/query.h"
+#include "server/search/engine/query_scanner.h"
+#include "server/search/engine/text.h"
+
+namespace tessera::search {
+namespace {
+
+using NodeKind = QueryNode::Kind;
+// A stop word leaves no node.
+using MaybeNode = std::optional<QueryNode>;
+
+QueryNode Wrap(NodeKind kind, QueryNode child) {
+  QueryNode node{.kind = kind};
+  node.children.push_back(std::move(child));
+  return node;
+}
+
+// Adds a child, or its children if it is the same operation without attributes.
+void Adopt(QueryNode& parent, MaybeNode child) {
+  if (!child) return;
+  if (child->kind != parent.kind || child->weight != 1 || child->slop >= 0 || child->in_order)
+    return parent.children.push_back(std::move(*child));
+  std::move(child->children.begin(), child->children.end(), std::back_inserter(parent.children));
+}
+
+MaybeNode Collapse(QueryNode node) {
+  if (node.children.empty()) return std::nullopt;
+  if (node.children.size() == 1) return std::move(node.children.front());
+  return node;
+}
+
+bool ReadBound(std::string_view text, double& bound, bool& excluded) {
+  excluded = text.starts_with('(');
+  const auto number = protocol::ParseDouble(text.substr(excluded ? 1 : 0));
+  bound = number.value_or(0);
+  return number.has_value();
+}
+
+// Makes `node` a numeric range or a circle, by the number of values.
+std::string ReadRange(Arguments values, QueryNode& node) {
+  if (values.size() == 4) {
+    const auto longitude = protocol::ParseDouble(values[0]), latitude = protocol::ParseDouble(values[1]);
+    const auto radius = protocol::ParseDouble(values[2]);
+    if (!longitude || !latitude || !GeoPoint{*longitude, *latitude}.valid()) return "Invalid GeoFilter lat/lon";
+    if (!radius || *radius <= 0) return "Invalid GeoFilter radius";
+    if (MetersPerUnit(values[3]) == 0) return "Invalid GeoFilter unit";
+    node.kind = NodeKind::kGeo;
+    node.circle = {*longitude, *latitude, *radius, FoldCase(values[3]), *radius * MetersPerUnit(values[3])};
+    return {};
+  }
+  node.kind = NodeKind::kNumeric;
+  if (!ReadBound(values.front(), node.range.min, node.range.min_excluded))
+    return "Syntax error: bad lower range: " + std::string(values.front());
+  if (!ReadBound(values.back(), node.range.max, node.range.max_excluded))
+    return "Syntax error: bad upper range: " + std::string(values.back());
+  return {};
+}
+
+void SetPhonetic(QueryNode& node, bool phonetic) {
+  if (!node.phonetic) node.phonetic = phonetic;
+  for (QueryNode& child : node.children) SetPhonetic(child, phonetic);
+}
+
+class QueryParser {
+ public:
+  QueryParser(std::string_view text, const Schema& schema, Query& query)
+      : in_(text, query.options), schema_(schema), query_(query), modern_(query.options.dialect > 1) {}
+
+  std::string Run() {
+    if (query_.options.in_fields) {
+      scope_.reset();
+      for (const std::string& name : *query_.options.in_fields)
+        if (const Field* field = schema_.Find(name); field != nullptr && field->type == FieldType::kText)
+          scope_.set(field->text_ordinal);
+    }
+    in_.SkipSeparators();
+    if (in_.AtEnd()) return {};
+    if (TrimSpaces(in_.rest()) == "*") {
+      query_.root.kind = NodeKind::kAll;
+      return {};
+    }
+    query_.root = Expression().value_or(QueryNode());
+    if (modern_ && in_.Take("=>")) Knn();
+    in_.SkipSeparators();
+    if (!in_.AtEnd()) in_.FailHere();
+    return in_.error();
+  }
+
+ private:
+  // They bound the stack and the memory that a query takes.
+  static constexpr int kDepthMax = 128;
+  static constexpr size_t kNodesMax = 100'000;
+
+  bool AtFactor() {
+    in_.SkipSeparators();
+    return !in_.AtEnd() && in_.Peek() != ')' && in_.Peek() != '|' && !in_.rest().starts_with("=>");
+  }
+
+  bool TakeBar() {
+    in_.SkipSeparators();
+    return in_.Take("|");
+  }
+
+  void CountNode() {
+    if (++nodes_ > kNodesMax) in_.Fail("The query has too many terms");
+  }
+
+  MaybeNode Expression() { return modern_ ? Union() : Intersection(); }
+
+  MaybeNode Union() {
+    QueryNode node{.kind = NodeKind::kOr};
+    do {
+      Adopt(node, modern_ ? Intersection() : Factor());
+    } while (TakeBar());
+    return Collapse(std::move(node));
+  }
+
+  MaybeNode Intersection() {
+    QueryNode node{.kind = NodeKind::kAnd};
+    do {
+      Adopt(node, modern_ ? Factor() : Union());
+    } while (AtFactor());
+    return Collapse(std::move(node));
+  }
+
+  MaybeNode Factor() {
+    if (depth_ == kDepthMax) in_.Fail("The query is nested too deeply");
+    if (!AtFactor()) {
+      in_.FailHere();
+      return std::nullopt;
+    }
+    ++depth_;
+    MaybeNode node;
+    if (const bool negated = in_.Take("-"); negated || in_.Take("~")) {
+      node = Factor();
+      if (node) node = Wrap(negated ? NodeKind::kNot : NodeKind::kOptional, std::move(*node));
+    } else if (in_.Take("@")) {
+      node = FieldCondition();
+    } else {
+      node = !modern_ && in_.AtWord() ? AdjacentWords() : Atom();
+    }
+    --depth_;
+    CountNode();
+    QueryNode ignored;
+    while (TakeAttributesStart()) Attributes(node ? *node : ignored);
+    return node;
+  }
+
+  MaybeNode AdjacentWords() {
+    QueryNode node{.kind = NodeKind::kAnd};
+    do {
+      Adopt(node, Atom());
+      CountNode();
+      in_.SkipSeparators();
+    } while (in_.AtWord());
+    return Collapse(std::move(node));
+  }
+
+  QueryNode WordNode(NodeKind kind, std::string_view word, size_t offset) const {
+    return {.kind = kind, .text = FoldCase(word), .offset = offset, .text_fields = scope_};
+  }
+
+  bool IsStopWord(std::string_view word) const { return !query_.options.no_stop_words && schema_.IsStopWord(word); }
+
+  MaybeNode Atom() {
+    const size_t start = in_.offset();
+    if (in_.Take("(")) {
+      MaybeNode node = Expression();
+      in_.Expect(")");
+      return node;
+    }
+    if (in_.AtQuote()) return Phrase();
+    if (in_.Peek() == '%') return Fuzzy();
+    if (const auto pattern = WildcardPattern()) return WordNode(NodeKind::kWildcard, *pattern, start);
+    if (modern_ && in_.TakeKeyword("ismissing")) {
+      in_.SkipSpaces();
+      if (in_.Take("(")) return Missing();
+      in_.Rewind(start);
+    }
+    const bool open_start = in_.Take("*");
+    if (!in_.AtWord() && in_.Peek() != '$') {
+      if (!open_start || !modern_ || in_field_) in_.FailHere();
+      return QueryNode{.kind = NodeKind::kAll};
+    }
+    const std::string word = in_.WordOrParameter();
+    QueryNode node = WordNode(AffixKind(open_start, in_.Take("*")), word, start);
+    if (node.kind != NodeKind::kTerm) return node;
+    if (word.empty()) RequireEmptyText();
+    return IsStopWord(node.text) ? std::nullopt : MaybeNode(std::move(node));
+  }
+
+  static NodeKind AffixKind(bool open_start, bool open_end) {
+    if (open_start) return open_end ? NodeKind::kInfix : NodeKind::kSuffix;
+    return open_end ? NodeKind::kPrefix : NodeKind::kTerm;
+  }
+
+  std::optional<std::string> WildcardPattern() {
+    const size_t start = in_.offset();
+    if (!in_.Take("w") || !modern_ || !in_.AtQuote()) {
+      in_.Rewind(start);
+      return std::nullopt;
+    }
+    const std::string_view pattern = in_.Quoted();
+    if (!pattern.starts_with('$')) return std::string(pattern);
+    QueryScanner name(pattern.substr(1), query_.options);
+    std::string value = name.Parameter();
+    if (!name.ok()) in_.Fail(name.error());
+    return value;
+  }
+
+  void RequireEmpty(bool indexed) {
+    if (!indexed) in_.Fail("Use `INDEXEMPTY` in field creation in order to index and query for empty strings");
+  }
+
+  void RequireEmptyText() {
+    RequireEmpty(std::any_of(schema_.fields.begin(), schema_.fields.end(), [this](const Field& field) {
+      return field.type == FieldType::kText && field.index_empty && scope_[field.text_ordinal];
+    }));
+  }
+
+  MaybeNode Phrase() {
+    const size_t start = in_.offset();
+    const std::string_view text = in_.Quoted();
+    if (text.empty()) {
+      RequireEmptyText();
+      return WordNode(NodeKind::kTerm, "", start);
+    }
+    QueryNode phrase{.kind = NodeKind::kPhrase};
+    for (Tokenizer words(text); in_.ok() && words.Next(); CountNode()) {
+      if (IsStopWord(words.word())) continue;
+      phrase.children.push_back(WordNode(NodeKind::kTerm, words.word(), start + 1 + words.begin()));
+      phrase.children.back().verbatim = true;
+    }
+    return Collapse(std::move(phrase));
+  }
+
+  MaybeNode Fuzzy() {
+    constexpr int kEditsMax = 3;
+    int edits = 0;
+    while (edits < kEditsMax && in_.Take("%")) ++edits;
+    const size_t start = in_.offset();
+    QueryNode node = WordNode(NodeKind::kFuzzy, in_.WordOrParameter(), start);
+    if (node.text.empty()) in_.FailHere();
+    node.edits = edits;
+    while (edits-- > 0) in_.Expect("%");
+    return node;
+  }
+
+  // Dialect 1 accepts an unknown field or one of another type; nothing matches it.
+  const Field* Resolve(const std::string& name, size_t offset, std::optional<FieldType> type) {
+    const Field* field = schema_.Find(name);
+    if (field != nullptr && (!type || field->type == *type)) return field->no_index ? nullptr : field;
+    if (modern_)
+      in_.Fail((field == nullptr ? "Unknown field" : "Expected a " + std::string(NameOf(*type)) + " field") +
+               " at offset " + std::to_string(offset) + " near " + name);
+    return nullptr;
+  }
+
+  const Field* NamedField(std::optional<FieldType> type) {
+    in_.Expect("@");
+    const size_t start = in_.offset() - 1;
+    return Resolve(in_.Word(), start, type);
+  }
+
+  QueryNode OfField(QueryNode node, const Field* field) const {
+    if (field == nullptr) return {};
+    node.field = node.vector.field = schema_.IndexOf(*field);
+    return node;
+  }
+
+  MaybeNode Missing() {
+    const Field* field = NamedField(std::nullopt);
+    in_.Expect(")");
+    if (field != nullptr && !field->index_missing)
+      in_.Fail("'ismissing' requires field '" + field->name + "' to be defined with 'INDEXMISSING'");
+    return OfField({.kind = NodeKind::kMissing}, field);
+  }
+
+  MaybeNode FieldCondition() {
+    const size_t start = in_.offset() - 1;
+    if (modern_ && in_field_) in_.FailHere();
+    std::vector<std::string> names;
+    do {
+      in_.SkipSpaces();
+      if (!in_.AtWord()) in_.FailHere();
+      names.push_back(in_.Word());
+      in_.SkipSpaces();
+    } while (in_.Take("|"));
+    const bool single = names.size() == 1;
+    if (single && modern_ && in_.Peek() != ':') return Comparison(names[0], start);
+    in_.Expect(":");
+    in_.SkipSpaces();
+    if (single && in_.Take("{")) return Tags(Resolve(names[0], start, FieldType::kTag));
+    if (single && in_.Take("[")) return Brackets(names[0], start);
+
+    const TextFields outer = scope_;
+    const bool was_in_field = std::exchange(in_field_, true);
+    TextFields named;
+    for (const std::string& name : names)
+      if (const Field* field = schema_.Find(name); field != nullptr && field->type == FieldType::kText)
+        named.set(field->text_ordinal);
+    scope_ &= named;
+    QueryNode node{.kind = NodeKind::kOr};
+    do {
+      Adopt(node, Factor());
+    } while (!modern_ && TakeBarBeforeText());
+    for (const std::string& name : names) Resolve(name, start, FieldType::kText);
+    scope_ = outer;
+    in_field_ = was_in_field;
+    return Collapse(std::move(node));
+  }
+
+  bool TakeBarBeforeText() {
+    const size_t start = in_.offset();
+    if (TakeBar() && AtFactor() && in_.Peek() != '@' && in_.Peek() != '(') return true;
+    in_.Rewind(start);
+    return false;
+  }
+
+  MaybeNode Comparison(const std::string& name, size_t start) {
+    const bool unequal = in_.Take("!=");
+    const bool equal = unequal || in_.Take("==");
+    const bool above = !equal && in_.Take(">"), below = !equal && !above && in_.Take("<");
+    if (!equal && !above && !below) in_.FailHere();
+    const std::string excluded = equal || in_.Take("=") ? "" : "(";
+    const std::string value = excluded + in_.Value();
+    const std::string_view bounds[] = {below ? std::string_view("-inf") : value,
+                                       above ? std::string_view("inf") : value};
+    QueryNode node;
+    in_.Fail(ReadRange(bounds, node));
+    node = OfField(std::move(node), Resolve(name, start, FieldType::kNumeric));
+    return unequal ? Wrap(NodeKind::kNot, std::move(node)) : std::move(node);
+  }
+
+  MaybeNode Brackets(const std::string& name, size_t start) {
+    if (modern_ && in_.TakeKeyword("VECTOR_RANGE")) return VectorRange(Resolve(name, start, FieldType::kVector));
+    std::vector<std::string> values;
+    for (in_.SkipSpaces(); in_.ok() && in_.Peek() != ']' && values.size() < 4; in_.SkipSpaces())
+      values.push_back(in_.Value());
+    const bool single = modern_ && values.size() == 1 && !values[0].starts_with('(');
+    if (!single && values.size() != 2 && values.size() != 4) in_.FailHere();
+    in_.Expect("]");
+    if (!in_.ok()) return std::nullopt;
+    QueryNode node;
+    in_.Fail(ReadRange(std::vector<std::string_view>(values.begin(), values.end()), node));
+    const FieldType type = values.size() == 4 ? FieldType::kGeo : FieldType::kNumeric;
+    return OfField(std::move(node), Resolve(name, start, type));
+  }
+
+  MaybeNode Tags(const Field* field) {
+    QueryNode node{.kind = NodeKind::kTag};
+    do {
+      QueryNode tag = Tag();
+      if (field != nullptr && tag.text.empty()) RequireEmpty(field->index_empty);
+      if (field != nullptr && !field->case_sensitive) tag.text = FoldCase(tag.text);
+      node.children.push_back(std::move(tag));
+      CountNode();
+      in_.SkipSpaces();
+    } while (in_.Take("|"));
+    in_.Expect("}");
+    return OfField(std::move(node), field);
+  }
+
+  QueryNode Tag() {
+    in_.SkipSpaces();
+    if (auto pattern = WildcardPattern()) return {.kind = NodeKind::kWildcard, .text = std::move(*pattern)};
+    const bool open_start = in_.Take("*");
+    std::string text;
+    if (in_.AtQuote()) {
+      text = Unescape(in_.Quoted());
+    } else if (in_.Take("$")) {
+      text = in_.Parameter();
+    } else {
+      // Words are joined by one space.
+      for (; in_.ok() && !in_.AtEnd(); in_.SkipSpaces()) {
+        const std::string_view word = in_.Until(" \t\r\n*|{}");
+        if (word.empty()) break;
+        text.append(text.empty() ? "" : " ").append(Unescape(word));
+      }
+      if (text.empty()) in_.FailHere();
+    }
+    return {.kind = AffixKind(open_start, in_.Take("*")), .text = std::move(text)};
+  }
+
+  void VectorArgument(const Field* field, VectorClause& clause) {
+    in_.Expect("$");
+    clause.blob = in_.Parameter();
+    if (field == nullptr) return;
+    clause.field = schema_.IndexOf(*field);
+    clause.ef_runtime = field->vector.ef_runtime;
+    clause.epsilon = field->vector.epsilon;
+    if (clause.blob.size() != field->vector.bytes())
+      in_.Fail("Error parsing vector similarity query: query vector blob size (" + std::to_string(clause.blob.size()) +
+               ") does not match index's expected size (" + std::to_string(field->vector.bytes()) + ").");
+  }
+
+  MaybeNode VectorRange(const Field* field) {
+    QueryNode node{.kind = NodeKind::kVectorRange};
+    node.vector.radius = protocol::ParseDouble(in_.Value()).value_or(-1);
+    if (node.vector.radius < 0) in_.Fail("Error parsing vector similarity query: the radius must not be negative");
+    VectorArgument(field, node.vector);
+    in_.Expect("]");
+    return OfField(std::move(node), field);
+  }
+
+  void Knn() {
+    in_.Expect("[");
+    if (!in_.TakeKeyword("KNN")) in_.FailHere();
+    QueryNode node{.kind = NodeKind::kVectorRange};
+    const auto count = protocol::ParseUint64(in_.Value());
+    if (!count || *count > INT64_MAX) in_.Fail("Error parsing vector similarity query: invalid K");
+    node.vector.count = count.value_or(0);
+    const Field* field = NamedField(FieldType::kVector);
+    VectorArgument(field, node.vector);
+    for (in_.SkipSpaces(); in_.AtWord(); in_.SkipSpaces()) {
+      const std::string name = FoldCase(in_.Word());
+      VectorAttribute(name == "as" ? "yield_distance_as" : name, in_.Value(), node.vector);
+    }
+    in_.Expect("]");
+    while (TakeAttributesStart()) Attributes(node);
+    if (!in_.ok() || field == nullptr) return;
+    if (node.vector.distance < 0) YieldDistance("__" + field->name + "_score", node.vector);
+    query_.knn = std::move(node.vector);
+  }
+
+  void YieldDistance(const std::string& name, VectorClause& clause) {
+    if (clause.distance >= 0) return in_.Fail("The distance field was specified twice: " + name);
+    if (schema_.Find(name) != nullptr) return in_.Fail("Property `" + name + "` already exists in schema");
+    if (std::ranges::count(query_.distance_names, name) != 0)
+      return in_.Fail("Property `" + name + "` specified more than once");
+    clause.distance = static_cast<int>(query_.distance_names.size());
+    query_.distance_names.push_back(name);
+  }
+
+  void VectorAttribute(const std::string& name, const std::string& value, VectorClause& clause) {
+    const double number = protocol::ParseDouble(value).value_or(0);
+    bool valid = number > 0;
+    if (name == "yield_distance_as") return YieldDistance(value, clause);
+    if (name == "ef_runtime") {
+      clause.ef_runtime = static_cast<uint32_t>(std::clamp(number, 1.0, 1e9));
+    } else if (name == "epsilon") {
+      clause.epsilon = number;
+    } else if (name == "hybrid_policy") {
+      const std::string policy = FoldCase(value);
+      clause.policy = policy == "adhoc_bf" ? VectorClause::Policy::kExact : VectorClause::Policy::kGraph;
+      valid = policy == "adhoc_bf" || policy == "batches";
+    } else if (name == "shard_k_ratio") {  // permits a shard to return fewer neighbours, which none does here
+      valid = valid && number <= 1;
+    } else if (name != "batch_size") {  // a filter is applied during the graph search, so there are no batches
+      return in_.Fail("Error parsing vector similarity parameters: Invalid option " + name);
+    }
+    if (!valid) in_.Fail("Error parsing vector similarity parameters: Invalid value was given for " + name);
+  }
+
+  bool TakeAttributesStart() {
+    in_.SkipSeparators();
+    const size_t start = in_.offset();
+    if (in_.Take("=>")) {
+      in_.SkipSpaces();
+      if (in_.Take("{")) return true;
+    }
+    in_.Rewind(start);
+    return false;
+  }
+
+  void Attributes(QueryNode& node) {
+    for (in_.SkipSpaces(); in_.Take("$"); in_.SkipSpaces()) {
+      const std::string name = FoldCase(in_.Word());
+      in_.Expect(":");
+      Attribute(name, in_.Value(), node);
+      in_.SkipSpaces();
+      if (!in_.Take(";")) break;
+    }
+    in_.Expect("}");
+  }
+
+  void Attribute(const std::string& name, const std::string& value, QueryNode& node) {
+    const std::string word = FoldCase(value);
+    const bool yes = word == "true" || word == "1";
+    bool valid = yes || word == "false" || word == "0";
+    if (name == "weight") {
+      node.weight = protocol::ParseDouble(value).value_or(-1);
+      valid = node.weight >= 0 && std::isfinite(node.weight);
+    } else if (name == "slop") {
+      const int64_t slop = protocol::ParseInt64(value).value_or(-2);
+      node.slop = static_cast<int>(std::clamp<int64_t>(slop, -1, INT32_MAX));
+      valid = slop >= -1;
+    } else if (name == "inorder") {
+      node.in_order = yes;
+    } else if (name == "phonetic") {
+      SetPhonetic(node, yes);
+      if (yes && std::ranges::all_of(schema_.fields, &std::string::empty, &Field::phonetic))
+        in_.Fail("field does not support phonetics");
+    } else {
+      return node.kind == NodeKind::kVectorRange ? VectorAttribute(name, value, node.vector)
+                                                 : in_.Fail("Invalid attribute " + name);
+    }
+    if (!valid) in_.Fail("Invalid value (" + value + ") for `" + name + "`");
+  }
+
+  QueryScanner in_;
+  const Schema& schema_;
+  Query& query_;
+  const bool modern_;  // dialect 2 or later
+  TextFields scope_ = TextFields().set();
+  bool in_field_ = false;
+  int depth_ = 0;
+  size_t nodes_ = 0;
+};
+
+}  // namespace
+
+std::string ParseQuery(std::string_view text, const Schema& schema, Query& query) {
+  query.root = {};
+  query.knn.reset();
+  query.distance_names.clear();
+  return QueryParser(text, schema, query).Run();
+}
+
+std::string AddRangeFilter(std::string_view field_name, Arguments values, const Schema& schema, Query& query) {
+  QueryNode filter;
+  if (std::string error = ReadRange(values, filter); !error.empty()) return error;
+  const FieldType type = filter.kind == NodeKind::kGeo ? FieldType::kGeo : FieldType::kNumeric;
+  const Field* field = schema.Find(field_name);
+  if (field == nullptr || field->type != type)
+    return "Unknown " + std::string(NameOf(type)) + " field `" + std::string(field_name) + "`";
+  filter.field = schema.IndexOf(*field);
+  if (field->no_index) filter = {};
+  if (query.root.kind != NodeKind::kAnd) query.root = Wrap(NodeKind::kAnd, std::move(query.root));
+  query.root.children.push_back(std::move(filter));
+  return {};
+}
+
+}  // namespace tessera::search

@@ -1,0 +1,124 @@
+#include "server/search/engine/query_scanner.h"
+
+#include <algorithm>
+
+#include "protocol/args.h"
+#include "server/search/engine/text.h"
+
+namespace tessera::search {
+
+bool QueryScanner::AtWord() const { return IsWordByte(Peek()) || (Peek() == '\\' && rest().size() > 1); }
+
+bool QueryScanner::AtQuote() const {
+  const char quote = Peek();
+  if (quote != '"' && (quote != '\'' || options_.dialect == 1)) return false;
+  for (size_t i = offset_ + 1; i < text_.size(); i += text_[i] == '\\' ? 2 : 1)
+    if (text_[i] == quote) return true;
+  return false;
+}
+
+void QueryScanner::SkipSpaces() {
+  while (IsSpace(Peek())) ++offset_;
+}
+
+void QueryScanner::SkipSeparators() {
+  constexpr std::string_view kMeaningful = "\"$%()*-:;@[]{|}~";
+  while (!AtEnd() && !AtWord() && !AtQuote() && kMeaningful.find(Peek()) == std::string_view::npos &&
+         !rest().starts_with("=>"))
+    ++offset_;
+}
+
+bool QueryScanner::Take(std::string_view token) {
+  if (!rest().starts_with(token)) return false;
+  offset_ += token.size();
+  return true;
+}
+
+bool QueryScanner::TakeKeyword(std::string_view word) {
+  SkipSpaces();
+  const size_t start = offset_;
+  if (protocol::EqualsIgnoreCase(Word(), word)) return true;
+  offset_ = start;
+  return false;
+}
+
+void QueryScanner::Expect(std::string_view token) {
+  SkipSpaces();
+  if (!Take(token)) FailHere();
+}
+
+std::string QueryScanner::Word() {
+  std::string word;
+  while (AtWord()) {
+    if (Peek() == '\\') ++offset_;
+    word += text_[offset_++];
+  }
+  return word;
+}
+
+std::string QueryScanner::Parameter() {
+  if (options_.dialect == 1 || !AtWord()) FailHere();
+  const std::string name = Word();
+  const auto found = options_.parameters.find(name);
+  if (found != options_.parameters.end()) return found->second;
+  Fail("No such parameter `" + name + "`");
+  return {};
+}
+
+std::string QueryScanner::WordOrParameter() { return Take("$") ? Parameter() : Word(); }
+
+std::string_view QueryScanner::Quoted() {
+  const char quote = text_[offset_++];
+  const std::string_view inside = Until({&quote, 1});
+  ++offset_;
+  return inside;
+}
+
+std::string_view QueryScanner::Until(std::string_view stops) {
+  const size_t start = std::min(offset_, text_.size());
+  while (!AtEnd() && stops.find(Peek()) == std::string_view::npos) offset_ += Peek() == '\\' ? 2 : 1;
+  offset_ = std::min(offset_, text_.size());
+  return text_.substr(start, offset_ - start);
+}
+
+std::string QueryScanner::Value() {
+  while (IsSpace(Peek()) || Peek() == ',') ++offset_;
+  if (AtQuote()) return Unescape(Quoted());
+  std::string value = Take("(") ? "(" : "";
+  SkipSpaces();
+  const bool negated = Take("-$");
+  if (negated || Take("+$") || Take("$")) {
+    std::string given = Parameter();
+    if (negated) given = given.starts_with('-') ? given.substr(1) : "-" + given.substr(given.starts_with('+') ? 1 : 0);
+    return value + given;
+  }
+  value += Unescape(Until(" \t\r\n,;()[]{}|"));
+  if (value.empty()) FailHere();
+  return value;
+}
+
+void QueryScanner::Fail(std::string message) {
+  if (ok()) error_ = std::move(message);
+}
+
+void QueryScanner::FailHere(std::string_view problem) {
+  if (!ok()) return;
+  // Names the word at this position, or else the one before it.
+  constexpr size_t kShownMax = 64;
+  size_t begin = std::min(offset_, text_.size());
+  if (!AtWord())
+    while (begin > 0 && !IsWordByte(text_[begin - 1])) --begin;
+  size_t end = begin;
+  while (begin > 0 && IsWordByte(text_[begin - 1])) --begin;
+  while (end < text_.size() && IsWordByte(text_[end])) ++end;
+  Fail(std::string(problem) + " at offset " + std::to_string(offset_) + " near " +
+       std::string(text_.substr(begin, std::min(end - begin, kShownMax))));
+}
+
+std::string Unescape(std::string_view text) {
+  std::string plain;
+  for (size_t i = 0; i < text.size(); ++i) plain += text[text[i] == '\\' && i + 1 < text.size() ? ++i : i];
+  return plain;
+}
+
+}  // namespace tessera::search

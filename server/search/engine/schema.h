@@ -1,0 +1,84 @@
+// The definition of an index: the keys that it covers and the fields that it indexes.
+// Functions of the search library that return a std::string return an error reply, which is empty on success.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <set>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace tessera::search {
+
+using Arguments = std::span<const std::string_view>;
+using WordSet = std::set<std::string, std::less<>>;
+
+inline constexpr size_t kFieldsMax = 1024;
+inline constexpr size_t kTextFieldsMax = 128;
+
+enum class DocumentType : uint8_t { kHash, kJson };
+enum class FieldType : uint8_t { kText, kTag, kNumeric, kGeo, kVector };
+
+struct VectorOptions {
+  bool hnsw = false;
+  std::string element_type;  // in upper case, such as FLOAT32
+  std::string metric;        // L2, IP or COSINE
+  uint32_t dimensions = 0;
+  uint32_t m = 16, ef_construction = 200, ef_runtime = 10;
+  double epsilon = 0.01;
+
+  size_t bytes() const;  // of one vector
+};
+
+struct Field {
+  std::string path;  // a hash field or a JSONPath
+  std::string name;  // as queries write it
+  FieldType type = FieldType::kText;
+  bool sortable = false, unnormalized = false, no_index = false, no_stem = false, case_sensitive = false;
+  bool suffix_trie = false, index_empty = false, index_missing = false;
+  std::string phonetic;  // the matcher's name, or empty
+  double weight = 1;
+  char separator = 0;        // of tags; 0 if values are not split
+  uint8_t text_ordinal = 0;  // position among the TEXT fields
+  VectorOptions vector;
+};
+
+struct Schema {
+  std::string name;
+  DocumentType on = DocumentType::kHash;
+  std::vector<std::string> prefixes;  // never empty; "" covers all keys
+  std::string filter;
+  std::string language = "english", language_field, score_field, payload_field;
+  double score = 1;
+  bool no_offsets = false, no_highlight = false, no_fields = false, no_frequencies = false, max_text_fields = false;
+  bool skip_initial_scan = false;
+  std::optional<WordSet> stop_words;  // without a value, the default list applies
+  std::vector<Field> fields;
+  std::set<std::string> aliases;
+  std::map<std::string, std::vector<std::string>, std::less<>> synonyms;  // the groups of each term
+
+  // By the name that queries use. Null if there is none.
+  const Field* Find(std::string_view field_name) const;
+  uint16_t IndexOf(const Field& field) const { return static_cast<uint16_t>(&field - fields.data()); }
+  bool Covers(std::string_view key) const;
+  bool IsStopWord(std::string_view word) const;
+};
+
+std::string_view NameOf(FieldType type);
+
+// `arguments` are those of FT.CREATE, starting with the index's name.
+std::string ParseSchema(Arguments arguments, Schema& schema);
+// `arguments` are those after SCHEMA. After an error, `schema` may have some of the fields.
+std::string AddFields(Arguments arguments, Schema& schema);
+
+// The whole definition, with aliases and synonyms, as files and other nodes receive it.
+std::string EncodeSchema(const Schema& schema);
+std::string DecodeSchema(std::string_view encoded, Schema& schema);
+
+// Whether `schema` differs from `base` only in aliases, synonyms and further fields.
+bool Extends(const Schema& schema, const Schema& base);
+
+}  // namespace tessera::search

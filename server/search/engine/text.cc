@@ -1,0 +1,150 @@
+#include "server/search/engine/text.h"
+
+#include <libstemmer.h>
+#include <utf8proc.h>
+
+#include <algorithm>
+#include <cstdlib>
+#include <numeric>
+#include <vector>
+
+namespace tessera::search {
+namespace {
+
+// Returns the length of the first character, or 0 if the text does not start with valid UTF-8.
+size_t FirstCharacter(std::string_view text, int32_t& character) {
+  const auto length = utf8proc_iterate(reinterpret_cast<const uint8_t*>(text.data()), std::ssize(text), &character);
+  return length < 0 ? 0 : static_cast<size_t>(length);
+}
+
+}  // namespace
+
+std::string_view TrimSpaces(std::string_view text) {
+  while (!text.empty() && IsSpace(text.front())) text.remove_prefix(1);
+  while (!text.empty() && IsSpace(text.back())) text.remove_suffix(1);
+  return text;
+}
+
+std::string FoldCase(std::string_view text) {
+  std::string folded;
+  folded.reserve(text.size());
+  while (!text.empty()) {
+    const char c = text.front();
+    int32_t character = 0;
+    const size_t length = static_cast<unsigned char>(c) < 0x80 ? 0 : FirstCharacter(text, character);
+    if (length == 0) {
+      folded += c >= 'A' && c <= 'Z' ? static_cast<char>(c | 0x20) : c;
+    } else {
+      uint8_t bytes[4];
+      folded.append(bytes, bytes + utf8proc_encode_char(utf8proc_tolower(character), bytes));
+    }
+    text.remove_prefix(std::max<size_t>(length, 1));
+  }
+  return folded;
+}
+
+std::string UpperAscii(std::string_view text) {
+  std::string upper(text);
+  for (char& c : upper)
+    if (c >= 'a' && c <= 'z') c = static_cast<char>(c & ~0x20);
+  return upper;
+}
+
+std::u32string DecodeUtf8(std::string_view text) {
+  std::u32string characters;
+  characters.reserve(text.size());
+  while (!text.empty()) {
+    const auto byte = static_cast<unsigned char>(text.front());
+    int32_t character = 0;
+    const size_t length = byte < 0x80 ? 0 : FirstCharacter(text, character);
+    characters += length == 0 ? char32_t{byte} : static_cast<char32_t>(character);
+    text.remove_prefix(std::max<size_t>(length, 1));
+  }
+  return characters;
+}
+
+int EditDistance(std::u32string_view a, std::u32string_view b, int limit) {
+  const auto band = static_cast<size_t>(limit);
+  if (a.size() > b.size() + band || b.size() > a.size() + band) return limit + 1;
+  // Only cells near the diagonal can stay within the limit, so the work is linear in the length.
+  std::vector<int> row(b.size() + 1);
+  std::iota(row.begin(), row.end(), 0);
+  for (size_t i = 1; i <= a.size(); ++i) {
+    const size_t first = i > band ? i - band : 1, last = std::min(b.size(), i + band);
+    int diagonal = row[first - 1];
+    int best = row[first - 1] = first == 1 ? static_cast<int>(i) : limit + 1;
+    for (size_t j = first; j <= last; ++j) {
+      const int cost = std::min({diagonal + (a[i - 1] == b[j - 1] ? 0 : 1), row[j] + 1, row[j - 1] + 1});
+      diagonal = row[j];
+      row[j] = cost;
+      best = std::min(best, cost);
+    }
+    if (best > limit) return limit + 1;
+  }
+  return std::min(row.back(), limit + 1);
+}
+
+bool MatchesWildcard(std::u32string_view pattern, std::u32string_view text) {
+  constexpr size_t kNone = std::u32string_view::npos;
+  size_t p = 0, t = 0, after_star = kNone, star_text = 0;
+  while (t < text.size()) {
+    const bool more = p < pattern.size();
+    const size_t escape = more && pattern[p] == '\\' && p + 1 < pattern.size() ? 1 : 0;
+    if (more && pattern[p] == '*') {
+      after_star = ++p;
+      star_text = t;
+    } else if (more && (pattern[p] == '?' || pattern[p + escape] == text[t])) {
+      p += 1 + escape;
+      ++t;
+    } else if (after_star != kNone) {
+      p = after_star;
+      t = ++star_text;
+    } else {
+      return false;
+    }
+  }
+  return pattern.find_first_not_of('*', p) == kNone;
+}
+
+bool Tokenizer::Next() {
+  word_.clear();
+  while (word_.empty() && end_ < text_.size()) {
+    while (end_ < text_.size() && !IsWordByte(text_[end_]) && text_[end_] != '\\') ++end_;
+    for (begin_ = end_; end_ < text_.size(); ++end_) {
+      if (text_[end_] == '\\') {
+        if (++end_ == text_.size()) break;
+      } else if (!IsWordByte(text_[end_])) {
+        break;
+      }
+      word_ += text_[end_];
+    }
+  }
+  word_ = FoldCase(word_);
+  return !word_.empty();
+}
+
+bool IsKnownLanguage(std::string_view language) {
+  for (const char** name = sb_stemmer_list(); *name != nullptr; ++name)
+    if (language == *name) return true;
+  return false;
+}
+
+Stemmers::~Stemmers() {
+  for (const auto& [language, stemmer] : by_language_) sb_stemmer_delete(stemmer);
+}
+
+std::string_view Stemmers::Stem(std::string_view word, const std::string& language) {
+  constexpr size_t kWordBytesMax = 256;
+  auto found = by_language_.find(language);
+  if (found == by_language_.end()) {
+    if (!IsKnownLanguage(language)) return word;
+    found = by_language_.emplace(language, sb_stemmer_new(language.c_str(), "UTF_8")).first;
+  }
+  if (found->second == nullptr || word.empty() || word.size() > kWordBytesMax) return word;
+  const sb_symbol* stem =
+      sb_stemmer_stem(found->second, reinterpret_cast<const sb_symbol*>(word.data()), static_cast<int>(word.size()));
+  if (stem == nullptr) return word;
+  return {reinterpret_cast<const char*>(stem), static_cast<size_t>(sb_stemmer_length(found->second))};
+}
+
+}  // namespace tessera::search

@@ -1,0 +1,61 @@
+// Words: splitting a text, folding case, stemming, and comparing words with patterns.
+#pragma once
+
+#include <map>
+#include <string>
+#include <string_view>
+
+struct sb_stemmer;
+
+namespace tessera::search {
+
+// Letters, digits, the underscore and all bytes outside ASCII.
+inline bool IsWordByte(char c) {
+  const auto byte = static_cast<unsigned char>(c);
+  return byte >= 0x80 || c == '_' || (c >= '0' && c <= '9') || ((byte | 0x20) >= 'a' && (byte | 0x20) <= 'z');
+}
+inline bool IsSpace(char c) { return c == ' ' || (c >= '\t' && c <= '\r'); }
+std::string_view TrimSpaces(std::string_view text);
+
+// Lower case. Bytes that are not UTF-8 stay as they are.
+std::string FoldCase(std::string_view text);
+std::string UpperAscii(std::string_view text);
+// A byte that is not UTF-8 becomes one character.
+std::u32string DecodeUtf8(std::string_view text);
+// The Levenshtein distance, or limit + 1 if it is greater than `limit`.
+int EditDistance(std::u32string_view a, std::u32string_view b, int limit);
+// In `pattern`, * stands for any characters and ? for one. A backslash escapes the next character.
+bool MatchesWildcard(std::u32string_view pattern, std::u32string_view text);
+
+// Splits a text at spaces and punctuation. A backslash makes the next character part of the word.
+class Tokenizer {
+ public:
+  explicit Tokenizer(std::string_view text) : text_(text) {}
+  // Moves to the next word. Returns false at the end.
+  bool Next();
+  const std::string& word() const { return word_; }  // in lower case, without escapes
+  size_t begin() const { return begin_; }
+  size_t end() const { return end_; }
+
+ private:
+  std::string_view text_;
+  std::string word_;
+  size_t begin_ = 0, end_ = 0;
+};
+
+// `language` is in lower case.
+bool IsKnownLanguage(std::string_view language);
+
+class Stemmers {
+ public:
+  Stemmers() = default;
+  Stemmers(const Stemmers&) = delete;
+  ~Stemmers();
+  // The result is valid until the next call. It is `word` itself if the language is unknown.
+  std::string_view Stem(std::string_view word, const std::string& language);
+
+ private:
+  std::map<std::string, sb_stemmer*> by_language_;
+};
+
+}  // namespace tessera::search

@@ -1,0 +1,106 @@
+#include "server/search/indexer.h"
+
+#include "server/base/clock.h"
+#include "server/search/documents.h"
+
+namespace tessera::search {
+
+Indexer::Indexer(store::Keyspace& keyspace, const Indexes& indexes, std::function<void()> flushed)
+    : keyspace_(keyspace), indexes_(indexes), flushed_(std::move(flushed)) {}
+
+void Indexer::Observe(bool on) {
+  if (std::exchange(observing_, on) == on) return;
+  if (on)
+    keyspace_.AddObserver(this);
+  else
+    keyspace_.RemoveObserver(this);
+}
+
+void Indexer::OnChange(int db, uint16_t /*slot*/, std::string_view key, store::ChangeKind kind) {
+  using store::ChangeKind;
+  if (db != 0 || kind == ChangeKind::kInternal || kind == ChangeKind::kForm) return;
+  const bool gone = kind == ChangeKind::kDeleted || kind == ChangeKind::kExpired || kind == ChangeKind::kEvicted ||
+                    kind == ChangeKind::kMovedAway;
+  bool covered = false;
+  for (const auto& [name, live] : indexes_) {
+    if (!live->schema().Covers(key)) continue;
+    covered = true;
+    if (gone) live->index.Remove(key);  // at once, so that eviction sees the memory that it has freed
+  }
+  if (!covered || gone) return;
+  if (noted_.empty() || noted_.back().key != key) noted_.push_back({std::string(key), false});
+  noted_.back().value_changed |= kind != ChangeKind::kExpiry;
+}
+
+void Indexer::OnFlush(int db) {
+  if (db != 0) return;
+  noted_.clear();
+  flushed_();
+}
+
+void Indexer::OnDropSlot(int db, uint16_t slot) {
+  if (db != 0 || indexes_.empty()) return;
+  uint64_t cursor = 0;
+  do {
+    cursor = keyspace_.db(0).ScanSlot(slot, cursor, SIZE_MAX, [this](store::EntryRef entry) {
+      noted_.push_back({std::string(entry.key()), false});
+    });
+  } while (cursor != 0);
+}
+
+void Indexer::OnSwap(int first, int second) {
+  if (first != 0 && second != 0) return;
+  for (const auto& [name, live] : indexes_) {
+    for (const std::string& key : live->index.Keys()) live->index.Remove(key);
+    StartBackfill(*live);
+  }
+}
+
+void Indexer::Update(LiveIndex& live, std::string_view key, bool value_changed) {
+  const std::unique_ptr<Document> document = OpenDocument(keyspace_, key, live.schema().on);
+  if (document == nullptr || (live.filter && !live.filter(key, *document))) return live.index.Remove(key);
+  const int64_t stale_after_ms = StaleAfterMs(keyspace_.db(0).Peek(key), keyspace_.now_ms());
+  if (!value_changed && live.index.SetStaleAfter(key, stale_after_ms)) return;
+  const int64_t start_us = MonotonicUs();
+  std::string error = live.index.Put(key, *document, stale_after_ms);
+  live.indexing_us += MonotonicUs() - start_us;
+  if (error.empty()) return;
+  ++live.failures;
+  live.last_error = std::move(error);
+  live.last_error_key = key;
+}
+
+void Indexer::CatchUp() {
+  const std::vector<NotedKey> noted = std::exchange(noted_, {});
+  for (const auto& [name, live] : indexes_) {
+    while (const auto key = live->index.FirstStale(keyspace_.now_ms())) Update(*live, *key, true);
+    for (const NotedKey& note : noted)
+      if (live->schema().Covers(note.key)) Update(*live, note.key, note.value_changed);
+  }
+}
+
+void Indexer::StartBackfill(LiveIndex& live) {
+  live.backfilling = true;
+  live.slot = 0;
+  live.cursor = live.scanned = 0;
+}
+
+bool Indexer::Backfill(LiveIndex& live) {
+  constexpr int64_t kSliceUs = 1000;
+  constexpr size_t kKeysAtOnce = 4;
+  const int64_t end_us = MonotonicUs() + kSliceUs;
+  // Slot by slot, because SCAN leaves out the hidden slots of an import.
+  const uint32_t slots = keyspace_.cluster() ? store::kSlotCount : 1;
+  while (live.slot < slots && MonotonicUs() < end_us) {
+    live.cursor = keyspace_.db(0).ScanSlot(static_cast<uint16_t>(live.slot), live.cursor, kKeysAtOnce,
+                                           [&](store::EntryRef entry) {
+                                             ++live.scanned;
+                                             if (live.schema().Covers(entry.key())) Update(live, entry.key(), true);
+                                           });
+    if (live.cursor == 0) ++live.slot;
+  }
+  live.backfilling = live.slot < slots;
+  return live.backfilling;
+}
+
+}  // namespace tessera::search

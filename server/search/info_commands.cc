@@ -1,0 +1,192 @@
+// The commands that describe indexes.
+#include <algorithm>
+
+#include "server/search/catalog.h"
+#include "server/search/commands.h"
+#include "server/search/local_query.h"
+
+namespace tessera::search {
+namespace {
+
+// A map whose size is known at its end.
+class OpenMap {
+ public:
+  explicit OpenMap(protocol::ReplyWriter& reply) : reply_(reply), start_(reply.Defer()) {}
+  OpenMap(const OpenMap&) = delete;
+  ~OpenMap() { reply_.version() == 3 ? reply_.EndMap(start_, pairs_) : reply_.EndArray(start_, 2 * pairs_ + flags_); }
+
+  // The caller writes the value.
+  protocol::ReplyWriter& Key(std::string_view name) {
+    ++pairs_;
+    reply_.SimpleString(name);
+    return reply_;
+  }
+  void Count(std::string_view name, uint64_t count) { Key(name).Integer(static_cast<int64_t>(count)); }
+  void Ratio(std::string_view name, size_t a, size_t b) {
+    Key(name).Double(b == 0 ? 0 : static_cast<double>(a) / static_cast<double>(b));
+  }
+  void Megabytes(std::string_view name, size_t bytes) { Ratio(name, bytes, 1 << 20); }
+  // RESP2 has them as single words after the pairs.
+  void Flags(const std::vector<std::string_view>& flags) {
+    if (reply_.version() == 3) Key("flags").Array(std::ssize(flags));
+    for (const std::string_view flag : flags) reply_.SimpleString(flag);
+    flags_ = std::ssize(flags);
+  }
+
+ private:
+  protocol::ReplyWriter& reply_;
+  protocol::ReplyWriter::Deferred start_;
+  int64_t pairs_ = 0, flags_ = 0;
+};
+
+std::vector<std::string_view> NamesOfSet(std::initializer_list<std::pair<bool, std::string_view>> flags) {
+  std::vector<std::string_view> names;
+  for (const auto& [set, name] : flags)
+    if (set) names.push_back(name);
+  return names;
+}
+
+template <typename Strings>
+void ReplyStrings(protocol::ReplyWriter& reply, const Strings& strings) {
+  reply.Array(std::ssize(strings));
+  for (const auto& text : strings) reply.Bulk(text);
+}
+
+void ReplyDefinition(protocol::ReplyWriter& reply, const Schema& schema) {
+  OpenMap map(reply);
+  map.Key("key_type").SimpleString(schema.on == DocumentType::kJson ? "JSON" : "HASH");
+  ReplyStrings(map.Key("prefixes"), schema.prefixes);
+  if (!schema.filter.empty()) map.Key("filter").Bulk(schema.filter);
+  if (schema.language != "english") map.Key("default_language").Bulk(schema.language);
+  if (!schema.language_field.empty()) map.Key("language_field").Bulk(schema.language_field);
+  map.Key("default_score").Double(schema.score);
+  if (!schema.score_field.empty()) map.Key("score_field").Bulk(schema.score_field);
+  if (!schema.payload_field.empty()) map.Key("payload_field").Bulk(schema.payload_field);
+  map.Key("indexes_all").SimpleString("false");
+}
+
+void ReplyAttribute(protocol::ReplyWriter& reply, const Field& field) {
+  OpenMap map(reply);
+  map.Key("identifier").Bulk(field.path);
+  map.Key("attribute").Bulk(field.name);
+  map.Key("type").SimpleString(NameOf(field.type));
+  if (field.type == FieldType::kText) map.Key("WEIGHT").Double(field.weight);
+  if (field.type == FieldType::kTag) map.Key("SEPARATOR").Bulk({&field.separator, field.separator == 0 ? 0U : 1U});
+  if (field.type == FieldType::kVector) {
+    map.Key("algorithm").SimpleString(field.vector.hnsw ? "HNSW" : "FLAT");
+    map.Key("data_type").SimpleString(field.vector.element_type);
+    map.Count("dim", field.vector.dimensions);
+    map.Key("distance_metric").SimpleString(field.vector.metric);
+    if (field.vector.hnsw) map.Count("M", field.vector.m);
+    if (field.vector.hnsw) map.Count("ef_construction", field.vector.ef_construction);
+  }
+  map.Flags(NamesOfSet({{field.case_sensitive, "CASESENSITIVE"},
+                        {field.sortable, "SORTABLE"},
+                        {field.unnormalized || (field.sortable && field.type == FieldType::kNumeric), "UNF"},
+                        {field.no_stem, "NOSTEM"},
+                        {field.no_index, "NOINDEX"},
+                        {field.suffix_trie, "WITHSUFFIXTRIE"},
+                        {field.index_empty, "INDEXEMPTY"},
+                        {field.index_missing, "INDEXMISSING"}}));
+}
+
+void AddSizes(OpenMap& map, const Index& index) {
+  const Index::Statistics sizes = index.statistics();
+  const size_t records = index.dictionary().records() + sizes.numbers;
+  map.Count("num_docs", index.size());
+  map.Count("max_doc_id", sizes.last_sequence);
+  map.Count("num_terms", index.dictionary().size());
+  map.Count("num_records", records);
+  map.Megabytes("inverted_sz_mb", sizes.list_bytes);
+  map.Megabytes("vector_index_sz_mb", sizes.vector_bytes);
+  map.Megabytes("offset_vectors_sz_mb", sizes.occurrence_bytes);
+  map.Megabytes("doc_table_size_mb", sizes.record_bytes);
+  map.Megabytes("sortable_values_size_mb", 0);  // they are read from the documents
+  map.Megabytes("key_table_size_mb", sizes.key_bytes);
+  map.Megabytes("total_index_memory_sz_mb", sizes.total_bytes());
+  map.Ratio("records_per_doc_avg", records, index.size());
+  map.Ratio("bytes_per_record_avg", sizes.list_bytes, records);
+  map.Ratio("offsets_per_term_avg", sizes.occurrences, records);
+  map.Ratio("offset_bits_per_record_avg", 8 * sizes.occurrence_bytes, sizes.occurrences);
+}
+
+void FtInfo(CommandContext& ctx) {
+  const auto live = CatalogOf(ctx.services).Find(ctx.argv[1]);
+  if (live == nullptr) return ctx.reply.Error(std::string(kUnknownIndex) + ": no such index");
+  const Schema& schema = live->schema();
+  OpenMap map(ctx.reply);
+  map.Key("index_name").Bulk(schema.name);
+  ReplyStrings(map.Key("index_options"), NamesOfSet({{schema.no_frequencies, "NOFREQS"},
+                                                     {schema.no_fields, "NOFIELDS"},
+                                                     {schema.no_offsets, "NOOFFSETS"},
+                                                     {schema.no_offsets || schema.no_highlight, "NOHL"},
+                                                     {schema.max_text_fields, "MAXTEXTFIELDS"}}));
+  ReplyDefinition(map.Key("index_definition"), schema);
+  map.Key("attributes").Array(std::ssize(schema.fields));
+  for (const Field& field : schema.fields) ReplyAttribute(ctx.reply, field);
+  AddSizes(map, live->index);
+  map.Count("hash_indexing_failures", live->failures);
+  map.Ratio("total_indexing_time", static_cast<size_t>(live->indexing_us), 1000);
+  map.Count("indexing", live->backfilling ? 1 : 0);
+  const uint64_t keys = std::max(ctx.keyspace.db(0).size(), live->scanned + 1);
+  map.Ratio("percent_indexed", live->backfilling ? live->scanned : keys, keys);
+  map.Count("number_of_uses", ++live->uses);
+  if (schema.stop_words) ReplyStrings(map.Key("stopwords_list"), *schema.stop_words);
+  // The key and the error could show what the user may not read.
+  const auto readable = PermittedKeys(ctx);
+  const bool shows_error = live->failures > 0 && (!readable || readable(live->last_error_key));
+  OpenMap errors(map.Key("Index Errors"));
+  errors.Count("indexing failures", live->failures);
+  errors.Key("last indexing error").Bulk(shows_error ? live->last_error : "N/A");
+  errors.Key("last indexing error key").Bulk(shows_error ? live->last_error_key : "N/A");
+}
+
+void FtList(CommandContext& ctx) {
+  const Indexes& indexes = CatalogOf(ctx.services).indexes();
+  ctx.reply.Set(std::ssize(indexes));
+  for (const auto& [name, live] : indexes) ctx.reply.Bulk(name);
+}
+
+void FtAliasList(CommandContext& ctx) {
+  const Indexes& indexes = CatalogOf(ctx.services).indexes();
+  const auto found = indexes.find(ctx.argv[1]);
+  if (found == indexes.end()) return ctx.reply.Error(kUnknownIndex);
+  ctx.reply.Set(std::ssize(found->second->schema().aliases));
+  for (const std::string& alias : found->second->schema().aliases) ctx.reply.Bulk(alias);
+}
+
+void FtSynDump(CommandContext& ctx) {
+  const auto live = CatalogOf(ctx.services).Find(ctx.argv[1]);
+  if (live == nullptr) return ctx.reply.Error(kUnknownIndex);
+  ctx.reply.Map(std::ssize(live->schema().synonyms));
+  for (const auto& [term, groups] : live->schema().synonyms) {
+    ctx.reply.Bulk(term);
+    ReplyStrings(ctx.reply, groups);
+  }
+}
+
+void FtTagVals(CommandContext& ctx) {
+  const auto live = IndexOrError(ctx, ctx.argv[1]);
+  if (live == nullptr) return;
+  const Field* field = live->schema().Find(ctx.argv[2]);
+  if (field == nullptr) return ctx.reply.Error("No such field");
+  if (field->type != FieldType::kTag) return ctx.reply.Error("Not a tag field");
+  const std::vector<std::string> tags = live->index.TagValues(*field, PermittedKeys(ctx));
+  ctx.reply.Set(std::ssize(tags));
+  for (const std::string& tag : tags) ctx.reply.Bulk(tag);
+}
+
+constexpr CommandRow kInfoCommands[] = {
+    SearchCommand("ft.info", 2, kReadOnly, FtInfo, "Returns the definition and the statistics of an index."),
+    SearchCommand("ft._list", 1, kReadOnly, FtList, "Returns the names of all indexes."),
+    SearchCommand("ft.aliaslist", 2, kReadOnly, FtAliasList, "Returns the aliases of an index."),
+    SearchCommand("ft.syndump", 2, kReadOnly, FtSynDump, "Returns the synonym groups of each term."),
+    SearchCommand("ft.tagvals", 3, kReadOnly, FtTagVals, "Returns the distinct values of a TAG field.",
+                  "O(N), where N is the number of values"),
+};
+
+}  // namespace
+
+std::span<const CommandRow> InfoCommands() { return kInfoCommands; }
+
+}  // namespace tessera::search

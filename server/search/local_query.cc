@@ -1,0 +1,222 @@
+#include "server/search/local_query.h"
+
+#include "server/acl/request.h"
+#include "server/acl/users.h"
+#include "server/clients/blocking.h"
+#include "server/commands/specs.h"
+#include "server/execution/execution_unit.h"
+#include "server/net/event_loop.h"
+#include "server/search/engine/query_run.h"
+#include "server/search/options.h"
+#include "server/search/state.h"
+
+namespace tessera::search {
+namespace {
+
+void ReadParameters(protocol::ArgReader& args, QueryOptions& options) {
+  std::vector<std::string> words = ReadNames(args, "PARAMS");
+  if (words.size() % 2 != 0) return args.Fail("Parameters must be specified in PARAM VALUE pairs");
+  for (size_t i = 0; i < words.size(); i += 2)
+    if (!options.parameters.emplace(words[i], std::move(words[i + 1])).second)
+      args.Fail("Duplicate parameter `" + words[i] + "`");
+}
+
+// A query from its wait for the backfill to its last hit.
+class Execution {
+ public:
+  // `request` must outlive the execution.
+  Execution(const CommandContext& ctx, std::shared_ptr<LiveIndex> live, const QueryRequest& request)
+      : services_(ctx.services),
+        live_(std::move(live)),
+        request_(request),
+        readable_(PermittedKeys(ctx)),
+        deadline_us_(request.timeout_ms == 0 ? INT64_MAX : MonotonicUs() + request.timeout_ms * 1000) {}
+
+  bool timed_out() const { return timed_out_; }
+
+  // Works for about a millisecond. Returns true when the query has ended.
+  bool Step(const QueryRun::Add& add) {
+    constexpr int64_t kSliceUs = 1000;
+    if (!run_) {
+      Catalog& catalog = CatalogOf(services_);
+      if (live_->backfilling && !live_->dropped) {
+        catalog.Backfill(*live_);
+        if (live_->backfilling && !Expired()) return false;
+      }
+      if (timed_out_ && !request_.partial) return true;
+      Start();
+    }
+    const int64_t pause_us = MonotonicUs() + kSliceUs;
+    if (run_->Step(add, [pause_us] { return MonotonicUs() >= pause_us; })) return true;
+    if (!Expired()) return false;
+    if (request_.partial) run_->Finish(add);
+    return true;
+  }
+
+ private:
+  void Start() {
+    QueryRun::Settings settings{.expired = [this] { return Expired(); }, .scores = request_.scores};
+    const store::Keyspace& keyspace = services_.keyspace;
+    if (readable_ || request_.key_filter || keyspace.hidden_slots().any())
+      settings.accepts = [this, &keyspace, hidden = keyspace.hidden_slots()](std::string_view key) {
+        return (!hidden.any() || !hidden.contains(keyspace.Prepare(key).slot())) && (!readable_ || readable_(key)) &&
+               (!request_.key_filter || request_.key_filter(key));
+      };
+    run_.emplace(live_->index, request_.query, std::move(settings));
+  }
+
+  // Also keeps the cluster bus served while the query cannot give up the loop.
+  bool Expired() {
+    constexpr int64_t kServeEveryUs = 10'000;
+    const int64_t now_us = MonotonicUs();
+    if (now_us - served_us_ > kServeEveryUs) {
+      if (served_us_ != 0) LoopOf(services_).ServeUrgent();
+      served_us_ = now_us;
+    }
+    timed_out_ |= now_us >= deadline_us_;
+    return timed_out_;
+  }
+
+  Services& services_;
+  const std::shared_ptr<LiveIndex> live_;
+  const QueryRequest& request_;
+  const std::function<bool(std::string_view)> readable_;
+  const int64_t deadline_us_;
+  int64_t served_us_ = 0;
+  bool timed_out_ = false;
+  std::optional<QueryRun> run_;
+};
+
+struct PendingQuery {
+  PendingQuery(const CommandContext& ctx, std::shared_ptr<LiveIndex> live, QueryRequest given,
+               std::shared_ptr<HitConsumer> hits)
+      : request(std::move(given)), execution(ctx, std::move(live), request), consumer(std::move(hits)) {}
+
+  bool Step() {
+    return execution.Step([this](const Hit& hit) { consumer->Add(hit); });
+  }
+  void Reply(protocol::ReplyWriter& reply) const {
+    if (execution.timed_out() && !request.partial) return reply.Error(kTimeoutError);
+    consumer->Finish(reply, execution.timed_out());
+  }
+
+  const QueryRequest request;
+  Execution execution;
+  const std::shared_ptr<HitConsumer> consumer;
+};
+
+}  // namespace
+
+std::shared_ptr<LiveIndex> IndexOrError(CommandContext& ctx, std::string_view name) {
+  std::shared_ptr<LiveIndex> live = CatalogOf(ctx.services).Find(name);
+  if (live == nullptr)
+    ctx.reply.Error(std::string(name) + ": no such index");
+  else
+    ++live->uses;
+  return live;
+}
+
+QueryRequest DefaultQueryRequest(const config::Config& config) {
+  const Settings settings = SettingsOf(config);
+  QueryRequest request{.timeout_ms = settings.timeout_ms, .partial = settings.partial_on_timeout};
+  request.query.options.dialect = settings.dialect;
+  request.query.options.prefix_length_min = settings.prefix_length_min;
+  request.query.options.expansions_max = settings.expansions_max;
+  return request;
+}
+
+std::vector<std::string> ReadNames(protocol::ArgReader& args, std::string_view option) {
+  const std::string error = "Bad arguments for " + std::string(option) + ": expected a count and as many values";
+  const auto count = args.NextInt<uint32_t>(error);
+  if (count > args.Remaining()) args.Fail(error);
+  std::vector<std::string> names;
+  while (args.ok() && names.size() < count) names.emplace_back(args.Next());
+  return names;
+}
+
+bool ReadQueryArgument(protocol::ArgReader& args, QueryRequest& request) {
+  QueryOptions& options = request.query.options;
+  if (args.Check("PARAMS")) {
+    ReadParameters(args, options);
+  } else if (args.Check("DIALECT")) {
+    options.dialect =
+        static_cast<int>(args.NextIntBetween(1, 4, "DIALECT requires a non negative integer >=1 and <= 4"));
+  } else if (args.Check("TIMEOUT")) {
+    request.timeout_ms = args.NextIntBetween(0, INT32_MAX, "TIMEOUT requires a non negative integer");
+  } else if (args.Check("VERBATIM")) {
+    options.verbatim = true;
+  } else if (args.Check("NOSTOPWORDS")) {
+    options.no_stop_words = true;
+  } else if (args.Check("INORDER")) {
+    options.in_order = true;
+  } else if (args.Check("SLOP")) {
+    options.slop = static_cast<int>(args.NextIntBetween(-1, INT32_MAX, "Bad arguments for SLOP"));
+  } else if (args.Check("LANGUAGE")) {
+    options.language = FoldCase(args.Next());
+    if (!IsKnownLanguage(options.language)) args.Fail("No such language");
+  } else if (args.Check("SCORER")) {
+    const std::string_view name = args.Next();
+    options.scorer = ScorerNamed(name).value_or(options.scorer);
+    if (!ScorerNamed(name)) args.Fail("No such scorer " + std::string(name));
+  } else if (args.Check("BM25STD_TANH_FACTOR")) {
+    options.tanh_factor = static_cast<double>(args.NextIntBetween(1, 10000));
+  } else if (args.Check("EXPANDER")) {  // Redis's own expanders are always in effect
+    if (!args.Check("DEFAULT") && !args.Check("SBSTEM") && !args.Check("SYNONYM") && !args.Check("PHONETIC"))
+      args.Fail("No such expander " + std::string(args.Peek()));
+  } else if (args.Check("PAYLOAD")) {
+    options.payload = args.Next();
+  } else if (args.Check("INFIELDS")) {
+    if (auto names = ReadNames(args, "INFIELDS"); !names.empty()) options.in_fields = std::move(names);
+  } else if (args.Check("INKEYS")) {
+    options.in_keys = ReadNames(args, "INKEYS");
+  } else {
+    return false;
+  }
+  return true;
+}
+
+std::function<bool(std::string_view key)> PermittedKeys(const CommandContext& ctx, KeyUse use) {
+  if (ctx.session.user->unlimited()) return nullptr;
+  // Judges the client's command as if it named the key, so that selectors and databases apply as they do elsewhere.
+  static constexpr CommandRow kReader = {.name = "ft.search", .arity = 2, .flags = kReadOnly, .keys = kReadsKey};
+  static constexpr CommandRow kDeleter = {.name = "ft.dropindex", .arity = 2, .flags = kWrite, .keys = kDeletesIn};
+  return [user = ctx.session.user, &row = use == KeyUse::kRead ? kReader : kDeleter,
+          number = ctx.services.users.commands_.Of(ctx.row), request = acl::Request()](std::string_view key) mutable {
+    const std::string_view argv[] = {row.name, key};
+    request.Begin(number, row, argv, 0);
+    return user->Judge(request).allowed();
+  };
+}
+
+void RunQuery(CommandContext& ctx, std::shared_ptr<LiveIndex> index, QueryRequest request,
+              std::shared_ptr<HitConsumer> consumer) {
+  const auto query = std::make_shared<PendingQuery>(ctx, std::move(index), std::move(request), std::move(consumer));
+  const bool may_block = ctx.session.kind == SessionKind::kNormal && !ctx.services.unit.nested();
+  bool done = query->Step();
+  while (!done && !may_block) done = query->Step();
+  if (done) return query->Reply(ctx.reply);
+
+  // The blocked command owns the query, which therefore ends when the client leaves.
+  Blocking& blocking = ctx.services.blocking;
+  blocking.Block(ctx.session, BlockKind::kExternal, 0, [query](Session& session, WakeReason reason) {
+    if (reason == WakeReason::kReady) return query->Reply(session.reply);
+    if (!ReplyIfForced(session, reason)) session.reply.Error(kTimeoutError);
+  });
+  StateOf(ctx.services).queries.Add([weak = std::weak_ptr(query), &blocking, &session = ctx.session] {
+    const std::shared_ptr<PendingQuery> pending = weak.lock();
+    if (pending == nullptr) return false;
+    if (!pending->Step()) return true;
+    if (pending.use_count() > 1) blocking.Wake(session, WakeReason::kReady);
+    return false;
+  });
+}
+
+bool RunQueryNow(CommandContext& ctx, const std::shared_ptr<LiveIndex>& index, const QueryRequest& request,
+                 const std::function<void(const Hit&)>& add) {
+  Execution execution(ctx, index, request);
+  while (!execution.Step(add)) {
+  }
+  return !execution.timed_out();
+}
+
+}  // namespace tessera::search

@@ -1,0 +1,72 @@
+// FT.SEARCH, and the commands that examine a query.
+#include <algorithm>
+
+#include "server/search/commands.h"
+#include "server/search/engine/explain.h"
+#include "server/search/fan_out.h"
+#include "server/search/search_request.h"
+
+namespace tessera::search {
+namespace {
+
+void Search(CommandContext& ctx, Arguments from_query_on, bool profiled) {
+  const auto live = IndexOrError(ctx, ctx.argv[1]);
+  if (live == nullptr) return;
+  const int64_t start_us = profiled ? MonotonicUs() : 0;
+  SearchRequest request;
+  if (const std::string error = ParseSearch(from_query_on, live->schema(), ctx.config, request); !error.empty())
+    return ctx.reply.Error(error);
+  if (profiled) request.profile = {start_us, MonotonicUs(), ExplainQuery(request.query, live->index)};
+  if (!FanOutSearch(ctx, live, from_query_on, request))
+    RunSearch(ctx, live, std::move(request), SearchScope::kWhole, ReplySearch);
+}
+
+void FtSearch(CommandContext& ctx) { Search(ctx, ctx.argv.subspan(2), false); }
+
+void FtProfile(CommandContext& ctx) {
+  protocol::ArgReader args(ctx.argv, 2);
+  if (!args.Check("SEARCH")) return ctx.reply.Error("No `SEARCH` or `AGGREGATE` provided");
+  args.Check("LIMITED");
+  if (!args.Check("QUERY", 1)) return ctx.reply.Error("The QUERY keyword is expected");
+  Search(ctx, ctx.argv.subspan(args.index()), true);
+}
+
+std::optional<std::string> Explanation(CommandContext& ctx) {
+  const auto live = IndexOrError(ctx, ctx.argv[1]);
+  if (live == nullptr) return std::nullopt;
+  SearchRequest request;
+  const std::string error = ParseSearch(ctx.argv.subspan(2), live->schema(), ctx.config, request);
+  if (error.empty()) return ExplainQuery(request.query, live->index);
+  ctx.reply.Error(error);
+  return std::nullopt;
+}
+
+void FtExplain(CommandContext& ctx) {
+  if (const auto text = Explanation(ctx)) ctx.reply.Bulk(*text);
+}
+
+void FtExplainCli(CommandContext& ctx) {
+  const auto text = Explanation(ctx);
+  if (!text) return;
+  ctx.reply.Array(std::ranges::count(*text, '\n') + 1);
+  for (size_t begin = 0; begin <= text->size();) {
+    const size_t end = std::min(text->find('\n', begin), text->size());
+    ctx.reply.SimpleString(std::string_view(*text).substr(begin, end - begin));
+    begin = end + 1;
+  }
+}
+
+constexpr std::string_view kByCandidates = "O(N), where N is the number of documents that the rarest condition matches";
+
+constexpr CommandRow kQueryCommands[] = {
+    SearchCommand("ft.search", -3, kReadOnly, FtSearch, "Returns the documents that match a query.", kByCandidates),
+    SearchCommand("ft.profile", -5, kReadOnly, FtProfile, "Runs a query and reports its time.", kByCandidates),
+    SearchCommand("ft.explain", -3, kReadOnly, FtExplain, "Returns the parsed form of a query."),
+    SearchCommand("ft.explaincli", -3, kReadOnly, FtExplainCli, "Returns the parsed form of a query as lines."),
+};
+
+}  // namespace
+
+std::span<const CommandRow> QueryCommands() { return kQueryCommands; }
+
+}  // namespace tessera::search

@@ -1,0 +1,165 @@
+// The items, for encoding versions 23 to 27. u is a number, d a double, and s a string that may end with NUL.
+//
+//   data   = u:when u:count index*
+//   index  = s:name u:flags u:count field* rule [u:count s:stop-word*] [u:count synonym*] u:timeout u:count s:alias*
+//   field  = s:name u:has-path [s:path] u:type u:options u:sort-index (u:id d:weight | u:flags s:separator | vector |
+//   u) rule   = s:HASH|JSON u:count s:prefix* 4(u:present [s]) d:score u:language [u:index-all]
+#include "server/search/redis_indexes.h"
+
+#include "server/records/log.h"
+#include "server/search/catalog.h"
+
+namespace tessera::search {
+namespace {
+
+class RedisIndexReader {
+ public:
+  RedisIndexReader(ModulePayload& payload, int version) : in_(payload), version_(version) {}
+
+  // False if the rest of the payload cannot be read.
+  bool ok() const { return in_.ok() && understood_; }
+
+  Schema Read() {
+    constexpr uint64_t kOffsets = 1, kFieldFlags = 2, kStopWords = 8, kFrequencies = 0x10, kByteOffsets = 0x40,
+                       kWide = 0x80, kSynonyms = 0x100, kTemporary = 0x200;
+    Schema schema{.name = Text()};
+    const uint64_t flags = in_.TakeUnsigned();
+    schema.no_offsets = (flags & kOffsets) == 0;
+    schema.no_fields = (flags & kFieldFlags) == 0;
+    schema.no_frequencies = (flags & kFrequencies) == 0;
+    schema.no_highlight = (flags & kByteOffsets) == 0;
+    schema.max_text_fields = (flags & kWide) != 0;
+    for (uint64_t left = in_.TakeUnsigned(); left > 0 && ok(); --left) ReadField(schema);
+    ReadRule(schema);
+    if ((flags & kStopWords) != 0) {
+      const std::vector<std::string> words = Texts();
+      schema.stop_words.emplace(words.begin(), words.end());
+    }
+    for (uint64_t left = (flags & kSynonyms) != 0 ? in_.TakeUnsigned() : 0; left > 0 && ok(); --left) {
+      std::vector<std::string>& groups = schema.synonyms[Text()];
+      groups = Texts();
+    }
+    in_.TakeUnsigned();
+    if ((flags & kTemporary) != 0) Warn(schema, "is TEMPORARY in Redis, but it does not expire here");
+    for (std::string& alias : Texts()) schema.aliases.insert(std::move(alias));
+    return schema;
+  }
+
+ private:
+  static void Warn(const Schema& schema, std::string_view what) {
+    log::Warning("The search index '{}' {}", schema.name, what);
+  }
+
+  std::string Text() {
+    std::string text = in_.TakeString();
+    if (text.ends_with('\0')) text.pop_back();
+    return text;
+  }
+  std::string OptionalText() { return in_.TakeUnsigned() != 0 ? Text() : ""; }
+  std::vector<std::string> Texts() {
+    std::vector<std::string> texts;
+    for (uint64_t left = in_.TakeUnsigned(); left > 0 && ok(); --left) texts.push_back(Text());
+    return texts;
+  }
+  uint32_t Small() { return static_cast<uint32_t>(in_.TakeUnsigned()); }
+  std::string_view Choice(std::initializer_list<std::string_view> names) {
+    const uint64_t number = in_.TakeUnsigned();
+    understood_ &= number < names.size();
+    return understood_ ? names.begin()[number] : "";
+  }
+
+  void ReadField(Schema& schema) {
+    constexpr uint64_t kText = 1, kNumeric = 2, kGeo = 4, kTag = 8, kVector = 16, kShape = 32;
+    Field field;
+    field.name = Text();
+    field.path = OptionalText();
+    if (field.path.empty()) field.path = field.name;
+    const uint64_t type = in_.TakeUnsigned(), options = in_.TakeUnsigned();
+    in_.TakeUnsigned();
+    field.sortable = (options & 1) != 0;
+    field.no_stem = (options & 2) != 0;
+    field.no_index = (options & 4) != 0;
+    if ((options & 8) != 0) field.phonetic = "dm:en";
+    field.unnormalized = (options & 32) != 0;
+    field.suffix_trie = (options & 64) != 0;
+    field.index_empty = (options & 256) != 0;
+    field.index_missing = (options & 512) != 0;
+    if (type == kText) {
+      in_.TakeUnsigned();
+      field.weight = in_.TakeDouble();
+    } else if (type == kNumeric || type == kGeo) {
+      field.type = type == kGeo ? FieldType::kGeo : FieldType::kNumeric;
+    } else if (type == kTag) {
+      field.type = FieldType::kTag;
+      field.case_sensitive = (in_.TakeUnsigned() & 1) != 0;
+      field.separator = in_.TakeString()[0];
+    } else if (type == kVector) {
+      field.type = FieldType::kVector;
+      ReadVector(field.vector);
+    } else {
+      understood_ &= type == kShape;
+      in_.TakeUnsigned();
+      if (ok()) Warn(schema, "is loaded without its GEOSHAPE field '" + field.name + "'");
+      return;
+    }
+    schema.fields.push_back(std::move(field));
+  }
+
+  void ReadVector(VectorOptions& vector) {
+    constexpr uint64_t kFlat = 0, kHnsw = 1, kTiered = 2;
+    in_.TakeUnsigned();  // bytes
+    const uint64_t algorithm = in_.TakeUnsigned();
+    vector.hnsw = algorithm == kTiered && in_.TakeUnsigned() == kHnsw;
+    understood_ &= vector.hnsw || algorithm == kFlat;
+    if (vector.hnsw) in_.TakeUnsigned();  // swap threshold
+    vector.element_type = Choice({"FLOAT32", "FLOAT64", "BFLOAT16", "FLOAT16", "INT8", "UINT8"});
+    vector.dimensions = Small();
+    vector.metric = Choice({"L2", "IP", "COSINE"});
+    in_.TakeUnsigned();                      // several vectors per document
+    if (version_ <= 24) in_.TakeUnsigned();  // capacity
+    if (!vector.hnsw) {
+      if (version_ <= 24) in_.TakeUnsigned();  // block size
+      return;
+    }
+    vector.m = Small();
+    vector.ef_construction = Small();
+    vector.ef_runtime = Small();
+    if (const double epsilon = version_ >= 25 ? in_.TakeDouble() : 0; epsilon > 0) vector.epsilon = epsilon;
+    if (version_ >= 27) in_.TakeUnsigned();  // reranking
+  }
+
+  void ReadRule(Schema& schema) {
+    schema.on = Text() == "JSON" ? DocumentType::kJson : DocumentType::kHash;
+    schema.prefixes = Texts();
+    schema.filter = OptionalText();
+    schema.language_field = OptionalText();
+    schema.score_field = OptionalText();
+    schema.payload_field = OptionalText();
+    schema.score = in_.TakeDouble();
+    if (in_.TakeUnsigned() != 0)
+      Warn(schema, "has a LANGUAGE other than English, but is loaded with English: create it again");
+    if (version_ >= 24) in_.TakeUnsigned();
+  }
+
+  ModulePayload& in_;
+  const int version_;
+  bool understood_ = true;
+};
+
+}  // namespace
+
+std::string LoadRedisIndexes(ModulePayload& payload, int version, store::Keyspace& keyspace) {
+  constexpr uint64_t kBeforeKeys = 1;
+  if (version < 23 || version > 27) return "its version " + std::to_string(version) + " is unknown";
+  if (payload.TakeUnsigned() != kBeforeKeys) return {};
+  RedisIndexReader reader(payload, version);
+  for (uint64_t left = payload.TakeUnsigned(); left > 0; --left) {
+    const Schema schema = reader.Read();
+    if (!reader.ok())
+      return "the index '" + schema.name + "' and " + std::to_string(left - 1) + " after it cannot be read";
+    keyspace.section(kIndexesSection).Add(EncodeSchema(schema));
+  }
+  return {};
+}
+
+}  // namespace tessera::search

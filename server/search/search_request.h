@@ -1,0 +1,79 @@
+// FT.SEARCH in four steps: parse, run on this node, merge the results of several nodes, reply.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "server/search/engine/document.h"
+#include "server/search/engine/highlight.h"
+#include "server/search/local_query.h"
+
+namespace tessera::search {
+
+struct SearchRequest : QueryRequest {
+  uint64_t offset = 0, limit = 10;
+  bool no_content = false, with_scores = false, with_payloads = false, with_sort_keys = false;
+  std::optional<std::string> sort_by;
+  bool descending = false;
+  std::optional<NamedValues> returned;  // RETURN: the field or path, and the name in the reply
+  std::optional<HighlightOptions> highlight;
+  std::optional<SummaryOptions> summary;
+  // For FT.PROFILE.
+  struct Profile {
+    int64_t start_us = 0, parsed_us = 0;
+    std::string plan;
+  };
+  std::optional<Profile> profile;
+};
+
+struct SortKey {
+  enum class Kind : uint8_t { kMissing, kNumber, kString } kind = Kind::kMissing;
+  double number = 0;
+  std::string text;
+};
+
+struct SearchRow {
+  std::string key;
+  double score = 0;
+  double knn_distance = 0;
+  uint64_t sequence = 0;
+  SortKey sort_key;
+  std::optional<std::string> payload;
+  NamedValues fields;
+};
+
+struct SearchResult {
+  uint64_t total = 0;
+  bool timed_out = false;
+  std::vector<SearchRow> rows;  // in the order of the reply
+};
+
+// `arguments` start with the query string.
+std::string ParseSearch(Arguments arguments, const Schema& schema, const config::Config& config,
+                        SearchRequest& request);
+
+// kWhole gives the rows that LIMIT selects. kPart gives what a merge needs: the first offset + limit rows, or all
+// neighbours of a KNN query.
+enum class SearchScope : uint8_t { kWhole, kPart };
+using SearchDone = std::function<void(protocol::ReplyWriter& reply, const SearchRequest& request, SearchResult result)>;
+// Calls `done` now or later, as RunQuery calls Finish.
+void RunSearch(CommandContext& ctx, std::shared_ptr<LiveIndex> index, SearchRequest request, SearchScope scope,
+               SearchDone done);
+// The same at once, as RunQueryNow. Check `timed_out` in the result.
+SearchResult RunSearchNow(CommandContext& ctx, const std::shared_ptr<LiveIndex>& index, const SearchRequest& request,
+                          SearchScope scope);
+
+// Combines results of kPart into one of kWhole. A key that occurs in several parts is kept once.
+SearchResult MergeSearchResults(const SearchRequest& request, std::vector<SearchResult> parts);
+
+// The reply of FT.SEARCH, or of FT.PROFILE if the request has a profile.
+void ReplySearch(protocol::ReplyWriter& reply, const SearchRequest& request, const SearchResult& result);
+// The reply of FT.PROFILE: BeginProfile, then the results, then EndProfile.
+void BeginProfile(protocol::ReplyWriter& reply);
+void EndProfile(protocol::ReplyWriter& reply, const SearchRequest::Profile& profile, const Query& query,
+                uint64_t matches);
+
+}  // namespace tessera::search
