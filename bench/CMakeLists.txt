@@ -9,6 +9,7 @@ endfunction()
 tessera_bench(crc16 tessera_cluster)
 tessera_bench(parser tessera_protocol)
 tessera_bench(reply tessera_protocol)
+tessera_bench(search server_search_engine)
 tessera_bench(table server_store)
 
 # A plain program: resident memory per key and the slowest operations of the store.

@@ -195,6 +195,12 @@ SENT_BY_SERVERS = {
     "restore-appended": "the source of a slot migration sends it after a large value",
 }
 
+
+def defines_an_index(name):
+    """These commands change no keys, so the checks of the chaos test cannot see them. scenarios/types/search*.py cover them."""
+    return name.startswith(("ft.", "_ft.")) and not name.startswith("ft.sug")
+
+
 # More of what fills, less of what empties. All others weigh 1.
 WEIGHTS = {
     "set": 5, "rpush": 4, "lpush": 2, "sadd": 3, "hset": 3, "hsetex": 2, "zadd": 4, "xadd": 5, "xreadgroup": 4, "eval": 3, "del": 2,
@@ -205,6 +211,7 @@ BLOCKING = ("blmove", "blmovem", "blmpop", "blpop", "brpop", "brpoplpush", "bzmo
 
 
 def write_commands(server):
-    """Names of the commands and subcommands that have the flag "write" in the server's table."""
+    """Names of the commands and subcommands that have the flag "write" in the server's table, except definitions of indexes."""
     table = server.call("COMMAND")
-    return {entry[0].decode().lower() for command in table for entry in (command, *command[9]) if b"write" in entry[2]}
+    names = {entry[0].decode().lower() for command in table for entry in (command, *command[9]) if b"write" in entry[2]}
+    return {name for name in names if not defines_an_index(name)}

@@ -8,6 +8,7 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from chaos.arguments import Arguments
+from chaos.commands import defines_an_index
 from support.all_types import link_is_up, wait_until_caught_up
 from support.process import Server, run
 from support.rdb import sign_dump
@@ -64,6 +65,7 @@ def every_write_command_has_a_template(options):
     with Server(options.server).start().client(protocol=3) as client:
         names = [name for module in client.ok("MODULE", "LIST") for name in client.ok("COMMAND", "LIST", "FILTERBY", "MODULE", module[b"name"])]
         writes = {entry[0].decode().lower() for entry in client.ok("COMMAND", "INFO", *names) if b"write" in entry[2]}
+    writes = {name for name in writes if not defines_an_index(name)}
     assert writes
     equal(sorted(writes - {name for sample in SAMPLES for name in sample.TEMPLATES}), [])
 

@@ -1,0 +1,292 @@
+#!/usr/bin/env python3
+"""The FT.* commands on one server, and how indexes follow the keyspace, files and replication."""
+
+import os
+import shutil
+import struct
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+from support.all_types import wait_until_caught_up
+from support.process import Server, run
+from support.resp import Error
+from support.scenario import ROOT, Skip, case, contains, equal, main
+from support.wait import eventually
+
+SHARED = os.environ.get("TESSERA_SHARED", os.path.join(ROOT, "../shared"))
+
+
+def start(options, schema, **settings):
+    server = Server(options.server, **{"enable_debug_command": "yes", "search_timeout": 0, **settings}).start()
+    client = server.client(timeout_s=120)
+    client.ok("FT.CREATE", "idx", *schema.split())
+    return server, client
+
+
+def found(client, query, *arguments, index="idx"):
+    """The keys in the order of the reply."""
+    total, *keys = client.ok("FT.SEARCH", index, query, "NOCONTENT", "LIMIT", 0, 1000, "DIALECT", 2, *arguments)
+    equal(total, len(keys))
+    return b" ".join(keys).decode()
+
+
+def count(client, query):
+    return client.ok("FT.SEARCH", "idx", query, "LIMIT", 0, 0)[0]
+
+
+def info(client):
+    flat = client.ok("FT.INFO", "idx")
+    return {name.decode(): value for name, value in zip(flat[::2], flat[1::2])}
+
+
+def refused(client, command, text):
+    reply = client(*(command.split() if isinstance(command, str) else command))
+    assert isinstance(reply, Error), (command, reply)
+    contains(reply.decode(), text)
+
+
+def put(client, field, **values):
+    for key, value in values.items():
+        client.ok("HSET", key, field, value)
+
+
+def floats(*numbers):
+    return struct.pack(f"<{len(numbers)}f", *numbers)
+
+
+@case
+def words(options):
+    _, client = start(options, "SCHEMA t TEXT name TEXT NOSTEM PHONETIC dm:en")
+    put(client, "t", a="The Kings of ÉCOSSE were running", b="a king runs far from home", c="e\\-mail home, far")
+    put(client, "name", d="John Smith", e="Jon Smyth")
+    for query, arguments, expected in [
+        ("king", [], "a b"), ("kings", ["VERBATIM"], "a"), ("écosse", [], "a"), ("the", [], ""), ("the home", [], "b c"),
+        ('"kings of écosse"', [], "a"), ("e\\-mail", [], "c"), ("mail", [], ""), ("r*", [], ""),
+        ("far home", ["SLOP", 0], "c"), ("far home", ["SLOP", 1, "INORDER"], "b"), ("(far home)=>{$slop:0}", [], "c"),
+        ("jon", [], "d e"), ("jon=>{$phonetic:false}", [], "e"), ("smith", ["INFIELDS", 1, "t"], ""),
+        ("home", ["INKEYS", 2, "c", "a"], "c"), ("$w", ["PARAMS", 2, "w", "Home"], "b c"),
+        ("@name:john home | king", [], "a b"), ("-king home", [], "c"), ("-king home", ["DIALECT", 1], "a c d e"),
+    ]:  # fmt: skip
+        equal(sorted(found(client, query, *arguments).split()), expected.split(), query)
+    client.ok("FT.SYNUPDATE", "idx", "place", "home", "Castle")
+    equal(sorted(found(client, "castle").split()), ["b", "c"])
+    equal(client.ok("FT.SYNDUMP", "idx"), [b"castle", [b"place"], b"home", [b"place"]])
+    equal(client.ok("FT.EXPLAIN", "idx", '"far home" -x'), b"INTERSECT {\n  EXACT {\n    far\n    home\n  }\n  NOT{\n"
+          b"    UNION {\n      x\n      +x(expanded)\n      <s(expanded)\n    }\n  }\n}\n")  # fmt: skip
+
+
+@case
+def scores_and_highlights(options):
+    _, client = start(options, "SCORE_FIELD rank SCHEMA t TEXT title TEXT WEIGHT 5")
+    put(client, "t", a="red fox", b="red red wine glass")
+    # ln(1 + 0.5 / 2.5) * 2 * 2.2 / (2 + 1.2 * (0.25 + 0.75 * 4 / 3)) for BM25STD
+    for scorer, best in {"BM25STD": 0.229204, "BM25STD.NORM": 1, "TFIDF": 1, "TFIDF.DOCNORM": 0.5, "DISMAX": 2}.items():
+        equal(round(float(client.ok("FT.SEARCH", "idx", "red", "WITHSCORES", "SCORER", scorer)[2]), 6), best, scorer)
+    equal(found(client, "red"), "b a")
+    equal(found(client, "red ~fox"), "a b")
+    equal(found(client, "wine=>{$weight:9} | fox"), "b a")
+    put(client, "title", c="red")
+    equal(found(client, "red")[0], "c")
+    put(client, "rank", c=0.01)
+    equal(found(client, "red")[-1], "c")
+    put(client, "t", d="one two three Foxes, four five six")
+    search = ("FT.SEARCH", "idx", "fox", "INKEYS", 1, "d", "HIGHLIGHT")
+    equal(client.ok(*search)[2], [b"t", b"one two three <b>Foxes</b>, four five six"])
+    equal(client.ok(*search, "TAGS", "[", "]", "SUMMARIZE", "LEN", 3)[2], [b"t", b"three [Foxes], four... "])
+
+
+@case
+def vectors_and_replies(options):
+    server, client = start(options, "SCHEMA v VECTOR HNSW 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2 odd NUMERIC")
+    client.pipeline([("HSET", i, "v", floats(i, 0), "odd", i % 2) for i in range(50)])
+    near = ("PARAMS", 2, "q", floats(20.25, 0))
+    equal(found(client, "*=>[KNN 3 @v $q]", *near), "20 21 19")
+    for policy in ("ADHOC_BF", "BATCHES"):
+        equal(found(client, f"@odd:[1 1]=>[KNN 3 @v $q HYBRID_POLICY {policy}]", *near), "21 19 23")
+    equal(found(client, "@v:[VECTOR_RANGE 2 $q]=>{$yield_distance_as: d}", "SORTBY", "d", "DESC", *near), "19 21 20")
+    reply = server.client(protocol=3).ok("FT.SEARCH", "idx", "*=>[KNN 1 @v $q AS d]", "RETURN", 4, "d", "v", "AS", "w", "DIALECT", 2, *near)
+    equal(reply[b"results"], [{b"id": b"20", b"extra_attributes": {b"d": b"0.0625", b"w": floats(20, 0)}, b"values": []}])
+    client.ok("HSET", 20, "v", "short")
+    equal(found(client, "*=>[KNN 1 @v $q]", *near), "21")
+    equal(info(client)["hash_indexing_failures"], 1)
+
+
+@case
+def json_arrays(options):
+    _, client = start(options, "ON JSON SCHEMA $.t AS t TEXT $.g[*] AS g TAG $.n AS n NUMERIC "
+                      "$.v[*] AS v VECTOR FLAT 6 TYPE FLOAT16 DIM 1 DISTANCE_METRIC L2")  # fmt: skip
+    client.ok("JSON.SET", "a", "$", '{"t":["x y","z"],"g":["p,q",true],"n":[1,9],"v":[[5],[1]]}')
+    client.ok("JSON.SET", "b", "$", '{"t":"y z","g":[],"n":null,"v":[[2]]}')
+    for query, expected in {'"y z"': "b", "@g:{p\\,q}": "a", "@g:{true}": "a", "@n:[8 9]": "a", "@n:[2 8]": ""}.items():
+        equal(found(client, query), expected, query)
+    equal(found(client, "*=>[KNN 3 @v $q]", "PARAMS", 2, "q", bytes(2)), "a b")
+    equal(client.ok("FT.SEARCH", "idx", "x", "RETURN", 1, "g")[2], [b"g", b"p,q"])
+    equal(client.ok("FT.SEARCH", "idx", "x", "RETURN", 1, "g", "DIALECT", 3)[2], [b"g", b'["p,q",true]'])
+
+
+@case
+def bad_input(options):
+    _, client = start(options, "SCHEMA t TEXT g TAG v VECTOR FLAT 6 TYPE INT8 DIM 2 DISTANCE_METRIC IP")
+    for command, text in {
+        "FT.CREATE idx SCHEMA t TEXT": "Index already exists", "FT.CREATE x SCHEMA t TEXT t TAG": "Duplicate field",
+        "FT.CREATE x SCHEMA s GEOSHAPE": "GEOSHAPE", "FT.CREATE x TEMPORARY 5 SCHEMA t TEXT": "TEMPORARY",
+        "FT.CREATE x SCHEMA v VECTOR SVS-VAMANA 0": "SVS-VAMANA", "FT.CREATE x PREFIX 9 a SCHEMA": "PREFIX",
+        "FT.CREATE x SCHEMA v VECTOR FLAT 2 DIM 2": "Missing mandatory", "FT.CREATE x ON JSON SCHEMA $[ TAG": "Invalid JSONPath",
+        "FT.ALTER idx SCHEMA ADD u TEXT w NOTHING": "Invalid field type", "FT.DROPINDEX x": "Unknown index name",
+        "FT.SEARCH x *": "no such index", "FT.SEARCH idx (a": "Syntax error", "FT.SEARCH idx @u:a DIALECT 2": "Unknown field",
+        "FT.SEARCH idx @t:{a} DIALECT 2": "Expected a TAG", "FT.SEARCH idx $p DIALECT 2": "No such parameter",
+        "FT.SEARCH idx * SORTBY u": "not loaded", "FT.SEARCH idx * LIMIT 0 1000001": "LIMIT exceeds",
+        "FT.SEARCH idx * EXPLAINSCORE": "EXPLAINSCORE", "FT.SEARCH idx " + "(" * 100_000: "nested too deeply",
+        "FT.CONFIG SET DEFAULT_DIALECT 5": "ERR",
+    }.items():  # fmt: skip
+        refused(client, command, text)
+    refused(client, ("FT.SEARCH", "idx", "*=>[KNN 1 @v $q]", "PARAMS", 2, "q", "abc", "DIALECT", 2), "blob size (3)")
+    equal((client.ok("FT._LIST"), len(info(client)["attributes"])), ([b"idx"], 3))
+
+
+@case
+def changes_of_the_keyspace(options):
+    _, client = start(options, "PREFIX 1 d SCHEMA t TEXT")
+    put(client, "t", d1="x", d2="x", d3="x", d4="x", other="x")
+    client.ok("DEBUG", "SET-ACTIVE-EXPIRE", 0)
+    client.pipeline([("HSET", "d2", "u", 1), ("PEXPIRE", "d1", 30), ("HPEXPIRE", "d2", 30, "FIELDS", 1, "t")])
+    eventually(lambda: found(client, "x") == "d3 d4", what="expired keys and fields are not found")
+    equal(client.ok("DBSIZE"), 5)
+    client.pipeline([("RENAME", "d3", "gone"), ("COPY", "other", "d5"), ("MOVE", "d4", 1)])
+    equal(found(client, "x"), "d5")
+    client.ok("SWAPDB", 0, 1)
+    equal(found(client, "x"), "d4")
+    equal(client.pipeline([("MULTI",), ("HSET", "d6", "t", "y"), ("FT.SEARCH", "idx", "y", "NOCONTENT"), ("EXEC",)])[3], [1, [1, b"d6"]])
+    client.ok("FT.DROPINDEX", "idx", "DD")
+    equal(client.ok("DBSIZE"), 0)
+    client.ok("FT.CREATE", "idx", "SCHEMA", "t", "TEXT")
+    client.ok("FLUSHALL")
+    equal(client.ok("FT._LIST"), [])
+
+
+@case
+def eviction(options):
+    server, client = start(options, "SCHEMA t TEXT", maxmemory_policy="allkeys-random")
+    before = int(server.info("memory")["used_memory"])
+    client.pipeline([("HSET", i, "t", " ".join(f"w{i}x{j}" for j in range(20))) for i in range(1500)])
+    equal(count(client, "*"), 1500)
+    grown = int(server.info("memory")["used_memory"]) - before
+    assert grown > 1500 * 20 * 100, "the terms count as used memory"
+    client.ok("CONFIG", "SET", "maxmemory", before + grown // 2)
+    eventually(lambda: client.ok("DBSIZE") < 1000)
+    _, _, _, (keys, documents) = client.pipeline([("MULTI",), ("DBSIZE",), ("FT.SEARCH", "idx", "*", "LIMIT", 0, 0), ("EXEC",)])
+    assert documents == [keys] and keys > 100, (keys, documents)
+
+
+@case
+def long_work_leaves_room_for_others(options):
+    server = Server(options.server, search_timeout=0).start()
+    client, other = server.client(timeout_s=120), server.client()
+    client.pipeline([("HSET", i, "n", i) for i in range(20_000)])
+    during = client.pipeline([("FT.CREATE", "idx", "SCHEMA", "n", "NUMERIC"), ("FT.INFO", "idx")])[1]
+    assert during[during.index(b"indexing") + 1] == 1 and float(during[during.index(b"percent_indexed") + 1]) < 1
+    equal(count(client, "*"), 20_000, "a query waits for the backfill")
+
+    slow = ("FT.SEARCH", "idx", " ".join(f"-@n:[{-i} {-i}]" for i in range(1, 50_000)), "DIALECT", 2)
+    refused(client, (*slow, "TIMEOUT", 1), "Timeout limit was reached")
+    client.send(*slow)
+    eventually(lambda: server.info("clients")["blocked_clients"] in (1, "1"), what="the query runs in slices")
+    equal(other.pipeline([("DEL", 5), ("HSET", 6, "n", -1), ("FT.SEARCH", "idx", "@n:[5 7]", "NOCONTENT")])[2], [1, b"7"])
+    other.ok("FT.CONFIG", "SET", "ON_TIMEOUT", "return")
+    equal(server.client(protocol=3).ok(*slow, "TIMEOUT", 1)[b"warning"], [b"Timeout limit was reached"])
+    other.ok("FT.DROPINDEX", "idx")
+    other.ok("CLIENT", "KILL", "TYPE", "normal")
+    eventually(lambda: server.info("clients")["blocked_clients"] in (0, "0"), what="the query ends with its client")
+
+
+@case
+def key_patterns(options):
+    server, client = start(options, "SCHEMA g TAG")
+    put(client, "g", a1="open", b1="secret", c1="shown")
+    client.ok("ACL", "SETUSER", "u", "on", "nopass", "~a*", "%R~c*", "%W~b*", "+@search", "(~b* +get)")
+    limited = server.client()
+    limited.ok("AUTH", "u", "")
+    equal(found(limited, "*"), "a1 c1")
+    equal(sorted(limited.ok("FT.TAGVALS", "idx", "g")), [b"open", b"shown"])
+    refused(limited, "FT.DROPINDEX idx DD", "NOPERM")
+    equal(found(client, "*"), "a1 b1 c1")
+
+
+def define(client):
+    put(client, "t", a="small cat", b="dog")
+    client.ok("HSET", "b", "SORTABLE", 5)
+    client.ok("FT.ALTER", "idx", "SCHEMA", "ADD", "SORTABLE", "NUMERIC")
+    client.ok("FT.ALIASADD", "pets", "idx")
+    client.ok("FT.SYNUPDATE", "idx", "g", "cat", "feline")
+
+
+def check_defined(client):
+    equal((found(client, "feline", index="pets"), found(client, "@SORTABLE:[5 5]"), found(client, "small")), ("a", "b", ""))
+
+
+@case
+def restarts(options):
+    for settings, save in [({}, "SAVE"), ({"appendonly": "yes"}, "PING"), ({"appendonly": "yes", "aof_use_rdb_preamble": "no"}, "BGREWRITEAOF")]:
+        server, client = start(options, "STOPWORDS 1 small SCHEMA t TEXT", **settings)
+        define(client)
+        client.ok(save)
+        eventually(lambda: server.info("persistence")["aof_rewrite_in_progress"] in (0, "0"))
+        server.terminate()
+        check_defined(server.start().client())
+    server.call("FLUSHALL")  # in the AOF, this follows a base with the definition
+    server.terminate()
+    equal(server.start().call("FT._LIST"), [])
+
+
+@case
+def replicas(options):
+    primary, client = start(options, "STOPWORDS 1 small SCHEMA t TEXT", repl_diskless_sync_delay=0)
+    early, late = Server(options.server).start(), Server(options.server).start()
+    late.call("FT.CREATE", "own", "SCHEMA", "t", "TEXT")
+    early.call("REPLICAOF", primary.host, primary.port)
+    wait_until_caught_up(primary, early)
+    define(client)
+    late.call("REPLICAOF", primary.host, primary.port)
+    for replica in (early, late):
+        wait_until_caught_up(primary, replica)
+        check_defined(replica.client())
+        equal(replica.call("FT._LIST"), [b"idx"])
+    refused(early.client(), "FT.DROPINDEX idx", "READONLY")
+    # As a Redis primary sends them.
+    for _ in range(2):
+        client.ok("_FT._CREATEIFNX", "second", "SCHEMA", "t", "TEXT")
+        client.ok("_FT._DROPINDEXIFX", "idx", "_FORCEKEEPDOCS")
+    equal(found(client, "dog", index="second"), "b")
+    client.ok("FT.DROPINDEX", "second", "DD")
+    wait_until_caught_up(primary, early)
+    equal((early.call("FT._LIST"), early.call("DBSIZE")), ([], 0))
+    client.pipeline([("FT.CREATE", "third", "SCHEMA", "t", "TEXT"), ("FLUSHDB",)])
+    wait_until_caught_up(primary, early)
+    equal(early.call("FT._LIST"), [])
+
+
+def shared_file(path):
+    if not os.path.exists(os.path.join(SHARED, path)):
+        raise Skip(f"no {path} in {SHARED}")
+    return os.path.join(SHARED, path)
+
+
+@case
+def definitions_in_a_file_of_redis(options):
+    server = Server(options.server)
+    shutil.copyfile(shared_file("samples/rdb/search-8.0-vectors.rdb"), server.path("dump.rdb"))
+    client = server.start().client()
+    equal(count(client, "*"), client.ok("DBSIZE"))
+    for field in ("hnsw_vec", "flat_vec"):
+        equal(len(found(client, f"*=>[KNN 3 @{field} $q]", "PARAMS", 2, "q", floats(0, 0)).split()), 3)
+
+
+@case
+def replies_recorded_from_redis(options):
+    replay, server = shared_file("search-answers/replay.py"), Server(options.server, search_timeout=0).start()
+    for family in ("search_sortby", "tag_escaped_special_chars", "bad_numeric_data", "text_search_fuzzy"):
+        run([sys.executable, replay, str(server.port), "--family", family], timeout_s=300)
+
+
+if __name__ == "__main__":
+    main()

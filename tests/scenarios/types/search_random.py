@@ -1,0 +1,89 @@
+#!/usr/bin/env python3
+"""Under random writes, random queries find what a scan of all documents finds: on one server, and while a slot moves."""
+
+import argparse
+import os
+import random
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+from support.process import Server
+from support.resp import Error
+from support.scenario import case, equal, main
+from support.search_model import check_random_query, create_command, random_write
+from support.shards import SLOT, Shards, ended_migration
+from support.slots import key_slot
+
+parser = argparse.ArgumentParser(description=__doc__)
+parser.add_argument("--seed", type=int, default=1)
+parser.add_argument("--rounds", type=int, default=400)
+
+
+def on_one_server(options, on):
+    chance, documents, keys = random.Random(options.seed), {}, [f"doc:{i}" for i in range(120)]
+    matches = []
+    with Server(options.server, enable_debug_command="yes").start().client() as client:
+        client.ok(*create_command("index", on))
+        for step in range(options.rounds):
+            writes = [command for _ in range(4) for command in random_write(chance, on, documents, keys)]
+            equal([reply for reply in client.pipeline(writes) if isinstance(reply, Error)], [])
+            if step % 100 == 49:
+                client.ok("DEBUG", "RELOAD")
+            if step % 100 == 99:
+                client.pipeline([("FT.DROPINDEX", "index"), create_command("index", on)])
+            matches.append(check_random_query(chance, client, "index", documents))
+    assert sum(count > 0 for count in matches) > options.rounds / 2
+
+
+@case
+def hashes(options):
+    on_one_server(options, "HASH")
+
+
+@case
+def json_documents(options):
+    on_one_server(options, "JSON")
+
+
+@case
+def across_migrations(options):
+    chance, documents = random.Random(options.seed), {}
+    moving = [f"{{b}}{i}" for i in range(40)]
+    others = [key for key in (f"doc:{i}" for i in range(60)) if key_slot(key) != SLOT]
+    shards = Shards(options.server)
+    clients = {server.address: server.client() for server in shards.servers}
+    shards.source.call(*create_command("index", "HASH"))
+
+    def write(command):
+        client = chance.choice(list(clients.values()))
+        reply = client(*command)
+        while isinstance(reply, Error) and reply.code in ("MOVED", "ASK"):
+            client = clients[reply.split()[2].decode()]
+            reply = client.pipeline([("ASKING",) if reply.code == "ASK" else ("PING",), command])[1]
+        assert not isinstance(reply, Error), (command, reply)
+
+    def write_and_query(rounds):
+        for _ in range(rounds):
+            for _ in range(3):
+                for command in random_write(chance, "HASH", documents, moving + others, renames=False):
+                    write(command)
+            check_random_query(chance, chance.choice(list(clients.values())), "index", documents)
+
+    steps = max(options.rounds // 40, 1)
+    write_and_query(4 * steps)
+    shards.open_slot()
+    while keys := shards.source.call("CLUSTER", "GETKEYSINSLOT", SLOT, 8):
+        shards.migrate(*keys)
+        write_and_query(steps // 2 + 1)
+    shards.close_slot()
+    write_and_query(steps)
+    shards.wait_until_agreed()
+    shards.source, shards.target = shards.target, shards.source
+    shards.begin_move()
+    write_and_query(2 * steps)
+    equal(ended_migration(shards.source), ("success", ""))
+    write_and_query(2 * steps)
+
+
+if __name__ == "__main__":
+    main(parser)
