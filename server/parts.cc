@@ -87,7 +87,7 @@ Parts::Parts(config::Options& options, persistence::FileSystem& files, const sto
   services.bus = bus.get();
   if (config.cluster_enabled) services.cluster = bus.get();
   if (config.in_group()) services.group = &bus->group();
-  types.Start(services);
+  types.Start(services, loop);
 }
 
 Parts::~Parts() { types.Stop(); }

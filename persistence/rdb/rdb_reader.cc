@@ -291,13 +291,14 @@ RdbReader::Step RdbReader::ReadRecord(const SnapshotVisitor* values) {
       // Module id, then the number that says when to load, itself marked as a number.
       if (RdbGot got = cursor.Length(&number); got != RdbGot::kOk) return stopped(got);
       key_scratch_ = RdbModuleName(number);
-      record.name = key_scratch_;
       for (int i = 0; i < 2; ++i) {
         if (RdbGot got = cursor.Length(&number); got != RdbGot::kOk) return stopped(got);
       }
-      record.kind = RdbRecord::Kind::kModuleAux;
+      value_scratch_.assign(buffer_, position_ + 1, cursor.position() - position_ - 1);
+      record_ = record;
+      Consume(cursor.position());
       state_ = State::kModuleAux;
-      break;
+      return Step::kAgain;
     case kRdbSlotInfo:  // slot, keys in it, expiring ones: hints
       for (int i = 0; i < 3; ++i) {
         if (RdbGot got = cursor.Length(&number); got != RdbGot::kOk) return stopped(got);
@@ -502,9 +503,20 @@ RdbReader::Step RdbReader::ReadModuleAuxPart() {
   const RdbGot got = SkipModulePart(cursor, &end);
   if (got == RdbGot::kNeedMore) return Step::kNeedMore;
   if (got == RdbGot::kBad) return Fail(base_offset_ + cursor.bad_position(), cursor.bad_reason());
-  if (end) state_ = State::kRecords;
+  // Index definitions are small. Some modules store whole indexes here, which nothing reads.
+  constexpr size_t kKeptBytesMax = 16 << 20;
+  const size_t bytes = cursor.position() - position_;
+  if (!value_scratch_.empty() && value_scratch_.size() + bytes <= kKeptBytesMax)
+    value_scratch_.append(buffer_, position_, bytes);
+  else
+    value_scratch_.clear();
   Consume(cursor.position());
-  return Step::kAgain;
+  if (!end) return Step::kAgain;
+  state_ = State::kRecords;
+  record_.kind = RdbRecord::Kind::kModuleAux;
+  record_.name = key_scratch_;
+  record_.value = value_scratch_;
+  return Step::kRecord;
 }
 
 RdbReader::Step RdbReader::ReadKeyMetadata() {

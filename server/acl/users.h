@@ -32,6 +32,7 @@ class Users {
 
   const ByName& all() const { return by_name_; }
   std::shared_ptr<const User> Find(std::string_view name) const;
+  const CommandNumbers& command_numbers() const { return commands_; }
   const std::shared_ptr<User>& default_user() const { return default_; }
 
   // All rules apply, and the user is made if need be; or nothing changes and

@@ -25,7 +25,7 @@ DatasetApplier::DatasetApplier(persistence::FileSystem& files, persistence::Reco
       session_(0, SessionKind::kLoader),
       expired_(expired),
       pace_(config_),
-      applier_(config_, keyspace_, pace_, present),
+      applier_(config_, services.types.list(), keyspace_, pace_, present),
       file_started_us_(MonotonicUs()) {
   BeginFile();
 }

@@ -2,12 +2,37 @@
 
 #include <algorithm>
 
+#include "persistence/rdb/module_io.h"
+#include "persistence/rdb/null_visitor.h"
 #include "protocol/number.h"
 #include "server/durability/missing_database.h"
 #include "server/durability/snapshot_job.h"
 #include "server/records/log.h"
 
 namespace tessera {
+namespace {
+
+struct ModuleAux final : persistence::NullVisitor {
+  // Returns false if `bytes` are not all of a module's data.
+  bool Read(std::string_view bytes) {
+    persistence::RdbCursor cursor(bytes, 0, bytes.size() + kExpandedBytesMax);
+    persistence::RdbModuleReader reader({});
+    persistence::RdbBad bad;
+    persistence::RdbStep step = persistence::RdbStep::kPart;
+    while (step == persistence::RdbStep::kPart) step = reader.Read(cursor, *this, &bad);
+    return step == persistence::RdbStep::kDone;
+  }
+  void BeginModuleValue(const persistence::EntryHeader& /*header*/, uint64_t module_id) override {
+    version = persistence::ModuleVersion(module_id);
+  }
+  void ModulePart(const persistence::ModuleItem& item) override { payload.Add(item); }
+
+  static constexpr size_t kExpandedBytesMax = 1 << 20;  // what a compressed string may add
+  ModulePayload payload;
+  int version = 0;
+};
+
+}  // namespace
 
 bool RdbApplier::HasDatabase(const LoadedRecord& record) const {
   return record.database < static_cast<uint32_t>(keyspace_.database_count());
@@ -33,7 +58,7 @@ Error RdbApplier::Apply(LoadedRecord& record, int64_t now_ms) {
       keyspace_.functions().Add(record.value);
       break;
     case Kind::kModuleAux:
-      log::Warning("{}: data of the module {} is skipped", source_.name, record.name);
+      ApplyModuleAux(record);
       break;
     case Kind::kNoValue:
       log::Warning("{}: a key without a value is skipped", source_.name);
@@ -65,6 +90,15 @@ void RdbApplier::ApplyAux(const LoadedRecord& record, int64_t now_ms) {
   if (name == "repl-stream-db") loaded_.stream_database = static_cast<int>(number);
   if (name == "cluster-slot-states") loaded_.slot_marks = record.value;
   if (name.starts_with(kSectionAuxPrefix)) keyspace_.section(name.substr(kSectionAuxPrefix.size())).Add(record.value);
+}
+
+void RdbApplier::ApplyModuleAux(const LoadedRecord& record) {
+  const auto type = std::ranges::find(types_, record.name, &TypeDescriptor::name);
+  ModuleAux aux;
+  if (type == types_.end() || (*type)->load_aux == nullptr || !aux.Read(record.value))
+    return log::Warning("{}: data of the module {} is skipped", source_.name, record.name);
+  if (const std::string reason = (*type)->load_aux(aux.payload, aux.version, keyspace_); !reason.empty())
+    log::Warning("{}: data of the module {} is skipped: {}", source_.name, record.name, reason);
 }
 
 Error RdbApplier::ApplyEntry(LoadedRecord& record, int64_t now_ms) {

@@ -33,8 +33,9 @@ struct LoadedRdb {
 
 class RdbApplier {
  public:
-  RdbApplier(const config::Config& config, store::Keyspace& keyspace, LoadPace& pace, PresentKeys present)
-      : config_(config), keyspace_(keyspace), pace_(pace), present_(present) {}
+  RdbApplier(const config::Config& config, TypeList types, store::Keyspace& keyspace, LoadPace& pace,
+             PresentKeys present)
+      : config_(config), types_(types), keyspace_(keyspace), pace_(pace), present_(present) {}
 
   struct Source {
     std::string name;  // for the log
@@ -52,11 +53,13 @@ class RdbApplier {
 
  private:
   void ApplyAux(const LoadedRecord& record, int64_t now_ms);
+  void ApplyModuleAux(const LoadedRecord& record);
   Error ApplyEntry(LoadedRecord& record, int64_t now_ms);
   void DropExpired(LoadedRecord& record);
   bool HasDatabase(const LoadedRecord& record) const;
 
   const config::Config& config_;
+  const TypeList types_;
   store::Keyspace& keyspace_;
   LoadPace& pace_;
   const PresentKeys present_;

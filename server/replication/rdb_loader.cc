@@ -22,7 +22,7 @@ uint64_t SizeOf(persistence::File& file) {
 RdbLoader::RdbLoader(Services& services, persistence::File& rdb, int64_t now_s)
     : start_s_(now_s),
       pace_(services.config),
-      applier_(services.config, services.keyspace, pace_, PresentKeys::kRefuse),
+      applier_(services.config, services.types.list(), services.keyspace, pace_, PresentKeys::kRefuse),
       rdb_(rdb),
       reader_({.verify_checksum = services.config.rdbchecksum && !services.options.debug.skip_checksums}),
       records_(

@@ -181,7 +181,8 @@ std::function<bool(std::string_view key)> PermittedKeys(const CommandContext& ct
   static constexpr CommandRow kReader = {.name = "ft.search", .arity = 2, .flags = kReadOnly, .keys = kReadsKey};
   static constexpr CommandRow kDeleter = {.name = "ft.dropindex", .arity = 2, .flags = kWrite, .keys = kDeletesIn};
   return [user = ctx.session.user, &row = use == KeyUse::kRead ? kReader : kDeleter,
-          number = ctx.services.users.commands_.Of(ctx.row), request = acl::Request()](std::string_view key) mutable {
+          number = ctx.services.users.command_numbers().Of(ctx.row),
+          request = acl::Request()](std::string_view key) mutable {
     const std::string_view argv[] = {row.name, key};
     request.Begin(number, row, argv, 0);
     return user->Judge(request).allowed();

@@ -19,4 +19,3 @@ foreach(source IN LISTS search_sources)
   cmake_path(GET folder FILENAME group)
   set_source_files_properties(${source} PROPERTIES UNITY_GROUP search_${group})
 endforeach()
-set_source_files_properties(${CMAKE_CURRENT_BINARY_DIR}/CMakeFiles/server_types.dir/Unity/unity_search_search_cxx.cxx PROPERTIES COMPILE_OPTIONS -fno-access-control)  # TEMPORARY

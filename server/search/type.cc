@@ -5,7 +5,6 @@
 #include <vector>
 
 #include "server/execution/services.h"
-#include "server/net/peer_client.h"
 #include "server/search/commands.h"
 #include "server/search/options.h"
 #include "server/search/redis_indexes.h"
@@ -61,10 +60,11 @@ const TypeDescriptor kType = {
     .options = Options(),
     .start = StartSearch,
     .info = AppendSearchInfo,
+    .load_aux = LoadRedisIndexes,
 };
 
 State& StateOf(const Services& services) { return services.types.StateOf<State>(kType); }
 
-EventLoop& LoopOf(const Services& services) { return services.peers.loop_; }
+EventLoop& LoopOf(const Services& services) { return services.types.loop(); }
 
 }  // namespace tessera::search

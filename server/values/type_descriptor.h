@@ -15,6 +15,9 @@
 
 namespace tessera {
 
+namespace store {
+class Keyspace;
+}
 class ModuleValue;
 
 // The module that Redis 8 has the type in. Libraries look for its name and version.
@@ -49,6 +52,9 @@ struct TypeDescriptor {
   void (*renamed)(CommandContext& ctx, std::string_view from, std::string_view to) = nullptr;
   // Optional. Appends "name:value\r\n" lines to INFO modules.
   void (*info)(const Services& services, std::string& out) = nullptr;
+  // Optional. Takes the data that the module of Redis writes under `name` apart from keys. Returns why some of it is
+  // skipped, or an empty string.
+  std::string (*load_aux)(ModulePayload& payload, int version, store::Keyspace& keyspace) = nullptr;
 };
 
 using TypeList = std::span<const TypeDescriptor* const>;

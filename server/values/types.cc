@@ -22,7 +22,8 @@ std::vector<const Module*> ModulesOf(TypeList types) {
   return modules;
 }
 
-void Types::Start(Services& services) {
+void Types::Start(Services& services, EventLoop& loop) {
+  loop_ = &loop;
   for (const TypeDescriptor* type : list_)
     if (type->start != nullptr) states_[type] = type->start(services);
 }

@@ -10,6 +10,8 @@
 
 namespace tessera {
 
+class EventLoop;
+
 // The type that reads values with this id, or null.
 const TypeDescriptor* FindType(TypeList types, uint64_t module_id);
 // Each module once.
@@ -20,7 +22,9 @@ class Types {
   explicit Types(TypeList list) : list_(list) {}
   TypeList list() const { return list_; }
 
-  void Start(Services& services);
+  void Start(Services& services, EventLoop& loop);
+  // For the background work of the states. Valid from the call of Start on.
+  EventLoop& loop() const { return *loop_; }
   // The states use other components, so they have to end before those.
   void Stop() { states_.clear(); }
   template <typename State>
@@ -30,6 +34,7 @@ class Types {
 
  private:
   TypeList list_;
+  EventLoop* loop_ = nullptr;
   std::map<const TypeDescriptor*, std::unique_ptr<TypeState>> states_;
 };
 
