@@ -223,7 +223,9 @@ void SlotExports::OnCommand(int db, std::span<const std::string_view> command) {
   positions_.clear();
   FindRoutedKeys(*row, command, positions_);
   const auto slot_of = [&](const KeyPosition& key) { return cluster::SlotOf(command[static_cast<size_t>(key.index)]); };
-  const bool all = positions_.empty() && row->has(kWrite) && !EqualsIgnoreCase(command[0], "FUNCTION");
+  // Functions and search definitions are in no slot.
+  const bool all = positions_.empty() && row->has(kWrite) && row->group != Group::kModule &&
+                   !EqualsIgnoreCase(command[0], "FUNCTION");
   for (const auto& job : jobs_) {
     if (job->ended() || (job->snapshot == nullptr && job->record->state < State::kStream)) continue;
     // Of FLUSHALL the target cannot be told, and nothing is left that is worth the way.

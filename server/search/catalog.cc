@@ -4,6 +4,8 @@
 #include "server/execution/services.h"
 #include "server/net/event_loop.h"
 #include "server/records/log.h"
+#include "server/search/aggregation/rows.h"
+#include "server/search/dictionaries.h"
 #include "server/search/indexer.h"
 #include "server/search/json_document.h"
 #include "server/search/state.h"
@@ -39,6 +41,7 @@ std::string CheckPaths(const Schema& schema) {
 Catalog::Catalog(Services& services)
     : services_(services),
       section_(services.keyspace.section(kIndexesSection)),
+      dictionaries_(services.keyspace.section(kDictionariesSection)),
       indexer_(std::make_unique<Indexer>(services.keyspace, indexes_, [this] { DropAll(); })) {
   indexer_->Observe(true);
   LoopOf(services).AtEndOfTurn([this] { EndIteration(); });
@@ -59,11 +62,12 @@ Catalog::~Catalog() = default;
 void Catalog::EndIteration() {
   if (section_.changes() != section_changes_ || indexer_->has_noted_keys()) Refresh();
   // While a file loads, a FLUSHALL may follow definitions that have not been read yet.
-  indexer_->Observe(!indexes_.empty() || services_.server_state.is_loading());
+  indexer_->Observe(!indexes_.empty() || !dictionaries_.items().empty() || services_.server_state.is_loading());
 }
 
 void Catalog::Refresh() {
   if (section_.changes() != section_changes_) ReadSection();
+  if (!dictionaries_.items().empty()) indexer_->Observe(true);
   indexer_->CatchUp();
 }
 
@@ -100,7 +104,7 @@ std::string Catalog::Install(Schema schema, bool scan) {
     return {};
   }
   decltype(LiveIndex::filter) filter;
-  if (!schema.filter.empty()) return "FILTER is not supported";  // CompileFilter
+  if (std::string error = CompileIndexFilter(schema, filter); !error.empty()) return error;
   Remove(schema.name);
   store::Keyspace& keyspace = services_.keyspace;
   const std::shared_ptr<LiveIndex> live(new LiveIndex(std::move(schema)), [&keyspace](LiveIndex* dropped) {
@@ -123,6 +127,7 @@ void Catalog::Remove(std::string_view name) {
 void Catalog::DropAll() {
   while (!indexes_.empty()) Remove(indexes_.begin()->first);
   unusable_.clear();
+  dictionaries_.Clear();
   WriteSection();
 }
 

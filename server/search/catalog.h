@@ -50,6 +50,7 @@ class Catalog {
 
   Services& services_;
   store::Section& section_;
+  store::Section& dictionaries_;  // a flush clears them with the indexes
   uint64_t section_changes_ = 0;  // when `indexes_` last agreed with the section
   Indexes indexes_;
   std::vector<std::string> unusable_;  // definitions that a newer version may have written; they are saved again

@@ -56,25 +56,17 @@ void FtAlter(CommandContext& ctx) {
   Store(ctx, std::move(schema), scan);
 }
 
-// Deletes the keys of this node that the index contains.
-void DeleteDocuments(CommandContext& ctx, const std::vector<std::string>& keys) {
-  for (const std::string& key : keys) {
-    if (ctx.keyspace.hidden_slots().contains(ctx.keyspace.Prepare(key).slot()) || !ctx.keyspace.db(0).Erase(key))
-      continue;
-    ctx.PropagateIn(0, {"DEL", key});
-    ctx.NotifyIn(0, 'g', "del", key);
-  }
-}
-
 void DropIndex(CommandContext& ctx, IfDone if_done, bool deletes_documents) {
   Catalog& catalog = CatalogOf(ctx.services);
   const auto live = catalog.Find(ctx.argv[1]);
   if (live == nullptr) return ReplyAlreadyDone(ctx, if_done, kUnknownIndex);
   std::vector<std::string> keys;
   if (deletes_documents) {
-    while (live->backfilling) catalog.Backfill(*live);
-    keys = live->index.Keys();
-    if (const auto deletable = PermittedKeys(ctx, KeyUse::kDelete); deletable && !std::ranges::all_of(keys, deletable))
+    keys = KeysOf(catalog, *live);
+    // The keys of other shards are not known here.
+    const auto deletable = PermittedKeys(ctx, KeyUse::kDelete);
+    if (deletable && !(ctx.keyspace.cluster() ? PermitsWholeIndex(ctx, live->schema(), KeyUse::kDelete)
+                                              : std::ranges::all_of(keys, deletable)))
       return ctx.reply.Error("NOPERM No permissions to delete a key of the index");
   }
   const std::string name = live->schema().name;
@@ -82,7 +74,7 @@ void DropIndex(CommandContext& ctx, IfDone if_done, bool deletes_documents) {
   ++ctx.services.stats.dirty;
   ctx.Propagate({"FT.DROPINDEX", name});
   DeleteDocuments(ctx, keys);
-  FinishDefinitionChange(ctx, name);
+  FinishDefinitionChange(ctx, name, deletes_documents ? DropDocuments::kYes : DropDocuments::kNo);
 }
 
 // Some clients send an empty argument in place of none.
@@ -195,6 +187,20 @@ constexpr CommandRow kDefinitionCommands[] = {
 };
 
 }  // namespace
+
+std::vector<std::string> KeysOf(Catalog& catalog, LiveIndex& live) {
+  while (live.backfilling) catalog.Backfill(live);
+  return live.index.Keys();
+}
+
+void DeleteDocuments(CommandContext& ctx, const std::vector<std::string>& keys) {
+  for (const std::string& key : keys) {
+    if (ctx.keyspace.hidden_slots().contains(ctx.keyspace.Prepare(key).slot()) || !ctx.keyspace.db(0).Erase(key))
+      continue;
+    ctx.PropagateIn(0, {"DEL", key});
+    ctx.NotifyIn(0, 'g', "del", key);
+  }
+}
 
 std::span<const CommandRow> DefinitionCommands() { return kDefinitionCommands; }
 

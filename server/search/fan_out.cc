@@ -1,14 +1,145 @@
 #include "server/search/fan_out.h"
 
+#include <set>
+#include <utility>
+
+#include "server/execution/execution_unit.h"
+#include "server/search/cluster/definitions.h"
+#include "server/search/cluster/shards.h"
+
 namespace tessera::search {
+namespace {
 
-void FinishDefinitionChange(CommandContext& ctx, std::string_view /*index_name*/) { ctx.reply.Ok(); }
+using aggregate::Value;
 
-bool FanOutSearch(CommandContext& ctx, const std::shared_ptr<LiveIndex>& /*index*/, Arguments /*from_query_on*/,
-                  const SearchRequest& /*request*/) {
-  if (!ctx.keyspace.cluster()) return false;
-  ctx.reply.Error("FT.SEARCH is not supported in a cluster");
+// The values of a SearchRow on their way to another node. The names and values of its fields follow.
+enum SearchColumn : uint8_t { kScore, kKnnDistance, kSequence, kSortKind, kSortNumber, kSortText, kPayload, kFields };
+
+ShardRow ToShardRow(SearchRow row) {
+  aggregate::Row values = {Value::Number(row.score),
+                           Value::Number(row.knn_distance),
+                           Value::Number(static_cast<double>(row.sequence)),
+                           Value::Number(static_cast<int>(row.sort_key.kind)),
+                           Value::Number(row.sort_key.number),
+                           Value::String(std::move(row.sort_key.text)),
+                           row.payload ? Value::String(std::move(*row.payload)) : Value()};
+  for (auto& [name, text] : row.fields) {
+    values.push_back(Value::String(std::move(name)));
+    values.push_back(Value::String(std::move(text)));
+  }
+  return {std::move(row.key), std::move(values)};
+}
+
+uint64_t CountIn(const Value& value) {
+  return value.number >= 0 && value.number < 0x1p63 ? static_cast<uint64_t>(value.number) : 0;
+}
+
+SearchRow ToSearchRow(ShardRow from) {
+  aggregate::Row& values = from.values;
+  values.resize(std::max<size_t>(values.size(), kFields));
+  SearchRow row;
+  row.key = std::move(from.key);
+  row.score = values[kScore].number;
+  row.knn_distance = values[kKnnDistance].number;
+  row.sequence = CountIn(values[kSequence]);
+  row.sort_key = {static_cast<SortKey::Kind>(CountIn(values[kSortKind])), values[kSortNumber].number,
+                  std::move(values[kSortText].text)};
+  if (!values[kPayload].absent()) row.payload = std::move(values[kPayload].text);
+  for (size_t i = kFields; i + 1 < values.size(); i += 2)
+    row.fields.emplace_back(std::move(values[i].text), std::move(values[i + 1].text));
+  return row;
+}
+
+}  // namespace
+
+void FinishDefinitionChange(CommandContext& ctx, std::string_view index_name, DropDocuments documents) {
+  ShareChange(ctx, {Definitions::kIndexKind + std::string(index_name)}, documents,
+              [](protocol::ReplyWriter& reply) { reply.Ok(); });
+}
+
+bool FanOutSearch(CommandContext& ctx, const std::shared_ptr<LiveIndex>& index, Arguments from_query_on,
+                  const SearchRequest& request) {
+  if (!SpansShards(ctx.services)) return false;
+  ShardQuery query = ShardQueryFor("SEARCH", from_query_on, request);
+  query.reply = [request](protocol::ReplyWriter& reply, std::vector<ShardResult>& results, std::string_view warning) {
+    std::vector<SearchResult> parts;
+    for (ShardResult& result : results) {
+      SearchResult& part = parts.emplace_back();
+      part.total = result.total;
+      for (ShardRow& row : result.rows) part.rows.push_back(ToSearchRow(std::move(row)));
+    }
+    SearchResult whole = MergeSearchResults(request, std::move(parts));
+    whole.warning = warning;
+    ReplySearch(reply, request, whole);
+  };
+  AskShards(ctx, *index, std::move(query));
   return true;
+}
+
+void SearchShard(CommandContext& ctx, ShardCall call) {
+  SearchRequest request;
+  if (const std::string error = ParseSearch(call.arguments, call.index->schema(), ctx.config, request); !error.empty())
+    return ctx.reply.Error(error);
+  request.key_filter = std::move(call.key_filter);
+  if (call.moving) request.limit = UINT32_MAX;
+  RunSearch(ctx, call.index, std::move(request), SearchScope::kPart,
+            [done = std::move(call.done)](protocol::ReplyWriter& reply, const SearchRequest&, SearchResult part) {
+              ShardResult result = {.total = part.total, .timed_out = part.timed_out};
+              for (SearchRow& row : part.rows) result.rows.push_back(ToShardRow(std::move(row)));
+              done(reply, result);
+            });
+}
+
+bool FanOutTagValues(CommandContext& ctx, const LiveIndex& index, const Field& field) {
+  if (!SpansShards(ctx.services)) return false;
+  ShardQuery query = {.task = "TAGVALS", .arguments = {field.name}, .timeout_ms = 1};
+  query.reply = [](protocol::ReplyWriter& reply, std::vector<ShardResult>& results, std::string_view) {
+    std::set<std::string_view> tags;
+    for (const ShardResult& result : results)
+      for (const ShardRow& row : result.rows) tags.insert(row.key);
+    reply.Set(std::ssize(tags));
+    for (const std::string_view tag : tags) reply.Bulk(tag);
+  };
+  AskShards(ctx, index, std::move(query));
+  return true;
+}
+
+void TagValuesShard(CommandContext& ctx, ShardCall call) {
+  const Field* field = call.index->schema().Find(call.arguments[0]);
+  if (field == nullptr || field->type != FieldType::kTag) return ctx.reply.Error("Not a tag field");
+  ShardResult result;
+  for (std::string& tag : call.index->index.TagValues(*field, call.key_filter))
+    result.rows.push_back({std::move(tag), {}});
+  call.done(ctx.reply, result);
+}
+
+IndexCounts CountsOf(const LiveIndex& live) { return {live.index.size(), live.failures, live.backfilling}; }
+
+bool FanOutInfo(CommandContext& ctx, const LiveIndex& index,
+                std::function<void(protocol::ReplyWriter&, const IndexCounts&)> reply) {
+  // Programs also use FT.INFO to read the definition, so it works without the other shards.
+  if (!SpansShards(ctx.services) || ctx.services.unit.nested()) return false;
+  ShardQuery query = {.task = "INFO", .arguments = {""}, .timeout_ms = 1, .some_shards = true};
+  query.reply = [reply = std::move(reply)](protocol::ReplyWriter& out, std::vector<ShardResult>& results,
+                                           std::string_view) {
+    IndexCounts counts;
+    for (const ShardResult& result : results) {
+      if (result.rows.empty() || result.rows[0].values.size() < 2) continue;
+      counts.documents += result.total;
+      counts.failures += CountIn(result.rows[0].values[0]);
+      counts.backfilling |= result.rows[0].values[1].IsTrue();
+    }
+    reply(out, counts);
+  };
+  AskShards(ctx, index, std::move(query));
+  return true;
+}
+
+void InfoShard(CommandContext& ctx, ShardCall call) {
+  if (call.moving) return call.done(ctx.reply, {});
+  const IndexCounts counts = CountsOf(*call.index);
+  const aggregate::Row row = {Value::Number(static_cast<double>(counts.failures)), Value::Number(counts.backfilling)};
+  call.done(ctx.reply, {.total = counts.documents, .rows = {{"", row}}});
 }
 
 }  // namespace tessera::search

@@ -3,6 +3,7 @@
 
 #include "server/search/catalog.h"
 #include "server/search/commands.h"
+#include "server/search/fan_out.h"
 #include "server/search/local_query.h"
 
 namespace tessera::search {
@@ -93,7 +94,6 @@ void ReplyAttribute(protocol::ReplyWriter& reply, const Field& field) {
 void AddSizes(OpenMap& map, const Index& index) {
   const Index::Statistics sizes = index.statistics();
   const size_t records = index.dictionary().records() + sizes.numbers;
-  map.Count("num_docs", index.size());
   map.Count("max_doc_id", sizes.last_sequence);
   map.Count("num_terms", index.dictionary().size());
   map.Count("num_records", records);
@@ -110,11 +110,10 @@ void AddSizes(OpenMap& map, const Index& index) {
   map.Ratio("offset_bits_per_record_avg", 8 * sizes.occurrence_bytes, sizes.occurrences);
 }
 
-void FtInfo(CommandContext& ctx) {
-  const auto live = CatalogOf(ctx.services).Find(ctx.argv[1]);
-  if (live == nullptr) return ctx.reply.Error(std::string(kUnknownIndex) + ": no such index");
+void ReplyInfo(protocol::ReplyWriter& reply, LiveIndex* live, const IndexCounts& counts, uint64_t database_keys,
+               const std::function<bool(std::string_view)>& readable) {
   const Schema& schema = live->schema();
-  OpenMap map(ctx.reply);
+  OpenMap map(reply);
   map.Key("index_name").Bulk(schema.name);
   ReplyStrings(map.Key("index_options"), NamesOfSet({{schema.no_frequencies, "NOFREQS"},
                                                      {schema.no_fields, "NOFIELDS"},
@@ -123,22 +122,32 @@ void FtInfo(CommandContext& ctx) {
                                                      {schema.max_text_fields, "MAXTEXTFIELDS"}}));
   ReplyDefinition(map.Key("index_definition"), schema);
   map.Key("attributes").Array(std::ssize(schema.fields));
-  for (const Field& field : schema.fields) ReplyAttribute(ctx.reply, field);
+  for (const Field& field : schema.fields) ReplyAttribute(reply, field);
+  map.Count("num_docs", counts.documents);
   AddSizes(map, live->index);
-  map.Count("hash_indexing_failures", live->failures);
+  map.Count("hash_indexing_failures", counts.failures);
   map.Ratio("total_indexing_time", static_cast<size_t>(live->indexing_us), 1000);
-  map.Count("indexing", live->backfilling ? 1 : 0);
-  const uint64_t keys = std::max(ctx.keyspace.db(0).size(), live->scanned + 1);
+  map.Count("indexing", counts.backfilling ? 1 : 0);
+  const uint64_t keys = std::max(database_keys, live->scanned + 1);
   map.Ratio("percent_indexed", live->backfilling ? live->scanned : keys, keys);
   map.Count("number_of_uses", ++live->uses);
   if (schema.stop_words) ReplyStrings(map.Key("stopwords_list"), *schema.stop_words);
   // The key and the error could show what the user may not read.
-  const auto readable = PermittedKeys(ctx);
   const bool shows_error = live->failures > 0 && (!readable || readable(live->last_error_key));
   OpenMap errors(map.Key("Index Errors"));
-  errors.Count("indexing failures", live->failures);
+  errors.Count("indexing failures", counts.failures);
   errors.Key("last indexing error").Bulk(shows_error ? live->last_error : "N/A");
   errors.Key("last indexing error key").Bulk(shows_error ? live->last_error_key : "N/A");
+}
+
+void FtInfo(CommandContext& ctx) {
+  const auto live = CatalogOf(ctx.services).Find(ctx.argv[1]);
+  if (live == nullptr) return ctx.reply.Error(std::string(kUnknownIndex) + ": no such index");
+  const auto reply = [live, keys = ctx.keyspace.db(0).size(), readable = PermittedKeys(ctx)](
+                         protocol::ReplyWriter& out, const IndexCounts& counts) {
+    ReplyInfo(out, live.get(), counts, keys, readable);
+  };
+  if (!FanOutInfo(ctx, *live, reply)) reply(ctx.reply, CountsOf(*live));
 }
 
 void FtList(CommandContext& ctx) {
@@ -171,6 +180,7 @@ void FtTagVals(CommandContext& ctx) {
   const Field* field = live->schema().Find(ctx.argv[2]);
   if (field == nullptr) return ctx.reply.Error("No such field");
   if (field->type != FieldType::kTag) return ctx.reply.Error("Not a tag field");
+  if (FanOutTagValues(ctx, *live, *field)) return;
   const std::vector<std::string> tags = live->index.TagValues(*field, PermittedKeys(ctx));
   ctx.reply.Set(std::ssize(tags));
   for (const std::string& tag : tags) ctx.reply.Bulk(tag);

@@ -1,6 +1,8 @@
 #include "server/search/local_query.h"
 
+#include "protocol/glob.h"
 #include "server/acl/request.h"
+#include "server/acl/selector.h"
 #include "server/acl/users.h"
 #include "server/clients/blocking.h"
 #include "server/commands/specs.h"
@@ -143,6 +145,10 @@ bool ReadQueryArgument(protocol::ArgReader& args, QueryRequest& request) {
         static_cast<int>(args.NextIntBetween(1, 4, "DIALECT requires a non negative integer >=1 and <= 4"));
   } else if (args.Check("TIMEOUT")) {
     request.timeout_ms = args.NextIntBetween(0, INT32_MAX, "TIMEOUT requires a non negative integer");
+  } else if (args.Check("SOMESHARDS")) {
+    request.some_shards = true;
+  } else if (args.Check("ALLSHARDS")) {
+    request.some_shards = false;
   } else if (args.Check("VERBATIM")) {
     options.verbatim = true;
   } else if (args.Check("NOSTOPWORDS")) {
@@ -187,6 +193,34 @@ std::function<bool(std::string_view key)> PermittedKeys(const CommandContext& ct
     request.Begin(number, row, argv, 0);
     return user->Judge(request).allowed();
   };
+}
+
+std::vector<std::string> PermittedPatterns(const CommandContext& ctx, KeyUse use) {
+  if (ctx.session.user->unlimited()) return {"*"};
+  acl::Request request;
+  request.Begin(ctx.services.users.command_numbers().Of(ctx.row), ctx.row, ctx.argv, 0);
+  std::vector<std::string> patterns;
+  for (const acl::Selector& selector : ctx.session.user->selectors()) {
+    if (!selector.Judge(request).allowed()) continue;
+    const std::string rules = selector.KeysText();  // a pattern has no blanks
+    for (std::string_view rest = rules; !rest.empty();) {
+      const std::string_view rule = rest.substr(0, rest.find(' '));
+      rest.remove_prefix(std::min(rest.size(), rule.size() + 1));
+      if (rule.starts_with('~') || rule.starts_with(use == KeyUse::kRead ? "%R~" : "%W~"))
+        patterns.emplace_back(rule.substr(rule.find('~') + 1));
+    }
+  }
+  return patterns;
+}
+
+bool PermitsWholeIndex(const CommandContext& ctx, const Schema& schema, KeyUse use) {
+  const std::vector<std::string> patterns = PermittedPatterns(ctx, use);
+  return std::ranges::all_of(schema.prefixes, [&](const std::string& prefix) {
+    return std::ranges::any_of(patterns, [&](std::string_view pattern) {
+      const std::string_view start = pattern.substr(0, pattern.size() - 1);
+      return pattern.ends_with('*') && protocol::IsLiteralGlob(start) && prefix.starts_with(start);
+    });
+  });
 }
 
 void RunQuery(CommandContext& ctx, std::shared_ptr<LiveIndex> index, QueryRequest request,

@@ -21,9 +21,10 @@ std::shared_ptr<LiveIndex> IndexOrError(CommandContext& ctx, std::string_view na
 
 struct QueryRequest {
   Query query;
-  int64_t timeout_ms = 0;  // 0: none
-  bool partial = false;    // a timeout gives the results so far instead of an error
-  bool scores = true;      // false saves the time to compute Hit::score
+  int64_t timeout_ms = 0;    // 0: none
+  bool partial = false;      // a timeout gives the results so far instead of an error
+  bool some_shards = false;  // the same for a shard that does not answer
+  bool scores = true;        // false saves the time to compute Hit::score
   // Optional: only keys for which this returns true can match. It applies before KNN selects.
   std::function<bool(std::string_view key)> key_filter;
 };
@@ -39,6 +40,11 @@ bool ReadQueryArgument(protocol::ArgReader& args, QueryRequest& request);
 // Accepts the keys that the client's user may use with its current command. Empty if the user is unrestricted.
 enum class KeyUse : uint8_t { kRead, kDelete };
 std::function<bool(std::string_view key)> PermittedKeys(const CommandContext& ctx, KeyUse use = KeyUse::kRead);
+
+// The user's key patterns for the running command, for nodes that may not know the user.
+std::vector<std::string> PermittedPatterns(const CommandContext& ctx, KeyUse use);
+// Whether one of them allows every key that the index can have.
+bool PermitsWholeIndex(const CommandContext& ctx, const Schema& schema, KeyUse use);
 
 // Receives the results of a query. The functions may be called in later loop iterations, after the handler has
 // returned, so an implementation owns all that it needs.

@@ -25,9 +25,11 @@ void FtSearch(CommandContext& ctx) { Search(ctx, ctx.argv.subspan(2), false); }
 
 void FtProfile(CommandContext& ctx) {
   protocol::ArgReader args(ctx.argv, 2);
-  if (!args.Check("SEARCH")) return ctx.reply.Error("No `SEARCH` or `AGGREGATE` provided");
+  const bool aggregates = args.Check("AGGREGATE");
+  if (!aggregates && !args.Check("SEARCH")) return ctx.reply.Error("No `SEARCH` or `AGGREGATE` provided");
   args.Check("LIMITED");
   if (!args.Check("QUERY", 1)) return ctx.reply.Error("The QUERY keyword is expected");
+  if (aggregates) return ProfileAggregate(ctx, ctx.argv[1], ctx.argv.subspan(args.index()));
   Search(ctx, ctx.argv.subspan(args.index()), true);
 }
 

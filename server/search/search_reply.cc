@@ -54,8 +54,9 @@ void ReplySearchRows(ReplyWriter& reply, const SearchRequest& request, const Sea
   reply.SimpleString("total_results");
   reply.Integer(static_cast<int64_t>(result.total));
   reply.SimpleString("warning");
-  reply.Array(result.timed_out ? 1 : 0);
-  if (result.timed_out) reply.SimpleString(kTimeoutError);
+  const std::string_view warning = result.timed_out ? kTimeoutError : result.warning;
+  reply.Array(warning.empty() ? 0 : 1);
+  if (!warning.empty()) reply.Bulk(warning);
 }
 
 std::string_view IteratorName(const Query& query) {

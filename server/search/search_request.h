@@ -48,6 +48,7 @@ struct SearchRow {
 struct SearchResult {
   uint64_t total = 0;
   bool timed_out = false;
+  std::string warning;          // about other shards
   std::vector<SearchRow> rows;  // in the order of the reply
 };
 

@@ -1,7 +1,11 @@
 // All that search keeps per node.
 #pragma once
 
+#include "server/search/aggregation/cursors.h"
 #include "server/search/catalog.h"
+#include "server/search/cluster/definition_sync.h"
+#include "server/search/cluster/definitions.h"
+#include "server/search/dictionaries.h"
 #include "server/search/query_scheduler.h"
 #include "server/values/type_descriptor.h"
 
@@ -11,14 +15,25 @@ class EventLoop;
 
 namespace tessera::search {
 
+EventLoop& LoopOf(const Services& services);
+
 struct State : TypeState {
-  explicit State(Services& services) : catalog(services), queries(services) {}
+  explicit State(Services& services)
+      : catalog(services),
+        queries(services),
+        cursors(LoopOf(services)),
+        dictionaries(services.keyspace),
+        definitions(services),
+        definition_sync(services) {}
 
   Catalog catalog;
   QueryScheduler queries;
+  Cursors cursors;
+  Dictionaries dictionaries;
+  Definitions definitions;
+  DefinitionSync definition_sync;
 };
 
 State& StateOf(const Services& services);
-EventLoop& LoopOf(const Services& services);
 
 }  // namespace tessera::search

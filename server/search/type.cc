@@ -22,6 +22,11 @@ std::span<const CommandRow> AllSearchCommands() {
              InfoCommands(),
              QueryCommands(),
              ConfigCommands(),
+             AggregateCommands(),
+             HybridCommands(),
+             SpellingCommands(),
+             ShardCommands(),
+             DefinitionSyncCommands(),
          })
       commands.insert(commands.end(), file.begin(), file.end());
     return commands;

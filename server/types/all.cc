@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "server/commands/table.h"
+#include "server/search/suggestions/suggestion_set.h"
 #include "server/search/type.h"
 #include "server/types/bloom/type.h"
 #include "server/types/count_min/type.h"
@@ -28,6 +29,7 @@ TypeList AllTypes() {
       &top_k::kType,
       &vector_set::kType,
       &search::kType,
+      &search::kSuggestionsType,
   };
   // clang-format on
   return kTypes;

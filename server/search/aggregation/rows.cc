@@ -1,0 +1,164 @@
+#include "server/search/aggregation/rows.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "server/search/documents.h"
+#include "server/search/engine/text.h"
+
+namespace tessera::search {
+namespace {
+
+using aggregate::Value;
+
+// Later dialects wrap JSON values in an array.
+constexpr int kScalarDialect = 2;
+
+Value LoadValue(const Document& document, const Schema& schema, const aggregate::Pipeline::Input& input, int dialect) {
+  const Field* field = schema.Find(input.source);
+  const std::string& path = field == nullptr ? input.source : field->path;
+  std::optional<std::string> text = document.Load(path, input.in_step ? kScalarDialect : dialect);
+  if (!text) return {};
+  bool numeric = field != nullptr && field->type == FieldType::kNumeric;
+  if (field == nullptr && schema.on == DocumentType::kJson && input.in_step) {
+    const std::vector<FieldValue> values = document.Values(path);
+    numeric = !values.empty() && values[0].kind == FieldValue::Kind::kNumber;
+  }
+  if (const std::optional<double> number = numeric ? protocol::ParseDouble(*text) : std::nullopt)
+    return Value::Number(*number);
+  // Without LOAD, Redis takes a sortable field from its sorting table, which has it in lower case.
+  const bool folded = !input.in_load && field != nullptr && field->sortable && !field->unnormalized &&
+                      !field->case_sensitive && schema.on == DocumentType::kHash;
+  return Value::String(folded ? FoldCase(*text) : std::move(*text));
+}
+
+void ReplyValue(protocol::ReplyWriter& reply, const Value& value) {
+  if (value.absent()) return reply.Null();
+  if (value.is(Value::Kind::kString)) return reply.Bulk(value.text);
+  if (value.is(Value::Kind::kNumber)) return reply.Bulk(value.ToText());
+  reply.Array(static_cast<int64_t>(value.items->size()));
+  for (const Value& item : *value.items) ReplyValue(reply, item);
+}
+
+}  // namespace
+
+aggregate::Pipeline::Source PipelineSource(const Schema& schema, const QueryOptions& options, uint64_t seed) {
+  aggregate::Pipeline::Source source;
+  source.in_schema = [&schema](std::string_view name) { return schema.Find(name) != nullptr; };
+  source.is_sortable = [&schema](std::string_view name) {
+    const Field* field = schema.Find(name);
+    return field != nullptr && field->sortable;
+  };
+  source.parameter = [&options](std::string_view name) {
+    const auto found = options.parameters.find(name);
+    return found == options.parameters.end() ? std::nullopt : std::optional<std::string_view>(found->second);
+  };
+  source.json = schema.on == DocumentType::kJson;
+  source.seed = seed;
+  return source;
+}
+
+void LoadRow(store::Keyspace& keyspace, const Schema& schema, const aggregate::Pipeline& pipeline, std::string_view key,
+             int dialect, aggregate::Row& row) {
+  std::unique_ptr<Document> document;
+  const auto open = [&] {
+    if (document == nullptr) document = OpenDocument(keyspace, key, schema.on);
+    return document != nullptr;
+  };
+  for (const aggregate::Pipeline::Input& input : pipeline.inputs()) {
+    if (input.source == aggregate::kKeyProperty)
+      row[input.column] = Value::String(std::string(key));
+    else if (open())
+      row[input.column] = LoadValue(*document, schema, input, dialect);
+  }
+  const std::optional<size_t> column = pipeline.all_fields_column();
+  if (!column || !open()) return;
+  NamedValues fields;
+  document->LoadAll(dialect, fields);
+  std::vector<Value> all;
+  for (auto& [name, text] : fields) {
+    all.push_back(Value::String(std::move(name)));
+    all.push_back(Value::String(std::move(text)));
+  }
+  row[*column] = Value::List(std::move(all));
+}
+
+void ReplyRow(protocol::ReplyWriter& reply, const aggregate::Pipeline& pipeline, const aggregate::Row& row) {
+  const auto fields = pipeline.FieldsOf(row);
+  reply.Map(static_cast<int64_t>(fields.size()));
+  for (const auto& [name, value] : fields) {
+    reply.Bulk(name);
+    ReplyValue(reply, *value);
+  }
+}
+
+void ReplyRows(protocol::ReplyWriter& reply, aggregate::Pipeline& pipeline, size_t count, uint64_t total,
+               std::string_view warning) {
+  const bool resp3 = reply.version() == 3;
+  if (resp3) {
+    reply.Map(5);
+    reply.SimpleString("attributes");
+    reply.Array(0);
+    reply.SimpleString("format");
+    reply.SimpleString("STRING");
+    reply.SimpleString("results");
+    reply.Array(static_cast<int64_t>(count));
+  } else {
+    reply.Array(static_cast<int64_t>(count) + 1);
+    reply.Integer(static_cast<int64_t>(total));
+  }
+  for (; count > 0; --count) {
+    if (resp3) {
+      reply.Map(2);
+      reply.SimpleString("extra_attributes");
+    }
+    ReplyRow(reply, pipeline, pipeline.output().front());
+    pipeline.output().pop_front();
+    if (resp3) {
+      reply.SimpleString("values");
+      reply.Array(0);
+    }
+  }
+  if (!resp3) return;
+  reply.SimpleString("total_results");
+  reply.Integer(static_cast<int64_t>(total));
+  reply.SimpleString("warning");
+  reply.Array(warning.empty() ? 0 : 1);
+  if (!warning.empty()) reply.Bulk(warning);
+}
+
+std::string CompileIndexFilter(const Schema& schema, IndexFilter& filter) {
+  filter = nullptr;
+  if (schema.filter.empty()) return {};
+  struct Column {
+    std::string path;
+    bool numeric = false;
+  };
+  std::vector<Column> columns;
+  aggregate::Expression::Names names;
+  names.column = [&](std::string_view name) {
+    const Field* field = schema.Find(name);
+    columns.push_back(field == nullptr ? Column{std::string(name)}
+                                       : Column{field->path, field->type == FieldType::kNumeric});
+    return std::optional(columns.size() - 1);
+  };
+  names.parameter = [](std::string_view) { return std::optional<std::string_view>(); };
+  std::string error;
+  aggregate::Expression condition = aggregate::Expression::Parse(schema.filter, names, error);
+  if (!error.empty()) return "Invalid FILTER expression: " + error;
+  filter = [columns = std::move(columns), condition = std::move(condition)](std::string_view key,
+                                                                            const Document& document) {
+    aggregate::Row row;
+    for (const Column& column : columns) {
+      std::optional<std::string> text =
+          column.path == aggregate::kKeyProperty ? std::string(key) : document.Load(column.path, kScalarDialect);
+      const std::optional<double> number = text && column.numeric ? protocol::ParseDouble(*text) : std::nullopt;
+      row.push_back(number ? Value::Number(*number) : text ? Value::String(std::move(*text)) : Value());
+    }
+    std::string failure;
+    return condition.Evaluate(row, failure).IsTrue() && failure.empty();
+  };
+  return {};
+}
+
+}  // namespace tessera::search

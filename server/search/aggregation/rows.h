@@ -1,0 +1,34 @@
+// Connects a pipeline to documents at one end and to replies at the other.
+#pragma once
+
+#include <functional>
+#include <string>
+#include <string_view>
+
+#include "protocol/reply_writer.h"
+#include "server/search/engine/aggregate/pipeline.h"
+#include "server/search/engine/document.h"
+#include "server/search/engine/query.h"
+#include "server/store/keyspace.h"
+
+namespace tessera::search {
+
+// The result refers to `schema` and `options`.
+aggregate::Pipeline::Source PipelineSource(const Schema& schema, const QueryOptions& options, uint64_t seed);
+
+// Fills the columns that the pipeline takes from the document. `row` has the pipeline's width.
+void LoadRow(store::Keyspace& keyspace, const Schema& schema, const aggregate::Pipeline& pipeline, std::string_view key,
+             int dialect, aggregate::Row& row);
+
+// As a map of names and values.
+void ReplyRow(protocol::ReplyWriter& reply, const aggregate::Pipeline& pipeline, const aggregate::Row& row);
+
+// Takes the first `count` rows of the output, and sends them as FT.AGGREGATE does.
+void ReplyRows(protocol::ReplyWriter& reply, aggregate::Pipeline& pipeline, size_t count, uint64_t total,
+               std::string_view warning);
+
+// Compiles the FILTER of FT.CREATE. A document for which the expression fails is not indexed.
+using IndexFilter = std::function<bool(std::string_view key, const Document& document)>;
+std::string CompileIndexFilter(const Schema& schema, IndexFilter& filter);
+
+}  // namespace tessera::search

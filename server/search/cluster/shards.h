@@ -1,0 +1,77 @@
+// How one node answers a query for the whole cluster. It sends a task to the primary of each shard, itself included,
+// and merges the results. shard_requests.cc has the asking side, and shard_commands.cc the answering side.
+//
+//   FT._SHARD task index definition-hash scope scope-argument patterns arguments...
+//     -> slots, targets, total, timed out, then a key and an encoded row for each result
+//
+// Each document must appear once although slots move, so every reply names the slots that it covers:
+//   1. Each primary answers twice, for its STABLE slots and for its MIGRATING slots. If the slots of all replies
+//   overlap
+//      or leave a gap, a slot has just changed its owner, and the query starts again.
+//   2. Then the targets of the migrating slots answer for these (IMPORTING). Keys only move from a source to its
+//   target,
+//      so a key that was gone in step 1 is found in step 2. A key that both report is kept once.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "server/search/engine/aggregate/value.h"
+#include "server/search/local_query.h"
+
+namespace tessera::search {
+
+struct ShardRow {
+  std::string key;
+  aggregate::Row values;
+};
+
+struct ShardResult {
+  uint64_t total = 0;
+  bool timed_out = false;
+  std::vector<ShardRow> rows;
+};
+
+// ---- on the node that answers for a shard
+
+struct ShardCall {
+  std::shared_ptr<LiveIndex> index;
+  Arguments arguments;  // at least one
+  std::function<bool(std::string_view key)> key_filter;
+  // The slots are moving. The result needs a row for each match that `total` counts, so that duplicates can be found.
+  bool moving = false;
+  // The task calls this, now or later, or replies with an error.
+  std::function<void(protocol::ReplyWriter& reply, const ShardResult& result)> done;
+};
+
+void SearchShard(CommandContext& ctx, ShardCall call);
+void AggregateShard(CommandContext& ctx, ShardCall call);
+void HybridShard(CommandContext& ctx, ShardCall call);
+void SpellingShard(CommandContext& ctx, ShardCall call);
+void TagValuesShard(CommandContext& ctx, ShardCall call);
+void InfoShard(CommandContext& ctx, ShardCall call);
+
+// ---- on the node that the client has asked
+
+struct ShardQuery {
+  std::string task;  // see kShardTasks
+  std::vector<std::string> arguments;
+  int64_t timeout_ms = 0;    // for the task itself; 0: none
+  bool some_shards = false;  // a missing shard gives a warning instead of an error
+  // Optional. Called again and again, in slices of the event loop, until it returns false.
+  std::function<bool(std::vector<ShardResult>& results)> merge_some;
+  std::function<void(protocol::ReplyWriter& reply, std::vector<ShardResult>& results, std::string_view warning)> reply;
+};
+
+// With the limits of the request, and its dialect, whose default may differ between nodes.
+ShardQuery ShardQueryFor(std::string_view task, Arguments arguments, const QueryRequest& request);
+
+// Whether documents may be on other shards.
+bool SpansShards(const Services& services);
+// Blocks the client until the shards have answered. Inside MULTI or a script it replies with an error.
+void AskShards(CommandContext& ctx, const LiveIndex& index, ShardQuery query);
+
+}  // namespace tessera::search

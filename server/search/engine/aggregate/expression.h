@@ -1,0 +1,68 @@
+// The expressions of APPLY and FILTER. The operators, from the loosest to the tightest:
+//
+//   ||   &&   == !=   < <= > >=   + -   * / %   ^ (from the right)   ! and signs
+//
+// An operand is a number, inf, NULL, a string in either kind of quotes, @property, $parameter, function(a, b), or an
+// expression in parentheses.
+#pragma once
+
+#include <functional>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "server/search/engine/aggregate/value.h"
+
+namespace tessera::search::aggregate {
+
+struct Function;
+
+class Expression {
+ public:
+  struct Names {
+    std::function<std::optional<size_t>(std::string_view)> column;
+    std::function<std::optional<std::string_view>(std::string_view)> parameter;
+  };
+
+  // Both set `error`, which must be empty, if they fail.
+  static Expression Parse(std::string_view text, const Names& names, std::string& error);
+  Value Evaluate(const Row& row, std::string& error) const;
+
+ private:
+  class Parser;
+  enum class Operation : uint8_t {
+    kConstant,
+    kColumn,
+    kCall,
+    kCase,
+    kExists,
+    kNot,
+    kOr,
+    kAnd,
+    kEqual,
+    kNotEqual,
+    kLess,
+    kLessOrEqual,
+    kGreater,
+    kGreaterOrEqual,
+    kAdd,
+    kSubtract,
+    kMultiply,
+    kDivide,
+    kRemainder,
+    kPower,
+  };
+
+  Value Compare(const Value& a, const Value& b, std::string& error) const;
+  Value Calculate(const Value& a, const Value& b, std::string& error) const;
+
+  Operation operation_ = Operation::kConstant;
+  int height_ = 0;
+  Value constant_;  // for kColumn, the name
+  size_t column_ = 0;
+  const Function* function_ = nullptr;
+  std::vector<Expression> operands_;
+};
+
+}  // namespace tessera::search::aggregate

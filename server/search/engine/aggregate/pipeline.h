@@ -1,0 +1,78 @@
+// An aggregation: takes a row for each matching document, and gives the rows of the reply.
+//
+//   Pipeline pipeline(steps, source);            // then check error()
+//   for (each document) pipeline.Push(row);      // width() values, filled as inputs() says
+//   while (pipeline.FinishSome()) {}
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "server/search/engine/aggregate/stages.h"
+#include "server/search/engine/aggregate/steps.h"
+
+namespace tessera::search::aggregate {
+
+inline constexpr std::string_view kKeyProperty = "__key";
+
+class Pipeline {
+ public:
+  struct Source {
+    // The properties that the query computes, such as scores. They are the first columns.
+    std::vector<std::string> computed;
+    size_t hidden = 0;  // so many of them, from the first, are in the reply only if LOAD names them
+    std::function<bool(std::string_view)> in_schema, is_sortable;
+    std::function<std::optional<std::string_view>(std::string_view)> parameter;
+    bool json = false;
+    uint64_t seed = 0;
+    size_t bytes_max = size_t{1} << 30;
+  };
+  // A field of the document that belongs into a column.
+  struct Input {
+    std::string source;
+    size_t column = 0;
+    bool in_load = false;  // LOAD names it
+    bool in_step = false;  // a step reads it
+  };
+
+  Pipeline(const Steps& steps, const Source& source);
+  Pipeline(const Pipeline&) = delete;
+  Pipeline& operator=(const Pipeline&) = delete;
+
+  size_t width() const { return width_; }
+  const std::vector<Input>& inputs() const { return inputs_; }
+  // With LOAD *, this column takes a list of all the document's names and values.
+  std::optional<size_t> all_fields_column() const { return all_fields_column_; }
+
+  void Push(Row row);
+  // Does one row's worth of the work that follows the last Push. Returns false when the output is complete.
+  bool FinishSome();
+
+  // After an error the pipeline ignores all calls.
+  const std::string& error() const { return progress_.error; }
+  std::deque<Row>& output() { return progress_.output; }
+  // How many rows there were before SORTBY and LIMIT cut them.
+  uint64_t total() const { return progress_.output.size() + progress_.rows_cut; }
+
+  // The names and values of an output row, in the order of the reply. They point into the row and the pipeline.
+  std::vector<std::pair<std::string_view, const Value*>> FieldsOf(const Row& row) const;
+
+ private:
+  class Builder;
+
+  Progress progress_;
+  std::vector<std::unique_ptr<Stage>> stages_;
+  size_t finished_stages_ = 0;
+  size_t width_ = 0;
+  std::vector<Input> inputs_;
+  std::optional<size_t> all_fields_column_;
+  std::vector<std::string> columns_;
+  std::vector<bool> hidden_;  // by column; may be shorter
+  bool grouped_ = false;
+};
+
+}  // namespace tessera::search::aggregate

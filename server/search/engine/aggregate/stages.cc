@@ -1,0 +1,214 @@
+#include "server/search/engine/aggregate/stages.h"
+
+#include <algorithm>
+#include <set>
+#include <unordered_map>
+#include <utility>
+
+namespace tessera::search::aggregate {
+namespace {
+
+class Applier final : public Stage {
+ public:
+  Applier(Expression expression, size_t column) : expression_(std::move(expression)), column_(column) {}
+
+  void Push(Row row) override {
+    Value value = expression_.Evaluate(row, progress->error);
+    const size_t bytes = value.MemoryBytes();
+    progress->Hold(bytes);
+    if (row.size() <= column_) row.resize(column_ + 1);
+    row[column_] = std::move(value);
+    if (progress->error.empty()) next->Push(std::move(row));
+    progress->Release(bytes);
+  }
+
+ private:
+  Expression expression_;
+  size_t column_;
+};
+
+class RowFilter final : public Stage {
+ public:
+  explicit RowFilter(Expression condition) : condition_(std::move(condition)) {}
+
+  void Push(Row row) override {
+    if (condition_.Evaluate(row, progress->error).IsTrue() && progress->error.empty()) next->Push(std::move(row));
+  }
+
+ private:
+  Expression condition_;
+};
+
+class Grouper final : public Stage {
+ public:
+  Grouper(std::vector<size_t> keys, std::vector<Reducer> reducers)
+      : keys_(std::move(keys)), reducers_(std::move(reducers)) {}
+
+  // A row whose key is a list belongs to one group for each element.
+  void Push(Row row) override {
+    constexpr size_t kGroupsPerRowMax = 65536;
+    size_t combinations = 1;
+    for (const size_t column : keys_) {
+      combinations *= ChoicesIn(row[column]);
+      if (combinations <= kGroupsPerRowMax) continue;
+      progress->error = "A row belongs to too many groups";
+      return;
+    }
+    for (size_t i = 0; i < combinations && progress->error.empty(); ++i) {
+      key_.clear();
+      size_t rest = i;
+      for (const size_t column : keys_) {
+        key_.push_back(Choice(row[column], rest % ChoicesIn(row[column])));
+        rest /= ChoicesIn(row[column]);
+      }
+      for (const auto& accumulator : FindGroup().accumulators) progress->Hold(accumulator->Add(row));
+    }
+  }
+
+  bool FlushRow() override {
+    if (flushed_ == 0) progress->rows_cut = 0;
+    if (flushed_ == groups_.size()) return false;
+    Group group = std::move(groups_[flushed_++]);
+    for (const auto& accumulator : group.accumulators) group.row.push_back(accumulator->Finish());
+    next->Push(std::move(group.row));
+    return true;
+  }
+
+ private:
+  struct Group {
+    Row row;
+    std::vector<std::unique_ptr<Accumulator>> accumulators;
+  };
+
+  static size_t ChoicesIn(const Value& value) {
+    return value.is(Value::Kind::kList) ? std::max<size_t>(1, value.items->size()) : 1;
+  }
+  static Value Choice(const Value& value, size_t index) {
+    if (value.is(Value::Kind::kList)) return value.items->empty() ? Value::Null() : (*value.items)[index];
+    return value.absent() ? Value::Null() : value;
+  }
+
+  Group& FindGroup() {
+    identity_.clear();
+    for (const Value& value : key_) value.AppendIdentity(identity_);
+    const auto [place, added] = places_.try_emplace(identity_, groups_.size());
+    if (!added) return groups_[place->second];
+    constexpr size_t kBytesPerObject = 128;
+    progress->Hold(2 * MemoryBytesOf(key_) + (reducers_.size() + 1) * kBytesPerObject);
+    Group& group = groups_.emplace_back();
+    group.row = key_;
+    for (const Reducer& reducer : reducers_) group.accumulators.push_back(reducer());
+    return group;
+  }
+
+  std::vector<size_t> keys_;
+  std::vector<Reducer> reducers_;
+  std::vector<Group> groups_;  // in the order of their first rows
+  std::unordered_map<std::string, size_t> places_;
+  size_t flushed_ = 0;
+  Row key_;               // reused
+  std::string identity_;  // reused
+};
+
+// A tree spreads the work over the rows, so that no single call sorts everything.
+class Sorter final : public Stage {
+ public:
+  Sorter(std::vector<SortColumn> order, uint64_t count)
+      : order_(std::move(order)), count_(count), rows_(Before{&order_}) {}
+
+  void Push(Row row) override {
+    if (rows_.size() == count_) {
+      ++progress->rows_cut;
+      if (rows_.empty() || !rows_.key_comp()(row, *rows_.rbegin())) return;
+      progress->Release(MemoryBytesOf(*rows_.rbegin()));
+      rows_.erase(std::prev(rows_.end()));
+    }
+    progress->Hold(MemoryBytesOf(row));
+    rows_.insert(std::move(row));
+  }
+
+  bool FlushRow() override {
+    if (rows_.empty()) return false;
+    Row row = std::move(rows_.extract(rows_.begin()).value());
+    progress->Release(MemoryBytesOf(row));
+    next->Push(std::move(row));
+    return true;
+  }
+
+ private:
+  struct Before {
+    bool operator()(const Row& a, const Row& b) const {
+      for (const SortColumn& by : *order) {
+        const Value &x = a[by.column], &y = b[by.column];
+        const int sign = CompareForSorting(x, y);
+        if (sign == 0) continue;
+        // Absent values come last in both directions.
+        return by.descending && !x.absent() && !y.absent() ? sign > 0 : sign < 0;
+      }
+      return false;
+    }
+    const std::vector<SortColumn>* order;
+  };
+
+  std::vector<SortColumn> order_;
+  uint64_t count_;
+  std::multiset<Row, Before> rows_;
+};
+
+class Limiter final : public Stage {
+ public:
+  Limiter(uint64_t offset, uint64_t count) : offset_(offset), count_(count) {}
+
+  void Push(Row row) override {
+    const uint64_t position = seen_++;
+    if (position >= offset_ && position - offset_ < count_)
+      next->Push(std::move(row));
+    else
+      ++progress->rows_cut;
+  }
+
+ private:
+  uint64_t offset_, count_, seen_ = 0;
+};
+
+class Collector final : public Stage {
+ public:
+  void Push(Row row) override {
+    progress->Hold(MemoryBytesOf(row));
+    progress->output.push_back(std::move(row));
+  }
+};
+
+}  // namespace
+
+void Progress::Hold(size_t bytes) {
+  held_bytes += bytes;
+  if (held_bytes > held_bytes_max && error.empty())
+    error = "The aggregation needs too much memory: narrow the query, load fewer fields, or add LIMIT";
+}
+
+size_t MemoryBytesOf(const Row& row) {
+  size_t bytes = sizeof(Row);
+  for (const Value& value : row) bytes += value.MemoryBytes();
+  return bytes;
+}
+
+std::unique_ptr<Stage> ApplyStage(Expression expression, size_t column) {
+  return std::make_unique<Applier>(std::move(expression), column);
+}
+
+std::unique_ptr<Stage> FilterStage(Expression condition) { return std::make_unique<RowFilter>(std::move(condition)); }
+
+std::unique_ptr<Stage> GroupStage(std::vector<size_t> keys, std::vector<Reducer> reducers) {
+  return std::make_unique<Grouper>(std::move(keys), std::move(reducers));
+}
+
+std::unique_ptr<Stage> SortStage(std::vector<SortColumn> order, uint64_t count) {
+  return std::make_unique<Sorter>(std::move(order), count);
+}
+
+std::unique_ptr<Stage> LimitStage(uint64_t offset, uint64_t count) { return std::make_unique<Limiter>(offset, count); }
+
+std::unique_ptr<Stage> OutputStage() { return std::make_unique<Collector>(); }
+
+}  // namespace tessera::search::aggregate

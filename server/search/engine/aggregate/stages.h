@@ -1,0 +1,54 @@
+// The running form of an aggregation's steps. Each stage takes rows and pushes rows to the next one.
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "server/search/engine/aggregate/expression.h"
+#include "server/search/engine/aggregate/reducers.h"
+#include "server/search/engine/aggregate/value.h"
+
+namespace tessera::search::aggregate {
+
+// What the stages of one pipeline share.
+struct Progress {
+  void Hold(size_t bytes);
+  void Release(size_t bytes) { held_bytes -= bytes; }
+
+  std::string error;
+  size_t held_bytes = 0, held_bytes_max = 0;
+  uint64_t rows_cut = 0;  // by SORTBY and LIMIT, since the last GROUPBY
+  std::deque<Row> output;
+};
+
+class Stage {
+ public:
+  virtual ~Stage() = default;
+  virtual void Push(Row row) = 0;
+  // Called after the last Push. Passes on one of the rows that the stage holds, or returns false if none is left.
+  virtual bool FlushRow() { return false; }
+
+  Progress* progress = nullptr;
+  Stage* next = nullptr;
+};
+
+struct SortColumn {
+  size_t column = 0;
+  bool descending = false;
+};
+
+std::unique_ptr<Stage> ApplyStage(Expression expression, size_t column);
+std::unique_ptr<Stage> FilterStage(Expression condition);
+// The new rows have the keys and then the reduced values.
+std::unique_ptr<Stage> GroupStage(std::vector<size_t> keys, std::vector<Reducer> reducers);
+// Keeps the first `count` rows. Equal rows stay in their order.
+std::unique_ptr<Stage> SortStage(std::vector<SortColumn> order, uint64_t count);
+std::unique_ptr<Stage> LimitStage(uint64_t offset, uint64_t count);
+std::unique_ptr<Stage> OutputStage();
+
+size_t MemoryBytesOf(const Row& row);
+
+}  // namespace tessera::search::aggregate

@@ -1,0 +1,192 @@
+// FT.SPELLCHECK and its dictionaries.
+#include <algorithm>
+#include <map>
+#include <utility>
+
+#include "server/search/cluster/shards.h"
+#include "server/search/commands.h"
+#include "server/search/engine/text.h"
+#include "server/search/state.h"
+
+namespace tessera::search {
+namespace {
+
+struct SpellingRequest {
+  QueryRequest query;
+  int distance = 1;
+  std::vector<std::string> included, excluded;  // dictionaries
+  std::vector<std::string> terms;
+  std::vector<std::u32string> letters;  // of each term
+};
+
+void CollectSpelledTerms(const QueryNode& node, std::vector<std::string>& terms) {
+  if (node.kind == QueryNode::Kind::kTag) return;
+  if (node.kind == QueryNode::Kind::kTerm && std::ranges::count(terms, node.text) == 0) terms.push_back(node.text);
+  for (const QueryNode& child : node.children) CollectSpelledTerms(child, terms);
+}
+
+// `arguments` start with the query string.
+std::string ParseSpelling(CommandContext& ctx, Arguments arguments, const Schema& schema, SpellingRequest& request) {
+  // Each term is compared with every word of the index.
+  constexpr size_t kTermsMax = 64, kTermBytesMax = 256;
+  request.query = DefaultQueryRequest(ctx.config);
+  protocol::ArgReader args(arguments, 1);
+  while (args.HasNext()) {
+    if (args.Check("DISTANCE")) {
+      request.distance = static_cast<int>(
+          args.NextIntBetween(1, 4, "bad distance given, distance must be a natural number between 1 to 4"));
+    } else if (args.Check("TERMS")) {
+      const bool included = args.Check("INCLUDE");
+      if (!included && !args.Check("EXCLUDE")) args.Fail("bad format, exclude/include operation was not given");
+      (included ? request.included : request.excluded).emplace_back(args.Next());
+    } else if (!ReadQueryArgument(args, request.query)) {
+      args.Fail("Unknown argument `" + std::string(args.Peek()) + "`");
+    }
+  }
+  if (!args.ok()) return args.error();
+  if (std::string error = ParseQuery(arguments[0], schema, request.query.query); !error.empty()) return error;
+  CollectSpelledTerms(request.query.query.root, request.terms);
+  for (const std::string& term : request.terms) {
+    if (term.size() > kTermBytesMax || request.letters.size() == kTermsMax)
+      return "FT.SPELLCHECK takes at most 64 terms of 256 bytes";
+    request.letters.push_back(DecodeUtf8(term));
+  }
+  return {};
+}
+
+bool IsNear(const std::u32string& term, const std::u32string& word, int distance) {
+  const size_t difference = std::max(term.size(), word.size()) - std::min(term.size(), word.size());
+  return difference <= static_cast<size_t>(distance) && EditDistance(term, word, distance) <= distance;
+}
+
+// The words of the index that are near any of the terms, each with the number of its documents.
+ShardResult WordsNearTerms(const Index& index, const SpellingRequest& request) {
+  ShardResult result;
+  result.total = index.size();
+  index.ForEachWord([&](std::string_view word, size_t documents) {
+    const std::u32string letters = DecodeUtf8(word);
+    const auto near = [&](const std::u32string& term) { return IsNear(term, letters, request.distance); };
+    if (documents > 0 && std::ranges::any_of(request.letters, near))
+      result.rows.push_back({std::string(word), {aggregate::Value::Number(static_cast<double>(documents))}});
+  });
+  return result;
+}
+
+using Corrections = std::vector<std::pair<std::string, double>>;
+
+void ReplyCorrections(protocol::ReplyWriter& reply, std::string_view term, const Corrections& corrections) {
+  const bool resp3 = reply.version() == 3;
+  if (!resp3) {
+    reply.Array(3);
+    reply.Bulk("TERM");
+  }
+  reply.Bulk(term);
+  reply.Array(static_cast<int64_t>(corrections.size()));
+  for (const auto& [word, score] : corrections) {
+    reply.Map(1);
+    if (resp3) reply.Bulk(word);
+    reply.Double(score);
+    if (!resp3) reply.Bulk(word);
+  }
+}
+
+void ReplySpelling(protocol::ReplyWriter& reply, const SpellingRequest& request, Dictionaries& dictionaries,
+                   const std::vector<ShardResult>& results) {
+  double documents = 0;
+  std::map<std::string, double> counts;  // 0 for a word that is only in a dictionary
+  for (const ShardResult& result : results) {
+    documents += static_cast<double>(result.total);
+    for (const ShardRow& row : result.rows) counts[row.key] += row.values.empty() ? 0 : row.values[0].number;
+  }
+  for (const std::string& dictionary : request.included)
+    for (const std::string_view word : dictionaries.Words(dictionary)) counts.emplace(word, 0);
+
+  if (reply.version() == 3) {
+    reply.Map(1);
+    reply.SimpleString("results");
+  }
+  const protocol::ReplyWriter::Deferred start = reply.Defer();
+  int64_t misspelled = 0;
+  for (size_t i = 0; i < request.terms.size(); ++i) {
+    const std::string& term = request.terms[i];
+    const auto has_term = [&](const std::string& dictionary) {
+      return dictionaries.entries().contains(Dictionaries::EntryFor(dictionary, term));
+    };
+    const auto known = counts.find(term);
+    if ((known != counts.end() && known->second > 0) || std::ranges::any_of(request.excluded, has_term)) continue;
+    Corrections corrections;
+    for (const auto& [word, count] : counts)
+      if (IsNear(request.letters[i], DecodeUtf8(word), request.distance))
+        corrections.emplace_back(word, count / std::max(1.0, documents));
+    std::ranges::stable_sort(corrections, [](const auto& a, const auto& b) { return a.second > b.second; });
+    ReplyCorrections(reply, term, corrections);
+    ++misspelled;
+  }
+  reply.version() == 3 ? reply.EndMap(start, misspelled) : reply.EndArray(start, misspelled);
+}
+
+void CheckSpelling(CommandContext& ctx) {
+  const std::shared_ptr<LiveIndex> index = IndexOrError(ctx, ctx.argv[1]);
+  if (index == nullptr) return;
+  if (!PermitsWholeIndex(ctx, index->schema(), KeyUse::kRead))
+    return ctx.reply.Error("NOPERM The user may not read all keys of the index");
+  const auto request = std::make_shared<SpellingRequest>();
+  if (const std::string error = ParseSpelling(ctx, ctx.argv.subspan(2), index->schema(), *request); !error.empty())
+    return ctx.reply.Error(error);
+  Dictionaries& dictionaries = StateOf(ctx.services).dictionaries;
+  for (const std::vector<std::string>* names : {&request->included, &request->excluded})
+    for (const std::string& name : *names)
+      if (dictionaries.Words(name).empty()) return ctx.reply.Error("Dict does not exist: " + name);
+  if (!SpansShards(ctx.services))
+    return ReplySpelling(ctx.reply, *request, dictionaries, {WordsNearTerms(index->index, *request)});
+  ShardQuery query = ShardQueryFor("SPELLCHECK", ctx.argv.subspan(2), request->query);
+  query.reply = [request, &dictionaries](protocol::ReplyWriter& reply, std::vector<ShardResult>& results,
+                                         std::string_view) { ReplySpelling(reply, *request, dictionaries, results); };
+  AskShards(ctx, *index, std::move(query));
+}
+
+void ChangeDictionary(CommandContext& ctx, bool present) {
+  std::vector<std::string> changed;
+  for (const std::string_view word : ctx.argv.subspan(2)) {
+    const std::string entry = Dictionaries::EntryFor(ctx.argv[1], word);
+    if (StateOf(ctx.services).dictionaries.Set(entry, present)) changed.push_back(Definitions::kWordKind + entry);
+  }
+  const auto count = static_cast<int64_t>(changed.size());
+  if (count == 0) return ctx.reply.Integer(0);
+  ctx.services.stats.dirty += changed.size();
+  ctx.PropagateAlways();
+  ShareChange(ctx, std::move(changed), DropDocuments::kNo,
+              [count](protocol::ReplyWriter& reply) { reply.Integer(count); });
+}
+
+void AddWords(CommandContext& ctx) { ChangeDictionary(ctx, true); }
+
+void DeleteWords(CommandContext& ctx) { ChangeDictionary(ctx, false); }
+
+void DumpDictionary(CommandContext& ctx) {
+  const std::vector<std::string_view> words = StateOf(ctx.services).dictionaries.Words(ctx.argv[1]);
+  ctx.reply.Set(static_cast<int64_t>(words.size()));
+  for (const std::string_view word : words) ctx.reply.Bulk(word);
+}
+
+}  // namespace
+
+void SpellingShard(CommandContext& ctx, ShardCall call) {
+  SpellingRequest request;
+  if (const std::string error = ParseSpelling(ctx, call.arguments, call.index->schema(), request); !error.empty())
+    return ctx.reply.Error(error);
+  // The counts are those of the whole node, so only one of its replies has them.
+  call.done(ctx.reply, call.moving ? ShardResult() : WordsNearTerms(call.index->index, request));
+}
+
+std::span<const CommandRow> SpellingCommands() {
+  static constexpr CommandRow kCommands[] = {
+      SearchCommand("ft.dictadd", -3, kWrite | kDenyOom, AddWords, "Adds words to a dictionary."),
+      SearchCommand("ft.dictdel", -3, kWrite, DeleteWords, "Removes words from a dictionary."),
+      SearchCommand("ft.dictdump", 2, kReadOnly, DumpDictionary, "Returns the words of a dictionary."),
+      SearchCommand("ft.spellcheck", -3, kReadOnly, CheckSpelling, "Suggests corrections for the terms of a query."),
+  };
+  return kCommands;
+}
+
+}  // namespace tessera::search

@@ -1,0 +1,276 @@
+#!/usr/bin/env python3
+"""Search in a cluster: definitions reach every node, and any node answers for all shards, also while slots move.
+Long form: --moves 300."""
+
+import argparse
+import concurrent.futures
+import os
+import random
+import struct
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+from support.cluster import node_id
+from support.process import Server
+from support.resp import Error
+from support.scenario import case, contains, equal, main
+from support.shards import SLOT, Shards, ended_migration, last_migration, owner_seen_by
+from support.slots import key_slot
+from support.wait import eventually
+
+parser = argparse.ArgumentParser(description=__doc__)
+parser.add_argument("--moves", type=int, default=8, help="slot migrations in the property test (default: %(default)s)")
+
+CREATE = "FT.CREATE i SCHEMA text TEXT tag TAG n NUMERIC v VECTOR FLAT 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC L2".split()
+WORDS = ["tea", "milk", "water", "juice"]
+
+
+class Router:
+    """Follows redirections, and keeps its connections."""
+
+    def __init__(self, servers):
+        self.clients = {server.port: server.client() for server in servers}
+
+    def __call__(self, *command):
+        client, asking = next(iter(self.clients.values())), False
+        while True:
+            if asking:
+                client("ASKING")
+            reply = client(*command)
+            if not isinstance(reply, Error):
+                return reply
+            assert reply.split()[0] in (b"MOVED", b"ASK"), reply
+            client, asking = self.clients[int(reply.rsplit(b":", 1)[1])], reply.startswith(b"ASK")
+
+
+def fields(document):
+    return ["text", document["text"], "tag", document["tag"], "n", document["n"], "v", struct.pack("<f", document["n"])]
+
+
+def fill(call, count=60):
+    for n in range(count):
+        call("HSET", f"doc:{n}", *fields({"text": WORDS[n % 4] + " cup" * (n % 7), "tag": "abc"[n % 3], "n": n}))
+
+
+def refused(reply, part):
+    assert isinstance(reply, Error), reply
+    contains(reply, part.encode())
+
+
+def ask(server, *command):
+    with server.client() as client:
+        return client(*command)
+
+
+def definitions(server):
+    return sorted(server.call("FT._LIST")), server.call("FT.DICTDUMP", "words")
+
+
+@case
+def answers_like_one_server(options):
+    cluster, single = Shards(options.server), Server(options.server).start().client()
+    replica = cluster.add_replica(cluster.source)
+    cluster.third.call(*CREATE)
+    single.ok(*CREATE)
+    fill(Router(cluster.servers))
+    fill(single.ok)
+    cluster.wait_until_replicas_have_all()
+    vector = ["PARAMS", 2, "v", struct.pack("<f", 20.25), "DIALECT", 2]
+    for command in [
+        "FT.SEARCH i @tag:{a} SORTBY n DESC LIMIT 3 5 WITHSORTKEYS".split(),
+        "FT.SEARCH i tea LIMIT 0 0".split(),
+        "FT.SEARCH i milk SORTBY n RETURN 1 text HIGHLIGHT".split(),
+        ["FT.SEARCH", "i", "@tag:{b}=>[KNN 7 @v $v AS d]", "SORTBY", "d", "LIMIT", 2, 3, *vector],
+        ["FT.AGGREGATE", "i", "*=>[KNN 5 @v $v AS d]", "LOAD", 1, "__key", *vector],
+        "FT.AGGREGATE i * GROUPBY 1 @tag REDUCE AVG 1 @n REDUCE COUNT_DISTINCT 1 @text REDUCE QUANTILE 2 @n 0.9 SORTBY 1 @tag".split(),
+        "FT.AGGREGATE i * LOAD * SORTBY 2 @n DESC MAX 2".split(),
+        "FT.AGGREGATE i * LIMIT 0 3".split(),
+        "FT.AGGREGATE i * APPLY @text+1 AS x".split(),
+        "FT.SPELLCHECK i wter".split(),
+        "FT.TAGVALS i tag".split(),
+        "FT.SEARCH none *".split(),
+    ]:
+        for server in cluster.servers:
+            equal(ask(server, *command), single(*command), command)
+    hybrid = ["FT.HYBRID", "i", "SEARCH", "@n:[21 21]", "VSIM", "@v", "$v", "KNN", 2, "K", 4, *vector]
+    equal(replica.call(*hybrid)[:4], single(*hybrid)[:4])
+    info = cluster.target.call("FT.INFO", "i")
+    equal(int(info[info.index(b"num_docs") + 1]), 60)
+
+    # The user exists only on the node that is asked.
+    cluster.target.call("ACL", "SETUSER", "some", "on", "nopass", "+@all", "-@admin", "~doc:1?", "%W~doc:2?", "(%R~doc:5 +@all -@admin)")
+    with cluster.target.client() as client:
+        client.ok("AUTH", "some", "x")
+        equal(client(*"FT.SEARCH i * NOCONTENT SORTBY n LIMIT 0 2".split()), [11, b"doc:5", b"doc:10"])
+        equal(client(*"FT.AGGREGATE i * GROUPBY 0 REDUCE COUNT 0 AS n".split()), [1, [b"n", b"11"]])
+        for command in ("FT._SHARD a b c d e f g h", "FT.DROPINDEX i DD", "FT.SPELLCHECK i tee"):
+            refused(client(*command.split()), "NOPERM")
+
+    with cluster.source.client() as client:
+        for command in (["MULTI"], ["FT.SEARCH", "i", "*"], ["FT.ALIASADD", "alias", "i"]):
+            client.ok(*command)
+        searched, aliased = client("EXEC")
+        refused(searched, "cannot run inside MULTI or a script")
+        equal(aliased, b"OK")
+        refused(client("EVAL", "return redis.call('FT.AGGREGATE', 'i', '*')", 0), "cannot run inside MULTI or a script")
+    eventually(lambda: ask(cluster.third, "FT.SEARCH", "alias", "*", "LIMIT", 0, 0) == [60], 30, "the alias spreads")
+    cluster.target.call("FT.DROPINDEX", "i", "DD")
+    eventually(lambda: [server.call("DBSIZE") for server in cluster.servers] == [0] * 4, 30, "the documents are deleted")
+
+
+@case
+def definitions_reach_every_node(options):
+    cluster = Shards(options.server, appendonly="yes", cluster_require_full_coverage="no")
+    first, second, third = cluster.servers
+    first.call(*CREATE)
+    second.call(*"FT.CREATE old SCHEMA text TEXT".split())
+    third.call(*"FT.ALIASADD alias old".split())
+    first.call(*"FT.DICTADD words a b".split())
+    for server in cluster.servers:
+        equal(definitions(server), ([b"i", b"old"], [b"a", b"b"]))
+    fill(Router(cluster.servers))
+    kept = 60 - third.call("DBSIZE")
+
+    third.terminate()
+    count = "FT.SEARCH i * LIMIT 0 0".split()
+    refused(ask(first, *count), f"CLUSTERDOWN The shard at {third.address}")
+    equal(first.call(*count, "SOMESHARDS"), [kept])
+    contains(second.client(protocol=3)(*"FT.AGGREGATE i * SOMESHARDS".split())[b"warning"][0], b"did not answer")
+    first.call(*"FT.ALIASUPDATE alias i".split())
+    second.call(*"FT.DROPINDEX old".split())
+    first.call(*"FT.SYNUPDATE i group tea chai".split())
+    second.call(*"FT.ALTER i SCHEMA ADD more TAG".split())
+    second.call(*"FT.DICTDEL words a".split())
+    first.call(*"FT.DICTADD words c".split())
+    # The other nodes know of the dropped index only from their files.
+    for server in (first, second):
+        server.terminate()
+    for server in (third, first, second):
+        server.start()
+    cluster.wait_until_agreed()
+    replica = cluster.add_replica(third)
+    joined = cluster.add_server(options.server)
+    joined.call("CLUSTER", "MEET", first.host, first.port)
+    for server in cluster.servers:
+        eventually(lambda: definitions(server) == ([b"i"], [b"b", b"c"]), 60, f"{server} has the definitions")
+        eventually(lambda: ask(server, *"FT.SEARCH alias chai LIMIT 0 0".split()) == [15], 60, f"{server} answers for all")
+
+    joined.call("FLUSHALL")
+    eventually(lambda: definitions(joined) == ([b"i"], [b"b", b"c"]), 60, "a node without slots gets the definitions back")
+    second.call(*"FT.CREATE late SCHEMA n NUMERIC".split())
+    cluster.wait_until_replicas_have_all()
+    cluster.fail_over(third, replica)
+    eventually(lambda: ask(replica, *"FT.SEARCH late * LIMIT 0 0".split()) == [60], 60, "the new primary answers")
+    first.call("FLUSHALL")
+    for server in cluster.running():
+        eventually(lambda: definitions(server) == ([], []), 60, "FLUSHALL on a shard drops the definitions everywhere")
+
+
+@case
+def each_step_of_a_migration(options):
+    cluster = Shards(options.server)
+    cluster.source.call(*CREATE)
+    keys = [f"{{b}}{n}".encode() for n in range(6)]
+    for n, key in enumerate(keys):
+        cluster.source.call("HSET", key, *fields({"text": "tea", "tag": "a", "n": n}))
+
+    def check():
+        for server in cluster.servers:
+            equal(server.call(*"FT.SEARCH i tea NOCONTENT SORTBY n LIMIT 1 2".split()), [6, *keys[1:3]])
+            equal(server.call(*"FT.AGGREGATE i * GROUPBY 0 REDUCE SUM 1 @n AS s".split()), [1, [b"s", b"15"]])
+
+    cluster.open_slot()
+    check()
+    cluster.migrate(*keys[:2])
+    check()
+    # Both nodes have these, as in the middle of a MIGRATE.
+    cluster.source.call("MIGRATE", cluster.target.host, cluster.target.port, "", 0, 20_000, "COPY", "KEYS", *keys[2:])
+    check()
+    cluster.source.call("DEL", *keys[2:])
+    cluster.target.call("CLUSTER", "SETSLOT", SLOT, "NODE", node_id(cluster.target))
+    check()
+
+    # A change of a definition does not end an atomic migration.
+    eventually(lambda: owner_seen_by(cluster.source) == node_id(cluster.target))
+    cluster.target.call("CONFIG", "SET", "rdb-key-save-delay", 100_000)
+    cluster.target.call("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", SLOT, SLOT, "NODE", node_id(cluster.source))
+    eventually(lambda: last_migration(cluster.target)["state"] in (b"snapshotting", b"success"), interval_s=0.01)
+    cluster.third.call("FT.ALIASADD", "alias", "i")
+    check()
+    equal(ended_migration(cluster.target), ("success", ""))
+    check()
+
+
+def move_slots(cluster, tags, moves):
+    rng, ids = random.Random(3), {node_id(server): server for server in cluster.servers}
+    for move in range(moves):
+        slot = key_slot(rng.choice(tags))
+        source_id = owner_seen_by(cluster.source, slot)
+        target_id = rng.choice([id for id in ids if id != source_id])
+        source, target = ids[source_id], ids[target_id]
+        if move % 2:
+            source.call("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", slot, slot, "NODE", target_id)
+            equal(ended_migration(source), ("success", ""))
+        else:
+            target.call("CLUSTER", "SETSLOT", slot, "IMPORTING", source_id)
+            source.call("CLUSTER", "SETSLOT", slot, "MIGRATING", target_id)
+            while keys := source.call("CLUSTER", "GETKEYSINSLOT", slot, 1):
+                source.call("MIGRATE", target.host, target.port, "", 0, 20_000, "KEYS", *keys)
+            for server in (target, source):
+                server.call("CLUSTER", "SETSLOT", slot, "NODE", target_id)
+        eventually(lambda: all(owner_seen_by(server, slot) == target_id for server in cluster.servers), 60, "all know the owner")
+
+
+def check_random_query(rng, client, documents):
+    word, tag, low = rng.choice(WORDS), rng.choice("abc"), rng.randrange(100_000)
+    query, matches = rng.choice([
+        ("*", lambda d: True),
+        (f"{word} | @tag:{{{tag}}}", lambda d: word in d["text"] or d["tag"] == tag),
+        (f"-{word} @n:[{low} +inf]", lambda d: word not in d["text"] and d["n"] >= low),
+    ])  # fmt: skip
+    found = sorted((d["n"], key) for key, d in documents.items() if matches(d))
+    keys = [key for _, key in found]
+    kind = rng.randrange(3)
+    if kind == 0:
+        offset, count = rng.randrange(10), rng.choice([3, 1000])
+        reply = client.ok("FT.SEARCH", "i", query, "NOCONTENT", "SORTBY", "n", "LIMIT", offset, count, "DIALECT", 2)
+        equal(reply, [len(keys), *keys[offset : offset + count]], query)
+    elif kind == 1:
+        reply = client.ok("FT.SEARCH", "i", f"({query})=>[KNN 9 @v $v AS d]", "NOCONTENT", "SORTBY", "d", "PARAMS", 2, "v", bytes(4), "DIALECT", 2)
+        equal(reply, [len(keys[:9]), *keys[:9]], query)
+    else:
+        reply = client.ok("FT.AGGREGATE", "i", query, "LOAD", 2, "__key", "n", "DIALECT", 2)
+        equal(sorted((int(row[3]), row[1]) for row in reply[1:]), found, query)
+
+
+@case
+def random_queries_while_slots_move(options):
+    cluster, rng, tags, documents = Shards(options.server, search_timeout=0), random.Random(4), ["a", "b", "c"], {}
+    cluster.source.call(*CREATE)
+    route = Router(cluster.servers)
+
+    def write():
+        key = f"{{{rng.choice(tags)}}}{rng.randrange(60)}".encode()
+        if rng.random() < 0.2:
+            equal(route("DEL", key), int(documents.pop(key, None) is not None))
+            return
+        taken = {document["n"] for document in documents.values()}
+        n = next(n for n in iter(lambda: rng.randrange(100_000), None) if n not in taken)
+        documents[key] = {"text": " ".join(rng.sample(WORDS, 2)), "tag": rng.choice("abc"), "n": n}
+        route("HSET", key, *fields(documents[key]))
+
+    for _ in range(300):
+        write()
+    queries = 0
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        moving = pool.submit(move_slots, cluster, tags, options.moves)
+        while not moving.done():
+            write()
+            check_random_query(rng, rng.choice(list(route.clients.values())), documents)
+            queries += 1
+        moving.result()
+    print(f"{queries} queries during {options.moves} migrations")
+
+
+if __name__ == "__main__":
+    main(parser)
