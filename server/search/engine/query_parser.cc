@@ -108,7 +108,7 @@ class QueryParser {
  private:
   // They bound the stack and the memory that a query takes.
   static constexpr int kDepthMax = 128;
-  static constexpr size_t kNodesMax = 100'000;
+  static constexpr size_t kNodesMax = 100'000, kDistancesMax = 256;
 
   bool AtFactor() {
     in_.SkipSeparators();
@@ -444,6 +444,7 @@ class QueryParser {
 
   void YieldDistance(const std::string& name, VectorClause& clause) {
     if (clause.distance >= 0) return in_.Fail("The distance field was specified twice: " + name);
+    if (query_.distance_names.size() == kDistancesMax) return in_.Fail("The query yields too many distances");
     if (schema_.Find(name) != nullptr) return in_.Fail("Property `" + name + "` already exists in schema");
     if (std::ranges::count(query_.distance_names, name) != 0)
       return in_.Fail("Property `" + name + "` specified more than once");

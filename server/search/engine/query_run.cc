@@ -1,6 +1,7 @@
 #include "server/search/engine/query_run.h"
 
 #include <algorithm>
+#include <cfloat>
 #include <cmath>
 
 #include "server/vectors/index.h"
@@ -125,6 +126,8 @@ void QueryRun::Emit(DocId id, double knn_distance, const Add& add) {
   hit_.key = record.key;
   hit_.sequence = record.added;
   hit_.score = settings_.scores ? scoring_.Score(plan_, id, record) : 0;
+  if (!std::isfinite(hit_.score))
+    hit_.score = hit_.score > 0 ? DBL_MAX : 0;  // after huge weights; hits must stay ordered
   hit_.distances.assign(query_.distance_names.size(), NAN);
   if (query_.knn && query_.knn->distance >= 0) hit_.distances[static_cast<size_t>(query_.knn->distance)] = knn_distance;
   for (const Plan* range : yielding_)
