@@ -41,10 +41,32 @@ Fields DocumentNumber(size_t i) {
 }
 
 Schema MakeSchema() {
-  constexpr std::string_view kArguments[] = {
-      "idx", "SCHEMA",  "t", "TEXT", "INDEXEMPTY", "u",      "TEXT", "PHONETIC", "dm:en", "g",    "TAG", "INDEXMISSING",
-      "n",   "NUMERIC", "p", "GEO",  "v",          "VECTOR", "HNSW", "6",        "TYPE",  "INT8", "DIM", "2",
-      "DISTANCE_METRIC", "L2"};
+  constexpr std::string_view kArguments[] = {"idx",
+                                             "SCHEMA",
+                                             "t",
+                                             "TEXT",
+                                             "INDEXEMPTY",
+                                             "u",
+                                             "TEXT",
+                                             "PHONETIC",
+                                             "dm:en",
+                                             "g",
+                                             "TAG",
+                                             "INDEXMISSING",
+                                             "n",
+                                             "NUMERIC",
+                                             "p",
+                                             "GEO",
+                                             "v",
+                                             "VECTOR",
+                                             "HNSW",
+                                             "6",
+                                             "TYPE",
+                                             "INT8",
+                                             "DIM",
+                                             "2",
+                                             "DISTANCE_METRIC",
+                                             "L2"};
   Schema schema, decoded;
   if (!ParseSchema(kArguments, schema).empty() || !DecodeSchema(EncodeSchema(schema), decoded).empty()) std::abort();
   return decoded;
@@ -75,7 +97,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   }
   while (!run.Step([&found](const Hit& hit) { found.emplace(hit.key); }, [] { return true; })) {
   }
-  if (query.knn ? found.size() != std::min<uint64_t>(query.knn->count, expected.size()) : found != expected) std::abort();
+  if (query.knn ? found.size() != std::min<uint64_t>(query.knn->count, expected.size()) : found != expected)
+    std::abort();
   return 0;
 }
 
