@@ -91,18 +91,18 @@ void CountSuggestions(CommandContext& ctx) {
   if (CheckType<SuggestionSet>(ctx, entry)) ctx.reply.Integer(entry ? static_cast<int64_t>(entry.object()->size()) : 0);
 }
 
-constexpr ArgSpec kSugAddArgs[] = {kKey,
+constexpr ArgSpec kSugAddArgs[] = {kOneKey[0],
                                    {.name = "string"},
                                    {.name = "score", .type = ArgType::kDouble},
                                    Token("incr", "INCR", kOptional),
                                    {.name = "payload", .flags = kOptional, .token = "PAYLOAD"}};
-constexpr ArgSpec kSugGetArgs[] = {kKey,
+constexpr ArgSpec kSugGetArgs[] = {kOneKey[0],
                                    {.name = "prefix"},
                                    Token("fuzzy", "FUZZY", kOptional),
                                    Token("withscores", "WITHSCORES", kOptional),
                                    Token("withpayloads", "WITHPAYLOADS", kOptional),
                                    {.name = "max", .type = ArgType::kInteger, .flags = kOptional, .token = "MAX"}};
-constexpr ArgSpec kSugDelArgs[] = {kKey, {.name = "string"}};
+constexpr ArgSpec kSugDelArgs[] = {kOneKey[0], {.name = "string"}};
 
 constexpr CommandRow kSuggestionCommands[] = {
     KeyCommand("ft.sugadd", -4, kWrite | kDenyOom, AddSuggestion, kSugAddArgs, "1.0.0", "O(log N)",
