@@ -101,7 +101,7 @@ def steps_and_replies(options):
     server, client = shop(options)
     client.ok("HSET", "d4", "name", "milk", "extra", "x,y")
     for steps, expected in [
-        ("@n:[1 1] LOAD 5 @name AS title __key @extra", [1, [b"title", b"green tea tea", b"__key", b"d1"]]),
+        ("green LOAD 5 @name AS title __key @extra", [1, [b"title", b"green tea tea", b"__key", b"d1"]]),
         ("milk LOAD * APPLY upper(@extra) AS extra", [1, [b"extra", b"X,Y", b"name", b"milk"]]),
         ("milk LOAD 1 extra APPLY split(@extra) AS e GROUPBY 1 @e", [2, [b"e", b"x"], [b"e", b"y"]]),
         ("* GROUPBY 1 @kind REDUCE SUM 1 @n SORTBY 2 @kind DESC LIMIT 1 2",
