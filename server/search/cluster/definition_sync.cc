@@ -124,6 +124,8 @@ void DefinitionSync::Tick() {
   if (definitions.records().empty() || services_.server_state.is_replica()) return peers_.clear();
 
   const cluster::Core& core = services_.cluster->core();
+  // A node that was emptied and reset must not drop indexes of the same names in the next cluster that it joins.
+  if (core.nodes().size() == 1) definitions.ForgetRemoved();
   std::erase_if(peers_, [&core](const auto& peer) {
     const cluster::NodeView* node = core.Find(peer.first);
     return node == nullptr || !TakesDefinitions(*node);

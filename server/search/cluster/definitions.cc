@@ -115,6 +115,12 @@ std::vector<std::string> Definitions::Refresh() {
   return changed;
 }
 
+void Definitions::ForgetRemoved() {
+  if (std::exchange(digest_without_removed_, digest_) == digest_) return;
+  for (auto next = records_.begin(); next != records_.end();)
+    if (const auto record = next++; record->second.hash == 0) Forget(record);
+}
+
 Definitions::Record& Definitions::StampNow(std::string_view entry) {
   ReadSection();
   auto time = static_cast<uint64_t>(LoopOf(services_).now().unix_ms);

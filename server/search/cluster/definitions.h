@@ -45,6 +45,7 @@ class Definitions {
   Record& Stamp(std::string_view entry, uint64_t version);
   // The same for a change that a client has just made.
   Record& StampNow(std::string_view entry);
+  void ForgetRemoved();
 
  private:
   void ReadSection();
@@ -57,7 +58,7 @@ class Definitions {
   store::Section& section_;
   const store::Section& catalog_section_;
   Records records_;
-  uint64_t digest_ = 0;
+  uint64_t digest_ = 0, digest_without_removed_ = 0;
   std::map<std::string, uint64_t, std::less<>> index_hashes_;
   // As of the last look at each.
   uint64_t section_changes_ = 0, catalog_changes_ = 0, dictionaries_generation_ = 0;

@@ -295,6 +295,14 @@ class QueryParser {
     return OfField({.kind = NodeKind::kMissing}, field);
   }
 
+  // LangChain writes @metadata.kind:{a} without escaping the dot, so a field's exact name needs no escapes.
+  std::string ConditionField() {
+    constexpr size_t kNameBytesMax = 256;
+    const std::string_view ahead = in_.rest().substr(0, kNameBytesMax), name = ahead.substr(0, ahead.find(':'));
+    const bool exact = name.size() < ahead.size() && schema_.Find(name) != nullptr;
+    return exact && in_.Take(name) ? std::string(name) : in_.Word();
+  }
+
   MaybeNode FieldCondition() {
     const size_t start = in_.offset() - 1;
     if (modern_ && in_field_) in_.FailHere();
@@ -302,7 +310,7 @@ class QueryParser {
     do {
       in_.SkipSpaces();
       if (!in_.AtWord()) in_.FailHere();
-      names.push_back(in_.Word());
+      names.push_back(ConditionField());
       in_.SkipSpaces();
     } while (in_.Take("|"));
     const bool single = names.size() == 1;

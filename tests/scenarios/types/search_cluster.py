@@ -167,6 +167,20 @@ def definitions_reach_every_node(options):
 
 
 @case
+def reset_node_drops_nothing(options):
+    cluster = Shards(options.server)
+    cluster.source.call(*CREATE)
+    other = cluster.add_server(options.server)
+    other.call("CLUSTER", "ADDSLOTS", 0)
+    other.call(*CREATE)
+    other.call("FT.DROPINDEX", "i")
+    other.call("CLUSTER", "RESET")
+    eventually(lambda: other.call("FT._VERSIONS", "", 0) == b"OK", 30, "the node has forgotten the index")
+    other.call("CLUSTER", "MEET", cluster.source.host, cluster.source.port)
+    eventually(lambda: other.call("FT._LIST") == [b"i"], 60, "the node gets the cluster's index")
+
+
+@case
 def each_step_of_a_migration(options):
     cluster = Shards(options.server)
     cluster.source.call(*CREATE)
