@@ -66,13 +66,15 @@ class OnceTimer : public Reactor::Timer {
  public:
   OnceTimer(boost::asio::io_context& io, int64_t delay_ms, std::function<void()> task)
       : timer_(io, std::chrono::milliseconds(delay_ms)) {
-    timer_.async_wait([task = std::move(task)](const boost::system::error_code& error) {
-      if (!error) task();
+    // Asio cannot cancel a timer that has expired and whose handler waits in its queue.
+    timer_.async_wait([task = std::move(task), alive = std::weak_ptr(alive_)](const boost::system::error_code& error) {
+      if (!error && !alive.expired()) task();
     });
   }
 
  private:
   boost::asio::steady_timer timer_;
+  std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
 };
 
 }  // namespace
