@@ -76,14 +76,14 @@ bool FanOutSearch(CommandContext& ctx, const std::shared_ptr<LiveIndex>& index, 
   return true;
 }
 
-void SearchShard(CommandContext& ctx, ShardCall call) {
+void SearchShard(CommandContext& ctx, const ShardCall& call) {
   SearchRequest request;
   if (const std::string error = ParseSearch(call.arguments, call.index->schema(), ctx.config, request); !error.empty())
     return ctx.reply.Error(error);
-  request.key_filter = std::move(call.key_filter);
+  request.key_filter = call.key_filter;
   if (call.moving) request.limit = UINT32_MAX;
   RunSearch(ctx, call.index, std::move(request), SearchScope::kPart,
-            [done = std::move(call.done)](protocol::ReplyWriter& reply, const SearchRequest&, SearchResult part) {
+            [done = call.done](protocol::ReplyWriter& reply, const SearchRequest&, SearchResult part) {
               ShardResult result = {.total = part.total, .timed_out = part.timed_out};
               for (SearchRow& row : part.rows) result.rows.push_back(ToShardRow(std::move(row)));
               done(reply, result);
@@ -104,7 +104,7 @@ bool FanOutTagValues(CommandContext& ctx, const LiveIndex& index, const Field& f
   return true;
 }
 
-void TagValuesShard(CommandContext& ctx, ShardCall call) {
+void TagValuesShard(CommandContext& ctx, const ShardCall& call) {
   const Field* field = call.index->schema().Find(call.arguments[0]);
   if (field == nullptr || field->type != FieldType::kTag) return ctx.reply.Error("Not a tag field");
   ShardResult result;
@@ -135,7 +135,7 @@ bool FanOutInfo(CommandContext& ctx, const LiveIndex& index,
   return true;
 }
 
-void InfoShard(CommandContext& ctx, ShardCall call) {
+void InfoShard(CommandContext& ctx, const ShardCall& call) {
   if (call.moving) return call.done(ctx.reply, {});
   const IndexCounts counts = CountsOf(*call.index);
   const aggregate::Row row = {Value::Number(static_cast<double>(counts.failures)), Value::Number(counts.backfilling)};

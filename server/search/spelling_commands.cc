@@ -171,7 +171,7 @@ void DumpDictionary(CommandContext& ctx) {
 
 }  // namespace
 
-void SpellingShard(CommandContext& ctx, ShardCall call) {
+void SpellingShard(CommandContext& ctx, const ShardCall& call) {
   SpellingRequest request;
   if (const std::string error = ParseSpelling(ctx, call.arguments, call.index->schema(), request); !error.empty())
     return ctx.reply.Error(error);

@@ -212,13 +212,11 @@ void ProfileAggregate(CommandContext& ctx, std::string_view index, Arguments arg
   RunAggregation(ctx, index, arguments, true);
 }
 
-void AggregateShard(CommandContext& ctx, ShardCall call) {
-  const std::shared_ptr<LiveIndex> index = call.index;
-  const Arguments arguments = call.arguments;
-  const auto aggregation = std::make_shared<ShardAggregation>(ctx, std::move(call));
-  if (!aggregation->Parse(ctx, arguments)) return;
+void AggregateShard(CommandContext& ctx, const ShardCall& call) {
+  const auto aggregation = std::make_shared<ShardAggregation>(ctx, call);
+  if (!aggregation->Parse(ctx, call.arguments)) return;
   aggregation->Prepare();
-  RunQuery(ctx, index, aggregation->request(), aggregation);
+  RunQuery(ctx, call.index, aggregation->request(), aggregation);
 }
 
 std::span<const CommandRow> AggregateCommands() {

@@ -231,9 +231,9 @@ void Hybrid(CommandContext& ctx) {
 
 }  // namespace
 
-void HybridShard(CommandContext& ctx, ShardCall call) {
+void HybridShard(CommandContext& ctx, const ShardCall& call) {
   const auto search = std::make_shared<HybridSearch>(ctx, call.index);
-  if (search->Parse(ctx, call.arguments)) HybridSearch::Run(ctx, search, std::move(call));
+  if (search->Parse(ctx, call.arguments)) HybridSearch::Run(ctx, search, call);
 }
 
 std::span<const CommandRow> HybridCommands() {

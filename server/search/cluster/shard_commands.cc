@@ -19,7 +19,7 @@ using aggregate::Value;
 
 struct ShardTask {
   std::string_view name;
-  void (*run)(CommandContext& ctx, ShardCall call);
+  void (*run)(CommandContext& ctx, const ShardCall& call);
 };
 
 constexpr ShardTask kShardTasks[] = {
@@ -69,8 +69,9 @@ std::string EncodeTargets(const cluster::Core& core, const cluster::SlotSet& mig
   for (const auto& [target, slots] : by_target) {
     if (target == core.self()) continue;
     row.push_back(Value::String(target.str()));
-    row.push_back(Value::String(aggregate::EncodeRow({Value::String(EncodeSlots(slots)), Value::String(core.self().str()),
-                                                      Value::String(std::to_string(core.me().config_epoch))})));
+    row.push_back(
+        Value::String(aggregate::EncodeRow({Value::String(EncodeSlots(slots)), Value::String(core.self().str()),
+                                            Value::String(std::to_string(core.me().config_epoch))})));
   }
   return aggregate::EncodeRow(row);
 }
@@ -121,7 +122,7 @@ void AnswerForShard(CommandContext& ctx) {
   // While slots move all the time, a query in slices would never see them at rest. A nested command runs at once.
   std::optional<ExecutionUnit::Nesting> at_once;
   if (ctx.argv[kShardPace] == "AT-ONCE") at_once.emplace(ctx.services.unit);
-  task->run(ctx, std::move(call));
+  task->run(ctx, call);
 }
 
 }  // namespace

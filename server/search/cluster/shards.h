@@ -47,12 +47,12 @@ struct ShardCall {
   std::function<void(protocol::ReplyWriter& reply, const ShardResult& result)> done;
 };
 
-void SearchShard(CommandContext& ctx, ShardCall call);
-void AggregateShard(CommandContext& ctx, ShardCall call);
-void HybridShard(CommandContext& ctx, ShardCall call);
-void SpellingShard(CommandContext& ctx, ShardCall call);
-void TagValuesShard(CommandContext& ctx, ShardCall call);
-void InfoShard(CommandContext& ctx, ShardCall call);
+void SearchShard(CommandContext& ctx, const ShardCall& call);
+void AggregateShard(CommandContext& ctx, const ShardCall& call);
+void HybridShard(CommandContext& ctx, const ShardCall& call);
+void SpellingShard(CommandContext& ctx, const ShardCall& call);
+void TagValuesShard(CommandContext& ctx, const ShardCall& call);
+void InfoShard(CommandContext& ctx, const ShardCall& call);
 
 // ---- on the node that the client has asked
 

@@ -13,4 +13,4 @@ def small(key):
 
 
 def large(key):
-    return [("FT.SUGADD", key, f"word {i}", i / 7, "PAYLOAD", "p" * 200) for i in range(1000)]
+    return [("FT.SUGADD", key, f"word {i}", i / 7, "PAYLOAD", "p" * 400) for i in range(1000)]
