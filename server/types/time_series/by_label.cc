@@ -21,6 +21,7 @@ namespace tessera::time_series {
 namespace {
 
 constexpr size_t kSlotBitmapBytes = store::kSlotCount / 8;
+constexpr CommandRow kReader = {.name = "ts.mget", .arity = 2, .flags = kReadOnly, .keys = kReadsKey};
 
 // Returns false after an error reply.
 bool FindOnThisNode(CommandContext& ctx, const LabelQuery& query, Found& found) {
@@ -42,7 +43,6 @@ bool FindOnThisNode(CommandContext& ctx, const LabelQuery& query, Found& found) 
 bool ApplyKeyPatterns(Session& session, size_t command, protocol::ReplyWriter& reply, const LabelQuery& query,
                       Found& found) {
   if (session.user->unlimited()) return true;
-  static constexpr CommandRow kReader = {.name = "ts.mget", .arity = 2, .flags = kReadOnly, .keys = kReadsKey};
   acl::Request request;
   const size_t denied = std::erase_if(found, [&](const auto& entry) {
     const std::string_view argv[] = {kReader.name, entry.first};
