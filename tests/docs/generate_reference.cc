@@ -109,7 +109,9 @@ std::string CommandsPage() {
   std::vector<std::string> links;
   std::string sections;
   for (const auto& [title, commands] : groups) {
-    links.push_back(fmt::format("[{0}](#{0})", title));
+    std::string anchor(title);
+    for (char& letter : anchor) letter = static_cast<char>(std::tolower(letter));
+    links.push_back(fmt::format("[{}](#{})", title, anchor));
     sections += fmt::format("\n## {}\n{}", title, TableHead({"command", "description", "ACL categories"}));
     for (const auto& [name, command] : commands) sections += CommandEntry(table, name, *command);
   }
