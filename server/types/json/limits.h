@@ -14,6 +14,6 @@ inline constexpr uint64_t kTextBytesMax = 512 << 20;
 inline constexpr size_t kPathBytesMax = 64 << 10;
 inline constexpr size_t kPathNestingMax = 128;
 // The work that the paths of one command may cause in a document. A unit is about one visit of a value.
-constexpr uint64_t PathBudget(uint64_t text_bytes) { return 2'000'000 + 4 * text_bytes; }
+constexpr uint64_t PathBudget(uint64_t text_bytes) { return 1'000'000 + 4 * text_bytes; }
 
 }  // namespace tessera::json

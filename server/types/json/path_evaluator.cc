@@ -32,7 +32,8 @@ class Evaluator {
     // Filters that start again at the root could otherwise overflow the stack.
     constexpr size_t kRecursionMax = 2 * kForeignDepthMax;
     if (segments.empty()) {
-      if (!work_.Spend(1 + out.steps.size() / 4)) return;
+      // The caller may scan each match.
+      if (!SpendOnScan(value) || !work_.Spend(out.steps.size() / 4)) return;
       out.matches.push_back(value);
       if (out.locations != nullptr) out.locations->Add(out.steps);
       return;
