@@ -229,10 +229,22 @@ def records(count):
 
 
 @case
+def small_documents_take_little_more_than_their_text(options):
+    with Server(options.server).start().client() as client:
+        texts = [compact({"id": size, "text": "x" * size}) for size in range(900, 2000, 7)]
+        client.pipeline([("JSON.SET", f"order:{i}", "$", text) for i, text in enumerate(texts)])
+        usage = client.pipeline([("MEMORY", "USAGE", f"order:{i}") for i in range(len(texts))])
+        ratios = [used / len(text) for used, text in zip(usage, texts)]
+        print(f"  memory / text: {min(ratios):.2f} to {max(ratios):.2f}")
+        assert 1 < min(ratios) and max(ratios) < 1.2
+
+
+@case
 def a_write_copies_little_of_a_large_document(options):
     text = compact(records(5000))
     with Server(options.server).start().client(timeout_s=120) as client:
         client.ok("JSON.SET", "d", "$", text)
+        print(f"  memory / text: {client.ok('MEMORY', 'USAGE', 'd') / len(text):.2f}")
         assert len(text) < client.ok("MEMORY", "USAGE", "d") < 1.2 * len(text)
         before = int(client.info("memory")["used_memory"])
         for i in range(20):
