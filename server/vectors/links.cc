@@ -18,8 +18,8 @@ bool Links::Has(Slot from, Slot to, int layer) const {
 void Links::AddNode(int level) {
   const Slot slot = bottom_.size();
   *reinterpret_cast<List*>(bottom_.Append()) = {upper_.size(), slot, 0, static_cast<uint16_t>(level)};
-  for (uint16_t layer = 1; layer <= level; ++layer) {
-    const List list = {upper_.size() + 1, slot, 0, layer};
+  for (int layer = 1; layer <= level; ++layer) {
+    const List list = {upper_.size() + 1, slot, 0, static_cast<uint16_t>(layer)};
     *reinterpret_cast<List*>(upper_.Append()) = list;
   }
 }
