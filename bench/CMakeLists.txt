@@ -27,6 +27,10 @@ add_executable(bench_newcomers newcomers.cc)
 target_link_libraries(bench_newcomers PRIVATE OpenSSL::SSL)
 add_dependencies(benchmarks bench_newcomers)
 
+# Clients for bench/synchronous.
+add_executable(bench_batches batches.cc)
+add_dependencies(benchmarks bench_batches)
+
 # The floor for bench/defaults.
 add_executable(bench_bare_loop bare_loop.cc)
 target_compile_options(bench_bare_loop PRIVATE -O3)  # counts requests by vectors

@@ -77,6 +77,16 @@ void Core::Impl::LeavePrimary() {
 
 Core::Error Core::Failover(Millis now, FailoverMode mode, Effects& effects) {
   Impl::Turn turn(*impl_, now, effects);
+  const InSyncState& state = impl_->in_sync.state();
+  if (mode == FailoverMode::kTakeover ? state.confirms
+                                      : mode == FailoverMode::kForce && state.confirms && !state.electable)
+    impl_->Say(Severity::kWarning,
+               "This forced failover gives up the promise of synchronous replication: acknowledged writes may be lost");
+  else if (mode == FailoverMode::kForce && state.confirms)
+    impl_->Say(
+        Severity::kWarning,
+        "This forced failover does not check the in-sync set with the voters. Acknowledged writes may be lost if "
+        "this replica was removed from it a moment ago");
   return impl_->StartManualFailover(mode);
 }
 

@@ -16,6 +16,8 @@ void Core::Impl::LearnClaims(NodeView* claimant, Epoch epoch, const SlotSet& cla
   size_t taken_from_ours = 0;
   SlotSet lost, insisted_on;
   const NodeView* replaced = nullptr;  // by the claimant, in a failover
+  const NodeView* compared = nullptr;
+  std::strong_ordering by_term = std::strong_ordering::equal;
   unclaimed &= ~(claimed & claimant->slots);
   const SlotSet news = claimed & ~claimant->slots;
   for (size_t s = FirstSlot(news); s < kSlotCount; s = NextSlot(news, s)) {
@@ -32,7 +34,10 @@ void Core::Impl::LearnClaims(NodeView* claimant, Epoch epoch, const SlotSet& cla
       WantDurableSave();
       continue;
     }
-    if (current && !unclaimed.test(slot) && current->config_epoch >= epoch) continue;
+    if (current && !unclaimed.test(slot)) {
+      if (current != compared) by_term = in_sync.CompareClaims(*claimant, *(compared = current));
+      if (std::is_lt(by_term) || (std::is_eq(by_term) && current->config_epoch >= epoch)) continue;
+    }
     if (current == me && MovedHereFrom(slot, *claimant)) {
       insisted_on.set(slot);
       moved_here.erase(slot);

@@ -49,6 +49,7 @@ void Core::Impl::EndTurn() {
   if (!gifts.empty() || claim.since_ms != 0) CheckSlotMigration();
   ReconcileReplication();
   ReportCopyIfChanged();
+  in_sync.Update();
   // No message of this turn or a later one may tell an epoch that a crash could take back.
   if (std::exchange(saved_epoch, current_epoch) != current_epoch) WantSaveBeforeActing();
   const auto acts = [](const Effect& effect) { return !std::holds_alternative<Note>(effect); };
@@ -108,6 +109,7 @@ Effects Core::Handle(Millis now, const Event& event) {
                  [&](const Tick& e) {
                    d.wall_ahead_ms = e.wall_ahead_ms;
                    d.OnTick();
+                   d.in_sync.OnTick();
                    if (d.sync_owed) d.WantDurableSave();
                  },
                  [&](const LinkOpened& e) { d.OnLinkOpened(e.link); },
@@ -121,6 +123,7 @@ Effects Core::Handle(Millis now, const Event& event) {
                    d.OnSlotsWithKeys(e);
                  },
                  [&](const TakeOverRefused& e) { d.OnTakeOverRefused(e); },
+                 [&](const Confirmations& e) { d.in_sync.OnConfirmations(e); },
                  [&](const OwnAddress& e) { d.OnOwnAddress(e); },
                  [&](const SeedsResolved& e) { d.options.in_group() ? d.group.OnResolved(e) : d.OnSeeds(e); },
              },
@@ -196,6 +199,8 @@ SlotSet Core::Migrating() const {
 const NodeView* Core::ImportingFrom(Slot slot) const { return impl_->importing_from[slot]; }
 HandOverState Core::hand_over() const { return impl_->leaving.state; }
 bool Core::ManualFailoverInProgress() const { return impl_->manual.end_ms != 0; }
+const InSyncState& Core::in_sync() const { return impl_->in_sync.state(); }
+const NodeView* Core::NodeWithoutInSync() const { return impl_->in_sync.UnableNode(); }
 Epoch Core::current_epoch() const { return impl_->current_epoch; }
 const Voters& Core::voters() const { return impl_->electorate.voters(); }
 std::string_view Core::MemberName(const NodeId& id) const { return impl_->group.NameOf(id); }

@@ -27,6 +27,7 @@
 
 #include "cluster/copy.h"
 #include "cluster/failure_reports.h"
+#include "cluster/in_sync_set.h"
 #include "cluster/types.h"
 #include "cluster/voters.h"
 
@@ -50,6 +51,7 @@ struct Options {
   bool replica_no_failover = false;
   bool allow_reads_when_down = false;
   bool allow_pubsubshard_when_down = true;
+  InSyncOptions in_sync;
   Millis repl_ping_replica_period_ms = 10000;  // for the data-age rule of elections
   Endpoint announced;               // ports as peers shall see them; ip empty = let peers learn it from the socket
   bool tls_cluster = false;         // the bus and the announced main port are the TLS ones
@@ -140,7 +142,7 @@ struct SeedsResolved {
 };
 
 using Event = std::variant<Tick, LinkOpened, LinkClosed, LinkAccepted, LinkOutdated, MessageReceived, ReplicationStatus,
-                           SlotsWithKeys, TakeOverRefused, OwnAddress, SeedsResolved>;
+                           SlotsWithKeys, TakeOverRefused, OwnAddress, SeedsResolved, Confirmations>;
 
 // ---- effects ----
 struct Send {
@@ -391,6 +393,9 @@ class Core {
   MarksBySlot Marks() const;  // all migrating and importing slots
   SlotSet InTransit() const;  // whole, from here or to here: nobody is served there for a moment
   bool ManualFailoverInProgress() const;
+  // Synchronous replication (in_sync.h). Any call that takes `now` may change the state.
+  const InSyncState& in_sync() const;
+  const NodeView* NodeWithoutInSync() const;  // a voter or a node of this shard that cannot take part; null: none
   // This primary has restarted, and a replica may have more data (restart.h). No replica may synchronise meanwhile.
   bool ComparesWithReplicas() const;
   // Whether the node at the other end is one of the cluster's, as far as it has told.

@@ -17,6 +17,7 @@
 #include "cluster/electorate.h"
 #include "cluster/exclusive_lease.h"
 #include "cluster/group.h"
+#include "cluster/in_sync.h"
 #include "cluster/invariant.h"
 #include "cluster/message.h"
 #include "cluster/quorum.h"
@@ -182,6 +183,8 @@ struct Core::Impl {
   };
   std::optional<Restart> restart;  // see restart.h
 
+  InSync in_sync{*this};
+
   struct Election {
     Millis at_ms = 0;  // when the votes are (or were) asked for; 0 = never scheduled
     Millis begun_ms = 0, asked_ms = 0;
@@ -208,6 +211,7 @@ struct Core::Impl {
     kBehind,
     kDiskFails,
     kBetterCopy,
+    kNotInSync,
     kWaitingDelay,
     kExpired,
     kWaitingVotes
@@ -444,6 +448,8 @@ struct Core::Impl {
   // ---- election.cc ----
   void HandleFailover();
   CannotFailOver ReasonNotToStand(const NodeView& primary);
+  Millis ElectionTimeout() const;
+  bool ElectionIsOpen();  // the votes that were requested can still win
   int RankAmongSiblings();
   bool SiblingsHaveSpoken() const;
   void NoticeRival(const Received& r);

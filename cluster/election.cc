@@ -48,7 +48,7 @@ int Core::Impl::RankAmongSiblings() {
   int rank = 0;
   for (const auto& [id, node] : nodes)
     if (&node != me && IsReplica(node) && node.primary == me->primary && !node.is(kNoFailover) && !node.volume_lost &&
-        comes_first(node))
+        in_sync.MembershipOf(node) != InSync::Membership::kOutside && comes_first(node))
       ++rank;
   return rank;
 }
@@ -59,8 +59,15 @@ Core::Impl::CannotFailOver Core::Impl::ReasonNotToStand(const NodeView& primary)
   if (copy.state() == CopyState::kForeign) return CannotFailOver::kForeignData;
   const Millis age_max =
       options.repl_ping_replica_period_ms + options.node_timeout_ms * options.replica_validity_factor;
+  const InSync::Membership membership = in_sync.MembershipOf(*me);
+  if (membership == InSync::Membership::kOutside) return CannotFailOver::kNotInSync;
+  // No write was committed without it, however long ago it heard from its primary.
+  if (membership == InSync::Membership::kMember)
+    return replication.disk_fails && !primary.volume_lost ? CannotFailOver::kDiskFails : CannotFailOver::kNone;
   CannotFailOver flaw = CannotFailOver::kNone;
-  if (copy.state() == CopyState::kBehind) {
+  if (membership == InSync::Membership::kRestarted) {
+    flaw = CannotFailOver::kNotInSync;
+  } else if (copy.state() == CopyState::kBehind) {
     flaw = CannotFailOver::kBehind;
   } else if (options.replica_validity_factor != 0 && DataAge() > age_max) {
     flaw = CannotFailOver::kDataAge;
@@ -129,6 +136,11 @@ void Core::Impl::NoteCannotFailOver(CannotFailOver reason) {
           "Not standing for election: another replica may have a better copy. If that replica is gone for good, remove "
           "it with CLUSTER FORGET");
       return;
+    case CannotFailOver::kNotInSync:
+      Say(Severity::kWarning,
+          "Not standing for election: this node is not in the in-sync set, or has restarted since it was admitted. A "
+          "CLUSTER FAILOVER FORCE would take over with the data as it is");
+      return;
     case CannotFailOver::kWaitingDelay:
       Say(Severity::kVerbose, "Waiting {} ms before asking for votes", election.at_ms - now);
       return;
@@ -142,6 +154,14 @@ void Core::Impl::NoteCannotFailOver(CannotFailOver reason) {
     case CannotFailOver::kNone:
       return;
   }
+}
+
+Millis Core::Impl::ElectionTimeout() const { return std::max(options.node_timeout_ms * 2, kAuthTimeoutMsMin); }
+
+bool Core::Impl::ElectionIsOpen() {
+  const NodeView* primary = PrimaryOf(*me);
+  if (primary == nullptr || now - election.at_ms > ElectionTimeout()) return false;
+  return MayReplaceByHand() || (Failed(*primary) && ReasonNotToStand(*primary) == CannotFailOver::kNone);
 }
 
 void Core::Impl::HandleFailover() {
@@ -162,7 +182,7 @@ void Core::Impl::HandleFailover() {
       reason != CannotFailOver::kNone)
     return NoteCannotFailOver(reason);
 
-  const Millis auth_timeout = std::max(options.node_timeout_ms * 2, kAuthTimeoutMsMin);
+  const Millis auth_timeout = ElectionTimeout();
   const Millis auth_age = now - election.at_ms;
   if (election.at_ms == 0 || auth_age > auth_timeout * 2) {
     election = Election{};
@@ -212,6 +232,7 @@ void Core::Impl::HandleFailover() {
     Say(Severity::kNotice, "Asking the {} for their votes in epoch {}; {} needed", electorate.noun(), election.epoch,
         election.needed);
     if (election.prompt) DeclareFailed(*primary);  // some voters may not have heard
+    in_sync.Update();                              // the voters get the candidacy before the request
     Message m = MakeMessage(MessageType::kFailoverAuthRequest);
     m.header.force_ack = by_hand;  // the primary is well: vote all the same
     Broadcast(m);
@@ -226,6 +247,9 @@ void Core::Impl::HandleFailover() {
     if (election.prompt && now - election.asked_ms > kAskVotersAgainMs) election.requested = false;
     return NoteCannotFailOver(CannotFailOver::kWaitingVotes);
   }
+
+  const bool forced = by_hand && !manual.primary_offset;
+  if (!forced && !in_sync.MayWin()) return NoteCannotFailOver(CannotFailOver::kWaitingVotes);
 
   CLUSTER_INVARIANT(election.requested && !election.voters.empty());
   CLUSTER_INVARIANT(replication.dataset != Dataset::kLoading);
@@ -252,6 +276,7 @@ void Core::Impl::TakeOverPrimary() {
       NodeName(*old), me->config_epoch);
   UpdateState();
   WantDurableSave();
+  in_sync.Update();  // the claim needs the new term beside it
   BroadcastPong(PongTo::kEverybody);
   ResetManualFailover();
   election = Election{};
@@ -318,6 +343,8 @@ void Core::Impl::VoteIfAllowed(const Received& r) {
   if (!h.force_ack && primary->id == me->primary && IsBetter(OwnCopy(), candidate->copy) &&
       !options.replica_no_failover && ReasonNotToStand(*primary) == CannotFailOver::kNone && now <= Lease())
     return deny("this node has more of the shard's data");
+  if (!h.force_ack && in_sync.MembershipOf(*candidate) == InSync::Membership::kOutside)
+    return deny("it is not in its primary's in-sync set");
   // A new primary shall have time to make itself known before its shard elects again: what it acknowledged would be
   // lost. When an operator, or the primary before it leaves, wants another one, that time is short (Valkey takes none,
   // Redis no less than otherwise).

@@ -60,7 +60,7 @@ std::optional<VoterReport> Electorate::ReportFor(const NodeView& peer) const {
 }
 
 bool Electorate::HasConfirmed(const NodeView& node) const {
-  if (&node == d_.me) return d_.lease.ConfirmsVoters();
+  if (&node == d_.me) return d_.lease.ConfirmsVoters() && d_.in_sync.IsRecorded();
   const auto found = progress_.find(node.id);
   return found != progress_.end() && found->second.confirmed;
 }

@@ -110,6 +110,7 @@ void Core::Impl::SendPing(LinkId link_id, MessageType type, const std::vector<co
 
   if (peer && !probe && peer->is(kExtensionsSupported)) {
     Extensions& x = body.extensions;
+    x.in_sync = in_sync.ReportFor(*peer);
     if (!me->endpoint.hostname.empty()) x.hostname = me->endpoint.hostname;
     if (!peer->knows_only_hostnames) {
       if (!me->human_nodename.empty()) x.human_nodename = me->human_nodename;

@@ -41,7 +41,7 @@ Core::Error Core::Impl::StartHandOver(Millis limit_ms, std::vector<ReplicaProgre
   std::erase_if(online, [&](const ReplicaProgress& replica) {
     const NodeView* node = Lookup(replica.id);
     return !node || node->primary != me->id || !node->outbound_connected || node->is(kPfail | kFail | kNoFailover) ||
-           node->copy.disk_fails;
+           node->copy.disk_fails || in_sync.MembershipOf(*node) == InSync::Membership::kOutside;
   });
   if (online.empty()) return "ERR no replica is synchronised and healthy";
   std::sort(online.begin(), online.end(),

@@ -27,6 +27,8 @@ Core::Error Core::Impl::StartManualFailover(FailoverMode mode) {
     return "ERR Master is down or failed, please use CLUSTER FAILOVER FORCE";
   if (mode == FailoverMode::kPlain && replication.disk_fails)
     return "ERR This replica cannot write to its disk and would refuse writes, please use CLUSTER FAILOVER FORCE";
+  if (mode == FailoverMode::kPlain && in_sync.MembershipOf(*me) == InSync::Membership::kOutside)
+    return "ERR This replica is not in the in-sync set, please use CLUSTER FAILOVER FORCE";
   ResetManualFailover();
   manual.end_ms = now + kManualFailoverTimeoutMs;
   switch (mode) {

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "cluster/copy.h"
+#include "cluster/in_sync_records.h"
 #include "cluster/lease_grants.h"
 #include "cluster/secret.h"
 #include "cluster/types.h"
@@ -60,16 +61,18 @@ struct Header {
 // What a Tessera node can do beyond Redis's bus, told in bytes of the header that Redis leaves zero and ignores. A peer
 // without the bit is spoken to as Redis speaks.
 enum Ability : uint16_t {
-  kTakesOverWhenAsked = 1,  // an MFSTART from its primary asks a replica to begin a manual failover
-  kProvesItself = 2,        // understands the challenge, proof and secret extensions (addresses.cc)
-  kJoining = 4,             // a state rather: it is still getting to know the others (joining.cc)
-  kBusIsTls = 8,            // likewise: of the two ports it tells of each node, the first is the one for TLS
-  kVotesAgain = 16,         // for whom it has voted, in a later epoch (election.cc)
-  kListsVoters = 32,        // understands VoterReport
-  kWantsAllVoters = 64,     // a state: it has `cluster-voters all`
-  kWitness = 128,           // a state: it has `failover-witness yes`
+  kTakesOverWhenAsked = 1,    // an MFSTART from its primary asks a replica to begin a manual failover
+  kProvesItself = 2,          // understands the challenge, proof and secret extensions (addresses.cc)
+  kJoining = 4,               // a state rather: it is still getting to know the others (joining.cc)
+  kBusIsTls = 8,              // likewise: of the two ports it tells of each node, the first is the one for TLS
+  kVotesAgain = 16,           // for whom it has voted, in a later epoch (election.cc)
+  kListsVoters = 32,          // understands VoterReport
+  kWantsAllVoters = 64,       // a state: it has `cluster-voters all`
+  kWitness = 128,             // a state: it has `failover-witness yes`
+  kKeepsInSyncRecords = 512,  // in_sync.h
 };
-inline constexpr uint16_t kOwnAbilities = kTakesOverWhenAsked | kProvesItself | kVotesAgain | kListsVoters;
+inline constexpr uint16_t kOwnAbilities =
+    kTakesOverWhenAsked | kProvesItself | kVotesAgain | kListsVoters | kKeepsInSyncRecords;
 
 // What a ping, pong or meet tells of a third node.
 struct GossipEntry {
@@ -104,6 +107,7 @@ struct Extensions {
   ClientEndpoint client;  // empty and 0 are not sent
   std::optional<std::string> internal_secret;  // of Redis 8; heard, never said
   // Between Tessera nodes only.
+  std::optional<InSyncReport> in_sync;
   std::optional<std::string> challenge;  // kNonceBytes
   struct Proof {
     std::string code;  // kCodeBytes

@@ -19,9 +19,13 @@
 //                             request, grant := term u64 (0 = none), until u64, duration u64
 //                             text := the agreement's state [ SP the voters ], see voters.h
 //      type 0x7405 member     list digest u64, Sentinel port u16, primary port u16, keys u8, unused 3
+//      type 0x7410 in-sync    digest u64, complete u64, zero-terminated records (in_sync_records.cc) with spaces
+//      between
 #include "cluster/message_extensions.h"
 
 #include <arpa/inet.h>
+
+#include "cluster/text.h"
 
 namespace tessera::cluster {
 namespace {
@@ -42,6 +46,7 @@ enum ExtensionType : uint16_t {
   kSecret = 0x7403,
   kVoterReport = 0x7404,
   kMemberReport = 0x7405,
+  kInSyncReport = 0x7410,
 };
 
 void WriteTextExtension(FieldWriter& w, ExtensionType type, std::string_view text) {
@@ -111,6 +116,30 @@ bool IsAddress(int family, const std::string& text) {
   return inet_pton(family, text.c_str(), buffer) == 1;
 }
 
+void WriteInSyncReport(FieldWriter& w, const InSyncReport& report) {
+  std::string text;
+  for (const InSyncRecord& record : report.records) text += record.Text() + ' ';
+  const size_t padded = (text.size() + 1 + 7) / 8 * 8;
+  w.U32(static_cast<uint32_t>(kExtensionHeaderSize + 16 + padded));
+  w.U16(kInSyncReport);
+  w.U16(0);
+  w.U64(report.digest);
+  w.U64(report.complete ? 1 : 0);
+  w.Padded(text, padded);
+}
+
+InSyncReport ReadInSyncReport(FieldReader& r) {
+  InSyncReport report = {.digest = r.U64(), .complete = r.U64() != 0};
+  const std::string text = r.Padded(r.left());
+  for (const std::string_view word : Split(text, ' ', true)) {
+    if (std::optional<InSyncRecord> record = InSyncRecord::Parse(word))
+      report.records.push_back(std::move(*record));
+    else
+      r.Fail("malformed in-sync record");
+  }
+  return report;
+}
+
 }  // namespace
 
 void WriteExtensions(FieldWriter& w, const Extensions& e) {
@@ -133,6 +162,7 @@ void WriteExtensions(FieldWriter& w, const Extensions& e) {
   if (!e.client.ipv6.empty()) WriteTextExtension(w, kClientIpv6, e.client.ipv6);
   if (e.client.port != 0) WritePortExtension(w, kClientPort, e.client.port);
   if (e.client.tls_port != 0) WritePortExtension(w, kClientTlsPort, e.client.tls_port);
+  if (e.in_sync) WriteInSyncReport(w, *e.in_sync);
   if (e.challenge) {
     w.U32(kExtensionHeaderSize + kNonceBytes);
     w.U16(kChallenge);
@@ -159,9 +189,10 @@ void WriteExtensions(FieldWriter& w, const Extensions& e) {
 }
 
 size_t CountExtensions(const Extensions& e) {
-  return (e.hostname ? 1 : 0) + (e.human_nodename ? 1 : 0) + e.forgotten.size() + (e.shard_id ? 1 : 0) +
-         !e.client.ipv4.empty() + !e.client.ipv6.empty() + (e.client.port != 0) + (e.client.tls_port != 0) +
-         (e.challenge ? 1 : 0) + (e.proof ? 1 : 0) + (e.secret ? 1 : 0) + (e.voters ? 1 : 0) + (e.member ? 1 : 0);
+  return (e.in_sync ? 1 : 0) + (e.hostname ? 1 : 0) + (e.human_nodename ? 1 : 0) + e.forgotten.size() +
+         (e.shard_id ? 1 : 0) + !e.client.ipv4.empty() + !e.client.ipv6.empty() + (e.client.port != 0) +
+         (e.client.tls_port != 0) + (e.challenge ? 1 : 0) + (e.proof ? 1 : 0) + (e.secret ? 1 : 0) +
+         (e.voters ? 1 : 0) + (e.member ? 1 : 0);
 }
 
 void ReadExtension(FieldReader& message, Extensions& e) {
@@ -204,6 +235,9 @@ void ReadExtension(FieldReader& message, Extensions& e) {
       break;
     case kClientTlsPort:
       e.client.tls_port = payload.U16();
+      break;
+    case kInSyncReport:
+      e.in_sync = ReadInSyncReport(payload);
       break;
     case kChallenge:
       e.challenge = payload.Raw(kNonceBytes);

@@ -193,6 +193,7 @@ std::string Core::Impl::StateText() const {
   }
   fmt::format_to(std::back_inserter(text), "vars currentEpoch {} lastVoteEpoch {}", current_epoch, last_vote_epoch);
   // Others skip what they do not know.
+  in_sync.AppendVariables(text);
   if (emptied.any()) text += " emptied " + RangesText(emptied);
   if (unclaimed.any()) text += " unclaimed " + RangesText(unclaimed);
   if (const std::string saved = copy.SavedText(); IsReplica(*me) && !saved.empty()) text += " copy " + saved;
@@ -233,6 +234,8 @@ std::string Core::Impl::ParseState(std::string_view text) {
                                                          : nullptr;
         if (variable && !ParseNumber(fields[i + 1], *variable))
           return fault(line_number, fmt::format("{} is not a number", fields[i]));
+        if (!in_sync.ParseVariable(fields[i], fields[i + 1]))
+          return fault(line_number, fmt::format("the value of {} is malformed", fields[i]));
         if (fields[i] == "emptied" && !ParseRanges(fields[i + 1], emptied))
           return fault(line_number, "emptied is not a list of slot ranges");
         if (fields[i] == "unclaimed" && !ParseRanges(fields[i + 1], unclaimed))

@@ -108,6 +108,8 @@ void Core::Impl::LearnHeader(Received& r) {
     WantSaveBeforeActing();
   }
   LearnPausedOffset(r);
+  if (const auto* body = std::get_if<GossipBody>(&r.message.body); body != nullptr && body->extensions.in_sync)
+    in_sync.OnReport(*sender, h.current_epoch, *body->extensions.in_sync);
 }
 
 void Core::Impl::LearnOwnAddress(const Received& r) {

@@ -53,7 +53,8 @@ bool Core::Impl::CheckRestart(bool about_to_serve) {
     restart.reset();
     return true;
   }
-  const CopyComparison comparison = CompareWithReplicas(*me, restart->files, nodes);
+  CopyComparison comparison = CompareWithReplicas(*me, restart->files, nodes);
+  in_sync.CompareWithMembers(restart->files, comparison);
   if (comparison.answer_expected) return false;
   if (comparison.longer == nullptr) {
     if (options.in_group() && comparison.voter_missing && (restart->files.blank() || replication.leftover))
@@ -70,7 +71,7 @@ bool Core::Impl::CheckRestart(bool about_to_serve) {
   Say(Severity::kWarning,
       "This node restarted with less data than its replica {} has (offset {} against {}): asking the replica to take "
       "over",
-      NodeName(replica), *restart->files.offset, replica.copy.offset);
+      NodeName(replica), restart->files.offset.value_or(0), replica.copy.offset);
   SendMessage(replica.outbound, MakeMessage(MessageType::kMfStart));
   return false;
 }

@@ -196,6 +196,15 @@ void Node::Shell::WireClusterOptions(config::Options& options) {
     if (const std::string_view reason = config::RefuseGroup(now); !reason.empty()) return std::string(reason);
     return now.in_group() && bus == nullptr ? std::string(JoinGroup().text()) : std::string();
   });
+  options.Subscribe({"target-sync-replicas", "min-sync-replicas"}, [this](const Config& now, const Config& before) {
+    if (now.target_sync_replicas != 0 && before.target_sync_replicas == 0) {
+      if (bus == nullptr) return std::string("synchronous replication needs a cluster or a failover group");
+      if (const cluster::NodeView* node = bus->core().NodeWithoutInSync())
+        return "node " + node->id.str() + " does not support synchronous replication";
+    }
+    if (bus != nullptr) bus->OptionsChanged();
+    return std::string();
+  });
   options.Subscribe({"cluster-node-timeout",
                      "cluster-ping-interval",
                      "cluster-replica-validity-factor",

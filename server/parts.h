@@ -14,6 +14,7 @@
 #include "server/durability/durability.h"
 #include "server/execution/blocked_keys.h"
 #include "server/execution/change_reporter.h"
+#include "server/execution/commit_tracker.h"
 #include "server/execution/dispatcher.h"
 #include "server/execution/eviction.h"
 #include "server/execution/execution_unit.h"
@@ -84,6 +85,7 @@ struct Parts : private ServerState {
   KeyUsage key_usage;
   ReplicationStream stream;
   ReplyBarrier barrier;
+  CommitTracker commits;
   ExecutionUnit unit;
   ChangeReporter reporter;
   DiskThread disk;

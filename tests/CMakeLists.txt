@@ -71,7 +71,7 @@ endif()
 
 # The cluster on virtual time (sim/README.md). Optimised in every build: a life is a few hundred thousand steps.
 add_library(tessera_sim STATIC sim/blips.cc sim/checker.cc sim/coverage.cc sim/disk.cc sim/history.cc sim/life.cc sim/network.cc
-            sim/operator.cc sim/replication.cc sim/slot_migration.cc sim/voters.cc sim/world.cc)
+            sim/operator.cc sim/replication.cc sim/slot_migration.cc sim/sync_run.cc sim/voters.cc sim/world.cc)
 target_compile_options(tessera_sim PRIVATE -O1)
 target_link_libraries(tessera_sim PUBLIC tessera_cluster fmt::fmt)
 add_executable(sim sim/main.cc)
@@ -143,6 +143,7 @@ if(TESSERA_PROCESS_TESTS)
   tessera_process_test(scenarios/replication/replication 400)
   tessera_process_test(scenarios/replication/replication_with_redis 600)
   tessera_process_test(scenarios/replication/strange_primary 400)
+  tessera_process_test(scenarios/replication/synchronous 400)
   tessera_process_test(scenarios/storage/newest_peers 400)
   tessera_process_test(scenarios/cluster/mixed_bus 900)
   tessera_process_test(scenarios/cluster/mixed_cluster 1200)

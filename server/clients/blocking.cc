@@ -23,9 +23,11 @@ void Blocking::Answer(Session& session, const std::function<void(Session&)>& rep
   const bool muted = session.blocked.muted;
   Forget(session);
   const protocol::OutputBuffer::Mark before = session.out.End();
+  const size_t replied = session.out.size();
   reply(session);
   if (muted) session.reply.Discard(before);
   if (session.link != nullptr) {
+    if (session.out.size() > replied) session.link->SubmitReply(session.out.size() - replied, SessionLink::kAllChanges);
     session.link->OutputPending();
     session.link->Resume();
   }

@@ -39,6 +39,10 @@ class SessionLink {
   virtual void Resume() = 0;  // unblocked or unpaused: go on with the pipeline
   // Beyond its limit: the connection ends with this turn, and whatever is added to session.out is in vain.
   virtual bool OutputFull() { return false; }
+  // The last `bytes` of session.out are one reply. With synchronous replication it waits until the stream is committed
+  // up to `position` (execution/held_output.h).
+  static constexpr uint64_t kAllChanges = UINT64_MAX;
+  virtual void SubmitReply(size_t /*bytes*/, uint64_t /*position*/) {}
   virtual Figures figures() const = 0;
   // For a command that talks to the client by itself, as the script debugger does. Null without a client's socket.
   virtual ByteStream* stream() { return nullptr; }

@@ -79,6 +79,7 @@ void ClusterShell::OptionsChanged() {
 
 void ClusterShell::Tick() {
   TellReplicationStatus();
+  if (core_->in_sync().on) Tell(sync_.Confirmations());
   const Now& now = loop_.now();
   Tell(cluster::Tick{.wall_ahead_ms = now.unix_ms - now.mono_ms()});
   // An election begins at its moment.
@@ -108,8 +109,8 @@ void ClusterShell::EndOfTurn() {
   if (!meeting_.empty() && core_->Acquainted())
     for (const uint64_t id : std::exchange(meeting_, {}))
       if (Session* session = services_.clients.Find(id)) services_.blocking.Wake(*session, WakeReason::kReady);
-  if (!core_->ManualFailoverInProgress() || services_.replication.offset() == told_offset_) return;
-  TellReplicationStatus();
+  if (core_->ManualFailoverInProgress() && services_.replication.offset() != told_offset_) TellReplicationStatus();
+  sync_.EndIteration(*core_);
 }
 
 void ClusterShell::OnBusEvent(const cluster::Event& event) {

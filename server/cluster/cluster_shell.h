@@ -32,6 +32,7 @@
 #include "server/cluster/slot_imports.h"
 #include "server/cluster/slot_marks.h"
 #include "server/cluster/slot_migration.h"
+#include "server/cluster/sync_replication.h"
 #include "server/execution/services.h"
 #include "server/net/disk_thread.h"
 #include "server/net/event_loop.h"
@@ -54,6 +55,8 @@ class ClusterShell {
   void OnBusPolled();
   // End of a turn: while a manual failover waits for an offset, the core hears of it at once.
   void EndOfTurn();
+  // With synchronous replication: empty, or why a write is refused.
+  std::string_view SyncWriteRefusal() const { return sync_.WriteRefusal(*core_); }
 
   // A primary that leaves: asks its replicas to take over, for at most `limit_ms`; `ended` is called once, with whether
   // one did. Empty = under way, otherwise why not.
@@ -111,6 +114,7 @@ class ClusterShell {
   void RunDeferred(Command command) {
     cluster::Effects effects;
     command(*core_, loop_.now().mono_ms(), effects);
+    sync_.FollowCore(*core_);
     if (effects.empty()) return;
     if (queued_.empty()) loop_.Post([this] { CarryOutQueued(); });
     queued_.insert(queued_.end(), effects.begin(), effects.end());
@@ -213,6 +217,7 @@ class ClusterShell {
   SlotImports imports_;
   SlotMarks marks_;
   FailoverGroup group_;
+  SyncReplication sync_{loop_, services_};
   NodesSaver saver_;
   DiskThread disk_;  // last: its job ends before the rest goes
 };

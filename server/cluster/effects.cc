@@ -39,6 +39,7 @@ void ClusterShell::CarryOutCommand(cluster::Effects effects) {
 }
 
 void ClusterShell::CarryOut(cluster::Effects effects) {
+  sync_.FollowCore(*core_);
   for (cluster::Effect& effect : effects) {
     if (silenced_ && CarryOutSilenced(effect)) continue;
     queued_.push_back(std::move(effect));

@@ -10,6 +10,7 @@
 #include "protocol/number.h"
 #include "server/clients/clients.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/execution/commit_tracker.h"
 #include "server/execution/stream.h"
 #include "server/replication/replication.h"
 
@@ -71,6 +72,8 @@ void SlotMarks::Send(cluster::Slot slot, const cluster::SlotMark& mark) {
   const std::string_view command[] = {"CLUSTER", "SETSLOT", number, kSetSlotActions[static_cast<size_t>(mark.kind)],
                                       mark.node.view()};
   stream_.FeedControl(std::span(command).first(mark.kind == MarkKind::kStable ? 4 : 5));
+  // No client may be sent to the target before the replicas know of the move.
+  if (services_.commits.on()) services_.commits.ChangeAll();
 }
 
 void SlotMarks::Apply(std::span<const std::string_view> argv) {

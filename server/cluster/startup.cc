@@ -17,6 +17,8 @@ cluster::Options ClusterShell::CoreOptions() const {
   const config::Config& config = services_.config;
   cluster::Options options;
   options.node_timeout_ms = config.cluster_node_timeout;
+  options.in_sync = {.target = static_cast<int>(config.target_sync_replicas),
+                     .min = static_cast<int>(config.min_sync_replicas)};
   options.ping_interval_ms = config.cluster_ping_interval;
   options.replica_validity_factor = static_cast<int>(config.cluster_replica_validity_factor);
   options.migration_barrier = static_cast<int>(config.cluster_migration_barrier);

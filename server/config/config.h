@@ -256,6 +256,9 @@ struct Config {
   int64_t repl_backlog_ttl;
   int64_t min_replicas_to_write;
   int64_t min_replicas_max_lag;
+  int64_t target_sync_replicas;
+  int64_t min_sync_replicas;
+  bool sync_eligible;
 
   // Cluster
   bool cluster_enabled;

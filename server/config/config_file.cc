@@ -119,6 +119,8 @@ class Loader {
       return "replicaof directive not allowed in cluster mode";
     }
     if (const std::string_view reason = RefuseGroup(config_); !reason.empty()) return std::string(reason);
+    if (config_.target_sync_replicas != 0 && !config_.has_bus())
+      return "target-sync-replicas needs a cluster or a failover group";
     if (config_.cluster_enabled) config_.databases = config_.cluster_databases;
     if (!config_.aclfile.empty() && !config_.users.empty())
       return "users are defined both by an ACL file (aclfile) and by 'user' lines: use only one of the two";

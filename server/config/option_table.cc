@@ -419,6 +419,16 @@ constexpr Option kOptions[] = {
                    "check."),
     Int<&Config::min_replicas_max_lag>("min-replicas-max-lag", "10", 0, kIntMax, 0, "min-slaves-max-lag")
         .Described("Seconds within which a replica must have responded to count for min-replicas-to-write."),
+    Int<&Config::target_sync_replicas>("target-sync-replicas", "0", -1, kIntMax)
+        .Described("How many replicas confirm each write before it is acknowledged: -1 all, 0 none (asynchronous "
+                   "replication). For clusters and failover groups."),
+    Int<&Config::min_sync_replicas>("min-sync-replicas", "1", 0, kIntMax)
+        .Described(
+            "With target-sync-replicas, refuse writes while fewer replicas are in sync. 0 lets the primary go on "
+            "alone."),
+    Bool<&Config::sync_eligible>("sync-eligible", "yes")
+        .Described("Whether this replica may join the in-sync set. Writes never wait for a replica that may not, and "
+                   "it is not elected."),
     Enum<kNotYet>("propagation-error-behavior", "ignore", kPropagationErrorChoices)
         .Described(
             "In Redis, can stop the server when a replicated command fails. Tessera logs and counts such failures."),

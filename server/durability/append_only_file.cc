@@ -223,7 +223,8 @@ void AppendOnlyFile::MarkStreamOffset(int64_t now_ms) {
   }
   if (!attached_ || feed_.synced() >= feed_.fed() || feed_.buffered() != 0) return;
   if (config_.appendfsync == config::AppendFsync::kNo) return;  // who knows when it will be synced
-  if (!stream_marks_.empty() && now_ms - stream_marks_.back().at_ms < kMarkEveryMs) return;
+  const bool always = config_.appendfsync == config::AppendFsync::kAlways;  // a primary may be waiting for each sync
+  if (!always && !stream_marks_.empty() && now_ms - stream_marks_.back().at_ms < kMarkEveryMs) return;
   // What changes no data is not logged: the old mark goes on.
   if (!stream_marks_.empty() && stream_marks_.back().logged == feed_.fed()) stream_marks_.pop_back();
   stream_marks_.push_back({feed_.fed(), stream_.offset(), now_ms});

@@ -16,6 +16,7 @@
 #include "server/execution/change_reporter.h"
 #include "server/execution/command_accounting.h"
 #include "server/execution/command_translation.h"
+#include "server/execution/commit_tracker.h"
 #include "server/execution/context.h"
 #include "server/execution/permissions.h"
 #include "server/execution/read_run.h"
@@ -39,6 +40,9 @@ bool IsRedirection(std::string_view error) {
     if (error.starts_with(code)) return true;
   return false;
 }
+
+// A redirection during a migration says that a key is not here.
+bool ShowsMissingKey(std::string_view error) { return error.starts_with("ASK ") || error.starts_with("TRYAGAIN "); }
 
 // What reached the client while its own command ran.
 void SendPushes(Session& session) { session.Push(std::exchange(session.pushes, {})); }
@@ -105,6 +109,19 @@ void Dispatcher::CloseForHttp(Session& session) {
   session.link->CloseNow("HTTP");
 }
 
+inline Dispatcher::ReplyStart Dispatcher::StartReply(const Session& session) const {
+  return {session.out.size(), services_.commits.change_count()};
+}
+
+[[gnu::noinline]] void Dispatcher::SubmitReply(Session& session, const ReplyStart& start, const CommandRow* row,
+                                               std::span<const std::string_view> argv) {
+  if (session.link == nullptr || session.out.size() <= start.output_bytes) return;
+  CommitTracker& commits = services_.commits;
+  const StreamPosition position =
+      row != nullptr ? commits.DependencyOf(*row, argv, commits.change_count() != start.changes) : 0;
+  session.link->SubmitReply(session.out.size() - start.output_bytes, position);
+}
+
 Dispatcher::Outcome Dispatcher::Execute(Session& session, std::span<const std::string_view> argv, int64_t wall_ms,
                                         ReadRun* run) {
   if (session.kind == SessionKind::kSlotSource) [[unlikely]]
@@ -119,6 +136,14 @@ Dispatcher::Outcome Dispatcher::Execute(Session& session, std::span<const std::s
   const protocol::OutputBuffer::Mark before =
       session.reply_mode == ReplyMode::kOn ? protocol::OutputBuffer::Mark() : session.out.End();
   const bool muted = session.muted();
+  const bool tracked = services_.commits.on();
+  ReplyStart reply_start = {};
+  const CommandRow* shows_data = nullptr;
+  if (tracked) [[unlikely]] {
+    reply_start = StartReply(session);
+    // The replies of a run are not submitted one by one.
+    if (services_.commits.has_pending()) run = nullptr;
+  }
   Outcome outcome = Outcome::kDone;
   if (found == CommandTable::Found::kUnknown && IsOfHttp(argv[0]) && session.link != nullptr) {
     CloseForHttp(session);
@@ -136,6 +161,7 @@ Dispatcher::Outcome Dispatcher::Execute(Session& session, std::span<const std::s
     session.last_command_parent = parent;
     const Gatekeeper::Verdict verdict = gates_.Judge(session, *row, argv, last_us_, refusal_);
     if (verdict == Gatekeeper::Verdict::kRefuse) [[unlikely]] {
+      if (ShowsMissingKey(refusal_)) shows_data = row;
       Refuse(session, row, std::exchange(refusal_, {}));
     } else if (verdict == Gatekeeper::Verdict::kHoldBack) [[unlikely]] {
       services_.clients.HoldBack(session);
@@ -153,6 +179,7 @@ Dispatcher::Outcome Dispatcher::Execute(Session& session, std::span<const std::s
         slot_meter_.OnPropagated(stream_.command_bytes() - propagated);
       services_.stats.eventloop_commands_us += static_cast<uint64_t>(last_us_ - begin_us);
       session.executing = false;
+      shows_data = row;
       // ASKING before MULTI is meant for the whole transaction.
       if (asking && session.transaction.open) session.asking = true;
       if (row->can_write() || row->has(kTransactionControl)) session.written_offset = stream_.offset();
@@ -164,6 +191,12 @@ Dispatcher::Outcome Dispatcher::Execute(Session& session, std::span<const std::s
     }
   }
   if (muted && session.reply_mode != ReplyMode::kOn) session.reply.Discard(before);  // not CLIENT REPLY ON itself
+  if (tracked && services_.commits.on()) [[unlikely]] {
+    // Only the last command of a run can have changed anything. The earlier replies wait as messages do.
+    if (run != nullptr && run->executed() != 0 && services_.commits.has_pending())
+      reply_start.output_bytes = run->last_reply_begin();
+    SubmitReply(session, reply_start, shows_data, argv);
+  }
   if (!session.pushes.empty()) [[unlikely]]
     SendPushes(session);
   const bool to_be_tried_again = outcome == Outcome::kBlocked && session.blocked.kind == BlockKind::kKeys;
@@ -238,6 +271,7 @@ void Dispatcher::Retry(Session& session, const CommandRow& row, const CommandRow
   session.last_command = &row;
   session.last_command_parent = parent;
   const protocol::OutputBuffer::Mark before = session.out.End();
+  const ReplyStart reply_start = StartReply(session);
   const std::string refusal = gates_.Refusal(session, row, argv);
   if (!refusal.empty()) {
     Refuse(session, &row, refusal);
@@ -259,6 +293,8 @@ void Dispatcher::Retry(Session& session, const CommandRow& row, const CommandRow
   session.asking = false;
   if (session.tracking != nullptr) session.tracking->next_is_exception = false;
   if (muted) session.reply.Discard(before);
+  if (services_.commits.on())
+    SubmitReply(session, reply_start, refusal.empty() || ShowsMissingKey(refusal) ? &row : nullptr, argv);
   if (!session.pushes.empty()) SendPushes(session);
   if (session.link != nullptr) {
     session.link->OutputPending();

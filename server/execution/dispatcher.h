@@ -99,6 +99,15 @@ class Dispatcher {
   void CatchUp(int64_t turn_us) { last_us_ = std::max(last_us_, turn_us); }
 
  private:
+  // The state before a command, with synchronous replication.
+  struct ReplyStart {
+    size_t output_bytes;
+    uint64_t changes;
+  };
+  ReplyStart StartReply(const Session& session) const;
+  // `row`: null if the reply shows no data.
+  void SubmitReply(Session& session, const ReplyStart& start, const CommandRow* row,
+                   std::span<const std::string_view> argv);
   Outcome Import(Session& session, std::span<const std::string_view> argv, int64_t wall_ms);
   // Reports an executed command to the observers that command_accounting.h counts.
   void NotifyObservers(const CommandContext& context, Session& client, int64_t duration_us, size_t reply_bytes);

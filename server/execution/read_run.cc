@@ -63,7 +63,7 @@ bool ReadRun::MayBegin(const CommandContext& context) const {
     row.handler(context);
   }
   CountCalls(context.services, session, context.services.stats.Of(row), executed_, 0);
-  return replied;
+  return last_reply_begin_ = replied;
 }
 
 }  // namespace tessera

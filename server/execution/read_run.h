@@ -34,11 +34,13 @@ class ReadRun {
   bool empty() const { return requests_.empty(); }
   // How many of `requests` were executed.
   size_t executed() const { return executed_; }
+  size_t last_reply_begin() const { return last_reply_begin_; }  // as Execute returned it
 
  private:
   std::span<const std::vector<std::string_view>> requests_;
   std::span<const store::KeyRef> keys_;
   size_t bytes_;
+  size_t last_reply_begin_ = 0;
   size_t executed_ = 0;
 };
 

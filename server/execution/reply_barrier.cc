@@ -12,12 +12,17 @@ void ReplyBarrier::Report(Condition condition, const Progress& progress) {
   const Progress before = std::exchange(progress_[condition], progress);
   if (progress == before) return;
   active_ &= static_cast<Conditions>(~Only(condition));
+  failed_ &= static_cast<Conditions>(~Only(condition));
+  if (progress.failed) failed_ |= Only(condition);
   if (progress.scope == Scope::kWrites || progress.scope == Scope::kAll) active_ |= Only(condition);
   if (before.scope != Scope::kNone && listener_ != nullptr) listener_->OnBarrierMoved();
 }
 
 void ReplyBarrier::Lose(Condition condition, std::string_view reason) {
-  if (listener_ != nullptr) listener_->OnConditionLost(condition, reason);
+  Progress progress = progress_[condition];
+  progress.failed = true;
+  Report(condition, progress);
+  if (listener_ != nullptr) listener_->OnConditionLost(reason);
   Report(condition, {});
 }
 

@@ -4,8 +4,8 @@
 // reports up to which position the condition is met. A held reply has one of three outcomes:
 //
 //   release   every condition has reached its position
-//   fail      the client gets an error instead (a WAITAOF whose file was turned off)
-//   close     a condition will never be met and the reply is already written, so the client is disconnected
+//   fail      the client gets an error instead (UNCOMMITTED, or a WAITAOF whose file was turned off)
+//   close     a condition has failed and the output cannot be replaced by errors, so the client is disconnected
 //
 // Connections hold their output here (held_output.h). WAIT and WAITAOF state a condition of their own, and block here
 // until it is met. Loop thread.
@@ -29,8 +29,9 @@ class Clients;
 class ReplyBarrier {
  public:
   enum Condition : uint8_t {
-    kDisk,   // appendfsync always: the AOF is synced (durability/aof_feed.h)
-    kLease,  // this node was still the primary after its replicas were sent the change (cluster/lease.cc)
+    kDisk,      // appendfsync always: the AOF is synced (durability/aof_feed.h)
+    kLease,     // this node was still the primary after its replicas were sent the change (cluster/lease.cc)
+    kReplicas,  // synchronous replication: the change is committed (commit_tracker.h)
     kConditionCount,
   };
   using Conditions = uint8_t;  // one bit for each
@@ -46,6 +47,7 @@ class ReplyBarrier {
   struct Progress {
     Scope scope = Scope::kNone;
     StreamPosition reached = 0;
+    bool failed = false;  // replies do not wait any longer, they fail
     bool operator==(const Progress&) const = default;
   };
   // What a reply depends on.
@@ -60,8 +62,9 @@ class ReplyBarrier {
     virtual ~Listener() = default;
     // Some held replies may be free to leave.
     virtual void OnBarrierMoved() = 0;
-    // Replies that wait for `condition` must never leave.
-    virtual void OnConditionLost(Condition condition, std::string_view reason) = 0;
+    // The failure must be applied to all output at once.
+    virtual void OnConditionLost(std::string_view reason) = 0;
+    virtual size_t CountHeldReplies() const = 0;
   };
 
   ReplyBarrier(const ReplicationStream& stream, Clients& clients, Blocking& blocking)
@@ -74,16 +77,24 @@ class ReplyBarrier {
 
   // ---- for the owners of conditions
   void Report(Condition condition, const Progress& progress);
-  // The condition will not get beyond the reported position. Replies that wait for it are dropped.
+  // The condition will not get beyond the reported position. Replies that wait for it fail now.
   void Lose(Condition condition, std::string_view reason);
+  // With kReplicas: the change that a message written now may show; 0 if there was none lately.
+  void set_message_position(StreamPosition position) { message_position_ = position; }
 
   // ---- for connections
   // False if no new reply can be held.
   bool active() const { return active_ != 0; }
+  // Each reply must be submitted by itself (SessionLink::SubmitReply).
+  bool tracks_replies() const { return (active_ & Only(kReplicas)) != 0; }
+  StreamPosition message_position() const { return message_position_; }
+  Conditions failed() const { return failed_; }
   // The conditions that a new reply has to wait for.
   Conditions Required(const Dependency& dependency) const { return Unmet(active_, dependency); }
   // Those of `conditions` that are not met yet.
   Conditions Unmet(Conditions conditions, const Dependency& dependency) const;
+
+  size_t CountHeldReplies() const { return listener_ != nullptr ? listener_->CountHeldReplies() : 0; }
 
   // ---- for WAIT and WAITAOF
   // Wakes the blocked session as soon as `satisfied` returns true.
@@ -96,7 +107,8 @@ class ReplyBarrier {
   Clients& clients_;
   Blocking& blocking_;
   Listener* listener_ = nullptr;
-  Conditions active_ = 0;
+  Conditions active_ = 0, failed_ = 0;
+  StreamPosition message_position_ = 0;
   std::array<Progress, kConditionCount> progress_;
   std::map<uint64_t, std::function<bool()>> waiters_;  // by session id
 };

@@ -24,6 +24,7 @@ class ClientLimits;
 class Clients;
 class ClusterShell;
 class CommandTable;
+class CommitTracker;
 class Compaction;
 class Dispatcher;
 class Durability;
@@ -67,6 +68,7 @@ struct Services {
   Blocking& blocking;               // commands that finish later
   BlockedKeys& blocked_keys;        // and of those the ones that wait for keys
   ReplyBarrier& barrier;            // replies that wait for the disk, the lease or replicas
+  CommitTracker& commits;           // synchronous replication
   Watches& watches;                 // WATCH
   Monitors& monitors;               // MONITOR
   PubSub& pubsub;                   // channels and who listens to them; keyspace events

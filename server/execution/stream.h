@@ -73,6 +73,7 @@ class ReplicationStream {
 
   int64_t offset() const { return offset_; }
   StreamPosition position() const { return position_; }
+  void SkipPosition() { ++position_; }  // for a change that has no bytes in the stream
   // Grows like the offset, but not by the SELECTs that the stream adds.
   int64_t command_bytes() const { return offset_ - select_bytes_; }
   void set_offset(int64_t offset) { offset_ = data_offset_ = offset; }

@@ -68,6 +68,7 @@ class Connection final : public SessionLink,
   void CloseNow(std::string_view reason) override;
   void Resume() override;
   bool OutputFull() override;
+  void SubmitReply(size_t bytes, uint64_t position) override;
   Figures figures() const override;
   ByteStream* stream() override { return stream_.get(); }
 
@@ -95,7 +96,7 @@ class Connection final : public SessionLink,
   bool MayProcess();
   // How many bytes of output may leave now.
   size_t Sendable();
-  bool WaitsFor(ReplyBarrier::Condition condition);
+  void FailHeldOutput(std::string_view reason);
   bool Gather(Sending& sending);  // what is sent next, if anything
   bool Sent(Sending& sending);    // whether the socket takes more
 

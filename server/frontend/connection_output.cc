@@ -5,6 +5,8 @@
 
 #include "server/clients/client_limits.h"
 #include "server/config/config.h"
+#include "server/execution/commit_tracker.h"
+#include "server/execution/dispatcher.h"
 #include "server/frontend/connection.h"
 #include "server/frontend/frontend.h"
 #include "server/records/log.h"
@@ -34,8 +36,22 @@ size_t Connection::Sendable() {
   return held_.Sendable(frontend_.services().barrier, session_);
 }
 
-bool Connection::WaitsFor(ReplyBarrier::Condition condition) {
-  return Sendable() != session_.out.size() && held_.WaitsFor(frontend_.services().barrier, condition);
+void Connection::SubmitReply(size_t bytes, uint64_t position) {
+  const ReplyBarrier& barrier = frontend_.services().barrier;
+  if (!barrier.tracks_replies() || session_.kind == SessionKind::kReplica) return;
+  held_.SubmitReply(barrier, session_, bytes,
+                    position == kAllChanges ? frontend_.services().commits.Latest() : position);
+}
+
+void Connection::FailHeldOutput(std::string_view reason) {
+  if (Sendable() == session_.out.size()) return;
+  // A running command refers to places in the output, which must not move.
+  const HeldOutput::Failure failure =
+      session_.executing ? HeldOutput::Failure{.must_close = true} : held_.Fail(frontend_.services().barrier, session_);
+  if (failure.must_close) return CloseNow(reason);
+  if (failure.replaced == 0) return;
+  for (size_t i = 0; i < failure.replaced; ++i) frontend_.services().dispatcher.CountError("UNCOMMITTED");
+  if (reads_slowly_) Resume();
 }
 
 void Connection::Flush() {
@@ -47,6 +63,8 @@ void Connection::Flush() {
 bool Connection::BeginFlush(Sending& sending) {
   sending.count = 0;
   if (output_full_) CheckOutputLimit(frontend_.loop().now().mono_ms());
+  if (frontend_.services().barrier.failed() != 0 && !closed_) [[unlikely]]
+    FailHeldOutput("its held messages were not committed in time");
   if (closed_) return false;
   sending.sendable = Sendable();
   // A small remainder is not worth another loop iteration and three more system calls.

@@ -272,11 +272,20 @@ void Frontend::OnBarrierMoved() {
   held_.clear();
 }
 
-void Frontend::OnConditionLost(ReplyBarrier::Condition condition, std::string_view reason) {
+void Frontend::OnConditionLost(std::string_view reason) {
   std::vector<std::shared_ptr<Connection>> affected;
   for (const auto& [id, connection] : connections_)
-    if (connection->WaitsFor(condition)) affected.push_back(connection);
-  for (const auto& connection : affected) connection->CloseNow(reason);
+    if (!connection->session().out.empty()) affected.push_back(connection);
+  for (const auto& connection : affected) {
+    connection->FailHeldOutput(reason);
+    ScheduleFlush(*connection);
+  }
+}
+
+size_t Frontend::CountHeldReplies() const {
+  size_t count = 0;
+  for (const auto& [id, connection] : connections_) count += connection->held_.replies();
+  return count;
 }
 
 void Frontend::Cron() {

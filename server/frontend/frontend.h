@@ -61,7 +61,8 @@ class Frontend : private ReplyBarrier::Listener {
   void Remove(Connection& connection);
   void ScheduleFlush(Connection& connection);
   void OnBarrierMoved() override;
-  void OnConditionLost(ReplyBarrier::Condition condition, std::string_view reason) override;
+  void OnConditionLost(std::string_view reason) override;
+  size_t CountHeldReplies() const override;
   void FlushOnLoopThread();
   void FlushOnThreads();
 

@@ -8,6 +8,7 @@
 #include "server/cluster/cluster_shell.h"
 #include "server/config/config.h"
 #include "server/durability/durability.h"
+#include "server/execution/commit_tracker.h"
 #include "server/execution/eviction.h"
 #include "server/execution/permissions.h"
 #include "server/replication/migrator.h"
@@ -119,6 +120,9 @@ std::string Gates::WriteRefusal() const {
   if (std::string disk = services_.durability.WriteRefusal(); !disk.empty()) return disk;
   if (services_.group != nullptr)
     if (std::string refusal = services_.group->WriteRefusal(); !refusal.empty()) return refusal;
+  if (services_.commits.on())
+    if (const std::string_view refusal = services_.bus->SyncWriteRefusal(); !refusal.empty())
+      return std::string(refusal);
   const Replication& replication = services_.replication;
   if (!replication.is_replica() && !replication.EnoughReplicasToWrite())
     return "NOREPLICAS Not enough good replicas to write.";

@@ -2,6 +2,7 @@
 #include "server/metrics/metrics_rows.h"
 
 #include "server/cluster/cluster_shell.h"
+#include "server/execution/commit_tracker.h"
 
 namespace tessera::metrics {
 namespace {
@@ -90,7 +91,50 @@ constexpr MetricRow kReplication[] = {
      }},
 };
 
+template <Value (*Get)(Source, const cluster::InSyncState&)>
+Value AsSyncPrimary(Source s) {
+  return s.services.commits.on() ? Get(s, s.services.bus->core().in_sync()) : Value(kAbsent);
+}
+
+Value InSyncReplicaIds(Source, const cluster::InSyncState& state) {
+  std::string ids;
+  for (const cluster::NodeId& id : state.members) ids += (ids.empty() ? "" : " ") + id.str();
+  return ids;
+}
+
 constexpr MetricRow kHistory[] = {
+    {"in_sync_replicas",
+     kGauge,
+     AsSyncPrimary<[](Source, const cluster::InSyncState& state) { return Uint(state.members.size()); }>,
+     {"in_sync_replicas", "Replicas in the in-sync set that the voters have recorded."}},
+    {"in_sync_replica_ids", kText, AsSyncPrimary<InSyncReplicaIds>},
+    {"sync_accepts_writes",
+     kGauge,
+     AsSyncPrimary<[](Source s, const cluster::InSyncState&) {
+       return Flag(s.services.bus->SyncWriteRefusal().empty());
+     }>,
+     {"sync_accepts_writes", "0 while synchronous replication refuses writes."}},
+    {"sync_commit_lag_bytes",
+     kGauge,
+     AsSyncPrimary<[](Source s, const cluster::InSyncState&) { return Int(s.services.commits.lag_bytes()); }>,
+     {"sync_commit_lag_bytes", "Bytes of writes that are executed and not committed."}},
+    {"sync_commit_lag_ms",
+     kGauge,
+     AsSyncPrimary<[](Source s, const cluster::InSyncState&) {
+       return Int(s.services.commits.lag_ms(s.now.mono_ms()));
+     }>,
+     {"sync_commit_lag_seconds", "Age of the oldest write that is not committed.", 1e-3}},
+    {"sync_held_replies",
+     kGauge,
+     AsSyncPrimary<[](Source s, const cluster::InSyncState&) { return Uint(s.services.barrier.CountHeldReplies()); }>,
+     {"sync_held_replies", "Replies that wait for the in-sync replicas."}},
+    {"in_sync",
+     kGauge,
+     [](Source s) -> Value {
+       if (s.services.bus == nullptr || !s.services.bus->core().in_sync().confirms) return kAbsent;
+       return Flag(s.services.bus->core().in_sync().electable);
+     },
+     {"in_sync", "1 if this replica is in its primary's in-sync set."}},
     {"master_failover_state", kText, [](Source s) { return Text(s.replication.failover_state); }},
     {"master_replid", kText, [](Source s) { return Text(s.replication.replication_id); }},
     {"master_replid2", kText, [](Source s) { return Text(s.replication.second_replication_id); }},

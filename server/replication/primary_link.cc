@@ -210,8 +210,26 @@ void PrimaryLink::SendAcknowledgement() {
   // Inside a transaction only what is applied counts, which the stream's offset says.
   const std::string processed = std::to_string(stream_.offset());
   const int64_t synced = services_.durability.SyncedStreamOffset();
+  if (!own_id_.empty()) {
+    confirmed_ = ConfirmedOffset();
+    return SendCommand({"REPLCONF", "ACK", processed, "FACK", std::to_string(std::max<int64_t>(synced, 0)), "NODE",
+                        own_id_, "INCARNATION", std::to_string(incarnation_), "CONFIRM", std::to_string(confirmed_)});
+  }
   if (synced < 0) return SendCommand({"REPLCONF", "ACK", processed});
   SendCommand({"REPLCONF", "ACK", processed, "FACK", std::to_string(synced)});
+}
+
+int64_t PrimaryLink::ConfirmedOffset() const {
+  const config::Config& config = services_.config;
+  const bool syncs = config.appendonly && config.appendfsync == config::AppendFsync::kAlways;
+  return syncs ? services_.durability.SyncedStreamOffset() : stream_.offset();
+}
+
+void PrimaryLink::Confirm(std::string_view own_id, uint64_t incarnation) {
+  if (own_id == own_id_ && (own_id.empty() || (incarnation == incarnation_ && ConfirmedOffset() == confirmed_))) return;
+  own_id_ = own_id;
+  incarnation_ = incarnation;
+  if (online()) SendAcknowledgement();
 }
 
 void PrimaryLink::NextStep(Step step) {

@@ -66,6 +66,8 @@ class PrimaryLink {
   void MoveTo(const std::string& host, uint16_t port);
   // Does not wait until it is time to try again.
   void Hurry() { next_try_ms_ = 0; }
+  // Synchronous replication: acknowledges any progress at once, as node `own_id`. An empty id switches that off.
+  void Confirm(std::string_view own_id, uint64_t incarnation);
   void Cron();
   // A slice of applying the image, or what came while clients were paused; true while there is more to do.
   bool Work();
@@ -89,6 +91,7 @@ class PrimaryLink {
   void ReadStream();
   void SendCommand(const std::vector<std::string_view>& words);
   void SendAcknowledgement();
+  int64_t ConfirmedOffset() const;
 
   EventLoop& loop_;
   DiskThread& disk_;
@@ -145,6 +148,10 @@ class PrimaryLink {
   protocol::RequestParser parser_;
   std::vector<std::string_view> argv_;
   AppliedStream applied_;
+  // As last acknowledged, with synchronous replication.
+  std::string own_id_;
+  uint64_t incarnation_ = 0;
+  int64_t confirmed_ = -1;
 };
 
 }  // namespace tessera

@@ -49,6 +49,10 @@ struct Session::ReplicaSide {
   int64_t acknowledged = 0;      // offset
   int64_t acknowledged_ms = 0;   // monotonic, when
   int64_t fsynced = 0;           // offset in the replica's AOF (FACK)
+  // Synchronous replication (cluster/sync_replication.h).
+  std::string node_id;  // empty: the replica does not take part
+  uint64_t incarnation = 0;
+  int64_t confirmed = -1;
   int64_t waiting_since_ms = 0;
   static constexpr int64_t kNoStream = std::numeric_limits<int64_t>::max();
   int64_t fed = kNoStream;  // the offset up to which the stream is in its output; a backup never gets any

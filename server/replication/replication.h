@@ -79,6 +79,7 @@ class Replication : public StreamSink {
   Replicas& replicas() { return *replicas_; }
   const Replicas& replicas() const { return *replicas_; }
   const PrimaryLink* primary() const { return primary_.get(); }
+  PrimaryLink* primary() { return primary_.get(); }
   PlannedFailover& failover() { return failover_; }
   bool EnoughReplicasToWrite() const;  // min-replicas-to-write / -max-lag
   int ReplicasAcknowledging(int64_t offset) const;

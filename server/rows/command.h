@@ -48,6 +48,7 @@ enum CommandFlag : uint64_t {
   kSystemCommand = 1ull << 47,       // COMMAND DOCS calls it internal (syscmd)
   kKeepsCaching = 1ull << 49,        // CLIENT: what CLIENT CACHING said is still to come
   kOnlyAnswers = 1ull << 50,         // reads no data and changes nothing, not even its client (execution/read_run.h)
+  kShowsAnyKey = 1ull << 55,         // may show keys that it does not name (execution/commit_tracker.h)
   kInStream = 1ull << 48,  // in a primary's stream and in logs though it changes nothing itself (SELECT, MULTI, EXEC)
 };
 

@@ -66,8 +66,9 @@ TEST_F(Barrier, AReplyWaitsForEveryCondition) {
   barrier_.Report(ReplyBarrier::kLease, {Scope::kWrites, 0});
   EXPECT_EQ(Write(writer_), 0u);
   EXPECT_EQ(Read(reader_), 0u);
-  EXPECT_TRUE(writer_.held.WaitsFor(barrier_, ReplyBarrier::kLease));
-  EXPECT_FALSE(reader_.held.WaitsFor(barrier_, ReplyBarrier::kLease));
+  barrier_.Report(ReplyBarrier::kLease, {Scope::kWrites, 0, /*failed=*/true});
+  EXPECT_TRUE(writer_.held.Fail(barrier_, writer_.session).must_close);
+  EXPECT_FALSE(reader_.held.Fail(barrier_, reader_.session).must_close);
   barrier_.Report(ReplyBarrier::kDisk, {Scope::kAll, barrier_.position()});
   EXPECT_EQ(Sendable(writer_), 0u);
   EXPECT_EQ(Sendable(reader_), 5u);

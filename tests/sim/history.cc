@@ -128,6 +128,7 @@ History::Claims History::ClaimsOf(int node) const {
   c.primary = core.me().is(cluster::kPrimary);
   c.manual = core.ManualFailoverInProgress();
   c.followed = core.me().primary;
+  c.shard = core.me().shard_id;
   c.epoch = core.me().config_epoch;
   c.gives = core.InTransit().any();
   if (c.primary)
@@ -193,7 +194,9 @@ void History::CheckLosses(int node, const Claims& was, const Claims& is) {
   for (size_t i = 0; i < world_.tracked_slots().size(); ++i) {
     if (!(was.slots >> i & 1) || is.slots >> i & 1) continue;
     const NodeView* winner = world_.core(node).OwnerOf(world_.tracked_slots()[i]);
-    if (winner != nullptr && winner->config_epoch <= was.epoch)
+    // With synchronous replication a successor's term decides, and sync_run.h checks the outcome.
+    const bool by_term = world_.config().options.in_sync.target != 0 && winner && winner->shard_id == was.shard;
+    if (winner != nullptr && winner->config_epoch <= was.epoch && !by_term)
       world_.Violate(fmt::format("n{} with config epoch {} gives up slot {} to {} with config epoch {}", node,
                                  was.epoch, world_.tracked_slots()[i], winner->id.view(), winner->config_epoch));
   }

@@ -65,7 +65,7 @@ class History {
     bool primary = false;
     bool manual = false;  // a manual failover is under way
     bool gives = false;   // slots by an atomic migration, which are not taken yet
-    cluster::NodeId followed;
+    cluster::NodeId followed, shard;
     cluster::Epoch epoch = 0;
     uint32_t slots = 0;  // a bit per tracked slot
   };

@@ -1,4 +1,4 @@
-// sim [--seed N] [--seeds N] [--seconds N] [--shape group|all-voters] [--with FAULT]... [--blips] [--trace]
+// sim [--seed N] [--seeds N] [--seconds N] [--shape group|all-voters] [--with FAULT]... [--blips] [--sync] [--trace]
 //     [--keep-going] [--require-branches]
 //
 // Simulates one random cluster for each seed, for at most so many seconds of CPU. --with adds a kind of fault to those
@@ -13,6 +13,7 @@
 #include "tests/sim/blips.h"
 #include "tests/sim/coverage.h"
 #include "tests/sim/life.h"
+#include "tests/sim/sync_run.h"
 
 namespace {
 
@@ -23,7 +24,7 @@ constexpr uint64_t kLivesForBranches = 200;
 
 int main(int argc, char** argv) {
   uint64_t seed = 1, seeds = 1, seconds = 0, failed = 0;
-  bool blips = false, trace = false, keep_going = false, require_branches = false;
+  bool blips = false, sync = false, trace = false, keep_going = false, require_branches = false;
   uint32_t troubles = 0;
   tessera::sim::Shape shape = tessera::sim::Shape::kCluster;
   std::string repeated_options;
@@ -38,6 +39,9 @@ int main(int argc, char** argv) {
     } else if (!std::strcmp(argv[i], "--blips")) {
       blips = true;
       repeated_options += " --blips";
+    } else if (!std::strcmp(argv[i], "--sync")) {
+      sync = true;
+      repeated_options += " --sync";
     } else if (!std::strcmp(argv[i], "--with") && i + 1 < argc && tessera::sim::TroubleNamed(argv[i + 1]) != 0) {
       troubles |= tessera::sim::TroubleNamed(argv[++i]);
       repeated_options += fmt::format(" --with {}", argv[i]);
@@ -54,7 +58,7 @@ int main(int argc, char** argv) {
     } else {
       fmt::print(stderr,
                  "usage: sim [--seed N] [--seeds N] [--seconds N] [--with FAULT]... [--blips] [--trace] [--keep-going] "
-                 "[--require-branches] [--shape group|all-voters]\n");
+                 "[--require-branches] [--sync] [--shape group|all-voters]\n");
       return 2;
     }
   }
@@ -65,8 +69,9 @@ int main(int argc, char** argv) {
   auto elapsed = [] { return static_cast<double>(std::clock()) / CLOCKS_PER_SEC; };
   for (uint64_t s = seed; s < seed + seeds; ++s) {
     if (seconds > 0 && elapsed() > static_cast<double>(seconds)) break;
-    tessera::sim::LifeResult r =
-        blips ? tessera::sim::LiveWithBlips(s, trace) : tessera::sim::Live(s, trace, troubles, shape);
+    tessera::sim::LifeResult r = sync    ? tessera::sim::RunWithSyncReplication(s, trace)
+                                 : blips ? tessera::sim::LiveWithBlips(s, trace)
+                                         : tessera::sim::Live(s, trace, troubles, shape);
     ++done;
     lived += r.lived_ms;
     heal_max = std::max(heal_max, r.heal_ms);

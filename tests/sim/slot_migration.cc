@@ -102,7 +102,7 @@ void World::RequestSlots(const std::shared_ptr<SlotMigration>& job) {
   const bool all = std::ranges::all_of(servers_, [&](const Server& s) {
     return s.last_primary != id || (s.core != nullptr && s.link_up && s.offset() >= end);
   });
-  if (!all) {
+  if (!all || (is_committed && !is_committed(job->target))) {
     if (--job->patience > 0) return After(job, &World::RequestSlots);
     return EndMigration(job, "atomic slot migrations given up");
   }

@@ -342,6 +342,7 @@ void World::AfterStep(int node) {
   servers_[node].last_primary = core(node).me().primary;
   checker_.AfterStep(node);
   history_.AfterStep(node);
+  if (after_step) after_step(node);
 }
 
 void World::SendOne(int node, cluster::Send& send) {

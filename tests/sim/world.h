@@ -235,6 +235,9 @@ class World : private Hosts {
   void Reshard(std::vector<Slot> slots, int source, int target, int steps_max);
   // The same as one atomic slot migration.
   void MigrateAtomically(const SlotSet& slots, int source, int target);
+  // With synchronous replication: whether a primary has committed its whole log.
+  std::function<bool(int node)> is_committed;
+  std::function<void(int node)> after_step;  // after each call of a core, before its effects
   bool ReshardRunning() const { return reshards_running_ > 0; }
   void SettleOpenSlots();  // SETSLOT STABLE wherever a slot is still migrating or importing
 
@@ -276,6 +279,7 @@ class World : private Hosts {
 
  private:
   friend class Checker;
+  friend class SyncRun;
   // Hosts
   bool Powered(int node) const override { return servers_[node].powered; }
   bool Alive(int node) const override { return servers_[node].core != nullptr; }

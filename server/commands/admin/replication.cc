@@ -206,6 +206,14 @@ void WaitAof(CommandContext& ctx) {
   if (*remote > 0) replication.RequestAcknowledgements();
 }
 
+// The rest of an acknowledgement: FACK offset NODE id INCARNATION n CONFIRM offset (cluster/sync_replication.h).
+void ReadConfirmation(Argv argv, Session::ReplicaSide& side) {
+  const bool confirms = argv.size() >= 8 && EqualsIgnoreCase(argv[2], "node");
+  side.node_id = confirms ? argv[3] : std::string_view();
+  side.incarnation = confirms ? static_cast<uint64_t>(protocol::ParseInt64(argv[5]).value_or(0)) : 0;
+  side.confirmed = confirms ? protocol::ParseInt64(argv[7]).value_or(-1) : -1;
+}
+
 void ReplConf(CommandContext& ctx) {
   if (ctx.argv.size() % 2 == 0) return ctx.reply.Error(kSyntaxError);
   Replication& replication = ctx.services.replication;
@@ -242,6 +250,7 @@ void ReplConf(CommandContext& ctx) {
       int64_t fsynced = 0;
       if (i + 3 < ctx.argv.size() && EqualsIgnoreCase(ctx.argv[i + 2], "fack"))
         fsynced = protocol::ParseInt64(ctx.argv[i + 3]).value_or(0);
+      ReadConfirmation(ctx.argv.subspan(i + 2), side());
       return replication.replicas().Acknowledge(ctx.session, *offset, fsynced);
     } else if (EqualsIgnoreCase(option, "getack")) {
       return;  // asked by a primary over its own link; from a client it means nothing

@@ -1,0 +1,349 @@
+#include "cluster/in_sync.h"
+
+#include <algorithm>
+
+#include "cluster/core_impl.h"
+#include "cluster/text.h"
+
+namespace tessera::cluster {
+namespace {
+
+using RecordRole = InSyncRecord::Role;
+
+// A longer time between two ticks is a stall of this process, and no fault of the replicas.
+constexpr Millis kConfirmationGapMsMax = 200;
+
+bool KnowsInSyncSets(const NodeView& node) { return (node.abilities & kKeepsInSyncRecords) != 0; }
+
+}  // namespace
+
+const InSyncRecord* InSync::own() const { return records_.Find(d_.me->id); }
+
+const NodeView* InSync::UnableNode() const {
+  for (const NodeView* node : d_.AllNodes()) {
+    const bool concerned = Votes(*node) || node->id == d_.me->primary || node->primary == d_.me->id ||
+                           (IsReplica(*d_.me) && node->primary == d_.me->primary);
+    if (concerned && node != d_.me && node->data_received_ms != 0 && !KnowsInSyncSets(*node)) return node;
+  }
+  return nullptr;
+}
+
+// ---- this node's record ----
+
+// A candidacy that is no longer published must not win.
+bool InSync::Stands() {
+  if (d_.election.requested && !d_.ElectionIsOpen()) d_.election.requested = false;
+  return d_.election.requested;
+}
+
+InSyncRecord InSync::WantedRecord() {
+  const NodeView& me = *d_.me;
+  const InSyncRecord before = own() != nullptr ? *own() : InSyncRecord();
+  InSyncRecord record = {.node = me.id, .version = before.version, .incarnation = before.incarnation};
+  record.shard = me.shard_id;
+  const NodeId followed = std::exchange(followed_, me.primary);
+  if (followed != me.primary) record.incarnation = before.version + 1;
+  if (IsReplica(me)) {
+    set_ = {};
+    inherited_.clear();
+    const InSyncRecord* primary = records_.Find(me.primary);
+    record.on = primary != nullptr && primary->on;
+    if (Stands()) {
+      record.role = RecordRole::kCandidate;
+      record.term = d_.election.epoch;
+    }
+    return record;
+  }
+  record.role = RecordRole::kPrimary;
+  record.on = d_.options.in_sync.target != 0 && (!d_.options.in_group() || ServesSlots(me));
+  const bool goes_on = before.is_primary() && before.on == record.on;
+  record.term = goes_on ? before.term : me.config_epoch;
+  if (!goes_on) {
+    set_ = {};
+    Inherit(record.on ? followed : NodeId());
+    term_recorded_ = false;
+    state_.reign += before.is_primary() ? 0 : 1;
+  }
+  record.members = set_.Members();
+  return record;
+}
+
+void InSync::Inherit(const NodeId& predecessor) {
+  inherited_.clear();
+  const InSyncRecord* record = records_.Find(predecessor);
+  if (record == nullptr || !record->on || record->shard != d_.me->shard_id) return;
+  inherited_.push_back(predecessor);
+  for (const auto& [id, incarnation] : record->members)
+    if (id != d_.me->id) inherited_.push_back(id);
+}
+
+void InSync::Publish(InSyncRecord record) {
+  ++record.version;
+  records_.Store(record);
+  set_recorded_ = false;
+  d_.WantDurableSave();
+  d_.BroadcastPong(Core::Impl::PongTo::kEverybody);
+}
+
+void InSync::Update() {
+  if (records_.empty() && d_.options.in_sync.target == 0) return;
+  LeaveShardOfSuccessor();
+  if (InSyncRecord wanted = WantedRecord(); own() == nullptr || wanted != *own()) Publish(std::move(wanted));
+  if (own()->is_primary() && AwaitsVoters() && IsRecorded()) ActOnRecordedSet();
+  RefreshState();
+  // From the first write on, the predecessor's copy belongs to another history.
+  if (state_.may_write && !inherited_.empty()) {
+    inherited_.clear();
+    d_.WantDurableSave();
+  }
+}
+
+// A replaced primary keeps the slots that it took without its successor's knowledge. It is a shard of its own then.
+void InSync::LeaveShardOfSuccessor() {
+  if (!state_.on || own() == nullptr || !ServesSlots(*d_.me)) return;
+  const InSyncRecord* record = records_.SuccessorOf(*own());
+  const NodeView* successor = record != nullptr ? d_.Lookup(record->node) : nullptr;
+  if (successor != nullptr && ServesSlots(*successor) && successor->config_epoch >= record->term)
+    d_.SetShard(d_.me, d_.RandomId());
+}
+
+void InSync::OnConfirmations(const Confirmations& confirmations) {
+  const Millis elapsed_ms = std::min(d_.now - std::exchange(confirmations_ms_, d_.now), kConfirmationGapMsMax);
+  // A primary that is cut off keeps its set, so that its replicas stay electable.
+  if (!state_.on || d_.loading || d_.restart || (!d_.quorum().empty() && d_.now > d_.Lease())) return;
+  set_.Update(elapsed_ms, d_.options.node_timeout_ms, d_.options.in_sync, confirmations, [this](const NodeId& id) {
+    const NodeView* node = d_.Lookup(id);
+    return node != nullptr && node->primary == d_.me->id;
+  });
+}
+
+// ---- recording ----
+
+// Replies from different epochs do not add up: a voter may have been replaced in between.
+bool InSync::HasStored(const NodeView& node) const {
+  if (&node == d_.me) return true;
+  const auto peer = peers_.find(node.id);
+  return peer != peers_.end() && peer->second.version == own()->version && peer->second.epoch == d_.current_epoch;
+}
+
+// The vote of a primary passes to its successor, which must then have the record too.
+bool InSync::CountsAsVoter(const NodeView& voter) const {
+  if (!HasStored(voter)) return false;
+  const InSyncRecord* seat = records_.Find(voter.id);
+  if (!ServesSlots(voter) || seat == nullptr || !seat->is_primary() || seat->shard == own()->shard) return true;
+  return std::ranges::all_of(records_.all(), [&](const auto& entry) {
+    const NodeView* heir = entry.second.Outranks(*seat) ? d_.Lookup(entry.first) : nullptr;
+    return heir == nullptr || HasStored(*heir);
+  });
+}
+
+bool InSync::IsRecorded() const {
+  if (own() == nullptr || !own()->on || d_.quorum().empty()) return true;
+  return d_.quorum().Count([this](const NodeView& voter) { return CountsAsVoter(voter); }).reached();
+}
+
+bool InSync::AwaitsVoters() const {
+  return own() != nullptr && own()->on && own()->role != RecordRole::kReplica && !set_recorded_;
+}
+
+bool InSync::IsRival(const NodeId& id) const {
+  const InSyncRecord* record = records_.Find(id);
+  return record != nullptr && record->Outranks(*own());
+}
+
+void InSync::ActOnRecordedSet() {
+  if (d_.loading || d_.restart) return;
+  const std::vector<NodeId> recorded = set_.Recorded(), leaving = set_.Leaving();
+  set_.OnRecorded([this](const NodeId& id) { return IsRival(id); });
+  if (set_.Leaving() != leaving) d_.WantSave();
+  std::optional<NodeId> rival;
+  for (const auto& [id, record] : records_.all())
+    if (IsRival(id) && (!term_recorded_ || std::ranges::count(leaving, id) != 0)) rival = id;
+  term_recorded_ |= !rival;
+  set_recorded_ = !rival;
+  ReportObstacle(rival ? fmt::format("node {} stood for election and may have won. If it is gone for good, remove it "
+                                     "with CLUSTER FORGET",
+                                     rival->view())
+                       : "");
+  if (set_.Recorded() == recorded) return;
+  std::string names;
+  for (const NodeId& id : set_.Recorded()) names += " " + id.str();
+  d_.Say(Severity::kNotice, "The voters have recorded the in-sync replicas:{}", names.empty() ? " none" : names);
+}
+
+void InSync::ReportObstacle(const std::string& obstacle) {
+  if (std::exchange(obstacle_, obstacle) != obstacle && !obstacle.empty())
+    d_.Say(Severity::kWarning, "Synchronous writes cannot be committed: {}", obstacle);
+}
+
+void InSync::RefreshState() {
+  const InSyncRecord& record = *own();
+  state_.on = record.on && record.is_primary();
+  state_.may_commit = state_.on && term_recorded_ && records_.SuccessorOf(record) == nullptr;
+  state_.may_write = state_.may_commit && set_.HasResponsive(d_.options.in_sync.min);
+  state_.required = set_.Required();
+  state_.members = set_.Recorded();
+  state_.confirms = record.on && !record.is_primary();
+  state_.electable = state_.confirms && MembershipOf(*d_.me) == Membership::kMember;
+  state_.incarnation = record.incarnation;
+}
+
+void InSync::OnTick() {
+  std::vector<NodeId> forgotten;
+  for (const auto& [id, record] : records_.all())
+    if (d_.Lookup(id) == nullptr) forgotten.push_back(id);
+  for (const NodeId& id : forgotten) {
+    records_.Erase(id);
+    peers_.erase(id);
+    d_.WantSave();
+  }
+  if (!AwaitsVoters() && !(state_.on && d_.electorate.voters().next)) return;
+  if (const NodeView* node = UnableNode(); node != nullptr && !IsRecorded())
+    ReportObstacle(fmt::format("node {} does not support synchronous replication", NodeName(*node)));
+  for (const NodeView* node : d_.AllNodes()) {
+    const InSyncRecord* record = records_.Find(node->id);
+    const bool needed = Votes(*node) || (record != nullptr && record->role != RecordRole::kReplica);
+    if (needed && !HasStored(*node) && KnowsInSyncSets(*node) && node->outbound_connected && node->ping_sent_ms == 0)
+      d_.SendPing(node->outbound, MessageType::kPing);
+  }
+}
+
+// ---- the bus ----
+
+std::optional<InSyncReport> InSync::ReportFor(const NodeView& peer) const {
+  if (records_.empty() || !KnowsInSyncSets(peer)) return std::nullopt;
+  const auto known = peers_.find(peer.id);
+  InSyncReport report = {.digest = records_.digest()};
+  report.complete = known == peers_.end() || known->second.digest != report.digest;
+  for (const auto& [id, record] : records_.all())
+    if (report.complete || id == d_.me->id) report.records.push_back(record);
+  return report;
+}
+
+void InSync::OnReport(const NodeView& sender, Epoch epoch, const InSyncReport& report) {
+  Peer& peer = peers_[sender.id];
+  peer.digest = report.digest;
+  uint64_t own_version = 0;
+  bool sender_waits = false;
+  for (const InSyncRecord& record : report.records) {
+    if (record.node == d_.me->id) {
+      own_version = record.version;
+    } else if (d_.Lookup(record.node) != nullptr && records_.Store(record)) {
+      d_.WantDurableSave();
+      sender_waits |= record.node == sender.id && record.on && record.role != RecordRole::kReplica;
+    }
+  }
+  if (own_version > (own() != nullptr ? own()->version : 0)) {
+    // nodes.conf is older than what this node once published: it was restored, or written by an older version.
+    InSyncRecord record = WantedRecord();
+    record.version = own_version;
+    record.incarnation = own_version + 1;
+    Publish(std::move(record));
+  } else if (own() != nullptr && (report.digest == records_.digest() || report.complete)) {
+    peer.version = report.digest == records_.digest() ? own()->version : own_version;
+    peer.epoch = epoch;
+  }
+  d_.failover_check_wanted |= d_.election.requested;
+  if (sender_waits && sender.outbound_connected) d_.SendPing(sender.outbound, MessageType::kPong);
+}
+
+// ---- elections, claims and restarts ----
+
+InSync::Membership InSync::MembershipOf(const NodeView& replica) const {
+  const InSyncRecord* primary = records_.Find(replica.primary);
+  if (primary == nullptr) return Membership::kNotNeeded;
+  if (const InSyncRecord* successor = records_.SuccessorOf(*primary); successor != nullptr && successor->on)
+    return Membership::kOutside;
+  if (!primary->on) return Membership::kNotNeeded;
+  const auto member = primary->members.find(replica.id);
+  const InSyncRecord* record = records_.Find(replica.id);
+  if (member == primary->members.end()) return Membership::kOutside;
+  return record != nullptr && record->incarnation == member->second ? Membership::kMember : Membership::kRestarted;
+}
+
+bool InSync::MayWin() const {
+  const Membership membership = MembershipOf(*d_.me);
+  if (membership == Membership::kNotNeeded) return true;
+  return membership != Membership::kOutside && own() != nullptr && own()->on && own()->role == RecordRole::kCandidate &&
+         own()->term == d_.election.epoch && IsRecorded();
+}
+
+// A replaced primary can come by a greater config epoch, for example by importing a slot just before it was cut off.
+std::strong_ordering InSync::CompareClaims(const NodeView& claimant, const NodeView& owner) const {
+  const InSyncRecord *a = records_.Find(claimant.id), *b = records_.Find(owner.id);
+  if (a == nullptr || b == nullptr || !a->on || !b->on || a->shard != b->shard || !b->is_primary())
+    return std::strong_ordering::equal;
+  return a->is_primary() ? a->term <=> b->term : std::strong_ordering::less;
+}
+
+// A member that has not restarted has every committed write. Otherwise the longest of all copies is the best guess.
+void InSync::CompareWithMembers(const LoadedFiles& files, CopyComparison& comparison) {
+  std::vector<NodeId> required = set_.Required();
+  required.insert(required.end(), inherited_.begin(), inherited_.end());
+  if (d_.options.in_sync.target == 0 || required.empty()) return;
+  const NodeView *best = nullptr, *missing = nullptr;
+  const auto worth = [this](const NodeView& node) {
+    return std::pair(MembershipOf(node) == Membership::kMember && node.copy.state == CopyState::kCurrent,
+                     node.copy.offset);
+  };
+  for (const NodeId& id : required) {
+    const NodeView* node = d_.Lookup(id);
+    if (node == nullptr) continue;
+    const CopyState state = node->copy.state;
+    const bool will_follow = node->shard_id == d_.me->shard_id && node->primary != d_.me->id;
+    if (node->data_received_ms == 0 || will_follow || state == CopyState::kStarting || state == CopyState::kLoading) {
+      missing = node;
+    } else if (node->primary == d_.me->id && state != CopyState::kForeign &&
+               (best == nullptr || worth(*node) > worth(*best))) {
+      best = node;
+    }
+  }
+  if (best != nullptr && best->copy.offset > files.offset.value_or(0)) {
+    comparison.longer = best;
+  } else if (!files.blank()) {  // any replica is better than nothing
+    comparison.longer = nullptr;
+  }
+  if (missing == nullptr || (best != nullptr && worth(*best).first)) return;
+  comparison.answer_expected = true;
+  if (missing->is(kPfail | kFail))
+    ReportObstacle(
+        fmt::format("this node has restarted, and its in-sync replica {} may have more data. If that "
+                    "replica is gone for good, remove it with CLUSTER FORGET",
+                    NodeName(*missing)));
+}
+
+// ---- nodes.conf ----
+
+void InSync::AppendVariables(std::string& text) const {
+  for (const auto& [id, record] : records_.all()) text += " inSync " + record.Text();
+  for (const NodeId& id : set_.Leaving()) text += " inSyncLeaving " + id.str();
+  for (const NodeId& id : inherited_) text += " inSyncInherited " + id.str();
+}
+
+bool InSync::ParseVariable(std::string_view name, std::string_view value) {
+  if (name == "inSyncInherited") {
+    if (!NodeId::IsValid(value)) return false;
+    inherited_.emplace_back(value);
+  } else if (name == "inSyncLeaving") {
+    if (!NodeId::IsValid(value)) return false;
+    std::vector<NodeId> leaving = set_.Leaving();
+    leaving.emplace_back(value);
+    set_ = InSyncSet(set_.Members(), leaving);
+  } else if (name == "inSync") {
+    std::optional<InSyncRecord> record = InSyncRecord::Parse(value);
+    if (!record) return false;
+    if (d_.me != nullptr && record->node == d_.me->id) {
+      // The new incarnation must be in the first message. The first turn that sends anything saves it.
+      record->incarnation = ++record->version;
+      if (!record->is_primary()) record->role = RecordRole::kReplica;
+      if (!record->is_primary()) record->term = 0;
+      d_.WantSaveBeforeActing();
+      followed_ = d_.me->primary;
+      set_ = InSyncSet(record->members, set_.Leaving());
+    }
+    records_.Store(*record);
+  }
+  return true;
+}
+
+}  // namespace tessera::cluster

@@ -1,0 +1,105 @@
+// Synchronous replication in the core: which replicas a write waits for, and which of them may be elected. Private to
+// cluster/. tests/model/in_sync.pml is a model of the rules.
+//
+// A record (in_sync_records.h) is "recorded" when a majority of the voters has stored it, and each of them has replied
+// with all the records that it has. Of any two nodes that get a record recorded, one therefore sees the other's.
+//
+//   1. A primary commits nothing until its term is recorded, and nothing once it knows of a successor.
+//   2. It stops waiting for a replica only when a set without that replica is recorded. It goes on waiting if it then
+//      sees that the replica is a candidate, because the replica may have won.
+//   3. A candidate wins only when its candidacy is recorded, and it is then still a member of its primary's set with
+//      its present incarnation.
+//   4. A primary that restarts may have lost data. It serves only after it has compared itself with its members.
+//      Until a new primary has members of its own, those are its predecessor and the predecessor's members.
+//   5. Within a shard, slots go to the greater term, whatever the config epochs are.
+//
+// No rule depends on a clock. CLUSTER FAILOVER FORCE and TAKEOVER skip rule 3.
+#pragma once
+
+#include <compare>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "cluster/core.h"
+#include "cluster/in_sync_records.h"
+#include "cluster/in_sync_set.h"
+#include "cluster/restart.h"
+
+namespace tessera::cluster {
+
+class InSync {
+ public:
+  explicit InSync(Core::Impl& core) : d_(core) {}
+
+  const InSyncState& state() const { return state_; }
+  // A node of this shard or a voter that does not know these rules, or null.
+  const NodeView* UnableNode() const;
+
+  void OnTick();
+  void OnConfirmations(const Confirmations& confirmations);
+  // Publishes this node's record if it has changed, and acts on what is recorded.
+  void Update();
+
+  std::optional<InSyncReport> ReportFor(const NodeView& peer) const;
+  void OnReport(const NodeView& sender, Epoch epoch, const InSyncReport& report);
+
+  // ---- elections
+  enum class Membership : uint8_t {
+    kNotNeeded,  // the primary replicates asynchronously
+    kMember,
+    kRestarted,  // a member that may have lost data since it was admitted
+    kOutside,
+  };
+  Membership MembershipOf(const NodeView& replica) const;
+  // Whether this node, which has the votes, may take over now.
+  bool MayWin() const;
+  // Whether the voters have this node's record. A change of the voters waits for it.
+  bool IsRecorded() const;
+
+  // Orders two claims to one slot. Equal: the config epochs decide.
+  std::strong_ordering CompareClaims(const NodeView& claimant, const NodeView& owner) const;
+  void CompareWithMembers(const LoadedFiles& files, CopyComparison& comparison);
+
+  // nodes.conf
+  void AppendVariables(std::string& text) const;
+  bool ParseVariable(std::string_view name, std::string_view value);
+
+ private:
+  struct Peer {
+    uint64_t digest = 0;
+    // The version of this node's record that the peer has stored, and the peer's current epoch when it reported that.
+    uint64_t version = 0;
+    Epoch epoch = 0;
+  };
+
+  const InSyncRecord* own() const;
+  bool Stands();
+  InSyncRecord WantedRecord();
+  void Inherit(const NodeId& predecessor);
+  void Publish(InSyncRecord record);
+  bool HasStored(const NodeView& node) const;
+  bool CountsAsVoter(const NodeView& voter) const;
+  bool IsRival(const NodeId& id) const;
+  bool AwaitsVoters() const;
+  void ActOnRecordedSet();
+  void LeaveShardOfSuccessor();
+  void RefreshState();
+  void ReportObstacle(const std::string& obstacle);
+
+  Core::Impl& d_;
+  InSyncRecords records_;
+  std::map<NodeId, Peer> peers_;
+  InSyncSet set_;
+  std::vector<NodeId> inherited_;  // see rule 4
+  InSyncState state_;
+  NodeId followed_;             // by this incarnation
+  bool term_recorded_ = false;  // since the promotion or the restart
+  bool set_recorded_ = false;   // the present version, and no leaving replica is left
+  Millis confirmations_ms_ = 0;
+  std::string obstacle_;  // as last logged
+};
+
+}  // namespace tessera::cluster

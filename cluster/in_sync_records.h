@@ -1,0 +1,70 @@
+// What the nodes publish for synchronous replication (in_sync.h). Values only.
+//
+// Each node is the only writer of its own record, so the greater version is always the newer one. Every node stores the
+// records of all nodes in nodes.conf, and passes them on to peers whose digest differs. In a cluster that has never
+// used synchronous replication there are no records.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "cluster/types.h"
+
+namespace tessera::cluster {
+
+// A replica and its incarnation, which changes when it restarts or follows another primary.
+using InSyncMembers = std::map<NodeId, uint64_t>;
+
+struct InSyncRecord {
+  enum class Role : uint8_t { kReplica, kCandidate, kPrimary };
+
+  NodeId node;
+  uint64_t version = 0;
+  uint64_t incarnation = 0;
+  NodeId shard;
+  Role role = Role::kReplica;
+  Epoch term = 0;         // the epoch in which the node became, or may become, the primary; 0 for a replica
+  bool on = false;        // the shard replicates synchronously
+  InSyncMembers members;  // of a primary: the replicas that may be elected
+
+  bool operator==(const InSyncRecord&) const = default;
+  bool is_primary() const { return role == Role::kPrimary; }
+  // Whether this node has replaced `other`, or may do so.
+  bool Outranks(const InSyncRecord& other) const { return shard == other.shard && term > other.term; }
+
+  // One word, for nodes.conf and the bus.
+  std::string Text() const;
+  static std::optional<InSyncRecord> Parse(std::string_view text);
+};
+
+// The ping extension.
+struct InSyncReport {
+  uint64_t digest = 0;    // of all records of the sender
+  bool complete = false;  // otherwise `records` has only the sender's own
+  std::vector<InSyncRecord> records;
+};
+
+class InSyncRecords {
+ public:
+  bool empty() const { return records_.empty(); }
+  const std::map<NodeId, InSyncRecord>& all() const { return records_; }
+  uint64_t digest() const { return digest_; }
+  const InSyncRecord* Find(const NodeId& node) const;
+
+  // Returns whether the record was newer than the stored one.
+  bool Store(const InSyncRecord& record);
+  void Erase(const NodeId& node);
+
+  // A node that has replaced `primary`, or null.
+  const InSyncRecord* SuccessorOf(const InSyncRecord& primary) const;
+
+ private:
+  std::map<NodeId, InSyncRecord> records_;
+  uint64_t digest_ = 0;
+};
+
+}  // namespace tessera::cluster

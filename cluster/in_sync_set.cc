@@ -1,0 +1,120 @@
+#include "cluster/in_sync_set.h"
+
+#include <algorithm>
+#include <climits>
+
+namespace tessera::cluster {
+
+InSyncSet::InSyncSet(const InSyncMembers& members, const std::vector<NodeId>& leaving) {
+  for (const auto& [id, incarnation] : members) replicas_[id] = {.member = true, .incarnation = incarnation};
+  for (const NodeId& id : leaving) replicas_[id].leaving = !members.contains(id);
+}
+
+template <typename Filter>
+std::vector<NodeId> InSyncSet::Select(Filter filter) const {
+  std::vector<NodeId> ids;
+  for (const auto& [id, replica] : replicas_)
+    if (filter(replica)) ids.push_back(id);
+  return ids;
+}
+
+void InSyncSet::Update(Millis elapsed_ms, Millis node_timeout_ms, const InSyncOptions& options,
+                       const Confirmations& confirmations, const Predicate& follows) {
+  for (const Confirmations::Replica& confirmed : confirmations.replicas)
+    if (follows(confirmed.id)) replicas_.try_emplace(confirmed.id);
+  for (auto& [id, replica] : replicas_) {
+    const auto confirmed = std::ranges::find(confirmations.replicas, id, &Confirmations::Replica::id);
+    if (confirmed != confirmations.replicas.end() && follows(id)) {
+      Track(replica, confirmed->offset, confirmations.offset, elapsed_ms, node_timeout_ms);
+    } else {
+      replica.responsive = false;
+      replica.goal = -1;
+    }
+    replica.joining &= replica.responsive;
+  }
+  const int target = options.target < 0 ? INT_MAX : std::max(options.target, options.min);
+  Admit(target, confirmations);
+  Remove(target, options.min, follows);
+  std::erase_if(replicas_, [](const auto& entry) { return !entry.second.required() && entry.second.goal < 0; });
+}
+
+// Half a node timeout leaves the other half for recording a removal. Coming back takes more, so that a slow replica
+// does not join and leave all the time.
+void InSyncSet::Track(Replica& replica, ReplicationOffset confirmed, ReplicationOffset own, Millis elapsed_ms,
+                      Millis node_timeout_ms) {
+  if (replica.goal >= 0 && confirmed < replica.goal) {
+    replica.waited_ms += elapsed_ms;
+    replica.responsive &= replica.waited_ms < node_timeout_ms / 2;
+    return;
+  }
+  replica.responsive |= confirmed >= own || (replica.goal >= 0 && replica.waited_ms <= node_timeout_ms / 4);
+  replica.goal = own;
+  replica.waited_ms = 0;
+}
+
+void InSyncSet::Admit(int target, const Confirmations& confirmations) {
+  auto count = std::ssize(Select([](const Replica& r) { return r.joining || (r.member && r.responsive); }));
+  for (const Confirmations::Replica& confirmed : confirmations.replicas) {
+    const auto found = replicas_.find(confirmed.id);
+    if (found == replicas_.end() || !found->second.responsive) continue;
+    Replica& replica = found->second;
+    if (replica.member && replica.incarnation == confirmed.incarnation) continue;
+    if (!replica.joining) {
+      if (!replica.member && count++ >= target) continue;
+      replica.joining = true;
+      replica.joined_at = confirmations.offset;
+    }
+    if (confirmed.offset < replica.joined_at) continue;
+    replica.member = true;
+    replica.joining = replica.leaving = replica.recorded = false;
+    replica.incarnation = confirmed.incarnation;
+  }
+}
+
+// Below the minimum nothing is written, so a removal would only cost the replica its right to be elected.
+void InSyncSet::Remove(int target, int min, const Predicate& follows) {
+  auto count = std::ssize(Select([](const Replica& r) { return r.member; }));
+  const auto remove_if = [&](const auto& condition) {
+    for (auto& [id, replica] : replicas_) {
+      if (!replica.member || !condition(id, replica)) continue;
+      replica.member = false;
+      replica.leaving = true;
+      --count;
+    }
+  };
+  remove_if([&](const NodeId& id, const Replica&) { return !follows(id); });
+  remove_if([&](const NodeId&, const Replica& replica) { return !replica.responsive && count > min; });
+  remove_if([&](const NodeId&, const Replica&) { return count > target; });
+}
+
+void InSyncSet::OnRecorded(const Predicate& may_be_elected) {
+  for (auto& [id, replica] : replicas_) {
+    replica.recorded = replica.member;
+    replica.leaving = replica.leaving && may_be_elected(id);
+  }
+}
+
+InSyncMembers InSyncSet::Members() const {
+  InSyncMembers members;
+  for (const auto& [id, replica] : replicas_)
+    if (replica.member) members.emplace(id, replica.incarnation);
+  return members;
+}
+
+std::vector<NodeId> InSyncSet::Recorded() const {
+  return Select([](const Replica& r) { return r.recorded; });
+}
+
+std::vector<NodeId> InSyncSet::Required() const {
+  return Select([](const Replica& r) { return r.required(); });
+}
+
+std::vector<NodeId> InSyncSet::Leaving() const {
+  return Select([](const Replica& r) { return r.leaving; });
+}
+
+bool InSyncSet::HasResponsive(int count) const {
+  return std::ssize(Select([](const Replica& r) { return r.member && r.recorded && r.responsive; })) >= count;
+}
+
+}  // namespace tessera::cluster

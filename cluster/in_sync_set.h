@@ -1,0 +1,94 @@
+// A primary's choice of the replicas that must confirm each write. Values only.
+//
+//   outside --keeps up--> joining --has all that was committed without it--> member --falls behind--> leaving -->
+//   outside
+//
+// Writes wait for a replica from `joining` until the voters have recorded a set without it. Only members are published,
+// so a replica can be elected only while every write waits for it.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <vector>
+
+#include "cluster/in_sync_records.h"
+#include "cluster/types.h"
+
+namespace tessera::cluster {
+
+struct InSyncOptions {
+  int target = 0;  // target-sync-replicas: 0 off, -1 all
+  int min = 1;     // min-sync-replicas
+};
+
+// An event for the core, at each tick of a primary.
+struct Confirmations {
+  struct Replica {
+    NodeId id;
+    uint64_t incarnation = 0;
+    ReplicationOffset offset = 0;
+  };
+  ReplicationOffset offset = 0;   // the primary's own
+  std::vector<Replica> replicas;  // connected and eligible
+};
+
+// The core's decisions, for the data path.
+struct InSyncState {
+  // ---- as a primary
+  bool on = false;
+  uint64_t reign = 0;            // changes with each promotion
+  bool may_commit = false;       // the voters have recorded this primary, and no successor is known
+  bool may_write = false;        // enough members respond
+  std::vector<NodeId> required;  // a write is committed when all of these have confirmed it
+  std::vector<NodeId> members;   // as the voters have recorded them
+  // ---- as a replica
+  bool confirms = false;  // the primary wants confirmations
+  bool electable = false;
+  uint64_t incarnation = 0;
+};
+
+class InSyncSet {
+ public:
+  using Predicate = std::function<bool(const NodeId&)>;
+
+  InSyncSet() = default;
+  // After a restart.
+  InSyncSet(const InSyncMembers& members, const std::vector<NodeId>& leaving);
+
+  // `follows` tells whether a node is still a replica of this primary.
+  void Update(Millis elapsed_ms, Millis node_timeout_ms, const InSyncOptions& options,
+              const Confirmations& confirmations, const Predicate& follows);
+  // A majority of the voters has stored Members(). A leaving replica stays required if it `may_be_elected` already.
+  void OnRecorded(const Predicate& may_be_elected);
+
+  InSyncMembers Members() const;
+  std::vector<NodeId> Recorded() const;
+  std::vector<NodeId> Required() const;
+  std::vector<NodeId> Leaving() const;
+  bool HasResponsive(int count) const;  // so many recorded members
+
+ private:
+  struct Replica {
+    bool member = false, recorded = false, joining = false, leaving = false;
+    uint64_t incarnation = 0;  // as a member
+    // It responds while it reaches each goal in time. The next goal is the primary's offset at that moment.
+    bool responsive = false;
+    ReplicationOffset goal = -1;  // -1: none
+    Millis waited_ms = 0;
+    ReplicationOffset joined_at = 0;
+
+    bool required() const { return member || joining || leaving; }
+  };
+
+  static void Track(Replica& replica, ReplicationOffset confirmed, ReplicationOffset own, Millis elapsed_ms,
+                    Millis node_timeout_ms);
+  void Admit(int target, const Confirmations& confirmations);
+  void Remove(int target, int min, const Predicate& follows);
+  template <typename Filter>
+  std::vector<NodeId> Select(Filter filter) const;
+
+  std::map<NodeId, Replica> replicas_;
+};
+
+}  // namespace tessera::cluster

@@ -1,0 +1,104 @@
+#include "server/execution/commit_tracker.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "server/rows/command_table.h"
+
+namespace tessera {
+namespace {
+
+// Whether a command can show data other than that of the keys it names.
+bool ShowsAnyData(const CommandRow& row) {
+  if (row.has(kShowsAnyKey | kEndsTransaction)) return true;
+  if (row.group == Group::kScripting) return !row.has(kAllowBusy);
+  return row.keys.empty() && row.has(kReadOnly | kWrite);
+}
+
+}  // namespace
+
+CommitTracker::~CommitTracker() {
+  if (on()) keyspace_.RemoveObserver(this);
+}
+
+void CommitTracker::Start() {
+  keys_.emplace();
+  keyspace_.AddObserver(this);
+  closed_ = committed_ = stream_.position();
+  ChangeAll();
+  barrier_.Report(ReplyBarrier::kReplicas, {.scope = ReplyBarrier::Scope::kAll, .reached = committed_});
+}
+
+void CommitTracker::Stop() {
+  // Held replies may wait for the disk to reach the open batch.
+  if (batch_has_keys_) stream_.SkipPosition();
+  keys_.reset();
+  keyspace_.RemoveObserver(this);
+  batches_.clear();
+  batch_has_keys_ = timed_out_ = false;
+  barrier_.Report(ReplyBarrier::kReplicas, {});
+}
+
+void CommitTracker::Abandon() {
+  barrier_.Lose(ReplyBarrier::kReplicas, "this node is no longer the primary, and held messages may be undone");
+  Stop();
+}
+
+void CommitTracker::NoteChange() {
+  ++key_changes_;
+  if (!std::exchange(batch_has_keys_, true)) barrier_.set_message_position(closed_ + 1);
+}
+
+void CommitTracker::OnChange(int /*db*/, uint16_t /*slot*/, std::string_view key, store::ChangeKind kind) {
+  if (kind == store::ChangeKind::kForm) return;
+  NoteChange();
+  keys_->Add(key, closed_ + 1, committed_);
+}
+
+void CommitTracker::ChangeAll() {
+  NoteChange();
+  keys_->AddAll(closed_ + 1);
+}
+
+StreamPosition CommitTracker::DependencyOf(const CommandRow& row, std::span<const std::string_view> argv,
+                                           bool changed) {
+  if (!has_pending()) return 0;
+  if (changed || ShowsAnyData(row)) return Latest();
+  if (row.keys.empty() || row.has(kPubsub)) return 0;
+  positions_.clear();
+  FindRoutedKeys(row, argv, positions_);
+  StreamPosition position = 0;
+  for (const KeyPosition& key : positions_)
+    position = std::max(position, keys_->PositionOf(argv[static_cast<size_t>(key.index)]));
+  return position > committed_ ? position : 0;
+}
+
+bool CommitTracker::CloseBatch(int64_t now_ms) {
+  // Keys can change without a byte in the stream, for example while the stream has no reader.
+  const bool skips = std::exchange(batch_has_keys_, false) && stream_.position() == closed_;
+  if (skips) stream_.SkipPosition();
+  const bool changed = stream_.position() != closed_;
+  if (changed) {
+    closed_ = stream_.position();
+    // A batch that waits for long takes in the later ones, so that the list stays short.
+    if (timed_out_ && batches_.size() > 1) batches_.pop_back();
+    batches_.push_back({closed_, stream_.offset(), now_ms});
+  }
+  // Events and invalidations are written in the iteration of their change, and submitted in the next at the latest.
+  barrier_.set_message_position(std::exchange(last_iteration_changed_, changed) || changed ? closed_ : 0);
+  return skips;
+}
+
+void CommitTracker::Commit(std::optional<int64_t> confirmed, int64_t now_ms, int64_t timeout_ms) {
+  constexpr auto kOthers = ReplyBarrier::Only(ReplyBarrier::kDisk) | ReplyBarrier::Only(ReplyBarrier::kLease);
+  for (; confirmed && !batches_.empty(); batches_.pop_front()) {
+    const Batch& batch = batches_.front();
+    if (batch.offset > *confirmed || barrier_.Unmet(kOthers, {batch.position, batch.position}) != 0) break;
+    committed_ = batch.position;
+  }
+  timed_out_ = lag_ms(now_ms) >= timeout_ms;
+  barrier_.Report(ReplyBarrier::kReplicas,
+                  {.scope = ReplyBarrier::Scope::kAll, .reached = committed_, .failed = timed_out_});
+}
+
+}  // namespace tessera

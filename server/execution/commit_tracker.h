@@ -1,0 +1,86 @@
+// With synchronous replication: which changes are committed, and which of them a reply shows. Owns the barrier's
+// `kReplicas` condition. cluster/sync_replication.h tells it how far the replicas have confirmed.
+//
+// The changes of one loop iteration form a batch, and batches are committed whole. A change in the open batch has no
+// final position yet, so it counts as the first position after the last closed batch. Loop thread.
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <optional>
+#include <span>
+#include <string_view>
+#include <vector>
+
+#include "server/execution/pending_keys.h"
+#include "server/execution/reply_barrier.h"
+#include "server/execution/stream.h"
+#include "server/rows/command.h"
+#include "server/store/keyspace.h"
+
+namespace tessera {
+
+class CommitTracker final : private store::ChangeObserver {
+ public:
+  CommitTracker(store::Keyspace& keyspace, ReplicationStream& stream, ReplyBarrier& barrier)
+      : keyspace_(keyspace), stream_(stream), barrier_(barrier) {}
+  ~CommitTracker() override;
+  CommitTracker(const CommitTracker&) = delete;
+
+  bool on() const { return keys_.has_value(); }
+  // The whole dataset counts as not committed at first.
+  void Start();
+  // Releases the held replies.
+  void Stop();
+  // This node is no longer the primary: the held replies fail.
+  void Abandon();
+
+  // ---- while on
+  // The position that covers every change so far.
+  StreamPosition Latest() const { return batch_has_keys_ || stream_.position() != closed_ ? closed_ + 1 : closed_; }
+  bool has_pending() const { return Latest() > committed_; }
+  // Changes whenever anything is changed.
+  uint64_t change_count() const { return key_changes_ + stream_.position(); }
+  // The position that the reply to a command waits for; 0 if it shows nothing that is pending.
+  StreamPosition DependencyOf(const CommandRow& row, std::span<const std::string_view> argv, bool changed);
+  // Something has changed that any reply may show.
+  void ChangeAll();
+
+  // At the end of a loop iteration, before replies are sent. Returns whether the disk has yet to learn of the batch.
+  bool CloseBatch(int64_t now_ms);
+  // `confirmed`: the replication offset that every required replica has; none if nothing may be committed.
+  // If a batch has waited for `timeout_ms`, the replies that depend on any pending change fail.
+  void Commit(std::optional<int64_t> confirmed, int64_t now_ms, int64_t timeout_ms);
+  bool timed_out() const { return timed_out_; }
+
+  // For INFO.
+  int64_t lag_bytes() const { return static_cast<int64_t>(closed_ - committed_); }
+  int64_t lag_ms(int64_t now_ms) const { return batches_.empty() ? 0 : now_ms - batches_.front().closed_ms; }
+
+ private:
+  struct Batch {
+    StreamPosition position;
+    int64_t offset;  // of the replication stream
+    int64_t closed_ms;
+  };
+
+  void OnChange(int db, uint16_t slot, std::string_view key, store::ChangeKind kind) override;
+  void OnFlush(int /*db*/) override { ChangeAll(); }
+  void OnDropSlot(int /*db*/, uint16_t /*slot*/) override { ChangeAll(); }
+  void OnSwap(int /*first*/, int /*second*/) override { ChangeAll(); }
+  void NoteChange();
+
+  store::Keyspace& keyspace_;
+  ReplicationStream& stream_;
+  ReplyBarrier& barrier_;
+  std::optional<PendingKeys> keys_;
+  std::deque<Batch> batches_;  // closed and not committed
+  StreamPosition closed_ = 0, committed_ = 0;
+  uint64_t key_changes_ = 0;
+  bool batch_has_keys_ = false;
+  bool last_iteration_changed_ = false;
+  bool timed_out_ = false;
+  std::vector<KeyPosition> positions_;  // reused
+};
+
+}  // namespace tessera

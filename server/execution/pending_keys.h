@@ -1,0 +1,59 @@
+// For each key, the stream position of its last change, as long as that change is not committed. Keys are known by a
+// hash of their name alone, in any database. The table has a fixed size: a key that finds no room makes the other keys
+// of its bucket look changed too, which only delays their readers. Loop thread.
+#pragma once
+
+#include <algorithm>
+#include <array>
+#include <cstdint>
+#include <functional>
+#include <string_view>
+#include <vector>
+
+#include "server/execution/stream.h"
+
+namespace tessera {
+
+class PendingKeys {
+ public:
+  // Entries at or below `committed` are free.
+  void Add(std::string_view key, StreamPosition position, StreamPosition committed) {
+    const uint64_t hash = std::hash<std::string_view>()(key);
+    Bucket& bucket = buckets_[hash % kBuckets];
+    StreamPosition* place = &bucket.overflow;
+    for (Entry& entry : bucket.entries) {
+      if (entry.hash != hash && entry.position > committed) continue;
+      entry.hash = hash;
+      place = &entry.position;
+      break;
+    }
+    *place = position;
+  }
+  void AddAll(StreamPosition position) { all_ = position; }
+
+  // At or after the key's last change, unless that is committed.
+  StreamPosition PositionOf(std::string_view key) const {
+    const uint64_t hash = std::hash<std::string_view>()(key);
+    const Bucket& bucket = buckets_[hash % kBuckets];
+    StreamPosition position = std::max(all_, bucket.overflow);
+    for (const Entry& entry : bucket.entries)
+      if (entry.hash == hash) position = std::max(position, entry.position);
+    return position;
+  }
+
+ private:
+  static constexpr size_t kBuckets = 2048;
+  struct Entry {
+    uint64_t hash = 0;
+    StreamPosition position = 0;
+  };
+  struct alignas(64) Bucket {
+    std::array<Entry, 3> entries;
+    StreamPosition overflow = 0;
+  };
+
+  std::vector<Bucket> buckets_ = std::vector<Bucket>(kBuckets);
+  StreamPosition all_ = 0;
+};
+
+}  // namespace tessera

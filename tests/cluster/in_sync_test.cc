@@ -1,0 +1,87 @@
+#include <gtest/gtest.h>
+
+#include "cluster/in_sync_records.h"
+#include "cluster/in_sync_set.h"
+
+namespace tessera::cluster {
+namespace {
+
+class InSyncSetTest : public testing::Test {
+ protected:
+  using Ids = std::vector<NodeId>;
+
+  // One tick of 100 ms, with a node timeout of a second.
+  void Tick(ReplicationOffset own, std::vector<Confirmations::Replica> replicas) {
+    set_.Update(100, 1000, options_, {own, std::move(replicas)}, [](const NodeId&) { return true; });
+  }
+  void Record(bool candidate = false) {
+    set_.OnRecorded([candidate](const NodeId&) { return candidate; });
+  }
+
+  const NodeId a_{std::string(40, 'a')}, b_{std::string(40, 'b')};
+  InSyncOptions options_ = {.target = -1, .min = 0};
+  InSyncSet set_;
+};
+
+TEST_F(InSyncSetTest, WritesWaitForAReplicaBeforeItIsPublished) {
+  Tick(100, {{a_, 1, 50}});
+  EXPECT_EQ(set_.Required(), Ids());
+  Tick(200, {{a_, 1, 100}});
+  EXPECT_EQ(set_.Required(), Ids{a_});
+  EXPECT_TRUE(set_.Members().empty()) << "writes up to 200 may be committed without it";
+  Tick(300, {{a_, 1, 200}});
+  EXPECT_EQ(set_.Members(), (InSyncMembers{{a_, 1}}));
+  EXPECT_FALSE(set_.HasResponsive(1));
+  Record();
+  EXPECT_TRUE(set_.HasResponsive(1));
+}
+
+TEST_F(InSyncSetTest, ASilentReplicaIsRequiredUntilItsRemovalIsRecorded) {
+  Tick(0, {{a_, 1, 0}});
+  for (int i = 0; i < 5; ++i) Tick(100, {{a_, 1, 0}});
+  EXPECT_FALSE(set_.Members().empty());
+  Tick(100, {{a_, 1, 0}});
+  EXPECT_TRUE(set_.Members().empty());
+  EXPECT_EQ(set_.Required(), Ids{a_});
+  Record(/*candidate=*/true);
+  EXPECT_EQ(set_.Required(), Ids{a_});
+  Record();
+  EXPECT_EQ(set_.Required(), Ids());
+}
+
+TEST_F(InSyncSetTest, KeepsTheMinimumAndReplacesAMemberWithASpare) {
+  options_ = {.target = 1, .min = 1};
+  Tick(0, {{a_, 1, 0}, {b_, 1, 0}});
+  Record();
+  EXPECT_EQ(set_.Recorded(), Ids{a_});
+  Tick(0, {});
+  EXPECT_EQ(set_.Members(), (InSyncMembers{{a_, 1}}));
+  EXPECT_FALSE(set_.HasResponsive(1));
+  Tick(0, {{b_, 1, 0}});
+  EXPECT_EQ(set_.Members(), (InSyncMembers{{b_, 1}}));
+}
+
+TEST_F(InSyncSetTest, ARestartedMemberHasToCatchUpAgain) {
+  Tick(100, {{a_, 1, 100}});
+  Tick(100, {{a_, 2, 0}});
+  EXPECT_EQ(set_.Members(), (InSyncMembers{{a_, 1}}));
+  Tick(100, {{a_, 2, 100}});
+  EXPECT_EQ(set_.Members(), (InSyncMembers{{a_, 2}}));
+}
+
+TEST_F(InSyncSetTest, RecordsHaveATextFormAndOnlyNewerOnesAreStored) {
+  const InSyncRecord record = {a_, 7, 3, b_, InSyncRecord::Role::kPrimary, 5, true, {{b_, 2}}};
+  const std::string text = record.Text();
+  EXPECT_EQ(InSyncRecord::Parse(text), record);
+  for (const std::string& bad : {std::string(), text + ",", text + "x", text.substr(1), text.substr(0, 60)})
+    EXPECT_FALSE(InSyncRecord::Parse(bad)) << bad;
+  InSyncRecords records;
+  EXPECT_TRUE(records.Store(record));
+  EXPECT_FALSE(records.Store({.node = a_, .version = 6}));
+  EXPECT_NE(records.digest(), 0u);
+  records.Erase(a_);
+  EXPECT_EQ(records.digest(), 0u);
+}
+
+}  // namespace
+}  // namespace tessera::cluster

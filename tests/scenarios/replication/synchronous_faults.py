@@ -1,0 +1,314 @@
+"""Rounds of faults under writes and reads. With synchronous replication no acknowledged write is lost, no value that was read
+disappears, and no refused write appears. With --off the same rounds must show lost writes and dirty reads.
+
+Several clusters and failover groups run side by side, because a round mostly waits.
+"""
+
+import argparse
+import collections
+import concurrent.futures
+import contextlib
+import itertools
+import os
+import random
+import shutil
+import sys
+import threading
+import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+
+from support.cluster import Cluster, node_id
+from support.group import Group
+from support.in_sync import cut_replication, restore_replication
+from support.resp import Error, ReplyError
+from support.scenario import case, main
+from support.wait import eventually
+
+TAG, SLOT = "{key}", 12539
+TRANSIENT = (OSError, ReplyError, EOFError)
+
+
+class Caller:
+    """Finds the primary of the slot. Returns None if the outcome of a command is unknown."""
+
+    def __init__(self, servers):
+        self.servers, self.server, self.client = servers, servers[0], None
+
+    def _move(self, server):
+        self.close()
+        self.server = server
+
+    def close(self):
+        if self.client:
+            self.client.close()
+        self.client = None
+
+    def __call__(self, *command):
+        home, asking = None, []
+        try:
+            for _ in range(2):
+                self.client = self.client or self.server.client(timeout_s=3, connect_timeout_s=1)
+                before, *_, reply, after = self.client.pipeline([("ROLE",), *asking, command, ("ROLE",)])
+                if not (isinstance(reply, Error) and reply.code == "ASK"):
+                    break
+                home, asking = self.server, [("ASKING",)]
+                self._move(next(s for s in self.servers if reply.endswith(b":%d" % s.port)))
+        except TRANSIENT:
+            self._move(random.choice(self.servers))
+            return None
+        on_primary = before[0] == after[0] == b"master"
+        if not on_primary or (isinstance(reply, Error) and reply.code in ("MOVED", "READONLY", "MASTERDOWN")):
+            self._move(random.choice(self.servers))
+        elif home:
+            self._move(home)
+        return reply if on_primary or command[0] != "SMEMBERS" else None
+
+
+class Load:
+    """One writer adds numbers to a few sets, and one reader reads the sets."""
+
+    def __init__(self, servers, keys):
+        self.keys, self.ended = keys, threading.Event()
+        self.acknowledged, self.refused, self.read, self.uncommitted = set(), set(), set(), 0
+        self.threads = [threading.Thread(target=self._run, args=(step, Caller(servers))) for step in (self._write, self._read)]
+
+    def __enter__(self):
+        for thread in self.threads:
+            thread.start()
+        return self
+
+    def __exit__(self, *_):
+        self.ended.set()
+        for thread in self.threads:
+            thread.join()
+
+    def _run(self, step, caller):
+        for number in itertools.count():
+            if self.ended.wait(0.04):
+                return caller.close()
+            step(caller, self.keys[number % len(self.keys)], number)
+
+    def _write(self, caller, key, number):
+        reply = caller("SADD", key, number)
+        if reply == 1:
+            self.acknowledged.add(number)
+        elif isinstance(reply, Error) and reply.code == "UNCOMMITTED":
+            self.uncommitted += 1
+        elif isinstance(reply, Error):
+            self.refused.add(number)
+
+    def _read(self, caller, key, _):
+        if isinstance(reply := caller("SMEMBERS", key), list):
+            self.read.update(map(int, reply))
+
+
+class Deployment:
+    def __init__(self, options, index):
+        self.random = random.Random(options.seed * 1000 + index)
+        self.on, self.timeout_s = not options.off, options.node_timeout_ms / 1000
+        self.minimum = index // 2 % 2
+        settings = {
+            "appendonly": "yes",
+            "appendfsync": "always" if index % 3 == 0 else "everysec",
+            "repl_diskless_sync_delay": 0,
+            "cluster_allow_replica_migration": "no",
+            "cluster_require_full_coverage": "no",
+            "target_sync_replicas": -1 if self.on else 0,
+            "min_sync_replicas": self.minimum,
+        }
+        self.faults = [self.cut_and_kill] * 3 + [self.kill, self.pause, self.cut, self.kill_all, self.hand_over]
+        if self.minimum:  # a primary that may go on alone can be the only in-sync copy
+            self.faults.append(self.lose_files)
+        if index % 2:
+            self.servers = Group(options.server, cluster_node_timeout=options.node_timeout_ms, **settings).start().nodes
+            self.shards = [self.servers]
+        else:
+            cluster = Cluster(options.server, node_timeout_ms=options.node_timeout_ms, **settings)
+            cluster.create()
+            self.servers = cluster.servers
+            nodes = cluster.nodes().values()
+            by_port = {server.port: server for server in self.servers}
+            self.shards = [[by_port[n.port] for n in nodes if p.id in (n.id, n.primary_id)] for p in nodes if p.is_primary]
+            self.faults += [self.migrate_atomically, self.migrate_keys] * 2
+        self.caller = Caller(self.servers)
+        self.settle()
+
+    def _settled(self, shard):
+        infos = {server: server.info("replication") for server in shard}
+        primaries = [server for server, info in infos.items() if info["role"] == "master"]
+        replicas = [info for info in infos.values() if info["role"] != "master"]
+        if len(primaries) != 1 or any(info.get("master_link_status") != "up" for info in replicas):
+            return None
+        return None if self.on and any(int(info.get("in_sync", 0)) != 1 for info in replicas) else primaries[0]
+
+    def settle(self):
+        """Restarts what is down. Afterwards `primaries` has each shard's primary, and `shard` owns the slot."""
+        for server in self.servers:
+            if not server.running():
+                server.launch()
+
+        def settled():
+            self.primaries = [self._settled(shard) for shard in self.shards]
+            if not all(self.primaries):
+                return False
+            for shard, primary in zip(self.shards, self.primaries):
+                with primary.client() as client:
+                    reply = client("SET", TAG, "probe")
+                if reply == b"OK" or reply.startswith(b"ASK "):
+                    self.shard, self.primary = shard, primary
+                    return True
+            return False
+
+        eventually(settled, 120, "the deployment has recovered", interval_s=0.15, ignore=TRANSIENT)
+
+    def run_round(self, number):
+        fault = self.random.choice(self.faults)
+        keys = [f"{TAG}{number}:{i}" for i in range(2)]
+        with Load(self.servers, keys) as load:
+            self.a_moment()
+            with contextlib.suppress(*TRANSIENT):  # a node may refuse, or fail over by itself meanwhile
+                fault()
+            self.settle()
+        present = set()
+        for key in keys:
+            (members,) = eventually(lambda: [r] if isinstance(r := self.caller("SMEMBERS", key), list) else None, 120, interval_s=0.01)
+            present.update(map(int, members))
+        self.caller("DEL", *keys)
+        faults = {"lost": load.acknowledged - present, "dirty": load.read - present, "refused but present": load.refused & present}
+        if self.on and any(faults.values()):
+            raise AssertionError(f"round {number}, {fault.__name__} on {[s.port for s in self.servers]}: {faults}")
+        counts = {"rounds": 1, fault.__name__: 1, "acknowledged": len(load.acknowledged), "uncommitted": load.uncommitted}
+        return collections.Counter({**counts, **{name: len(values) for name, values in faults.items()}})
+
+    # ---- faults
+
+    def a_moment(self):
+        time.sleep(self.random.uniform(0.1, 0.4))
+
+    def a_while(self):
+        time.sleep(self.random.uniform(0.1, 2.5) * self.timeout_s)
+
+    @contextlib.contextmanager
+    def without_replicas(self, shard, primary):
+        replicas = [server for server in shard if server is not primary]
+        try:
+            for replica in replicas:
+                cut_replication(replica)
+            yield
+        finally:
+            for replica in replicas:
+                eventually(lambda: restore_replication(replica) or True, ignore=TRANSIENT)
+
+    def cut(self):
+        with self.without_replicas(self.shard, self.primary):
+            self.a_while()
+
+    def cut_and_kill(self):
+        with self.without_replicas(self.shard, self.primary):
+            self.a_moment()
+            self.primary.kill()
+        time.sleep(self.timeout_s)
+        self.a_while()
+
+    def kill(self):
+        self.random.choice(self.shard).kill()
+        self.a_while()
+
+    def pause(self):
+        server = self.random.choice(self.shard)
+        server.stop()
+        self.a_while()
+        server.cont()
+
+    def kill_all(self):
+        for server in self.servers:
+            server.kill()
+
+    def lose_files(self):
+        self.primary.kill()
+        shutil.rmtree(self.primary.path("appendonlydir"))
+
+    def hand_over(self):
+        self.primary.terminate()
+
+    def _other_shard(self):
+        return self.random.choice([pair for pair in zip(self.shards, self.primaries) if pair[0] is not self.shard])
+
+    def migrate_atomically(self):
+        shard, target = self._other_shard()
+        self.primary.call("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", SLOT, SLOT, "NODE", node_id(target))
+        time.sleep(self.random.uniform(0, 0.08))
+        self.random.choice([*shard, *self.shard]).kill()
+        self.a_while()
+
+    def migrate_keys(self):
+        shard, target = self._other_shard()
+        source_shard, source = self.shard, self.primary
+
+        def move(source, target, count):
+            target.call("CLUSTER", "SETSLOT", SLOT, "IMPORTING", node_id(source))
+            source.call("CLUSTER", "SETSLOT", SLOT, "MIGRATING", node_id(target))
+            for key in source.call("CLUSTER", "GETKEYSINSLOT", SLOT, count):
+                source.call("MIGRATE", target.host, target.port, key, 0, 5000, "REPLACE")
+
+        with contextlib.suppress(*TRANSIENT):
+            move(source, target, 1)
+            victims = self.random.choice([(source_shard, source), (shard, target)])
+            with self.without_replicas(*victims):
+                threading.Timer(self.random.uniform(0.05, 0.3), victims[1].kill).start()
+                with contextlib.suppress(*TRANSIENT):
+                    move(source, target, 2)
+                eventually(lambda: not victims[1].running())
+            self.a_while()
+
+        def finish():
+            self.settle()
+            source, target = (self.primaries[self.shards.index(s)] for s in (source_shard, shard))
+            if self.shard is not shard:
+                move(source, target, 1000)
+                if source.call("CLUSTER", "COUNTKEYSINSLOT", SLOT) != 0:
+                    return False
+            for server in (target, source):
+                server.call("CLUSTER", "SETSLOT", SLOT, "NODE", node_id(target))
+            return True
+
+        eventually(finish, 180, "the slot has moved", ignore=TRANSIENT)
+
+
+@case
+def rounds(options):
+    numbers, totals, lock = itertools.count(), collections.Counter(), threading.Lock()
+    failed, deadline = threading.Event(), time.monotonic() + options.seconds
+
+    def run(index):
+        try:
+            deployment = Deployment(options, index)
+            while not failed.is_set() and time.monotonic() < deadline and (number := next(numbers)) < options.rounds:
+                counts = deployment.run_round(number)
+                with lock:
+                    totals.update(counts)
+                    if totals["rounds"] % 50 == 0:
+                        print(f"{totals['rounds']} rounds", flush=True)
+        except BaseException:
+            failed.set()
+            raise
+
+    try:
+        with concurrent.futures.ThreadPoolExecutor(options.deployments) as pool:
+            list(pool.map(run, range(options.deployments)))
+    finally:
+        print(dict(sorted(totals.items())))
+    assert totals["acknowledged"] > 0
+    assert not options.off or (totals["lost"] > 0 and totals["dirty"] > 0), "the rounds find no fault without the option"
+
+
+if __name__ == "__main__":
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--rounds", type=int, default=20)
+    parser.add_argument("--seconds", type=float, default=float("inf"), help="start no round after this time")
+    parser.add_argument("--deployments", type=int, default=4)
+    parser.add_argument("--node-timeout-ms", type=int, default=600)
+    parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--off", action="store_true", help="replicate asynchronously")
+    main(parser)

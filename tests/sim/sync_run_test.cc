@@ -1,0 +1,21 @@
+#include "tests/sim/sync_run.h"
+
+#include <gtest/gtest.h>
+
+namespace tessera::sim {
+namespace {
+
+TEST(SyncReplication, LosesNothingThatWasVisible) {
+  for (uint64_t seed = 1; seed <= 12; ++seed) EXPECT_EQ(RunWithSyncReplication(seed, false).violation, "") << seed;
+}
+
+TEST(SyncReplication, TheSameChecksFindLossesWithoutIt) {
+  for (uint64_t seed = 1; seed <= 50; ++seed)
+    if (RunWithSyncReplication(seed, false, /*asynchronous=*/true).violation.find("lacks the visible") !=
+        std::string::npos)
+      return;
+  FAIL();
+}
+
+}  // namespace
+}  // namespace tessera::sim
