@@ -1,6 +1,7 @@
 """One primary and its replicas, either as the only shard of a cluster or as a failover group, for tests that cover both."""
 
 from .cluster import node_id, nodes_seen_by
+from .group import Group
 from .process import Server, temporary_directory
 from .resp import ReplyError
 from .wait import eventually
@@ -68,3 +69,12 @@ def cluster_shard(binary, size=3, directories=None, **options):
     for server in servers:
         eventually(lambda: sum(not node.is_primary for node in nodes_seen_by(server).values()) == len(replicas), 60, "known roles")
     return _wait_until_writable(servers)
+
+
+def group_shard(binary, directories=(None,) * 3, **options):
+    group = Group(binary, len(directories), **{**_OPTIONS, **options})
+    for server, directory in zip(group.nodes, directories):
+        server.directory = directory or server.directory
+    _start(group.nodes)
+    group.wait_until_settled()
+    return _wait_until_writable(group.nodes)

@@ -7,7 +7,7 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.resp import ReplyError
 from support.scenario import case, equal, main
-from support.one_shard import cluster_shard, is_primary, primary_of, wait_until_in_sync
+from support.one_shard import cluster_shard, group_shard, is_primary, primary_of, wait_until_in_sync
 from support.volume import Volume
 from support.wait import eventually
 
@@ -42,6 +42,11 @@ def check_hand_over(start, binary):
 @case
 def the_primary_of_a_shard_hands_over(options):
     check_hand_over(cluster_shard, options.server)
+
+
+@case
+def the_primary_of_a_group_hands_over(options):
+    check_hand_over(group_shard, options.server)
 
 
 if __name__ == "__main__":

@@ -12,7 +12,7 @@ from support.cluster import Cluster
 from support.process import Server
 from support.resp import Error, ReplyError
 from support.scenario import case, equal, main
-from support.one_shard import cluster_shard, is_primary, offset_of, primary_of, wait_until_in_sync
+from support.one_shard import cluster_shard, group_shard, is_primary, offset_of, primary_of, wait_until_in_sync
 from support.wait import eventually
 
 # The node timeout is long, so that a restart causes no failover even on a busy machine.
@@ -130,6 +130,12 @@ def each_node_of_a_shard_is_killed(options):
 
 
 @case
+def a_rolling_restart_of_a_group(options):
+    group = group_shard(options.server, **OPTIONS)
+    check_rolling_restarts([group], [Load(group)], [Server.terminate, Server.kill])
+
+
+@case
 def a_restarted_primary_serves_replicas_that_are_behind_or_ahead_by_pings(options):
     shard = primary, behind, ahead = cluster_shard(options.server, **OPTIONS)
     before = full_syncs(shard)
@@ -146,6 +152,24 @@ def a_restarted_primary_serves_replicas_that_are_behind_or_ahead_by_pings(option
     behind.start()
     converge(shard)
     equal(full_syncs(shard), before)
+
+
+@case
+def messages_do_not_push_a_replica_out_of_the_backlog(options):
+    group = group_shard(options.server, **{**OPTIONS, "repl_backlog_size": "256kb"})
+    primary = primary_of(group)
+    replica = next(server for server in group if server is not primary)
+    before = full_syncs(group)
+    increment(primary, 1)
+    for _ in range(4):
+        size = os.path.getsize(last_increment(replica))
+        primary.call("PUBLISH", "news", "x" * 100_000)
+        eventually(lambda: os.path.getsize(last_increment(replica)) > size, what="the replica records its offset")
+    replica.kill()
+    increment(primary, 1)
+    replica.start()
+    converge(group)
+    equal(full_syncs(group), before)
 
 
 @case
@@ -168,6 +192,28 @@ def a_replica_continues_after_a_rewrite_and_from_a_cut_tail(options):
             replica.start()
             converge(shard)
     equal(full_syncs(shard), before)
+
+
+@case
+def a_replaced_primary_continues_unless_it_is_ahead(options):
+    group = group_shard(options.server, **{**OPTIONS, "cluster_node_timeout": 2000})
+    for is_ahead in (False, True):
+        before = full_syncs(group)
+        old = primary_of(group)
+        others = [server for server in group if server is not old]
+        increment(old, 5, database=1)
+        old.call("DEBUG", "SET-ACTIVE-EXPIRE", 0)
+        old.call("SET", "expires while the node is down", 1, "PX", 1)
+        wait_until_in_sync(group)
+        old.kill()
+        if is_ahead:  # as if it had been killed between logging a write and sending it
+            with open(last_increment(old), "ab") as file:
+                file.write(b"*2\r\n$4\r\nINCR\r\n$6\r\nunsent\r\n")
+        eventually(lambda: any(map(is_primary, others)), 60, "a failover")
+        increment(primary_of(others), 50, database=1)
+        old.start()
+        converge(group)
+        equal(full_syncs(group) - before, int(is_ahead))
 
 
 @case
