@@ -80,6 +80,7 @@ void RdbApplier::ApplyAux(const LoadedRecord& record, int64_t now_ms) {
   const std::string_view name = record.name;
   const int64_t number = protocol::ParseInt64(record.value).value_or(0);
   if (name == "redis-ver") log::Notice("Loading RDB produced by version {}", record.value);
+  if (name == "valkey-ver") loaded_.of_valkey = true;
   if (name == "ctime") log::Notice("RDB age {} seconds", number < now_ms / 1000 ? now_ms / 1000 - number : 0);
   if (name == "used-mem") {
     loaded_.saved_memory = static_cast<uint64_t>(number);

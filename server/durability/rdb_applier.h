@@ -25,6 +25,7 @@ struct LoadedRdb {
   std::optional<int64_t> replication_offset;
   int stream_database = 0;    // selected at that offset
   std::string slot_marks;     // the open slots of a Valkey primary
+  bool of_valkey = false;     // Valkey wrote it
   uint64_t saved_memory = 0;  // used by the server that wrote it
   uint64_t keys_loaded = 0, keys_expired = 0;
   // The expired keys by database, if the history continues: its replicas need their deletion.

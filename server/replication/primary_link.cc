@@ -471,6 +471,7 @@ bool PrimaryLink::LoadSlice() {
   log::Notice("MASTER <-> REPLICA sync: Finished with success: {} keys", loader->rdb().keys_loaded);
   refusals_ = 0;
   synchronised_fully_ = true;
+  of_valkey_ = loader->rdb().of_valkey;
   replication_.AdoptHistory(new_id_, new_offset_, loader->rdb().stream_database, loader->rdb().slot_marks);
   services_.durability.DatasetReplaced();
   if (link_ == nullptr) {
@@ -505,6 +506,7 @@ void PrimaryLink::GoOnline() {
   ForgetSession();
   session_ = std::make_unique<Session>(services_.clients.NextId(), SessionKind::kPrimary);
   session_->link = &face_;
+  session_->of_valkey = of_valkey_;
   session_->peer = fmt::format("{}:{}", link_->peer_ip(), port_);
   session_->created_us = session_->last_interaction_us = loop_.now().mono_us;
   services_.clients.Add(*session_);

@@ -107,6 +107,7 @@ class PrimaryLink {
   State state_ = State::kWaiting;
   bool resting_ = false;
   bool synchronised_fully_ = false;
+  bool of_valkey_ = false;  // the primary, by its RDB: some commands have another effect in Valkey
   bool held_back_ = false;  // the stream, by CLIENT PAUSE
   std::unique_ptr<PeerConnection> link_;
   std::string input_;

@@ -39,6 +39,11 @@ void ModulePayload::AddBytes(const store::PagedBytes& value) {
   bytes_.push_back(value);
 }
 
+void ModulePayload::AddStringPiece(std::string piece, uint64_t total) {
+  pieces_total_ = total;
+  AddString(std::move(piece));
+}
+
 bool ModulePayload::TakeKind(Kind kind) {
   ok_ = NextIs(kind);
   if (ok_) kinds_.pop_front();
@@ -93,6 +98,13 @@ size_t ModulePayload::WriteNext(persistence::SnapshotVisitor& visitor) {
     const ItemKind real = kind == Kind::kFloat ? ItemKind::kFloat : ItemKind::kDouble;
     visitor.ModulePart({.kind = kind == Kind::kInteger ? ItemKind::kUnsigned : real, .number = TakeNumber(kind)});
     return kItemBytes;
+  }
+  if (pieces_total_ != 0) {
+    const std::string piece = TakeString();
+    visitor.ModulePart({ItemKind::kString, pieces_total_, piece, written_});
+    written_ += piece.size();
+    if (written_ == pieces_total_) written_ = pieces_total_ = 0;
+    return kItemBytes + piece.size();
   }
   const bool paged = kind == Kind::kBytes;
   const uint64_t total = paged ? bytes_.front().size() : strings_.front().size();

@@ -23,6 +23,9 @@ class ModulePayload {
   void AddDouble(double value);
   void AddString(std::string value);
   void AddBytes(const store::PagedBytes& value);  // a string item, in O(1)
+  // For saving a string item of `total` bytes that is produced in steps. The payload must be empty, and each piece but
+  // the last must have persistence::kModulePieceBytes.
+  void AddStringPiece(std::string piece, uint64_t total);
 
   uint64_t TakeUnsigned() { return TakeNumber(Kind::kInteger); }
   float TakeFloat();
@@ -57,6 +60,7 @@ class ModulePayload {
   std::deque<std::string> strings_;
   std::deque<store::PagedBytes> bytes_;
   uint64_t written_ = 0;  // of the first item, if it is a long string
+  uint64_t pieces_total_ = 0;  // not 0 while the first item comes from AddStringPiece
   bool ok_ = true;
 };
 

@@ -17,7 +17,7 @@ namespace tessera::json {
 class Path {
  public:
   // A primary has accepted its paths already, and other servers are less strict than the RFC about spelling.
-  enum class Spelling : uint8_t { kStrict, kLenient };
+  enum class Spelling : uint8_t { kStrict, kLenient, kValkey };
   // On failure, `error` is the text of the error reply.
   static std::optional<Path> Compile(std::string_view text, std::string& error, Spelling spelling = Spelling::kStrict);
 

@@ -38,11 +38,11 @@ class Evaluator {
       if (out.locations != nullptr) out.locations->Add(out.steps);
       return;
     }
-    if (!value.has_members()) return;
+    if (!value.has_members() && !segments[0].selectors[0].tests_itself) return;
     if (++recursion_ > kRecursionMax) work_.Spend(work_.budget());
     for (const Selector& selector : segments[0].selectors)
       if (SpendOnScan(value)) Apply(selector, segments.subspan(1), value, out);
-    if (segments[0].descends && SpendOnScan(value))
+    if (segments[0].descends && value.has_members() && SpendOnScan(value))
       for (Members member = value.members(); !member.done() && work_.Spend(1); ++member) Enter(segments, *member, out);
     --recursion_;
   }
@@ -64,7 +64,9 @@ class Evaluator {
       if (const std::optional<Member> member = SelectOne(selector, parent)) Enter(rest, *member, out);
     } else if (selector.type == Selector::Type::kSlice) {
       if (parent.is_array() && selector.step != 0) ApplySlice(selector, rest, parent, out);
-    } else {
+    } else if (selector.tests_itself && !parent.is_array()) {
+      if (Test(selector.filter[0], parent)) Walk(rest, parent, out);
+    } else if (parent.has_members()) {
       for (Members member = parent.members(); !member.done() && work_.Spend(1); ++member)
         if (selector.filter.empty() || Test(selector.filter[0], member->value)) Enter(rest, *member, out);
     }

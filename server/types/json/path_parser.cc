@@ -28,7 +28,7 @@ void AppendUtf8(uint32_t point, std::string& out) {
 class PathParser {
  public:
   PathParser(std::string_view text, Path::Spelling spelling)
-      : text_(text), strict_(spelling == Path::Spelling::kStrict) {}
+      : text_(text), strict_(spelling == Path::Spelling::kStrict), of_valkey_(spelling == Path::Spelling::kValkey) {}
 
   Query Parse() {
     Query query = ParseQuery();
@@ -130,7 +130,7 @@ class PathParser {
     if (TakeAfterSpace("*")) return {};
     if (Peek() == '"' || Peek() == '\'') return {.type = Selector::Type::kName, .label = LabelOf(ParseString())};
     if (Take("?")) {
-      Selector selector{.type = Selector::Type::kFilter};
+      Selector selector{.type = Selector::Type::kFilter, .tests_itself = of_valkey_};
       if (Nesting nesting(*this); nesting.Deeper())
         selector.filter.push_back(AsTest(ParseLogical(Expression::Type::kOr)));
       return selector;
@@ -385,7 +385,7 @@ class PathParser {
   }
 
   const std::string_view text_;
-  const bool strict_;
+  const bool strict_, of_valkey_;
   size_t at_ = 0, nesting_ = 0;
   std::string error_;
 };

@@ -21,6 +21,7 @@ struct Selector {
   std::optional<int64_t> start, end;  // an index is in `start`
   int64_t step = 1;
   std::vector<Expression> filter;  // one
+  bool tests_itself = false;  // Valkey applies a filter to the elements of an array, but to any other value as a whole
 };
 
 struct Segment {

@@ -132,11 +132,17 @@ void Get(CommandContext& ctx) {
   if (!document) return;
   if (document->empty()) return ctx.reply.Null();
   const View root = document->view();
-  if (options.paths.empty()) {
-    if (options.expansion == Expansion::kNone && root.container() == nullptr)
-      return ReplyWithText(ctx, root.stored_text(), options.layout);
-    options.paths.emplace_back(".");
+  if (options.paths.size() <= 1 && options.expansion == Expansion::kNone && root.container() == nullptr) {
+    // The most frequent request: a small document as a whole.
+    if (options.paths.empty() || options.paths[0] == ".") return ReplyWithText(ctx, root.stored_text(), options.layout);
+    if (options.paths[0] == "$") {
+      std::string text;
+      text.reserve(root.stored_text().size() + 2);
+      AppendMatches({&root, 1}, false, text);
+      return ReplyWithText(ctx, text, options.layout);
+    }
   }
+  if (options.paths.empty()) options.paths.emplace_back(".");
 
   Matches matches;
   std::vector<size_t> ends;  // of each path's matches

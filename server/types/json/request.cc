@@ -10,6 +10,8 @@ size_t DepthLimit(const CommandContext& ctx) { return IsReplay(ctx.session) ? kF
 
 }  // namespace
 
+bool FollowsValkey(const CommandContext& ctx) { return IsReplay(ctx.session) && ctx.session.of_valkey; }
+
 std::optional<Document> OpenKey(CommandContext& ctx, store::EntryRef entry) {
   if (!entry) return Document();
   if (const Value* value = ValueIf<Value>(entry)) return value->Open();
@@ -19,8 +21,8 @@ std::optional<Document> OpenKey(CommandContext& ctx, store::EntryRef entry) {
 
 std::optional<Path> ReadPath(CommandContext& ctx, std::string_view text) {
   std::string error;
-  std::optional<Path> path =
-      Path::Compile(text, error, IsReplay(ctx.session) ? Path::Spelling::kLenient : Path::Spelling::kStrict);
+  const Path::Spelling replayed = FollowsValkey(ctx) ? Path::Spelling::kValkey : Path::Spelling::kLenient;
+  std::optional<Path> path = Path::Compile(text, error, IsReplay(ctx.session) ? replayed : Path::Spelling::kStrict);
   if (!path) ctx.reply.Error(error);
   return path;
 }

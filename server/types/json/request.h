@@ -23,6 +23,9 @@ struct State final : TypeState {
   Parser parser;
 };
 
+// Whether a Valkey primary has sent the command. Some commands have another effect there than in Redis.
+bool FollowsValkey(const CommandContext& ctx);
+
 // A missing key gives an empty document.
 std::optional<Document> OpenKey(CommandContext& ctx, store::EntryRef entry);
 

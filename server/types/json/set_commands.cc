@@ -132,7 +132,9 @@ bool FindForRemoval(CommandContext& ctx, Document& document, Matches& matches) {
 }
 
 // Empty if the value stays as it is.
-std::string_view ClearedText(View value) {
+std::string_view ClearedText(View value, bool as_valkey) {
+  if (as_valkey && value.kind() == Kind::kBool) return value.AsBool() ? "false" : "";
+  if (as_valkey && value.kind() == Kind::kString) return value.string_bytes() > 0 ? "\"\"" : "";
   if (value.is_number()) return value.AsDouble() != 0 ? "0" : "";
   if (!value.has_members() || value.members().done()) return "";
   return value.is_array() ? "[]" : "{}";
@@ -184,7 +186,8 @@ void Delete(CommandContext& ctx) {
   if (!FindForRemoval(ctx, document, matches)) return;
   if (matches.values.empty()) return ctx.reply.Integer(0);
   int64_t deleted = 1;
-  bool deletes_key = matches.locations[0].empty();
+  bool deletes_key = false;
+  for (size_t i = 0; i < matches.locations.size(); ++i) deletes_key = deletes_key || matches.locations[i].empty();
   if (!deletes_key) {
     deleted = 0;
     ChangeKey(ctx, key, document, [&] {
@@ -192,7 +195,7 @@ void Delete(CommandContext& ctx) {
         value = {};
         ++deleted;
       });
-      deletes_key = document.view().members().done();
+      deletes_key = document.view().members().done() && !FollowsValkey(ctx);
       return !deletes_key;
     });
   }
@@ -215,7 +218,7 @@ void Clear(CommandContext& ctx) {
   int64_t cleared = 0;
   ChangeKey(ctx, ctx.argv[1], document, [&] {
     document.Edit(matches.locations, Document::Overlaps::kSkip, [&](Document& value, size_t /*index*/) {
-      const std::string_view text = ClearedText(value.view());
+      const std::string_view text = ClearedText(value.view(), FollowsValkey(ctx));
       if (text.empty()) return;
       value = Document(View(text));
       ++cleared;

@@ -221,8 +221,11 @@ void ArrayTrim(CommandContext& ctx) {
   const auto trim = [&](Document& array) -> Outcome {
     const auto size = static_cast<int64_t>(array.view().size());
     if (size == 0) return {Document::OfInteger(0), false};
-    const int64_t end = NearestIndex(*stop, size) + 1;
-    const int64_t begin = *start >= size ? end : std::min(NearestIndex(*start, size), end);
+    // In Valkey, a negative index does not count from the end.
+    const bool as_valkey = FollowsValkey(ctx);
+    const int64_t end = as_valkey && *stop < 0 ? 0 : NearestIndex(*stop, size) + 1;
+    const int64_t first = as_valkey && *start < 0 ? 0 : NearestIndex(*start, size);
+    const int64_t begin = *start >= size ? end : std::min(first, end);
     array.Erase(static_cast<size_t>(end), static_cast<size_t>(size - end));
     array.Erase(0, static_cast<size_t>(begin));
     return SizeOf(array);

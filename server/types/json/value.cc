@@ -88,14 +88,12 @@ ModuleValue::SaveSteps Value::Save() const {
     };
   // The pieces refer to nodes only, which stay as long as this value.
   const uint64_t total = TotalsOf(*node()).text_bytes;
-  return
-      [pieces = TextPieces(Open().view()), text = store::PagedBytes(total), left = total](ModulePayload& out) mutable {
-        const std::string piece = pieces.Next(persistence::kModulePieceBytes);
-        text.Write(text.size() - left, piece);
-        left -= piece.size();
-        if (left == 0) out.AddBytes(text);
-        return left > 0;
-      };
+  return [pieces = TextPieces(Open().view()), total, left = total](ModulePayload& out) mutable {
+    std::string piece = pieces.Next(persistence::kModulePieceBytes);
+    left -= piece.size();
+    out.AddStringPiece(std::move(piece), total);
+    return left > 0;
+  };
 }
 
 }  // namespace tessera::json

@@ -207,21 +207,24 @@ def formats_are_those_of_redis(options):
             contains(client("RESTORE", "bad", 0, sign_dump(b"\7" + module_value(version, items))), b"Bad data format")
 
 
-def follow(options, image, stream):
-    """The replica's document `d` after the stream, and after a restart from its AOF."""
-    with ScriptedPrimary(image, *(command.split() for command in stream), ("SET", "end", 1)) as primary:
-        replica = Server(options.server, replicaof=["127.0.0.1", primary.port], appendonly="yes").start()
-        eventually(lambda: replica.call("EXISTS", "end"), 60, "the replica applies the stream")
-        equal(replica.info("stats")["unexpected_error_replies"], "0")
-        return plain(replica.call("JSON.GET", "d"))
-
-
 @case
-def a_replica_applies_what_other_primaries_send(options):
-    records = b"\xfe\0\7" + encode_text(b"d") + module_value(3, string_item(b'{"a":[1,2,3],"s":"x","on":true,"n":9223372036854775807}'))
-    stream = ["JSON.SET d $.f [1.5] FPHA FP32 FORMAT JSON", "JSON.ARRPOP d FORMAT EXPAND $.a[?@==TRUE]", "JSON.ARRTRIM d $.a -2 5",
-              "JSON.SET d .a[00] 7", "JSON.CLEAR d $['s','on']", "JSON.NUMINCRBY d .n 1"]  # fmt: skip
-    equal(follow(options, rdb_file(records), stream), '{"a":[7,3],"s":"x","on":true,"n":9.223372036854776e18,"f":[1.5]}')
+def a_replica_does_what_its_primary_did(options):
+    document = b'{"a":[1,2,3],"s":"x","on":true,"n":9223372036854775807}'
+    keys = b"\xfe\0" + b"".join(b"\7" + encode_text(key) + module_value(3, string_item(document)) for key in (b"d", b"e"))
+    common = ["JSON.ARRTRIM d $.a -2 5", "JSON.SET d .a[00] 7", "JSON.CLEAR d $['s','on']", "JSON.DEL e $.*"]
+    primaries = {
+        b"redis-ver": (["JSON.SET d $.n [1.5] FPHA FP32 FORMAT JSON", "JSON.ARRPOP d FORMAT EXPAND $[?@[0]==7||@==TRUE]"],
+                       ['{"a":[7],"s":"x","on":true,"n":[1.5]}', None]),
+        b"valkey-ver": (["JSON.NUMINCRBY d .n 1", "JSON.DEL d $.a.*.[?(@==2)]"],
+                        ['{"a":[7,3],"s":"","on":false,"n":9.223372036854776e18}', "{}"]),
+    }  # fmt: skip
+    for vendor, (own, expected) in primaries.items():
+        rdb = rdb_file(b"\xfa" + encode_text(vendor) + encode_text(b"8.0.0") + keys)
+        with ScriptedPrimary(rdb, *(command.split() for command in common + own), ("SET", "end", 1)) as primary:
+            replica = Server(options.server, replicaof=["127.0.0.1", primary.port]).start()
+            eventually(lambda: replica.call("EXISTS", "end"), 60, "the replica applies the stream")
+            equal(replica.info("stats")["unexpected_error_replies"], "0")
+            equal(plain(replica.call("JSON.MGET", "d", "e", ".")), expected, vendor.decode())
 
 
 def records(count):
