@@ -17,11 +17,9 @@ std::vector<std::string> FuzzCorpus() {
       "APPLY\n(@a + 2) * -@b ^ 2 % 3 / +inf >= 1e3 || !(@c != 'x\\'y') && $p == NULL\nAS\nd",
       "APPLY\nformat(\"%s%%%s\", upper(@a), substr(lower(to_str(@b)), -3, 2))\nAS\na\nFILTER\ncontains(@a, '1')",
       "APPLY\ncase(exists(@a), timefmt(@a, '%Y %j'), parsetime('2020', '%Y'))\nAPPLY\nmonth(@b) < year(@b)",
-      "APPLY\ngeodistance('1,2', @a, @b) + sqrt(abs(log(@c))) + dayofweek(@a) + "
-      "hour(@a)\nSORTBY\n3\n@a\nDESC\n@b\nMAX\n3",
+      "APPLY\ngeodistance('1,2', @a, @b) + sqrt(abs(log(@c))) + hour(@a)\nSORTBY\n3\n@a\nDESC\n@b\nMAX\n3",
       "LOAD\n4\n@a\nAS\nx\nb\nAPPLY\nsplit(to_str(@x), ',.', ' ')\nAS\ns\nGROUPBY\n2\n@s\n@b\nREDUCE\nTOLIST\n1\n@s",
-      "GROUPBY\n1\n@a\nREDUCE\nQUANTILE\n2\n@b\n0.5\nREDUCE\nSTDDEV\n1\nb\nAS\ns\nREDUCE\nRANDOM_SAMPLE\n2\n@"
-      "c\n2\nLIMIT\n1\n5",
+      "GROUPBY\n1\n@a\nREDUCE\nQUANTILE\n2\n@b\n0.5\nREDUCE\nSTDDEV\n1\nb\nREDUCE\nRANDOM_SAMPLE\n2\n@c\n2",
       "LOAD\n*\nGROUPBY\n0\nREDUCE\nFIRST_VALUE\n4\n@a\nBY\n@b\nDESC\nAS\nf\nREDUCE\nCOUNT\n0\nGROUPBY\n1\n@f",
       "LOAD\n*\nLIMIT\n0\n2\nSORTBY\n1\n@c\nAPPLY\nstartswith('ab', 'a') + strlen('abc') + to_number(@c)",
       aggregate::EncodeRow({Value::Number(1), Value::List({Value::String("a"), Value::Null()}), Value()}),

@@ -55,12 +55,15 @@ std::string GeneratedAlias(const Step::Reduction& reduction) {
   return alias;
 }
 
+std::string MissingAtSignError(const std::string& name) {
+  return "Bad arguments for GROUPBY: Unknown property `" + name + "`. Did you mean `@" + name + "`?";
+}
+
 void ParseGroup(ArgReader& args, Step& step) {
   step.kind = Step::Kind::kGroup;
   for (const std::string_view word : TakeCounted(args, "GROUPBY")) {
     const std::string name(WithoutAtSign(word));
-    if (!word.starts_with('@'))
-      args.Fail("Bad arguments for GROUPBY: Unknown property `" + name + "`. Did you mean `@" + name + "`?");
+    if (!word.starts_with('@')) args.Fail(MissingAtSignError(name));
     step.properties.push_back({name});
   }
   while (args.Check("REDUCE")) {
