@@ -10,7 +10,7 @@ from redis.commands.search.suggestion import Suggestion
 
 
 def check(client, protocol):
-    # redis-py parses the replies of search only on the connection to a single node, which answers for the whole cluster.
+    # redis-py's cluster client cannot route FT.HYBRID. A single node answers for the whole cluster.
     node = client.get_default_node().redis_connection if isinstance(client, redis.RedisCluster) else client
     index = node.ft("books")
     vector = VectorField("v", "FLAT", {"TYPE": "FLOAT32", "DIM": 1, "DISTANCE_METRIC": "L2"})
