@@ -92,6 +92,7 @@ void Checker::ForgetGroup() {
 
 void Checker::CheckVoters(int node) {
   const cluster::Voters& voters = world_.core(node).voters();
+  if (voters.counts_primaries()) process(node).default_rule_ms = world_.now();
   if (std::exchange(process(node).voters_version, voters.version) == voters.version) return;
   voters_forced_ |= process(node).forced_role && voters.version != 0;
   process(node).cut_since_ms = -1;
@@ -107,6 +108,9 @@ bool Checker::HoldsLease(int node) const {
   const Server& s = world_.server(node);
   if (!s.core || !s.core->ok() || !ServesSlots(s.core->me()) || s.core->voters().counts_primaries()) return false;
   const cluster::Millis timeout = s.core->options().node_timeout_ms;
+  // A lease from the default rule outlasts the switch to listed voters, and a TAKEOVER needs no other.
+  const Process& p = processes_[static_cast<size_t>(node)];
+  if (p.took_over && world_.now() - p.default_rule_ms <= 2 * timeout) return false;
   const bool clock_stood = s.stands_still_since_ms != 0 ||
                            (s.clock_stood_until_ms >= 0 && world_.now() - s.clock_stood_until_ms <= 2 * timeout);
   return !clock_stood && !s.core->in_doubt() && world_.LocalTime(node) <= s.core->lease_until_ms();
@@ -154,6 +158,7 @@ void Checker::AfterStep(int node) {
 void Checker::RoleChanged(int node, Process& p) {
   const Core& core = world_.core(node);
   p.cut_since_ms = -1;
+  p.took_over = p.primary && p.forced_role;
   if (!p.primary) return world_.Count("primaries demoted");
   if (p.forced_role || world_.server(node).founds) return;
   Epoch epoch = core.me().config_epoch;

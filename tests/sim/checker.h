@@ -10,7 +10,7 @@
 //               refuses writes
 //   voters      all nodes have the same voters under one version
 //   one primary with listed voters, two nodes of one shard never hold a lease at the same instant; excused are a clock
-//               that stood still, and voters that an operator forced
+//               that stood still, voters that an operator forced, and the lease of a TAKEOVER under the default rule
 #pragma once
 
 #include <map>
@@ -55,6 +55,8 @@ class Checker {
     cluster::Epoch config_epoch = 0;
     bool forced_role = false;
     uint64_t voters_version = 0;
+    cluster::Millis default_rule_ms = 0;  // when it last counted by the default rule
+    bool took_over = false;               // it became a primary without an election
     cluster::Epoch durable_current = 0, durable_vote = 0;
     cluster::Millis cut_since_ms = -1;
     std::vector<cluster::NodeId> electorate;  // at its last tick
