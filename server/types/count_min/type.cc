@@ -61,7 +61,8 @@ void IncrementBy(CommandContext& ctx) {
   ctx.reply.Array(static_cast<int64_t>(increments.size()));
   for (const auto& [item, increment] : increments) {
     const uint32_t count = sketch->Add(item, static_cast<uint64_t>(increment));
-    count == UINT32_MAX ? ctx.reply.Error("CMS: INCRBY overflow") : ctx.reply.Integer(count);
+    // An error would make a replica leave the command out of its AOF, although it has applied it.
+    count == UINT32_MAX && !IsReplay(ctx.session) ? ctx.reply.Error("CMS: INCRBY overflow") : ctx.reply.Integer(count);
   }
   (void)sketch.Commit(increments.size());
 }

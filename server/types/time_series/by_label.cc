@@ -25,11 +25,13 @@ constexpr CommandRow kReader = {.name = "ts.mget", .arity = 2, .flags = kReadOnl
 
 // Returns false after an error reply.
 bool FindOnThisNode(CommandContext& ctx, const LabelQuery& query, Found& found) {
+  uint64_t values = 0;
   for (std::string& key : ctx.services.types.StateOf<LabelIndex>(kType).Find(ctx.session.db, query.matchers)) {
     const Series* series = PeekSeries(ctx, key);
     if (series == nullptr) continue;
     std::optional<Rows> rows = query.reads_samples() ? QuerySeries(ctx, key, *series, query.range) : Rows();
-    if (!rows) {
+    if (rows && query.range.with_empty) values += rows->values.size();
+    if (!rows || values > kEmptyBucketsMax) {
       ctx.reply.Error(kTooManyBuckets);
       return false;
     }

@@ -90,7 +90,7 @@ class Query {
       return (reverse_ ? -distance : distance) / static_cast<uint64_t>(query_.buckets.duration);
     };
     const uint64_t total = std::min(query_.count, index_of(query_.buckets.StartOf(reverse_ ? from : to)) + 1);
-    if (total > kEmptyBucketsMax + buckets.size()) return false;
+    if (total > kEmptyBucketsMax / query_.aggregators.size() + buckets.size()) return false;
     std::vector<Bucket> all;
     uint64_t next = 0;
     const auto fill_up_to = [&](uint64_t index) {

@@ -62,13 +62,15 @@ void RangeOfSeveralKeys(CommandContext& ctx, Direction direction) {
   while (args.HasNext())
     if (!range.ReadNext()) args.SyntaxError();
   std::vector<Rows> parts;
+  uint64_t values = 0;
   for (size_t i = 0; i < keys; ++i) {
     const RangeQuery query = range.Finish(i);
     if (!args.ok()) return ctx.reply.Error(args.error());
     const Series* series = ValueOrError<Series>(ctx, ctx.Find(ctx.argv[2 + i]), kNoSeries);
     if (series == nullptr) return;
     std::optional<Rows> rows = QuerySeries(ctx, ctx.argv[2 + i], *series, query);
-    if (!rows) return ctx.reply.Error(kTooManyBuckets);
+    if (rows && query.with_empty) values += rows->values.size();
+    if (!rows || values > kEmptyBucketsMax) return ctx.reply.Error(kTooManyBuckets);
     parts.push_back(std::move(*rows));
   }
   ReplyWithJoined(ctx.reply, parts, range.Finish());
