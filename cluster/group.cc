@@ -215,8 +215,10 @@ void Group::FoundIfBest() {
   }
   const Voters& voters = d_.electorate.voters();
   const auto worth = [](const NodeView& node) {
-    return std::tuple(HasGroupData(node) && node.copy.caught_up(), HasGroupData(node), node.member.keys,
-                      node.member.keys == Keys::kNone ? 0 : node.copy.offset, !node.is(kNoFailover));
+    // Among copies of the group's data only the offset counts, because the latest writes may have deleted all keys.
+    const bool of_group = HasGroupData(node);
+    return std::tuple(of_group && node.copy.caught_up(), of_group, of_group ? Keys::kNone : node.member.keys,
+                      of_group || node.member.keys != Keys::kNone ? node.copy.offset : 0, !node.is(kNoFailover));
   };
   const bool may_found = d_.current_epoch == 0 || d_.now - vacant_since_ms_ >= kElectionFirstMs;
   const NodeView* best = nullptr;
@@ -275,7 +277,8 @@ std::vector<ReplicaProgress> Group::Successors(const NodeView& primary, const No
   std::vector<ReplicaProgress> fit;
   for (const NodeView* node : d_.AllNodes())
     if (node->primary == primary.id && IsReachable(*node) && Votes(*node) && !node->is(kNoFailover) &&
-        node->copy.state == CopyState::kCurrent && !node->copy.disk_fails && (only.empty() || node->id == only))
+        node->copy.state == CopyState::kCurrent && !node->copy.disk_fails && (only.empty() || node->id == only) &&
+        d_.in_sync.MembershipOf(*node) != InSync::Membership::kOutside)
       fit.push_back({node->id, node->offset});
   return fit;
 }

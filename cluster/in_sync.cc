@@ -283,8 +283,8 @@ void InSync::CompareWithMembers(const LoadedFiles& files, CopyComparison& compar
   if (d_.options.in_sync.target == 0 || required.empty()) return;
   const NodeView *best = nullptr, *missing = nullptr;
   const auto worth = [this](const NodeView& node) {
-    return std::pair(MembershipOf(node) == Membership::kMember && node.copy.state == CopyState::kCurrent,
-                     node.copy.offset);
+    const bool has_all = MembershipOf(node) == Membership::kMember && node.copy.state == CopyState::kCurrent;
+    return std::tuple(has_all, has_all && !node.is(kNoFailover), node.copy.offset);
   };
   for (const NodeId& id : required) {
     const NodeView* node = d_.Lookup(id);
@@ -303,7 +303,7 @@ void InSync::CompareWithMembers(const LoadedFiles& files, CopyComparison& compar
   } else if (!files.blank()) {  // any replica is better than nothing
     comparison.longer = nullptr;
   }
-  if (missing == nullptr || (best != nullptr && worth(*best).first)) return;
+  if (missing == nullptr || (best != nullptr && std::get<0>(worth(*best)))) return;
   comparison.answer_expected = true;
   if (missing->is(kPfail | kFail))
     ReportObstacle(

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/execution/commit_tracker.h"
 #include "server/clients/blocking.h"
 #include "server/clients/clients.h"
 #include "server/config/config.h"
@@ -54,6 +55,8 @@ void ClusterShell::Finish() {
 
 void ClusterShell::DatasetLoaded() {
   if (has_slots() && !core_->me().is(cluster::kReplica)) imports_.DropLeftovers();
+  // The replicas may lack the end of what was loaded, so none of it counts as committed yet.
+  if (services_.commits.on()) services_.commits.ChangeAll();
   ready_ = true;
   if (has_slots())
     marks_.Start();
