@@ -6,11 +6,11 @@
 #include <algorithm>
 #include <utility>
 
-#include "server/execution/commit_tracker.h"
 #include "server/clients/blocking.h"
 #include "server/clients/clients.h"
 #include "server/config/config.h"
 #include "server/durability/durability.h"
+#include "server/execution/commit_tracker.h"
 #include "server/execution/blocked_keys.h"
 #include "server/replication/primary_link.h"
 #include "server/replication/replication.h"

@@ -123,11 +123,11 @@ bool FailoverGroup::MayServe() {
 }
 
 // Sentinel clients look for the new primary when they receive READONLY.
-std::string FailoverGroup::WriteRefusal() {
+[[gnu::noinline]] std::string FailoverGroup::WriteRefusal() {
   return MayServe() ? std::string() : "READONLY You can't write against a read only replica. " + WhyNotServing();
 }
 
-std::string FailoverGroup::ReadRefusal() {
+[[gnu::noinline]] std::string FailoverGroup::ReadRefusal() {
   if (MayServe()) return {};
   const bool allowed = services_.config.cluster_allow_reads_when_down || shell_.silenced();
   return allowed && cluster::ServesSlots(core().me()) ? std::string() : "MASTERDOWN " + WhyNotServing();

@@ -43,7 +43,8 @@ void Connection::SubmitReply(size_t bytes, uint64_t position) {
                     position == kAllChanges ? frontend_.services().commits.Latest() : position);
 }
 
-void Connection::FailHeldOutput(std::string_view reason) {
+// Not inlined: it can resume requests, and flattening those into FlushOnLoopThread would never finish linking.
+[[gnu::noinline]] void Connection::FailHeldOutput(std::string_view reason) {
   if (Sendable() == session_.out.size()) return;
   // A running command refers to places in the output, which must not move.
   const HeldOutput::Failure failure =
