@@ -20,5 +20,5 @@ def npm_install(source):
         return None, "the npm registry does not answer"
     folder = os.path.join(tempfile.mkdtemp(dir=_installed.name), "npm")
     shutil.copytree(source, folder)
-    run(["npm", "ci", "--prefix", folder, "--omit=optional", "--ignore-scripts", "--no-audit", "--no-fund"])
+    run(["npm", "ci", "--prefix", folder, "--omit=optional", "--ignore-scripts", "--no-audit", "--no-fund"], timeout_s=600)
     return folder, None

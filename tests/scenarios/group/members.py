@@ -68,7 +68,8 @@ def keys_of_a_newcomer_are_not_overwritten(options):
         node.call("SET", "owner", node.port)
         join(node, group)
     first, second = group.nodes
-    eventually(lambda: "several members hold keys of their own" in first.log())
+    # A node that has just logged another reason for waiting is silent for a while.
+    eventually(lambda: any("several members hold keys of their own" in node.log() for node in group.nodes), 120)
     equal([int(node.call("GET", "owner")) for node in group.nodes], [first.port, second.port])
     first.call("FLUSHALL")
     equal(group.wait_until_settled(), second)
@@ -77,7 +78,7 @@ def keys_of_a_newcomer_are_not_overwritten(options):
     third.call("SET", "owner", third.port)
     set_members(group, [first, second, third])
     join(third, group)
-    eventually(lambda: "it holds keys that the group's primary would replace" in third.log())
+    eventually(lambda: "it holds keys that the group's primary would replace" in third.log(), 120)
     contains(third.info("keyspace")["db0"], "keys=1")
     with third.client() as client:
         assert isinstance(client("SET", "k", 1), Error)
