@@ -23,7 +23,7 @@ parser.add_argument("--type", help="only the programs with this name")
 
 def run_programs(options, command, folder):
     programs = sorted(name for name in os.listdir(folder) if options.type in (None, os.path.splitext(name)[0]))
-    for shape, servers in (("single", [Server(options.server).start()]), ("cluster", Shards(options.server).servers)):
+    for shape, servers in (("single", [Server(options.server).start()]), ("cluster", Shards(options.server, node_timeout_ms=15000).servers)):
         for program in programs:
             for protocol in (2, 3):
                 for server in servers:

@@ -68,7 +68,7 @@ def definitions(server):
 
 @case
 def answers_like_one_server(options):
-    cluster, single = Shards(options.server), Server(options.server).start().client()
+    cluster, single = Shards(options.server, node_timeout_ms=15000), Server(options.server).start().client()
     replica = cluster.add_replica(cluster.source)
     cluster.third.call(*CREATE)
     single.ok(*CREATE)
@@ -259,7 +259,7 @@ def check_random_query(rng, client, documents):
 
 @case
 def random_queries_while_slots_move(options):
-    cluster, rng, tags, documents = Shards(options.server, search_timeout=0), random.Random(4), ["a", "b", "c"], {}
+    cluster, rng, tags, documents = Shards(options.server, node_timeout_ms=15000, search_timeout=0), random.Random(4), ["a", "b", "c"], {}
     cluster.source.call(*CREATE)
     route = Router(cluster.servers)
 

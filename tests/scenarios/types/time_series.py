@@ -150,7 +150,7 @@ def the_index_of_labels_follows_the_keys(options):
 
 @case
 def queries_by_label_cover_the_cluster(options):
-    shards = Shards(options.server)
+    shards = Shards(options.server, node_timeout_ms=15000)
     writer = ClusterClient([server.port for server in shards.servers])
     for number in range(30):
         writer("TS.ADD", f"s{number}", 5, number, "LABELS", "all", "yes", "odd", number % 2)
