@@ -15,7 +15,7 @@
 namespace tessera {
 namespace {
 
-using Kind = persistence::RdbRecord::Kind;
+using RecordKind = persistence::RdbRecord::Kind;
 
 // The parameter: whether a thread may read.
 class RdbRecordsTest : public ::testing::TestWithParam<bool> {
@@ -54,7 +54,7 @@ class RdbRecordsTest : public ::testing::TestWithParam<bool> {
   }
 
   // Null at the end.
-  LoadedRecord* NextOf(Kind kind) {
+  LoadedRecord* NextOf(RecordKind kind) {
     while (!records->ended())
       if (LoadedRecord* const record = records->Next(); record != nullptr && record->kind == kind) return record;
     return nullptr;
@@ -76,7 +76,7 @@ TEST_P(RdbRecordsTest, ComeWholeAndInOrder) {
   Begin();
   uint64_t end = 0;
   for (int i = 0; i < kKeys; ++i) {
-    const LoadedRecord* const record = NextOf(Kind::kString);
+    const LoadedRecord* const record = NextOf(RecordKind::kString);
     ASSERT_NE(record, nullptr) << i;
     ASSERT_EQ(record->key.text(), KeyOf(i));
     ASSERT_EQ(record->key.hash(), keyspace.Prepare(KeyOf(i)).hash());
@@ -85,7 +85,7 @@ TEST_P(RdbRecordsTest, ComeWholeAndInOrder) {
     ASSERT_GT(record->end, end);
     end = record->end;
   }
-  EXPECT_EQ(NextOf(Kind::kString), nullptr);
+  EXPECT_EQ(NextOf(RecordKind::kString), nullptr);
   EXPECT_EQ(read_elsewhere, GetParam());
 }
 
@@ -96,11 +96,11 @@ TEST_P(RdbRecordsTest, BringValuesOrWhatIsWrongWithThem) {
     writer.EndValue();
   }
   Begin();
-  const LoadedRecord* record = NextOf(Kind::kValue);
+  const LoadedRecord* record = NextOf(RecordKind::kValue);
   ASSERT_NE(record, nullptr);
   EXPECT_EQ(record->error, "");
   EXPECT_EQ(record->object->size(), 3u);
-  record = NextOf(Kind::kValue);
+  record = NextOf(RecordKind::kValue);
   ASSERT_NE(record, nullptr);
   EXPECT_EQ(record->error, "a set member occurs twice");
 }
@@ -109,7 +109,7 @@ TEST_P(RdbRecordsTest, ReadOnlyALittleAheadAndMayBeGivenUp) {
   Begin();
   uint64_t most_ahead = 0;
   for (int i = 0; i < kKeys / 2; ++i) {
-    const LoadedRecord* const record = NextOf(Kind::kString);
+    const LoadedRecord* const record = NextOf(RecordKind::kString);
     ASSERT_NE(record, nullptr);
     most_ahead = std::max(most_ahead, read_to - record->end);
   }
