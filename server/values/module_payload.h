@@ -59,7 +59,7 @@ class ModulePayload {
   std::deque<uint64_t> numbers_;
   std::deque<std::string> strings_;
   std::deque<store::PagedBytes> bytes_;
-  uint64_t written_ = 0;  // of the first item, if it is a long string
+  uint64_t written_ = 0;       // of the first item, if it is a long string
   uint64_t pieces_total_ = 0;  // not 0 while the first item comes from AddStringPiece
   bool ok_ = true;
 };
