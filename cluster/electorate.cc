@@ -108,7 +108,7 @@ std::optional<VoterChange> Electorate::WantedInCluster() {
     return change;
   }
   if (!Votes(*d_.me)) return std::nullopt;
-  // This node may not have heard of a new voter yet.
+  // A new voter may not be in the node table yet.
   for (const NodeId& id : voters_.list)
     if (d_.Lookup(id) == nullptr && !d_.IsForgotten(id) && d_.now - adopted_ms_ < kForgetMs) list.push_back(id);
   if (!all_able || wanting == 0 || list.size() < kClusterVotersMin) list.clear();

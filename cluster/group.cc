@@ -237,7 +237,7 @@ void Group::FoundIfBest() {
     if (node.copy.state == CopyState::kStarting || node.copy.state == CopyState::kLoading)
       return Wait(fmt::format("member {} is loading its data", name));
     if (&node != d_.me && node.claims_slots) {
-      // The others never heard of the primary that this node knows, and that one is gone for good.
+      // Only this node knows the recorded primary, and that primary is gone for good.
       if (may_found) d_.unclaimed = d_.assigned;
       return Wait(fmt::format("member {} claims to be the primary", name));
     }

@@ -59,7 +59,7 @@ bool ClusterShell::CarryOutSilenced(const cluster::Effect& effect) {
     WaitForScript(effect);
     return true;
   }
-  // Whom it was to follow once the disk is well, it is to follow no more.
+  // Cancel any change of primary that was waiting for the disk to recover.
   if (std::holds_alternative<cluster::StopFollowing>(effect))
     std::erase_if(queued_,
                   [](const cluster::Effect& older) { return std::holds_alternative<cluster::FollowPrimary>(older); });

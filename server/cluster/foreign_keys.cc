@@ -38,7 +38,7 @@ void SlotImports::Hide(const cluster::SlotSet& slots, bool hidden) {
   ForEachSlot(slots, [&](uint16_t slot) { services_.keyspace.HideSlot(slot, hidden); });
 }
 
-// ---- what replicas and the log are told
+// ---- propagation to replicas and the AOF
 
 void SlotImports::PropagateStart(const SlotMigration& job, Keys keys) {
   std::vector<std::string> words = EstablishCommand(job);
