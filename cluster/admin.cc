@@ -147,4 +147,9 @@ Core::Error Core::BumpEpoch(Millis now, std::string& reply, Effects& effects) {
   return "";
 }
 
+void Core::Announce(Millis now, Effects& effects) {
+  Impl::Turn turn(*impl_, now, effects);
+  impl_->BroadcastPong(Impl::PongTo::kEverybody);
+}
+
 }  // namespace tessera::cluster

@@ -59,6 +59,8 @@ struct Options {
   int preferred_endpoint_type = 0;  // 0 ip, 1 hostname, 2 unknown-endpoint
   bool has_seeds = false;           // AskSeeds is answered
   bool all_vote = false;            // cluster-voters all
+  bool abstains = false;            // this node asks to be left out of the listed voters
+  bool ignores_meet = false;        // a MEET message from an unknown node counts as a PING
   GroupOptions group;
 
   bool in_group() const { return !group.name.empty(); }
@@ -375,6 +377,8 @@ class Core {
   Error SetConfigEpoch(Millis now, Epoch epoch, Effects& effects);
   // Returns "BUMPED n" or "STILL n" in `reply`.
   Error BumpEpoch(Millis now, std::string& reply, Effects& effects);
+  // Sends this node's slots, role and forgotten nodes to all others now, ahead of the next pings.
+  void Announce(Millis now, Effects& effects);
   // To every node (plain), or to the nodes of this shard (sharded).
   void BroadcastPublish(Millis now, bool sharded, std::string_view channel, std::string_view message, Effects& effects);
 

@@ -94,15 +94,15 @@ std::optional<VoterChange> Electorate::WantedInCluster() {
   size_t wanting = 0;
   bool all_able = true;
   for (const NodeView* node : d_.AllNodes()) {
-    if (IsReachable(*node) || node->in_voter_list) list.push_back(node->id);
-    if (!IsReachable(*node)) continue;
     const uint16_t abilities = node == d_.me ? d_.OwnAbilities() : node->abilities;
+    if (IsReachable(*node) ? (abilities & kAbstains) == 0 : node->in_voter_list) list.push_back(node->id);
+    if (!IsReachable(*node)) continue;
     all_able &= (abilities & kListsVoters) != 0;
     wanting += (abilities & kWantsAllVoters) != 0 ? 1 : 0;
   }
   if (!voters_.listed()) {
     // Nodes may disagree on who the primaries are, so no majority of those can decide this.
-    if (wanting < d_.nodes.size() || wanting < kClusterVotersMin || !d_.assigned.all()) return std::nullopt;
+    if (wanting < d_.nodes.size() || list.size() < kClusterVotersMin || !d_.assigned.all()) return std::nullopt;
     std::optional<VoterChange> change = ChangeTo(list);
     if (change) change->unanimous = list;
     return change;

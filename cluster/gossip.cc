@@ -10,7 +10,7 @@ namespace tessera::cluster {
 uint16_t Core::Impl::OwnAbilities() const {
   return static_cast<uint16_t>(kOwnAbilities | (joining_since_ms ? kJoining : 0) |
                                (options.tls_cluster ? kBusIsTls : 0) | (options.all_vote ? kWantsAllVoters : 0) |
-                               (options.group.witness ? kWitness : 0));
+                               (options.group.witness ? kWitness : 0) | (options.abstains ? kAbstains : 0));
 }
 
 Message Core::Impl::MakeMessage(MessageType type) {

@@ -70,6 +70,7 @@ enum Ability : uint16_t {
   kWantsAllVoters = 64,       // a state: it has `cluster-voters all`
   kWitness = 128,             // a state: it has `failover-witness yes`
   kKeepsInSyncRecords = 512,  // in_sync.h
+  kAbstains = 8192,           // a state: see Options::abstains
 };
 inline constexpr uint16_t kOwnAbilities =
     kTakesOverWhenAsked | kProvesItself | kVotesAgain | kListsVoters | kKeepsInSyncRecords;

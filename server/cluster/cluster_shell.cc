@@ -8,10 +8,11 @@
 
 #include "server/clients/blocking.h"
 #include "server/clients/clients.h"
+#include "server/cluster/shape_shell.h"
 #include "server/config/config.h"
 #include "server/durability/durability.h"
-#include "server/execution/commit_tracker.h"
 #include "server/execution/blocked_keys.h"
+#include "server/execution/commit_tracker.h"
 #include "server/replication/primary_link.h"
 #include "server/replication/replication.h"
 #include "server/store/keyspace.h"
@@ -37,6 +38,7 @@ ClusterShell::ClusterShell(EventLoop& loop, persistence::FileSystem& files, Serv
       imports_(loop, services, migrations_),
       marks_(services, stream),
       group_(loop, services, *this),
+      shape_(std::make_unique<ShapeShell>(loop, files, services)),
       saver_(loop, disk_, files, services.config.cluster_config_file, [this] { return core_->StateText(); }),
       disk_(loop) {
   stream.OnNewBeginning([this] {
@@ -67,6 +69,7 @@ void ClusterShell::DatasetLoaded() {
   // Whose primary cannot be found yet belongs to no history: what happens here meanwhile is not the primary's.
   if (core_->me().is(cluster::kReplica) && !services_.replication.is_replica()) services_.replication.ForgetPast();
   loop_.urgent().Every(kTickMs, [this] { Tick(); });
+  if (has_slots()) shape_->DatasetLoaded();
 }
 
 void ClusterShell::OptionsChanged() {
@@ -172,6 +175,7 @@ Error ClusterShell::SaveNow() {
 void ClusterShell::DirectoryReplaced() {
   static_cast<void>(SaveNow());  // the log tells
   SaveSecret();
+  if (has_slots()) shape_->DirectoryReplaced();
 }
 
 bool ClusterShell::IsInternalSecret(std::string_view text) const {

@@ -41,6 +41,8 @@
 
 namespace tessera {
 
+class ShapeShell;
+
 class ClusterShell {
  public:
   ClusterShell(EventLoop& loop, persistence::FileSystem& files, Services& services, ReplicationStream& stream);
@@ -91,6 +93,7 @@ class ClusterShell {
   }
 
   FailoverGroup& group() { return group_; }  // only meaningful if Config::in_group()
+  ShapeShell& shape() { return *shape_; }
   const cluster::Core& core() const { return *core_; }
   // Atomic slot migrations, from here and to here.
   SlotExports& exports() { return exports_; }
@@ -218,6 +221,7 @@ class ClusterShell {
   SlotMarks marks_;
   FailoverGroup group_;
   SyncReplication sync_{loop_, services_};
+  std::unique_ptr<ShapeShell> shape_;
   NodesSaver saver_;
   DiskThread disk_;  // last: its job ends before the rest goes
 };

@@ -8,6 +8,7 @@
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/node_address.h"
 #include "server/cluster/nodes_file.h"
+#include "server/cluster/shape_shell.h"
 #include "server/config/config.h"
 #include "server/records/log.h"
 
@@ -51,6 +52,7 @@ cluster::Options ClusterShell::CoreOptions() const {
                               .tls_port = static_cast<uint16_t>(config.cluster_announce_client_tls_port)};
   options.announced.bus_port =
       static_cast<uint16_t>(config.cluster_announce_bus_port != 0 ? config.cluster_announce_bus_port : bus_port_);
+  shape_->AdjustCoreOptions(options);
   return options;
 }
 
@@ -94,7 +96,7 @@ Error ClusterShell::Start() {
   static_cast<void>(saver_.Save());  // the log tells
   RefreshRouting();
   FindOwnAddress();
-  return {};
+  return has_slots() ? shape_->Start(*core_) : Error();
 }
 
 Error RefuseToLeaveGroup(persistence::FileSystem& files, const config::Config& config) {

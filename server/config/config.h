@@ -146,7 +146,8 @@ struct Config {
   LogLevel loglevel;
   LogFormat log_format;
   bool hide_user_data_from_log;
-  std::string availability_zone;  // only reported, for clients that prefer nearby nodes
+  std::string availability_zone;
+  std::string availability_host;  // empty: the kernel's boot ID
   bool syslog_enabled;
   std::string syslog_ident;
   uint8_t syslog_facility;  // as in RFC 5424
@@ -294,6 +295,10 @@ struct Config {
   EndpointType cluster_preferred_endpoint_type;
   std::string cluster_seeds;  // words host[:port[@bus-port]]
   ClusterVoters cluster_voters;
+  int64_t cluster_shards;  // 0: no shape is declared
+  int64_t cluster_replicas_per_shard;
+  std::string cluster_join_secret;
+  std::string cluster_join_secret_file;
 
   // Failover group
   std::string failover_group;

@@ -168,6 +168,12 @@ std::optional<Assignment> Environment::ReadOne(const Variable& variable, const s
       effects_.error = fmt::format("{} is set, but the server cannot read {}: {}", name, path, reason);
       return std::nullopt;
     }
+    if (value.empty() && variable.option == "cluster-join-secret") {
+      // Without the secret, the node would admit any other.
+      effects_.error = fmt::format("{} is set, but the server cannot read a secret from {}: {}", name, path,
+                                   text ? "it is empty" : reason);
+      return std::nullopt;
+    }
     if (!text) return ignore(fmt::format("cannot read {}: {}", path, reason));
     files_read_.push_back(path);
     if (value.empty()) return ignore(fmt::format("{} is empty", path));

@@ -149,7 +149,11 @@ constexpr Option kOptions[] = {
     String<&Config::redis_version>("redis-version", "7.2.4", kImmutable, {}, RefuseVersion)
         .Described("Redis version reported by INFO, HELLO and scripts."),
     String<&Config::availability_zone>("availability-zone", "", kEmptyIsUnset)
-        .Described("Name of this server's zone, reported in INFO and HELLO for clients that prefer nearby nodes."),
+        .Described("Name of this server's zone, reported in INFO and HELLO for clients that prefer nearby nodes. A "
+                   "cluster with a declared shape spreads the copies of a shard over zones."),
+    String<&Config::availability_host>("availability-host", "", kEmptyIsUnset | kListedIfSet)
+        .Described("Name of the machine, for spreading the copies of a shard. By default, servers that share a kernel "
+                   "are on one host."),
     Bool<&Config::import_mode>("import-mode", "no")
         .Described("Suspend active expiry and eviction while a tool imports data (see CLIENT IMPORT-SOURCE)."),
     String<kNotYet>("proc-title-template", "{title} {listen-addr} {server-mode}", 0, {}, RefuseProcTitleTemplate)
@@ -503,7 +507,17 @@ constexpr Option kOptions[] = {
         .Described("TLS port of this node for clients. 0 means the one that nodes use."),
     String<&Config::cluster_seeds>("cluster-seeds", "", kMultiWord | kEmptyIsUnset, {}, RefuseSeeds)
         .Described(
-            "Hosts, each as host[:port[@bus-port]], at which to look for known nodes whose address has changed."),
+            "Hosts, each as host[:port[@bus-port]], at which to look for known nodes whose address has changed. With "
+            "cluster-shards, a new node also finds its cluster there."),
+    Int<&Config::cluster_shards>("cluster-shards", "0", 0, 1000)
+        .Described("Number of shards that the cluster forms and keeps by itself. A change spreads to all nodes. 0 "
+                   "leaves the cluster to the operator."),
+    Int<&Config::cluster_replicas_per_shard>("cluster-replicas-per-shard", "1", 0, 100)
+        .Described("With cluster-shards, the number of replicas of each primary. A change spreads to all nodes."),
+    String<&Config::cluster_join_secret>("cluster-join-secret", "", kSensitive | kEmptyIsUnset)
+        .Described("With cluster-shards, admit only nodes that prove that they know this text."),
+    String<&Config::cluster_join_secret_file>("cluster-join-secret-file", "", kImmutable | kEmptyIsUnset)
+        .Described("File that holds the join secret. It is read at the start, and cluster-join-secret overrides it."),
     Enum<&Config::cluster_preferred_endpoint_type>("cluster-preferred-endpoint-type", "ip", kEndpointChoices)
         .Described("Kind of address in redirections and in CLUSTER SLOTS."),
     Enum<&Config::cluster_voters>("cluster-voters", "primaries", kVoterChoices)

@@ -244,6 +244,7 @@ constexpr Variable kVariables[] = {
     // Tessera's own.
     {.name = "TESSERA_PASSWORD", .apply = UsePassword, .flags = kOutsideImageToo | kHasFileForm | kServerPassword},
     {.name = "TESSERA_USER", .option = "masteruser", .flags = kOutsideImageToo},
+    {.name = "TESSERA_JOIN_SECRET", .option = "cluster-join-secret", .flags = kOutsideImageToo | kHasFileForm},
     {.name = "TESSERA_PORT", .apply = UseOwnPort, .flags = kOutsideImageToo | kPortNumber},
     {.name = "TESSERA_CERTIFICATES", .apply = UseCertificates, .flags = kOutsideImageToo},
 };

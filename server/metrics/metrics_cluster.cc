@@ -2,6 +2,7 @@
 #include "server/metrics/metrics_rows.h"
 
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/shape_shell.h"
 #include "server/execution/commit_tracker.h"
 
 namespace tessera::metrics {
@@ -164,11 +165,18 @@ constexpr MetricRow kHistory[] = {
      {"repl_backlog_history_bytes", "Bytes in the backlog."}},
 };
 
+Value PlanState(Source s) {
+  if (s.services.cluster == nullptr || !s.services.cluster->shape().agent().active()) return kAbsent;
+  const cluster::shape::State state = s.services.cluster->shape().agent().state();
+  return Status{state == cluster::shape::State::kDone, "done", NameOf(state)};
+}
+
 constexpr MetricRow kCluster[] = {
     {"cluster_enabled",
      kGauge,
      [](Source s) { return Flag(s.services.cluster != nullptr); },
      {"cluster_enabled", "1 in cluster mode."}},
+    {"cluster_plan_state", kText, PlanState, {"cluster_plan_done", "1 if the cluster has its declared shape."}},
 };
 
 template <auto Member>

@@ -4,6 +4,7 @@
 
 #include "server/base/one_line.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/shape_shell.h"
 #include "server/config/config.h"
 #include "server/durability/durability.h"
 #include "server/metrics/prometheus.h"
@@ -33,6 +34,8 @@ std::string NotReadyReason(const Services& services) {
     return "the append-only file has no complete base yet";
   if (services.group != nullptr) return services.group->NotReadyReason();
   if (services.cluster != nullptr) {
+    if (std::string reason = services.cluster->shape().agent().NotReadyReason(); !reason.empty())
+      return OneLine(reason);
     const cluster::InfoFigures cluster = services.cluster->core().Figures();
     if (!cluster.ok)
       return fmt::format("the cluster is down: {} slots assigned, {} of them served", cluster.slots_assigned,

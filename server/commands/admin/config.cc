@@ -1,4 +1,6 @@
 // CONFIG: the options themselves, their texts and their rewriting are in server/config/.
+#include "server/cluster/cluster_shell.h"
+#include "server/cluster/shape_shell.h"
 #include "server/commands/admin/config_info.h"
 #include "server/commands/admin/guard.h"
 #include "server/commands/help.h"
@@ -46,6 +48,7 @@ void ConfigRewrite(CommandContext& ctx) {
     log::Warning("CONFIG REWRITE failed: {}", refusal);
     return ctx.reply.Error(refusal);
   }
+  if (ctx.services.cluster != nullptr) ctx.services.cluster->shape().OnConfigRewritten();
   log::Notice("CONFIG REWRITE executed with success.");
   ctx.reply.Ok();
 }

@@ -154,6 +154,12 @@ constexpr ArgSpec kMigrationActions[] = {
     {.name = "cancel", .type = ArgType::kOneOf, .token = "CANCEL", .children = kCancelled},
     {.name = "status", .type = ArgType::kOneOf, .token = "STATUS", .children = kShown}};
 constexpr ArgSpec kMigrationArgs[] = {{.name = "subcommand", .type = ArgType::kOneOf, .children = kMigrationActions}};
+constexpr ArgSpec kDrainArgs[] = {
+    {.name = "cancel", .type = ArgType::kPureToken, .flags = kOptional, .token = "CANCEL"}};
+constexpr ArgSpec kPlanActions[] = {{.name = "pause", .type = ArgType::kPureToken, .token = "PAUSE"},
+                                    {.name = "resume", .type = ArgType::kPureToken, .token = "RESUME"}};
+constexpr ArgSpec kPlanArgs[] = {
+    {.name = "action", .type = ArgType::kOneOf, .flags = kOptional, .children = kPlanActions}};
 constexpr HistoryEntry kForgetHistory[] = {{"7.2.0", "The other nodes are notified and forget the node too."}};
 constexpr HistoryEntry kMeetHistory[] = {{"4.0.0", "Takes the bus port as an optional argument."}};
 constexpr HistoryEntry kSlotsHistory[] = {{"4.0.0", "Added the node IDs."},
@@ -215,6 +221,9 @@ constexpr CommandRow kSubcommands[] = {
                "Marks slots as unowned in this node's view.", kSlotsArg),
     Subcommand("delslotsrange", -4, kAdministers, InCluster<on::DelSlotsRange>, "7.0.0", kPerSlot,
                "Marks ranges of slots as unowned in this node's view.", kRangesArg),
+    Subcommand("drain", -2, kAdmin | kNoScript | kTells, InCluster<on::Drain>, "7.2.0", kPerNode,
+               "Moves this node's slots and duties to other nodes, and reports when it may stop.", kDrainArgs,
+               kNondeterministic),
     Subcommand("failover", -2, kAdministers, InCluster<on::Failover>, "3.0.0", "O(1)",
                "Makes this replica take its primary's place.", kFailoverArgs),
     OfAllDatabases(
@@ -247,6 +256,8 @@ constexpr CommandRow kSubcommands[] = {
                "Returns the ID of the shard this node belongs to.", {}, kNondeterministic),
     Subcommand("nodes", 2, kTells, InCluster<on::Nodes>, "3.0.0", kPerNode, "Lists all known nodes, one per line.", {},
                kNondeterministic),
+    Subcommand("plan", -2, kAdmin | kNoScript | kTells, InCluster<on::Plan>, "7.2.0", kPerNode,
+               "Shows, pauses or resumes the work towards the declared shape.", kPlanArgs, kNondeterministic),
     Subcommand("replicas", 3, kAdmin | kTells, InCluster<on::Replicas>, "5.0.0", kPerNode,
                "Lists the replicas of a primary, one per line.", kNodeId, kNondeterministic),
     Subcommand("replicate", -3, kAdministers, InCluster<on::Replicate>, "3.0.0", "O(1)",
@@ -273,6 +284,9 @@ constexpr CommandRow kSubcommands[] = {
         Subcommand("slots", 2, kTells, InCluster<on::Slots>, "3.0.0", kPerNode,
                    "Lists the ranges of slots and the nodes that serve them.", {}, kNondeterministic, kSlotsHistory),
         "7.0.0", "`CLUSTER SHARDS`"),
+    OfAllDatabases(Subcommand("syncplan", -4, kAdmin | kNoScript | kNoMulti | kTells, InCluster<on::SyncPlan>, "7.2.0",
+                              kPerNode, "Exchanges reports and steps for the declared shape between nodes (internal).",
+                              {}, kNondeterministic)),
     OfAllDatabases(Subcommand("syncslots", -3, kAdministers | kInStream | kSystemCommand, InCluster<on::SyncSlots>,
                               "8.4.0", "Depends on the arguments.",
                               "Coordinates an atomic slot migration between nodes (internal).")),

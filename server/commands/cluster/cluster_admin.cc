@@ -7,6 +7,7 @@
 
 #include "cluster/core.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/shape_shell.h"
 #include "server/commands/cluster/cluster.h"
 #include "server/commands/data.h"
 #include "server/commands/help.h"
@@ -181,6 +182,7 @@ void Reset(CommandContext& ctx, ClusterShell& shell) {
   RunAndReply(ctx, shell, [&](Core& core, int64_t now_ms, Effects& effects) {
     return core.Reset(now_ms, mode, DatasetEmpty(ctx), effects);
   });
+  if (shell.core().nodes().size() == 1 && shell.core().me().slot_count == 0) shell.shape().OnReset();
 }
 
 void SetConfigEpoch(CommandContext& ctx, ClusterShell& shell) {

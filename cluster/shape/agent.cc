@@ -1,0 +1,428 @@
+#include "cluster/shape/agent.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <set>
+#include <utility>
+
+#include "cluster/quorum.h"
+#include "cluster/shape/layout.h"
+
+namespace tessera::cluster::shape {
+namespace {
+
+constexpr Millis kHurriedPauseMs = 20, kWorkingPauseMs = 100, kFormingPauseMs = 300, kQuietPauseMs = 1000;
+// In a large cluster, each node sends about 50 requests a second at most while nothing happens.
+constexpr Millis kPausePerNodeMs = 20;
+constexpr Millis kStepValidMs = 5000;
+constexpr Millis kCallerKeptMs = 5000;
+constexpr size_t kCallersMax = 1000;
+constexpr int kVotersForFailover = 3;
+
+// The same on every platform, unlike std::hash. The sum of these identifies a set of nodes.
+uint64_t DigestOf(const NodeId& id) {
+  uint64_t digest = 0;
+  for (const char digit : id.view().substr(0, 16))
+    digest = digest << 4 | static_cast<uint64_t>(digit <= '9' ? digit - '0' : digit - 'a' + 10);
+  return digest;
+}
+
+const std::string& AnnouncedName(const NodeView& node) {
+  return node.endpoint.hostname.empty() ? node.human_nodename : node.endpoint.hostname;
+}
+
+// `count` of the slots, from the end that touches `neighbour` if one does. That keeps the ranges few.
+SlotSet PickSlots(const SlotSet& from, int count, const SlotSet& neighbour) {
+  std::vector<size_t> slots;
+  for (size_t slot = from._Find_first(); slot < from.size(); slot = from._Find_next(slot)) slots.push_back(slot);
+  if (!slots.empty() && slots.back() + 1 < from.size() && neighbour[slots.back() + 1]) std::ranges::reverse(slots);
+  slots.resize(std::min(slots.size(), static_cast<size_t>(std::max(count, 0))));
+  SlotSet picked;
+  for (const size_t slot : slots) picked.set(slot);
+  return picked;
+}
+
+// Steps and lasting states. The short waits between steps are left out.
+void LogChange(const Plan& before, const Plan& plan, Effects& effects) {
+  if (plan.state == before.state && plan.detail == before.detail) return;
+  if (plan.state == State::kWorking && plan.step.kind == Step::Kind::kNone) return;
+  const std::string text =
+      fmt::format("Cluster plan: {}{}{}", NameOf(plan.state), plan.detail.empty() ? "" : ", ", plan.detail);
+  effects.emplace_back(Note{Severity::kNotice, text});
+}
+
+}  // namespace
+
+Agent::Agent(Core& core, const std::optional<SavedState>& saved, Shape configured, Millis unix_ms)
+    : core_(core), saved_(saved.value_or(SavedState())) {
+  if (!saved) {
+    // An existing cluster adopts the shape. A new node must not impose its own.
+    const bool is_new = core.nodes().size() == 1 && core.me().slot_count == 0;
+    saved_.declaration = {.shape = configured, .version = is_new || configured.shards == 0 ? 0 : 1};
+  } else if (configured != saved->configured) {
+    Declare(configured, unix_ms);
+  }
+  saved_.configured = configured;
+}
+
+// A node without duties may stop at any time, and must not take a vote with it. The smallest shapes need it as a voter.
+bool Agent::Abstains() const {
+  const NodeView& me = core_.me();
+  return active() && me.is(kPrimary) && me.slot_count == 0 &&
+         (draining_ || declaration().shape.nodes() >= kVotersForFailover);
+}
+
+// ---- commands ----
+
+void Agent::Declare(Shape shape, Millis unix_ms) {
+  if (shape == declaration().shape) return;
+  saved_.declaration.shape = shape;
+  saved_.declaration.version = std::max({unix_ms, declaration().version + 1, int64_t{2}});
+  hurried_ = true;
+}
+
+void Agent::Pause(bool paused, Millis unix_ms) {
+  saved_.declaration.paused = paused;
+  saved_.declaration.pause_version = std::max(unix_ms, declaration().pause_version + 1);
+  hurried_ = true;
+}
+
+void Agent::Merge(const Declaration& other) {
+  const Declaration before = declaration();
+  saved_.declaration.Merge(other);
+  hurried_ |= declaration() != before;
+}
+
+void Agent::OnReset() {
+  saved_.declaration = {.shape = saved_.configured};
+  answers_.clear();
+  callers_.clear();
+}
+
+std::string Agent::Drain(const Local& local) {
+  if (!active()) return "ERR CLUSTER DRAIN needs a declared shape: set cluster-shards";
+  if (draining_) return {};
+  Observation observation = Observe(local);
+  Report& own = *std::ranges::find(observation.members, core_.self(), &Member::id)->report;
+  if (!own.idle()) {
+    for (const Member& member : observation.members)
+      if (!member.report && (!member.down || member.slots > 0))
+        return fmt::format("TRYAGAIN no report from {}: {}", member.label, member.problem);
+    own.draining = true;
+    if (const std::string refusal = DrainRefusal(observation, declaration().shape); !refusal.empty())
+      return "ERR cannot drain this node: " + refusal;
+  }
+  draining_ = hurried_ = true;
+  requests_while_draining_ = 0;
+  return {};
+}
+
+bool Agent::Drained(const Local& local) const {
+  const Report own = OwnReport(local);
+  if (!own.draining || !own.idle() || !own.busy.empty() || Votes(core_.me())) return false;
+  // The coordinator's second request shows that it has no step for this node under way.
+  if (requests_while_draining_ < 2) return false;
+  // The others must know where the slots went, and need this node no more.
+  return std::ranges::none_of(answers_, [&](const auto& entry) {
+    const std::optional<Report>& report = entry.second.report;
+    return report && (report->owners != own.owners || report->primary == own.id);
+  });
+}
+
+Status Agent::CurrentStatus(const Local& local) const {
+  Status status = {
+      .state = NameOf(State::kOff), .detail = {}, .shape = declaration().shape, .coordinator = {}, .nodes = {}};
+  if (!active()) return status;
+  const Observation observation = Observe(local);
+  const Plan plan = MakePlan(observation, declaration());
+  status.state = NameOf(plan.state);
+  status.detail = plan.detail;
+  status.coordinator = Coordinator();
+  // While steps are taken, the coordinator's reports are fresher than this node's.
+  const auto& leader = std::ranges::find(observation.members, status.coordinator, &Member::id)->report;
+  if (plan.state == State::kWorking && leader && !leader->activity.empty()) status.detail = leader->activity;
+  for (size_t i = 0; i < observation.members.size(); ++i) {
+    const Member& member = observation.members[i];
+    status.nodes.push_back({member.id, member.label, member.report ? member.report->zone : "",
+                            member.report ? member.report->host : "", NameOf(plan.roles[i])});
+  }
+  std::ranges::stable_sort(status.nodes, NaturallyBefore, &NodeStatus::name);
+  return status;
+}
+
+State Agent::state() const {
+  if (!active()) return State::kOff;
+  return hurried_ && plan_.state == State::kDone ? State::kWorking : plan_.state;
+}
+
+std::string Agent::NotReadyReason() const {
+  const NodeView& me = core_.me();
+  if (!active() || me.is(kReplica) || me.slot_count > 0) return {};
+  if (plan_.state == State::kForming) return "the cluster has not formed yet: " + plan_.detail;
+  const bool admitted =
+      std::ranges::any_of(answers_, [](const auto& entry) { return entry.second.report.has_value(); });
+  if (!admitted || (own_role_ == Role::kJoining && plan_.state == State::kWorking))
+    return "this node has no role yet: " + plan_.detail;
+  return {};
+}
+
+// ---- reports ----
+
+Address Agent::AddressOf(const NodeView& node) const {
+  return {node.endpoint.ip, core_.options().tls_cluster ? node.endpoint.tls_port : node.endpoint.port};
+}
+
+NodeId Agent::Coordinator() const {
+  return std::ranges::find_if(core_.nodes(),
+                              [](const auto& entry) { return !IsDown(entry.second) && !entry.second.is(kHandshake); })
+      ->first;
+}
+
+bool Agent::IsElectable(const Local& local) const {
+  const NodeView& me = core_.me();
+  return me.is(kReplica) && local.link_up && me.copy.state == CopyState::kCurrent && !me.copy.disk_fails &&
+         (core_.in_sync().electable || !core_.in_sync().confirms);
+}
+
+Report Agent::OwnReport(const Local& local) const {
+  const NodeView& me = core_.me();
+  Report report;
+  report.id = me.id;
+  report.address = AddressOf(me);
+  report.bus_port = me.endpoint.bus_port;
+  report.name = AnnouncedName(me);
+  report.zone = local.zone;
+  report.host = local.host;
+  report.declaration = declaration();
+  report.time_ms = local.now;
+  report.coordinator = Coordinator();
+  for (const auto& [id, node] : core_.nodes()) {
+    if (node.is(kHandshake)) continue;
+    if (IsDown(node)) {
+      report.unreachable.push_back(id);
+    } else {
+      report.members += DigestOf(id);
+    }
+    if (node.slot_count > 0) report.owners += DigestOf(id);
+  }
+  report.serves = core_.ok();
+  report.replica = me.is(kReplica);
+  report.primary = me.primary;
+  report.slots = me.slot_count;
+  report.synced = !report.replica || (local.link_up && me.copy.state == CopyState::kCurrent);
+  report.electable = IsElectable(local);
+  report.settled = electable_since_ms_ != 0 && local.now - electable_since_ms_ >= core_.options().node_timeout_ms;
+  report.volunteers = !me.is(kNoFailover);
+  report.accepts_writes = !core_.in_sync().on || core_.in_sync().may_write;
+  report.draining = draining_;
+  if (!local.busy.empty()) {
+    report.busy = local.busy;
+  } else if (core_.ManualFailoverInProgress()) {
+    report.busy = "is in a manual failover";
+  } else if (core_.ComparesWithReplicas()) {
+    report.busy = "has restarted, and compares its data with its replicas";
+  } else if (!report.replica && !core_.Marks().empty()) {
+    report.busy = "has slots that are marked as migrating or importing";
+  } else if (!report.replica && core_.InTransit().any()) {
+    report.busy = "is handing slots over";
+  }
+  if (plan_.state == State::kWorking) report.activity = plan_.detail;
+  report.data_bytes = local.data_bytes;
+  report.capacity_bytes = local.capacity_bytes;
+  report.min_replicas = std::min(local.min_replicas, kReplicasMax);
+  return report;
+}
+
+void Agent::OnReportToCoordinator(Millis now) {
+  last_report_ = {Coordinator(), now};
+  if (draining_) requests_while_draining_ = std::min(requests_while_draining_ + 1, 2);
+}
+
+Report Agent::Serve(const Local& local, const Request& request, const std::string& local_ip,
+                    const std::string& peer_ip) {
+  const bool known = IsMember(request.sender);
+  if (known) {
+    Merge(request.declaration);
+  } else if (active() && callers_.size() < kCallersMax) {
+    const Address address = {request.address.ip.empty() ? peer_ip : request.address.ip, request.address.port};
+    if (IsNumericAddress(address.ip)) hurried_ |= callers_.insert_or_assign(address, local.now).second;
+  }
+  if (request.sender == Coordinator()) OnReportToCoordinator(local.now);
+  Report report = OwnReport(local);
+  report.knows_requester = known;
+  if (report.address.ip.empty()) report.address.ip = local_ip;
+  return report;
+}
+
+// ---- steps ----
+
+Agent::Outcome Agent::TakeStep(const Local& local, const Request& request, Effects& effects) {
+  using Kind = Step::Kind;
+  const Step& step = request.step;
+  const Millis now = local.now;
+  if (step.node != core_.self() || request.sender != Coordinator()) return {"ERR the sender is not the coordinator"};
+  Merge(request.declaration);
+  if (last_report_ != std::pair(request.sender, step.report_ms) || now - step.report_ms > kStepValidMs ||
+      request.declaration != declaration() || !PlacesReplicas())
+    return {"ERR the step is outdated"};
+  if (const std::string busy = OwnReport(local).busy; !busy.empty()) return {"ERR the node " + busy};
+  if (draining_ && core_.me().is(kPrimary) && core_.me().slot_count == 0 && step.kind != Kind::kForget)
+    return {"ERR the node is drained"};
+  if (step.kind == Kind::kReplicate || step.kind == Kind::kRelease) {
+    if (local.loading) return {"ERR the node is loading data"};
+    const NodeView* primary = core_.Find(core_.me().primary.view());
+    if (primary != nullptr && primary->slot_count > 0 && !IsReachable(*primary))
+      return {"ERR the node may have the only copy of its shard"};
+  }
+  last_report_ = {};
+  const NodeView* other = core_.Find(step.other.view());
+  Outcome outcome;
+  switch (step.kind) {
+    case Kind::kReplicate:
+      return {core_.Replicate(now, step.other.view(), !local.has_keys, effects)};
+    case Kind::kRelease:
+      return {core_.ReplicateNobody(now, effects)};
+    case Kind::kFailOver:
+      return {core_.Failover(now, FailoverMode::kPlain, effects)};
+    case Kind::kMigrate:
+      if (other == nullptr || other == &core_.me() || !other->is(kPrimary)) return {"ERR the target is no primary"};
+      outcome.exports = PickSlots(core_.me().slots, step.slots, other->slots);
+      return outcome;
+    case Kind::kClaim: {
+      if (!core_.me().is(kPrimary)) return {"ERR the node is no primary"};
+      SlotSet owned;
+      for (const auto& [id, node] : core_.nodes()) owned |= node.slots;
+      outcome.error = core_.AddSlots(now, PickSlots(~owned, step.slots, {}), effects);
+      break;
+    }
+    case Kind::kForget:
+      if (other != nullptr && (other->slot_count > 0 || !IsDown(*other))) return {"ERR the node is still needed"};
+      outcome.error = core_.Forget(now, step.other.view(), effects);
+      break;
+    default:
+      return {"ERR unknown step"};
+  }
+  core_.Announce(now, effects);
+  return outcome;
+}
+
+// ---- rounds ----
+
+bool Agent::NeedsSeeds() const {
+  return core_.Figures().slots_assigned != kSlotCount ||
+         std::ranges::any_of(core_.nodes(), [](const auto& entry) { return IsDown(entry.second); });
+}
+
+std::vector<Address> Agent::BeginRound(Millis now, std::optional<Seeds> seeds) {
+  hurried_ = false;
+  seeds_ = std::move(seeds);
+  std::set<Address> targets;
+  if (seeds_) targets.insert(seeds_->addresses.begin(), seeds_->addresses.end());
+  std::erase_if(callers_, [now](const auto& entry) { return now - entry.second > kCallerKeptMs; });
+  for (const auto& [address, called_ms] : callers_) targets.insert(address);
+  for (const auto& [id, node] : core_.nodes())
+    if (!node.is(kMyself | kHandshake | kNoAddress) && !IsDown(node)) targets.insert(AddressOf(node));
+  return {targets.begin(), targets.end()};
+}
+
+Request Agent::MakeRequest() const {
+  return {.sender = core_.self(), .address = AddressOf(core_.me()), .declaration = declaration(), .step = {}};
+}
+
+// A member needs no proof at its own address. So the join secret can be introduced and changed one node at a time.
+void Agent::KeepReports(const std::vector<Answer>& answers) {
+  std::map<Address, const Answer*> by_address;
+  for (const Answer& answer : answers) by_address[answer.address] = &answer;
+  answers_.clear();
+  for (const auto& [id, node] : core_.nodes()) {
+    const auto found = by_address.find(AddressOf(node));
+    if (node.is(kMyself | kHandshake) || found == by_address.end()) continue;
+    Answer& answer = answers_[id] = *found->second;
+    if (!answer.report) continue;
+    if (answer.report->id != id) {
+      answer.problem = "another node answers at its address";
+    } else if (!answer.report->knows_requester) {
+      answer.problem = "it has not admitted this node";
+    } else {
+      Merge(answer.report->declaration);
+      if (answer.report->declaration.shape.shards != 0) continue;
+      answer.problem = "it has no declared shape";
+    }
+    answer.report.reset();
+  }
+}
+
+Observation Agent::Observe(const Local& local) const {
+  Observation observation = {.observer = core_.self(), .members = {}, .seeds_problem = seeds_problem_};
+  observation.members.reserve(core_.nodes().size());
+  for (const auto& [id, node] : core_.nodes()) {
+    if (node.is(kHandshake)) continue;
+    Member& member = observation.members.emplace_back();
+    Address address = AddressOf(node);
+    if (!AnnouncedName(node).empty()) address.ip = AnnouncedName(node);
+    member.id = id;
+    member.label = address.ip.empty() || address.port == 0 ? id.str() : address.Text();
+    member.primary = node.primary;
+    member.shard = node.shard_id;
+    member.slots = node.slot_count;
+    member.down = IsDown(node);
+    member.replaced = IsReplaced(node);
+    const auto found = answers_.find(id);
+    if (node.is(kMyself)) {
+      member.report = OwnReport(local);
+    } else if (member.down || found == answers_.end()) {
+      member.problem = member.down ? "it is down" : "it has not been contacted yet";
+    } else {
+      member.report = found->second.report;
+      member.problem = found->second.problem;
+    }
+  }
+  return observation;
+}
+
+std::optional<Order> Agent::EndRound(const Local& local, const std::vector<Answer>& answers, Effects& effects) {
+  KeepReports(answers);
+  if (!active()) return std::nullopt;
+  if (!IsElectable(local)) {
+    electable_since_ms_ = 0;
+  } else if (electable_since_ms_ == 0) {
+    electable_since_ms_ = local.now;
+  }
+  seeds_problem_ = FindSeedsProblem(answers, OwnReport(local));
+  Admit(local, answers, effects);
+  ForgetReplaced(local.now, effects);
+
+  const Observation observation = Observe(local);
+  const Plan before = std::exchange(plan_, MakePlan(observation, declaration()));
+  if (plan_.step.kind != Step::Kind::kNone && !failure_.empty())
+    plan_.detail += fmt::format(" (the last step failed: {})", failure_);
+  const auto& members = observation.members;
+  own_role_ = plan_.roles[static_cast<size_t>(std::ranges::find(members, core_.self(), &Member::id) - members.begin())];
+  const bool coordinates = Coordinator() == core_.self();
+  if (coordinates) OnReportToCoordinator(local.now);
+  if (coordinates) LogChange(before, plan_, effects);
+  if (!coordinates || plan_.step.kind == Step::Kind::kNone) {
+    failure_.clear();
+    return std::nullopt;
+  }
+  if (declaration().version == 0) saved_.declaration.version = 1;
+  Order order = {AddressOf(*core_.Find(plan_.step.node.view())), MakeRequest()};
+  order.request.step = plan_.step;
+  return order;
+}
+
+void Agent::OnOrderAnswered(const std::string& error) {
+  failure_ = error;
+  hurried_ |= error.empty();
+}
+
+Millis Agent::RoundPause() const {
+  if (hurried_) return kHurriedPauseMs;
+  const Millis quiet_ms = std::max(kQuietPauseMs, kPausePerNodeMs * static_cast<Millis>(core_.nodes().size()));
+  if (!failure_.empty()) return quiet_ms;
+  if (plan_.state == State::kWorking && Coordinator() == core_.self()) return kWorkingPauseMs;
+  return plan_.state == State::kForming || draining_ ? kFormingPauseMs : quiet_ms;
+}
+
+}  // namespace tessera::cluster::shape

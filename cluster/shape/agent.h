@@ -1,0 +1,158 @@
+// One node's part in keeping a declared shape. Like the core, it has no clock, socket or file: the server
+// (server/cluster/shape_shell.h) and the simulator drive the same code.
+//
+// A node with a shape works in rounds:
+//   1. It requests a report from every member, from the seeds if a node is missing, and from strangers that called.
+//   2. It meets the strangers that belong in its cluster, and runs the planner.
+//   3. If it is the coordinator, it sends the planned step to the node that has to take it.
+//
+// The coordinator is the reachable node with the lowest ID. It plans a step only if all reachable nodes report the same
+// view and name it as the coordinator. A node takes a step only from its own coordinator, and only if the step is based
+// on the last report that it gave to a coordinator. Each report allows one step.
+#pragma once
+
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "cluster/core.h"
+#include "cluster/shape/messages.h"
+#include "cluster/shape/planner.h"
+
+namespace tessera::cluster::shape {
+
+// What only the server knows of this node.
+struct Local {
+  Millis now = 0;
+  std::string zone, host;
+  uint64_t data_bytes = 0, capacity_bytes = 0;
+  int min_replicas = 0;
+  bool has_keys = false;
+  bool link_up = false;  // to its primary
+  bool loading = false;
+  std::string busy;  // see Report
+};
+
+struct Seeds {
+  std::vector<Address> addresses;
+  std::string problem;  // why they may be incomplete
+};
+
+struct Answer {
+  Address address;
+  std::optional<Report> report;
+  bool proven = false;  // it came with a proof of the join secret
+  std::string problem;  // why there is no report
+};
+
+struct Order {
+  Address address;
+  Request request;
+};
+
+struct NodeStatus {
+  NodeId id;
+  std::string name, zone, host;
+  std::string_view role;
+};
+
+struct Status {
+  std::string_view state;
+  std::string detail;
+  Shape shape;
+  NodeId coordinator;
+  std::vector<NodeStatus> nodes;
+};
+
+class Agent {
+ public:
+  // `saved` is what saved() returned before this start, if the node has kept that.
+  Agent(Core& core, const std::optional<SavedState>& saved, Shape configured, Millis unix_ms);
+
+  // Must be written to disk whenever it changes.
+  const SavedState& saved() const { return saved_; }
+  const Declaration& declaration() const { return saved_.declaration; }
+  bool active() const { return declaration().shape.shards != 0; }
+  bool draining() const { return draining_; }
+  // The core's options depend on these.
+  bool Abstains() const;
+  bool PlacesReplicas() const { return active() && !declaration().paused; }
+
+  // ---- commands
+  void Declare(Shape shape, Millis unix_ms);
+  void Pause(bool paused, Millis unix_ms);
+  // The configuration file now has the declared shape.
+  void OnConfigRewritten() { saved_.configured = declaration().shape; }
+  // The node has left its cluster.
+  void OnReset();
+  // Returns an error reply, or nothing if the node is draining.
+  std::string Drain(const Local& local);
+  void CancelDrain() { draining_ = false; }
+  bool Drained(const Local& local) const;
+  Status CurrentStatus(const Local& local) const;
+  // From the last round.
+  State state() const;
+  std::string NotReadyReason() const;
+
+  // ---- requests of other nodes
+  // If the cluster has no slots yet, the node table must be on disk before the report is sent. `local_ip` and `peer_ip`
+  // are the ends of the connection.
+  Report Serve(const Local& local, const Request& request, const std::string& local_ip, const std::string& peer_ip);
+  struct Outcome {
+    std::string error;
+    SlotSet exports = {};  // the caller migrates these to the step's other node
+  };
+  Outcome TakeStep(const Local& local, const Request& request, Effects& effects);
+
+  // ---- rounds
+  bool NeedsSeeds() const;
+  // Returns the addresses to which MakeRequest() must be sent. `seeds` may be missing unless NeedsSeeds().
+  std::vector<Address> BeginRound(Millis now, std::optional<Seeds> seeds);
+  Request MakeRequest() const;
+  std::optional<Order> EndRound(const Local& local, const std::vector<Answer>& answers, Effects& effects);
+  // `error` is empty if the step was taken.
+  void OnOrderAnswered(const std::string& error);
+  // The pause between two rounds. Any call may shorten it.
+  Millis RoundPause() const;
+
+ private:
+  Address AddressOf(const NodeView& node) const;
+  NodeId Coordinator() const;
+  bool IsElectable(const Local& local) const;
+  Report OwnReport(const Local& local) const;
+  void OnReportToCoordinator(Millis now);
+  void Merge(const Declaration& other);
+  void KeepReports(const std::vector<Answer>& answers);
+  Observation Observe(const Local& local) const;
+  // admission.cc
+  bool IsMember(const NodeId& id) const;
+  bool IsReplaced(const NodeView& node) const;
+  std::string WhyNotAdmitted(const Answer& answer, const Report& own) const;
+  void Admit(const Local& local, const std::vector<Answer>& answers, Effects& effects);
+  void ForgetReplaced(Millis now, Effects& effects);
+  std::string FindSeedsProblem(const std::vector<Answer>& answers, const Report& own) const;
+
+  Core& core_;
+  SavedState saved_;
+  bool draining_ = false;
+  int requests_while_draining_ = 0;  // of the coordinator
+  Millis electable_since_ms_ = 0;
+  std::pair<NodeId, Millis> last_report_;  // to which coordinator, and when
+
+  std::map<Address, Millis> callers_;  // strangers, and when they called last
+  std::optional<Seeds> seeds_;         // of the current round
+  std::map<NodeId, Answer> answers_;   // of members, in the last round
+  std::string seeds_problem_ = "the seeds have not been contacted yet";
+  Plan plan_ = {State::kWorking, "the other nodes have not been contacted yet"};
+  Role own_role_ = Role::kJoining;
+  std::string failure_;
+  bool hurried_ = true;  // something has changed since the last round began
+};
+
+// A node that the others no longer take for reachable.
+inline bool IsDown(const NodeView& node) { return node.is(kPfail | kFail); }
+
+}  // namespace tessera::cluster::shape

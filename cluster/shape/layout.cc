@@ -1,0 +1,169 @@
+#include "cluster/shape/layout.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <map>
+#include <set>
+#include <tuple>
+
+namespace tessera::cluster::shape {
+namespace {
+
+constexpr int64_t kSameZoneCost = 1 << 20;
+// Fewer primaries cannot elect a successor for one of them.
+constexpr int kShardsForFailover = 3;
+
+// Names decide, so that an operator knows beforehand which nodes become spares. Among nodes without a name, those with
+// duties keep them.
+bool StaysRather(const Member* a, const Member* b) {
+  const Report &x = *a->report, &y = *b->report;
+  if (NaturallyBefore(x.name, y.name)) return true;
+  if (NaturallyBefore(y.name, x.name)) return false;
+  if (x.idle() != y.idle()) return y.idle();
+  if (x.address != y.address) return NaturallyBefore(x.address.Text(), y.address.Text());
+  return a->id < b->id;
+}
+
+int CountWantedShards(const Observation& observation, const Shape& shape, int staying, bool may_shrink) {
+  int owners = 0, min_replicas = 0, down = 0;
+  bool draining = false;
+  for (const Member& member : observation.members) {
+    if (!member.report) {
+      ++down;
+      continue;
+    }
+    owners += member.report->slots > 0 ? 1 : 0;
+    min_replicas = std::max(min_replicas, member.report->min_replicas);
+    draining |= member.report->draining && !member.report->idle();
+  }
+  // A shard is added only if there are nodes for all its copies.
+  const int grown = std::max(owners, std::min(shape.shards, staying / shape.copies()));
+  if (!may_shrink) return grown;
+  if (!draining) return std::min(grown, shape.shards);
+  // Drained nodes will not come back, so the others close ranks. A node that is down may, and is still counted.
+  const int nodes = staying + down;
+  const int filled = std::min((nodes + shape.replicas) / shape.copies(), nodes / (1 + min_replicas));
+  return std::min({grown, shape.shards, std::max(filled, std::min(kShardsForFailover, nodes))});
+}
+
+// Prefers a node that an earlier plan has given replicas, then one that is far from the other primaries.
+void AddShards(Layout& layout, std::vector<Shard>& empty) {
+  Members primaries;
+  for (const Shard& shard : layout.shards) primaries.push_back(shard.primary);
+  while (static_cast<int>(layout.shards.size()) < layout.wanted_shards && !empty.empty()) {
+    const auto best = std::ranges::min_element(
+        empty, {}, [&](const Shard& shard) { return std::tuple(-shard.size(), Closeness(*shard.primary, primaries)); });
+    primaries.push_back(best->primary);
+    layout.shards.push_back(std::move(*best));
+    empty.erase(best);
+  }
+}
+
+}  // namespace
+
+bool NaturallyBefore(std::string_view a, std::string_view b) {
+  const auto take = [](std::string_view& text) {
+    const size_t digits = std::min(text.find_first_not_of("0123456789"), text.size());
+    const std::string_view part = text.substr(0, std::max<size_t>(digits, 1));
+    text.remove_prefix(part.size());
+    return std::pair(digits, part);
+  };
+  while (!a.empty() && !b.empty()) {
+    const auto x = take(a), y = take(b);
+    if (x != y) return x < y;
+  }
+  return !b.empty();
+}
+
+int64_t Closeness(const Member& node, const Members& group, const Member* except) {
+  const Report& own = *node.report;
+  int64_t cost = 0;
+  for (const Member* member : group) {
+    if (member == &node || member == except) continue;
+    if (!own.zone.empty() && member->report->zone == own.zone) cost += kSameZoneCost;
+    if (!own.host.empty() && member->report->host == own.host) ++cost;
+  }
+  return cost;
+}
+
+Layout MakeLayout(const Observation& observation, const Shape& shape, bool may_shrink) {
+  Members all;
+  for (const Member& member : observation.members)
+    if (member.report) all.push_back(&member);
+  std::ranges::sort(all, StaysRather);
+
+  Layout layout;
+  for (const Member* member : all) {
+    const bool drains = member->report->draining && (may_shrink || member->report->idle());
+    if (!drains && static_cast<int>(layout.staying.size()) < shape.nodes()) layout.staying.push_back(member);
+  }
+  const std::set<const Member*> stays(layout.staying.begin(), layout.staying.end());
+  layout.wanted_shards = CountWantedShards(observation, shape, static_cast<int>(stays.size()), may_shrink);
+
+  std::map<NodeId, Shard> by_primary;
+  for (const Member* member : all) {
+    Shard& shard = by_primary[member->report->replica ? member->report->primary : member->id];
+    if (!member->report->replica) shard.primary = member;
+    (stays.contains(member) ? shard.staying : shard.leaving).push_back(member);
+  }
+  std::vector<Shard> empty;
+  for (const Member* member : all) {
+    if (member->report->replica) continue;
+    if (member->report->slots > 0) {
+      layout.shards.push_back(by_primary[member->id]);
+    } else if (stays.contains(member)) {
+      empty.push_back(by_primary[member->id]);
+    }
+  }
+
+  // The shards to dissolve are those that would need the most new copies, then those with the fewest slots to move.
+  while (static_cast<int>(layout.shards.size()) > layout.wanted_shards) {
+    const auto worst = std::ranges::min_element(layout.shards, {}, [](const Shard& shard) {
+      return std::tuple(shard.size(), shard.slots(), shard.primary->id);
+    });
+    layout.dissolved.push_back(std::move(*worst));
+    layout.shards.erase(worst);
+  }
+  AddShards(layout, empty);
+  for (const Shard& shard : empty) layout.unplaced.push_back(shard.primary);
+
+  std::set<NodeId> leaders;
+  for (const auto* shards : {&layout.shards, &layout.dissolved})
+    for (const Shard& shard : *shards) leaders.insert(shard.primary->id);
+  for (const Member* member : all)
+    if (member->report->replica && !leaders.contains(member->report->primary)) layout.strays.push_back(member);
+  return layout;
+}
+
+std::string ShrinkRefusal(const Layout& layout) {
+  const int staying = static_cast<int>(layout.staying.size());
+  uint64_t total_bytes = 0;
+  int min_replicas = 0;
+  bool drains = false, moves_data = !layout.dissolved.empty();
+  for (const auto* shards : {&layout.shards, &layout.dissolved}) {
+    for (const Shard& shard : *shards) {
+      total_bytes += shard.primary->report->data_bytes;
+      min_replicas = std::max(min_replicas, shard.primary->report->min_replicas);
+      drains |= std::ranges::any_of(shard.leaving, [](const Member* member) { return member->report->draining; });
+      moves_data |= std::ranges::count(shard.leaving, shard.primary) != 0;
+    }
+  }
+  if (!drains && !moves_data) return {};
+  if (staying == 0 || layout.wanted_shards == 0) return "no other node would remain";
+  if (drains && staying < layout.wanted_shards * (1 + min_replicas))
+    return fmt::format("{} nodes would remain, but {} shards need {} to accept writes", staying, layout.wanted_shards,
+                       layout.wanted_shards * (1 + min_replicas));
+  const uint64_t share = total_bytes / static_cast<uint64_t>(layout.wanted_shards);
+  // A node may stay in its shard with what it holds already.
+  for (const Member* member : layout.staying) {
+    const Report& report = *member->report;
+    const bool receives = !layout.dissolved.empty() || report.idle();
+    if (moves_data && receives && report.capacity_bytes != 0 && share > report.capacity_bytes)
+      return fmt::format("each of {} shards would hold {} bytes, but maxmemory leaves {} only {}", layout.wanted_shards,
+                         share, member->label, report.capacity_bytes);
+  }
+  return {};
+}
+
+}  // namespace tessera::cluster::shape

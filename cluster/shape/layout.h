@@ -1,0 +1,45 @@
+// Which nodes and which shards the declared shape keeps. Private to the planner.
+#pragma once
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "cluster/shape/planner.h"
+
+namespace tessera::cluster::shape {
+
+// Members that have a report.
+using Members = std::vector<const Member*>;
+
+struct Shard {
+  const Member* primary = nullptr;
+  // Together these are the primary and its replicas.
+  Members staying = {}, leaving = {};
+
+  int slots() const { return primary->report->slots; }
+  int size() const { return static_cast<int>(staying.size()); }
+};
+
+struct Layout {
+  int wanted_shards = 0;         // the declared number, as far as the nodes allow
+  std::vector<Shard> shards;     // that stay, and new ones without slots; fewer than wanted if no node is idle
+  std::vector<Shard> dissolved;  // that give all their slots away
+  Members staying;               // all nodes that the shape has a place for
+  Members unplaced;              // those of them that are idle and in no shard
+  Members strays;                // replicas of nodes that lead no shard
+};
+
+// With `may_shrink` false, no shard is dissolved and only idle nodes count as draining.
+Layout MakeLayout(const Observation& observation, const Shape& shape, bool may_shrink);
+
+// Why the nodes that stay cannot do without the others. Empty if they can.
+std::string ShrinkRefusal(const Layout& layout);
+
+// The cost of a node's closeness to the others in `group`. One shared zone outweighs any number of shared hosts.
+int64_t Closeness(const Member& node, const Members& group, const Member* except = nullptr);
+
+// Compares runs of digits as numbers, so that "node-9" comes before "node-10".
+bool NaturallyBefore(std::string_view a, std::string_view b);
+
+}  // namespace tessera::cluster::shape

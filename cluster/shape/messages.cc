@@ -1,0 +1,188 @@
+#include "cluster/shape/messages.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <concepts>
+#include <map>
+#include <tuple>
+#include <type_traits>
+
+#include "cluster/text.h"
+
+namespace tessera::cluster::shape {
+namespace {
+
+constexpr std::string_view kLastLine = "end\n";
+// Leaves room to count on from any version that was received.
+constexpr int64_t kVersionMax = int64_t{1} << 62;
+
+template <typename T, typename Message>
+concept MaybeConst = std::same_as<std::remove_const_t<T>, Message>;
+
+void VisitFields(MaybeConst<Declaration> auto& declaration, auto& visit) {
+  visit("shards", declaration.shape.shards);
+  visit("replicas", declaration.shape.replicas);
+  visit("version", declaration.version);
+  visit("paused", declaration.paused);
+  visit("pause-version", declaration.pause_version);
+}
+
+void VisitFields(MaybeConst<Report> auto& report, auto& visit) {
+  visit("id", report.id);
+  visit("ip", report.address.ip);
+  visit("port", report.address.port);
+  visit("bus-port", report.bus_port);
+  visit("name", report.name);
+  visit("zone", report.zone);
+  visit("host", report.host);
+  VisitFields(report.declaration, visit);
+  visit("time", report.time_ms);
+  visit("coordinator", report.coordinator);
+  visit("members", report.members);
+  visit("owners", report.owners);
+  visit("unreachable", report.unreachable);
+  visit("serves", report.serves);
+  visit("knows-requester", report.knows_requester);
+  visit("replica", report.replica);
+  visit("primary", report.primary);
+  visit("slots", report.slots);
+  visit("synced", report.synced);
+  visit("electable", report.electable);
+  visit("settled", report.settled);
+  visit("volunteers", report.volunteers);
+  visit("accepts-writes", report.accepts_writes);
+  visit("draining", report.draining);
+  visit("busy", report.busy);
+  visit("activity", report.activity);
+  visit("data-bytes", report.data_bytes);
+  visit("capacity-bytes", report.capacity_bytes);
+  visit("min-replicas", report.min_replicas);
+}
+
+void VisitFields(MaybeConst<Request> auto& request, auto& visit) {
+  visit("sender", request.sender);
+  visit("ip", request.address.ip);
+  visit("port", request.address.port);
+  VisitFields(request.declaration, visit);
+  visit("step", request.step.kind);
+  visit("step-node", request.step.node);
+  visit("step-other", request.step.other);
+  visit("step-slots", request.step.slots);
+  visit("step-report-time", request.step.report_ms);
+}
+
+void VisitFields(MaybeConst<SavedState> auto& state, auto& visit) {
+  VisitFields(state.declaration, visit);
+  visit("configured-shards", state.configured.shards);
+  visit("configured-replicas", state.configured.replicas);
+}
+
+std::string FieldText(std::integral auto number) { return std::to_string(number); }
+std::string FieldText(Step::Kind kind) { return std::to_string(static_cast<int>(kind)); }
+std::string FieldText(const NodeId& id) { return id.str(); }
+
+// Texts end up in logs and in replies of one line.
+std::string FieldText(std::string text) {
+  std::ranges::replace_if(
+      text, [](unsigned char c) { return c < ' ' || c == 0x7f; }, '_');
+  return text;
+}
+
+std::string FieldText(const std::vector<NodeId>& ids) {
+  std::string text;
+  for (const NodeId& id : ids) text += id.str() + ' ';
+  return text;
+}
+
+bool ParseField(std::string_view text, std::integral auto& number) { return ParseNumber(text, number); }
+
+bool ParseField(std::string_view text, bool& flag) {
+  flag = text == "1";
+  return flag || text == "0";
+}
+
+bool ParseField(std::string_view text, Step::Kind& kind) {
+  uint8_t number = 0;
+  if (!ParseNumber(text, number)) return false;
+  kind = static_cast<Step::Kind>(number);
+  return true;
+}
+
+bool ParseField(std::string_view text, NodeId& id) {
+  id = NodeId::IsValid(text) ? NodeId(text) : NodeId();
+  return id.view() == text;
+}
+
+bool ParseField(std::string_view text, std::string& value) {
+  value = FieldText(std::string(text));
+  return true;
+}
+
+bool ParseField(std::string_view text, std::vector<NodeId>& ids) {
+  return std::ranges::all_of(Split(text, ' ', /*skip_empty=*/true),
+                             [&ids](std::string_view id) { return ParseField(id, ids.emplace_back()); });
+}
+
+std::string WriteFields(const auto& message) {
+  std::string text;
+  auto write = [&text](std::string_view name, const auto& value) {
+    text += fmt::format("{} {}\n", name, FieldText(value));
+  };
+  VisitFields(message, write);
+  return text.append(kLastLine);
+}
+
+bool IsValid(const Declaration& declaration) {
+  const auto within = [](int64_t value, int64_t most) { return value >= 0 && value <= most; };
+  return within(declaration.shape.shards, kShardsMax) && within(declaration.shape.replicas, kReplicasMax) &&
+         within(declaration.version, kVersionMax) && within(declaration.pause_version, kVersionMax);
+}
+
+bool ReadFields(std::string_view text, auto& message) {
+  message = {};
+  if (!text.ends_with(kLastLine)) return false;
+  text.remove_suffix(kLastLine.size());
+  std::map<std::string_view, std::string_view> values;
+  for (const std::string_view line : Split(text, '\n', /*skip_empty=*/true)) {
+    const size_t space = line.find(' ');
+    if (space == std::string_view::npos) return false;
+    values[line.substr(0, space)] = line.substr(space + 1);
+  }
+  bool valid = true;
+  auto read = [&](std::string_view name, auto& value) {
+    if (const auto found = values.find(name); found != values.end()) valid &= ParseField(found->second, value);
+  };
+  VisitFields(message, read);
+  return valid && IsValid(message.declaration);
+}
+
+}  // namespace
+
+void Declaration::Merge(const Declaration& other) {
+  if (other.version != 0 && std::tie(other.version, other.shape) > std::tie(version, shape)) {
+    shape = other.shape;
+    version = other.version;
+  }
+  if (std::tie(other.pause_version, other.paused) > std::tie(pause_version, paused)) {
+    paused = other.paused;
+    pause_version = other.pause_version;
+  }
+}
+
+std::string Address::Text() const {
+  return ip.find(':') == std::string::npos ? fmt::format("{}:{}", ip, port) : fmt::format("[{}]:{}", ip, port);
+}
+
+std::string ToText(const Report& report) { return WriteFields(report); }
+std::string ToText(const Request& request) { return WriteFields(request); }
+std::string ToText(const SavedState& state) { return WriteFields(state); }
+
+bool FromText(std::string_view text, Report& report) {
+  return ReadFields(text, report) && !report.id.empty() && report.slots >= 0 && report.slots <= kSlotCount &&
+         report.min_replicas >= 0 && report.min_replicas <= kReplicasMax;
+}
+bool FromText(std::string_view text, Request& request) { return ReadFields(text, request) && !request.sender.empty(); }
+bool FromText(std::string_view text, SavedState& state) { return ReadFields(text, state); }
+
+}  // namespace tessera::cluster::shape

@@ -1,0 +1,132 @@
+// What the nodes of a cluster with a declared shape exchange, and what each keeps on disk. Values only.
+//
+// The text form has one "name value" line for each field. Unknown names are skipped, so later versions can add fields.
+#pragma once
+
+#include <compare>
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "cluster/types.h"
+
+namespace tessera::cluster::shape {
+
+inline constexpr int kShardsMax = 1000, kReplicasMax = 100;
+
+struct Shape {
+  int shards = 0;    // 0: no shape is declared
+  int replicas = 1;  // of each primary
+
+  int copies() const { return 1 + replicas; }
+  int nodes() const { return shards * copies(); }
+  auto operator<=>(const Shape&) const = default;
+};
+
+// Spreads from node to node. For the shape and for the pause, the higher version wins.
+struct Declaration {
+  Shape shape;
+  // 0: read from the configuration of a new node, and never spread. 1: the cluster's first shape. A change has its Unix
+  // time in milliseconds, or more if that is needed to exceed the version before it.
+  int64_t version = 0;
+  bool paused = false;
+  int64_t pause_version = 0;
+
+  void Merge(const Declaration& other);
+  bool operator==(const Declaration&) const = default;
+};
+
+// A client port.
+struct Address {
+  std::string ip;
+  uint16_t port = 0;
+
+  std::string Text() const;
+  auto operator<=>(const Address&) const = default;
+};
+
+// What a node says about itself.
+struct Report {
+  NodeId id;
+  Address address;
+  uint16_t bus_port = 0;
+  std::string name, zone, host;  // each may be empty
+  Declaration declaration;
+  Millis time_ms = 0;  // on its own clock
+
+  // Its view of the cluster.
+  NodeId coordinator;
+  uint64_t members = 0;  // a digest of the IDs that it knows and does not suspect
+  uint64_t owners = 0;   // a digest of the IDs that own slots; 0 if there are none
+  std::vector<NodeId> unreachable;
+  bool serves = false;  // cluster_state is ok
+  bool knows_requester = false;
+
+  // Its duties.
+  bool replica = false;
+  NodeId primary;
+  int slots = 0;
+  bool synced = false;          // it has its shard's data; always true for a primary
+  bool electable = false;       // CLUSTER FAILOVER would work
+  bool settled = false;         // it has been electable for a node timeout
+  bool volunteers = false;      // cluster-replica-no-failover is off
+  bool accepts_writes = false;  // as a primary, it has enough replicas in sync
+  bool draining = false;
+  std::string busy;      // an operation that no step may disturb; empty if there is none
+  std::string activity;  // the detail of its last plan, if that was at work
+
+  uint64_t data_bytes = 0;
+  uint64_t capacity_bytes = 0;  // 0: no limit
+  int min_replicas = 0;         // with fewer, it would refuse writes as a primary
+
+  bool idle() const { return !replica && slots == 0; }
+  bool operator==(const Report&) const = default;
+};
+
+struct Step {
+  // The numbers are sent to other nodes.
+  enum class Kind : uint8_t {
+    kNone = 0,
+    kReplicate = 1,  // become a replica of `other`
+    kRelease = 2,    // stop being a replica, and drop the data
+    kFailOver = 3,   // take over from the primary
+    kClaim = 4,      // take `slots` slots that have no owner
+    kMigrate = 5,    // move `slots` slots to `other`
+    kForget = 6,     // forget `other`
+  };
+  Kind kind = Kind::kNone;
+  NodeId node = {};  // the node that acts
+  NodeId other = {};
+  int slots = 0;
+  Millis report_ms = 0;  // Report::time_ms of that node, when the step was planned
+
+  bool operator==(const Step&) const = default;
+};
+
+// Asks a node for its report, or to take a step.
+struct Request {
+  NodeId sender;
+  Address address;  // the IP address is empty if the sender does not know it
+  Declaration declaration;
+  Step step;
+
+  bool operator==(const Request&) const = default;
+};
+
+struct SavedState {
+  Declaration declaration;
+  Shape configured;  // what the node's configuration said at the last start
+
+  bool operator==(const SavedState&) const = default;
+};
+
+std::string ToText(const Report& report);
+std::string ToText(const Request& request);
+std::string ToText(const SavedState& state);
+// False if the text is malformed or incomplete.
+bool FromText(std::string_view text, Report& report);
+bool FromText(std::string_view text, Request& request);
+bool FromText(std::string_view text, SavedState& state);
+
+}  // namespace tessera::cluster::shape

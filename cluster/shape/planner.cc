@@ -1,0 +1,135 @@
+// Decides whether the cluster is in a state in which a step is safe. steps.cc then chooses the step.
+#include "cluster/shape/planner.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <array>
+
+#include "cluster/shape/layout.h"
+#include "cluster/shape/steps.h"
+
+namespace tessera::cluster::shape {
+namespace {
+
+const Member& ObserverOf(const Observation& observation) {
+  return *std::ranges::find(observation.members, observation.observer, &Member::id);
+}
+
+int CountOwnedSlots(const Observation& observation) {
+  int slots = 0;
+  for (const Member& member : observation.members) slots += member.slots;
+  return slots;
+}
+
+std::optional<Plan> FindMissingNode(const Observation& observation) {
+  for (const Member& member : observation.members) {
+    if (!member.down || member.slots == 0) continue;
+    const bool has_copy = std::ranges::any_of(
+        observation.members, [&](const Member& other) { return other.report && other.report->primary == member.id; });
+    if (has_copy) return Plan{State::kWaiting, fmt::format("{} is down, and no replica has taken over", member.label)};
+    return Plan{State::kWaiting, fmt::format("{} is down and holds the only copy of {} slots. Start it, or give up its "
+                                             "data with CLUSTER FORGET {}",
+                                             member.label, member.slots, member.id.view())};
+  }
+  for (const Member& member : observation.members)
+    if (!member.down && !member.report)
+      return Plan{State::kWaiting, fmt::format("no report from {}: {}", member.label, member.problem)};
+  return std::nullopt;
+}
+
+// No step is based on a view that some node does not share.
+std::optional<Plan> FindUnsettledNode(const Observation& observation) {
+  const Report& own = *ObserverOf(observation).report;
+  for (const Member& member : observation.members)
+    if (member.report && !member.report->busy.empty())
+      return Plan{State::kWorking, fmt::format("{} {}", member.label, member.report->busy)};
+  for (const Member& member : observation.members) {
+    if (!member.report) continue;
+    const Report& report = *member.report;
+    if (report.members != own.members || report.owners != own.owners || report.coordinator != own.coordinator ||
+        report.slots != member.slots || (!report.primary.empty() && report.primary != member.primary))
+      return Plan{State::kWorking,
+                  fmt::format("waiting for {} to share this node's view of the cluster", member.label)};
+  }
+  return std::nullopt;
+}
+
+// Slots without an owner may have one that this node has not heard of. See "One cluster only" in
+// docs/guides/declared-shape.md.
+std::optional<Plan> FindObstacleToClaims(const Observation& observation, const Shape& shape, const Layout& layout) {
+  const int owned = CountOwnedSlots(observation);
+  if (owned == kSlotCount) return std::nullopt;
+  const auto wait_for = [](const NodeId& id) {
+    return Plan{State::kWaiting, fmt::format("slots have no owner, and the node {0} is down. Start it, or run CLUSTER "
+                                             "FORGET {0}",
+                                             id.view())};
+  };
+  for (const Member& member : observation.members) {
+    if (member.down) return wait_for(member.id);
+    if (!member.report->unreachable.empty()) return wait_for(member.report->unreachable.front());
+  }
+  if (!observation.seeds_problem.empty()) return Plan{State::kWaiting, observation.seeds_problem};
+  if (owned == 0 && static_cast<int>(layout.staying.size()) < shape.nodes())
+    return Plan{State::kWaiting, fmt::format("the shape needs {} nodes, and {} have found each other", shape.nodes(),
+                                             layout.staying.size())};
+  return std::nullopt;
+}
+
+std::vector<Role> AssignRoles(const Observation& observation, const Shape& shape, const Layout& layout) {
+  const bool has_vacancy = layout.shards.empty() || std::ranges::any_of(layout.shards, [&](const Shard& shard) {
+                             return shard.size() < shape.copies();
+                           });
+  const auto role_of = [&](const Member& member) {
+    if (member.down) return Role::kFailed;
+    if (!member.report)
+      return member.slots > 0 ? Role::kPrimary : member.primary.empty() ? Role::kSpare : Role::kReplica;
+    const Report& report = *member.report;
+    if (report.draining) return report.idle() ? Role::kDrained : Role::kDraining;
+    if (!report.idle()) return report.replica ? Role::kReplica : Role::kPrimary;
+    const bool leads = std::ranges::count(layout.shards, &member, &Shard::primary) != 0;
+    return leads || (has_vacancy && std::ranges::count(layout.unplaced, &member) != 0) ? Role::kJoining : Role::kSpare;
+  };
+  std::vector<Role> roles;
+  for (const Member& member : observation.members) roles.push_back(role_of(member));
+  return roles;
+}
+
+}  // namespace
+
+std::string_view NameOf(State state) {
+  constexpr std::array kNames = {"off", "forming", "working", "waiting", "paused", "done"};
+  return kNames[static_cast<size_t>(state)];
+}
+
+std::string_view NameOf(Role role) {
+  constexpr std::array kNames = {"primary", "replica", "joining", "spare", "draining", "drained", "failed"};
+  return kNames[static_cast<size_t>(role)];
+}
+
+std::string DrainRefusal(const Observation& observation, const Shape& shape) {
+  return ShrinkRefusal(MakeLayout(observation, shape, /*may_shrink=*/true));
+}
+
+Plan MakePlan(const Observation& observation, const Declaration& declaration) {
+  const Shape& shape = declaration.shape;
+  if (shape.shards == 0) return {};
+  Layout layout = MakeLayout(observation, shape, /*may_shrink=*/true);
+  const std::string refusal = ShrinkRefusal(layout);
+  // Repairs go on although the cluster cannot shrink.
+  if (!refusal.empty()) layout = MakeLayout(observation, shape, /*may_shrink=*/false);
+
+  std::optional<Plan> obstacle = FindMissingNode(observation);
+  if (!obstacle) obstacle = FindUnsettledNode(observation);
+  if (!obstacle) obstacle = FindObstacleToClaims(observation, shape, layout);
+  Plan plan = obstacle ? std::move(*obstacle) : NextStep(observation, shape, layout);
+  if (!obstacle && !refusal.empty() && plan.state != State::kWorking)
+    plan = {State::kWaiting, "cannot shrink: " + refusal};
+
+  if (CountOwnedSlots(observation) == 0) plan.state = State::kForming;
+  if (declaration.paused) plan = {State::kPaused, std::move(plan.detail)};
+  plan.roles = AssignRoles(observation, shape, layout);
+  return plan;
+}
+
+}  // namespace tessera::cluster::shape

@@ -1,0 +1,53 @@
+// The planner: a pure function from the observed cluster and the declared shape to the next step. It remembers nothing
+// between calls, so any node can go on where another one stopped.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "cluster/shape/messages.h"
+
+namespace tessera::cluster::shape {
+
+// A node in the observer's node table.
+struct Member {
+  NodeId id;
+  std::string label;  // for messages
+
+  // As the cluster bus shows it.
+  NodeId primary, shard;
+  int slots = 0;
+  bool down = false;      // it has not answered on the bus for a node timeout
+  bool replaced = false;  // another node has taken its name or its address
+
+  std::optional<Report> report;  // from the last round; never for a node that is down
+  std::string problem;           // why there is no report
+};
+
+struct Observation {
+  NodeId observer;  // a member with a report
+  std::vector<Member> members;
+  // Empty if every address of every seed has answered and is a member. Otherwise no slot without an owner is claimed.
+  std::string seeds_problem;
+};
+
+enum class State { kOff, kForming, kWorking, kWaiting, kPaused, kDone };
+enum class Role { kPrimary, kReplica, kJoining, kSpare, kDraining, kDrained, kFailed };
+std::string_view NameOf(State state);
+std::string_view NameOf(Role role);
+
+struct Plan {
+  State state = State::kOff;
+  std::string detail = {};  // the step, or what the plan waits for
+  Step step = {};
+  std::vector<Role> roles = {};  // in the order of the members
+};
+
+Plan MakePlan(const Observation& observation, const Declaration& declaration);
+
+// Why the nodes that are not draining cannot take over. Empty if they can.
+std::string DrainRefusal(const Observation& observation, const Shape& shape);
+
+}  // namespace tessera::cluster::shape

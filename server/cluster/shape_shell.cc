@@ -1,0 +1,341 @@
+#include "server/cluster/shape_shell.h"
+
+#include <fmt/core.h>
+#include <openssl/crypto.h>
+#include <openssl/hmac.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <fstream>
+#include <utility>
+
+#include "persistence/files/atomic_file.h"
+#include "server/base/one_line.h"
+#include "server/base/random.h"
+#include "server/cluster/cluster_shell.h"
+#include "server/cluster/node_address.h"
+#include "server/config/options.h"
+#include "server/durability/durability.h"
+#include "server/execution/server_state.h"
+#include "server/memory/memory_meter.h"
+#include "server/records/log.h"
+#include "server/replication/replication.h"
+#include "server/store/keyspace.h"
+
+namespace tessera {
+namespace {
+
+namespace shape = cluster::shape;
+
+constexpr int64_t kPlanRequestTimeoutMs = 2000;
+constexpr int64_t kPauseAfterFailedMigrationMs = 3000;
+// Every container on a machine reads the same ID there.
+constexpr char kBootIdPath[] = "/proc/sys/kernel/random/boot_id";
+
+shape::Shape ShapeIn(const config::Config& config) {
+  return {static_cast<int>(config.cluster_shards), static_cast<int>(config.cluster_replicas_per_shard)};
+}
+
+// Empty if the command has succeeded.
+std::string FailureOf(const PeerClient::Result& result) {
+  if (!result.ok()) return OneLine(result.failure);
+  return result.replies.back().IsError() ? OneLine(result.replies.back().text) : std::string();
+}
+
+}  // namespace
+
+ShapeShell::ShapeShell(EventLoop& loop, persistence::FileSystem& files, Services& services)
+    : loop_(loop), files_(files), services_(services), resolver_(loop) {}
+
+std::string ShapeShell::Path() const { return services_.config.cluster_config_file + ".shape"; }
+
+Error ShapeShell::Start(cluster::Core& core) {
+  const config::Config& config = services_.config;
+  if (!config.cluster_join_secret_file.empty()) {
+    const auto text = persistence::ReadFile(files_, config.cluster_join_secret_file);
+    if (!text.ok()) return fmt::format("Cannot read cluster-join-secret-file: {}", text.status().text());
+    secret_from_file_ = text->substr(0, text->find_last_not_of("\r\n") + 1);
+    if (secret_from_file_.empty())
+      return fmt::format("The cluster-join-secret-file {} is empty", config.cluster_join_secret_file);
+  }
+  std::optional<shape::SavedState> saved;
+  if (const auto text = persistence::ReadFile(files_, Path()); text.ok()) {
+    if (!FromText(*text, on_disk_))
+      return fmt::format("{} is damaged. Remove it: this node then takes the shape from the others", Path());
+    saved = on_disk_;
+  } else if (text.status().code() != ENOENT) {
+    return fmt::format("Cannot read the declared shape: {}", text.status().text());
+  }
+  std::getline(std::ifstream(kBootIdPath), boot_id_);
+
+  const shape::Shape configured = ShapeIn(config);
+  agent_.emplace(core, saved, configured, loop_.now().unix_ms);
+  FollowAgent();
+  services_.options.Subscribe({"cluster-shards", "cluster-replicas-per-shard", "cluster-join-secret"},
+                              [this](const config::Config& now, const config::Config& before) {
+                                if (ShapeIn(now) != ShapeIn(before))
+                                  log::Notice("Declaring the shape: {} shards with {} replicas each (user request)",
+                                              now.cluster_shards, now.cluster_replicas_per_shard);
+                                agent_->Declare(ShapeIn(now), loop_.now().unix_ms);
+                                FollowAgent();
+                                return std::string();
+                              });
+  return {};
+}
+
+void ShapeShell::DatasetLoaded() {
+  loaded_ = true;
+  FollowAgent();
+}
+
+void ShapeShell::AdjustCoreOptions(cluster::Options& options) const {
+  if (!agent_) return;
+  options.abstains = agent_->Abstains();
+  options.ignores_meet = agent_->active() && !Secret().empty();
+  options.allow_replica_migration = services_.config.cluster_allow_replica_migration && !agent_->PlacesReplicas();
+}
+
+const std::string& ShapeShell::Secret() const {
+  return services_.config.cluster_join_secret.empty() ? secret_from_file_ : services_.config.cluster_join_secret;
+}
+
+std::string ShapeShell::Proof(std::string_view nonce, std::string_view text) const {
+  const std::string message = fmt::format("{} {}{}", nonce.size(), nonce, text);
+  unsigned char code[EVP_MAX_MD_SIZE];
+  unsigned length = 0;
+  if (HMAC(EVP_sha256(), Secret().data(), static_cast<int>(Secret().size()),
+           reinterpret_cast<const unsigned char*>(message.data()), message.size(), code, &length) == nullptr)
+    return {};
+  return {reinterpret_cast<const char*>(code), length};
+}
+
+shape::Local ShapeShell::Describe() const {
+  const config::Config& config = services_.config;
+  shape::Local local;
+  local.now = loop_.now().mono_ms();
+  local.zone = OneLine(config.availability_zone);
+  local.host = config.availability_host.empty() ? boot_id_ : OneLine(config.availability_host);
+  local.data_bytes = services_.keyspace.entry_bytes() + services_.keyspace.heap_bytes();
+  if (config.maxmemory != 0)
+    local.capacity_bytes =
+        config.maxmemory - std::min<uint64_t>(services_.memory.startup_bytes(), config.maxmemory - 1);
+  local.min_replicas = static_cast<int>(
+      std::max(config.target_sync_replicas != 0 ? config.min_sync_replicas : 0, config.min_replicas_to_write));
+  local.has_keys = services_.keyspace.size() != 0;
+  local.loading = services_.replication.loading() || services_.durability.loading();
+  // After a failover, a crash would lose what the append-only file lacks.
+  local.link_up = services_.replication.primary_link_up() && !local.loading &&
+                  !(config.appendonly && services_.durability.SyncedStreamOffset() < 0);
+  local.busy = services_.server_state.is_shutting_down() ? "is shutting down" : DescribeMigrations();
+  return local;
+}
+
+std::string ShapeShell::DescribeMigrations() const {
+  if (services_.replication.is_replica()) return {};
+  for (const auto& job : services_.cluster->migrations().entries()) {
+    const bool exports = job->operation == SlotMigration::Operation::kExport;
+    if (!job->ended()) return fmt::format("is {} {} slots", exports ? "sending" : "receiving", job->slots.count());
+    const int64_t age_ms = loop_.now().unix_ms - job->updated_ms;
+    if (exports && job->state == SlotMigration::State::kFailed && age_ms >= 0 && age_ms < kPauseAfterFailedMigrationMs)
+      return "could not send slots: " + OneLine(job->message);
+  }
+  return {};
+}
+
+void ShapeShell::SaveIfChanged() {
+  if (agent_->saved() == on_disk_ && !save_fails_) return;
+  const persistence::Status status = persistence::ReplaceFile(files_, Path(), ToText(agent_->saved()));
+  if (!status.ok() && !save_fails_) log::Warning("Cannot save the declared shape: {}. Retrying", status.text());
+  save_fails_ = !status.ok();
+  on_disk_ = agent_->saved();
+}
+
+// After every call that may have changed the agent.
+void ShapeShell::FollowAgent() {
+  SaveIfChanged();
+  config::Config& config = services_.options.mutable_config();
+  if (const shape::Shape declared = agent_->declaration().shape; declared != ShapeIn(config)) {
+    log::Notice("The cluster's declared shape is {} shards with {} replicas each", declared.shards, declared.replicas);
+    config.cluster_shards = declared.shards;
+    config.cluster_replicas_per_shard = declared.replicas;
+  }
+
+  const cluster::Options& current = services_.cluster->core().options();
+  cluster::Options wanted = current;
+  AdjustCoreOptions(wanted);
+  if (wanted.abstains != current.abstains || wanted.ignores_meet != current.ignores_meet ||
+      wanted.allow_replica_migration != current.allow_replica_migration) {
+    services_.cluster->RunDeferred([&](cluster::Core& core, int64_t now_ms, cluster::Effects& effects) {
+      core.SetOptions(now_ms, wanted, effects);
+      core.Announce(now_ms, effects);
+    });
+  }
+
+  const int64_t due_ms = loop_.now().mono_ms() + agent_->RoundPause();
+  if (!loaded_ || in_round_ || !agent_->active() || (timer_ != nullptr && next_round_ms_ <= due_ms)) return;
+  next_round_ms_ = due_ms;
+  timer_ = loop_.After(agent_->RoundPause(), [this] { StartRound(); });
+}
+
+// ---- commands ----
+
+std::string ShapeShell::Drain() {
+  const bool was_draining = agent_->draining();
+  std::string error = agent_->Drain(Describe());
+  if (error.empty() && !was_draining) log::Notice("Draining this node (user request)");
+  FollowAgent();
+  return error;
+}
+
+void ShapeShell::CancelDrain() {
+  agent_->CancelDrain();
+  FollowAgent();
+}
+
+std::string ShapeShell::Pause(bool paused) {
+  if (!agent_->active()) return "ERR there is no plan without a declared shape: set cluster-shards";
+  log::Notice("{} the cluster plan (user request)", paused ? "Pausing" : "Resuming");
+  agent_->Pause(paused, loop_.now().unix_ms);
+  FollowAgent();
+  return {};
+}
+
+void ShapeShell::OnConfigRewritten() {
+  agent_->OnConfigRewritten();
+  FollowAgent();
+}
+
+void ShapeShell::OnReset() {
+  agent_->OnReset();
+  FollowAgent();
+}
+
+void ShapeShell::DirectoryReplaced() {
+  on_disk_ = {};
+  SaveIfChanged();
+}
+
+// ---- requests of other nodes ----
+
+ShapeShell::SignedReport ShapeShell::Serve(const shape::Request& request, std::string_view nonce,
+                                           std::string_view local_address, std::string_view peer_address) {
+  if (!loaded_) return {"LOADING it is loading its data", {}, {}};
+  const shape::Report report =
+      agent_->Serve(Describe(), request, ParseNodeAddress(local_address).host, ParseNodeAddress(peer_address).host);
+  FollowAgent();
+  if (agent_->active() && report.owners == 0 && report.members != members_on_disk_) {
+    if (const Error error = services_.cluster->SaveNow()) return {error.text(), {}, {}};
+    members_on_disk_ = report.members;
+  }
+  const std::string text = ToText(report);
+  return {{}, text, Proof(nonce, text)};
+}
+
+std::string ShapeShell::TakeStep(const shape::Request& request) {
+  if (!loaded_) return "LOADING it is loading its data";
+  ClusterShell& shell = *services_.cluster;
+  const shape::Agent::Outcome outcome = shell.Run([&](cluster::Core&, int64_t, cluster::Effects& effects) {
+    return agent_->TakeStep(Describe(), request, effects);
+  });
+  const cluster::NodeView* target = shell.core().Find(request.step.other.view());
+  if (outcome.exports.any() && target != nullptr) shell.exports().Begin(outcome.exports, *target, {});
+  FollowAgent();
+  return outcome.error;
+}
+
+// ---- rounds ----
+
+void ShapeShell::StartRound() {
+  if (in_round_) return;  // a timer that was replaced after it had expired
+  if (!agent_->active()) return Rest();
+  in_round_ = true;
+  agent_->NeedsSeeds() ? ResolveSeeds() : RequestReports(std::nullopt);
+}
+
+void ShapeShell::ResolveSeeds() {
+  const config::Config& config = services_.config;
+  const std::vector<std::string> names = SplitNodeAddresses(config.cluster_seeds);
+  if (names.empty()) return RequestReports(shape::Seeds{{}, "cluster-seeds is not set"});
+  const auto own_port = static_cast<uint16_t>(config.tls_cluster ? config.tls_port : config.port);
+  const auto seeds = std::make_shared<shape::Seeds>();
+  const auto missing = std::make_shared<size_t>(names.size());
+  // A slow name server must not hold up repairs.
+  timer_ = loop_.After(kPlanRequestTimeoutMs, [this, seeds, missing] {
+    if (std::exchange(*missing, 0) == 0) return;
+    resolver_.Cancel();
+    RequestReports(shape::Seeds{seeds->addresses, "the names in cluster-seeds were not resolved in time"});
+  });
+  for (const std::string& name : names) {
+    const NodeAddress seed = ParseNodeAddress(name);
+    resolver_.Resolve(seed.host, [=, this](const std::vector<std::string>& ips, const std::string& error) {
+      if (ips.empty()) seeds->problem = fmt::format("the seed {} has no address: {}", name, OneLine(error));
+      for (const std::string& ip : ips) seeds->addresses.push_back({ip, seed.port.value_or(own_port)});
+      if (--*missing == 0) RequestReports(*seeds);
+    });
+  }
+}
+
+PeerClient::Request ShapeShell::RequestTo(const shape::Address& address, PeerClient::Command command) const {
+  return {.peer = {.host = address.ip, .port = address.port, .tls = services_.config.tls_cluster},
+          .commands = {std::move(command)},
+          .timeout_ms = kPlanRequestTimeoutMs};
+}
+
+void ShapeShell::RequestReports(std::optional<shape::Seeds> seeds) {
+  timer_.reset();
+  const std::vector<shape::Address> targets = agent_->BeginRound(loop_.now().mono_ms(), std::move(seeds));
+  if (targets.empty()) return EndRound({});
+  const std::string nonce = RandomId();
+  const PeerClient::Command command = {"CLUSTER", "SYNCPLAN", "REPORT", ToText(agent_->MakeRequest()), nonce};
+  std::vector<PeerClient::Request> requests;
+  for (const shape::Address& target : targets) requests.push_back(RequestTo(target, command));
+  call_ = services_.peers.CallAll(std::move(requests), [this, targets, nonce](const auto& results) {
+    std::vector<shape::Answer> answers;
+    for (size_t i = 0; i < results.size(); ++i) {
+      answers.push_back(ReadAnswer(results[i], nonce));
+      answers.back().address = targets[i];
+    }
+    EndRound(answers);
+  });
+}
+
+shape::Answer ShapeShell::ReadAnswer(const PeerClient::Result& result, std::string_view nonce) const {
+  shape::Answer answer;
+  answer.problem = FailureOf(result);
+  if (!answer.problem.empty()) return answer;
+  const std::vector<protocol::Reply>& parts = result.replies.back().elements;
+  shape::Report report;
+  if (parts.size() < 2 || !FromText(parts[0].text, report)) {
+    answer.problem = "its report is malformed";
+    return answer;
+  }
+  const std::string proof = Proof(nonce, parts[0].text);
+  answer.proven = !proof.empty() && parts[1].text.size() == proof.size() &&
+                  CRYPTO_memcmp(parts[1].text.data(), proof.data(), proof.size()) == 0;
+  answer.report = std::move(report);
+  return answer;
+}
+
+void ShapeShell::EndRound(const std::vector<shape::Answer>& answers) {
+  const std::optional<shape::Order> order =
+      services_.cluster->Run([&](cluster::Core&, int64_t, cluster::Effects& effects) {
+        return agent_->EndRound(Describe(), answers, effects);
+      });
+  if (!order) return Rest();
+  const auto done = [this](const std::string& error) {
+    agent_->OnOrderAnswered(error);
+    Rest();
+  };
+  if (order->request.step.node == services_.cluster->core().self()) return done(TakeStep(order->request));
+  // A step that arrives twice is refused the second time, so a pooled connection will do.
+  call_ = services_.peers.Call(RequestTo(order->address, {"CLUSTER", "SYNCPLAN", "STEP", ToText(order->request)}),
+                               [done](const PeerClient::Result& result) { done(FailureOf(result)); });
+}
+
+void ShapeShell::Rest() {
+  in_round_ = false;
+  timer_.reset();
+  FollowAgent();
+}
+
+}  // namespace tessera

@@ -1,0 +1,91 @@
+// Runs this node's shape::Agent (cluster/shape/agent.h): its timer, its file, name resolution, and the requests to
+// other nodes. They go to the client port, so the cluster bus stays as it is:
+//
+//   CLUSTER SYNCPLAN REPORT request nonce  ->  [report, HMAC-SHA256(join secret, nonce + report)]
+//   CLUSTER SYNCPLAN STEP request          ->  +OK, or an error
+//
+// Without a declared shape it sends nothing and writes no file. Owned by ClusterShell; loop thread.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "cluster/shape/agent.h"
+#include "persistence/files/file_system.h"
+#include "server/base/error.h"
+#include "server/execution/services.h"
+#include "server/net/event_loop.h"
+#include "server/net/peer_client.h"
+#include "server/net/resolver.h"
+
+namespace tessera {
+
+class ShapeShell {
+ public:
+  ShapeShell(EventLoop& loop, persistence::FileSystem& files, Services& services);
+
+  // Reads the files. An error stops the start.
+  Error Start(cluster::Core& core);
+  void DatasetLoaded();
+  void AdjustCoreOptions(cluster::Options& options) const;
+
+  const cluster::shape::Agent& agent() const { return *agent_; }
+  cluster::shape::Status Status() const { return agent_->CurrentStatus(Describe()); }
+  bool Drained() const { return agent_->Drained(Describe()); }
+
+  // Functions that return a string return an error reply, or nothing.
+  std::string Drain();
+  void CancelDrain();
+  std::string Pause(bool paused);
+  void OnConfigRewritten();
+  void OnReset();
+  // Writes the file again, because it is gone with its directory.
+  void DirectoryReplaced();
+
+  struct SignedReport {
+    std::string error, text, proof;
+  };
+  // The addresses are those of the connection, as "ip:port".
+  SignedReport Serve(const cluster::shape::Request& request, std::string_view nonce, std::string_view local_address,
+                     std::string_view peer_address);
+  std::string TakeStep(const cluster::shape::Request& request);
+
+ private:
+  std::string Path() const;
+  cluster::shape::Local Describe() const;
+  std::string DescribeMigrations() const;
+  const std::string& Secret() const;
+  std::string Proof(std::string_view nonce, std::string_view text) const;
+  void SaveIfChanged();
+  void FollowAgent();
+
+  void StartRound();
+  void ResolveSeeds();
+  void RequestReports(std::optional<cluster::shape::Seeds> seeds);
+  cluster::shape::Answer ReadAnswer(const PeerClient::Result& result, std::string_view nonce) const;
+  void EndRound(const std::vector<cluster::shape::Answer>& answers);
+  void Rest();
+  PeerClient::Request RequestTo(const cluster::shape::Address& address, PeerClient::Command command) const;
+
+  EventLoop& loop_;
+  persistence::FileSystem& files_;
+  Services& services_;
+  std::optional<cluster::shape::Agent> agent_;
+  std::string secret_from_file_, boot_id_;
+  bool loaded_ = false;
+  cluster::shape::SavedState on_disk_;
+  bool save_fails_ = false;
+  uint64_t members_on_disk_ = 0;  // Report::members, when nodes.conf was last saved for a report
+
+  bool in_round_ = false;
+  int64_t next_round_ms_ = 0;
+  std::unique_ptr<EventLoop::Timer> timer_;
+  Resolver resolver_;
+  std::unique_ptr<PeerCall> call_;
+};
+
+}  // namespace tessera

@@ -1,0 +1,89 @@
+// CLUSTER subcommands for a declared shape (docs/guides/declared-shape.md).
+#include <string>
+
+#include "server/base/one_line.h"
+#include "server/cluster/cluster_shell.h"
+#include "server/cluster/shape_shell.h"
+#include "server/commands/cluster/cluster.h"
+#include "server/commands/data.h"
+#include "server/commands/help.h"
+
+namespace tessera::cluster_commands {
+namespace {
+
+using protocol::EqualsIgnoreCase;
+
+void OkOrError(CommandContext& ctx, const std::string& error) {
+  error.empty() ? ctx.reply.Ok() : ctx.reply.Error(error);
+}
+
+void TextField(CommandContext& ctx, std::string_view name, std::string_view value) {
+  ctx.reply.Bulk(name);
+  ctx.reply.Bulk(value);
+}
+
+void ShowPlan(CommandContext& ctx, const cluster::shape::Status& status) {
+  ctx.reply.Map(6);
+  TextField(ctx, "state", status.state);
+  TextField(ctx, "detail", status.detail);
+  ctx.reply.Bulk("shards");
+  ctx.reply.Integer(status.shape.shards);
+  ctx.reply.Bulk("replicas-per-shard");
+  ctx.reply.Integer(status.shape.replicas);
+  TextField(ctx, "coordinator", status.coordinator.view());
+  ctx.reply.Bulk("nodes");
+  ctx.reply.Array(static_cast<int64_t>(status.nodes.size()));
+  for (const cluster::shape::NodeStatus& node : status.nodes) {
+    ctx.reply.Map(5);
+    TextField(ctx, "id", node.id.view());
+    TextField(ctx, "name", node.name);
+    TextField(ctx, "zone", node.zone);
+    TextField(ctx, "host", node.host);
+    TextField(ctx, "role", node.role);
+  }
+}
+
+}  // namespace
+
+void Drain(CommandContext& ctx, ClusterShell& shell) {
+  ShapeShell& shape = shell.shape();
+  if (ctx.argv.size() == 3 && EqualsIgnoreCase(ctx.argv[2], "CANCEL")) {
+    shape.CancelDrain();
+    return ctx.reply.Ok();
+  }
+  if (ctx.argv.size() != 2) return RefuseSubcommandSyntax(ctx);
+  if (const std::string error = shape.Drain(); !error.empty()) return ctx.reply.Error(error);
+  if (shape.Drained()) return ctx.reply.SimpleString("DRAINED");
+  const cluster::shape::Status status = shape.Status();
+  std::string detail = status.detail;
+  if (shape.agent().declaration().paused) {
+    detail = "the plan is paused";
+  } else if (shell.core().me().is(cluster::kPrimary) && shell.core().me().slot_count == 0) {
+    detail = "waiting until the other nodes no longer count on this one";
+  }
+  ctx.reply.SimpleString("DRAINING " + OneLine(detail));
+}
+
+void Plan(CommandContext& ctx, ClusterShell& shell) {
+  if (ctx.argv.size() == 2) return ShowPlan(ctx, shell.shape().Status());
+  const bool pause = EqualsIgnoreCase(ctx.argv[2], "PAUSE");
+  if (ctx.argv.size() != 3 || (!pause && !EqualsIgnoreCase(ctx.argv[2], "RESUME"))) return RefuseSubcommandSyntax(ctx);
+  OkOrError(ctx, shell.shape().Pause(pause));
+}
+
+void SyncPlan(CommandContext& ctx, ClusterShell& shell) {
+  const bool step = ctx.argv.size() == 4 && EqualsIgnoreCase(ctx.argv[2], "STEP");
+  if (!step && !(ctx.argv.size() == 5 && EqualsIgnoreCase(ctx.argv[2], "REPORT"))) return RefuseSubcommandSyntax(ctx);
+  cluster::shape::Request request;
+  if (!FromText(ctx.argv[3], request)) return ctx.reply.Error("ERR malformed request");
+  ctx.PropagateNothing();
+  if (step) return OkOrError(ctx, shell.shape().TakeStep(request));
+  const ShapeShell::SignedReport report =
+      shell.shape().Serve(request, ctx.argv[4], ctx.session.local, ctx.session.peer);
+  if (!report.error.empty()) return ctx.reply.Error(report.error);
+  ctx.reply.Array(2);
+  ctx.reply.Bulk(report.text);
+  ctx.reply.Bulk(report.proof);
+}
+
+}  // namespace tessera::cluster_commands
