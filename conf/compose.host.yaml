@@ -4,6 +4,7 @@
 # The nodes listen at that address only, and to everybody there: with more than 127.0.0.1 set TESSERA_PASSWORD as well.
 # Should that address change, `down`, and `up` with the new one: the nodes find each other at it by the seeds below.
 # TESSERA_CERTIFICATES is the full path of a folder with tls.crt, tls.key and ca.crt, which the user 999 can read: all links are TLS.
+# The nodes form the cluster by themselves, and replace a lost volume. With TESSERA_JOIN_SECRET they admit only nodes that know it.
 # A node is healthy when the whole cluster is ok and the node in sync. `down` keeps the data; `down -v` deletes them.
 name: tessera-host
 
@@ -26,72 +27,56 @@ services:
   node-1:
     <<: *node
     volumes: ["node-1:/data", *certificates]
-    environment: [TESSERA_PORT=6381, TESSERA_PASSWORD, TESSERA_USER, TESSERA_CERTIFICATES]  # as they are here
+    environment: [TESSERA_PORT=6381, TESSERA_PASSWORD, TESSERA_USER, TESSERA_CERTIFICATES, TESSERA_JOIN_SECRET]  # as they are here
     command: >-
-      --bind ${TESSERA_IP:-127.0.0.1} --cluster-enabled yes --appendonly yes
+      --bind ${TESSERA_IP:-127.0.0.1} --cluster-enabled yes --cluster-shards 3 --cluster-replicas-per-shard 1 --appendonly yes
       --cluster-announce-ip ${TESSERA_IP:-127.0.0.1}
       --cluster-seeds ${TESSERA_IP:-127.0.0.1}:6381 ${TESSERA_IP:-127.0.0.1}:6382 ${TESSERA_IP:-127.0.0.1}:6383
 
   node-2:
     <<: *node
     volumes: ["node-2:/data", *certificates]
-    environment: [TESSERA_PORT=6382, TESSERA_PASSWORD, TESSERA_USER, TESSERA_CERTIFICATES]  # as they are here
+    environment: [TESSERA_PORT=6382, TESSERA_PASSWORD, TESSERA_USER, TESSERA_CERTIFICATES, TESSERA_JOIN_SECRET]  # as they are here
     command: >-
-      --bind ${TESSERA_IP:-127.0.0.1} --cluster-enabled yes --appendonly yes
+      --bind ${TESSERA_IP:-127.0.0.1} --cluster-enabled yes --cluster-shards 3 --cluster-replicas-per-shard 1 --appendonly yes
       --cluster-announce-ip ${TESSERA_IP:-127.0.0.1}
       --cluster-seeds ${TESSERA_IP:-127.0.0.1}:6381 ${TESSERA_IP:-127.0.0.1}:6382 ${TESSERA_IP:-127.0.0.1}:6383
 
   node-3:
     <<: *node
     volumes: ["node-3:/data", *certificates]
-    environment: [TESSERA_PORT=6383, TESSERA_PASSWORD, TESSERA_USER, TESSERA_CERTIFICATES]  # as they are here
+    environment: [TESSERA_PORT=6383, TESSERA_PASSWORD, TESSERA_USER, TESSERA_CERTIFICATES, TESSERA_JOIN_SECRET]  # as they are here
     command: >-
-      --bind ${TESSERA_IP:-127.0.0.1} --cluster-enabled yes --appendonly yes
+      --bind ${TESSERA_IP:-127.0.0.1} --cluster-enabled yes --cluster-shards 3 --cluster-replicas-per-shard 1 --appendonly yes
       --cluster-announce-ip ${TESSERA_IP:-127.0.0.1}
       --cluster-seeds ${TESSERA_IP:-127.0.0.1}:6381 ${TESSERA_IP:-127.0.0.1}:6382 ${TESSERA_IP:-127.0.0.1}:6383
 
   node-4:
     <<: *node
     volumes: ["node-4:/data", *certificates]
-    environment: [TESSERA_PORT=6384, TESSERA_PASSWORD, TESSERA_USER, TESSERA_CERTIFICATES]  # as they are here
+    environment: [TESSERA_PORT=6384, TESSERA_PASSWORD, TESSERA_USER, TESSERA_CERTIFICATES, TESSERA_JOIN_SECRET]  # as they are here
     command: >-
-      --bind ${TESSERA_IP:-127.0.0.1} --cluster-enabled yes --appendonly yes
+      --bind ${TESSERA_IP:-127.0.0.1} --cluster-enabled yes --cluster-shards 3 --cluster-replicas-per-shard 1 --appendonly yes
       --cluster-announce-ip ${TESSERA_IP:-127.0.0.1}
       --cluster-seeds ${TESSERA_IP:-127.0.0.1}:6381 ${TESSERA_IP:-127.0.0.1}:6382 ${TESSERA_IP:-127.0.0.1}:6383
 
   node-5:
     <<: *node
     volumes: ["node-5:/data", *certificates]
-    environment: [TESSERA_PORT=6385, TESSERA_PASSWORD, TESSERA_USER, TESSERA_CERTIFICATES]  # as they are here
+    environment: [TESSERA_PORT=6385, TESSERA_PASSWORD, TESSERA_USER, TESSERA_CERTIFICATES, TESSERA_JOIN_SECRET]  # as they are here
     command: >-
-      --bind ${TESSERA_IP:-127.0.0.1} --cluster-enabled yes --appendonly yes
+      --bind ${TESSERA_IP:-127.0.0.1} --cluster-enabled yes --cluster-shards 3 --cluster-replicas-per-shard 1 --appendonly yes
       --cluster-announce-ip ${TESSERA_IP:-127.0.0.1}
       --cluster-seeds ${TESSERA_IP:-127.0.0.1}:6381 ${TESSERA_IP:-127.0.0.1}:6382 ${TESSERA_IP:-127.0.0.1}:6383
 
   node-6:
     <<: *node
     volumes: ["node-6:/data", *certificates]
-    environment: [TESSERA_PORT=6386, TESSERA_PASSWORD, TESSERA_USER, TESSERA_CERTIFICATES]  # as they are here
+    environment: [TESSERA_PORT=6386, TESSERA_PASSWORD, TESSERA_USER, TESSERA_CERTIFICATES, TESSERA_JOIN_SECRET]  # as they are here
     command: >-
-      --bind ${TESSERA_IP:-127.0.0.1} --cluster-enabled yes --appendonly yes
+      --bind ${TESSERA_IP:-127.0.0.1} --cluster-enabled yes --cluster-shards 3 --cluster-replicas-per-shard 1 --appendonly yes
       --cluster-announce-ip ${TESSERA_IP:-127.0.0.1}
       --cluster-seeds ${TESSERA_IP:-127.0.0.1}:6381 ${TESSERA_IP:-127.0.0.1}:6382 ${TESSERA_IP:-127.0.0.1}:6383
-
-  # Joins the nodes once, and ends.
-  creator:
-    image: ${TESSERA_IMAGE:-tessera}
-    restart: "no"
-    network_mode: host
-    healthcheck:
-      disable: true
-    tmpfs: [/data]  # keeps nothing
-    volumes: [*certificates]
-    environment: [TESSERA_PASSWORD, TESSERA_USER, TESSERA_CERTIFICATES]
-    depends_on: [node-1, node-2, node-3, node-4, node-5, node-6]
-    command: >-
-      create-cluster --replicas 1
-      ${TESSERA_IP:-127.0.0.1}:6381 ${TESSERA_IP:-127.0.0.1}:6382 ${TESSERA_IP:-127.0.0.1}:6383
-      ${TESSERA_IP:-127.0.0.1}:6384 ${TESSERA_IP:-127.0.0.1}:6385 ${TESSERA_IP:-127.0.0.1}:6386
 
 volumes:
   certificates:

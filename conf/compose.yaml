@@ -6,6 +6,7 @@
 #   TESSERA_CLIENT_IP  the address that clients on other machines, or in other containers, are told
 #   TESSERA_PASSWORD   not to be forgotten then
 #   TESSERA_CERTIFICATES  the full path of a folder with tls.crt, tls.key and ca.crt, which the user 999 can read: all links are TLS
+# The nodes form the cluster by themselves, and replace a lost volume. With TESSERA_JOIN_SECRET they admit only nodes that know it.
 # A node is healthy when the whole cluster is ok and the node in sync. `down` keeps the data; `down -v` deletes them.
 # Addresses within the network are nobody's concern: the nodes find each other by name, also on another subnet.
 name: tessera
@@ -17,7 +18,7 @@ x-node: &node
   image: ${TESSERA_IMAGE:-tessera}
   restart: unless-stopped
   stop_grace_period: 30s
-  environment: [TESSERA_PASSWORD, TESSERA_USER, TESSERA_CERTIFICATES]  # as it is here
+  environment: [TESSERA_PASSWORD, TESSERA_USER, TESSERA_CERTIFICATES, TESSERA_JOIN_SECRET]  # as it is here
   healthcheck:
     test: ["CMD", "tessera-health", "ready"]
     interval: 2s
@@ -32,7 +33,7 @@ services:
     ports: ["${TESSERA_BIND_IP:-127.0.0.1}:6381:6379"]
     volumes: ["node-1:/data", *certificates]
     command: >-
-      --cluster-enabled yes --appendonly yes
+      --cluster-enabled yes --cluster-shards 3 --cluster-replicas-per-shard 1 --appendonly yes
       --cluster-announce-hostname node-1 --cluster-seeds node-1 node-2 node-3
       --cluster-announce-client-ipv4 ${TESSERA_CLIENT_IP:-127.0.0.1} --cluster-announce-client-port 6381 --cluster-announce-client-tls-port 6381
 
@@ -42,7 +43,7 @@ services:
     ports: ["${TESSERA_BIND_IP:-127.0.0.1}:6382:6379"]
     volumes: ["node-2:/data", *certificates]
     command: >-
-      --cluster-enabled yes --appendonly yes
+      --cluster-enabled yes --cluster-shards 3 --cluster-replicas-per-shard 1 --appendonly yes
       --cluster-announce-hostname node-2 --cluster-seeds node-1 node-2 node-3
       --cluster-announce-client-ipv4 ${TESSERA_CLIENT_IP:-127.0.0.1} --cluster-announce-client-port 6382 --cluster-announce-client-tls-port 6382
 
@@ -52,7 +53,7 @@ services:
     ports: ["${TESSERA_BIND_IP:-127.0.0.1}:6383:6379"]
     volumes: ["node-3:/data", *certificates]
     command: >-
-      --cluster-enabled yes --appendonly yes
+      --cluster-enabled yes --cluster-shards 3 --cluster-replicas-per-shard 1 --appendonly yes
       --cluster-announce-hostname node-3 --cluster-seeds node-1 node-2 node-3
       --cluster-announce-client-ipv4 ${TESSERA_CLIENT_IP:-127.0.0.1} --cluster-announce-client-port 6383 --cluster-announce-client-tls-port 6383
 
@@ -62,7 +63,7 @@ services:
     ports: ["${TESSERA_BIND_IP:-127.0.0.1}:6384:6379"]
     volumes: ["node-4:/data", *certificates]
     command: >-
-      --cluster-enabled yes --appendonly yes
+      --cluster-enabled yes --cluster-shards 3 --cluster-replicas-per-shard 1 --appendonly yes
       --cluster-announce-hostname node-4 --cluster-seeds node-1 node-2 node-3
       --cluster-announce-client-ipv4 ${TESSERA_CLIENT_IP:-127.0.0.1} --cluster-announce-client-port 6384 --cluster-announce-client-tls-port 6384
 
@@ -72,7 +73,7 @@ services:
     ports: ["${TESSERA_BIND_IP:-127.0.0.1}:6385:6379"]
     volumes: ["node-5:/data", *certificates]
     command: >-
-      --cluster-enabled yes --appendonly yes
+      --cluster-enabled yes --cluster-shards 3 --cluster-replicas-per-shard 1 --appendonly yes
       --cluster-announce-hostname node-5 --cluster-seeds node-1 node-2 node-3
       --cluster-announce-client-ipv4 ${TESSERA_CLIENT_IP:-127.0.0.1} --cluster-announce-client-port 6385 --cluster-announce-client-tls-port 6385
 
@@ -82,23 +83,9 @@ services:
     ports: ["${TESSERA_BIND_IP:-127.0.0.1}:6386:6379"]
     volumes: ["node-6:/data", *certificates]
     command: >-
-      --cluster-enabled yes --appendonly yes
+      --cluster-enabled yes --cluster-shards 3 --cluster-replicas-per-shard 1 --appendonly yes
       --cluster-announce-hostname node-6 --cluster-seeds node-1 node-2 node-3
       --cluster-announce-client-ipv4 ${TESSERA_CLIENT_IP:-127.0.0.1} --cluster-announce-client-port 6386 --cluster-announce-client-tls-port 6386
-
-  # Joins the nodes once, and ends.
-  creator:
-    image: ${TESSERA_IMAGE:-tessera}
-    restart: "no"
-    healthcheck:
-      disable: true
-    tmpfs: [/data]  # keeps nothing
-    volumes: [*certificates]
-    environment: [TESSERA_PASSWORD, TESSERA_USER, TESSERA_CERTIFICATES]
-    depends_on: [node-1, node-2, node-3, node-4, node-5, node-6]
-    command: >-
-      create-cluster --replicas 1
-      node-1:6379 node-2:6379 node-3:6379 node-4:6379 node-5:6379 node-6:6379
 
 volumes:
   certificates:

@@ -115,6 +115,7 @@ class Writer:
         self.sent = {}
         self.failures = collections.Counter()
         self.writes = 0
+        self.interval_s = 0  # between two writes
         self._stop = threading.Event()
         self._pause = threading.Event()
         self._paused = threading.Event()
@@ -132,6 +133,8 @@ class Writer:
                 time.sleep(0.01)
                 continue
             self._paused.clear()
+            if self.interval_s:
+                time.sleep(self.interval_s)
             number += 1
             key = self.keys[number % len(self.keys)]
             self.sent[key] = number

@@ -53,8 +53,15 @@ def compose_command(file):
     return ["podman-compose", "-f", path]
 
 
+def plan_state(port):
+    with Client(port, timeout_s=5) as client:
+        return client.ok("CLUSTER", "PLAN")[1].decode()
+
+
 def ready():
     for port in PORTS:
+        if plan_state(port) not in ("done", "paused"):
+            return False
         with Client(port, timeout_s=5) as client:
             if parse_info(client.ok("CLUSTER", "INFO"))["cluster_state"] != "ok":
                 return False
@@ -102,8 +109,10 @@ def up_and_down(options, file, check_nodes, subnet=None):
         for index in range(200):
             equal(client("SET", f"key:{index}", index), b"OK")
         client.close()
-        # Slots with keys move between nodes that redis-cli knows by the addresses for clients.
-        first, second = [next(id for id, node in nodes.items() if node.is_primary and node.port == port) for port in PORTS[:2]]
+        # Slots with keys move between nodes that redis-cli knows by the addresses for clients. The plan would move them back.
+        equal(run(["redis-cli", "-p", PORTS[0], "cluster", "plan", "pause"]).strip(), "OK")
+        eventually(lambda: all(plan_state(port) == "paused" for port in PORTS), 60, "the plan is paused")
+        first, second, _ = [id for id, node in nodes.items() if node.ranges]
         reshard = ["--cluster-from", first, "--cluster-to", second, "--cluster-slots", "200", "--cluster-yes"]
         run(["redis-cli", "--cluster", "reshard", f"127.0.0.1:{PORTS[0]}", *reshard], timeout_s=120)
         # The nodes find each other's data where peers are, not where clients are sent.
@@ -124,7 +133,7 @@ def up_and_down(options, file, check_nodes, subnet=None):
                 with open(elsewhere, "w") as override:
                     override.write(f'version: "3"\nnetworks: {{default: {{ipam: {{config: [{{subnet: {subnet}.0/24}}]}}}}}}\n')
                 compose = [*command, "-f", elsewhere, "-p", project]
-        run([*compose, "up", "-d", *(f"node-{n}" for n in range(1, 7))], timeout_s=600)  # the creator is not needed
+        run([*compose, "up", "-d"], timeout_s=600)
         start = time.monotonic()
         eventually(ready, 240, "the cluster is ok again", ignore=(OSError, ReplyError, ProtocolViolation))
         print(f"  {time.monotonic() - start:.1f} s after the second `up` the cluster is ok, the replicas in sync")
@@ -139,7 +148,6 @@ def up_and_down(options, file, check_nodes, subnet=None):
     except Exception:
         for node in range(1, 7):
             print("".join(f"node-{node}: {line}\n" for line in engine.logs(container(project, f"node-{node}")).splitlines()[-10:]))
-        print(engine.logs(container(project, "creator")))
         raise
     finally:
         run([*compose, "down", "-v"], timeout_s=300, check=False)
@@ -173,7 +181,7 @@ def on_the_host(options):
 
 @case
 def with_a_password(options):
-    """It keeps strangers out, and neither creator nor replicas nor the health check."""
+    """It keeps strangers out, but neither the nodes nor the health check."""
     command, project = prepare(options, "compose.host.yaml")
     compose = [*command, "-p", project]
     os.environ["TESSERA_PASSWORD"] = PASSWORD
@@ -188,7 +196,7 @@ def with_a_password(options):
         contains(run(["redis-cli", "-p", PORTS[0], "set", "k", "v"]), "NOAUTH")
         equal(run(["redis-cli", "-c", "-p", PORTS[0], "-a", PASSWORD, "--no-auth-warning", "set", "k", "v"]).strip(), "OK")
     except Exception:
-        print(engine.logs(container(project, "creator")))
+        print(engine.logs(container(project, "node-1")))
         raise
     finally:
         run([*compose, "down", "-v"], timeout_s=300, check=False)
@@ -226,7 +234,7 @@ def encrypted(options, file, tls_arguments):
             equal(run([*cli, "set", key, "v"]).strip(), "OK")
         contains(run(["redis-cli", "-p", PORTS[0], "ping"], check=False), "Error")
     except Exception:
-        print(engine.logs(container(project, "creator")), engine.logs(container(project, "node-1")))
+        print(engine.logs(container(project, "node-1")))
         raise
     finally:
         run([*compose, "down", "-v"], timeout_s=300, check=False)

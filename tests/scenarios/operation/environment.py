@@ -105,6 +105,14 @@ def it_never_starts_open_with_a_password_variable(options):
 
 
 @case
+def the_join_secret_can_come_from_a_file(options):
+    server = start(options, {"TESSERA_JOIN_SECRET_FILE": file_with("open sesame\n")})
+    equal(server.call("CONFIG", "GET", "cluster-join-secret")[1], b"open sesame")
+    for path in ("/nowhere", file_with("\n")):
+        contains(refusal(options, {"TESSERA_JOIN_SECRET_FILE": path}), "cannot read a secret from")
+
+
+@case
 def an_unreadable_file_of_arguments_is_fatal(options):
     for name in ("REDIS_ARGS_FILE", "REDIS_EXTRA_FLAGS_FILE", "VALKEY_EXTRA_FLAGS_FILE"):
         contains(refusal(options, {name: "/nowhere"}), f"{name} is set, but the server cannot read /nowhere")
