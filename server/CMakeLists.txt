@@ -2,7 +2,7 @@
 # no other. Where libraries are shared (preset asan) the linker refuses what reaches up.
 set(below tessera_cluster tessera_persistence tessera_protocol fmt::fmt)
 foreach(room IN ITEMS base vectors store config rows values acl records net clients memory execution durability replication scripting cluster process
-                      metrics commands types frontend)
+                      status metrics commands types frontend tools)
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${room}/*.cc)
   list(FILTER sources EXCLUDE REGEX "/scripting/lua[a-z0-9]*/")  # engines.cmake compiles these
   add_library(server_${room} ${sources})
@@ -47,7 +47,7 @@ if(TESSERA_SANITIZE)
                             <random> <set> <span> <string> <string_view> <unordered_map> <utility> <vector>)
   target_compile_options(server_rows PRIVATE -O0)
   foreach(part IN ITEMS values acl records net clients memory execution durability replication scripting cluster process metrics commands
-                        types frontend parts)
+                        types frontend status tools parts)
     target_compile_options(server_${part} PRIVATE -O0)
     target_precompile_headers(server_${part} REUSE_FROM server_rows)
   endforeach()

@@ -39,6 +39,7 @@
 #include "server/process/pid_file.h"
 #include "server/process/systemd.h"
 #include "server/records/log.h"
+#include "server/tools/tools.h"
 #include "server/types/all.h"
 
 namespace {
@@ -50,6 +51,7 @@ constexpr std::string_view kHelp =
     "       tessera-server - (read the configuration from standard input)\n"
     "       tessera-server --print-option NAME [arguments] (print the value that a start would give the option)\n"
     "       tessera-server --check-rdb FILE or --check-aof MANIFEST (check whether the data can be loaded)\n"
+    "       tessera-server --backup, --restore or --status [arguments] (see tessera-cluster --help)\n"
     "       tessera-server -v or --version\n"
     "       tessera-server -h or --help\n"
     "\n"
@@ -175,6 +177,7 @@ int main(int argc, char** argv) {
   if (std::string_view(argv[0]).ends_with("check-rdb")) return CheckFiles(false, args);
   if (!args.empty() && (args[0] == "--check-rdb" || args[0] == "--check-aof"))
     return CheckFiles(args[0] == "--check-aof", std::span(args).subspan(1));
+  if (const std::optional<int> exit_code = tessera::tools::RunTool(args)) return *exit_code;
   if (args.size() == 1 && (args[0] == "-v" || args[0] == "--version")) {
     fmt::print("Tessera server {}\n", Version());
     return 0;

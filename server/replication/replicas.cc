@@ -481,17 +481,20 @@ void Replicas::StartSnapshotIfDue() {
   const int64_t now_ms = loop_.now().mono_ms();
   int64_t longest_wait_ms = -1;
   int waiting = 0;
-  bool all_understand_eof = true;
+  bool all_understand_eof = true, has_backup = false;
   for (const Session* session : replicas_) {
     if (session->replica->state != State::kWaiting) continue;
     ++waiting;
+    has_backup |= session->replica->only_image;
     longest_wait_ms = std::max(longest_wait_ms, now_ms - session->replica->waiting_since_ms);
     all_understand_eof &= session->replica->understands_eof;
   }
   if (waiting == 0 || snapshot_ != nullptr) return;
   // Diskless: a little patience lets several replicas share one snapshot, unless this process is about to end. Who
   // cannot take such a one is not kept waiting.
-  const bool delay = config.repl_diskless_sync && all_understand_eof && !services_.server_state.is_shutting_down() &&
+  // Nor is a backup: the shards of a cluster should take their snapshots at nearly the same moment.
+  const bool delay = config.repl_diskless_sync && all_understand_eof && !has_backup &&
+                     !services_.server_state.is_shutting_down() &&
                      longest_wait_ms < config.repl_diskless_sync_delay * 1000 &&
                      (config.repl_diskless_sync_max_replicas == 0 || waiting < config.repl_diskless_sync_max_replicas);
   if (!delay) StartSnapshot();

@@ -302,6 +302,13 @@ std::string ParseSchema(Arguments arguments, Schema& schema) {
   return AddFields(arguments.subspan(args.index()), schema);
 }
 
+std::vector<std::string> CreateArguments(const Schema& schema) {
+  std::vector<std::string> words = OptionArguments(schema);
+  words.emplace_back("SCHEMA");
+  for (const Field& field : schema.fields) AppendFieldArguments(field, words);
+  return words;
+}
+
 std::string AddFields(Arguments arguments, Schema& schema) {
   if (arguments.empty()) return "Fields arguments are missing";
   ArgReader args(arguments, 0);

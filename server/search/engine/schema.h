@@ -71,6 +71,8 @@ std::string_view NameOf(FieldType type);
 
 // `arguments` are those of FT.CREATE, starting with the index's name.
 std::string ParseSchema(Arguments arguments, Schema& schema);
+// The arguments from which ParseSchema makes this schema. They do not include aliases and synonyms.
+std::vector<std::string> CreateArguments(const Schema& schema);
 // `arguments` are those after SCHEMA. After an error, `schema` may have some of the fields.
 std::string AddFields(Arguments arguments, Schema& schema);
 

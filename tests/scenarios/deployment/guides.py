@@ -4,6 +4,7 @@
 import contextlib
 import glob
 import os
+import shutil
 import signal
 import sys
 
@@ -15,7 +16,7 @@ from support.manual import carry_out, recipe
 from support.ports import free_port
 from support.process import Server, temporary_directory
 from support.resp import Client
-from support.scenario import case, contains, equal, main
+from support.scenario import ROOT, case, contains, equal, main
 from support.slots import key_slot
 from support.wait import eventually
 
@@ -38,6 +39,7 @@ def workplace(options):
     """A temporary directory, and a PATH in which `tessera-server` is the server under test."""
     root = os.path.realpath(temporary_directory())
     os.symlink(options.server, os.path.join(root, "tessera-server"))
+    shutil.copy(os.path.join(ROOT, "conf/cluster"), os.path.join(root, "tessera-cluster"))
     try:
         yield root, f"{root}:{os.environ['PATH']}"
     finally:
@@ -136,10 +138,10 @@ def backup_and_restore_of_one_server(options):
     expected = read_all(original, view=Held.propagated)
     with workplace(options) as (root, path):
         variables = {"BACKUP": f"{root}/backup", "DIR": f"{root}/restored", "PATH": path}
-        (backup,) = recipe("backup", "Back up one server")
+        (backup,) = recipe("backup", "Fetch one RDB file")
         contains(carry_out(backup, HOST=original.host, PORT=original.port, **variables), "RDB looks OK")
         original.kill()
-        carry_out("".join(recipe("backup", "Restore one server")), PORT=free_port(), **variables)
+        carry_out("".join(recipe("backup", "Start a server from an RDB file")), PORT=free_port(), **variables)
 
         # The AOF must be complete when the recipe ends, so even a crash at this point loses nothing.
         (pid,) = processes_in(root)
@@ -153,11 +155,10 @@ def backup_and_restore_of_one_server(options):
 @case
 def backup_and_restore_of_a_cluster(options):
     def contents(cluster):
-        """MIGRATE sends relative TTLs, which shifts expiry times slightly. Only their presence is compared."""
         held = {}
         for place in cluster.primaries():
             with connect(*place) as client:
-                held.update({key: (value.carried, value.expires_at_ms > 0) for key, value in read_database(client).items()})
+                held.update({key: value.exact() for key, value in read_database(client).items()})
         return held
 
     with workplace(options) as (root, path):
@@ -166,18 +167,19 @@ def backup_and_restore_of_a_cluster(options):
         equal(len({original.owner(tag) for tag in tags}), 3, "every shard gets keys")
         for tag in tags:
             owner = original.owner(tag)
-            call(*owner, "CONFIG", "SET", "repl-diskless-sync-delay", 0)
             call(*owner, "FUNCTION", "LOAD", LIBRARY)
             for _, command in commands_of_every_type("{%s}" % tag):
                 call(*owner, *command)
         expected = contents(original)
-        variables = {"BACKUP": f"{root}/backup", "TEMP_PORT": free_port(), "PATH": path, "REDISCLI_AUTH": PASSWORD}
-        carry_out(*recipe("backup", "Back up a cluster"), NODE=original.address, **variables)
+        variables = {"PATH": path, "REDISCLI_AUTH": PASSWORD}
+        carry_out(*recipe("backup", "Back up"), NODE=original.address, BACKUP=f"{root}/single", **variables)
+        variables["BACKUP"] = f"{root}/series"
+        carry_out(*recipe("backup", "Keep the last backups"), NODE=original.address, **variables)
         original.on_all(*recipe("getting-started", "Clean up"))
 
         restored = ThreeMachines(f"{root}/restored", path)
-        output = carry_out("".join(recipe("backup", "Restore a cluster")), NODE=restored.address, **variables)
-        contains(output, f"[OK] {len(expected)} keys in 3 masters.")
+        output = carry_out("".join(recipe("backup", "Restore")), NODE=restored.address, **variables)
+        contains(output, f"Restored {len(expected)} keys, 1 function library into a cluster of 3 shards")
         equal(differences(contents(restored), expected), "")
         for place in restored.primaries():
             equal(call(*place, "FCALL", "answer", 0), 42)

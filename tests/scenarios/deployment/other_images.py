@@ -220,6 +220,22 @@ def valkeys_tools(options):
 
 
 @case
+def backups_by_a_scheduled_job(options):
+    server, backups = Server(options.server).start(), temporary_directory()
+    os.chown(backups, 999, 999)
+    server.call("SET", "k", "v")
+    script = f"""
+        tessera-cluster backup /backups --address {server.address} --keep 2
+        tessera-cluster restore /backups --address {server.address} --overwrite
+        tessera-cluster status {server.address} --timeout 60"""
+    flags = ["--rm", "--no-healthcheck", "--net", "host", "--user", "999:999", "--read-only", "--cap-drop", "all", f"-v{backups}:/backups"]
+    output = engine.run(*flags, image(options), "sh", "-ec", script)
+    for part in ("Backed up 1 key", "Restored 1 key", "Single server"):
+        contains(output, part)
+    equal(server.call("GET", "k"), b"v")
+
+
+@case
 def a_server_started_by_a_shell_saves_when_stopped(options):
     start = "valkey-server --port {port} --requirepass $REDIS_PASSWORD"
     for flags, command in (

@@ -11,6 +11,7 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.all_types import link_is_up, same, wait_until_caught_up
 from support.cluster import node_id
+from support.cluster_tool import tool
 from support.process import Server, StartFailed, temporary_directory
 from support.rdb import crc64, encode_length, encode_text, sign_dump
 from support.resp import encode
@@ -116,6 +117,8 @@ def files_load_as_snapshot_and_as_aof_base(options):
         equal((code, "RDB looks OK" in output), (0, True), what)
         expect_loaded(server.start(), what)
         equal("BLESS protected" in server.log(), what.startswith("Redis"), "the warning about eviction")
+        tool(options.server, "restore", server.path("dump.rdb"), "--address", server.address, "--overwrite")
+        expect_loaded(server, what)
         server.kill()
 
         server = Server(options.server, appendonly="yes")

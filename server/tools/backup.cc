@@ -1,0 +1,190 @@
+#include "server/tools/backup.h"
+
+#include <fmt/core.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <unordered_set>
+
+#include "cluster/slot.h"
+#include "server/base/one_line.h"
+#include "server/status/units.h"
+#include "server/tools/backup_directory.h"
+#include "server/tools/download.h"
+#include "server/tools/progress.h"
+
+namespace tessera::tools {
+namespace {
+
+using status::BytesText;
+using status::Counted;
+using status::CountText;
+
+constexpr std::chrono::milliseconds kDownloadPoll{200};
+
+class Backup {
+ public:
+  Backup(const Arguments& arguments, const Connector& connector)
+      : arguments_(arguments), connector_(connector), directory_(arguments.paths[0], arguments.keep) {}
+
+  Error Run() {
+    if (Error error = directory_.Open()) return error;
+    for (Deadline deadline(connector_.options.timeout_s); wanted_.any();) {
+      const SlotSet wanted_before = wanted_;
+      if (Error error = RunRound()) return error;
+      if (wanted_ != wanted_before) {
+        deadline = Deadline(connector_.options.timeout_s);
+        continue;
+      }
+      const std::string slots = wanted_.all() ? "the data" : SlotsText(wanted_);
+      if (deadline.passed()) return fmt::format("cannot back up {}: {}", slots, obstacle_);
+      progress_.Update(fmt::format("Waiting for {}: {}", slots, obstacle_));
+      PauseBeforeRetry();
+    }
+    if (Error error = directory_.Commit(files_, OneLine(source_))) return error;
+    return Conclude();
+  }
+
+ private:
+  struct Part {
+    Share share;
+    std::string path;
+    std::unique_ptr<Download> download;
+  };
+
+  // Saves some or all of the wanted slots.
+  Error RunRound() {
+    Primaries primaries = FindPrimaries(connector_, arguments_.address);
+    if (primaries.error) return primaries.error;
+    obstacle_ = primaries.missing.empty() ? "no primary serves it, or it keeps moving" : primaries.missing;
+    std::vector<SlotView> views;
+    for (const Primary& primary : primaries.reached) views.push_back(primary.view);
+    std::vector<Part> parts;
+    for (const Share& share : PlanRound(views, wanted_)) parts.push_back({share, {}, nullptr});
+    if (parts.empty()) return {};
+    if (source_.empty()) {
+      source_ = primaries.Description();
+      progress_.Note(fmt::format("Backing up {} to {}", source_, directory_.path()));
+    }
+    if (files_.empty()) {
+      expected_keys_ = 0;
+      for (const Primary& primary : primaries.reached) expected_keys_ += static_cast<uint64_t>(primary.info.Keys());
+    }
+
+    SlotSet postponed;
+    if (Error error = StartSnapshots(primaries, parts, postponed)) return error;
+    for (size_t node = 0; node < views.size(); ++node) {
+      primaries.reached[node].Refresh();
+      postponed |= ChangedSlots(views[node], primaries.reached[node].view);
+    }
+    Postpone(postponed, parts);
+    if (Error error = WaitForDownloads(parts)) return error;
+    return Keep(parts);
+  }
+
+  // Adds the slots of nodes that cannot take a snapshot now to `postponed`.
+  Error StartSnapshots(const Primaries& primaries, std::vector<Part>& parts, SlotSet& postponed) {
+    for (const bool later : {false, true}) {
+      for (Part& part : parts) {
+        if (part.share.starts_later != later) continue;
+        part.path = directory_.NextFile();
+        part.download = std::make_unique<Download>(connector_, primaries.reached[part.share.node], part.path);
+      }
+      for (const Part& part : parts) {
+        if (part.share.starts_later != later) continue;
+        const Connection& node = *primaries.reached[part.share.node].connection;
+        while (!part.download->WaitForStart(kDownloadPoll))
+          progress_.Update(fmt::format("Waiting for {} to take a snapshot", node.address().Text()));
+        const Reply& reply = part.download->start_reply();
+        if (!reply.IsError()) continue;
+        obstacle_ = node.Describe(reply);
+        if (!IsTemporary(reply) && !IsConnectionFailure(reply)) return obstacle_;
+        postponed |= part.share.whole | part.share.open;
+      }
+    }
+    return {};
+  }
+
+  // Takes the slots out of the shares, and cancels the downloads that provide nothing else.
+  static void Postpone(const SlotSet& slots, std::vector<Part>& parts) {
+    for (Part& part : parts) {
+      part.share.whole &= ~slots;
+      part.share.open &= ~slots;
+      if (part.share.whole.any() || part.share.open.any()) continue;
+      part.download.reset();
+      unlink(part.path.c_str());
+    }
+    std::erase_if(parts, [](const Part& part) { return part.download == nullptr; });
+  }
+
+  Error WaitForDownloads(const std::vector<Part>& parts) {
+    while (true) {
+      const Download* running = nullptr;
+      uint64_t keys = 0, bytes = 0;
+      for (const Part& part : parts) {
+        if (!part.download->WaitForEnd({}))
+          running = part.download.get();
+        else if (part.download->error())
+          return part.download->error();
+        keys += part.download->keys();
+        bytes += part.download->bytes();
+      }
+      if (running == nullptr) return {};
+      progress_.Update(files_.empty() ? fmt::format("Received {} of about {}, {}", CountText(keys),
+                                                    Counted(expected_keys_, "key"), BytesText(bytes))
+                                      : fmt::format("Fetching slots that were moving: {}", BytesText(bytes)));
+      running->WaitForEnd(kDownloadPoll);
+    }
+  }
+
+  // Reduces each file to its share.
+  Error Keep(const std::vector<Part>& parts) {
+    std::unordered_set<std::string> keys_of_open_slots;
+    for (const Part& part : parts) {
+      const Share& share = part.share;
+      const auto belongs = [&](const RdbRecord& record) {
+        const cluster::Slot slot = cluster::SlotOf(record.entry.key);
+        if (!share.open[slot]) return share.whole[slot];
+        return keys_of_open_slots.insert(fmt::format("{} {}", record.database, record.entry.key)).second;
+      };
+      WrittenFile file = part.download->file();
+      if ((part.download->slots_with_keys() & ~share.whole).any()) {
+        progress_.Update("Removing the keys that other files have from " + file.path);
+        if (Error error = FilterRdb(file, belongs)) return error;
+      }
+      files_.push_back(file);
+      wanted_ &= ~(share.whole | share.open);
+    }
+    return {};
+  }
+
+  Error Conclude() {
+    uint64_t keys = 0, bytes = 0;
+    for (const WrittenFile& file : files_) {
+      keys += file.keys;
+      bytes += file.bytes;
+    }
+    std::vector<std::string> deleted;
+    const Error error = directory_.Prune(deleted);
+    for (const std::string& path : deleted) progress_.Note("Deleted the old backup " + path);
+    progress_.Conclude(fmt::format("Backed up {} to {} ({}, {})", Counted(keys, "key"), directory_.path(),
+                                   Counted(files_.size(), "file"), BytesText(bytes)));
+    return error ? "the backup is complete, but an old one remains: " + error.text() : "";
+  }
+
+  const Arguments& arguments_;
+  const Connector& connector_;
+  NewBackup directory_;
+  Progress progress_;
+  SlotSet wanted_ = ~SlotSet();
+  std::vector<WrittenFile> files_;
+  std::string source_;
+  std::string obstacle_;  // why the last round has left slots
+  uint64_t expected_keys_ = 0;
+};
+
+}  // namespace
+
+Error RunBackup(const Arguments& arguments, const Connector& connector) { return Backup(arguments, connector).Run(); }
+
+}  // namespace tessera::tools

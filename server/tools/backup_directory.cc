@@ -1,0 +1,183 @@
+#include "server/tools/backup_directory.h"
+
+#include <fcntl.h>
+#include <fmt/core.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <ctime>
+#include <filesystem>
+
+#include "cluster/text.h"
+#include "persistence/files/atomic_file.h"
+#include "persistence/files/posix_file_system.h"
+#include "server/tools/progress.h"
+
+namespace tessera::tools {
+namespace {
+
+using persistence::JoinPath;
+using persistence::PosixFileSystem;
+
+constexpr std::string_view kManifest = "MANIFEST", kManifestHead = "# Tessera backup, format 1";
+constexpr std::string_view kShardPrefix = "tessera-shard-";
+
+std::string ManifestEnd(size_t files) { return fmt::format("# end of {} files", files); }
+
+std::string UtcNow() {
+  const time_t now = time(nullptr);
+  tm parts{};
+  char text[32];
+  return {text, strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&now, &parts))};
+}
+
+// Some file systems do not allow colons.
+std::string SeriesName(std::string time) {
+  std::ranges::replace(time, ':', '-');
+  return time;
+}
+
+std::vector<std::string> NamesIn(const std::string& directory) {
+  auto names = PosixFileSystem().List(directory);
+  return names.ok() ? std::move(*names) : std::vector<std::string>();
+}
+
+std::vector<std::string> BackupsIn(const std::string& series) {
+  constexpr std::string_view kPattern = "0000-00-00T00-00-00Z";
+  const auto fits = [](char c, char wanted) { return wanted == '0' ? c >= '0' && c <= '9' : c == wanted; };
+  std::vector<std::string> paths;
+  for (const std::string& name : NamesIn(series))
+    if (std::ranges::equal(name, kPattern, fits)) paths.push_back(JoinPath(series, name));
+  return paths;
+}
+
+bool IsUnfinishedFile(std::string_view name) { return IsShardFile(name) || name == "MANIFEST.tmp"; }
+
+// Leaves the files that a backup does not write. The MANIFEST goes first, so that the rest never passes for a backup.
+Error RemoveBackupFiles(const std::string& directory) {
+  PosixFileSystem files;
+  if (const auto status = files.Remove(JoinPath(directory, kManifest)); !status.ok() && status.code() != ENOENT)
+    return status.text();
+  for (const std::string& name : NamesIn(directory))
+    if (IsUnfinishedFile(name))
+      if (const auto status = files.Remove(JoinPath(directory, name)); !status.ok()) return status.text();
+  return {};
+}
+
+Error RemoveBackup(const std::string& directory) {
+  Error error = RemoveBackupFiles(directory);
+  rmdir(directory.c_str());
+  return error;
+}
+
+Error MakePrivateDirectory(const std::string& path) {
+  if (mkdir(path.c_str(), 0700) == 0 || errno == EEXIST) return {};
+  return persistence::Status::FromErrno(errno, "create", path).text();
+}
+
+}  // namespace
+
+bool IsWholeBackup(const std::string& directory) {
+  // A MANIFEST that cannot be examined must not make its backup look interrupted, which would delete it.
+  return access(JoinPath(directory, kManifest).c_str(), F_OK) == 0 || (errno != ENOENT && errno != ENOTDIR);
+}
+
+bool IsShardFile(std::string_view name) { return name.starts_with(kShardPrefix); }
+
+std::vector<std::string> WholeBackupsIn(const std::string& series) {
+  std::vector<std::string> paths = BackupsIn(series);
+  std::erase_if(paths, [](const std::string& path) { return !IsWholeBackup(path); });
+  return paths;
+}
+
+Error ReadManifest(const std::string& directory, std::vector<WrittenFile>& files) {
+  constexpr size_t kDigits = 64;
+  PosixFileSystem file_system;
+  const std::string path = JoinPath(directory, kManifest);
+  const auto text = persistence::ReadFile(file_system, path);
+  if (!text.ok()) return text.status().text();
+  const std::vector<std::string_view> lines = cluster::Split(*text, '\n', true);
+  if (lines.empty() || lines.front() != kManifestHead)
+    return fmt::format("{} does not begin with '{}': it is damaged, or of a newer version", path, kManifestHead);
+  for (const std::string_view line : lines) {
+    if (line.starts_with('#')) continue;
+    const std::string_view name = line.substr(std::min(line.size(), kDigits + 2));
+    if (!IsShardFile(name) || name.find('/') != name.npos) return fmt::format("{} is damaged", path);
+    files.push_back({.path = JoinPath(directory, name), .sha256 = std::string(line.substr(0, kDigits))});
+  }
+  if (files.empty() || lines.back() != ManifestEnd(files.size())) return fmt::format("{} is incomplete", path);
+  return {};
+}
+
+NewBackup::~NewBackup() {
+  if (!committed_ && !path_.empty()) static_cast<void>(keep_ > 0 ? RemoveBackup(path_) : RemoveBackupFiles(path_));
+  if (lock_ >= 0) close(lock_);
+}
+
+Error NewBackup::Open() {
+  std::filesystem::path directory(given_);
+  if (!directory.has_filename()) directory = directory.parent_path();  // it ends in a slash
+  std::error_code reported_below;
+  std::filesystem::create_directories(directory.parent_path(), reported_below);
+  if (Error error = MakePrivateDirectory(given_)) return error;
+  lock_ = open(given_.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+  if (lock_ < 0) return persistence::Status::FromErrno(errno, "open", given_).text();
+  // Some network file systems cannot lock a directory. The backup goes on there.
+  if (flock(lock_, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK)
+    return fmt::format("another backup is being written to {}", given_);
+  if (IsWholeBackup(given_))
+    return fmt::format("{} holds a backup already. Use a new directory; with --keep N, it can hold several", given_);
+  time_ = UtcNow();
+  return keep_ > 0 ? OpenInSeries() : OpenSingle();
+}
+
+Error NewBackup::OpenSingle() {
+  for (const std::string& name : NamesIn(given_))
+    if (!IsUnfinishedFile(name) && name != "lost+found")
+      return fmt::format("{} is not empty: it has {}. Use a new directory, or --keep N", given_, name);
+  path_ = given_;
+  return RemoveBackupFiles(path_);
+}
+
+Error NewBackup::OpenInSeries() {
+  for (const std::string& path : BackupsIn(given_))
+    if (!IsWholeBackup(path))
+      if (Error error = RemoveBackup(path)) return error;
+  // The previous backup may be of the same second.
+  for (; access(JoinPath(given_, SeriesName(time_)).c_str(), F_OK) == 0; time_ = UtcNow()) PauseBeforeRetry();
+  path_ = JoinPath(given_, SeriesName(time_));
+  return MakePrivateDirectory(path_);
+}
+
+std::string NewBackup::NextFile() { return JoinPath(path_, fmt::format("{}{}.rdb", kShardPrefix, ++files_)); }
+
+Error NewBackup::Commit(std::span<const WrittenFile> files, std::string_view source) {
+  std::string text = fmt::format("{}\n# taken {} from {}\n", kManifestHead, time_, source);
+  for (const WrittenFile& file : files)
+    text += fmt::format("{}  {}\n", file.sha256, std::filesystem::path(file.path).filename().string());
+  text += ManifestEnd(files.size()) + "\n";
+  PosixFileSystem file_system;
+  persistence::Status status = file_system.SyncDirectory(path_);
+  if (status.ok())
+    status = ReplaceFile(file_system, JoinPath(path_, kManifest), text, persistence::OpenMode::kCreateSecret);
+  if (status.ok() && keep_ > 0) status = file_system.SyncDirectory(given_);
+  committed_ = status.ok();
+  return status.text();
+}
+
+Error NewBackup::Prune(std::vector<std::string>& deleted) const {
+  if (keep_ == 0) return {};
+  // This backup stays even if the clock was set back.
+  std::vector<std::string> older = WholeBackupsIn(given_);
+  std::erase(older, path_);
+  for (size_t i = 0; i + static_cast<size_t>(keep_) <= older.size(); ++i) {
+    if (Error error = RemoveBackup(older[i])) return error;
+    deleted.push_back(older[i]);
+  }
+  return {};
+}
+
+}  // namespace tessera::tools

@@ -1,0 +1,79 @@
+// A blocking connection to a server, with TLS and AUTH. The tools have no event loop: they use a thread for each
+// connection that must run beside others.
+//
+// Every failure is an error reply. Those of the connection itself have the code IOERR. After such a failure, or a
+// refused login, all further replies repeat it.
+#pragma once
+
+#include <initializer_list>
+#include <span>
+#include <string>
+#include <string_view>
+
+#include "protocol/resp_reply.h"
+#include "server/net/tls_context.h"
+#include "server/tools/arguments.h"
+
+namespace tessera::tools {
+
+using protocol::Reply;
+using status::Address;
+
+// What all connections share.
+struct Connector {
+  // Reads the certificates.
+  Error Prepare();
+
+  ConnectionOptions options;
+  TlsContext tls = {};
+};
+
+// Whether the same command may succeed soon, as after LOADING or CLUSTERDOWN.
+bool IsTemporary(const Reply& reply);
+bool IsConnectionFailure(const Reply& reply);
+
+class Connection {
+ public:
+  Connection(const Connector& connector, Address address);
+  ~Connection();
+  Connection(const Connection&) = delete;
+
+  const Address& address() const { return address_; }
+
+  Reply Call(std::span<const std::string_view> command);
+  Reply Call(std::initializer_list<std::string_view> command) { return Call({command.begin(), command.size()}); }
+  void Send(std::string_view bytes);
+  Reply Read();
+  // For a snapshot, which is not RESP. Both return nothing after a failure, which Read then reports.
+  std::string ReadLine();        // skips empty lines
+  std::string_view ReadBytes();  // valid until the next read
+
+  // Makes a blocked or later read fail. Any thread may call it.
+  void Interrupt() const;
+
+  // The message for an error reply: the node, the reply, and what the user can do about it.
+  std::string Describe(const Reply& error) const;
+
+ private:
+  void Connect(int timeout_s);
+  void StartTls(const Connector& connector);
+  void LogIn(const ConnectionOptions& options);
+  void SetTimeout(int timeout_s);
+  bool Receive();
+  void Fail(std::string_view reason);
+  void FailInTransfer(int result);
+  bool failed() const { return failure_.IsError(); }
+  std::string_view unread() const { return std::string_view(input_).substr(consumed_); }
+
+  const Address address_;
+  int fd_ = -1;
+  int timeout_s_ = 0;
+  TlsSession tls_;
+  std::string input_;
+  size_t consumed_ = 0;
+  protocol::ReplyParser parser_;
+  bool has_replied_ = false;
+  Reply failure_;
+};
+
+}  // namespace tessera::tools

@@ -1,0 +1,97 @@
+#include "server/tools/definitions.h"
+
+#include <optional>
+
+#include "cluster/text.h"
+#include "protocol/args.h"
+#include "protocol/split_args.h"
+#include "server/durability/rdb_applier.h"
+#include "server/durability/snapshot_job.h"
+#include "server/search/catalog.h"
+#include "server/search/dictionaries.h"
+#include "server/types/all.h"
+
+namespace tessera::tools {
+namespace {
+
+// From the first line: "#!lua name=NAME".
+std::string LibraryName(std::string_view code) {
+  constexpr std::string_view kName = "name=";
+  for (const std::string& word : protocol::SplitArgs(code.substr(0, code.find('\n'))).value_or(Command()))
+    if (protocol::EqualsIgnoreCase(std::string_view(word).substr(0, kName.size()), kName))
+      return word.substr(kName.size());
+  return {};
+}
+
+}  // namespace
+
+Error Definitions::Add(const persistence::RdbRecord& record) {
+  using Kind = persistence::RdbRecord::Kind;
+  if (record.kind == Kind::kFunction) libraries_.emplace(LibraryName(record.value), record.value);
+  if (record.kind == Kind::kModuleAux) return AddModuleData(record);
+  if (record.kind == Kind::kAux && record.name.starts_with(kSectionAuxPrefix))
+    return AddItem(record.name.substr(kSectionAuxPrefix.size()), record.value);
+  return {};
+}
+
+// The server's loader converts Redis's index definitions into items of a section, and logs what it skips.
+Error Definitions::AddModuleData(const persistence::RdbRecord& record) {
+  store::Keyspace keyspace({.databases = 1});
+  LoadPace pace(config_);
+  RdbApplier applier(config_, AllTypes(), keyspace, pace, PresentKeys::kRefuse);
+  applier.Begin({.name = "RDB file"});
+  LoadedRecord loaded{record};
+  if (Error error = applier.Apply(loaded, 0)) return error;
+  for (const auto& [name, section] : keyspace.sections())
+    for (const std::string& item : section.items())
+      if (Error error = AddItem(name, item)) return error;
+  return {};
+}
+
+// The other sections are a cluster's own records, which the target keeps for itself.
+Error Definitions::AddItem(std::string_view section, std::string_view item) {
+  if (section == search::kIndexesSection) return AddIndex(item);
+  if (section != search::kDictionariesSection) return {};
+  // See Dictionaries::EntryFor.
+  const size_t colon = item.find(':');
+  size_t length = 0;
+  if (colon == item.npos || !cluster::ParseNumber(item.substr(0, colon), length) || length >= item.size() - colon)
+    return "a search dictionary is damaged";
+  dictionaries_[std::string(item.substr(colon + 1, length))].emplace(item.substr(colon + 1 + length));
+  return {};
+}
+
+Error Definitions::AddIndex(std::string_view encoded) {
+  search::Schema schema;
+  if (const std::string error = search::DecodeSchema(encoded, schema); !error.empty())
+    return "the definition of a search index cannot be read: " + error;
+  std::vector<Command> commands = {search::CreateArguments(schema)};
+  commands[0].insert(commands[0].begin(), "FT.CREATE");
+  for (const std::string& alias : schema.aliases) commands.push_back({"FT.ALIASUPDATE", alias, schema.name});
+  for (const auto& [term, groups] : schema.synonyms)
+    for (const std::string& group : groups) commands.push_back({"FT.SYNUPDATE", schema.name, group, term});
+  indexes_.emplace(schema.name, std::move(commands));
+  return {};
+}
+
+std::vector<Command> Definitions::FunctionCommands() const {
+  std::vector<Command> commands;
+  for (const auto& [name, code] : libraries_) commands.push_back({"FUNCTION", "LOAD", "REPLACE", code});
+  return commands;
+}
+
+std::vector<Command> Definitions::SearchCommands() const {
+  constexpr size_t kWordsPerCommand = 1000;
+  std::vector<Command> commands;
+  for (const auto& [name, index] : indexes_) commands.insert(commands.end(), index.begin(), index.end());
+  for (const auto& [name, words] : dictionaries_) {
+    size_t count = 0;
+    for (const std::string& word : words) {
+      if (count++ % kWordsPerCommand == 0) commands.push_back({"FT.DICTADD", name});
+      commands.back().push_back(word);
+    }
+  }
+  return commands;
+}
+
+}  // namespace tessera::tools

@@ -1,0 +1,44 @@
+// The parts of a backup that are not keys: function libraries, search indexes and their dictionaries. Every shard's
+// file has its own copy of them, so the first definition of each name counts.
+#pragma once
+
+#include <map>
+#include <set>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "persistence/rdb/rdb_reader.h"
+#include "server/base/error.h"
+#include "server/config/config.h"
+
+namespace tessera::tools {
+
+using Command = std::vector<std::string>;
+
+class Definitions {
+ public:
+  explicit Definitions(const config::Config& config) : config_(config) {}
+
+  // Ignores the records that hold no definition.
+  Error Add(const persistence::RdbRecord& record);
+
+  // For every primary.
+  std::vector<Command> FunctionCommands() const;
+  // For one primary, which passes them on to the others.
+  std::vector<Command> SearchCommands() const;
+  size_t libraries() const { return libraries_.size(); }
+  size_t indexes() const { return indexes_.size(); }
+
+ private:
+  Error AddItem(std::string_view section, std::string_view item);
+  Error AddIndex(std::string_view encoded);
+  Error AddModuleData(const persistence::RdbRecord& record);
+
+  const config::Config& config_;
+  std::map<std::string, std::string> libraries_;
+  std::map<std::string, std::vector<Command>> indexes_;
+  std::map<std::string, std::set<std::string>> dictionaries_;
+};
+
+}  // namespace tessera::tools

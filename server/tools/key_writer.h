@@ -1,0 +1,39 @@
+// Turns the keys of an RDB file into commands, and sends them. A key that exists already is left as it is.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "persistence/rdb/rdb_reader.h"
+#include "server/store/entry.h"
+#include "server/tools/router.h"
+
+namespace tessera::tools {
+
+class KeyWriter {
+ public:
+  // `argument_bytes_max` is the longest argument that the servers accept.
+  KeyWriter(const Connector& connector, const std::vector<Primary>& primaries, uint64_t argument_bytes_max);
+
+  // `object` is null for a string.
+  Error Write(const persistence::RdbRecord& record, const store::Object* object);
+  Error Finish() { return router_.Finish(); }
+
+  uint64_t skipped() const { return skipped_; }  // because they existed
+  std::vector<Connection*> connections() const { return router_.connections(); }
+
+ private:
+  bool MakePayload(const persistence::RdbRecord& record, const store::Object* object);
+  Error WriteInParts(const persistence::RdbRecord& record, const store::Object* object);
+  Error Execute(const persistence::RdbRecord& record, std::string commands, size_t replies);
+  bool OnReply(const Reply& reply);
+
+  Router router_;
+  const uint64_t argument_bytes_max_;
+  const bool to_valkey_;
+  std::string payload_;
+  uint64_t skipped_ = 0;
+};
+
+}  // namespace tessera::tools

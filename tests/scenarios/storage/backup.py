@@ -1,0 +1,425 @@
+#!/usr/bin/env python3
+"""`tessera-cluster backup` and `restore`: between all kinds of deployment, while slots move, and with bad files and targets."""
+
+import argparse
+import glob
+import json
+import os
+import random
+import shutil
+import subprocess
+import sys
+import threading
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+from support.all_types import commands_of_every_type, differences, fill_bytes
+from support.certificates import Authority
+from support.cluster import node_id, redis_cli
+from support.cluster_tool import finish_tool, start_tool, tool
+from support.dataset import read_all
+from support.group import Group
+from support.manual import recipe
+from support.ports import free_port
+from support.process import Server, temporary_directory
+from support.resp import Error
+from support.samples import SAMPLES
+from support.scenario import case, contains, equal, main
+from support.shards import SLOT, Shards, ended_migration, keys_in_slot, newer_servers, owner_seen_by
+from support.slots import key_slot
+from support.volume import Volume
+from support.wait import eventually
+
+LIBRARY = "#!lua name=lib\nredis.register_function('answer', function() return 42 end)"
+FAR_MS = 4_000_000_000_000
+
+
+def new_path():
+    return os.path.join(temporary_directory(), "backup")
+
+
+def backup(options, node, *arguments, path=None, **expected):
+    path = path or new_path()
+    tool(options.server, "backup", path, "--address", node.address, *arguments, **expected)
+    return path
+
+
+def restore(options, path, node, *arguments, **expected):
+    return tool(options.server, "restore", path, "--address", node.address, *arguments, **expected)
+
+
+def send(server, commands, database=0):
+    commands = [("SELECT", database), *commands]
+    with server.client(timeout_s=120) as client:
+        for command, reply in zip(commands, client.pipeline(commands, window=200)):
+            assert not isinstance(reply, Error), (command[:3], reply)
+
+
+def new_server(options, **more):
+    return Server(options.server, enable_debug_command="yes", **more).start()
+
+
+def digest(*servers):
+    """Of the keys of all the servers together, by database and name."""
+    held = {}
+    for server in servers:
+        with server.client() as client:
+            client("READONLY")  # in case it is a replica in a cluster
+            for database in (int(name[2:]) for name in server.info("keyspace")):
+                client.ok("SELECT", database)
+                keys = client.ok("KEYS", "*")
+                views = zip(client.pipeline(("DEBUG", "DIGEST-VALUE", key) for key in keys), client.pipeline(("PEXPIRETIME", key) for key in keys))
+                held.update({(database, key): view for key, view in zip(keys, views)})
+    return held
+
+
+def strings_in(options, path):
+    """Reads each file with a server, which does not involve `restore`. Fails if a key is in two files."""
+    reader, held = new_server(options), {}
+    for file in glob.glob(f"{path}/*.rdb"):
+        shutil.copy(file, reader.path("dump.rdb"))
+        reader.call("DEBUG", "RELOAD", "NOSAVE")
+        keys = reader.call("KEYS", "*")
+        equal(sorted(held.keys() & set(keys)), [], f"keys of {file} that another file has too")
+        held.update(zip(keys, reader.call("MGET", *keys) if keys else []))
+    reader.kill()
+    return held
+
+
+def fill_with_everything(server):
+    send(server, [command for _, command in commands_of_every_type()])
+    send(server, [command for sample in SAMPLES for command in sample.small(sample.KEY)])
+    send(server, [("SET", "elsewhere", 1, "PXAT", FAR_MS)], database=3)
+    send(server, [
+        ("HSET", "fields", "short", 1, "long", 2), ("HPEXPIREAT", "fields", FAR_MS, "FIELDS", 1, "short"),
+        ("TS.CREATE", "{t}raw"), ("TS.CREATE", "{t}sum"), ("TS.CREATERULE", "{t}raw", "{t}sum", "AGGREGATION", "sum", 10), ("TS.ADD", "{t}raw", 1, 5),
+        ("FUNCTION", "LOAD", LIBRARY),
+        ("FT.CREATE", "books", "PREFIX", 1, "book:", "SKIPINITIALSCAN", "SCHEMA", "title", "TEXT", "year", "NUMERIC", "SORTABLE"),
+        ("FT.ALIASADD", "library", "books"), ("FT.SYNUPDATE", "books", "group", "tale", "story"), ("FT.DICTADD", "words", "tessera"),
+        *(("HSET", f"book:{i}", "title", "a story", "year", i) for i in range(20)),
+    ])  # fmt: skip
+
+
+def has_everything(primaries, expected):
+    equal(differences(digest(*primaries), expected), "")
+    for primary in primaries:
+        equal(primary.call("FCALL", "answer", 0), 42)
+        eventually(lambda: primary.call("FT.SEARCH", "library", "tale", "LIMIT", 0, 0) == [20], 30, "the index has all books")
+        equal(primary.call("FT.DICTDUMP", "words"), [b"tessera"])
+
+
+@case
+def everything_survives_from_server_to_cluster_to_group(options):
+    server = new_server(options)
+    fill_with_everything(server)
+    expected = digest(server)
+    of_server = backup(options, server, says=f"Backed up {len(expected)} keys")
+    subprocess.run(["sha256sum", "--check", "--strict", "--quiet", "MANIFEST"], cwd=of_server, check=True)
+    equal({os.stat(file).st_mode & 0o077 for file in [of_server, *glob.glob(f"{of_server}/*")]}, {0})
+
+    cluster = Shards(options.server, cluster_databases=4, enable_debug_command="yes")
+    primaries, replica = list(cluster.servers), cluster.add_replica(cluster.source)
+    restore(options, of_server, replica, says=f"Restored {len(expected)} keys, 1 function library, 1 search index into a cluster of 3 shards")
+    has_everything(primaries, expected)
+    equal(digest(replica), digest(cluster.source))
+
+    cluster.source.call("SET", "{b}later", 1)
+    restore(options, of_server, replica, exit_code=1, says="is not empty")
+    equal(cluster.source.call("GET", "{b}later"), b"1")
+    restore(options, of_server, replica, "--overwrite")
+    has_everything(primaries, expected)
+
+    of_cluster = backup(options, replica, says="3 files")
+    has_everything(primaries, expected)
+    with Group(options.server, enable_debug_command="yes", target_sync_replicas=1) as group:
+        restore(options, of_cluster, group.replicas()[0], says="into the failover group mymaster")
+        has_everything([group.primary()], expected)
+        of_group = backup(options, group.replicas()[0])
+
+    restored = new_server(options)
+    restore(options, of_group, restored)
+    has_everything([restored], expected)
+    equal(differences(read_all(restored, 4), read_all(server, 4)), "")
+    equal(restored.call("HPEXPIRETIME", "fields", "FIELDS", 2, "short", "long"), [FAR_MS, -1])
+    restored.call("TS.ADD", "{t}raw", 11, 1)
+    equal(restored.call("TS.RANGE", "{t}sum", "-", "+"), [[0, b"5"]])
+
+
+@case
+def values_longer_than_one_argument(options):
+    server, chance = new_server(options), random.Random(1)
+    items = [chance.randbytes(1000) for _ in range(1200)]
+    send(server, [
+        ("RPUSH", "{b}list", *items), ("SADD", "{b}set", *items), ("PEXPIREAT", "{b}list", FAR_MS),
+        ("HSET", "{b}hash", *items), ("HPEXPIREAT", "{b}hash", FAR_MS, "FIELDS", 1, items[0]),
+    ])  # fmt: skip
+    path = backup(options, server)
+    cluster = Shards(options.server, proto_max_bulk_len="1mb", enable_debug_command="yes")
+    cluster.open_slot()  # so that every part is redirected
+    restore(options, path, cluster.third)
+    cluster.close_slot()
+    equal(digest(cluster.target), digest(server))
+    tool(options.server, "restore", path, path, "--address", cluster.third.address, "--overwrite", says="Skipped 3 keys")
+    equal(digest(cluster.target), digest(server))
+
+    server.call("SETRANGE", "string", 2 << 20, "x")
+    restore(options, backup(options, server), cluster.third, "--overwrite", exit_code=1, says="Raise proto-max-bulk-len")
+    equal(keys_in_slot(cluster.target), 3)
+
+
+def fill_slot(server, tag, count):
+    values = {f"{{{tag}}}{i}".encode(): f"value {i}".encode() for i in range(count)}
+    send(server, [("SET", key, value) for key, value in values.items()])
+    return values
+
+
+@case
+def open_slots_in_both_directions(options):
+    cluster = Shards(options.server)
+    source, target = cluster.source, cluster.target
+    expected = {**fill_slot(source, "b", 30), **fill_slot(target, "c", 30)}
+    cluster.open_slot()
+    source.call("CLUSTER", "SETSLOT", key_slot("c"), "IMPORTING", node_id(target))
+    target.call("CLUSTER", "SETSLOT", key_slot("c"), "MIGRATING", node_id(source))
+    cluster.migrate(*(f"{{b}}{i}" for i in range(10)))
+    target.call("MIGRATE", source.host, source.port, "", 0, 20_000, "KEYS", *(f"{{c}}{i}" for i in range(10)))
+    # After a MIGRATE that has timed out, clients go on with the source's copy.
+    source.call("MIGRATE", target.host, target.port, "{b}20", 0, 20_000, "COPY")
+    source.call("SET", "{b}20", "newer")
+    expected[b"{b}20"] = b"newer"
+    equal(strings_in(options, backup(options, cluster.third)), expected)
+
+    # redis-cli refuses a cluster with open slots, unless they open after it has looked. These files are what it then writes.
+    path, nodes = temporary_directory(), []
+    for index, node in enumerate(cluster.servers):
+        redis_cli("-p", node.port, "--rdb", f"{path}/redis-node-{node.host}-{node.port}-{node_id(node)}.rdb")
+        nodes.insert(0, {"name": node_id(node), "slots": [[index * 16384 // 3, (index + 1) * 16384 // 3 - 1]]})
+    with open(f"{path}/nodes.json", "w") as file:
+        json.dump(nodes, file)
+    server = new_server(options)
+    restore(options, path, server, says="Restored 60 keys")
+    equal(server.call("MGET", *expected), list(expected.values()))
+
+
+@case
+def half_an_atomic_migration(options):
+    cluster = Shards(options.server)
+    expected = fill_slot(cluster.source, "b", 100)
+    # The target has the keys, and waits for its replica before it takes the slot.
+    replica = cluster.add_replica(cluster.target)
+    replica.stop()
+    cluster.begin_move()
+    eventually(lambda: int(cluster.target.info("commandstats").get("cmdstat_set", "calls=0").split(",")[0][6:]) == 100, 30, "the keys arrive")
+    path = backup(options, cluster.third)
+    replica.cont()
+    equal(strings_in(options, path), expected)
+
+
+class Mover(threading.Thread):
+    """Moves the slot of {b} around the three primaries for ever, atomically and key by key in turn."""
+
+    def __init__(self, cluster):
+        super().__init__(daemon=True)
+        self.cluster, self.moves, self.stopped, self.error = cluster, 0, False, None
+
+    def run(self):
+        cluster = self.cluster
+        try:
+            while not self.stopped:
+                if self.moves % 2:
+                    cluster.move()
+                else:
+                    cluster.open_slot()
+                    while keys := cluster.source.call("CLUSTER", "GETKEYSINSLOT", SLOT, 2):
+                        cluster.migrate(*keys)
+                    cluster.close_slot()
+                owner = node_id(cluster.target)
+                eventually(lambda: all(owner_seen_by(node) == owner for node in cluster.servers), 60, "all know the owner", 0.005)
+                eventually(lambda: keys_in_slot(cluster.source) == 0, 60, "the source is empty", 0.005)
+                cluster.source, cluster.target, cluster.third = cluster.target, cluster.third, cluster.source
+                self.moves += 1
+        except Exception as error:
+            self.error = error
+
+    def __enter__(self):
+        self.start()
+        return self
+
+    def __exit__(self, *unused):
+        self.stopped = True
+        self.join()
+        if self.error:
+            raise self.error
+
+
+@case
+def every_key_once_while_a_slot_keeps_moving(options):
+    cluster = Shards(options.server, appendonly="no")
+    expected = {**fill_slot(cluster.source, "b", 300), **fill_slot(cluster.target, "c", 10)}
+    paths = []
+    with Mover(cluster) as mover:
+        while mover.is_alive() and (len(paths) < options.backups or mover.moves < 2):
+            paths.append(backup(options, cluster.servers[0]))
+    for path in paths:
+        equal(differences(strings_in(options, path), expected), "", path)
+    print(f"{len(paths)} backups during {mover.moves} moves")
+
+
+@case
+def files_of_redis_and_valkey(options):
+    cluster = Shards(options.reference, appendonly="no")
+    expected = {**fill_slot(cluster.source, "b", 20), **fill_slot(cluster.target, "c", 20)}
+    equal(strings_in(options, backup(options, cluster.third)), expected)
+    path, server = temporary_directory(), new_server(options)
+    redis_cli("--cluster", "backup", cluster.source.address, path)
+    restore(options, path, server, says="Restored 40 keys")
+    equal(server.call("MGET", *expected), list(expected.values()))
+    os.remove(glob.glob(f"{path}/*{node_id(cluster.target)}.rdb")[0])
+    restore(options, path, server, "--overwrite", exit_code=1, says="with slots 5461-10921 is missing")
+    os.remove(f"{path}/nodes.json")
+    restore(options, path, server, "--overwrite", exit_code=1, says="it has no nodes.json")
+
+    for binary in newer_servers("TESSERA_REDIS_8", "TESSERA_VALKEY"):
+        other = Server(binary, repl_diskless_sync_delay=0).start()
+        send(other, [command for _, command in commands_of_every_type()])
+        send(other, [("HSET", "fields", "a", 1), ("HPEXPIREAT", "fields", FAR_MS, "FIELDS", 1, "a"), ("SAVE",)])
+        for source in (other.path("dump.rdb"), backup(options, other)):
+            restore(options, source, server, "--overwrite")
+            equal(differences(read_all(server, 1), read_all(other, 1)), "")
+            equal(server.call("HPEXPIRETIME", "fields", "FIELDS", 1, "a"), [FAR_MS])
+
+
+@case
+def bad_files_and_targets_change_nothing(options):
+    server = new_server(options)
+    fill_bytes(server, 200)
+    send(server, [("SET", "key", 1)], database=9)
+    path = backup(options, server)
+    target = new_server(options)
+    target.call("SET", "precious", 1)
+
+    def refused(source, says, *arguments, **more):
+        restore(options, source, target, "--overwrite", *arguments, exit_code=1, says=says, **more)
+        equal(target.call("KEYS", "*"), [b"precious"])
+
+    def damaged(name, change):
+        copy = shutil.copytree(path, new_path())
+        with open(f"{copy}/{name}", "r+b") as file:
+            data = change(file.read())
+            file.seek(0)
+            file.truncate(file.write(data))
+        return copy
+
+    shard = "tessera-shard-1.rdb"
+    refused(damaged(shard, lambda data: data[:-100]), "the data ends at byte")
+    refused(damaged(shard, lambda data: data[:-1] + bytes([data[-1] ^ 1])), "checksum")
+    refused(damaged(shard, lambda data: data[:-8] + bytes(8)), "does not have the checksum that the MANIFEST lists")
+    refused(damaged(shard, lambda data: data + b"*1\r\n$4\r\nPING\r\n"), "data follows the end of the RDB")
+    refused(damaged("MANIFEST", lambda data: data[: data.rindex(b"# end")]), "MANIFEST is incomplete")
+    refused(damaged("MANIFEST", lambda data: data.replace(b"shard-1", b"shard-2")), "No such file")
+    refused(temporary_directory(), "has no complete backup")
+    tool(options.server, "restore", path, "--check", says="The files are valid: 201 keys")
+
+    target.call("ACL", "SETUSER", "weak", "on", ">secret", "~*", "+@all", "-restore")
+    refused(path, "NOPERM", "--user", "weak", password="secret")
+    target.call("CONFIG", "SET", "maxmemory", "3mb")
+    refused(path, "its maxmemory is 3.0 MiB")
+    target = new_server(options, databases=4)
+    target.call("SET", "precious", 1)
+    refused(path, "the option databases must be at least 10")
+
+    restore(options, path, new_server(options, replicaof=[server.host, server.port]), "--overwrite", exit_code=1, says="is a replica")
+    restore(options, path, new_server(options, cluster_enabled="yes"), "--timeout", 1, exit_code=1, says="no primary serves slots 0-16383")
+    evicting = new_server(options, maxmemory="4200kb", maxmemory_policy="allkeys-lru")
+    restore(options, path, evicting, exit_code=1, says="has evicted keys")
+
+
+@case
+def an_interrupted_backup_is_never_restored(options):
+    server, series, single = new_server(options), new_path(), new_path()
+    fill_slot(server, "b", 100)
+    backup(options, server, "--keep", 2, path=series)
+    (first,) = os.listdir(series)
+    server.call("CONFIG", "SET", "rdb-key-save-delay", 5_000_000)
+    for path, arguments in ((series, ["--keep", 2]), (single, [])):
+        running = start_tool(options.server, "backup", path, "--address", server.address, *arguments)
+        eventually(lambda: [file for file in glob.glob(f"{path}/**/*.rdb", recursive=True) if first not in file], 60, "the file exists")
+        backup(options, server, *arguments, path=path, exit_code=1, says="another backup is being written")
+        running.kill()
+        running.communicate()
+    tool(options.server, "restore", single, "--check", exit_code=1, says="it has no MANIFEST")
+    equal(len(os.listdir(series)), 2)
+    tool(options.server, "restore", series, "--check", says=f"Verifying {series}/{first}/")
+
+    server.call("CONFIG", "SET", "rdb-key-save-delay", 0)
+    backup(options, server, path=single)
+    backup(options, server, path=single, exit_code=1, says="holds a backup already")
+    backup(options, server, path=series, exit_code=1, says="is not empty")
+    os.mkdir(f"{series}/notes")
+    backup(options, server, "--keep", 2, path=series)
+    server.call("SET", "newest", 1)
+    backup(options, server, "--keep", 2, path=series, says=f"Deleted the old backup {series}/{first}")
+    kept = sorted(os.listdir(series))
+    equal((len(kept), kept[-1]), (3, "notes"))
+    tool(options.server, "restore", series, "--check", says="101 keys")
+
+    # A backup that fails deletes its own files, and no others.
+    server.call("CONFIG", "SET", "rdb-key-save-delay", 5_000_000)
+    running = start_tool(options.server, "backup", series, "--keep", 1, "--address", server.address)
+    eventually(lambda: len(glob.glob(f"{series}/*/*.rdb")) == 3, 60, "the file exists")
+    server.kill()
+    finish_tool(running, 1, server.address)
+    equal(sorted(os.listdir(series)), kept)
+
+
+@case
+def a_shard_is_down(options):
+    cluster, path = Shards(options.server), new_path()
+    cluster.target.kill()
+    backup(options, cluster.source, "--timeout", 2, path=path, exit_code=1, says=f"cannot back up slots 5461-10921: {cluster.target.address}")
+    equal(os.listdir(path), [])
+
+
+@case
+def a_full_disk(options):
+    server, volume = new_server(options), Volume(megabytes=1)
+    fill_bytes(server, 200)
+    backup(options, server, path=volume.path, exit_code=1, says="No space left on device")
+    equal(os.listdir(volume.path), [])
+
+
+@case
+def users_passwords_and_tls(options):
+    authority, tls_port = Authority(), free_port()
+    server = new_server(options, tls_port=tls_port, **authority.server_options())
+    fill_with_everything(server)
+    expected = digest(server)
+    (users,) = recipe("backup", "Passwords, users and TLS")
+    for command, password in zip(users.splitlines(), ("one", "two")):
+        server.call(*command.replace("PASSWORD", password).split())
+    tls = ["--address", f"{server.host}:{tls_port}", *authority.arguments(authority.issue("client"))]
+    password_file, path = os.path.join(temporary_directory(), "password"), new_path()
+    with open(password_file, "w") as file:
+        file.write("two\n")
+
+    def refused(says, *arguments, password="one"):
+        tool(options.server, "backup", path, *arguments, password=password, exit_code=1, says=says)
+
+    with server.client() as client:
+        client.ok("CONFIG", "SET", "requirepass", "three")
+        refused("REDISCLI_AUTH", *tls, password=None)
+        refused("WRONGPASS", *tls, "--user", "backup", password="two")
+        refused("NOPERM", *tls, "--user", "restore", password="two")
+        refused("does it need --tls?", *tls[:2])
+        refused("the TLS handshake failed", *tls, "--cacert", Authority("other").certificate)
+        refused("certificate required", *tls[:5], password=None)
+        tool(options.server, "backup", path, *tls, "--user", "backup", password="one")
+        tool(options.server, "restore", path, *tls, "--overwrite", "--user", "restore", "--password-file", password_file)
+        contains(restore(options, path, server, "--overwrite", password="three"), "Restored")
+        client.ok("CONFIG", "SET", "requirepass", "")
+    has_everything([server], expected)
+
+
+if __name__ == "__main__":
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--backups", type=int, default=8, help="how many to take while a slot keeps moving")
+    main(parser)
