@@ -86,7 +86,12 @@ class Connection : public std::enable_shared_from_this<Connection> {
     if (!head && request.method() != http::verb::get)
       return Send({.status = 405, .body = "only GET and HEAD\n"}, request.version(), false, false);
     const std::string_view target(request.target().data(), request.target().size());
-    Send(shared_->handler(target.substr(0, target.find('?'))), request.version(), request.keep_alive(), head);
+    HttpServer::Response response = shared_->handler(target.substr(0, target.find('?')));
+    const auto respond = [self = shared_from_this(), version = request.version(), keep_alive = request.keep_alive(),
+                          head](HttpServer::Response ready) {
+      if (self->listed_) self->Send(std::move(ready), version, keep_alive, head);
+    };
+    response.later ? response.later(respond) : respond(std::move(response));
   }
 
   void Send(HttpServer::Response answer, unsigned version, bool keep_alive, bool head) {

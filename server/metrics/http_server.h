@@ -17,10 +17,15 @@ class EventLoop;
 
 class HttpServer {
  public:
+  struct Response;
+  using Respond = std::function<void(Response)>;
   struct Response {
     int status = 200;
     std::string content_type = "text/plain; charset=utf-8";
     std::string body;
+    // If set, it is called at once, and the response is what the handler passes to `respond` in a later iteration.
+    // Dropping `respond` closes the connection.
+    std::function<void(Respond respond)> later = {};
   };
   // `path` without the query. Called from the loop.
   using Handler = std::function<Response(std::string_view path)>;

@@ -18,8 +18,6 @@ namespace {
 
 constexpr int kBacklog = 64;
 
-constexpr std::string_view kIndex = "/metrics  metrics for Prometheus\n/healthz  alive\n/readyz   ready for clients\n";
-
 }  // namespace
 
 std::string NotReadyReason(const Services& services) {
@@ -45,7 +43,10 @@ std::string NotReadyReason(const Services& services) {
 }
 
 Monitoring::Monitoring(EventLoop& loop, const Services& services)
-    : loop_(loop), services_(services), http_(loop, [this](std::string_view path) { return Answer(path); }) {}
+    : loop_(loop),
+      services_(services),
+      status_page_(loop, services),
+      http_(loop, [this](std::string_view path) { return Answer(path); }) {}
 
 Error Monitoring::Listen() {
   const config::Config& config = services_.config;
@@ -56,7 +57,7 @@ Error Monitoring::Listen() {
   return error;
 }
 
-HttpServer::Response Monitoring::Answer(std::string_view path) const {
+HttpServer::Response Monitoring::Answer(std::string_view path) {
   if (path == "/metrics")
     return {.content_type = std::string(kPrometheusContentType), .body = RenderPrometheus(services_, loop_.now())};
   if (path == "/healthz") return {.body = "ok\n"};
@@ -65,7 +66,8 @@ HttpServer::Response Monitoring::Answer(std::string_view path) const {
     if (reason.empty()) return {.body = "ready\n"};
     return {.status = 503, .body = reason + "\n"};
   }
-  if (path == "/") return {.body = std::string(kIndex)};
+  if (path == "/") return status_page_.Get(StatusPage::Format::kHtml);
+  if (path == "/status") return status_page_.Get(StatusPage::Format::kText);
   return {.status = 404, .body = "not found\n"};
 }
 

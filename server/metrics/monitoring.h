@@ -1,5 +1,6 @@
 // What monitoring and orchestration ask over HTTP (metrics-port): /metrics for Prometheus, /healthz (alive: the loop
-// turns), /readyz (worth sending clients to: loaded, synchronised, the cluster ok). Loop thread.
+// turns), /readyz (worth sending clients to: loaded, synchronised, the cluster ok), and the status page for
+// people. Loop thread.
 #pragma once
 
 #include <string>
@@ -7,6 +8,7 @@
 #include "server/base/error.h"
 #include "server/execution/services.h"
 #include "server/metrics/http_server.h"
+#include "server/metrics/status_page.h"
 
 namespace tessera {
 
@@ -23,10 +25,11 @@ class Monitoring {
   Error Listen();
 
  private:
-  HttpServer::Response Answer(std::string_view path) const;
+  HttpServer::Response Answer(std::string_view path);
 
   EventLoop& loop_;
   const Services& services_;
+  StatusPage status_page_;
   HttpServer http_;
 };
 

@@ -201,8 +201,12 @@ void Connection::Interrupt() const {
   if (fd_ >= 0) shutdown(fd_, SHUT_RDWR);
 }
 
+std::string Connection::Reason(const Reply& error) {
+  return OneLine(IsConnectionFailure(error) ? error.text.substr(kIoError.size()) : error.text);
+}
+
 std::string Connection::Describe(const Reply& error) const {
-  std::string text = OneLine(IsConnectionFailure(error) ? error.text.substr(kIoError.size()) : error.text);
+  std::string text = Reason(error);
   if (text.starts_with("NOAUTH")) text += " Put the password into REDISCLI_AUTH, or use --password-file.";
   if (IsConnectionFailure(error) && fd_ >= 0 && tls_ == nullptr && !has_replied_) text += " (does it need --tls?)";
   return fmt::format("{}: {}", address_.Text(), text);

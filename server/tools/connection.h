@@ -51,6 +51,7 @@ class Connection {
   // Makes a blocked or later read fail. Any thread may call it.
   void Interrupt() const;
 
+  static std::string Reason(const Reply& error);
   // The message for an error reply: the node, the reply, and what the user can do about it.
   std::string Describe(const Reply& error) const;
 

@@ -8,6 +8,7 @@
 #include "server/records/log.h"
 #include "server/tools/backup.h"
 #include "server/tools/restore.h"
+#include "server/tools/status.h"
 
 namespace tessera::tools {
 namespace {
@@ -30,8 +31,8 @@ void PrepareProcess() {
 
 std::optional<int> RunTool(std::span<const std::string_view> args) {
   const std::string_view mode = args.empty() ? "" : args[0];
-  if (mode != "--backup" && mode != "--restore") return std::nullopt;
-  const Tool tool = mode == "--backup" ? Tool::kBackup : Tool::kRestore;
+  if (mode != "--backup" && mode != "--restore" && mode != "--status") return std::nullopt;
+  const Tool tool = mode == "--backup" ? Tool::kBackup : mode == "--restore" ? Tool::kRestore : Tool::kStatus;
   const auto fail = [mode](const Error& error, int exit_code) {
     fmt::print(stderr, "tessera-cluster {}: {}\n", mode.substr(2), error.text());
     return exit_code;
@@ -41,6 +42,7 @@ std::optional<int> RunTool(std::span<const std::string_view> args) {
   PrepareProcess();
   Connector connector = {arguments.connection};
   if (const Error error = connector.Prepare()) return fail(error, kExitUsage);
+  if (tool == Tool::kStatus) return RunStatus(arguments, connector);
   const Error error = tool == Tool::kBackup ? RunBackup(arguments, connector) : RunRestore(arguments, connector);
   return error ? fail(error, kExitFailed) : 0;
 }

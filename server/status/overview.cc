@@ -1,0 +1,285 @@
+#include "server/status/overview.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <set>
+#include <utility>
+
+#include "cluster/types.h"
+#include "server/status/units.h"
+
+namespace tessera::status {
+namespace {
+
+using Role = Member::Role;
+using Health = Member::Health;
+
+constexpr int64_t kLagWarningBytes = 16 << 20;
+constexpr int kMemoryWarningPercent = 90;
+constexpr size_t kNoticesMax = 20, kIdCharacters = 8;
+
+uint64_t Amount(int64_t number) { return static_cast<uint64_t>(std::max<int64_t>(number, 0)); }
+
+std::string NameOf(const Member& member) {
+  return Address{member.hostname.empty() ? member.address.host : member.hostname, member.address.port}.Text();
+}
+
+bool HasReport(const Member& member) { return member.report.failure.empty(); }
+bool IsUnreachable(const Member& member) { return !HasReport(member) && !member.report.refused; }
+// One request that fails does not prove that a node is down, if the other nodes still reach it.
+bool IsDown(const Member& member) {
+  return member.health == Health::kFailed || (member.health == Health::kSuspected && IsUnreachable(member));
+}
+
+std::vector<SlotRange> RangesOf(const std::set<int>& slots) {
+  std::vector<SlotRange> ranges;
+  for (const int slot : slots) {
+    if (ranges.empty() || ranges.back().last != slot - 1) ranges.push_back({slot, slot});
+    ranges.back().last = slot;
+  }
+  return ranges;
+}
+
+uint64_t CountSlots(const std::vector<SlotRange>& ranges) {
+  uint64_t count = 0;
+  for (const SlotRange& range : ranges) count += Amount(range.size());
+  return count;
+}
+
+std::string SlotsPhrase(const std::vector<SlotRange>& ranges) {
+  return (CountSlots(ranges) == 1 ? "Slot " : "Slots ") + RangesText(ranges);
+}
+
+class Assessment {
+ public:
+  explicit Assessment(const Survey& survey) : survey_(survey) {
+    for (const Member& member : survey.members) by_id_[member.id] = &member;
+  }
+
+  Overview Finish() && {
+    overview_.has_slots = survey_.kind == Survey::Kind::kCluster;
+    overview_.has_slots ? AddCluster() : AddReplicatedServer();
+    AddMoves();
+    AddPlan();
+    AddTotals();
+    for (const auto& [reason, count] : refusals_)
+      Warn(fmt::format("No metrics from {}: {}", Counted(count, "node"), reason));
+    Conclude();
+    return std::move(overview_);
+  }
+
+ private:
+  using Members = std::vector<const Member*>;
+
+  void Warn(std::string text) { overview_.notices.push_back({Severity::kWarning, std::move(text)}); }
+  void Alert(std::string text) { overview_.notices.push_back({Severity::kProblem, std::move(text)}); }
+
+  void AddCluster() {
+    Members owners, others;
+    std::map<std::string, Members> replicas;
+    for (const Member& member : survey_.members) {
+      const auto primary = by_id_.find(member.primary_id);
+      const bool follows_owner = primary != by_id_.end() && !primary->second->slots.empty();
+      (!member.slots.empty() ? owners : follows_owner ? replicas[member.primary_id] : others).push_back(&member);
+    }
+    std::ranges::sort(owners, {}, [](const Member* owner) { return owner->slots.front().first; });
+    overview_.title = "Cluster of " + Counted(owners.size(), "shard");
+    uint64_t assigned = 0;
+    for (const Member* owner : owners) assigned += CountSlots(owner->slots);
+    if (assigned < cluster::kSlotCount) Alert("No node serves " + Counted(cluster::kSlotCount - assigned, "slot"));
+    for (const Member* owner : owners) {
+      const std::string title = fmt::format("Shard {}", overview_.shards.size() + 1);
+      const std::string slots =
+          fmt::format("{}: {}", Counted(CountSlots(owner->slots), "slot"), RangesText(owner->slots));
+      AddShard({title, owner->slots, slots}, title, owner, replicas[owner->id]);
+    }
+    if (!others.empty()) AddRows({.title = "Without slots"}, nullptr, others);
+  }
+
+  void AddReplicatedServer() {
+    const Member* primary = nullptr;
+    Members others;
+    for (const Member& member : survey_.members) {
+      // A group lists a replaced primary as one until it returns.
+      const bool is_better = member.role == Role::kPrimary && (primary == nullptr || IsDown(*primary));
+      if (const Member* other = is_better ? std::exchange(primary, &member) : &member) others.push_back(other);
+    }
+    const bool is_group = survey_.kind == Survey::Kind::kGroup;
+    overview_.title = is_group         ? "Failover group " + survey_.group_name
+                      : others.empty() ? "Single server"
+                                       : "Primary with replicas";
+    if (primary != nullptr) return AddShard({}, is_group ? "The group" : "The server", primary, others);
+    Alert("The group has no primary");
+    AddRows({}, nullptr, others);
+  }
+
+  void AddShard(ShardRows shard, const std::string& subject, const Member* primary, const Members& others) {
+    // Without a bus, a failed request is all the evidence there is.
+    shard.served = !IsDown(*primary) && !(survey_.kind == Survey::Kind::kServer && IsUnreachable(*primary));
+    if (!shard.served) Alert(fmt::format("{} is down: its primary {} does not respond", subject, NameOf(*primary)));
+    if (primary->report.refuses_writes)
+      Alert(subject + " refuses writes: its primary lacks a majority or in-sync replicas");
+    std::set<std::string> zones = {primary->report.zone};
+    size_t copies = 1;
+    for (const Member* other : others) {
+      if (other->role != Role::kReplica || IsDown(*other)) continue;
+      ++copies;
+      zones.insert(other->report.zone);
+    }
+    if (copies == 1)
+      Warn(subject + " has no replica");
+    else if (zones.size() == 1 && !zones.begin()->empty())
+      Warn(fmt::format("{} has {} copies in one zone, {}", subject, copies == 2 ? "both" : "all", *zones.begin()));
+    AddRows(std::move(shard), primary, others);
+  }
+
+  void AddRows(ShardRows shard, const Member* primary, Members others) {
+    std::ranges::sort(others, {}, [](const Member* member) { return std::pair(member->role, NameOf(*member)); });
+    if (primary != nullptr) others.insert(others.begin(), primary);
+    for (const Member* member : others) {
+      NodeRow& row = shard.nodes.emplace_back(RowOf(*member, primary));
+      if (member == primary && !shard.served) {
+        row.state = "down";
+        row.severity = Severity::kProblem;
+      } else {
+        Judge(*member, primary, row);
+      }
+    }
+    overview_.shards.push_back(std::move(shard));
+  }
+
+  std::string RoleOf(const Member& member) const {
+    constexpr std::string_view kNames[] = {"primary", "replica", "witness", "joining"};
+    std::string role(kNames[static_cast<size_t>(member.role)]);
+    if (!survey_.plan) return role;
+    const auto planned = survey_.plan->roles.find(member.id);
+    if (planned == survey_.plan->roles.end() || planned->second == role || planned->second == "failed") return role;
+    return member.role == Role::kPrimary && member.slots.empty() ? planned->second : role + ", " + planned->second;
+  }
+
+  static std::optional<int64_t> LagOf(const Member& member, const Member* primary) {
+    if (primary == nullptr || !HasReport(*primary) || !member.report.link_is_up) return std::nullopt;
+    return primary->report.offset - member.report.offset;
+  }
+
+  NodeRow RowOf(const Member& member, const Member* primary) const {
+    const NodeReport& report = member.report;
+    const bool has_id = survey_.kind != Survey::Kind::kServer;
+    NodeRow row = {NameOf(member), has_id ? member.id.substr(0, kIdCharacters) : "", RoleOf(member), "up"};
+    if (const std::optional<int64_t> lag = LagOf(member, primary)) row.lag = BytesText(Amount(*lag));
+    if (!HasReport(member) || !member.is_asked) return row;
+    row.zone = report.zone;
+    row.memory = BytesText(Amount(report.memory));
+    if (report.memory_limit > 0) {
+      const double share = static_cast<double>(report.memory) / static_cast<double>(report.memory_limit);
+      row.memory += " of " + BytesText(Amount(report.memory_limit));
+      row.memory_percent = static_cast<int>(std::min(share, 1.0) * 100);
+    }
+    row.keys = CountText(Amount(report.keys));
+    row.requests = CountText(Amount(report.requests_per_s));
+    row.clients = CountText(Amount(report.clients));
+    row.version = report.version;
+    return row;
+  }
+
+  void Judge(const Member& member, const Member* primary, NodeRow& row) {
+    const NodeReport& report = member.report;
+    const auto flag = [&](std::string state, const std::string& text) {
+      Warn(row.name + " " + text);
+      if (std::exchange(row.severity, Severity::kWarning) == Severity::kNone) row.state = std::move(state);
+    };
+    if (IsDown(member)) return flag("down", "is down");
+    if (IsUnreachable(member)) return flag("no reply", "does not reply: " + report.failure);
+    if (member.health == Health::kSuspected) flag("suspected", "does not respond on the cluster bus");
+    if (report.refused) {
+      ++refusals_[report.failure];
+      return;
+    }
+    if (report.loading) flag("loading", "is loading its data");
+    if (member.role == Role::kReplica && report.is_replica && !report.link_is_up)
+      flag("not in sync", "is not in sync with its primary");
+    if (LagOf(member, primary).value_or(0) > kLagWarningBytes) flag("lagging", "lags behind its primary by " + row.lag);
+    if (report.disk_fails) flag("disk error", "cannot write to its disk");
+    // A cache is meant to be full.
+    if (row.memory_percent.value_or(0) >= kMemoryWarningPercent && !report.evicts)
+      flag("nearly full", fmt::format("uses {}% of its maxmemory", *row.memory_percent));
+  }
+
+  std::string NameOfId(const std::string& id) const {
+    const auto member = by_id_.find(id);
+    return member == by_id_.end() ? id.substr(0, kIdCharacters) : NameOf(*member->second);
+  }
+
+  // Both ends report a move, unless one does not reply.
+  void AddMoves() {
+    using Ends = std::pair<std::string, std::string>;
+    std::map<Ends, std::set<int>> atomic, open;
+    for (const Member& member : survey_.members) {
+      for (const auto& [slot, target] : member.report.migrating) open[{member.id, target}].insert(slot);
+      for (const auto& [slot, source] : member.report.importing) open[{source, member.id}].insert(slot);
+      for (const ReportedMigration& migration : member.report.migrations)
+        for (const SlotRange& range : migration.slots)
+          for (int slot = range.first; slot <= range.last; ++slot)
+            atomic[{migration.source_id, migration.target_id}].insert(slot);
+    }
+    for (const auto& [moves, how] : {std::pair(&atomic, "atomically"), std::pair(&open, "key by key")}) {
+      for (const auto& [ends, slots] : *moves) {
+        const std::vector<SlotRange> ranges = RangesOf(slots);
+        overview_.moves.push_back({ranges, fmt::format("{} from {} to {}, {}", SlotsPhrase(ranges),
+                                                       NameOfId(ends.first), NameOfId(ends.second), how)});
+      }
+    }
+  }
+
+  void AddPlan() {
+    if (!survey_.plan) return;
+    const Plan& plan = *survey_.plan;
+    overview_.shape = fmt::format("{} with {} each", Counted(Amount(plan.shards), "shard"),
+                                  Counted(Amount(plan.replicas_per_shard), "replica"));
+    overview_.plan = plan.detail.empty() ? plan.state : plan.state + ": " + plan.detail;
+    if (plan.state == "paused") Warn("The plan is paused, so the cluster does not repair itself");
+  }
+
+  void AddTotals() {
+    uint64_t up = 0, keys = 0, memory = 0, requests = 0;
+    bool complete = true;
+    for (const Member& member : survey_.members) {
+      up += IsDown(member) || IsUnreachable(member) ? 0 : 1;
+      complete &= HasReport(member);
+      if (member.role == Role::kPrimary) keys += Amount(member.report.keys);
+      memory += Amount(member.report.memory);
+      requests += Amount(member.report.requests_per_s);
+    }
+    const std::string bound = complete ? "" : "at least ";
+    overview_.totals = {{"Nodes up", fmt::format("{} of {}", up, survey_.members.size())},
+                        {"Keys", bound + CountText(keys)},
+                        {"Memory", bound + BytesText(memory)},
+                        {"Requests/s", bound + CountText(requests)}};
+  }
+
+  void Conclude() {
+    std::vector<Notice>& notices = overview_.notices;
+    const auto is_problem = [](const Notice& notice) { return notice.severity == Severity::kProblem; };
+    const auto warnings = std::stable_partition(notices.begin(), notices.end(), is_problem);
+    const auto problems = static_cast<uint64_t>(warnings - notices.begin());
+    overview_.severity = notices.empty() ? Severity::kNone : notices.front().severity;
+    overview_.verdict = notices.empty() ? "Healthy"
+                        : problems > 0  ? Counted(problems, "problem")
+                                        : Counted(notices.size(), "warning");
+    if (notices.size() <= kNoticesMax) return;
+    notices[kNoticesMax - 1].text = fmt::format("{} more", notices.size() - kNoticesMax + 1);
+    notices.resize(kNoticesMax);
+  }
+
+  const Survey& survey_;
+  std::map<std::string, const Member*> by_id_;
+  std::map<std::string, uint64_t> refusals_;  // how many nodes gave each reply
+  Overview overview_;
+};
+
+}  // namespace
+
+Overview Assess(const Survey& survey) { return Assessment(survey).Finish(); }
+
+}  // namespace tessera::status

@@ -1,0 +1,65 @@
+// The status of a cluster, a failover group or a server, as an operator reads it. A pure function makes it from a
+// survey, and two others render it. All its texts may come from other nodes, so the renderers escape every one.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "server/status/survey.h"
+
+namespace tessera::status {
+
+// A problem means that clients get errors now. A warning means that they may soon.
+enum class Severity : uint8_t { kNone, kWarning, kProblem };
+
+struct Notice {
+  Severity severity = Severity::kWarning;
+  std::string text;
+};
+
+// Unknown values are empty.
+struct NodeRow {
+  std::string name, id, role, state = {};
+  Severity severity = Severity::kNone;
+  std::string zone = {}, lag = {}, memory = {}, keys = {}, requests = {}, clients = {}, version = {};
+  std::optional<int> memory_percent = {};  // of maxmemory
+};
+
+struct ShardRows {
+  std::string title;  // empty outside a cluster
+  std::vector<SlotRange> slots = {};
+  std::string slots_text = {};
+  bool served = true;
+  std::vector<NodeRow> nodes = {};
+};
+
+struct Move {
+  std::vector<SlotRange> slots;
+  std::string text;
+};
+
+struct Total {
+  std::string label, value;
+};
+
+struct Overview {
+  std::string title;  // "Cluster of 3 shards"
+  Severity severity = Severity::kNone;
+  std::string verdict = {};  // "Healthy", "2 warnings"
+  bool has_slots = false;
+  std::vector<Total> totals = {};
+  std::vector<Notice> notices = {};    // problems first
+  std::vector<ShardRows> shards = {};  // in the order of their slots, and then the nodes without slots
+  std::vector<Move> moves = {};
+  std::string shape = {}, plan = {};  // empty unless a shape is declared
+};
+
+Overview Assess(const Survey& survey);
+
+std::string RenderText(const Overview& overview);
+// A whole page without scripts or outside assets. `source` says which node made it, and when.
+std::string RenderHtml(const Overview& overview, std::string_view source);
+
+}  // namespace tessera::status

@@ -1,0 +1,154 @@
+#include "server/status/survey.h"
+
+#include <algorithm>
+
+namespace tessera::status {
+namespace {
+
+using protocol::Reply;
+
+std::string VersionIn(const Fields& info) {
+  if (info.Has("tessera_version")) return "Tessera " + info.Text("tessera_version");
+  if (info.Has("valkey_version")) return "Valkey " + info.Text("valkey_version");
+  return "Redis " + info.Text("redis_version");
+}
+
+NodeReport ReportIn(const Fields& info) {
+  NodeReport report;
+  report.version = VersionIn(info);
+  report.zone = info.Text("availability_zone");
+  report.loading = info.Number("loading") == 1;
+  report.disk_fails = info.Text("aof_last_write_status") == "err" || info.Text("rdb_last_bgsave_status") == "err";
+  report.evicts = info.Text("maxmemory_policy") != "noeviction";
+  report.is_replica = info.Has("master_host");
+  report.link_is_up = info.Text("master_link_status") == "up";
+  report.refuses_writes = !report.is_replica &&
+                          (info.Text("failover_group_serves_writes") == "0" || info.Text("sync_accepts_writes") == "0");
+  report.offset = info.Number(report.is_replica ? "slave_repl_offset" : "master_repl_offset");
+  report.memory = info.Number("used_memory");
+  report.memory_limit = info.Number("maxmemory");
+  report.keys = info.Keys();
+  report.requests_per_s = info.Number("instantaneous_ops_per_sec");
+  report.clients = info.Number("connected_clients");
+  return report;
+}
+
+void ListCluster(const Address& first, std::string_view cluster_nodes, Survey& survey) {
+  for (ListedNode& node : ParseClusterNodes(cluster_nodes)) {
+    // A node learns its own address from the others.
+    if (node.myself && node.address.host.empty()) node.address = first;
+    survey.members.push_back({.id = node.id,
+                              .address = node.address,
+                              .hostname = node.hostname,
+                              .role = node.is_primary ? Member::Role::kPrimary : Member::Role::kReplica,
+                              .health = node.failed      ? Member::Health::kFailed
+                                        : node.suspected ? Member::Health::kSuspected
+                                                         : Member::Health::kUp,
+                              .is_first = node.myself,
+                              .primary_id = node.primary_id,
+                              .slots = node.slots});
+  }
+}
+
+void ListGroup(const Fields& info, Survey& survey) {
+  survey.group_name = info.Text("failover_group");
+  for (const Fields& listed : info.Numbered("failover_group_member")) {
+    const std::string role = listed.Text("role"), health = listed.Text("health");
+    survey.members.push_back({.id = listed.Text("id"),
+                              .address = listed.AddressIn("host", "port"),
+                              .role = role == "primary"   ? Member::Role::kPrimary
+                                      : role == "replica" ? Member::Role::kReplica
+                                      : role == "witness" ? Member::Role::kWitness
+                                                          : Member::Role::kJoining,
+                              .health = health == "failed"      ? Member::Health::kFailed
+                                        : health == "suspected" ? Member::Health::kSuspected
+                                                                : Member::Health::kUp});
+  }
+}
+
+void ListServer(const Address& first, const Fields& info, Survey& survey) {
+  const bool is_replica = info.Has("master_host");
+  if (is_replica) survey.members.push_back({.id = "primary", .address = info.AddressIn("master_host", "master_port")});
+  survey.members.push_back({.id = "first",
+                            .address = first,
+                            .role = is_replica ? Member::Role::kReplica : Member::Role::kPrimary,
+                            .is_first = true});
+  for (const Fields& replica : info.Numbered("slave")) {
+    if (replica.Number("port") == 0) continue;  // a backup in progress
+    survey.members.push_back(
+        {.id = "replica",
+         .address = replica.AddressIn("ip", "port"),
+         .role = Member::Role::kReplica,
+         .is_asked = false,
+         .report = {
+             .is_replica = true, .link_is_up = replica.Text("state") == "online", .offset = replica.Number("offset")}});
+  }
+}
+
+// A map, which RESP2 sends as an array.
+const Reply& ValueIn(const Reply& map, std::string_view name) {
+  static const Reply kNull;
+  for (size_t i = 0; i + 1 < map.elements.size(); i += 2)
+    if (map.elements[i].text == name) return map.elements[i + 1];
+  return kNull;
+}
+
+void AddMigrations(const Reply& listed, NodeReport& report) {
+  for (const Reply& job : listed.elements) {
+    const std::string& state = ValueIn(job, "state").text;
+    if (state != "success" && state != "failed" && state != "cancelled" && !ValueIn(job, "target_node").IsNull())
+      report.migrations.push_back({ValueIn(job, "source_node").text, ValueIn(job, "target_node").text,
+                                   ParseRanges(ValueIn(job, "slot_ranges").text)});
+  }
+}
+
+void AddOpenSlots(std::string_view cluster_nodes, NodeReport& report) {
+  const size_t flag = cluster_nodes.find(" myself,");
+  if (flag == cluster_nodes.npos) return;
+  const std::string_view rest = cluster_nodes.substr(cluster_nodes.rfind('\n', flag) + 1);
+  for (ListedNode& node : ParseClusterNodes(rest.substr(0, rest.find('\n')))) {
+    report.migrating = std::move(node.migrating);
+    report.importing = std::move(node.importing);
+  }
+}
+
+}  // namespace
+
+Survey ListMembers(const Address& first, std::string_view info_text, std::string_view cluster_nodes) {
+  const Fields info = Fields::OfInfo(info_text);
+  Survey survey;
+  if (info.Number("cluster_enabled") == 1) {
+    survey.kind = Survey::Kind::kCluster;
+    ListCluster(first, cluster_nodes, survey);
+  } else if (info.Has("failover_group")) {
+    survey.kind = Survey::Kind::kGroup;
+    ListGroup(info, survey);
+  } else {
+    ListServer(first, info, survey);
+  }
+  return survey;
+}
+
+std::vector<std::vector<std::string>> ReportCommands(const Survey& survey, const Member& member) {
+  if (survey.kind != Survey::Kind::kCluster || member.role != Member::Role::kPrimary) return {{"INFO"}};
+  return {{"INFO"}, {"CLUSTER", "NODES"}, {"CLUSTER", "GETSLOTMIGRATIONS"}};
+}
+
+NodeReport ParseReport(std::span<const Reply> replies) {
+  if (replies[0].IsError()) return {.failure = replies[0].text, .refused = true};
+  NodeReport report = ReportIn(Fields::OfInfo(replies[0].text));
+  if (replies.size() > 1) AddOpenSlots(replies[1].text, report);
+  if (replies.size() > 2) AddMigrations(replies[2], report);
+  return report;
+}
+
+std::optional<Plan> ParsePlan(const Reply& reply) {
+  Plan plan = {ValueIn(reply, "state").text, ValueIn(reply, "detail").text, ValueIn(reply, "shards").integer,
+               ValueIn(reply, "replicas-per-shard").integer};
+  if (plan.state.empty() || plan.state == "off") return std::nullopt;
+  for (const Reply& node : ValueIn(reply, "nodes").elements)
+    plan.roles[ValueIn(node, "id").text] = ValueIn(node, "role").text;
+  return plan;
+}
+
+}  // namespace tessera::status

@@ -1,0 +1,83 @@
+// What the nodes of a cluster, a failover group or a single server report about themselves. The status page and
+// `tessera-cluster status` collect it in the same two steps: one node lists the members, then each is asked for its
+// report.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "protocol/resp_reply.h"
+#include "server/status/replies.h"
+
+namespace tessera::status {
+
+// An atomic migration in progress.
+struct ReportedMigration {
+  std::string source_id, target_id;
+  std::vector<SlotRange> slots;
+};
+
+// A node's report about itself.
+struct NodeReport {
+  std::string failure = {};  // why there is none
+  bool refused = false;      // the node is up, but does not allow the request
+
+  std::string version = {}, zone = {};
+  bool loading = false, disk_fails = false, evicts = false;
+  bool is_replica = false, link_is_up = false;
+  bool refuses_writes = false;  // a primary without its lease or without enough in-sync replicas
+  int64_t offset = 0, memory = 0, memory_limit = 0, keys = 0, requests_per_s = 0, clients = 0;
+  // The other node by slot.
+  std::map<int, std::string> migrating = {}, importing = {};
+  std::vector<ReportedMigration> migrations = {};
+};
+
+struct Member {
+  enum class Role : uint8_t { kPrimary, kReplica, kWitness, kJoining };
+  enum class Health : uint8_t { kUp, kSuspected, kFailed };
+
+  std::string id;
+  Address address;
+  std::string hostname = {};
+  Role role = Role::kPrimary;
+  Health health = Health::kUp;
+  bool is_first = false;  // the node that has listed the members; the INFO of a group does not say which that is
+  std::string primary_id = {};
+  std::vector<SlotRange> slots = {};
+  // Outside a cluster or a group, a replica chooses the address that its primary lists. It must not get the password,
+  // so it is not asked, and its report is what the primary knows.
+  bool is_asked = true;
+  NodeReport report = {};
+};
+
+// See CLUSTER PLAN.
+struct Plan {
+  std::string state, detail;
+  int64_t shards = 0, replicas_per_shard = 0;
+  std::map<std::string, std::string> roles = {};  // by node ID
+};
+
+struct Survey {
+  enum class Kind : uint8_t { kServer, kGroup, kCluster };
+
+  Kind kind = Kind::kServer;
+  std::string group_name = {};
+  std::vector<Member> members = {};
+  std::optional<Plan> plan = {};
+};
+
+// From the first node's INFO and, in a cluster, its CLUSTER NODES.
+Survey ListMembers(const Address& first, std::string_view info_text, std::string_view cluster_nodes);
+
+// The commands whose replies make a member's report. INFO is the first.
+std::vector<std::vector<std::string>> ReportCommands(const Survey& survey, const Member& member);
+NodeReport ParseReport(std::span<const protocol::Reply> replies);
+// Nothing if the reply is an error, or no shape is declared.
+std::optional<Plan> ParsePlan(const protocol::Reply& reply);
+
+}  // namespace tessera::status

@@ -1,0 +1,230 @@
+#!/usr/bin/env python3
+"""The status page of the metrics port, and `tessera-cluster status`. With --browser, also the page in headless Chromium."""
+
+import argparse
+import concurrent.futures
+import html.parser
+import os
+import re
+import socket
+import sys
+import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+from support.all_types import link_is_up
+from support.cluster import node_id
+from support.cluster_tool import tool
+from support.group import Group
+from support.http import get
+from support.ports import free_port
+from support.process import Server, run, temporary_directory
+from support.scenario import ROOT, Skip, case, contains, equal, main
+from support.shards import SLOT, Shards
+from support.wait import eventually
+
+MARKUP = "<script>alert(1)</script><img/src=x>&amp;'\""
+
+
+class Page(html.parser.HTMLParser):
+    def __init__(self, source):
+        super().__init__()
+        self.tags, self.rows, self.text = [], [], ""
+        self.feed(source)
+
+    def handle_starttag(self, tag, attributes):
+        self.tags.append((tag, dict(attributes)))
+        if tag == "tr":
+            self.rows.append([])
+        if tag in ("td", "th"):
+            self.rows[-1].append("")
+
+    def handle_data(self, data):
+        self.text += data
+        if self.rows and self.rows[-1]:
+            self.rows[-1][-1] += data
+
+    def row_of(self, server):
+        (row,) = [row for row in self.rows if row[0].startswith(server.address + " ")]
+        return dict(zip(self.rows[0], row))
+
+    def is_inert(self):
+        equal({tag for tag, _ in self.tags} & {"script", "img", "form", "iframe"}, set())
+        references = {value for _, attributes in self.tags for name, value in attributes.items() if name in ("href", "src")}
+        equal(references, {"data:,", "status", "metrics", "healthz", "readyz"})
+
+
+def open_metrics(server):
+    port = free_port()
+    server.call("CONFIG", "SET", "metrics-port", port)
+    return port
+
+
+def wait_for_page(port, *parts):
+    """The server keeps a page for two seconds."""
+
+    def complete():
+        page = Page(get(port, "/")[1])
+        return all(part in page.text for part in parts) and page
+
+    try:
+        return eventually(complete, 60, f"the page shows {parts}", 0.2)
+    except AssertionError:
+        print(get(port, "/status")[1])
+        raise
+
+
+def zoned_cluster(options):
+    cluster = Shards(options.server, appendonly="no")
+    replicas = [cluster.add_replica(cluster.source), cluster.add_replica(cluster.target)]
+    for server, zone in zip(cluster.servers, ("eu-1a", "eu-1b", MARKUP, "eu-1a", "eu-1c")):
+        server.call("CONFIG", "SET", "availability-zone", zone)
+    return cluster, replicas
+
+
+def info_calls(server):
+    return int(server.info("commandstats").get("cmdstat_info", "calls=0").split(",")[0].removeprefix("calls="))
+
+
+@case
+def a_cluster(options):
+    cluster, replicas = zoned_cluster(options)
+    source, target, third = cluster.source, cluster.target, cluster.third
+    source.call("SET", "{b}secret-key", "secret-value")
+    target.call("CONFIG", "SET", "maxmemory", "1gb")
+    cluster.open_slot()
+    port = open_metrics(third)
+    expected = [
+        "Cluster of 3 shards", "2 warnings", "Shard 1 has both copies in one zone, eu-1a", "Shard 3 has no replica",
+        f"Slot {SLOT} from {source.address} to {target.address}, key by key", "5,461 slots: 5461-10921", MARKUP,
+    ]  # fmt: skip
+    page = wait_for_page(port, *expected)
+    page.is_inert()
+    assert "secret" not in page.text
+    bar = [attributes["d"] for tag, attributes in page.tags if tag == "path" and attributes["d"].count("v1H") == 1]
+    equal(bar, ["M0 0h5461v1H0z", "M5461 0h5461v1H5461z", "M10922 0h5462v1H10922z", f"M{SLOT} 0h1v1H{SLOT}z"])
+    row = page.row_of(replicas[0])
+    equal([row[column] for column in ("Role", "State", "Zone", "Keys")], ["replica", "up", "eu-1a", "1"])
+    assert re.fullmatch(r"\d+ B", row["Lag"]), row
+    contains(page.row_of(target)["Memory"], "of 1.0 GiB")
+    for text in (get(port, "/status")[1], tool(options.server, "status", replicas[1].address)):
+        for part in (*expected, "[" + "1" * 21 + "2" * 22 + "3" * 21 + "]"):
+            contains(text, part)
+
+    def shows_requests():
+        with target.client() as client:
+            client.pipeline([("PING",)] * 2000)
+        return int(Page(get(port, "/")[1]).row_of(target)["Requests/s"].replace(",", "")) > 100
+
+    eventually(shows_requests, 60, "the page shows another node's requests")
+
+    for server in (source, target):
+        server.call("CLUSTER", "SETSLOT", SLOT, "STABLE")
+    replicas[1].stop()  # the migration waits for it
+
+    def shows_migration():
+        with source.client() as client:  # starts it again whenever it has given up
+            client("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", 10, 20, "NODE", node_id(target))
+        return f"Slots 10-20 from {source.address} to {target.address}, atomically" in get(port, "/status")[1]
+
+    eventually(shows_migration, 60, "the page shows an atomic migration", 0.2)
+    wait_for_page(port, f"{replicas[1].address} is down", "Shard 2 has no replica")
+
+    replicas[1].kill()
+    target.kill()
+    wait_for_page(port, f"Shard 2 is down: its primary {target.address} does not respond", "3 of 5", "at least")
+    tool(options.server, "status", source.address, exit_code=1, says="PROBLEM: Shard 2 is down")
+    tool(options.server, "status", target.address, exit_code=3, says="Connection refused")
+
+
+@case
+def a_flood_costs_the_cluster_nothing_and_a_silent_node_blocks_nothing(options):
+    cluster = Shards(options.server, appendonly="no")
+    port = open_metrics(cluster.source)
+    before, began = info_calls(cluster.target), time.monotonic()
+    with concurrent.futures.ThreadPoolExecutor(8) as pool:
+        equal(set(pool.map(lambda _: get(port, "/")[0], range(200))), {200})
+    surveys = info_calls(cluster.target) - before - 1
+    assert 1 <= surveys <= 1 + (time.monotonic() - began) / 2, surveys
+
+    cluster.third.stop()
+    # Requests whose connections are closed while they wait.
+    for _ in range(100):
+        with socket.create_connection(("127.0.0.1", port)) as connection:
+            connection.sendall(b"GET / HTTP/1.1\r\n\r\n")
+        equal(cluster.source.call("PING"), b"PONG")
+    equal(wait_for_page(port, "2 of 3").row_of(cluster.target)["State"], "up")
+    cluster.third.cont()
+
+    with cluster.target.client() as client:
+        client.ok("CONFIG", "SET", "requirepass", "secret")
+        client.ok("CLIENT", "KILL", "TYPE", "normal")  # they would stay logged in
+    wait_for_page(port, "No metrics from 1 node: set masteruser and masterauth", "3 of 3")
+    cluster.source.call("CONFIG", "SET", "masterauth", "secret")
+    eventually(lambda: "No metrics" not in get(port, "/status")[1], 60, "the node logs in", 0.2)
+    tool(options.server, "status", cluster.target.address, exit_code=3, says="NOAUTH")
+    tool(options.server, "status", cluster.target.address, "--timeout", 60, password="secret", says="Nodes up: 3 of 3")
+
+
+@case
+def a_group(options):
+    with Group(options.server, witnesses=1) as group:
+        primary, (replica,), witness = group.primary(), group.replicas(), group.nodes[-1]
+        port = open_metrics(witness)
+        page = wait_for_page(port, "Failover group mymaster", "Healthy")
+        equal([page.row_of(node)["Role"] for node in (primary, replica, witness)], ["primary", "replica", "witness"])
+        tool(options.server, "status", replica.address, "--timeout", 60, says="Failover group mymaster: Healthy")
+        primary.kill()
+        page = wait_for_page(port, "2 warnings", "The group has no replica", f"{primary.address} is down")
+        equal(page.row_of(replica)["Role"], "primary")
+
+
+@case
+def a_server_and_its_replica(options):
+    server = Server(options.server, repl_diskless_sync_delay=0).start()
+    port = open_metrics(server)
+    wait_for_page(port, "Single server", "The server has no replica")
+    equal(get(port, "/", method="HEAD"), (200, ""))
+    replica = Server(options.server, replicaof=[server.host, server.port]).start()
+    eventually(lambda: link_is_up(replica), 60, "the replica is in sync")
+    equal(wait_for_page(port, "Primary with replicas", "Healthy").row_of(replica)["Role"], "replica")
+    server.kill()
+    tool(options.server, "status", replica.address, exit_code=1, says=f"The server is down: its primary {server.address}")
+
+
+@case
+def a_cluster_of_redis(options):
+    cluster = Shards(options.reference, appendonly="no")
+    cluster.open_slot()
+    text = tool(options.server, "status", cluster.third.address, "--timeout", 60)
+    for part in ("Cluster of 3 shards: 3 warnings", "Redis 7.", f"Slot {SLOT} from {cluster.source.address} to"):
+        contains(text, part)
+
+
+def in_chromium(url, *arguments):
+    return run(["chromium", "--headless", "--no-sandbox", "--disable-gpu", "--disable-background-networking", "--disable-component-update",
+                "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1", "--hide-scrollbars", "--enable-logging=stderr",
+                f"--user-data-dir={temporary_directory()}", *arguments, url], 300)  # fmt: skip
+
+
+@case
+def in_a_browser(options):
+    if not options.browser:
+        raise Skip("needs --browser")
+    run([os.path.join(ROOT, "conf/install-packages"), "browser"], 900)
+    cluster, replicas = zoned_cluster(options)
+    cluster.open_slot()
+    port, picture = open_metrics(cluster.source), os.path.join(options.screenshots or temporary_directory(), "status.png")
+    output = in_chromium(f"http://127.0.0.1:{port}/", "--dump-dom", "--window-size=1200,800", f"--screenshot={picture}")
+    assert ":CONSOLE" not in output, output  # where the browser reports what the page's policy has blocked
+    page = Page(output[output.index("<html") : output.index("</html>")])
+    page.is_inert()
+    equal(page.row_of(cluster.third)["Zone"], MARKUP)
+    equal(page.row_of(replicas[0])["Role"], "replica")
+    assert os.path.getsize(picture) > 20_000, "the picture is nearly blank"
+
+
+if __name__ == "__main__":
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--browser", action="store_true", help="also load the page in Chromium")
+    parser.add_argument("--screenshots", metavar="DIRECTORY", help="keep the browser's screenshot there")
+    main(parser)
