@@ -32,6 +32,7 @@ namespace {
 
 constexpr Millis kOldPlaceAnswersMs = 1000;  // the time it has to answer when somebody claims its id elsewhere
 constexpr Millis kProbeTimeoutMs = 3000;
+constexpr int kMemberProbesAtOnce = 5;
 constexpr Millis kMissingMs = 500;  // without a link for so long: search
 constexpr Millis kSearchPeriodMs = 1000;
 constexpr Millis kLongMissingMs = 60000;  // and after that more slowly
@@ -364,7 +365,7 @@ bool Core::Impl::Probe(NodeView* node, const Endpoint& target, bool by_name) {
   if (!by_name && (target.ip.empty() || target.bus_port == 0 || SamePlace(target, me->endpoint))) return false;
   size_t probes = 0;
   for (const auto& [id, link] : links) {
-    if (!link.probe) continue;
+    if (!link.probe || now - link.created_ms > kProbeTimeoutMs) continue;
     if (by_name ? link.by_name && link.node == node : !link.by_name && SamePlace(link.target, target)) return false;
     if (++probes >= kProbesMax) return false;
   }
@@ -453,7 +454,10 @@ void Core::Impl::EndOldProbes() {
   for (const auto& [id, link] : links) {
     if (!link.probe) continue;
     probing = true;
-    if (now - link.created_ms > kProbeTimeoutMs) expired.push_back(id);
+    // A group cannot form without its probes, which take five round trips with TLS. On a starved machine the old probe
+    // may still succeed while a new one is under way.
+    const Millis limit = link.member.empty() ? kProbeTimeoutMs : kProbeTimeoutMs * kMemberProbesAtOnce;
+    if (now - link.created_ms > limit) expired.push_back(id);
   }
   for (LinkId id : expired) CloseLinkById(id);
 }

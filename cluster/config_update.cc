@@ -24,10 +24,13 @@ void Core::Impl::LearnClaims(NodeView* claimant, Epoch epoch, const SlotSet& cla
     const Slot slot = static_cast<Slot>(s);
     NodeView* current = owner[slot];
     // Being moved here by an operator: only SETSLOT says whose it is in the end. But whoever succeeds the giver gives
-    // on; else this node would take the slot for one of a failed node, and serve nobody.
+    // on; else this node would take the slot for one of a failed node, and serve nobody. If the giver has released the
+    // slot to a third node, that node is the owner too (see late_slots.h for how this happens).
     if (const NodeView* giver = importing_from[slot]; giver && ours == me) {
-      if (claimant->shard_id != giver->shard_id) continue;
-      if (current && (current->shard_id != giver->shard_id || epoch <= current->config_epoch)) continue;
+      const bool released = current == nullptr || unclaimed.test(slot);
+      const bool succeeds = current != nullptr && claimant->shard_id == giver->shard_id &&
+                            current->shard_id == giver->shard_id && epoch > current->config_epoch;
+      if (!released && !succeeds) continue;
       AssignSlot(slot, claimant);
       importing_from.Open(slot, claimant);
       state_check_wanted = true;
@@ -188,6 +191,7 @@ void Core::Impl::ResolveEpochCollision(NodeView* other) {
 void Core::Impl::OnUpdate(const Received& r, const UpdateBody& body) {
   NodeView* node = Lookup(body.node);
   if (!node && body.config_epoch > me->config_epoch && (body.slots & me->slots).any()) superseded_ms = now;
+  if (node) late_slots.OnUpdate(*node, body);
   if (!node || node == me || InHandshake(*node) || node->config_epoch >= body.config_epoch) return;
   // Whoever took over from its primary did so with a greater epoch.
   const NodeView* primary = IsReplica(*node) ? PrimaryOf(*node) : nullptr;

@@ -40,6 +40,7 @@ void Core::Impl::EndTurn() {
   }
   electorate.OnEndOfTurn();
   if (options.in_group()) group.TakeRole();
+  late_slots.OnEndOfTurn();
   lease.OnEndOfTurn();
   if (leaving.state == HandOverState::kUnderWay) CheckHandOver();
   CheckRestart(/*about_to_serve=*/false);

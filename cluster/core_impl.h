@@ -19,6 +19,7 @@
 #include "cluster/group.h"
 #include "cluster/in_sync.h"
 #include "cluster/invariant.h"
+#include "cluster/late_slots.h"
 #include "cluster/message.h"
 #include "cluster/quorum.h"
 #include "cluster/restart.h"
@@ -104,6 +105,7 @@ struct Core::Impl {
     Millis since_ms = 0;  // 0: none
   };
   NewClaim claim;
+  LateSlots late_slots{*this};
 
   struct Link {
     NodeView* node = nullptr;  // inbound: once the sender is known
@@ -177,8 +179,11 @@ struct Core::Impl {
   // Whom the shell was last told to follow; none as primary.
   std::optional<FollowPrimary> following;
   CopyTracker copy;
+  // While the copy is foreign: this node brought no other shard's data, so any data in its files is this shard's.
+  bool joined_clean = false;
   struct Restart {
     LoadedFiles files;
+    Millis loaded_ms = 0;
     Millis next_request_ms = 0;
   };
   std::optional<Restart> restart;  // see restart.h
@@ -462,6 +467,7 @@ struct Core::Impl {
 
   // ---- own_copy.cc, restart.cc ----
   Copy OwnCopy() const;
+  void OnNewShard();
   void OnFilesLoaded(const SlotsWithKeys& event);
   void TrackCopy();
   void RequestPrimaryOffset();

@@ -101,46 +101,32 @@ void Core::Impl::NoteCannotFailOver(CannotFailOver reason) {
   if (reason == cannot_fail_over && now - cannot_fail_over_noted_ms < kRenotePeriodMs) return;
   cannot_fail_over = reason;
   cannot_fail_over_noted_ms = now;
+  const auto refuse = [this](std::string_view why, std::string_view outcome = " with the data as it is") {
+    Say(Severity::kWarning, "Not standing for election: {}. A {}FAILOVER FORCE would take over{}", why,
+        options.in_group() ? "" : "CLUSTER ", outcome);
+  };
   switch (reason) {
     case CannotFailOver::kLoading:
       Say(Severity::kNotice, "Not standing for election before the dataset is loaded");
       return;
     case CannotFailOver::kDataLost:
-      Say(Severity::kWarning,
-          "Not standing for election: a full synchronisation was interrupted and left this node without data. A "
-          "CLUSTER FAILOVER FORCE would take over with nothing");
-      return;
+      return refuse("a full synchronisation was interrupted and left this node without data", " with nothing");
     case CannotFailOver::kForeignData:
-      Say(Severity::kWarning,
-          "Not standing for election: this node came from another shard and never synchronised with its primary. A "
-          "CLUSTER FAILOVER FORCE would take over with the data as it is");
-      return;
+      return refuse("this node came from another shard and never synchronised with its primary");
     case CannotFailOver::kDataAge:
-      Say(Severity::kWarning,
-          "Not standing for election: the link to the primary has been down for too long (cluster-replica-validity-"
-          "factor). A CLUSTER FAILOVER FORCE would take over with the data as it is");
-      return;
+      return refuse("the link to the primary has been down for too long (cluster-replica-validity-factor)");
     case CannotFailOver::kBehind:
-      Say(Severity::kWarning,
-          "Not standing for election: this node never caught up with its primary. A CLUSTER FAILOVER FORCE would take "
-          "over with the data as it is");
-      return;
+      return refuse("this node never caught up with its primary");
     case CannotFailOver::kDiskFails:
-      Say(Severity::kWarning,
-          "Not standing for election: this node cannot write to its disk. A CLUSTER FAILOVER FORCE would take over, "
-          "and "
-          "refuse writes until the disk works");
-      return;
+      return refuse("this node cannot write to its disk", ", and refuse writes until the disk works");
     case CannotFailOver::kBetterCopy:
       Say(Severity::kWarning,
           "Not standing for election: another replica may have a better copy. If that replica is gone for good, remove "
-          "it with CLUSTER FORGET");
+          "it {}",
+          options.in_group() ? "from failover-group-members" : "with CLUSTER FORGET");
       return;
     case CannotFailOver::kNotInSync:
-      Say(Severity::kWarning,
-          "Not standing for election: this node is not in the in-sync set, or has restarted since it was admitted. A "
-          "CLUSTER FAILOVER FORCE would take over with the data as it is");
-      return;
+      return refuse("this node is not in the in-sync set, or has restarted since it was admitted");
     case CannotFailOver::kWaitingDelay:
       Say(Severity::kVerbose, "Waiting {} ms before asking for votes", election.at_ms - now);
       return;
@@ -262,6 +248,7 @@ void Core::Impl::TakeOverPrimary() {
   NodeView* old = PrimaryOf(*me);
   if (!IsReplica(*me) || !old) return;
   const SlotSet slots = old->slots;
+  late_slots.OnPromoted(*old);
   if (!Failed(*old)) {
     predecessor = old->id;
     predecessor_votes_until_ms = now + options.node_timeout_ms * kPredecessorVotesTimeouts;

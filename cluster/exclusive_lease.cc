@@ -117,12 +117,6 @@ void ExclusiveLease::AddTo(VoterReport& report, const NodeView& peer, MessageTyp
 
 void ExclusiveLease::OnEndOfTurn() {
   TrackRole();
-  // A failover during a slot migration can leave the old primary with slots that its successor did not know of. It gets
-  // no lease for them while both count as one shard.
-  if (term_ != 0 && d_.electorate.voters().listed() && d_.SuccessorOf(*d_.me) != nullptr) {
-    d_.SetShard(d_.me, d_.RandomId());
-    d_.WantDurableSave();
-  }
   if (pending() && (d_.now > pending_until_ms_ || d_.now <= GrantedUntilMs())) EndPending();
   if (earlier_answers_until_ms_ != 0) {
     const Millis earlier = std::exchange(earlier_answers_until_ms_, 0);

@@ -63,6 +63,7 @@ void Core::Impl::OnTick() {
   }
   if (options.in_group()) group.OnTick();
   electorate.OnTick();
+  late_slots.OnTick();
   KeepLease();
   // Before it suspects the others: see BecomeFailedIfMajorityAgrees.
   if (IsReplica(*me) && now > lease_until_ms) minority_since_ms = now;

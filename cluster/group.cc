@@ -56,13 +56,23 @@ void Group::Map(const std::string& name, const NodeId& id) {
   d_.WantSave();
 }
 
+// A node closes its link from a peer when that peer speaks on another. A probe or a handshake would therefore break the
+// ordinary link to the same address, and on a slow network each break would lead to the next probe. That link shows
+// who answers there just as well.
+bool Group::IsDialled(const Endpoint& address) const {
+  return std::ranges::any_of(d_.AllNodes(), [&](const NodeView* node) {
+    return node != d_.me && node->endpoint.ip == address.ip && node->endpoint.bus_port == address.bus_port;
+  });
+}
+
 void Group::OnResolved(const SeedsResolved& resolved) {
   for (const Endpoint& address : resolved.addresses)
     for (const NodeView* node : d_.AllNodes())
       if (IsReachable(*node) && node->endpoint.ip == address.ip && node->endpoint.bus_port == address.bus_port)
         return Map(resolved.member, node->id);
   for (const Endpoint& address : resolved.addresses)
-    if (d_.Probe(nullptr, address, false)) d_.links.at(d_.next_link - 1).member = resolved.member;
+    if (!IsDialled(address) && d_.Probe(nullptr, address, false))
+      d_.links.at(d_.next_link - 1).member = resolved.member;
 }
 
 void Group::OnProbeAnswered(const std::string& name, const Header& header, const Endpoint& dialled) {
@@ -70,7 +80,7 @@ void Group::OnProbeAnswered(const std::string& name, const Header& header, const
   const auto member = members_.find(name);
   const NodeView* node = NodeOf(name);
   if (node == d_.me && d_.me->endpoint.ip.empty()) d_.OnOwnAddress({.ip = dialled.ip, .guessed = true});
-  if (member == members_.end() || node == d_.me) return;
+  if (member == members_.end() || node == d_.me || IsDialled(dialled)) return;
   if (node != nullptr && node->outbound_connected && !node->is(kPfail | kFail)) return;
   // A name may have several addresses. The first one that answers is used.
   if (member->second.met_ms != 0 && d_.now - member->second.met_ms < kMeetAgainMs) return;
@@ -178,9 +188,15 @@ std::optional<VoterChange> Group::WantedVoters() const {
 // ---- roles ----
 
 void Group::Wait(std::string reason) {
-  if (waiting_for_.empty()) waiting_logged_ms_ = d_.now + kFirstWaitingLogMs - kWaitingLogPeriodMs;
+  if (waiting_for_.empty()) {
+    waiting_since_ms_ = d_.now;
+    logged_reason_.clear();
+  }
   waiting_for_ = std::move(reason);
-  if (d_.now - waiting_logged_ms_ < kWaitingLogPeriodMs) return;
+  // An ordinary start passes through several reasons, which need no warning.
+  if (d_.now - waiting_since_ms_ < kFirstWaitingLogMs) return;
+  if (waiting_for_ == logged_reason_ && d_.now - waiting_logged_ms_ < kWaitingLogPeriodMs) return;
+  logged_reason_ = waiting_for_;
   waiting_logged_ms_ = d_.now;
   d_.Say(Severity::kWarning, "This node has no role in its failover group yet: {}", waiting_for_);
 }
@@ -191,11 +207,28 @@ void Group::TakeRole() {
   NodeView* primary = d_.owner[0];
   const bool vacant = primary == nullptr || (!Votes(*primary) && !IsReachable(*primary));
   if (!vacant || vacant_since_ms_ == 0) vacant_since_ms_ = vacant ? d_.now : 0;
+  if (primary == d_.me && d_.restart) return;  // see AwaitsCopy
   if (primary == d_.me || (primary != nullptr && (d_.options.group.witness || primary->id == d_.me->primary)))
     waiting_for_.clear();
   else if (primary != nullptr && IsReachable(*primary))
     return Follow(*primary);
   if (vacant) FoundIfBest();
+}
+
+bool Group::AwaitsCopy() {
+  for (const NodeView* node : d_.AllNodes()) {
+    const std::string_view name = NameOf(node->id);
+    if (node == d_.me || node->volume_lost || node->is(kNoFailover) || (!Votes(*node) && name.empty())) continue;
+    // Only an answer shows a member's role: nodes.conf may have missed that it joined.
+    const bool never_joined = IsPrimary(*node) && node->config_epoch == 0;
+    if (IsReachable(*node) && (node->primary == d_.me->id || never_joined)) continue;
+    Wait(
+        fmt::format("it restarted without data, and member {} may have some. Start that member, or remove it from "
+                    "failover-group-members",
+                    name.empty() ? NodeName(*node) : std::string(name)));
+    return true;
+  }
+  return false;
 }
 
 void Group::Follow(NodeView& primary) {

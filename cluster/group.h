@@ -31,6 +31,8 @@ class Group {
   void OnProbeAnswered(const std::string& name, const Header& header, const Endpoint& dialled);
   // Takes the slots or follows their owner, if it is time to.
   void TakeRole();
+  // For a primary that has restarted without data: whether a member that may have the data has yet to report.
+  bool AwaitsCopy();
 
   std::optional<VoterChange> WantedVoters() const;
   std::string_view NameOf(const NodeId& id) const;  // empty if it is no member
@@ -53,6 +55,7 @@ class Group {
 
   void RefreshOwnReport();
   void Map(const std::string& name, const NodeId& id);
+  bool IsDialled(const Endpoint& address) const;
   NodeView* NodeOf(const std::string& name) const;
   // The first member that is not reachable, or that leads to the same node as another. Null if there is none.
   const std::string* FirstMissing() const;
@@ -71,8 +74,8 @@ class Group {
   Millis vacant_since_ms_ = 0;  // since when the group seems to have no primary; 0 while it has one
   Epoch requested_in_ = 0;      // the primary's epoch when this node last requested a failover
   Millis requested_until_ms_ = 0;
-  std::string waiting_for_;
-  Millis waiting_logged_ms_ = 0;
+  std::string waiting_for_, logged_reason_;
+  Millis waiting_since_ms_ = 0, waiting_logged_ms_ = 0;
 };
 
 }  // namespace tessera::cluster

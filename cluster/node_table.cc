@@ -163,14 +163,14 @@ void Core::Impl::BecomeKnownReplica(NodeView* node, NodeView* primary) {
 
 void Core::Impl::BecomeReplicaOf(NodeView* primary) {
   CLUSTER_INVARIANT(primary != me);
+  if (me->shard_id != primary->shard_id) {
+    CloseOpenSlots();
+    OnNewShard();
+  }
   if (IsPrimary(*me)) {
     me->flags = static_cast<uint16_t>((me->flags & ~(kPrimary | kMigrateTo)) | kReplica);
     UnassignSlotsOf(me);
     CloseOpenSlots();
-  }
-  if (me->shard_id != primary->shard_id) {
-    CloseOpenSlots();
-    copy.OnNewShard();
   }
   if (me->primary != primary->id) copy.OnNewPrimary(now);
   predecessor_overruled = false;
@@ -213,7 +213,7 @@ void Core::Impl::SetShard(NodeView* node, const NodeId& shard) {
   }
   if (node != me && me->primary == node->id && me->shard_id != shard) {
     me->shard_id = shard;  // a replica lives in its primary's shard
-    if (IsReplica(*node)) copy.OnNewShard();  // the primary has joined another shard
+    if (IsReplica(*node)) OnNewShard();  // the primary has joined another shard
     WantSave();
   }
 }
@@ -289,7 +289,8 @@ void Core::Impl::ApplyOptions() {
   me->endpoint.hostname = announced.hostname;
   me->endpoint.client = announced.client;
   me->human_nodename = options.human_nodename;
-  me->flags = static_cast<uint16_t>((me->flags & ~kNoFailover) | (options.replica_no_failover ? kNoFailover : 0));
+  const bool no_failover = options.replica_no_failover || options.group.witness;
+  me->flags = static_cast<uint16_t>((me->flags & ~kNoFailover) | (no_failover ? kNoFailover : 0));
   if (!(before.endpoint == me->endpoint) || before.flags != me->flags || before.human_nodename != me->human_nodename) {
     map_changed = true;
     WantSave();

@@ -197,6 +197,7 @@ std::string Core::Impl::StateText() const {
   if (emptied.any()) text += " emptied " + RangesText(emptied);
   if (unclaimed.any()) text += " unclaimed " + RangesText(unclaimed);
   if (const std::string saved = copy.SavedText(); IsReplica(*me) && !saved.empty()) text += " copy " + saved;
+  if (IsReplica(*me) && copy.state() == CopyState::kForeign && joined_clean) text += " joinedClean 1";
   if (predecessor_overruled && nodes.contains(predecessor)) text += " overruled " + predecessor.str();
   for (const auto& [id, node] : nodes)
     if (node.volume_lost) text += " volumeLost " + id.str();
@@ -242,6 +243,7 @@ std::string Core::Impl::ParseState(std::string_view text) {
           return fault(line_number, "unclaimed is not a list of slot ranges");
         if (fields[i] == "copy" && !copy.Parse(fields[i + 1]))
           return fault(line_number, "copy is not foreign, behind or an offset");
+        if (fields[i] == "joinedClean") joined_clean = fields[i + 1] == "1";
         if (!electorate.ParseVariable(fields[i], fields[i + 1]) || !lease.ParseVariable(fields[i], fields[i + 1]) ||
             !group.ParseVariable(fields[i], fields[i + 1]))
           return fault(line_number, fmt::format("the value of {} is malformed", fields[i]));

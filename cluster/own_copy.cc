@@ -19,9 +19,25 @@ Copy Core::Impl::OwnCopy() const {
   return own;
 }
 
+void Core::Impl::OnNewShard() {
+  copy.OnNewShard();
+  // A group has only one shard, and a member that was configured as a replica counts as a copy of it.
+  const bool clean = options.in_group()
+                         ? replication.keys != Keys::kOwn
+                         : IsPrimary(*me) && replication.keys == Keys::kNone && replication.data_offset == 0;
+  joined_clean = clean && !loading && replication.dataset == Dataset::kWhole;
+}
+
 void Core::Impl::OnFilesLoaded(const SlotsWithKeys& event) {
+  // The node synchronised, and stopped before nodes.conf recorded that.
+  if (IsReplica(*me) && copy.state() == CopyState::kForeign && joined_clean && event.offset.value_or(0) > 0) {
+    copy = CopyTracker(CopyState::kBehind);
+    copy.OnNewPrimary(now);
+    WantSave();
+  }
   if (IsReplica(*me) && copy.OnFilesLoaded(event.offset)) WantSave();
-  if (ServesSlots(*me)) restart = Restart{.files = {.offset = event.offset, .has_keys = event.slots.any()}};
+  if (ServesSlots(*me))
+    restart = Restart{.files = {.offset = event.offset, .has_keys = event.slots.any()}, .loaded_ms = now};
 }
 
 void Core::Impl::TrackCopy() {

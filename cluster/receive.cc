@@ -214,8 +214,9 @@ void Core::Impl::ReceiveGossipMessage(Received& r) {
   if (!CompleteHandshake(r)) return;
 
   NodeView* peer = r.link->node;
-  if (r.sender && r.sender != me) {
-    r.sender->flags = static_cast<uint16_t>((r.sender->flags & ~kNoFailover) | (h.flags & kNoFailover));
+  if (r.sender && r.sender != me && ((r.sender->flags ^ h.flags) & kNoFailover) != 0) {
+    r.sender->flags ^= kNoFailover;
+    WantSave();
   }
   if (!r.link->inbound && h.type == MessageType::kPong) {
     peer->pong_received_ms = now;
@@ -256,6 +257,7 @@ void Core::Impl::ReceiveGossipMessage(Received& r) {
   if (!moved_here.empty()) ForgetMovesKnownTo(*r.sender, h.slots);
   const bool news = claimant && claimant->slots != h.slots;
   if (news && claimant == r.sender) LearnClaims(r.sender, h.config_epoch, h.slots);
+  late_slots.OnClaims(*r.sender);
   if (news || (claimant && h.config_epoch < claimant->config_epoch)) CorrectStaleClaims(r);
   LearnGossip(h, body, r.sender);
   ResolveEpochCollision(r.sender);

@@ -27,6 +27,9 @@ CopyComparison CompareWithReplicas(const NodeView& primary, const LoadedFiles& f
       // nodes.conf is saved a moment after a role change, so a node without slots may be a replica by now.
       const bool may_answer = node.data_received_ms == 0 && !node.gone && !node.is(kPfail | kFail | kHandshake);
       if (may_answer && node.slot_count == 0) result.all_answered = false;
+      result.will_follow |= files.offset && id != primary.id && node.shard_id == primary.shard_id &&
+                            node.slot_count == 0 && !node.is(kPfail | kFail | kNoFailover) &&
+                            (!node.gone || files.blank());
       continue;
     }
     // A replica whose process has ended (`gone`) can only come back with its files.
@@ -34,7 +37,6 @@ CopyComparison CompareWithReplicas(const NodeView& primary, const LoadedFiles& f
     if (node.is(kNoFailover)) continue;
     if (silent) {
       result.all_answered = false;
-      result.voter_missing |= node.in_voter_list && !node.volume_lost;
       result.answer_expected |= files.offset && !node.is(kPfail | kFail) && (!node.gone || files.blank());
     } else if (node.copy.state == CopyState::kLoading || (node.copy.state == CopyState::kStarting && files.blank())) {
       result.all_answered = false;
@@ -55,10 +57,10 @@ bool Core::Impl::CheckRestart(bool about_to_serve) {
   }
   CopyComparison comparison = CompareWithReplicas(*me, restart->files, nodes);
   in_sync.CompareWithMembers(restart->files, comparison);
-  if (comparison.answer_expected) return false;
+  if (comparison.answer_expected || late_slots.AwaitsSuccessor()) return false;
+  if (comparison.will_follow && now - restart->loaded_ms <= options.node_timeout_ms) return false;
   if (comparison.longer == nullptr) {
-    if (options.in_group() && comparison.voter_missing && (restart->files.blank() || replication.leftover))
-      return false;
+    if (options.in_group() && (restart->files.blank() || replication.leftover) && group.AwaitsCopy()) return false;
     // The answers of replicas that cannot take over still decide whether the histories part.
     if (!about_to_serve && (!comparison.all_answered || comparison.histories_part)) return false;
     if (comparison.histories_part) Emit(SkipOffsets{kOffsetsSkipped});

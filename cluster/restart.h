@@ -8,7 +8,7 @@
 // A replica that has restarted too counts only against a primary that loaded nothing. An operator who restores a backup
 // stops all nodes and replaces the primaries' files, and the replicas' newer files must not undo that.
 //
-// In a failover group, a primary that has kept no data also waits for replicas that cannot be reached.
+// In a failover group, a primary that has kept no data also waits for members that cannot be reached (group.h).
 //
 // A primary that resumes although a replica may have more starts a second history. It then skips far ahead in its
 // offsets, so that the abandoned history never looks longer in a later comparison or election.
@@ -32,7 +32,7 @@ struct CopyComparison {
   const NodeView* longer = nullptr;  // the replica that should take over
   bool all_answered = true;
   bool answer_expected = false;  // from a replica that has not answered yet, and may have more
-  bool voter_missing = false;    // a listed replica cannot be reached, and may come back with its data
+  bool will_follow = false;      // a node of the shard has not heard yet that this node was promoted
   bool histories_part = false;   // if the primary resumes now
 };
 

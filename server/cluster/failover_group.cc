@@ -139,8 +139,23 @@ Error FailoverGroup::StartHandOver(const cluster::NodeId& to) {
   });
 }
 
+Error FailoverGroup::ForceElection() {
+  const cluster::NodeView* primary = core().OwnerOf(0);
+  if (primary == nullptr || core().me().primary != primary->id || !cluster::Votes(core().me()))
+    return std::string("ERR FAILOVER FORCE must be sent to a replica that is a member of the failover group");
+  if (!primary->is(cluster::kPfail | cluster::kFail))
+    return std::string("ERR The primary has not failed. FAILOVER without FORCE hands over and loses no write");
+  if (!has_majority()) return std::string("ERR No majority of the voters is reachable");
+  return shell_.Run([](cluster::Core& core, int64_t now_ms, cluster::Effects& effects) {
+    return core.Failover(now_ms, cluster::FailoverMode::kForce, effects);
+  });
+}
+
 Error FailoverGroup::TakeOver() {
-  if (has_majority()) return std::string("ERR A majority of the voters is reachable and elects the primary by itself");
+  if (has_majority())
+    return std::string(
+        "ERR A majority of the voters is reachable and elects the primary by itself. If no replica stands for "
+        "election, use FAILOVER FORCE");
   if (!core().voters().listed()) return std::string("ERR The failover group has not formed yet");
   if (core().options().group.witness) return std::string("ERR A witness cannot become the primary");
   return shell_.Run([](cluster::Core& core, int64_t now_ms, cluster::Effects& effects) {

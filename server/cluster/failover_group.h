@@ -57,6 +57,8 @@ class FailoverGroup {
 
   // These work on any member. Errors start with their code.
   Error StartHandOver(const cluster::NodeId& to = {});  // to the best replica if `to` is empty
+  // Starts an election for this replica, whatever its data lacks. Only while the primary has failed.
+  Error ForceElection();
   // Makes this node the primary without a majority.
   Error TakeOver();
 

@@ -79,5 +79,72 @@ TEST(Group, AForcedFailoverWaitsForTheOldLease) {
   EXPECT_EQ(world->violation(), "");
 }
 
+// The disk of the new member fails, so its nodes.conf never records that it has synchronised.
+TEST(Group, AnEmptyPrimaryGivesWayToAMemberThatCrashedJustAfterJoining) {
+  const auto world = StartGroup(1, 3, 1, 1000);
+  world->Crash(1, World::Death::kProcess);
+  world->history().LosesData(1);
+  world->LoseVolume(1);
+  world->Restart(1);
+  world->after_step = [&](int n) {
+    if (n == 1 && world->server(1).following) world->SetDisk(1, true, false, 0);
+  };
+  ASSERT_TRUE(world->RunUntil(10000, [&] { return world->server(1).link_up && world->Converged(); }));
+  world->after_step = nullptr;
+  const ReplicationOffset held = world->server(1).offset();
+  ASSERT_NE(world->server(1).disk.durable.find(" copy foreign"), std::string::npos);
+  for (const int n : {0, 1}) world->Crash(n, World::Death::kProcess);
+  world->history().LosesData(0);
+  world->LoseData(0);
+  world->Heal();
+  ASSERT_TRUE(world->RunUntil(10000, [&] { return world->Converged(); })) << world->violation();
+  EXPECT_EQ(WritableMember(*world), 1);
+  EXPECT_GE(world->server(1).offset(), held);
+}
+
+TEST(Group, AnEmptyPrimaryWaitsForAMemberThatNeverFollowedIt) {
+  const auto world = StartGroup(1, 3, 1, 1000);
+  world->Crash(0, World::Death::kProcess);
+  ASSERT_TRUE(world->RunUntil(5000, [&] { return WritableMember(*world) == 1; }));
+  world->Crash(1, World::Death::kProcess);
+  world->history().LosesData(1);
+  world->LoseData(1);
+  world->Restart(1);
+  world->Run(5000);
+  EXPECT_EQ(WritableMember(*world), -1);
+  EXPECT_NE(world->core(1).GroupWaitsFor().find("member n0 may have some"), std::string::npos);
+  world->Restart(0);
+  ASSERT_TRUE(world->RunUntil(10000, [&] { return world->Converged(); })) << world->violation();
+  EXPECT_EQ(WritableMember(*world), 0);
+}
+
+// Every answer takes longer than an ordinary probe waits and than a name is resolved again, as with TLS on a starved
+// machine, but less than the node timeout.
+TEST(Group, FormsOverVerySlowLinks) {
+  WorldConfig config;
+  config.primaries = 1;
+  config.replicas = 2;
+  config.options.group.name = "g";
+  config.write_every_ms = 0;
+  World world(config);
+  for (int from = 0; from < 3; ++from)
+    for (int to = 0; to < 3; ++to) world.DelayNetwork(from, to, 0, 1600);
+  for (int n = 0; n < 3; ++n) world.Restart(n);
+  const auto knows_all = [&](int n) { return !world.core(0).MemberName(world.core(n).self()).empty(); };
+  EXPECT_TRUE(world.RunUntil(15000, [&] { return knows_all(0) && knows_all(1) && knows_all(2); }));
+  EXPECT_TRUE(world.RunUntil(120000, [&] { return WritableMember(world) == 0; })) << world.violation();
+}
+
+TEST(Group, AnEmptyPrimaryDoesNotWaitForAWitness) {
+  const auto world = StartGroup(1, 3, 1, 1000);
+  for (const int n : {0, 1, 2}) world->Crash(n, World::Death::kProcess);
+  for (const int n : {0, 1}) {
+    world->history().LosesData(n);
+    world->LoseData(n);
+    world->Restart(n);
+  }
+  EXPECT_TRUE(world->RunUntil(5000, [&] { return WritableMember(*world) == 0; })) << world->violation();
+}
+
 }  // namespace
 }  // namespace tessera::sim

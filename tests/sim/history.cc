@@ -209,13 +209,13 @@ bool History::IsForgotten(int node, int successor) const {
   return world_.IsAlive(successor);
 }
 
-bool History::IsUntold(const Reign& reign) const {
+bool History::IsUntold(const Reign& reign, cluster::Slot slot) const {
   if (reign.how != How::kOperator && reign.how != How::kTakeover) return false;
   const NodeId& id = before_[static_cast<size_t>(reign.node)].id;  // it may be dead
   for (int other = 0; other < world_.size(); ++other) {
     if (other == reign.node || !world_.IsAlive(other)) continue;
-    const NodeView* known = world_.core(other).Find(id.view());
-    if (known != nullptr && known->config_epoch >= reign.epoch) return false;
+    const NodeView* known = world_.core(other).OwnerOf(slot);
+    if (known != nullptr && known->id == id && known->config_epoch >= reign.epoch) return false;
   }
   return true;
 }
@@ -245,7 +245,7 @@ void History::Claim(int node, const Claims& was, const Claims& is, How how) {
         reign.how == How::kTakeover && world_.now() - reign.since_ms < world_.config().options.node_timeout_ms;
     // The taker of a slot insists on it against its giver: that is no collision.
     if (replaced && how == How::kCollision && resharding_until_ms_[i] <= world_.now() && !leased &&
-        !IsForgotten(node, reign.node) && !IsUntold(reign))
+        !IsForgotten(node, reign.node) && !IsUntold(reign, world_.tracked_slots()[static_cast<size_t>(i)]))
       world_.Violate(fmt::format(
           "n{}, replaced by n{} with config epoch {}, takes slot {} back: an epoch collision "
           "raised its epoch from {} to {}",

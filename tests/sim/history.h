@@ -85,8 +85,8 @@ class History {
   bool MajorityKnows(int node, int tracked) const;
   // Whom it would take a slot from does not know it, nor does any other node that runs.
   bool IsForgotten(int node, int successor) const;
-  // It began without votes, by an operator's order, and no other node that runs has heard of it.
-  bool IsUntold(const Reign& reign) const;
+  // It began without votes, by an operator's order, and no other running node knows its claim to the slot.
+  bool IsUntold(const Reign& reign, cluster::Slot slot) const;
   bool Holds(int node, const Write& write) const;
   bool AllReplicasIn(int node, uint32_t by) const;
   void Excuse(Write& write, const char* why);

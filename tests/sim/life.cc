@@ -44,7 +44,7 @@ enum Trouble : uint32_t {
   kLostData = 1 << 27,
 };
 constexpr int kClusterTroubleCount = 25;
-constexpr uint32_t kOnlyInClusters = kReshards | kReplicates | kForgets | kBumps | kGrowths | kForcedFailovers;
+constexpr uint32_t kOnlyInClusters = kReshards | kReplicates | kForgets | kBumps | kGrowths;
 constexpr uint32_t kOnlyInGroups = kLostVolumes | kLostData;
 constexpr uint32_t kCalmTroubles = kReshards | kFailovers | kLags | kClockJumps | kGrowths;
 constexpr const char* kTroubleNames[] = {
@@ -52,6 +52,8 @@ constexpr const char* kTroubleNames[] = {
     "cuts",          "clock-jumps",    "shard-deaths",  "slow-disks", "full-disks",    "failing-syncs", "lags",
     "reshards",      "failovers",      "forced",        "takeovers",  "replicates",    "forgets",       "bumps",
     "save-failures", "effect-crashes", "new-addresses", "growths",    "voter-changes", "lost-volumes",  "lost-data"};
+
+bool Obeyed(const std::string& error) { return error.empty() || error == World::kNotOnDiskYet; }
 
 class Life {
  public:
@@ -396,7 +398,7 @@ class Life {
     if (!world_.Running(n) || world_.core(n).me().slot_count > 0) return;
     NodeId id = world_.core(n).self();
     bool reset = random_.Chance(0.5);
-    if (reset && !world_.Reset(n, random_.Chance(0.5) ? cluster::ResetMode::kHard : cluster::ResetMode::kSoft).empty())
+    if (reset && !Obeyed(world_.Reset(n, random_.Chance(0.5) ? cluster::ResetMode::kHard : cluster::ResetMode::kSoft)))
       return;
     for (int i = 0; i < world_.size(); ++i)
       if (i != n) world_.Forget(i, id);
@@ -414,7 +416,7 @@ class Life {
     const int owner = OwnerOtherThan(n);
     if (owner < 0) return;
     const NodeId id = world_.core(n).self();
-    if (!world_.Reset(n, cluster::ResetMode::kHard).empty()) return;
+    if (!Obeyed(world_.Reset(n, cluster::ResetMode::kHard))) return;
     for (int i = 0; i < world_.size(); ++i)
       if (i != n) world_.Forget(i, id);
     newcomers_.insert(n);
@@ -470,10 +472,11 @@ class Life {
     if (CounterOf("nodes forgotten") + CounterOf("nodes reset and forgotten") > 0) world_.Run(70000);
     Millis healed = world_.now();
     Millis limit = 20000 + 30 * timeout();
-    // What an operator asked for before may still succeed.
+    // What an operator asked for before may still succeed. The request may be on its way to a replica.
     world_.RunUntil(10000, [&] { return !AnyManualFailover(); });
     std::string why;
     world_.Run(timeout());
+    world_.RunUntil(10000, [&] { return !AnyManualFailover(); });
     world_.SettleOpenSlots();
     bool agreed = false;
     for (int round = 0; round < 5 && !agreed; ++round) {
@@ -482,6 +485,9 @@ class Life {
       if (round == 3) ForceLostVoters();
       agreed = world_.RunUntil(limit / 5, [&] { return world_.Converged(&why); });
     }
+    // Nodes that restart right after a FORGET keep the unknown voter for a minute: it could be a new one.
+    if (!agreed && kind_ == Shape::kAllVoters && (troubles_ & kGrowths))
+      agreed = world_.RunUntil(60000, [&] { return world_.Converged(&why); });
     if (world_.violated()) return;
     if (!agreed) return world_.Violate(fmt::format("no agreement {} ms after faults stopped: {}", limit, why));
     heal_ms_ = world_.now() - healed;

@@ -214,7 +214,9 @@ void World::LoseVolume(int node) {
   servers_[node].disk = {};
   servers_[node].secret.clear();
   servers_[node].last_primary = {};
-  const auto remembers = [](const Server& s) { return s.core != nullptr || !s.disk.durable.empty(); };
+  const auto remembers = [](const Server& s) {
+    return s.core ? s.core->voters().listed() : s.disk.durable.find(" voters ") != std::string::npos;
+  };
   if (std::ranges::none_of(servers_, remembers)) checker_.ForgetGroup();
 }
 
@@ -329,19 +331,20 @@ void World::Deliver(int node, std::initializer_list<cluster::Event> events) {
     Mix(event.index());
     std::ranges::move(s.core->Handle(LocalTime(node), event), std::back_inserter(effects));
   }
+  AfterStep(node, effects);
+  CarryOut(node, std::move(effects));
+}
+
+void World::AfterStep(int node, const Effects& effects) {
+  Server& s = servers_[node];
+  s.last_primary = core(node).me().primary;
   s.founds = std::ranges::any_of(effects, [](const cluster::Effect& effect) {
     const auto* note = std::get_if<cluster::Note>(&effect);
     return note != nullptr && note->text.starts_with("All members are present");
   });
-  AfterStep(node);
-  s.founds = false;
-  CarryOut(node, std::move(effects));
-}
-
-void World::AfterStep(int node) {
-  servers_[node].last_primary = core(node).me().primary;
   checker_.AfterStep(node);
   history_.AfterStep(node);
+  s.founds = false;
   if (after_step) after_step(node);
 }
 

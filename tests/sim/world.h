@@ -215,7 +215,7 @@ class World : private Hosts {
     std::string error = f(*servers_[node].core, LocalTime(node), effects);
     Trace(node, "admin " + (error.empty() ? "done" : error));
     operator_acts_ = true;
-    AfterStep(node);
+    AfterStep(node, effects);
     operator_acts_ = false;
     CarryOut(node, std::move(effects));
     return error.empty() && servers_[node].disk.silenced ? kNotOnDiskYet : error;
@@ -305,7 +305,7 @@ class World : private Hosts {
   void TickLoop(int node, uint32_t life);
   void HandleTick(int node);
   void Deliver(int node, std::initializer_list<cluster::Event> events);
-  void AfterStep(int node);
+  void AfterStep(int node, const Effects& effects);
   // effects
   void CarryOut(int node, Effects effects);
   void CarryOutQueued(int node);

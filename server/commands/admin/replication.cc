@@ -50,8 +50,9 @@ void ReplicaOf(CommandContext& ctx) {
 }
 
 Error FailOverGroup(FailoverGroup& group, const PlannedFailover::Order& order) {
-  if (order.force || order.timeout_ms != 0)
-    return std::string("ERR FAILOVER takes neither FORCE nor TIMEOUT in a failover group.");
+  if (order.timeout_ms != 0 || (order.force && !order.host.empty()))
+    return std::string("ERR FAILOVER takes neither TIMEOUT nor FORCE with TO in a failover group.");
+  if (order.force) return group.ForceElection();
   if (order.host.empty()) return group.StartHandOver();
   for (const GroupMember& member : group.Members())
     if ((order.host == member.host || order.host == member.ip) && order.port != 0 &&

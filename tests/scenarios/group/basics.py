@@ -145,6 +145,26 @@ def a_minority_does_not_serve_until_forced(options):
 
 
 @case
+def a_replica_is_forced_when_the_primary_never_returns(options):
+    """After a restart of all, the replicas cannot know how much more the primary has."""
+    with Group(options.server, appendonly="yes") as group:
+        primary, (replica, other) = group.primary(), group.replicas()
+        write_everywhere(group, "k", replicas=2)
+        contains(refusal(group, replica, "FAILOVER", "FORCE"), "The primary has not failed")
+        contains(refusal(group, primary, "FAILOVER", "FORCE"), "must be sent to a replica")
+        eventually(lambda: replica.info()["aof_rewrite_in_progress"] == replica.info()["aof_rewrite_scheduled"] == "0")
+        for node in (replica, other, primary):
+            node.kill()
+        for node in (replica, other):
+            node.start()
+        eventually(lambda: "A FAILOVER FORCE would take over" in replica.log(), 60)
+        contains(refusal(group, replica, "FAILOVER", "TAKEOVER"), "use FAILOVER FORCE")
+        replica.call("FAILOVER", "FORCE")
+        equal(group.wait_until_settled(), replica)
+        equal(replica.call("INCR", "k"), 2)
+
+
+@case
 def a_cache_survives_restarts_of_its_primary(options):
     """No node has data files. The primary comes back at once, first with its nodes.conf and then without."""
     with Group(options.server) as group:
@@ -170,6 +190,7 @@ def an_empty_primary_waits_for_its_only_replica(options):
         primary.start()
         eventually(lambda: any("role=replica,health=failed" in line for line in group.info(primary).values()), 60)
         contains(refusal(group, primary, "SET", "k", 2), "a replica may have more data")
+        eventually(lambda: f"member {replica.address} may have some" in primary.log(), 60)
         replica.cont()
         equal(group.wait_until_settled(), replica)
         equal(primary.call("GET", "k"), b"1")

@@ -68,8 +68,7 @@ def keys_of_a_newcomer_are_not_overwritten(options):
         node.call("SET", "owner", node.port)
         join(node, group)
     first, second = group.nodes
-    # A node that has just logged another reason for waiting is silent for a while.
-    eventually(lambda: any("several members hold keys of their own" in node.log() for node in group.nodes), 120)
+    eventually(lambda: all("several members hold keys of their own" in node.log() for node in group.nodes), 120)
     equal([int(node.call("GET", "owner")) for node in group.nodes], [first.port, second.port])
     first.call("FLUSHALL")
     equal(group.wait_until_settled(), second)

@@ -1,0 +1,49 @@
+// A primary can take a slot by key-by-key migration and fail before its replicas hear of that. If its config epoch did
+// not change, the voters elect a replica without noticing. That replica has the slot's keys, as far as they were
+// replicated, and still marks the slot as importing. Such a "late" slot is settled by whatever happens first:
+//
+//   - A node that knows the slot's owner sees that it has failed, and sends an UPDATE. The successor takes the slot.
+//   - The old primary restarts with no more data than its successor had at the election. The successor takes the slot.
+//   - The old primary returns with more data. It keeps the slot, and becomes a shard of its own. The successor keeps
+//     its copies and its mark, so that `redis-cli --cluster fix` can merge the keys.
+//
+// Private to cluster/.
+#pragma once
+
+#include "cluster/core.h"
+#include "cluster/message.h"
+
+namespace tessera::cluster {
+
+class LateSlots {
+ public:
+  explicit LateSlots(Core::Impl& core) : d_(core) {}
+
+  // ---- on any node
+  void OnTick();
+
+  // ---- on the successor
+  void OnPromoted(const NodeView& old_primary);
+  // Called after the claims in a message of `sender` were learned.
+  void OnClaims(const NodeView& sender);
+  void OnUpdate(const NodeView& about, const UpdateBody& update);
+
+  // ---- on the old primary
+  void OnEndOfTurn();
+  // After a restart: the successor may still take the slots, so they must not be served yet.
+  bool AwaitsSuccessor() const;
+
+ private:
+  bool IsDead(const NodeView& node) const;
+  // Takes those of the slots that this node is importing, unless they have a newer owner.
+  void Take(const NodeView& old_primary, Epoch epoch, const SlotSet& slots);
+
+  Core::Impl& d_;
+  NodeId predecessor_;
+  ReplicationOffset promoted_at_ = 0;
+  NodeId successor_;
+  Millis replaced_ms_ = 0;  // when this node had both loaded its data and heard of the successor
+  Millis next_check_ms_ = 0, next_update_ms_ = 0;
+};
+
+}  // namespace tessera::cluster
