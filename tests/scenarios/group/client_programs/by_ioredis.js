@@ -6,13 +6,14 @@ const sentinels = process.env.SENTINELS.split(' ').map((address) => {
   const [host, port] = address.split(':');
   return {host, port: Number(port)};
 });
+// failoverDetector stays off: if +switch-master arrives while ioredis is already reconnecting, it closes the client for
+// good.
 const client = new Redis({
   sentinels,
   name: 'mymaster',
   db: 1,
   password: process.env.PASSWORD,
   sentinelPassword: process.env.SENTINEL_PASSWORD,
-  failoverDetector: true,
   connectTimeout: 1000,
   sentinelCommandTimeout: 1000,
   socketTimeout: 2000,
