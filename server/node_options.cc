@@ -94,17 +94,19 @@ void Node::Shell::WireNetworkOptions(config::Options& options) {
   };
   use_io_threads(config, config);
   options.Subscribe({"io-threads", "io-threads-always-active"}, use_io_threads);
-  options.Subscribe(
-      {"port", "tls-port", "sentinel-port", "primary-port", "bind", "unixsocket", "unixsocketperm", "tcp-backlog"},
-      [this](const Config& now, const Config& before) {
-        const Error error = frontend.listeners().Open();
-        if (!error) return std::string();
-        log::Warning("{}", error.text());
-        return std::string(now.port != before.port || now.tls_port != before.tls_port ||
-                                   now.sentinel_port != before.sentinel_port || now.primary_port != before.primary_port
-                               ? "Unable to listen on this port. Check server logs."
-                               : "Failed to bind to specified addresses.");
-      });
+  options.Subscribe({"port", "tls-port", "sentinel-port", "primary-port", "replica-port", "bind", "unixsocket",
+                     "unixsocketperm", "tcp-backlog"},
+                    [this](const Config& now, const Config& before) {
+                      const Error error = frontend.listeners().Open();
+                      if (!error) return std::string();
+                      log::Warning("{}", error.text());
+                      return std::string(now.port != before.port || now.tls_port != before.tls_port ||
+                                                 now.sentinel_port != before.sentinel_port ||
+                                                 now.primary_port != before.primary_port ||
+                                                 now.replica_port != before.replica_port
+                                             ? "Unable to listen on this port. Check server logs."
+                                             : "Failed to bind to specified addresses.");
+                    });
   options.Subscribe({"metrics-port", "metrics-bind", "bind"}, [this](const Config& now, const Config& before) {
     if (now.metrics_port == before.metrics_port && now.metrics_port == 0) return std::string();
     const Error error = monitoring.Listen();

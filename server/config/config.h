@@ -306,6 +306,7 @@ struct Config {
   bool failover_witness;
   int64_t sentinel_port = 0;
   int64_t primary_port = 0;
+  int64_t replica_port = 0;
   std::string sentinel_password;
   bool in_group() const { return !failover_group.empty(); }
 

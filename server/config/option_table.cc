@@ -538,6 +538,8 @@ constexpr Option kOptions[] = {
         .Described("Password of sentinel-port."),
     Int<&Config::primary_port>("primary-port", "0", 0, 65535)
         .Described("Port that leads to the failover group's current primary from every member. 0 disables it."),
+    Int<&Config::replica_port>("replica-port", "0", 0, 65535)
+        .Described("Port that leads to a replica of the failover group from every member. 0 disables it."),
 
     Heading("Access control",
             String<&Config::aclfile>("aclfile", "", kImmutable)

@@ -94,8 +94,9 @@ Frontend::Frontend(EventLoop& loop, Services& services)
 Frontend::~Frontend() { services_.barrier.SetListener(nullptr); }
 
 void Frontend::OnAccept(Listeners::Listener listener, int fd, const std::string& ip, uint16_t port) {
-  if (listener != Listeners::Listener::kSentinel && listener != Listeners::Listener::kPrimary)
-    return Admit(listener, fd, ip, port, listener == Listeners::Listener::kTls);
+  using enum Listeners::Listener;
+  if (listener != kSentinel && listener != kPrimary && listener != kReplica)
+    return Admit(listener, fd, ip, port, listener == kTls);
   if (IsFull()) return Refuse({fd, std::make_shared<PlainStream>(fd), ip, port, listener}, kMaxClientsRefusal);
   if (services_.config.tcp_keepalive > 0) SetKeepAlive(fd, services_.config.tcp_keepalive);
   group_ports_->OnAccept(listener, fd, ip, port);
@@ -167,6 +168,7 @@ void Frontend::Accept(PendingConnection pending) {
   session.unix_socket = unix_socket;
   session.tls = stream->encrypted();
   session.via_primary_port = listener == Listeners::Listener::kPrimary;
+  session.via_replica_port = listener == Listeners::Listener::kReplica;
   session.created_us = session.last_interaction_us = loop_.now().mono_us;
   session.peer = unix_socket ? config.unixsocket + ":0" : Bracketed(peer_ip, peer_port);
   session.local = unix_socket ? config.unixsocket + ":0" : LocalAddress(fd);

@@ -1,4 +1,4 @@
-// The sockets that accept clients: the plain port, the TLS port, the Unix socket, and the two ports of a failover
+// The sockets that accept clients: the plain port, the TLS port, the Unix socket, and the extra ports of a failover
 // group. Loop thread only.
 #pragma once
 
@@ -21,7 +21,7 @@ inline bool IsLoopback(const std::string& ip) { return ip.starts_with("127.") ||
 
 class Listeners {
  public:
-  enum class Listener : uint8_t { kTcp, kTls, kUnix, kSentinel, kPrimary };
+  enum class Listener : uint8_t { kTcp, kTls, kUnix, kSentinel, kPrimary, kReplica };
   using Accepted = std::function<void(Listener, int fd, const std::string& ip, uint16_t port)>;
   Listeners(Reactor& reactor, const config::Config& config, Accepted accepted)
       : reactor_(reactor), config_(config), accepted_(std::move(accepted)) {}
@@ -43,7 +43,7 @@ class Listeners {
   Reactor& reactor_;
   const config::Config& config_;
   const Accepted accepted_;
-  std::array<Acceptors, 5> listeners_;
+  std::array<Acceptors, 6> listeners_;
 };
 
 }  // namespace tessera

@@ -21,6 +21,9 @@ class Member(Server):
     def via_primary_port(self, **options):
         return self.client(self.options["primary-port"], **options)
 
+    def via_replica_port(self, **options):
+        return self.client(self.options["replica-port"], **options)
+
     def sentinel(self, **options):
         """A connection to sentinel-port that has not logged in."""
         return Client(self.options["sentinel-port"], host=self.host, **options)

@@ -32,12 +32,14 @@ GroupPorts::GroupPorts(EventLoop& loop, Services& services, Admit admit)
                   return error;
                 }),
       primary_(loop, services.peers, view_,
-               [this](NewClient client) { AdmitClient(Listeners::Listener::kPrimary, std::move(client)); }) {
+               [this](NewClient client) { AdmitClient(Listeners::Listener::kPrimary, std::move(client)); }),
+      replica_(loop, services.peers, view_,
+               [this](NewClient client) { AdmitClient(Listeners::Listener::kReplica, std::move(client)); }) {
   services.group_listeners.emplace_back([this] { Refresh(); });
 }
 
 size_t GroupPorts::sockets() const {
-  return silent_.size() + sentinel_.connections() + primary_.waiting() + 2 * primary_.relays();
+  return silent_.size() + sentinel_.connections() + primary_.waiting() + 2 * (primary_.relays() + replica_.relays());
 }
 
 void GroupPorts::OnAccept(Listeners::Listener listener, int fd, const std::string& ip, uint16_t port) {
@@ -53,7 +55,7 @@ void GroupPorts::AwaitFirstBytes(SilentClients::iterator entry) {
 void GroupPorts::OnFirstBytes(SilentClients::iterator entry, const std::string& bytes) {
   const Listeners::Listener listener = entry->listener;
   const bool is_header = listener == Listeners::Listener::kPrimary && RelayHeader::IsAtStartOf(bytes);
-  if (is_header && !entry->client.relayed && ReadRelayHeader(entry->client, bytes)) return AwaitFirstBytes(entry);
+  if (is_header && !entry->client.relayed && ReadRelayHeader(*entry, bytes)) return AwaitFirstBytes(entry);
   NewClient client = std::move(entry->client);
   silent_.erase(entry);
   if (bytes.empty() || is_header || services_.group == nullptr) return;
@@ -63,18 +65,21 @@ void GroupPorts::OnFirstBytes(SilentClients::iterator entry, const std::string& 
     return;
   }
   if (view_.members.empty()) Refresh();
-  listener == Listeners::Listener::kPrimary ? primary_.Route(std::move(client))
-                                            : AdmitClient(listener, std::move(client));
+  if (listener == Listeners::Listener::kPrimary) return primary_.Route(std::move(client));
+  if (listener == Listeners::Listener::kReplica) return replica_.Route(std::move(client));
+  AdmitClient(listener, std::move(client));
 }
 
 // Anybody can send a header. It counts only if it comes from a member's address or from this machine, and it can never
 // make a client local: protected mode and options such as enable-debug-command depend on that.
-bool GroupPorts::ReadRelayHeader(NewClient& client, const std::string& bytes) {
+bool GroupPorts::ReadRelayHeader(Silent& entry, const std::string& bytes) {
+  NewClient& client = entry.client;
   size_t length = 0;
   const std::optional<RelayHeader> header = RelayHeader::Parse(bytes, length);
   if (!header) return false;
   client.socket->Skip(length);
   client.relayed = true;
+  if (header->for_replica) entry.listener = Listeners::Listener::kReplica;
   const bool from_member = std::ranges::find(view_.members, client.ip, &GroupView::Member::ip) != view_.members.end();
   if (IsLoopback(client.ip) || (from_member && !IsLoopback(header->ip))) {
     client.ip = header->ip;
@@ -105,7 +110,9 @@ void GroupPorts::Refresh() {
   if (services_.group == nullptr) return;
   const GroupView before = std::exchange(view_, ViewOfGroup(services_, view_, loop_.now().mono_ms()));
   CloseClients(before);
+  if (view_.serves && !before.serves) CloseReplicaPortClients();
   primary_.OnViewChanged(before);
+  replica_.OnViewChanged();
   sentinel_.OnViewChanged(before);
 }
 
@@ -127,6 +134,15 @@ void GroupPorts::CloseClients(const GroupView& before) {
   if (closing.empty()) return;
   log::Notice("Closing {} clients, because this node no longer serves as the primary", closing.size());
   for (Session* session : closing) session->link->CloseNow("this node no longer serves as the primary");
+}
+
+// They reconnect, and are then led to a replica.
+void GroupPorts::CloseReplicaPortClients() {
+  std::vector<Session*> closing;
+  for (const auto& [id, session] : services_.clients.all())
+    if (session->via_replica_port && session->kind == SessionKind::kNormal && session->link != nullptr)
+      closing.push_back(session);
+  for (Session* session : closing) session->link->CloseNow("this node has become the primary");
 }
 
 }  // namespace tessera

@@ -1,5 +1,5 @@
-// The two extra ports of a failover group's member: sentinel-port and primary-port. Follows the group's state for both,
-// and closes the clients of a primary that has lost its role.
+// The extra ports of a failover group's member: sentinel-port, primary-port and replica-port. Follows the group's state
+// for them, and closes the clients of a node that has changed its role.
 //
 // Each port accepts TLS if tls-port is set, and plain connections if port is. A client's first byte shows which it
 // uses. Owned by Frontend; loop thread.
@@ -14,6 +14,7 @@
 #include "server/execution/services.h"
 #include "server/frontend/group/group_view.h"
 #include "server/frontend/group/primary_port.h"
+#include "server/frontend/group/replica_port.h"
 #include "server/frontend/group/sentinel_port.h"
 #include "server/frontend/listeners.h"
 
@@ -45,10 +46,11 @@ class GroupPorts {
   using SilentClients = std::list<Silent>;
   void AwaitFirstBytes(SilentClients::iterator entry);
   void OnFirstBytes(SilentClients::iterator entry, const std::string& bytes);
-  bool ReadRelayHeader(NewClient& client, const std::string& bytes);
+  bool ReadRelayHeader(Silent& entry, const std::string& bytes);
   void AdmitClient(Listeners::Listener listener, NewClient client);
   void Refresh();
   void CloseClients(const GroupView& before);
+  void CloseReplicaPortClients();
 
   EventLoop& loop_;
   Services& services_;
@@ -58,6 +60,7 @@ class GroupPorts {
   SilentClients silent_;     // have sent nothing yet
   SentinelPort sentinel_;
   PrimaryPort primary_;
+  ReplicaPort replica_;
 };
 
 }  // namespace tessera

@@ -10,7 +10,7 @@
 namespace tessera {
 namespace {
 
-constexpr std::string_view kRelayMark("\0RELAY ", 7);
+constexpr std::string_view kRelayMark("\0RELAY ", 7), kReplicaRelayMark("\0READS ", 7);
 // Unsent bytes per direction. The primary's limits on buffers take over from there.
 constexpr size_t kRelayBufferBytes = 256 << 10;
 
@@ -18,7 +18,8 @@ constexpr size_t kRelayBufferBytes = 256 << 10;
 
 std::optional<RelayHeader> RelayHeader::Parse(std::string_view bytes, size_t& length) {
   const size_t end = bytes.find("\r\n");
-  if (!bytes.starts_with(kRelayMark) || end == std::string_view::npos) return std::nullopt;
+  const bool for_replica = bytes.starts_with(kReplicaRelayMark);
+  if (!(for_replica || bytes.starts_with(kRelayMark)) || end == std::string_view::npos) return std::nullopt;
   const std::string_view line = bytes.substr(kRelayMark.size(), end - kRelayMark.size());
   const size_t space = line.find(' ');
   if (space == std::string_view::npos) return std::nullopt;
@@ -26,10 +27,12 @@ std::optional<RelayHeader> RelayHeader::Parse(std::string_view bytes, size_t& le
   const auto port = protocol::ParseInt64(line.substr(space + 1));
   if (!address || !port || *port < 0 || *port > UINT16_MAX) return std::nullopt;
   length = end + 2;
-  return RelayHeader{.ip = address->ip(), .port = static_cast<uint16_t>(*port)};
+  return RelayHeader{.ip = address->ip(), .port = static_cast<uint16_t>(*port), .for_replica = for_replica};
 }
 
-std::string RelayHeader::Encode() const { return fmt::format("{}{} {}\r\n", kRelayMark, ip, port); }
+std::string RelayHeader::Encode() const {
+  return fmt::format("{}{} {}\r\n", for_replica ? kReplicaRelayMark : kRelayMark, ip, port);
+}
 
 Relay::Relay(EventLoop& loop, PeerClient& peers, const PeerAddress& primary, int64_t connect_timeout_ms,
              const RelayHeader& header, Events events)

@@ -2,7 +2,7 @@
 // between the client and the primary, so a relaying node grants no rights and needs none.
 //
 // The relay first sends a header with the client's address. Each direction stops reading while the other side is slow.
-// Owned by PrimaryPort; loop thread.
+// Owned by PrimaryPort, or by ReplicaPort, for which a replica takes the place of the primary; loop thread.
 #pragma once
 
 #include <cstddef>
@@ -18,10 +18,12 @@
 
 namespace tessera {
 
-// "\0RELAY ip port\r\n". No request and no TLS handshake begins with a zero byte.
+// "\0RELAY ip port\r\n". No request and no TLS handshake begins with a zero byte. With READS in place of RELAY, the
+// client has come through replica-port, and the receiver serves it whatever its own role is.
 struct RelayHeader {
   std::string ip;  // numeric
   uint16_t port = 0;
+  bool for_replica = false;
 
   static bool IsAtStartOf(std::string_view bytes) { return bytes.starts_with('\0'); }
   // Sets `length` to the bytes of the header.

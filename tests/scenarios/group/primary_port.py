@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""primary-port leads to the primary from every node, with the rights and limits of a direct connection."""
+"""primary-port leads to the primary from every node, with the rights and limits of a direct connection; replica-port to a replica."""
 
 import os
 import socket
@@ -31,6 +31,38 @@ def is_refused(connect):
     except OSError:
         return True
     return False
+
+
+@case
+def replica_port_leads_to_a_replica(options):
+    group = GroupWithPorts(options.server, requirepass="secret")
+    for node in group.nodes:
+        node.options["replica-port"] = free_port()
+        node.call("CONFIG", "SET", "replica-port", node.options["replica-port"])
+    primary, (promoted, other) = group.primary(), group.replicas()
+    with primary.client() as client:
+        contains(client("CONFIG", "SET", "primary-port", 0).decode(), "Unable to listen")
+
+    def served_by(client):
+        return int(client.info("server")["tcp_port"])
+
+    equal(Client(primary.options["replica-port"])("GET", "key").code, "NOAUTH")
+    relayed = {served_by(client): client for client in (primary.via_replica_port(), primary.via_replica_port())}
+    direct = {node.port: node.via_replica_port() for node in (promoted, other)}
+    equal(sorted(relayed), sorted(direct))
+    for port, client in [*relayed.items(), *direct.items()]:
+        equal((served_by(client), client("SET", "key", 1).code), (port, "READONLY"))
+        equal(address_seen(client), "%s:%d" % client.socket.getsockname())
+
+    primary.call("FAILOVER", "TO", promoted.host, promoted.port)
+    group.wait_until_settled()
+    for clients in (relayed, direct):
+        assert is_refused(lambda: clients[promoted.port]), "the new primary keeps a client of replica-port"
+        equal(served_by(clients[other.port]), other.port)
+
+    primary.kill()
+    other.kill()
+    eventually(lambda: served_by(promoted.via_replica_port()) == promoted.port, what="without replicas, the node itself serves")
 
 
 @case
