@@ -1,0 +1,79 @@
+# Prometheus alert rules for Tessera. They assume one deployment in a job named tessera; the chart puts in the release's own
+# job and namespace. Their unit tests are in tests/scenarios/deployment/alerts_test.yaml.
+groups:
+  - name: tessera
+    rules:
+      - alert: TesseraDown
+        expr: up{job="tessera"} == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} does not respond."
+      - alert: TesseraAbsent
+        expr: absent(redis_up{job="tessera"})
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: No server responds.
+      - alert: TesseraGroupHasNoPrimary
+        expr: max by (namespace, job) (redis_failover_group_serves_writes{job="tessera"}) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The failover group accepts no writes. /readyz of each member gives the reason.
+      - alert: TesseraGroupMemberMissing
+        expr: max by (namespace, job) (redis_failover_group_voters{job="tessera"} - redis_failover_group_reachable_voters{job="tessera"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} of the failover group's members cannot be reached."
+      - alert: TesseraClusterDown
+        expr: max by (namespace, job) (redis_cluster_state{job="tessera"}) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The cluster does not serve all slots.
+      - alert: TesseraClusterNotInShape
+        expr: min by (namespace, job) (redis_cluster_plan_done{job="tessera"}) == 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: The cluster lacks nodes or is still moving slots. CLUSTER PLAN says what it waits for.
+      - alert: TesseraReplicaNotSynchronised
+        expr: max without (master_host, master_port) (redis_master_link_up{job="tessera"}) == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is not synchronised with its primary."
+      - alert: TesseraTooFewSynchronousReplicas
+        expr: redis_sync_accepts_writes{job="tessera"} == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} refuses writes, because too few replicas are in sync."
+      - alert: TesseraCannotSave
+        expr: redis_aof_last_write_status{job="tessera"} * redis_aof_last_bgrewrite_status{job="tessera"} * redis_rdb_last_bgsave_status{job="tessera"} == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot write its files. Its disk may be full."
+      # A cache is meant to be full.
+      - alert: TesseraMemoryAlmostFull
+        expr: >-
+          redis_memory_used_bytes{job="tessera"} / (redis_memory_max_bytes{job="tessera"} > 0) > 0.9
+          and on (namespace, job, instance) redis_instance_info{job="tessera",maxmemory_policy="noeviction"}
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of maxmemory, and will refuse writes at 100%."
+      - alert: TesseraRefusesConnections
+        expr: increase(redis_rejected_connections_total{job="tessera"}[5m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has refused connections. Check maxclients."
+      # The metric is 0 without TLS, and also after the certificate has expired.
+      - alert: TesseraCertificateExpiresSoon
+        expr: 0 < redis_tls_server_cert_expires_in_seconds{job="tessera"} < 7 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate of {{ $labels.instance }} expires within a week."

@@ -1,0 +1,98 @@
+{{/* The rules that involve several values. values.schema.json has those for single ones. */}}
+{{- define "tessera.checkValues" -}}
+{{- $v := .Values -}}
+{{- $pods := include "tessera.pods" . | int -}}
+{{- $replicas := sub (include "tessera.copies" .) 1 -}}
+{{- $cluster := eq $v.architecture "cluster" -}}
+{{- if and $cluster (lt $pods 3) -}}
+{{- fail "A cluster needs at least 3 pods to elect primaries. Raise cluster.shards or cluster.replicasPerShard." -}}
+{{- end -}}
+{{- if and $v.synchronousReplication.enabled (lt $replicas (max 1 $v.synchronousReplication.minReplicas)) -}}
+{{- fail (printf "synchronousReplication needs a replica, and at least minReplicas. Each primary would have %d." $replicas) -}}
+{{- end -}}
+{{- if and $v.tls.enabled (not $v.tls.existingSecret) -}}
+{{- fail "tls.enabled needs tls.existingSecret." -}}
+{{- end -}}
+{{- if and $v.backup.enabled (not $v.backup.existingClaim) -}}
+{{- fail "backup.enabled needs backup.existingClaim, a PersistentVolumeClaim for the backups." -}}
+{{- end -}}
+{{- if and $v.persistence.existingClaim (ne $v.architecture "standalone") -}}
+{{- fail "persistence.existingClaim is only for architecture standalone, because each pod needs its own volume." -}}
+{{- end -}}
+{{- if and $v.auth.existingSecret (or $v.auth.password $v.auth.previousPassword) -}}
+{{- fail "auth.password and auth.previousPassword cannot be combined with auth.existingSecret. Put them into that Secret." -}}
+{{- end -}}
+{{- range $name, $user := $v.auth.aclUsers -}}
+{{- if has $name (list "default" "tessera-node") -}}
+{{- fail (printf "auth.aclUsers cannot define %s, because the chart does." $name) -}}
+{{- end -}}
+{{- if not (or $user.password $v.auth.usersExistingSecret) -}}
+{{- fail (printf "The user %s needs a password, or a key in auth.usersExistingSecret." $name) -}}
+{{- end -}}
+{{- end -}}
+{{- with $v.externalAccess -}}
+{{- if and .enabled (not $cluster) -}}
+{{- fail "externalAccess is only for architecture cluster. Set service.type to NodePort or LoadBalancer instead." -}}
+{{- end -}}
+{{- if and .enabled (or .addresses (eq .type "LoadBalancer")) (lt (len .addresses) $pods) -}}
+{{- fail (printf "externalAccess.addresses needs an address for each of the %d pods." $pods) -}}
+{{- end -}}
+{{- end -}}
+{{- $owned := "port|tls-port|(metrics|sentinel|primary|replica|cluster)-port|dir|dbfilename|append(file|dir)name|aclfile|requirepass|master(auth|user)|replicaof|slaveof|failover-group(-members)?|cluster-(enabled|shards|replicas-per-shard|seeds|config-file|join-secret)|daemonize" -}}
+{{- with regexFind (printf `(?im)^\s*(%s)\s` $owned) $v.extraConfig -}}
+{{- fail (printf "extraConfig cannot set %s, because the chart does." (trim .)) -}}
+{{- end -}}
+{{- if and $v.persistence.enabled (regexMatch `(?im)^\s*appendonly\s+["']?no` $v.extraConfig) -}}
+{{- fail "extraConfig cannot switch appendonly off: the next start would not load the data. For a cache, install with persistence.enabled=false." -}}
+{{- end -}}
+{{- end -}}
+
+{{/* The StatefulSet's annotations, from which the next upgrade learns what is installed. */}}
+{{- define "tessera.installed" -}}
+{{- $p := .Values.persistence -}}
+tessera/architecture: {{ .Values.architecture }}
+tessera/copies: {{ include "tessera.copies" . | quote }}
+tessera/persistence: {{ $p.enabled | ternary ($p.existingClaim | default (list $p.size $p.storageClass (join "," $p.accessModes) | compact | join " ")) "none" | quote }}
+tessera/links: {{ list .Values.tls.enabled (eq .Values.architecture "replication" | ternary .Values.sentinel.masterSet "") (include "tessera.nodesSecret" .) | join " " | quote }}
+tessera/pod: {{ include "tessera.pod" . | fromYaml | toJson | sha256sum }}
+{{- end -}}
+
+{{/* Refuses an upgrade that would lose data or get stuck. lookup finds nothing under `helm template`. */}}
+{{- define "tessera.checkUpgrade" -}}
+{{- $name := include "tessera.fullname" . -}}
+{{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
+{{- $old := dig "metadata" "annotations" dict $live -}}
+{{- $new := include "tessera.installed" . | fromYaml -}}
+{{- $changed := dict -}}
+{{- range $key, $value := $new }}{{ $_ := set $changed (base $key) (ne $value (get $old $key)) }}{{ end -}}
+{{- $anyway := "To go ahead anyway, add --set skipUpgradeChecks=true." -}}
+{{- if hasKey $old "tessera/architecture" -}}
+
+{{- if $changed.architecture -}}
+{{- fail (printf "The architecture cannot change from %s to %s, because the pods could not use their data. Install a second release, and restore a backup into it." (get $old "tessera/architecture") .Values.architecture) -}}
+{{- end -}}
+{{- if $changed.persistence -}}
+{{- fail (printf "persistence cannot change from %q to %q, because the pods would not keep their volumes. To enlarge the volumes, edit the claims, run `kubectl delete statefulset %s --cascade=orphan`, and upgrade again." (get $old "tessera/persistence") (get $new "tessera/persistence") $name) -}}
+{{- end -}}
+
+{{- if not .Values.skipUpgradeChecks -}}
+{{- if and $changed.pod (not .Values.persistence.enabled) (has "1" (list (get $old "tessera/copies") (get $new "tessera/copies"))) -}}
+{{- fail (printf "This upgrade restarts pods that have neither a volume nor a replica, so their data would be lost. %s" $anyway) -}}
+{{- end -}}
+{{- if and $changed.links (ne .Values.architecture "standalone") -}}
+{{- fail (printf "With another tls.enabled, sentinel.masterSet or auth.nodesExistingSecret, new pods cannot connect to old ones, and the rollout would get stuck. %s Then delete all pods at once." $anyway) -}}
+{{- end -}}
+{{- if eq .Values.architecture "cluster" -}}
+{{- range untilStep (include "tessera.pods" . | int) (int $live.spec.replicas) 1 -}}
+{{- $pod := printf "%s-%d" $name . -}}
+{{- $found := lookup "v1" "Pod" $.Release.Namespace $pod -}}
+{{- $state := dig "status" "containerStatuses" list $found | first | default dict | dig "state" dict -}}
+{{- if or (not (hasKey $state "running")) (dig "metadata" "deletionTimestamp" "" $found) -}}
+{{- fail (printf "The pod %s would be removed, but it is not running, so its data cannot be moved to the others. Wait until it runs. If it has never run, nothing is lost. %s" $pod $anyway) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{- end -}}
+{{- end -}}

@@ -1,0 +1,123 @@
+{{/* The template of the servers' pods. It does not depend on the shape, so scaling restarts no pod. */}}
+{{- define "tessera.pod" -}}
+{{- $name := include "tessera.fullname" . -}}
+{{- $alone := eq .Values.architecture "standalone" -}}
+{{- $selector := include "tessera.serverLabels" . | fromYaml -}}
+metadata:
+  labels: {{- merge dict $selector .Values.podLabels .Values.commonLabels | toYaml | nindent 4 }}
+  annotations:
+    checksum/files: {{ include "tessera.files" . | sha256sum }}
+    checksum/passwords: {{ include "tessera.passwordChecksum" . }}
+    {{- with .Values.podAnnotations }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+spec:
+  {{- include "tessera.podBasics" . | nindent 2 }}
+  terminationGracePeriodSeconds: {{ ternary 120 .Values.drainTimeoutSeconds $alone | int }}
+  {{- with .Values.affinity }}
+  affinity: {{- toYaml . | nindent 4 }}
+  {{- end }}
+  {{- with .Values.topologySpreadConstraints }}
+  topologySpreadConstraints:
+    {{- range . }}
+    - {{ hasKey . "labelSelector" | ternary . (merge (dict "labelSelector" (dict "matchLabels" $selector)) .) | toJson }}
+    {{- end }}
+  {{- end }}
+  containers:
+    - name: tessera
+      {{- include "tessera.containerBasics" . | nindent 6 }}
+      command: [bash, /etc/tessera/start.sh]
+      env: {{- include "tessera.variables" . | nindent 8 }}
+      ports:
+        - {name: redis, containerPort: 6379}
+        - {name: metrics, containerPort: 9121}
+        {{- if not $alone }}
+        - {name: bus, containerPort: 16379}
+        {{- end }}
+        {{- if eq .Values.architecture "replication" }}
+        - {name: primary, containerPort: 6380}
+        - {name: replica, containerPort: 6381}
+        {{- end }}
+        {{- if include "tessera.hasSentinel" . }}
+        - {name: sentinel, containerPort: 26379}
+        {{- end }}
+      {{- if not $alone }}
+      lifecycle:
+        preStop:
+          exec: {command: [bash, /etc/tessera/stop.sh]}
+      {{- end }}
+      livenessProbe:
+        httpGet: {path: /healthz, port: metrics}
+        {{- toYaml .Values.livenessProbe | nindent 8 }}
+      readinessProbe:
+        httpGet: {path: /readyz, port: metrics}
+        {{- toYaml .Values.readinessProbe | nindent 8 }}
+      resources: {{- toYaml .Values.resources | nindent 8 }}
+      volumeMounts:
+        - {name: data, mountPath: /data}
+        - {name: configuration, mountPath: /etc/tessera, readOnly: true}
+        - {name: run, mountPath: /run/tessera}
+        {{- include "tessera.certificateMount" . | nindent 8 }}
+        {{- with .Values.extraVolumeMounts }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+  volumes:
+    - {name: configuration, configMap: {name: {{ $name }}}}
+    - {name: run, emptyDir: {medium: Memory}}
+    {{- if not .Values.persistence.enabled }}
+    - {name: data, emptyDir: {}}
+    {{- else if .Values.persistence.existingClaim }}
+    - {name: data, persistentVolumeClaim: {claimName: {{ quote .Values.persistence.existingClaim }}}}
+    {{- end }}
+    {{- include "tessera.certificateVolume" . | nindent 4 }}
+    {{- with .Values.extraVolumes }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+{{- end -}}
+
+{{/* For the scripts. */}}
+{{- define "tessera.variables" -}}
+{{- $auth := .Values.auth -}}
+- {name: ARCHITECTURE, value: {{ .Values.architecture }}}
+- {name: RELEASE, value: {{ include "tessera.fullname" . }}}
+- {name: DOMAIN, value: {{ include "tessera.domain" . }}}
+- {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+- {name: MACHINE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+- {name: ZONE, valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}}
+- {name: NODE_SECRET, valueFrom: {secretKeyRef: {name: {{ include "tessera.nodesSecret" . | quote }}, key: password}}}
+{{- if $auth.enabled }}
+{{ include "tessera.passwordVariable" . }}
+- name: PREVIOUS_SECRET
+  valueFrom:
+    secretKeyRef: {name: {{ include "tessera.passwordSecret" . | quote }}, key: previous-password, optional: true}
+{{- if and $auth.sentinel (include "tessera.hasSentinel" .) }}
+- {name: SENTINEL_NEEDS_AUTH, value: "yes"}
+{{- end }}
+{{- end }}
+{{- range $n, $name := keys $auth.aclUsers | sortAlpha }}
+{{- $user := get $auth.aclUsers $name }}
+- {name: ACL_USER_{{ $n }}, value: {{ printf "%s %s" $name $user.permissions | replace "\n" " " | replace "$" "$$" | quote }}}
+- name: ACL_SECRET_{{ $n }}
+  valueFrom:
+    {{- if $user.password }}
+    secretKeyRef: {name: {{ include "tessera.fullname" $ }}, key: user-{{ $name }}}
+    {{- else }}
+    secretKeyRef: {name: {{ quote $auth.usersExistingSecret }}, key: {{ $user.passwordKey | default $name | quote }}}
+    {{- end }}
+{{- end }}
+{{- if .Values.tls.enabled }}
+- {name: TESSERA_CERTIFICATES, value: /certificates}
+{{- end }}
+{{- with .Values.externalAccess }}
+{{- if .enabled }}
+- {name: EXTERNAL_ADDRESSES, value: {{ join " " .addresses | quote }}}
+- {name: MACHINE_ADDRESS, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}
+{{- if eq .type "NodePort" }}
+- {name: FIRST_NODE_PORT, value: {{ int .firstNodePort | quote }}}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- with .Values.extraEnv }}
+{{ toYaml . }}
+{{- end }}
+{{- end -}}

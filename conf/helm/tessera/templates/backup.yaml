@@ -1,0 +1,49 @@
+{{- if .Values.backup.enabled }}
+{{- $backup := .Values.backup }}
+{{- $connection := printf "--address %s.%s:%d --user tessera-node%s" (include "tessera.fullname" .) (include "tessera.domain" .) (int .Values.service.port) (include "tessera.tlsArguments" .) }}
+{{- range $task := list "backup" "restore" }}
+---
+apiVersion: batch/v1
+kind: CronJob
+metadata: {{- include "tessera.metadata" (list $ (print "-" $task)) | nindent 2 }}
+spec:
+  {{- if eq $task "backup" }}
+  schedule: {{ quote $backup.schedule }}
+  suspend: {{ $backup.suspend }}
+  {{- else }}
+  # Only a template for `kubectl create job --from`. The 31st of February never comes.
+  schedule: "0 0 31 2 *"
+  suspend: true
+  {{- end }}
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      backoffLimit: {{ eq $task "backup" | ternary 3 0 }}
+      template:
+        metadata:
+          labels: {{- merge (dict "app.kubernetes.io/component" $task) (include "tessera.releaseLabels" $ | fromYaml) $.Values.commonLabels | toYaml | nindent 12 }}
+        spec:
+          {{- include "tessera.podBasics" $ | nindent 10 }}
+          restartPolicy: Never
+          containers:
+            - name: {{ $task }}
+              {{- include "tessera.containerBasics" $ | nindent 14 }}
+              command:
+                - bash
+                - -ec
+                {{- if eq $task "backup" }}
+                - tessera-cluster backup /backup/{{ include "tessera.fullname" $ }} --keep {{ int $backup.keep }} {{ $connection }}; cd /backup; ls -d */*
+                {{- else }}
+                - exec tessera-cluster restore /backup/{{ $backup.restore.from | default (include "tessera.fullname" $) }}{{ if $backup.restore.overwrite }} --overwrite{{ end }} {{ $connection }}
+                {{- end }}
+              env:
+                - {name: REDISCLI_AUTH, valueFrom: {secretKeyRef: {name: {{ include "tessera.nodesSecret" $ | quote }}, key: password}}}
+              resources: {{- toYaml $backup.resources | nindent 16 }}
+              volumeMounts:
+                - {name: backup, mountPath: /backup}
+                {{- include "tessera.certificateMount" $ | nindent 16 }}
+          volumes:
+            - {name: backup, persistentVolumeClaim: {claimName: {{ quote $backup.existingClaim }}}}
+            {{- include "tessera.certificateVolume" $ | nindent 12 }}
+{{- end }}
+{{- end }}

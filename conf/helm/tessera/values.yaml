@@ -1,0 +1,181 @@
+# See docs/guides/helm.md. Unknown names are refused, so that a typing error cannot go unnoticed.
+
+# standalone: one server. replication: a failover group. cluster: shards with replicas. It cannot be changed later.
+architecture: standalone
+
+# replication: the number of pods, the primary included. At least 3; an odd number is best.
+replicaCount: 3
+
+cluster:
+  shards: 3
+  replicasPerShard: 1
+
+# A pod that does not respond for this long is replaced as the primary.
+nodeTimeoutMilliseconds: 5000
+
+synchronousReplication:
+  # A write is acknowledged when it is on the disks of the primary and of all replicas that are in sync.
+  enabled: false
+  # Writes are refused while fewer replicas are in sync. With one replica per shard, 1 refuses writes while either pod restarts.
+  minReplicas: 1
+
+image:
+  registry: ""
+  repository: tessera
+  tag: ""  # default: the chart's appVersion
+  digest: ""
+  pullPolicy: IfNotPresent
+imagePullSecrets: []  # such as [{name: registry}]
+global:
+  imageRegistry: ""
+
+auth:
+  enabled: true
+  # Without this and without existingSecret, a password is generated once and kept.
+  password: ""
+  # Clients may also use this one. Set it while they move to a new password.
+  previousPassword: ""
+  # A Secret that has the password, and optionally the key previous-password.
+  existingSecret: ""
+  existingSecretPasswordKey: password
+  # Whether Sentinel clients need the password too.
+  sentinel: true
+  # More users. Each has a password here, or else a key in usersExistingSecret: passwordKey, by default the user's name.
+  #   reader: {permissions: "~* &* +@read +@connection", password: ...}
+  aclUsers: {}
+  usersExistingSecret: ""
+  # A Secret whose key "password" the pods use among themselves. By default it is generated once and kept.
+  nodesExistingSecret: ""
+
+tls:
+  # Encrypts all connections, except those to the metrics port. The certificate must be valid for servers and for clients.
+  enabled: false
+  existingSecret: ""
+  certFilename: tls.crt
+  certKeyFilename: tls.key
+  certCAFilename: ca.crt
+  # Whether clients must present a certificate.
+  authClients: true
+
+# replication: the port for clients that support Redis Sentinel.
+sentinel:
+  enabled: true
+  masterSet: mymaster
+
+# Lines for the server's configuration file, such as "maxmemory-policy allkeys-lru".
+extraConfig: ""
+
+persistence:
+  # Without it, the data is only in memory.
+  enabled: true
+  size: 8Gi
+  storageClass: ""  # default: the cluster's default class
+  accessModes: [ReadWriteOnce]
+  # standalone: use this claim instead of a new one.
+  existingClaim: ""
+
+# maxmemory is 75% of the memory limit.
+resources:
+  requests: {cpu: 100m, memory: 1Gi}
+  limits: {memory: 1Gi}
+
+# The Service for clients. For standalone and replication, NodePort or LoadBalancer gives access from outside.
+service:
+  type: ClusterIP
+  port: 6379
+  nodePort: 0  # 0: Kubernetes chooses
+  annotations: {}
+  loadBalancerSourceRanges: []
+
+# cluster: access from outside. Each pod gets a Service, and all clients are redirected to those.
+externalAccess:
+  enabled: false
+  type: NodePort  # or LoadBalancer
+  # NodePort: pod N has this port + N.
+  firstNodePort: 30000
+  # One IPv4 address for each pod. LoadBalancer needs them. For NodePort, the default is the address of the pod's machine.
+  addresses: []
+  annotations: {}
+
+backup:
+  enabled: false
+  # The PersistentVolumeClaim that keeps the backups. Create it yourself, so that it outlives the release.
+  existingClaim: ""
+  schedule: "0 3 * * *"
+  suspend: false
+  keep: 7
+  resources:
+    requests: {cpu: 100m, memory: 128Mi}
+  # What `kubectl create job --from=cronjob/NAME-restore` does.
+  restore:
+    from: ""  # the name of a backup; default: the newest
+    overwrite: false  # delete the present data first
+
+metrics:
+  # These two need the Prometheus operator.
+  serviceMonitor:
+    enabled: false
+    interval: 30s
+    labels: {}
+  prometheusRule:
+    enabled: false
+    labels: {}
+  # A ConfigMap that Grafana's dashboard loader finds by its labels.
+  dashboard:
+    enabled: false
+    labels: {grafana_dashboard: "1"}
+
+# replication and cluster
+pdb:
+  enabled: true
+  maxUnavailable: 1
+
+networkPolicy:
+  # Only the release's own pods can then reach the bus port.
+  enabled: false
+  # false: clients need the label NAME-client=true, or an entry in clientsFrom.
+  allowExternal: true
+  clientsFrom: []  # peers, as in the "from" of a NetworkPolicy
+  metricsFrom: []  # default: everybody
+
+affinity: {}
+nodeSelector: {}
+tolerations: []
+# Default: spread over zones and machines where possible. An entry without labelSelector gets that of the release's servers.
+topologySpreadConstraints:
+  - {maxSkew: 1, topologyKey: topology.kubernetes.io/zone, whenUnsatisfiable: ScheduleAnyway}
+  - {maxSkew: 1, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: ScheduleAnyway}
+priorityClassName: ""
+serviceAccountName: ""  # its token is not mounted
+
+# These meet the Pod Security Standard "restricted".
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 999
+  runAsGroup: 999
+  fsGroup: 999
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+containerSecurityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+
+livenessProbe: {initialDelaySeconds: 10, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6, terminationGracePeriodSeconds: 120}
+readinessProbe: {periodSeconds: 3, timeoutSeconds: 3, failureThreshold: 2}
+
+# The longest that a pod may take to move its data away when you scale in. A restart does not wait this long.
+drainTimeoutSeconds: 3600
+
+# The chart refuses upgrades that would lose data or get stuck, and says why. Set this for one upgrade to go ahead anyway.
+skipUpgradeChecks: false
+
+nameOverride: ""
+fullnameOverride: ""
+clusterDomain: cluster.local
+commonLabels: {}
+podLabels: {}
+podAnnotations: {}
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []

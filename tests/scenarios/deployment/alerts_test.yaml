@@ -1,0 +1,165 @@
+# Unit tests of the alert rules, for `promtool test rules`. In each one, the job is healthy at first, or another server stays so.
+rule_files: [../../../conf/helm/tessera/monitoring/alerts.yaml]
+evaluation_interval: 1m
+tests:
+  - name: TesseraDown
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tessera",instance="a"}', values: 1 0 1 0 0 0}
+      - {series: 'up{job="tessera",instance="b"}', values: 1x5}
+    alert_rule_test:
+      - {alertname: TesseraDown, eval_time: 1m}
+      - {alertname: TesseraDown, eval_time: 4m}
+      - alertname: TesseraDown
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {job: tessera, instance: a, severity: warning}
+            exp_annotations: {summary: "a does not respond."}
+  - name: TesseraAbsent
+    interval: 1m
+    input_series:
+      - {series: 'redis_up{job="tessera",instance="a"}', values: 1 stale}
+      - {series: 'redis_up{job="tessera",instance="b"}', values: 1 1 1 1 stale}
+    alert_rule_test:
+      - {alertname: TesseraAbsent, eval_time: 3m}
+      - {alertname: TesseraAbsent, eval_time: 5m}
+      - alertname: TesseraAbsent
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {job: tessera, severity: critical}
+            exp_annotations: {summary: "No server responds."}
+  - name: TesseraGroupHasNoPrimary
+    interval: 1m
+    input_series:
+      - {series: 'redis_failover_group_serves_writes{job="tessera",instance="a"}', values: 1 0 0 0 0}
+      - {series: 'redis_failover_group_serves_writes{job="tessera",instance="b"}', values: 0 1 1 0 0}
+    alert_rule_test:
+      - {alertname: TesseraGroupHasNoPrimary, eval_time: 2m}
+      - {alertname: TesseraGroupHasNoPrimary, eval_time: 3m}
+      - alertname: TesseraGroupHasNoPrimary
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {job: tessera, severity: critical}
+            exp_annotations: {summary: "The failover group accepts no writes. /readyz of each member gives the reason."}
+  - name: TesseraGroupMemberMissing
+    interval: 1m
+    input_series:
+      - {series: 'redis_failover_group_voters{job="tessera",instance="a"}', values: 3x25}
+      - {series: 'redis_failover_group_reachable_voters{job="tessera",instance="a"}', values: 3x11 2x13}
+    alert_rule_test:
+      - {alertname: TesseraGroupMemberMissing, eval_time: 11m}
+      - {alertname: TesseraGroupMemberMissing, eval_time: 21m}
+      - alertname: TesseraGroupMemberMissing
+        eval_time: 22m
+        exp_alerts:
+          - exp_labels: {job: tessera, severity: warning}
+            exp_annotations: {summary: "1 of the failover group's members cannot be reached."}
+  - name: TesseraClusterDown
+    interval: 1m
+    input_series:
+      - {series: 'redis_cluster_state{job="tessera",instance="a"}', values: 1 1 1 0 0}
+      - {series: 'redis_cluster_state{job="tessera",instance="b"}', values: 0x4}
+    alert_rule_test:
+      - {alertname: TesseraClusterDown, eval_time: 2m}
+      - {alertname: TesseraClusterDown, eval_time: 3m}
+      - alertname: TesseraClusterDown
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {job: tessera, severity: critical}
+            exp_annotations: {summary: "The cluster does not serve all slots."}
+  - name: TesseraClusterNotInShape
+    interval: 1m
+    input_series:
+      - {series: 'redis_cluster_plan_done{job="tessera",instance="a"}', values: 1x34 0x35}
+    alert_rule_test:
+      - {alertname: TesseraClusterNotInShape, eval_time: 34m}
+      - {alertname: TesseraClusterNotInShape, eval_time: 64m}
+      - alertname: TesseraClusterNotInShape
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: {job: tessera, severity: warning}
+            exp_annotations: {summary: "The cluster lacks nodes or is still moving slots. CLUSTER PLAN says what it waits for."}
+  - name: TesseraReplicaNotSynchronised
+    interval: 1m
+    input_series:
+      - {series: 'redis_master_link_up{job="tessera",instance="a",master_host="old"}', values: 0x4 stale}
+      - {series: 'redis_master_link_up{job="tessera",instance="a",master_host="new"}', values: _x5 0x6}
+      - {series: 'redis_master_link_up{job="tessera",instance="b"}', values: 1x11}
+    alert_rule_test:
+      - {alertname: TesseraReplicaNotSynchronised, eval_time: 9m}
+      - alertname: TesseraReplicaNotSynchronised
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {job: tessera, instance: a, severity: warning}
+            exp_annotations: {summary: "a is not synchronised with its primary."}
+  - name: TesseraTooFewSynchronousReplicas
+    interval: 1m
+    input_series:
+      - {series: 'redis_sync_accepts_writes{job="tessera",instance="a"}', values: 1 0 1 0 0 0}
+      - {series: 'redis_sync_accepts_writes{job="tessera",instance="b"}', values: 1x5}
+    alert_rule_test:
+      - {alertname: TesseraTooFewSynchronousReplicas, eval_time: 1m}
+      - {alertname: TesseraTooFewSynchronousReplicas, eval_time: 4m}
+      - alertname: TesseraTooFewSynchronousReplicas
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {job: tessera, instance: a, severity: critical}
+            exp_annotations: {summary: "a refuses writes, because too few replicas are in sync."}
+  - name: TesseraCannotSave
+    interval: 1m
+    input_series:
+      - {series: 'redis_aof_last_write_status{job="tessera",instance="a"}', values: 1 1 1 0 0}
+      - {series: 'redis_aof_last_bgrewrite_status{job="tessera",instance="a"}', values: 1x4}
+      - {series: 'redis_rdb_last_bgsave_status{job="tessera",instance="a"}', values: 1x4}
+    alert_rule_test:
+      - {alertname: TesseraCannotSave, eval_time: 2m}
+      - {alertname: TesseraCannotSave, eval_time: 3m}
+      - alertname: TesseraCannotSave
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {job: tessera, instance: a, severity: critical}
+            exp_annotations: {summary: "a cannot write its files. Its disk may be full."}
+  - name: TesseraMemoryAlmostFull
+    interval: 1m
+    input_series:
+      - {series: 'redis_memory_used_bytes{job="tessera",instance="a"}', values: 85x5 95x6}
+      - {series: 'redis_memory_max_bytes{job="tessera",instance="a"}', values: 100x12}
+      - {series: 'redis_instance_info{job="tessera",instance="a",maxmemory_policy="noeviction"}', values: 1x12}
+      - {series: 'redis_memory_used_bytes{job="tessera",instance="cache"}', values: 99x12}
+      - {series: 'redis_memory_max_bytes{job="tessera",instance="cache"}', values: 100x12}
+      - {series: 'redis_instance_info{job="tessera",instance="cache",maxmemory_policy="allkeys-lru"}', values: 1x12}
+      - {series: 'redis_memory_used_bytes{job="tessera",instance="unlimited"}', values: 99x12}
+      - {series: 'redis_memory_max_bytes{job="tessera",instance="unlimited"}', values: 0x12}
+      - {series: 'redis_instance_info{job="tessera",instance="unlimited",maxmemory_policy="noeviction"}', values: 1x12}
+    alert_rule_test:
+      - {alertname: TesseraMemoryAlmostFull, eval_time: 5m}
+      - {alertname: TesseraMemoryAlmostFull, eval_time: 10m}
+      - alertname: TesseraMemoryAlmostFull
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {job: tessera, instance: a, severity: warning}
+            exp_annotations: {summary: "a uses 95% of maxmemory, and will refuse writes at 100%."}
+  - name: TesseraRefusesConnections
+    interval: 1m
+    input_series:
+      - {series: 'redis_rejected_connections_total{job="tessera",instance="a"}', values: 4 4 4 9x8}
+    alert_rule_test:
+      - {alertname: TesseraRefusesConnections, eval_time: 2m}
+      - {alertname: TesseraRefusesConnections, eval_time: 10m}
+      - alertname: TesseraRefusesConnections
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {job: tessera, instance: a, severity: warning}
+            exp_annotations: {summary: "a has refused connections. Check maxclients."}
+  - name: TesseraCertificateExpiresSoon
+    interval: 1m
+    input_series:
+      - {series: 'redis_tls_server_cert_expires_in_seconds{job="tessera",instance="a"}', values: 700000 600000}
+      - {series: 'redis_tls_server_cert_expires_in_seconds{job="tessera",instance="plain"}', values: 0 0}
+    alert_rule_test:
+      - {alertname: TesseraCertificateExpiresSoon, eval_time: 0m}
+      - alertname: TesseraCertificateExpiresSoon
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {job: tessera, instance: a, severity: warning}
+            exp_annotations: {summary: "The certificate of a expires within a week."}

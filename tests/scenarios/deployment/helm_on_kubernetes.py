@@ -1,0 +1,283 @@
+#!/usr/bin/env python3
+"""The Helm chart on a real Kubernetes, under writes: installation, upgrades, scaling, lost pods and volumes, backup and restore.
+
+It starts its own Kubernetes, as tests/kubernetes does, unless it already runs inside one.
+"""
+
+import argparse
+import json
+import os
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+from support import kubernetes, scenario
+from support.certificates import Authority
+from support.helm_release import Release, RoutingClient, Writer
+from support.kubernetes_node import ADDRESS
+from support.process import run
+from support.resp import ReplyError
+from support.scenario import case, contains, equal, main
+from support.wait import eventually
+
+ODD_PASSWORD = "a \"b\" 'c' \\d $(e) #f ü"
+SYNCHRONOUS = {"enabled": True}
+
+
+def with_backups(release):
+    claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+    release.apply("PersistentVolumeClaim", "backups", spec=claim)
+    return {"enabled": True, "existingClaim": "backups"}
+
+
+def with_certificates(release):
+    authority = Authority()
+    certificate, key = authority.issue("tessera", extensions=f"subjectAltName=DNS:{release.host('tessera')},DNS:*.{release.host('tessera-nodes')}")
+    files = [f"--from-file={name}={path}" for name, path in {"tls.crt": certificate, "tls.key": key, "ca.crt": authority.certificate}.items()]
+    release.kubectl("create", "secret", "generic", "certificates", *files)
+    release.tls = authority.client((certificate, key))
+    return {"enabled": True, "existingSecret": "certificates"}
+
+
+def accepts(release, *login):
+    try:
+        return bool(release.service(login=login))
+    except ReplyError:
+        return False
+
+
+def upgrade_everything(release, writer):
+    """Another image, configuration and password in one rollout. The writer keeps the old password until it is over."""
+    image = kubernetes.IMAGE + "-next"
+    run(["ctr", "--namespace", "k8s.io", "images", "tag", "--force", kubernetes.IMAGE, image])
+    old = release.password
+    release.upgrade(image={"tag": image.split(":")[1]}, extraConfig="slowlog-max-len 77", auth={"password": ODD_PASSWORD, "previousPassword": old})
+    assert accepts(release, old)
+    release.password = ODD_PASSWORD
+    equal({pod["spec"]["containers"][0]["image"] for pod in release.pods().values()}, {image})
+    equal({node("CONFIG", "GET", "slowlog-max-len")[1] for node in release.nodes().values()}, {b"77"})
+    writer.check("new image, configuration and password")
+    return old
+
+
+def lose_things(release, writer):
+    release.lose_pods([release.a_primary()])
+    writer.check("lost a primary's pod")
+    release.lose_pods(list(release.pods()))
+    writer.check("lost all pods")
+    release.lose_pods([release.a_primary()], with_volumes=True)
+    writer.check("lost a primary's volume")
+
+
+def lose_all_volumes_and_restore(release, writer):
+    saved = list(writer.acknowledged)
+    succeeded, log = release.run_job("backup")
+    assert succeeded, log
+    release.lose_pods(list(release.pods()), with_volumes=True)
+    equal(writer.missing(saved[:50]), saved[:50], "keys that are gone with the volumes")
+    count = len(writer.acknowledged)
+    eventually(lambda: len(writer.acknowledged) > count, 120, "the empty servers accept writes")
+    succeeded, log = release.run_job("restore")
+    assert not succeeded
+    contains(log, "--overwrite")
+    release.upgrade(backup={"restore": {"overwrite": True}})
+    succeeded, log = release.run_job("restore")
+    assert succeeded, log
+    writer.acknowledged = saved
+    writer.check("lost all volumes, restored the backup")
+
+
+@case
+def standalone_with_a_volume(options):
+    with Release("standalone") as release:
+        release.apply("Secret", "users", stringData={"other": "two"})
+        users = {"reader": {"permissions": "~* +get", "password": "one"}, "other": {"permissions": "+ping"}}
+        notes = release.upgrade(
+            auth={"aclUsers": users, "usersExistingSecret": "users"}, backup=with_backups(release), networkPolicy={"enabled": True},
+            service={"type": "NodePort", "nodePort": 30079}, metrics={"dashboard": {"enabled": True}},
+        )  # fmt: skip
+        release.password = run(["sh", "-c", next(line for line in notes.splitlines() if "get secret" in line)])
+        release.helm("test")
+        equal(release.service(login=("reader", "one"))("SET", "a", 1).code, "NOPERM")
+        assert accepts(release, "other", "two") and not accepts(release, "other", "one")
+        with Writer(release, (ADDRESS, 30079)) as writer:
+            writer.check("installed")
+            pods = release.pod_ids()
+            release.upgrade()
+            equal((release.stored_password(), release.pod_ids()), (release.password, pods), "after an upgrade without changes")
+            contains(release.refusal(architecture="cluster"), "The architecture cannot change")
+            contains(release.refusal(persistence={"enabled": False}), "persistence cannot change")
+            upgrade_everything(release, writer)
+            release.lose_pods(["tessera-0"])
+            writer.check("lost the pod")
+            lose_all_volumes_and_restore(release, writer)
+
+
+@case
+def standalone_without_a_volume(options):
+    with Release("cache") as release:
+        release.upgrade(persistence={"enabled": False}, auth={"enabled": False})
+        release.helm("test")
+        release.upgrade(service={"annotations": {"restarts": "nothing"}})
+        contains(release.refusal(extraConfig="hz 20"), "their data would be lost")
+        release.upgrade(extraConfig="hz 20", skipUpgradeChecks=True)
+
+
+def check_group(release, size):
+    def settled():
+        states = [node.info("cluster") for node in release.nodes().values()]
+        return [(int(state["failover_group_voters"]), int(state["failover_group_reachable_voters"])) for state in states] == [(size, size)] * size
+
+    eventually(settled, 120, f"the group has {size} voters", interval_s=2)
+
+
+@case
+def replication_synchronous(options):
+    with Release("replication") as release:
+        release.upgrade(architecture="replication", synchronousReplication=SYNCHRONOUS, backup=with_backups(release))
+        release.password = release.stored_password()
+        release.helm("test")
+        equal({release.service()("ROLE")[0] for _ in range(20)}, {b"master"})
+        equal({release.service("tessera-replicas")("ROLE")[0] for _ in range(20)}, {b"slave"})
+        host, port = release.service("tessera-sentinel", port=26379)("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster")
+        equal(release.connect(host.decode(), int(port))("ROLE")[0], b"master")
+        with Writer(release) as writer:
+            writer.check("installed")
+            eviction = {"apiVersion": "policy/v1", "kind": "Eviction"}
+            replies = [
+                release.kubectl("create", "--raw", f"/api/v1/namespaces/{release.namespace}/pods/{pod}/eviction", "-f", "-",
+                                input=json.dumps({**eviction, "metadata": {"name": pod}}), check=False)
+                for pod in ("tessera-0", "tessera-1")
+            ]  # fmt: skip
+            equal(["disruption budget" in reply for reply in replies], [False, True], "refused evictions")
+            old_password = upgrade_everything(release, writer)
+
+            pods = release.pod_ids()
+            release.upgrade(replicaCount=5)
+            check_group(release, 5)
+            writer.check("scaled out to 5")
+            release.service().ok("FAILOVER", "TO", release.host("tessera-4.tessera-nodes"), 6379)
+            eventually(lambda: release.a_primary() == "tessera-4", 60, "the last pod is the primary", 1, (OSError, StopIteration))
+            release.upgrade(replicaCount=3)
+            check_group(release, 3)
+            equal(release.pod_ids(), pods, "scaling restarts no pod")
+            writer.check("scaled in to 3, the primary among those that left")
+            release.upgrade(replicaCount=4, auth={"previousPassword": ""})
+            check_group(release, 4)
+            assert not accepts(release, old_password)
+            writer.check("scaled out onto an old volume, during a rollout")
+            release.upgrade(replicaCount=3)
+
+            lose_things(release, writer)
+            check_group(release, 3)
+            lose_all_volumes_and_restore(release, writer)
+
+
+@case
+def replication_with_tls_and_a_secret(options):
+    with Release("tls") as release:
+        release.password = "first"
+        release.apply("Secret", "own", stringData={"secret": "first"})
+        auth = {"existingSecret": "own", "existingSecretPasswordKey": "secret"}
+        release.upgrade(architecture="replication", auth=auth, tls=with_certificates(release), persistence={"enabled": False})
+        release.helm("test")
+        contains(release.refusal(tls={"enabled": False}), "cannot connect to old ones")
+        with Writer(release) as writer:
+            writer.check("installed")
+            release.apply("Secret", "own", stringData={"secret": "second"})
+            release.upgrade()
+            release.password = "second"
+            assert not accepts(release, "first")
+            writer.check("changed the Secret, without volumes")
+
+
+def check_cluster(release, shards, replicas):
+    def settled():
+        nodes = release.nodes().values()
+        roles = sorted(int(info["connected_slaves"]) for info in (node.info("replication") for node in nodes) if info["role"] == "master")
+        views = {(node("CLUSTER", "PLAN")[1], len(node("CLUSTER", "NODES").splitlines())) for node in nodes}
+        return roles == [replicas] * shards and views == {(b"done", len(nodes))}
+
+    eventually(settled, 600, f"the cluster has {shards} shards with {replicas} replicas each, and no other nodes", interval_s=3)
+
+
+def reshape(release, writer, shards, replicas):
+    release.upgrade(cluster={"shards": shards, "replicasPerShard": replicas})
+    check_cluster(release, shards, replicas)
+    writer.check(f"scaled to {shards} shards with {replicas} replicas each")
+
+
+@case
+def cluster_synchronous(options):
+    with Release("cluster") as release:
+        release.upgrade(architecture="cluster", synchronousReplication=SYNCHRONOUS, backup=with_backups(release))
+        release.password = release.stored_password()
+        check_cluster(release, 3, 1)
+        release.helm("test")
+        with Writer(release) as writer:
+            writer.check("installed")
+            pods = release.pod_ids()
+            for shards, replicas in ((5, 1), (3, 1), (3, 2), (3, 1)):
+                reshape(release, writer, shards, replicas)
+            equal(release.pod_ids(), pods, "scaling restarts no pod")
+            upgrade_everything(release, writer)
+            lose_things(release, writer)
+            check_cluster(release, 3, 1)
+            lose_all_volumes_and_restore(release, writer)
+
+
+@case
+def cluster_from_outside_with_too_much_data_to_shrink(options):
+    with Release("outside") as release:
+        release.upgrade(
+            architecture="cluster", cluster={"shards": 4, "replicasPerShard": 0}, externalAccess={"enabled": True},
+            tls=with_certificates(release), extraConfig="maxmemory 32mb", backup=with_backups(release),
+        )  # fmt: skip
+        release.password = release.stored_password()
+        check_cluster(release, 4, 0)
+        release.helm("test")
+        outside = RoutingClient(release, (ADDRESS, 30000))
+        for number in range(1000):
+            outside("SETRANGE", f"large:{number}", 95_000, "x")
+        equal(set(outside.connections), {(ADDRESS, 30000 + pod) for pod in range(4)}, "addresses in redirections")
+        with Writer(release, outside.entry) as writer:
+
+            def shrink_in_vain():
+                release.start_upgrade(cluster={"shards": 3})
+                eventually(lambda: "maxmemory" in release.kubectl("logs", "tessera-3").partition("chart: waiting")[2], 120, "the pod logs why it waits", 3)
+
+            shrink_in_vain()
+            writer.check("a scale-in waits for memory")
+            before = release.pod_ids()["tessera-3"]
+            release.start_upgrade(cluster={"shards": 4})
+            contains(release.refusal(cluster={"shards": 3}), "it is not running")
+            eventually(lambda: release.pod_ids().get("tessera-3", before) != before, 180, "the pod restarts", 3)
+            release.wait_until_ready()
+            check_cluster(release, 4, 0)
+            writer.check("the scale-in is taken back")
+            shrink_in_vain()
+            outside = RoutingClient(release, outside.entry)
+            equal(sum(outside("DEL", f"large:{number}") for number in range(1000)), 1000)
+            release.wait_until_ready()
+            check_cluster(release, 3, 0)
+            writer.check("the scale-in goes on when the data fits")
+            succeeded, log = release.run_job("backup")
+            assert succeeded, log
+
+
+@case
+def plain_manifests(options):
+    """The test of conf/kubernetes has cases that need a real Kubernetes."""
+    run(["ctr", "--namespace", "k8s.io", "images", "tag", "--force", kubernetes.IMAGE, "docker.io/library/tessera:latest"])
+    test = os.path.join(os.path.dirname(os.path.abspath(__file__)), "kubernetes.py")
+    print(run(["env", "TESSERA_KUBERNETES=1", sys.executable, "-B", test, "--server", options.server, "pods_"], timeout_s=1800))
+
+
+if __name__ == "__main__":
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--image", help="an image of Docker or podman to use, instead of one made of the server's build")
+    if kubernetes.INSIDE in os.environ:
+        main(parser)
+    scenario.add_server_options(parser)
+    parser.add_argument("cases", nargs="*", help="run only the cases whose name contains one of these")
+    known = parser.parse_args()
+    sys.exit(kubernetes.run_inside([sys.executable, "-B", *sys.argv], known.server, known.image))

@@ -1,0 +1,235 @@
+"""A release of the Helm chart on the Kubernetes of kubernetes.py, the faults that it can suffer, and a client that writes to it."""
+
+import base64
+import glob
+import json
+import os
+import signal
+import sys
+import threading
+import time
+
+from .kubernetes import IMAGE
+from .process import run
+from .resp import Client, Error, ReplyError
+from .scenario import ROOT, equal
+from .slots import key_slot
+from .wait import eventually
+
+CHART = os.path.join(ROOT, "conf/helm/tessera")
+
+
+def merged(values, changes):
+    return {**values, **{k: merged(values.get(k, {}), v) if isinstance(v, dict) else v for k, v in changes.items()}}
+
+
+class Release:
+    """A release named tessera, in a new namespace that enforces the Pod Security Standard "restricted".
+
+    Its clients use `password`, and the ssl.SSLContext `tls`. After a failure, the pods' logs are printed.
+    """
+
+    def __init__(self, name):
+        self.namespace = f"{name}-{os.urandom(2).hex()}"
+        run(["kubectl", "create", "namespace", self.namespace])
+        run(["kubectl", "label", "namespace", self.namespace, "pod-security.kubernetes.io/enforce=restricted"])
+        repository, tag = IMAGE.split(":")
+        resources = {"requests": {"cpu": "1m", "memory": "64Mi"}, "limits": {"memory": "256Mi"}}
+        self.values = {"image": {"repository": repository, "tag": tag}, "resources": resources}
+        self.password = self.tls = None
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, failure, *_):
+        if failure:
+            print(self.kubectl("get", "pods", "-o", "wide", check=False), file=sys.stderr)
+            for pod in self.get("pods")["items"]:
+                name = pod["metadata"]["name"]
+                print(f"--- {name} ---\n{self.kubectl('logs', '--tail=60', name, check=False)}", file=sys.stderr)
+        run(["kubectl", "delete", "namespace", self.namespace, "--wait=false"])
+
+    def kubectl(self, *arguments, **options):
+        return run(["kubectl", "-n", self.namespace, *arguments], **{"timeout_s": 900, **options})
+
+    def get(self, *what):
+        return json.loads(self.kubectl("get", *what, "-o", "json"))
+
+    def apply(self, kind, name, **fields):
+        self.kubectl("apply", "-f", "-", input=json.dumps({"apiVersion": "v1", "kind": kind, "metadata": {"name": name}, **fields}))
+
+    def host(self, name):
+        return f"{name}.{self.namespace}.svc.cluster.local"
+
+    def wait_until_ready(self):
+        """The StatefulSet has exactly its wanted pods, and they are up to date and ready."""
+
+        def ready():
+            found = self.get("statefulset", "tessera")
+            counts = {found["status"].get(field) for field in ("replicas", "readyReplicas", "updatedReplicas")}
+            return found["status"].get("observedGeneration") == found["metadata"]["generation"] and counts == {found["spec"]["replicas"]}
+
+        eventually(ready, 900, "all pods are ready", interval_s=3)
+
+    def helm(self, verb, *arguments, **options):
+        return run(["helm", verb, "tessera", *arguments, "-n", self.namespace], **{"timeout_s": 1000, **options})
+
+    def start_upgrade(self, **changes):
+        values = merged(self.values, changes)
+        notes = self.helm("upgrade", CHART, "--install", "-f", "-", input=json.dumps(values))
+        self.values = values
+        return notes
+
+    def upgrade(self, **changes):
+        """Installs or upgrades, waits for the pods, and returns the notes."""
+        notes = self.start_upgrade(**changes)
+        self.wait_until_ready()
+        return notes
+
+    def refusal(self, **changes):
+        try:
+            self.start_upgrade(**changes)
+        except AssertionError as error:
+            return str(error)
+        raise AssertionError(f"the upgrade to {changes} was accepted")
+
+    def stored_password(self):
+        return base64.b64decode(self.get("secret", "tessera")["data"]["password"]).decode()
+
+    def connect(self, host, port=6379, login=None):
+        client = Client(port, host=host, timeout_s=10, connect_timeout_s=2, tls=self.tls)
+        if login or self.password:
+            client.ok("AUTH", *(login or [self.password]))
+        return client
+
+    def service(self, name="tessera", **options):
+        return self.connect(self.host(name), **options)
+
+    def pods(self):
+        return {pod["metadata"]["name"]: pod for pod in self.get("pods", "-l", "app.kubernetes.io/component=server")["items"]}
+
+    def pod_ids(self):
+        return {name: pod["metadata"]["uid"] for name, pod in self.pods().items()}
+
+    def nodes(self):
+        """A connection to each pod, by its name."""
+        return {name: self.connect(pod["status"]["podIP"]) for name, pod in self.pods().items()}
+
+    def a_primary(self):
+        return next(name for name, node in self.nodes().items() if node.info("replication")["role"] == "master")
+
+    def lose_pods(self, names, with_volumes=False):
+        """As when their machine fails: the servers stop at once, without a hand-over or a last write to disk."""
+        before = self.pod_ids()
+        if with_volumes:
+            self.kubectl("delete", "pvc", "--wait=false", *(f"data-{name}" for name in names))
+        servers = [pid for name in names for pid in self._server_processes(name)]
+        equal(len(servers), len(names), "server processes")
+        for pid in servers:
+            os.kill(pid, signal.SIGSTOP)
+        self.kubectl("delete", "pod", "--grace-period=1", "--wait=false", *names)
+
+        def replaced():
+            now = self.pod_ids()
+            return all(now.get(name) not in (None, before[name]) for name in names)
+
+        eventually(replaced, 300, "new pods have replaced the lost ones", interval_s=2)
+        self.kubectl("wait", "--for=condition=Ready", "--timeout=600s", *(f"pod/{name}" for name in names))
+        self.wait_until_ready()
+
+    def _server_processes(self, pod):
+        wanted = {f"POD_NAME={pod}", f"DOMAIN={self.namespace}.svc.cluster.local"}
+        for directory in glob.glob("/proc/[0-9]*"):
+            try:
+                with open(f"{directory}/comm") as name, open(f"{directory}/environ", errors="replace") as environment:
+                    if name.read() == "tessera-server\n" and wanted <= set(environment.read().split("\0")):
+                        yield int(os.path.basename(directory))
+            except OSError:
+                pass
+
+    def run_job(self, cronjob):
+        """Whether it succeeded, and its log."""
+        name = f"{cronjob}-{os.urandom(2).hex()}"
+        self.kubectl("create", "job", name, f"--from=cronjob/tessera-{cronjob}")
+
+        def ended():
+            status = self.get("job", name)["status"]
+            return status if status.get("succeeded") or status.get("failed") else None
+
+        return "succeeded" in eventually(ended, 300, f"{name} ends", interval_s=2), self.kubectl("logs", f"job/{name}")
+
+
+class RoutingClient:
+    """Connects to the release's Service, or to `entry`, and follows a cluster's redirections."""
+
+    def __init__(self, release, entry=None):
+        self.release, self.entry = release, entry or (release.host("tessera"), 6379)
+        self.connections, self.owners = {}, {}
+
+    def __call__(self, name, key, *arguments):
+        slot = key_slot(key)
+        for _ in range(5):
+            address = self.owners.get(slot, self.entry)
+            try:
+                if address not in self.connections:
+                    self.connections[address] = self.release.connect(*address)
+                reply = self.connections[address](name, key, *arguments)
+            except (OSError, ReplyError):
+                self.connections.pop(address, None)
+                self.owners = {slot: owner for slot, owner in self.owners.items() if owner != address}
+                raise
+            if not isinstance(reply, Error):
+                return reply
+            if reply.code != "MOVED":
+                break
+            host, port = reply.decode().split()[2].rsplit(":", 1)
+            self.owners[slot] = (host, int(port))
+        raise ReplyError(reply)
+
+
+class Writer(threading.Thread):
+    """Writes a new key about twenty times a second, and remembers which writes were acknowledged."""
+
+    def __init__(self, release, entry=None):
+        super().__init__(daemon=True)
+        self.release, self.entry = release, entry
+        self.acknowledged, self.failed, self.longest_pause_s = [], 0, 0.0
+        self.stopping = threading.Event()
+
+    def __enter__(self):
+        self.start()
+        return self
+
+    def __exit__(self, *_):
+        self.stopping.set()
+        self.join()
+
+    def run(self):
+        client, number, last = RoutingClient(self.release, self.entry), 0, time.monotonic()
+        while not self.stopping.wait(0.05):
+            number += 1
+            try:
+                client("SET", f"key:{number}", number)
+            except (OSError, ReplyError):
+                self.failed += 1
+                continue
+            self.acknowledged.append(number)
+            self.longest_pause_s, last = max(self.longest_pause_s, time.monotonic() - last), time.monotonic()
+
+    def missing(self, numbers):
+        client = RoutingClient(self.release, self.entry)
+
+        def read(number):
+            return eventually(lambda: [client("GET", f"key:{number}")], 120, "a read", interval_s=0.5, ignore=(OSError, ReplyError))[0]
+
+        return [number for number in numbers if read(number) != b"%d" % number]
+
+    def check(self, step):
+        """Writes go on, and no acknowledged one is lost."""
+        count = len(self.acknowledged)
+        eventually(lambda: len(self.acknowledged) >= count + 40, 180, f"{step}: writes are acknowledged", interval_s=0.5)
+        numbers = list(self.acknowledged)
+        equal(self.missing(numbers), [], f"{step}: lost writes")
+        report = f"{len(numbers)} writes so far, none lost; in this step {self.failed} failed, longest pause {self.longest_pause_s:.1f} s"
+        print(f"  {time.strftime('%X')} {step}: {report}", flush=True)
+        self.failed, self.longest_pause_s = 0, 0.0
