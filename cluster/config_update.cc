@@ -23,9 +23,9 @@ void Core::Impl::LearnClaims(NodeView* claimant, Epoch epoch, const SlotSet& cla
   for (size_t s = FirstSlot(news); s < kSlotCount; s = NextSlot(news, s)) {
     const Slot slot = static_cast<Slot>(s);
     NodeView* current = owner[slot];
-    // Being moved here by an operator: only SETSLOT says whose it is in the end. But whoever succeeds the giver gives
-    // on; else this node would take the slot for one of a failed node, and serve nobody. If the giver has released the
-    // slot to a third node, that node is the owner too (see late_slots.h for how this happens).
+    // Being moved here by an operator: only SETSLOT says whose it is in the end. If the source fails over, the
+    // import continues from its successor. Otherwise this node would see the slot on a failed node, and be down. If the
+    // source has released the slot to a third node, the import continues from that one (see late_slots.h).
     if (const NodeView* giver = importing_from[slot]; giver && ours == me) {
       const bool released = current == nullptr || unclaimed.test(slot);
       const bool succeeds = current != nullptr && claimant->shard_id == giver->shard_id &&
@@ -162,6 +162,11 @@ void Core::Impl::CorrectStaleClaims(const Received& r) {
 void Core::Impl::ResolveEpochCollision(NodeView* other) {
   if (!IsPrimary(*me) || !IsPrimary(*other) || other->config_epoch != me->config_epoch) return;
   if (options.in_group() && me->slot_count == 0) return;  // only the primary's epoch matters
+  // In a group, a claim with a greater epoch replaces this node, even if only a message's header has shown it so far.
+  const auto replaces = [this](const NodeView* node) {
+    return node->claims_slots && node->config_epoch > me->config_epoch;
+  };
+  if (options.in_group() && std::ranges::any_of(AllNodes(), replaces)) return;
   if (other->id < me->id) return;  // the smaller id moves on
   if (!gifts.empty()) return;      // it has promised to keep its epoch
   if (manual.end_ms) return;       // a replica that may have won by now

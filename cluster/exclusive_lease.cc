@@ -133,7 +133,8 @@ void ExclusiveLease::OnEndOfTurn() {
   for (auto it = waiting_.begin(); it != waiting_.end();) {
     const auto current = it++;
     const NodeView* holder = d_.Lookup(current->first);
-    if (holder == nullptr)
+    // Without a report no pong carries the grant, and two such nodes would answer each other for ever.
+    if (holder == nullptr || !d_.electorate.ReportFor(*holder))
       waiting_.erase(current);
     else if (holder->outbound_connected && MayGrant(*holder, current->second.shard))
       d_.SendPing(holder->outbound, MessageType::kPong);

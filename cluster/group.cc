@@ -198,7 +198,8 @@ void Group::Wait(std::string reason) {
   if (waiting_for_ == logged_reason_ && d_.now - waiting_logged_ms_ < kWaitingLogPeriodMs) return;
   logged_reason_ = waiting_for_;
   waiting_logged_ms_ = d_.now;
-  d_.Say(Severity::kWarning, "This node has no role in its failover group yet: {}", waiting_for_);
+  d_.Say(Severity::kWarning, "This node {} yet: {}",
+         ServesSlots(*d_.me) ? "does not serve" : "has no role in its failover group", waiting_for_);
 }
 
 void Group::TakeRole() {
@@ -216,18 +217,23 @@ void Group::TakeRole() {
 }
 
 bool Group::AwaitsCopy() {
+  const auto wait_for = [this](std::string_view member) {
+    Wait(
+        fmt::format("it restarted without data, and member {} may have some. Start that member, or remove it from "
+                    "failover-group-members",
+                    member));
+    return true;
+  };
   for (const NodeView* node : d_.AllNodes()) {
     const std::string_view name = NameOf(node->id);
     if (node == d_.me || node->volume_lost || node->is(kNoFailover) || (!Votes(*node) && name.empty())) continue;
     // Only an answer shows a member's role: nodes.conf may have missed that it joined.
     const bool never_joined = IsPrimary(*node) && node->config_epoch == 0;
-    if (IsReachable(*node) && (node->primary == d_.me->id || never_joined)) continue;
-    Wait(
-        fmt::format("it restarted without data, and member {} may have some. Start that member, or remove it from "
-                    "failover-group-members",
-                    name.empty() ? NodeName(*node) : std::string(name)));
-    return true;
+    if (!IsReachable(*node) || (node->primary != d_.me->id && !never_joined))
+      return wait_for(name.empty() ? NodeName(*node) : std::string(name));
   }
+  for (const std::string& name : d_.options.group.members)
+    if (NodeOf(name) == nullptr) return wait_for(name);
   return false;
 }
 

@@ -6,8 +6,8 @@ namespace tessera::cluster {
 namespace {
 
 constexpr Millis kSuccessorCheckMs = 1000;
-// The old primary may also hold slots that have gone to other shards since. It stays in its shard until it has heard
-// of that, so that it follows its successor when it loses them.
+// The old primary may also hold slots that have gone to other shards since. It stays in its shard until it has
+// received those claims, so that it follows its successor when it loses them.
 constexpr int kLeaveShardTimeouts = 2;
 
 }  // namespace
@@ -27,7 +27,8 @@ void LateSlots::OnTick() {
   next_update_ms_ = d_.now + kSuccessorCheckMs;
   for (NodeView* node : d_.AllNodes()) {
     if (!ServesSlots(*node) || !IsDead(*node)) continue;
-    if (NodeView* successor = d_.SuccessorOf(*node)) d_.SendUpdate(successor, node);
+    NodeView* successor = d_.SuccessorOf(*node);
+    if (successor != nullptr && successor->abilities != 0) d_.SendUpdate(successor, node);
   }
 }
 
@@ -37,8 +38,9 @@ void LateSlots::OnUpdate(const NodeView& about, const UpdateBody& update) {
 }
 
 void LateSlots::OnClaims(const NodeView& sender) {
+  if (sender.id != predecessor_ || sender.shard_id != d_.me->shard_id) return;
   // In any other state than kRestored it may have served the slots again.
-  if (sender.id == predecessor_ && sender.copy.state == CopyState::kRestored && sender.copy.offset <= promoted_at_)
+  if (sender.copy.state == CopyState::kRestored && sender.copy.offset <= promoted_at_)
     Take(sender, sender.config_epoch, sender.slots);
 }
 

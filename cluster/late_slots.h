@@ -1,4 +1,4 @@
-// A primary can take a slot by key-by-key migration and fail before its replicas hear of that. If its config epoch did
+// A primary can take a slot by key-by-key migration and fail before its replicas learn of it. If its config epoch did
 // not change, the voters elect a replica without noticing. That replica has the slot's keys, as far as they were
 // replicated, and still marks the slot as importing. Such a "late" slot is settled by whatever happens first:
 //
@@ -42,7 +42,7 @@ class LateSlots {
   NodeId predecessor_;
   ReplicationOffset promoted_at_ = 0;
   NodeId successor_;
-  Millis replaced_ms_ = 0;  // when this node had both loaded its data and heard of the successor
+  Millis replaced_ms_ = 0;  // when this node had both loaded its data and learned of the successor
   Millis next_check_ms_ = 0, next_update_ms_ = 0;
 };
 

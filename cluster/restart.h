@@ -32,7 +32,7 @@ struct CopyComparison {
   const NodeView* longer = nullptr;  // the replica that should take over
   bool all_answered = true;
   bool answer_expected = false;  // from a replica that has not answered yet, and may have more
-  bool will_follow = false;      // a node of the shard has not heard yet that this node was promoted
+  bool will_follow = false;      // a node of the shard does not know yet that this node was promoted
   bool histories_part = false;   // if the primary resumes now
 };
 

@@ -126,6 +126,7 @@ History::Claims History::ClaimsOf(int node) const {
   Claims c;
   c.id = core.self();
   c.primary = core.me().is(cluster::kPrimary);
+  c.restarts = core.me().copy.state == cluster::CopyState::kStarting || core.ComparesWithReplicas();
   c.manual = core.ManualFailoverInProgress();
   c.followed = core.me().primary;
   c.shard = core.me().shard_id;
@@ -165,10 +166,18 @@ void History::AfterStep(int node) {
   const Claims was = stored, is = ClaimsOf(node);
   stored = is;
   if (was.id != is.id) return;  // a hard reset made a new node of it
+  // A TAKEOVER begins for the others when the node's disk lets it send again.
+  if (world_.server(node).disk.silenced)
+    for (auto& [tracked, reign] : reigns_)
+      if (reign.node == node) reign.since_ms = world_.now();
+  const bool resumes = was.restarts && !is.restarts && is.slots != 0;
+  if (const Server& s = world_.server(node); s.unlisted >= 0 && (s.founds || resumes))
+    for (Write& w : writes_) {
+      bool listed_copy = false;
+      for (int n = 0; n < world_.size() && !s.founds; ++n) listed_copy |= n != s.unlisted && Holds(n, w);
+      if (!Holds(node, w) && !listed_copy) Excuse(w, "the operator has removed the last member that had it");
+    }
   if (was.primary == is.primary && was.epoch == is.epoch && was.slots == is.slots) return;
-  if (const Server& s = world_.server(node); s.founds && s.unlisted >= 0)
-    for (Write& w : writes_)
-      if (!Holds(node, w)) Excuse(w, "the operator has removed the last member that had it");
   How how = How::kFormation;
   if (!was.primary && is.primary) {
     const Server& s = world_.server(node);
@@ -209,13 +218,13 @@ bool History::IsForgotten(int node, int successor) const {
   return world_.IsAlive(successor);
 }
 
-bool History::IsUntold(const Reign& reign, cluster::Slot slot) const {
+bool History::IsUntold(const Reign& reign) const {
   if (reign.how != How::kOperator && reign.how != How::kTakeover) return false;
   const NodeId& id = before_[static_cast<size_t>(reign.node)].id;  // it may be dead
   for (int other = 0; other < world_.size(); ++other) {
     if (other == reign.node || !world_.IsAlive(other)) continue;
-    const NodeView* known = world_.core(other).OwnerOf(slot);
-    if (known != nullptr && known->id == id && known->config_epoch >= reign.epoch) return false;
+    const NodeView* known = world_.core(other).Find(id.view());
+    if (known != nullptr && known->config_epoch >= reign.epoch) return false;
   }
   return true;
 }
@@ -245,7 +254,7 @@ void History::Claim(int node, const Claims& was, const Claims& is, How how) {
         reign.how == How::kTakeover && world_.now() - reign.since_ms < world_.config().options.node_timeout_ms;
     // The taker of a slot insists on it against its giver: that is no collision.
     if (replaced && how == How::kCollision && resharding_until_ms_[i] <= world_.now() && !leased &&
-        !IsForgotten(node, reign.node) && !IsUntold(reign, world_.tracked_slots()[static_cast<size_t>(i)]))
+        !IsForgotten(node, reign.node) && !IsUntold(reign))
       world_.Violate(fmt::format(
           "n{}, replaced by n{} with config epoch {}, takes slot {} back: an epoch collision "
           "raised its epoch from {} to {}",

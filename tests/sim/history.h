@@ -63,6 +63,7 @@ class History {
   struct Claims {  // of a node after its last step
     cluster::NodeId id;
     bool primary = false;
+    bool restarts = false;  // it has not yet compared its files with its replicas' data
     bool manual = false;  // a manual failover is under way
     bool gives = false;   // slots by an atomic migration, which are not taken yet
     cluster::NodeId followed, shard;
@@ -85,8 +86,8 @@ class History {
   bool MajorityKnows(int node, int tracked) const;
   // Whom it would take a slot from does not know it, nor does any other node that runs.
   bool IsForgotten(int node, int successor) const;
-  // It began without votes, by an operator's order, and no other running node knows its claim to the slot.
-  bool IsUntold(const Reign& reign, cluster::Slot slot) const;
+  // It began without votes, by an operator's order, and no other node that runs has heard of it.
+  bool IsUntold(const Reign& reign) const;
   bool Holds(int node, const Write& write) const;
   bool AllReplicasIn(int node, uint32_t by) const;
   void Excuse(Write& write, const char* why);

@@ -374,7 +374,9 @@ class Life {
     if (random_.Chance(0.5)) {
       SlotSet whole;
       for (const Slot slot : slots) whole.set(slot);
-      if (whole.any()) world_.MigrateAtomically(whole, source, target);
+      // A server refuses to import a slot that it owns itself, as it may beside a replaced primary.
+      if (whole.any() && (whole & world_.core(target).me().slots).none())
+        world_.MigrateAtomically(whole, source, target);
       return;
     }
     int steps = calm_ || random_.Chance(0.7) ? -1 : static_cast<int>(random_.Between(1, 40));
@@ -464,6 +466,13 @@ class Life {
     world_.Failover(0, cluster::FailoverMode::kTakeover);
   }
 
+  bool AnyUnknownVoter() const {
+    for (int n = 0; n < world_.size(); ++n)
+      for (const NodeId& id : world_.core(n).voters().list)
+        if (world_.core(n).Find(id.view()) == nullptr) return true;
+    return false;
+  }
+
   void Recover() {
     world_.RunUntil(1000000, [&] { return !world_.ReshardRunning(); });  // all slots of a node take minutes
     ++voter_changes_;
@@ -486,8 +495,9 @@ class Life {
       agreed = world_.RunUntil(limit / 5, [&] { return world_.Converged(&why); });
     }
     // Nodes that restart right after a FORGET keep the unknown voter for a minute: it could be a new one.
-    if (!agreed && kind_ == Shape::kAllVoters && (troubles_ & kGrowths))
-      agreed = world_.RunUntil(60000, [&] { return world_.Converged(&why); });
+    if (!agreed && kind_ == Shape::kAllVoters && AnyUnknownVoter() &&
+        world_.RunUntil(60000, [&] { return !AnyUnknownVoter(); }))
+      agreed = world_.RunUntil(limit / 5, [&] { return world_.Converged(&why); });
     if (world_.violated()) return;
     if (!agreed) return world_.Violate(fmt::format("no agreement {} ms after faults stopped: {}", limit, why));
     heal_ms_ = world_.now() - healed;
