@@ -268,8 +268,11 @@ class Cluster(Deployment):
             entries = self.view(node).values()
             if len(entries) != len(self.nodes) or any({"fail", "fail?", "handshake", "noaddr"} & set(entry.flags) for entry in entries):
                 return f"{node} does not see all nodes as healthy"
-            if b"cluster_state:ok" not in node.call("CLUSTER", "INFO"):
+            info = node.call("CLUSTER", "INFO").decode().split()
+            if "cluster_state:ok" not in info:
                 return f"the cluster is down for {node}"
+            if self.setup.all_voters and not {"cluster_voters:all", f"cluster_voters_count:{len(self.nodes)}"} <= set(info):
+                return f"{node} does not count all nodes as voters"
             views.add(tuple(sorted((entry.id, entry.primary_id, entry.range_text()) for entry in entries)))
         return None if len(views) == 1 else "the nodes disagree about slots or roles"
 

@@ -16,7 +16,7 @@ sys.path.insert(0, os.path.dirname(HERE))
 from support.namespaces import SKIPPED
 from support.scenario import add_server_options
 
-KINDS = (["--shape", "cluster"], ["--shape", "standalone"], ["--shape", "group"], ["--peer", "redis"], ["--shape", "cluster"], ["--peer", "valkey"],
+KINDS = (["--shape", "cluster"], ["--shape", "standalone"], ["--shape", "group"], ["--peer", "redis"], ["--shape", "all-voters"], ["--peer", "valkey"],
          ["--shape", "cluster"], ["--shape", "standalone", "--peer", "redis"], ["--shape", "cluster"], ["--shape", "standalone", "--peer", "valkey"])  # fmt: skip
 
 

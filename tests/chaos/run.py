@@ -30,15 +30,15 @@ def parse_options():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     add_server_options(parser)
     parser.add_argument("--seed", type=int, default=random.randrange(10**9), help="default: a new one")
-    parser.add_argument("--shape", choices=("cluster", "group", "standalone"), default="cluster")
+    parser.add_argument("--shape", choices=("cluster", "all-voters", "group", "standalone"), default="cluster")
     parser.add_argument("--peer", choices=PEER_VARIABLES, help="some nodes are Redis 8 ($TESSERA_REDIS_8) or Valkey 9 ($TESSERA_VALKEY)")
     parser.add_argument("--events", nargs="+", choices=EVENTS, default=list(EVENTS), metavar="EVENT", help=f"default: all of {', '.join(EVENTS)}")
     parser.add_argument("--rounds", type=int, help="number of events; default: each once. None comes again before all have come")
     parser.add_argument("--loose-streams", action="store_true", help="for older versions: do not compare idle consumers, delivery counts and times")
     parser.add_argument("--logs", help="folder that keeps the logs and files of a failed run (default: a new one)")
     options = parser.parse_args()
-    if options.shape == "group" and options.peer:
-        parser.error("a failover group has only Tessera nodes")
+    if options.shape in ("group", "all-voters") and options.peer:
+        parser.error(f"--shape {options.shape} has only Tessera nodes")
     return options
 
 

@@ -18,6 +18,7 @@ _PASSWORD = "secret"
 class Setup:
     server: str
     cluster: bool
+    all_voters: bool  # a cluster with cluster-voters all
     group: bool  # a failover group
     peer: str  # a key of PEER_VARIABLES, or None
     exact_streams: bool  # also compare what Redis and Valkey do not replicate
@@ -32,10 +33,11 @@ class Setup:
     @classmethod
     def draw(cls, seed, server, shape, peer, loose_streams):
         chance = random.Random(f"{seed}:setup")
-        cluster = shape == "cluster"
+        cluster = shape in ("cluster", "all-voters")
         setup = cls(
             server=server,
             cluster=cluster,
+            all_voters=shape == "all-voters",
             group=shape == "group",
             peer=peer,
             exact_streams=not (peer or loose_streams),
@@ -54,6 +56,8 @@ class Setup:
             "repl-diskless-load": chance.choice(("disabled", "swapdb", "on-empty-db")),
             **chance.choice(SETTINGS),
         }
+        if setup.all_voters:
+            setup.options["cluster-voters"] = "all"
         return setup
 
     @property
