@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "server/vectors/shared.h"
+#include "server/base/copy_on_write.h"
 
 namespace tessera::vectors {
 
@@ -59,7 +59,7 @@ class Records {
   size_t OffsetOf(uint32_t index) const { return size_t{index - PageOf(index) * per_page_} * record_bytes_; }
   void Reallocate(uint32_t page, size_t bytes);
 
-  Shared<std::vector<Page>> pages_;  // the first starts small and doubles
+  CopyOnWrite<std::vector<Page>> pages_;  // the first starts small and doubles
   uint32_t size_ = 0, record_bytes_, per_page_;
   uint64_t reciprocal_;
 };

@@ -18,7 +18,7 @@ std::vector<Centroid> Digest::Sorted() const {
 void Digest::Add(Centroid centroid) {
   if (centroids_->size() + 1 >= capacity()) Compress();
   centroid.mean += 0.0;  // -0 would sort as 0 but be stored differently
-  centroids_.Write().push_back(centroid);
+  centroids_.Edit().push_back(centroid);
   unmerged_weight_ += centroid.weight;
   min_ = std::min(min_, centroid.mean);
   max_ = std::max(max_, centroid.mean);
@@ -51,7 +51,7 @@ void Digest::Compress() {
   }
   std::sort(merged.begin(), merged.end());  // centroids with equal means have new weights
   merged_ = merged.size();
-  centroids_ = store::CopyOnWrite(std::move(merged));
+  centroids_ = CopyOnWrite(std::move(merged));
   merged_weight_ = total;
   unmerged_weight_ = 0;
   ++compressions_;
@@ -89,7 +89,7 @@ std::unique_ptr<ModuleValue> Digest::Load(ModulePayload& payload, int /*version*
   if (unmerged != 0 || count > payload.size() / 2) return nullptr;
   if (count == 0) return digest;
 
-  std::vector<Centroid>& centroids = digest->centroids_.Write();
+  std::vector<Centroid>& centroids = digest->centroids_.Edit();
   centroids.resize(count);
   if (!std::isfinite(min) || !std::isfinite(max) || min > max) return nullptr;
   for (Centroid& centroid : centroids) {

@@ -13,7 +13,7 @@
 #include <memory>
 #include <vector>
 
-#include "server/store/copy_on_write.h"
+#include "server/base/copy_on_write.h"
 #include "server/types/t_digest/type.h"
 #include "server/types/typed_value.h"
 
@@ -60,7 +60,7 @@ class Digest final : public TypedValue<Digest, kType> {
 
   uint64_t compression_;
   double min_ = std::numeric_limits<double>::max(), max_ = std::numeric_limits<double>::lowest();
-  store::CopyOnWrite<std::vector<Centroid>> centroids_;
+  CopyOnWrite<std::vector<Centroid>> centroids_{std::vector<Centroid>()};
   size_t merged_ = 0;  // so many at the front are sorted
   double merged_weight_ = 0, unmerged_weight_ = 0;
   uint64_t compressions_ = 0;

@@ -21,7 +21,7 @@ class Chunk {
  public:
   static constexpr size_t kSamplesMax = 1024;
 
-  explicit Chunk(bool compressed) : compressed_(compressed) {}
+  explicit Chunk(bool compressed = true) : compressed_(compressed) {}
   // The sample must be later than the last one.
   void Append(Sample sample);
   std::vector<Sample> Decode() const;

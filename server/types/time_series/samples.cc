@@ -11,7 +11,7 @@ size_t BytesOf(const Chunk& chunk) { return sizeof(Chunk) + 2 * sizeof(void*) + 
 }  // namespace
 
 size_t Samples::ChunkAt(int64_t time) const {
-  const auto is_before = [time](const store::CopyOnWrite<Chunk>& chunk) { return chunk->last().time < time; };
+  const auto is_before = [time](const CopyOnWrite<Chunk>& chunk) { return chunk->last().time < time; };
   return static_cast<size_t>(std::partition_point(chunks().begin(), chunks().end(), is_before) - chunks().begin());
 }
 
@@ -46,10 +46,10 @@ std::optional<Sample> Samples::First(Interval interval, Direction direction) con
 }
 
 void Samples::Append(Sample sample) {
-  Chunks& all = chunks_.Write();
+  Chunks& all = chunks_.Edit();
   if (all.empty() || all.back()->count() == Chunk::kSamplesMax)
     bytes_ += BytesOf(*all.emplace_back(Chunk(compressed_)));
-  Chunk& chunk = all.back().Write();
+  Chunk& chunk = all.back().Edit();
   bytes_ -= BytesOf(chunk);
   chunk.Append(sample);
   bytes_ += BytesOf(chunk);
@@ -57,7 +57,7 @@ void Samples::Append(Sample sample) {
 }
 
 void Samples::Replace(size_t begin, size_t end, std::span<const Sample> samples) {
-  Chunks& all = chunks_.Write();
+  Chunks& all = chunks_.Edit();
   for (size_t i = begin; i < end; ++i) {
     bytes_ -= BytesOf(*all[i]);
     stored_ -= all[i]->count();
@@ -66,13 +66,13 @@ void Samples::Replace(size_t begin, size_t end, std::span<const Sample> samples)
   const size_t parts = (samples.size() + Chunk::kSamplesMax - 1) / Chunk::kSamplesMax;
   const auto at = [&](size_t index) { return all.begin() + static_cast<ptrdiff_t>(index); };
   if (parts < end - begin) all.erase(at(begin + parts), at(end));
-  if (parts > end - begin) all.insert(at(end), parts - (end - begin), store::CopyOnWrite(Chunk(compressed_)));
+  if (parts > end - begin) all.insert(at(end), parts - (end - begin), CopyOnWrite(Chunk(compressed_)));
   for (size_t part = 0; part < parts; ++part) {
     Chunk chunk(compressed_);
     for (size_t i = part * samples.size() / parts; i < (part + 1) * samples.size() / parts; ++i)
       chunk.Append(samples[i]);
     bytes_ += BytesOf(chunk);
-    all[begin + part] = store::CopyOnWrite(std::move(chunk));
+    all[begin + part] = CopyOnWrite(std::move(chunk));
   }
   stored_ += samples.size();
 }

@@ -8,7 +8,7 @@
 #include <span>
 #include <vector>
 
-#include "server/store/copy_on_write.h"
+#include "server/base/copy_on_write.h"
 #include "server/types/time_series/chunk.h"
 
 namespace tessera::time_series {
@@ -24,7 +24,7 @@ enum class Direction : uint8_t { kForward, kReverse };
 
 class Samples {
  public:
-  using Chunks = std::vector<store::CopyOnWrite<Chunk>>;
+  using Chunks = std::vector<CopyOnWrite<Chunk>>;
 
   explicit Samples(bool compressed) : compressed_(compressed) {}
 
@@ -57,7 +57,7 @@ class Samples {
   // Really removes what DropBefore has only hidden.
   void PurgeHidden();
 
-  store::CopyOnWrite<Chunks> chunks_;
+  CopyOnWrite<Chunks> chunks_{Chunks()};
   int64_t hidden_before_ = 0;  // the first chunk may still hold such samples
   uint64_t stored_ = 0;
   size_t bytes_ = 0;

@@ -25,7 +25,7 @@ size_t Series::MemoryBytes() const {
 void Series::SetLabels(Labels labels) {
   label_bytes_ = 0;
   for (const auto& label : labels) label_bytes_ += sizeof label + label.first.size() + label.second.size();
-  labels_ = store::CopyOnWrite(std::move(labels));
+  labels_ = CopyOnWrite(std::move(labels));
 }
 
 const Rule* Series::FindRule(std::string_view destination) const {

@@ -89,7 +89,7 @@ class Series final : public TypedValue<Series, kType> {
   Accumulator OpenBucket(const Rule& rule) const;
 
   Samples samples_;
-  store::CopyOnWrite<Labels> labels_;
+  CopyOnWrite<Labels> labels_{Labels()};
   size_t label_bytes_ = 0;
 };
 

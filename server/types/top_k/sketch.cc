@@ -56,7 +56,7 @@ std::unique_ptr<Sketch> Sketch::Create(const Shape& shape, uint64_t bytes_max) {
   auto sketch = std::make_unique<Sketch>();
   sketch->shape_ = shape;
   sketch->cells_ = store::PagedBytes(shape.width * shape.depth * sizeof(Cell));
-  sketch->heap_.Write().resize(shape.k);
+  sketch->heap_.Edit().resize(shape.k);
   return sketch;
 }
 
@@ -101,7 +101,7 @@ std::optional<std::string> Sketch::Add(std::string_view item, uint32_t increment
   if (count < heap_->front().count) return std::nullopt;
 
   const size_t at = Find(item);
-  std::vector<TopItem>& heap = heap_.Write();
+  std::vector<TopItem>& heap = heap_.Edit();
   if (at < heap.size()) {
     const uint32_t before = std::exchange(heap[at].count, count);
     count < before ? SiftUp(heap, at) : SiftDown(heap, at);
@@ -160,7 +160,7 @@ std::unique_ptr<ModuleValue> Sketch::Load(ModulePayload& payload, int /*version*
       stored_heap.size() != shape.k * sizeof(StoredItem))
     return nullptr;
   std::string_view rest = stored_heap;
-  for (TopItem& top : sketch->heap_.Write()) {
+  for (TopItem& top : sketch->heap_.Edit()) {
     const bool is_first = rest.size() == stored_heap.size();
     const auto stored = TakeStruct<StoredItem>(rest);
     if (is_first) sketch->random_state_ = stored.ignored;

@@ -18,7 +18,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/store/copy_on_write.h"
+#include "server/base/copy_on_write.h"
 #include "server/types/top_k/type.h"
 #include "server/types/typed_value.h"
 
@@ -73,7 +73,7 @@ class Sketch final : public TypedValue<Sketch, kType> {
   Shape shape_;
   uint64_t random_state_ = 0, name_bytes_ = 0;
   store::PagedBytes cells_;
-  store::CopyOnWrite<std::vector<TopItem>> heap_;
+  CopyOnWrite<std::vector<TopItem>> heap_{std::vector<TopItem>()};
 };
 
 }  // namespace tessera::top_k

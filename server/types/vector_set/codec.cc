@@ -51,7 +51,7 @@ class MemberLoader {
   bool LoadMember(ModulePayload& payload) {
     Member member{.name = payload.TakeString()};
     if (with_attributes_)
-      if (std::string text = payload.TakeString(); !text.empty()) member.attributes = Shared(std::move(text));
+      if (std::string text = payload.TakeString(); !text.empty()) member.attributes = CopyOnWrite(std::move(text));
     const std::string vector = payload.TakeString();
     const uint64_t numbers = payload.TakeUnsigned(), items_before = payload.size();
     const uint64_t id = payload.TakeUnsigned(), shape = payload.TakeUnsigned();

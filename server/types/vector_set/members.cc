@@ -76,7 +76,7 @@ void Members::Remove(Slot slot) {
 void Members::SetAttributes(Slot slot, std::string_view text) {
   Member& member = Edit(slot);
   Count(member, -1);
-  member.attributes = text.empty() ? Shared<std::string>() : Shared(std::string(text));
+  member.attributes = text.empty() ? CopyOnWrite<std::string>() : CopyOnWrite(std::string(text));
   Count(member, 1);
 }
 

@@ -8,19 +8,18 @@
 #include <string_view>
 #include <vector>
 
+#include "server/base/copy_on_write.h"
 #include "server/vectors/links.h"
-#include "server/vectors/shared.h"
 
 namespace tessera::vector_set {
 
-using vectors::Shared;
 using vectors::Slot;
 
 struct Member {
   std::string name;
-  Shared<std::string> attributes;  // null if there are none
-  float length = 1;                // of the vector as it was given
-  float range = 0;                 // int8: the value that 127 stands for
+  CopyOnWrite<std::string> attributes;  // null if there are none
+  float length = 1;                     // of the vector as it was given
+  float range = 0;                      // int8: the value that 127 stands for
 };
 
 class Members {
@@ -44,7 +43,7 @@ class Members {
  private:
   static constexpr size_t kChunk = 128, kSortedChunkMax = 1024;
   template <typename T>
-  using Chunks = Shared<std::vector<Shared<std::vector<T>>>>;
+  using Chunks = CopyOnWrite<std::vector<CopyOnWrite<std::vector<T>>>>;
   struct Position {
     size_t chunk;
     ptrdiff_t index;

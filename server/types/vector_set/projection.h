@@ -6,7 +6,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/vectors/shared.h"
+#include "server/base/copy_on_write.h"
 
 namespace tessera::vector_set {
 
@@ -27,7 +27,7 @@ class Projection {
 
  private:
   size_t inputs_ = 0;
-  vectors::Shared<std::vector<float>> matrix_;
+  CopyOnWrite<std::vector<float>> matrix_;
 };
 
 }  // namespace tessera::vector_set

@@ -6,22 +6,22 @@
 #include <cstdint>
 #include <utility>
 
-namespace tessera::vectors {
+namespace tessera {
 
 template <typename T>
-class Shared {
+class CopyOnWrite {
  public:
-  Shared() = default;
-  explicit Shared(T value) : box_(new Box{{1}, std::move(value)}) {}
-  Shared(const Shared& other) : box_(other.box_) {
+  CopyOnWrite() = default;  // has no value
+  explicit CopyOnWrite(T value) : box_(new Box{{1}, std::move(value)}) {}
+  CopyOnWrite(const CopyOnWrite& other) : box_(other.box_) {
     if (box_ != nullptr) box_->holders.fetch_add(1, std::memory_order_relaxed);
   }
-  Shared(Shared&& other) noexcept : box_(std::exchange(other.box_, nullptr)) {}
-  Shared& operator=(Shared other) noexcept {
+  CopyOnWrite(CopyOnWrite&& other) noexcept : box_(std::exchange(other.box_, nullptr)) {}
+  CopyOnWrite& operator=(CopyOnWrite other) noexcept {
     std::swap(box_, other.box_);
     return *this;
   }
-  ~Shared() {
+  ~CopyOnWrite() {
     if (box_ != nullptr && box_->holders.fetch_sub(1, std::memory_order_acq_rel) == 1) delete box_;
   }
 
@@ -32,7 +32,7 @@ class Shared {
   // Copies the value first if it is shared, and creates it if there is none.
   T& Edit() {
     if (box_ == nullptr) box_ = new Box{{1}, T()};
-    if (box_->holders.load(std::memory_order_acquire) > 1) *this = Shared(box_->value);
+    if (box_->holders.load(std::memory_order_acquire) > 1) *this = CopyOnWrite(box_->value);
     return box_->value;
   }
 
@@ -44,4 +44,4 @@ class Shared {
   Box* box_ = nullptr;
 };
 
-}  // namespace tessera::vectors
+}  // namespace tessera
