@@ -107,7 +107,7 @@ int main(int argc, char** argv) {
   const Query queries[2] = {
       [&](const Vector& vector, size_t ef) {
         std::vector<Label> labels;
-        for (const Match& match : index.Nearest(BytesOf(vector), kNearest, {.ef = ef, .exact = ef == 0}).matches)
+        for (const Match& match : index.Nearest(BytesOf(vector), kNearest, {.ef = ef, .exact = ef == 0}))
           labels.push_back(match.label);
         return labels;
       },

@@ -222,7 +222,7 @@ constexpr Variable kVariables[] = {
 
     // redis-stack.
     {.name = "REDIS_ARGS", .apply = UseArguments, .flags = kHasFileForm},
-    {.name = "REDISEARCH_ARGS", .unless = NoModules},
+    {.name = "REDISEARCH_ARGS", .unless = BuiltIn},
     {.name = "REDISJSON_ARGS", .unless = BuiltIn},
     {.name = "REDISTIMESERIES_ARGS", .unless = BuiltIn},
     {.name = "REDISBLOOM_ARGS", .unless = BuiltIn},

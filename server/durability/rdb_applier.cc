@@ -94,11 +94,14 @@ void RdbApplier::ApplyAux(const LoadedRecord& record, int64_t now_ms) {
 }
 
 void RdbApplier::ApplyModuleAux(const LoadedRecord& record) {
-  const auto type = std::ranges::find(types_, record.name, &TypeDescriptor::name);
+  const AuxLoader* loader = nullptr;
+  for (const TypeDescriptor* type : types_)
+    for (const AuxLoader& candidate : type->aux_loaders)
+      if (candidate.name == record.name) loader = &candidate;
   ModuleAux aux;
-  if (type == types_.end() || (*type)->load_aux == nullptr || !aux.Read(record.value))
+  if (loader == nullptr || !aux.Read(record.value))
     return log::Warning("{}: data of the module {} is skipped", source_.name, record.name);
-  if (const std::string reason = (*type)->load_aux(aux.payload, aux.version, keyspace_); !reason.empty())
+  if (const std::string reason = loader->load(aux.payload, aux.version, keyspace_); !reason.empty())
     log::Warning("{}: data of the module {} is skipped: {}", source_.name, record.name, reason);
 }
 

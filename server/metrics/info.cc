@@ -2,12 +2,14 @@
 
 #include <fmt/core.h>
 
+#include <algorithm>
 #include <set>
 
 #include "protocol/args.h"
 #include "server/base/one_line.h"
 #include "server/base/random.h"
 #include "server/metrics/metrics.h"
+#include "server/values/types.h"
 
 namespace tessera {
 namespace {
@@ -29,6 +31,16 @@ void RenderSection(const MetricSources& sources, const MetricSection& section, s
   RenderRows(sources, section.rows, out);
   if (section.lines != nullptr) section.lines(sources, out);
   RenderRows(sources, section.rows_after, out);
+}
+
+// The name of a module selects its own lines of the section "modules".
+void RenderModuleSections(const Services& services, std::span<const std::string_view> names, std::string& out) {
+  for (const TypeDescriptor* type : services.types.list()) {
+    const auto selects = [type](std::string_view name) { return protocol::EqualsIgnoreCase(name, type->module.name); };
+    if (type->info == nullptr || std::ranges::none_of(names, selects)) continue;
+    out += fmt::format("{}# {}\r\n", out.empty() ? "" : "\r\n", type->module.name);
+    type->info(services, out);
+  }
 }
 
 }  // namespace
@@ -53,6 +65,7 @@ std::string RenderInfo(const Services& services, Now now, std::span<const std::s
     if (all || (by_default && section.shown == MetricSection::Shown::kByDefault) || wanted.contains(section.name))
       RenderSection(sources, section, out);
   }
+  if (!all && !by_default && !wanted.contains("modules")) RenderModuleSections(services, sections, out);
   return out;
 }
 

@@ -28,7 +28,8 @@ bool IsUnknown(UnknownWords unknown, std::string_view text) {
   return (unknown.field_expiry && std::ranges::any_of(kOfFieldExpiry, begins)) ||
          (unknown.producers && std::ranges::any_of(kOfProducers, begins)) ||
          (unknown.slot_migrations && begins(kOfSlotMigrations)) || (unknown.slot_marks && begins(kOfSlotMarks)) ||
-         (unknown.imports_with_keys && begins(kOfSlotMigrations) && text.ends_with(kSyncSlotsWithKeys));
+         (unknown.imports_with_keys && begins(kOfSlotMigrations) && text.ends_with(kSyncSlotsWithKeys)) ||
+         (unknown.search && (begins("FT.") || begins("_FT.")) && !begins("FT.SUG"));  // suggestions are keys
 }
 
 // The number behind `kind` at `at`, which moves behind its line.
@@ -63,7 +64,17 @@ std::optional<Frame> ReadFrame(std::string_view bytes) {
   return frame;
 }
 
-constexpr size_t kShortest = 49;  // HPERSIST "" FIELDS 1 "" and CLUSTER SETSLOT 0 STABLE; the others are longer
+constexpr size_t kShortest = 23;  // FT.DROP ""; the others are longer
+
+void AppendFillers(std::string& out, size_t length) {
+  constexpr size_t kShortestPair = 34;
+  while (!AppendFiller(out, length)) {
+    // Replicas skip an empty line.
+    const std::string_view part = length < kShortestPair ? "\n" : kShortestFiller;
+    out.append(part);
+    length -= part.size();
+  }
+}
 
 }  // namespace
 
@@ -100,11 +111,7 @@ std::string Without(UnknownWords unknown, std::string_view stream) {
     const std::optional<Frame> frame = ReadFrame(stream);
     if (!frame) break;
     if (IsUnknown(unknown, frame->name) && frame->length >= kShortest) {
-      size_t left = frame->length;
-      while (!AppendFiller(out, left)) {
-        out.append(kShortestFiller);
-        left -= kShortestFiller.size();
-      }
+      AppendFillers(out, frame->length);
     } else {
       out.append(stream.substr(0, frame->length));
     }

@@ -19,6 +19,9 @@ inline constexpr std::string_view kFieldExpiryCapability = "tessera-field-expiry
 // CLUSTER SETSLOT in the stream (cluster/slot_marks.h).
 inline constexpr std::string_view kSlotMarksCapability = "tessera-slot-marks";
 
+// The commands that define search indexes and dictionaries. A replica without search gets the documents all the same.
+inline constexpr std::string_view kSearchCapability = "tessera-search";
+
 // Valkey aborts when an import is announced for a slot that has keys. Such announcements spell the subcommand this way,
 // which Tessera replicas of every version accept, and other replicas are not sent them.
 inline constexpr std::string_view kSyncSlotsWithKeys = "syncslots";
@@ -32,7 +35,8 @@ persistence::FieldExpiryWords FieldExpiryWordsOf(std::string_view option, std::s
 struct UnknownWords {
   bool field_expiry = false, producers = false, slot_migrations = false, slot_marks = false;
   bool imports_with_keys = false;  // see kSyncSlotsWithKeys
-  bool any() const { return field_expiry || producers || slot_migrations || slot_marks || imports_with_keys; }
+  bool search = false;
+  bool any() const { return field_expiry || producers || slot_migrations || slot_marks || imports_with_keys || search; }
 };
 
 // True when the commands in `stream` (whole ones) may have such words.

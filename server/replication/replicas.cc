@@ -384,7 +384,8 @@ void Replicas::SendStream(Session& session) {
                                 .producers = !knows_producers,
                                 .slot_migrations = !knows_producers && side.field_expiry != FieldExpiryWords::kValkey,
                                 .slot_marks = !side.knows_slot_marks && side.field_expiry != FieldExpiryWords::kValkey,
-                                .imports_with_keys = !knows_producers};
+                                .imports_with_keys = !knows_producers,
+                                .search = !side.features.Knows({.capability = kSearchCapability, .optional = true})};
   const Backlog& backlog = *services_.replication.backlog();
   while (side.fed < backlog.end() && session.out.size() < kUnsentMax) {
     const std::string_view commands = backlog.Read(side.fed);

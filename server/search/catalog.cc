@@ -19,7 +19,7 @@ class DroppedIndex final : public store::Object {
   explicit DroppedIndex(LiveIndex* live) : live_(live) {}
   store::Type type() const override { return store::Type::kModule; }
   std::string_view encoding() const override { return "raw"; }
-  uint64_t size() const override { return live_->index.size(); }
+  uint64_t size() const override { return live_->index.id_limit(); }
   size_t MemoryBytes() const override { return live_->index.statistics().total_bytes(); }
   std::unique_ptr<Object> Clone() const override { return nullptr; }
   size_t FreeEffort() const override { return size(); }
@@ -42,18 +42,21 @@ Catalog::Catalog(Services& services)
     : services_(services),
       section_(services.keyspace.section(kIndexesSection)),
       dictionaries_(services.keyspace.section(kDictionariesSection)),
-      indexer_(std::make_unique<Indexer>(services.keyspace, indexes_, [this] { DropAll(); })) {
+      indexer_(std::make_unique<Indexer>(
+          services.keyspace, indexes_,
+          [this] { std::exchange(keeps_definitions_, false) ? EmptyAll(false) : DropAll(); },
+          [this] { EmptyAll(true); })) {
   indexer_->Observe(true);
   LoopOf(services).AtEndOfTurn([this] { EndIteration(); });
   LoopOf(services).AddBackgroundWork([this] {
     if (indexes_.empty() && section_.changes() == section_changes_) return false;
-    Refresh();
+    const bool busy = Refresh();
     for (const auto& [name, live] : indexes_)
       if (live->backfilling) {
         indexer_->Backfill(*live);
         return true;
       }
-    return false;
+    return busy;
   });
 }
 
@@ -62,13 +65,13 @@ Catalog::~Catalog() = default;
 void Catalog::EndIteration() {
   if (section_.changes() != section_changes_ || indexer_->has_noted_keys()) Refresh();
   // While a file loads, a FLUSHALL may follow definitions that have not been read yet.
-  indexer_->Observe(!indexes_.empty() || !dictionaries_.items().empty() || services_.server_state.is_loading());
+  indexer_->Observe(has_definitions() || services_.server_state.is_loading());
 }
 
-void Catalog::Refresh() {
+bool Catalog::Refresh() {
   if (section_.changes() != section_changes_) ReadSection();
   if (!dictionaries_.items().empty()) indexer_->Observe(true);
-  indexer_->CatchUp();
+  return indexer_->CatchUp();
 }
 
 std::shared_ptr<LiveIndex> Catalog::Find(std::string_view name) const {
@@ -91,7 +94,11 @@ void Catalog::Drop(std::string_view name) {
   WriteSection();
 }
 
-void Catalog::Backfill(LiveIndex& live) { indexer_->Backfill(live); }
+bool Catalog::BringUpToDate(LiveIndex& live) {
+  Refresh();
+  if (live.backfilling) indexer_->Backfill(live);
+  return indexer_->IsCurrent(live);
+}
 
 std::string Catalog::Install(Schema schema, bool scan) {
   if (std::string error = CheckPaths(schema); !error.empty()) return error;
@@ -107,14 +114,29 @@ std::string Catalog::Install(Schema schema, bool scan) {
   if (std::string error = CompileIndexFilter(schema, filter); !error.empty()) return error;
   Remove(schema.name);
   store::Keyspace& keyspace = services_.keyspace;
-  const std::shared_ptr<LiveIndex> live(new LiveIndex(std::move(schema)), [&keyspace](LiveIndex* dropped) {
-    keyspace.Discard(std::make_unique<DroppedIndex>(dropped));
-  });
+  const std::shared_ptr<LiveIndex> live = NewIndex(std::move(schema));
   live->filter = std::move(filter);
   if (scan && keyspace.db(0).size() + keyspace.hidden_slots().any() > 0) Indexer::StartBackfill(*live);
   indexes_[live->schema().name] = live;
   indexer_->Observe(true);
   return {};
+}
+
+std::shared_ptr<LiveIndex> Catalog::NewIndex(Schema schema) const {
+  return {new LiveIndex(std::move(schema)), [&keyspace = services_.keyspace](LiveIndex* live) {
+            keyspace.Discard(std::make_unique<DroppedIndex>(live));
+          }};
+}
+
+// Each index is replaced, so that its documents are freed in the background.
+void Catalog::EmptyAll(bool scan) {
+  for (auto& [name, live] : indexes_) {
+    std::shared_ptr<LiveIndex> empty = NewIndex(live->schema());
+    empty->filter = live->filter;
+    if (scan) Indexer::StartBackfill(*empty);
+    live->dropped = true;
+    live = std::move(empty);
+  }
 }
 
 void Catalog::Remove(std::string_view name) {

@@ -26,8 +26,9 @@ class Catalog {
   explicit Catalog(Services& services);
   ~Catalog();
 
-  // Applies definitions that were loaded and writes that are not indexed yet. CatalogOf calls it.
-  void Refresh();
+  // Applies definitions that were loaded and writes that are not indexed yet. CatalogOf calls it. Returns true
+  // if work may remain for later slices.
+  bool Refresh();
 
   const Indexes& indexes() const { return indexes_; }
   // By name or alias. Null if there is none.
@@ -37,15 +38,20 @@ class Catalog {
   // `scan` is false. Neither function propagates anything. After an error nothing has changed.
   std::string Put(Schema schema, bool scan = true);
   void Drop(std::string_view name);
-  // One slice of the scan, for a command that cannot wait for the background work.
-  void Backfill(LiveIndex& live);
+  // Works for one slice on what `live` lacks. Returns true if it agrees with the keys.
+  bool BringUpToDate(LiveIndex& live);
+  // The next flush of database 0 empties the indexes instead of dropping them, and keeps the dictionaries.
+  void KeepDefinitionsAtFlush() { keeps_definitions_ = true; }
+  bool has_definitions() const { return !indexes_.empty() || !dictionaries_.items().empty(); }
+  void DropAll();
 
  private:
   std::string Install(Schema schema, bool scan);
+  std::shared_ptr<LiveIndex> NewIndex(Schema schema) const;
   void Remove(std::string_view name);
   void ReadSection();
   void WriteSection();
-  void DropAll();
+  void EmptyAll(bool scan);
   void EndIteration();
 
   Services& services_;
@@ -54,6 +60,7 @@ class Catalog {
   uint64_t section_changes_ = 0;  // when `indexes_` last agreed with the section
   Indexes indexes_;
   std::vector<std::string> unusable_;  // definitions that a newer version may have written; they are saved again
+  bool keeps_definitions_ = false;
   std::unique_ptr<Indexer> indexer_;
 };
 

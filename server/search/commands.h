@@ -26,6 +26,8 @@ constexpr CommandRow SearchCommand(std::string_view name, int arity, uint64_t fl
 
 std::span<const CommandRow> DefinitionCommands();
 std::span<const CommandRow> InfoCommands();
+std::span<const CommandRow> TagValuesCommands();
+std::span<const CommandRow> DocumentCommands();
 std::span<const CommandRow> QueryCommands();
 std::span<const CommandRow> AggregateCommands();
 std::span<const CommandRow> HybridCommands();
@@ -35,8 +37,5 @@ std::span<const CommandRow> DefinitionSyncCommands();
 
 // FT.PROFILE index AGGREGATE. `arguments` start with the query string.
 void ProfileAggregate(CommandContext& ctx, std::string_view index, Arguments arguments);
-// For FT.DROPINDEX DD: this node's keys in the index, and their deletion.
-std::vector<std::string> KeysOf(Catalog& catalog, LiveIndex& live);
-void DeleteDocuments(CommandContext& ctx, const std::vector<std::string>& keys);
 
 }  // namespace tessera::search

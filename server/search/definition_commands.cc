@@ -2,8 +2,10 @@
 #include <algorithm>
 
 #include "server/commands/data.h"
+#include "server/execution/execution_unit.h"
 #include "server/search/catalog.h"
 #include "server/search/commands.h"
+#include "server/search/deletion.h"
 #include "server/search/fan_out.h"
 
 namespace tessera::search {
@@ -56,24 +58,36 @@ void FtAlter(CommandContext& ctx) {
   Store(ctx, std::move(schema), scan);
 }
 
+// Returns true when the documents are gone. Otherwise it has replied or blocked the client.
+bool DeletePermittedDocuments(CommandContext& ctx, const std::shared_ptr<LiveIndex>& live) {
+  std::optional<ExecutionUnit::Nesting> at_once;
+  if (!PermitsWholeIndex(ctx, live->schema(), KeyUse::kDelete)) {
+    // Each key has to be checked, and none may be added afterwards. The keys of other shards are not known here.
+    const bool known = !ctx.keyspace.cluster();
+    while (known && !CatalogOf(ctx.services).BringUpToDate(*live)) {
+    }
+    if (!known || !std::ranges::all_of(live->index.Keys(), PermittedKeys(ctx, KeyUse::kDelete))) {
+      ctx.reply.Error("NOPERM No permissions to delete a key of the index");
+      return false;
+    }
+    at_once.emplace(ctx.services.unit);
+  }
+  if (DeleteDocuments(ctx, *live)) return true;
+  std::vector<std::string_view> argv(ctx.argv.begin(), ctx.argv.end());
+  argv[1] = live->schema().name;  // an alias may move meanwhile
+  CallAgainSoon(ctx, argv, live);
+  return false;
+}
+
 void DropIndex(CommandContext& ctx, IfDone if_done, bool deletes_documents) {
   Catalog& catalog = CatalogOf(ctx.services);
   const auto live = catalog.Find(ctx.argv[1]);
   if (live == nullptr) return ReplyAlreadyDone(ctx, if_done, kUnknownIndex);
-  std::vector<std::string> keys;
-  if (deletes_documents) {
-    keys = KeysOf(catalog, *live);
-    // The keys of other shards are not known here.
-    const auto deletable = PermittedKeys(ctx, KeyUse::kDelete);
-    if (deletable && !(ctx.keyspace.cluster() ? PermitsWholeIndex(ctx, live->schema(), KeyUse::kDelete)
-                                              : std::ranges::all_of(keys, deletable)))
-      return ctx.reply.Error("NOPERM No permissions to delete a key of the index");
-  }
+  if (deletes_documents && !DeletePermittedDocuments(ctx, live)) return;
   const std::string name = live->schema().name;
   catalog.Drop(name);
   ++ctx.services.stats.dirty;
   ctx.Propagate({"FT.DROPINDEX", name});
-  DeleteDocuments(ctx, keys);
   FinishDefinitionChange(ctx, name, deletes_documents ? DropDocuments::kYes : DropDocuments::kNo);
 }
 
@@ -187,20 +201,6 @@ constexpr CommandRow kDefinitionCommands[] = {
 };
 
 }  // namespace
-
-std::vector<std::string> KeysOf(Catalog& catalog, LiveIndex& live) {
-  while (live.backfilling) catalog.Backfill(live);
-  return live.index.Keys();
-}
-
-void DeleteDocuments(CommandContext& ctx, const std::vector<std::string>& keys) {
-  for (const std::string& key : keys) {
-    if (ctx.keyspace.hidden_slots().contains(ctx.keyspace.Prepare(key).slot()) || !ctx.keyspace.db(0).Erase(key))
-      continue;
-    ctx.PropagateIn(0, {"DEL", key});
-    ctx.NotifyIn(0, 'g', "del", key);
-  }
-}
 
 std::span<const CommandRow> DefinitionCommands() { return kDefinitionCommands; }
 

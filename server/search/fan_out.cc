@@ -1,6 +1,5 @@
 #include "server/search/fan_out.h"
 
-#include <set>
 #include <utility>
 
 #include "server/execution/execution_unit.h"
@@ -88,29 +87,6 @@ void SearchShard(CommandContext& ctx, const ShardCall& call) {
               for (SearchRow& row : part.rows) result.rows.push_back(ToShardRow(std::move(row)));
               done(reply, result);
             });
-}
-
-bool FanOutTagValues(CommandContext& ctx, const LiveIndex& index, const Field& field) {
-  if (!SpansShards(ctx.services)) return false;
-  ShardQuery query = {.task = "TAGVALS", .arguments = {field.name}, .timeout_ms = 1};
-  query.reply = [](protocol::ReplyWriter& reply, std::vector<ShardResult>& results, std::string_view) {
-    std::set<std::string_view> tags;
-    for (const ShardResult& result : results)
-      for (const ShardRow& row : result.rows) tags.insert(row.key);
-    reply.Set(std::ssize(tags));
-    for (const std::string_view tag : tags) reply.Bulk(tag);
-  };
-  AskShards(ctx, index, std::move(query));
-  return true;
-}
-
-void TagValuesShard(CommandContext& ctx, const ShardCall& call) {
-  const Field* field = call.index->schema().Find(call.arguments[0]);
-  if (field == nullptr || field->type != FieldType::kTag) return ctx.reply.Error("Not a tag field");
-  ShardResult result;
-  for (std::string& tag : call.index->index.TagValues(*field, call.key_filter))
-    result.rows.push_back({std::move(tag), {}});
-  call.done(ctx.reply, result);
 }
 
 IndexCounts CountsOf(const LiveIndex& live) { return {live.index.size(), live.failures, live.backfilling}; }

@@ -11,10 +11,9 @@ namespace tessera::search {
 void FinishDefinitionChange(CommandContext& ctx, std::string_view index_name,
                             DropDocuments documents = DropDocuments::kNo);
 
-// These return true if the cluster has other shards, and they have taken over the reply.
+// This and FanOutInfo return true if the cluster has other shards, and they have taken over the reply.
 bool FanOutSearch(CommandContext& ctx, const std::shared_ptr<LiveIndex>& index, Arguments from_query_on,
                   const SearchRequest& request);
-bool FanOutTagValues(CommandContext& ctx, const LiveIndex& index, const Field& field);
 
 // What FT.INFO adds up over the shards that answer.
 struct IndexCounts {

@@ -5,8 +5,9 @@
 
 namespace tessera::search {
 
-Indexer::Indexer(store::Keyspace& keyspace, const Indexes& indexes, std::function<void()> flushed)
-    : keyspace_(keyspace), indexes_(indexes), flushed_(std::move(flushed)) {}
+Indexer::Indexer(store::Keyspace& keyspace, const Indexes& indexes, std::function<void()> flushed,
+                 std::function<void()> swapped)
+    : keyspace_(keyspace), indexes_(indexes), flushed_(std::move(flushed)), swapped_(std::move(swapped)) {}
 
 void Indexer::Observe(bool on) {
   if (std::exchange(observing_, on) == on) return;
@@ -25,7 +26,8 @@ void Indexer::OnChange(int db, uint16_t /*slot*/, std::string_view key, store::C
   for (const auto& [name, live] : indexes_) {
     if (!live->schema().Covers(key)) continue;
     covered = true;
-    if (gone) live->index.Remove(key);  // at once, so that eviction sees the memory that it has freed
+    if (gone) live->index.Remove(key);
+    if (kind == ChangeKind::kEvicted) live->index.FreeRetired();  // at once, so that eviction sees the freed memory
   }
   if (!covered || gone) return;
   if (noted_.empty() || noted_.back().key != key) noted_.push_back({std::string(key), false});
@@ -35,6 +37,7 @@ void Indexer::OnChange(int db, uint16_t /*slot*/, std::string_view key, store::C
 void Indexer::OnFlush(int db) {
   if (db != 0) return;
   noted_.clear();
+  dropped_keys_.clear();
   flushed_();
 }
 
@@ -42,18 +45,13 @@ void Indexer::OnDropSlot(int db, uint16_t slot) {
   if (db != 0 || indexes_.empty()) return;
   uint64_t cursor = 0;
   do {
-    cursor = keyspace_.db(0).ScanSlot(slot, cursor, SIZE_MAX, [this](store::EntryRef entry) {
-      noted_.push_back({std::string(entry.key()), false});
-    });
+    cursor = keyspace_.db(0).ScanSlot(slot, cursor, SIZE_MAX,
+                                      [this](store::EntryRef entry) { dropped_keys_.emplace_back(entry.key()); });
   } while (cursor != 0);
 }
 
 void Indexer::OnSwap(int first, int second) {
-  if (first != 0 && second != 0) return;
-  for (const auto& [name, live] : indexes_) {
-    for (const std::string& key : live->index.Keys()) live->index.Remove(key);
-    StartBackfill(*live);
-  }
+  if ((first == 0) != (second == 0)) swapped_();
 }
 
 void Indexer::Update(LiveIndex& live, std::string_view key, bool value_changed) {
@@ -70,13 +68,37 @@ void Indexer::Update(LiveIndex& live, std::string_view key, bool value_changed) 
   live.last_error_key = key;
 }
 
-void Indexer::CatchUp() {
-  const std::vector<NotedKey> noted = std::exchange(noted_, {});
-  for (const auto& [name, live] : indexes_) {
-    while (const auto key = live->index.FirstStale(keyspace_.now_ms())) Update(*live, *key, true);
-    for (const NotedKey& note : noted)
-      if (live->schema().Covers(note.key)) Update(*live, note.key, note.value_changed);
+void Indexer::UpdateEverywhere(std::string_view key, bool value_changed) {
+  for (const auto& [name, live] : indexes_)
+    if (live->schema().Covers(key)) Update(*live, key, value_changed);
+}
+
+bool Indexer::CatchUp() {
+  for (const NotedKey& note : std::exchange(noted_, {})) UpdateEverywhere(note.key, note.value_changed);
+
+  // The clock is read only if there is something to do.
+  auto time_is_up = [end_us = int64_t{0}]() mutable {
+    if (end_us == 0) end_us = MonotonicUs() + kSliceUs;
+    return MonotonicUs() >= end_us;
+  };
+  while (!dropped_keys_.empty()) {
+    UpdateEverywhere(dropped_keys_.front(), false);
+    dropped_keys_.pop_front();
+    if (time_is_up()) return true;
   }
+  for (const auto& [name, live] : indexes_)
+    while (const auto key = live->index.FirstStale(keyspace_.now_ms())) {
+      Update(*live, *key, true);
+      if (time_is_up()) return true;
+    }
+  for (const auto& [name, live] : indexes_)
+    while (live->index.FreeRetired())
+      if (time_is_up()) return true;
+  return false;
+}
+
+bool Indexer::IsCurrent(const LiveIndex& live) const {
+  return !live.backfilling && dropped_keys_.empty() && !live.index.FirstStale(keyspace_.now_ms());
 }
 
 void Indexer::StartBackfill(LiveIndex& live) {
@@ -86,7 +108,6 @@ void Indexer::StartBackfill(LiveIndex& live) {
 }
 
 bool Indexer::Backfill(LiveIndex& live) {
-  constexpr int64_t kSliceUs = 1000;
   constexpr size_t kKeysAtOnce = 4;
   const int64_t end_us = MonotonicUs() + kSliceUs;
   // Slot by slot, because SCAN leaves out the hidden slots of an import.

@@ -5,6 +5,7 @@
 #include "server/search/commands.h"
 #include "server/search/fan_out.h"
 #include "server/search/local_query.h"
+#include "server/search/state.h"
 
 namespace tessera::search {
 namespace {
@@ -99,10 +100,13 @@ void AddSizes(OpenMap& map, const Index& index) {
   map.Count("num_records", records);
   map.Megabytes("inverted_sz_mb", sizes.list_bytes);
   map.Megabytes("vector_index_sz_mb", sizes.vector_bytes);
+  map.Count("total_inverted_index_blocks", index.dictionary().size());  // one list for each term
   map.Megabytes("offset_vectors_sz_mb", sizes.occurrence_bytes);
   map.Megabytes("doc_table_size_mb", sizes.record_bytes);
   map.Megabytes("sortable_values_size_mb", 0);  // they are read from the documents
   map.Megabytes("key_table_size_mb", sizes.key_bytes);
+  for (const std::string_view name : {"tag_overhead_sz_mb", "text_overhead_sz_mb", "geoshapes_sz_mb"})
+    map.Megabytes(name, 0);
   map.Megabytes("total_index_memory_sz_mb", sizes.total_bytes());
   map.Ratio("records_per_doc_avg", records, index.size());
   map.Ratio("bytes_per_record_avg", sizes.list_bytes, records);
@@ -110,7 +114,23 @@ void AddSizes(OpenMap& map, const Index& index) {
   map.Ratio("offset_bits_per_record_avg", 8 * sizes.occurrence_bytes, sizes.occurrences);
 }
 
-void ReplyInfo(protocol::ReplyWriter& reply, LiveIndex* live, const IndexCounts& counts, uint64_t database_keys,
+// Clients expect these. A removed document is freed without a garbage collector, so they are always 0.
+void ReplyGarbageStatistics(protocol::ReplyWriter& reply) {
+  OpenMap map(reply);
+  for (const std::string_view name : {"bytes_collected", "total_ms_run", "total_cycles", "average_cycle_time_ms",
+                                      "last_run_time_ms", "gc_numeric_trees_missed", "gc_blocks_denied"})
+    map.Key(name).Double(0);
+}
+
+void ReplyCursorStatistics(protocol::ReplyWriter& reply, const Cursors& cursors, std::string_view index) {
+  OpenMap map(reply);
+  map.Count("global_idle", cursors.size());
+  map.Count("global_total", cursors.size());
+  map.Count("index_capacity", Cursors::kPerIndexMax);
+  map.Count("index_total", cursors.CountFor(index));
+}
+
+void ReplyInfo(protocol::ReplyWriter& reply, const Services& services, LiveIndex* live, const IndexCounts& counts,
                const std::function<bool(std::string_view)>& readable) {
   const Schema& schema = live->schema();
   OpenMap map(reply);
@@ -128,9 +148,12 @@ void ReplyInfo(protocol::ReplyWriter& reply, LiveIndex* live, const IndexCounts&
   map.Count("hash_indexing_failures", counts.failures);
   map.Ratio("total_indexing_time", static_cast<size_t>(live->indexing_us), 1000);
   map.Count("indexing", counts.backfilling ? 1 : 0);
-  const uint64_t keys = std::max(database_keys, live->scanned + 1);
+  const uint64_t keys = std::max(services.keyspace.db(0).size(), live->scanned + 1);
   map.Ratio("percent_indexed", live->backfilling ? live->scanned : keys, keys);
   map.Count("number_of_uses", ++live->uses);
+  map.Count("cleaning", 0);
+  ReplyGarbageStatistics(map.Key("gc_stats"));
+  ReplyCursorStatistics(map.Key("cursor_stats"), StateOf(services).cursors, schema.name);
   if (schema.stop_words) ReplyStrings(map.Key("stopwords_list"), *schema.stop_words);
   // The key and the error could show what the user may not read.
   const bool shows_error = live->failures > 0 && (!readable || readable(live->last_error_key));
@@ -143,9 +166,9 @@ void ReplyInfo(protocol::ReplyWriter& reply, LiveIndex* live, const IndexCounts&
 void FtInfo(CommandContext& ctx) {
   const auto live = CatalogOf(ctx.services).Find(ctx.argv[1]);
   if (live == nullptr) return ctx.reply.Error(std::string(kUnknownIndex) + ": no such index");
-  const auto reply = [live, keys = ctx.keyspace.db(0).size(), readable = PermittedKeys(ctx)](
-                         protocol::ReplyWriter& out, const IndexCounts& counts) {
-    ReplyInfo(out, live.get(), counts, keys, readable);
+  const auto reply = [live, &services = ctx.services, readable = PermittedKeys(ctx)](protocol::ReplyWriter& out,
+                                                                                     const IndexCounts& counts) {
+    ReplyInfo(out, services, live.get(), counts, readable);
   };
   if (!FanOutInfo(ctx, *live, reply)) reply(ctx.reply, CountsOf(*live));
 }
@@ -174,25 +197,11 @@ void FtSynDump(CommandContext& ctx) {
   }
 }
 
-void FtTagVals(CommandContext& ctx) {
-  const auto live = IndexOrError(ctx, ctx.argv[1]);
-  if (live == nullptr) return;
-  const Field* field = live->schema().Find(ctx.argv[2]);
-  if (field == nullptr) return ctx.reply.Error("No such field");
-  if (field->type != FieldType::kTag) return ctx.reply.Error("Not a tag field");
-  if (FanOutTagValues(ctx, *live, *field)) return;
-  const std::vector<std::string> tags = live->index.TagValues(*field, PermittedKeys(ctx));
-  ctx.reply.Set(std::ssize(tags));
-  for (const std::string& tag : tags) ctx.reply.Bulk(tag);
-}
-
 constexpr CommandRow kInfoCommands[] = {
     SearchCommand("ft.info", 2, kReadOnly, FtInfo, "Returns the definition and the statistics of an index."),
     SearchCommand("ft._list", 1, kReadOnly, FtList, "Returns the names of all indexes."),
     SearchCommand("ft.aliaslist", 2, kReadOnly, FtAliasList, "Returns the aliases of an index."),
     SearchCommand("ft.syndump", 2, kReadOnly, FtSynDump, "Returns the synonym groups of each term."),
-    SearchCommand("ft.tagvals", 3, kReadOnly, FtTagVals, "Returns the distinct values of a TAG field.",
-                  "O(N), where N is the number of values"),
 };
 
 }  // namespace

@@ -11,6 +11,9 @@
 
 namespace tessera::search {
 
+// How long search works at a time before other clients are served.
+inline constexpr int64_t kSliceUs = 1000;
+
 // Shared, because queries and cursors may outlast FT.DROPINDEX.
 struct LiveIndex {
   explicit LiveIndex(Schema definition) : index(std::move(definition)) {}
@@ -19,12 +22,19 @@ struct LiveIndex {
   Index index;
   // The compiled FILTER of the definition, or empty.
   std::function<bool(std::string_view key, const Document& document)> filter;
-  bool dropped = false;
+  bool dropped = false;  // or replaced by an empty index
 
   // The scan of the keys that existed before the definition.
   bool backfilling = false;
   uint32_t slot = 0;
   uint64_t cursor = 0, scanned = 0;
+
+  // The progress of FT.DROPINDEX DD.
+  struct Deletion {
+    DocId next = 0, end = 0;
+    int64_t last_slice_ms = 0;
+    uint64_t version = 0;  // of the drop, if another node of the cluster has sent it
+  } deletion;
 
   uint64_t uses = 0;
   uint64_t failures = 0;

@@ -4,13 +4,9 @@
 #include "server/acl/request.h"
 #include "server/acl/selector.h"
 #include "server/acl/users.h"
-#include "server/clients/blocking.h"
 #include "server/commands/specs.h"
-#include "server/execution/execution_unit.h"
-#include "server/net/event_loop.h"
-#include "server/search/engine/query_run.h"
+#include "server/search/catalog.h"
 #include "server/search/options.h"
-#include "server/search/state.h"
 
 namespace tessera::search {
 namespace {
@@ -23,88 +19,23 @@ void ReadParameters(protocol::ArgReader& args, QueryOptions& options) {
       args.Fail("Duplicate parameter `" + words[i] + "`");
 }
 
-// A query from its wait for the backfill to its last hit.
-class Execution {
+class QueryTask final : public SlicedTask {
  public:
-  // `request` must outlive the execution.
-  Execution(const CommandContext& ctx, std::shared_ptr<LiveIndex> live, const QueryRequest& request)
-      : services_(ctx.services),
-        live_(std::move(live)),
-        request_(request),
-        readable_(PermittedKeys(ctx)),
-        deadline_us_(request.timeout_ms == 0 ? INT64_MAX : MonotonicUs() + request.timeout_ms * 1000) {}
+  QueryTask(const CommandContext& ctx, LiveIndex& live, QueryRequest request, std::shared_ptr<HitConsumer> consumer)
+      : consumer_(std::move(consumer)), query_(ctx, live, std::move(request)) {}
 
-  bool timed_out() const { return timed_out_; }
-
-  // Works for about a millisecond. Returns true when the query has ended.
-  bool Step(const QueryRun::Add& add) {
-    constexpr int64_t kSliceUs = 1000;
-    if (!run_) {
-      Catalog& catalog = CatalogOf(services_);
-      if (live_->backfilling && !live_->dropped) {
-        catalog.Backfill(*live_);
-        if (live_->backfilling && !Expired()) return false;
-      }
-      if (timed_out_ && !request_.partial) return true;
-      Start();
-    }
-    const int64_t pause_us = MonotonicUs() + kSliceUs;
-    if (run_->Step(add, [pause_us] { return MonotonicUs() >= pause_us; })) return true;
-    if (!Expired()) return false;
-    if (request_.partial) run_->Finish(add);
+  bool Step(const Pause& pause) override {
+    if (!query_.Step([this](const Hit& hit) { consumer_->Add(hit); }, pause)) return false;
+    for (Pacer pacer(pause, 16); consumer_->FinishSome();)
+      if (pacer.ShouldPause()) return false;
     return true;
   }
+  void Stop() override { query_.Stop(); }
+  void Reply(protocol::ReplyWriter& reply, bool timed_out) override { consumer_->Finish(reply, timed_out); }
 
  private:
-  void Start() {
-    QueryRun::Settings settings{.expired = [this] { return Expired(); }, .scores = request_.scores};
-    const store::Keyspace& keyspace = services_.keyspace;
-    if (readable_ || request_.key_filter || keyspace.hidden_slots().any())
-      settings.accepts = [this, &keyspace, hidden = keyspace.hidden_slots()](std::string_view key) {
-        return (!hidden.any() || !hidden.contains(keyspace.Prepare(key).slot())) && (!readable_ || readable_(key)) &&
-               (!request_.key_filter || request_.key_filter(key));
-      };
-    run_.emplace(live_->index, request_.query, std::move(settings));
-  }
-
-  // Also keeps the cluster bus served while the query cannot give up the loop.
-  bool Expired() {
-    constexpr int64_t kServeEveryUs = 10'000;
-    const int64_t now_us = MonotonicUs();
-    if (now_us - served_us_ > kServeEveryUs) {
-      if (served_us_ != 0) LoopOf(services_).ServeUrgent();
-      served_us_ = now_us;
-    }
-    timed_out_ |= now_us >= deadline_us_;
-    return timed_out_;
-  }
-
-  Services& services_;
-  const std::shared_ptr<LiveIndex> live_;
-  const QueryRequest& request_;
-  const std::function<bool(std::string_view)> readable_;
-  const int64_t deadline_us_;
-  int64_t served_us_ = 0;
-  bool timed_out_ = false;
-  std::optional<QueryRun> run_;
-};
-
-struct PendingQuery {
-  PendingQuery(const CommandContext& ctx, std::shared_ptr<LiveIndex> live, QueryRequest given,
-               std::shared_ptr<HitConsumer> hits)
-      : request(std::move(given)), execution(ctx, std::move(live), request), consumer(std::move(hits)) {}
-
-  bool Step() {
-    return execution.Step([this](const Hit& hit) { consumer->Add(hit); });
-  }
-  void Reply(protocol::ReplyWriter& reply) const {
-    if (execution.timed_out() && !request.partial) return reply.Error(kTimeoutError);
-    consumer->Finish(reply, execution.timed_out());
-  }
-
-  const QueryRequest request;
-  Execution execution;
-  const std::shared_ptr<HitConsumer> consumer;
+  const std::shared_ptr<HitConsumer> consumer_;
+  LocalQuery query_;
 };
 
 }  // namespace
@@ -120,7 +51,9 @@ std::shared_ptr<LiveIndex> IndexOrError(CommandContext& ctx, std::string_view na
 
 QueryRequest DefaultQueryRequest(const config::Config& config) {
   const Settings settings = SettingsOf(config);
-  QueryRequest request{.timeout_ms = settings.timeout_ms, .partial = settings.partial_on_timeout};
+  QueryRequest request;
+  request.timeout_ms = settings.timeout_ms;
+  request.partial = settings.partial_on_timeout;
   request.query.options.dialect = settings.dialect;
   request.query.options.prefix_length_min = settings.prefix_length_min;
   request.query.options.expansions_max = settings.expansions_max;
@@ -159,7 +92,7 @@ bool ReadQueryArgument(protocol::ArgReader& args, QueryRequest& request) {
     options.slop = static_cast<int>(args.NextIntBetween(-1, INT32_MAX, "Bad arguments for SLOP"));
   } else if (args.Check("LANGUAGE")) {
     options.language = FoldCase(args.Next());
-    if (!IsKnownLanguage(options.language)) args.Fail("No such language");
+    if (!IsKnownLanguage(options.language)) args.Fail("No such language: " + options.language);
   } else if (args.Check("SCORER")) {
     const std::string_view name = args.Next();
     options.scorer = ScorerNamed(name).value_or(options.scorer);
@@ -223,35 +156,36 @@ bool PermitsWholeIndex(const CommandContext& ctx, const Schema& schema, KeyUse u
   });
 }
 
-void RunQuery(CommandContext& ctx, std::shared_ptr<LiveIndex> index, QueryRequest request,
-              std::shared_ptr<HitConsumer> consumer) {
-  const auto query = std::make_shared<PendingQuery>(ctx, std::move(index), std::move(request), std::move(consumer));
-  const bool may_block = ctx.session.kind == SessionKind::kNormal && !ctx.services.unit.nested();
-  bool done = query->Step();
-  while (!done && !may_block) done = query->Step();
-  if (done) return query->Reply(ctx.reply);
+LocalQuery::LocalQuery(const CommandContext& ctx, LiveIndex& live, QueryRequest request)
+    : keyspace_(ctx.keyspace), index_(live.index), request_(std::move(request)), readable_(PermittedKeys(ctx)) {}
 
-  // The blocked command owns the query, which therefore ends when the client leaves.
-  Blocking& blocking = ctx.services.blocking;
-  blocking.Block(ctx.session, BlockKind::kExternal, 0, [query](Session& session, WakeReason reason) {
-    if (reason == WakeReason::kReady) return query->Reply(session.reply);
-    if (!ReplyIfForced(session, reason)) session.reply.Error(kTimeoutError);
-  });
-  StateOf(ctx.services).queries.Add([weak = std::weak_ptr(query), &blocking, &session = ctx.session] {
-    const std::shared_ptr<PendingQuery> pending = weak.lock();
-    if (pending == nullptr) return false;
-    if (!pending->Step()) return true;
-    if (pending.use_count() > 1) blocking.Wake(session, WakeReason::kReady);
-    return false;
-  });
+bool LocalQuery::Step(const QueryRun::Add& add, const Pause& pause) {
+  if (ended_) return true;
+  if (!run_) {
+    QueryRun::Settings settings{.scores = request_.scores};
+    if (readable_ || request_.key_filter || keyspace_.hidden_slots().any())
+      settings.accepts = [this, hidden = keyspace_.hidden_slots()](std::string_view key) {
+        return (!hidden.any() || !hidden.contains(keyspace_.Prepare(key).slot())) && (!readable_ || readable_(key)) &&
+               (!request_.key_filter || request_.key_filter(key));
+      };
+    run_.emplace(index_, request_.query, std::move(settings));
+  }
+  ended_ = run_->Step(add, pause);
+  if (ended_) run_.reset();
+  return ended_;
 }
 
-bool RunQueryNow(CommandContext& ctx, const std::shared_ptr<LiveIndex>& index, const QueryRequest& request,
-                 const std::function<void(const Hit&)>& add) {
-  Execution execution(ctx, index, request);
-  while (!execution.Step(add)) {
-  }
-  return !execution.timed_out();
+void LocalQuery::Stop() {
+  if (run_)
+    run_->Stop();
+  else
+    ended_ = true;
+}
+
+void RunQuery(CommandContext& ctx, const std::shared_ptr<LiveIndex>& index, QueryRequest request,
+              std::shared_ptr<HitConsumer> consumer) {
+  const TimeLimit limit = {request.timeout_ms, request.partial};
+  RunInSlices(ctx, index, limit, std::make_shared<QueryTask>(ctx, *index, std::move(request), std::move(consumer)));
 }
 
 }  // namespace tessera::search

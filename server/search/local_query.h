@@ -3,27 +3,23 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 
 #include "protocol/args.h"
 #include "server/execution/context.h"
-#include "server/search/engine/hit.h"
-#include "server/search/engine/query.h"
-#include "server/search/live_index.h"
+#include "server/search/engine/query_run.h"
+#include "server/search/sliced_task.h"
 
 namespace tessera::search {
-
-inline constexpr std::string_view kTimeoutError = "Timeout limit was reached";
 
 // Finds an index by name or alias. Replies "NAME: no such index" and returns null if there is none.
 std::shared_ptr<LiveIndex> IndexOrError(CommandContext& ctx, std::string_view name);
 
-struct QueryRequest {
+struct QueryRequest : TimeLimit {
   Query query;
-  int64_t timeout_ms = 0;    // 0: none
-  bool partial = false;      // a timeout gives the results so far instead of an error
-  bool some_shards = false;  // the same for a shard that does not answer
+  bool some_shards = false;  // a shard that does not answer gives a warning instead of an error
   bool scores = true;        // false saves the time to compute Hit::score
   // Optional: only keys for which this returns true can match. It applies before KNN selects.
   std::function<bool(std::string_view key)> key_filter;
@@ -46,24 +42,39 @@ std::vector<std::string> PermittedPatterns(const CommandContext& ctx, KeyUse use
 // Whether one of them allows every key that the index can have.
 bool PermitsWholeIndex(const CommandContext& ctx, const Schema& schema, KeyUse use);
 
-// Receives the results of a query. The functions may be called in later loop iterations, after the handler has
-// returned, so an implementation owns all that it needs.
+// A query without expired keys, keys of hidden slots and keys that the user may not read. It sees the index as it is at
+// the first step.
+class LocalQuery {
+ public:
+  // `live` must outlive the query.
+  LocalQuery(const CommandContext& ctx, LiveIndex& live, QueryRequest request);
+
+  // As in QueryRun. The hits come nearest first for KNN, and otherwise in no particular order.
+  bool Step(const QueryRun::Add& add, const Pause& pause);
+  void Stop();
+  bool ended() const { return ended_; }
+
+ private:
+  const store::Keyspace& keyspace_;
+  Index& index_;
+  const QueryRequest request_;
+  const std::function<bool(std::string_view)> readable_;
+  std::optional<QueryRun> run_;
+  bool ended_ = false;
+};
+
+// Receives the results of a query, under the rules of a SlicedTask.
 class HitConsumer {
  public:
   virtual ~HitConsumer() = default;
-  // Called for each match: nearest first for KNN, otherwise in no particular order. Must not change the keyspace.
   virtual void Add(const Hit& hit) = 0;
-  // Called once, unless the query fails or the client leaves. The keys of the hits are still valid.
+  // Does one row's worth of the work that follows the last hit. Returns false when there is no more.
+  virtual bool FinishSome() { return false; }
   virtual void Finish(protocol::ReplyWriter& reply, bool timed_out) = 0;
 };
 
-// Feeds the matches to `consumer`, without expired keys, keys of hidden slots and keys that the user may not read.
-// A long query blocks its client and continues in slices, and it waits for a backfill in the same way. Inside MULTI or
-// a script it runs to its end or its timeout at once. Replies with kTimeoutError itself.
-void RunQuery(CommandContext& ctx, std::shared_ptr<LiveIndex> index, QueryRequest request,
+// Runs a LocalQuery in slices, and feeds its hits to `consumer`.
+void RunQuery(CommandContext& ctx, const std::shared_ptr<LiveIndex>& index, QueryRequest request,
               std::shared_ptr<HitConsumer> consumer);
-// The same at once, without blocking the client, and without Finish. Returns false after a timeout.
-bool RunQueryNow(CommandContext& ctx, const std::shared_ptr<LiveIndex>& index, const QueryRequest& request,
-                 const std::function<void(const Hit&)>& add);
 
 }  // namespace tessera::search

@@ -16,9 +16,10 @@ constexpr config::Choice kTimeoutPolicies[] = {{"fail", 0}, {"return", 1}};
 constexpr config::Option kTimeoutOption =
     config::Heading("Search", config::Int<kReadAsText>("search-timeout", "500", 0, INT32_MAX))
         .Described("The time limit of a query in milliseconds, unless it gives TIMEOUT. 0 means no limit.");
-constexpr config::Option kOnTimeoutOption =
-    config::Enum<kReadAsText>("search-on-timeout", "fail", kTimeoutPolicies)
-        .Described("Whether a query that times out fails, or returns the results that it has found.");
+constexpr config::Option kOnTimeoutOption = config::Enum<kReadAsText>("search-on-timeout", "fail", kTimeoutPolicies)
+                                                .Described(
+                                                    "Whether a query that times out fails, or returns the results that "
+                                                    "it has found. FT.HYBRID always returns them, with a warning.");
 constexpr config::Option kDialectOption = config::Int<kReadAsText>("search-default-dialect", "1", 1, 4)
                                               .Described("The dialect of a query that does not give DIALECT.");
 constexpr config::Option kPrefixOption = config::Int<kReadAsText>("search-min-prefix", "2", 1, INT32_MAX)
@@ -72,7 +73,7 @@ void FtConfig(CommandContext& ctx) {
     const std::string error = ctx.services.options.Set(pair, {});
     return error.empty() ? ctx.reply.Ok() : ctx.reply.Error(error);
   }
-  ctx.reply.Error("Invalid option");
+  ctx.reply.Error("Invalid option " + std::string(args.Peek()));
 }
 
 constexpr CommandRow kConfigCommands[] = {

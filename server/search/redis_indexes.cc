@@ -8,9 +8,16 @@
 
 #include "server/records/log.h"
 #include "server/search/catalog.h"
+#include "server/search/dictionaries.h"
 
 namespace tessera::search {
 namespace {
+
+std::string TakeText(ModulePayload& payload) {
+  std::string text = payload.TakeString();
+  if (text.ends_with('\0')) text.pop_back();
+  return text;
+}
 
 class RedisIndexReader {
  public:
@@ -50,11 +57,7 @@ class RedisIndexReader {
     log::Warning("The search index '{}' {}", schema.name, what);
   }
 
-  std::string Text() {
-    std::string text = in_.TakeString();
-    if (text.ends_with('\0')) text.pop_back();
-    return text;
-  }
+  std::string Text() { return TakeText(in_); }
   std::string OptionalText() { return in_.TakeUnsigned() != 0 ? Text() : ""; }
   std::vector<std::string> Texts() {
     std::vector<std::string> texts;
@@ -160,6 +163,22 @@ std::string LoadRedisIndexes(ModulePayload& payload, int version, store::Keyspac
     keyspace.section(kIndexesSection).Add(EncodeSchema(schema));
   }
   return {};
+}
+
+// data = u:when [u:count (s:name u:count (s:word d:score)*)*]
+std::string LoadRedisDictionaries(ModulePayload& payload, int version, store::Keyspace& keyspace) {
+  constexpr uint64_t kAfterKeys = 2;
+  if (version != 1) return "its version " + std::to_string(version) + " is unknown";
+  if (payload.TakeUnsigned() != kAfterKeys) return {};
+  for (uint64_t dictionaries = payload.TakeUnsigned(); dictionaries > 0 && payload.ok(); --dictionaries) {
+    const std::string name = TakeText(payload);
+    for (uint64_t words = payload.TakeUnsigned(); words > 0 && payload.ok(); --words) {
+      const std::string word = TakeText(payload);
+      payload.TakeDouble();
+      if (payload.ok()) keyspace.section(kDictionariesSection).Add(Dictionaries::EntryFor(name, word));
+    }
+  }
+  return payload.ok() ? "" : "the spelling dictionaries cannot be read";
 }
 
 }  // namespace tessera::search

@@ -8,7 +8,9 @@
 
 namespace tessera::search {
 
-// See TypeDescriptor::load_aux.
+// See AuxLoader.
 std::string LoadRedisIndexes(ModulePayload& payload, int version, store::Keyspace& keyspace);
+// The same for the dictionaries of FT.DICTADD.
+std::string LoadRedisDictionaries(ModulePayload& payload, int version, store::Keyspace& keyspace);
 
 }  // namespace tessera::search

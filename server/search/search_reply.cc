@@ -32,6 +32,8 @@ void ReplySearchRow(ReplyWriter& reply, const SearchRequest& request, const Sear
   if (part(reply.version() == 3, "values")) reply.Array(0);
 }
 
+std::string_view WarningOf(const SearchResult& result) { return result.timed_out ? kTimeoutError : result.warning; }
+
 void ReplySearchRows(ReplyWriter& reply, const SearchRequest& request, const SearchResult& result) {
   const int64_t parts = 1 + request.with_scores + request.with_payloads + request.with_sort_keys + !request.no_content;
   if (reply.version() == 2) {
@@ -54,7 +56,7 @@ void ReplySearchRows(ReplyWriter& reply, const SearchRequest& request, const Sea
   reply.SimpleString("total_results");
   reply.Integer(static_cast<int64_t>(result.total));
   reply.SimpleString("warning");
-  const std::string_view warning = result.timed_out ? kTimeoutError : result.warning;
+  const std::string_view warning = WarningOf(result);
   reply.Array(warning.empty() ? 0 : 1);
   if (!warning.empty()) reply.Bulk(warning);
 }
@@ -96,7 +98,7 @@ std::string_view IteratorName(const Query& query) {
 void ReplySearch(ReplyWriter& reply, const SearchRequest& request, const SearchResult& result) {
   if (request.profile) BeginProfile(reply);
   ReplySearchRows(reply, request, result);
-  if (request.profile) EndProfile(reply, *request.profile, request.query, result.total);
+  if (request.profile) EndProfile(reply, *request.profile, request.query, result.total, WarningOf(result));
 }
 
 void BeginProfile(ReplyWriter& reply) {
@@ -105,16 +107,21 @@ void BeginProfile(ReplyWriter& reply) {
   reply.SimpleString("Results");
 }
 
-void EndProfile(ReplyWriter& reply, const SearchRequest::Profile& profile, const Query& query, uint64_t matches) {
+void EndProfile(ReplyWriter& reply, const SearchRequest::Profile& profile, const Query& query, uint64_t matches,
+                std::string_view warning) {
   if (reply.version() == 3) reply.SimpleString("Profile");
   reply.Map(2);
   reply.SimpleString("Shards");
   reply.Array(1);
-  reply.Map(4);
+  reply.Map(6);
   reply.SimpleString("Total profile time");
   reply.Double(static_cast<double>(MonotonicUs() - profile.start_us) / 1000);
   reply.SimpleString("Parsing time");
   reply.Double(static_cast<double>(profile.parsed_us - profile.start_us) / 1000);
+  reply.SimpleString("Pipeline creation time");
+  reply.Double(0);  // it is part of the parsing time
+  reply.SimpleString("Warning");
+  reply.Bulk(warning.empty() ? "None" : warning);
   reply.SimpleString("Iterators profile");
   reply.Map(2);
   reply.SimpleString("Type");

@@ -61,11 +61,8 @@ std::string ParseSearch(Arguments arguments, const Schema& schema, const config:
 enum class SearchScope : uint8_t { kWhole, kPart };
 using SearchDone = std::function<void(protocol::ReplyWriter& reply, const SearchRequest& request, SearchResult result)>;
 // Calls `done` now or later, as RunQuery calls Finish.
-void RunSearch(CommandContext& ctx, std::shared_ptr<LiveIndex> index, SearchRequest request, SearchScope scope,
+void RunSearch(CommandContext& ctx, const std::shared_ptr<LiveIndex>& index, SearchRequest request, SearchScope scope,
                SearchDone done);
-// The same at once, as RunQueryNow. Check `timed_out` in the result.
-SearchResult RunSearchNow(CommandContext& ctx, const std::shared_ptr<LiveIndex>& index, const SearchRequest& request,
-                          SearchScope scope);
 
 // Combines results of kPart into one of kWhole. A key that occurs in several parts is kept once.
 SearchResult MergeSearchResults(const SearchRequest& request, std::vector<SearchResult> parts);
@@ -75,6 +72,6 @@ void ReplySearch(protocol::ReplyWriter& reply, const SearchRequest& request, con
 // The reply of FT.PROFILE: BeginProfile, then the results, then EndProfile.
 void BeginProfile(protocol::ReplyWriter& reply);
 void EndProfile(protocol::ReplyWriter& reply, const SearchRequest::Profile& profile, const Query& query,
-                uint64_t matches);
+                uint64_t matches, std::string_view warning);
 
 }  // namespace tessera::search

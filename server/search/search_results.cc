@@ -63,18 +63,23 @@ class RowCollector {
     std::push_heap(kept_.begin(), kept_.end(), Order{request_});
   }
 
+  // Loads one row, from the last to the first. Returns false when all are loaded.
+  bool LoadRow() {
+    if (kept_.size() <= (scope_ == SearchScope::kWhole ? request_.offset : 0)) return false;
+    if (!highlighter_ && (request_.highlight || request_.summary)) highlighter_.emplace(request_.query, live_->index);
+    std::pop_heap(kept_.begin(), kept_.end(), Order{request_});
+    // A key may have been deleted between the slices of a long query.
+    if (Load(kept_.back()))
+      loaded_.push_back(std::move(kept_.back().row));
+    else
+      --total_;
+    kept_.pop_back();
+    return true;
+  }
+
   SearchResult Finish(bool timed_out) {
-    std::sort_heap(kept_.begin(), kept_.end(), Order{request_});
-    if (request_.highlight || request_.summary) highlighter_.emplace(request_.query, live_->index);
-    SearchResult result{.total = total_, .timed_out = timed_out};
-    for (size_t i = scope_ == SearchScope::kWhole ? request_.offset : 0; i < kept_.size(); ++i) {
-      // A key may have been deleted between the slices of a long query.
-      if (Load(kept_[i]))
-        result.rows.push_back(std::move(kept_[i].row));
-      else
-        --result.total;
-    }
-    return result;
+    std::reverse(loaded_.begin(), loaded_.end());
+    return {.total = total_, .timed_out = timed_out, .rows = std::move(loaded_)};
   }
 
  private:
@@ -185,6 +190,7 @@ class RowCollector {
   const uint64_t kept_max_;
   uint64_t total_ = 0;
   std::vector<Kept> kept_;  // a heap, the last row first
+  std::vector<SearchRow> loaded_;
   std::optional<Highlighter> highlighter_;
 };
 
@@ -195,6 +201,7 @@ class SearchConsumer final : public HitConsumer {
       : request_(std::move(request)), rows_(keyspace, std::move(live), request_, scope), done_(std::move(done)) {}
 
   void Add(const Hit& hit) override { rows_.Add(hit); }
+  bool FinishSome() override { return rows_.LoadRow(); }
   void Finish(protocol::ReplyWriter& reply, bool timed_out) override {
     done_(reply, request_, rows_.Finish(timed_out));
   }
@@ -207,18 +214,11 @@ class SearchConsumer final : public HitConsumer {
 
 }  // namespace
 
-void RunSearch(CommandContext& ctx, std::shared_ptr<LiveIndex> index, SearchRequest request, SearchScope scope,
+void RunSearch(CommandContext& ctx, const std::shared_ptr<LiveIndex>& index, SearchRequest request, SearchScope scope,
                SearchDone done) {
   QueryRequest query = static_cast<const QueryRequest&>(request);
   auto consumer = std::make_shared<SearchConsumer>(ctx.keyspace, index, std::move(request), scope, std::move(done));
-  RunQuery(ctx, std::move(index), std::move(query), std::move(consumer));
-}
-
-SearchResult RunSearchNow(CommandContext& ctx, const std::shared_ptr<LiveIndex>& index, const SearchRequest& request,
-                          SearchScope scope) {
-  RowCollector rows(ctx.keyspace, index, request, scope);
-  const bool finished = RunQueryNow(ctx, index, request, [&rows](const Hit& hit) { rows.Add(hit); });
-  return rows.Finish(!finished);
+  RunQuery(ctx, index, std::move(query), std::move(consumer));
 }
 
 SearchResult MergeSearchResults(const SearchRequest& request, std::vector<SearchResult> parts) {

@@ -59,17 +59,40 @@ bool IsNear(const std::u32string& term, const std::u32string& word, int distance
   return difference <= static_cast<size_t>(distance) && EditDistance(term, word, distance) <= distance;
 }
 
-// The words of the index that are near any of the terms, each with the number of its documents.
-ShardResult WordsNearTerms(const Index& index, const SpellingRequest& request) {
-  ShardResult result;
-  result.total = index.size();
-  index.ForEachWord([&](std::string_view word, size_t documents) {
-    const std::u32string letters = DecodeUtf8(word);
-    const auto near = [&](const std::u32string& term) { return IsNear(term, letters, request.distance); };
-    if (documents > 0 && std::ranges::any_of(request.letters, near))
-      result.rows.push_back({std::string(word), {aggregate::Value::Number(static_cast<double>(documents))}});
-  });
-  return result;
+// Finds the words of the index that are near any of the terms, each with the number of its documents.
+class NearWords final : public SlicedTask {
+ public:
+  using Done = std::function<void(protocol::ReplyWriter&, const ShardResult&)>;
+
+  NearWords(const Index& index, std::shared_ptr<const SpellingRequest> request, Done done)
+      : index_(index), request_(std::move(request)), done_(std::move(done)) {}
+
+  bool Step(const Pause& pause) override {
+    result_.total = index_.size();
+    return words_.Step(index_.dictionary(), Pacer(pause, 16), [this](std::string_view word, TermId id) {
+      const std::u32string letters = DecodeUtf8(word);
+      const auto near = [&](const std::u32string& term) { return IsNear(term, letters, request_->distance); };
+      if (word.empty() || std::ranges::none_of(request_->letters, near)) return true;
+      const auto documents = static_cast<double>(index_.CountCurrent(id));
+      if (documents > 0) result_.rows.push_back({std::string(word), {aggregate::Value::Number(documents)}});
+      return true;
+    });
+  }
+  void Reply(protocol::ReplyWriter& reply, bool /*timed_out*/) override { done_(reply, result_); }
+
+ private:
+  const Index& index_;
+  const std::shared_ptr<const SpellingRequest> request_;
+  const Done done_;
+  TermScan words_{WordTerm("")};
+  ShardResult result_;
+};
+
+// A timeout always fails: a part of the words would make correct terms look misspelled.
+void FindNearWords(CommandContext& ctx, const std::shared_ptr<LiveIndex>& live,
+                   const std::shared_ptr<const SpellingRequest>& request, NearWords::Done done) {
+  RunInSlices(ctx, live, {.timeout_ms = request->query.timeout_ms},
+              std::make_shared<NearWords>(live->index, request, std::move(done)));
 }
 
 using Corrections = std::vector<std::pair<std::string, double>>;
@@ -138,7 +161,10 @@ void CheckSpelling(CommandContext& ctx) {
     for (const std::string& name : *names)
       if (dictionaries.Words(name).empty()) return ctx.reply.Error("Dict does not exist: " + name);
   if (!SpansShards(ctx.services))
-    return ReplySpelling(ctx.reply, *request, dictionaries, {WordsNearTerms(index->index, *request)});
+    return FindNearWords(ctx, index, request,
+                         [request, &dictionaries](protocol::ReplyWriter& reply, const ShardResult& result) {
+                           ReplySpelling(reply, *request, dictionaries, {result});
+                         });
   ShardQuery query = ShardQueryFor("SPELLCHECK", ctx.argv.subspan(2), request->query);
   query.reply = [request, &dictionaries](protocol::ReplyWriter& reply, std::vector<ShardResult>& results,
                                          std::string_view) { ReplySpelling(reply, *request, dictionaries, results); };
@@ -172,11 +198,11 @@ void DumpDictionary(CommandContext& ctx) {
 }  // namespace
 
 void SpellingShard(CommandContext& ctx, const ShardCall& call) {
-  SpellingRequest request;
-  if (const std::string error = ParseSpelling(ctx, call.arguments, call.index->schema(), request); !error.empty())
+  const auto request = std::make_shared<SpellingRequest>();
+  if (const std::string error = ParseSpelling(ctx, call.arguments, call.index->schema(), *request); !error.empty())
     return ctx.reply.Error(error);
   // The counts are those of the whole node, so only one of its replies has them.
-  call.done(ctx.reply, call.moving ? ShardResult() : WordsNearTerms(call.index->index, request));
+  call.moving ? call.done(ctx.reply, {}) : FindNearWords(ctx, call.index, request, call.done);
 }
 
 std::span<const CommandRow> SpellingCommands() {

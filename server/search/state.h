@@ -5,6 +5,7 @@
 #include "server/search/catalog.h"
 #include "server/search/cluster/definition_sync.h"
 #include "server/search/cluster/definitions.h"
+#include "server/search/cluster/flushes.h"
 #include "server/search/dictionaries.h"
 #include "server/search/query_scheduler.h"
 #include "server/values/type_descriptor.h"
@@ -24,7 +25,8 @@ struct State : TypeState {
         cursors(LoopOf(services)),
         dictionaries(services.keyspace),
         definitions(services),
-        definition_sync(services) {}
+        definition_sync(services),
+        flushes(services) {}
 
   Catalog catalog;
   QueryScheduler queries;
@@ -32,6 +34,7 @@ struct State : TypeState {
   Dictionaries dictionaries;
   Definitions definitions;
   DefinitionSync definition_sync;
+  Flushes flushes;
 };
 
 State& StateOf(const Services& services);

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "server/execution/services.h"
+#include "server/replication/field_expiry.h"
 #include "server/search/commands.h"
 #include "server/search/options.h"
 #include "server/search/redis_indexes.h"
@@ -20,6 +21,8 @@ std::span<const CommandRow> AllSearchCommands() {
     for (const auto file : {
              DefinitionCommands(),
              InfoCommands(),
+             TagValuesCommands(),
+             DocumentCommands(),
              QueryCommands(),
              ConfigCommands(),
              AggregateCommands(),
@@ -35,6 +38,10 @@ std::span<const CommandRow> AllSearchCommands() {
 }
 
 std::unique_ptr<TypeState> StartSearch(Services& services) { return std::make_unique<State>(services); }
+
+bool BeginFlush(CommandContext& ctx) { return StateOf(ctx.services).flushes.Begin(ctx); }
+
+constexpr AuxLoader kAuxLoaders[] = {{"ft_index0", LoadRedisIndexes}, {"scdtype00", LoadRedisDictionaries}};
 
 void AppendSearchInfo(const Services& services, std::string& out) {
   const Indexes& indexes = StateOf(services).catalog.indexes();
@@ -56,16 +63,17 @@ void AppendSearchInfo(const Services& services, std::string& out) {
 const TypeDescriptor kType = {
     .name = "ft_index0",
     .module = kModule,
-    .feature = {.capability = "tessera-search",
+    .feature = {.capability = kSearchCapability,
                 .name = "search indexes",
-                .servers = "Redis 8 or a newer Tessera",
-                .needs_redis_module = true},
+                .servers = "a newer Tessera",
+                .optional = true},
     .acl_category = "search",
     .commands = AllSearchCommands(),
     .options = Options(),
     .start = StartSearch,
+    .flushing = BeginFlush,
     .info = AppendSearchInfo,
-    .load_aux = LoadRedisIndexes,
+    .aux_loaders = kAuxLoaders,
 };
 
 State& StateOf(const Services& services) { return services.types.StateOf<State>(kType); }

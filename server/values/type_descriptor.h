@@ -33,6 +33,13 @@ class TypeState {
   virtual ~TypeState() = default;
 };
 
+// Takes the data that a module of Redis writes under `name` apart from keys.
+struct AuxLoader {
+  std::string_view name;
+  // Returns why some of it is skipped, or an empty string.
+  std::string (*load)(ModulePayload& payload, int version, store::Keyspace& keyspace);
+};
+
 struct TypeDescriptor {
   std::string_view name;  // nine characters, as TYPE replies and RDB files hold it
   Module module;
@@ -50,11 +57,12 @@ struct TypeDescriptor {
   std::unique_ptr<TypeState> (*start)(Services& services) = nullptr;
   // Optional. Called after RENAME, for values that refer to each other by key.
   void (*renamed)(CommandContext& ctx, std::string_view from, std::string_view to) = nullptr;
-  // Optional. Appends "name:value\r\n" lines to INFO modules.
+  // Optional. Called before FLUSHALL or FLUSHDB empties database 0. Returns true if it has blocked the client and will
+  // reply in place of the command.
+  bool (*flushing)(CommandContext& ctx) = nullptr;
+  // Optional. Appends "name:value\r\n" lines to INFO modules, and to the section with the module's name.
   void (*info)(const Services& services, std::string& out) = nullptr;
-  // Optional. Takes the data that the module of Redis writes under `name` apart from keys. Returns why some of it is
-  // skipped, or an empty string.
-  std::string (*load_aux)(ModulePayload& payload, int version, store::Keyspace& keyspace) = nullptr;
+  std::span<const AuxLoader> aux_loaders;
 };
 
 using TypeList = std::span<const TypeDescriptor* const>;

@@ -187,17 +187,13 @@ void Graph::Reconnect(std::span<const Slot> orphans, int layer) {
 
 Found Graph::Find(std::string_view point, const Search& search) const {
   if (size() == 0 || search.k == 0 || search.ef == 0) return {};
-  // A scan is cheaper than a walk that would reach most nodes.
-  const bool scan = !options_ || search.exact || size() / 2 <= search.ef;
-  const bool exact = scan || !space_.estimates() || std::isfinite(search.reach);
-  Walk walk(*this, point.data(), exact);
-  std::vector<Neighbour> found = scan ? walk.Scan(search) : walk.Explore(walk.DescendTo(0), 0, search);
-  if (!exact) {
-    for (Neighbour& node : found) node.distance = space_.Distance(point.data(), points_[node.slot]);
-    std::sort(found.begin(), found.end());
-  }
+  Walk walk(*this, point.data(), search);
+  const bool ended = walk.Continue(search);
+  std::vector<Neighbour> found = walk.TakeKept();
+  for (Neighbour& node : found) node.distance = walk.ExactDistance(node);
+  std::sort(found.begin(), found.end());
   while (!found.empty() && (found.size() > search.k || found.back().distance > search.radius)) found.pop_back();
-  return {std::move(found), walk.timed_out(), walk.distances()};
+  return {std::move(found), !ended, walk.distances()};
 }
 
 }  // namespace tessera::vectors

@@ -44,6 +44,7 @@ struct Search {
   bool exact = false;
   std::function<bool(Slot)> accepts;  // empty accepts all
   std::function<bool()> expired;      // empty never expires
+  size_t distances_between_polls = 256;
 };
 
 struct Found {
@@ -56,6 +57,7 @@ class Graph {
  public:
   static constexpr uint32_t kMaxM = 256;
   static constexpr int kMaxLevel = 16;
+  class Walk;
 
   // Without options there are no links, and every search is exact.
   Graph(const Space& space, std::optional<GraphOptions> options);
@@ -84,8 +86,6 @@ class Graph {
   void FinishRestoring(Slot entry);
 
  private:
-  class Walk;
-
   double Estimate(Slot a, Slot b) const { return space_.Estimate(points_[a], points_[b]); }
   int LevelFor(uint64_t seed) const;
   void Attach(Slot slot, int layer, std::span<const Neighbour> candidates);

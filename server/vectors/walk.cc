@@ -42,6 +42,15 @@ void PopHeap(std::vector<Neighbour>& heap, Above above) {
 
 }  // namespace
 
+// A scan is cheaper than a walk that would reach most nodes.
+Graph::Walk::Walk(const Graph& graph, const char* point, const Search& search)
+    : graph_(graph),
+      point_(point),
+      scans_(!graph.options_ || search.exact || graph.size() / 2 <= search.ef),
+      exact_(scans_ || !graph.space_.estimates() || std::isfinite(search.reach)) {
+  if (!scans_) BeginAt(DescendTo(0), 0, search);
+}
+
 Neighbour Graph::Walk::Measure(Slot slot) {
   ++distances_;
   const char* other = graph_.points_[slot];
@@ -61,10 +70,17 @@ Neighbour Graph::Walk::DescendTo(int layer) {
   return best;
 }
 
-void Graph::Walk::Begin(const Search& search) {
+void Graph::Walk::BeginAt(Neighbour start, int layer, const Search& search) {
   kept_.clear();
   kept_.reserve(std::min<size_t>(search.ef, 1024) + 1);
   full_ = false;
+  layer_ = layer;
+  expansions_ = 0;
+  visited_.assign(graph_.size() / 64 + 1, 0);
+  visited_[start.slot / 64] = uint64_t{1} << start.slot % 64;
+  pending_.reserve(2 * kept_.capacity());
+  pending_.assign(1, start);
+  Keep(start, search);
 }
 
 void Graph::Walk::Keep(const Neighbour& node, const Search& search) {
@@ -77,65 +93,60 @@ void Graph::Walk::Keep(const Neighbour& node, const Search& search) {
 
 bool Graph::Walk::Expired(const Search& search) {
   if (distances_ < next_poll_ || !search.expired) return false;
-  next_poll_ = distances_ + 256;
-  return timed_out_ = search.expired();
-}
-
-std::vector<Neighbour> Graph::Walk::Finish() {
-  std::sort(kept_.begin(), kept_.end());
-  return std::move(kept_);
+  next_poll_ = distances_ + search.distances_between_polls;
+  return search.expired();
 }
 
 std::vector<Neighbour> Graph::Walk::Explore(Neighbour start, int layer, const Search& search) {
-  Begin(search);
-  std::vector<uint64_t> visited(graph_.size() / 64 + 1);
-  const auto visit = [&visited](Slot slot) {
+  BeginAt(start, layer, search);
+  FollowLinks(search);
+  std::sort(kept_.begin(), kept_.end());
+  return TakeKept();
+}
+
+bool Graph::Walk::FollowLinks(const Search& search) {
+  const auto visit = [visited = visited_.data()](Slot slot) {
     const uint64_t before = visited[slot / 64], bit = uint64_t{1} << slot % 64;
     visited[slot / 64] = before | bit;
     return (before & bit) == 0;
   };
-  std::vector<Neighbour> pending;  // a heap with the nearest on top
-  pending.reserve(2 * kept_.capacity());
-  pending.push_back(start);
-  visit(start.slot);
-  Keep(start, search);
-
   // The first bytes of all new neighbours are requested at once. The rest follows about 1.5 KiB ahead of the kernel.
   const size_t bytes = std::min<size_t>(graph_.space_.estimate_bytes() + kCacheLine / 2, 4096);
   const size_t head_bytes = std::min(bytes, 2 * kCacheLine), ahead = std::max<size_t>(1536 / bytes, 1);
   std::array<Slot, 2 * kMaxM> fresh;
-  for (size_t expansions = 0; !pending.empty() && expansions < search.max_expansions; ++expansions) {
-    const Neighbour from = pending.front();
-    if ((full_ && from.distance > std::max(bound_, search.reach)) || Expired(search)) break;
+  for (; !pending_.empty() && expansions_ < search.max_expansions; ++expansions_) {
+    const Neighbour from = pending_.front();
+    if (full_ && from.distance > std::max(bound_, search.reach)) break;
+    if (Expired(search)) return false;
     size_t count = 0;
-    for (const Slot slot : graph_.links_.Of(from.slot, layer)) {
+    for (const Slot slot : graph_.links_.Of(from.slot, layer_)) {
       fresh[count] = slot;
       count += visit(slot);
     }
     for (size_t i = 0; i < count; ++i) PrefetchBytes(graph_.points_[fresh[i]], 0, head_bytes);
-    PopHeap(pending, std::less());
-    if (!pending.empty()) graph_.links_.Prefetch(pending.front().slot);
+    PopHeap(pending_, std::less());
+    if (!pending_.empty()) graph_.links_.Prefetch(pending_.front().slot);
     for (size_t i = 0, requested = 0; i < count; ++i) {
       for (; requested < std::min(count, i + 1 + ahead); ++requested)
         PrefetchBytes(graph_.points_[fresh[requested]], head_bytes, bytes);
       const Neighbour node = Measure(fresh[i]);
       if (full_ && node.distance >= bound_ && node.distance > search.reach) continue;
-      PushHeap(pending, node, std::less());
-      if (pending.front().slot == node.slot) graph_.links_.Prefetch(node.slot);
+      PushHeap(pending_, node, std::less());
+      if (pending_.front().slot == node.slot) graph_.links_.Prefetch(node.slot);
       Keep(node, search);
     }
   }
-  return Finish();
+  return true;
 }
 
-std::vector<Neighbour> Graph::Walk::Scan(const Search& search) {
-  Begin(search);
-  for (Slot slot = 0; slot < graph_.size() && !Expired(search); ++slot) {
-    const Neighbour node = Measure(slot);
+bool Graph::Walk::Scan(const Search& search) {
+  for (; scanned_ < graph_.size(); ++scanned_) {
+    if (Expired(search)) return false;
+    const Neighbour node = Measure(scanned_);
     if (node.distance <= search.radius && (!full_ || node.distance < bound_ || node.distance <= search.reach))
       Keep(node, search);
   }
-  return Finish();
+  return true;
 }
 
 }  // namespace tessera::vectors

@@ -87,15 +87,19 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   Highlighter(query, index).Apply(kTexts[size % 5], index.schema().fields[0], &highlight, &summary);
 
   std::multiset<std::string> expected, found;
-  const Plan plan = MakePlan(query, index, [] { return false; });
+  Planner planner(query, index);
+  planner.Step([] { return false; });
   for (DocId id = 0; id < index.id_limit(); ++id)
-    if (plan.Matches(id, index.record(id))) expected.insert(index.record(id).key);
+    if (planner.plan().Matches(id, index.record(id))) expected.insert(index.record(id).key);
   QueryRun run(index, query, {});
-  for (size_t i = 0; i < kDocuments; i += 3) {
-    index.Remove(std::to_string(i));
-    index.Put(std::to_string(i + 1), DocumentNumber(i + size % 7));
-  }
-  while (!run.Step([&found](const Hit& hit) { found.emplace(hit.key); }, [] { return true; })) {
+  const auto add = [&found](const Hit& hit) { found.emplace(hit.key); };
+  for (size_t step = 0; step == 0 || !run.Step(add, [] { return true; }); ++step) {
+    for (size_t i = step % 3; i < kDocuments && step < 8; i += 3) {
+      index.Remove(std::to_string(i));
+      Fields document = DocumentNumber(i + size % 7);
+      document.values.erase("v");  // a larger graph would make vector ranges approximate
+      index.Put(std::to_string(i + 1 + step), document);
+    }
   }
   if (query.knn ? found.size() != std::min<uint64_t>(query.knn->count, expected.size()) : found != expected)
     std::abort();

@@ -5,6 +5,7 @@
 #include <set>
 
 #include "server/vectors/index.h"
+#include "server/vectors/lookup.h"
 
 namespace tessera::vectors {
 namespace {
@@ -21,7 +22,7 @@ std::string Draw(std::mt19937& random) {
 
 std::vector<Label> LabelsOf(const Matches& result) {
   std::vector<Label> labels;
-  for (const Match& match : result.matches) labels.push_back(match.label);
+  for (const Match& match : result) labels.push_back(match.label);
   return labels;
 }
 
@@ -172,15 +173,50 @@ TEST(Index, KeepsItsRecallWhenHalfTheVectorsAreReplaced) {
 
   const std::string query = Draw(random);
   const Matches nearest = index.Nearest(query, 40, {.exact = true});
-  EXPECT_EQ(LabelsOf(index.Within(query, nearest.matches.back().distance)), LabelsOf(nearest));
+  EXPECT_EQ(LabelsOf(index.Within(query, nearest.back().distance)), LabelsOf(nearest));
+}
 
-  int polls = 0, offered = 0;
+// Runs the lookup with a pause at every opportunity. `between` runs in each pause.
+size_t CountSteps(Lookup& lookup, const std::function<void()>& between) {
+  size_t steps = 1;
+  for (; !lookup.Step([] { return true; }); ++steps) between();
+  return steps;
+}
+
+TEST(Lookup, PausesOftenAndIgnoresLaterChanges) {
   for (const bool exact : {false, true}) {
-    polls = offered = 0;
-    const QueryOptions options{
-        .exact = exact, .accepts = [&](Label) { return ++offered < 0; }, .expired = [&] { return ++polls == 2; }};
-    EXPECT_TRUE(index.Nearest(query, 5, options).timed_out);
-    EXPECT_LT(offered, 300);
+    Index index(kSpace, GraphOptions{8, 20});
+    std::mt19937 random(11);
+    for (Label label = 0; label < 600; ++label) index.Add(label % 500, Draw(random));
+    const std::string query = Draw(random);
+    size_t offered = 0;
+    const QueryOptions options{.exact = exact,
+                               .accepts = [&](Label label) { return ++offered, label % 2 == 0; },
+                               .distances_between_pauses = 20};
+    const Matches nearest = index.Nearest(query, 100, options);
+    const double radius = nearest.back().distance;
+    const Matches within = index.Within(query, radius, options);
+    Lookup by_count(index, query, Lookup::Nearest{100}, options),
+        by_radius(index, query, Lookup::Within{radius}, options);
+
+    const auto change = [&] {
+      EXPECT_LE(std::exchange(offered, 0), 20u + 2 * 8);
+      index.Remove(random() % 500);
+      index.Add(1000 + 2 * (random() % 500), query);
+    };
+    offered = 0;
+    EXPECT_GT(CountSteps(by_count, change), 20u);
+    EXPECT_EQ(LabelsOf(by_count.matches()), LabelsOf(nearest));
+    offered = 0;
+    EXPECT_GT(CountSteps(by_radius, change), 20u);
+    EXPECT_EQ(LabelsOf(by_radius.matches()), LabelsOf(within));
+
+    Lookup stopped(index, query, Lookup::Nearest{100}, {.exact = exact, .distances_between_pauses = 20});
+    for (int step = 0; step < 2; ++step) ASSERT_FALSE(stopped.Step([] { return true; }));
+    stopped.Stop();
+    CountSteps(stopped, [] {});
+    EXPECT_FALSE(stopped.matches().empty());
+    EXPECT_LT(stopped.matches().size(), 100u);
   }
 }
 
@@ -197,8 +233,8 @@ TEST(Index, LongVectorsKeepTheirBytesAndExactDistances) {
     ASSERT_EQ(index.VectorsOf(label), std::vector{vector});
   }
   const Matches found = index.Nearest(vector, 5, {.ef = 40});
-  EXPECT_EQ(found.matches.at(0).label, 149u);
-  for (const Match& match : found.matches) EXPECT_EQ(match.distance, index.Distance(vector, match.label));
+  EXPECT_EQ(found.at(0).label, 149u);
+  for (const Match& match : found) EXPECT_EQ(match.distance, index.Distance(vector, match.label));
 }
 
 TEST(Index, FlatAgreesWithAModelWhenLabelsHaveSeveralVectors) {

@@ -1,4 +1,5 @@
 // Commands on keys of any type: deleting, naming, copying, moving between databases, and emptying databases.
+#include <algorithm>
 #include <optional>
 #include <utility>
 
@@ -10,7 +11,7 @@
 #include "server/durability/durability.h"
 #include "server/execution/execution_unit.h"
 #include "server/memory/lazy_free.h"
-#include "server/values/type_descriptor.h"
+#include "server/values/types.h"
 
 namespace tessera {
 namespace {
@@ -157,7 +158,6 @@ std::optional<FlushReply> ReadFlushType(CommandContext& ctx) {
 
 void ReplyToFlush(CommandContext& ctx, FlushReply when) {
   constexpr int64_t kAtOnceUs = 1000;
-  ctx.PropagateAlways();
   const bool may_wait = when == FlushReply::kWhenFreed && ctx.session.kind == SessionKind::kNormal &&
                         ctx.session.link != nullptr && ctx.session.reply_mode == ReplyMode::kOn &&
                         !ctx.services.unit.nested();
@@ -170,19 +170,30 @@ void ReplyToFlush(CommandContext& ctx, FlushReply when) {
                               [](Session& session, WakeReason) { session.reply.Ok(); });
 }
 
+// Returns true if a type will reply in place of the command.
+bool AnnounceFlushOfFirstDatabase(CommandContext& ctx) {
+  return std::ranges::any_of(ctx.services.types.list(), [&ctx](const TypeDescriptor* type) {
+    return type->flushing != nullptr && type->flushing(ctx);
+  });
+}
+
 void FlushDb(CommandContext& ctx) {
   const auto when = ReadFlushType(ctx);
   if (!when) return;
+  const bool answered = ctx.session.db == 0 && AnnounceFlushOfFirstDatabase(ctx);
   ctx.db().Flush();
-  ReplyToFlush(ctx, *when);
+  ctx.PropagateAlways();
+  if (!answered) ReplyToFlush(ctx, *when);
 }
 
 void FlushAll(CommandContext& ctx) {
   const auto when = ReadFlushType(ctx);
   if (!when) return;
+  const bool answered = AnnounceFlushOfFirstDatabase(ctx);
   ctx.keyspace.FlushAll();
   if (ctx.session.kind != SessionKind::kLoader) ctx.services.durability.AllFlushed();
-  ReplyToFlush(ctx, *when);
+  ctx.PropagateAlways();
+  if (!answered) ReplyToFlush(ctx, *when);
 }
 
 // ---- rows

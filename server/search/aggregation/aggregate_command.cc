@@ -70,11 +70,8 @@ class Aggregation : public HitConsumer {
     Take(hit.key, std::move(row));
   }
 
-  void Finish(protocol::ReplyWriter& reply, bool timed_out) override {
-    while (pipeline_->FinishSome()) {
-    }
-    Reply(reply, timed_out ? kTimeoutError : "");
-  }
+  bool FinishSome() override { return pipeline_->FinishSome(); }
+  void Finish(protocol::ReplyWriter& reply, bool timed_out) override { Reply(reply, timed_out ? kTimeoutError : ""); }
 
   // Feeds one row from the shards into the pipeline, or finishes one.
   bool MergeSome(std::vector<ShardResult>& results) {
@@ -99,7 +96,7 @@ class Aggregation : public HitConsumer {
     }
     if (profile_) BeginProfile(reply);
     ReplyRows(reply, *pipeline_, pipeline_->output().size(), pipeline_->total() + (matches_ - taken_), warning);
-    if (profile_) EndProfile(reply, *profile_, request_.query, matches_);
+    if (profile_) EndProfile(reply, *profile_, request_.query, matches_, warning);
   }
 
  protected:
@@ -150,6 +147,7 @@ class ShardAggregation final : public Aggregation {
     if (call_.moving) rows_needed_ = UINT64_MAX;
   }
 
+  bool FinishSome() override { return false; }
   void Finish(protocol::ReplyWriter& reply, bool timed_out) override {
     if (!memory_.error.empty()) return reply.Error(memory_.error);
     result_.total = matches_;

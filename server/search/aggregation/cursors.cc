@@ -22,8 +22,7 @@ void CursorOptions::Parse(protocol::ArgReader& args) {
 
 int64_t Cursors::Open(protocol::ReplyWriter& reply, const CursorOptions& options,
                       std::shared_ptr<aggregate::Pipeline> rows) {
-  constexpr size_t kCursorsPerIndexMax = 128;
-  if (CountFor(options.index) >= kCursorsPerIndexMax) {
+  if (CountFor(options.index) >= kPerIndexMax) {
     reply.Error("INDEX_CURSOR_LIMIT of 128 has been reached for an index");
     return 0;
   }

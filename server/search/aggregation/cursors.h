@@ -28,6 +28,8 @@ struct CursorOptions {
 
 class Cursors {
  public:
+  static constexpr size_t kPerIndexMax = 128;
+
   explicit Cursors(EventLoop& loop) : loop_(loop) {}
 
   // Returns the id, or replies with an error and returns 0.

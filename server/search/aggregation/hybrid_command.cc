@@ -23,7 +23,7 @@ using aggregate::Value;
 // the combined score is the number that breaks ties.
 enum HybridColumn : uint8_t { kKeyColumn, kCombinedColumn, kTextColumn, kVectorColumn, kNamedScoreColumns };
 
-class HybridSearch final : public HitConsumer {
+class HybridSearch final : public SlicedTask {
  public:
   HybridSearch(CommandContext& ctx, std::shared_ptr<LiveIndex> index)
       : services_(ctx.services), index_(std::move(index)), started_us_(ctx.now.mono_us) {}
@@ -44,62 +44,60 @@ class HybridSearch final : public HitConsumer {
 
   const QueryRequest& request() const { return request_.text; }
 
-  // Finds this node's candidates, and passes them to `call.done`.
+  // Finds this node's candidates. A shard passes them to `call.done`. Without that, this node also combines them.
   static void Run(CommandContext& ctx, const std::shared_ptr<HybridSearch>& self, ShardCall call) {
     HybridRequest& request = self->request_;
     request.text.key_filter = request.vector.key_filter = std::move(call.key_filter);
     self->done_ = std::move(call.done);
-    self->timed_out_ = !RunQueryNow(ctx, self->index_, request.vector, [&](const Hit& hit) {
-      Keep(self->nearest_, request.neighbours, hit.distances.back(), hit);
-    });
-    if (self->timed_out_ && !request.vector.partial) return ctx.reply.Error(kTimeoutError);
-    RunQuery(ctx, self->index_, request.text, self);
+    self->text_query_.emplace(ctx, *self->index_, request.text);
+    self->vector_query_.emplace(ctx, *self->index_, request.vector);
+    // The reply has a place for warnings in both protocols, so partial results do not go unnoticed.
+    RunInSlices(ctx, self->index_, {.timeout_ms = request.text.timeout_ms, .partial = true}, self);
   }
 
-  void Add(const Hit& hit) override { Keep(best_text_, request_.window, -hit.score, hit); }
-
-  void Finish(protocol::ReplyWriter& reply, bool timed_out) override {
-    std::map<std::string, Row> rows;
-    const auto add = [&](const Ranking& ranking, size_t column, double sign) {
-      for (const auto& [order, key] : ranking) {
-        Row& row = rows.try_emplace(key, pipeline_->width()).first->second;
-        row[column] = Value::Number(sign * order.first);
-        row[kCombinedColumn] = Value::Number(static_cast<double>(order.second));
-      }
-    };
-    add(best_text_, kTextColumn, -1);
-    add(nearest_, kVectorColumn, 1);
-    ShardResult result;
-    result.timed_out = timed_out || timed_out_;
-    for (auto& [key, row] : rows) {
-      LoadRow(services_.keyspace, index_->schema(), *pipeline_, key, request_.text.query.options.dialect, row);
-      result.rows.push_back({key, std::move(row)});
-    }
-    done_(reply, result);
+  bool Step(const Pause& pause) override {
+    const auto add_text = [this](const Hit& hit) { Keep(best_text_, request_.window, -hit.score, hit); };
+    const auto add_vector = [this](const Hit& hit) { Keep(nearest_, request_.neighbours, hit.distances.back(), hit); };
+    // Both get every slice, so that a timeout leaves neither without results.
+    const bool text_ended = text_query_->Step(add_text, pause);
+    if (!vector_query_->Step(add_vector, pause) || !text_ended) return false;
+    for (Pacer pacer(pause, 16); LoadCandidate() || (!done_ && MergeSome(local_));)
+      if (pacer.ShouldPause()) return false;
+    return true;
   }
 
-  void Reply(protocol::ReplyWriter& reply, std::vector<ShardResult>& results, std::string_view warning) {
-    std::vector<ShardRow> rows;
-    for (ShardResult& result : results) std::ranges::move(result.rows, std::back_inserter(rows));
-    for (ShardRow& row : rows) row.values.resize(pipeline_->width());
-    std::vector<double> combined(rows.size());
-    const std::vector<size_t> by_text = Rank(rows, kTextColumn, combined);
-    const std::vector<size_t> by_vector = Rank(rows, kVectorColumn, combined);
-    if (request_.cursor) return ReplyCursors(reply, rows, by_text, by_vector);
+  void Stop() override {
+    if (!text_query_->ended()) warnings_.push_back(std::string(kTimeoutError) + " (SEARCH)");
+    if (!vector_query_->ended()) warnings_.push_back(std::string(kTimeoutError) + " (VSIM)");
+    stopped_ = true;
+    text_query_->Stop();
+    vector_query_->Stop();
+  }
 
-    std::vector<size_t> order = by_text;
-    for (const size_t i : by_vector)
-      if (rows[i].values[kTextColumn].absent()) order.push_back(i);
-    std::ranges::stable_sort(order, [&](size_t a, size_t b) { return combined[a] > combined[b]; });
-    for (const size_t i : order) {
-      Row& row = rows[i].values;
-      row[kKeyColumn] = Value::String(rows[i].key);
-      row[kCombinedColumn] = Value::Number(combined[i]);
-      for (size_t j = 0; j < named_scores_.size(); ++j) row[kNamedScoreColumns + j] = row[named_scores_[j]];
-      pipeline_->Push(std::move(row));
-    }
-    while (pipeline_->FinishSome()) {
-    }
+  void Reply(protocol::ReplyWriter& reply, bool timed_out) override {
+    // Without a call of Stop, the time ran out during the wait for the index.
+    if (timed_out && !stopped_) warnings_.emplace_back(kTimeoutError);
+    local_[0].timed_out = !warnings_.empty();
+    done_ ? done_(reply, local_[0]) : ReplyCombined(reply, "");
+  }
+
+  // Ranks the candidates, or moves one of them through the pipeline. Returns false when the reply is ready.
+  bool MergeSome(std::vector<ShardResult>& results) {
+    if (!std::exchange(ranked_, true)) RankAll(results);
+    if (request_.cursor) return false;
+    if (pushed_ == order_.size()) return pipeline_->FinishSome();
+    const size_t i = order_[pushed_++];
+    Row& row = rows_[i].values;
+    row[kKeyColumn] = Value::String(rows_[i].key);
+    row[kCombinedColumn] = Value::Number(combined_[i]);
+    for (size_t j = 0; j < named_scores_.size(); ++j) row[kNamedScoreColumns + j] = row[named_scores_[j]];
+    pipeline_->Push(std::move(row));
+    return true;
+  }
+
+  void ReplyCombined(protocol::ReplyWriter& reply, std::string_view warning) {
+    if (!warning.empty()) warnings_.emplace_back(warning);
+    if (request_.cursor) return ReplyCursors(reply);
     if (!pipeline_->error().empty()) return reply.Error(pipeline_->error());
     reply.Map(4);
     reply.SimpleString("total_results");
@@ -107,7 +105,7 @@ class HybridSearch final : public HitConsumer {
     reply.SimpleString("results");
     reply.Array(static_cast<int64_t>(pipeline_->output().size()));
     for (const Row& row : pipeline_->output()) ReplyRow(reply, *pipeline_, row);
-    ReplyWarnings(reply, warning);
+    ReplyWarnings(reply);
     reply.SimpleString("execution_time");
     reply.Double(static_cast<double>(std::max<int64_t>(1, MonotonicUs() - started_us_)) / 1000);
   }
@@ -120,6 +118,36 @@ class HybridSearch final : public HitConsumer {
     if (ranking.size() == size && order >= ranking.rbegin()->first) return;
     ranking.emplace(order, hit.key);
     if (ranking.size() > size) ranking.erase(std::prev(ranking.end()));
+  }
+
+  // Moves one entry of the rankings to its row. Returns false when there are no more.
+  bool LoadCandidate() {
+    const bool text = !best_text_.empty();
+    Ranking& ranking = text ? best_text_ : nearest_;
+    if (ranking.empty()) return false;
+    const auto entry = ranking.extract(ranking.begin());
+    std::vector<ShardRow>& rows = local_[0].rows;
+    const auto [place, added] = row_of_key_.try_emplace(entry.mapped(), rows.size());
+    if (added) {
+      rows.push_back({entry.mapped(), Row(pipeline_->width())});
+      LoadRow(services_.keyspace, index_->schema(), *pipeline_, entry.mapped(), request_.text.query.options.dialect,
+              rows.back().values);
+    }
+    Row& row = rows[place->second].values;
+    row[text ? kTextColumn : kVectorColumn] = Value::Number(text ? -entry.key().first : entry.key().first);
+    row[kCombinedColumn] = Value::Number(static_cast<double>(entry.key().second));
+    return true;
+  }
+
+  void RankAll(std::vector<ShardResult>& results) {
+    for (ShardResult& result : results) std::ranges::move(result.rows, std::back_inserter(rows_));
+    for (ShardRow& row : rows_) row.values.resize(pipeline_->width());
+    combined_.resize(rows_.size());
+    order_ = by_text_ = Rank(kTextColumn);
+    by_vector_ = Rank(kVectorColumn);
+    for (const size_t i : by_vector_)
+      if (rows_[i].values[kTextColumn].absent()) order_.push_back(i);
+    std::ranges::stable_sort(order_, [this](size_t a, size_t b) { return combined_[a] > combined_[b]; });
   }
 
   void BuildPipeline() {
@@ -149,53 +177,52 @@ class HybridSearch final : public HitConsumer {
 
   // Returns the rows that rank in one of the two queries, the best first, and adds to their combined scores. The other
   // rows lose their score in `column`.
-  std::vector<size_t> Rank(std::vector<ShardRow>& rows, size_t column, std::vector<double>& combined) const {
+  std::vector<size_t> Rank(size_t column) {
     const bool text = column == kTextColumn;
     std::vector<size_t> order;
-    for (size_t i = 0; i < rows.size(); ++i)
-      if (!rows[i].values[column].absent()) order.push_back(i);
+    for (size_t i = 0; i < rows_.size(); ++i)
+      if (!rows_[i].values[column].absent()) order.push_back(i);
     std::ranges::stable_sort(order, [&](size_t a, size_t b) {
-      const int sign = aggregate::CompareForSorting(rows[a].values[column], rows[b].values[column]);
+      const int sign = aggregate::CompareForSorting(rows_[a].values[column], rows_[b].values[column]);
       if (sign != 0) return text ? sign > 0 : sign < 0;
-      return aggregate::CompareForSorting(rows[a].values[kCombinedColumn], rows[b].values[kCombinedColumn]) < 0;
+      return aggregate::CompareForSorting(rows_[a].values[kCombinedColumn], rows_[b].values[kCombinedColumn]) < 0;
     });
     for (; order.size() > (text ? request_.window : request_.neighbours); order.pop_back())
-      rows[order.back()].values[column] = {};
+      rows_[order.back()].values[column] = {};
     for (size_t rank = 0; rank < order.size(); ++rank) {
-      double& score = rows[order[rank]].values[column].number;
+      double& score = rows_[order[rank]].values[column].number;
       if (!text) score = Similarity(score);
       const double share = request_.linear ? score * (text ? request_.alpha : request_.beta)
                                            : 1 / (request_.constant + static_cast<double>(rank + 1));
-      if (std::isfinite(share)) combined[order[rank]] += share;
+      if (std::isfinite(share)) combined_[order[rank]] += share;
     }
     return order;
   }
 
-  static void ReplyWarnings(protocol::ReplyWriter& reply, std::string_view warning) {
+  void ReplyWarnings(protocol::ReplyWriter& reply) const {
     reply.SimpleString("warnings");
-    reply.Array(warning.empty() ? 0 : 1);
-    if (!warning.empty()) reply.Bulk(warning);
+    reply.Array(std::ssize(warnings_));
+    for (const std::string& warning : warnings_) reply.Bulk(warning);
   }
 
   // As in Redis, WITHCURSOR gives the two rankings separately.
-  void ReplyCursors(protocol::ReplyWriter& reply, const std::vector<ShardRow>& rows, const std::vector<size_t>& by_text,
-                    const std::vector<size_t>& by_vector) {
+  void ReplyCursors(protocol::ReplyWriter& reply) {
     Cursors& cursors = StateOf(services_).cursors;
     const auto open = [&](const std::vector<size_t>& order, size_t column) {
       const auto ranking =
           std::make_shared<Pipeline>(aggregate::Steps(), Pipeline::Source{.computed = {"__key", "__score"}});
-      for (const size_t i : order) ranking->Push({Value::String(rows[i].key), rows[i].values[column]});
+      for (const size_t i : order) ranking->Push({Value::String(rows_[i].key), rows_[i].values[column]});
       return cursors.Open(reply, *request_.cursor, ranking);
     };
-    const int64_t text = open(by_text, kTextColumn);
-    const int64_t vector = text == 0 ? 0 : open(by_vector, kVectorColumn);
+    const int64_t text = open(by_text_, kTextColumn);
+    const int64_t vector = text == 0 ? 0 : open(by_vector_, kVectorColumn);
     if (vector == 0) return cursors.Close(text);
     reply.Map(3);
     reply.SimpleString("SEARCH");
     reply.Integer(text);
     reply.SimpleString("VSIM");
     reply.Integer(vector);
-    ReplyWarnings(reply, "");
+    ReplyWarnings(reply);
   }
 
   Services& services_;
@@ -204,9 +231,22 @@ class HybridSearch final : public HitConsumer {
   HybridRequest request_;
   std::unique_ptr<Pipeline> pipeline_;
   std::vector<size_t> named_scores_;  // the column that each YIELD_SCORE_AS copies
+  std::vector<std::string> warnings_;
+
+  // This node's candidates.
+  std::optional<LocalQuery> text_query_, vector_query_;
+  bool stopped_ = false;
   Ranking best_text_, nearest_;
-  bool timed_out_ = false;
+  std::map<std::string, size_t> row_of_key_;
+  std::vector<ShardResult> local_ = std::vector<ShardResult>(1);
   std::function<void(protocol::ReplyWriter&, const ShardResult&)> done_;
+
+  // The candidates of all shards.
+  bool ranked_ = false;
+  std::vector<ShardRow> rows_;
+  std::vector<double> combined_;
+  std::vector<size_t> by_text_, by_vector_, order_;  // positions in rows_, the best first
+  size_t pushed_ = 0;
 };
 
 void Hybrid(CommandContext& ctx) {
@@ -214,19 +254,13 @@ void Hybrid(CommandContext& ctx) {
   if (index == nullptr) return;
   const auto search = std::make_shared<HybridSearch>(ctx, index);
   if (!search->Parse(ctx, ctx.argv.subspan(2))) return;
-  if (SpansShards(ctx.services)) {
-    ShardQuery query = ShardQueryFor("HYBRID", ctx.argv.subspan(2), search->request());
-    query.reply = [search](protocol::ReplyWriter& reply, std::vector<ShardResult>& results, std::string_view warning) {
-      search->Reply(reply, results, warning);
-    };
-    return AskShards(ctx, *index, std::move(query));
-  }
-  ShardCall call;
-  call.done = [raw = search.get()](protocol::ReplyWriter& reply, const ShardResult& result) {
-    std::vector<ShardResult> results = {result};
-    raw->Reply(reply, results, result.timed_out ? kTimeoutError : "");
+  if (!SpansShards(ctx.services)) return HybridSearch::Run(ctx, search, {});
+  ShardQuery query = ShardQueryFor("HYBRID", ctx.argv.subspan(2), search->request());
+  query.merge_some = [search](std::vector<ShardResult>& results) { return search->MergeSome(results); };
+  query.reply = [search](protocol::ReplyWriter& reply, std::vector<ShardResult>&, std::string_view warning) {
+    search->ReplyCombined(reply, warning);
   };
-  HybridSearch::Run(ctx, search, std::move(call));
+  AskShards(ctx, *index, std::move(query));
 }
 
 }  // namespace

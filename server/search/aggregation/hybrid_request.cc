@@ -131,12 +131,14 @@ class HybridParser {
   }
 
   void ParseCombine() {
+    constexpr int64_t kWindowMax = 100'000;  // the rankings are sorted in one piece
     request_.linear = args_.Check("LINEAR");
     if (!request_.linear && !args_.Check("RRF")) Unknown(args_, "COMBINE");
     ArgReader args = TakeClause("COMBINE");
     while (args.HasNext()) {
       if (args.Check("WINDOW"))
-        request_.window = TakePositive(args, "WINDOW");
+        request_.window = static_cast<uint64_t>(
+            args.NextIntBetween(1, kWindowMax, fmt::format("WINDOW must be between 1 and {}", kWindowMax)));
       else if (!request_.linear && args.Check("CONSTANT"))
         request_.constant = TakeAmount(args, "CONSTANT");
       else if (request_.linear && args.Check("ALPHA"))

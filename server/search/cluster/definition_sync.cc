@@ -8,6 +8,8 @@
 #include "server/execution/execution_unit.h"
 #include "server/execution/server_state.h"
 #include "server/search/commands.h"
+#include "server/search/deletion.h"
+#include "server/search/sliced_task.h"
 #include "server/search/state.h"
 
 namespace tessera::search {
@@ -15,15 +17,10 @@ namespace {
 
 constexpr int kSyncTickMs = 100;
 constexpr uint64_t kTicksPerRoutineComparison = 10;
-constexpr int64_t kSyncRetryMs = 1000, kSyncTimeoutMs = 5000;
+constexpr int64_t kSyncRetryMs = 1000, kSyncTimeoutMs = 5000, kDeletionTimeoutMs = 120'000;
 // A node that learns of FT.DROPINDEX DD later than this keeps its documents: they may be new ones.
 constexpr int64_t kDeleteDocumentsWithinMs = 10000;
 constexpr size_t kApplyArgumentsPerEntry = 4, kEntriesPerApply = 1000;
-
-bool TakesDefinitions(const cluster::NodeView& node) {
-  return node.is(cluster::kPrimary) &&
-         !node.is(cluster::kMyself | cluster::kFail | cluster::kHandshake | cluster::kNoAddress);
-}
 
 std::vector<PeerClient::Command> ApplyCommands(Services& services, const std::vector<std::string>& entries) {
   Definitions& definitions = StateOf(services).definitions;
@@ -31,30 +28,35 @@ std::vector<PeerClient::Command> ApplyCommands(Services& services, const std::ve
   for (const std::string& entry : entries) {
     const auto record = definitions.records().find(entry);
     if (record == definitions.records().end()) continue;
-    if (commands.empty() || commands.back().size() > kApplyArgumentsPerEntry * kEntriesPerApply)
-      commands.push_back({"FT._APPLY"});
     const bool deletes = LoopOf(services).now().mono_ms() < record->second.delete_documents_until_ms;
-    commands.back().insert(commands.back().end(), {entry, std::to_string(record->second.version),
-                                                   definitions.BodyOf(entry), deletes ? "DD" : "KEEP"});
+    AddToApplyCommands({entry, record->second.version, definitions.BodyOf(entry), deletes}, commands);
   }
   return commands;
 }
 
-bool Succeeded(const PeerClient::Result& result) {
-  return result.ok() && std::ranges::none_of(result.replies, &protocol::Reply::IsError);
+// Returns false if the change has to wait for another slice of a deletion.
+bool DeleteDocumentsFirst(CommandContext& ctx, std::string_view name, uint64_t version, bool requested) {
+  const Indexes& indexes = CatalogOf(ctx.services).indexes();
+  const auto found = indexes.find(name);
+  if (found == indexes.end()) return true;
+  const std::shared_ptr<LiveIndex> live = found->second;
+  if (MayBlock(ctx) && IsDeleting(ctx, *live) && live->deletion.version != 0) {
+    // A new index of this name must not get the old documents.
+    if (version != live->deletion.version) return false;
+    requested = true;  // another node may pass the same drop on without DD
+  }
+  if (!requested || DeleteDocuments(ctx, *live)) return true;
+  live->deletion.version = version;
+  return false;
 }
 
 // Returns an error, or nothing.
-std::string ApplyIndex(CommandContext& ctx, std::string_view name, std::string_view body, bool delete_documents) {
+std::string ApplyIndex(CommandContext& ctx, std::string_view name, std::string_view body) {
   Catalog& catalog = CatalogOf(ctx.services);
   const auto found = catalog.indexes().find(name);
   const bool exists = found != catalog.indexes().end();
   if (body.empty()) {
-    if (!exists) return {};
-    const std::vector<std::string> keys =
-        delete_documents ? KeysOf(catalog, *found->second) : std::vector<std::string>();
-    catalog.Drop(name);
-    DeleteDocuments(ctx, keys);
+    if (exists) catalog.Drop(name);
     return {};
   }
   if (exists && EncodeSchema(found->second->schema()) == body) return {};
@@ -81,9 +83,12 @@ void ApplyDefinitions(CommandContext& ctx) {
     if (ctx.session.kind == SessionKind::kNormal && known != state.definitions.records().end() &&
         known->second.version >= static_cast<uint64_t>(*version))
       continue;
+    if (is_index &&
+        !DeleteDocumentsFirst(ctx, entry.substr(1), static_cast<uint64_t>(*version), deletes && body.empty()))
+      return CallAgainSoon(ctx, ctx.argv, nullptr);
     if (!is_index) {
       state.dictionaries.Set(entry.substr(1), !body.empty());
-    } else if (const std::string error = ApplyIndex(ctx, entry.substr(1), body, deletes); !error.empty()) {
+    } else if (const std::string error = ApplyIndex(ctx, entry.substr(1), body); !error.empty()) {
       return ctx.reply.Error(error);
     }
     Definitions::Record& record = state.definitions.Stamp(entry, static_cast<uint64_t>(*version));
@@ -98,6 +103,7 @@ void ApplyDefinitions(CommandContext& ctx) {
 void ReplyVersions(CommandContext& ctx) {
   State& state = StateOf(ctx.services);
   state.definitions.Refresh();
+  if (ctx.argv[2] == kIsFlushedQuestion) return ctx.reply.Integer(state.flushes.IsFlushed() ? 1 : 0);
   if (protocol::ParseUint64(ctx.argv[2]) == state.definitions.digest()) return ctx.reply.Ok();
   state.definition_sync.CompareSoon(std::string(ctx.argv[1]));
   ctx.reply.Array(2 * static_cast<int64_t>(state.definitions.records().size()));
@@ -108,6 +114,22 @@ void ReplyVersions(CommandContext& ctx) {
 }
 
 }  // namespace
+
+bool TakesDefinitions(const cluster::NodeView& node) {
+  return node.is(cluster::kPrimary) &&
+         !node.is(cluster::kMyself | cluster::kFail | cluster::kHandshake | cluster::kNoAddress);
+}
+
+bool Succeeded(const PeerClient::Result& result) {
+  return result.ok() && std::ranges::none_of(result.replies, &protocol::Reply::IsError);
+}
+
+void AddToApplyCommands(const EntryChange& change, std::vector<PeerClient::Command>& commands) {
+  if (commands.empty() || commands.back().size() > kApplyArgumentsPerEntry * kEntriesPerApply)
+    commands.push_back({"FT._APPLY"});
+  commands.back().insert(commands.back().end(), {change.entry, std::to_string(change.version), change.body,
+                                                 change.deletes_documents ? "DD" : "KEEP"});
+}
 
 DefinitionSync::DefinitionSync(Services& services) : services_(services) {
   if (services.cluster != nullptr) LoopOf(services).Every(kSyncTickMs, [this] { Tick(); });
@@ -208,8 +230,9 @@ void ShareChange(CommandContext& ctx, std::vector<std::string> entries, DropDocu
   bool shard_is_missing = false;
   for (const auto& [id, node] : services.cluster->core().nodes()) {
     if (TakesDefinitions(node))
-      requests.push_back(
-          {.peer = ClientPortOf(node.endpoint, ctx.config), .commands = commands, .timeout_ms = kSyncTimeoutMs});
+      requests.push_back({.peer = ClientPortOf(node.endpoint, ctx.config),
+                          .commands = commands,
+                          .timeout_ms = deletes ? kDeletionTimeoutMs : kSyncTimeoutMs});
     else
       shard_is_missing |= node.slot_count > 0 && !node.is(cluster::kMyself);
   }

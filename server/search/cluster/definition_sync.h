@@ -2,6 +2,7 @@
 //
 //   FT._APPLY entry version body DD|KEEP ...     the receiver takes the entries that are newer than its own
 //   FT._VERSIONS node-id digest                  -> OK if the digests agree, or else every entry and its version
+//   FT._VERSIONS node-id FLUSHED                 -> 1 or 0, see flushes.h
 //
 // A command sends its change to all primaries before it replies. In the background, a primary compares its digest with
 // each peer after a change, and with one peer per second in any case. It sends what the peer lacks, and the peer then
@@ -17,7 +18,25 @@
 #include "server/execution/context.h"
 #include "server/net/peer_client.h"
 
+namespace tessera::cluster {
+struct NodeView;
+}
+
 namespace tessera::search {
+
+inline constexpr std::string_view kIsFlushedQuestion = "FLUSHED";
+
+// Whether the node is another primary that can be asked.
+bool TakesDefinitions(const cluster::NodeView& node);
+bool Succeeded(const PeerClient::Result& result);
+
+struct EntryChange {
+  std::string entry;
+  uint64_t version = 0;
+  std::string body;  // empty removes the entry
+  bool deletes_documents = false;
+};
+void AddToApplyCommands(const EntryChange& change, std::vector<PeerClient::Command>& commands);
 
 class DefinitionSync {
  public:

@@ -105,8 +105,8 @@ std::vector<std::string> Definitions::Refresh() {
     const auto record = records_.find(entry);
     if (record == records_.end()) {
       Stamp(entry, 1);
-    } else if (HashOf(entry) == 0 && services_.cluster->core().me().slot_count == 0) {
-      // Emptying a node that has no slots, as before it leaves the cluster, must not drop everybody's indexes.
+    } else if (HashOf(entry) == 0) {
+      // No command has removed it, so the node has lost it, for example with a failed load. The others send it again.
       Forget(record);
     } else {
       Stamp(entry, record->second.version + 1);

@@ -2,7 +2,7 @@
 // word of a dictionary. The higher version wins. A removed entry keeps its version, so that a node that was down cannot
 // bring it back. The versions are part of the dataset, in a store::Section.
 //
-// A command stamps its change with the time. Any other change, such as FLUSHALL, gets the next higher version, so that
+// A command stamps its change with the time. Any other change gets the next higher version, so that
 // it replaces only the version that the node had.
 #pragma once
 

@@ -73,7 +73,7 @@ class Analyzer {
     constexpr uint32_t kGapBetweenValues = 99;
     if (values_in_field_++ > 0) position_ = std::min(position_ + kGapBetweenValues, kPositionMax);
     if (text.empty() && field.index_empty) out_.tokens.push_back({WordTerm(""), position_, field.text_ordinal});
-    for (Tokenizer words(text); words.Next();) {
+    for (Tokenizer words(text, language_); words.Next();) {
       if (schema_.IsStopWord(words.word())) continue;
       position_ = std::min(position_ + 1, kPositionMax);
       out_.length += field.weight;

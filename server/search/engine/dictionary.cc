@@ -7,8 +7,10 @@ std::optional<TermId> Dictionary::Find(std::string_view term) const {
   return found == ids_.end() ? std::nullopt : std::optional(found->second);
 }
 
-void Dictionary::ForEach(std::string_view prefix, const std::function<bool(std::string_view, TermId)>& visit) const {
-  for (auto term = ids_.lower_bound(prefix); term != ids_.end() && term->first.starts_with(prefix); ++term)
+void Dictionary::ForEach(std::string_view prefix, std::string_view from,
+                         const std::function<bool(std::string_view, TermId)>& visit) const {
+  for (auto term = ids_.lower_bound(std::string(prefix).append(from));
+       term != ids_.end() && term->first.starts_with(prefix); ++term)
     if (!visit(std::string_view(term->first).substr(prefix.size()), term->second)) return;
 }
 
@@ -43,6 +45,18 @@ void Dictionary::Remove(TermId term, DocId document) {
 size_t Dictionary::MemoryBytes() const {
   constexpr size_t kNodeAndBlockBytes = 112;
   return terms_.size() * sizeof(Term) + ids_.size() * kNodeAndBlockBytes + records_ * sizeof(DocId);
+}
+
+bool TermScan::Step(const Dictionary& dictionary, Pacer pacer,
+                    const std::function<bool(std::string_view, TermId)>& visit) {
+  bool paused = false;
+  dictionary.ForEach(kind_, next_, [&](std::string_view rest, TermId term) {
+    if (!rest.starts_with(start_) || !visit(rest, term)) return false;
+    paused = pacer.ShouldPause();
+    if (paused) next_.assign(rest).push_back('\0');  // the first string after this one
+    return !paused;
+  });
+  return !paused;
 }
 
 }  // namespace tessera::search

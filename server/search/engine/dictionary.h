@@ -8,9 +8,11 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "server/search/engine/hit.h"
+#include "server/search/engine/pause.h"
 #include "server/search/engine/sorted_blocks.h"
 
 namespace tessera::search {
@@ -32,8 +34,9 @@ class Dictionary {
  public:
   std::optional<TermId> Find(std::string_view term) const;
   const SortedBlocks<DocId>& Documents(TermId term) const { return terms_[term].documents; }
-  // Visits the terms that start with `prefix` in order, without the prefix, until `visit` returns false.
-  void ForEach(std::string_view prefix, const std::function<bool(std::string_view rest, TermId)>& visit) const;
+  // Visits the terms that start with `prefix` in order, from `prefix` + `from` on, until `visit` returns false.
+  void ForEach(std::string_view prefix, std::string_view from,
+               const std::function<bool(std::string_view rest, TermId)>& visit) const;
 
   TermId Add(std::string_view term, DocId document);
   // A term disappears with its last document, and its id is used again.
@@ -53,6 +56,20 @@ class Dictionary {
   std::deque<Term> terms_;
   std::vector<TermId> free_;
   size_t records_ = 0;
+};
+
+// Visits terms in order, in steps. The dictionary may change between the steps.
+class TermScan {
+ public:
+  // The terms that consist of `kind`, `start` and any further text.
+  explicit TermScan(std::string kind, std::string start = {})
+      : kind_(std::move(kind)), start_(std::move(start)), next_(start_) {}
+
+  // `visit` gets each term without `kind`, and returns false to end the scan. Returns true when the scan has ended.
+  bool Step(const Dictionary& dictionary, Pacer pacer, const std::function<bool(std::string_view, TermId)>& visit);
+
+ private:
+  std::string kind_, start_, next_;
 };
 
 }  // namespace tessera::search

@@ -26,39 +26,32 @@ std::vector<Expansion> ExpandWord(const QueryNode& node, const QueryOptions& opt
   return terms;
 }
 
-std::vector<TermId> ExpandPattern(const QueryNode& node, std::string_view prefix, const QueryOptions& options,
-                                  const Dictionary& dictionary, const std::function<bool()>& expired) {
-  using Kind = QueryNode::Kind;
-  const std::u32string pattern = DecodeUtf8(node.text);
-  const bool is_affix = node.kind != Kind::kWildcard && node.kind != Kind::kFuzzy;
-  if (is_affix && node.text.size() < options.prefix_length_min) return {};
-  // Only the terms that start with this text can match.
-  std::string start;
-  if (node.kind == Kind::kPrefix) start = node.text;
-  if (node.kind == Kind::kWildcard) start = node.text.substr(0, node.text.find_first_of("*?\\"));
-  const std::u32string_view after_start = std::u32string_view(pattern).substr(DecodeUtf8(start).size());
+WordPattern::WordPattern(const QueryNode& node, const QueryOptions& options)
+    : node_(node),
+      letters_(DecodeUtf8(node.text)),
+      too_short_(node.kind != QueryNode::Kind::kWildcard && node.kind != QueryNode::Kind::kFuzzy &&
+                 node.text.size() < options.prefix_length_min) {}
 
-  const auto matches = [&](std::string_view rest) {
-    switch (node.kind) {
-      case Kind::kSuffix:
-        return rest.ends_with(node.text);
-      case Kind::kInfix:
-        return rest.find(node.text) != std::string_view::npos;
-      case Kind::kWildcard:
-        return MatchesWildcard(after_start, DecodeUtf8(rest));
-      case Kind::kFuzzy:
-        return !rest.empty() && EditDistance(pattern, DecodeUtf8(rest), node.edits) <= node.edits;
-      default:
-        return true;
-    }
-  };
-  std::vector<TermId> terms;
-  size_t visited = 0;
-  dictionary.ForEach(std::string(prefix) + start, [&](std::string_view rest, TermId term) {
-    if (matches(rest)) terms.push_back(term);
-    return terms.size() < options.expansions_max && (visited++ % 256 != 0 || !expired());
-  });
-  return terms;
+std::string WordPattern::start() const {
+  if (node_.kind == QueryNode::Kind::kWildcard) return node_.text.substr(0, node_.text.find_first_of("*?\\"));
+  return node_.kind == QueryNode::Kind::kPrefix ? node_.text : "";
+}
+
+bool WordPattern::Matches(std::string_view word) const {
+  using Kind = QueryNode::Kind;
+  if (too_short_) return false;
+  switch (node_.kind) {
+    case Kind::kSuffix:
+      return word.ends_with(node_.text);
+    case Kind::kInfix:
+      return word.find(node_.text) != std::string_view::npos;
+    case Kind::kWildcard:
+      return MatchesWildcard(letters_, DecodeUtf8(word));
+    case Kind::kFuzzy:
+      return !word.empty() && EditDistance(letters_, DecodeUtf8(word), node_.edits) <= node_.edits;
+    default:
+      return word.starts_with(node_.text);
+  }
 }
 
 }  // namespace tessera::search

@@ -2,7 +2,6 @@
 // its pattern.
 #pragma once
 
-#include <functional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -20,8 +19,21 @@ struct Expansion {
 // For a kTerm node. The word itself comes first.
 std::vector<Expansion> ExpandWord(const QueryNode& node, const QueryOptions& options, const Index& index);
 
-// For the other kinds of words. `prefix` selects the words or the tags of one field. `expired` is polled.
-std::vector<TermId> ExpandPattern(const QueryNode& node, std::string_view prefix, const QueryOptions& options,
-                                  const Dictionary& dictionary, const std::function<bool()>& expired);
+// A prefix, suffix, infix, wildcard or fuzzy term. It refers to the node.
+class WordPattern {
+ public:
+  WordPattern(const QueryNode& node, const QueryOptions& options);
+
+  // A prefix, suffix or infix that is too short matches nothing.
+  bool too_short() const { return too_short_; }
+  // Only words that start with this text can match.
+  std::string start() const;
+  bool Matches(std::string_view word) const;
+
+ private:
+  const QueryNode& node_;
+  std::u32string letters_;
+  bool too_short_;
+};
 
 }  // namespace tessera::search

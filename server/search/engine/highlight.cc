@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-#include "server/search/engine/expansion.h"
-
 namespace tessera::search {
 namespace {
 
@@ -64,27 +62,25 @@ void Highlighter::AddTerms(const QueryNode& node, const QueryOptions& options) {
   if (node.kind == Kind::kNot || node.kind == Kind::kTag) return;
   for (const QueryNode& child : node.children) AddTerms(child, options);
   if (node.kind == Kind::kTerm) {
-    for (const Expansion& word : ExpandWord(node, options, index_))
-      if (const auto id = index_.dictionary().Find(word.term)) terms_[*id] |= word.fields;
+    for (const Expansion& word : ExpandWord(node, options, index_)) terms_[word.term] |= word.fields;
   } else if (!node.text.empty()) {
-    for (const TermId id : ExpandPattern(node, WordTerm(""), options, index_.dictionary(), [] { return false; }))
-      terms_[id] |= node.text_fields;
+    patterns_.emplace_back(WordPattern(node, options), node.text_fields);
   }
 }
 
 bool Highlighter::Matches(const std::string& word, const Field& field) const {
-  for (const std::string& term : TermsOfWord(word, field, index_.schema(), index_.stemmers(), language_)) {
-    const auto id = index_.dictionary().Find(term);
-    const auto found = id ? terms_.find(*id) : terms_.end();
-    if (found != terms_.end() && found->second[field.text_ordinal]) return true;
-  }
-  return false;
+  if (field.no_index || index_.schema().IsStopWord(word)) return false;
+  for (const std::string& term : TermsOfWord(word, field, index_.schema(), index_.stemmers(), language_))
+    if (const auto found = terms_.find(term); found != terms_.end() && found->second[field.text_ordinal]) return true;
+  return std::ranges::any_of(patterns_, [&](const auto& pattern) {
+    return pattern.second[field.text_ordinal] && pattern.first.Matches(word);
+  });
 }
 
 std::string Highlighter::Apply(std::string_view text, const Field& field, const HighlightOptions* highlight,
                                const SummaryOptions* summary) const {
   std::vector<WordSpan> words;
-  for (Tokenizer tokens(text); tokens.Next();)
+  for (Tokenizer tokens(text, language_); tokens.Next();)
     words.push_back({tokens.begin(), tokens.end(), Matches(tokens.word(), field)});
   std::string out;
   if (summary == nullptr) {
@@ -97,8 +93,11 @@ std::string Highlighter::Apply(std::string_view text, const Field& field, const 
     return std::string(words.size() <= shown ? text : text.substr(0, words[shown - 1].end));
   }
   for (const Fragment& fragment : fragments) {
+    // As in Redis, the text after the matches ends at a separator, and the end of the whole text is not one.
+    const WordSpan& last = words[fragment.last];
     AppendMarked(text, std::span(words).subspan(fragment.first, fragment.last - fragment.first + 1),
-                 words[fragment.first].begin, words[fragment.last].end, highlight, out);
+                 words[fragment.first].begin, last.end == text.size() && !last.matches ? last.begin : last.end,
+                 highlight, out);
     out += summary->separator;
   }
   return out;

@@ -4,8 +4,10 @@
 #include <map>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
+#include "server/search/engine/expansion.h"
 #include "server/search/engine/index.h"
 #include "server/search/engine/query.h"
 
@@ -24,6 +26,7 @@ struct SummaryOptions {
 
 class Highlighter {
  public:
+  // It refers to both arguments.
   Highlighter(const Query& query, const Index& index);
   // `field` is a TEXT field. Either of the options may be null.
   std::string Apply(std::string_view text, const Field& field, const HighlightOptions* highlight,
@@ -35,7 +38,8 @@ class Highlighter {
 
   const Index& index_;
   std::string language_;
-  std::map<TermId, TextFields> terms_;
+  std::map<std::string, TextFields> terms_;
+  std::vector<std::pair<WordPattern, TextFields>> patterns_;
 };
 
 }  // namespace tessera::search

@@ -33,6 +33,7 @@ DocId Index::NewId() {
 }
 
 std::string Index::Put(std::string_view key, const Document& document, int64_t stale_after_ms) {
+  FreeRetired();  // so that writes cannot retire documents faster than they are freed
   Analysis analysis;
   if (std::string error = Analyze(document, *schema_, stemmers_, analysis); !error.empty()) {
     Remove(key);
@@ -105,10 +106,7 @@ void Index::SetVectors(DocId id, const std::vector<Analysis::Vector>& wanted) {
 }
 
 void Index::Remove(std::string_view key) {
-  const std::optional<DocId> id = Find(key);
-  if (!id) return;
-  Retire(*id);
-  FreeRetired();
+  if (const std::optional<DocId> id = Find(key)) Retire(*id);
 }
 
 void Index::Retire(DocId id) {
@@ -130,24 +128,21 @@ void Index::ClearLists(DocId id) {
   payloads_.erase(id);
 }
 
-void Index::FreeRetired() {
-  while (!retired_.empty() && (views_.empty() || records_[retired_.front()].removed <= *views_.begin())) {
-    const DocId id = retired_.front();
-    retired_.pop_front();
-    ClearLists(id);
-    SetVectors(id, {});
-    std::string().swap(records_[id].key);
-    records_[id] = {};
-    free_ids_.push_back(id);
-  }
+bool Index::FreeRetired() {
+  if (retired_.empty() || (!views_.empty() && records_[retired_.front()].removed > *views_.begin())) return false;
+  const DocId id = retired_.front();
+  retired_.pop_front();
+  ClearLists(id);
+  SetVectors(id, {});
+  std::string().swap(records_[id].key);
+  records_[id] = {};
+  free_ids_.push_back(id);
+  return true;
 }
 
 Index::View::View(Index& index) : index_(index), instant_(index.changes_) { index_.views_.insert(instant_); }
 
-Index::View::~View() {
-  index_.views_.erase(index_.views_.find(instant_));
-  index_.FreeRetired();
-}
+Index::View::~View() { index_.views_.erase(index_.views_.find(instant_)); }
 
 void Index::SetStaleAfter(DocId id, int64_t stale_after_ms) {
   const int64_t before = std::exchange(records_[id].stale_after_ms, stale_after_ms);
@@ -178,31 +173,11 @@ std::vector<std::string> Index::Keys() const {
   return keys;
 }
 
-void Index::ForEachWord(const std::function<void(std::string_view, size_t)>& visit) const {
-  dictionary_.ForEach(WordTerm(""), [&](std::string_view word, TermId term) {
-    if (!word.empty()) visit(word, dictionary_.Documents(term).size());
-    return true;
-  });
-}
-
-size_t Index::DocumentsWithWord(std::string_view word) const {
-  const std::optional<TermId> term = dictionary_.Find(WordTerm(word));
-  return term ? dictionary_.Documents(*term).size() : 0;
-}
-
-std::vector<std::string> Index::TagValues(const Field& field,
-                                          const std::function<bool(std::string_view)>& accepts) const {
-  std::vector<std::string> tags;
-  dictionary_.ForEach(TagTerm(schema_->IndexOf(field), ""), [&](std::string_view tag, TermId term) {
-    bool used = !accepts && retired_.empty();
-    if (!used)
-      dictionary_.Documents(term).ForEach(0, UINT32_MAX, [&](DocId id) {
-        used = used || (records_[id].removed == UINT64_MAX && (!accepts || accepts(records_[id].key)));
-      });
-    if (used) tags.emplace_back(tag);
-    return true;
-  });
-  return tags;
+size_t Index::CountCurrent(TermId term, size_t enough) const {
+  if (retired_.empty()) return dictionary_.Documents(term).size();
+  size_t count = 0;
+  dictionary_.Documents(term).VisitFrom(0, [&](DocId id) { return !records_[id].current() || ++count < enough; });
+  return count;
 }
 
 std::string_view Index::PayloadOf(DocId id) const {

@@ -1,8 +1,9 @@
 // The documents of one index. Each is stored twice: in lists by term and by number, where a query finds its candidates,
 // and as a record of its own, against which the query checks and scores them.
 //
-// A query that runs in slices holds a View. A document that is replaced or removed meanwhile stays as it was until the
-// older views have ended, so each query sees the index at one instant.
+// A query holds a View. A document that is replaced or removed is only retired: it stays as it was until the older
+// views have ended, so each query sees the index at one instant. FreeRetired then does the expensive part of the
+// removal.
 #pragma once
 
 #include <cstdint>
@@ -46,6 +47,8 @@ struct DocumentRecord {
   std::string key;
   float score = 1, length = 0, max_frequency = 1;
   int64_t stale_after_ms = kNeverStale;
+
+  bool current() const { return removed == UINT64_MAX; }
 };
 
 class Index {
@@ -66,6 +69,8 @@ class Index {
   // key or one of its fields expires.
   std::string Put(std::string_view key, const Document& document, int64_t stale_after_ms = kNeverStale);
   void Remove(std::string_view key);
+  // Frees one retired document that no view sees. Returns false if there is none.
+  bool FreeRetired();
   // Returns false if there is no such document.
   bool SetStaleAfter(std::string_view key, int64_t stale_after_ms);
   // The key of a document that has to be put again or removed by now.
@@ -74,11 +79,8 @@ class Index {
   size_t size() const { return ids_.size(); }
   std::optional<DocId> Find(std::string_view key) const;
   std::vector<std::string> Keys() const;
-  void ForEachWord(const std::function<void(std::string_view word, size_t documents)>& visit) const;
-  size_t DocumentsWithWord(std::string_view word) const;
-  // If `accepts` is given, only the tags of documents whose keys it accepts.
-  std::vector<std::string> TagValues(const Field& field,
-                                     const std::function<bool(std::string_view)>& accepts = nullptr) const;
+  // How many documents have the term and are not retired. It may stop counting at `enough`.
+  size_t CountCurrent(TermId term, size_t enough = SIZE_MAX) const;
 
   class View {
    public:
@@ -124,7 +126,6 @@ class Index {
   // Takes a document out of the current state. Views still see it.
   void Retire(DocId id);
   void ClearLists(DocId id);
-  void FreeRetired();
 
   std::shared_ptr<const Schema> schema_;
   mutable Stemmers stemmers_;

@@ -2,16 +2,12 @@
 
 #include <algorithm>
 #include <bit>
-#include <cmath>
 
-#include "server/search/engine/expansion.h"
 #include "server/search/engine/geo.h"
-#include "server/vectors/index.h"
 
 namespace tessera::search {
 namespace {
 
-using PlanKind = Plan::Kind;
 using PositionLists = std::vector<std::vector<uint32_t>>;
 
 // Whether one position of each list can be chosen, in this order, with at most `slop` other words between them.
@@ -50,131 +46,6 @@ bool AreWordsClose(const Plan& plan, DocId id, const DocumentRecord& record) {
   const int64_t slop = plan.slop < 0 ? INT32_MAX : plan.slop;
   return plan.in_order ? AreCloseInOrder(lists, slop) : AreCloseInAnyOrder(lists, slop);
 }
-
-class Planner {
- public:
-  Planner(const Query& query, const Index& index, const std::function<bool()>& expired)
-      : options_(query.options), index_(index), expired_(expired) {}
-
-  Plan Make(const QueryNode& node) {
-    using Kind = QueryNode::Kind;
-    Plan plan{.node = &node};
-    switch (node.kind) {
-      case Kind::kNothing:
-        break;
-      case Kind::kAll:
-        plan.kind = PlanKind::kAll;
-        plan.estimate = index_.id_limit();
-        break;
-      case Kind::kTerm:
-        plan.kind = PlanKind::kWords;
-        for (const Expansion& word : ExpandWord(node, options_, index_)) AddTerm(word.term, word.fields, plan);
-        break;
-      case Kind::kPrefix:
-      case Kind::kSuffix:
-      case Kind::kInfix:
-      case Kind::kWildcard:
-      case Kind::kFuzzy:
-        plan.kind = PlanKind::kWords;
-        AddPattern(node, WordTerm(""), plan);
-        break;
-      case Kind::kTag:
-        plan.kind = PlanKind::kTags;
-        for (const QueryNode& tag : node.children) {
-          if (tag.kind == Kind::kTerm)
-            AddTerm(TagTerm(node.field, tag.text), tag.text_fields, plan);
-          else
-            AddPattern(tag, TagTerm(node.field, ""), plan);
-        }
-        break;
-      case Kind::kMissing:
-        plan.kind = PlanKind::kTags;
-        AddTerm(MissingTerm(node.field), node.text_fields, plan);
-        break;
-      case Kind::kNumeric:
-      case Kind::kGeo:
-        MakeRange(node, plan);
-        break;
-      case Kind::kVectorRange:
-        MakeNear(node.vector, plan);
-        break;
-      case Kind::kPhrase:
-      case Kind::kAnd:
-      case Kind::kOr:
-      case Kind::kNot:
-      case Kind::kOptional:
-        MakeOperation(node, plan);
-        break;
-    }
-    std::sort(plan.terms.begin(), plan.terms.end(), [](const PlanTerm& a, const PlanTerm& b) { return a.id < b.id; });
-    return plan;
-  }
-
- private:
-  void AddTerm(TermId id, const TextFields& fields, Plan& plan) const {
-    const size_t count = index_.dictionary().Documents(id).size();
-    const auto with = static_cast<double>(count), all = std::max(static_cast<double>(index_.size()), with);
-    plan.terms.push_back(
-        {id, fields, std::logb(1 + (all + 1) / with), std::log(1 + (all - with + 0.5) / (with + 0.5))});
-    plan.estimate += count;
-  }
-
-  void AddTerm(std::string_view term, const TextFields& fields, Plan& plan) const {
-    if (const auto id = index_.dictionary().Find(term)) AddTerm(*id, fields, plan);
-  }
-
-  void AddPattern(const QueryNode& node, std::string_view prefix, Plan& plan) const {
-    for (const TermId id : ExpandPattern(node, prefix, options_, index_.dictionary(), expired_))
-      AddTerm(id, node.text_fields, plan);
-  }
-
-  void MakeRange(const QueryNode& node, Plan& plan) const {
-    if (node.kind == QueryNode::Kind::kGeo) {
-      const double degrees = DegreesOfLatitude(node.circle.meters) + 1e-9;
-      plan.kind = PlanKind::kGeo;
-      plan.min = node.circle.latitude - degrees;
-      plan.max = node.circle.latitude + degrees;
-    } else {
-      const NumberRange& range = node.range;
-      if (range.min == range.max && (range.min_excluded || range.max_excluded)) return;
-      plan.kind = PlanKind::kNumeric;
-      plan.min = range.min_excluded ? std::nextafter(range.min, HUGE_VAL) : range.min;
-      plan.max = range.max_excluded ? std::nextafter(range.max, -HUGE_VAL) : range.max;
-    }
-    plan.estimate = index_.numbers(node.field).Estimate({plan.min, 0}, {plan.max, UINT32_MAX});
-  }
-
-  void MakeNear(const VectorClause& clause, Plan& plan) const {
-    if (expired_()) return;
-    const vectors::QueryOptions options{.ef = clause.ef_runtime, .epsilon = clause.epsilon, .expired = expired_};
-    for (const vectors::Match& match : index_.vectors(clause.field).Within(clause.blob, clause.radius, options).matches)
-      plan.distances.emplace(static_cast<DocId>(match.label), match.distance);
-    plan.kind = PlanKind::kNear;
-    plan.estimate = plan.distances.size();
-  }
-
-  void MakeOperation(const QueryNode& node, Plan& plan) {
-    using Kind = QueryNode::Kind;
-    for (const QueryNode& child : node.children) plan.children.push_back(Make(child));
-    plan.estimate = index_.id_limit();
-    if (node.kind == Kind::kNot || node.kind == Kind::kOptional) {
-      plan.kind = node.kind == Kind::kNot ? PlanKind::kNot : PlanKind::kOptional;
-    } else if (node.kind == Kind::kOr) {
-      plan.kind = PlanKind::kOr;
-      plan.estimate = 0;
-      for (const Plan& child : plan.children) plan.estimate += child.estimate;
-    } else {
-      plan.kind = PlanKind::kAnd;
-      plan.slop = node.kind == Kind::kPhrase ? 0 : node.slop >= 0 ? node.slop : options_.slop;
-      plan.in_order = node.kind == Kind::kPhrase || node.in_order || options_.in_order;
-      for (const Plan& child : plan.children) plan.estimate = std::min(plan.estimate, child.estimate);
-    }
-  }
-
-  const QueryOptions& options_;
-  const Index& index_;
-  const std::function<bool()>& expired_;
-};
 
 }  // namespace
 
@@ -255,18 +126,12 @@ std::vector<uint32_t> Plan::Positions(DocId id, const DocumentRecord& record) co
   return positions;
 }
 
-Plan MakePlan(const Query& query, const Index& index, const std::function<bool()>& expired) {
-  return Planner(query, index, expired).Make(query.root);
-}
-
-Candidates::Candidates(const Plan& plan, const Index& index, const std::function<bool()>& expired) {
+Candidates::Candidates(const Plan& plan, const Index& index, DocId id_limit) : id_limit_(id_limit) {
   constexpr size_t kIdsPerListed = 512;  // from here on, sorting a list costs more than scanning a bitmap
-  if (plan.estimate >= index.id_limit()) {
-    all_below_ = index.id_limit();
-    return;
-  }
-  if (plan.estimate > index.id_limit() / kIdsPerListed) bits_.resize(index.id_limit() / 64 + 1);
-  Collect(plan, index, expired);
+  all_ = plan.estimate >= id_limit;
+  if (all_) return;
+  if (plan.estimate > id_limit / kIdsPerListed) bits_.resize(id_limit / 64 + 1);
+  Collect(plan, index);
   std::sort(ids_.begin(), ids_.end());
   ids_.erase(std::unique(ids_.begin(), ids_.end()), ids_.end());
 }
@@ -277,32 +142,32 @@ Candidates::Candidates(std::vector<DocId> ids) : ids_(std::move(ids)) {
 }
 
 void Candidates::Add(DocId id) {
+  if (id >= id_limit_) return;
   if (bits_.empty())
     ids_.push_back(id);
   else
     bits_[id / 64] |= uint64_t{1} << id % 64;
 }
 
-// The estimate of `plan` is below the number of ids, so it is none of the kinds that match any document.
-void Candidates::Collect(const Plan& plan, const Index& index, const std::function<bool()>& expired) {
+// The estimate of `plan` is below the number of ids, so it is none of the kinds that match any document. For the
+// same reason this takes only a few nanoseconds per document of the index, and needs no pause.
+void Candidates::Collect(const Plan& plan, const Index& index) {
   for (const PlanTerm& term : plan.terms)
     index.dictionary().Documents(term.id).ForEach(0, UINT32_MAX, [this](DocId id) { Add(id); });
   for (const auto& [id, distance] : plan.distances) Add(id);
-  if (plan.kind == PlanKind::kNumeric || plan.kind == PlanKind::kGeo)
+  if (plan.kind == Plan::Kind::kNumeric || plan.kind == Plan::Kind::kGeo)
     index.numbers(plan.node->field).ForEach({plan.min, 0}, {plan.max, UINT32_MAX}, [this](const auto& entry) {
       Add(entry.second);
     });
-  if (plan.kind == PlanKind::kAnd)
-    Collect(*std::ranges::min_element(plan.children, {}, &Plan::estimate), index, expired);
-  if (plan.kind == PlanKind::kOr)
-    for (const Plan& child : plan.children)
-      if (!expired()) Collect(child, index, expired);
+  if (plan.kind == Plan::Kind::kAnd) Collect(*std::ranges::min_element(plan.children, {}, &Plan::estimate), index);
+  if (plan.kind == Plan::Kind::kOr)
+    for (const Plan& child : plan.children) Collect(child, index);
 }
 
 bool Candidates::Next(DocId& id) {
-  if (all_below_ != 0) {
+  if (all_) {
     id = static_cast<DocId>(next_);
-    return next_++ < all_below_;
+    return next_++ < id_limit_;
   }
   if (bits_.empty()) {
     if (next_ == ids_.size()) return false;

@@ -38,24 +38,23 @@ struct Plan {
                      const std::function<bool(const PlanTerm&, std::span<const Occurrence>)>& visit) const;
 };
 
-// The plan refers to `query`. It is incomplete if `expired` has returned true.
-Plan MakePlan(const Query& query, const Index& index, const std::function<bool()>& expired);
-
 // A superset of the documents that match, each once.
 class Candidates {
  public:
-  Candidates(const Plan& plan, const Index& index, const std::function<bool()>& expired);
+  // `id_limit` is that of the index when planning began. Later documents are left out.
+  Candidates(const Plan& plan, const Index& index, DocId id_limit);
   explicit Candidates(std::vector<DocId> ids);
   bool Next(DocId& id);
 
  private:
-  void Collect(const Plan& plan, const Index& index, const std::function<bool()>& expired);
+  void Collect(const Plan& plan, const Index& index);
   void Add(DocId id);
 
   // Few candidates are a list, and many are a bitmap.
   std::vector<DocId> ids_;
   std::vector<uint64_t> bits_;
-  DocId all_below_ = 0;  // if not 0, every id below this is a candidate
+  DocId id_limit_ = 0;
+  bool all_ = false;
   size_t next_ = 0;
 };
 

@@ -83,7 +83,11 @@ void SetPhonetic(QueryNode& node, bool phonetic) {
 class QueryParser {
  public:
   QueryParser(std::string_view text, const Schema& schema, Query& query)
-      : in_(text, query.options), schema_(schema), query_(query), modern_(query.options.dialect > 1) {}
+      : in_(text, query.options),
+        schema_(schema),
+        query_(query),
+        language_(query.options.language.empty() ? schema.language : query.options.language),
+        modern_(query.options.dialect > 1) {}
 
   std::string Run() {
     if (query_.options.in_fields) {
@@ -205,6 +209,8 @@ class QueryParser {
     QueryNode node = WordNode(AffixKind(open_start, in_.Take("*")), word, start);
     if (node.kind != NodeKind::kTerm) return node;
     if (word.empty()) RequireEmptyText();
+    if (language_ == kChinese && std::ranges::any_of(word, [](char c) { return (c & 0x80) != 0; }))
+      return PhraseOf(word, start);
     return IsStopWord(node.text) ? std::nullopt : MaybeNode(std::move(node));
   }
 
@@ -244,10 +250,14 @@ class QueryParser {
       RequireEmptyText();
       return WordNode(NodeKind::kTerm, "", start);
     }
+    return PhraseOf(text, start + 1);
+  }
+
+  MaybeNode PhraseOf(std::string_view text, size_t start) {
     QueryNode phrase{.kind = NodeKind::kPhrase};
-    for (Tokenizer words(text); in_.ok() && words.Next(); CountNode()) {
+    for (Tokenizer words(text, language_); in_.ok() && words.Next(); CountNode()) {
       if (IsStopWord(words.word())) continue;
-      phrase.children.push_back(WordNode(NodeKind::kTerm, words.word(), start + 1 + words.begin()));
+      phrase.children.push_back(WordNode(NodeKind::kTerm, words.word(), start + words.begin()));
       phrase.children.back().verbatim = true;
     }
     return Collapse(std::move(phrase));
@@ -529,6 +539,7 @@ class QueryParser {
   QueryScanner in_;
   const Schema& schema_;
   Query& query_;
+  const std::string_view language_;
   const bool modern_;  // dialect 2 or later
   TextFields scope_ = TextFields().set();
   bool in_field_ = false;

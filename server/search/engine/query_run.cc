@@ -4,10 +4,12 @@
 #include <cfloat>
 #include <cmath>
 
-#include "server/vectors/index.h"
+#include "server/vectors/lookup.h"
 
 namespace tessera::search {
 namespace {
+
+constexpr size_t kHitsBetweenPauses = 16;
 
 void FindYieldingRanges(const Plan& plan, std::vector<const Plan*>& found) {
   if (plan.kind == Plan::Kind::kNear && plan.node->vector.distance >= 0) found.push_back(&plan);
@@ -27,10 +29,46 @@ QueryRun::QueryRun(Index& index, const Query& query, Settings settings)
       query_(query),
       settings_(std::move(settings)),
       view_(index),
-      plan_(MakePlan(query, index, settings_.expired)),
+      planner_(query, index),
+      plan_(planner_.plan()),
       scoring_(index, query.options) {
+  if (!query.options.in_keys) return;
+  for (const std::string& key : *query.options.in_keys)
+    if (const auto id = index.Find(key)) in_keys_.push_back(*id);
+}
+
+QueryRun::~QueryRun() = default;
+
+bool QueryRun::Step(const Add& add, const Pause& pause) {
+  if (!planned_) {
+    if (stopped_) return true;
+    if (!planner_.Step(pause)) return false;
+    planned_ = true;
+    Begin();
+  }
+  return SearchVectorIndex(add, pause) && CheckCandidates(add, pause) && EmitHeldBack(add, pause);
+}
+
+void QueryRun::Stop() {
+  stopped_ = true;
+  if (lookup_ != nullptr) lookup_->Stop();
+}
+
+void QueryRun::Begin() {
+  constexpr size_t kNodesBetweenPauses = 64;
+  checks_between_pauses_ = kNodesBetweenPauses / CountPlanNodes(plan_) + 1;
   FindYieldingRanges(plan_, yielding_);
-  if (!query_.knn || !SearchVectorsDirectly()) candidates_.emplace(FindCandidates());
+  if (query_.knn && query_.knn->count == 0) return;
+  if (!query_.knn || !PrefersVectorIndex()) {
+    candidates_.emplace(FindCandidates());
+    return;
+  }
+  const VectorClause& knn = *query_.knn;
+  const vectors::QueryOptions options{.ef = knn.ef_runtime,
+                                      .accepts = [this](uint64_t id) { return Matches(static_cast<DocId>(id)); },
+                                      .distances_between_pauses = checks_between_pauses_};
+  lookup_ = std::make_unique<vectors::Lookup>(index_.vectors(knn.field), knn.blob, vectors::Lookup::Nearest{knn.count},
+                                              options);
 }
 
 bool QueryRun::Matches(DocId id) const {
@@ -39,58 +77,43 @@ bool QueryRun::Matches(DocId id) const {
 }
 
 Candidates QueryRun::FindCandidates() const {
-  if (!query_.options.in_keys) return {plan_, index_, settings_.expired};
-  std::vector<DocId> ids;
-  for (const std::string& key : *query_.options.in_keys)
-    if (const auto id = index_.Find(key)) ids.push_back(*id);
-  return Candidates(std::move(ids));
+  return query_.options.in_keys ? Candidates(in_keys_) : Candidates(plan_, index_, planner_.id_limit());
 }
 
-// Lets the vector index search, with the rest of the query as its filter. Returns false if it is better to find the
-// filter's matches first and compare each: when they are few, or when a full scan would take long enough to need
-// slices.
-bool QueryRun::SearchVectorsDirectly() {
-  constexpr size_t kFewMatches = 2000, kSelectiveShare = 20, kScanBytesMax = 8 << 20;
+// The vector index can search with the rest of the query as its filter. It is better to find the filter's matches first
+// and compare each when they are few, or when the index would compare all its vectors anyway.
+bool QueryRun::PrefersVectorIndex() const {
+  constexpr size_t kFewMatches = 2000, kSelectiveShare = 20;
   const VectorClause& knn = *query_.knn;
-  const VectorOptions& field = index_.schema().fields[knn.field].vector;
-  const vectors::Index& vectors = index_.vectors(knn.field);
-  const size_t count = std::min<uint64_t>(knn.count, vectors.size());
-  if (count == 0) return true;
   if (query_.options.in_keys || knn.policy == VectorClause::Policy::kExact) return false;
-  const bool filtered = plan_.kind != Plan::Kind::kAll;
-  const bool selective = plan_.estimate < std::max(kFewMatches, index_.size() / kSelectiveShare);
-  if (filtered && selective && knn.policy != VectorClause::Policy::kGraph) return false;
-  if (!field.hnsw && vectors.size() * field.bytes() > kScanBytesMax) return false;
+  if (plan_.kind == Plan::Kind::kAll || knn.policy == VectorClause::Policy::kGraph) return true;
+  return index_.schema().fields[knn.field].vector.hnsw &&
+         plan_.estimate >= std::max(kFewMatches, index_.size() / kSelectiveShare);
+}
 
-  const vectors::QueryOptions options{.ef = knn.ef_runtime,
-                                      .accepts = [this](uint64_t id) { return Matches(static_cast<DocId>(id)); },
-                                      .expired = settings_.expired};
-  const vectors::Matches found = vectors.Nearest(knn.blob, count, options);
-  // A graph search may fail to reach some matches. It must not return fewer than there are.
-  if (field.hnsw && found.matches.size() < count && !found.timed_out) return false;
-  for (const vectors::Match& match : found.matches) nearest_.emplace_back(match.distance, match.label);
+bool QueryRun::SearchVectorIndex(const Add& add, const Pause& pause) {
+  if (lookup_ == nullptr) return true;
+  if (!lookup_->Step(pause)) return false;
+  const vectors::Matches& matches = lookup_->matches();
+  if (!stopped_ && matches.size() < query_.knn->count && !lookup_->exhaustive()) {
+    // A graph search may fail to reach some matches. It must not return fewer than there are.
+    candidates_.emplace(FindCandidates());
+  } else {
+    for (Pacer pacer(pause, kHitsBetweenPauses); emitted_ < matches.size();) {
+      const vectors::Match& match = matches[emitted_++];
+      Emit(static_cast<DocId>(match.label), match.distance, add);
+      if (pacer.ShouldPause()) return false;
+    }
+  }
+  lookup_.reset();
   return true;
 }
 
-void QueryRun::RankBatch() {
-  if (batch_.empty()) return;
-  const VectorClause& knn = *query_.knn;
-  const size_t count = std::min<uint64_t>(knn.count, batch_.size());
-  for (const vectors::Match& match : index_.vectors(knn.field).NearestAmong(knn.blob, count, batch_).matches) {
-    nearest_.emplace_back(match.distance, match.label);
-    std::push_heap(nearest_.begin(), nearest_.end());
-    if (nearest_.size() <= knn.count) continue;
-    std::pop_heap(nearest_.begin(), nearest_.end());
-    nearest_.pop_back();
-  }
-  batch_.clear();
-}
-
-bool QueryRun::Step(const Add& add, const std::function<bool()>& pause) {
-  constexpr size_t kBatchMax = 256, kNodesBetweenPolls = 256;
-  const size_t between_polls = kNodesBetweenPolls / CountPlanNodes(plan_) + 1;
-  size_t checked = 0;
-  for (DocId id = 0; candidates_ && candidates_->Next(id);) {
+bool QueryRun::CheckCandidates(const Add& add, const Pause& pause) {
+  constexpr size_t kBatchMax = 64;
+  if (!candidates_) return true;
+  Pacer pacer(pause, checks_between_pauses_);
+  for (DocId id = 0; !stopped_ && candidates_->Next(id);) {
     if (Matches(id)) {
       if (query_.knn)
         batch_.push_back(id);
@@ -98,26 +121,41 @@ bool QueryRun::Step(const Add& add, const std::function<bool()>& pause) {
         Emit(id, 0, add);
       if (batch_.size() == kBatchMax) RankBatch();
     }
-    if (++checked == between_polls) {
-      if (pause()) return false;
-      checked = 0;
-    }
+    if (pacer.ShouldPause()) return false;
   }
-  Finish(add);
+  candidates_.reset();
+  RankBatch();
   return true;
 }
 
-void QueryRun::Finish(const Add& add) {
-  candidates_.reset();
-  RankBatch();
-  std::sort(nearest_.begin(), nearest_.end());
-  for (const auto& [distance, id] : std::exchange(nearest_, {})) Emit(id, distance, add);
-  double highest = 0;
-  for (const Hit& hit : held_) highest = std::max(highest, hit.score);
-  for (Hit& hit : std::exchange(held_, {})) {
-    if (highest > 0) hit.score /= highest;
-    add(hit);
+void QueryRun::RankBatch() {
+  if (batch_.empty()) return;
+  const VectorClause& knn = *query_.knn;
+  for (const vectors::Match& match : index_.vectors(knn.field).NearestAmong(knn.blob, knn.count, batch_)) {
+    const Neighbour neighbour(match.distance, static_cast<DocId>(match.label));
+    if (nearest_.size() == knn.count) {
+      if (*nearest_.rbegin() < neighbour) break;
+      nearest_.erase(std::prev(nearest_.end()));
+    }
+    nearest_.insert(neighbour);
   }
+  batch_.clear();
+}
+
+bool QueryRun::EmitHeldBack(const Add& add, const Pause& pause) {
+  Pacer pacer(pause, kHitsBetweenPauses);
+  while (!nearest_.empty()) {
+    Emit(nearest_.begin()->second, nearest_.begin()->first, add);
+    nearest_.erase(nearest_.begin());
+    if (pacer.ShouldPause()) return false;
+  }
+  while (released_ < held_.size()) {
+    Hit hit = std::move(held_[released_++]);
+    if (highest_score_ > 0) hit.score /= highest_score_;
+    add(hit);
+    if (pacer.ShouldPause()) return false;
+  }
+  return true;
 }
 
 void QueryRun::Emit(DocId id, double knn_distance, const Add& add) {
@@ -133,10 +171,9 @@ void QueryRun::Emit(DocId id, double knn_distance, const Add& add) {
   for (const Plan* range : yielding_)
     if (const auto found = range->distances.find(id); found != range->distances.end())
       hit_.distances[static_cast<size_t>(range->node->vector.distance)] = found->second;
-  if (settings_.scores && query_.options.scorer == Scorer::kBm25StdNorm)
-    held_.push_back(hit_);
-  else
-    add(hit_);
+  if (!settings_.scores || query_.options.scorer != Scorer::kBm25StdNorm) return add(hit_);
+  highest_score_ = std::max(highest_score_, hit_.score);
+  held_.push_back(hit_);
 }
 
 }  // namespace tessera::search

@@ -2,14 +2,16 @@
 #pragma once
 
 #include <functional>
+#include <memory>
 #include <optional>
+#include <set>
 #include <string_view>
 #include <utility>
 #include <vector>
 
 #include "server/search/engine/hit.h"
 #include "server/search/engine/index.h"
-#include "server/search/engine/plan.h"
+#include "server/search/engine/planner.h"
 #include "server/search/engine/query.h"
 #include "server/search/engine/scoring.h"
 
@@ -18,26 +20,33 @@ namespace tessera::search {
 class QueryRun {
  public:
   struct Settings {
-    std::function<bool(std::string_view key)> accepts;     // optional: only these keys can match
-    std::function<bool()> expired = [] { return false; };  // polled in the steps that cannot be paused
+    std::function<bool(std::string_view key)> accepts;  // optional: only these keys can match
     bool scores = true;
   };
   using Add = std::function<void(const Hit&)>;
 
   // `index` and `query` must outlive the run.
   QueryRun(Index& index, const Query& query, Settings settings);
+  QueryRun(const QueryRun&) = delete;
+  ~QueryRun();
 
   // Passes hits to `add` until `pause` returns true. Returns true when there are no more.
-  bool Step(const Add& add, const std::function<bool()>& pause);
-  // Ends the run early. Passes on the hits that were held back, such as the nearest vectors so far.
-  void Finish(const Add& add);
+  bool Step(const Add& add, const Pause& pause);
+  // Ends the search early. The remaining steps pass on the hits that were held back, such as the nearest vectors so
+  // far.
+  void Stop();
 
  private:
   using Neighbour = std::pair<double, DocId>;
 
+  void Begin();
   bool Matches(DocId id) const;
   Candidates FindCandidates() const;
-  bool SearchVectorsDirectly();
+  bool PrefersVectorIndex() const;
+  // The phases after planning, in order. Each returns false after a pause, and true at once if it has nothing to do.
+  bool SearchVectorIndex(const Add& add, const Pause& pause);
+  bool CheckCandidates(const Add& add, const Pause& pause);
+  bool EmitHeldBack(const Add& add, const Pause& pause);
   void RankBatch();
   void Emit(DocId id, double knn_distance, const Add& add);
 
@@ -45,13 +54,21 @@ class QueryRun {
   const Query& query_;
   const Settings settings_;
   const Index::View view_;
-  const Plan plan_;
+  Planner planner_;
+  const Plan& plan_;
   const Scoring scoring_;
-  std::optional<Candidates> candidates_;
+  std::vector<DocId> in_keys_;  // as of the view
+  bool planned_ = false, stopped_ = false;
+  size_t checks_between_pauses_ = 1;
   std::vector<const Plan*> yielding_;  // the vector ranges that yield their distance
-  std::vector<uint64_t> batch_;        // matches of a KNN query's filter whose distance is not known yet
-  std::vector<Neighbour> nearest_;     // a heap, farthest first
-  std::vector<Hit> held_;              // until the highest score is known
+  std::unique_ptr<vectors::Lookup> lookup_;
+  size_t emitted_ = 0;  // of the lookup's matches
+  std::optional<Candidates> candidates_;
+  std::vector<uint64_t> batch_;  // matches of a KNN query's filter whose distance is not known yet
+  std::set<Neighbour> nearest_;
+  std::vector<Hit> held_;  // until the highest score is known
+  size_t released_ = 0;    // of those
+  double highest_score_ = 0;
   Hit hit_;
 };
 

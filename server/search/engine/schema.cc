@@ -267,7 +267,6 @@ std::string ReadSchemaOptions(ArgReader& args, Schema& schema) {
   if (!args.ok()) return args.error();
   if (schema.prefixes.empty()) schema.prefixes.emplace_back();
   schema.language = FoldCase(schema.language);
-  if (schema.language == "chinese") return "The language chinese is not supported";
   return IsKnownLanguage(schema.language) ? "" : "Invalid language";
 }
 

@@ -55,8 +55,10 @@ Scoring::Scoring(const Index& index, const QueryOptions& options)
 double Scoring::Score(const Plan& plan, DocId id, const DocumentRecord& record) const {
   if (options_.scorer == Scorer::kDocScore) return record.score;
   if (options_.scorer == Scorer::kHamming) return HammingScore(options_.payload, index_.PayloadOf(id));
-  if (plan.kind == Plan::Kind::kAll) return record.score;
-  const double sum = Sum(plan, id, record);
+  // For TF-IDF, the query * is one term that occurs once in each document.
+  const bool all = plan.kind == Plan::Kind::kAll;
+  if (all && options_.scorer != Scorer::kTfIdf && options_.scorer != Scorer::kTfIdfDocNorm) return record.score;
+  const double sum = all ? 1 : Sum(plan, id, record);
   if (sum == 0) return 0;
   switch (options_.scorer) {
     case Scorer::kBm25StdTanh:

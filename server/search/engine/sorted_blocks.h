@@ -52,12 +52,20 @@ class SortedBlocks {
   // Visits the values from `min` to `max`, both included.
   template <typename Visit>
   void ForEach(const T& min, const T& max, const Visit& visit) const {
+    VisitFrom(min, [&](const T& value) {
+      if (max < value) return false;
+      visit(value);
+      return true;
+    });
+  }
+
+  // Visits the values from `min` on, until `visit` returns false.
+  template <typename Visit>
+  void VisitFrom(const T& min, const Visit& visit) const {
     for (size_t number = BlockOf(min); number < blocks_.size(); ++number) {
       const Block& block = blocks_[number];
-      for (auto value = std::lower_bound(block.begin(), block.end(), min); value != block.end(); ++value) {
-        if (max < *value) return;
-        visit(*value);
-      }
+      for (auto value = std::lower_bound(block.begin(), block.end(), min); value != block.end(); ++value)
+        if (!visit(*value)) return;
     }
   }
 

@@ -17,6 +17,24 @@ size_t FirstCharacter(std::string_view text, int32_t& character) {
   return length < 0 ? 0 : static_cast<size_t>(length);
 }
 
+// An ideograph, or a space or punctuation outside ASCII.
+struct ChineseSign {
+  size_t bytes = 0;  // 0 if the text starts with something else
+  bool is_ideograph = false;
+};
+
+ChineseSign FirstChineseSign(std::string_view text) {
+  int32_t c = 0;
+  const size_t bytes = text.empty() || static_cast<unsigned char>(text[0]) < 0x80 ? 0 : FirstCharacter(text, c);
+  if (bytes == 0) return {};
+  if ((c >= 0x3400 && c <= 0x9fff) || (c >= 0xf900 && c <= 0xfaff) || (c >= 0x20000 && c <= 0x3ffff))
+    return {bytes, true};
+  const utf8proc_category_t category = utf8proc_category(c);
+  const bool separates =
+      category == UTF8PROC_CATEGORY_ZS || (category >= UTF8PROC_CATEGORY_PC && category <= UTF8PROC_CATEGORY_PO);
+  return {separates ? bytes : 0, false};
+}
+
 }  // namespace
 
 std::string_view TrimSpaces(std::string_view text) {
@@ -106,18 +124,26 @@ bool MatchesWildcard(std::u32string_view pattern, std::u32string_view text) {
   return pattern.find_first_not_of('*', p) == kNone;
 }
 
+void Tokenizer::ReadWord() {
+  for (; end_ < text_.size(); ++end_) {
+    if (text_[end_] == '\\') {
+      if (++end_ == text_.size()) break;
+    } else if (!IsWordByte(text_[end_]) || (chinese_ && FirstChineseSign(text_.substr(end_)).bytes != 0)) {
+      break;
+    }
+    word_ += text_[end_];
+  }
+}
+
 bool Tokenizer::Next() {
   word_.clear();
   while (word_.empty() && end_ < text_.size()) {
     while (end_ < text_.size() && !IsWordByte(text_[end_]) && text_[end_] != '\\') ++end_;
-    for (begin_ = end_; end_ < text_.size(); ++end_) {
-      if (text_[end_] == '\\') {
-        if (++end_ == text_.size()) break;
-      } else if (!IsWordByte(text_[end_])) {
-        break;
-      }
-      word_ += text_[end_];
-    }
+    begin_ = end_;
+    const ChineseSign sign = chinese_ ? FirstChineseSign(text_.substr(end_)) : ChineseSign();
+    if (sign.is_ideograph) word_ = text_.substr(end_, sign.bytes);
+    end_ += sign.bytes;
+    if (sign.bytes == 0) ReadWord();
   }
   word_ = FoldCase(word_);
   return !word_.empty();
@@ -126,7 +152,7 @@ bool Tokenizer::Next() {
 bool IsKnownLanguage(std::string_view language) {
   for (const char** name = sb_stemmer_list(); *name != nullptr; ++name)
     if (language == *name) return true;
-  return false;
+  return language == kChinese;
 }
 
 Stemmers::~Stemmers() {
@@ -138,7 +164,9 @@ std::string_view Stemmers::Stem(std::string_view word, const std::string& langua
   auto found = by_language_.find(language);
   if (found == by_language_.end()) {
     if (!IsKnownLanguage(language)) return word;
-    found = by_language_.emplace(language, sb_stemmer_new(language.c_str(), "UTF_8")).first;
+    // A Chinese text may contain English words.
+    found = by_language_.emplace(language, sb_stemmer_new(language == kChinese ? "english" : language.c_str(), "UTF_8"))
+                .first;
   }
   if (found->second == nullptr || word.empty() || word.size() > kWordBytesMax) return word;
   const sb_symbol* stem =

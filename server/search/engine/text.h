@@ -27,10 +27,14 @@ int EditDistance(std::u32string_view a, std::u32string_view b, int limit);
 // In `pattern`, * stands for any characters and ? for one. A backslash escapes the next character.
 bool MatchesWildcard(std::u32string_view pattern, std::u32string_view text);
 
+inline constexpr std::string_view kChinese = "chinese";
+
 // Splits a text at spaces and punctuation. A backslash makes the next character part of the word.
+//
+// Chinese has no spaces. In that language each ideograph is a word, and a query looks for several as a phrase.
 class Tokenizer {
  public:
-  explicit Tokenizer(std::string_view text) : text_(text) {}
+  Tokenizer(std::string_view text, std::string_view language) : text_(text), chinese_(language == kChinese) {}
   // Moves to the next word. Returns false at the end.
   bool Next();
   const std::string& word() const { return word_; }  // in lower case, without escapes
@@ -38,7 +42,10 @@ class Tokenizer {
   size_t end() const { return end_; }
 
  private:
+  void ReadWord();
+
   std::string_view text_;
+  bool chinese_;
   std::string word_;
   size_t begin_ = 0, end_ = 0;
 };

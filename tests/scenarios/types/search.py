@@ -8,9 +8,12 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.all_types import wait_until_caught_up
+from support.group import Group
+from support.in_sync import held_back, wait_for_in_sync
 from support.process import Server, run
-from support.resp import Error
+from support.resp import Error, parse_info
 from support.scenario import ROOT, Skip, case, contains, equal, main
+from support.shards import newer_servers
 from support.wait import eventually
 
 SHARED = os.environ.get("TESSERA_SHARED", os.path.join(ROOT, "../shared"))
@@ -76,12 +79,22 @@ def words(options):
 
 
 @case
+def chinese(options):
+    _, client = start(options, "LANGUAGE chinese SCHEMA t TEXT")
+    put(client, "t", a="我喜欢编程，也喜欢Databases。", b="程序的编写")
+    for query, expected in {"编程": "a", "编 程": "a b", "喜欢 database": "a", "欢databases": "a", "程编": "", "。": ""}.items():
+        equal(sorted(found(client, query).split()), expected.split(), query)
+    equal(client.ok("FT.SEARCH", "idx", "编写", "HIGHLIGHT", "TAGS", "[", "]")[2][1].decode(), "程序的[编][写]")
+
+
+@case
 def scores_and_highlights(options):
     _, client = start(options, "SCORE_FIELD rank SCHEMA t TEXT title TEXT WEIGHT 5")
     put(client, "t", a="red fox", b="red red wine glass")
     # ln(1 + 0.5 / 2.5) * 2 * 2.2 / (2 + 1.2 * (0.25 + 0.75 * 4 / 3)) for BM25STD
     for scorer, best in {"BM25STD": 0.229204, "BM25STD.NORM": 1, "TFIDF": 1, "TFIDF.DOCNORM": 0.5, "DISMAX": 2}.items():
         equal(round(float(client.ok("FT.SEARCH", "idx", "red", "WITHSCORES", "SCORER", scorer)[2]), 6), best, scorer)
+    equal(client.ok("FT.SEARCH", "idx", "*", "WITHSCORES", "NOCONTENT", "SCORER", "TFIDF"), [2, b"a", b"1", b"b", b"0.5"])
     equal(found(client, "red"), "b a")
     equal(found(client, "red ~fox"), "a b")
     equal(found(client, "wine=>{$weight:9} | fox"), "b a")
@@ -93,6 +106,20 @@ def scores_and_highlights(options):
     search = ("FT.SEARCH", "idx", "fox", "INKEYS", 1, "d", "HIGHLIGHT")
     equal(client.ok(*search)[2], [b"t", b"one two three <b>Foxes</b>, four five six"])
     equal(client.ok(*search, "TAGS", "[", "]", "SUMMARIZE", "LEN", 3)[2], [b"t", b"three [Foxes], four... "])
+    equal(client.ok("FT.SEARCH", "idx", "*ive | %thre%", "HIGHLIGHT", "SUMMARIZE")[2], [b"t", b"one two <b>three</b> Foxes, four <b>five</b> ... "])
+
+
+@case
+def documents_by_key(options):
+    server, client = start(options, "PREFIX 1 d SCHEMA t TEXT")
+    put(client, "t", d1="x", other="x")
+    equal(client.ok("FT.MGET", "idx", "d1", "d2", "other"), [[b"t", b"x"], None, None])
+    equal(client.ok("FT.GET", "idx", "d1"), [b"t", b"x"])
+    contains(server.call("INFO", "search"), b"# search\r\nsearch_number_of_indexes:1\r\n")
+    equal(server.call("INFO", "search", "modules").count(b"search_number_of_indexes"), 1)
+    equal([client.ok("FT.DEL", "idx", key) for key in ("d1", "d1", "other")], [1, 0, 0])
+    equal((found(client, "x"), client.ok("KEYS", "*")), ("", [b"other"]))
+    refused(client, "FT.GET none d1", "Unknown index")
 
 
 @case
@@ -137,7 +164,9 @@ def bad_input(options):
         "FT.SEARCH idx @t:{a} DIALECT 2": "Expected a TAG", "FT.SEARCH idx $p DIALECT 2": "No such parameter",
         "FT.SEARCH idx * SORTBY u": "not loaded", "FT.SEARCH idx * LIMIT 0 1000001": "LIMIT exceeds",
         "FT.SEARCH idx * EXPLAINSCORE": "EXPLAINSCORE", "FT.SEARCH idx " + "(" * 100_000: "nested too deeply",
-        "FT.CONFIG SET DEFAULT_DIALECT 5": "ERR",
+        "FT.CONFIG SET DEFAULT_DIALECT 5": "ERR", "FT.CONFIG SET GCSCANSIZE 5": "GCSCANSIZE", "FT.SEARCH idx * LANGUAGE klingon": "klingon",
+        "FT.SEARCH idx * FORMAT EXPAND": "FORMAT", "FT.AGGREGATE idx * GROUPBY 0 REDUCE COLLECT 0": "COLLECT",
+        "FT.CREATE x SCHEMA v VECTOR HNSW 2 COMPRESSION SQ8": "COMPRESSION", "FT.AGGREGATE idx * APPLY matched_terms() AS m": "matched_terms",
     }.items():  # fmt: skip
         refused(client, command, text)
     refused(client, ("FT.SEARCH", "idx", "*=>[KNN 1 @v $q]", "PARAMS", 2, "q", "abc", "DIALECT", 2), "blob size (3)")
@@ -194,9 +223,75 @@ def long_work_leaves_room_for_others(options):
     equal(other.pipeline([("DEL", 5), ("HSET", 6, "n", -1), ("FT.SEARCH", "idx", "@n:[5 7]", "NOCONTENT")])[2], [1, b"7"])
     other.ok("FT.CONFIG", "SET", "ON_TIMEOUT", "return")
     equal(server.client(protocol=3).ok(*slow, "TIMEOUT", 1)[b"warning"], [b"Timeout limit was reached"])
-    other.ok("FT.DROPINDEX", "idx")
     other.ok("CLIENT", "KILL", "TYPE", "normal")
     eventually(lambda: server.info("clients")["blocked_clients"] in (0, "0"), what="the query ends with its client")
+    client = server.client(timeout_s=120)
+    client.send(*slow)
+    eventually(lambda: server.info("clients")["blocked_clients"] in (1, "1"))
+    other.ok("FT.DROPINDEX", "idx")
+    contains(client.read(), b"The index was dropped")
+
+
+def count_iterations(client, *command):
+    """The reply, and how often the server's loop served other clients meanwhile."""
+    before, reply, after = client.pipeline([("INFO", "stats"), command, ("INFO", "stats")])
+    return reply, int(parse_info(after)["eventloop_cycles"]) - int(parse_info(before)["eventloop_cycles"])
+
+
+@case
+def every_long_step_is_sliced(options):
+    """Each command has one step of 20 ms or more on a fast machine, and little other work."""
+    _, client = start(options, "SCHEMA t TEXT NOSTEM n NUMERIC v VECTOR HNSW 10 TYPE FLOAT32 DIM 1 DISTANCE_METRIC L2 M 4 EF_CONSTRUCTION 8")
+    stem = "w" * 200
+    client.pipeline([("HSET", i, "n", i, "v", floats(i), "t", " ".join(f"{stem}{i}x{j}" for j in range(4))) for i in range(2500)])
+    costly = " ".join(f"-@n:[{-i} {-i}]" for i in range(1, 2500))
+    vector = ("PARAMS", 2, "q", floats(0), "DIALECT", 2)
+    applies = [word for _ in range(100) for word in ("APPLY", "format('%s', @n)", "AS", "s")]
+    for command, expected in [
+        (("FT.SEARCH", "idx", f"%{stem}2499y3%", "NOCONTENT"), lambda reply: reply == [1, b"2499"]),
+        (("FT.SPELLCHECK", "idx", f"{stem}2499y3"), lambda reply: reply[0][2][0][1].endswith(b"w2499x3")),
+        (("FT.SEARCH", "idx", f"({costly})=>[KNN 2 @v $q EF_RUNTIME 1200]", "NOCONTENT", *vector), lambda reply: reply == [2, b"0", b"1"]),
+        (("FT.HYBRID", "idx", "SEARCH", "none", "VSIM", "@v", "$q", "KNN", 4, "K", 2, "EF_RUNTIME", 1200, "FILTER", costly, *vector),
+         lambda reply: reply[1] == 2),
+        (("FT.AGGREGATE", "idx", "*", "GROUPBY", 1, "@n", *applies, "LIMIT", 0, 0), lambda reply: reply == [2500]),
+        (("FT.SEARCH", "idx", "*", "LIMIT", 0, 2500, "HIGHLIGHT", "RETURN", 400, *["t", "AS", "a", "n"] * 100), lambda reply: len(reply) == 5001),
+    ]:  # fmt: skip
+        reply, iterations = count_iterations(client, *command)
+        assert expected(reply) and iterations >= 8, (command[0], str(command[2])[:40], iterations, str(reply)[:200])
+        late = client(*command, "TIMEOUT", 1)
+        if command[0] == "FT.HYBRID":
+            equal(late[5], [b"Timeout limit was reached (VSIM)"])
+        else:
+            equal(late, b"Timeout limit was reached")
+
+
+@case
+def many_documents_go_in_slices(options):
+    server, client = start(options, "PREFIX 1 d SCHEMA n NUMERIC", appendonly="yes")
+    other = server.client()
+    client.pipeline([("HSET", f"d{i}", "n", i) for i in range(30_000)] + [("SET", "kept", 1)])
+    freed = int(server.info("memory")["lazyfreed_objects"])
+    client.ok("SWAPDB", 0, 1)
+    eventually(lambda: int(server.info("memory")["lazyfreed_objects"]) > freed, what="the old index is freed in the background")
+    equal(count(client, "*"), 0)
+    client.ok("SWAPDB", 0, 1)
+    equal(count(client, "*"), 30_000)
+
+    # The pause arrives together with the deletion, so it holds back all slices but the first.
+    client.ok("FT.ALIASADD", "alias", "idx")
+    server.stop()
+    client.send("FT.DROPINDEX", "alias", "DD")
+    other.send("CLIENT", "PAUSE", 600_000, "WRITE")
+    server.cont()
+    other.read()
+    left = other.ok("DBSIZE")
+    assert left > 1, left
+    equal((count(other, "*"), other.ok("DBSIZE")), (left - 1, left))
+    other.pipeline([("CLIENT", "UNPAUSE"), ("FT.ALIASDEL", "alias"), ("HSET", "d0", "n", 0)])
+    equal(client.read(), b"OK")
+    equal((client.ok("FT._LIST"), client.ok("KEYS", "*")), ([], [b"kept"]))
+    server.terminate()
+    equal((server.start().call("FT._LIST"), server.call("KEYS", "*")), ([], [b"kept"]))
 
 
 @case
@@ -265,6 +360,45 @@ def replicas(options):
     equal(early.call("FT._LIST"), [])
 
 
+@case
+def replicas_without_search(options):
+    """A command that such a replica does not know would abort the transaction around it."""
+    primary, client = start(options, "SCHEMA t TEXT", repl_diskless_sync_delay=0)
+    binaries = [options.reference, *newer_servers("TESSERA_REDIS_8", "TESSERA_VALKEY")]
+    replicas = [Server(binary, replicaof=[primary.host, primary.port]).start() for binary in binaries]
+    for replica in replicas:
+        wait_until_caught_up(primary, replica)
+    for name in ("i", "in", "x" * 91):  # no single PING has the length of some of these commands
+        client.pipeline([("MULTI",), ("FT.CREATE", name, "PREFIX", 1, "d", "SCHEMA", "t", "TEXT"), ("SET", name, 1), ("EXEC",)])
+        put(client, "t", d1="x")
+        client.ok("FT.DROPINDEX", name, "DD")
+    for replica in replicas:
+        wait_until_caught_up(primary, replica)
+        equal(sorted(replica.call("KEYS", "*")), sorted(client.ok("KEYS", "*")))
+    equal(int(primary.info("stats")["sync_full"]) + int(primary.info("stats")["sync_partial_ok"]), len(replicas))
+
+
+@case
+def in_a_synchronous_group(options):
+    group = Group(options.server, target_sync_replicas=-1).start()
+    primary, replicas = group.primary(), group.replicas()
+    wait_for_in_sync(primary, replicas)
+    for node in group.nodes:
+        node.call("CONFIG", "SET", "cluster-node-timeout", 120_000, "search-timeout", 0)
+    writer, *readers = [primary.client(timeout_s=120) for _ in range(4)]
+    writer.ok("FT.CREATE", "idx", "SCHEMA", "n", "NUMERIC")
+    sliced = " ".join(f"-@n:[{-i} {-i}]" for i in range(1, 20_000))
+    queries = [("FT.SEARCH", "idx", "*", "NOCONTENT"), ("FT.SEARCH", "idx", sliced, "NOCONTENT", "DIALECT", 2),
+               ("EVAL_RO", "return redis.call('FT.SEARCH', 'idx', '*', 'NOCONTENT')", 0)]  # fmt: skip
+    with held_back(replicas[0]):
+        for held, (client, command) in enumerate(zip([writer, *readers], [("HSET", "a", "n", 1), *queries]), 1):
+            client.send(*command)
+            eventually(lambda: int(primary.info("replication")["sync_held_replies"]) == held, what="the reply waits for the replica")
+    equal([client.read() for client in (writer, *readers)], [1] + [[1, b"a"]] * 3)
+    primary.terminate()
+    equal(found(group.primary(among=replicas).client(), "@n:[1 1]"), "a")
+
+
 def shared_file(path):
     if not os.path.exists(os.path.join(SHARED, path)):
         raise Skip(f"no {path} in {SHARED}")
@@ -279,6 +413,10 @@ def definitions_in_a_file_of_redis(options):
     equal(count(client, "*"), client.ok("DBSIZE"))
     for field in ("hnsw_vec", "flat_vec"):
         equal(len(found(client, f"*=>[KNN 3 @{field} $q]", "PARAMS", 2, "q", floats(0, 0)).split()), 3)
+    server.kill()
+    shutil.copyfile(shared_file("samples/rdb/search-2.10.7-dictionary.rdb"), server.path("dump.rdb"))
+    equal(server.start().call("FT.DICTDUMP", "dict"), [b"hello", b"hola"])
+    assert "skipped" not in server.log()
 
 
 @case

@@ -10,6 +10,7 @@ import struct
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+from support.certificates import Authority
 from support.cluster import node_id
 from support.process import Server
 from support.resp import Error
@@ -155,15 +156,106 @@ def definitions_reach_every_node(options):
         eventually(lambda: definitions(server) == ([b"i"], [b"b", b"c"]), 60, f"{server} has the definitions")
         eventually(lambda: ask(server, *"FT.SEARCH alias chai LIMIT 0 0".split()) == [15], 60, f"{server} answers for all")
 
-    joined.call("FLUSHALL")
-    eventually(lambda: definitions(joined) == ([b"i"], [b"b", b"c"]), 60, "a node without slots gets the definitions back")
     second.call(*"FT.CREATE late SCHEMA n NUMERIC".split())
     cluster.wait_until_replicas_have_all()
     cluster.fail_over(third, replica)
     eventually(lambda: ask(replica, *"FT.SEARCH late * LIMIT 0 0".split()) == [60], 60, "the new primary answers")
-    first.call("FLUSHALL")
-    for server in cluster.running():
-        eventually(lambda: definitions(server) == ([], []), 60, "FLUSHALL on a shard drops the definitions everywhere")
+
+
+@case
+def definitions_go_with_the_last_flush(options):
+    cluster = Shards(options.server, node_timeout_ms=15000, search_timeout=0)
+    primaries = first, second, third = list(cluster.servers)
+    replica = cluster.add_replica(first)
+    route, defined = Router(cluster.servers), ([b"i"], [b"a"])
+
+    def define():
+        third.call(*CREATE)
+        first.call(*"FT.DICTADD words a".split())
+        fill(route)
+
+    define()
+    for flushed in (first, second):
+        flushed.call("FLUSHALL")
+        cluster.wait_until_replicas_have_all()
+        for server in cluster.servers:
+            equal(definitions(server), defined)
+            equal(server.call(*"FT.SEARCH i * LIMIT 0 0".split()), [sum(primary.call("DBSIZE") for primary in primaries)])
+    first.terminate()  # the replica takes over
+    eventually(lambda: replica.info("replication")["role"] == "master", 60, "the replica takes over")
+    primaries[0] = replica
+    first.start()
+    cluster.wait_until_agreed()
+    route = Router(cluster.servers)
+    fill(route)
+    equal(third.call(*"FT.SEARCH i * LIMIT 0 0".split()), [60])
+
+    first, replica = replica, first
+    for at_once in (False, True):
+        clients = [primary.client() for primary in primaries]
+        for client in clients:
+            client.send("FLUSHDB" if at_once else "FLUSHALL")
+            if not at_once:
+                equal(client.read(), b"OK")
+        if at_once:
+            equal([client.read() for client in clients], [b"OK"] * 3)
+        equal([definitions(primary) for primary in primaries], [([], [])] * 3)
+        eventually(lambda: definitions(replica) == ([], []), 60, "the replica drops them too")
+        define()
+
+    # A cluster of one shard needs to ask nobody.
+    alone = cluster.add_server(options.server)
+    equal(alone.client().pipeline([CREATE, ["FLUSHALL"], ["FT._LIST"]]), [b"OK", b"OK", []])
+    alone.terminate()
+    equal(alone.start().call("FT._LIST"), [])
+
+
+@case
+def many_documents_on_other_shards(options):
+    cluster = Shards(options.server, node_timeout_ms=15000, search_timeout=0, appendonly="no")
+    cluster.third.call(*"FT.CREATE i SCHEMA n NUMERIC".split())
+    cluster.source.client().pipeline([("HSET", f"{{b}}{n}", "n", n) for n in range(10_000)])
+    cluster.move()
+    eventually(lambda: int(cluster.source.info("search")["search_total_num_docs_in_indexes"]) == 0, 60, "the source has removed them")
+    equal(cluster.third.call(*"FT.SEARCH i * LIMIT 0 0".split()), [10_000])
+    cluster.third.client(timeout_s=120).ok("FT.DROPINDEX", "i", "DD")
+    equal([(server.call("DBSIZE"), server.call("FT._LIST")) for server in cluster.servers], [(0, [])] * 3)
+
+
+@case
+def with_tls_and_users(options):
+    authority = Authority()
+    context, clients = authority.client(authority.issue("client")), []
+    tls = authority.server_options(tls_cluster="yes", tls_replication="yes")
+    servers = [Server(options.server, cluster_enabled="yes", masteruser="nodes", masterauth="secret", **tls) for _ in range(2)]
+    for server in servers:
+        server.options |= {"port": 0, "tls-port": server.port}
+        server.launch()
+    for number, server in enumerate(servers):
+        client = eventually(lambda: server.client(tls=context), 60, ignore=(OSError,))
+        eventually(lambda: client("DBSIZE") == 0, 60)
+        client.ok(*"ACL SETUSER nodes on >secret +ft._shard +ft._apply +ft._versions ~*".split())
+        client.ok("CONFIG", "SET", "requirepass", "other")
+        client.ok("CLUSTER", "ADDSLOTSRANGE", 8192 * number, 8192 * number + 8191)
+        clients.append(client)
+    clients[0].ok("CLUSTER", "MEET", servers[1].host, servers[1].port)
+    for client in clients:
+        eventually(lambda: b"cluster_state:ok" in client.ok("CLUSTER", "INFO"), 60, "the cluster is up")
+
+    def define():
+        clients[0].ok(*"FT.CREATE i SCHEMA n NUMERIC".split())
+        for client, key in zip(clients, "ba"):
+            client.ok("HSET", key, "n", 1)
+        equal(sorted(clients[1].ok(*"FT.SEARCH i * NOCONTENT".split())[1:]), [b"a", b"b"])
+
+    define()
+    clients[1].ok("FT.DROPINDEX", "i", "DD")
+    equal([client.ok("DBSIZE") for client in clients], [0, 0])
+    define()
+    equal([client.ok("FLUSHALL") for client in clients], [b"OK"] * 2)
+    define()
+    clients[1].pipeline([("ACL", "SETUSER", "nodes", "resetpass", ">changed"), ("CLIENT", "KILL", "USER", "nodes")])
+    refused(clients[0](*"FT.SEARCH i *".split()), "WRONGPASS")
 
 
 @case

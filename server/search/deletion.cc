@@ -1,0 +1,99 @@
+#include "server/search/deletion.h"
+
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "server/clients/blocking.h"
+#include "server/execution/dispatcher.h"
+#include "server/net/event_loop.h"
+#include "server/search/sliced_task.h"
+#include "server/search/state.h"
+
+namespace tessera::search {
+namespace {
+
+// Owned by the blocked session, so that a client that leaves cancels it.
+struct RepeatedCall : std::enable_shared_from_this<RepeatedCall> {
+  RepeatedCall(CommandContext& ctx, Argv given, std::shared_ptr<LiveIndex> index)
+      : services(ctx.services),
+        session(ctx.session),
+        row(ctx.row),
+        arguments(given.begin(), given.end()),
+        required(std::move(index)) {}
+
+  void Schedule() {
+    StateOf(services).queries.Add([weak = weak_from_this()] {
+      if (const std::shared_ptr<RepeatedCall> call = weak.lock()) call->Run();
+      return false;
+    });
+  }
+
+  void Run() {
+    constexpr int kPausedPollMs = 10;
+    if (required != nullptr && required->dropped) return services.blocking.WakeWith(session, kDroppedError);
+    const std::vector<std::string_view> argv(arguments.begin(), arguments.end());
+    const Now now = LoopOf(services).now();
+    services.dispatcher.CatchUp(now.mono_us);
+    if (services.dispatcher.IsHeldBack(session, row, argv)) {
+      timer = LoopOf(services).After(kPausedPollMs, [this] { Schedule(); });
+      return;
+    }
+    const bool muted = session.blocked.muted;
+    services.blocking.Forget(session);
+    services.keyspace.SetNow(now.unix_ms);
+    services.dispatcher.Retry(session, row, nullptr, argv, now.unix_ms, muted);
+  }
+
+  Services& services;
+  Session& session;
+  const CommandRow& row;
+  const std::vector<std::string> arguments;
+  const std::shared_ptr<LiveIndex> required;
+  std::unique_ptr<EventLoop::Timer> timer;
+};
+
+}  // namespace
+
+bool IsDeleting(const CommandContext& ctx, const LiveIndex& live) {
+  constexpr int64_t kAbandonedAfterMs = 2000;
+  return live.deletion.last_slice_ms != 0 && ctx.now.mono_ms() - live.deletion.last_slice_ms < kAbandonedAfterMs;
+}
+
+bool DeleteDocuments(CommandContext& ctx, LiveIndex& live) {
+  ctx.PropagateNothing();
+  LiveIndex::Deletion& deletion = live.deletion;
+  if (!IsDeleting(ctx, live)) deletion = {};
+  deletion.last_slice_ms = ctx.now.mono_ms();
+  while (!StateOf(ctx.services).catalog.BringUpToDate(live))
+    if (MayBlock(ctx)) return false;
+
+  // The end is fixed, so that other clients cannot keep the deletion going for ever.
+  if (deletion.end == 0) deletion.end = live.index.id_limit();
+  const Pause pause = [&ctx, end_us = MonotonicUs() + kSliceUs] { return MayBlock(ctx) && MonotonicUs() >= end_us; };
+  for (Pacer pacer(pause, 64); deletion.next < deletion.end;) {
+    if (const DocumentRecord& record = live.index.record(deletion.next++); record.current())
+      DeleteDocument(ctx, std::string(record.key));
+    if (pacer.ShouldPause()) return false;
+  }
+  for (const std::string& key : live.index.Keys()) DeleteDocument(ctx, key);  // written meanwhile
+  return true;
+}
+
+void CallAgainSoon(CommandContext& ctx, Argv argv, std::shared_ptr<LiveIndex> required) {
+  const auto call = std::make_shared<RepeatedCall>(ctx, argv, std::move(required));
+  ctx.services.blocking.Block(ctx.session, BlockKind::kExternal, 0, [call](Session& session, WakeReason reason) {
+    if (!ReplyIfForced(session, reason)) session.reply.Error(kTimeoutError);
+  });
+  call->Schedule();
+}
+
+bool DeleteDocument(CommandContext& ctx, std::string_view key) {
+  if (ctx.keyspace.hidden_slots().contains(ctx.keyspace.Prepare(key).slot()) || !ctx.keyspace.db(0).Erase(key))
+    return false;
+  ctx.PropagateIn(0, {"DEL", key});
+  ctx.NotifyIn(0, 'g', "del", key);
+  return true;
+}
+
+}  // namespace tessera::search

@@ -1,0 +1,25 @@
+// Deletes this node's documents of an index, for FT.DROPINDEX DD.
+//
+// The documents go first, in slices, and the index last. So no new index of the same name can lose documents, and an
+// interrupted command can be repeated. Each slice is a new call of the command, which passes all the checks of a write.
+#pragma once
+
+#include <memory>
+
+#include "server/execution/context.h"
+#include "server/search/live_index.h"
+
+namespace tessera::search {
+
+// Deletes for one slice, or to the end if the client cannot be blocked. Returns true when no document is left.
+bool DeleteDocuments(CommandContext& ctx, LiveIndex& live);
+// Whether a deletion has had a slice just now.
+bool IsDeleting(const CommandContext& ctx, const LiveIndex& live);
+// Blocks the client, and calls its command again with these arguments after other clients have been served. If
+// `required` is given and has been dropped by then, the command fails instead.
+void CallAgainSoon(CommandContext& ctx, Argv argv, std::shared_ptr<LiveIndex> required);
+
+// Deletes a key of database 0, and propagates that. Returns false if clients see no such key.
+bool DeleteDocument(CommandContext& ctx, std::string_view key);
+
+}  // namespace tessera::search

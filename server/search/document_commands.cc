@@ -1,0 +1,73 @@
+// FT.GET, FT.MGET and FT.DEL. Redis has deprecated them, but client libraries still offer them.
+#include "server/search/commands.h"
+#include "server/search/deletion.h"
+#include "server/search/documents.h"
+#include "server/types/handlers.h"
+
+namespace tessera::search {
+namespace {
+
+std::shared_ptr<LiveIndex> IndexOfDocuments(CommandContext& ctx) {
+  std::shared_ptr<LiveIndex> live = CatalogOf(ctx.services).Find(ctx.argv[1]);
+  if (live == nullptr) ctx.reply.Error(kUnknownIndex);
+  return live;
+}
+
+// Null if the key is not one that the index covers. The client's database has to be the one that indexes cover,
+// because its permissions have been checked for that database.
+std::unique_ptr<Document> DocumentOf(CommandContext& ctx, const LiveIndex& live, std::string_view key) {
+  if (ctx.session.db != 0 || !live.schema().Covers(key)) return nullptr;
+  std::unique_ptr<Document> document = OpenDocument(ctx.keyspace, key, live.schema().on);
+  return document != nullptr && (!live.filter || live.filter(key, *document)) ? std::move(document) : nullptr;
+}
+
+void ReplyDocument(CommandContext& ctx, const LiveIndex& live, std::string_view key) {
+  const std::unique_ptr<Document> document = DocumentOf(ctx, live, key);
+  if (document == nullptr) return ctx.reply.Null();
+  NamedValues fields;
+  document->LoadAll(1, fields);
+  ctx.reply.Array(2 * std::ssize(fields));
+  for (const auto& [name, value] : fields) {
+    ctx.reply.Bulk(name);
+    ctx.reply.Bulk(value);
+  }
+}
+
+void FtGet(CommandContext& ctx) {
+  if (const auto live = IndexOfDocuments(ctx)) ReplyDocument(ctx, *live, ctx.argv[2]);
+}
+
+void FtMGet(CommandContext& ctx) {
+  const auto live = IndexOfDocuments(ctx);
+  if (live == nullptr) return;
+  ctx.reply.Array(std::ssize(ctx.argv) - 2);
+  for (const std::string_view key : ctx.argv.subspan(2)) ReplyDocument(ctx, *live, key);
+}
+
+void FtDel(CommandContext& ctx) {
+  protocol::ArgReader args(ctx.argv, 3);
+  args.Check("DD");  // the key is deleted in any case, as in Redis
+  if (args.HasNext()) return ctx.reply.Error(kSyntaxError);
+  const auto live = IndexOfDocuments(ctx);
+  if (live == nullptr) return;
+  const bool exists = DocumentOf(ctx, *live, ctx.argv[2]) != nullptr;
+  ctx.reply.Integer(exists && DeleteDocument(ctx, ctx.argv[2]) ? 1 : 0);
+}
+
+constexpr KeySpec kReadsDocument[] = {{.flags = kKeyRO | kKeyAccess, .index = 2}};
+constexpr KeySpec kReadsDocuments[] = {{.flags = kKeyRO | kKeyAccess, .index = 2, .last_key = -1}};
+constexpr KeySpec kDeletesDocument[] = {{.flags = kKeyRM | kKeyDelete, .index = 2}};
+
+constexpr CommandRow kDocumentCommands[] = {
+    WithKeys(kReadsDocument, SearchCommand("ft.get", 3, kReadOnly, FtGet, "Returns the fields of a document.")),
+    WithKeys(kReadsDocuments,
+             SearchCommand("ft.mget", -3, kReadOnly, FtMGet, "Returns the fields of several documents.",
+                           "O(N), where N is the number of documents")),
+    WithKeys(kDeletesDocument, SearchCommand("ft.del", -3, kWrite, FtDel, "Deletes a document's key.")),
+};
+
+}  // namespace
+
+std::span<const CommandRow> DocumentCommands() { return kDocumentCommands; }
+
+}  // namespace tessera::search

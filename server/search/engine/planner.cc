@@ -1,0 +1,166 @@
+#include "server/search/engine/planner.h"
+
+#include <algorithm>
+#include <cmath>
+
+#include "server/search/engine/geo.h"
+#include "server/vectors/lookup.h"
+
+namespace tessera::search {
+namespace {
+
+Plan::Kind PlanKindOf(QueryNode::Kind kind) {
+  using Kind = QueryNode::Kind;
+  switch (kind) {
+    case Kind::kNothing:
+      return Plan::Kind::kNothing;
+    case Kind::kAll:
+      return Plan::Kind::kAll;
+    case Kind::kTag:
+    case Kind::kMissing:
+      return Plan::Kind::kTags;
+    case Kind::kNumeric:
+      return Plan::Kind::kNumeric;
+    case Kind::kGeo:
+      return Plan::Kind::kGeo;
+    case Kind::kVectorRange:
+      return Plan::Kind::kNear;
+    case Kind::kPhrase:
+    case Kind::kAnd:
+      return Plan::Kind::kAnd;
+    case Kind::kOr:
+      return Plan::Kind::kOr;
+    case Kind::kNot:
+      return Plan::Kind::kNot;
+    case Kind::kOptional:
+      return Plan::Kind::kOptional;
+    default:
+      return Plan::Kind::kWords;
+  }
+}
+
+}  // namespace
+
+Planner::Planner(const Query& query, const Index& index)
+    : options_(query.options), index_(index), id_limit_(index.id_limit()) {
+  Outline(query.root, plan_);
+}
+
+Planner::~Planner() = default;
+
+void Planner::Outline(const QueryNode& node, Plan& plan) {
+  using Kind = QueryNode::Kind;
+  plan.node = &node;
+  plan.kind = PlanKindOf(node.kind);
+  if (plan.kind == Plan::Kind::kAnd) {
+    plan.slop = node.kind == Kind::kPhrase ? 0 : node.slop >= 0 ? node.slop : options_.slop;
+    plan.in_order = node.kind == Kind::kPhrase || node.in_order || options_.in_order;
+  }
+  if (node.kind == Kind::kTag) {
+    for (const QueryNode& tag : node.children) leaves_.push_back({&plan, &tag});
+  } else if (!node.children.empty()) {
+    plan.children.resize(node.children.size());
+    for (size_t i = 0; i < node.children.size(); ++i) Outline(node.children[i], plan.children[i]);
+  } else if (node.kind != Kind::kNothing && node.kind != Kind::kAll) {
+    leaves_.push_back({&plan, &node});
+  }
+}
+
+bool Planner::Step(const Pause& pause) {
+  while (bound_ < leaves_.size()) {
+    if (!Bind(*leaves_[bound_].node, *leaves_[bound_].plan, pause)) return false;
+    if (++bound_ < leaves_.size() && pause()) return false;
+  }
+  Complete(plan_);
+  return true;
+}
+
+bool Planner::Bind(const QueryNode& node, Plan& plan, const Pause& pause) {
+  using Kind = QueryNode::Kind;
+  const Dictionary& dictionary = index_.dictionary();
+  if (node.kind == Kind::kVectorRange) return BindVectorRange(node.vector, plan, pause);
+  if (node.kind == Kind::kNumeric || node.kind == Kind::kGeo) {
+    BindRange(node, plan);
+  } else if (node.kind == Kind::kMissing) {
+    AddTerm(dictionary.Find(MissingTerm(node.field)), node.text_fields, plan);
+  } else if (node.kind != Kind::kTerm) {
+    return BindPattern(node, plan, pause);
+  } else if (plan.kind == Plan::Kind::kTags) {
+    AddTerm(dictionary.Find(TagTerm(plan.node->field, node.text)), node.text_fields, plan);
+  } else {
+    for (const Expansion& word : ExpandWord(node, options_, index_))
+      AddTerm(dictionary.Find(word.term), word.fields, plan);
+  }
+  return true;
+}
+
+bool Planner::BindPattern(const QueryNode& node, Plan& plan, const Pause& pause) {
+  if (!scan_) {
+    const WordPattern pattern(node, options_);
+    if (pattern.too_short()) return true;
+    const std::string kind = plan.kind == Plan::Kind::kTags ? TagTerm(plan.node->field, "") : WordTerm("");
+    scan_.emplace(PatternScan{pattern, TermScan(kind, pattern.start())});
+  }
+  const bool ended = scan_->terms.Step(index_.dictionary(), Pacer(pause, 64), [&](std::string_view word, TermId id) {
+    if (!scan_->pattern.Matches(word)) return true;
+    AddTerm(id, node.text_fields, plan);
+    return index_.CountCurrent(id, 1) == 0 || ++scan_->found < options_.expansions_max;
+  });
+  if (ended) scan_.reset();
+  return ended;
+}
+
+bool Planner::BindVectorRange(const VectorClause& clause, Plan& plan, const Pause& pause) {
+  if (lookup_ == nullptr)
+    lookup_ = std::make_unique<vectors::Lookup>(
+        index_.vectors(clause.field), clause.blob, vectors::Lookup::Within{clause.radius},
+        vectors::QueryOptions{.ef = clause.ef_runtime, .epsilon = clause.epsilon});
+  if (!lookup_->Step(pause)) return false;
+  const vectors::Matches& matches = lookup_->matches();
+  if (plan.estimate == 0) plan.distances.reserve(matches.size());
+  for (Pacer pacer(pause, 256); plan.estimate < matches.size();) {
+    const vectors::Match& match = matches[plan.estimate++];
+    plan.distances.emplace(static_cast<DocId>(match.label), match.distance);
+    if (pacer.ShouldPause()) return false;
+  }
+  lookup_.reset();
+  return true;
+}
+
+void Planner::BindRange(const QueryNode& node, Plan& plan) const {
+  if (node.kind == QueryNode::Kind::kGeo) {
+    const double degrees = DegreesOfLatitude(node.circle.meters) + 1e-9;
+    plan.min = node.circle.latitude - degrees;
+    plan.max = node.circle.latitude + degrees;
+  } else {
+    const NumberRange& range = node.range;
+    if (range.min == range.max && (range.min_excluded || range.max_excluded)) {
+      plan.kind = Plan::Kind::kNothing;
+      return;
+    }
+    plan.min = range.min_excluded ? std::nextafter(range.min, HUGE_VAL) : range.min;
+    plan.max = range.max_excluded ? std::nextafter(range.max, -HUGE_VAL) : range.max;
+  }
+  plan.estimate = index_.numbers(node.field).Estimate({plan.min, 0}, {plan.max, UINT32_MAX});
+}
+
+void Planner::AddTerm(std::optional<TermId> id, const TextFields& fields, Plan& plan) const {
+  if (!id) return;
+  const size_t count = index_.dictionary().Documents(*id).size();
+  const auto with = static_cast<double>(count), all = std::max(static_cast<double>(index_.size()), with);
+  plan.terms.push_back({*id, fields, std::logb(1 + (all + 1) / with), std::log(1 + (all - with + 0.5) / (with + 0.5))});
+  plan.estimate += count;
+}
+
+void Planner::Complete(Plan& plan) const {
+  using Kind = Plan::Kind;
+  std::ranges::sort(plan.terms, {}, &PlanTerm::id);
+  if (plan.kind == Kind::kAll || (!plan.children.empty() && plan.kind != Kind::kOr)) plan.estimate = id_limit_;
+  for (Plan& child : plan.children) {
+    Complete(child);
+    if (plan.kind == Kind::kOr) plan.estimate += child.estimate;
+    if (plan.kind == Kind::kAnd) plan.estimate = std::min(plan.estimate, child.estimate);
+  }
+}
+
+}  // namespace tessera::search

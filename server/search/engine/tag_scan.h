@@ -1,0 +1,34 @@
+// Lists the values of a TAG field, in steps. The index may change between the steps.
+#pragma once
+
+#include <functional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "server/search/engine/index.h"
+#include "server/search/engine/pause.h"
+
+namespace tessera::search {
+
+class TagScan {
+ public:
+  // If `accepts` is given, only documents whose keys it accepts count.
+  TagScan(uint16_t field, std::function<bool(std::string_view key)> accepts)
+      : field_(field), accepts_(std::move(accepts)) {}
+
+  // Returns true when tags() is complete.
+  bool Step(const Index& index, const Pause& pause);
+  std::vector<std::string>& tags() { return tags_; }
+
+ private:
+  uint16_t field_;
+  std::function<bool(std::string_view)> accepts_;
+  // A tag may have many documents before the first that counts, so a step can end in the middle of them.
+  std::string next_tag_;
+  DocId next_document_ = 0;
+  std::vector<std::string> tags_;
+};
+
+}  // namespace tessera::search
