@@ -197,7 +197,7 @@ SENT_BY_SERVERS = {
 
 
 def defines_an_index(name):
-    """These commands change no keys, so the checks of the chaos test cannot see them. scenarios/types/search*.py cover them."""
+    """These commands change or need an index, and a run has only the one of search.py. scenarios/types/search*.py cover them."""
     return name.startswith(("ft.", "_ft.")) and not name.startswith("ft.sug")
 
 

@@ -14,6 +14,7 @@ from .arguments import SCRATCH_DATABASES
 from .contents import differences, read_contents
 from .history import Judge
 from .node import PATIENCE_S, wait_for
+from .search import create_index, disagreements
 from .workload import TAGS
 
 # Keys of a slot that has left are dropped in the background.
@@ -44,11 +45,16 @@ class Invariants:
         self._scratch_port, self._scratch_directory = free_port(), temporary_directory()
         self._previous = {}
         self._deleted = set()
+        self._needs_index = True
+        self._index_findings = {}
         self.judged_writes = self.excused_writes = 0
 
     def check(self, allowances, shards_with_files):
         """Raises a Violation. Loading files takes long, so that is done only for the given shards."""
-        findings = {}
+        findings = self._index_findings = {}
+        if self._needs_index and not self._setup.peer:
+            create_index(self._deployment.primary(self._deployment.shards[0]))
+            self._needs_index = False
         if self._setup.cluster:
             findings["a slot is open"] = self._in_the_end(self._open_slots)
             findings["a node keeps keys of a slot that it does not own"] = self._in_the_end(self._foreign_keys)
@@ -72,6 +78,7 @@ class Invariants:
     def expect_flush(self, is_flushed):
         """Keys for which `is_flushed(database, key)` holds were deleted on purpose since the last check."""
         self._previous = {place: value for place, value in self._previous.items() if not is_flushed(*place)}
+        self._needs_index = True
 
     def _in_the_end(self, find):
         try:
@@ -99,7 +106,12 @@ class Invariants:
 
     def _read(self, server):
         try:
-            return read_contents(server, self._setup.databases, exact=self._setup.exact_streams, read_only=self._setup.cluster)
+            contents = read_contents(server, self._setup.databases, exact=self._setup.exact_streams, read_only=self._setup.cluster)
+            if not self._setup.peer:
+                # A key may expire between the slices of a query, so a difference counts only if it stays.
+                texts = self._in_the_end(lambda: disagreements(server, contents))
+                self._index_findings.setdefault(f"the search index of {server} differs from the keys", []).extend(texts)
+            return contents
         except OSError as error:
             raise AssertionError(f"cannot read the data of {server}: {error}") from error
 
