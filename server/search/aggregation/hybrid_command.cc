@@ -58,7 +58,7 @@ class HybridSearch final : public SlicedTask {
   bool Step(const Pause& pause) override {
     const auto add_text = [this](const Hit& hit) { Keep(best_text_, request_.window, -hit.score, hit); };
     const auto add_vector = [this](const Hit& hit) { Keep(nearest_, request_.neighbours, hit.distances.back(), hit); };
-    // Both get every slice, so that a timeout leaves neither without results.
+    // Both queries work in every slice, so that a timeout leaves neither without results.
     const bool text_ended = text_query_->Step(add_text, pause);
     if (!vector_query_->Step(add_vector, pause) || !text_ended) return false;
     for (Pacer pacer(pause, 16); LoadCandidate() || (!done_ && MergeSome(local_));)

@@ -7,6 +7,7 @@
 #include "server/cluster/cluster_shell.h"
 #include "server/execution/execution_unit.h"
 #include "server/execution/server_state.h"
+#include "server/search/cluster/shard_protocol.h"
 #include "server/search/commands.h"
 #include "server/search/deletion.h"
 #include "server/search/sliced_task.h"
@@ -232,7 +233,8 @@ void ShareChange(CommandContext& ctx, std::vector<std::string> entries, DropDocu
     if (TakesDefinitions(node))
       requests.push_back({.peer = ClientPortOf(node.endpoint, ctx.config),
                           .commands = commands,
-                          .timeout_ms = deletes ? kDeletionTimeoutMs : kSyncTimeoutMs});
+                          .timeout_ms = deletes ? kDeletionTimeoutMs : kSyncTimeoutMs,
+                          .connect_timeout_ms = kConnectTimeoutMs});
     else
       shard_is_missing |= node.slot_count > 0 && !node.is(cluster::kMyself);
   }

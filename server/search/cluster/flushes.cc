@@ -7,6 +7,7 @@
 #include "server/clients/blocking.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/execution/server_state.h"
+#include "server/search/cluster/shard_protocol.h"
 #include "server/search/sliced_task.h"
 #include "server/search/state.h"
 
@@ -73,7 +74,8 @@ class Flushes::Round {
   void Send(const std::vector<PeerClient::Command>& commands, std::function<void(Results)> done) {
     std::vector<PeerClient::Request> requests;
     requests.reserve(peers_.size());
-    for (const PeerAddress& peer : peers_) requests.push_back({.peer = peer, .commands = commands});
+    for (const PeerAddress& peer : peers_)
+      requests.push_back({.peer = peer, .commands = commands, .connect_timeout_ms = kConnectTimeoutMs});
     call_ = services_.peers.CallAll(std::move(requests), std::move(done));
   }
 

@@ -1,6 +1,7 @@
 // What the two sides of FT._SHARD share. shards.h describes the exchange.
 #pragma once
 
+#include <cstdint>
 #include <cstring>
 #include <optional>
 #include <string>
@@ -31,6 +32,9 @@ enum ShardReply : uint8_t {
   kReplyTimedOut,
   kReplyRows,
 };
+
+// For calls on behalf of a client. A TLS handshake between busy nodes can take more than the usual second.
+inline constexpr int64_t kConnectTimeoutMs = 5000;
 
 inline constexpr std::string_view kSlotsMovedError = "TRYAGAIN Slots moved during the query";
 inline constexpr std::string_view kOtherDefinitionError = "TRYAGAIN The index's definition has not reached every shard";

@@ -70,7 +70,8 @@ class Gathering {
     requests_.push_back(
         {.peer = std::move(address),
          .commands = std::move(commands),
-         .timeout_ms = query_.timeout_ms == 0 ? 0 : std::min<int64_t>(query_.timeout_ms, INT32_MAX) + kShardSlackMs});
+         .timeout_ms = query_.timeout_ms == 0 ? 0 : std::min<int64_t>(query_.timeout_ms, INT32_MAX) + kShardSlackMs,
+         .connect_timeout_ms = kConnectTimeoutMs});
   }
 
   void Send(void (Gathering::*next)()) {
