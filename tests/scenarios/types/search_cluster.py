@@ -255,7 +255,7 @@ def with_tls_and_users(options):
     equal([client.ok("FLUSHALL") for client in clients], [b"OK"] * 2)
     define()
     clients[1].pipeline([("ACL", "SETUSER", "nodes", "resetpass", ">changed"), ("CLIENT", "KILL", "USER", "nodes")])
-    refused(clients[0](*"FT.SEARCH i *".split()), "WRONGPASS")
+    refused(clients[0](*"FT.SEARCH i *".split()), "CLUSTERDOWN The shard at")
 
 
 @case
