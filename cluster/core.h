@@ -59,6 +59,7 @@ struct Options {
   int preferred_endpoint_type = 0;  // 0 ip, 1 hostname, 2 unknown-endpoint
   bool has_seeds = false;           // AskSeeds is answered
   bool all_vote = false;            // cluster-voters all
+  bool has_shape = false;           // other nodes cannot make it forget a node that answers or owns slots
   bool abstains = false;            // this node asks to be left out of the listed voters
   bool ignores_meet = false;        // a MEET message from an unknown node counts as a PING
   GroupOptions group;

@@ -251,6 +251,8 @@ void Core::Impl::LearnExtensions(const Extensions& extensions, NodeView* sender)
   for (const Extensions::Forgotten& f : extensions.forgotten) {
     NodeView* node = Lookup(f.id);
     if (!node || node == me || node == sender || node->id == me->primary) continue;
+    // A forgotten node joins again by itself, while the news of its removal is still spreading.
+    if (options.has_shape && (node->slot_count > 0 || !node->is(kPfail | kFail))) continue;
     // An operator has invited it again since. (The rest of its time is told in whole seconds, rounded up.)
     const Millis forgotten_ms = now + static_cast<Millis>(std::min<uint64_t>(f.ttl_s, 86400)) * 1000 - kForgetMs;
     if (auto it = met.find(f.id); it != met.end() && it->second > forgotten_ms) continue;

@@ -196,7 +196,8 @@ void Core::Impl::ReceiveGossipMessage(Received& r) {
     LearnOwnAddress(r);
     const Endpoint from = EndpointFrom(r);
     // Who asks again while it is being dialled is not dialled twice.
-    if (!r.known && h.type == MessageType::kMeet && !HandshakeInProgress(from.ip, MainPort(from), from.bus_port)) {
+    if (!r.known && h.type == MessageType::kMeet && !options.ignores_meet &&
+        !HandshakeInProgress(from.ip, MainPort(from), from.bus_port)) {
       StartJoining();
       NodeView* node = AddNode(RandomId(), kHandshake);
       node->endpoint = from;

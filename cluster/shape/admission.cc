@@ -1,5 +1,5 @@
-// Which strangers a node meets. Nodes that know of no slots may always meet each other. Beyond that, the newcomer makes
-// the first move and chooses one cluster, so that two clusters are never joined through it.
+// Decides which unknown nodes this node meets. Nodes that know of no slots may always meet each other. Otherwise the
+// joining node sends the first request and chooses one cluster, so that two clusters are never merged through it.
 #include <fmt/core.h>
 
 #include <algorithm>
@@ -26,43 +26,51 @@ bool Agent::IsReplaced(const NodeView& node) const {
 
 std::string Agent::WhyNotAdmitted(const Answer& answer, const Report& own) const {
   if (!answer.report) return answer.problem;
-  const Report& stranger = *answer.report;
+  const Report& candidate = *answer.report;
   if (!answer.proven) return "its cluster-join-secret differs from this node's";
-  if (stranger.declaration.shape.shards == 0) return "it has no declared shape";
+  if (candidate.declaration.shape.shards == 0) return "it has no declared shape";
   if (own.owners == 0) return {};
   // A forgotten node that returns with its files sees the same owners as soon as they have answered its pings.
-  if (stranger.owners != 0 && stranger.owners != own.owners) return "it belongs to another cluster";
-  return stranger.knows_requester ? "" : "it has not asked to join yet";
+  if (candidate.owners != 0 && candidate.owners != own.owners)
+    return core_.nodes().size() > 1 ? "it belongs to another cluster"
+                                    : "this node has slots of its own. Empty its directory to let it join";
+  return candidate.knows_requester ? "" : "it has not asked to join yet";
 }
 
 void Agent::Admit(const Local& local, const std::vector<Answer>& answers, Effects& effects) {
   const Report own = OwnReport(local);
-  std::vector<const Report*> strangers;
+  std::vector<const Report*> candidates;
   for (const Answer& answer : answers)
     if (answer.report && !IsMember(answer.report->id) && WhyNotAdmitted(answer, own).empty())
-      strangers.push_back(&*answer.report);
-  if (strangers.empty()) return;
+      candidates.push_back(&*answer.report);
+  if (candidates.empty()) return;
   const Report* best =
-      std::ranges::max(strangers, {}, [](const Report* report) { return std::pair(report->serves, report->owners); });
+      std::ranges::max(candidates, {}, [](const Report* report) { return std::pair(report->serves, report->owners); });
   const bool meeting =
       std::ranges::any_of(core_.nodes(), [](const auto& entry) { return entry.second.is(kHandshake); });
   if (own.owners == 0 && best->owners != 0) {
     if (meeting) return;
-    strangers = {best};
+    candidates = {best};
   }
   // The proof covers the address in the report, and not the one that was dialled.
-  for (const Report* stranger : strangers)
-    core_.Meet(local.now, stranger->address.ip, stranger->address.port, stranger->bus_port, effects);
+  for (const Report* candidate : candidates)
+    core_.Meet(local.now, candidate->address.ip, candidate->address.port, candidate->bus_port, effects);
   hurried_ |= !meeting;
 }
 
-// While slots have no owner the planner waits for every node, also for one that lost its volume.
-void Agent::ForgetReplaced(Millis now, Effects& effects) {
+// While slots have no owner the planner waits for every node, also for one that lost its volume. Its replicas decide
+// first: only they may know that it had taken slots.
+void Agent::ForgetReplaced(const Local& local, Effects& effects) {
   if (core_.Figures().slots_assigned == kSlotCount) return;
-  const auto found = std::ranges::find_if(
-      core_.nodes(), [this](const auto& entry) { return entry.second.slot_count == 0 && IsReplaced(entry.second); });
-  if (found != core_.nodes().end() && core_.Forget(now, found->first.str(), effects).empty())
-    core_.Announce(now, effects);
+  const auto& nodes = core_.nodes();
+  for (const auto& [id, node] : nodes) {
+    if (node.slot_count > 0 || !IsReplaced(node)) continue;
+    if (core_.me().primary == id && !local.loading) core_.ReplicateNobody(local.now, effects);
+    const auto follows = [&lost = id](const auto& entry) { return entry.second.primary == lost; };
+    if (std::ranges::any_of(nodes, follows)) continue;
+    if (core_.Forget(local.now, id.str(), effects).empty()) core_.Announce(local.now, effects);
+    return;
+  }
 }
 
 std::string Agent::FindSeedsProblem(const std::vector<Answer>& answers, const Report& own) const {

@@ -16,9 +16,16 @@ constexpr Millis kHurriedPauseMs = 20, kWorkingPauseMs = 100, kFormingPauseMs = 
 // In a large cluster, each node sends about 50 requests a second at most while nothing happens.
 constexpr Millis kPausePerNodeMs = 20;
 constexpr Millis kStepValidMs = 5000;
+// A manual failover that fails pauses writes for seconds. The time until the next attempt doubles so many times.
+constexpr Millis kFailoverRetryMs = 10'000;
+constexpr int kFailoverRetryDoublings = 6;
 constexpr Millis kCallerKeptMs = 5000;
 constexpr size_t kCallersMax = 1000;
 constexpr int kVotersForFailover = 3;
+
+int64_t NextVersion(int64_t version, Millis unix_ms) {
+  return std::max(unix_ms, std::clamp(version, kConfirmedVersion, INT64_MAX - 1) + 1);
+}
 
 // The same on every platform, unlike std::hash. The sum of these identifies a set of nodes.
 uint64_t DigestOf(const NodeId& id) {
@@ -56,14 +63,15 @@ void LogChange(const Plan& before, const Plan& plan, Effects& effects) {
 
 Agent::Agent(Core& core, const std::optional<SavedState>& saved, Shape configured, Millis unix_ms)
     : core_(core), saved_(saved.value_or(SavedState())) {
-  if (!saved) {
+  const bool is_new = core.nodes().size() == 1 && core.me().slot_count == 0;
+  if (!saved || (is_new && declaration().version == kUnsharedVersion)) {
     // An existing cluster adopts the shape. A new node must not impose its own.
-    const bool is_new = core.nodes().size() == 1 && core.me().slot_count == 0;
-    saved_.declaration = {.shape = configured, .version = is_new || configured.shards == 0 ? 0 : 1};
-  } else if (configured != saved->configured) {
+    saved_.declaration.shape = configured;
+    saved_.declaration.version = is_new || configured.shards == 0 ? kUnsharedVersion : kAdoptedVersion;
+  } else if (configured != saved->configured && configured != saved->rewritten) {
     Declare(configured, unix_ms);
   }
-  saved_.configured = configured;
+  saved_.configured = saved_.rewritten = configured;
 }
 
 // A node without duties may stop at any time, and must not take a vote with it. The smallest shapes need it as a voter.
@@ -78,13 +86,13 @@ bool Agent::Abstains() const {
 void Agent::Declare(Shape shape, Millis unix_ms) {
   if (shape == declaration().shape) return;
   saved_.declaration.shape = shape;
-  saved_.declaration.version = std::max({unix_ms, declaration().version + 1, int64_t{2}});
+  saved_.declaration.version = NextVersion(declaration().version, unix_ms);
   hurried_ = true;
 }
 
 void Agent::Pause(bool paused, Millis unix_ms) {
   saved_.declaration.paused = paused;
-  saved_.declaration.pause_version = std::max(unix_ms, declaration().pause_version + 1);
+  saved_.declaration.pause_version = NextVersion(declaration().pause_version, unix_ms);
   hurried_ = true;
 }
 
@@ -181,6 +189,7 @@ NodeId Agent::Coordinator() const {
 
 bool Agent::IsElectable(const Local& local) const {
   const NodeView& me = core_.me();
+  if (local.now < next_failover_ms_) return false;
   return me.is(kReplica) && local.link_up && me.copy.state == CopyState::kCurrent && !me.copy.disk_fails &&
          (core_.in_sync().electable || !core_.in_sync().confirms);
 }
@@ -239,15 +248,15 @@ void Agent::OnReportToCoordinator(Millis now) {
   if (draining_) requests_while_draining_ = std::min(requests_while_draining_ + 1, 2);
 }
 
-Report Agent::Serve(const Local& local, const Request& request, const std::string& local_ip,
-                    const std::string& peer_ip) {
+void Agent::NoteCaller(Millis now, const Request& request, const std::string& peer_ip) {
+  if (!active() || IsMember(request.sender) || callers_.size() >= kCallersMax) return;
+  const Address address = {request.address.ip.empty() ? peer_ip : request.address.ip, request.address.port};
+  if (IsNumericAddress(address.ip)) hurried_ |= callers_.insert_or_assign(address, now).second;
+}
+
+Report Agent::Serve(const Local& local, const Request& request, const std::string& local_ip) {
   const bool known = IsMember(request.sender);
-  if (known) {
-    Merge(request.declaration);
-  } else if (active() && callers_.size() < kCallersMax) {
-    const Address address = {request.address.ip.empty() ? peer_ip : request.address.ip, request.address.port};
-    if (IsNumericAddress(address.ip)) hurried_ |= callers_.insert_or_assign(address, local.now).second;
-  }
+  if (known) Merge(request.declaration);
   if (request.sender == Coordinator()) OnReportToCoordinator(local.now);
   Report report = OwnReport(local);
   report.knows_requester = known;
@@ -266,6 +275,7 @@ Agent::Outcome Agent::TakeStep(const Local& local, const Request& request, Effec
   if (last_report_ != std::pair(request.sender, step.report_ms) || now - step.report_ms > kStepValidMs ||
       request.declaration != declaration() || !PlacesReplicas())
     return {"ERR the step is outdated"};
+  if (!core_.ok() && core_.Figures().slots_assigned == kSlotCount) return {"ERR the cluster is down for the node"};
   if (const std::string busy = OwnReport(local).busy; !busy.empty()) return {"ERR the node " + busy};
   if (draining_ && core_.me().is(kPrimary) && core_.me().slot_count == 0 && step.kind != Kind::kForget)
     return {"ERR the node is drained"};
@@ -284,16 +294,19 @@ Agent::Outcome Agent::TakeStep(const Local& local, const Request& request, Effec
     case Kind::kRelease:
       return {core_.ReplicateNobody(now, effects)};
     case Kind::kFailOver:
+      next_failover_ms_ = now + (kFailoverRetryMs << std::min(failovers_tried_++, kFailoverRetryDoublings));
       return {core_.Failover(now, FailoverMode::kPlain, effects)};
     case Kind::kMigrate:
-      if (other == nullptr || other == &core_.me() || !other->is(kPrimary)) return {"ERR the target is no primary"};
+      if (other == nullptr || other == &core_.me() || !other->is(kPrimary)) return {"ERR the target is not a primary"};
       outcome.exports = PickSlots(core_.me().slots, step.slots, other->slots);
       return outcome;
     case Kind::kClaim: {
-      if (!core_.me().is(kPrimary)) return {"ERR the node is no primary"};
+      if (!core_.me().is(kPrimary)) return {"ERR the node is not a primary"};
       SlotSet owned;
       for (const auto& [id, node] : core_.nodes()) owned |= node.slots;
       outcome.error = core_.AddSlots(now, PickSlots(~owned, step.slots, {}), effects);
+      // A former owner that was forgotten may return, and must lose.
+      if (std::string unused; outcome.error.empty()) core_.BumpEpoch(now, unused, effects);
       break;
     }
     case Kind::kForget:
@@ -384,6 +397,7 @@ Observation Agent::Observe(const Local& local) const {
 std::optional<Order> Agent::EndRound(const Local& local, const std::vector<Answer>& answers, Effects& effects) {
   KeepReports(answers);
   if (!active()) return std::nullopt;
+  if (core_.me().is(kPrimary)) next_failover_ms_ = failovers_tried_ = 0;
   if (!IsElectable(local)) {
     electable_since_ms_ = 0;
   } else if (electable_since_ms_ == 0) {
@@ -391,7 +405,7 @@ std::optional<Order> Agent::EndRound(const Local& local, const std::vector<Answe
   }
   seeds_problem_ = FindSeedsProblem(answers, OwnReport(local));
   Admit(local, answers, effects);
-  ForgetReplaced(local.now, effects);
+  ForgetReplaced(local, effects);
 
   const Observation observation = Observe(local);
   const Plan before = std::exchange(plan_, MakePlan(observation, declaration()));
@@ -401,12 +415,13 @@ std::optional<Order> Agent::EndRound(const Local& local, const std::vector<Answe
   own_role_ = plan_.roles[static_cast<size_t>(std::ranges::find(members, core_.self(), &Member::id) - members.begin())];
   const bool coordinates = Coordinator() == core_.self();
   if (coordinates) OnReportToCoordinator(local.now);
+  if (coordinates && (plan_.state == State::kDone || plan_.step.kind != Step::Kind::kNone))
+    saved_.declaration.version = std::max(declaration().version, kConfirmedVersion);
   if (coordinates) LogChange(before, plan_, effects);
   if (!coordinates || plan_.step.kind == Step::Kind::kNone) {
     failure_.clear();
     return std::nullopt;
   }
-  if (declaration().version == 0) saved_.declaration.version = 1;
   Order order = {AddressOf(*core_.Find(plan_.step.node.view())), MakeRequest()};
   order.request.step = plan_.step;
   return order;

@@ -2,8 +2,8 @@
 // (server/cluster/shape_shell.h) and the simulator drive the same code.
 //
 // A node with a shape works in rounds:
-//   1. It requests a report from every member, from the seeds if a node is missing, and from strangers that called.
-//   2. It meets the strangers that belong in its cluster, and runs the planner.
+//   1. It requests a report from every member, from the seeds if a node is missing, and from unknown nodes that called.
+//   2. It meets the unknown nodes that belong in its cluster, and runs the planner.
 //   3. If it is the coordinator, it sends the planned step to the node that has to take it.
 //
 // The coordinator is the reachable node with the lowest ID. It plans a step only if all reachable nodes report the same
@@ -24,7 +24,7 @@
 
 namespace tessera::cluster::shape {
 
-// What only the server knows of this node.
+// State that only the server has.
 struct Local {
   Millis now = 0;
   std::string zone, host;
@@ -85,7 +85,7 @@ class Agent {
   void Declare(Shape shape, Millis unix_ms);
   void Pause(bool paused, Millis unix_ms);
   // The configuration file now has the declared shape.
-  void OnConfigRewritten() { saved_.configured = declaration().shape; }
+  void OnConfigRewritten() { saved_.rewritten = declaration().shape; }
   // The node has left its cluster.
   void OnReset();
   // Returns an error reply, or nothing if the node is draining.
@@ -98,9 +98,11 @@ class Agent {
   std::string NotReadyReason() const;
 
   // ---- requests of other nodes
-  // If the cluster has no slots yet, the node table must be on disk before the report is sent. `local_ip` and `peer_ip`
-  // are the ends of the connection.
-  Report Serve(const Local& local, const Request& request, const std::string& local_ip, const std::string& peer_ip);
+  // For a request that came with a proof of the join secret. An unknown sender is queried in the next rounds.
+  void NoteCaller(Millis now, const Request& request, const std::string& peer_ip);
+  // If the cluster has no slots yet, the node table must be on disk before the report is sent. `local_ip` is this end
+  // of the connection.
+  Report Serve(const Local& local, const Request& request, const std::string& local_ip);
   struct Outcome {
     std::string error;
     SlotSet exports = {};  // the caller migrates these to the step's other node
@@ -132,7 +134,7 @@ class Agent {
   bool IsReplaced(const NodeView& node) const;
   std::string WhyNotAdmitted(const Answer& answer, const Report& own) const;
   void Admit(const Local& local, const std::vector<Answer>& answers, Effects& effects);
-  void ForgetReplaced(Millis now, Effects& effects);
+  void ForgetReplaced(const Local& local, Effects& effects);
   std::string FindSeedsProblem(const std::vector<Answer>& answers, const Report& own) const;
 
   Core& core_;
@@ -140,9 +142,11 @@ class Agent {
   bool draining_ = false;
   int requests_while_draining_ = 0;  // of the coordinator
   Millis electable_since_ms_ = 0;
+  int failovers_tried_ = 0;  // since this node was last a primary
+  Millis next_failover_ms_ = 0;
   std::pair<NodeId, Millis> last_report_;  // to which coordinator, and when
 
-  std::map<Address, Millis> callers_;  // strangers, and when they called last
+  std::map<Address, Millis> callers_;  // unknown nodes, and when they called last
   std::optional<Seeds> seeds_;         // of the current round
   std::map<NodeId, Answer> answers_;   // of members, in the last round
   std::string seeds_problem_ = "the seeds have not been contacted yet";
@@ -152,7 +156,7 @@ class Agent {
   bool hurried_ = true;  // something has changed since the last round began
 };
 
-// A node that the others no longer take for reachable.
+// This node considers it unreachable.
 inline bool IsDown(const NodeView& node) { return node.is(kPfail | kFail); }
 
 }  // namespace tessera::cluster::shape

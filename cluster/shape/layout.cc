@@ -16,7 +16,7 @@ constexpr int kShardsForFailover = 3;
 
 // Names decide, so that an operator knows beforehand which nodes become spares. Among nodes without a name, those with
 // duties keep them.
-bool StaysRather(const Member* a, const Member* b) {
+bool IsPreferredToStay(const Member* a, const Member* b) {
   const Report &x = *a->report, &y = *b->report;
   if (NaturallyBefore(x.name, y.name)) return true;
   if (NaturallyBefore(y.name, x.name)) return false;
@@ -41,7 +41,7 @@ int CountWantedShards(const Observation& observation, const Shape& shape, int st
   const int grown = std::max(owners, std::min(shape.shards, staying / shape.copies()));
   if (!may_shrink) return grown;
   if (!draining) return std::min(grown, shape.shards);
-  // Drained nodes will not come back, so the others close ranks. A node that is down may, and is still counted.
+  // Drained nodes will not come back, so the others form fewer shards. A node that is down may, and is still counted.
   const int nodes = staying + down;
   const int filled = std::min((nodes + shape.replicas) / shape.copies(), nodes / (1 + min_replicas));
   return std::min({grown, shape.shards, std::max(filled, std::min(kShardsForFailover, nodes))});
@@ -91,7 +91,7 @@ Layout MakeLayout(const Observation& observation, const Shape& shape, bool may_s
   Members all;
   for (const Member& member : observation.members)
     if (member.report) all.push_back(&member);
-  std::ranges::sort(all, StaysRather);
+  std::ranges::sort(all, IsPreferredToStay);
 
   Layout layout;
   for (const Member* member : all) {

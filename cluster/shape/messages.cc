@@ -14,8 +14,6 @@ namespace tessera::cluster::shape {
 namespace {
 
 constexpr std::string_view kLastLine = "end\n";
-// Leaves room to count on from any version that was received.
-constexpr int64_t kVersionMax = int64_t{1} << 62;
 
 template <typename T, typename Message>
 concept MaybeConst = std::same_as<std::remove_const_t<T>, Message>;
@@ -76,6 +74,8 @@ void VisitFields(MaybeConst<SavedState> auto& state, auto& visit) {
   VisitFields(state.declaration, visit);
   visit("configured-shards", state.configured.shards);
   visit("configured-replicas", state.configured.replicas);
+  visit("rewritten-shards", state.rewritten.shards);
+  visit("rewritten-replicas", state.rewritten.replicas);
 }
 
 std::string FieldText(std::integral auto number) { return std::to_string(number); }
@@ -136,7 +136,7 @@ std::string WriteFields(const auto& message) {
 bool IsValid(const Declaration& declaration) {
   const auto within = [](int64_t value, int64_t most) { return value >= 0 && value <= most; };
   return within(declaration.shape.shards, kShardsMax) && within(declaration.shape.replicas, kReplicasMax) &&
-         within(declaration.version, kVersionMax) && within(declaration.pause_version, kVersionMax);
+         within(declaration.version, INT64_MAX) && within(declaration.pause_version, INT64_MAX);
 }
 
 bool ReadFields(std::string_view text, auto& message) {
@@ -160,7 +160,7 @@ bool ReadFields(std::string_view text, auto& message) {
 }  // namespace
 
 void Declaration::Merge(const Declaration& other) {
-  if (other.version != 0 && std::tie(other.version, other.shape) > std::tie(version, shape)) {
+  if (other.version != kUnsharedVersion && std::tie(other.version, other.shape) > std::tie(version, shape)) {
     shape = other.shape;
     version = other.version;
   }

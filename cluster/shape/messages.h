@@ -1,4 +1,4 @@
-// What the nodes of a cluster with a declared shape exchange, and what each keeps on disk. Values only.
+// Messages and saved state of the nodes of a cluster with a declared shape. Values only.
 //
 // The text form has one "name value" line for each field. Unknown names are skipped, so later versions can add fields.
 #pragma once
@@ -24,12 +24,15 @@ struct Shape {
   auto operator<=>(const Shape&) const = default;
 };
 
+// A change of shape has its Unix time in milliseconds as its version, or more if the version before it was higher.
+inline constexpr int64_t kUnsharedVersion = 0;   // from the configuration of a new node; it does not spread
+inline constexpr int64_t kAdoptedVersion = 1;    // from the configuration of a member that had no shape
+inline constexpr int64_t kConfirmedVersion = 2;  // one of these, once a coordinator has acted on it
+
 // Spreads from node to node. For the shape and for the pause, the higher version wins.
 struct Declaration {
   Shape shape;
-  // 0: read from the configuration of a new node, and never spread. 1: the cluster's first shape. A change has its Unix
-  // time in milliseconds, or more if that is needed to exceed the version before it.
-  int64_t version = 0;
+  int64_t version = kUnsharedVersion;
   bool paused = false;
   int64_t pause_version = 0;
 
@@ -46,7 +49,7 @@ struct Address {
   auto operator<=>(const Address&) const = default;
 };
 
-// What a node says about itself.
+// A node's report about itself.
 struct Report {
   NodeId id;
   Address address;
@@ -74,7 +77,7 @@ struct Report {
   bool accepts_writes = false;  // as a primary, it has enough replicas in sync
   bool draining = false;
   std::string busy;      // an operation that no step may disturb; empty if there is none
-  std::string activity;  // the detail of its last plan, if that was at work
+  std::string activity;  // the detail of its last plan, if the state was kWorking
 
   uint64_t data_bytes = 0;
   uint64_t capacity_bytes = 0;  // 0: no limit
@@ -117,6 +120,7 @@ struct Request {
 struct SavedState {
   Declaration declaration;
   Shape configured;  // what the node's configuration said at the last start
+  Shape rewritten;   // what CONFIG REWRITE has put into the file since; the command line may override that
 
   bool operator==(const SavedState&) const = default;
 };

@@ -32,6 +32,9 @@ std::optional<Plan> FindMissingNode(const Observation& observation) {
                                              "data with CLUSTER FORGET {}",
                                              member.label, member.slots, member.id.view())};
   }
+  // The nodes on the other side of a partition may have elected new primaries.
+  if (!ObserverOf(observation).report->serves && CountOwnedSlots(observation) == kSlotCount)
+    return Plan{State::kWaiting, "this node has not reached a majority of the voters"};
   for (const Member& member : observation.members)
     if (!member.down && !member.report)
       return Plan{State::kWaiting, fmt::format("no report from {}: {}", member.label, member.problem)};
@@ -55,7 +58,7 @@ std::optional<Plan> FindUnsettledNode(const Observation& observation) {
   return std::nullopt;
 }
 
-// Slots without an owner may have one that this node has not heard of. See "One cluster only" in
+// Slots without an owner may have one that this node does not know. See "One cluster only" in
 // docs/guides/declared-shape.md.
 std::optional<Plan> FindObstacleToClaims(const Observation& observation, const Shape& shape, const Layout& layout) {
   const int owned = CountOwnedSlots(observation);

@@ -296,7 +296,7 @@ class Rules {
     return {State::kWorking, fmt::format("waiting for {} to settle before it takes over", replica.label)};
   }
 
-  // A failover that gains nothing is made if it opens the way for one that does.
+  // A failover that gains nothing is made if it opens the way for one that makes up for it.
   Finding BalancePrimaries() const {
     if (AnyDown()) return {};
     std::vector<std::tuple<const Shard*, const Member*, int64_t>> candidates;
@@ -307,14 +307,13 @@ class Rules {
           candidates.emplace_back(&shard, replica, CostOfFailover(*replica, shard, primaries_));
       }
     }
-    for (const auto& [shard, replica, cost] : candidates)
-      if (cost < 0) return FailOverWhenSettled(*replica, *shard);
+    std::ranges::stable_sort(candidates, {}, [](const auto& candidate) { return std::get<int64_t>(candidate); });
     for (const auto& [shard, replica, cost] : candidates) {
-      if (cost > 0) continue;
+      if (cost < 0) return FailOverWhenSettled(*replica, *shard);
       const Members added = {replica}, removed = {shard->primary};
       for (const auto& [next_shard, next, next_cost] : candidates)
         if (next_shard != shard &&
-            next_cost + CostOfFailover(*next, *next_shard, added) < CostOfFailover(*next, *next_shard, removed))
+            cost + next_cost + CostOfFailover(*next, *next_shard, added) < CostOfFailover(*next, *next_shard, removed))
           return FailOverWhenSettled(*replica, *shard);
     }
     return {};

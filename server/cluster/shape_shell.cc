@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <cerrno>
 #include <fstream>
+#include <tuple>
 #include <utility>
 
 #include "persistence/files/atomic_file.h"
@@ -34,6 +35,11 @@ constexpr char kBootIdPath[] = "/proc/sys/kernel/random/boot_id";
 
 shape::Shape ShapeIn(const config::Config& config) {
   return {static_cast<int>(config.cluster_shards), static_cast<int>(config.cluster_replicas_per_shard)};
+}
+
+bool IsSameProof(std::string_view expected, std::string_view given) {
+  return !expected.empty() && given.size() == expected.size() &&
+         CRYPTO_memcmp(given.data(), expected.data(), expected.size()) == 0;
 }
 
 // Empty if the command has succeeded.
@@ -90,6 +96,7 @@ void ShapeShell::DatasetLoaded() {
 
 void ShapeShell::AdjustCoreOptions(cluster::Options& options) const {
   if (!agent_) return;
+  options.has_shape = agent_->active();
   options.abstains = agent_->Abstains();
   options.ignores_meet = agent_->active() && !Secret().empty();
   options.allow_replica_migration = services_.config.cluster_allow_replica_migration && !agent_->PlacesReplicas();
@@ -99,8 +106,8 @@ const std::string& ShapeShell::Secret() const {
   return services_.config.cluster_join_secret.empty() ? secret_from_file_ : services_.config.cluster_join_secret;
 }
 
-std::string ShapeShell::Proof(std::string_view nonce, std::string_view text) const {
-  const std::string message = fmt::format("{} {}{}", nonce.size(), nonce, text);
+std::string ShapeShell::Proof(std::string_view kind, std::string_view nonce, std::string_view text) const {
+  const std::string message = fmt::format("{} {} {}{}", kind, nonce.size(), nonce, text);
   unsigned char code[EVP_MAX_MD_SIZE];
   unsigned length = 0;
   if (HMAC(EVP_sha256(), Secret().data(), static_cast<int>(Secret().size()),
@@ -163,8 +170,10 @@ void ShapeShell::FollowAgent() {
   const cluster::Options& current = services_.cluster->core().options();
   cluster::Options wanted = current;
   AdjustCoreOptions(wanted);
-  if (wanted.abstains != current.abstains || wanted.ignores_meet != current.ignores_meet ||
-      wanted.allow_replica_migration != current.allow_replica_migration) {
+  const auto adjusted = [](const cluster::Options& options) {
+    return std::tuple(options.has_shape, options.abstains, options.ignores_meet, options.allow_replica_migration);
+  };
+  if (adjusted(wanted) != adjusted(current)) {
     services_.cluster->RunDeferred([&](cluster::Core& core, int64_t now_ms, cluster::Effects& effects) {
       core.SetOptions(now_ms, wanted, effects);
       core.Announce(now_ms, effects);
@@ -217,21 +226,27 @@ void ShapeShell::DirectoryReplaced() {
 
 // ---- requests of other nodes ----
 
-ShapeShell::SignedReport ShapeShell::Serve(const shape::Request& request, std::string_view nonce,
-                                           std::string_view local_address, std::string_view peer_address) {
+ShapeShell::SignedReport ShapeShell::Serve(std::string_view request_text, std::string_view nonce,
+                                           std::string_view proof, const Session& session) {
+  shape::Request request;
+  if (!FromText(request_text, request)) return {"ERR malformed request", {}, {}};
   if (!loaded_) return {"LOADING it is loading its data", {}, {}};
-  const shape::Report report =
-      agent_->Serve(Describe(), request, ParseNodeAddress(local_address).host, ParseNodeAddress(peer_address).host);
+  // This node logs in wherever it calls back.
+  if (IsSameProof(Proof("request", nonce, request_text), proof))
+    agent_->NoteCaller(loop_.now().mono_ms(), request, ParseNodeAddress(session.peer).host);
+  const shape::Report report = agent_->Serve(Describe(), request, ParseNodeAddress(session.local).host);
   FollowAgent();
   if (agent_->active() && report.owners == 0 && report.members != members_on_disk_) {
     if (const Error error = services_.cluster->SaveNow()) return {error.text(), {}, {}};
     members_on_disk_ = report.members;
   }
   const std::string text = ToText(report);
-  return {{}, text, Proof(nonce, text)};
+  return {{}, text, Proof("report", nonce, text)};
 }
 
-std::string ShapeShell::TakeStep(const shape::Request& request) {
+std::string ShapeShell::TakeStep(std::string_view request_text) {
+  shape::Request request;
+  if (!FromText(request_text, request)) return "ERR malformed request";
   if (!loaded_) return "LOADING it is loading its data";
   ClusterShell& shell = *services_.cluster;
   const shape::Agent::Outcome outcome = shell.Run([&](cluster::Core&, int64_t, cluster::Effects& effects) {
@@ -286,7 +301,8 @@ void ShapeShell::RequestReports(std::optional<shape::Seeds> seeds) {
   const std::vector<shape::Address> targets = agent_->BeginRound(loop_.now().mono_ms(), std::move(seeds));
   if (targets.empty()) return EndRound({});
   const std::string nonce = RandomId();
-  const PeerClient::Command command = {"CLUSTER", "SYNCPLAN", "REPORT", ToText(agent_->MakeRequest()), nonce};
+  const std::string text = ToText(agent_->MakeRequest());
+  const PeerClient::Command command = {"CLUSTER", "SYNCPLAN", "REPORT", text, nonce, Proof("request", nonce, text)};
   std::vector<PeerClient::Request> requests;
   for (const shape::Address& target : targets) requests.push_back(RequestTo(target, command));
   call_ = services_.peers.CallAll(std::move(requests), [this, targets, nonce](const auto& results) {
@@ -309,9 +325,7 @@ shape::Answer ShapeShell::ReadAnswer(const PeerClient::Result& result, std::stri
     answer.problem = "its report is malformed";
     return answer;
   }
-  const std::string proof = Proof(nonce, parts[0].text);
-  answer.proven = !proof.empty() && parts[1].text.size() == proof.size() &&
-                  CRYPTO_memcmp(parts[1].text.data(), proof.data(), proof.size()) == 0;
+  answer.proven = IsSameProof(Proof("report", nonce, parts[0].text), parts[1].text);
   answer.report = std::move(report);
   return answer;
 }
@@ -326,7 +340,7 @@ void ShapeShell::EndRound(const std::vector<shape::Answer>& answers) {
     agent_->OnOrderAnswered(error);
     Rest();
   };
-  if (order->request.step.node == services_.cluster->core().self()) return done(TakeStep(order->request));
+  if (order->request.step.node == services_.cluster->core().self()) return done(TakeStep(ToText(order->request)));
   // A step that arrives twice is refused the second time, so a pooled connection will do.
   call_ = services_.peers.Call(RequestTo(order->address, {"CLUSTER", "SYNCPLAN", "STEP", ToText(order->request)}),
                                [done](const PeerClient::Result& result) { done(FailureOf(result)); });

@@ -1,8 +1,10 @@
 // Runs this node's shape::Agent (cluster/shape/agent.h): its timer, its file, name resolution, and the requests to
 // other nodes. They go to the client port, so the cluster bus stays as it is:
 //
-//   CLUSTER SYNCPLAN REPORT request nonce  ->  [report, HMAC-SHA256(join secret, nonce + report)]
-//   CLUSTER SYNCPLAN STEP request          ->  +OK, or an error
+//   CLUSTER SYNCPLAN REPORT request nonce proof  ->  [report, proof]
+//   CLUSTER SYNCPLAN STEP request                ->  +OK, or an error
+//
+// A proof is an HMAC-SHA256 of the nonce and the request or report, with the join secret as its key.
 //
 // Without a declared shape it sends nothing and writes no file. Owned by ClusterShell; loop thread.
 #pragma once
@@ -23,6 +25,8 @@
 #include "server/net/resolver.h"
 
 namespace tessera {
+
+class Session;
 
 class ShapeShell {
  public:
@@ -49,17 +53,16 @@ class ShapeShell {
   struct SignedReport {
     std::string error, text, proof;
   };
-  // The addresses are those of the connection, as "ip:port".
-  SignedReport Serve(const cluster::shape::Request& request, std::string_view nonce, std::string_view local_address,
-                     std::string_view peer_address);
-  std::string TakeStep(const cluster::shape::Request& request);
+  SignedReport Serve(std::string_view request_text, std::string_view nonce, std::string_view proof,
+                     const Session& session);
+  std::string TakeStep(std::string_view request_text);
 
  private:
   std::string Path() const;
   cluster::shape::Local Describe() const;
   std::string DescribeMigrations() const;
   const std::string& Secret() const;
-  std::string Proof(std::string_view nonce, std::string_view text) const;
+  std::string Proof(std::string_view kind, std::string_view nonce, std::string_view text) const;
   void SaveIfChanged();
   void FollowAgent();
 

@@ -73,13 +73,10 @@ void Plan(CommandContext& ctx, ClusterShell& shell) {
 
 void SyncPlan(CommandContext& ctx, ClusterShell& shell) {
   const bool step = ctx.argv.size() == 4 && EqualsIgnoreCase(ctx.argv[2], "STEP");
-  if (!step && !(ctx.argv.size() == 5 && EqualsIgnoreCase(ctx.argv[2], "REPORT"))) return RefuseSubcommandSyntax(ctx);
-  cluster::shape::Request request;
-  if (!FromText(ctx.argv[3], request)) return ctx.reply.Error("ERR malformed request");
+  if (!step && !(ctx.argv.size() == 6 && EqualsIgnoreCase(ctx.argv[2], "REPORT"))) return RefuseSubcommandSyntax(ctx);
   ctx.PropagateNothing();
-  if (step) return OkOrError(ctx, shell.shape().TakeStep(request));
-  const ShapeShell::SignedReport report =
-      shell.shape().Serve(request, ctx.argv[4], ctx.session.local, ctx.session.peer);
+  if (step) return OkOrError(ctx, shell.shape().TakeStep(ctx.argv[3]));
+  const ShapeShell::SignedReport report = shell.shape().Serve(ctx.argv[3], ctx.argv[4], ctx.argv[5], ctx.session);
   if (!report.error.empty()) return ctx.reply.Error(report.error);
   ctx.reply.Array(2);
   ctx.reply.Bulk(report.text);

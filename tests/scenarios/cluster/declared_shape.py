@@ -116,7 +116,10 @@ def admits_only_nodes_that_prove_the_secret(options):
     members = [cluster.add(cluster_join_secret="open sesame"), cluster.add(cluster_join_secret_file=path)]
     cluster.wait_for("done")
 
-    stranger = cluster.add(cluster_join_secret="guess")
+    # Neither of its two shapes may reach the cluster.
+    stranger = cluster.add(cluster_join_secret="guess", cluster_shards=2)
+    stranger.terminate()
+    stranger.start(cluster_shards=3)
     cluster.wait_for("forming", "its cluster-join-secret differs", servers=[stranger])
     stranger.call("CLUSTER", "MEET", "127.0.0.1", members[0].port)
     eventually(lambda: members[0].call("CLUSTER", "MYID").decode() in cluster.nodes(stranger), 60, "the MEET is answered")
@@ -125,7 +128,7 @@ def admits_only_nodes_that_prove_the_secret(options):
     assert not_ready_because(stranger)
 
     stranger.call("CONFIG", "SET", "cluster-join-secret", "open sesame")
-    cluster.wait_for("done")
+    cluster.wait_for("done", shape=(1, 1))
     equal(cluster.roles()[3], "spare")
     eventually(lambda: not not_ready_because(stranger), 60, "a spare is ready")
 
@@ -145,14 +148,20 @@ def keeps_the_only_copy(options):
     cluster.wait_for("done", shape=(3, 0))
     first.call("CONFIG", "SET", "maxmemory", 0)
 
+    # Its epoch would win against any that the other nodes have now.
+    last.call("CLUSTER", "BUMPEPOCH")
     old_id = node_id(last)
-    cluster.lose_volume(last)
-    last.start()
+    eventually(lambda: cluster.nodes()[old_id].config_epoch == cluster.nodes(last)[old_id].config_epoch, 60, "the epoch is known")
+    last.kill()
+    cluster.add()
     cluster.wait_for("waiting", f"CLUSTER FORGET {old_id}", servers=[first, second], known=4)
     contains(cluster.plan()["detail"], "holds the only copy")
-    for server in cluster.servers:
+    for server in cluster.running():
         reply_of(server, "CLUSTER", "FORGET", old_id)
     cluster.wait_for("done")
+    if options.long:
+        last.start()
+        cluster.wait_for("done")
 
 
 @case
@@ -178,6 +187,20 @@ def a_changed_file_changes_the_shape(options):
 
 
 @case
+def a_rewritten_file_changes_nothing(options):
+    for command_line in ({}, {"cluster_shards": 1}):
+        path = os.path.join(temporary_directory(), "tessera.conf")
+        with open(path, "w") as file:
+            file.write("cluster-enabled yes\ncluster-shards 1\n")
+        server = Server(options.server, config_file=path, **command_line).start()
+        server.call("CONFIG", "SET", "cluster-shards", 2)
+        server.call("CONFIG", "REWRITE")
+        server.call("CONFIG", "SET", "cluster-shards", 3)
+        server.terminate()
+        equal(server.start().call("CONFIG", "GET", "cluster-shards")[1], b"3")
+
+
+@case
 def refuses_bad_input(options):
     server = Server(options.server, cluster_enabled="yes").start()
     equal(server.call("CLUSTER", "PLAN")[:2], [b"state", b"off"])
@@ -194,7 +217,7 @@ def refuses_bad_input(options):
         (("CONFIG", "SET", "cluster-shards", 1001), b"between 0 and 1000"),
     ):
         contains(reply_of(server, *command), error)
-    server.call("CLUSTER", "SYNCPLAN", "REPORT", request + "shards 3\nversion 9\nend\n", "nonce")
+    server.call("CLUSTER", "SYNCPLAN", "REPORT", request + "shards 3\nversion 9\nend\n", "nonce", "proof")
     equal(server.call("CONFIG", "GET", "cluster-shards")[1], b"0", "after a stranger's declaration")
     server.call("CONFIG", "SET", "cluster-shards", 1)
     eventually(lambda: server.call("CLUSTER", "PLAN")[3] == b"cluster-seeds is not set", 60, "the plan names the missing option")

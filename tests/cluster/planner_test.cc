@@ -1,0 +1,111 @@
+// Single decisions of the planner. tests/sim/shape runs it in whole clusters.
+#include "cluster/shape/planner.h"
+
+#include <gtest/gtest.h>
+
+#include "cluster/shape/layout.h"
+
+namespace tessera::cluster::shape {
+namespace {
+
+class PlannerTest : public testing::Test {
+ protected:
+  static NodeId IdOf(size_t index) { return NodeId(std::string(NodeId::kLength, static_cast<char>('0' + index))); }
+
+  // Three primaries, followed by a replica of each.
+  PlannerTest() {
+    for (const int slots : {5461, 5462, 5461}) Add(slots, {});
+    for (size_t primary = 0; primary < 3; ++primary) Add(0, IdOf(primary));
+    observation_.observer = IdOf(0);
+  }
+
+  void Add(int slots, const NodeId& primary) {
+    Member member;
+    Report& report = member.report.emplace();
+    member.id = report.id = IdOf(observation_.members.size());
+    member.label = report.name = "node-" + std::to_string(observation_.members.size());
+    member.slots = report.slots = slots;
+    member.primary = report.primary = primary;
+    member.shard = primary.empty() ? member.id : primary;
+    report.replica = report.electable = report.settled = !primary.empty();
+    report.serves = report.synced = report.volunteers = report.accepts_writes = true;
+    observation_.members.push_back(member);
+  }
+
+  Report& ReportOf(size_t index) { return *observation_.members[index].report; }
+
+  void Fail(size_t index) {
+    observation_.members[index].down = true;
+    observation_.members[index].report.reset();
+  }
+
+  Plan PlanFor(int shards) const { return MakePlan(observation_, {.shape = {shards, 1}}); }
+
+  Observation observation_;
+};
+
+TEST_F(PlannerTest, ToleratesASmallImbalance) {
+  observation_.members[0].slots = ReportOf(0).slots += 50;
+  observation_.members[1].slots = ReportOf(1).slots -= 50;
+  EXPECT_EQ(PlanFor(3).state, State::kDone);
+  observation_.members[0].slots = ReportOf(0).slots += 50;
+  observation_.members[1].slots = ReportOf(1).slots -= 50;
+  EXPECT_EQ(PlanFor(3).detail, "moving 99 slots from node-0 to node-1");
+}
+
+TEST_F(PlannerTest, MovesFewerSlotsAtOnceIfTheyAreLarge) {
+  for (size_t primary = 0; primary < 3; ++primary) ReportOf(primary).data_bytes = uint64_t{5461} << 24;
+  EXPECT_EQ(PlanFor(2).step.kind, Step::Kind::kMigrate);
+  EXPECT_LE(PlanFor(2).step.slots, 4);
+}
+
+TEST_F(PlannerTest, KeepsADeadReplicaWhileItsShardMissesIt) {
+  Fail(4);
+  EXPECT_EQ(PlanFor(3).state, State::kWaiting);
+  observation_.members[4].replaced = true;
+  EXPECT_EQ(PlanFor(3).step, (Step{Step::Kind::kForget, IdOf(0), IdOf(4)}));
+}
+
+TEST_F(PlannerTest, ForgetsNoNodeOfADeadShard) {
+  for (const size_t index : {1, 4}) {
+    Fail(index);
+    observation_.members[index].replaced = true;
+  }
+  Add(0, {});
+  EXPECT_EQ(PlanFor(3).state, State::kWaiting);
+  EXPECT_EQ(PlanFor(3).step, Step());
+}
+
+TEST_F(PlannerTest, TakesNoStepInAMinority) {
+  for (const size_t index : {3, 4, 5}) Fail(index);
+  Add(0, {});
+  EXPECT_EQ(PlanFor(3).step.kind, Step::Kind::kReplicate);
+  ReportOf(0).serves = false;
+  EXPECT_EQ(PlanFor(3).step, Step());
+}
+
+TEST_F(PlannerTest, RepairsAlthoughItCannotShrink) {
+  for (size_t primary = 0; primary < 3; ++primary) ReportOf(primary).data_bytes = 1000;
+  ReportOf(0).capacity_bytes = 1400;
+  EXPECT_TRUE(PlanFor(2).detail.starts_with("cannot shrink: each of 2 shards would hold 1500 bytes"));
+  ReportOf(3).replica = false;
+  ReportOf(3).primary = observation_.members[3].primary = {};
+  EXPECT_EQ(PlanFor(2).step.kind, Step::Kind::kReplicate);
+}
+
+TEST_F(PlannerTest, ExchangesReplicasUnlessThatStopsWrites) {
+  for (size_t index = 0; index < 6; ++index) ReportOf(index).zone = std::to_string(index % 3);
+  EXPECT_EQ(PlanFor(3).step.kind, Step::Kind::kReplicate);
+  for (size_t index = 0; index < 6; ++index) ReportOf(index).min_replicas = 1;
+  EXPECT_EQ(PlanFor(3).state, State::kDone);
+}
+
+TEST(NaturalOrder, ComparesNumbersByValue) {
+  EXPECT_TRUE(NaturallyBefore("pod-9.nodes", "pod-10.nodes"));
+  EXPECT_FALSE(NaturallyBefore("pod-10.nodes", "pod-9.nodes"));
+  EXPECT_TRUE(NaturallyBefore("", "a"));
+  EXPECT_FALSE(NaturallyBefore("a1", "a1"));
+}
+
+}  // namespace
+}  // namespace tessera::cluster::shape
