@@ -84,6 +84,11 @@ set_tests_properties(sim_lives PROPERTIES PROCESSORS 2 COST 1000)
 add_test(NAME sim_groups COMMAND ${TESSERA_TEST_SIM} --shape group --seed 1 --seeds 200 --seconds 6 --keep-going)
 add_test(NAME sim_all_voters COMMAND ${TESSERA_TEST_SIM} --shape all-voters --seed 1 --seeds 100 --seconds 6 --keep-going)
 tessera_test(sim LIBS tessera_sim)
+add_executable(shape_sim sim/shape/fleet.cc sim/shape/judge.cc sim/shape/main.cc sim/shape/rounds.cc)
+target_compile_options(shape_sim PRIVATE -O0)  # most of its time is spent in the libraries
+target_link_libraries(shape_sim PRIVATE tessera_sim)
+add_dependencies(unit_tests shape_sim)
+add_test(NAME sim_shapes COMMAND shape_sim --seed 1 --seeds 100 --seconds 3)
 
 # Tests with processes: each file is a program of its own, run against TESSERA_TEST_SERVER. They are timed and share the machine's
 # ports by locking them, so they may run side by side. The times are for hangs: on a busy machine a test may take several times
@@ -180,6 +185,7 @@ if(TESSERA_PROCESS_TESTS)
   tessera_process_test(scenarios/cluster/clocks 400)
   tessera_process_test(scenarios/scripting/busy_script 400)
   tessera_process_test(scenarios/cluster/growth 400)
+  tessera_process_test(scenarios/cluster/declared_shape 900)
   tessera_process_test(scenarios/cluster/hand_over 900)
   tessera_process_test(scenarios/cluster/new_addresses 900)
   tessera_process_test(scenarios/cluster/new_addresses_in_namespaces 900)

@@ -1,0 +1,115 @@
+#include "tests/sim/shape/judge.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <cstdlib>
+
+#include "cluster/quorum.h"
+
+namespace tessera::sim {
+namespace {
+
+using HostList = std::vector<const Host*>;
+
+HostList RunningMembers(const Fleet& fleet) {
+  HostList members;
+  for (const Host& host : fleet.hosts)
+    if (host.core != nullptr && host.knows_secret) members.push_back(&host);
+  return members;
+}
+
+// Each with its primary first.
+std::vector<HostList> ShardsOf(const HostList& members) {
+  std::vector<HostList> shards;
+  for (const Host* primary : members) {
+    if (primary->core->me().slot_count == 0) continue;
+    shards.push_back({primary});
+    for (const Host* host : members)
+      if (host->core->me().primary == primary->volume.id && host->linked_to >= 0) shards.back().push_back(host);
+  }
+  return shards;
+}
+
+int PairsInOneZone(const HostList& hosts) {
+  int pairs = 0;
+  for (size_t a = 0; a < hosts.size(); ++a)
+    for (size_t b = 0; b < a; ++b) pairs += !hosts[a]->zone.empty() && hosts[a]->zone == hosts[b]->zone ? 1 : 0;
+  return pairs;
+}
+
+// Tries every choice of primaries.
+int FewestPairsOfPrimaries(const std::vector<HostList>& shards, HostList& chosen) {
+  if (chosen.size() == shards.size()) return PairsInOneZone(chosen);
+  int fewest = 1 << 30;
+  for (const Host* host : shards[chosen.size()]) {
+    chosen.push_back(host);
+    fewest = std::min(fewest, FewestPairsOfPrimaries(shards, chosen));
+    chosen.pop_back();
+  }
+  return fewest;
+}
+
+// If no place has more nodes than there are shards, no shard needs two nodes in one place.
+bool SharesNeedlessly(const std::vector<HostList>& shards, std::string Host::*place) {
+  std::map<std::string, size_t> nodes;
+  bool shared = false;
+  for (const HostList& shard : shards) {
+    std::map<std::string, size_t> in_shard;
+    for (const Host* host : shard) {
+      ++nodes[host->*place];
+      shared |= ++in_shard[host->*place] > 1;
+    }
+  }
+  return shared && !nodes.contains("") &&
+         std::ranges::all_of(nodes, [&](const auto& entry) { return entry.second <= shards.size(); });
+}
+
+}  // namespace
+
+std::string DifferenceFromShape(const Fleet& fleet, shape::Shape wanted) {
+  const HostList members = RunningMembers(fleet);
+  for (const Host* host : members) {
+    if (host->agent->declaration().shape != wanted) return host->name + " has another shape";
+    if (host->agent->state() != shape::State::kDone) return host->name + " is not done";
+    if (!host->core->ok()) return host->name + " does not serve";
+    if (host->core->nodes().size() != members.size()) return host->name + " knows other nodes than those that run";
+    for (const Host* other : members) {
+      const cluster::NodeView* seen = host->core->Find(other->volume.id.view());
+      if (seen == nullptr || seen->slots != other->core->me().slots)
+        return host->name + " is wrong about " + other->name;
+    }
+  }
+  const std::vector<HostList> shards = ShardsOf(members);
+  if (static_cast<int>(shards.size()) != wanted.shards) return fmt::format("there are {} shards", shards.size());
+  const int share = cluster::kSlotCount / wanted.shards;
+  HostList placed;
+  for (const HostList& shard : shards) {
+    if (static_cast<int>(shard.size()) != wanted.copies()) return shard[0]->name + " has a wrong number of replicas";
+    if (std::abs(shard[0]->core->me().slot_count - share) > share / 100 + 1) return "the slots are unbalanced";
+    placed.insert(placed.end(), shard.begin(), shard.end());
+  }
+  for (size_t i = 0; i < members.size(); ++i) {
+    const cluster::NodeView& me = members[i]->core->me();
+    if (std::ranges::count(placed, members[i]) != 0) continue;
+    if (me.is(cluster::kReplica) || (wanted.nodes() >= 3 && Votes(me)))
+      return members[i]->name + " is spare, but has duties";
+    if (fleet.config.announces_names && static_cast<int>(i) < wanted.nodes()) return members[i]->name + " is spare";
+  }
+  return {};
+}
+
+std::string FlawOfPlacement(const Fleet& fleet) {
+  const std::vector<HostList> shards = ShardsOf(RunningMembers(fleet));
+  HostList primaries, chosen;
+  for (const HostList& shard : shards) {
+    primaries.push_back(shard[0]);
+    if ((shard[0]->core->me().slots & ~shard[0]->volume.data).any()) return shard[0]->name + " lacks keys of its slots";
+  }
+  if (SharesNeedlessly(shards, &Host::zone)) return "two copies of a shard are in one zone";
+  if (shards[0][0]->zone.empty() && SharesNeedlessly(shards, &Host::machine)) return "two copies are on one host";
+  if (PairsInOneZone(primaries) > FewestPairsOfPrimaries(shards, chosen)) return "the primaries are unbalanced";
+  return {};
+}
+
+}  // namespace tessera::sim

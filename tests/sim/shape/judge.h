@@ -1,0 +1,16 @@
+// Compares a fleet with its declared shape, without any help from the planner.
+#pragma once
+
+#include <string>
+
+#include "tests/sim/shape/fleet.h"
+
+namespace tessera::sim {
+
+// Empty if the running nodes form one cluster of this shape, and all of them report that the plan is done.
+std::string DifferenceFromShape(const Fleet& fleet, shape::Shape wanted);
+
+// For a fleet that has its shape. Empty if no data is missing, and copies and primaries are spread as well as possible.
+std::string FlawOfPlacement(const Fleet& fleet);
+
+}  // namespace tessera::sim

@@ -1,0 +1,332 @@
+// shape_sim [--seed N] [--seeds N] [--seconds N] [--trace]
+//
+// Simulates one cluster with a declared shape for each seed, for at most so many seconds of CPU time. ../README.md
+// lists the faults and the checks. The exit status is 1 if a check has failed.
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <cstdlib>
+#include <ctime>
+#include <string_view>
+
+#include "cluster/quorum.h"
+#include "tests/sim/shape/fleet.h"
+#include "tests/sim/shape/judge.h"
+
+namespace tessera::sim {
+namespace {
+
+constexpr int kHostsMax = 10;
+constexpr int kIntruder = kHostsMax;  // has another join secret
+constexpr Millis kConvergenceMs = 150'000;
+
+class ShapeRun {
+ public:
+  ShapeRun(uint64_t seed, bool trace) : fleet_(seed, kHostsMax + 1), random_(fleet_.random()) {
+    FleetConfig& config = fleet_.config;
+    config.trace = trace;
+    config.options.node_timeout_ms = timeout_ms_;
+    config.options.has_seeds = true;
+    config.options.replica_validity_factor = 0;
+    config.options.all_vote = random_.Chance(0.3);
+    config.announces_names = random_.Chance(0.7);
+    config.has_secret = random_.Chance(0.5);
+    shape_ = RandomShape();
+    const int64_t zones = random_.Below(4), machines = random_.Between(1, kHostsMax);
+    const bool in_turn = random_.Chance(0.5);
+    for (int node = 0; node <= kHostsMax; ++node) {
+      Host& host = fleet_.hosts[node];
+      const int64_t machine = in_turn ? node % machines : random_.Below(machines);
+      host.name = fmt::format("node-{}", node + 5);
+      host.machine = fmt::format("machine-{}", machine);
+      if (zones > 0) host.zone = fmt::format("zone-{}", machine % zones);
+      host.configured = shape_;
+      host.knows_secret = node != kIntruder;
+    }
+  }
+
+  Fleet& Run() {
+    StartAtRandom();
+    fleet_.config.death_at_step = random_.Chance(0.5) ? 0.04 : 0;
+    fleet_.config.late_step = random_.Chance(0.3) ? 0.05 : 0;
+    // Half of the runs have their faults while the cluster forms.
+    if (random_.Chance(0.5))
+      fleet_.RunUntil(10 * timeout_ms_, [this] { return DifferenceFromShape(fleet_, shape_).empty(); });
+    for (int64_t events = random_.Below(8); events > 0; --events) {
+      RandomEvent();
+      fleet_.Run(random_.Below(timeout_ms_));
+    }
+    // Some partitions last long enough for both sides to act.
+    if (random_.Chance(0.15)) {
+      Partition(5 * timeout_ms_);
+      fleet_.Run(5 * timeout_ms_);
+    }
+    Heal();
+    Converge();
+    if (!reshaped_ && fleet_.slots_moved != 0) fleet_.Violate("slots have moved without a change of shape");
+    if (fleet_.violation.empty() && random_.Chance(0.3)) ChangeShapeInPeace();
+    return fleet_;
+  }
+
+ private:
+  shape::Shape RandomShape() {
+    const int replicas = static_cast<int>(random_.Chance(0.6) ? 1 : random_.Below(3));
+    return {static_cast<int>(random_.Between(1, replicas == 2 ? 3 : 4)), replicas};
+  }
+  Host& host(int node) { return fleet_.hosts[node]; }
+  bool Runs(int node) { return host(node).core != nullptr; }
+  int AnyNode() { return static_cast<int>(random_.Below(size_)); }
+
+  void StartLater(int node, Millis delay) {
+    fleet_.scheduler().After(delay, [this, node] {
+      if ((node < size_ || node == kIntruder) && !healed_) fleet_.Start(node, random_.Chance(0.4));
+    });
+  }
+
+  // Some runs have enough nodes for two clusters.
+  void StartAtRandom() {
+    size_ =
+        std::min(kHostsMax, shape_.nodes() + static_cast<int>(random_.Chance(0.7) ? random_.Below(2) : shape_.nodes()));
+    const Millis span = random_.Chance(0.5) ? 50 : 2 * timeout_ms_;
+    for (int node = 0; node < size_; ++node) StartLater(node, random_.Below(span));
+    if (fleet_.config.has_secret && random_.Chance(0.3)) StartLater(kIntruder, random_.Below(span));
+    if (random_.Chance(0.3)) Partition(random_.Below(4 * timeout_ms_));
+  }
+
+  void Partition(Millis duration) {
+    ++fleet_.counters["partitions"];
+    const uint64_t sides = random_.Next();
+    const bool one_way = random_.Chance(0.2);
+    fleet_.Trace(0, fmt::format("partition {:010b}{}", sides & 1023, one_way ? ", one way" : ""));
+    for (int a = 0; a < kHostsMax; ++a)
+      for (int b = 0; b < kHostsMax; ++b)
+        if ((sides >> a & 1) > (sides >> b & 1) || (!one_way && (sides >> a & 1) < (sides >> b & 1)))
+          fleet_.network().Block(a, b);
+    fleet_.scheduler().After(duration, [this] { fleet_.network().UnblockAll(); });
+  }
+
+  void Restart(int node, bool loses_volume) {
+    fleet_.Kill(node, random_.Chance(0.3));
+    ++fleet_.counters[loses_volume ? "lost volumes" : "restarts"];
+    if (loses_volume) fleet_.LoseVolume(node);
+    StartLater(node, random_.Below(3 * timeout_ms_));
+  }
+
+  void AddNodesFor(shape::Shape shape) {
+    for (; size_ < shape.nodes(); ++size_) StartLater(size_, random_.Below(timeout_ms_));
+  }
+
+  // On the first host, which keeps its volume: a change that no disk remembers is no change.
+  void ChangeShape(bool by_file) {
+    if (!Runs(0)) return;
+    const shape::Shape shape = RandomShape();
+    // The file of a node that has not joined yet has no effect.
+    if (by_file && host(0).agent->declaration().version == shape::kUnsharedVersion) return;
+    if (shape == shape_ || (by_file && shape == host(0).configured)) return;
+    fleet_.Trace(0,
+                 fmt::format("declares {} x {} {}", shape.shards, shape.copies(), by_file ? "by file" : "by command"));
+    ++fleet_.counters[by_file ? "changes of shape by file" : "changes of shape by command"];
+    shape_ = shape;
+    reshaped_ = true;
+    if (by_file) {
+      fleet_.Kill(0, /*power_lost=*/false);
+      host(0).configured = shape;
+      fleet_.Start(0, random_.Chance(0.5));
+    } else {
+      host(0).agent->Declare(shape, fleet_.now());
+      fleet_.FollowAgent(0);
+    }
+    AddNodesFor(shape);
+  }
+
+  void Drain(int node) {
+    if (!Runs(node) || !host(node).agent->Drain(fleet_.Describe(node)).empty()) return;
+    fleet_.Trace(node, "drains");
+    ++fleet_.counters["drains"];
+    reshaped_ = true;
+    fleet_.FollowAgent(node);
+  }
+
+  void RandomEvent() {
+    const int node = AnyNode();
+    switch (random_.Below(8)) {
+      case 0:
+        return Partition(random_.Below(4 * timeout_ms_));
+      case 1:
+      case 2:
+        return Restart(node, /*loses_volume=*/false);
+      case 3:
+        return Restart(node, /*loses_volume=*/node != 0 && std::exchange(may_lose_volume_, false));
+      case 4:
+      case 5:
+        return ChangeShape(random_.Chance(0.5));
+      case 6:
+        return Drain(node);
+      default:
+        for (int each = 0; each < size_; ++each)
+          if (random_.Chance(0.7)) Restart(each, /*loses_volume=*/false);
+    }
+  }
+
+  void Heal() {
+    fleet_.Trace(0, "the faults end");
+    healed_ = true;
+    fleet_.config.death_at_step = fleet_.config.late_step = 0;
+    fleet_.network().UnblockAll();
+    for (int node = 0; node < size_; ++node) {
+      fleet_.Start(node, /*new_address=*/false);
+      host(node).agent->CancelDrain();
+    }
+    if (Runs(kIntruder))
+      fleet_.Operate(kIntruder, [this](cluster::Core& core, cluster::Effects& effects) {
+        core.Meet(fleet_.now(), host(0).ip, kFleetPort, kFleetBusPort, effects);
+      });
+  }
+
+  // Only a lost volume may need an operator, and only in the ways that the manual names.
+  void HelpAfterLostVolume() {
+    for (int node = 0; node < size_; ++node) {
+      if (!Runs(node)) continue;
+      const cluster::Core& core = *host(node).core;
+      for (const auto& [id, lost] : core.nodes()) {
+        if (!shape::IsDown(lost) || fleet_.HostOf(id) >= 0) continue;
+        const bool slots_lack_owner = core.Figures().slots_assigned < cluster::kSlotCount;
+        const bool lacks_majority = core.Figures().reachable_voters <= core.Figures().voters / 2;
+        if (lost.slot_count > 0 || slots_lack_owner || lacks_majority) return Help(node, NodeId(id), lacks_majority);
+      }
+    }
+  }
+
+  // It is not if it died just after it had taken its first slots.
+  bool IsKnownOwner(const NodeId& id) {
+    return std::ranges::all_of(fleet_.hosts, [&](const Host& each) {
+      if (each.core == nullptr || !each.knows_secret) return true;
+      const cluster::NodeView* seen = each.core->Find(id.view());
+      return seen != nullptr && seen->slot_count > 0;
+    });
+  }
+
+  void Help(int witness, const NodeId& lost, bool lacks_majority) {
+    SlotSet slots;
+    for (int node = 0; node < size_; ++node)
+      if (const cluster::NodeView* seen = Runs(node) ? host(node).core->Find(lost.view()) : nullptr)
+        slots |= seen->slots;
+    const Millis now = fleet_.now();
+    const auto take_over = [&](int node) {
+      ++fleet_.counters["operator: TAKEOVER"];
+      fleet_.Operate(node,
+                     [&](auto& core, auto& effects) { core.Failover(now, cluster::FailoverMode::kTakeover, effects); });
+    };
+    for (int node = 0; node < size_; ++node) {
+      if (!Runs(node) || host(node).core->me().primary != lost || slots.none() ||
+          (slots & ~host(node).volume.data).any())
+        continue;
+      if (host(node).core->me().copy.state == cluster::CopyState::kForeign) continue;
+      if (lacks_majority || !IsKnownOwner(lost)) take_over(node);
+      return;
+    }
+    for (int node = 0; node < size_ && lacks_majority && host(witness).core->voters().listed(); ++node)
+      if (Runs(node) && host(node).core->me().is(cluster::kPrimary)) return take_over(node);
+    ++fleet_
+          .counters[slots.any() ? "operator: FORGET of a lost only copy" : "operator: FORGET before the cluster forms"];
+    fleet_.Trace(witness, "the operator gives up " + lost.str());
+    fleet_.GiveUp(slots);
+    reshaped_ = true;
+    for (int node = 0; node < size_; ++node) {
+      if (!Runs(node)) continue;
+      fleet_.Operate(node, [&](cluster::Core& core, cluster::Effects& effects) {
+        if (core.me().primary == lost) core.ReplicateNobody(now, effects);
+        core.Forget(now, lost.view(), effects);
+      });
+    }
+  }
+
+  void Converge() {
+    const auto converged = [this] { return DifferenceFromShape(fleet_, shape_).empty(); };
+    const Millis end = fleet_.now() + kConvergenceMs;
+    while (fleet_.violation.empty() && !fleet_.RunUntil(6 * timeout_ms_, converged)) {
+      HelpAfterLostVolume();
+      if (fleet_.now() < end) continue;
+      std::string text = "no convergence: " + DifferenceFromShape(fleet_, shape_);
+      for (int node = 0; node < size_; ++node) {
+        if (!Runs(node)) continue;
+        text += fmt::format("\n    n{}: {}", node, host(node).agent->CurrentStatus(fleet_.Describe(node)).detail);
+        fleet_.Trace(node, "\n" + host(node).core->StateText());
+      }
+      fleet_.Violate(text);
+    }
+    if (!fleet_.violation.empty()) return;
+    if (const std::string flaw = FlawOfPlacement(fleet_); !flaw.empty()) fleet_.Violate(flaw);
+    if (Runs(kIntruder) && host(0).core->Find(host(kIntruder).volume.id.view()) != nullptr)
+      fleet_.Violate("a node without the secret has joined");
+  }
+
+  // Without faults, no more slots move than the new number of shards requires. Then the spares stop.
+  void ChangeShapeInPeace() {
+    const int shards_before = shape_.shards;
+    const uint64_t moved_before = fleet_.slots_moved;
+    healed_ = false;
+    ChangeShape(/*by_file=*/false);
+    Converge();
+    const int most = std::max(shards_before, shape_.shards);
+    const int needed = cluster::kSlotCount * std::abs(shape_.shards - shards_before) / most;
+    const uint64_t moved = fleet_.slots_moved - moved_before;
+    if (moved > static_cast<uint64_t>(needed + (needed == 0 ? 0 : cluster::kSlotCount / 100)))
+      fleet_.Violate(fmt::format("{} slots have moved where {} were enough", moved, needed));
+    fleet_.counters["slots moved in peace"] += moved;
+    fleet_.counters["slots that had to move in peace"] += static_cast<uint64_t>(needed);
+    if (!fleet_.violation.empty()) return;
+    for (int node = 1; node < size_; ++node) {
+      const cluster::NodeView& me = host(node).core->me();
+      if (me.is(cluster::kReplica) || me.slot_count > 0 || Votes(me)) continue;
+      ++fleet_.counters["spares stopped"];
+      fleet_.Kill(node, /*power_lost=*/false);
+      host(node).exists = false;
+    }
+    Converge();
+  }
+
+  Fleet fleet_;
+  Random& random_;
+  const Millis timeout_ms_ = 2000;
+  shape::Shape shape_;
+  int size_ = 0;  // the hosts below this index are meant to run
+  bool reshaped_ = false, healed_ = false;
+  bool may_lose_volume_ = true;
+};
+
+}  // namespace
+}  // namespace tessera::sim
+
+int main(int argc, char** argv) {
+  std::map<std::string_view, uint64_t> numbers = {{"--seed", 1}, {"--seeds", 1}, {"--seconds", 0}};
+  bool trace = false;
+  for (int i = 1; i < argc; ++i) {
+    const std::string_view name = argv[i];
+    if (name == "--trace") {
+      trace = true;
+    } else if (numbers.contains(name) && i + 1 < argc) {
+      numbers[name] = std::strtoull(argv[++i], nullptr, 10);
+    } else {
+      fmt::print(stderr, "usage: shape_sim [--seed N] [--seeds N] [--seconds N] [--trace]\n");
+      return 2;
+    }
+  }
+  const auto cpu_seconds = [] { return static_cast<double>(std::clock()) / CLOCKS_PER_SEC; };
+  std::map<std::string, uint64_t> counters;
+  uint64_t runs = 0, failed = 0;
+  for (; runs < numbers["--seeds"]; ++runs) {
+    if (numbers["--seconds"] != 0 && cpu_seconds() > static_cast<double>(numbers["--seconds"])) break;
+    const uint64_t seed = numbers["--seed"] + runs;
+    tessera::sim::ShapeRun run(seed, trace);
+    const tessera::sim::Fleet& fleet = run.Run();
+    for (const auto& [what, count] : fleet.counters) counters[what] += count;
+    if (fleet.violation.empty()) continue;
+    ++failed;
+    fmt::print("FAILED {}\n  again: shape_sim --seed {} --trace\n", fleet.violation, seed);
+    std::fflush(stdout);
+  }
+  for (const auto& [what, count] : counters) fmt::print("{:>12}  {}\n", count, what);
+  fmt::print("{} runs in {:.1f} s of CPU time; {} failed\n", runs, cpu_seconds(), failed);
+  return failed > 0 ? 1 : 0;
+}

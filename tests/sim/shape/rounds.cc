@@ -1,0 +1,228 @@
+// What the server's ShapeShell does around the agent, atomic slot migrations, and the checks of each step.
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "tests/sim/shape/fleet.h"
+
+namespace tessera::sim {
+namespace {
+
+using Kind = shape::Step::Kind;
+
+constexpr Millis kFleetRequestTimeoutMs = 2000;
+
+}  // namespace
+
+shape::Local Fleet::Describe(int node) const {
+  const Host& host = hosts[node];
+  shape::Local local;
+  local.now = now();
+  local.zone = host.zone;
+  local.host = host.machine;
+  local.has_keys = host.volume.data.any();
+  local.link_up = host.linked_to >= 0;
+  if (host.migrations > 0) local.busy = "is migrating slots";
+  return local;
+}
+
+void Fleet::FollowAgent(int node) {
+  Host& host = hosts[node];
+  const cluster::Options& current = host.core->options();
+  if (current.abstains != host.agent->Abstains() || current.allow_replica_migration == host.agent->PlacesReplicas()) {
+    Operate(node, [&](cluster::Core& core, cluster::Effects& effects) {
+      core.SetOptions(now(), OptionsOf(node), effects);
+      core.Announce(now(), effects);
+    });
+  }
+  const Millis due_ms = now() + host.agent->RoundPause();
+  if (host.in_round || (host.next_round_ms != 0 && host.next_round_ms <= due_ms)) return;
+  host.next_round_ms = due_ms;
+  Later(node, due_ms - now(), [this, node, due_ms] {
+    if (hosts[node].next_round_ms == due_ms) StartRound(node);
+  });
+}
+
+// The weakest name service under which the rules promise one cluster: only the first host is in every answer.
+std::vector<std::string> Fleet::ResolveSeeds() {
+  std::vector<std::string> ips;
+  const bool complete = random_.Chance(0.5);
+  for (const Host& host : hosts) {
+    const bool first = &host == &hosts.front();
+    if (first && !host.exists) return {};
+    if (first || (host.exists && host.knows_secret && (complete || random_.Chance(0.2)))) ips.push_back(host.ip);
+  }
+  return ips;
+}
+
+void Fleet::StartRound(int node) {
+  Host& host = hosts[node];
+  host.in_round = true;
+  host.next_round_ms = 0;
+  std::optional<shape::Seeds> seeds;
+  if (host.agent->NeedsSeeds()) {
+    seeds.emplace();
+    for (std::string& ip : ResolveSeeds()) seeds->addresses.push_back({std::move(ip), kFleetPort});
+    if (seeds->addresses.empty()) seeds->problem = "the seed has no address";
+  }
+  const shape::Request request = host.agent->MakeRequest();
+  std::vector<shape::Answer> answers;
+  Millis duration = random_.Chance(0.01) ? random_.Below(kFleetRequestTimeoutMs) : 1 + random_.Below(10);
+  for (shape::Address& address : host.agent->BeginRound(now(), std::move(seeds))) {
+    const int peer = NodeAt(address.ip, address.port);
+    shape::Answer& answer = answers.emplace_back();
+    answer.address = std::move(address);
+    if (peer < 0 || !Alive(peer) || !Connected(node, peer)) {
+      answer.problem = "no answer";
+      if (peer < 0 || !Powered(peer) || !Connected(node, peer)) duration = kFleetRequestTimeoutMs / 2;
+      continue;
+    }
+    answer.proven = host.knows_secret == hosts[peer].knows_secret;
+    if (answer.proven) hosts[peer].agent->NoteCaller(now(), request, host.ip);
+    answer.report = hosts[peer].agent->Serve(Describe(peer), request, hosts[peer].ip);
+    FollowAgent(peer);
+    shape::Report copy;
+    if (random_.Chance(0.002) && (!FromText(ToText(*answer.report), copy) || copy != *answer.report))
+      Violate("a report does not survive its text form");
+  }
+  Later(node, duration, [this, node, answers = std::move(answers)] { EndRound(node, answers); });
+}
+
+void Fleet::EndRound(int node, const std::vector<shape::Answer>& answers) {
+  std::optional<shape::Order> order;
+  Operate(node, [&](cluster::Core&, cluster::Effects& effects) {
+    order = hosts[node].agent->EndRound(Describe(node), answers, effects);
+  });
+  const auto rest = [this, node] {
+    hosts[node].in_round = false;
+    FollowAgent(node);
+  };
+  if (!order) return rest();
+
+  const auto error = std::make_shared<std::string>("no answer");
+  const Millis delay = random_.Chance(config.late_step) ? random_.Below(8000) : 1;
+  const bool own = order->request.step.node == hosts[node].core->self();
+  const int actor = own ? node : NodeAt(order->address.ip, order->address.port);
+  if (actor >= 0 && Connected(node, actor))
+    scheduler_.After(delay, [this, actor, error, request = order->request] {
+      if (Alive(actor)) *error = TakeStep(actor, request);
+    });
+  Later(node, std::min(delay + 1, kFleetRequestTimeoutMs), [this, node, error, rest] {
+    hosts[node].agent->OnOrderAnswered(*error);
+    rest();
+  });
+  MaybeDie(node);
+}
+
+void Fleet::MaybeDie(int node) {
+  if (node < 0 || !Alive(node) || !random_.Chance(config.death_at_step)) return;
+  ++counters["deaths at a step"];
+  Kill(node, random_.Chance(0.3));
+  scheduler_.After(random_.Below(2 * config.options.node_timeout_ms), [this, node] {
+    if (hosts[node].exists) Start(node, random_.Chance(0.3));
+  });
+}
+
+// A step must not discard or disown the last copy of a slot. It cannot know of a death after its report.
+void Fleet::CheckCopies(int loser, const shape::Step& step) {
+  if (loser < 0) return;
+  SlotSet only = hosts[loser].volume.data;
+  for (const Host& host : hosts) {
+    if (&host == &hosts[loser]) continue;
+    if (host.stopped_ms + 2 * kFleetRequestTimeoutMs >= step.report_ms && host.volume.offset == 0) return;
+    only &= ~host.volume.data;
+  }
+  if (only.any()) Violate(fmt::format("a step gives up the only copy of {} slots, on n{}", only.count(), loser));
+}
+
+void Fleet::CheckClaim(int node, const SlotSet& slots) {
+  for (const Host& host : hosts)
+    if (&host != &hosts[node] && (slots & (host.core != nullptr ? host.core->me().slots : host.volume.owned)).any())
+      Violate(fmt::format("a second cluster: n{} claims slots that {} owns", node, host.name));
+}
+
+struct Fleet::Migration {
+  SlotSet slots;
+  int source, target;
+  uint32_t source_run, target_run;
+  cluster::Core::Grant grant = {};
+};
+
+std::string Fleet::TakeStep(int node, const shape::Request& request) {
+  static constexpr const char* kStepNames[] = {
+      "", "steps: replicate", "steps: release", "steps: fail over", "steps: claim", "steps: migrate", "steps: forget"};
+  Host& host = hosts[node];
+  const shape::Step& step = request.step;
+  const SlotSet before = host.core->me().slots;
+  const cluster::InfoFigures figures = host.core->Figures();
+  cluster::Effects effects;
+  const shape::Agent::Outcome outcome = host.agent->TakeStep(Describe(node), request, effects);
+  ++counters[outcome.error.empty() ? kStepNames[static_cast<size_t>(step.kind)] : "steps refused"];
+  if (outcome.error.empty() && figures.slots_assigned == cluster::kSlotCount &&
+      figures.reachable_voters <= figures.voters / 2 && !figures.ok)
+    Violate(fmt::format("n{} takes a step in a minority", node));
+  if (!outcome.error.empty()) {
+    Trace(node, "refuses a step: " + outcome.error);
+  } else if (step.kind == Kind::kForget) {
+    CheckCopies(HostOf(step.other), step);
+  } else if (step.kind == Kind::kRelease || step.kind == Kind::kReplicate) {
+    CheckCopies(node, step);
+  } else if (step.kind == Kind::kClaim) {
+    const SlotSet claimed = host.core->me().slots & ~before;
+    CheckClaim(node, claimed);
+    ChangeData(node, host.volume.data | claimed);
+  }
+  // With the step on its disk, and nothing sent yet.
+  if (step.kind != Kind::kRelease) MaybeDie(node);
+  if (!Alive(node)) return "no answer";
+  CarryOut(node, std::move(effects));
+  FollowAgent(node);
+
+  const int target = HostOf(step.other);
+  if (outcome.exports.any() && target >= 0 && Alive(target)) {
+    const auto job = std::make_shared<Migration>(Migration{outcome.exports, node, target, host.run, hosts[target].run});
+    ++host.migrations;
+    ++hosts[target].migrations;
+    scheduler_.After(1 + random_.Below(60), [this, job] { GiveSlots(job); });
+  }
+  return outcome.error;
+}
+
+void Fleet::GiveSlots(const std::shared_ptr<Migration>& job) {
+  Host &source = hosts[job->source], &target = hosts[job->target];
+  std::string error = "broken off";
+  if (source.run == job->source_run && target.run == job->target_run && Connected(job->source, job->target) &&
+      target.core->me().is(cluster::kPrimary)) {
+    Operate(job->source, [&](cluster::Core& core, cluster::Effects& effects) {
+      error = core.GiveSlots(now(), job->slots, target.volume.id.view(), effects);
+    });
+  }
+  if (source.run == job->source_run) --source.migrations;
+  if (!error.empty()) {
+    if (target.run == job->target_run) --target.migrations;
+    return;
+  }
+  job->grant = {now(), now() + 1};
+  ChangeData(job->target, target.volume.data | (source.volume.data & job->slots));
+  Later(job->target, 1, [this, job] { TakeSlots(job); });
+  MaybeDie(random_.Chance(0.5) ? job->source : job->target);
+}
+
+void Fleet::TakeSlots(const std::shared_ptr<Migration>& job) {
+  Host& target = hosts[job->target];
+  std::string error;
+  Operate(job->target, [&](cluster::Core& core, cluster::Effects& effects) {
+    error = core.TakeSlots(now(), job->slots, hosts[job->source].volume.id.view(), job->grant, effects);
+  });
+  if (error == cluster::Core::kNotYet) return Later(job->target, 5, [this, job] { TakeSlots(job); });
+  --target.migrations;
+  if (error.empty()) {
+    slots_moved += job->slots.count();
+    MaybeDie(job->target);
+  } else if (target.core->me().is(cluster::kPrimary)) {
+    ChangeData(job->target, target.volume.data & (target.core->me().slots | ~job->slots));
+  }
+}
+
+}  // namespace tessera::sim
