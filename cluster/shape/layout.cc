@@ -93,10 +93,13 @@ Layout MakeLayout(const Observation& observation, const Shape& shape, bool may_s
     if (member.report) all.push_back(&member);
   std::ranges::sort(all, IsPreferredToStay);
 
+  // Shards that cannot be dissolved keep their replicas too.
+  const auto owners = std::ranges::count_if(all, [](const Member* member) { return member->report->slots > 0; });
+  const int places = (may_shrink ? shape.shards : std::max(shape.shards, static_cast<int>(owners))) * shape.copies();
   Layout layout;
   for (const Member* member : all) {
     const bool drains = member->report->draining && (may_shrink || member->report->idle());
-    if (!drains && static_cast<int>(layout.staying.size()) < shape.nodes()) layout.staying.push_back(member);
+    if (!drains && static_cast<int>(layout.staying.size()) < places) layout.staying.push_back(member);
   }
   const std::set<const Member*> stays(layout.staying.begin(), layout.staying.end());
   layout.wanted_shards = CountWantedShards(observation, shape, static_cast<int>(stays.size()), may_shrink);
