@@ -1,6 +1,7 @@
 #include "server/metrics/status_page.h"
 
 #include <fmt/core.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <ctime>
@@ -8,6 +9,7 @@
 
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/peer_request.h"
+#include "server/cluster/shape_shell.h"
 #include "server/config/config.h"
 #include "server/metrics/info.h"
 #include "server/net/event_loop.h"
@@ -30,6 +32,18 @@ std::string UtcText(int64_t unix_s) {
   return {text, strftime(text, sizeof text, "%Y-%m-%d %H:%M:%S UTC", gmtime_r(&time, &parts))};
 }
 
+std::string HostName() {
+  char name[256] = {};
+  return gethostname(name, sizeof name - 1) == 0 ? name : "localhost";
+}
+
+std::optional<status::Plan> PlanOf(const cluster::shape::Status& shape) {
+  if (shape.state == "off") return std::nullopt;
+  status::Plan plan = {std::string(shape.state), shape.detail, shape.shape.shards, shape.shape.replicas};
+  for (const cluster::shape::NodeStatus& node : shape.nodes) plan.roles[node.id.str()] = node.role;
+  return plan;
+}
+
 }  // namespace
 
 StatusPage::StatusPage(EventLoop& loop, const Services& services) : loop_(loop), services_(services) {}
@@ -50,15 +64,16 @@ void StatusPage::StartSurvey() {
   const std::string nodes = services_.cluster != nullptr ? services_.cluster->core().NodesText(
                                                                loop_.now().mono_ms(), {.tls = config.tls_cluster})
                                                          : "";
-  const status::Address own = {"localhost", static_cast<uint16_t>(config.port != 0 ? config.port : config.tls_port)};
+  const status::Address own = {HostName(), static_cast<uint16_t>(config.port != 0 ? config.port : config.tls_port)};
   survey_ = std::make_unique<status::Survey>(status::ListMembers(own, info, nodes));
+  if (services_.cluster != nullptr) survey_->plan = PlanOf(services_.cluster->shape().Status());
   calls_.clear();
   for (status::Member& member : survey_->members) {
     if (member.is_first || (services_.bus != nullptr && member.id == services_.bus->core().self().view())) {
       own_name_ = member.address.Text();
       member.report = OwnReport(info, nodes);
-    } else if (member.is_asked) {
-      Ask(member);
+    } else if (member.is_queried) {
+      Query(member);
     }
   }
   if (calls_left_ == 0) Publish();
@@ -67,9 +82,11 @@ void StatusPage::StartSurvey() {
 // The node may not be able to log in to itself.
 status::NodeReport StatusPage::OwnReport(const std::string& info, const std::string& cluster_nodes) const {
   using Type = protocol::Reply::Type;
-  const protocol::Reply replies[] = {{.type = Type::kBulk, .text = info}, {.type = Type::kBulk, .text = cluster_nodes}};
+  const protocol::Reply replies[] = {
+      {.type = Type::kBulk, .text = info}, {}, {.type = Type::kBulk, .text = cluster_nodes}, {}};
   status::NodeReport report = status::ParseReport(replies);
   if (services_.cluster == nullptr) return report;
+  report.cluster_is_down = !services_.cluster->core().Figures().ok;
   for (const auto& job : services_.cluster->migrations().entries())
     if (!job->ended() && !job->target.empty())
       report.migrations.push_back(
@@ -84,7 +101,7 @@ PeerAddress StatusPage::AddressOf(const status::Member& member) const {
   return {member.address.host, member.address.port, services_.config.tls_replication};
 }
 
-void StatusPage::Ask(status::Member& member) {
+void StatusPage::Query(status::Member& member) {
   const PeerAddress address = AddressOf(member);
   if (address.host.empty() || address.port == 0) {
     member.report.failure = "its address is unknown";

@@ -39,7 +39,7 @@ class StatusPage {
   void StartSurvey();
   status::NodeReport OwnReport(const std::string& info, const std::string& cluster_nodes) const;
   PeerAddress AddressOf(const status::Member& member) const;
-  void Ask(status::Member& member);
+  void Query(status::Member& member);
   void Publish();
   HttpServer::Response Page(Format format) const;
 

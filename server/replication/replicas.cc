@@ -493,7 +493,7 @@ void Replicas::StartSnapshotIfDue() {
   if (waiting == 0 || snapshot_ != nullptr) return;
   // Diskless: a little patience lets several replicas share one snapshot, unless this process is about to end. Who
   // cannot take such a one is not kept waiting.
-  // Nor is a backup: the shards of a cluster should take their snapshots at nearly the same moment.
+  // A backup starts at once, so that the shards of a cluster take their snapshots at nearly the same moment.
   const bool delay = config.repl_diskless_sync && all_understand_eof && !has_backup &&
                      !services_.server_state.is_shutting_down() &&
                      longest_wait_ms < config.repl_diskless_sync_delay * 1000 &&

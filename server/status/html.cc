@@ -32,7 +32,7 @@ h2,dt,thead th{font-size:11px;font-weight:600;letter-spacing:.05em;text-transfor
 section,dl div{background:var(--card);border:1px solid var(--line);border-radius:10px;padding:14px 16px}
 section,dl,ul{margin:0 0 12px}
 dl{display:grid;grid-template-columns:repeat(auto-fit,minmax(150px,1fr));gap:12px}
-dd{margin:2px 0 0;font-size:22px;font-weight:600}
+dd{margin:2px 0 0;font-size:20px;font-weight:600}
 ul{list-style:none;padding:0}li{padding:8px 14px;margin-bottom:6px;border-radius:8px;border-left:4px solid}
 .ok{color:var(--ok);background:var(--ok-fill)}.warning{color:var(--warning);background:var(--warning-fill)}
 .problem{color:var(--problem);background:var(--problem-fill)}
@@ -48,6 +48,7 @@ table{width:100%;border-collapse:collapse;white-space:nowrap;font-variant-numeri
 th,td{padding:8px 10px;text-align:left}th:first-child,td:first-child{padding-left:16px}
 tbody tr{border-top:1px solid var(--line)}tbody th{background:var(--band);font-weight:600}
 .number{text-align:right}small,footer{color:var(--dim);font-size:12px;font-weight:400}
+td:first-child{white-space:normal;min-width:250px}td:first-child small{white-space:nowrap}
 td:first-child small,th small{margin-left:8px}
 .swatch{width:11px;height:11px;margin-right:8px;border-radius:3px;vertical-align:-1px}
 .meter{display:block;height:3px;margin-top:2px;background:var(--line)}.meter i{display:block;height:3px;background:var(--dim)}

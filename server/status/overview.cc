@@ -95,6 +95,9 @@ class Assessment {
       AddShard({title, owner->slots, slots}, title, owner, replicas[owner->id]);
     }
     if (!others.empty()) AddRows({.title = "Without slots"}, nullptr, others);
+    if (const auto down =
+            std::ranges::count_if(owners, [](const Member* owner) { return owner->report.cluster_is_down; }))
+      Alert(fmt::format("Clients get CLUSTERDOWN from {}", Counted(Amount(down), "primary", "primaries")));
   }
 
   void AddReplicatedServer() {
@@ -168,7 +171,7 @@ class Assessment {
     const bool has_id = survey_.kind != Survey::Kind::kServer;
     NodeRow row = {NameOf(member), has_id ? member.id.substr(0, kIdCharacters) : "", RoleOf(member), "up"};
     if (const std::optional<int64_t> lag = LagOf(member, primary)) row.lag = BytesText(Amount(*lag));
-    if (!HasReport(member) || !member.is_asked) return row;
+    if (!HasReport(member) || !member.is_queried) return row;
     row.zone = report.zone;
     row.memory = BytesText(Amount(report.memory));
     if (report.memory_limit > 0) {
@@ -239,6 +242,7 @@ class Assessment {
                                   Counted(Amount(plan.replicas_per_shard), "replica"));
     overview_.plan = plan.detail.empty() ? plan.state : plan.state + ": " + plan.detail;
     if (plan.state == "paused") Warn("The plan is paused, so the cluster does not repair itself");
+    if (plan.state == "waiting") Warn("The plan is waiting: " + plan.detail);
   }
 
   void AddTotals() {

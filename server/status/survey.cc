@@ -79,7 +79,7 @@ void ListServer(const Address& first, const Fields& info, Survey& survey) {
         {.id = "replica",
          .address = replica.AddressIn("ip", "port"),
          .role = Member::Role::kReplica,
-         .is_asked = false,
+         .is_queried = false,
          .report = {
              .is_replica = true, .link_is_up = replica.Text("state") == "online", .offset = replica.Number("offset")}});
   }
@@ -93,12 +93,16 @@ const Reply& ValueIn(const Reply& map, std::string_view name) {
   return kNull;
 }
 
+// In Valkey's format or in Redis's.
 void AddMigrations(const Reply& listed, NodeReport& report) {
+  constexpr std::string_view kEnded[] = {"success", "completed", "failed", "cancelled", "canceled"};
   for (const Reply& job : listed.elements) {
-    const std::string& state = ValueIn(job, "state").text;
-    if (state != "success" && state != "failed" && state != "cancelled" && !ValueIn(job, "target_node").IsNull())
-      report.migrations.push_back({ValueIn(job, "source_node").text, ValueIn(job, "target_node").text,
-                                   ParseRanges(ValueIn(job, "slot_ranges").text)});
+    const auto text = [&job](std::string_view valkey_name, std::string_view redis_name) {
+      return ValueIn(job, valkey_name).text + ValueIn(job, redis_name).text;
+    };
+    const std::string target = text("target_node", "dest");
+    if (!target.empty() && std::ranges::find(kEnded, ValueIn(job, "state").text) == std::end(kEnded))
+      report.migrations.push_back({text("source_node", "source"), target, ParseRanges(text("slot_ranges", "slots"))});
   }
 }
 
@@ -131,14 +135,16 @@ Survey ListMembers(const Address& first, std::string_view info_text, std::string
 
 std::vector<std::vector<std::string>> ReportCommands(const Survey& survey, const Member& member) {
   if (survey.kind != Survey::Kind::kCluster || member.role != Member::Role::kPrimary) return {{"INFO"}};
-  return {{"INFO"}, {"CLUSTER", "NODES"}, {"CLUSTER", "GETSLOTMIGRATIONS"}};
+  return {{"INFO"}, {"CLUSTER", "INFO"}, {"CLUSTER", "NODES"}, {"CLUSTER", "GETSLOTMIGRATIONS"}};
 }
 
 NodeReport ParseReport(std::span<const Reply> replies) {
   if (replies[0].IsError()) return {.failure = replies[0].text, .refused = true};
   NodeReport report = ReportIn(Fields::OfInfo(replies[0].text));
-  if (replies.size() > 1) AddOpenSlots(replies[1].text, report);
-  if (replies.size() > 2) AddMigrations(replies[2], report);
+  if (replies.size() == 1) return report;
+  report.cluster_is_down = Fields::OfInfo(replies[1].text).Text("cluster_state") == "fail";
+  AddOpenSlots(replies[2].text, report);
+  AddMigrations(replies[3], report);
   return report;
 }
 

@@ -31,6 +31,7 @@ struct NodeReport {
   bool loading = false, disk_fails = false, evicts = false;
   bool is_replica = false, link_is_up = false;
   bool refuses_writes = false;  // a primary without its lease or without enough in-sync replicas
+  bool cluster_is_down = false;
   int64_t offset = 0, memory = 0, memory_limit = 0, keys = 0, requests_per_s = 0, clients = 0;
   // The other node by slot.
   std::map<int, std::string> migrating = {}, importing = {};
@@ -51,7 +52,7 @@ struct Member {
   std::vector<SlotRange> slots = {};
   // Outside a cluster or a group, a replica chooses the address that its primary lists. It must not get the password,
   // so it is not asked, and its report is what the primary knows.
-  bool is_asked = true;
+  bool is_queried = true;
   NodeReport report = {};
 };
 

@@ -28,7 +28,7 @@ class Backup {
       : arguments_(arguments), connector_(connector), directory_(arguments.paths[0], arguments.keep) {}
 
   Error Run() {
-    if (Error error = directory_.Open()) return error;
+    if (Error error = directory_.Open(progress_)) return error;
     for (Deadline deadline(connector_.options.timeout_s); wanted_.any();) {
       const SlotSet wanted_before = wanted_;
       if (Error error = RunRound()) return error;
@@ -36,7 +36,7 @@ class Backup {
         deadline = Deadline(connector_.options.timeout_s);
         continue;
       }
-      const std::string slots = wanted_.all() ? "the data" : SlotsText(wanted_);
+      const std::string slots = wanted_.all() ? "any slot" : SlotsText(wanted_);
       if (deadline.passed()) return fmt::format("cannot back up {}: {}", slots, obstacle_);
       progress_.Update(fmt::format("Waiting for {}: {}", slots, obstacle_));
       PauseBeforeRetry();
@@ -56,7 +56,7 @@ class Backup {
   Error RunRound() {
     Primaries primaries = FindPrimaries(connector_, arguments_.address);
     if (primaries.error) return primaries.error;
-    obstacle_ = primaries.missing.empty() ? "no primary serves it, or it keeps moving" : primaries.missing;
+    obstacle_ = primaries.missing.empty() ? "there is no owner, or the owner keeps changing" : primaries.missing;
     std::vector<SlotView> views;
     for (const Primary& primary : primaries.reached) views.push_back(primary.view);
     std::vector<Part> parts;
@@ -78,6 +78,7 @@ class Backup {
       postponed |= ChangedSlots(views[node], primaries.reached[node].view);
     }
     Postpone(postponed, parts);
+    for (const Part& part : parts) WarnIfNotServing(primaries.reached[part.share.node]);
     if (Error error = WaitForDownloads(parts)) return error;
     return Keep(parts);
   }
@@ -99,7 +100,7 @@ class Backup {
         if (!reply.IsError()) continue;
         obstacle_ = node.Describe(reply);
         if (!IsTemporary(reply) && !IsConnectionFailure(reply)) return obstacle_;
-        postponed |= part.share.whole | part.share.open;
+        postponed |= part.share.stable | part.share.open;
       }
     }
     return {};
@@ -108,13 +109,19 @@ class Backup {
   // Takes the slots out of the shares, and cancels the downloads that provide nothing else.
   static void Postpone(const SlotSet& slots, std::vector<Part>& parts) {
     for (Part& part : parts) {
-      part.share.whole &= ~slots;
+      part.share.stable &= ~slots;
       part.share.open &= ~slots;
-      if (part.share.whole.any() || part.share.open.any()) continue;
+      if (part.share.stable.any() || part.share.open.any()) continue;
       part.download.reset();
       unlink(part.path.c_str());
     }
     std::erase_if(parts, [](const Part& part) { return part.download == nullptr; });
+  }
+
+  // A backup of a cluster that is down is still useful. But a node that is cut off may have been replaced.
+  void WarnIfNotServing(const Primary& node) {
+    if (const std::string reason = node.info.Text("not_ready_because"); !reason.empty())
+      progress_.Note(fmt::format("Warning: the data of {} may be old: {}", node.connection->address().Text(), reason));
   }
 
   Error WaitForDownloads(const std::vector<Part>& parts) {
@@ -144,16 +151,16 @@ class Backup {
       const Share& share = part.share;
       const auto belongs = [&](const RdbRecord& record) {
         const cluster::Slot slot = cluster::SlotOf(record.entry.key);
-        if (!share.open[slot]) return share.whole[slot];
+        if (!share.open[slot]) return share.stable[slot];
         return keys_of_open_slots.insert(fmt::format("{} {}", record.database, record.entry.key)).second;
       };
       WrittenFile file = part.download->file();
-      if ((part.download->slots_with_keys() & ~share.whole).any()) {
-        progress_.Update("Removing the keys that other files have from " + file.path);
+      if ((part.download->slots_with_keys() & ~share.stable).any()) {
+        progress_.Update("Removing duplicate keys from " + file.path);
         if (Error error = FilterRdb(file, belongs)) return error;
       }
       files_.push_back(file);
-      wanted_ &= ~(share.whole | share.open);
+      wanted_ &= ~(share.stable | share.open);
     }
     return {};
   }
@@ -164,9 +171,7 @@ class Backup {
       keys += file.keys;
       bytes += file.bytes;
     }
-    std::vector<std::string> deleted;
-    const Error error = directory_.Prune(deleted);
-    for (const std::string& path : deleted) progress_.Note("Deleted the old backup " + path);
+    const Error error = directory_.Prune(progress_);
     progress_.Conclude(fmt::format("Backed up {} to {} ({}, {})", Counted(keys, "key"), directory_.path(),
                                    Counted(files_.size(), "file"), BytesText(bytes)));
     return error ? "the backup is complete, but an old one remains: " + error.text() : "";

@@ -14,7 +14,6 @@
 #include "cluster/text.h"
 #include "persistence/files/atomic_file.h"
 #include "persistence/files/posix_file_system.h"
-#include "server/tools/progress.h"
 
 namespace tessera::tools {
 namespace {
@@ -23,7 +22,7 @@ using persistence::JoinPath;
 using persistence::PosixFileSystem;
 
 constexpr std::string_view kManifest = "MANIFEST", kManifestHead = "# Tessera backup, format 1";
-constexpr std::string_view kShardPrefix = "tessera-shard-";
+constexpr std::string_view kIncomplete = "INCOMPLETE", kShardPrefix = "tessera-shard-";
 
 std::string ManifestEnd(size_t files) { return fmt::format("# end of {} files", files); }
 
@@ -54,16 +53,31 @@ std::vector<std::string> BackupsIn(const std::string& series) {
   return paths;
 }
 
-bool IsUnfinishedFile(std::string_view name) { return IsShardFile(name) || name == "MANIFEST.tmp"; }
+// Not the files that others have made of them, such as compressed copies.
+bool IsOwnFile(std::string_view name) {
+  return (IsShardFile(name) && (name.ends_with(".rdb") || name.ends_with(".rdb.filtered"))) || name == "MANIFEST.tmp";
+}
 
-// Leaves the files that a backup does not write. The MANIFEST goes first, so that the rest never passes for a backup.
+bool IsInterrupted(const std::string& directory) {
+  return !IsCompleteBackup(directory) && access(JoinPath(directory, kIncomplete).c_str(), F_OK) == 0;
+}
+
+// A link leads to a backup that somebody has moved elsewhere.
+bool IsLink(const std::string& path) {
+  std::error_code error;
+  return std::filesystem::is_symlink(path, error);
+}
+
+// Marks the backup as incomplete first, so that the next one can finish the removal.
 Error RemoveBackupFiles(const std::string& directory) {
   PosixFileSystem files;
-  if (const auto status = files.Remove(JoinPath(directory, kManifest)); !status.ok() && status.code() != ENOENT)
+  const std::string marker = JoinPath(directory, kIncomplete);
+  if (const auto status = files.Rename(JoinPath(directory, kManifest), marker); !status.ok() && status.code() != ENOENT)
     return status.text();
   for (const std::string& name : NamesIn(directory))
-    if (IsUnfinishedFile(name))
+    if (IsOwnFile(name))
       if (const auto status = files.Remove(JoinPath(directory, name)); !status.ok()) return status.text();
+  unlink(marker.c_str());
   return {};
 }
 
@@ -80,16 +94,16 @@ Error MakePrivateDirectory(const std::string& path) {
 
 }  // namespace
 
-bool IsWholeBackup(const std::string& directory) {
+bool IsCompleteBackup(const std::string& directory) {
   // A MANIFEST that cannot be examined must not make its backup look interrupted, which would delete it.
   return access(JoinPath(directory, kManifest).c_str(), F_OK) == 0 || (errno != ENOENT && errno != ENOTDIR);
 }
 
 bool IsShardFile(std::string_view name) { return name.starts_with(kShardPrefix); }
 
-std::vector<std::string> WholeBackupsIn(const std::string& series) {
+std::vector<std::string> CompleteBackupsIn(const std::string& series) {
   std::vector<std::string> paths = BackupsIn(series);
-  std::erase_if(paths, [](const std::string& path) { return !IsWholeBackup(path); });
+  std::erase_if(paths, [](const std::string& path) { return !IsCompleteBackup(path); });
   return paths;
 }
 
@@ -117,7 +131,7 @@ NewBackup::~NewBackup() {
   if (lock_ >= 0) close(lock_);
 }
 
-Error NewBackup::Open() {
+Error NewBackup::Open(Progress& progress) {
   std::filesystem::path directory(given_);
   if (!directory.has_filename()) directory = directory.parent_path();  // it ends in a slash
   std::error_code reported_below;
@@ -128,24 +142,31 @@ Error NewBackup::Open() {
   // Some network file systems cannot lock a directory. The backup goes on there.
   if (flock(lock_, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK)
     return fmt::format("another backup is being written to {}", given_);
-  if (IsWholeBackup(given_))
+  if (IsCompleteBackup(given_))
     return fmt::format("{} holds a backup already. Use a new directory; with --keep N, it can hold several", given_);
   time_ = UtcNow();
-  return keep_ > 0 ? OpenInSeries() : OpenSingle();
+  if (Error error = keep_ > 0 ? OpenInSeries(progress) : OpenSingle(progress)) return error;
+  return PosixFileSystem().Open(JoinPath(path_, kIncomplete), persistence::OpenMode::kCreateSecret).status().text();
 }
 
-Error NewBackup::OpenSingle() {
+Error NewBackup::OpenSingle(Progress& progress) {
+  if (IsInterrupted(given_)) {
+    progress.Note("Deleting the interrupted backup " + given_);
+    if (Error error = RemoveBackupFiles(given_)) return error;
+  }
   for (const std::string& name : NamesIn(given_))
-    if (!IsUnfinishedFile(name) && name != "lost+found")
+    if (name != "lost+found")
       return fmt::format("{} is not empty: it has {}. Use a new directory, or --keep N", given_, name);
   path_ = given_;
-  return RemoveBackupFiles(path_);
+  return {};
 }
 
-Error NewBackup::OpenInSeries() {
-  for (const std::string& path : BackupsIn(given_))
-    if (!IsWholeBackup(path))
-      if (Error error = RemoveBackup(path)) return error;
+Error NewBackup::OpenInSeries(Progress& progress) {
+  for (const std::string& path : BackupsIn(given_)) {
+    if (!IsInterrupted(path) || IsLink(path)) continue;
+    progress.Note("Deleting the interrupted backup " + path);
+    if (Error error = RemoveBackup(path)) return error;
+  }
   // The previous backup may be of the same second.
   for (; access(JoinPath(given_, SeriesName(time_)).c_str(), F_OK) == 0; time_ = UtcNow()) PauseBeforeRetry();
   path_ = JoinPath(given_, SeriesName(time_));
@@ -165,17 +186,18 @@ Error NewBackup::Commit(std::span<const WrittenFile> files, std::string_view sou
     status = ReplaceFile(file_system, JoinPath(path_, kManifest), text, persistence::OpenMode::kCreateSecret);
   if (status.ok() && keep_ > 0) status = file_system.SyncDirectory(given_);
   committed_ = status.ok();
+  if (committed_) unlink(JoinPath(path_, kIncomplete).c_str());
   return status.text();
 }
 
-Error NewBackup::Prune(std::vector<std::string>& deleted) const {
+Error NewBackup::Prune(Progress& progress) const {
   if (keep_ == 0) return {};
   // This backup stays even if the clock was set back.
-  std::vector<std::string> older = WholeBackupsIn(given_);
-  std::erase(older, path_);
+  std::vector<std::string> older = CompleteBackupsIn(given_);
+  std::erase_if(older, [this](const std::string& path) { return path == path_ || IsLink(path); });
   for (size_t i = 0; i + static_cast<size_t>(keep_) <= older.size(); ++i) {
+    progress.Note("Deleting the old backup " + older[i]);
     if (Error error = RemoveBackup(older[i])) return error;
-    deleted.push_back(older[i]);
   }
   return {};
 }

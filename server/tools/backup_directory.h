@@ -1,10 +1,11 @@
-// The files of a backup. A directory is a whole backup only if it has a MANIFEST, which is written last:
+// The files of a backup. A directory is a complete backup only if it has a MANIFEST, which is written last:
 //
 //   # Tessera backup, format 1
 //   # taken 2026-01-31T04:00:00Z from a cluster of 3 shards
 //   SHA-256  tessera-shard-1.rdb          one line per file, which `sha256sum --check` accepts
 //   # end of 3 files
 //
+// Until then it has the file INCOMPLETE, which allows the next backup to delete it.
 // A series is a directory of backups that are named after their times.
 #pragma once
 
@@ -12,18 +13,20 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "server/base/error.h"
+#include "server/tools/progress.h"
 #include "server/tools/rdb_file.h"
 
 namespace tessera::tools {
 
-bool IsWholeBackup(const std::string& directory);
+bool IsCompleteBackup(const std::string& directory);
 // Whether a backup writes files of this name before its MANIFEST.
 bool IsShardFile(std::string_view name);
-// The paths of the whole backups in a series, oldest first.
-std::vector<std::string> WholeBackupsIn(const std::string& series);
+// The paths of the complete backups in a series, oldest first.
+std::vector<std::string> CompleteBackupsIn(const std::string& series);
 // Fills in the paths and checksums.
 Error ReadManifest(const std::string& directory, std::vector<WrittenFile>& files);
 
@@ -36,16 +39,16 @@ class NewBackup {
   NewBackup(const NewBackup&) = delete;
 
   // Locks the directory, and removes what interrupted backups have left in it.
-  Error Open();
+  Error Open(Progress& progress);
   const std::string& path() const { return path_; }
   std::string NextFile();
   Error Commit(std::span<const WrittenFile> files, std::string_view source);
   // After Commit: deletes the oldest backups of a series.
-  Error Prune(std::vector<std::string>& deleted) const;
+  Error Prune(Progress& progress) const;
 
  private:
-  Error OpenSingle();
-  Error OpenInSeries();
+  Error OpenSingle(Progress& progress);
+  Error OpenInSeries(Progress& progress);
 
   const std::string given_;
   const int keep_;

@@ -99,8 +99,8 @@ void Connection::StartTls(const Connector& connector) {
   if (tls_ == nullptr) return Fail(TakeTlsError());
   SSL_set_fd(tls_.get(), fd_);
   if (!options.server_name.empty()) SSL_set_tlsext_host_name(tls_.get(), options.server_name.c_str());
-  // Nodes are reached by IP addresses, which their certificates rarely name. A private authority is proof enough, but
-  // anybody can get a certificate from a public one.
+  // Nodes are reached by IP addresses, which their certificates rarely name. So the name is checked only with the
+  // system's authorities, from which anybody can get a certificate.
   if (options.ca_file.empty())
     SSL_set1_host(tls_.get(), (options.server_name.empty() ? address_.host : options.server_name).c_str());
   if (SSL_connect(tls_.get()) == 1) return;

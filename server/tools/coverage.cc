@@ -46,7 +46,7 @@ std::vector<Share> PlanRound(std::span<const SlotView> views, const SlotSet& wan
   for (size_t slot = 0; slot < wanted.size(); ++slot) {
     if (!wanted[slot]) continue;
     const std::vector<size_t> holders = HoldersOf(views, static_cast<int>(slot));
-    if (holders.size() == 1) shares[holders[0]].whole.set(slot);
+    if (holders.size() == 1) shares[holders[0]].stable.set(slot);
     if (holders.size() <= 1) continue;
     // A node that is both a source and a target needs a round for each.
     if (shares[holders[0]].starts_later || std::any_of(holders.begin() + 1, holders.end(), is_source)) continue;
@@ -55,7 +55,7 @@ std::vector<Share> PlanRound(std::span<const SlotView> views, const SlotSet& wan
       shares[node].starts_later = node != holders[0];
     }
   }
-  std::erase_if(shares, [](const Share& share) { return share.whole.none() && share.open.none(); });
+  std::erase_if(shares, [](const Share& share) { return share.stable.none() && share.open.none(); });
   std::stable_partition(shares.begin(), shares.end(), [](const Share& share) { return !share.starts_later; });
   return shares;
 }

@@ -36,11 +36,11 @@ struct SlotView {
   std::map<int, std::string> migrating = {}, importing = {};  // the other node by slot
 };
 
-// What one snapshot provides.
+// The slots that one snapshot provides.
 struct Share {
   size_t node = 0;            // an index of the views
   bool starts_later = false;  // after all shares without this flag have started
-  SlotSet whole = {};
+  SlotSet stable = {};
   SlotSet open = {};  // other shares have keys of these slots too
 };
 

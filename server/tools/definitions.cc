@@ -1,5 +1,7 @@
 #include "server/tools/definitions.h"
 
+#include <fmt/core.h>
+
 #include <optional>
 
 #include "cluster/text.h"
@@ -28,6 +30,8 @@ std::string LibraryName(std::string_view code) {
 Error Definitions::Add(const persistence::RdbRecord& record) {
   using Kind = persistence::RdbRecord::Kind;
   if (record.kind == Kind::kFunction) libraries_.emplace(LibraryName(record.value), record.value);
+  if (record.kind == Kind::kFunction && !protocol::EqualsIgnoreCase(record.value.substr(0, 5), "#!lua"))
+    return fmt::format("the function library {} is not written in Lua", protocol::Quoted(LibraryName(record.value)));
   if (record.kind == Kind::kModuleAux) return AddModuleData(record);
   if (record.kind == Kind::kAux && record.name.starts_with(kSectionAuxPrefix))
     return AddItem(record.name.substr(kSectionAuxPrefix.size()), record.value);

@@ -25,12 +25,13 @@ size_t CountCommands(std::string_view commands) {
 }  // namespace
 
 KeyWriter::KeyWriter(const Connector& connector, const std::vector<Primary>& primaries, uint64_t argument_bytes_max)
-    : router_(connector, primaries, [this](const Reply& reply) { return OnReply(reply); }),
+    : router_(connector, primaries, std::bind_front(&KeyWriter::OnReply, this)),
       argument_bytes_max_(argument_bytes_max),
       to_valkey_(std::ranges::any_of(primaries, [](const Primary& node) { return node.info.Has("valkey_version"); })) {}
 
 // Only EXISTS replies with an integer.
-bool KeyWriter::OnReply(const Reply& reply) {
+bool KeyWriter::OnReply(const Router::Request& request, const Reply& reply) {
+  if (request.may_have_run && reply.text.starts_with("BUSYKEY")) return true;
   const bool exists = reply.IsError() ? reply.text.starts_with("BUSYKEY") : reply.integer > 0;
   skipped_ += exists ? 1 : 0;
   return exists || !reply.IsError();

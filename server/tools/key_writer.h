@@ -27,7 +27,7 @@ class KeyWriter {
   bool MakePayload(const persistence::RdbRecord& record, const store::Object* object);
   Error WriteInParts(const persistence::RdbRecord& record, const store::Object* object);
   Error Execute(const persistence::RdbRecord& record, std::string commands, size_t replies);
-  bool OnReply(const Reply& reply);
+  bool OnReply(const Router::Request& request, const Reply& reply);
 
   Router router_;
   const uint64_t argument_bytes_max_;

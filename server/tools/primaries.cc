@@ -43,7 +43,8 @@ void FindInCluster(const Connector& connector, Connection& first, Primaries& pri
   if (reply.IsError()) return NoteFailure(first, reply, primaries);
   const std::vector<status::ListedNode> nodes = status::ParseClusterNodes(reply.text);
   for (const status::ListedNode& node : nodes) {
-    if (!node.is_primary || (node.failed && node.slots.empty())) continue;
+    // If the first node is cut off, a replica that it cannot reach may have been promoted.
+    if (node.is_primary ? node.failed && node.slots.empty() : !node.suspected) continue;
     AddIfPrimary(connector, nodes.size() == 1 || node.address.host.empty() ? first.address() : node.address, primaries);
   }
 }
@@ -51,9 +52,18 @@ void FindInCluster(const Connector& connector, Connection& first, Primaries& pri
 void FindInGroup(const Connector& connector, const Address& given, const status::Fields& info, Primaries& primaries) {
   const std::optional<Address> announced = Address::Parse(info.Text("failover_group_primary"));
   primaries.missing = fmt::format("the failover group {} has no primary", info.Text("failover_group"));
-  if (!announced || AddIfPrimary(connector, *announced, primaries)) return;
   // The announced port is the plain one if there are two, and may not be reachable from here.
-  AddIfPrimary(connector, info.Has("master_host") ? info.AddressIn("master_host", "master_port") : given, primaries);
+  if (announced && !AddIfPrimary(connector, *announced, primaries))
+    AddIfPrimary(connector, info.Has("master_host") ? info.AddressIn("master_host", "master_port") : given, primaries);
+  if (primaries.reached.empty() || primaries.reached[0].info.Number("failover_group_serves_writes") == 1) return;
+  // A primary that is cut off does not know whether it has been replaced.
+  for (const status::Fields& member : info.Numbered("failover_group_member"))
+    AddIfPrimary(connector, member.AddressIn("host", "port"), primaries);
+  const auto newest =
+      std::ranges::max_element(primaries.reached, {}, [](const Primary& node) { return node.view.epoch; });
+  Primary primary = std::move(*newest);
+  primaries.reached.clear();
+  primaries.reached.push_back(std::move(primary));
 }
 
 }  // namespace
@@ -69,7 +79,9 @@ Reply Primary::Refresh() {
     if (reply.IsError()) return reply;
     view = OwnView(status::ParseClusterNodes(reply.text));
   } else if (!in_group() || info.Text("failover_group_role") == "primary") {
-    view = {.id = "server", .epoch = static_cast<uint64_t>(info.Number("failover_group_epoch")), .owned = ~SlotSet()};
+    view = {.id = "run " + info.Text("run_id"),
+            .epoch = static_cast<uint64_t>(info.Number("failover_group_epoch")),
+            .owned = ~SlotSet()};
   }
   return {};
 }

@@ -8,6 +8,7 @@
 
 #include "persistence/crc64.h"
 #include "persistence/files/posix_file_system.h"
+#include "server/tools/file_reader.h"
 
 namespace tessera::tools {
 namespace {
@@ -97,21 +98,20 @@ Error FileWriter::Finish(WrittenFile& file) {
 Error ScanRdb(const std::string& path, const RdbScan& scan) {
   using persistence::RdbRead;
   constexpr uint64_t kEndMarkBytes = 40;  // `redis-cli --rdb -` leaves the end mark of the transfer in its output
-  const auto file = persistence::PosixFileSystem().Open(path, persistence::OpenMode::kRead);
-  if (!file.ok()) return file.status().text();
+  FileReader file(path);
+  if (const persistence::Status status = file.Open(); !status.ok()) return status.text();
   persistence::RdbReader reader({.skim = scan.skim});
   std::string chunk(kFileChunkBytes, '\0');
-  for (uint64_t offset = 0;;) {
+  while (true) {
     const RdbRead next = reader.Next(&scan.values);
     if (next == RdbRead::kError) return fmt::format("{}: {}", path, reader.error().ToText());
     if (next == RdbRead::kRecord) {
       if (Error error = scan.on_record(reader)) return error;
       continue;
     }
-    const auto read = (*file)->ReadAt(offset, chunk);
+    const auto read = file.Read(chunk);
     if (!read.ok()) return read.status().text();
     const std::string_view bytes(chunk.data(), *read);
-    offset += bytes.size();
     if (scan.on_bytes) scan.on_bytes(bytes);
     if (next == RdbRead::kEnd) {
       const std::string rest = std::string(reader.Rest()).append(bytes);

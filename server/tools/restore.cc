@@ -39,9 +39,9 @@ class Restore {
     // The target may have changed meanwhile.
     if (Error error = Connect()) return error;
     if (Error error = target_.CheckFits(contents_)) return error;
-    const Error error = Write();
-    if (!error) return {};
-    return error.text() + "\nThe restore is incomplete. Remove the cause, then repeat it with --overwrite.";
+    if (const Error error = Write())
+      return error.text() + "\nThe restore is incomplete. Remove the cause, then repeat it with --overwrite.";
+    return all_defined_ ? "" : "the keys are restored, but the target has refused the functions or indexes named above";
   }
 
  private:
@@ -85,12 +85,12 @@ class Restore {
 
   Error Verify(const Source& source) {
     progress_.Note("Verifying " + source.path);
-    bool has_strays = false;
+    bool has_foreign_keys = false;
     const auto count = [&](const RdbRecord& record, const store::Object* object) -> Error {
       ++(HasExpired(record) ? contents_.expired_keys : contents_.keys);
       if (HasExpired(record)) return {};
       const cluster::Slot slot = cluster::SlotOf(record.entry.key);
-      has_strays |= !source.slots[slot];
+      has_foreign_keys |= !source.slots[slot];
       contents_.last_database = std::max(contents_.last_database, record.database);
       contents_.longest_string = std::max<uint64_t>(contents_.longest_string, record.value.size());
       contents_.slot_bytes[slot] += record.entry.key.size() + (object ? object->MemoryBytes() : record.value.size());
@@ -101,7 +101,7 @@ class Restore {
     if (Error error = ReadKeys(source, count, &sha256, &contents_.definitions)) return error;
     if (!source.sha256.empty() && sha256.Finish() != source.sha256)
       return fmt::format("{} does not have the checksum that the MANIFEST lists", source.path);
-    if (has_strays) with_strays_.push_back(&source);
+    if (has_foreign_keys) with_foreign_keys_.push_back(&source);
     return {};
   }
 
@@ -114,20 +114,20 @@ class Restore {
     progress_.Note(fmt::format("Restoring {} into {}", status::Counted(contents_.keys, "key"), target));
     writing_ = true;
     // Indexes come first, because some do not scan the keys that exist already.
-    if (Error error = target_.Define(contents_.definitions)) return error;
+    all_defined_ = target_.Define(contents_.definitions);
     const auto writer =
         std::make_unique<KeyWriter>(connector_, target_.primaries().reached, target_.argument_bytes_max());
     for (const Source& source : sources_)
       if (Error error = WriteKeys(source, source.slots, *writer)) return error;
     // A node's copy of another's key may be old or partial. It counts only if the owner's file lacks the key.
-    for (const Source* source : with_strays_)
+    for (const Source* source : with_foreign_keys_)
       if (Error error = WriteKeys(*source, ~source->slots, *writer)) return error;
     if (Error error = target_.Confirm(writer->connections())) return error;
 
-    if (writer->skipped() > 0)
-      progress_.Note(fmt::format("Skipped {} that an earlier file or a client had written",
-                                 status::Counted(writer->skipped(), "key")));
     progress_.Conclude(fmt::format("Restored {} into {}", Summary(sent_ - writer->skipped()), target));
+    if (writer->skipped() > 0)
+      progress_.Conclude(fmt::format("Skipped {} that an earlier file or a client had written first",
+                                     status::Counted(writer->skipped(), "key")));
     return {};
   }
 
@@ -145,6 +145,7 @@ class Restore {
     std::string text = status::Counted(keys, "key");
     if (contents_.expired_keys > 0)
       text += fmt::format(" (without {} expired)", status::CountText(contents_.expired_keys));
+    if (!all_defined_) return text;
     if (const size_t libraries = contents_.definitions.libraries())
       text += ", " + status::Counted(libraries, "function library", "function libraries");
     if (const size_t indexes = contents_.definitions.indexes())
@@ -159,9 +160,9 @@ class Restore {
   Progress progress_;
   RestoreTarget target_;
   std::vector<Source> sources_;
-  std::vector<const Source*> with_strays_;  // keys outside their slots
+  std::vector<const Source*> with_foreign_keys_;  // keys outside their slots
   Contents contents_{Definitions(options_.config())};
-  bool writing_ = false;
+  bool writing_ = false, all_defined_ = true;
   uint64_t sent_ = 0;
 };
 

@@ -88,9 +88,10 @@ Error RestoreTarget::CheckNodeFits(const Primary& node, const Contents& contents
                          contents.last_database + 1, connection.Describe(reply));
     if (Error error = Run(connection, {"SELECT", "0"})) return error;
   }
-  // These commands are invalid, but the error shows whether the user may run them.
+  // These commands change nothing, as the writes are invalid. The replies show whether the user may run them.
   std::vector<Command> probes = {{"RESTORE", contents.sample_key, "0", ""}};
-  if (contents.definitions.libraries() > 0) probes.push_back({"FUNCTION", "LOAD", ""});
+  if (contents.definitions.libraries() > 0)
+    probes.insert(probes.end(), {{"FUNCTION", "LIST"}, {"FUNCTION", "LOAD", ""}});
   if (contents.definitions.indexes() > 0) probes.push_back({"FT.CREATE", "index", "SCHEMA", "field", "no type"});
   for (const Command& probe : probes) {
     const Reply reply = connection.Call(std::vector<std::string_view>(probe.begin(), probe.end()));
@@ -132,13 +133,17 @@ Error RestoreTarget::DeleteEverything() {
   return {};
 }
 
-Error RestoreTarget::Define(const Definitions& definitions) {
+bool RestoreTarget::Define(const Definitions& definitions) {
+  bool all_accepted = true;
+  const auto define = [&](Connection& connection, const Command& command) {
+    const Error error = Run(connection, command);
+    if (error) progress_.Note(error.text());
+    all_accepted &= !error;
+  };
   for (const Command& command : definitions.FunctionCommands())
-    for (const Primary& node : primaries_.reached)
-      if (Error error = Run(*node.connection, command)) return error;
-  for (const Command& command : definitions.SearchCommands())
-    if (Error error = Run(first(), command)) return error;
-  return {};
+    for (const Primary& node : primaries_.reached) define(*node.connection, command);
+  for (const Command& command : definitions.SearchCommands()) define(first(), command);
+  return all_accepted;
 }
 
 Error RestoreTarget::Confirm(const std::vector<Connection*>& written) {
@@ -170,7 +175,7 @@ Reply RestoreTarget::Call(Connection& connection, const Command& command) {
 
 Error RestoreTarget::Run(Connection& connection, const Command& command) {
   const Reply reply = Call(connection, command);
-  return reply.IsError() ? fmt::format("{} failed on {}", command[0], connection.Describe(reply)) : "";
+  return reply.IsError() ? fmt::format("{} {} failed on {}", command[0], command[1], connection.Describe(reply)) : "";
 }
 
 }  // namespace tessera::tools

@@ -35,7 +35,8 @@ class RestoreTarget {
   Error CheckEmpty();
 
   Error DeleteEverything();
-  Error Define(const Definitions& definitions);
+  // Goes on after a definition that is refused. Reports each, and returns false if there was one.
+  bool Define(const Definitions& definitions);
   // Fails if a failover or an eviction may have lost keys, and waits for the replicas.
   Error Confirm(const std::vector<Connection*>& written);
 

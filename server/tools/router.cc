@@ -92,12 +92,15 @@ Reply Router::ReadOutcome(Connection& connection, const Queued& queued) {
 Error Router::Settle(Node& node, Request request, const Reply& reply) {
   const bool moved = reply.IsError() && reply.text.starts_with("MOVED ");
   const bool asked = reply.IsError() && reply.text.starts_with("ASK ");
-  const bool may_repeat = moved || asked || IsTemporary(reply);
-  if (may_repeat ? request.deadline && request.deadline->passed() : !on_reply_(reply))
+  // Synchronous replication replies this when a replica is slow.
+  const bool uncommitted = request.replies == 1 && reply.IsError() && reply.text.starts_with("UNCOMMITTED ");
+  const bool may_repeat = moved || asked || uncommitted || IsTemporary(reply);
+  if (may_repeat ? request.deadline && request.deadline->passed() : !on_reply_(request, reply))
     return fmt::format("key {}: {}", protocol::Quoted(request.key.substr(0, kKeyBytesShown)),
                        node.connection->Describe(reply));
   if (!may_repeat) return {};
 
+  request.may_have_run |= uncommitted;
   must_pause_ |= request.deadline.has_value();
   if (!request.deadline) request.deadline.emplace(connector_.options.timeout_s);
   Node* next = &node;

@@ -21,12 +21,13 @@ class Router {
   struct Request {
     std::string key;
     uint32_t database = 0;
-    std::string commands;  // encoded: one command for the key, or a transaction
+    std::string commands;  // encoded: one command for the key, which must be safe to repeat, or a transaction
     size_t replies = 1;
     std::optional<Deadline> deadline = {};  // from its first failure
+    bool may_have_run = false;              // an earlier attempt got UNCOMMITTED
   };
   // Gets the first error of a request, or else its last reply. Returning false stops the router with that error.
-  using OnReply = std::function<bool(const Reply& reply)>;
+  using OnReply = std::function<bool(const Request& request, const Reply& reply)>;
 
   // Uses the connections of the primaries, which must cover all slots.
   Router(const Connector& connector, const std::vector<Primary>& primaries, OnReply on_reply);

@@ -7,6 +7,7 @@
 
 #include "persistence/files/posix_file_system.h"
 #include "server/tools/backup_directory.h"
+#include "server/tools/file_reader.h"
 #include "server/types/json/parser.h"
 #include "server/types/json/text.h"
 
@@ -49,7 +50,8 @@ Error AddRedisCliBackup(const std::string& directory, const std::vector<std::str
     const auto id = node.value.is_object() ? node.value.Find(json::LabelOf("name")) : std::nullopt;
     if (!id || id->value.kind() != json::Kind::kString) return fmt::format("{} has a node without a name", path);
     const std::string suffix = fmt::format("-{}.rdb", id->value.AsString());
-    const auto name = std::ranges::find_if(rdb_names, [&](const std::string& rdb) { return rdb.ends_with(suffix); });
+    const auto name = std::ranges::find_if(
+        rdb_names, [&](const std::string& rdb) { return UncompressedName(rdb).ends_with(suffix); });
     const SlotSet slots = SlotsInJson(node.value);
     if (name != rdb_names.end())
       sources.push_back({.path = persistence::JoinPath(directory, *name), .slots = slots});
@@ -69,14 +71,14 @@ Error AddSources(const std::string& path, std::vector<Source>& sources) {
     sources.push_back({path});
     return {};
   }
-  if (IsWholeBackup(path)) return AddBackup(path, sources);
-  if (const std::vector<std::string> series = WholeBackupsIn(path); !series.empty())
+  if (IsCompleteBackup(path)) return AddBackup(path, sources);
+  if (const std::vector<std::string> series = CompleteBackupsIn(path); !series.empty())
     return AddBackup(series.back(), sources);
   if (std::ranges::any_of(*names, IsShardFile))
-    return fmt::format("the backup in {} is incomplete: it has no MANIFEST, so it was interrupted", path);
+    return fmt::format("the backup in {} is incomplete: it has no MANIFEST", path);
 
   std::vector<std::string> rdb_names = *names;
-  std::erase_if(rdb_names, [](const std::string& name) { return !name.ends_with(".rdb"); });
+  std::erase_if(rdb_names, [](const std::string& name) { return !UncompressedName(name).ends_with(".rdb"); });
   if (rdb_names.empty()) return fmt::format("{} has no complete backup and no RDB file", path);
   const auto has = [&names](std::string_view name) { return std::ranges::find(*names, name) != names->end(); };
   if (has(kNodesJson)) return AddRedisCliBackup(path, rdb_names, sources);

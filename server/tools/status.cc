@@ -16,6 +16,9 @@ status::NodeReport RequestReport(Connection& connection, const std::vector<std::
   for (const std::vector<std::string>& command : commands)
     replies.push_back(connection.Call(std::vector<std::string_view>(command.begin(), command.end())));
   if (IsConnectionFailure(replies[0])) return {.failure = Connection::Reason(replies[0])};
+  // Redis has another command for this.
+  if (commands.back().back() == "GETSLOTMIGRATIONS" && replies.back().text.starts_with("ERR unknown"))
+    replies.back() = connection.Call({"CLUSTER", "MIGRATION", "STATUS", "ALL"});
   return status::ParseReport(replies);
 }
 
@@ -33,14 +36,14 @@ int RunStatus(const Arguments& arguments, const Connector& connector) {
   status::Survey survey = status::ListMembers(arguments.address, info.text, nodes.text);
   if (in_cluster) survey.plan = status::ParsePlan(first.Call({"CLUSTER", "PLAN"}));
 
-  const auto ask = [&](status::Member* member) {
+  const auto query = [&](status::Member* member) {
     const auto commands = status::ReportCommands(survey, *member);
     std::optional<Connection> other;
     member->report = RequestReport(member->is_first ? first : other.emplace(connector, member->address), commands);
   };
   std::vector<std::future<void>> requests;
   for (status::Member& member : survey.members)
-    if (member.is_asked) requests.push_back(std::async(std::launch::async, ask, &member));
+    if (member.is_queried) requests.push_back(std::async(std::launch::async, query, &member));
   for (std::future<void>& request : requests) request.get();
 
   const status::Overview overview = status::Assess(survey);

@@ -12,6 +12,7 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.all_types import link_is_up
+from support.certificates import Authority
 from support.cluster import node_id
 from support.cluster_tool import tool
 from support.group import Group
@@ -19,6 +20,7 @@ from support.http import get
 from support.ports import free_port
 from support.process import Server, run, temporary_directory
 from support.scenario import ROOT, Skip, case, contains, equal, main
+from support.shaped_cluster import ShapedCluster
 from support.shards import SLOT, Shards
 from support.wait import eventually
 
@@ -131,7 +133,7 @@ def a_cluster(options):
 
     replicas[1].kill()
     target.kill()
-    wait_for_page(port, f"Shard 2 is down: its primary {target.address} does not respond", "3 of 5", "at least")
+    wait_for_page(port, f"Shard 2 is down: its primary {target.address} does not respond", "3 of 5", "CLUSTERDOWN from 2 primaries")
     tool(options.server, "status", source.address, exit_code=1, says="PROBLEM: Shard 2 is down")
     tool(options.server, "status", target.address, exit_code=3, says="Connection refused")
 
@@ -163,6 +165,23 @@ def a_flood_costs_the_cluster_nothing_and_a_silent_node_blocks_nothing(options):
     eventually(lambda: "No metrics" not in get(port, "/status")[1], 60, "the node logs in", 0.2)
     tool(options.server, "status", cluster.target.address, exit_code=3, says="NOAUTH")
     tool(options.server, "status", cluster.target.address, "--timeout", 60, password="secret", says="Nodes up: 3 of 3")
+
+
+@case
+def a_declared_shape_with_tls_and_a_password(options):
+    authority = Authority()
+    issued = authority.issue("client")
+    cluster = ShapedCluster(options.server, 3, 0, authority.client(issued), requirepass="secret", masterauth="secret", **authority.server_options())
+    first = cluster.add()
+    port = open_metrics(first)
+    wait_for_page(port, "No node serves 16,384 slots", "3 shards with 0 replicas each", "forming: ")
+    *_, spare = [cluster.add() for _ in range(3)]
+    cluster.wait_for("done")
+    page = wait_for_page(port, "Plan done", "4 of 4", "Without slots", "spare")
+    equal([page.row_of(spare)[column] for column in ("Role", "Keys")], ["spare", "0"])
+    text = tool(options.server, "status", spare.address, "--timeout", 60, *authority.arguments(issued), password="secret")
+    for part in ("Nodes up: 4 of 4", "Shape   3 shards with 0 replicas each", " spare "):
+        contains(text, part)
 
 
 @case

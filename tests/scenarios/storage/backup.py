@@ -3,6 +3,7 @@
 
 import argparse
 import glob
+import gzip
 import json
 import os
 import random
@@ -14,16 +15,18 @@ import threading
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.all_types import commands_of_every_type, differences, fill_bytes
 from support.certificates import Authority
-from support.cluster import node_id, redis_cli
+from support.cluster import node_id, nodes_seen_by, redis_cli
 from support.cluster_tool import finish_tool, start_tool, tool
 from support.dataset import read_all
 from support.group import Group
 from support.manual import recipe
 from support.ports import free_port
 from support.process import Server, temporary_directory
-from support.resp import Error
+from support.rdb import encode_text
+from support.resp import Error, ReplyError
 from support.samples import SAMPLES
 from support.scenario import case, contains, equal, main
+from support.scripted_primary import rdb_file
 from support.shards import SLOT, Shards, ended_migration, keys_in_slot, newer_servers, owner_seen_by
 from support.slots import key_slot
 from support.volume import Volume
@@ -56,6 +59,11 @@ def send(server, commands, database=0):
 
 def new_server(options, **more):
     return Server(options.server, enable_debug_command="yes", **more).start()
+
+
+def new_cluster(binary, **more):
+    """With a node timeout that a busy machine does not reach."""
+    return Shards(binary, appendonly="no", node_timeout_ms=30_000, **more)
 
 
 def digest(*servers):
@@ -116,7 +124,7 @@ def everything_survives_from_server_to_cluster_to_group(options):
     subprocess.run(["sha256sum", "--check", "--strict", "--quiet", "MANIFEST"], cwd=of_server, check=True)
     equal({os.stat(file).st_mode & 0o077 for file in [of_server, *glob.glob(f"{of_server}/*")]}, {0})
 
-    cluster = Shards(options.server, cluster_databases=4, enable_debug_command="yes")
+    cluster = new_cluster(options.server, cluster_databases=4, enable_debug_command="yes")
     primaries, replica = list(cluster.servers), cluster.add_replica(cluster.source)
     restore(options, of_server, replica, says=f"Restored {len(expected)} keys, 1 function library, 1 search index into a cluster of 3 shards")
     has_everything(primaries, expected)
@@ -130,7 +138,7 @@ def everything_survives_from_server_to_cluster_to_group(options):
 
     of_cluster = backup(options, replica, says="3 files")
     has_everything(primaries, expected)
-    with Group(options.server, enable_debug_command="yes", target_sync_replicas=1) as group:
+    with Group(options.server, enable_debug_command="yes", target_sync_replicas=1, cluster_node_timeout=15_000) as group:
         restore(options, of_cluster, group.replicas()[0], says="into the failover group mymaster")
         has_everything([group.primary()], expected)
         of_group = backup(options, group.replicas()[0])
@@ -153,7 +161,7 @@ def values_longer_than_one_argument(options):
         ("HSET", "{b}hash", *items), ("HPEXPIREAT", "{b}hash", FAR_MS, "FIELDS", 1, items[0]),
     ])  # fmt: skip
     path = backup(options, server)
-    cluster = Shards(options.server, proto_max_bulk_len="1mb", enable_debug_command="yes")
+    cluster = new_cluster(options.server, proto_max_bulk_len="1mb", enable_debug_command="yes")
     cluster.open_slot()  # so that every part is redirected
     restore(options, path, cluster.third)
     cluster.close_slot()
@@ -174,7 +182,7 @@ def fill_slot(server, tag, count):
 
 @case
 def open_slots_in_both_directions(options):
-    cluster = Shards(options.server)
+    cluster = new_cluster(options.server)
     source, target = cluster.source, cluster.target
     expected = {**fill_slot(source, "b", 30), **fill_slot(target, "c", 30)}
     cluster.open_slot()
@@ -188,7 +196,7 @@ def open_slots_in_both_directions(options):
     expected[b"{b}20"] = b"newer"
     equal(strings_in(options, backup(options, cluster.third)), expected)
 
-    # redis-cli refuses a cluster with open slots, unless they open after it has looked. These files are what it then writes.
+    # What `redis-cli --cluster backup` writes if the slots open after it has checked the cluster.
     path, nodes = temporary_directory(), []
     for index, node in enumerate(cluster.servers):
         redis_cli("-p", node.port, "--rdb", f"{path}/redis-node-{node.host}-{node.port}-{node_id(node)}.rdb")
@@ -202,7 +210,7 @@ def open_slots_in_both_directions(options):
 
 @case
 def half_an_atomic_migration(options):
-    cluster = Shards(options.server)
+    cluster = new_cluster(options.server)
     expected = fill_slot(cluster.source, "b", 100)
     # The target has the keys, and waits for its replica before it takes the slot.
     replica = cluster.add_replica(cluster.target)
@@ -211,6 +219,74 @@ def half_an_atomic_migration(options):
     eventually(lambda: int(cluster.target.info("commandstats").get("cmdstat_set", "calls=0").split(",")[0][6:]) == 100, 30, "the keys arrive")
     path = backup(options, cluster.third)
     replica.cont()
+    equal(strings_in(options, path), expected)
+
+
+def snapshots_started(server):
+    return server.log().count("Starting BGSAVE for SYNC")
+
+
+def delay_snapshots(server):
+    """A node takes one snapshot at a time. The next waits until the returned client is closed."""
+    server.call("CONFIG", "SET", "rdb-key-save-delay", 60_000_000)
+    client = server.client()
+    client.ok("REPLCONF", "capa", "eof", "rdb-only", 1)
+    client.ok("PSYNC", "?", -1)
+    server.call("CONFIG", "SET", "rdb-key-save-delay", 0)
+    return client
+
+
+def start_backup(options, cluster, delayed):
+    path = new_path()
+    running = start_tool(options.server, "backup", path, "--address", cluster.third.address)
+    for server in delayed:
+        eventually(lambda: server.info("replication")["connected_slaves"] == "2", 60, "the backup waits for its snapshot")
+    return path, running
+
+
+def move_and_wait(cluster):
+    """Until the source has deleted the keys. Then the two change their roles."""
+    cluster.move()
+    eventually(lambda: keys_in_slot(cluster.source) == 0 and owner_seen_by(cluster.source) == node_id(cluster.target), 60, "the keys are gone")
+    cluster.source, cluster.target = cluster.target, cluster.source
+
+
+@case
+def keys_move_between_the_snapshots(options):
+    """Each time, snapshots that merely start together would miss the keys that move."""
+    cluster = new_cluster(options.server)
+    expected = {**fill_slot(cluster.source, "b", 20), **fill_slot(cluster.target, "c", 2), **fill_slot(cluster.third, "a", 2)}
+    expected.update(fill_slot(cluster.source, "f", 2))  # these stay
+
+    # The slot leaves a node whose snapshot is late.
+    with delay_snapshots(cluster.source):
+        path, running = start_backup(options, cluster, [cluster.source])
+        eventually(lambda: snapshots_started(cluster.target) == 1, 60, "the target has taken its snapshot")
+        move_and_wait(cluster)
+    finish_tool(running)
+    equal(strings_in(options, path), expected)
+
+    # The slot is away for its owner's snapshot, and back before the last snapshot.
+    owner, other = cluster.source, cluster.target
+    with delay_snapshots(cluster.third):
+        before = snapshots_started(owner), snapshots_started(other)
+        with delay_snapshots(owner):
+            path, running = start_backup(options, cluster, [owner, cluster.third])
+            eventually(lambda: snapshots_started(other) == before[1] + 1, 60, "the other node has taken its snapshot")
+            move_and_wait(cluster)
+        eventually(lambda: snapshots_started(owner) == before[0] + 2, 60, "the owner has taken its snapshot")
+        move_and_wait(cluster)
+    finish_tool(running)
+    equal(strings_in(options, path), expected)
+
+    # Single keys leave a node whose snapshot is late.
+    cluster.open_slot()
+    with delay_snapshots(cluster.source):
+        before = snapshots_started(cluster.third)
+        path, running = start_backup(options, cluster, [cluster.source])
+        eventually(lambda: snapshots_started(cluster.third) > before, 60, "the third node has taken its snapshot")
+        cluster.migrate(*(f"{{b}}{i}" for i in range(10)))
+    finish_tool(running)
     equal(strings_in(options, path), expected)
 
 
@@ -253,7 +329,7 @@ class Mover(threading.Thread):
 
 @case
 def every_key_once_while_a_slot_keeps_moving(options):
-    cluster = Shards(options.server, appendonly="no")
+    cluster = new_cluster(options.server)
     expected = {**fill_slot(cluster.source, "b", 300), **fill_slot(cluster.target, "c", 10)}
     paths = []
     with Mover(cluster) as mover:
@@ -266,7 +342,7 @@ def every_key_once_while_a_slot_keeps_moving(options):
 
 @case
 def files_of_redis_and_valkey(options):
-    cluster = Shards(options.reference, appendonly="no")
+    cluster = new_cluster(options.reference)
     expected = {**fill_slot(cluster.source, "b", 20), **fill_slot(cluster.target, "c", 20)}
     equal(strings_in(options, backup(options, cluster.third)), expected)
     path, server = temporary_directory(), new_server(options)
@@ -282,9 +358,10 @@ def files_of_redis_and_valkey(options):
         other = Server(binary, repl_diskless_sync_delay=0).start()
         send(other, [command for _, command in commands_of_every_type()])
         send(other, [("HSET", "fields", "a", 1), ("HPEXPIREAT", "fields", FAR_MS, "FIELDS", 1, "a"), ("SAVE",)])
+        expected = read_all(other, 1)
         for source in (other.path("dump.rdb"), backup(options, other)):
             restore(options, source, server, "--overwrite")
-            equal(differences(read_all(server, 1), read_all(other, 1)), "")
+            equal(differences(read_all(server, 1), expected), "")
             equal(server.call("HPEXPIRETIME", "fields", "FIELDS", 1, "a"), [FAR_MS])
 
 
@@ -318,6 +395,13 @@ def bad_files_and_targets_change_nothing(options):
     refused(damaged("MANIFEST", lambda data: data.replace(b"shard-1", b"shard-2")), "No such file")
     refused(temporary_directory(), "has no complete backup")
     tool(options.server, "restore", path, "--check", says="The files are valid: 201 keys")
+    with open(f"{path}/{shard}", "rb") as file:
+        zipped, directory = gzip.compress(file.read(), 1), temporary_directory()
+    with open(f"{directory}/dump.rdb.gz", "wb", buffering=0) as file:
+        file.write(zipped[:-1000])
+        refused(directory, "it cannot be decompressed")
+        file.write(zipped[-1000:])
+        tool(options.server, "restore", directory, "--check", says="The files are valid: 201 keys")
 
     target.call("ACL", "SETUSER", "weak", "on", ">secret", "~*", "+@all", "-restore")
     refused(path, "NOPERM", "--user", "weak", password="secret")
@@ -357,10 +441,18 @@ def an_interrupted_backup_is_never_restored(options):
     os.mkdir(f"{series}/notes")
     backup(options, server, "--keep", 2, path=series)
     server.call("SET", "newest", 1)
-    backup(options, server, "--keep", 2, path=series, says=f"Deleted the old backup {series}/{first}")
+    backup(options, server, "--keep", 2, path=series, says=f"Deleting the old backup {series}/{first}")
     kept = sorted(os.listdir(series))
     equal((len(kept), kept[-1]), (3, "notes"))
     tool(options.server, "restore", series, "--check", says="101 keys")
+
+    # Old backups that the operator has compressed or moved stay.
+    shutil.copytree(single, f"{series}/2001-01-01T00-00-00Z")
+    subprocess.run(["gzip", "-r", f"{series}/2001-01-01T00-00-00Z"], check=True)
+    os.symlink(single, f"{series}/2002-01-01T00-00-00Z")
+    backup(options, server, "--keep", 1, path=series)
+    kept = sorted(os.listdir(series))
+    equal([len(os.listdir(f"{series}/{name}")) for name in kept], [2, 2, 2, 0])
 
     # A backup that fails deletes its own files, and no others.
     server.call("CONFIG", "SET", "rdb-key-save-delay", 5_000_000)
@@ -372,8 +464,29 @@ def an_interrupted_backup_is_never_restored(options):
 
 
 @case
+def a_function_that_does_not_load_costs_no_keys(options):
+    server, path = new_server(options), os.path.join(temporary_directory(), "dump.rdb")
+    for code, says, keys in ((b"#!js name=lib\n", "is not written in Lua", []), (b"#!lua name=lib\nend", "the keys are restored", [b"key"])):
+        with open(path, "wb") as file:
+            file.write(rdb_file(b"\xf5" + encode_text(code) + b"\0" + encode_text(b"key") + encode_text(b"value")))
+        restore(options, path, server, exit_code=1, says=says)
+        equal(server.call("KEYS", "*"), keys)
+
+
+@case
+def through_a_primary_that_was_replaced(options):
+    cluster = Shards(options.server, appendonly="no", enable_debug_command="yes")
+    old, successor = cluster.source, cluster.add_replica(cluster.source)
+    old.call("DEBUG", "DROP-CLUSTER-PACKET-FILTER", -2)
+    eventually(lambda: "fail?" in nodes_seen_by(old)[node_id(successor)].flags, 60, "the old primary is cut off")
+    successor.call("CLUSTER", "FAILOVER", "TAKEOVER")
+    eventually(lambda: successor.call("SET", "{b}new", 1), 60, "the successor serves", ignore=(ReplyError,))
+    equal(strings_in(options, backup(options, old)), {b"{b}new": b"1"})
+
+
+@case
 def a_shard_is_down(options):
-    cluster, path = Shards(options.server), new_path()
+    cluster, path = new_cluster(options.server), new_path()
     cluster.target.kill()
     backup(options, cluster.source, "--timeout", 2, path=path, exit_code=1, says=f"cannot back up slots 5461-10921: {cluster.target.address}")
     equal(os.listdir(path), [])
