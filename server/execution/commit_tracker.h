@@ -38,11 +38,14 @@ class CommitTracker final : private store::ChangeObserver {
   // ---- while on
   // The position that covers every change so far.
   StreamPosition Latest() const { return batch_has_keys_ || stream_.position() != closed_ ? closed_ + 1 : closed_; }
+  StreamPosition committed() const { return committed_; }
   bool has_pending() const { return Latest() > committed_; }
   // Changes whenever anything is changed.
   uint64_t change_count() const { return key_changes_ + stream_.position(); }
   // The position that the reply to a command waits for; 0 if it shows nothing that is pending.
   StreamPosition DependencyOf(const CommandRow& row, std::span<const std::string_view> argv, bool changed);
+  // The running command shows a key that it does not name. Its reply waits like that of a write.
+  void ShowOtherKey() { ++key_changes_; }
   // Something has changed that any reply may show.
   void ChangeAll();
 

@@ -277,7 +277,7 @@ constexpr CommandRow kSubcommands[] = {
     Deprecated(Subcommand("slaves", 3, kAdmin | kTells, InCluster<on::Replicas>, "3.0.0", kPerNode,
                           "Lists the replicas of a primary, one per line.", kNodeId, kNondeterministic),
                "5.0.0", "`CLUSTER REPLICAS`"),
-    Subcommand("slot-stats", -4, kTells, InCluster<on::SlotStats>, "8.2.0",
+    Subcommand("slot-stats", -4, kTells | kShowsAnyKey, InCluster<on::SlotStats>, "8.2.0",
                "O(N) in the number of slots; ORDERBY: O(N*log(N)).",
                "Reports the key count and resource usage of slots.", kSlotStatsArgs, kSlotStatsTips),
     Deprecated(
@@ -311,7 +311,7 @@ constexpr CommandRow kRows[] = {
      .summary = "Lets the next command access a slot that is being imported, after an ASK redirection."},
     {.name = "clusterscan",
      .arity = -2,
-     .flags = kReadOnly,
+     .flags = kReadOnly | kShowsAnyKey,
      .acl = kAclKeyspace,
      .handler = InCluster<on::Scan>,
      .keys = kScanCursor,

@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "server/execution/commit_tracker.h"
 #include "server/types/time_series/commands.h"
 
 namespace tessera::time_series {
@@ -43,6 +44,7 @@ bool AreLinked(CommandContext& ctx, std::string_view source, std::string_view de
 std::optional<Sample> PendingSample(CommandContext& ctx, std::string_view key, const Series& series) {
   const Series* source = series.source ? PeekSeries(ctx, *series.source) : nullptr;
   const Rule* rule = source != nullptr ? source->FindRule(key) : nullptr;
+  if (series.source) ctx.services.commits.ShowOtherKey();
   return rule != nullptr ? source->OpenResult(*rule) : std::nullopt;
 }
 
