@@ -71,6 +71,7 @@ void Core::Impl::ReplicateNobody() {
 void Core::Impl::LeavePrimary() {
   BecomeKnownPrimary(me);
   ReconcileReplication();
+  CloseOpenSlots();
   left_primary = true;
   me->shard_id = RandomId();  // the old one belongs to the primary it left
 }
@@ -78,15 +79,17 @@ void Core::Impl::LeavePrimary() {
 Core::Error Core::Failover(Millis now, FailoverMode mode, Effects& effects) {
   Impl::Turn turn(*impl_, now, effects);
   const InSyncState& state = impl_->in_sync.state();
-  if (mode == FailoverMode::kTakeover ? state.confirms
+  // On a primary, TAKEOVER replaces the voters, who may have recorded a successor.
+  const bool replaces_voters = state.on && voters().listed() && !impl_->quorum().Count(IsReachable).reached();
+  if (mode == FailoverMode::kTakeover ? state.confirms || replaces_voters
                                       : mode == FailoverMode::kForce && state.confirms && !state.electable)
     impl_->Say(Severity::kWarning,
                "This forced failover gives up the promise of synchronous replication: acknowledged writes may be lost");
   else if (mode == FailoverMode::kForce && state.confirms)
     impl_->Say(
         Severity::kWarning,
-        "This forced failover does not check the in-sync set with the voters. Acknowledged writes may be lost if "
-        "this replica was removed from it a moment ago");
+        "This forced failover gives up the promise of synchronous replication: it does not check the in-sync set with "
+        "the voters. Acknowledged writes may be lost if this replica was removed from the set a moment ago");
   return impl_->StartManualFailover(mode);
 }
 

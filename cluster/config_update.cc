@@ -41,7 +41,7 @@ void Core::Impl::LearnClaims(NodeView* claimant, Epoch epoch, const SlotSet& cla
       if (current != compared) by_term = in_sync.CompareClaims(*claimant, *(compared = current));
       if (std::is_lt(by_term) || (std::is_eq(by_term) && current->config_epoch >= epoch)) continue;
     }
-    if (current == me && MovedHereFrom(slot, *claimant)) {
+    if (current == me && (MovedHereFrom(slot, *claimant) || in_sync.transfers().Defends(slot, *claimant))) {
       insisted_on.set(slot);
       moved_here.erase(slot);
       continue;
@@ -73,9 +73,12 @@ void Core::Impl::LearnClaims(NodeView* claimant, Epoch epoch, const SlotSet& cla
   // the next claim win whatever its epoch, and do not defend the old owner in UPDATE messages.
   unclaimed |= claimant->slots & ~claimed;
 
-  if (taken_from_ours && ours->slot_count == 0) {
+  // A replaced primary must not drop keys: with synchronous replication its successor may still need this copy.
+  const bool follows_claimant = taken_from_ours && in_sync.HasReplacedWholly(*claimant, *ours);
+  if (follows_claimant) emptied |= ours->slots;
+  if (follows_claimant || (taken_from_ours && ours->slot_count == 0)) {
     // After a failover the last slot may be one that had gone to another shard before. This node stays in its own.
-    NodeView* heir = SuccessorOf(*ours);
+    NodeView* heir = follows_claimant ? claimant : SuccessorOf(*ours);
     if (!heir && (options.allow_replica_migration || claimed.count() == taken_from_ours)) heir = claimant;
     if (heir) {
       Say(Severity::kNotice, "Configuration change detected: {} took the last slot of {}. Becoming {}",
@@ -217,13 +220,14 @@ void Core::Impl::OnSlotsWithKeys(const SlotsWithKeys& event) {
   if (options.in_group()) return;  // its keys have no slots
   if (event.promoted) CloseOutdatedMarks();
   SlotSet claimed, foreign, dropped;
+  const SlotSet offered = in_sync.transfers().Offered();  // their source still has the keys
   for (size_t s = FirstSlot(slots); s < kSlotCount; s = NextSlot(slots, s)) {
     const Slot slot = static_cast<Slot>(s);
-    if (owner[slot] == me || importing_from[slot]) continue;
+    if (owner[slot] == me || importing_from[slot] || in_sync.state().arriving.test(slot)) continue;
     if (!owner[slot] && !event.promoted) {
       AssignSlot(slot, me);
       claimed.set(slot);
-    } else if (lost.test(slot) || emptied.test(slot)) {
+    } else if (lost.test(slot) || emptied.test(slot) || offered.test(slot)) {
       dropped.set(slot);
     } else if (owner[slot]) {
       importing_from.Open(slot, owner[slot]);

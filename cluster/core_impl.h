@@ -437,6 +437,7 @@ struct Core::Impl {
   void OnSlotsWithKeys(const SlotsWithKeys& event);
 
   // ---- slot_marks.cc ----
+  void WantSaveOfMarks();
   void PassMarksOn(const NodeView* replaced, NodeView* successor);
   void CloseOutdatedMarks();
 

@@ -77,8 +77,11 @@ Core::Impl::CannotFailOver Core::Impl::ReasonNotToStand(const NodeView& primary)
   if (flaw == CannotFailOver::kNone || !primary.volume_lost) return flaw;
   const bool sibling_missing = std::ranges::any_of(AllNodes(), [&](const NodeView* node) {
     const bool loads = node->copy.state == CopyState::kStarting || node->copy.state == CopyState::kLoading;
+    // A replica outside the in-sync set has no rank, but may have what this member has lost.
+    const bool has_more = membership == InSync::Membership::kRestarted && !node->is(kNoFailover) &&
+                          node->copy.caught_up() && node->copy.offset > replication.data_offset;
     return node != me && node->primary == primary.id && !node->volume_lost &&
-           (node->data_received_ms == 0 || node->is(kPfail | kFail) || loads);
+           (node->data_received_ms == 0 || node->is(kPfail | kFail) || loads || has_more);
   });
   return sibling_missing || RankAmongSiblings() > 0 ? CannotFailOver::kBetterCopy : CannotFailOver::kNone;
 }
@@ -154,7 +157,8 @@ void Core::Impl::HandleFailover() {
   if (!IsReplica(*me)) return;
   NodeView* primary = PrimaryOf(*me);
   const bool by_hand = MayReplaceByHand();
-  if (!primary || primary->slot_count == 0 || (!by_hand && (!Failed(*primary) || options.replica_no_failover))) {
+  if (!primary || (!by_hand && (!Failed(*primary) || options.replica_no_failover)) ||
+      (primary->slot_count == 0 && !in_sync.ShardImports())) {
     cannot_fail_over = CannotFailOver::kNone;
     return;
   }
@@ -240,6 +244,7 @@ void Core::Impl::HandleFailover() {
   CLUSTER_INVARIANT(election.requested && !election.voters.empty());
   CLUSTER_INVARIANT(replication.dataset != Dataset::kLoading);
   Say(Severity::kNotice, "Election won in epoch {}: this node is now the primary", election.epoch);
+  if (!by_hand) in_sync.WarnIfNotInSync();
   me->config_epoch = std::max(me->config_epoch, election.epoch);
   TakeOverPrimary();
 }

@@ -296,6 +296,7 @@ void Group::FoundIfBest() {
 
 void Group::TakeAllSlots() {
   d_.Say(Severity::kNotice, "All members are present and none is the primary: this node has the best data");
+  d_.in_sync.WarnIfNotInSync();
   d_.last_vote_epoch = d_.me->config_epoch = d_.current_epoch = d_.MaxEpoch() + 1;
   // Before it joined, this node may have replicated without the core's knowledge.
   if (!d_.following) d_.Emit(BecomePrimary{});

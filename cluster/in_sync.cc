@@ -46,6 +46,7 @@ InSyncRecord InSync::WantedRecord() {
   if (IsReplica(me)) {
     set_ = {};
     inherited_.clear();
+    transfers_.Reset({});
     const InSyncRecord* primary = records_.Find(me.primary);
     record.on = primary != nullptr && primary->on;
     if (Stands()) {
@@ -64,7 +65,15 @@ InSyncRecord InSync::WantedRecord() {
     term_recorded_ = false;
     state_.reign += before.is_primary() ? 0 : 1;
   }
+  const InSyncRecord* predecessor = before.is_primary() ? nullptr : records_.Find(followed);
+  if (predecessor != nullptr && predecessor->shard == record.shard) transfers_.Reset(predecessor->transfers);
+  if (before.is_primary() && before.shard != record.shard) transfers_.OnShardLeft();
+  const InSyncRecord& replaced = predecessor != nullptr ? *predecessor : before;
+  if (replaced.on && replaced.shard == record.shard && d_.options.in_sync.target == 0)
+    d_.Say(Severity::kWarning,
+           "This primary has target-sync-replicas 0, and gives up the promise of synchronous replication");
   record.members = set_.Members();
+  record.transfers = transfers_.Advance(/*may_decline=*/!record.on || term_recorded_);
   return record;
 }
 
@@ -87,9 +96,9 @@ void InSync::Publish(InSyncRecord record) {
 
 void InSync::Update() {
   if (records_.empty() && d_.options.in_sync.target == 0) return;
-  LeaveShardOfSuccessor();
   if (InSyncRecord wanted = WantedRecord(); own() == nullptr || wanted != *own()) Publish(std::move(wanted));
   if (own()->is_primary() && AwaitsVoters() && IsRecorded()) ActOnRecordedSet();
+  if (transfers_.AwaitsVoters() && !d_.loading && !HasRival() && IsRecorded()) transfers_.OnRecorded();
   RefreshState();
   // From the first write on, the predecessor's copy belongs to another history.
   if (state_.may_write && !inherited_.empty()) {
@@ -98,13 +107,18 @@ void InSync::Update() {
   }
 }
 
-// A replaced primary keeps the slots that it took without its successor's knowledge. It is a shard of its own then.
-void InSync::LeaveShardOfSuccessor() {
-  if (!state_.on || own() == nullptr || !ServesSlots(*d_.me)) return;
-  const InSyncRecord* record = records_.SuccessorOf(*own());
-  const NodeView* successor = record != nullptr ? d_.Lookup(record->node) : nullptr;
-  if (successor != nullptr && ServesSlots(*successor) && successor->config_epoch >= record->term)
-    d_.SetShard(d_.me, d_.RandomId());
+// Nodes usually learn of a successor when it claims their slots.
+void InSync::FollowSuccessorWithoutSlots() {
+  const NodeView* primary = IsPrimary(*d_.me) ? d_.me : d_.PrimaryOf(*d_.me);
+  if (primary == nullptr || primary->slot_count != 0 || d_.options.in_group()) return;
+  const InSyncRecord* record = records_.Find(primary->id);
+  if (record == nullptr || !record->on || !record->is_primary()) return;
+  const InSyncRecord* latest = records_.PrimaryOf(record->shard);
+  NodeView* successor = latest->Outranks(*record) ? d_.Lookup(latest->node) : nullptr;
+  if (successor == nullptr || successor == d_.me || !IsPrimary(*successor)) return;
+  d_.Say(Severity::kNotice, "{} has replaced {}. Becoming its replica", NodeName(*successor), NodeName(*primary));
+  d_.BecomeReplicaOf(successor);
+  d_.BroadcastPong(Core::Impl::PongTo::kEverybody);
 }
 
 void InSync::OnConfirmations(const Confirmations& confirmations) {
@@ -151,6 +165,11 @@ bool InSync::IsRival(const NodeId& id) const {
   return record != nullptr && record->Outranks(*own());
 }
 
+bool InSync::HasRival() const {
+  return own() != nullptr && own()->on &&
+         std::ranges::any_of(records_.all(), [this](const auto& entry) { return entry.second.Outranks(*own()); });
+}
+
 void InSync::ActOnRecordedSet() {
   if (d_.loading || d_.restart) return;
   const std::vector<NodeId> recorded = set_.Recorded(), leaving = set_.Leaving();
@@ -180,7 +199,10 @@ void InSync::RefreshState() {
   const InSyncRecord& record = *own();
   state_.on = record.on && record.is_primary();
   state_.may_commit = state_.on && term_recorded_ && records_.SuccessorOf(record) == nullptr;
-  state_.may_write = state_.may_commit && set_.HasResponsive(d_.options.in_sync.min);
+  state_.unsupported = !unsupported_.empty();
+  state_.delays_commits = transfers_.delays_commits();
+  state_.arriving = transfers_.Arriving();
+  state_.may_write = state_.may_commit && !state_.unsupported && set_.HasResponsive(d_.options.in_sync.min);
   state_.required = set_.Required();
   state_.members = set_.Recorded();
   state_.confirms = record.on && !record.is_primary();
@@ -188,18 +210,41 @@ void InSync::RefreshState() {
   state_.incarnation = record.incarnation;
 }
 
-void InSync::OnTick() {
+// The configuration file cannot be refused at the start, because the other nodes have not answered yet.
+void InSync::CheckSupport() {
+  const NodeView* node = d_.options.in_sync.target != 0 ? UnableNode() : nullptr;
+  const NodeId id = node != nullptr ? node->id : NodeId();
+  if (std::exchange(unsupported_, id) == id || node == nullptr) return;
+  d_.Say(Severity::kWarning,
+         "Node {} does not support synchronous replication. {} until that node is upgraded or removed, or "
+         "target-sync-replicas is 0",
+         NodeName(*node), IsPrimary(*d_.me) ? "Writes are refused" : "This shard cannot use it");
+}
+
+void InSync::DropRecordsOfForgottenNodes() {
   std::vector<NodeId> forgotten;
   for (const auto& [id, record] : records_.all())
     if (d_.Lookup(id) == nullptr) forgotten.push_back(id);
   for (const NodeId& id : forgotten) {
+    const bool has_copy = std::ranges::count(state_.required, id) + std::ranges::count(inherited_, id) != 0;
+    if (state_.on && (d_.restart ? has_copy : IsRival(id)))
+      d_.Say(
+          Severity::kWarning,
+          "Going on without node {} gives up the promise of synchronous replication: acknowledged writes may be lost",
+          id.view());
     records_.Erase(id);
     peers_.erase(id);
     d_.WantSave();
   }
-  if (!AwaitsVoters() && !(state_.on && d_.electorate.voters().next)) return;
-  if (const NodeView* node = UnableNode(); node != nullptr && !IsRecorded())
-    ReportObstacle(fmt::format("node {} does not support synchronous replication", NodeName(*node)));
+}
+
+void InSync::OnTick() {
+  CheckSupport();
+  if (records_.empty()) return;
+  DropRecordsOfForgottenNodes();
+  FollowSuccessorWithoutSlots();
+  transfers_.OnTick();
+  if (!AwaitsVoters() && !transfers_.AwaitsVoters() && !(state_.on && d_.electorate.voters().next)) return;
   for (const NodeView* node : d_.AllNodes()) {
     const InSyncRecord* record = records_.Find(node->id);
     const bool needed = Votes(*node) || (record != nullptr && record->role != RecordRole::kReplica);
@@ -268,12 +313,38 @@ bool InSync::MayWin() const {
          own()->term == d_.election.epoch && IsRecorded();
 }
 
+bool InSync::ShardImports() const {
+  const InSyncRecord* primary = records_.Find(IsPrimary(*d_.me) ? d_.me->id : d_.me->primary);
+  return primary != nullptr && primary->on &&
+         (!d_.importing_from.all().empty() || AcceptedSlots(*primary).any() || transfers_.Offered().any());
+}
+
+void InSync::WarnIfNotInSync() {
+  const Membership membership = MembershipOf(*d_.me);
+  // A group that is founded again may have no record of its former primary.
+  const bool unknown =
+      d_.options.in_sync.target != 0 && d_.current_epoch != 0 && records_.Find(d_.me->primary) == nullptr;
+  if ((d_.options.in_group() && unknown) || membership == Membership::kOutside || membership == Membership::kRestarted)
+    d_.Say(Severity::kWarning,
+           "No in-sync copy is known to be intact. This promotion gives up the promise of synchronous replication: "
+           "acknowledged writes may be lost");
+}
+
 // A replaced primary can come by a greater config epoch, for example by importing a slot just before it was cut off.
 std::strong_ordering InSync::CompareClaims(const NodeView& claimant, const NodeView& owner) const {
   const InSyncRecord *a = records_.Find(claimant.id), *b = records_.Find(owner.id);
   if (a == nullptr || b == nullptr || !a->on || !b->on || a->shard != b->shard || !b->is_primary())
     return std::strong_ordering::equal;
   return a->is_primary() ? a->term <=> b->term : std::strong_ordering::less;
+}
+
+// A successor inherits all slots that came from synchronous shards. Those from other shards may be unknown to it.
+bool InSync::HasReplacedWholly(const NodeView& claimant, const NodeView& primary) const {
+  return std::is_gt(CompareClaims(claimant, primary)) &&
+         std::ranges::all_of(d_.AllNodes(), [this](const NodeView* node) {
+           const InSyncRecord* record = records_.Find(node->id);
+           return !ServesSlots(*node) || (record != nullptr && record->on);
+         });
 }
 
 // A member that has not restarted has every committed write. Otherwise the longest of all copies is the best guess.
@@ -340,6 +411,7 @@ bool InSync::ParseVariable(std::string_view name, std::string_view value) {
       d_.WantSaveBeforeActing();
       followed_ = d_.me->primary;
       set_ = InSyncSet(record->members, set_.Leaving());
+      transfers_.Reset(record->transfers);
     }
     records_.Store(*record);
   }

@@ -12,6 +12,7 @@
 //   4. A primary that restarts may have lost data. It serves only after it has compared itself with its members.
 //      Until a new primary has members of its own, those are its predecessor and the predecessor's members.
 //   5. Within a shard, slots go to the greater term, whatever the config epochs are.
+//   6. Slots change their shard only when that is recorded (slot_transfers.h).
 //
 // No rule depends on a clock. CLUSTER FAILOVER FORCE and TAKEOVER skip rule 3.
 #pragma once
@@ -27,6 +28,7 @@
 #include "cluster/in_sync_records.h"
 #include "cluster/in_sync_set.h"
 #include "cluster/restart.h"
+#include "cluster/slot_transfers.h"
 
 namespace tessera::cluster {
 
@@ -35,6 +37,7 @@ class InSync {
   explicit InSync(Core::Impl& core) : d_(core) {}
 
   const InSyncState& state() const { return state_; }
+  SlotTransfers& transfers() { return transfers_; }
   // A node of this shard or a voter that does not know these rules, or null.
   const NodeView* UnableNode() const;
 
@@ -58,9 +61,18 @@ class InSync {
   bool MayWin() const;
   // Whether the voters have this node's record. A change of the voters waits for it.
   bool IsRecorded() const;
+  // Whether another node of the shard has replaced this primary, or may do so.
+  bool HasRival() const;
+  // Whether this shard is importing slots. Its primary then needs the restart check and a successor, even if it has no
+  // slots yet.
+  bool ShardImports() const;
+  // Logs a warning if this node, which is about to become the primary without an operator, may lack committed writes.
+  void WarnIfNotInSync();
 
   // Orders two claims to one slot. Equal: the config epochs decide.
   std::strong_ordering CompareClaims(const NodeView& claimant, const NodeView& owner) const;
+  // Whether `claimant` has replaced `primary`, and the slots that it does not claim have left the shard.
+  bool HasReplacedWholly(const NodeView& claimant, const NodeView& primary) const;
   void CompareWithMembers(const LoadedFiles& files, CopyComparison& comparison);
 
   // nodes.conf
@@ -85,12 +97,15 @@ class InSync {
   bool IsRival(const NodeId& id) const;
   bool AwaitsVoters() const;
   void ActOnRecordedSet();
-  void LeaveShardOfSuccessor();
+  void FollowSuccessorWithoutSlots();
+  void CheckSupport();
+  void DropRecordsOfForgottenNodes();
   void RefreshState();
   void ReportObstacle(const std::string& obstacle);
 
   Core::Impl& d_;
   InSyncRecords records_;
+  SlotTransfers transfers_{d_, records_};
   std::map<NodeId, Peer> peers_;
   InSyncSet set_;
   std::vector<NodeId> inherited_;  // see rule 4
@@ -100,6 +115,7 @@ class InSync {
   bool set_recorded_ = false;   // the present version, and no leaving replica is left
   Millis confirmations_ms_ = 0;
   std::string obstacle_;  // as last logged
+  NodeId unsupported_;    // UnableNode() at the last tick, while the option is on
 };
 
 }  // namespace tessera::cluster

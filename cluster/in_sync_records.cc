@@ -1,5 +1,8 @@
-//   record = node "," version "," incarnation "," shard "," role "," term "," on *( "," member "=" incarnation )
-//   role   = "0" replica / "1" candidate / "2" primary
+//   record   = node "," version "," incarnation "," shard "," role "," term "," on *( "," member "=" incarnation )
+//              *( "," transfer )
+//   role     = "0" replica / "1" candidate / "2" primary
+//   transfer = step ":" offer ":" shard *( ":" first-slot "-" last-slot )
+//   step     = "0" offered / "1" accepted / "2" declined
 #include "cluster/in_sync_records.h"
 
 #include <fmt/core.h>
@@ -22,12 +25,45 @@ uint64_t DigestOf(const InSyncRecord& record) {
   return hash;
 }
 
+std::string TransferText(const SlotTransfer& transfer) {
+  std::string text = fmt::format("{}:{}:{}", static_cast<int>(transfer.step), transfer.offer, transfer.shard.view());
+  const SlotSet others = ~transfer.slots;
+  for (size_t first = transfer.slots._Find_first(); first < kSlotCount;) {
+    const size_t end = others._Find_next(first);
+    text += fmt::format(":{}-{}", first, end - 1);
+    first = transfer.slots._Find_next(end - 1);
+  }
+  return text;
+}
+
+bool ParseTransfer(std::string_view text, SlotTransfer& transfer) {
+  constexpr size_t kFixedFields = 3;
+  const std::vector<std::string_view> fields = Split(text, ':', false);
+  unsigned step = 0;
+  if (fields.size() < kFixedFields || !ParseNumber(fields[0], step) || !ParseNumber(fields[1], transfer.offer) ||
+      !NodeId::IsValid(fields[2]) || step > static_cast<unsigned>(SlotTransfer::Step::kDeclined))
+    return false;
+  transfer.step = static_cast<SlotTransfer::Step>(step);
+  transfer.shard = NodeId(fields[2]);
+  size_t slot = 0;
+  for (size_t i = kFixedFields; i < fields.size(); ++i) {
+    const std::vector<std::string_view> range = Split(fields[i], '-', false);
+    size_t first = 0, last = 0;
+    if (range.size() != 2 || !ParseNumber(range[0], first) || !ParseNumber(range[1], last) || first < slot ||
+        last < first || last >= kSlotCount)
+      return false;
+    for (slot = first; slot <= last; ++slot) transfer.slots.set(slot);
+  }
+  return true;
+}
+
 }  // namespace
 
 std::string InSyncRecord::Text() const {
   std::string text = fmt::format("{},{},{},{},{},{},{}", node.view(), version, incarnation, shard.view(),
                                  static_cast<int>(role), term, on ? 1 : 0);
   for (const auto& [id, member_incarnation] : members) text += fmt::format(",{}={}", id.view(), member_incarnation);
+  for (const SlotTransfer& transfer : transfers) text += "," + TransferText(transfer);
   return text;
 }
 
@@ -47,6 +83,10 @@ std::optional<InSyncRecord> InSyncRecord::Parse(std::string_view text) {
   record.on = on == 1;
   for (size_t i = kFixedFields; i < fields.size(); ++i) {
     const std::vector<std::string_view> member = Split(fields[i], '=', false);
+    if (member.size() == 1) {
+      if (!ParseTransfer(fields[i], record.transfers.emplace_back())) return std::nullopt;
+      continue;
+    }
     if (member.size() != 2 || !NodeId::IsValid(member[0]) || !ParseNumber(member[1], record.members[NodeId(member[0])]))
       return std::nullopt;
   }
@@ -78,6 +118,14 @@ const InSyncRecord* InSyncRecords::SuccessorOf(const InSyncRecord& primary) cons
   for (const auto& [id, record] : records_)
     if (record.is_primary() && record.Outranks(primary)) return &record;
   return nullptr;
+}
+
+const InSyncRecord* InSyncRecords::PrimaryOf(const NodeId& shard) const {
+  const InSyncRecord* latest = nullptr;
+  for (const auto& [id, record] : records_)
+    if (record.is_primary() && record.shard == shard && (latest == nullptr || record.term > latest->term))
+      latest = &record;
+  return latest;
 }
 
 }  // namespace tessera::cluster

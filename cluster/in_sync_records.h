@@ -19,6 +19,18 @@ namespace tessera::cluster {
 // A replica and its incarnation, which changes when it restarts or follows another primary.
 using InSyncMembers = std::map<NodeId, uint64_t>;
 
+// A shard's part in a change of the slots' owner (slot_transfers.h).
+struct SlotTransfer {
+  enum class Step : uint8_t { kOffered, kAccepted, kDeclined };
+
+  Step step = Step::kOffered;
+  uint64_t offer = 0;  // a random number, which a decline repeats; 0 if accepted
+  NodeId shard;        // the other one
+  SlotSet slots;
+
+  bool operator==(const SlotTransfer&) const = default;
+};
+
 struct InSyncRecord {
   enum class Role : uint8_t { kReplica, kCandidate, kPrimary };
 
@@ -30,6 +42,7 @@ struct InSyncRecord {
   Epoch term = 0;         // the epoch in which the node became, or may become, the primary; 0 for a replica
   bool on = false;        // the shard replicates synchronously
   InSyncMembers members;  // of a primary: the replicas that may be elected
+  std::vector<SlotTransfer> transfers = {};  // of a primary
 
   bool operator==(const InSyncRecord&) const = default;
   bool is_primary() const { return role == Role::kPrimary; }
@@ -61,6 +74,8 @@ class InSyncRecords {
 
   // A node that has replaced `primary`, or null.
   const InSyncRecord* SuccessorOf(const InSyncRecord& primary) const;
+  // The latest primary of a shard, or null.
+  const InSyncRecord* PrimaryOf(const NodeId& shard) const;
 
  private:
   std::map<NodeId, InSyncRecord> records_;

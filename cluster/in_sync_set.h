@@ -42,6 +42,9 @@ struct InSyncState {
   bool may_write = false;        // enough members respond
   std::vector<NodeId> required;  // a write is committed when all of these have confirmed it
   std::vector<NodeId> members;   // as the voters have recorded them
+  bool delays_commits = false;   // for a moment, see slot_transfers.h
+  bool unsupported = false;      // a voter or a node of the shard cannot take part, so nothing may be written
+  SlotSet arriving;              // accepted and not claimed yet (slot_transfers.h): their keys must be kept
   // ---- as a replica
   bool confirms = false;  // the primary wants confirmations
   bool electable = false;

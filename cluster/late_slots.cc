@@ -81,9 +81,10 @@ void LateSlots::OnEndOfTurn() {
   if (const NodeView* successor = d_.Lookup(successor_);
       AwaitsSuccessor() && successor->outbound_connected && successor->ping_sent_ms == 0)
     d_.SendPing(successor->outbound, MessageType::kPing);
-  if (found == nullptr || AwaitsSuccessor()) return;
-  // Listed voters grant one lease per shard, so there this node cannot serve before it has left.
-  if (!d_.electorate.voters().listed() &&
+  if (found == nullptr || AwaitsSuccessor() || d_.in_sync.transfers().SuccessorWillClaim()) return;
+  // Listed voters grant one lease per shard, so there this node cannot serve before it has left. With synchronous
+  // replication it waits all the same, because its successor needs it as a replica.
+  if ((!d_.electorate.voters().listed() || d_.in_sync.state().on) &&
       (d_.now - replaced_ms_ <= d_.options.node_timeout_ms * kLeaveShardTimeouts || d_.MayBeReplaced()))
     return;
   d_.Say(Severity::kWarning,

@@ -61,19 +61,20 @@ struct Header {
 // What a Tessera node can do beyond Redis's bus, told in bytes of the header that Redis leaves zero and ignores. A peer
 // without the bit is spoken to as Redis speaks.
 enum Ability : uint16_t {
-  kTakesOverWhenAsked = 1,    // an MFSTART from its primary asks a replica to begin a manual failover
-  kProvesItself = 2,          // understands the challenge, proof and secret extensions (addresses.cc)
-  kJoining = 4,               // a state rather: it is still getting to know the others (joining.cc)
-  kBusIsTls = 8,              // likewise: of the two ports it tells of each node, the first is the one for TLS
-  kVotesAgain = 16,           // for whom it has voted, in a later epoch (election.cc)
-  kListsVoters = 32,          // understands VoterReport
-  kWantsAllVoters = 64,       // a state: it has `cluster-voters all`
-  kWitness = 128,             // a state: it has `failover-witness yes`
-  kKeepsInSyncRecords = 512,  // in_sync.h
-  kAbstains = 8192,           // a state: see Options::abstains
+  kTakesOverWhenAsked = 1,     // an MFSTART from its primary asks a replica to begin a manual failover
+  kProvesItself = 2,           // understands the challenge, proof and secret extensions (addresses.cc)
+  kJoining = 4,                // a state rather: it is still getting to know the others (joining.cc)
+  kBusIsTls = 8,               // likewise: of the two ports it tells of each node, the first is the one for TLS
+  kVotesAgain = 16,            // for whom it has voted, in a later epoch (election.cc)
+  kListsVoters = 32,           // understands VoterReport
+  kWantsAllVoters = 64,        // a state: it has `cluster-voters all`
+  kWitness = 128,              // a state: it has `failover-witness yes`
+  kKeepsInSyncRecords = 512,   // in_sync.h
+  kReadsSlotTransfers = 1024,  // slot_transfers.h
+  kAbstains = 8192,            // a state: see Options::abstains
 };
 inline constexpr uint16_t kOwnAbilities =
-    kTakesOverWhenAsked | kProvesItself | kVotesAgain | kListsVoters | kKeepsInSyncRecords;
+    kTakesOverWhenAsked | kProvesItself | kVotesAgain | kListsVoters | kKeepsInSyncRecords | kReadsSlotTransfers;
 
 // What a ping, pong or meet tells of a third node.
 struct GossipEntry {

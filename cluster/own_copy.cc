@@ -36,7 +36,7 @@ void Core::Impl::OnFilesLoaded(const SlotsWithKeys& event) {
     WantSave();
   }
   if (IsReplica(*me) && copy.OnFilesLoaded(event.offset)) WantSave();
-  if (ServesSlots(*me))
+  if (ServesSlots(*me) || (IsPrimary(*me) && in_sync.ShardImports()))
     restart = Restart{.files = {.offset = event.offset, .has_keys = event.slots.any()}, .loaded_ms = now};
 }
 

@@ -256,6 +256,7 @@ void Core::Impl::ReceiveGossipMessage(Received& r) {
   LearnRole(r);
   NodeView* claimant = IsPrimary(*r.sender) ? r.sender : PrimaryOf(*r.sender);
   if (!moved_here.empty()) ForgetMovesKnownTo(*r.sender, h.slots);
+  in_sync.transfers().OnSlotsReported(*r.sender, h.slots);
   const bool news = claimant && claimant->slots != h.slots;
   if (news && claimant == r.sender) LearnClaims(r.sender, h.config_epoch, h.slots);
   late_slots.OnClaims(*r.sender);

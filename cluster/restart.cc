@@ -51,7 +51,7 @@ CopyComparison CompareWithReplicas(const NodeView& primary, const LoadedFiles& f
 bool Core::Impl::CheckRestart(bool about_to_serve) {
   if (loading && replication.dataset == Dataset::kLoading) return false;  // nothing to compare yet
   if (!restart) return true;
-  if (!ServesSlots(*me)) {
+  if (!ServesSlots(*me) && (!IsPrimary(*me) || !in_sync.ShardImports())) {
     restart.reset();
     return true;
   }

@@ -58,7 +58,7 @@ Core::Error Core::SetSlotMigrating(Millis now, Slot slot, std::string_view to, E
   d.migrating_to.Open(slot, node);
   d.moved_here.erase(slot);
   d.state_check_wanted = d.map_changed = true;
-  d.WantSave();
+  d.WantSaveOfMarks();
   return "";
 }
 
@@ -73,7 +73,7 @@ Core::Error Core::SetSlotImporting(Millis now, Slot slot, std::string_view from,
   d.importing_from.Open(slot, node);
   d.emptied.reset(slot);
   d.state_check_wanted = d.map_changed = true;
-  d.WantSave();
+  d.WantSaveOfMarks();
   return "";
 }
 
@@ -84,7 +84,7 @@ Core::Error Core::SetSlotStable(Millis now, Slot slot, Effects& effects) {
   d.importing_from.Close(slot);
   d.migrating_to.Close(slot);
   d.state_check_wanted = d.map_changed = true;
-  d.WantSave();
+  d.WantSaveOfMarks();
   return "";
 }
 
@@ -105,6 +105,11 @@ Core::Error Core::Impl::SetSlotNode(Slot slot, std::string_view id, size_t keys_
   if (was_mine && node != me && keys_in_slot)
     return fmt::format("ERR Can't assign hashslot {} to a different node while I still hold keys for this hash slot.",
                        slot);
+  if (const NodeView* giver = importing_from[slot];
+      node == me && giver != nullptr && giver->shard_id != me->shard_id && in_sync.transfers().AreUsed()) {
+    in_sync.transfers().Accept(SlotSet().set(slot), *giver);
+    return "";
+  }
   if (keys_in_slot == 0) migrating_to.Close(slot);
   if (was_mine && node != me) emptied.set(slot);
   AssignSlot(slot, node);

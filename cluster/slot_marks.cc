@@ -27,7 +27,7 @@ bool Core::CopyPrimaryMark(Millis now, Slot slot, const SlotMark& mark, Effects&
   if (mark.kind == SlotMark::Kind::kImporting) d.emptied.reset(slot);
   if (d.migrating_to[slot] != was_to || d.importing_from[slot] != was_from) {
     d.map_changed = true;
-    d.WantSave();
+    d.WantSaveOfMarks();
   }
   return mark.kind == SlotMark::Kind::kStable || node != nullptr;
 }
@@ -43,6 +43,11 @@ void Core::SetKeysStale(Millis now, const SlotSet& slots, bool stale, Effects& e
   d.WantSave();
 }
 
+// Only the marks lead clients to the keys that have moved, so acknowledged writes depend on them.
+void Core::Impl::WantSaveOfMarks() {
+  in_sync.state().on || in_sync.state().confirms ? WantDurableSaveOfMovedSlot() : WantSave();
+}
+
 void Core::Impl::PassMarksOn(const NodeView* replaced, NodeView* successor) {
   if (successor == me) return;
   for (OpenSlots* marks : {&migrating_to, &importing_from})
@@ -56,7 +61,7 @@ void Core::Impl::PassMarksOn(const NodeView* replaced, NodeView* successor) {
 
 // The replication stream may have been behind the bus, so some marks are of moves that have ended.
 void Core::Impl::CloseOutdatedMarks() {
-  if (me->slot_count == 0) return CloseOpenSlots();  // it has left its shard
+  if (me->slot_count == 0 && !in_sync.ShardImports()) return CloseOpenSlots();  // it has left its shard
   const OpenSlots migrating = migrating_to, importing = importing_from;
   for (const auto& [slot, to] : migrating.all())
     if (owner[slot] != me) migrating_to.Close(slot);

@@ -11,6 +11,8 @@
 // than that of a claim that is still under way, or on the taker's disk. If the giver dies before it has answered, the
 // taker waits for the majority's word once it has failed: a replica of the giver may have been elected that knew of no
 // claim.
+//
+// Two shards that replicate synchronously do not rely on these timeouts. They use slot_transfers.h instead.
 #include <algorithm>
 
 #include "cluster/core_impl.h"
@@ -31,12 +33,18 @@ Core::Error Core::GiveSlots(Millis now, const SlotSet& slots, std::string_view t
   Impl::Turn turn(d, now, effects);
   NodeView* taker = d.LookupText(to);
   if (!taker || taker == d.me) return fmt::format("ERR Unknown node {}", to);
+  SlotTransfers& transfers = d.in_sync.transfers();
+  if (const auto recorded = transfers.IsOfferRecorded(slots, *taker)) return *recorded ? "" : std::string(kNotYet);
   if (!IsPrimary(*d.me) || (slots & ~d.me->slots).any() || (slots & InTransit()).any())
     return "ERR Slots are not served by this node.";
   for (const auto& [slot, other] : d.migrating_to.all())
     if (slots.test(slot)) return fmt::format("ERR slot {} is migrating key by key", slot);
   if (!d.state_ok || d.MayBeReplaced()) return "ERR this node has not reached a majority and may have been replaced";
   if (d.manual.end_ms != 0 || d.leaving.state == HandOverState::kUnderWay) return "ERR a replica is taking over";
+  if (transfers.AreUsedWith(*taker)) {
+    transfers.Offer(slots, *taker);
+    return std::string(kNotYet);
+  }
   d.gifts.push_back({.taker = taker->id, .slots = slots, .given_ms = now});
   d.map_changed = true;
   return "";
@@ -47,8 +55,12 @@ Core::Error Core::TakeSlots(Millis now, const SlotSet& slots, std::string_view f
   Impl& d = *impl_;
   Impl::Turn turn(d, now, effects);
   NodeView* giver = d.LookupText(from);
+  SlotTransfers& transfers = d.in_sync.transfers();
+  if ((slots & transfers.Arriving()).any()) return std::string(kNotYet);
+  if (d.in_sync.state().on && (slots & ~d.me->slots).none()) return "";
   if (!IsPrimary(*d.me) || !giver || (slots & ~giver->slots).any()) return "ERR the slots have another owner meanwhile";
-  if (now - grant.asked_ms >= d.TakeWithinMs()) return "ERR the slots were given too late";
+  const bool offered = transfers.IsOfferedBy(slots, *giver);
+  if (!offered && now - grant.asked_ms >= d.TakeWithinMs()) return "ERR the slots were given too late";
   // One claim after the other, and none with an epoch that this node has promised not to raise.
   if (d.claim.since_ms != 0 || !d.gifts.empty()) return std::string(kNotYet);
   // An answer of this very millisecond could not be told from one to the claim.
@@ -56,6 +68,11 @@ Core::Error Core::TakeSlots(Millis now, const SlotSet& slots, std::string_view f
     if (giver->outbound_connected && !giver->ping_sent_ms) d.SendPing(giver->outbound, MessageType::kPing);
     return std::string(kNotYet);
   }
+  if (offered) {
+    transfers.Accept(slots, *giver);
+    return std::string(kNotYet);
+  }
+  if (transfers.AreUsedWith(*giver)) return "ERR the source's offer of the slots has expired";
   for (size_t slot = FirstSlot(slots); slot < kSlotCount; slot = NextSlot(slots, slot)) {
     d.importing_from.Close(slot);
     d.AssignSlot(static_cast<Slot>(slot), d.me);
@@ -69,7 +86,7 @@ Core::Error Core::TakeSlots(Millis now, const SlotSet& slots, std::string_view f
 }
 
 SlotSet Core::InTransit() const {
-  SlotSet slots = impl_->claim.slots;
+  SlotSet slots = impl_->claim.slots | impl_->in_sync.transfers().held();
   for (const Impl::Gift& gift : impl_->gifts) slots |= gift.slots;
   return slots & impl_->me->slots;
 }
@@ -105,7 +122,7 @@ bool Core::Impl::SourceKnowsClaim() {
 void Core::Impl::CheckClaim() {
   if (IsPrimary(*me) && (claim.slots & me->slots).any()) {
     if (!MajorityAnsweredSince(claim.since_ms)) return PingVoters(claim.since_ms);
-    if (!SourceKnowsClaim()) return;
+    if (!SourceKnowsClaim() || in_sync.HasRival()) return;
   }
   claim = {};
   map_changed = true;

@@ -70,8 +70,8 @@ if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
 endif()
 
 # The cluster on virtual time (sim/README.md). Optimised in every build: a life is a few hundred thousand steps.
-add_library(tessera_sim STATIC sim/blips.cc sim/checker.cc sim/coverage.cc sim/disk.cc sim/history.cc sim/life.cc sim/network.cc
-            sim/operator.cc sim/replication.cc sim/slot_migration.cc sim/sync_run.cc sim/voters.cc sim/world.cc)
+add_library(tessera_sim STATIC sim/blips.cc sim/checker.cc sim/coverage.cc sim/disk.cc sim/history.cc sim/key_migration.cc sim/life.cc
+            sim/network.cc sim/operator.cc sim/replication.cc sim/slot_migration.cc sim/sync_run.cc sim/voters.cc sim/world.cc)
 target_compile_options(tessera_sim PRIVATE -O1)
 target_link_libraries(tessera_sim PUBLIC tessera_cluster fmt::fmt)
 add_executable(sim sim/main.cc)
@@ -182,6 +182,7 @@ if(TESSERA_PROCESS_TESTS)
   tessera_process_test(scenarios/migration/slot_migration 600)
   tessera_process_test(scenarios/migration/slot_imports 600)
   tessera_process_test(scenarios/migration/slot_failover 900)
+  tessera_process_test(scenarios/migration/synchronous_migration 600)
   tessera_process_test(scenarios/cluster/clocks 400)
   tessera_process_test(scenarios/scripting/busy_script 400)
   tessera_process_test(scenarios/cluster/growth 400)

@@ -38,6 +38,7 @@ ClusterShell::ClusterShell(EventLoop& loop, persistence::FileSystem& files, Serv
       imports_(loop, services, migrations_),
       marks_(services, stream),
       group_(loop, services, *this),
+      sync_(loop, services, stream),
       shape_(std::make_unique<ShapeShell>(loop, files, services)),
       saver_(loop, disk_, files, services.config.cluster_config_file, [this] { return core_->StateText(); }),
       disk_(loop) {
@@ -100,6 +101,7 @@ void ClusterShell::Tick() {
   exports_.Cron();
   imports_.Cron();
   marks_.Cron();
+  sync_.stale_copies().Cron();
 }
 
 void ClusterShell::AnswerWhenAcquainted(Session& session) {

@@ -101,6 +101,7 @@ class ClusterShell {
   const SlotMigrationLog& migrations() const { return migrations_; }
   void EndMigrations(std::string_view why);
   SlotMarks& marks() { return marks_; }
+  SyncReplication& sync() { return sync_; }
   // Without the slots whose keys are hidden (slot_imports.h).
   cluster::SlotSet SlotsWithKeys() const;
   // Runs one of the core's commands, command(core, now_ms, effects), and carries out its effects.
@@ -220,7 +221,7 @@ class ClusterShell {
   SlotImports imports_;
   SlotMarks marks_;
   FailoverGroup group_;
-  SyncReplication sync_{loop_, services_};
+  SyncReplication sync_;
   std::unique_ptr<ShapeShell> shape_;
   NodesSaver saver_;
   DiskThread disk_;  // last: its job ends before the rest goes

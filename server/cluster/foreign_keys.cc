@@ -92,9 +92,14 @@ void SlotImports::Drop(const cluster::SlotSet& slots, const cluster::NodeId& own
   PropagateStart(*dropping_.back().job);
 }
 
+cluster::SlotSet SlotImports::KeptSlots() const {
+  const cluster::Core& core = services_.cluster->core();
+  return core.me().slots | core.in_sync().arriving;
+}
+
 // What is this node's by now, by whatever way, stays.
 void SlotImports::DropForeign(const std::shared_ptr<SlotMigration>& job) {
-  const cluster::SlotSet& mine = services_.cluster->core().me().slots;
+  const cluster::SlotSet mine = KeptSlots();
   Hide(job->slots & mine, false);
   dropping_.push_back({std::make_shared<SlotMigration>(*job)});
   dropping_.back().job->slots &= ~mine;
@@ -105,7 +110,7 @@ bool SlotImports::IsDropping(const cluster::SlotSet& slots) const {
 }
 
 void SlotImports::DropLeftovers() {
-  const cluster::SlotSet& mine = services_.cluster->core().me().slots;
+  const cluster::SlotSet mine = KeptSlots();
   for (const auto& job : std::exchange(replicated_, {})) {
     if ((job->slots & ~mine).none()) {
       // It succeeded, and only that was not told any more.

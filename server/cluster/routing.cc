@@ -185,6 +185,9 @@ std::string ClusterShell::Judge(const Query& query, const Session& session) {
   const cluster::NodeView* to = core_->MigratingTo(slot);
   const cluster::NodeView* from = core_->ImportingFrom(slot);
   if (query.across_databases) return std::string(kTryAgain);
+  // Not ASK either: a key may have expired here while its deletion is on the way to the target.
+  if (to != nullptr && !query.read_only && !query.shard_channels && sync_.stale_copies().IsSuspect(slot))
+    return "TRYAGAIN An interrupted MIGRATE may have left copies on the target, which are being deleted";
   if (query.moves_slots && (to != nullptr || from != nullptr)) return {};
   if (to != nullptr && mine && query.missing > 0) {
     if (query.existing > 0) return std::string(kTryAgain);

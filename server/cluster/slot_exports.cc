@@ -313,6 +313,8 @@ void SlotExports::Grant(Job& job) {
   const std::string error = services_.cluster->Run([&](cluster::Core& core, int64_t now_ms, cluster::Effects& effects) {
     return core.GiveSlots(now_ms, job.record->slots, job.record->target.view(), effects);
   });
+  job.grant_wanted = error == cluster::Core::kNotYet;
+  if (job.grant_wanted || job.ended()) return;
   if (!error.empty()) return End(job, State::kFailed, error);
   Change(job, State::kGranted);
   HoldAnew();

@@ -337,6 +337,11 @@ void SlotImports::Fail(const Session& session, std::string_view why) {
 void SlotImports::End(Job& job, State state, std::string_view why) {
   if (job.ended()) return;
   SlotMigration& record = *job.record;
+  // With synchronous replication the slots are taken in two steps, and the first cannot be undone.
+  if (job.granted_ms != 0 && (record.slots & ~KeptSlots()).none()) {
+    state = State::kSucceeded;
+    why = {};
+  }
   const bool established = record.state != State::kConnecting;
   record.state = state;
   record.message = why;
@@ -440,6 +445,9 @@ void SlotImports::BecomeReplica(std::string_view why) {
 void SlotImports::SlotMapChanged() {
   for (const auto& job : jobs_) {
     bool owned = true;
+    // The keys must not stay hidden once the slots are served.
+    if (job->granted_ms != 0 && (job->record->slots & ~services_.cluster->core().me().slots).none())
+      End(*job, State::kSucceeded, "");
     if (job->ended() || job->granted_ms != 0) continue;
     ForEachSlot(job->record->slots, [&](uint16_t slot) {
       const cluster::NodeView* owner = services_.cluster->core().OwnerOf(slot);

@@ -113,6 +113,7 @@ class SlotImports final : public store::ChangeObserver {
   bool IsDropping(const cluster::SlotSet& slots) const;
   void Observe();
   void Forget();  // jobs that have ended
+  cluster::SlotSet KeptSlots() const;  // this node owns them, or its shard has decided to take them
   void DropForeign(const std::shared_ptr<SlotMigration>& job);
   bool DropSome();
   void DropSomeOf(uint16_t slot, uint64_t& cursor);

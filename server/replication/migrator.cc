@@ -29,7 +29,7 @@ constexpr size_t kIdleLinksMax = 64;
 }  // namespace
 
 struct Migrator::Job : std::enable_shared_from_this<Job> {
-  enum class Awaited : uint8_t { kAuth, kSelect, kRestore };
+  enum class Awaited : uint8_t { kAuth, kName, kSelect, kRestore };
 
   Request request;
   uint64_t session_id = 0;  // 0: nobody waits for the answer any more
@@ -43,7 +43,8 @@ struct Migrator::Job : std::enable_shared_from_this<Job> {
   // Valkey refuses hashes whose fields expire in Redis's words, and takes them in its own.
   persistence::FieldExpiryWords words = persistence::FieldExpiryWords::kRedis;
   std::vector<std::string_view> refused;
-  std::string error;  // the first one
+  std::string error;         // the first one
+  bool uncommitted = false;  // the target does not know whether it will keep a key
 
   std::string target() const { return fmt::format("{}:{}", request.host, request.port); }
 };
@@ -105,6 +106,10 @@ void Migrator::Start(Session& session, Request request) {
   SendPrelude(*job);
 }
 
+bool Migrator::MovesKeysOf(uint16_t slot) const {
+  return std::ranges::any_of(jobs_, [slot](const auto& job) { return job->request.slot == slot; });
+}
+
 // The job owns the connection, so no callback outlives it.
 PeerConnection::Events Migrator::EventsOf(Job& job) {
   return {.connected = [this, &job] { SendPrelude(job); },
@@ -132,12 +137,25 @@ void Migrator::SendPrelude(Job& job) {
     }
     job.awaited.push_back(Job::Awaited::kAuth);
   }
+  if (request.guard) {
+    protocol::AppendCommand({"CLIENT", "SETNAME", request.guard->connection_name}, &out);
+    job.awaited.push_back(Job::Awaited::kName);
+  }
   if (job.link->selected_db != request.target_db) {
     protocol::AppendCommand({"SELECT", fmt::to_string(request.target_db)}, &out);
     job.awaited.push_back(Job::Awaited::kSelect);
   }
   if (out.empty()) return SendKeys(job);
   Send(job, out);
+}
+
+void Migrator::SendKeysAfterCommit(Job& job) {
+  job.request.guard->after_commit([this, weak = job.weak_from_this()](bool committed) {
+    const std::shared_ptr<Job> waiting = weak.lock();
+    if (waiting == nullptr || waiting->link == nullptr) return;  // it has ended meanwhile
+    if (committed) return SendKeys(*waiting);
+    End(waiting, "CLUSTERDOWN The in-sync replicas do not respond, and no key was sent");
+  });
 }
 
 void Migrator::SendKeys(Job& job) {
@@ -180,6 +198,7 @@ void Migrator::Send(Job& job, std::string_view commands) {
     OnReply(job, reply.IsError(), reply.text);
     if (!job.awaited.empty()) return;
     const bool prelude_passed = job.sent.empty() && job.error.empty();
+    if (prelude_passed && job.request.guard) return SendKeysAfterCommit(job);
     if (prelude_passed || !job.refused.empty()) return SendKeys(job);
     End(job.shared_from_this(), {});
   });
@@ -198,6 +217,7 @@ void Migrator::OnReply(Job& job, bool is_error, std::string_view text) {
   if (what != Job::Awaited::kRestore) return;
   const std::string_view key = job.sent[job.answered++];
   if (!is_error) job.arrived.push_back(key);
+  job.uncommitted |= is_error && text.starts_with("UNCOMMITTED");
 }
 
 void Migrator::OnClosed(Job& job) {
@@ -218,6 +238,8 @@ void Migrator::End(const std::shared_ptr<Job>& job, std::string_view error) {
   if (error.empty()) pool_.Keep(job->target(), std::move(job->link));
   job->link.reset();
   if (job->error.empty()) job->error = error;
+  if (job->request.guard && (job->uncommitted || job->answered < job->sent.size()))
+    job->request.guard->outcome_unknown();
   Settle(job);
 }
 

@@ -13,7 +13,8 @@
 // target, maybe ahead of the copy.
 //
 // The keys are deleted together when all answers are in; the deletions go down the stream as one DEL. If the connection
-// fails, keys that were not confirmed stay, and the target may have them as well, as with Redis.
+// fails, keys that were not confirmed stay, and the target may have them as well, as with Redis. With synchronous
+// replication those copies are deleted afterwards (cluster/stale_copies.h).
 //
 // Connections are kept for ten seconds after their last use, by host and port. Owned by Node; loop thread.
 #pragma once
@@ -22,6 +23,7 @@
 #include <functional>
 #include <list>
 #include <memory>
+#include <optional>
 #include <set>
 #include <span>
 #include <string>
@@ -37,6 +39,12 @@ namespace tessera {
 
 class Migrator {
  public:
+  // With synchronous replication, for keys of a migrating slot.
+  struct Guard {
+    std::string connection_name;
+    std::function<void(std::function<void(bool committed)>)> after_commit;  // the keys wait for it
+    std::function<void()> outcome_unknown;                                  // the target may have copies
+  };
   struct Request {
     std::string host;
     uint16_t port = 0;
@@ -47,6 +55,8 @@ class Migrator {
     bool authenticate = false;
     std::string user, password;  // user empty: AUTH with a password alone
     std::vector<std::string> keys;
+    uint16_t slot = 0;  // in a cluster
+    std::optional<Guard> guard;
   };
 
   Migrator(EventLoop& loop, Services& services);
@@ -60,6 +70,7 @@ class Migrator {
   }
   // Keys are on their way: ending now would leave them on both servers.
   bool busy() const { return !jobs_.empty(); }
+  bool MovesKeysOf(uint16_t slot) const;
   // We follow another server now: the data is no longer ours to delete, and nobody needs to wait.
   void Abandon();
   size_t idle_connections() const { return pool_.size(); }
@@ -71,6 +82,7 @@ class Migrator {
   PeerConnection::Events EventsOf(Job& job);
   void Connect(Job& job);
   void SendPrelude(Job& job);
+  void SendKeysAfterCommit(Job& job);
   void SendKeys(Job& job);
   void Send(Job& job, std::string_view commands);
   void OnReply(Job& job, bool is_error, std::string_view text);

@@ -75,6 +75,11 @@ TEST_F(InSyncSetTest, RecordsHaveATextFormAndOnlyNewerOnesAreStored) {
   EXPECT_EQ(InSyncRecord::Parse(text), record);
   for (const std::string& bad : {std::string(), text + ",", text + "x", text.substr(1), text.substr(0, 60)})
     EXPECT_FALSE(InSyncRecord::Parse(bad)) << bad;
+  InSyncRecord moving = record;
+  moving.transfers = {{SlotTransfer::Step::kOffered, 9, b_, SlotSet().set(0).set(1).set(7).set(kSlotCount - 1)}};
+  EXPECT_EQ(InSyncRecord::Parse(moving.Text()), moving);
+  for (const char* ranges : {":5", ":5-4", ":0-16384", ":3-9:9-12", ":"})
+    EXPECT_FALSE(InSyncRecord::Parse(text + ",1:0:" + b_.str() + ranges)) << ranges;
   InSyncRecords records;
   EXPECT_TRUE(records.Store(record));
   EXPECT_FALSE(records.Store({.node = a_, .version = 6}));

@@ -7,7 +7,7 @@
  * The property: the latest primary has every write that was acknowledged or read.
  * -DWITHOUT_<RULE> removes one rule. check.py expects a violation for each.
  *
- * Not modelled: changes of the voters and slot migration. The simulator covers them. */
+ * Not modelled: changes of the voters, which the simulator covers, and slot migration (slot_transfer.pml). */
 #define N 3
 #ifndef WRITES
 #define WRITES 1

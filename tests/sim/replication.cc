@@ -112,6 +112,8 @@ void World::ReplicationLoop(int node, uint32_t life) {
   if (s.life != life || s.paused || violated()) return;
   if (!Busy(node)) {
     ReplicationStep(node);
+    if (after_replication) after_replication(node);
+    if (s.life != life) return;
     std::erase_if(s.waits, [&](const Server::Wait& w) { return w.until < now() || s.following; });
   }
   if (random_.Chance(config_.log_sync) && s.dataset == cluster::Dataset::kWhole) s.log_synced = s.log.size();

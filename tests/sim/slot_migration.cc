@@ -65,7 +65,7 @@ void World::EndMigration(const std::shared_ptr<SlotMigration>& job, const char* 
   // Who died or was replaced drops what it has of them when it starts, or becomes a primary.
   if (target.core == nullptr || target.life != job->target_incarnation || target.following) return;
   ForEachSlot(job->slots, [&](Slot slot) {
-    if (core(job->target).me().slots.test(slot))
+    if (core(job->target).me().slots.test(slot) || core(job->target).in_sync().arriving.test(slot))
       Append(job->target, LogEntry::Op::kImported, slot, 0);
     else
       Append(job->target, LogEntry::Op::kDropSlot, slot, 0);
@@ -117,6 +117,7 @@ void World::GiveSlots(const std::shared_ptr<SlotMigration>& job) {
     error = Admin(job->source, [&](Core& c, Millis at, Effects& e) {
       return c.GiveSlots(at, job->slots, job->target_id.view(), e);
     });
+  if (error == Core::kNotYet) return After(job, &World::GiveSlots);
   if (!error.empty()) {
     Trace(job->source, "gives nothing: " + error);
     return EndMigration(job, "atomic slot migrations given up");
@@ -134,8 +135,8 @@ void World::TakeSlots(const std::shared_ptr<SlotMigration>& job) {
     return c.TakeSlots(at, job->slots, job->source_id.view(), {job->asked_ms, job->granted_ms}, e);
   });
   dies_after_save_ = -1;
-  if (error == Core::kNotYet) {
-    scheduler_.After(1, [this, job] {
+  if (error == Core::kNotYet && IsAlive(job->target)) {
+    scheduler_.After((job->slots & core(job->target).in_sync().arriving).any() ? 20 : 1, [this, job] {
       if (!violated()) TakeSlots(job);
     });
     return;
@@ -147,7 +148,7 @@ void World::TakeSlots(const std::shared_ptr<SlotMigration>& job) {
 
 // Keys of slots whose migration to this node, or to its primary, never ended. The source has them.
 void World::DropLeftovers(int node) {
-  const SlotSet leftovers = servers_[node].importing & ~core(node).me().slots;
+  const SlotSet leftovers = servers_[node].importing & ~core(node).me().slots & ~core(node).in_sync().arriving;
   if (leftovers.none()) return;
   Count("nodes that dropped what a broken off migration left");
   ForEachSlot(leftovers, [&](Slot slot) { Append(node, LogEntry::Op::kDropSlot, slot, 0); });

@@ -5,7 +5,8 @@
 #include <set>
 #include <vector>
 
-#include "fmt/core.h"
+#include "fmt/format.h"
+#include "tests/sim/key_migration.h"
 #include "tests/sim/world.h"
 
 namespace tessera::sim {
@@ -25,9 +26,16 @@ class SyncRun {
       At(n).may_write = state.may_write;
       At(n).members = state.members;
       if (recorded) TrackInSyncCopies(n, /*just_recorded=*/true);
+      if (!world_.config().options.in_group()) AfterStepInCluster(n);
+    };
+    world_.after_replication = [this](int n) { keys_.ApplyMarks(n); };
+    keys_.on_moved = [this](Slot slot, const std::vector<uint64_t>& values) {
+      for (const uint64_t value : values)
+        if (slots_[slot].owned.visible.erase(value) != 0) slots_[slot].imported.visible.insert(value);
     };
     Step();
     world_.CreateCluster();
+    if (has_empty_shard_) world_.Replicate(world_.size() - 1, world_.size() - 2);
     if (!world_.violated() && !world_.RunUntil(kPatienceMs, [this] { return AllAcceptWrites(); }))
       world_.Violate("the in-sync sets do not form");
     if (!world_.violated()) Suffer();
@@ -57,13 +65,19 @@ class SyncRun {
     uint64_t reign = 0;
     std::map<int, Confirmed> confirmed;  // by replica
     size_t committed = 0;                // entries of its log
-    std::set<Slot> served;
+    std::set<Slot> served, imported;
+    bool accepts = false;         // slots that it has not claimed yet
     std::vector<NodeId> members;  // after its last step
     bool may_write = false;
   };
-  struct SlotHistory {
+  struct Part {
     std::set<uint64_t> visible;
     std::set<int> in_sync;  // the nodes whose copies count
+  };
+  struct SlotHistory {
+    Part owned = {}, imported = {};  // the latter is on the target of a migration
+    NodeId shard = {};               // of the owner
+    bool copied = false;             // the migration is atomic
   };
 
   Node& At(int n) { return nodes_[static_cast<size_t>(n)]; }
@@ -76,19 +90,27 @@ class SyncRun {
 
   WorldConfig Draw(uint64_t seed, bool trace) {
     WorldConfig c = {.seed = seed};
-    const int64_t shape = random_.Below(20);
-    if (shape < 15) {
+    const int64_t shape = random_.Below(40);
+    if (shape < 26) {
       c.options.group.name = "g";
       c.primaries = 1;
       c.spares = random_.Chance(0.2) ? 1 : 0;
-      c.replicas = (shape == 0 ? 3 : 2) - c.spares;
-    } else if (shape < 17) {
+      c.replicas = (shape < 3 ? 3 : 2) - c.spares;
+    } else if (shape < 33) {
       c.options.all_vote = true;
-      c.primaries = c.replicas = 2;
+      has_empty_shard_ = shape == 32;
+      c.primaries = c.replicas = has_empty_shard_ ? 1 : 2;
     } else {
-      c.primaries = shape == 19 && random_.Chance(0.3) ? 5 : 3;
-      c.replicas = c.primaries + (shape == 18 && random_.Chance(0.5) ? 2 : 0);
+      has_empty_shard_ = shape == 37 && random_.Chance(0.3);
+      c.primaries = shape == 39 && random_.Chance(0.3) ? 5 : 3;
+      c.replicas = c.primaries + (shape == 38 && random_.Chance(0.5) ? 2 : 0);
     }
+    if (has_empty_shard_) {
+      c.spares = 2;
+      c.options.allow_replica_migration = false;
+    }
+    loses_volumes_ = random_.Chance(0.25);
+    changes_voters_ = (c.options.in_group() || c.options.all_vote) && random_.Chance(0.25);
     always_ = random_.Chance(0.5);
     forces_ = random_.Chance(0.03);
     c.options.node_timeout_ms = kTimeoutMs;
@@ -104,12 +126,13 @@ class SyncRun {
     c.write_every_ms = 0;
     c.taker_killed = 0.2;
     c.trace = trace;
-    shape_ = fmt::format("{} {}+{}+{}, target {}, min {}{}{}",
+    shape_ = fmt::format("{} {}+{}+{}, target {}, min {}{}{}{}{}",
                          c.options.in_group() ? "group"
                          : c.options.all_vote ? "all voters"
                                               : "cluster",
                          c.primaries, c.replicas, c.spares, c.options.in_sync.target, c.options.in_sync.min,
-                         always_ ? ", appendfsync always" : "", forces_ ? ", forced failovers" : "");
+                         always_ ? ", appendfsync always" : "", forces_ ? ", forced failovers" : "",
+                         loses_volumes_ ? ", lost volumes" : "", changes_voters_ ? ", changes of the voters" : "");
     return c;
   }
 
@@ -122,9 +145,11 @@ class SyncRun {
     const bool ticks = ++steps_ % (100 / kStepMs) == 0;
     for (int n = 0; n < world_.size(); ++n) {
       if (ticks && IsPrimary(n)) ReportConfirmations(n);
+      if (IsPrimary(n) && !world_.config().options.in_group()) keys_.SendMarks(n);
       if (IsPrimary(n)) Commit(n);
     }
     if (writing_) Write();
+    keys_.Step();
     world_.scheduler().After(kStepMs, [this] { Step(); });
   }
 
@@ -139,7 +164,9 @@ class SyncRun {
 
   void SendConfirmation(int replica) {
     const Server& s = world_.server(replica);
-    if (!world_.Serves(replica) || !s.following || !s.link_up || s.resting || !s.core->in_sync().confirms) return;
+    if (!world_.Serves(replica) || !s.following || !s.link_up || s.resting || !s.core->in_sync().confirms ||
+        s.disk.silenced)
+      return;
     const int primary = s.link_node;
     const Server& p = world_.server(primary);
     const bool same_history =
@@ -158,7 +185,7 @@ class SyncRun {
   Node& Refreshed(int n) {
     Node& node = At(n);
     if (const uint64_t reign = world_.core(n).in_sync().reign; node.reign != reign)
-      node = {.life = node.life, .reign = reign};
+      node = {.life = node.life, .reign = reign, .imported = node.imported};
     return node;
   }
 
@@ -178,7 +205,7 @@ class SyncRun {
   ReplicationOffset CommitOffset(int n) {
     const Server& s = world_.server(n);
     if (asynchronous_) return s.offset();
-    if (!s.core->in_sync().may_commit) return -1;
+    if (!s.core->in_sync().may_commit || s.core->in_sync().delays_commits || s.disk.silenced) return -1;
     ReplicationOffset offset = always_ ? SyncedOffset(s) : s.offset();
     for (const NodeId& id : s.core->in_sync().required) {
       ReplicationOffset confirmed = -1;
@@ -195,17 +222,16 @@ class SyncRun {
     return values != data.end() && values->second.Has(value);
   }
 
-  bool HasAllVisible(int n, Slot slot) {
-    return std::ranges::all_of(slots_[slot].visible, [&](uint64_t value) { return Has(n, slot, value); });
+  bool HasAllVisible(int n, Slot slot, const Part& part) const {
+    return std::ranges::all_of(part.visible, [&](uint64_t value) { return Has(n, slot, value); });
   }
 
-  void Check(int n, Slot slot, const char* when) {
-    if (HasAllVisible(n, slot)) return;
-    std::set<uint64_t>& visible = slots_[slot].visible;
+  void Check(int n, Slot slot, Part& part, const char* when) {
+    if (HasAllVisible(n, slot, part)) return;
     const auto lost = [&](uint64_t value) { return !Has(n, slot, value); };
-    if (forced_) return world_.Count("sync: values lost after a forced failover", std::erase_if(visible, lost));
-    world_.Violate(fmt::format("n{} lacks the visible value {} of slot {} {}", n, *std::ranges::find_if(visible, lost),
-                               slot, when));
+    if (forced_) return world_.Count("sync: values lost after a forced failover", std::erase_if(part.visible, lost));
+    world_.Violate(fmt::format("n{} lacks the visible value {} of slot {} {}; the in-sync copies were on nodes {}", n,
+                               *std::ranges::find_if(part.visible, lost), slot, when, fmt::join(part.in_sync, " ")));
   }
 
   void Commit(int n) {
@@ -215,63 +241,110 @@ class SyncRun {
     node.committed = std::min(node.committed, s.log.size());
     for (; node.committed < s.log.size() && s.log[node.committed].end <= offset; ++node.committed) {
       const LogEntry& entry = s.log[node.committed];
-      if (entry.op != LogEntry::Op::kWrite || !s.core->me().slots.test(entry.slot) ||
-          s.core->InTransit().test(entry.slot) || !Has(n, entry.slot, entry.value))
+      if (entry.op != LogEntry::Op::kWrite || !Has(n, entry.slot, entry.value) || !seen_.insert(entry.value).second)
         continue;
-      if (slots_[entry.slot].visible.contains(entry.value) || excused_.contains(entry.value)) continue;
-      Check(n, entry.slot, "when it commits another");
-      slots_[entry.slot].visible.insert(entry.value);
+      const bool owns = s.core->me().slots.test(entry.slot);
+      if (owns ? s.core->InTransit().test(entry.slot) : s.core->ImportingFrom(entry.slot) == nullptr) {
+        seen_.erase(entry.value);
+        continue;
+      }
+      SlotHistory& history = slots_[entry.slot];
+      if (owns) Check(n, entry.slot, history.owned, "when it commits another");
+      if (s.core->MigratingTo(entry.slot) == nullptr && !history.copied)
+        Check(n, entry.slot, history.imported, "when it commits another");
+      (owns ? history.owned : history.imported).visible.insert(entry.value);
       world_.Count("sync: values committed");
     }
     TrackInSyncCopies(n);
   }
 
+  // `is_new`: after a promotion or a migration.
+  void Track(int n, Slot slot, Part& part, bool is_new, bool just_recorded) {
+    const Core& core = world_.core(n);
+    const bool reigns = just_recorded || (core.ok() && !core.in_doubt() && core.in_sync().may_write);
+    if (((!is_new || core.ComparesWithReplicas()) && !reigns) || !HasAllVisible(n, slot, part)) return;
+    // A promotion adds a copy. The others count until the new primary accepts writes.
+    if (core.in_sync().may_write) part.in_sync.clear();
+    part.in_sync.insert(n);
+    for (const NodeId& id : core.in_sync().members)
+      if (const auto known = index_of_.find(id); known != index_of_.end()) part.in_sync.insert(known->second);
+  }
+
   void TrackInSyncCopies(int n, bool just_recorded = false) {
     const Core& core = world_.core(n);
+    const SlotSet in_transit = core.InTransit();
+    Node& node = At(n);
     for (auto& [slot, history] : slots_) {
-      if (!core.me().slots.test(slot)) continue;
-      // After a promotion or a migration, or under a valid lease.
-      const bool is_new = !At(n).served.contains(slot) && !core.ComparesWithReplicas();
-      const bool reigns = just_recorded || (core.ok() && !core.in_doubt() && core.in_sync().may_write);
-      At(n).served.insert(slot);
-      if ((!is_new && !reigns) || !HasAllVisible(n, slot)) continue;
-      // A promotion adds a copy. The others count until the new primary accepts writes.
-      if (core.in_sync().may_write) history.in_sync.clear();
-      history.in_sync.insert(n);
-      for (const NodeId& id : core.in_sync().members)
-        if (const auto known = index_of_.find(id); known != index_of_.end()) history.in_sync.insert(known->second);
+      const bool arrives = core.in_sync().arriving.test(slot);
+      if (arrives || core.ImportingFrom(slot) != nullptr) {
+        // Until the end of an atomic migration, each shard has all values, and may lose them by itself.
+        if (arrives && history.imported.visible.empty() && !std::exchange(history.copied, true))
+          history.imported.visible = history.owned.visible;
+        Track(n, slot, history.imported, node.imported.insert(slot).second, just_recorded);
+        continue;
+      }
+      const bool was_imported = node.imported.erase(slot) != 0;
+      if (!core.me().slots.test(slot)) {
+        node.served.erase(slot);
+        continue;
+      }
+      if (was_imported && core.me().shard_id != history.shard) {
+        if (!history.copied) history.imported.visible.merge(history.owned.visible);
+        history = {.owned = history.imported, .shard = core.me().shard_id};
+      }
+      if (history.shard.empty()) history.shard = core.me().shard_id;
+      if (core.me().shard_id != history.shard && in_transit.test(slot)) continue;
+      if (history.copied && !in_transit.test(slot) && core.in_sync().may_write && !core.in_doubt())
+        history = {.owned = history.owned, .shard = history.shard};
+      Track(n, slot, history.owned, node.served.insert(slot).second, just_recorded);
     }
-    std::erase_if(At(n).served, [&](Slot slot) { return !core.me().slots.test(slot); });
+    if (changes_voters_ && core.options().in_group()) DropRemovedMembers(n);
+  }
+
+  // The operator has removed a member with its copy.
+  void DropRemovedMembers(int primary) {
+    for (const auto& [id, n] : index_of_) {
+      if (id != id_of_[n] || world_.core(primary).Find(id.view()) != nullptr) continue;
+      for (auto& [slot, history] : slots_) {
+        if (!history.owned.in_sync.contains(primary) || history.owned.in_sync.erase(n) == 0) continue;
+        files_lost_ = true;
+        ExcuseLosses(slot, history.owned);
+      }
+    }
   }
 
   void NoticeLosses() {
     bool any_ended = false;
     for (int n = 0; n < world_.size(); ++n) {
-      if (world_.IsAlive(n)) index_of_[world_.core(n).self()] = n;
+      if (world_.IsAlive(n)) index_of_[id_of_[n] = world_.core(n).self()] = n;
       if (At(n).life == world_.server(n).life) continue;
-      At(n) = {.life = world_.server(n).life, .served = At(n).served};
+      At(n) = {.life = world_.server(n).life, .served = At(n).served, .imported = At(n).imported};
       any_ended = true;
     }
     if (any_ended) ExcuseLosses();
   }
 
   void ExcuseLosses() {
-    for (auto& entry : slots_) {
-      std::set<uint64_t> kept;
-      for (const int n : entry.second.in_sync) {
-        const Server& s = world_.server(n);
-        for (const LogEntry& change : s.sync == Server::Sync::kLoading ? s.image : s.log)
-          if (change.op == LogEntry::Op::kWrite && change.slot == entry.first) kept.insert(change.value);
-      }
-      if (entry.second.in_sync.empty()) continue;
-      std::erase_if(entry.second.visible, [&](uint64_t value) {
-        if (kept.contains(value)) return false;
-        if (always_ && !files_lost_ && !forced_) world_.Violate(fmt::format("value {} is on no in-sync disk", value));
-        world_.Count("sync: values lost with every in-sync copy");
-        excused_.insert(value);
-        return true;
-      });
+    for (auto& [slot, history] : slots_) {
+      ExcuseLosses(slot, history.owned);
+      ExcuseLosses(slot, history.imported);
     }
+  }
+
+  void ExcuseLosses(Slot slot, Part& part) {
+    if (part.in_sync.empty()) return;
+    std::set<uint64_t> kept;
+    for (const int n : part.in_sync) {
+      const Server& s = world_.server(n);
+      for (const LogEntry& change : s.sync == Server::Sync::kLoading ? s.image : s.log)
+        if (change.op == LogEntry::Op::kWrite && change.slot == slot) kept.insert(change.value);
+    }
+    std::erase_if(part.visible, [&](uint64_t value) {
+      if (kept.contains(value)) return false;
+      if (always_ && !files_lost_ && !forced_) world_.Violate(fmt::format("value {} is on no in-sync disk", value));
+      world_.Count("sync: values lost with every in-sync copy");
+      return true;
+    });
   }
 
   void Write() {
@@ -279,6 +352,7 @@ class SyncRun {
     bool asked = false;
     const int n = world_.Route(slot, &asked);
     if (n < 0 || world_.WritesPaused(n) || world_.server(n).held.test(slot)) return;
+    if (asked && !keys_.MayAsk(slot)) return;
     if (!asynchronous_ && !world_.core(n).in_sync().may_write) return world_.Count("sync: writes refused");
     slots_.try_emplace(slot);
     world_.Append(n, LogEntry::Op::kWrite, slot, world_.next_uid_);
@@ -287,7 +361,7 @@ class SyncRun {
   // ---- faults
 
   void Suffer() {
-    writing_ = true;
+    writing_ = suffering_ = true;
     world_.Run(300);
     world_.mutable_config().effect_crash = random_.Chance(0.3) ? 0.02 : 0;
     world_.mutable_config().save_failure = random_.Chance(0.1) ? 0.05 : 0;
@@ -312,7 +386,7 @@ class SyncRun {
   void Cause() {
     const Slot slot = AnySlot();
     const int owner = OwnerOf(slot), n = random_.Chance(0.4) ? owner : AnyNode();
-    switch (random_.Below(14)) {
+    switch (random_.Below(world_.config().options.in_group() ? 14 : 19)) {
       case 0:
         return world_.Crash(n, World::Death::kProcess);
       case 1:
@@ -321,11 +395,7 @@ class SyncRun {
         return;
       case 2:  // a node without files
         if (always_ && random_.Chance(0.7)) return;
-        files_lost_ = true;
-        world_.Crash(n, World::Death::kProcess);
-        world_.LoseData(n);
-        world_.Count("sync: datasets lost");
-        return ExcuseLosses();
+        return LoseData(n);
       case 3:
         world_.Pause(n, random_.Chance(0.4) ? World::Clocks::kStandStill : World::Clocks::kGoOn);
         return world_.scheduler().After(AWhile(), [this, n] { world_.Resume(n); });
@@ -354,9 +424,66 @@ class SyncRun {
       case 10:
       case 11:
         return FailOver(AnyNode());
+      case 12:
+        return loses_volumes_ ? LoseVolume(n) : void();
+      case 13:
+        return changes_voters_ ? ChangeVoters(AnyNode()) : void();
       default:
         return Migrate(slot, owner);
     }
+  }
+
+  // The moments around a change of a slot's owner are too short to be hit by chance.
+  void AfterStepInCluster(int n) {
+    keys_.SendMarks(n);
+    const bool accepts = world_.core(n).in_sync().arriving.any();
+    if (std::exchange(At(n).accepts, accepts) == accepts) return;
+    TrackInSyncCopies(n);
+    if (!suffering_ || random_.Chance(0.6)) return;
+    world_.Count("sync: faults at a change of a slot's owner");
+    world_.scheduler().After(0, [this, n] {
+      const int victim = random_.Chance(0.6) ? n : AnyNode();
+      for (int other = 0; other < world_.size(); ++other)
+        if (random_.Chance(0.6)) world_.Block(victim, other);
+      MendLater();
+      world_.scheduler().After(random_.Below(50), [this, victim] {
+        if (!suffering_ || random_.Chance(0.3)) return;
+        random_.Chance(0.3) && (!always_ || files_lost_) ? LoseData(victim)
+                                                         : world_.Crash(victim, World::Death::kPower);
+      });
+    });
+  }
+
+  void LoseData(int n) {
+    files_lost_ = true;
+    world_.Crash(n, World::Death::kProcess);
+    world_.LoseData(n);
+    world_.Trace(n, "loses its data");
+    world_.Count("sync: datasets lost");
+    ExcuseLosses();
+  }
+
+  // A cluster needs an operator for this, who replaces one node.
+  void LoseVolume(int n) {
+    const bool in_cluster = !world_.config().options.in_group();
+    if (in_cluster && (!world_.IsAlive(n) || changes_voters_ || lost_node_ >= 0)) return;
+    if (in_cluster) {
+      lost_node_ = n;
+      lost_id_ = world_.core(n).self();
+      lost_shard_ = world_.core(n).me().shard_id;
+    }
+    LoseData(n);
+    world_.LoseVolume(n);
+    world_.Count("sync: volumes lost");
+  }
+
+  // The operator changes an option on one node after the other.
+  void ChangeVoters(int n) {
+    const bool in_group = world_.config().options.in_group(), back = ++voter_changes_ % 2 == 0;
+    for (int i = 0; i < world_.size(); ++i)
+      world_.scheduler().After(random_.Below(kTimeoutMs), [=, this, change = voter_changes_] {
+        if (suffering_ && change == voter_changes_) world_.Configure(i, back || !in_group ? -1 : n, back || in_group);
+      });
   }
 
   void MendLater() {
@@ -374,17 +501,80 @@ class SyncRun {
   }
 
   void Migrate(Slot slot, int source) {
-    const int target = OwnerOf(AnySlot());
-    if (world_.config().options.in_group() || world_.ReshardRunning() || !IsPrimary(target) ||
-        (!asynchronous_ && !world_.core(target).in_sync().may_write))
+    const int target = has_empty_shard_ && random_.Chance(0.7) ? world_.size() - 2 : OwnerOf(AnySlot());
+    if (world_.config().options.in_group() || world_.ReshardRunning() || keys_.running() || !IsPrimary(target) ||
+        target == lost_node_ || (!asynchronous_ && !world_.core(target).in_sync().may_write))
       return;
+    const bool by_key = !asynchronous_ && random_.Chance(0.5) && IsSettledAt(slot, source);
+    world_.Trace(source,
+                 fmt::format("is to move slot {} to n{} {}", slot, target, by_key ? "key by key" : "atomically"));
+    world_.history().Moving(slot, world_.now() + kPatienceMs);  // its target may raise its epoch against the source
+    if (by_key) return keys_.Start(slot, source, target);
     world_.MigrateAtomically(SlotSet().set(slot), source, target);
+  }
+
+  // Like redis-cli, the operator moves no slot that the nodes disagree about.
+  bool IsSettledAt(Slot slot, int owner) {
+    for (int n = 0; n < world_.size(); ++n) {
+      if (!world_.IsAlive(n) || n == lost_node_) continue;
+      const Core& core = world_.core(n);
+      if (!IsPrimary(owner) || core.OwnerOf(slot) == nullptr || core.OwnerOf(slot)->id != world_.core(owner).self())
+        return false;
+    }
+    return IsPrimary(owner);
+  }
+
+  // The best replica is forced to take over if none does by itself. By itself, that excuses no loss.
+  void ReplaceLostNode() {
+    const auto has_successor = [this] {
+      for (int n = 0; n < world_.size(); ++n)
+        if (world_.core(n).me().primary == lost_id_) return false;
+      return true;
+    };
+    bool was_forced = false;
+    while (!world_.RunUntil(10 * kTimeoutMs, has_successor) && !world_.violated() && world_.now() < kPatienceMs) {
+      int best = -1;
+      for (int n = 0; n < world_.size(); ++n)
+        if (world_.core(n).me().primary == lost_id_ &&
+            (best < 0 || world_.server(n).offset() > world_.server(best).offset()))
+          best = n;
+      // A shard that has no slots and imports none cannot fail over, and is dissolved.
+      if (std::exchange(was_forced, true) && world_.core(best).Find(lost_id_.view())->slot_count == 0) {
+        for (int n = 0; n < world_.size(); ++n)
+          if (world_.core(n).InTransit().any())
+            return world_.Violate("a source waits for a shard that cannot fail over");
+        keys_.Abandon();
+        lost_shard_ = world_.core(OwnerOf(0)).me().shard_id;
+        world_.Replicate(best, OwnerOf(0));
+      } else {
+        forced_ |= keys_.running();  // the replica may lack the mark that leads to the keys that have moved
+        world_.Failover(best, cluster::FailoverMode::kForce);
+      }
+    }
+    world_.Run(2 * kTimeoutMs);
+    for (int n = 0; n < world_.size(); ++n) world_.Forget(n, lost_id_);
+    world_.Meet(lost_node_, (lost_node_ + 1) % world_.size());
+    world_.RunUntil(kPatienceMs, [this] {
+      for (int n = 0; n < world_.size(); ++n)
+        if (n != lost_node_ && IsPrimary(n) && world_.core(n).me().shard_id == lost_shard_)
+          return world_.Replicate(lost_node_, n).empty();
+      return true;
+    });
+  }
+
+  // A group cannot tell that its voters are gone if they lost their volumes while the list of members was different.
+  void ForceLostVoters() {
+    const cluster::InfoFigures figures = world_.core(0).Figures();
+    if (!loses_volumes_ || !(changes_voters_ || forced_) || figures.reachable_voters > figures.voters / 2) return;
+    world_.Count("sync: groups whose voters an operator had to force");
+    forced_ = true;
+    world_.Failover(0, cluster::FailoverMode::kTakeover);
   }
 
   // A primary that a failover has split off its shard may have no replica.
   bool AllAcceptWrites() {
     for (int n = 0; n < world_.size() && !asynchronous_; ++n) {
-      if (!world_.IsAlive(n) || world_.core(n).me().slot_count == 0) continue;
+      if (!world_.IsAlive(n) || !world_.core(n).in_sync().on) continue;
       const Core& core = world_.core(n);
       const bool has_replica =
           std::ranges::any_of(core.nodes(), [&](const auto& node) { return node.second.primary == core.self(); });
@@ -396,29 +586,43 @@ class SyncRun {
 
   void Recover() {
     NoticeLosses();
+    suffering_ = false;
     world_.Heal();
+    if (lost_node_ >= 0) ReplaceLostNode();
     std::string why;
     const auto settled = [&] {
       why = "a primary refuses writes";
       for (int n = 0; n < world_.size(); ++n)
         if (world_.IsAlive(n) && world_.core(n).ManualFailoverInProgress()) return false;
-      return !world_.ReshardRunning() && world_.Converged(&why) && AllAcceptWrites();
+      if (!world_.Converged(&why) || !AllAcceptWrites()) return false;
+      why = "a slot migration does not end";
+      for (int n = 0; n < world_.size(); ++n)
+        if (world_.core(n).InTransit().any() || world_.core(n).in_sync().arriving.any()) return false;
+      return !world_.ReshardRunning() && (!keys_.running() || forced_);
     };
-    if (!world_.RunUntil(kPatienceMs, settled)) return world_.Violate("no recovery: " + why);
-    for (const auto& entry : slots_) Check(OwnerOf(entry.first), entry.first, "at the end");
+    if (!world_.RunUntil(kPatienceMs / 2, settled) && !world_.violated() && world_.config().options.in_group())
+      ForceLostVoters();
+    if (!world_.RunUntil(kPatienceMs / 2, settled)) return world_.Violate("no recovery: " + why);
+    for (auto& [slot, history] : slots_)
+      for (Part* part : {&history.owned, &history.imported})
+        if (part == &history.owned || !history.copied) Check(OwnerOf(slot), slot, *part, "at the end");
   }
 
   Random random_;
   const bool asynchronous_;
-  bool always_ = false, forces_ = false;
+  bool always_ = false, forces_ = false, loses_volumes_ = false, changes_voters_ = false, has_empty_shard_ = false;
   std::string shape_;
   World world_;
   std::vector<Node> nodes_;
   std::map<NodeId, int> index_of_;
+  std::map<int, NodeId> id_of_;  // the latest
   std::map<Slot, SlotHistory> slots_;
-  std::set<uint64_t> excused_;
+  std::set<uint64_t> seen_;  // values that have been visible
+  KeyMigration keys_{world_, random_, [this](int n) { return At(n).committed; }};
+  int lost_node_ = -1, voter_changes_ = 0;
+  NodeId lost_id_, lost_shard_;
   uint64_t steps_ = 0;
-  bool writing_ = false, forced_ = false, files_lost_ = false;
+  bool writing_ = false, suffering_ = false, forced_ = false, files_lost_ = false;
 };
 
 LifeResult RunWithSyncReplication(uint64_t seed, bool trace, bool asynchronous) {

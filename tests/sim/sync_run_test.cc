@@ -6,7 +6,7 @@ namespace tessera::sim {
 namespace {
 
 TEST(SyncReplication, LosesNothingThatWasVisible) {
-  for (uint64_t seed = 1; seed <= 12; ++seed) EXPECT_EQ(RunWithSyncReplication(seed, false).violation, "") << seed;
+  for (uint64_t seed = 1; seed <= 40; ++seed) EXPECT_EQ(RunWithSyncReplication(seed, false).violation, "") << seed;
 }
 
 TEST(SyncReplication, TheSameChecksFindLossesWithoutIt) {

@@ -236,6 +236,16 @@ bool ReadSetSlotTimeout(CommandContext& ctx, Argv& argv) {
   return true;
 }
 
+void SetSlotNode(CommandContext& ctx, ClusterShell& shell, cluster::Slot slot, std::string_view id) {
+  ctx.PropagateNothing();
+  const std::string error = Run(shell, [&](Core& core, int64_t now_ms, Effects& effects) {
+    return core.SetSlotNode(now_ms, slot, id, ctx.keyspace.CountInSlot(slot), effects);
+  });
+  if (!error.empty()) return ctx.reply.Error(error);
+  if (!shell.core().in_sync().arriving.test(slot) || ctx.services.unit.nested()) return ctx.reply.Ok();
+  shell.sync().ReplyWhenClaimed(ctx.session, slot);
+}
+
 void SetSlot(CommandContext& ctx, ClusterShell& shell) {
   if (IsReplay(ctx.session)) {
     if (ctx.session.kind == SessionKind::kPrimary) shell.marks().Apply(ctx.argv);
@@ -263,10 +273,7 @@ void SetSlot(CommandContext& ctx, ClusterShell& shell) {
     return RunAndReply(ctx, shell, [&](Core& core, int64_t now_ms, Effects& effects) {
       return core.SetSlotImporting(now_ms, *slot, id, effects);
     });
-  if (with_node && EqualsIgnoreCase(action, "node"))
-    return RunAndReply(ctx, shell, [&](Core& core, int64_t now_ms, Effects& effects) {
-      return core.SetSlotNode(now_ms, *slot, id, ctx.keyspace.CountInSlot(*slot), effects);
-    });
+  if (with_node && EqualsIgnoreCase(action, "node")) return SetSlotNode(ctx, shell, *slot, id);
   if (argv.size() == 4 && EqualsIgnoreCase(action, "stable")) {
     shell.marks().SendStable(*slot);
     return RunAndReply(ctx, shell, [&](Core& core, int64_t now_ms, Effects& effects) {

@@ -62,10 +62,14 @@ void MigrateCommand(CommandContext& ctx) {
   const auto port = protocol::ParseInt64(ctx.argv[2]);
   if (!port || *port <= 0 || *port > 65535) return ctx.reply.Error("IOERR error or timeout connecting to the client");
   request.port = static_cast<uint16_t>(*port);
-  const ClusterShell* shell = ctx.services.cluster;
+  ClusterShell* shell = ctx.services.cluster;
   if (const auto* node = shell == nullptr ? nullptr : shell->FindByClientAddress(request.host, request.port)) {
     request.host = node->endpoint.ip;
     request.port = node->endpoint.port;
+  }
+  if (shell != nullptr) {
+    request.slot = ctx.keyspace.Prepare(request.keys.front()).slot();
+    if (!request.copy) request.guard = shell->sync().stale_copies().GuardOfMigrate(request.slot);
   }
   if (ctx.services.lifecycle.shutting_down()) return ctx.reply.Error("ERR this server is shutting down");
   ctx.services.migrator.Start(ctx.session, std::move(request));

@@ -1,15 +1,21 @@
 """Synchronous replication: what waits, what does not, the errors, and who is elected."""
 
 import os
+import random
 import select
 import shutil
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../compat"))
 
-from support.cluster import Cluster
+from chaos.mix import Mix, Vocabulary
+from support import http
+from support.cluster import Cluster, node_id
 from support.group import Group
 from support.in_sync import cut_replication, held_back, in_sync_count, restore_replication, wait_for_in_sync
+from support.one_shard import cluster_shard
+from support.ports import free_port
 from support.process import Server
 from support.resp import Error, ReplyError
 from support.scenario import case, contains, equal, main
@@ -17,6 +23,8 @@ from support.wait import eventually
 
 # No timeout may end a wait while a test looks at it.
 LONG_TIMEOUT_MS = 120_000
+GIVES_UP = "gives up the promise of synchronous replication"
+NOT_READY = (OSError, ReplyError)
 
 
 def synchronous_group(options, size=3, witnesses=0, **more):
@@ -28,6 +36,16 @@ def synchronous_group(options, size=3, witnesses=0, **more):
 def configure(nodes, *words):
     for node in nodes:
         node.call("CONFIG", "SET", *words)
+
+
+def lose_volumes(nodes, cut_off):
+    for node in nodes:
+        node.kill()
+    restore_replication(cut_off)  # its wrong password would keep new nodes off its bus
+    for node in nodes:
+        shutil.rmtree(node.directory)
+        os.mkdir(node.directory)
+        node.launch()
 
 
 def figure(server, name):
@@ -44,7 +62,7 @@ def code_of(reply):
 
 @case
 def replies_wait_for_what_they_show(options):
-    group, primary, replicas = synchronous_group(options, notify_keyspace_events="K$")
+    group, primary, replicas = synchronous_group(options, notify_keyspace_events="K$", node_options=lambda _: {"metrics-port": free_port()})
     configure(group.nodes, "cluster-node-timeout", LONG_TIMEOUT_MS)
     primary.call("MSET", "settled", "old", "key", "old")
     listener, cache, popper = primary.client(), primary.client(protocol=3), primary.client()
@@ -73,6 +91,10 @@ def replies_wait_for_what_they_show(options):
         equal(primary.call("GET", "settled"), b"old")
         equal(primary.call("PUBLISH", "channel", "message"), 0)
         assert figure(primary, "sync_commit_lag_bytes") > 0
+        samples = {name.split("_", 1)[1]: value for name, _, value in http.metrics(primary.options["metrics-port"])}
+        equal([samples[name] for name in ("in_sync_replicas", "sync_accepts_writes", "sync_held_replies")], [2, 1, held])
+        assert samples["sync_commit_lag_bytes"] > 0 and "sync_commit_lag_seconds" in samples
+        equal(len(primary.info("replication")["in_sync_replica_ids"].split()), 2)
         equal([has_output(client) for client in (*clients, listener, cache, popper)], [False] * (len(clients) + 3))
     equal([client.read() for client in clients], [reply for _, reply in waiting])
     equal(popper.read(), [b"list", b"a"])
@@ -98,6 +120,65 @@ def replies_wait_for_what_they_show(options):
     wait_for_in_sync(primary, replicas[1:])
     with held_back(replicas[0]):
         equal(primary.call("SET", "key", "without the distant replica"), b"OK")
+    with primary.client() as client:
+        equal(code_of(client("FAILOVER", "TO", replicas[0].host, replicas[0].port)), "NOGOODSLAVE")
+    configure([primary], "target-sync-replicas", 0)
+    contains(primary.log(), GIVES_UP)
+
+
+@case
+def every_type_hides_its_uncommitted_writes(options):
+    """After each write command, DUMP of its keys either waits or shows the old value."""
+    primary, replica = cluster_shard(options.server, 2, cluster_node_timeout=LONG_TIMEOUT_MS)
+    vocabulary = Vocabulary(primary, cluster=True)
+    configure([primary], "target-sync-replicas", -1)
+    wait_for_in_sync(primary, [replica])
+    mix = Mix(random.Random(1), vocabulary)
+    writer, control, pauser = primary.client(), primary.client(), replica.client()
+    readers, held = [primary.client() for _ in range(8)], 0
+
+    def send(client, *command):
+        """Returns whether the reply is held."""
+        before = int(control.info("replication")["sync_held_replies"])
+        client.send(*command)
+        eventually(lambda: has_output(client) or int(control.info("replication")["sync_held_replies"]) > before, interval_s=0.001)
+        return not has_output(client)
+
+    for name in vocabulary.templates:
+        *preparation, command = mix.commands(name, f"{{{name}}}")
+        writer.pipeline([*preparation, ("DBSIZE",)])
+        keys = sorted({word for word in command if isinstance(word, str) and word.startswith(f"{{{name}}}")})
+        before = control.pipeline([("DUMP", key) for key in keys])
+        pauser.ok("CLIENT", "PAUSE", LONG_TIMEOUT_MS, "WRITE")
+        send(writer, *command)
+        waits = [send(reader, "DUMP", key) for reader, key in zip(readers, keys)]
+        pauser.ok("CLIENT", "UNPAUSE")
+        writer.read()
+        for reader, key, old, waited in zip(readers, keys, before, waits):
+            assert reader.read() == old or waited, f"DUMP {key} shows the uncommitted {command}"
+        held += any(waits)
+    assert held > len(vocabulary.templates) // 2, held
+
+    # These show keys that they do not name.
+    writer.ok("FLUSHALL")
+    writer.ok("FT.CREATE", "index", "ON", "JSON", "SCHEMA", "$.n", "AS", "n", "NUMERIC")
+    writer.pipeline([("TS.CREATE", "{t}raw", "LABELS", "a", "b"), ("TS.CREATE", "{t}sum")])
+    writer.ok("TS.CREATERULE", "{t}raw", "{t}sum", "AGGREGATION", "sum", 1000)
+    queries = [
+        ("FT.SEARCH", "index", "*"),
+        ("FT.AGGREGATE", "index", "*"),
+        ("TS.MGET", "FILTER", "a=b"),
+        ("TS.GET", "{t}sum", "LATEST"),
+        ("TS.RANGE", "{t}sum", "-", "+", "LATEST"),
+        ("CLUSTERSCAN", writer.ok("CLUSTERSCAN", 0)[0], "COUNT", 100_000),
+        ("CLUSTER", "SLOT-STATS", "ORDERBY", "KEY-COUNT"),
+        ("FUNCTION", "LIST"),
+    ]
+    with held_back(replica):
+        assert send(writer, "JSON.SET", "document", "$", '{"n":1}') and send(primary.client(), "TS.ADD", "{t}raw", 1, 1)
+        equal([query for reader, query in zip(readers, queries) if not send(reader, *query)], [], "replies that do not wait")
+        equal(control("TS.GET", "{t}sum"), [])
+    assert not any(isinstance(reader.read(), Error) for reader in readers)
 
 
 @case
@@ -143,6 +224,72 @@ def only_an_in_sync_replica_is_elected(options):
 
 
 @case
+def a_restarted_primary_shows_only_what_is_committed(options):
+    group, primary, (replica,) = synchronous_group(options, witnesses=1, appendonly="yes", appendfsync="always")
+    configure(group.nodes, "cluster-replica-no-failover", "yes")
+    with held_back(replica), primary.client() as client:
+        equal(code_of(client("SET", "key", "only in the primary's AOF")), "UNCOMMITTED")
+        primary.kill()
+        primary.start()
+
+        def read():
+            with primary.client() as reader:
+                return code_of(reply := reader("GET", "key")) != "MASTERDOWN" and [code_of(reply)]
+
+        equal(eventually(read, 60), ["UNCOMMITTED"])
+    eventually(lambda: primary.call("GET", "key") == b"only in the primary's AOF", 60, ignore=NOT_READY)
+
+
+@case
+def a_restarted_primary_asks_a_member_that_may_take_over(options):
+    group, primary, (willing, unwilling) = synchronous_group(options)
+    configure(group.nodes, "cluster-node-timeout", LONG_TIMEOUT_MS)
+    configure([unwilling], "cluster-replica-no-failover", "yes")
+    primary.call("SET", "key", "acknowledged")
+    with held_back(willing), primary.client() as client:
+        client.send("SET", "later", "not acknowledged")
+        eventually(lambda: unwilling.call("EXISTS", "later"))
+        primary.kill()
+        cut_replication(willing)
+    restore_replication(willing)
+    primary.launch()
+    eventually(lambda: "restarted with less data than this node has" in willing.log(), 60, "the primary asks the member that may stand")
+
+
+@case
+def a_group_is_founded_again_by_the_latest_copy(options):
+    group, primary, (stale, latest, *_) = synchronous_group(options, size=5, witnesses=2)
+    primary.call("SET", "key", "deleted later")
+    cut_replication(stale)
+    wait_for_in_sync(primary, [latest])
+    primary.call("DEL", "key")
+    lose_volumes([node for node in group.nodes if node not in (stale, latest)], cut_off=stale)
+    equal(group.primary(), latest)
+    equal(latest.info("keyspace"), {})
+
+
+@case
+def a_group_without_an_in_sync_copy_says_what_it_gives_up(options):
+    group, primary, replicas = synchronous_group(options, min_sync_replicas=0)
+    for replica in replicas:
+        cut_replication(replica)
+    wait_for_in_sync(primary, [])
+    primary.kill()
+    forced, last = replicas
+    eventually(lambda: "this node is not in the in-sync set" in forced.log(), 60, "the replica declines")
+    forced.call("FAILOVER", "FORCE")
+    contains(forced.log(), GIVES_UP)
+    equal(group.primary(), forced)
+    eventually(lambda: forced.call("SET", "key", "only on the new primary"), 60, ignore=NOT_READY)
+
+    eventually(lambda: int(last.info("replication")["master_port"]) == forced.port, 60, "the last member follows")
+    assert GIVES_UP not in last.log()
+    lose_volumes([primary, forced], cut_off=last)
+    equal(group.primary(), last)
+    contains(last.log(), GIVES_UP)
+
+
+@case
 def a_replica_outside_the_set_needs_force(options):
     cluster = Cluster(options.server, repl_diskless_sync_delay=0, target_sync_replicas=-1, min_sync_replicas=0)
     cluster.create()
@@ -157,7 +304,10 @@ def a_replica_outside_the_set_needs_force(options):
     eventually(lambda: "this node is not in the in-sync set" in replica.log(), 60, "the replica declines")
     equal(replica.info("replication")["role"], "slave")
     replica.call("CLUSTER", "FAILOVER", "FORCE")
-    contains(replica.log(), "gives up the promise of synchronous replication")
+    contains(replica.log(), GIVES_UP)
+    other = next(s for s in cluster.running() if s is not replica and s.info("replication")["role"] == "slave")
+    other.call("CLUSTER", "FAILOVER", "TAKEOVER")
+    contains(other.log(), GIVES_UP)
 
 
 @case
@@ -168,6 +318,30 @@ def it_is_refused_where_a_node_cannot_take_part(options):
     cluster.create(replicas=0)
     with cluster.servers[0].client() as client:
         contains(client("CONFIG", "SET", "target-sync-replicas", 1).decode(), "does not support synchronous replication")
+
+
+@case
+def a_configured_value_refuses_writes_where_a_node_cannot_take_part(options):
+    primary = Server(options.server, cluster_enabled="yes", target_sync_replicas=-1, min_sync_replicas=0).start()
+    primary.call("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
+    eventually(lambda: primary.call("SET", "key", 1), ignore=NOT_READY)
+    other = Server(options.reference, cluster_enabled="yes").start()
+    other.call("CLUSTER", "MEET", primary.host, primary.port)
+    eventually(lambda: other.call("CLUSTER", "REPLICATE", node_id(primary)), ignore=NOT_READY)
+    with primary.client() as client:
+        eventually(lambda: b"does not support synchronous replication" in client("SET", "key", 2), what="writes are refused")
+        equal(code_of(client("SET", "key", 3)), "CLUSTERDOWN")
+        contains(primary.log(), f"Node {node_id(other)} ({other.address}) does not support synchronous replication")
+        client.ok("CLUSTER", "FORGET", node_id(other))
+        eventually(lambda: client("SET", "key", 4) == b"OK")
+
+    server = Server(options.server).start()
+    server.call("SET", "key", 0)
+    configure([server], "failover-group", "g", "failover-group-members", f"{server.address} 127.0.0.1:{free_port()}")
+    server.call("SET", "key", 1)
+    configure([server], "target-sync-replicas", -1)
+    with server.client() as client:
+        contains(client("SET", "key", 2).decode(), "CLUSTERDOWN The failover group has not formed yet")
 
 
 if __name__ == "__main__":

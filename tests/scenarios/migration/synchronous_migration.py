@@ -1,0 +1,161 @@
+"""Slot migration with synchronous replication: a failure in the middle loses no write and undoes no deletion."""
+
+import os
+import shutil
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+
+from support.cluster import info_of, node_id
+from support.in_sync import held_back, wait_for_in_sync
+from support.resp import Error, ReplyError
+from support.scenario import case, contains, equal, main
+from support.shards import SLOT, Shards, ended_migration, keys_in_slot, owner_seen_by
+from support.wait import eventually
+
+NOT_READY = (OSError, ReplyError)
+DROP_NONE, DROP_ALL, DROP_UPDATES = -1, -2, 7
+
+
+def start(options, **more):
+    settings = {"target_sync_replicas": -1, "min_sync_replicas": 0, "cluster_allow_replica_migration": "no"}
+    return Shards(options.server, enable_debug_command="yes", **{**settings, **more})
+
+
+def add_in_sync_replica(cluster, primary):
+    replica = cluster.add_replica(primary)
+    wait_for_in_sync(primary, [replica])
+    return replica
+
+
+def call(cluster, *command):
+    """Follows redirections, and repeats the command until it is executed."""
+
+    def attempt():
+        server, asking = cluster.third, []
+        for _ in range(3):
+            with server.client() as client:
+                reply = client.pipeline([*asking, command])[-1]
+            if not isinstance(reply, Error):
+                return [reply]
+            if reply.code not in ("MOVED", "ASK"):
+                raise ReplyError(reply)
+            server = next(s for s in cluster.servers if reply.endswith(b":%d" % s.port))
+            asking = [("ASKING",)] if reply.code == "ASK" else []
+        return None
+
+    return eventually(attempt, 90, f"{command} is executed", ignore=NOT_READY)[0]
+
+
+def key_count(server):
+    """Includes uncommitted keys."""
+    return sum(int(str(line).split(",")[0].split("=")[1]) for line in server.info("keyspace").values())
+
+
+def drop_bus_messages(servers, kind):
+    for server in servers:
+        server.call("DEBUG", "DROP-CLUSTER-PACKET-FILTER", kind)
+
+
+def lose_data(server):
+    server.kill()
+    shutil.rmtree(server.path("appendonlydir"))
+
+
+@case
+def an_interrupted_migrate_leaves_no_second_copy(options):
+    cluster = start(options)
+    source_replica, target_replica = (add_in_sync_replica(cluster, primary) for primary in (cluster.source, cluster.target))
+    cluster.target.call("CONFIG", "SET", "min-sync-replicas", 1)  # so that it goes on waiting for its replica
+    call(cluster, "MSET", "{b}timeout", 1, "{b}failover", 2, "{b}kept", 3)
+    cluster.source.call("DEBUG", "SET-ACTIVE-EXPIRE", 0)
+    call(cluster, "SET", "{b}expired", "old", "PX", 1)
+    cluster.open_slot()
+    eventually(lambda: call(cluster, "SET", "{b}expired", "on the target", "NX"))
+    migrate = ("MIGRATE", cluster.target.host, cluster.target.port)
+
+    # The target has the key, and the source gets no confirmation.
+    with held_back(target_replica), cluster.source.client() as client:
+        assert isinstance(client(*migrate, "{b}timeout", 0, 60_000), Error)
+        equal(key_count(cluster.target), 2)
+    equal(call(cluster, "DEL", "{b}timeout"), 1)
+    equal(call(cluster, "GET", "{b}timeout"), None, "a deleted key")
+    equal(call(cluster, "GET", "{b}expired"), b"on the target")
+    cluster.source.call("DEBUG", "SET-ACTIVE-EXPIRE", 1)
+    eventually(lambda: keys_in_slot(cluster.source) == 2)
+
+    # The source fails meanwhile. Its successor knows nothing of the MIGRATE.
+    wait_for_in_sync(cluster.target, [target_replica])
+    wait_for_in_sync(cluster.source, [source_replica])
+    with held_back(target_replica), cluster.source.client() as client:
+        client.send(*migrate, "{b}failover", 0, 60_000)
+        eventually(lambda: key_count(cluster.target) == 2)
+        cluster.fail_over(cluster.source, source_replica)
+    equal(call(cluster, "DEL", "{b}failover"), 1)
+    equal(call(cluster, "GET", "{b}failover"), None, "a key that was deleted after a failover")
+
+    cluster.migrate("{b}kept")
+    cluster.close_slot()
+    equal(call(cluster, "MGET", "{b}timeout", "{b}failover", "{b}kept"), [None, None, b"3"])
+
+
+@case
+def a_claim_that_only_the_source_has_heard_loses_nothing(options):
+    cluster = start(options, cluster_voters="all", cluster_require_full_coverage="no")
+    source, target = cluster.source, cluster.target
+    replica = add_in_sync_replica(cluster, target)
+    others = [replica, cluster.third, cluster.add_replica(cluster.third)]
+    for server in cluster.servers:
+        eventually(lambda: (info := info_of(server))["cluster_voters"] == "all" and int(info["cluster_voters_count"]) == 5, 60)
+    call(cluster, "SET", "{b}key", "acknowledged")
+    target_id = node_id(target)
+
+    drop_bus_messages(others, DROP_ALL)
+    cluster.begin_move()
+    eventually(lambda: owner_seen_by(source) == target_id or "Offering 1 slots" in source.log() or "keeps the slots" in source.log(), 60)
+    lose_data(target)
+    drop_bus_messages(others, DROP_UPDATES)
+    eventually(lambda: replica.info("replication")["role"] == "master", 90, "an election")
+    drop_bus_messages(others, DROP_NONE)
+    target.start()
+    eventually(lambda: all(info_of(server)["cluster_state"] == "ok" for server in cluster.servers), 60, "all nodes serve")
+    equal(call(cluster, "GET", "{b}key"), b"acknowledged")
+    cluster.wait_until_agreed()
+
+
+@case
+def the_replica_of_a_new_shard_takes_over_slots_that_it_has_not_heard_of(options):
+    cluster = start(options)
+    target = cluster.target = cluster.add_server(options.server)
+    target.call("CLUSTER", "MEET", cluster.source.host, cluster.source.port)
+    cluster.wait_until_agreed()
+    replica = add_in_sync_replica(cluster, target)
+    call(cluster, "SET", "{b}key", "acknowledged")
+
+    drop_bus_messages([replica], DROP_ALL)
+    cluster.begin_move()
+    equal(ended_migration(cluster.source), ("success", ""))
+    lose_data(target)
+    drop_bus_messages([replica], DROP_NONE)
+    equal(call(cluster, "GET", "{b}key"), b"acknowledged")
+    contains(replica.log(), "this shard takes 1 slots")
+    equal(owner_seen_by(cluster.source, SLOT), node_id(replica))
+
+
+@case
+def a_new_shard_keeps_the_keys_that_it_has_imported_one_by_one(options):
+    cluster = start(options)
+    target = cluster.target = cluster.add_server(options.server)
+    target.call("CLUSTER", "MEET", cluster.source.host, cluster.source.port)
+    cluster.wait_until_agreed()
+    add_in_sync_replica(cluster, target)
+    call(cluster, "SET", "{b}key", "acknowledged")
+    cluster.open_slot()
+    cluster.migrate("{b}key")
+    lose_data(target)
+    target.start()
+    equal(call(cluster, "GET", "{b}key"), b"acknowledged")
+
+
+if __name__ == "__main__":
+    main()
