@@ -1,13 +1,17 @@
 """Small real file systems for tests: mounted below a temporary directory, taken apart with the test. Needs root."""
 
 import atexit
+import contextlib
+import fcntl
 import os
+import struct
 import subprocess
 
 from .process import temporary_directory
 from .scenario import Skip
 
 _mounted = []
+_EXT4_IOC_SHUTDOWN, _WITHOUT_FLUSHING_THE_JOURNAL = 0x8004587D, 2
 
 
 def _run(*command):
@@ -52,6 +56,25 @@ class Volume:
                 except OSError:
                     pass
         return ballast
+
+    def sync(self):
+        _run("sync", "--file-system", self.path)
+
+    @contextlib.contextmanager
+    def without_power(self):
+        """An ext4 loses what was not synced. The body must end the processes that use it, and then it is mounted again."""
+        assert self.kind == "ext4" and os.path.ismount(self.path)
+        descriptor = os.open(self.path, os.O_RDONLY)
+        try:
+            fcntl.ioctl(descriptor, _EXT4_IOC_SHUTDOWN, struct.pack("I", _WITHOUT_FLUSHING_THE_JOURNAL))
+        finally:
+            os.close(descriptor)
+        yield
+        subprocess.run(["umount", self.path], check=True)
+        # Another mount namespace may keep the stopped file system alive, and the same image would lead to it again.
+        subprocess.run(["cp", "--sparse=always", self.image, f"{self.image}.new"], check=True)
+        os.replace(f"{self.image}.new", self.image)
+        subprocess.run(["mount", "-o", "loop", self.image, self.path], check=True)
 
     def remount(self, options):
         _run("mount", "-o", f"remount,{options}", self.path)

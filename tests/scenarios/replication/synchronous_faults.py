@@ -1,7 +1,8 @@
 """Rounds of faults under writes and reads. With synchronous replication no acknowledged write is lost, no value that was read
-disappears, and no refused write appears. With --off the same rounds must show lost writes and dirty reads.
+disappears, and no refused write or deleted key appears. With --off the same rounds must show lost writes and dirty reads.
 
-Several clusters and failover groups run side by side, because a round mostly waits.
+Several clusters and failover groups run side by side, because a round mostly waits. With --power-loss every round cuts the power
+of all nodes of a deployment, which then run with appendfsync always on an ext4 of their own. That needs root.
 """
 
 import argparse
@@ -11,6 +12,7 @@ import contextlib
 import itertools
 import os
 import random
+import resource
 import shutil
 import sys
 import threading
@@ -23,6 +25,7 @@ from support.group import Group
 from support.in_sync import cut_replication, restore_replication
 from support.resp import Error, ReplyError
 from support.scenario import case, main
+from support.volume import Volume
 from support.wait import eventually
 
 TAG, SLOT = "{key}", 12539
@@ -62,7 +65,7 @@ class Caller:
             self._move(random.choice(self.servers))
         elif home:
             self._move(home)
-        return reply if on_primary or command[0] != "SMEMBERS" else None
+        return reply if on_primary or command[0] not in ("SMEMBERS", "EXISTS") else None
 
 
 class Load:
@@ -110,7 +113,7 @@ class Deployment:
         self.minimum = index // 2 % 2
         settings = {
             "appendonly": "yes",
-            "appendfsync": "always" if index % 3 == 0 else "everysec",
+            "appendfsync": "always" if index % 3 == 0 or options.power_loss else "everysec",
             "repl_diskless_sync_delay": 0,
             "cluster_allow_replica_migration": "no",
             "cluster_require_full_coverage": "no",
@@ -132,7 +135,20 @@ class Deployment:
             self.shards = [[by_port[n.port] for n in nodes if p.id in (n.id, n.primary_id)] for p in nodes if p.is_primary]
             self.faults += [self.migrate_atomically, self.migrate_keys] * 2
         self.caller = Caller(self.servers)
+        self.deleted = []  # keys whose deletion was acknowledged in this round
+        self.volume = None
+        if options.power_loss:
+            self.move_to_volume()
+            self.faults = [self.lose_power] + [fault for fault in self.faults if fault.__name__.startswith("migrate")][:2]
         self.settle()
+
+    def move_to_volume(self):
+        self.settle()
+        self.kill_all()
+        self.volume = Volume("ext4", 64)
+        for server in self.servers:
+            server.directory = shutil.copytree(server.directory, os.path.join(self.volume.path, str(server.port)))
+        self.volume.sync()
 
     def _settled(self, shard):
         infos = {server: server.info("replication") for server in shard}
@@ -155,12 +171,19 @@ class Deployment:
             for shard, primary in zip(self.shards, self.primaries):
                 with primary.client() as client:
                     reply = client("SET", TAG, "probe")
-                if reply == b"OK" or reply.startswith(b"ASK "):
+                if reply == b"OK" or reply.startswith((b"ASK ", b"TRYAGAIN ")):
                     self.shard, self.primary = shard, primary
                     return True
             return False
 
         eventually(settled, 120, "the deployment has recovered", interval_s=0.15, ignore=TRANSIENT)
+
+    def eventually_call(self, *command):
+        def reply():
+            result = self.caller(*command)
+            return result is not None and not isinstance(result, Error) and [result]
+
+        return eventually(reply, 120, f"a reply to {command}", interval_s=0.03)[0]
 
     def run_round(self, number):
         fault = self.random.choice(self.faults)
@@ -170,12 +193,12 @@ class Deployment:
             with contextlib.suppress(*TRANSIENT):  # a node may refuse, or fail over by itself meanwhile
                 fault()
             self.settle()
-        present = set()
-        for key in keys:
-            (members,) = eventually(lambda: [r] if isinstance(r := self.caller("SMEMBERS", key), list) else None, 120, interval_s=0.01)
-            present.update(map(int, members))
+        present = {int(member) for key in keys for member in self.eventually_call("SMEMBERS", key)}
         self.caller("DEL", *keys)
-        faults = {"lost": load.acknowledged - present, "dirty": load.read - present, "refused but present": load.refused & present}
+        returned = {key for key in self.deleted if self.eventually_call("EXISTS", key) != 0}
+        self.deleted.clear()
+        faults = {"lost": load.acknowledged - present, "dirty": load.read - present}
+        faults |= {"refused but present": load.refused & present, "deleted but present": returned}
         if self.on and any(faults.values()):
             raise AssertionError(f"round {number}, {fault.__name__} on {[s.port for s in self.servers]}: {faults}")
         counts = {"rounds": 1, fault.__name__: 1, "acknowledged": len(load.acknowledged), "uncommitted": load.uncommitted}
@@ -198,7 +221,7 @@ class Deployment:
             yield
         finally:
             for replica in replicas:
-                eventually(lambda: restore_replication(replica) or True, ignore=TRANSIENT)
+                eventually(lambda: not replica.running() or restore_replication(replica) or True, ignore=TRANSIENT)
 
     def cut(self):
         with self.without_replicas(self.shard, self.primary):
@@ -229,6 +252,21 @@ class Deployment:
         self.primary.kill()
         shutil.rmtree(self.primary.path("appendonlydir"))
 
+    def lose_power(self):
+        for server in self.servers:
+            server.stop()
+        with self.volume.without_power():
+            self.kill_all()
+
+    def crash(self, server):
+        """Ends a party to a migration."""
+        if self.volume:
+            return self.lose_power()
+        was_primary = server in self.primaries
+        server.kill()
+        if was_primary and self.minimum and self.random.random() < 0.3:
+            shutil.rmtree(server.path("appendonlydir"))
+
     def hand_over(self):
         self.primary.terminate()
 
@@ -238,34 +276,50 @@ class Deployment:
     def migrate_atomically(self):
         shard, target = self._other_shard()
         self.primary.call("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", SLOT, SLOT, "NODE", node_id(target))
-        time.sleep(self.random.uniform(0, 0.08))
-        self.random.choice([*shard, *self.shard]).kill()
+        time.sleep(self.random.uniform(0, 0.12))
+        self.crash(self.random.choice([*shard, *self.shard, target, self.primary]))
         self.a_while()
 
     def migrate_keys(self):
         shard, target = self._other_shard()
         source_shard, source = self.shard, self.primary
+        doomed = [f"{TAG}doomed:{self.random.getrandbits(48)}" for _ in range(3)]
+        self.eventually_call("MSET", *itertools.chain.from_iterable((key, "x") for key in doomed))
 
         def move(source, target, count):
             target.call("CLUSTER", "SETSLOT", SLOT, "IMPORTING", node_id(source))
             source.call("CLUSTER", "SETSLOT", SLOT, "MIGRATING", node_id(target))
-            for key in source.call("CLUSTER", "GETKEYSINSLOT", SLOT, count):
-                source.call("MIGRATE", target.host, target.port, key, 0, 5000, "REPLACE")
+            if keys := source.call("CLUSTER", "GETKEYSINSLOT", SLOT, count):
+                source.call("MIGRATE", target.host, target.port, "", 0, 5000, "REPLACE", "KEYS", *keys)
 
         with contextlib.suppress(*TRANSIENT):
             move(source, target, 1)
             victims = self.random.choice([(source_shard, source), (shard, target)])
-            with self.without_replicas(*victims):
-                threading.Timer(self.random.uniform(0.05, 0.3), victims[1].kill).start()
+            crash = threading.Timer(self.random.uniform(0.02, 0.3), self.crash, [victims[1]])
+            if self.volume:
+                crash.start()
                 with contextlib.suppress(*TRANSIENT):
-                    move(source, target, 2)
-                eventually(lambda: not victims[1].running())
-            self.a_while()
+                    move(source, target, 4)
+                crash.join()
+            else:
+                with self.without_replicas(*self.random.choice([victims, (shard, target)])):
+                    crash.start()
+                    with contextlib.suppress(*TRANSIENT):
+                        move(source, target, 4)
+                    crash.join()
+                self.a_while()
+
+        # A copy that the interrupted MIGRATE has left on the target must not bring these keys back.
+        self.settle()
+        for key in doomed:
+            self.eventually_call("DEL", key)
+            self.deleted.append(key)
 
         def finish():
             self.settle()
             source, target = (self.primaries[self.shards.index(s)] for s in (source_shard, shard))
             if self.shard is not shard:
+                source = self.primary  # a third shard, if an atomic migration of the last round has ended late
                 move(source, target, 1000)
                 if source.call("CLUSTER", "COUNTKEYSINSLOT", SLOT) != 0:
                     return False
@@ -299,6 +353,7 @@ def rounds(options):
             list(pool.map(run, range(options.deployments)))
     finally:
         print(dict(sorted(totals.items())))
+        print(f"CPU time of this harness: {sum(resource.getrusage(resource.RUSAGE_SELF)[:2]):.0f} s")
     assert totals["acknowledged"] > 0
     assert not options.off or (totals["lost"] > 0 and totals["dirty"] > 0), "the rounds find no fault without the option"
 
@@ -311,4 +366,5 @@ if __name__ == "__main__":
     parser.add_argument("--node-timeout-ms", type=int, default=600)
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--off", action="store_true", help="replicate asynchronously")
+    parser.add_argument("--power-loss", action="store_true")
     main(parser)
