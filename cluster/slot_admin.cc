@@ -55,6 +55,8 @@ Core::Error Core::SetSlotMigrating(Millis now, Slot slot, std::string_view to, E
   NodeView* node = d.LookupText(to);
   if (!node) return fmt::format("ERR I don't know about node {}", to);
   if (IsReplica(*node)) return kTargetIsReplica;
+  // Writes on the target will depend on this mark, so it needs as many copies as a write.
+  if (in_sync().on && !in_sync().may_write) return "CLUSTERDOWN This primary does not accept writes at the moment";
   d.migrating_to.Open(slot, node);
   d.moved_here.erase(slot);
   d.state_check_wanted = d.map_changed = true;

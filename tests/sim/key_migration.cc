@@ -56,6 +56,14 @@ bool KeyMigration::MayAsk(Slot slot) const {
   return false;
 }
 
+bool KeyMigration::HasReplicatedMark(int node, Slot slot) const {
+  bool migrating = false;
+  for (const LogEntry& entry : world_.server(node).log)
+    if (const auto marks = marks_of_entry_.find(entry.uid); marks != marks_of_entry_.end())
+      migrating = MarkOf(marks->second, slot).kind == cluster::SlotMark::Kind::kMigrating;
+  return migrating;
+}
+
 // ---- the operator
 
 void KeyMigration::Start(Slot slot, int source, int target) {

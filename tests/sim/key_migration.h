@@ -29,6 +29,7 @@ class KeyMigration {
   void ApplyMarks(int node);
   // A source holds its ASK replies until its mark is committed.
   bool MayAsk(Slot slot) const;
+  bool HasReplicatedMark(int node, Slot slot) const;
 
  private:
   enum class Stage { kImporting, kMigrating, kCopy, kDelete, kTarget, kSource };

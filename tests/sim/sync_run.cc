@@ -26,7 +26,10 @@ class SyncRun {
       At(n).may_write = state.may_write;
       At(n).members = state.members;
       if (recorded) TrackInSyncCopies(n, /*just_recorded=*/true);
-      if (!world_.config().options.in_group()) AfterStepInCluster(n);
+      if (!world_.config().options.in_group())
+        AfterStepInCluster(n);
+      else if (changes_voters_ && state.on)
+        DropRemovedMembers(n);
     };
     world_.after_replication = [this](int n) { keys_.ApplyMarks(n); };
     keys_.on_moved = [this](Slot slot, const std::vector<uint64_t>& values) {
@@ -78,6 +81,7 @@ class SyncRun {
     Part owned = {}, imported = {};  // the latter is on the target of a migration
     NodeId shard = {};               // of the owner
     bool copied = false;             // the migration is atomic
+    bool mark_lost = false;  // with every in-sync copy of the source: the moved values are hidden until the move ends
   };
 
   Node& At(int n) { return nodes_[static_cast<size_t>(n)]; }
@@ -250,7 +254,7 @@ class SyncRun {
       }
       SlotHistory& history = slots_[entry.slot];
       if (owns) Check(n, entry.slot, history.owned, "when it commits another");
-      if (s.core->MigratingTo(entry.slot) == nullptr && !history.copied)
+      if (s.core->MigratingTo(entry.slot) == nullptr && !history.copied && !(owns && history.mark_lost))
         Check(n, entry.slot, history.imported, "when it commits another");
       (owns ? history.owned : history.imported).visible.insert(entry.value);
       world_.Count("sync: values committed");
@@ -298,7 +302,6 @@ class SyncRun {
         history = {.owned = history.owned, .shard = history.shard};
       Track(n, slot, history.owned, node.served.insert(slot).second, just_recorded);
     }
-    if (changes_voters_ && core.options().in_group()) DropRemovedMembers(n);
   }
 
   // The operator has removed a member with its copy.
@@ -328,6 +331,9 @@ class SyncRun {
     for (auto& [slot, history] : slots_) {
       ExcuseLosses(slot, history.owned);
       ExcuseLosses(slot, history.imported);
+      const auto has_mark = [this, slot = slot](int n) { return keys_.HasReplicatedMark(n, slot); };
+      history.mark_lost |= keys_.running() && (!always_ || files_lost_) && !history.imported.visible.empty() &&
+                           std::ranges::none_of(history.owned.in_sync, has_mark);
     }
   }
 
