@@ -479,7 +479,8 @@ def through_a_primary_that_was_replaced(options):
     old, successor = cluster.source, cluster.add_replica(cluster.source)
     old.call("DEBUG", "DROP-CLUSTER-PACKET-FILTER", -2)
     eventually(lambda: "fail?" in nodes_seen_by(old)[node_id(successor)].flags, 60, "the old primary is cut off")
-    successor.call("CLUSTER", "FAILOVER", "TAKEOVER")
+    with successor.client() as client:
+        client("CLUSTER", "FAILOVER", "TAKEOVER")  # unless it has been elected already
     eventually(lambda: successor.call("SET", "{b}new", 1), 60, "the successor serves", ignore=(ReplyError,))
     equal(strings_in(options, backup(options, old)), {b"{b}new": b"1"})
 
