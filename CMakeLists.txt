@@ -34,6 +34,9 @@ add_compile_options(-Wall -Wextra $<$<BOOL:${TESSERA_WERROR}>:-Werror> -Wno-miss
 if(TESSERA_SANITIZE)
   add_compile_options(-fsanitize=${TESSERA_SANITIZE} -fno-sanitize-recover=all)
   add_link_options(-fsanitize=${TESSERA_SANITIZE})
+  # The preset asan uses -Og, which compiles faster with sanitizers than -O0 and -O1. At that level GCC cannot inline what xxHash
+  # forces it to, and it warns falsely of uninitialised variables. The release build keeps that warning.
+  add_compile_options(-DXXH_NO_INLINE_HINTS $<$<CXX_COMPILER_ID:GNU>:-Wno-maybe-uninitialized>)
   if(TESSERA_SANITIZE MATCHES thread)
     # Asio's fences only accompany its mutexes, which the sanitizer does see.
     add_compile_options(-Wno-tsan)

@@ -7,7 +7,6 @@ foreach(room IN ITEMS base vectors store config rows values acl records net clie
   list(FILTER sources EXCLUDE REGEX "/scripting/lua[a-z0-9]*/")  # engines.cmake compiles these
   add_library(server_${room} ${sources})
   target_link_libraries(server_${room} PUBLIC ${below})
-  set_target_properties(server_${room} PROPERTIES DEFINE_SYMBOL "")  # they share a precompiled header
   list(PREPEND below server_${room})
 endforeach()
 # Their files name functions alike, after commands and Lua's libraries.
@@ -38,24 +37,25 @@ target_compile_definitions(server_base PUBLIC TESSERA_VERSION="${PROJECT_VERSION
 # All rooms, and what builds the parts of a server from them.
 add_library(server_parts node.cc node_options.cc parts.cc)
 target_link_libraries(server_parts PUBLIC ${below})
-set_target_properties(server_parts PROPERTIES DEFINE_SYMBOL "")
 
-if(TESSERA_SANITIZE)
-  # Most of the sources, of which tests run little for long: what optimising them would save is less than it takes.
-  # The lowest of these libraries owns the precompiled header, because the others then depend on it.
-  target_precompile_headers(server_rows PRIVATE <fmt/format.h> <algorithm> <chrono> <deque> <functional> <map> <memory> <optional>
-                            <random> <set> <span> <string> <string_view> <unordered_map> <utility> <vector>)
-  target_compile_options(server_rows PRIVATE -O0)
-  foreach(part IN ITEMS values acl records net clients memory execution durability replication scripting cluster process metrics commands
-                        types frontend status tools parts)
-    target_compile_options(server_${part} PRIVATE -O0)
-    target_precompile_headers(server_${part} REUSE_FROM server_rows)
+# Parsing headers is a third of the compile time, so the libraries share two precompiled headers. The lowest library of each
+# list owns the header, because the others then depend on it.
+set(standard_headers <fmt/format.h> <algorithm> <charconv> <chrono> <cmath> <deque> <functional> <map> <memory> <optional> <random>
+                     <set> <span> <string> <string_view> <unordered_map> <utility> <vector>)
+set(lower_libraries server_base server_store server_config server_rows server_values server_acl server_records server_net server_clients
+                    server_memory server_execution server_durability server_replication scripting_lua51 scripting_luajit
+                    server_scripting server_cluster server_process server_status server_metrics server_search_engine)
+set(upper_libraries server_commands server_types server_frontend server_tools server_parts)
+function(share_precompiled_headers libraries)
+  list(POP_FRONT libraries owner)
+  target_precompile_headers(${owner} PRIVATE ${ARGN})
+  foreach(library IN LISTS libraries)
+    target_precompile_headers(${library} REUSE_FROM ${owner})
   endforeach()
-else()
-  target_precompile_headers(server_commands PRIVATE <algorithm> <cmath> <limits> <memory> <optional> <vector> <fmt/format.h>
-                            "${PROJECT_SOURCE_DIR}/server/commands/data.h" "${PROJECT_SOURCE_DIR}/server/commands/specs.h"
-                            "${PROJECT_SOURCE_DIR}/server/commands/table.h")
-endif()
+  set_target_properties(${owner} ${libraries} PROPERTIES DEFINE_SYMBOL "")  # it would differ from the header's
+endfunction()
+share_precompiled_headers("${lower_libraries}" ${standard_headers})
+share_precompiled_headers("${upper_libraries}" ${standard_headers} commands/data.h commands/specs.h commands/table.h)
 
 add_executable(tessera-server main.cc)
 target_link_libraries(tessera-server PRIVATE server_parts ${TESSERA_ALLOCATOR_LIBRARY})

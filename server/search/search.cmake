@@ -6,9 +6,6 @@ add_library(server_search_engine ${engine_sources})
 target_link_libraries(server_search_engine PUBLIC server_vectors tessera_protocol fmt::fmt
                       PRIVATE ${STEMMER_LIBRARY} ${UTF8PROC_LIBRARY})
 set_target_properties(server_search_engine PROPERTIES UNITY_BUILD_BATCH_SIZE 0)
-if(TESSERA_SANITIZE)
-  target_compile_options(server_search_engine PRIVATE -O0)
-endif()
 
 file(GLOB_RECURSE search_sources CONFIGURE_DEPENDS search/*.cc)
 list(REMOVE_ITEM search_sources ${engine_sources})
