@@ -64,10 +64,13 @@ Core::Impl::CannotFailOver Core::Impl::ReasonNotToStand(const NodeView& primary)
   // No write was committed without it, however long ago it heard from its primary.
   if (membership == InSync::Membership::kMember)
     return replication.disk_fails && !primary.volume_lost ? CannotFailOver::kDiskFails : CannotFailOver::kNone;
+  // A replica that caught up while its primary was still empty does not notice from nodes.conf that its files are lost.
+  const bool restarted_empty =
+      copy.state() == CopyState::kRestored && replication.data_offset == 0 && primary.copy.offset > 0;
   CannotFailOver flaw = CannotFailOver::kNone;
   if (membership == InSync::Membership::kRestarted) {
     flaw = CannotFailOver::kNotInSync;
-  } else if (copy.state() == CopyState::kBehind) {
+  } else if (copy.state() == CopyState::kBehind || (options.in_group() && restarted_empty)) {
     flaw = CannotFailOver::kBehind;
   } else if (options.replica_validity_factor != 0 && DataAge() > age_max) {
     flaw = CannotFailOver::kDataAge;
