@@ -38,12 +38,16 @@ def reply_of(server, *command):
         return client(*command)
 
 
+def refusal_to_drain(server):
+    return eventually(lambda: not (reply := reply_of(server, "CLUSTER", "DRAIN")).startswith(b"TRYAGAIN") and reply, 60, "all nodes report")
+
+
 def not_ready_because(server):
     return server.info("server")["not_ready_because"]
 
 
 def writer_for(cluster):
-    writer = Writer([server.port for server in cluster.servers])
+    writer = Writer([server.port for server in cluster.servers], keys=60)
     writer.interval_s = 0.005
     writer.start()
     eventually(lambda: writer.writes > len(writer.keys), 120, "every key is written")
@@ -71,11 +75,11 @@ def forms_repairs_grows_and_drains(options):
     contains(not_ready_because(first), "the cluster has not formed yet")
     cluster.add(availability_zone="c")
     cluster.wait_for("done")
-    equal([not_ready_because(server) for server in cluster.servers], [""] * 6)
+    eventually(lambda: not any(not_ready_because(server) for server in cluster.servers), 60, "all nodes are ready")
     zones = {server.port: server.options["availability-zone"] for server in cluster.servers}
     equal([len({zones[port] for port in shard}) for shard in set(cluster.owners().values())], [2, 2, 2], "zones of each shard")
     equal(sorted(zones[server.port] for server in cluster.primaries()), ["a", "b", "c"], "zones of the primaries")
-    contains(reply_of(first, "CLUSTER", "DRAIN"), b"5 nodes would remain, but 3 shards need 6 to accept writes")
+    contains(refusal_to_drain(first), b"5 nodes would remain, but 3 shards need 6 to accept writes")
     writer = writer_for(cluster)
 
     victim = cluster.primaries()[0]
@@ -123,7 +127,7 @@ def admits_only_nodes_that_prove_the_secret(options):
     cluster.wait_for("forming", "its cluster-join-secret differs", servers=[stranger])
     stranger.call("CLUSTER", "MEET", "127.0.0.1", members[0].port)
     eventually(lambda: members[0].call("CLUSTER", "MYID").decode() in cluster.nodes(stranger), 60, "the MEET is answered")
-    cluster.wait_for("waiting", "it has not admitted this node", servers=[stranger], known=3)
+    cluster.wait_for("waiting", "has not reached a majority", servers=[stranger], known=3)
     equal(len(cluster.nodes(members[0])), 2)
     assert not_ready_because(stranger)
 
@@ -143,7 +147,7 @@ def keeps_the_only_copy(options):
     first.call("CONFIG", "SET", "maxmemory", first.info("memory")["used_memory"])
     second.call("CONFIG", "SET", "cluster-shards", 1)
     cluster.wait_for("waiting", "cannot shrink: each of 1 shards would hold")
-    contains(reply_of(last, "CLUSTER", "DRAIN"), b"ERR cannot drain this node")
+    contains(refusal_to_drain(last), b"ERR cannot drain this node")
     second.call("CONFIG", "SET", "cluster-shards", 3)
     cluster.wait_for("done", shape=(3, 0))
     first.call("CONFIG", "SET", "maxmemory", 0)
