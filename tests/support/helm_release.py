@@ -166,25 +166,44 @@ class RoutingClient:
         self.release, self.entry = release, entry or (release.host("tessera"), 6379)
         self.connections, self.owners = {}, {}
 
-    def __call__(self, name, key, *arguments):
-        slot = key_slot(key)
+    def _send(self, address, commands):
+        try:
+            if address not in self.connections:
+                self.connections[address] = self.release.connect(*address)
+            return self.connections[address].pipeline(commands)
+        except (OSError, ReplyError) as error:
+            self.connections.pop(address, None)
+            self.owners = {slot: owner for slot, owner in self.owners.items() if owner != address}
+            return [Error(b"CONNECTION " + str(error).encode())] * len(commands)
+
+    def attempt(self, commands):
+        """The replies, by command. Each command is a tuple whose second item is its key."""
+        replies = {}
         for _ in range(5):
-            address = self.owners.get(slot, self.entry)
-            try:
-                if address not in self.connections:
-                    self.connections[address] = self.release.connect(*address)
-                reply = self.connections[address](name, key, *arguments)
-            except (OSError, ReplyError):
-                self.connections.pop(address, None)
-                self.owners = {slot: owner for slot, owner in self.owners.items() if owner != address}
-                raise
-            if not isinstance(reply, Error):
-                return reply
-            if reply.code != "MOVED":
-                break
-            host, port = reply.decode().split()[2].rsplit(":", 1)
-            self.owners[slot] = (host, int(port))
-        raise ReplyError(reply)
+            batches = {}
+            for command in commands:
+                batches.setdefault(self.owners.get(key_slot(command[1]), self.entry), []).append(command)
+            for address, batch in batches.items():
+                replies.update(zip(batch, self._send(address, batch)))
+            commands = [command for command in commands if isinstance(replies[command], Error) and replies[command].code == "MOVED"]
+            for command in commands:
+                host, port = replies[command].decode().split()[2].rsplit(":", 1)
+                self.owners[key_slot(command[1])] = (host, int(port))
+        return replies
+
+    def run(self, commands):
+        """Repeats those that fail, and returns the replies in order."""
+        replies = self.attempt(commands)
+
+        def all_succeeded():
+            replies.update(self.attempt([command for command in commands if isinstance(replies[command], Error)]))
+            for reply in replies.values():
+                if isinstance(reply, Error):
+                    raise ReplyError(reply)
+            return True
+
+        eventually(all_succeeded, 180, "all commands succeed", interval_s=1, ignore=(ReplyError,))
+        return [replies[command] for command in commands]
 
 
 class Writer(threading.Thread):
@@ -208,21 +227,16 @@ class Writer(threading.Thread):
         client, number, last = RoutingClient(self.release, self.entry), 0, time.monotonic()
         while not self.stopping.wait(0.05):
             number += 1
-            try:
-                client("SET", f"key:{number}", number)
-            except (OSError, ReplyError):
+            (reply,) = client.attempt([("SET", f"key:{number}", number)]).values()
+            if reply != b"OK":
                 self.failed += 1
                 continue
             self.acknowledged.append(number)
             self.longest_pause_s, last = max(self.longest_pause_s, time.monotonic() - last), time.monotonic()
 
     def missing(self, numbers):
-        client = RoutingClient(self.release, self.entry)
-
-        def read(number):
-            return eventually(lambda: [client("GET", f"key:{number}")], 120, "a read", interval_s=0.5, ignore=(OSError, ReplyError))[0]
-
-        return [number for number in numbers if read(number) != b"%d" % number]
+        values = RoutingClient(self.release, self.entry).run([("GET", f"key:{number}") for number in numbers])
+        return [number for number, value in zip(numbers, values) if value != b"%d" % number]
 
     def check(self, step):
         """Writes go on, and no acknowledged one is lost."""

@@ -236,8 +236,8 @@ def cluster_from_outside_with_too_much_data_to_shrink(options):
         check_cluster(release, 4, 0)
         release.helm("test")
         outside = RoutingClient(release, (ADDRESS, 30000))
-        for number in range(1000):
-            outside("SETRANGE", f"large:{number}", 95_000, "x")
+        large = [f"large:{number}" for number in range(1000)]
+        outside.run([("SETRANGE", key, 100_000, "x") for key in large])
         equal(set(outside.connections), {(ADDRESS, 30000 + pod) for pod in range(4)}, "addresses in redirections")
         with Writer(release, outside.entry) as writer:
 
@@ -255,8 +255,7 @@ def cluster_from_outside_with_too_much_data_to_shrink(options):
             check_cluster(release, 4, 0)
             writer.check("the scale-in is taken back")
             shrink_in_vain()
-            outside = RoutingClient(release, outside.entry)
-            equal(sum(outside("DEL", f"large:{number}") for number in range(1000)), 1000)
+            outside.run([("DEL", key) for key in large])
             release.wait_until_ready()
             check_cluster(release, 3, 0)
             writer.check("the scale-in goes on when the data fits")
