@@ -216,10 +216,12 @@ def cluster_synchronous(options):
         with Writer(release) as writer:
             writer.check("installed")
             pods = release.pod_ids()
-            for shards, replicas in ((5, 1), (3, 1), (3, 2), (3, 1)):
+            for shards, replicas in ((5, 1), (3, 1), (3, 2)):
                 reshape(release, writer, shards, replicas)
             equal(release.pod_ids(), pods, "scaling restarts no pod")
+            release.values["cluster"]["replicasPerShard"] = 1  # Three pods leave during the rollout.
             upgrade_everything(release, writer)
+            check_cluster(release, 3, 1)
             lose_things(release, writer)
             check_cluster(release, 3, 1)
             lose_all_volumes_and_restore(release, writer)
