@@ -47,6 +47,7 @@ class Release:
             for pod in self.get("pods")["items"]:
                 name = pod["metadata"]["name"]
                 print(f"--- {name} ---\n{self.kubectl('logs', '--tail=60', name, check=False)}", file=sys.stderr)
+        self.helm("uninstall", check=False)
         run(["kubectl", "delete", "namespace", self.namespace, "--wait=false"])
 
     def kubectl(self, *arguments, **options):

@@ -115,6 +115,7 @@ def start_control_plane() -> None:
         f"--tls-cert-file={certificate}", f"--tls-private-key-file={key}", f"--token-auth-file={write('tokens', f'{token},admin,1,system:masters')}",
         f"--service-account-key-file={certificate}", f"--service-account-signing-key-file={key}", "--service-account-issuer=https://kubernetes",
         "--kubelet-preferred-address-types=InternalIP", "--enable-priority-and-fairness=false", "--profiling=false",
+        "--watch-cache=false",  # the cache needs progress reports that conda-forge's etcd 3.4 does not send
         "--disable-admission-plugins=TaintNodesByCondition",  # no controller here would remove the taints
     )  # fmt: skip
     wait_for("the API server is ready", "kubectl", "get", "--raw", "/readyz")
