@@ -66,7 +66,7 @@ def count_moved(before, after):
 
 @case
 def forms_repairs_grows_and_drains(options):
-    cluster = ShapedCluster(options.server, 3, 1, cluster_join_secret="open sesame", **SYNCHRONOUS)
+    cluster = ShapedCluster(options.server, 3, 1, cluster_join_secret="open sesame", cluster_node_timeout=5000, **SYNCHRONOUS)
     first = cluster.add(availability_zone="a")
     cluster.wait_for("forming", "waiting for the seed")
     for zone in "abbc":
