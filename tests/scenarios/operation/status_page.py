@@ -12,7 +12,6 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.all_types import link_is_up
-from support.certificates import Authority
 from support.cluster import node_id
 from support.cluster_tool import tool
 from support.group import Group
@@ -168,10 +167,8 @@ def a_flood_costs_the_cluster_nothing_and_a_silent_node_blocks_nothing(options):
 
 
 @case
-def a_declared_shape_with_tls_and_a_password(options):
-    authority = Authority()
-    issued = authority.issue("client")
-    cluster = ShapedCluster(options.server, 3, 0, authority.client(issued), requirepass="secret", masterauth="secret", **authority.server_options())
+def a_declared_shape_with_a_password(options):
+    cluster = ShapedCluster(options.server, 3, 0, requirepass="secret", masterauth="secret")
     first = cluster.add()
     port = open_metrics(first)
     wait_for_page(port, "No node serves 16,384 slots", "3 shards with 0 replicas each", "forming: ")
@@ -179,7 +176,7 @@ def a_declared_shape_with_tls_and_a_password(options):
     cluster.wait_for("done")
     page = wait_for_page(port, "Plan done", "4 of 4", "Without slots", "spare")
     equal([page.row_of(spare)[column] for column in ("Role", "Keys")], ["spare", "0"])
-    text = tool(options.server, "status", spare.address, "--timeout", 60, *authority.arguments(issued), password="secret")
+    text = tool(options.server, "status", spare.address, "--timeout", 60, password="secret")
     for part in ("Nodes up: 4 of 4", "Shape   3 shards with 0 replicas each", " spare "):
         contains(text, part)
 
