@@ -228,9 +228,10 @@ def a_restarted_primary_shows_only_what_is_committed(options):
     group, primary, (replica,) = synchronous_group(options, witnesses=1, appendonly="yes", appendfsync="always")
     configure(group.nodes, "cluster-replica-no-failover", "yes")
     with held_back(replica), primary.client() as client:
-        equal(code_of(client("SET", "key", "only in the primary's AOF")), "UNCOMMITTED")
+        writes = [("SET", "key", "only in the primary's AOF"), *(("SET", f"filler:{n}", "x" * 600) for n in range(20))]
+        equal(code_of(client.pipeline(writes)[0]), "UNCOMMITTED")
         primary.kill()
-        primary.start()
+        primary.start(key_load_delay=30_000, loading_process_events_interval_bytes=1024)  # the bus runs while it loads
 
         def read():
             with primary.client() as reader:
