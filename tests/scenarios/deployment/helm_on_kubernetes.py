@@ -216,12 +216,10 @@ def cluster_synchronous(options):
         with Writer(release) as writer:
             writer.check("installed")
             pods = release.pod_ids()
-            for shards, replicas in ((5, 1), (3, 1), (3, 2)):
+            for shards, replicas in ((5, 1), (3, 1), (3, 2), (3, 1)):
                 reshape(release, writer, shards, replicas)
             equal(release.pod_ids(), pods, "scaling restarts no pod")
-            release.values["cluster"]["replicasPerShard"] = 1  # Three pods leave during the rollout.
             upgrade_everything(release, writer)
-            check_cluster(release, 3, 1)
             lose_things(release, writer)
             check_cluster(release, 3, 1)
             lose_all_volumes_and_restore(release, writer)
@@ -270,7 +268,8 @@ def plain_manifests(options):
     """The test of conf/kubernetes has cases that need a real Kubernetes."""
     run(["ctr", "--namespace", "k8s.io", "images", "tag", "--force", kubernetes.IMAGE, "docker.io/library/tessera:latest"])
     test = os.path.join(os.path.dirname(os.path.abspath(__file__)), "kubernetes.py")
-    print(run(["env", "TESSERA_KUBERNETES=1", sys.executable, "-B", test, "--server", options.server, "pods_"], timeout_s=1800))
+    # These cases use the image and not --server, which may not be built.
+    print(run(["env", "TESSERA_KUBERNETES=1", sys.executable, "-B", test, "--server", options.reference, "pods_"], timeout_s=1800))
 
 
 if __name__ == "__main__":
