@@ -1,5 +1,5 @@
 # The tests' own code takes longer to compile than to run.
-if(CMAKE_CROSSCOMPILING)
+if(TESSERA_SANITIZE OR CMAKE_CROSSCOMPILING)
   add_compile_options(-O0)
 endif()
 
