@@ -271,7 +271,8 @@ class ShapeRun {
     const int most = std::max(shards_before, shape_.shards);
     const int needed = cluster::kSlotCount * std::abs(shape_.shards - shards_before) / most;
     const uint64_t moved = fleet_.slots_moved - moved_before;
-    if (moved > static_cast<uint64_t>(needed + (needed == 0 ? 0 : cluster::kSlotCount / 100)))
+    const int allowed = needed + (needed == 0 ? 0 : cluster::kSlotCount / 100);
+    if (moved > static_cast<uint64_t>(allowed))
       fleet_.Violate(fmt::format("{} slots have moved where {} were enough", moved, needed));
     fleet_.counters["slots moved in peace"] += moved;
     fleet_.counters["slots that had to move in peace"] += static_cast<uint64_t>(needed);
