@@ -27,7 +27,7 @@ from support.resp import Error, ReplyError
 from support.samples import SAMPLES
 from support.scenario import case, contains, equal, main
 from support.scripted_primary import rdb_file
-from support.shards import SLOT, Shards, ended_migration, keys_in_slot, newer_servers, owner_seen_by
+from support.shards import SLOT, Shards, keys_in_slot, newer_servers, owner_seen_by
 from support.slots import key_slot
 from support.volume import Volume
 from support.wait import eventually
