@@ -64,7 +64,9 @@ void Core::Impl::LearnClaims(NodeView* claimant, Epoch epoch, const SlotSet& cla
     WantSaveBeforeActing();
   }
   if (replaced) PassMarksOn(replaced, claimant);
-  if (insisted_on.any() && BumpConfigEpoch()) {
+  // With synchronous replication, this node first has to learn from the voters whether it was replaced.
+  const auto may_insist = [this] { return !in_sync.state().on || (in_sync.state().may_commit && !MayBeReplaced()); };
+  if (insisted_on.any() && may_insist() && BumpConfigEpoch()) {
     Say(Severity::kNotice, "{} claims {} slots that were moved here; raising the config epoch to keep them",
         NodeName(*claimant), insisted_on.count());
     BroadcastPong(PongTo::kEverybody);

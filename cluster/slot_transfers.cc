@@ -153,6 +153,13 @@ bool SlotTransfers::Defends(Slot slot, const NodeView& claimant) const {
     return false;
   if (const NodeView* target = d_.migrating_to[slot]; target != nullptr && target->shard_id == claimant.shard_id)
     return false;
+  // A successor of this node has passed the slot on.
+  const auto took_it_from_here = [&](const SlotTransfer& transfer) {
+    return transfer.step == Step::kAccepted && transfer.shard == d_.me->shard_id && transfer.slots.test(slot);
+  };
+  if (const InSyncRecord* record = records_.Find(claimant.id);
+      record != nullptr && std::ranges::any_of(record->transfers, took_it_from_here))
+    return false;
   const auto is_given = [&](const Core::Impl::Gift& gift) {
     return gift.taker == claimant.id && gift.slots.test(slot);
   };

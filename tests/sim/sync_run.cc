@@ -23,6 +23,8 @@ class SyncRun {
     world_.after_step = [this](int n) {
       const cluster::InSyncState& state = world_.core(n).in_sync();
       const bool recorded = state.may_write && (!At(n).may_write || At(n).members != state.members);
+      for (const NodeId& id : At(n).members)
+        if (state.may_commit && std::ranges::count(state.required, id) == 0) OnMemberRemoved(n, id);
       At(n).may_write = state.may_write;
       At(n).members = state.members;
       if (recorded) TrackInSyncCopies(n, /*just_recorded=*/true);
@@ -304,15 +306,21 @@ class SyncRun {
     }
   }
 
-  // The operator has removed a member with its copy.
+  // Its copy no longer counts.
+  void OnMemberRemoved(int primary, const NodeId& id) {
+    const auto member = index_of_.find(id);
+    if (member == index_of_.end() || id != id_of_[member->second]) return;
+    for (auto& [slot, history] : slots_)
+      for (Part* part : {&history.owned, &history.imported})
+        if (part->in_sync.contains(primary) && part->in_sync.erase(member->second) != 0) ExcuseLosses(slot, *part);
+  }
+
+  // The operator has removed them from the group.
   void DropRemovedMembers(int primary) {
     for (const auto& [id, n] : index_of_) {
       if (id != id_of_[n] || world_.core(primary).Find(id.view()) != nullptr) continue;
-      for (auto& [slot, history] : slots_) {
-        if (!history.owned.in_sync.contains(primary) || history.owned.in_sync.erase(n) == 0) continue;
-        files_lost_ = true;
-        ExcuseLosses(slot, history.owned);
-      }
+      files_lost_ = true;
+      OnMemberRemoved(primary, id);
     }
   }
 
@@ -511,6 +519,10 @@ class SyncRun {
     if (world_.config().options.in_group() || world_.ReshardRunning() || keys_.running() || !IsPrimary(target) ||
         target == lost_node_ || (!asynchronous_ && !world_.core(target).in_sync().may_write))
       return;
+    // A real target refuses this.
+    const cluster::NodeView* owner = world_.core(target).OwnerOf(slot);
+    if (owner == nullptr || world_.IndexOf(owner->id) != source || world_.core(target).in_sync().arriving.test(slot))
+      return;
     const bool by_key = !asynchronous_ && random_.Chance(0.5) && IsSettledAt(slot, source);
     world_.Trace(source,
                  fmt::format("is to move slot {} to n{} {}", slot, target, by_key ? "key by key" : "atomically"));
@@ -533,8 +545,10 @@ class SyncRun {
   // The best replica is forced to take over if none does by itself. By itself, that excuses no loss.
   void ReplaceLostNode() {
     const auto has_successor = [this] {
-      for (int n = 0; n < world_.size(); ++n)
-        if (world_.core(n).me().primary == lost_id_) return false;
+      for (int n = 0; n < world_.size(); ++n) {
+        const cluster::NodeView* lost = world_.core(n).Find(lost_id_.view());
+        if (lost != nullptr && (lost->slot_count != 0 || world_.core(n).me().primary == lost_id_)) return false;
+      }
       return true;
     };
     bool was_forced = false;
@@ -544,6 +558,7 @@ class SyncRun {
         if (world_.core(n).me().primary == lost_id_ &&
             (best < 0 || world_.server(n).offset() > world_.server(best).offset()))
           best = n;
+      if (best < 0) continue;
       // A shard that has no slots and imports none cannot fail over, and is dissolved.
       if (std::exchange(was_forced, true) && world_.core(best).Find(lost_id_.view())->slot_count == 0) {
         for (int n = 0; n < world_.size(); ++n)
