@@ -28,7 +28,17 @@ def start_cluster(options, replicas=1, **settings):
     primary = cluster.servers[0]
     for server in cluster.servers[1:]:
         server.call("CLUSTER", "MEET", "127.0.0.1", primary.port)
-    return cluster, primary, *[add_replica(cluster, primary) for _ in range(replicas)]
+    added = [add_replica(cluster, primary) for _ in range(replicas)]
+    for server in added:
+        eventually(lambda: has_recorded(server, len(added)), what=f"nodes.conf of {server} is up to date")
+    return cluster, primary, *added
+
+
+def has_recorded(replica, replica_count):
+    """nodes.conf is saved a moment after a change. A replica that is killed before that restarts with the old view."""
+    with open(replica.path("nodes.conf")) as file:
+        text = file.read()
+    return text.count("slave ") == replica_count and "copy foreign" not in text and "copy behind" not in text
 
 
 def join(cluster, directory=None):
