@@ -97,6 +97,7 @@ constexpr Option String(std::string_view name, std::string_view initial, int fla
                         std::string_view (*refuse)(std::string_view) = nullptr) {
   Option row{name, alias, Kind::kString, static_cast<uint8_t>(flags), initial};
   row.refuse = refuse;
+  row.read_as_text = std::is_same_v<decltype(Member), const ReadAsText>;
   if constexpr (kIsMember<Member>) {
     row.get_text = [](const Config& config) -> const std::string& { return config.*Member; };
     row.set_text = [](Config& config, std::string_view value) { config.*Member = value; };
