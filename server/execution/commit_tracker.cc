@@ -69,7 +69,7 @@ StreamPosition CommitTracker::DependencyOf(const CommandRow& row, std::span<cons
   FindRoutedKeys(row, argv, positions_);
   StreamPosition position = 0;
   for (const KeyPosition& key : positions_)
-    position = std::max(position, keys_->PositionOf(argv[static_cast<size_t>(key.index)]));
+    position = std::max(position, keys_->PositionOf(argv[static_cast<size_t>(key.index)], committed_));
   return position > committed_ ? position : 0;
 }
 

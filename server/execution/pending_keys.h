@@ -16,23 +16,15 @@ namespace tessera {
 
 class PendingKeys {
  public:
-  // Entries at or below `committed` are free.
   void Add(std::string_view key, StreamPosition position, StreamPosition committed) {
-    const uint64_t hash = std::hash<std::string_view>()(key);
-    Bucket& bucket = buckets_[hash % kBuckets];
-    StreamPosition* place = &bucket.overflow;
-    for (Entry& entry : bucket.entries) {
-      if (entry.hash != hash && entry.position > committed) continue;
-      entry.hash = hash;
-      place = &entry.position;
-      break;
-    }
-    *place = position;
+    recent_.push_back({std::hash<std::string_view>()(key), position});
+    if (recent_.size() == kRecentMax) IndexRecent(committed);
   }
   void AddAll(StreamPosition position) { all_ = position; }
 
   // At or after the key's last change, unless that is committed.
-  StreamPosition PositionOf(std::string_view key) const {
+  StreamPosition PositionOf(std::string_view key, StreamPosition committed) {
+    IndexRecent(committed);
     const uint64_t hash = std::hash<std::string_view>()(key);
     const Bucket& bucket = buckets_[hash % kBuckets];
     StreamPosition position = std::max(all_, bucket.overflow);
@@ -42,7 +34,7 @@ class PendingKeys {
   }
 
  private:
-  static constexpr size_t kBuckets = 2048;
+  static constexpr size_t kBuckets = 2048, kRecentMax = 4096;
   struct Entry {
     uint64_t hash = 0;
     StreamPosition position = 0;
@@ -52,6 +44,24 @@ class PendingKeys {
     StreamPosition overflow = 0;
   };
 
+  void IndexRecent(StreamPosition committed) {
+    for (const Entry& change : recent_)
+      if (change.position > committed) Index(change, committed);
+    recent_.clear();
+  }
+  // Entries at or below `committed` are free.
+  void Index(const Entry& change, StreamPosition committed) {
+    Bucket& bucket = buckets_[change.hash % kBuckets];
+    const auto place = std::ranges::find_if(
+        bucket.entries, [&](const Entry& entry) { return entry.hash == change.hash || entry.position <= committed; });
+    if (place != bucket.entries.end())
+      *place = change;
+    else
+      bucket.overflow = change.position;
+  }
+
+  // Changes that are not in the table yet. Without readers, most are committed before they would enter it.
+  std::vector<Entry> recent_;
   std::vector<Bucket> buckets_ = std::vector<Bucket>(kBuckets);
   StreamPosition all_ = 0;
 };
