@@ -94,6 +94,21 @@ class Deployment:
                     return f"{replica} has another replication id than {primary}"
         return None
 
+    def _request_failover(self, replica, *command):
+        """A manual failover gives up after five seconds, so it is requested again."""
+        for _ in range(4):
+            try:
+                replica.call(*command)
+                return wait_for(replica.is_primary, "", timeout_s=6)
+            except (TimedOut, ReplyError):
+                if replica.is_primary():
+                    return None
+                self.settle()
+        raise AssertionError(f"{replica} does not take over")
+
+    def replace_dead_primary(self, dead):
+        wait_for(lambda: any(node.is_primary() for node in self.siblings(dead)), f"a replica of {dead} is elected")
+
     def wait_for_replicas(self, shard):
         primary = self.primary(shard)
         goal = int(primary.info("replication")["master_repl_offset"])
@@ -169,19 +184,7 @@ class Group(Deployment):
         return self.primary(self.nodes)
 
     def promote(self, replica):
-        """A failover gives up after five seconds, so it is requested again."""
-        for _ in range(4):
-            try:
-                replica.call("FAILOVER", "TO", replica.host, replica.port)
-                return wait_for(replica.is_primary, "", timeout_s=6)
-            except (TimedOut, ReplyError):
-                if replica.is_primary():
-                    return None
-                self.settle()
-        raise AssertionError(f"{replica} does not take over")
-
-    def replace_dead_primary(self, dead):
-        wait_for(lambda: any(node.is_primary() for node in self.siblings(dead)), f"a replica of {dead} is elected")
+        self._request_failover(replica, "FAILOVER", "TO", replica.host, replica.port)
 
     def _disorder(self):
         if disorder := super()._disorder():
@@ -236,19 +239,7 @@ class Cluster(Deployment):
         return wait_for(only_owner, f"slot {slot} has one owner")
 
     def promote(self, replica):
-        """A manual failover gives up after five seconds, so it is requested again."""
-        for _ in range(4):
-            try:
-                replica.call("CLUSTER", "FAILOVER")
-                return wait_for(replica.is_primary, "", timeout_s=6)
-            except (TimedOut, ReplyError):
-                if replica.is_primary():
-                    return None
-                self.settle()
-        raise AssertionError(f"{replica} does not take over")
-
-    def replace_dead_primary(self, dead):
-        wait_for(lambda: any(node.is_primary() for node in self.siblings(dead)), f"a replica of {dead} is elected")
+        self._request_failover(replica, "CLUSTER", "FAILOVER")
 
     def rejoin(self, node):
         """For a running node that has lost its files, and with them its id."""

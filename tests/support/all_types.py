@@ -1,11 +1,11 @@
 """Every type in every encoding on one server or spread over a cluster, a load that goes on changing all of them, and the comparison."""
 
 import itertools
-import threading
 import time
 
 from compat.filling import every_encoding, known_families, random_units
 
+from .background import Background
 from .dataset import Held, not_expired, read_all
 from .process import Server
 from .resp import Client, Error
@@ -65,43 +65,27 @@ def fill_bytes(server, count, each=20_000, prefix="bulk"):
         client.pipeline((("SET", f"{prefix}:{i}", bytes([i & 255]) + seed[i % 97 :]) for i in range(count)), window=50)
 
 
-class Load(threading.Thread):
+class Load(Background):
     """Random commands of all families on one server, without a break, until it is stopped; the same seed, the same commands."""
 
     def __init__(self, server, families, seed=1, only=None, pause_s=0.005):
-        super().__init__(daemon=True)
+        super().__init__()
         self.server, self.families, self.seed, self.pause_s = server, families, seed, pause_s
         self.only = only or families.names
         self.units = 0
-        self.error = None
-        self._stopping = threading.Event()
 
-    def run(self):
-        try:
-            with Client(self.server.port, timeout_s=60) as client:
-                for turn in itertools.count():
-                    units = random_units(f"{self.seed}/{turn}", self.families.rows, self.only, 300)
-                    for unit in units:
-                        if self._stopping.is_set():
-                            client("DISCARD")
-                            return
-                        client.pipeline(unit.commands)
-                        self.units += 1
-                        if self.units % 10 == 0:
-                            self._stopping.wait(self.pause_s)
-        except Exception as error:
-            self.error = error
-
-    def __enter__(self):
-        self.start()
-        return self
-
-    def __exit__(self, *unused):
-        self.end()
-
-    def end(self):
-        self._stopping.set()
-        self.join(60)
+    def work(self):
+        with Client(self.server.port, timeout_s=60) as client:
+            for turn in itertools.count():
+                units = random_units(f"{self.seed}/{turn}", self.families.rows, self.only, 300)
+                for unit in units:
+                    if self.stopping.is_set():
+                        client("DISCARD")
+                        return
+                    client.pipeline(unit.commands)
+                    self.units += 1
+                    if self.units % 10 == 0:
+                        self.stopping.wait(self.pause_s)
 
     def moved(self, units=20, timeout_s=90):
         """Waits until some more has happened."""

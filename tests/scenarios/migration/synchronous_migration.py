@@ -28,6 +28,14 @@ def add_in_sync_replica(cluster, primary):
     return replica
 
 
+def add_empty_target(cluster):
+    """A new shard without slots becomes the target. Returns its primary and its replica."""
+    cluster.target = cluster.add_server(cluster.binary)
+    cluster.target.call("CLUSTER", "MEET", cluster.source.host, cluster.source.port)
+    cluster.wait_until_agreed()
+    return cluster.target, add_in_sync_replica(cluster, cluster.target)
+
+
 def call(cluster, *command):
     """Follows redirections, and repeats the command until it is executed."""
 
@@ -126,10 +134,7 @@ def a_claim_that_only_the_source_has_heard_loses_nothing(options):
 @case
 def the_replica_of_a_new_shard_takes_over_slots_that_it_has_not_heard_of(options):
     cluster = start(options)
-    target = cluster.target = cluster.add_server(options.server)
-    target.call("CLUSTER", "MEET", cluster.source.host, cluster.source.port)
-    cluster.wait_until_agreed()
-    replica = add_in_sync_replica(cluster, target)
+    target, replica = add_empty_target(cluster)
     call(cluster, "SET", "{b}key", "acknowledged")
 
     drop_bus_messages([replica], DROP_ALL)
@@ -145,10 +150,7 @@ def the_replica_of_a_new_shard_takes_over_slots_that_it_has_not_heard_of(options
 @case
 def a_new_shard_keeps_the_keys_that_it_has_imported_one_by_one(options):
     cluster = start(options)
-    target = cluster.target = cluster.add_server(options.server)
-    target.call("CLUSTER", "MEET", cluster.source.host, cluster.source.port)
-    cluster.wait_until_agreed()
-    add_in_sync_replica(cluster, target)
+    target, _ = add_empty_target(cluster)
     call(cluster, "SET", "{b}key", "acknowledged")
     cluster.open_slot()
     cluster.migrate("{b}key")

@@ -10,10 +10,10 @@ import random
 import shutil
 import subprocess
 import sys
-import threading
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.all_types import commands_of_every_type, differences, fill_bytes
+from support.background import Background
 from support.certificates import Authority
 from support.cluster import node_id, nodes_seen_by, redis_cli
 from support.cluster_tool import finish_tool, start_tool, tool
@@ -290,41 +290,28 @@ def keys_move_between_the_snapshots(options):
     equal(strings_in(options, path), expected)
 
 
-class Mover(threading.Thread):
+class Mover(Background):
     """Moves the slot of {b} around the three primaries for ever, atomically and key by key in turn."""
 
     def __init__(self, cluster):
-        super().__init__(daemon=True)
-        self.cluster, self.moves, self.stopped, self.error = cluster, 0, False, None
+        super().__init__()
+        self.cluster, self.moves = cluster, 0
 
-    def run(self):
+    def work(self):
         cluster = self.cluster
-        try:
-            while not self.stopped:
-                if self.moves % 2:
-                    cluster.move()
-                else:
-                    cluster.open_slot()
-                    while keys := cluster.source.call("CLUSTER", "GETKEYSINSLOT", SLOT, 2):
-                        cluster.migrate(*keys)
-                    cluster.close_slot()
-                owner = node_id(cluster.target)
-                eventually(lambda: all(owner_seen_by(node) == owner for node in cluster.servers), 60, "all know the owner", 0.005)
-                eventually(lambda: keys_in_slot(cluster.source) == 0, 60, "the source is empty", 0.005)
-                cluster.source, cluster.target, cluster.third = cluster.target, cluster.third, cluster.source
-                self.moves += 1
-        except Exception as error:
-            self.error = error
-
-    def __enter__(self):
-        self.start()
-        return self
-
-    def __exit__(self, *unused):
-        self.stopped = True
-        self.join()
-        if self.error:
-            raise self.error
+        while not self.stopping.is_set():
+            if self.moves % 2:
+                cluster.move()
+            else:
+                cluster.open_slot()
+                while keys := cluster.source.call("CLUSTER", "GETKEYSINSLOT", SLOT, 2):
+                    cluster.migrate(*keys)
+                cluster.close_slot()
+            owner = node_id(cluster.target)
+            eventually(lambda: all(owner_seen_by(node) == owner for node in cluster.servers), 60, "all know the owner", 0.005)
+            eventually(lambda: keys_in_slot(cluster.source) == 0, 60, "the source is empty", 0.005)
+            cluster.source, cluster.target, cluster.third = cluster.target, cluster.third, cluster.source
+            self.moves += 1
 
 
 @case
@@ -335,6 +322,8 @@ def every_key_once_while_a_slot_keeps_moving(options):
     with Mover(cluster) as mover:
         while mover.is_alive() and (len(paths) < options.backups or mover.moves < 2):
             paths.append(backup(options, cluster.servers[0]))
+    if mover.error:
+        raise mover.error
     for path in paths:
         equal(differences(strings_in(options, path), expected), "", path)
     print(f"{len(paths)} backups during {mover.moves} moves")
