@@ -167,8 +167,10 @@ def slots_lost_while_loading(options):
     for start in ("after the loss", "once more"):
         back.start()
         cluster.wait_until_agreed()  # no slot half way either
-        equal({slot: back.call("CLUSTER", "COUNTKEYSINSLOT", slot) for slot in tags}, {slot: 4000 * (slot in kept) for slot in tags}, start)
         equal(back.call("DBSIZE"), 4000 * len(kept), start)
+        if start == "after the loss":  # the keys are hidden at once, and deleted in the background
+            eventually(lambda: not any(back.call("CLUSTER", "COUNTKEYSINSLOT", slot) for slot in tags.keys() - kept), 90, "they are deleted")
+        equal({slot: back.call("CLUSTER", "COUNTKEYSINSLOT", slot) for slot in tags}, {slot: 4000 * (slot in kept) for slot in tags}, start)
         back.kill()
 
 
