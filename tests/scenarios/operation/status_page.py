@@ -12,6 +12,7 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.all_types import link_is_up
+from support.certificates import Authority
 from support.cluster import node_id
 from support.cluster_tool import tool
 from support.group import Group
@@ -179,6 +180,24 @@ def a_declared_shape_with_a_password(options):
     text = tool(options.server, "status", spare.address, "--timeout", 60, password="secret")
     for part in ("Nodes up: 4 of 4", "Shape   3 shards with 0 replicas each", " spare "):
         contains(text, part)
+
+
+@case
+def with_tls_only(options):
+    """Two nodes are enough, and need few handshakes. Those run at a low priority, and are slow on a busy machine."""
+    authority = Authority()
+    issued = authority.issue("client")
+    settings = authority.server_options(requirepass="secret", masterauth="secret", cluster_node_timeout=30_000)
+    cluster = ShapedCluster(options.server, 1, 1, authority.client(issued), **settings)
+    port = free_port()
+    first, second = cluster.add(metrics_port=port), cluster.add()
+    page = wait_for_page(port, "Plan done", "2 of 2")
+    equal([page.row_of(server)["Keys"] for server in (first, second)], ["0", "0"], "both have sent a report")
+    status = (options.server, "status", second.address, "--timeout", 60)
+    text = tool(*status, *authority.arguments(issued), password="secret")
+    for part in ("Nodes up: 2 of 2", "Shape   1 shard", first.address):
+        contains(text, part)
+    tool(*status, "--tls", "--cacert", Authority("other").certificate, password="secret", exit_code=3, says="certificate")
 
 
 @case
