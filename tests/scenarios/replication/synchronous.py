@@ -1,5 +1,6 @@
 """Synchronous replication: what waits, what does not, the errors, and who is elected."""
 
+import contextlib
 import os
 import random
 import select
@@ -16,9 +17,10 @@ from support.group import Group
 from support.in_sync import cut_replication, held_back, in_sync_count, restore_replication, wait_for_in_sync
 from support.one_shard import cluster_shard
 from support.ports import free_port
-from support.process import Server
-from support.resp import Error, ReplyError
+from support.process import Server, run
+from support.resp import Error, ReplyError, encode, frame_value
 from support.scenario import case, contains, equal, main
+from support.shards import Shards
 from support.wait import eventually
 
 # No timeout may end a wait while a test looks at it.
@@ -182,15 +184,124 @@ def every_type_hides_its_uncommitted_writes(options):
 
 
 @case
+def transactions_expiry_and_eviction_wait_too(options):
+    group, primary, (replica,) = synchronous_group(options, witnesses=1, enable_debug_command="yes")
+    configure(group.nodes, "cluster-node-timeout", LONG_TIMEOUT_MS)
+
+    def hold(*command, client=None):
+        client, before = client or primary.client(), figure(primary, "sync_held_replies")
+        client.send(*command)
+        eventually(lambda: has_output(client) or figure(primary, "sync_held_replies") > before, interval_s=0.005)
+        assert not has_output(client), f"{command} does not wait"
+        return client
+
+    def check(clients, replies):
+        equal([client.read() for client in clients], replies)
+
+    writer, watcher = primary.client(), primary.client()
+    writer.pipeline([("MULTI",), ("INCR", "a"), ("INCR", "b")])
+    watcher.pipeline([("WATCH", "a"), ("MULTI",), ("PING",)])
+    with held_back(replica):
+        clients = [hold("EXEC", client=writer), hold("GET", "b"), hold("EXEC", client=watcher)]
+    check(clients, [[1, 1], b"1", None])
+
+    with held_back(replica):
+        clients = [hold("SWAPDB", 0, 1), hold("GET", "a")]
+    check(clients, [b"OK", None])
+
+    primary.call("DEBUG", "SET-ACTIVE-EXPIRE", 0)
+    writer.pipeline([("FLUSHALL",), ("SET", "expired", 1, "PX", 1), ("DEBUG", "SLEEP", 0.002)])
+    with held_back(replica):
+        clients = [hold("GET", "expired"), hold("EXISTS", "expired")]
+    check(clients, [None, 0])
+
+    primary.call("SET", "evicted", 1)
+    with held_back(replica):
+        configure([primary], "maxmemory-policy", "allkeys-random", "maxmemory", 1)
+        eventually(lambda: primary.info("stats")["evicted_keys"] == "1")
+        configure([primary], "maxmemory", 0)
+        clients = [hold("GET", "evicted")]
+    check(clients, [None])
+
+    # Held replies count against maxmemory-clients.
+    primary.call("SET", "large", "x" * 500_000)
+    configure([primary], "maxmemory-clients", "4mb")
+    with held_back(replica), primary.client() as client:
+        client.send_raw(encode(["SET", "key", 1]) + encode(["GET", "large"]) * 20)
+        assert client.at_end()
+    equal(primary.info("stats")["evicted_clients"], "1")
+
+
+def output_of(client):
+    """All that the server sends up to the end of the connection, or up to the reply to a new PING."""
+    frames = []
+    with contextlib.suppress(ConnectionError):
+        client.send("PING", "last")
+    with contextlib.suppress(ConnectionError):
+        while "last" not in repr(frame := client.read_any_frame()):
+            frames.append(frame_value(frame))
+    return frames
+
+
+@case
+def a_replaced_primary_shows_no_write_that_is_undone(options):
+    group, primary, (replica,) = synchronous_group(options, witnesses=1, notify_keyspace_events="KA")
+    primary.call("SET", "key", "old")
+    listener, cache, popper, writer = primary.client(), primary.client(protocol=3), primary.client(), primary.client()
+    listener("PSUBSCRIBE", "__keyspace@0__:*")
+    cache.pipeline([("CLIENT", "TRACKING", "ON"), ("GET", "key")])
+    popper.send("BLPOP", "list", 0)
+    eventually(lambda: int(primary.info("clients")["blocked_clients"]) == 1)
+    reads = [("GET", "key"), ("EXISTS", "new"), ("SCAN", 0), ("EVAL_RO", "return redis.call('GET', 'key')", 0)]
+    readers = [primary.client() for _ in reads]
+    with held_back(replica):
+        writer.send("EVAL", "redis.call('MSET', 'key', 'undone', 'new', 1) redis.call('RPUSH', 'list', 'undone')", 0)
+        eventually(lambda: "keys=2" in primary.info("keyspace")["db0"])
+        for reader, read in zip(readers, reads):
+            reader.send(*read)
+        eventually(lambda: figure(primary, "sync_held_replies") == len(reads) + 2 or all(map(has_output, readers)))
+        primary.stop()
+        replica.call("CLIENT", "KILL", "TYPE", "master")  # drops the write, which it has received and not applied
+    equal(group.primary(among=[replica]), replica)
+    primary.cont()
+    equal(group.wait_until_settled(), replica)
+    for client in (writer, popper, *readers):
+        assert [code_of(reply) for reply in output_of(client)] in ([], ["UNCOMMITTED"])
+    for client in (listener, cache):
+        equal(output_of(client), [], "messages")
+    equal([node.call("MGET", "key", "new") for node in (primary, replica)], [[b"old", None]] * 2)
+
+
+@case
+def another_replica_takes_the_place_of_a_silent_one(options):
+    group = Group(options.server, target_sync_replicas=1).start()
+    primary, replicas = group.primary(), group.replicas()
+    member = eventually(lambda: next((node for node in replicas if node.info("replication").get("in_sync") == "1"), None), 60)
+    (spare,) = (node for node in replicas if node is not member)
+    wait_for_in_sync(primary, [member])
+    member.stop()
+    eventually(lambda: primary.call("SET", "key", "acknowledged"), 60, ignore=NOT_READY)
+    wait_for_in_sync(primary, [spare])
+    primary.kill()
+    member.cont()
+    equal(group.primary(), spare)
+    equal(eventually(lambda: spare.call("GET", "key"), 60, ignore=NOT_READY), b"acknowledged")
+
+
+@case
 def errors_say_whether_a_write_was_executed(options):
     group, primary, (replica,) = synchronous_group(options, witnesses=1)
     configure(group.nodes, "cluster-replica-no-failover", "yes")
     primary.call("SET", "settled", "old")
+    transaction = primary.client()
+    transaction.pipeline([("MULTI",), ("SET", "refused", 1)])
     with primary.client() as client:
         with held_back(replica):
             replies = client.pipeline([("SET", "a", 1), ("SET", "b", 1), ("GET", "settled"), ("GET", "a"), ("PING",)])
             equal([code_of(reply) for reply in replies], ["UNCOMMITTED", "UNCOMMITTED", b"old", "UNCOMMITTED", b"PONG"])
             equal(code_of(client("SET", "refused", 1)), "CLUSTERDOWN")
+            equal(code_of(transaction("EXEC")), "CLUSTERDOWN")
+            equal(code_of(client("EVAL", "#!lua\nreturn redis.call('SET', 'refused', 1)", 0)), "CLUSTERDOWN")
             equal(in_sync_count(primary), 1, "below the minimum the replica stays electable")
             configure([primary], "min-sync-replicas", 0)
             eventually(lambda: client("SET", "alone", 1) == b"OK")
@@ -315,10 +426,20 @@ def a_replica_outside_the_set_needs_force(options):
 def it_is_refused_where_a_node_cannot_take_part(options):
     with Server(options.server).start().client() as client:
         contains(client("CONFIG", "SET", "target-sync-replicas", 1).decode(), "needs a cluster or a failover group")
-    cluster = Cluster([options.server, options.server, options.reference], nodes=3)
-    cluster.create(replicas=0)
-    with cluster.servers[0].client() as client:
-        contains(client("CONFIG", "SET", "target-sync-replicas", 1).decode(), "does not support synchronous replication")
+    contains(run([options.server, "--port", free_port(), "--target-sync-replicas", 1], check=False), "needs a cluster or a failover group")
+
+    # A voter of another shard cannot take part.
+    cluster = Shards(options.server, target=options.reference)
+    primary, reason = cluster.source, "does not support synchronous replication"
+    with primary.client() as client:
+        contains(client("CONFIG", "SET", "target-sync-replicas", 1).decode(), f"node {node_id(cluster.target)} {reason}")
+        client.ok("SET", "b", "old")
+    primary.terminate()
+    primary.start(target_sync_replicas=-1, min_sync_replicas=0)
+    with primary.client() as client:
+        eventually(lambda: reason.encode() in client("SET", "b", "new"), 60, "writes are refused")
+        equal(client("GET", "b"), b"old")
+    contains(primary.log(), f"({cluster.target.address}) {reason}")
 
 
 @case
