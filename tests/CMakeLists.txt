@@ -71,7 +71,8 @@ endif()
 
 # The cluster on virtual time (sim/README.md). Optimised in every build: a life is a few hundred thousand steps.
 add_library(tessera_sim STATIC sim/blips.cc sim/checker.cc sim/coverage.cc sim/disk.cc sim/history.cc sim/key_migration.cc sim/life.cc
-            sim/network.cc sim/operator.cc sim/replication.cc sim/slot_migration.cc sim/sync_run.cc sim/voters.cc sim/world.cc)
+            sim/network.cc sim/operator.cc sim/replication.cc sim/slot_migration.cc sim/sync_checker.cc sim/sync_faults.cc
+            sim/sync_run.cc sim/voters.cc sim/world.cc)
 target_compile_options(tessera_sim PRIVATE -O1)
 target_link_libraries(tessera_sim PUBLIC tessera_cluster fmt::fmt)
 add_executable(sim sim/main.cc)

@@ -1,0 +1,124 @@
+// Tracks the visible values of each slot and the in-sync copies that hold them, and decides which losses are excused.
+#include <algorithm>
+
+#include "fmt/format.h"
+#include "tests/sim/sync_run.h"
+
+namespace tessera::sim {
+
+bool SyncRun::Has(int n, Slot slot, uint64_t value) const {
+  const auto& data = world_.server(n).data;
+  const auto values = data.find(slot);
+  return values != data.end() && values->second.Has(value);
+}
+
+bool SyncRun::HasAllVisible(int n, Slot slot, const Part& part) const {
+  return std::ranges::all_of(part.visible, [&](uint64_t value) { return Has(n, slot, value); });
+}
+
+void SyncRun::Check(int n, Slot slot, Part& part, const char* when) {
+  if (HasAllVisible(n, slot, part)) return;
+  const auto lost = [&](uint64_t value) { return !Has(n, slot, value); };
+  if (forced_) return world_.Count("sync: values lost after a forced failover", std::erase_if(part.visible, lost));
+  world_.Violate(fmt::format("n{} lacks the visible value {} of slot {} {}; the in-sync copies were on nodes {}", n,
+                             *std::ranges::find_if(part.visible, lost), slot, when, fmt::join(part.in_sync, " ")));
+}
+
+// `is_new`: after a promotion or a migration.
+void SyncRun::Track(int n, Slot slot, Part& part, bool is_new, bool just_recorded) {
+  const Core& core = world_.core(n);
+  const bool reigns = just_recorded || (core.ok() && !core.in_doubt() && core.in_sync().may_write);
+  if (((!is_new || core.ComparesWithReplicas()) && !reigns) || !HasAllVisible(n, slot, part)) return;
+  // A promotion adds a copy. The others count until the new primary accepts writes.
+  if (core.in_sync().may_write) part.in_sync.clear();
+  part.in_sync.insert(n);
+  for (const NodeId& id : core.in_sync().members)
+    if (const auto known = index_of_.find(id); known != index_of_.end()) part.in_sync.insert(known->second);
+}
+
+void SyncRun::TrackInSyncCopies(int n, bool just_recorded) {
+  const Core& core = world_.core(n);
+  const SlotSet in_transit = core.InTransit();
+  Node& node = At(n);
+  for (auto& [slot, history] : slots_) {
+    const bool arrives = core.in_sync().arriving.test(slot);
+    if (arrives || core.ImportingFrom(slot) != nullptr) {
+      // Until the end of an atomic migration, each shard has all values, and may lose them by itself.
+      if (arrives && history.imported.visible.empty() && !std::exchange(history.copied, true))
+        history.imported.visible = history.owned.visible;
+      Track(n, slot, history.imported, node.imported.insert(slot).second, just_recorded);
+      continue;
+    }
+    const bool was_imported = node.imported.erase(slot) != 0;
+    if (!core.me().slots.test(slot)) {
+      node.served.erase(slot);
+      continue;
+    }
+    if (was_imported && core.me().shard_id != history.shard) {
+      if (!history.copied) history.imported.visible.merge(history.owned.visible);
+      history = {.owned = history.imported, .shard = core.me().shard_id};
+    }
+    if (history.shard.empty()) history.shard = core.me().shard_id;
+    if (core.me().shard_id != history.shard && in_transit.test(slot)) continue;
+    if (history.copied && !in_transit.test(slot) && core.in_sync().may_write && !core.in_doubt())
+      history = {.owned = history.owned, .shard = history.shard};
+    Track(n, slot, history.owned, node.served.insert(slot).second, just_recorded);
+  }
+}
+
+// Its copy no longer counts.
+void SyncRun::OnMemberRemoved(int primary, const NodeId& id) {
+  const auto member = index_of_.find(id);
+  if (member == index_of_.end() || id != id_of_[member->second]) return;
+  for (auto& [slot, history] : slots_)
+    for (Part* part : {&history.owned, &history.imported})
+      if (part->in_sync.contains(primary) && part->in_sync.erase(member->second) != 0) ExcuseLosses(slot, *part);
+}
+
+// The operator has removed them from the group.
+void SyncRun::DropRemovedMembers(int primary) {
+  for (const auto& [id, n] : index_of_) {
+    if (id != id_of_[n] || world_.core(primary).Find(id.view()) != nullptr) continue;
+    files_lost_ = true;
+    OnMemberRemoved(primary, id);
+  }
+}
+
+void SyncRun::NoticeLosses() {
+  bool any_ended = false;
+  for (int n = 0; n < world_.size(); ++n) {
+    if (world_.IsAlive(n)) index_of_[id_of_[n] = world_.core(n).self()] = n;
+    if (At(n).life == world_.server(n).life) continue;
+    At(n) = {.life = world_.server(n).life, .served = At(n).served, .imported = At(n).imported};
+    any_ended = true;
+  }
+  if (any_ended) ExcuseLosses();
+}
+
+void SyncRun::ExcuseLosses() {
+  for (auto& [slot, history] : slots_) {
+    ExcuseLosses(slot, history.owned);
+    ExcuseLosses(slot, history.imported);
+    const auto has_mark = [this, slot = slot](int n) { return keys_.HasReplicatedMark(n, slot); };
+    history.mark_lost |= keys_.running() && (!always_ || files_lost_) && !history.imported.visible.empty() &&
+                         std::ranges::none_of(history.owned.in_sync, has_mark);
+  }
+}
+
+void SyncRun::ExcuseLosses(Slot slot, Part& part) {
+  if (part.in_sync.empty()) return;
+  std::set<uint64_t> kept;
+  for (const int n : part.in_sync) {
+    const Server& s = world_.server(n);
+    for (const LogEntry& change : s.sync == Server::Sync::kLoading ? s.image : s.log)
+      if (change.op == LogEntry::Op::kWrite && change.slot == slot) kept.insert(change.value);
+  }
+  std::erase_if(part.visible, [&](uint64_t value) {
+    if (kept.contains(value)) return false;
+    if (always_ && !files_lost_ && !forced_) world_.Violate(fmt::format("value {} is on no in-sync disk", value));
+    world_.Count("sync: values lost with every in-sync copy");
+    return true;
+  });
+}
+
+}  // namespace tessera::sim
