@@ -349,6 +349,7 @@ bool InSync::HasReplacedWholly(const NodeView& claimant, const NodeView& primary
 
 // A member that has not restarted has every committed write. Otherwise the longest of all copies is the best guess.
 void InSync::CompareWithMembers(const LoadedFiles& files, CopyComparison& comparison) {
+  DropRecordsOfForgottenNodes();  // it warns only while the comparison lasts
   std::vector<NodeId> required = set_.Required();
   required.insert(required.end(), inherited_.begin(), inherited_.end());
   if (d_.options.in_sync.target == 0 || required.empty()) return;
