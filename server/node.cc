@@ -95,7 +95,9 @@ store::ExpiryMode Node::Shell::CurrentExpiryMode() const {
   const int64_t now_us = std::max(loop.now().mono_us, dispatcher.last_us());  // as for the commands that are held back
   // A restarted primary may have been replaced. A deletion would keep it from continuing its successor's stream.
   const bool unconfirmed = bus != nullptr && bus->core().ComparesWithReplicas();
-  if (!replica && !unconfirmed && !config.import_mode && !clients.writes_paused(now_us / 1000))
+  // A deletion that cannot be committed would fail every reply that may show it, such as those of SCAN and scripts.
+  const bool cannot_commit = commits.on() && !bus->SyncWriteRefusal().empty();
+  if (!replica && !unconfirmed && !cannot_commit && !config.import_mode && !clients.writes_paused(now_us / 1000))
     return store::ExpiryMode::kDeleteExpired;
   if (config.import_mode && unit.client() != nullptr && unit.client()->import_source)
     return store::ExpiryMode::kHideExpired;
