@@ -49,7 +49,7 @@ class PeerClient::Exchange final : public PeerCall {
   PeerConnection::Events Events() {
     return {.closed = [this](const std::string& reason) {
       if (std::exchange(may_be_stale_, false) && !connection_->has_received()) return Open();
-      Finish({.replies = {}, .failure = reason});
+      Finish({.replies = {}, .failure = login_failure_.empty() ? reason : login_failure_});
     }};
   }
 
@@ -59,7 +59,9 @@ class PeerClient::Exchange final : public PeerCall {
       connection_->Send(login);
       // The peer may need no password. If it does, it refuses the commands, and the next request logs in again.
       connection_->Await(1, [this](const protocol::Reply& reply) {
-        if (reply.IsError() && reply.text.starts_with("WRONGPASS")) request_.pooled = false;
+        if (!reply.IsError() || !reply.text.starts_with("WRONGPASS")) return;
+        request_.pooled = false;
+        login_failure_ = fmt::format("AUTH failed: {}", reply.text);
       });
     }
     if (request_.setup.empty()) return SendCommands();
@@ -94,6 +96,7 @@ class PeerClient::Exchange final : public PeerCall {
   std::string pool_key_;  // everything that determines the state of the connection
   std::unique_ptr<PeerConnection> connection_;
   bool may_be_stale_ = false;  // the connection came from the pool
+  std::string login_failure_;  // the better explanation if the peer then closes the connection
   std::vector<protocol::Reply> replies_;
   std::unique_ptr<Reactor::Timer> deadline_;
   std::shared_ptr<bool> running_ = std::make_shared<bool>();  // an expired timer cannot be cancelled
