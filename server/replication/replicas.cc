@@ -30,6 +30,16 @@ namespace {
 
 using State = Session::ReplicaSide::State;
 
+UnknownWords WordsUnknownTo(const Session::ReplicaSide& side) {
+  const bool knows_producers = side.features.Knows(store::kStreamProducers);
+  return {.field_expiry = side.field_expiry == FieldExpiryWords::kNone,
+          .producers = !knows_producers,
+          .slot_migrations = !knows_producers && side.field_expiry != FieldExpiryWords::kValkey,
+          .slot_marks = !side.knows_slot_marks && side.field_expiry != FieldExpiryWords::kValkey,
+          .imports_with_keys = !knows_producers,
+          .search = !side.features.Knows({.capability = kSearchCapability, .optional = true})};
+}
+
 // A receiver with this much in its output gets no more for now; a diskless snapshot waits for it.
 constexpr size_t kUnsentMax = 4 << 20;
 constexpr size_t kImageChunk = 256 << 10;
@@ -334,6 +344,7 @@ void Replicas::SendImage(Session& session) {
 void Replicas::BecomeOnline(Session& session) {
   Session::ReplicaSide& side = *session.replica;
   side.state = State::kOnline;
+  side.unknown = WordsUnknownTo(side);
   side.acknowledged_ms = loop_.now().mono_ms();
   SendStream(session);
   log::Notice("Synchronization with replica {}:{} succeeded", AddressOf(session), side.port);
@@ -379,18 +390,11 @@ size_t Replicas::StreamBytesWaiting(const Session& session) const {
 void Replicas::SendStream(Session& session) {
   Session::ReplicaSide& side = *session.replica;
   if (side.state != State::kOnline || features_.MissingAfter(side.fed, side.features) != nullptr) return;
-  const bool knows_producers = side.features.Knows(store::kStreamProducers);
-  const UnknownWords unknown = {.field_expiry = side.field_expiry == FieldExpiryWords::kNone,
-                                .producers = !knows_producers,
-                                .slot_migrations = !knows_producers && side.field_expiry != FieldExpiryWords::kValkey,
-                                .slot_marks = !side.knows_slot_marks && side.field_expiry != FieldExpiryWords::kValkey,
-                                .imports_with_keys = !knows_producers,
-                                .search = !side.features.Knows({.capability = kSearchCapability, .optional = true})};
   const Backlog& backlog = *services_.replication.backlog();
   while (side.fed < backlog.end() && session.out.size() < kUnsentMax) {
     const std::string_view commands = backlog.Read(side.fed);
-    if (unknown.any() && MaySpeakOf(unknown, commands)) {
-      session.out.Append(Without(unknown, commands));
+    if (side.unknown.any() && MaySpeakOf(side.unknown, commands)) {
+      session.out.Append(Without(side.unknown, commands));
     } else {
       session.out.Append(commands);
     }

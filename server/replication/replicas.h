@@ -23,6 +23,7 @@
 #include "server/clients/session.h"
 #include "server/execution/services.h"
 #include "server/execution/stream.h"
+#include "server/replication/field_expiry.h"
 #include "server/replication/stream_features.h"
 
 namespace tessera {
@@ -42,6 +43,7 @@ struct Session::ReplicaSide {
   persistence::FieldExpiryWords field_expiry = persistence::FieldExpiryWords::kNone;
   ReplicaFeatures features;
   bool knows_slot_marks = false;  // CLUSTER SETSLOT in the stream
+  UnknownWords unknown;           // derived from the three above when the replica goes online
   bool only_image = false;       // REPLCONF rdb-only: a backup, not a replica
   bool wants_keys = true;        // in its image; REPLCONF rdb-filter-only
   bool wants_functions = true;   // the same
