@@ -6,18 +6,18 @@
 #include <algorithm>
 #include <array>
 #include <cstdint>
-#include <functional>
 #include <string_view>
 #include <vector>
 
 #include "server/execution/stream.h"
+#include "server/store/hash.h"
 
 namespace tessera {
 
 class PendingKeys {
  public:
   void Add(std::string_view key, StreamPosition position, StreamPosition committed) {
-    recent_.push_back({std::hash<std::string_view>()(key), position});
+    recent_.push_back({store::HashKey(key, 0), position});
     if (recent_.size() == kRecentMax) IndexRecent(committed);
   }
   void AddAll(StreamPosition position) { all_ = position; }
@@ -25,7 +25,7 @@ class PendingKeys {
   // At or after the key's last change, unless that is committed.
   StreamPosition PositionOf(std::string_view key, StreamPosition committed) {
     IndexRecent(committed);
-    const uint64_t hash = std::hash<std::string_view>()(key);
+    const uint64_t hash = store::HashKey(key, 0);
     const Bucket& bucket = buckets_[hash % kBuckets];
     StreamPosition position = std::max(all_, bucket.overflow);
     for (const Entry& entry : bucket.entries)
