@@ -13,7 +13,7 @@ bool Agent::IsMember(const NodeId& id) const {
   return node != nullptr && !node->is(kHandshake);
 }
 
-// A node with a name may have left its address to another one, and still be alive.
+// A node with a host name may be alive at a new address, even if another node has its old one.
 bool Agent::IsReplaced(const NodeView& node) const {
   if (!IsDown(node)) return false;
   if (node.endpoint.hostname.empty()) return node.volume_lost || node.is(kNoAddress);

@@ -16,7 +16,7 @@ constexpr Millis kHurriedPauseMs = 20, kWorkingPauseMs = 100, kFormingPauseMs = 
 // In a large cluster, each node sends about 50 requests a second at most while nothing happens.
 constexpr Millis kPausePerNodeMs = 20;
 constexpr Millis kStepValidMs = 5000;
-// A manual failover that fails pauses writes for seconds. The time until the next attempt doubles so many times.
+// A manual failover that fails pauses writes for seconds. The retry interval doubles with each attempt, up to a limit.
 constexpr Millis kFailoverRetryMs = 10'000;
 constexpr int kFailoverRetryDoublings = 6;
 constexpr Millis kCallerKeptMs = 5000;
@@ -27,7 +27,7 @@ int64_t NextVersion(int64_t version, Millis unix_ms) {
   return std::max(unix_ms, std::clamp(version, kConfirmedVersion, INT64_MAX - 1) + 1);
 }
 
-// The same on every platform, unlike std::hash. The sum of these identifies a set of nodes.
+// Unlike std::hash, this is the same on every platform. The sum of the digests identifies a set of nodes.
 uint64_t DigestOf(const NodeId& id) {
   uint64_t digest = 0;
   for (const char digit : id.view().substr(0, 16))
@@ -50,7 +50,7 @@ SlotSet PickSlots(const SlotSet& from, int count, const SlotSet& neighbour) {
   return picked;
 }
 
-// Steps and lasting states. The short waits between steps are left out.
+// Logs steps and lasting states, but not the short waits between steps.
 void LogChange(const Plan& before, const Plan& plan, Effects& effects) {
   if (plan.state == before.state && plan.detail == before.detail) return;
   if (plan.state == State::kWorking && plan.step.kind == Step::Kind::kNone) return;
@@ -74,7 +74,7 @@ Agent::Agent(Core& core, const std::optional<SavedState>& saved, Shape configure
   saved_.configured = saved_.rewritten = configured;
 }
 
-// A node without duties may stop at any time, and must not take a vote with it. The smallest shapes need it as a voter.
+// An idle node may stop at any time, so it must not be a voter, unless the shape has too few voters without it.
 bool Agent::Abstains() const {
   const NodeView& me = core_.me();
   return active() && me.is(kPrimary) && me.slot_count == 0 &&
@@ -131,7 +131,7 @@ bool Agent::Drained(const Local& local) const {
   if (!own.draining || !own.idle() || !own.busy.empty() || Votes(core_.me())) return false;
   // The coordinator's second request shows that it has no step for this node under way.
   if (requests_while_draining_ < 2) return false;
-  // The others must know where the slots went, and need this node no more.
+  // All other nodes must know the slots' new owners, and none may still replicate from this node.
   return std::ranges::none_of(answers_, [&](const auto& entry) {
     const std::optional<Report>& report = entry.second.report;
     return report && (report->owners != own.owners || report->primary == own.id);
@@ -305,7 +305,7 @@ Agent::Outcome Agent::TakeStep(const Local& local, const Request& request, Effec
       SlotSet owned;
       for (const auto& [id, node] : core_.nodes()) owned |= node.slots;
       outcome.error = core_.AddSlots(now, PickSlots(~owned, step.slots, {}), effects);
-      // A former owner that was forgotten may return, and must lose.
+      // A former owner that was forgotten may return, and its claim must lose against this one.
       if (std::string unused; outcome.error.empty()) core_.BumpEpoch(now, unused, effects);
       break;
     }

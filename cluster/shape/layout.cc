@@ -11,11 +11,11 @@ namespace tessera::cluster::shape {
 namespace {
 
 constexpr int64_t kSameZoneCost = 1 << 20;
-// Fewer primaries cannot elect a successor for one of them.
+// With fewer primaries, no majority is left when one of them fails.
 constexpr int kShardsForFailover = 3;
 
-// Names decide, so that an operator knows beforehand which nodes become spares. Among nodes without a name, those with
-// duties keep them.
+// Names decide, so that an operator knows beforehand which nodes become spares. Among nodes without a name, idle ones
+// become spares first.
 bool IsPreferredToStay(const Member* a, const Member* b) {
   const Report &x = *a->report, &y = *b->report;
   if (NaturallyBefore(x.name, y.name)) return true;
@@ -41,7 +41,7 @@ int CountWantedShards(const Observation& observation, const Shape& shape, int st
   const int grown = std::max(owners, std::min(shape.shards, staying / shape.copies()));
   if (!may_shrink) return grown;
   if (!draining) return std::min(grown, shape.shards);
-  // Drained nodes will not come back, so the others form fewer shards. A node that is down may, and is still counted.
+  // Drained nodes will not come back, so the others form fewer shards. A node that is down may return, so it counts.
   const int nodes = staying + down;
   const int filled = std::min((nodes + shape.replicas) / shape.copies(), nodes / (1 + min_replicas));
   return std::min({grown, shape.shards, std::max(filled, std::min(kShardsForFailover, nodes))});

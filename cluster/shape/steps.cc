@@ -112,8 +112,8 @@ class Rules {
     return Replicate(*node, shard);
   }
 
-  // Every slot has a live owner here, or the planner would not have come this far. A node stays known while its shard
-  // misses it.
+  // Every slot has a live owner here, or the planner would not have come this far. A dead node is not forgotten while
+  // its shard lacks a copy.
   Finding ForgetDeadNode() const {
     const std::vector<Member>& members = observation_.members;
     const Member& observer = *std::ranges::find(members, observation_.observer, &Member::id);
@@ -125,7 +125,7 @@ class Rules {
         return StepFor(observer, Kind::kForget, fmt::format("forgetting the dead node {}", member.id.view()),
                        member.id);
     }
-    // A node that was away when the others forgot one.
+    // A member that was down when the others forgot a node still has to forget it.
     for (const Member& member : members) {
       if (!member.report) continue;
       for (const NodeId& id : member.report->unreachable)
@@ -201,7 +201,7 @@ class Rules {
     return lowest;
   }
 
-  // During an exchange one shard has a replica less, which must not stop its writes.
+  // During an exchange one shard has one replica fewer, which must not stop its writes.
   Finding SpreadCopies() const {
     if (AnyDown() || !layout_.dissolved.empty()) return {};
     for (const Shard& from : layout_.shards) {
@@ -269,7 +269,7 @@ class Rules {
                    to.primary->id, count);
   }
 
-  // No further node is on its way to the shard.
+  // Runs when no replacement is about to join the shard.
   Finding ReleaseLeavingReplica() const {
     return ReleaseReplicaIf([](const Shard& shard) { return shard.size() > MinReplicas(shard); });
   }
@@ -296,7 +296,7 @@ class Rules {
     return {State::kWorking, fmt::format("waiting for {} to settle before it takes over", replica.label)};
   }
 
-  // A failover that gains nothing is made if it opens the way for one that makes up for it.
+  // A failover that does not lower the cost is still made if it does so together with a second failover.
   Finding BalancePrimaries() const {
     if (AnyDown()) return {};
     std::vector<std::tuple<const Shard*, const Member*, int64_t>> candidates;

@@ -30,7 +30,7 @@ namespace shape = cluster::shape;
 
 constexpr int64_t kPlanRequestTimeoutMs = 2000;
 constexpr int64_t kPauseAfterFailedMigrationMs = 3000;
-// Every container on a machine reads the same ID there.
+// All containers on one machine read the same ID from this file.
 constexpr char kBootIdPath[] = "/proc/sys/kernel/random/boot_id";
 
 shape::Shape ShapeIn(const config::Config& config) {
@@ -231,7 +231,7 @@ ShapeShell::SignedReport ShapeShell::Serve(std::string_view request_text, std::s
   shape::Request request;
   if (!FromText(request_text, request)) return {"ERR malformed request", {}, {}};
   if (!loaded_) return {"LOADING it is loading its data", {}, {}};
-  // This node logs in wherever it calls back.
+  // This node sends its password when it connects back to the requester, so it requires the proof first.
   if (IsSameProof(Proof("request", nonce, request_text), proof))
     agent_->NoteCaller(loop_.now().mono_ms(), request, ParseNodeAddress(session.peer).host);
   const shape::Report report = agent_->Serve(Describe(), request, ParseNodeAddress(session.local).host);
@@ -341,7 +341,7 @@ void ShapeShell::EndRound(const std::vector<shape::Answer>& answers) {
     Rest();
   };
   if (order->request.step.node == services_.cluster->core().self()) return done(TakeStep(ToText(order->request)));
-  // A step that arrives twice is refused the second time, so a pooled connection will do.
+  // A step that arrives twice is refused the second time, so it is safe to use a pooled connection.
   call_ = services_.peers.Call(RequestTo(order->address, {"CLUSTER", "SYNCPLAN", "STEP", ToText(order->request)}),
                                [done](const PeerClient::Result& result) { done(FailureOf(result)); });
 }

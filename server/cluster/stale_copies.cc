@@ -33,7 +33,7 @@ struct StaleCopies::Job {
   uint64_t deleted = 0;
 };
 
-// Other servers make no promise for their keys, and may not know the commands.
+// Other servers do not replicate synchronously, and may not support the commands.
 bool StaleCopies::Guards(cluster::Slot slot) const {
   const cluster::NodeView* target = services_.cluster->core().MigratingTo(slot);
   return services_.commits.on() && target != nullptr &&

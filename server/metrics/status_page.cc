@@ -22,7 +22,7 @@ namespace {
 constexpr int64_t kReportTimeoutMs = 1500;
 // A survey costs each node one INFO. A large cluster is surveyed less often.
 constexpr int64_t kPageFreshMinMs = 2000, kPageFreshPerNodeMs = 20;
-// More requests than the HTTP server has connections can wait only if some have been closed.
+// If more requests wait than the HTTP server has connections, some belong to connections that are closed.
 constexpr size_t kWaitingRequestsMax = 64;
 
 std::string UtcText(int64_t unix_s) {

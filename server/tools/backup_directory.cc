@@ -53,7 +53,7 @@ std::vector<std::string> BackupsIn(const std::string& series) {
   return paths;
 }
 
-// Not the files that others have made of them, such as compressed copies.
+// Matches the files that a backup writes, but not files derived from them, such as compressed copies.
 bool IsOwnFile(std::string_view name) {
   return (IsShardFile(name) && (name.ends_with(".rdb") || name.ends_with(".rdb.filtered"))) || name == "MANIFEST.tmp";
 }

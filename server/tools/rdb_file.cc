@@ -131,7 +131,7 @@ Error FilterRdb(WrittenFile& file, const std::function<bool(const RdbRecord&)>& 
   RdbCopy copy(**source, filtered.path);
   const auto on_record = [&](const persistence::RdbReader& reader) -> Error {
     const RdbRecord& record = reader.record();
-    // The data no longer is that of the replication history.
+    // The filtered data does not match the replication history.
     const bool names_history = record.kind == RdbRecord::Kind::kAux && record.name == "repl-id";
     if (names_history || (IsKey(record) && !keep(record))) return copy.LeaveOut(record.offset, reader.offset());
     filtered.keys += IsKey(record) ? 1 : 0;

@@ -27,7 +27,7 @@ class Restore {
     for (const std::string& path : arguments_.paths)
       if (Error error = AddSources(path, sources_)) return error;
     if (sources_.empty()) return "there is no RDB file to restore";
-    // A wrong address or password should not show only after a long check of the files.
+    // Report a wrong address or password before the long check of the files.
     if (!arguments_.only_check)
       if (Error error = Connect()) return error;
     for (const Source& source : sources_)

@@ -92,7 +92,7 @@ Reply Router::ReadOutcome(Connection& connection, const Queued& queued) {
 Error Router::Settle(Node& node, Request request, const Reply& reply) {
   const bool moved = reply.IsError() && reply.text.starts_with("MOVED ");
   const bool asked = reply.IsError() && reply.text.starts_with("ASK ");
-  // Synchronous replication replies this when a replica is slow.
+  // With synchronous replication, a slow replica causes this reply.
   const bool uncommitted = request.replies == 1 && reply.IsError() && reply.text.starts_with("UNCOMMITTED ");
   const bool may_repeat = moved || asked || uncommitted || IsTemporary(reply);
   if (may_repeat ? request.deadline && request.deadline->passed() : !on_reply_(request, reply))

@@ -1,4 +1,4 @@
-"""Servers with a declared shape, and the questions that tests ask about them."""
+"""Servers with a declared shape, and functions that inspect their state."""
 
 import glob
 import os

@@ -131,7 +131,7 @@ bool Flushes::Begin(CommandContext& ctx) {
   PropagateInheritedVersions(ctx, state.definitions);
   flushed_until_ms_ = ctx.now.mono_ms() + kSeriesMs;
   flushed_digest_ = state.definitions.digest();
-  // A node without slots is emptied before it leaves the cluster, which says nothing about the cluster's indexes.
+  // A node without slots is emptied before it leaves the cluster, and that must not drop the cluster's indexes.
   if (shard_is_missing || core.me().slot_count == 0 || !MayBlock(ctx)) return false;
 
   const auto client = std::make_shared<Session*>(&ctx.session);
