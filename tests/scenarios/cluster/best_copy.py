@@ -319,6 +319,9 @@ def a_replica_that_never_caught_up_waits_for_the_better_copy(options):
     second.call("CLUSTER", "FAILOVER")
     eventually(lambda: late.info("replication")["master_port"] == str(second.port), what="it follows the new primary")
     write(second, 10, 90)
+    first_id = node_id(first)
+    eventually(lambda: not nodes_seen_by(late)[first_id].is_primary, what="it knows the old primary's new role")
+    late.call("CLUSTER", "SAVECONFIG")  # the old primary never returns to correct an older view
     first.kill()
     second.kill()
     for restart in (False, True):
@@ -328,7 +331,8 @@ def a_replica_that_never_caught_up_waits_for_the_better_copy(options):
             late.start()
         wait_for_log(late, "Not standing for election: this node never caught up")
     second.start()
-    wait_until_serves(second, 100)
+    # The replica can catch up and be elected while the primary still counts as failed, so either may serve in the end.
+    eventually(lambda: late.call("DBSIZE") == 100, 60, "the replica has the better copy", ignore=NOT_READY)
     all_hold(cluster, [second, late], 100)
 
 

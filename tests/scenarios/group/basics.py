@@ -2,6 +2,7 @@
 """A failover group forms, looks like a standalone server, and replaces its primary."""
 
 import os
+import pathlib
 import sys
 import threading
 import time
@@ -185,6 +186,7 @@ def an_empty_primary_waits_for_its_only_replica(options):
     with Group(options.server, witnesses=1) as group:
         primary, replica, _ = group.nodes
         write_everywhere(group, "k", replicas=1)
+        eventually(lambda: " slave " in pathlib.Path(primary.path("nodes.conf")).read_text(), what="the replica's role is saved")
         replica.stop()
         primary.kill()
         primary.start()
