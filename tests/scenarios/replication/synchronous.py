@@ -311,6 +311,22 @@ def errors_say_whether_a_write_was_executed(options):
 
 
 @case
+def expiry_fails_no_read_while_writes_are_refused(options):
+    group, primary, (replica,) = synchronous_group(options, witnesses=1, enable_debug_command="yes")
+    with primary.client() as client:
+        client.ok("DEBUG", "SET-ACTIVE-EXPIRE", 0)
+        client.pipeline([("SET", "expired", 5, "PX", 1), ("SET", "settled", "old"), ("DEBUG", "SLEEP", 0.002)])
+        cut_replication(replica)
+        eventually(lambda: figure(primary, "sync_accepts_writes") == 0)
+        client.ok("DEBUG", "SET-ACTIVE-EXPIRE", 1)
+        reads = [("GET", "expired"), ("KEYS", "*"), ("EVAL", "return redis.call('GET', 'settled')", 0)]
+        equal(client.pipeline(reads), [None, [b"settled"], b"old"])
+        restore_replication(replica)
+        equal(eventually(lambda: client.ok("INCR", "expired"), 60, ignore=ReplyError), 1)
+    equal(replica.call("GET", "expired"), b"1")
+
+
+@case
 def only_an_in_sync_replica_is_elected(options):
     group, primary, (outside, inside) = synchronous_group(options, appendonly="yes", appendfsync="always")
     cut_replication(outside)
@@ -420,6 +436,23 @@ def a_replica_outside_the_set_needs_force(options):
     other = next(s for s in cluster.running() if s is not replica and s.info("replication")["role"] == "slave")
     other.call("CLUSTER", "FAILOVER", "TAKEOVER")
     contains(other.log(), GIVES_UP)
+
+
+@case
+def forgetting_the_awaited_replica_gives_up_the_promise(options):
+    cluster = Shards(options.server, target_sync_replicas=-1, min_sync_replicas=0)
+    primary = cluster.source
+    replica = cluster.add_replica(primary)
+    wait_for_in_sync(primary, [replica])
+    replica_id = node_id(replica)
+    primary.kill()
+    replica.kill()
+    primary.start()
+    eventually(lambda: "may have more data. If that replica is gone" in primary.log(), 60, "the primary waits")
+    assert GIVES_UP not in primary.log()
+    primary.call("CLUSTER", "FORGET", replica_id)
+    eventually(lambda: primary.call("SET", "b", 1), 60, ignore=NOT_READY)
+    contains(primary.log(), f"Going on without node {replica_id} {GIVES_UP}")
 
 
 @case

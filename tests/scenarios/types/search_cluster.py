@@ -255,7 +255,7 @@ def with_tls_and_users(options):
     equal([client.ok("FLUSHALL") for client in clients], [b"OK"] * 2)
     define()
     clients[1].pipeline([("ACL", "SETUSER", "nodes", "resetpass", ">changed"), ("CLIENT", "KILL", "USER", "nodes")])
-    refused(clients[0](*"FT.SEARCH i *".split()), f"CLUSTERDOWN The shard at {servers[1].address} did not answer")
+    refused(clients[0](*"FT.SEARCH i *".split()), f"CLUSTERDOWN The shard at {servers[1].address} did not answer: AUTH failed: WRONGPASS")
     logged = [dict(zip(entry[::2], entry[1::2])) for entry in clients[1].ok("ACL", "LOG")]
     contains([(entry[b"reason"], entry[b"username"]) for entry in logged], (b"auth", b"nodes"))
     clients[1].ok("ACL", "SETUSER", "nodes", ">secret")
