@@ -14,7 +14,7 @@ cluster:
 nodeTimeoutMilliseconds: 5000
 
 synchronousReplication:
-  # A write is acknowledged when it is on the disks of the primary and of all replicas that are in sync.
+  # A write is acknowledged when the primary and all replicas that are in sync have it. With persistence, it is on their disks.
   enabled: false
   # Writes are refused while fewer replicas are in sync. With one replica per shard, 1 refuses writes while either pod restarts.
   minReplicas: 1
@@ -38,13 +38,15 @@ auth:
   # A Secret that has the password, and optionally the key previous-password.
   existingSecret: ""
   existingSecretPasswordKey: password
+  # The ACL rules of the user default, such as "~* &* +@all -flushall -config".
+  permissions: "~* &* +@all"
   # Whether Sentinel clients need the password too.
   sentinel: true
   # More users. Each has a password here, or else a key in usersExistingSecret: passwordKey, by default the user's name.
   #   reader: {permissions: "~* &* +@read +@connection", password: ...}
   aclUsers: {}
   usersExistingSecret: ""
-  # A Secret whose key "password" the pods use among themselves. By default it is generated once and kept.
+  # A Secret whose key "password" the pods use among themselves. It should be long and random. By default it is generated once and kept.
   nodesExistingSecret: ""
 
 tls:
@@ -60,7 +62,7 @@ tls:
 # replication: the port for clients that support Redis Sentinel.
 sentinel:
   enabled: true
-  masterSet: mymaster
+  masterSet: mymaster  # It cannot be changed later.
 
 # Lines for the server's configuration file, such as "maxmemory-policy allkeys-lru".
 extraConfig: ""
@@ -74,9 +76,9 @@ persistence:
   # standalone: use this claim instead of a new one.
   existingClaim: ""
 
-# maxmemory is 75% of the memory limit.
+# maxmemory is 75% of the memory limit. Kubernetes also takes the limit as the request, unless you set one.
 resources:
-  requests: {cpu: 100m, memory: 1Gi}
+  requests: {cpu: 100m}
   limits: {memory: 1Gi}
 
 # The Service for clients. For standalone and replication, NodePort or LoadBalancer gives access from outside.
@@ -85,7 +87,7 @@ service:
   port: 6379
   nodePort: 0  # 0: Kubernetes chooses
   annotations: {}
-  loadBalancerSourceRanges: []
+  loadBalancerSourceRanges: []  # also for the load balancers of externalAccess
 
 # cluster: access from outside. Each pod gets a Service, and all clients are redirected to those.
 externalAccess:
@@ -104,6 +106,8 @@ backup:
   schedule: "0 3 * * *"
   suspend: false
   keep: 7
+  # A backup fails after this time, so that it cannot block the later ones.
+  timeoutSeconds: 21600
   resources:
     requests: {cpu: 100m, memory: 128Mi}
   # What `kubectl create job --from=cronjob/NAME-restore` does.
@@ -164,10 +168,10 @@ containerSecurityContext:
 livenessProbe: {initialDelaySeconds: 10, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6, terminationGracePeriodSeconds: 120}
 readinessProbe: {periodSeconds: 3, timeoutSeconds: 3, failureThreshold: 2}
 
-# The longest that a pod may take to move its data away when you scale in. A restart does not wait this long.
-drainTimeoutSeconds: 3600
+# The longest that a pod may take to move its data away when you scale in: one week. A restart does not wait this long.
+drainTimeoutSeconds: 604800
 
-# The chart refuses upgrades that would lose data or get stuck, and says why. Set this for one upgrade to go ahead anyway.
+# The chart refuses upgrades that would lose data or get stuck, and says why. Set this to go ahead anyway, and reset it afterwards.
 skipUpgradeChecks: false
 
 nameOverride: ""

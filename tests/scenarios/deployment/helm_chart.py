@@ -24,7 +24,8 @@ COMMON = {
     "tls": {"enabled": True, "existingSecret": "certificates"},
     "backup": {"enabled": True, "existingClaim": "backups"},
     "metrics": {name: {"enabled": True} for name in ("serviceMonitor", "prometheusRule", "dashboard")},
-    "networkPolicy": {"enabled": True, "allowExternal": False, "clientsFrom": [{"namespaceSelector": {}}], "metricsFrom": [{"podSelector": {}}]},
+    "networkPolicy": {"enabled": True, "allowExternal": False, "clientsFrom": [{"ipBlock": {"cidr": "10.0.0.0/8"}}],
+                      "metricsFrom": [{"podSelector": {}}]},
     "extraConfig": "maxmemory 50mb\nappendonly yes",
     "imagePullSecrets": [{"name": "registry"}], "nodeSelector": {"disk": "ssd"}, "tolerations": [{"operator": "Exists"}],
     "affinity": {"podAntiAffinity": {}}, "priorityClassName": "high", "serviceAccountName": "own",
@@ -49,6 +50,10 @@ def render(values):
     return {re.search(r"^kind: (\w+)\nmetadata:\n  name: (\S+)", text, re.M).groups(): text for text in texts if "\nkind: " in text}
 
 
+def labels_in(text):
+    return set(re.findall(r'app\.kubernetes\.io/(\w+): "?(\w+)', text))
+
+
 @case
 def each_architecture_lints_and_has_its_objects(options):
     common = {
@@ -69,6 +74,12 @@ def each_architecture_lints_and_has_its_objects(options):
         equal(sorted(map(" ".join, objects)), sorted(common | own))
         assert 'job="tessera"' not in objects["PrometheusRule", "tessera"]
         contains(objects["PrometheusRule", "tessera"], 'job="tessera-nodes",namespace="space"')
+        # Every port but the bus is open to clients or to Prometheus. The first rule admits the release's own pods to all.
+        policy = objects["NetworkPolicy", "tessera"].partition("ingress:")[2]
+        ports = set(re.findall(r"containerPort: (\d+)", objects["StatefulSet", "tessera"]))
+        equal(ports - set(re.findall(r"port: (\d+)", policy)), {"16379"} & ports)
+        for pod in (objects["CronJob", "tessera-backup"].partition("template:")[2], objects["Pod", "tessera-test"]):
+            assert labels_in(policy) and labels_in(policy) <= labels_in(pod)
 
 
 @case
@@ -95,6 +106,10 @@ def bad_values_are_refused_with_the_reason(options):
         ({"auth": {"aclUsers": {"open": {"permissions": "+@all"}}}}, "needs a password"),
         ({"architecture": "cluster", "externalAccess": {"enabled": True, "type": "LoadBalancer"}}, "each of the 6 pods"),
         ({"extraConfig": "hz 20\n  DIR /tmp"}, "cannot set DIR"),
+        ({"extraConfig": "user default on nopass +@all"}, "cannot define the users"),
+        ({"extraConfig": 'rename-command CONFIG ""'}, "cannot rename"),
+        ({"image": {"tag": 20261226}}, "tag"),
+        (merged(EVERYTHING["cluster"], {"networkPolicy": {"clientsFrom": []}}), "ipBlock"),
         ({"extraConfig": "appendonly no"}, "cannot switch appendonly off"),
     ]:
         contains(helm("template", values=values, check=False).partition("Error: ")[2], reason)
@@ -109,6 +124,7 @@ def start_pod(server, values, variables, option):
         with open(os.path.join(root, name), "w") as file:
             file.write(textwrap.dedent(content))
     pod = {"RELEASE": "tessera", "DOMAIN": "space.svc", "POD_NAME": "tessera-1", "MACHINE": "machine", "ZONE": "", "NODE_SECRET": "nodes"}
+    pod["DEFAULT_PERMISSIONS"] = "~* &* +@all"
     environment = {"PATH": os.environ["PATH"], "ARCHITECTURE": values.get("architecture", "standalone"), **pod, **variables}
     done = subprocess.run(["bash", f"{root}/start.sh"], env=environment, capture_output=True, text=True, timeout=120)
     return done.stdout.rstrip("\n") if done.returncode == 0 else f"failed: {done.stderr}"
@@ -123,6 +139,39 @@ def the_server_accepts_the_configuration(options):
     equal(start_pod(options.server, EVERYTHING["replication"], passwords, "failover-group-members"), members)
     equal(start_pod(options.server, EVERYTHING["cluster"], outside, "cluster-announce-client-port"), "30001")
     contains(start_pod(options.server, {}, {"REDISCLI_AUTH": ""}, "port"), "failed: chart: the password of the default user is empty")
+
+
+# Stands in for DNS, the server and the clock. $WANTED is the shape; DNS has $CACHED for the first 30 seconds, and fails until $DNS_FROM.
+_SURROUNDINGS = """
+sleep() { SECONDS=$((SECONDS + $1)); ((SECONDS < 200)) || { echo still waiting; exit; }; }
+getent() {
+  local shape=$WANTED
+  ((SECONDS >= 30)) || shape=${CACHED:-$WANTED}
+  ((SECONDS >= ${DNS_FROM:-0})) || return 2
+  [[ ! $2 =~ -pod-([0-9]+) ]] || { ((BASH_REMATCH[1] < $(pods_in "$shape"))) && echo "10.0.0.1 tessera-shape-$shape.space.svc"; }
+}
+call() { case "$2 $3" in "cluster drain") echo DRAINED ;; "info keyspace") echo "$KEYSPACE" ;; esac; }
+tessera-health() { :; }
+"""
+
+
+def stop_pod(keyspace="db0:keys=1", **variables):
+    """The last line that the preStop hook of a cluster's fourth pod logs. The pod has just started."""
+    root = temporary_directory()
+    with open(f"{CHART}/scripts/common.sh") as common, open(f"{CHART}/scripts/stop.sh") as stop:
+        script = stop.read().replace(". /etc/tessera/common.sh", common.read() + _SURROUNDINGS).replace("exec >/proc/1/fd/1", ":")
+    script = script.replace("/run/tessera/tessera.conf", root).replace("/data", root)
+    pod = {"RELEASE": "tessera", "DOMAIN": "space.svc", "POD_NAME": "tessera-3", "ARCHITECTURE": "cluster", "NODE_SECRET": "nodes"}
+    return run(["env", f"KEYSPACE={keyspace}", *map("=".join, {**pod, **variables}.items()), "bash", "-c", script]).strip().rpartition("\n")[2]
+
+
+@case
+def a_pod_that_may_be_leaving_does_not_stop_with_its_keys(options):
+    equal(stop_pod(WANTED="4x1"), "")
+    equal(stop_pod(WANTED="3x1"), "chart: this pod is drained")
+    equal(stop_pod(WANTED="3x1", CACHED="4x1"), "chart: this pod is drained")
+    equal(stop_pod(WANTED="3x1", DNS_FROM="110"), "chart: this pod is drained")
+    equal(stop_pod(WANTED="3x1", DNS_FROM="110", keyspace=""), "chart: stopping anyway")
 
 
 if __name__ == "__main__":

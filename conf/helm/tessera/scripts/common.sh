@@ -19,16 +19,23 @@ call() { # HOST COMMAND...
   REDISCLI_AUTH=$NODE_SECRET timeout 3 redis-cli --user $node_user "${tls[@]}" -h "$@" 2>&1 | tr -d '\r'
 }
 
-# Succeeds if this pod's server has accepted the shape.
+set_options() {
+  local reply
+  reply=$(call 127.0.0.1 config set "$@")
+  [[ $reply != ERR* ]] || echo "the server refuses the new shape: $reply"
+  [ "$reply" = OK ]
+}
+
+# Succeeds if this pod's server has accepted the shape. Prints a refusal.
 send_shape() {
   if [ "$ARCHITECTURE" = cluster ]; then
     # The shape spreads by itself, but only from a node that has joined.
     call 127.0.0.1 cluster info | grep -qE '^cluster_known_nodes:([2-9]|[0-9]{2,})$' &&
-      [ "$(call 127.0.0.1 config set cluster-shards "${1%x*}" cluster-replicas-per-shard $((${1#*x} - 1)))" = OK ]
+      set_options cluster-shards "${1%x*}" cluster-replicas-per-shard $((${1#*x} - 1))
   else
     local members host
     members=$(members_in "$1")
-    [ "$(call 127.0.0.1 config set failover-group-members "$members")" = OK ] || return 1
+    set_options failover-group-members "$members" || return 1
     # The others would read it from their own files, but up to a minute or two later.
     for host in $(hosts_in "$1"); do call "$host" config set failover-group-members "$members" >/dev/null; done
   fi

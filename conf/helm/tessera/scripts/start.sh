@@ -19,8 +19,10 @@ print_users() {
   if [ -v REDISCLI_AUTH ]; then
     require "$REDISCLI_AUTH" "the default user"
     echo "requirepass $(quoted "$REDISCLI_AUTH")"
-    [ -z "${PREVIOUS_SECRET:-}" ] || echo "user default on $(hashed "$REDISCLI_AUTH") $(hashed "$PREVIOUS_SECRET") ~* &* +@all"
+    echo "user default on $(hashed "$REDISCLI_AUTH") ${PREVIOUS_SECRET:+$(hashed "$PREVIOUS_SECRET")} $DEFAULT_PERMISSIONS"
     [ -z "${SENTINEL_NEEDS_AUTH:-}" ] || echo "sentinel-password $(quoted "$REDISCLI_AUTH")"
+  else
+    echo "user default on nopass $DEFAULT_PERMISSIONS"
   fi
   local n user secret permissions
   for ((n = 0; ; n++)); do
@@ -47,10 +49,13 @@ print_cluster_options() {
 
 # Scaling restarts no pod. The kubelet updates the file, and this passes the change on.
 follow_shape() {
-  local sent=
+  local sent='' logged='' refusal
   while sleep 2; do
     read -r shape </etc/tessera/shape || continue
-    if [ "$shape" != "$sent" ] && send_shape "$shape"; then sent=$shape; fi
+    [ "$shape" != "$sent" ] || continue
+    if refusal=$(send_shape "$shape"); then sent=$shape; fi
+    [ -z "$refusal" ] || [ "$refusal" = "$logged" ] || log "$refusal"
+    logged=$refusal
   done
 }
 

@@ -37,7 +37,7 @@ leave_group() {
   done
 }
 
-# A rollout does not heed the disruption budget, so another pod may be away at the same time.
+# A rollout does not heed the disruption budget, so another pod may be unavailable at the same time.
 may_restart() {
   if [ "$ARCHITECTURE" = cluster ]; then
     TESSERA_USER=$node_user TESSERA_PASSWORD=$NODE_SECRET tessera-health spare
@@ -53,6 +53,10 @@ may_restart() {
 
 # The Services stop sending clients a little after the pod has begun to stop, and Helm needs a moment to update DNS.
 sleep 5
+# DNS may cache for 30 seconds what this pod's predecessor has looked up. The first three pods never leave.
+age=$((EPOCHSECONDS - $(stat -c %Y /run/tessera/tessera.conf)))
+((ordinal < 3 || age >= 35)) || sleep $((35 - age))
+
 shape='' leaving='' logged='' misses=0 deadline=$((SECONDS + 60))
 while true; do
   shape=$(getent hosts "$RELEASE-pod-0.$DOMAIN." | grep -m 1 -oP -- '-shape-\K\d+x\d+(?=\.)' || echo "$shape")
@@ -72,11 +76,13 @@ while true; do
   elif resolves "$RELEASE-pod-$ordinal.$DOMAIN"; then
     reason=$(may_restart) && exit
   else
-    reason="DNS does not say yet whether this pod restarts or leaves"
+    reason="cannot read the wanted shape from DNS"
+    # This pod may be leaving, and its keys must not leave with it.
+    [[ $(call 127.0.0.1 info keyspace) != *keys=* ]] || deadline=$((SECONDS + 60))
   fi
   [ "$reason" = "$logged" ] || log "waiting before this pod stops: $reason"
   logged=$reason
-  [ -n "$leaving" ] || ((SECONDS < deadline)) || exit 0
+  [ -n "$leaving" ] || ((SECONDS < deadline)) || { log "stopping anyway"; exit 0; }
   sleep 1
 done
 touch $drained

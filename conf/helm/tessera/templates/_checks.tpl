@@ -37,10 +37,20 @@
 {{- if and .enabled (or .addresses (eq .type "LoadBalancer")) (lt (len .addresses) $pods) -}}
 {{- fail (printf "externalAccess.addresses needs an address for each of the %d pods." $pods) -}}
 {{- end -}}
+{{- $policy := $v.networkPolicy -}}
+{{- if and .enabled $policy.enabled (not $policy.allowExternal) (not (contains `"ipBlock"` (toJson $policy.clientsFrom))) -}}
+{{- fail "With externalAccess, clients and backups may arrive from the machines' addresses. Add those as an ipBlock to networkPolicy.clientsFrom." -}}
+{{- end -}}
 {{- end -}}
 {{- $owned := "port|tls-port|(metrics|sentinel|primary|replica|cluster)-port|dir|dbfilename|append(file|dir)name|aclfile|requirepass|master(auth|user)|replicaof|slaveof|failover-group(-members)?|cluster-(enabled|shards|replicas-per-shard|seeds|config-file|join-secret)|daemonize" -}}
 {{- with regexFind (printf `(?im)^\s*(%s)\s` $owned) $v.extraConfig -}}
 {{- fail (printf "extraConfig cannot set %s, because the chart does." (trim .)) -}}
+{{- end -}}
+{{- if regexMatch `(?im)^\s*user\s+["']?(default|tessera-node)["']?(\s|$)` $v.extraConfig -}}
+{{- fail "extraConfig cannot define the users default and tessera-node, because the chart does. Use auth.permissions to restrict default." -}}
+{{- end -}}
+{{- if regexMatch `(?im)^\s*rename-command\s+["']?(config|cluster|info|failover)["']?\s` $v.extraConfig -}}
+{{- fail "extraConfig cannot rename CONFIG, CLUSTER, INFO or FAILOVER, because the chart uses them. Use auth.permissions to deny them to clients." -}}
 {{- end -}}
 {{- if and $v.persistence.enabled (regexMatch `(?im)^\s*appendonly\s+["']?no` $v.extraConfig) -}}
 {{- fail "extraConfig cannot switch appendonly off: the next start would not load the data. For a cache, install with persistence.enabled=false." -}}
@@ -50,10 +60,13 @@
 {{/* The StatefulSet's annotations, from which the next upgrade learns what is installed. */}}
 {{- define "tessera.installed" -}}
 {{- $p := .Values.persistence -}}
+tessera/chart: {{ quote .Chart.Name }}
 tessera/architecture: {{ .Values.architecture }}
 tessera/copies: {{ include "tessera.copies" . | quote }}
 tessera/persistence: {{ $p.enabled | ternary ($p.existingClaim | default (list $p.size $p.storageClass (join "," $p.accessModes) | compact | join " ")) "none" | quote }}
-tessera/links: {{ list .Values.tls.enabled (eq .Values.architecture "replication" | ternary .Values.sentinel.masterSet "") (include "tessera.nodesSecret" .) | join " " | quote }}
+tessera/group: {{ eq .Values.architecture "replication" | ternary .Values.sentinel.masterSet "" | quote }}
+tessera/tls: {{ quote .Values.tls.enabled }}
+tessera/nodes: "{{ with include "tessera.nodesPassword" . }}{{ sha256sum . }}{{ end }}"
 tessera/pod: {{ include "tessera.pod" . | fromYaml | toJson | sha256sum }}
 {{- end -}}
 
@@ -64,12 +77,33 @@ tessera/pod: {{ include "tessera.pod" . | fromYaml | toJson | sha256sum }}
 {{- $old := dig "metadata" "annotations" dict $live -}}
 {{- $new := include "tessera.installed" . | fromYaml -}}
 {{- $changed := dict -}}
-{{- range $key, $value := $new }}{{ $_ := set $changed (base $key) (ne $value (get $old $key)) }}{{ end -}}
+{{- range $key, $value := $new }}{{ $_ := set $changed (base $key) (and (hasKey $old $key) (ne $value (get $old $key))) }}{{ end -}}
 {{- $anyway := "To go ahead anyway, add --set skipUpgradeChecks=true." -}}
+
+{{- if and .Release.IsUpgrade (not $live) -}}
+{{- range lookup "apps/v1" "StatefulSet" .Release.Namespace "" | dig "items" list -}}
+{{- /* A parent chart may use this chart twice. Each use then has its own alias in .Chart.Name. */ -}}
+{{- $same := eq (dig "metadata" "annotations" "tessera/chart" "" .) $.Chart.Name -}}
+{{- if and $same (eq (dig "metadata" "annotations" "meta.helm.sh/release-name" "" .) $.Release.Name) -}}
+{{- fail (printf "The name cannot change from %s to %s, because the new pods would be empty. Install a second release, and restore a backup into it." .metadata.name $name) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{- range list .Values.auth.existingSecret .Values.auth.usersExistingSecret .Values.auth.nodesExistingSecret | compact -}}
+{{- $labels := lookup "v1" "Secret" $.Release.Namespace . | dig "metadata" "labels" dict -}}
+{{- if and (has . (list $name (print $name "-nodes"))) (hasPrefix (print $.Chart.Name "-") (get $labels "helm.sh/chart")) -}}
+{{- fail (printf "The chart has created the Secret %s, and Helm would delete it. Copy it to another name, and use that." .) -}}
+{{- end -}}
+{{- end -}}
+
 {{- if hasKey $old "tessera/architecture" -}}
 
 {{- if $changed.architecture -}}
 {{- fail (printf "The architecture cannot change from %s to %s, because the pods could not use their data. Install a second release, and restore a backup into it." (get $old "tessera/architecture") .Values.architecture) -}}
+{{- end -}}
+{{- if $changed.group -}}
+{{- fail (printf "sentinel.masterSet cannot change from %s to %s, because the pods' files belong to that group. Install a second release, and restore a backup into it." (get $old "tessera/group") .Values.sentinel.masterSet) -}}
 {{- end -}}
 {{- if $changed.persistence -}}
 {{- fail (printf "persistence cannot change from %q to %q, because the pods would not keep their volumes. To enlarge the volumes, edit the claims, run `kubectl delete statefulset %s --cascade=orphan`, and upgrade again." (get $old "tessera/persistence") (get $new "tessera/persistence") $name) -}}
@@ -79,8 +113,11 @@ tessera/pod: {{ include "tessera.pod" . | fromYaml | toJson | sha256sum }}
 {{- if and $changed.pod (not .Values.persistence.enabled) (has "1" (list (get $old "tessera/copies") (get $new "tessera/copies"))) -}}
 {{- fail (printf "This upgrade restarts pods that have neither a volume nor a replica, so their data would be lost. %s" $anyway) -}}
 {{- end -}}
-{{- if and $changed.links (ne .Values.architecture "standalone") -}}
-{{- fail (printf "With another tls.enabled, sentinel.masterSet or auth.nodesExistingSecret, new pods cannot connect to old ones, and the rollout would get stuck. %s Then delete all pods at once." $anyway) -}}
+{{- /* The nodes' password is unknown while its Secret does not exist. */ -}}
+{{- $password := and $changed.nodes (get $old "tessera/nodes") (get $new "tessera/nodes") -}}
+{{- if and (or $changed.tls $password) (ne .Values.architecture "standalone") -}}
+{{- $loss := .Values.persistence.enabled | ternary "" " They have no volumes, so that loses all data. Take a backup first." -}}
+{{- fail (printf "With another %s, new pods cannot connect to old ones, and the rollout would get stuck. %s Then delete all pods at once.%s" (ternary "tls.enabled" "password for the nodes" $changed.tls) $anyway $loss) -}}
 {{- end -}}
 {{- if eq .Values.architecture "cluster" -}}
 {{- range untilStep (include "tessera.pods" . | int) (int $live.spec.replicas) 1 -}}

@@ -2,11 +2,12 @@
 {{- .Values.nameOverride | default .Chart.Name | trunc 63 | trimSuffix "-" -}}
 {{- end -}}
 
-{{/* Short enough for every suffix that the chart and Kubernetes add. */}}
+{{/* Short enough for every suffix that the chart and Kubernetes add. A hash keeps shortened names apart. */}}
 {{- define "tessera.fullname" -}}
 {{- $name := include "tessera.name" . -}}
 {{- $default := contains $name .Release.Name | ternary .Release.Name (printf "%s-%s" .Release.Name $name) -}}
-{{- .Values.fullnameOverride | default $default | trunc 44 | trimSuffix "-" -}}
+{{- $full := .Values.fullnameOverride | default $default -}}
+{{- le (len $full) 44 | ternary $full (printf "%s-%s" (trunc 37 $full) (sha256sum $full | trunc 6)) -}}
 {{- end -}}
 
 {{- define "tessera.domain" -}}
@@ -71,7 +72,7 @@ securityContext: {{- toYaml .Values.podSecurityContext | nindent 2 }}
 {{- define "tessera.containerBasics" -}}
 {{- $image := .Values.image -}}
 {{- $path := list (.Values.global.imageRegistry | default $image.registry) $image.repository | compact | join "/" -}}
-{{- $version := empty $image.digest | ternary (printf ":%v" ($image.tag | default .Chart.AppVersion)) (printf "@%s" $image.digest) -}}
+{{- $version := empty $image.digest | ternary (printf ":%s" ($image.tag | default .Chart.AppVersion)) (printf "@%s" $image.digest) -}}
 image: {{ print $path $version | quote }}
 imagePullPolicy: {{ $image.pullPolicy }}
 securityContext: {{- toYaml .Values.containerSecurityContext | nindent 2 }}

@@ -25,6 +25,14 @@
 {{- get $cache $key -}}
 {{- end -}}
 
+{{- define "tessera.nodesPassword" -}}
+{{- with .Values.auth.nodesExistingSecret -}}
+{{- include "tessera.stored" (list $ . "password") -}}
+{{- else -}}
+{{- include "tessera.generated" (list . (include "tessera.nodesSecret" .)) -}}
+{{- end -}}
+{{- end -}}
+
 {{/* The contents of the chart's Secret for clients, as YAML. */}}
 {{- define "tessera.ownPasswords" -}}
 {{- $auth := .Values.auth -}}
@@ -42,13 +50,7 @@
 {{/* Changes with any password, so that the pods restart. The nodes' password is part of it to keep the others from being guessed. */}}
 {{- define "tessera.passwordChecksum" -}}
 {{- $auth := .Values.auth -}}
-{{- $nodes := list . (include "tessera.nodesSecret" .) -}}
-{{- $all := list (include "tessera.ownPasswords" .) -}}
-{{- if $auth.nodesExistingSecret -}}
-{{- $all = include "tessera.stored" (append $nodes "password") | append $all -}}
-{{- else -}}
-{{- $all = include "tessera.generated" $nodes | append $all -}}
-{{- end -}}
+{{- $all := list (include "tessera.ownPasswords" .) (include "tessera.nodesPassword" .) -}}
 {{- if and $auth.enabled $auth.existingSecret -}}
 {{- range list $auth.existingSecretPasswordKey "previous-password" -}}
 {{- $all = include "tessera.stored" (list $ $auth.existingSecret .) | append $all -}}

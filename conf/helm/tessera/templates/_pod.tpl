@@ -85,6 +85,7 @@ spec:
 - {name: MACHINE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
 - {name: ZONE, valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}}
 - {name: NODE_SECRET, valueFrom: {secretKeyRef: {name: {{ include "tessera.nodesSecret" . | quote }}, key: password}}}
+- {name: DEFAULT_PERMISSIONS, value: {{ $auth.permissions | replace "\n" " " | replace "$" "$$" | quote }}}
 {{- if $auth.enabled }}
 {{ include "tessera.passwordVariable" . }}
 - name: PREVIOUS_SECRET

@@ -19,6 +19,9 @@ spec:
   jobTemplate:
     spec:
       backoffLimit: {{ eq $task "backup" | ternary 3 0 }}
+      {{- if eq $task "backup" }}
+      activeDeadlineSeconds: {{ int $backup.timeoutSeconds }}
+      {{- end }}
       template:
         metadata:
           labels: {{- merge (dict "app.kubernetes.io/component" $task) (include "tessera.releaseLabels" $ | fromYaml) $.Values.commonLabels | toYaml | nindent 12 }}

@@ -18,6 +18,9 @@ spec:
   {{- if and (eq $access.type "LoadBalancer") (lt $n (len $access.addresses)) }}
   loadBalancerIP: {{ index $access.addresses $n }}
   {{- end }}
+  {{- with and (eq $access.type "LoadBalancer") $.Values.service.loadBalancerSourceRanges }}
+  loadBalancerSourceRanges: {{- toYaml . | nindent 4 }}
+  {{- end }}
   publishNotReadyAddresses: true
   selector:
     {{- include "tessera.serverLabels" $ | nindent 4 }}

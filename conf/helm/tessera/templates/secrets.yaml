@@ -13,5 +13,5 @@ metadata: {{- include "tessera.metadata" (list . "-nodes") | nindent 2 }}
 # with different ones do not accept each other.
 immutable: true
 data:
-  password: {{ include "tessera.generated" (list . (include "tessera.nodesSecret" .)) | b64enc }}
+  password: {{ include "tessera.nodesPassword" . | b64enc }}
 {{- end }}

@@ -1,5 +1,5 @@
 {{- $group := eq .Values.architecture "replication" -}}
-# For clients. In a failover group, every pod leads to the primary.
+# For clients. In a failover group, every pod relays connections to the primary.
 apiVersion: v1
 kind: Service
 metadata:
@@ -9,7 +9,7 @@ metadata:
   {{- end }}
 spec:
   type: {{ .Values.service.type }}
-  {{- with .Values.service.loadBalancerSourceRanges }}
+  {{- with and (eq .Values.service.type "LoadBalancer") .Values.service.loadBalancerSourceRanges }}
   loadBalancerSourceRanges: {{- toYaml . | nindent 4 }}
   {{- end }}
   selector: {{- include "tessera.serverLabels" . | nindent 4 }}
@@ -43,7 +43,7 @@ spec:
     {{- end }}
 {{- if $group }}
 ---
-# For readers. Every pod leads to a replica.
+# For readers. Every pod relays connections to a replica.
 apiVersion: v1
 kind: Service
 metadata: {{- include "tessera.metadata" (list . "-replicas") | nindent 2 }}

@@ -18,23 +18,30 @@ spec:
         - -ec
         - |
           call() { timeout 20 redis-cli{{ include "tessera.tlsArguments" . }} "$@"; }
-          expect() { [[ $3 == $2 ]] || { echo "$1: expected $2, got $3"; exit 1; }; echo "$1: ok"; }
+          # After a restart, DNS may return a pod's old address for another 30 seconds.
+          expect() { # NAME PATTERN COMMAND...
+            until reply=$("${@:3}" 2>&1); [[ $reply == $2 ]]; do
+              ((SECONDS < 60)) || { echo "$1: expected $2, got $reply"; exit 1; }
+              sleep 2
+            done
+            echo "$1: ok"
+          }
           client() { call -c -h {{ $name }} -p {{ $port }} "$@"; }
           key=helm-test:$RANDOM$RANDOM
-          expect write OK "$(client set "$key" value ex 60)"
-          expect read value "$(client get "$key")"
-          expect delete 1 "$(client del "$key")"
+          expect write OK client set "$key" value ex 120
+          expect read value client get "$key"
+          expect delete 1 client del "$key"
           {{- if eq .Values.architecture "cluster" }}
-          expect cluster '*cluster_state:ok*' "$(client cluster info)"
+          expect cluster '*cluster_state:ok*' client cluster info
           {{- end }}
           {{- if eq .Values.architecture "replication" }}
-          expect replicas 'slave*' "$(call -h {{ $name }}-replicas -p {{ $port }} role)"
+          expect replicas 'slave*' call -h {{ $name }}-replicas -p {{ $port }} role
           {{- end }}
           {{- if include "tessera.hasSentinel" . }}
           {{- if not .Values.auth.sentinel }}
           unset REDISCLI_AUTH
           {{- end }}
-          expect sentinel '{{ $name }}-*6379' "$(call -h {{ $name }}-sentinel -p 26379 sentinel get-master-addr-by-name {{ .Values.sentinel.masterSet }})"
+          expect sentinel '{{ $name }}-*6379' call -h {{ $name }}-sentinel -p 26379 sentinel get-master-addr-by-name {{ .Values.sentinel.masterSet }}
           {{- end }}
       resources:
         requests: {cpu: 10m, memory: 32Mi}
