@@ -26,17 +26,26 @@ def merged(values, changes):
 class Release:
     """A release named tessera, in a new namespace that enforces the Pod Security Standard "restricted".
 
+    With `beside`, it is a further release in that one's namespace, and has the given name.
+
     Its clients use `password`, and the ssl.SSLContext `tls`. After a failure, the pods' logs are printed.
     """
 
-    def __init__(self, name):
-        self.namespace = f"{name}-{os.urandom(2).hex()}"
-        run(["kubectl", "create", "namespace", self.namespace])
-        run(["kubectl", "label", "namespace", self.namespace, "pod-security.kubernetes.io/enforce=restricted"])
+    def __init__(self, name, beside=None):
+        self.beside = beside
+        if beside:
+            self.name, self.full_name, self.namespace = name, f"{name}-tessera", beside.namespace
+        else:
+            self.name, self.full_name, self.namespace = "tessera", "tessera", f"{name}-{os.urandom(2).hex()}"
+            run(["kubectl", "create", "namespace", self.namespace])
+            run(["kubectl", "label", "namespace", self.namespace, "pod-security.kubernetes.io/enforce=restricted"])
+        self.servers = f"app.kubernetes.io/instance={self.name},app.kubernetes.io/component=server"
         repository, tag = IMAGE.split(":")
-        resources = {"requests": {"cpu": "1m", "memory": "64Mi"}, "limits": {"memory": "256Mi"}}
+        # The request is also the pod's weight in the CPU scheduler. With much less, a server stalls for seconds on a busy machine.
+        resources = {"requests": {"cpu": "50m", "memory": "64Mi"}, "limits": {"memory": "256Mi"}}
         self.values = {"image": {"repository": repository, "tag": tag}, "resources": resources}
         self.password = self.tls = None
+        self.installed = False
 
     def __enter__(self):
         return self
@@ -47,8 +56,9 @@ class Release:
             for pod in self.get("pods")["items"]:
                 name = pod["metadata"]["name"]
                 print(f"--- {name} ---\n{self.kubectl('logs', '--tail=60', name, check=False)}", file=sys.stderr)
-        self.helm("uninstall", check=False)
-        run(["kubectl", "delete", "namespace", self.namespace, "--wait=false"])
+        self.uninstall(check=False)
+        if not self.beside:
+            run(["kubectl", "delete", "namespace", self.namespace, "--wait=false"])
 
     def kubectl(self, *arguments, **options):
         return run(["kubectl", "-n", self.namespace, *arguments], **{"timeout_s": 900, **options})
@@ -66,24 +76,31 @@ class Release:
         """The StatefulSet has exactly its wanted pods, and they are up to date and ready."""
 
         def ready():
-            found = self.get("statefulset", "tessera")
+            found = self.get("statefulset", self.full_name)
             counts = {found["status"].get(field) for field in ("replicas", "readyReplicas", "updatedReplicas")}
             return found["status"].get("observedGeneration") == found["metadata"]["generation"] and counts == {found["spec"]["replicas"]}
 
         eventually(ready, 900, "all pods are ready", interval_s=3)
 
     def helm(self, verb, *arguments, **options):
-        return run(["helm", verb, "tessera", *arguments, "-n", self.namespace], **{"timeout_s": 1000, **options})
+        return run(["helm", verb, self.name, *arguments, "-n", self.namespace], **{"timeout_s": 1000, **options})
 
-    def start_upgrade(self, **changes):
+    def start_upgrade(self, *flags, **changes):
         values = merged(self.values, changes)
-        notes = self.helm("upgrade", CHART, "--install", "-f", "-", input=json.dumps(values))
-        self.values = values
+        if self.installed:
+            notes = self.helm("upgrade", CHART, "--reset-then-reuse-values", *flags, "-f", "-", input=json.dumps(changes))
+        else:
+            notes = self.helm("install", CHART, *flags, "-f", "-", input=json.dumps(values))
+        self.values, self.installed = values, True
         return notes
 
-    def upgrade(self, **changes):
+    def uninstall(self, **options):
+        self.helm("uninstall", **options)
+        self.installed = False
+
+    def upgrade(self, *flags, **changes):
         """Installs or upgrades, waits for the pods, and returns the notes."""
-        notes = self.start_upgrade(**changes)
+        notes = self.start_upgrade(*flags, **changes)
         self.wait_until_ready()
         return notes
 
@@ -95,7 +112,7 @@ class Release:
         raise AssertionError(f"the upgrade to {changes} was accepted")
 
     def stored_password(self):
-        return base64.b64decode(self.get("secret", "tessera")["data"]["password"]).decode()
+        return base64.b64decode(self.get("secret", self.full_name)["data"]["password"]).decode()
 
     def connect(self, host, port=6379, login=None):
         client = Client(port, host=host, timeout_s=10, connect_timeout_s=2, tls=self.tls)
@@ -107,7 +124,7 @@ class Release:
         return self.connect(self.host(name), **options)
 
     def pods(self):
-        return {pod["metadata"]["name"]: pod for pod in self.get("pods", "-l", "app.kubernetes.io/component=server")["items"]}
+        return {pod["metadata"]["name"]: pod for pod in self.get("pods", "-l", self.servers)["items"]}
 
     def pod_ids(self):
         return {name: pod["metadata"]["uid"] for name, pod in self.pods().items()}
@@ -119,6 +136,23 @@ class Release:
     def a_primary(self):
         return next(name for name, node in self.nodes().items() if node.info("replication")["role"] == "master")
 
+    def provide_load_balancer(self, service, address=None):
+        """Publishes the Service's address, as a cloud's controller does. kube-proxy then forwards that address."""
+        address = address or self.get("service", service)["spec"]["loadBalancerIP"]
+        status = {"status": {"loadBalancer": {"ingress": [{"ip": address}]}}}
+        self.kubectl("patch", "service", service, "--subresource=status", "--type=merge", "-p", json.dumps(status))
+
+    def wait_until_replaced(self, before):
+        """New pods have taken the place of those in `before`, a result of pod_ids(), and all are ready."""
+
+        def replaced():
+            now = self.pod_ids()
+            return all(now.get(name) not in (None, old) for name, old in before.items())
+
+        eventually(replaced, 300, "new pods have replaced the old ones", interval_s=2)
+        self.kubectl("wait", "--for=condition=Ready", "--timeout=600s", *(f"pod/{name}" for name in before))
+        self.wait_until_ready()
+
     def lose_pods(self, names, with_volumes=False):
         """As when their machine fails: the servers stop at once, without a hand-over or a last write to disk."""
         before = self.pod_ids()
@@ -129,14 +163,7 @@ class Release:
         for pid in servers:
             os.kill(pid, signal.SIGSTOP)
         self.kubectl("delete", "pod", "--grace-period=1", "--wait=false", *names)
-
-        def replaced():
-            now = self.pod_ids()
-            return all(now.get(name) not in (None, before[name]) for name in names)
-
-        eventually(replaced, 300, "new pods have replaced the lost ones", interval_s=2)
-        self.kubectl("wait", "--for=condition=Ready", "--timeout=600s", *(f"pod/{name}" for name in names))
-        self.wait_until_ready()
+        self.wait_until_replaced({name: before[name] for name in names})
 
     def _server_processes(self, pod):
         wanted = {f"POD_NAME={pod}", f"DOMAIN={self.namespace}.svc.cluster.local"}
@@ -151,8 +178,10 @@ class Release:
     def run_job(self, cronjob):
         """Whether it succeeded, and its log."""
         name = f"{cronjob}-{os.urandom(2).hex()}"
-        self.kubectl("create", "job", name, f"--from=cronjob/tessera-{cronjob}")
+        self.kubectl("create", "job", name, f"--from=cronjob/{self.full_name}-{cronjob}")
+        return self.outcome_of_job(name)
 
+    def outcome_of_job(self, name):
         def ended():
             status = self.get("job", name)["status"]
             return status if status.get("succeeded") or status.get("failed") else None
@@ -164,7 +193,7 @@ class RoutingClient:
     """Connects to the release's Service, or to `entry`, and follows a cluster's redirections."""
 
     def __init__(self, release, entry=None):
-        self.release, self.entry = release, entry or (release.host("tessera"), 6379)
+        self.release, self.entry = release, entry or (release.host(release.full_name), 6379)
         self.connections, self.owners = {}, {}
 
     def _send(self, address, commands):
@@ -213,7 +242,7 @@ class Writer(threading.Thread):
     def __init__(self, release, entry=None):
         super().__init__(daemon=True)
         self.release, self.entry = release, entry
-        self.acknowledged, self.failed, self.longest_pause_s = [], 0, 0.0
+        self.acknowledged, self.errors, self.longest_pause_s = [], [], 0.0
         self.stopping = threading.Event()
 
     def __enter__(self):
@@ -230,7 +259,7 @@ class Writer(threading.Thread):
             number += 1
             (reply,) = client.attempt([("SET", f"key:{number}", number)]).values()
             if reply != b"OK":
-                self.failed += 1
+                self.errors.append(reply)
                 continue
             self.acknowledged.append(number)
             self.longest_pause_s, last = max(self.longest_pause_s, time.monotonic() - last), time.monotonic()
@@ -245,6 +274,6 @@ class Writer(threading.Thread):
         eventually(lambda: len(self.acknowledged) >= count + 40, 180, f"{step}: writes are acknowledged", interval_s=0.5)
         numbers = list(self.acknowledged)
         equal(self.missing(numbers), [], f"{step}: lost writes")
-        report = f"{len(numbers)} writes so far, none lost; in this step {self.failed} failed, longest pause {self.longest_pause_s:.1f} s"
+        report = f"{len(numbers)} writes so far, none lost; in this step {len(self.errors)} failed, longest pause {self.longest_pause_s:.1f} s"
         print(f"  {time.strftime('%X')} {step}: {report}", flush=True)
-        self.failed, self.longest_pause_s = 0, 0.0
+        self.errors, self.longest_pause_s = [], 0.0

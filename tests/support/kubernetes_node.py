@@ -3,7 +3,7 @@
 The parts are the real ones, with these substitutes for what a cluster's distribution would add:
   pod network  the CNI plugin ptp; it does not enforce network policies
   DNS          CoreDNS as a process, with the 30-second cache that most clusters have
-  volumes      a stock of local volumes, each of which is used once
+  volumes      a stock of local volumes, each of which is used once; a claim can be enlarged, but its volume has no limit anyway
 """
 
 import json
@@ -177,7 +177,7 @@ def create_volumes() -> None:
     default = {"storageclass.kubernetes.io/is-default-class": "true"}
     items: list[dict[str, Any]] = [{
         "apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": "local", "annotations": default},
-        "provisioner": "kubernetes.io/no-provisioner",
+        "provisioner": "kubernetes.io/no-provisioner", "allowVolumeExpansion": True,
     }]  # fmt: skip
     here = {"nodeSelectorTerms": [{"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": [NODE]}]}]}
     for name in (f"volume-{number}" for number in range(VOLUMES)):

@@ -8,12 +8,13 @@ import argparse
 import json
 import os
 import sys
+import urllib.request
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support import kubernetes, scenario
 from support.certificates import Authority
 from support.helm_release import Release, RoutingClient, Writer
-from support.kubernetes_node import ADDRESS
+from support.kubernetes_node import ADDRESS, NODE
 from support.process import run
 from support.resp import ReplyError
 from support.scenario import case, contains, equal, main
@@ -52,6 +53,7 @@ def upgrade_everything(release, writer):
     old = release.password
     release.upgrade(image={"tag": image.split(":")[1]}, extraConfig="slowlog-max-len 77", auth={"password": ODD_PASSWORD, "previousPassword": old})
     assert accepts(release, old)
+    equal([error for error in writer.errors if b"WRONGPASS" in error], [], "refused logins")
     release.password = ODD_PASSWORD
     equal({pod["spec"]["containers"][0]["image"] for pod in release.pods().values()}, {image})
     equal({node("CONFIG", "GET", "slowlog-max-len")[1] for node in release.nodes().values()}, {b"77"})
@@ -86,18 +88,64 @@ def lose_all_volumes_and_restore(release, writer):
     writer.check("lost all volumes, restored the backup")
 
 
+def enlarge_volumes(release, writer):
+    pods = release.pod_ids()
+    contains(release.refusal(persistence={"size": "9Gi"}), "--cascade=orphan")
+    for pod in pods:
+        release.kubectl("patch", "pvc", f"data-{pod}", "-p", json.dumps({"spec": {"resources": {"requests": {"storage": "9Gi"}}}}))
+    release.kubectl("delete", "statefulset", "tessera", "--cascade=orphan")
+    release.upgrade(persistence={"size": "9Gi"})
+    equal(release.get("statefulset", "tessera")["spec"]["volumeClaimTemplates"][0]["spec"]["resources"]["requests"], {"storage": "9Gi"})
+    equal(release.pod_ids(), pods, "larger volumes restart no pod")
+    writer.check("enlarged the volumes")
+
+
+def reinstall(release, writer):
+    pods = release.pod_ids()
+    release.uninstall()
+    release.start_upgrade()
+    release.password = release.stored_password()
+    release.wait_until_replaced(pods)
+    writer.check("uninstalled, and installed on the kept volumes")
+
+
+def switch_tls_on(release, writer):
+    pods, tls = release.pod_ids(), with_certificates(release)
+    contains(release.refusal(tls=tls), "delete all pods at once")
+    release.start_upgrade(tls=tls, skipUpgradeChecks=True)
+    release.kubectl("delete", "pods", "-l", release.servers, "--wait=false")
+    release.wait_until_replaced(pods)
+    release.upgrade(skipUpgradeChecks=False)
+    release.helm("test")
+    writer.check("switched TLS on")
+
+
+def restore_into(second, backup_log, saved, **values):
+    """Installs a second release, and restores the last backup that the log names."""
+    backup = {"enabled": True, "existingClaim": "backups", "restore": {"from": backup_log.split()[-1]}}
+    second.upgrade(backup=backup, **values)
+    second.password = second.stored_password()
+    for number in range(len(values.get("externalAccess", {}).get("addresses", []))):
+        second.provide_load_balancer(f"{second.full_name}-external-{number}")
+    succeeded, log = second.run_job("restore")
+    assert succeeded, log
+    equal(Writer(second).missing(saved), [], "keys that were not restored")
+    print(f"  restored {len(saved)} writes into the architecture {values['architecture']}", flush=True)
+
+
 @case
 def standalone_with_a_volume(options):
     with Release("standalone") as release:
         release.apply("Secret", "users", stringData={"other": "two"})
         users = {"reader": {"permissions": "~* +get", "password": "one"}, "other": {"permissions": "+ping"}}
         notes = release.upgrade(
-            auth={"aclUsers": users, "usersExistingSecret": "users"}, backup=with_backups(release), networkPolicy={"enabled": True},
-            service={"type": "NodePort", "nodePort": 30079}, metrics={"dashboard": {"enabled": True}},
+            "--wait", auth={"aclUsers": users, "usersExistingSecret": "users", "permissions": "~* &* +@all -flushall"}, backup=with_backups(release),
+            networkPolicy={"enabled": True}, service={"type": "NodePort", "nodePort": 30079}, metrics={"dashboard": {"enabled": True}},
         )  # fmt: skip
         release.password = run(["sh", "-c", next(line for line in notes.splitlines() if "get secret" in line)])
         release.helm("test")
         equal(release.service(login=("reader", "one"))("SET", "a", 1).code, "NOPERM")
+        equal(release.service()("FLUSHALL").code, "NOPERM")
         assert accepts(release, "other", "two") and not accepts(release, "other", "one")
         with Writer(release, (ADDRESS, 30079)) as writer:
             writer.check("installed")
@@ -106,20 +154,84 @@ def standalone_with_a_volume(options):
             equal((release.stored_password(), release.pod_ids()), (release.password, pods), "after an upgrade without changes")
             contains(release.refusal(architecture="cluster"), "The architecture cannot change")
             contains(release.refusal(persistence={"enabled": False}), "persistence cannot change")
+            contains(release.refusal(fullnameOverride="other"), "The name cannot change")
+            contains(release.refusal(auth={"existingSecret": "tessera"}), "Helm would delete it")
             upgrade_everything(release, writer)
             release.lose_pods(["tessera-0"])
             writer.check("lost the pod")
             lose_all_volumes_and_restore(release, writer)
+            enlarge_volumes(release, writer)
+            reinstall(release, writer)
+
+
+@case
+def standalone_behind_a_load_balancer_moves_by_a_scheduled_backup(options):
+    def jobs():
+        return {job["metadata"]["name"] for job in release.get("jobs")["items"]}
+
+    with Release("moving") as release:
+        release.upgrade(service={"type": "LoadBalancer"}, backup={**with_backups(release), "schedule": "* * * * *"})
+        release.password = release.stored_password()
+        release.provide_load_balancer("tessera", "10.203.0.100")
+        with Writer(release, ("10.203.0.100", 6379)) as writer:
+            writer.check("installed")
+            saved, earlier = list(writer.acknowledged), jobs()
+            succeeded, log = release.outcome_of_job(min(eventually(lambda: jobs() - earlier, 180, "the schedule starts a job", 2)))
+            assert succeeded, log
+            release.upgrade(backup={"suspend": True})
+        addresses = [f"10.203.0.{number}" for number in (1, 2, 3)]
+        with Release("second", beside=release) as second:
+            access = {"enabled": True, "type": "LoadBalancer", "addresses": addresses}
+            restore_into(second, log, saved, architecture="cluster", cluster={"replicasPerShard": 0}, externalAccess=access)
+            outside = RoutingClient(second, (addresses[0], 6379))
+            outside.run([("GET", f"key:{number}") for number in saved])
+            equal(set(outside.connections), {(address, 6379) for address in addresses}, "addresses in redirections")
 
 
 @case
 def standalone_without_a_volume(options):
     with Release("cache") as release:
-        release.upgrade(persistence={"enabled": False}, auth={"enabled": False})
+        term = {"matchExpressions": [{"key": release.namespace, "operator": "Exists"}]}
+        affinity = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}}
+        release.start_upgrade(persistence={"enabled": False}, auth={"enabled": False}, affinity=affinity)
+        eventually(lambda: "node affinity" in json.dumps(release.pods()), 60, "the pod waits for a machine", 1)
+        release.kubectl("label", "node", NODE, f"{release.namespace}=yes")
+        release.wait_until_ready()
         release.helm("test")
         release.upgrade(service={"annotations": {"restarts": "nothing"}})
         contains(release.refusal(extraConfig="hz 20"), "their data would be lost")
         release.upgrade(extraConfig="hz 20", skipUpgradeChecks=True)
+
+
+def define_monitoring_kinds():
+    """The Prometheus operator's kinds of objects, without their schemas."""
+    for kind in ("ServiceMonitor", "PrometheusRule"):
+        plural, schema = f"{kind.lower()}s", {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
+        definition = {
+            "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition", "metadata": {"name": f"{plural}.monitoring.coreos.com"},
+            "spec": {
+                "group": "monitoring.coreos.com", "scope": "Namespaced", "names": {"kind": kind, "plural": plural},
+                "versions": [{"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": schema}}],
+            },
+        }  # fmt: skip
+        run(["kubectl", "apply", "-f", "-"], input=json.dumps(definition))
+    run(["kubectl", "wait", "--for=condition=Established", "crd", "--all"])
+
+
+def check_monitoring(release):
+    """Follows the ServiceMonitor to its targets, as the operator does."""
+    monitor = release.get("servicemonitor", "tessera")["spec"]
+    (service,) = release.get("services", "-l", ",".join(map("=".join, monitor["selector"]["matchLabels"].items())))["items"]
+    job = service["metadata"]["name"]
+    (targets,) = release.get("endpointslices", "-l", f"kubernetes.io/service-name={job}")["items"]
+    (port,) = [port["port"] for port in targets["ports"] if port["name"] == monitor["endpoints"][0]["port"]]
+    equal({target["targetRef"]["name"] for target in targets["endpoints"]}, set(release.pods()), "scraped pods")
+    for target in targets["endpoints"]:
+        with urllib.request.urlopen(f"http://{target['addresses'][0]}:{port}/metrics", timeout=30) as reply:
+            contains(reply.read().decode(), "failover_group_voters 3")
+    for group in release.get("prometheusrule", "tessera")["spec"]["groups"]:
+        for rule in group["rules"]:
+            contains(rule["expr"], f'job="{job}",namespace="{release.namespace}"')
 
 
 def check_group(release, size):
@@ -133,7 +245,7 @@ def check_group(release, size):
 @case
 def replication_synchronous(options):
     with Release("replication") as release:
-        release.upgrade(architecture="replication", synchronousReplication=SYNCHRONOUS, backup=with_backups(release))
+        release.upgrade("--wait", architecture="replication", synchronousReplication=SYNCHRONOUS, backup=with_backups(release))
         release.password = release.stored_password()
         release.helm("test")
         equal({release.service()("ROLE")[0] for _ in range(20)}, {b"master"})
@@ -170,6 +282,10 @@ def replication_synchronous(options):
             lose_things(release, writer)
             check_group(release, 3)
             lose_all_volumes_and_restore(release, writer)
+            enlarge_volumes(release, writer)
+            reinstall(release, writer)
+            switch_tls_on(release, writer)
+            check_group(release, 3)
 
 
 @case
@@ -177,14 +293,21 @@ def replication_with_tls_and_a_secret(options):
     with Release("tls") as release:
         release.password = "first"
         release.apply("Secret", "own", stringData={"secret": "first"})
-        auth = {"existingSecret": "own", "existingSecretPasswordKey": "secret"}
-        release.upgrade(architecture="replication", auth=auth, tls=with_certificates(release), persistence={"enabled": False})
+        for name, password in {"nodes": "one", "copy": "one", "different": "two"}.items():
+            release.apply("Secret", name, stringData={"password": password})
+        auth = {"existingSecret": "own", "existingSecretPasswordKey": "secret", "nodesExistingSecret": "nodes"}
+        define_monitoring_kinds()
+        metrics = {"serviceMonitor": {"enabled": True}, "prometheusRule": {"enabled": True}}
+        release.upgrade(architecture="replication", auth=auth, tls=with_certificates(release), persistence={"enabled": False}, metrics=metrics)
         release.helm("test")
-        contains(release.refusal(tls={"enabled": False}), "cannot connect to old ones")
+        check_monitoring(release)
+        contains(release.refusal(tls={"enabled": False}), "loses all data")
+        contains(release.refusal(auth={"nodesExistingSecret": "different"}), "another password for the nodes")
+        contains(release.refusal(sentinel={"masterSet": "other"}, skipUpgradeChecks=True), "masterSet cannot change")
         with Writer(release) as writer:
             writer.check("installed")
             release.apply("Secret", "own", stringData={"secret": "second"})
-            release.upgrade()
+            release.upgrade(auth={"nodesExistingSecret": "copy"})
             release.password = "second"
             assert not accepts(release, "first")
             writer.check("changed the Secret, without volumes")
@@ -206,10 +329,21 @@ def reshape(release, writer, shards, replicas):
     writer.check(f"scaled to {shards} shards with {replicas} replicas each")
 
 
+def scale_in_during_a_rollout(release, writer):
+    """From four shards to three. The pods that leave have restarted, and a remaining one is about to."""
+    pods = release.pod_ids()
+    release.start_upgrade(extraConfig="slowlog-max-len 78")
+    eventually(lambda: "deletionTimestamp" in release.get("pod", "tessera-5")["metadata"], 300, "the rollout reaches tessera-5", 1, (AssertionError,))
+    release.start_upgrade(cluster={"shards": 3})
+    release.wait_until_replaced({name: pods[name] for name in sorted(pods)[:6]})
+    check_cluster(release, 3, 1)
+    writer.check("scaled in during a rollout")
+
+
 @case
 def cluster_synchronous(options):
     with Release("cluster") as release:
-        release.upgrade(architecture="cluster", synchronousReplication=SYNCHRONOUS, backup=with_backups(release))
+        release.upgrade("--wait", architecture="cluster", synchronousReplication=SYNCHRONOUS, backup=with_backups(release))
         release.password = release.stored_password()
         check_cluster(release, 3, 1)
         release.helm("test")
@@ -220,9 +354,14 @@ def cluster_synchronous(options):
                 reshape(release, writer, shards, replicas)
             equal(release.pod_ids(), pods, "scaling restarts no pod")
             upgrade_everything(release, writer)
+            reshape(release, writer, 4, 1)
+            scale_in_during_a_rollout(release, writer)
             lose_things(release, writer)
             check_cluster(release, 3, 1)
             lose_all_volumes_and_restore(release, writer)
+            reinstall(release, writer)
+            switch_tls_on(release, writer)
+            check_cluster(release, 3, 1)
 
 
 @case
@@ -259,8 +398,11 @@ def cluster_from_outside_with_too_much_data_to_shrink(options):
             release.wait_until_ready()
             check_cluster(release, 3, 0)
             writer.check("the scale-in goes on when the data fits")
+            saved = list(writer.acknowledged)
             succeeded, log = release.run_job("backup")
             assert succeeded, log
+        with Release("second", beside=release) as second:
+            restore_into(second, log, saved, architecture="replication")
 
 
 @case

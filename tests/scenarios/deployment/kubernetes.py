@@ -12,6 +12,7 @@ import time
 from hashlib import sha256
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+from support.certificates import Authority
 from support.http import get
 from support.ports import free_port
 from support.process import Server, run, temporary_directory
@@ -199,6 +200,19 @@ def pods_with_users_of_their_own(options):
         eventually(lambda: "Success" in pods.evict("tessera-1"), 300, "the next one may go", interval_s=1)
         pods.kubectl("wait", "--for=delete", "pod/tessera-1", "--timeout=120s")
         pods.wait_until_ready("both gone in turn: all are ready again")
+
+
+@case
+def pods_with_certificates(options):
+    with Pods() as pods:
+        authority = Authority()
+        files = dict(zip(("tls.crt", "tls.key", "ca.crt"), (*authority.issue("tessera"), authority.certificate)))
+        pods.kubectl("create", "secret", "generic", "tessera-certificates", *(f"--from-file={name}={path}" for name, path in files.items()))
+        pods.kubectl("apply", "-k", f"{FOLDER}-tls")
+        pods.wait_until_ready("six nodes are ready")
+        tls = "--tls --cacert /certificates/ca.crt --cert /certificates/tls.crt --key /certificates/tls.key".split()
+        equal(pods.kubectl("exec", "tessera-0", "--", "redis-cli", *tls, "-c", "-h", "tessera", "set", "k", "v"), "OK\n")
+        assert "PONG" not in pods.kubectl("exec", "tessera-0", "--", "redis-cli", "ping", check=False)
 
 
 if __name__ == "__main__":
