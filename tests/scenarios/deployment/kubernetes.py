@@ -174,12 +174,16 @@ def six_pods_in_a_real_kubernetes(options):
         print(f"  each restarted in turn under writes: {log.strip()[-200:]}")
         equal("lost" in log, False, "every write that was acknowledged is there")
 
-        keys = kubectl("exec", "tessera-0", "--", "redis-cli", "--cluster", "call", "tessera-0.tessera-nodes:6379", "dbsize")
+        def key_counts():
+            # Not by the pod's name: DNS may return its old address for 30 seconds after a restart.
+            text = kubectl("exec", "tessera-0", "--", "redis-cli", "--cluster", "call", "127.0.0.1:6379", "dbsize")
+            return sorted(int(line.rsplit(" ", 1)[-1]) for line in text.splitlines() if ":6379: " in line)
+
+        keys = key_counts()
+        equal([count > 0 for count in keys], [True] * 6, "nodes that have keys")
         kubectl("delete", "pods", *pods.NODES, "--grace-period=0", "--force")
         pods.wait_until_ready("all killed at once: they are ready again")
-        again = kubectl("exec", "tessera-0", "--", "redis-cli", "--cluster", "call", "tessera-0.tessera-nodes:6379", "dbsize")
-        count = lambda text: sorted(line.rsplit(" ", 1)[-1] for line in text.splitlines() if ":6379: " in line)
-        equal(count(again), count(keys), "with their keys")
+        equal(key_counts(), keys, "with their keys")
 
 
 @case
