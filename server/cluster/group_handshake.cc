@@ -1,16 +1,15 @@
 #include "server/cluster/group_handshake.h"
 
-#include <openssl/crypto.h>
-#include <openssl/hmac.h>
-
 #include <random>
 #include <utility>
+
+#include "server/cluster/proof.h"
 
 namespace tessera {
 namespace {
 
 constexpr std::string_view kGroupSignature = "TsG1";
-constexpr size_t kLinkNonceBytes = 16, kProofBytes = 32;
+constexpr size_t kLinkNonceBytes = 16;
 
 }  // namespace
 
@@ -30,11 +29,9 @@ std::string GroupHandshake::Proofs(Side of) const {
   const std::string text = (of == Side::kDialler ? "D" : "L") + nonces + group_;
   std::string proofs;
   for (const std::string& password : passwords_) {
-    unsigned char proof[kProofBytes];
-    if (HMAC(EVP_sha256(), password.data(), static_cast<int>(password.size()),
-             reinterpret_cast<const unsigned char*>(text.data()), text.size(), proof, nullptr) == nullptr)
-      return {};
-    proofs.append(reinterpret_cast<const char*>(proof), kProofBytes);
+    const std::string proof = ProofOf(text, password);
+    if (proof.empty()) return {};
+    proofs += proof;
   }
   return proofs;
 }
@@ -44,7 +41,7 @@ bool GroupHandshake::Accepts(std::string_view proofs) const {
   bool fits = false;
   for (size_t own = 0; own < expected.size(); own += kProofBytes)
     for (size_t peer = 0; peer < proofs.size(); peer += kProofBytes)
-      fits |= CRYPTO_memcmp(expected.data() + own, proofs.data() + peer, kProofBytes) == 0;
+      fits |= IsSameProof(expected.substr(own, kProofBytes), proofs.substr(peer, kProofBytes));
   return fits;
 }
 

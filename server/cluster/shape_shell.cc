@@ -1,8 +1,6 @@
 #include "server/cluster/shape_shell.h"
 
 #include <fmt/core.h>
-#include <openssl/crypto.h>
-#include <openssl/hmac.h>
 
 #include <algorithm>
 #include <cerrno>
@@ -15,6 +13,7 @@
 #include "server/base/random.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/node_address.h"
+#include "server/cluster/proof.h"
 #include "server/config/options.h"
 #include "server/durability/durability.h"
 #include "server/execution/server_state.h"
@@ -35,11 +34,6 @@ constexpr char kBootIdPath[] = "/proc/sys/kernel/random/boot_id";
 
 shape::Shape ShapeIn(const config::Config& config) {
   return {static_cast<int>(config.cluster_shards), static_cast<int>(config.cluster_replicas_per_shard)};
-}
-
-bool IsSameProof(std::string_view expected, std::string_view given) {
-  return !expected.empty() && given.size() == expected.size() &&
-         CRYPTO_memcmp(given.data(), expected.data(), expected.size()) == 0;
 }
 
 // Empty if the command has succeeded.
@@ -107,13 +101,7 @@ const std::string& ShapeShell::Secret() const {
 }
 
 std::string ShapeShell::Proof(std::string_view kind, std::string_view nonce, std::string_view text) const {
-  const std::string message = fmt::format("{} {} {}{}", kind, nonce.size(), nonce, text);
-  unsigned char code[EVP_MAX_MD_SIZE];
-  unsigned length = 0;
-  if (HMAC(EVP_sha256(), Secret().data(), static_cast<int>(Secret().size()),
-           reinterpret_cast<const unsigned char*>(message.data()), message.size(), code, &length) == nullptr)
-    return {};
-  return {reinterpret_cast<const char*>(code), length};
+  return ProofOf(fmt::format("{} {} {}{}", kind, nonce.size(), nonce, text), Secret());
 }
 
 shape::Local ShapeShell::Describe() const {
