@@ -76,7 +76,9 @@ void SlotTransfers::EndOffers() {
              transfer.shard.view(), transfer.slots.count());
       transfer.slots.reset();
     }
-    if (transfer.slots.none()) recorded_offers_.erase(transfer.offer);
+    if (transfer.slots.any()) continue;
+    recorded_offers_.erase(transfer.offer);
+    warned_offers_.erase(transfer.offer);
   }
 }
 
@@ -197,7 +199,7 @@ void SlotTransfers::EndAcceptances() {
   const SlotSet accepted = Own(Step::kAccepted);
   for (const auto& [slot, target] : d_.migrating_to.all()) {
     ended.set(slot);
-    delays_commits_ |= accepted.test(slot);
+    delays_commits_ |= accepted.test(slot) || unrecorded_.test(slot);
   }
   for (const Core::Impl::Gift& gift : d_.gifts) ended |= gift.slots;
   claimed_ = (claimed_ | accepted) & d_.me->slots;
@@ -215,6 +217,8 @@ bool SlotTransfers::SuccessorWillClaim() const {
 void SlotTransfers::Reset(const std::vector<SlotTransfer>& transfers) {
   own_ = transfers;
   recorded_offers_.clear();
+  warned_offers_.clear();
+  unrecorded_.reset();
   known_to_.clear();
   claimed_.reset();
   held_.reset();
@@ -228,7 +232,7 @@ void SlotTransfers::OnShardLeft() {
 }
 
 const std::vector<SlotTransfer>& SlotTransfers::Advance(bool may_decline) {
-  if (!own_.empty()) {
+  if (!own_.empty() || unrecorded_.any()) {
     EndAcceptances();
     EndOffers();
     std::erase_if(own_, [](const SlotTransfer& transfer) { return transfer.slots.none(); });
@@ -239,7 +243,7 @@ const std::vector<SlotTransfer>& SlotTransfers::Advance(bool may_decline) {
 }
 
 bool SlotTransfers::AwaitsVoters() const {
-  return delays_commits_ || std::ranges::any_of(own_, [this](const SlotTransfer& transfer) {
+  return delays_commits_ || unrecorded_.any() || std::ranges::any_of(own_, [this](const SlotTransfer& transfer) {
            if (transfer.step == Step::kOffered) return !recorded_offers_.contains(transfer.offer);
            return transfer.step == Step::kAccepted && (transfer.slots & ~d_.me->slots).any();
          });
@@ -247,6 +251,7 @@ bool SlotTransfers::AwaitsVoters() const {
 
 void SlotTransfers::OnRecorded() {
   delays_commits_ = false;
+  unrecorded_.reset();
   for (const SlotTransfer& transfer : own_)
     if (transfer.step == Step::kOffered) recorded_offers_.insert(transfer.offer);
   const SlotSet slots = Arriving();
@@ -272,7 +277,7 @@ void SlotTransfers::OnTick() {
   for (const SlotTransfer& transfer : own_) {
     const InSyncRecord* record = transfer.step == Step::kOffered ? records_.PrimaryOf(transfer.shard) : nullptr;
     const NodeView* target = record != nullptr ? d_.Lookup(record->node) : nullptr;
-    if (target == nullptr || !Failed(*target) || std::exchange(awaited_, target->id) == target->id) continue;
+    if (target == nullptr || !Failed(*target) || !warned_offers_.insert(transfer.offer).second) continue;
     d_.Say(Severity::kWarning,
            "{} slots are not served until {} returns or is replaced, because it may have taken them. If its whole "
            "shard is gone for good, remove the shard's nodes with CLUSTER FORGET",
@@ -291,6 +296,7 @@ void SlotTransfers::OnTick() {
   for (SlotTransfer& transfer : own_)
     if (transfer.step == Step::kAccepted) transfer.slots &= ~settled;
   claimed_ &= d_.me->slots & ~settled;
+  unrecorded_ |= settled;
 }
 
 }  // namespace tessera::cluster

@@ -94,7 +94,8 @@ class SlotTransfers {
   bool delays_commits_ = false;
   SlotSet claimed_;                     // since they were accepted, and still defended
   std::map<NodeId, SlotSet> known_to_;  // the claimed slots that each node knows of
-  NodeId awaited_;                      // the failed target that was last logged
+  SlotSet unrecorded_;                  // no longer accepted here, but the voters may still have the acceptance
+  std::set<uint64_t> warned_offers_;    // those whose failed target was logged
 };
 
 }  // namespace tessera::cluster
