@@ -1,5 +1,6 @@
 // Tracks the visible values of each slot and the in-sync copies that hold them, and decides which losses are excused.
 #include <algorithm>
+#include <utility>
 
 #include "fmt/format.h"
 #include "tests/sim/sync_run.h"

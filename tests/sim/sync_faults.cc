@@ -1,5 +1,6 @@
 // The faults of a run with synchronous replication, and the operator who repairs what needs one.
 #include <algorithm>
+#include <utility>
 
 #include "fmt/format.h"
 #include "tests/sim/sync_run.h"
