@@ -1,6 +1,6 @@
 // For each key, the stream position of its last change, as long as that change is not committed. Keys are known by a
 // hash of their name alone, in any database. The table has a fixed size: a key that finds no room makes the other keys
-// of its bucket look changed too, which only delays their readers. Loop thread.
+// of its bucket look changed too. Their readers then wait for its commit, and fail if that fails. Loop thread.
 #pragma once
 
 #include <algorithm>
