@@ -396,6 +396,8 @@ def in_a_synchronous_group(options):
             eventually(lambda: int(primary.info("replication")["sync_held_replies"]) == held, what="the reply waits for the replica")
     equal([client.read() for client in (writer, *readers)], [1] + [[1, b"a"]] * 3)
     equal([found(replica.client(), "@n:[1 1]") for replica in replicas], ["a", "a"])
+    primary.terminate()
+    equal(found(group.primary(among=replicas).client(), "@n:[1 1]"), "a")
 
 
 def shared_file(path):
