@@ -13,6 +13,7 @@ constexpr int kInsistTimeouts = 2;
 void Core::Impl::LearnClaims(NodeView* claimant, Epoch epoch, const SlotSet& claimed) {
   if (claimant == me) return;
   NodeView* ours = IsPrimary(*me) ? me : PrimaryOf(*me);  // whose slots this node holds the data of
+  if (ours != nullptr && ours != claimant && (claimed & ours->slots).any() && !in_sync.LearnShardOf(*claimant)) return;
   size_t taken_from_ours = 0;
   SlotSet lost, insisted_on;
   const NodeView* replaced = nullptr;  // by the claimant, in a failover
@@ -49,7 +50,7 @@ void Core::Impl::LearnClaims(NodeView* claimant, Epoch epoch, const SlotSet& cla
     if (current == me) {
       lost.set(slot);
       migrating_to[slot] == claimant ? WantDurableSaveOfMovedSlot() : WantDurableSave();
-      migrating_to.Close(slot);
+      if (!in_sync.state().on || claimant->shard_id != me->shard_id) migrating_to.Close(slot);  // see BecomeReplicaOf
     }
     if (current && current == ours) ++taken_from_ours;
     if (current && current->shard_id == claimant->shard_id) {

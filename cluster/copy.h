@@ -32,6 +32,7 @@ struct Copy {
   bool leftover = false;
 
   bool caught_up() const { return state == CopyState::kRestored || state == CopyState::kCurrent; }
+  bool of_this_shard() const { return caught_up() || state == CopyState::kBehind; }
 };
 
 // Whether `a` makes a better primary than `b`. Offsets come last: they only compare within one history.

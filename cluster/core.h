@@ -273,6 +273,7 @@ struct NodeView {
   bool volume_lost = false;  // a new, empty node answers in its place
   Millis fail_since_ms = 0, orphaned_since_ms = 0, voted_at_ms = 0;
   NodeId voted_for;  // at voted_at_ms
+  Millis promoted_ms = 0;  // when this node learned that it has become a primary
   SlotSet slots;     // only for primaries
   LinkId inbound = 0;
   Millis inbound_created_ms = 0;

@@ -232,6 +232,7 @@ struct Core::Impl {
     // On the replica.
     bool can_start = false;
     std::optional<ReplicationOffset> primary_offset;
+    bool primary_restarted = false;  // it has asked for this failover, because it has less data (restart.h)
   };
   ManualFailover manual;
 
@@ -473,6 +474,10 @@ struct Core::Impl {
   void TrackCopy();
   void RequestPrimaryOffset();
   void ReportCopyIfChanged();
+  // For a replica whose primary has restarted: it has not begun to synchronise again.
+  bool HasCopyFromBeforeRestart() const {
+    return !replication.primary_link_up && replication.dataset == Dataset::kWhole;
+  }
   bool CheckRestart(bool about_to_serve);  // false: this primary must not serve yet
 
   // ---- manual_failover.cc ----

@@ -82,7 +82,7 @@ Core::Impl::CannotFailOver Core::Impl::ReasonNotToStand(const NodeView& primary)
     const bool loads = node->copy.state == CopyState::kStarting || node->copy.state == CopyState::kLoading;
     // A replica outside the in-sync set has no rank, but may have what this member has lost.
     const bool has_more = membership == InSync::Membership::kRestarted && !node->is(kNoFailover) &&
-                          node->copy.caught_up() && node->copy.offset > replication.data_offset;
+                          node->copy.of_this_shard() && node->copy.offset > replication.data_offset;
     return node != me && node->primary == primary.id && !node->volume_lost &&
            (node->data_received_ms == 0 || node->is(kPfail | kFail) || loads || has_more);
   });
@@ -161,7 +161,7 @@ void Core::Impl::HandleFailover() {
   NodeView* primary = PrimaryOf(*me);
   const bool by_hand = MayReplaceByHand();
   if (!primary || (!by_hand && (!Failed(*primary) || options.replica_no_failover)) ||
-      (primary->slot_count == 0 && !in_sync.ShardImports())) {
+      (primary->slot_count == 0 && !in_sync.ShardImports() && !manual.primary_restarted)) {
     cannot_fail_over = CannotFailOver::kNone;
     return;
   }
@@ -241,13 +241,14 @@ void Core::Impl::HandleFailover() {
     return NoteCannotFailOver(CannotFailOver::kWaitingVotes);
   }
 
-  const bool forced = by_hand && !manual.primary_offset;
+  const bool forced = by_hand && !manual.primary_offset && !manual.primary_restarted;
   if (!forced && !in_sync.MayWin()) return NoteCannotFailOver(CannotFailOver::kWaitingVotes);
 
   CLUSTER_INVARIANT(election.requested && !election.voters.empty());
   CLUSTER_INVARIANT(replication.dataset != Dataset::kLoading);
   Say(Severity::kNotice, "Election won in epoch {}: this node is now the primary", election.epoch);
   if (!by_hand) in_sync.WarnIfNotInSync();
+  if (!forced && !manual.primary_restarted) in_sync.OnElected();
   me->config_epoch = std::max(me->config_epoch, election.epoch);
   TakeOverPrimary();
 }

@@ -16,8 +16,6 @@ constexpr Millis kElectionFirstMs = 2000;
 constexpr Millis kFirstWaitingLogMs = 2000, kWaitingLogPeriodMs = 30000;
 constexpr Millis kFailoverBeginsMs = 1000;
 
-bool HasGroupData(const NodeView& node) { return IsReplica(node) && node.copy.state != CopyState::kForeign; }
-
 }  // namespace
 
 // ---- names ----
@@ -206,7 +204,8 @@ void Group::TakeRole() {
   RefreshOwnReport();
   if (d_.loading) return;
   NodeView* primary = d_.owner[0];
-  const bool vacant = primary == nullptr || (!Votes(*primary) && !IsReachable(*primary));
+  const bool vacant = primary == nullptr || (!Votes(*primary) && !IsReachable(*primary)) ||
+                      (d_.unclaimed.test(0) && d_.in_sync.IsOutdated(*primary));
   if (!vacant || vacant_since_ms_ == 0) vacant_since_ms_ = vacant ? d_.now : 0;
   if (primary == d_.me && d_.restart) return;  // see AwaitsCopy
   if (primary == d_.me || (primary != nullptr && (d_.options.group.witness || primary->id == d_.me->primary)))
@@ -247,16 +246,22 @@ void Group::Follow(NodeView& primary) {
   d_.BroadcastPong(Core::Impl::PongTo::kEverybody);
 }
 
+bool Group::HasGroupData(const NodeView& node) const {
+  return (IsReplica(node) || d_.in_sync.IsOutdated(node)) && node.copy.state != CopyState::kForeign;
+}
+
 void Group::FoundIfBest() {
   if (const std::string* missing = FirstMissing()) {
     if (IsPrimary(*d_.me)) Wait(fmt::format("member {} does not answer", *missing));
     return;
   }
   const Voters& voters = d_.electorate.voters();
-  const auto worth = [](const NodeView& node) {
+  const auto worth = [this](const NodeView& node) {
     // Among copies of the group's data only the offset counts, because the latest writes may have deleted all keys.
     const bool of_group = HasGroupData(node);
-    return std::tuple(of_group && node.copy.caught_up(), of_group, of_group ? Keys::kNone : node.member.keys,
+    const bool in_sync = node.copy.offset > 0 && d_.in_sync.IsListed(node);
+    const bool caught_up = in_sync || (node.copy.caught_up() && !d_.in_sync.IsOutdated(node));
+    return std::tuple(of_group && caught_up, of_group, of_group ? Keys::kNone : node.member.keys,
                       of_group || node.member.keys != Keys::kNone ? node.copy.offset : 0, !node.is(kNoFailover));
   };
   const bool may_found = d_.current_epoch == 0 || d_.now - vacant_since_ms_ >= kElectionFirstMs;
@@ -280,6 +285,7 @@ void Group::FoundIfBest() {
       if (may_found) d_.unclaimed = d_.assigned;
       return Wait(fmt::format("member {} claims to be the primary", name));
     }
+    if (&node != d_.me && d_.in_sync.Leads(node)) return Wait(fmt::format("member {} has become the primary", name));
     if (((&node == d_.me ? d_.OwnAbilities() : node.abilities) & kWitness) != 0) continue;
     with_own_keys += node.member.keys == Keys::kOwn ? 1 : 0;
     if (best == nullptr || worth(node) > worth(*best)) best = &node;
@@ -287,7 +293,7 @@ void Group::FoundIfBest() {
   if (best == nullptr) return Wait("all members are witnesses");
   if (with_own_keys > 1 && !HasGroupData(*best))
     return Wait("several members hold keys of their own. Empty all but one, or start them once with replicaof");
-  const auto has_data = [](const NodeView* node) { return HasGroupData(*node) && IsReachable(*node); };
+  const auto has_data = [this](const NodeView* node) { return HasGroupData(*node) && IsReachable(*node); };
   if (!HasGroupData(*best) && std::ranges::any_of(d_.AllNodes(), has_data))
     return Wait("only a former member has the group's data. Add it to the members again, or stop it");
   if (best != d_.me) return Wait(fmt::format("member {} is about to become the primary", NameOf(best->id)));

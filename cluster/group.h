@@ -61,6 +61,7 @@ class Group {
   const std::string* FirstMissing() const;
   std::optional<VoterChange> WantedWithoutMajority() const;
   void Follow(NodeView& primary);
+  bool HasGroupData(const NodeView& node) const;
   void FoundIfBest();
   void TakeAllSlots();
   void DropFormerMembers();

@@ -142,7 +142,7 @@ void Core::Impl::OnAskedToTakeOver(const Received& r) {
   if (options.replica_no_failover) {
     refusal = "cluster-replica-no-failover is set";
   } else if (restarted) {
-    if (replication.primary_link_up || replication.data_offset <= r.header.copy.offset) refusal = "it has no more data";
+    if (!HasCopyFromBeforeRestart() || replication.data_offset <= r.header.copy.offset) refusal = "it has no more data";
   } else if (!replication.primary_link_up) {
     refusal = "it is not synchronised";
   } else if (replication.disk_fails) {
@@ -154,7 +154,7 @@ void Core::Impl::OnAskedToTakeOver(const Received& r) {
   }
   if (restarted) {
     Say(Severity::kWarning, "Primary {} restarted with less data than this node has", NodeName(*r.sender));
-    StartManualFailover(FailoverMode::kForce);
+    manual.primary_restarted = StartManualFailover(FailoverMode::kForce).empty();
     return;
   }
   Say(Severity::kNotice, "Primary {} {} and asks this node to take over", NodeName(*r.sender),

@@ -46,6 +46,7 @@ InSyncRecord InSync::WantedRecord() {
   if (IsReplica(me)) {
     set_ = {};
     inherited_.clear();
+    state_.has_all_writes = false;
     transfers_.Reset({});
     const InSyncRecord* primary = records_.Find(me.primary);
     record.on = primary != nullptr && primary->on;
@@ -72,7 +73,8 @@ InSyncRecord InSync::WantedRecord() {
   if (replaced.on && replaced.shard == record.shard && d_.options.in_sync.target == 0)
     d_.Say(Severity::kWarning,
            "This primary has target-sync-replicas 0, and gives up the promise of synchronous replication");
-  record.members = set_.Members();
+  record.members = set_.Published();
+  if (record.members.empty()) AddInherited(record.members);
   record.transfers = transfers_.Advance(/*may_decline=*/!record.on || term_recorded_);
   return record;
 }
@@ -84,6 +86,11 @@ void InSync::Inherit(const NodeId& predecessor) {
   inherited_.push_back(predecessor);
   for (const auto& [id, incarnation] : record->members)
     if (id != d_.me->id) inherited_.push_back(id);
+}
+
+// If this primary fails before its first write, its successor must know the inherited copies.
+void InSync::AddInherited(InSyncMembers& members) const {
+  for (const NodeId& id : inherited_) members.emplace(id, kLeavingMember);
 }
 
 void InSync::Publish(InSyncRecord record) {
@@ -100,6 +107,7 @@ void InSync::Update() {
   if (own()->is_primary() && AwaitsVoters() && IsRecorded()) ActOnRecordedSet();
   if (transfers_.AwaitsVoters() && !d_.loading && !HasRival() && IsRecorded()) transfers_.OnRecorded();
   RefreshState();
+  if (!d_.loading && !d_.restart && std::exchange(restarted_at_, std::nullopt)) d_.WantDurableSave();
   // From the first write on, the predecessor's copy belongs to another history.
   if (state_.may_write && !inherited_.empty()) {
     inherited_.clear();
@@ -174,12 +182,11 @@ void InSync::ActOnRecordedSet() {
   if (d_.loading || d_.restart) return;
   const std::vector<NodeId> recorded = set_.Recorded(), leaving = set_.Leaving();
   set_.OnRecorded([this](const NodeId& id) { return IsRival(id); });
-  if (set_.Leaving() != leaving) d_.WantSave();
   std::optional<NodeId> rival;
   for (const auto& [id, record] : records_.all())
     if (IsRival(id) && (!term_recorded_ || std::ranges::count(leaving, id) != 0)) rival = id;
   term_recorded_ |= !rival;
-  set_recorded_ = !rival;
+  set_recorded_ = !rival && set_.Recorded().size() == set_.Published().size();
   ReportObstacle(rival ? fmt::format("node {} stood for election and may have won. If it is gone for good, remove it "
                                      "with CLUSTER FORGET",
                                      rival->view())
@@ -221,10 +228,16 @@ void InSync::CheckSupport() {
          NodeName(*node), IsPrimary(*d_.me) ? "Writes are refused" : "This shard cannot use it");
 }
 
+// A group forgets nodes by itself. The record of its latest primary must still stop the earlier ones.
+bool InSync::Keeps(const InSyncRecord& record) const {
+  return d_.Lookup(record.node) != nullptr ||
+         (d_.options.in_group() && record.on && record.is_primary() && records_.SuccessorOf(record) == nullptr);
+}
+
 void InSync::DropRecordsOfForgottenNodes() {
   std::vector<NodeId> forgotten;
   for (const auto& [id, record] : records_.all())
-    if (d_.Lookup(id) == nullptr) forgotten.push_back(id);
+    if (!Keeps(record)) forgotten.push_back(id);
   for (const NodeId& id : forgotten) {
     const bool has_copy = std::ranges::count(state_.required, id) + std::ranges::count(inherited_, id) != 0;
     if (state_.on && (d_.restart ? has_copy : IsRival(id)))
@@ -238,11 +251,24 @@ void InSync::DropRecordsOfForgottenNodes() {
   }
 }
 
+// The successor's replicas may have writes that this node lacks. Without a primary, the group picks the best copy.
+void InSync::GiveWayToLostSuccessor() {
+  const InSyncRecord* successor = own() != nullptr && ServesSlots(*d_.me) ? records_.SuccessorOf(*own()) : nullptr;
+  if (successor == nullptr || d_.Lookup(successor->node) != nullptr) return;
+  d_.Say(Severity::kWarning, "Node {} has replaced this primary, and is no member any more. Giving up the primary role",
+         successor->node.view());
+  d_.UnassignSlotsOf(d_.me);
+  ++state_.reign;
+  d_.state_check_wanted = true;
+  d_.WantDurableSave();
+}
+
 void InSync::OnTick() {
   CheckSupport();
   if (records_.empty()) return;
   DropRecordsOfForgottenNodes();
   FollowSuccessorWithoutSlots();
+  GiveWayToLostSuccessor();
   transfers_.OnTick();
   if (!AwaitsVoters() && !transfers_.AwaitsVoters() && !(state_.on && d_.electorate.voters().next)) return;
   for (const NodeView* node : d_.AllNodes()) {
@@ -269,11 +295,14 @@ void InSync::OnReport(const NodeView& sender, Epoch epoch, const InSyncReport& r
   Peer& peer = peers_[sender.id];
   peer.digest = report.digest;
   uint64_t own_version = 0;
-  bool sender_waits = false;
+  bool sender_waits = false, hides_successor = false;
   for (const InSyncRecord& record : report.records) {
+    if (record.node == sender.id) peer.incarnation = record.incarnation;
     if (record.node == d_.me->id) {
       own_version = record.version;
-    } else if (d_.Lookup(record.node) != nullptr && records_.Store(record)) {
+    } else if (!Keeps(record)) {
+      hides_successor |= own() != nullptr && own()->is_primary() && record.is_primary() && record.Outranks(*own());
+    } else if (records_.Store(record)) {
       d_.WantDurableSave();
       sender_waits |= record.node == sender.id && record.on && record.role != RecordRole::kReplica;
     }
@@ -284,6 +313,8 @@ void InSync::OnReport(const NodeView& sender, Epoch epoch, const InSyncReport& r
     record.version = own_version;
     record.incarnation = own_version + 1;
     Publish(std::move(record));
+  } else if (hides_successor) {
+    peer.version = 0;  // the reply counts again once this node knows that successor, or the sender has forgotten it
   } else if (own() != nullptr && (report.digest == records_.digest() || report.complete)) {
     peer.version = report.digest == records_.digest() ? own()->version : own_version;
     peer.epoch = epoch;
@@ -302,16 +333,19 @@ InSync::Membership InSync::MembershipOf(const NodeView& replica) const {
   if (!primary->on) return Membership::kNotNeeded;
   const auto member = primary->members.find(replica.id);
   const InSyncRecord* record = records_.Find(replica.id);
-  if (member == primary->members.end()) return Membership::kOutside;
+  if (member == primary->members.end() || member->second == kLeavingMember) return Membership::kOutside;
   return record != nullptr && record->incarnation == member->second ? Membership::kMember : Membership::kRestarted;
 }
 
 bool InSync::MayWin() const {
   const Membership membership = MembershipOf(*d_.me);
   if (membership == Membership::kNotNeeded) return true;
+  if (membership == Membership::kRestarted && d_.manual.primary_restarted) return false;
   return membership != Membership::kOutside && own() != nullptr && own()->on && own()->role == RecordRole::kCandidate &&
          own()->term == d_.election.epoch && IsRecorded();
 }
+
+void InSync::OnElected() { state_.has_all_writes = MembershipOf(*d_.me) == Membership::kMember; }
 
 bool InSync::ShardImports() const {
   const InSyncRecord* primary = records_.Find(IsPrimary(*d_.me) ? d_.me->id : d_.me->primary);
@@ -328,6 +362,34 @@ void InSync::WarnIfNotInSync() {
     d_.Say(Severity::kWarning,
            "No in-sync copy is known to be intact. This promotion gives up the promise of synchronous replication: "
            "acknowledged writes may be lost");
+}
+
+bool InSync::IsListed(const NodeView& node) const {
+  const InSyncRecord* primary = records_.PrimaryOf(node.shard_id);
+  return primary != nullptr && primary->members.contains(node.id);
+}
+
+bool InSync::Leads(const NodeView& node) const {
+  const InSyncRecord* primary = records_.PrimaryOf(node.shard_id);
+  return primary != nullptr && primary->on && primary->node == node.id;
+}
+
+bool InSync::IsOutdated(const NodeView& node) const {
+  const InSyncRecord* primary = records_.Find(IsPrimary(node) ? node.id : node.primary);
+  if (primary == nullptr) {  // it may be forgotten, and only the record of the latest primary is kept
+    const InSyncRecord* latest = records_.PrimaryOf(node.shard_id);
+    return IsReplica(node) && latest != nullptr && latest->on;
+  }
+  return records_.SuccessorOf(*primary) != nullptr && (primary->is_primary() || IsReplica(node));
+}
+
+// A node's first message names no shard. If this node followed it as a stranger, its copy would no longer count.
+bool InSync::LearnShardOf(NodeView& claimant) {
+  const bool is_new = d_.now - claimant.created_ms <= d_.options.node_timeout_ms;
+  if (!is_new || !(state_.on || state_.confirms)) return true;
+  const InSyncRecord* record = records_.Find(claimant.id);
+  if (record != nullptr && record->shard == d_.me->shard_id) d_.SetShard(&claimant, record->shard);
+  return record != nullptr || claimant.shard_id == d_.me->shard_id;
 }
 
 // A replaced primary can come by a greater config epoch, for example by importing a slot just before it was cut off.
@@ -347,9 +409,19 @@ bool InSync::HasReplacedWholly(const NodeView& claimant, const NodeView& primary
          });
 }
 
+// A primary deletes the keys of other shards' slots while it compares. After another restart, those deletions must not
+// make up for writes that it has lost.
+std::optional<ReplicationOffset> InSync::OffsetAtRestart(std::optional<ReplicationOffset> loaded) {
+  if (!loaded || own() == nullptr || !own()->on || d_.options.in_group()) return loaded;
+  restarted_at_ = std::min(*loaded, restarted_at_.value_or(*loaded));
+  d_.WantDurableSave();
+  return restarted_at_;
+}
+
 // A member that has not restarted has every committed write. Otherwise the longest of all copies is the best guess.
 void InSync::CompareWithMembers(const LoadedFiles& files, CopyComparison& comparison) {
   DropRecordsOfForgottenNodes();  // it warns only while the comparison lasts
+  comparison.answer_expected |= d_.options.in_group() && IsOutdated(*d_.me);
   std::vector<NodeId> required = set_.Required();
   required.insert(required.end(), inherited_.begin(), inherited_.end());
   if (d_.options.in_sync.target == 0 || required.empty()) return;
@@ -375,32 +447,44 @@ void InSync::CompareWithMembers(const LoadedFiles& files, CopyComparison& compar
   } else if (!files.blank()) {  // any replica is better than nothing
     comparison.longer = nullptr;
   }
-  if (missing == nullptr || (best != nullptr && std::get<0>(worth(*best)))) return;
-  comparison.answer_expected = true;
-  if (missing->is(kPfail | kFail))
+  if (best != nullptr && std::get<0>(worth(*best))) missing = nullptr;
+  comparison.answer_expected |= missing != nullptr;
+  const NodeView* awaited = missing != nullptr ? missing : comparison.longer;
+  if (awaited != nullptr && awaited->is(kPfail | kFail))
     ReportObstacle(
         fmt::format("this node has restarted, and its in-sync replica {} may have more data. If that "
                     "replica is gone for good, remove it with CLUSTER FORGET",
-                    NodeName(*missing)));
+                    NodeName(*awaited)));
+}
+
+// The request may arrive late, when this node has gone on after all. The replica must then not win without its writes.
+void InSync::BeforeAskingToTakeOver(const NodeView& replica) {
+  if (!state_.on) return;
+  InSyncMembers members = set_.Published();
+  members[replica.id] = peers_[replica.id].incarnation;
+  AddInherited(members);
+  set_ = InSyncSet(members);
+  Update();
 }
 
 // ---- nodes.conf ----
 
 void InSync::AppendVariables(std::string& text) const {
   for (const auto& [id, record] : records_.all()) text += " inSync " + record.Text();
-  for (const NodeId& id : set_.Leaving()) text += " inSyncLeaving " + id.str();
   for (const NodeId& id : inherited_) text += " inSyncInherited " + id.str();
+  if (restarted_at_) text += fmt::format(" inSyncRestartedAt {}", *restarted_at_);
 }
 
 bool InSync::ParseVariable(std::string_view name, std::string_view value) {
+  if (name == "inSyncRestartedAt") return ParseNumber(value, restarted_at_.emplace()) && *restarted_at_ >= 0;
   if (name == "inSyncInherited") {
     if (!NodeId::IsValid(value)) return false;
     inherited_.emplace_back(value);
   } else if (name == "inSyncLeaving") {
     if (!NodeId::IsValid(value)) return false;
-    std::vector<NodeId> leaving = set_.Leaving();
-    leaving.emplace_back(value);
-    set_ = InSyncSet(set_.Members(), leaving);
+    InSyncMembers published = set_.Published();
+    published.emplace(NodeId(value), kLeavingMember);
+    set_ = InSyncSet(published);
   } else if (name == "inSync") {
     std::optional<InSyncRecord> record = InSyncRecord::Parse(value);
     if (!record) return false;
@@ -411,7 +495,7 @@ bool InSync::ParseVariable(std::string_view name, std::string_view value) {
       if (!record->is_primary()) record->term = 0;
       d_.WantSaveBeforeActing();
       followed_ = d_.me->primary;
-      set_ = InSyncSet(record->members, set_.Leaving());
+      set_ = InSyncSet(record->members);
       transfers_.Reset(record->transfers);
     }
     records_.Store(*record);

@@ -10,7 +10,8 @@
 //   3. A candidate wins only when its candidacy is recorded, and it is then still a member of its primary's set with
 //      its present incarnation.
 //   4. A primary that restarts may have lost data. It serves only after it has compared itself with its members.
-//      Until a new primary has members of its own, those are its predecessor and the predecessor's members.
+//      Until a new primary has members of its own, those are its predecessor and the predecessor's members. If it asks
+//      a replica to take over, it makes that replica a member, and rules 2 and 3 apply.
 //   5. Within a shard, slots go to the greater term, whatever the config epochs are.
 //   6. Slots change their shard only when that is recorded (slot_transfers.h).
 //
@@ -59,6 +60,8 @@ class InSync {
   Membership MembershipOf(const NodeView& replica) const;
   // Whether this node, which has the votes, may take over now.
   bool MayWin() const;
+  // This node is about to take over by the rules, from a primary that has not lost data.
+  void OnElected();
   // Whether the voters have this node's record. A change of the voters waits for it.
   bool IsRecorded() const;
   // Whether another node of the shard has replaced this primary, or may do so.
@@ -68,12 +71,23 @@ class InSync {
   bool ShardImports() const;
   // Logs a warning if this node, which is about to become the primary without an operator, may lack committed writes.
   void WarnIfNotInSync();
+  // Whether the node is in the record of its shard's latest primary. The longest of these copies is the best one.
+  bool IsListed(const NodeView& node) const;
+  // Whether the node is the latest primary of its shard. Its record can arrive before its claim.
+  bool Leads(const NodeView& node) const;
+  // Whether the node is, or follows, a primary that has been replaced.
+  bool IsOutdated(const NodeView& node) const;
 
+  // False if the claim has to wait for the claimant's record.
+  bool LearnShardOf(NodeView& claimant);
   // Orders two claims to one slot. Equal: the config epochs decide.
   std::strong_ordering CompareClaims(const NodeView& claimant, const NodeView& owner) const;
   // Whether `claimant` has replaced `primary`, and the slots that it does not claim have left the shard.
   bool HasReplacedWholly(const NodeView& claimant, const NodeView& primary) const;
+  // The offset by which a restarted primary compares itself, if its files end at `loaded`.
+  std::optional<ReplicationOffset> OffsetAtRestart(std::optional<ReplicationOffset> loaded);
   void CompareWithMembers(const LoadedFiles& files, CopyComparison& comparison);
+  void BeforeAskingToTakeOver(const NodeView& replica);
 
   // nodes.conf
   void AppendVariables(std::string& text) const;
@@ -82,6 +96,7 @@ class InSync {
  private:
   struct Peer {
     uint64_t digest = 0;
+    uint64_t incarnation = 0;  // as the peer itself has reported it, so it is never newer than NodeView::copy
     // The version of this node's record that the peer has stored, and the peer's current epoch when it reported that.
     uint64_t version = 0;
     Epoch epoch = 0;
@@ -91,6 +106,7 @@ class InSync {
   bool Stands();
   InSyncRecord WantedRecord();
   void Inherit(const NodeId& predecessor);
+  void AddInherited(InSyncMembers& members) const;
   void Publish(InSyncRecord record);
   bool HasStored(const NodeView& node) const;
   bool CountsAsVoter(const NodeView& voter) const;
@@ -99,7 +115,9 @@ class InSync {
   void ActOnRecordedSet();
   void FollowSuccessorWithoutSlots();
   void CheckSupport();
+  bool Keeps(const InSyncRecord& record) const;
   void DropRecordsOfForgottenNodes();
+  void GiveWayToLostSuccessor();
   void RefreshState();
   void ReportObstacle(const std::string& obstacle);
 
@@ -108,11 +126,12 @@ class InSync {
   SlotTransfers transfers_{d_, records_};
   std::map<NodeId, Peer> peers_;
   InSyncSet set_;
-  std::vector<NodeId> inherited_;  // see rule 4
+  std::vector<NodeId> inherited_;                  // see rule 4
+  std::optional<ReplicationOffset> restarted_at_;  // until the comparison has ended
   InSyncState state_;
   NodeId followed_;             // by this incarnation
   bool term_recorded_ = false;  // since the promotion or the restart
-  bool set_recorded_ = false;   // the present version, and no leaving replica is left
+  bool set_recorded_ = false;   // the present version, and every change in it has taken effect
   Millis confirmations_ms_ = 0;
   std::string obstacle_;  // as last logged
   NodeId unsupported_;    // UnableNode() at the last tick, while the option is on

@@ -18,6 +18,8 @@ namespace tessera::cluster {
 
 // A replica and its incarnation, which changes when it restarts or follows another primary.
 using InSyncMembers = std::map<NodeId, uint64_t>;
+// In place of the incarnation: the replica's copy still counts, but it may not be elected.
+inline constexpr uint64_t kLeavingMember = UINT64_MAX;
 
 // A shard's part in a change of the slots' owner (slot_transfers.h).
 struct SlotTransfer {
@@ -41,7 +43,7 @@ struct InSyncRecord {
   Role role = Role::kReplica;
   Epoch term = 0;         // the epoch in which the node became, or may become, the primary; 0 for a replica
   bool on = false;        // the shard replicates synchronously
-  InSyncMembers members;  // of a primary: the replicas that may be elected
+  InSyncMembers members;  // of a primary: the replicas that have every committed write
   std::vector<SlotTransfer> transfers = {};  // of a primary
 
   bool operator==(const InSyncRecord&) const = default;

@@ -5,9 +5,11 @@
 
 namespace tessera::cluster {
 
-InSyncSet::InSyncSet(const InSyncMembers& members, const std::vector<NodeId>& leaving) {
-  for (const auto& [id, incarnation] : members) replicas_[id] = {.member = true, .incarnation = incarnation};
-  for (const NodeId& id : leaving) replicas_[id].leaving = !members.contains(id);
+InSyncSet::InSyncSet(const InSyncMembers& published) {
+  for (const auto& [id, incarnation] : published) {
+    const bool leaving = incarnation == kLeavingMember;
+    replicas_[id] = {.member = !leaving, .leaving = leaving, .incarnation = incarnation};
+  }
 }
 
 template <typename Filter>
@@ -88,16 +90,17 @@ void InSyncSet::Remove(int target, int min, const Predicate& follows) {
 }
 
 void InSyncSet::OnRecorded(const Predicate& may_be_elected) {
+  const bool contested = std::ranges::any_of(Required(), may_be_elected);
   for (auto& [id, replica] : replicas_) {
-    replica.recorded = replica.member;
+    replica.recorded = replica.member && (replica.recorded || !contested);
     replica.leaving = replica.leaving && may_be_elected(id);
   }
 }
 
-InSyncMembers InSyncSet::Members() const {
+InSyncMembers InSyncSet::Published() const {
   InSyncMembers members;
   for (const auto& [id, replica] : replicas_)
-    if (replica.member) members.emplace(id, replica.incarnation);
+    if (replica.member || replica.leaving) members.emplace(id, replica.member ? replica.incarnation : kLeavingMember);
   return members;
 }
 

@@ -3,8 +3,8 @@
 //   outside --keeps up--> joining --has all that was committed without it--> member --falls behind--> leaving -->
 //   outside
 //
-// Writes wait for a replica from `joining` until the voters have recorded a set without it. Only members are published,
-// so a replica can be elected only while every write waits for it.
+// Writes wait for a replica from `joining` until the voters have recorded that it is leaving. Only members can be
+// elected, so every write waits for a replica that can.
 #pragma once
 
 #include <cstdint>
@@ -38,6 +38,7 @@ struct InSyncState {
   // ---- as a primary
   bool on = false;
   uint64_t reign = 0;            // changes with each promotion
+  bool has_all_writes = false;   // elected as a member; false after a restart or a forced failover
   bool may_commit = false;       // the voters have recorded this primary, and no successor is known
   bool may_write = false;        // enough members respond
   std::vector<NodeId> required;  // a write is committed when all of these have confirmed it
@@ -56,16 +57,17 @@ class InSyncSet {
   using Predicate = std::function<bool(const NodeId&)>;
 
   InSyncSet() = default;
-  // After a restart.
-  InSyncSet(const InSyncMembers& members, const std::vector<NodeId>& leaving);
+  // For a primary that has restarted.
+  explicit InSyncSet(const InSyncMembers& published);
 
   // `follows` tells whether a node is still a replica of this primary.
   void Update(Millis elapsed_ms, Millis node_timeout_ms, const InSyncOptions& options,
               const Confirmations& confirmations, const Predicate& follows);
-  // A majority of the voters has stored Members(). A leaving replica stays required if it `may_be_elected` already.
+  // A majority of the voters has stored Published(). A leaving replica stays required if it `may_be_elected` already.
+  // No admission counts while any required replica may, because the winner need not know of the new member.
   void OnRecorded(const Predicate& may_be_elected);
 
-  InSyncMembers Members() const;
+  InSyncMembers Published() const;  // the members, and those that are leaving
   std::vector<NodeId> Recorded() const;
   std::vector<NodeId> Required() const;
   std::vector<NodeId> Leaving() const;

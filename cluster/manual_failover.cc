@@ -76,6 +76,7 @@ void Core::Impl::OnReplicationStatus(const ReplicationStatus& status) {
   replication = status;
   me->offset = status.offset;
   TrackCopy();
+  if (manual.primary_restarted && !HasCopyFromBeforeRestart()) ResetManualFailover();
   if (!manual.end_ms) return;
   if (IsReplica(*me)) {
     manual_check_wanted = true;

@@ -127,6 +127,7 @@ void Core::Impl::SetPrimary(NodeView* node, NodeView* primary) {
 
 void Core::Impl::BecomeKnownPrimary(NodeView* node) {
   if (IsPrimary(*node)) return;
+  node->promoted_ms = now;
   // What failed was a replica. That gives nobody the right to replace the primary it has become meanwhile, whoever
   // tells: it has a node timeout from now to answer.
   if (IsReplica(*node) && node->is(kPfail | kFail)) {
@@ -170,7 +171,8 @@ void Core::Impl::BecomeReplicaOf(NodeView* primary) {
   if (IsPrimary(*me)) {
     me->flags = static_cast<uint16_t>((me->flags & ~(kPrimary | kMigrateTo)) | kReplica);
     UnassignSlotsOf(me);
-    CloseOpenSlots();
+    // With synchronous replication, this copy may have to take over again before it has its successor's marks.
+    if (!in_sync.state().on) CloseOpenSlots();
   }
   if (me->primary != primary->id) copy.OnNewPrimary(now);
   predecessor_overruled = false;

@@ -37,7 +37,8 @@ void Core::Impl::OnFilesLoaded(const SlotsWithKeys& event) {
   }
   if (IsReplica(*me) && copy.OnFilesLoaded(event.offset)) WantSave();
   if (ServesSlots(*me) || (IsPrimary(*me) && in_sync.ShardImports()))
-    restart = Restart{.files = {.offset = event.offset, .has_keys = event.slots.any()}, .loaded_ms = now};
+    restart = Restart{.files = {.offset = in_sync.OffsetAtRestart(event.offset), .has_keys = event.slots.any()},
+                      .loaded_ms = now};
 }
 
 void Core::Impl::TrackCopy() {

@@ -276,6 +276,11 @@ void Core::Impl::LearnRole(Received& r) {
   }
   NodeView* primary = Lookup(h.primary);
   if (primary == sender) return;
+  // Each peer has two links, so a message from before its promotion can arrive after its claim. Ignore the old role.
+  if (now - sender->promoted_ms <= options.node_timeout_ms && ServesSlots(*sender) &&
+      h.config_epoch < sender->config_epoch && h.current_epoch <= sender->config_epoch && primary != nullptr &&
+      primary->slot_count == 0 && primary->shard_id == sender->shard_id)
+    return;
   if (IsPrimary(*sender)) {
     Say(Severity::kNotice, "Node {} is now a replica of {}", NodeName(*sender), h.primary.view());
     // A failover inside the shard: what the old primary held and now claims for the new one goes over at once, so

@@ -74,6 +74,7 @@ bool Core::Impl::CheckRestart(bool about_to_serve) {
       "This node restarted with less data than its replica {} has (offset {} against {}): asking the replica to take "
       "over",
       NodeName(replica), restart->files.offset.value_or(0), replica.copy.offset);
+  in_sync.BeforeAskingToTakeOver(replica);
   SendMessage(replica.outbound, MakeMessage(MessageType::kMfStart));
   return false;
 }

@@ -294,6 +294,23 @@ TEST(ConfigUpdate, MovesSlotsWithinTheShardWhenTheOldPrimarySpeaksFirst) {
   EXPECT_TRUE(b.core->ok());
 }
 
+TEST(ConfigUpdate, IgnoresTheRoleInAMessageFromBeforeAPromotion) {
+  for (const char self : {'a', 'b'}) {
+    Bench b(SixNodes(self));
+    b.Settle();
+    const Message as_replica = b.From('d', MessageType::kPong);
+    b.Deliver(Claim(b, 'd', 11, Slots(0, 5460)));
+    b.Reply(as_replica);
+    ASSERT_NE(b.core->OwnerOf(0), nullptr);
+    EXPECT_EQ(b.core->OwnerOf(0)->id, Id('d'));
+    EXPECT_TRUE(b.View('d').is(kPrimary));
+
+    b.now += b.node_timeout_ms + 1;  // the node has gone back to an older nodes.conf
+    b.Reply(as_replica);
+    EXPECT_TRUE(b.View('d').is(kReplica));
+  }
+}
+
 TEST(ConfigUpdate, FreesTheSlotsOfAPrimaryThatLeftItsShard) {
   Bench b(SixNodes('a'));
   b.Settle();

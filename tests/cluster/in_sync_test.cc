@@ -28,9 +28,9 @@ TEST_F(InSyncSetTest, WritesWaitForAReplicaBeforeItIsPublished) {
   EXPECT_EQ(set_.Required(), Ids());
   Tick(200, {{a_, 1, 100}});
   EXPECT_EQ(set_.Required(), Ids{a_});
-  EXPECT_TRUE(set_.Members().empty()) << "writes up to 200 may be committed without it";
+  EXPECT_TRUE(set_.Published().empty()) << "writes up to 200 may be committed without it";
   Tick(300, {{a_, 1, 200}});
-  EXPECT_EQ(set_.Members(), (InSyncMembers{{a_, 1}}));
+  EXPECT_EQ(set_.Published(), (InSyncMembers{{a_, 1}}));
   EXPECT_FALSE(set_.HasResponsive(1));
   Record();
   EXPECT_TRUE(set_.HasResponsive(1));
@@ -39,14 +39,25 @@ TEST_F(InSyncSetTest, WritesWaitForAReplicaBeforeItIsPublished) {
 TEST_F(InSyncSetTest, ASilentReplicaIsRequiredUntilItsRemovalIsRecorded) {
   Tick(0, {{a_, 1, 0}});
   for (int i = 0; i < 5; ++i) Tick(100, {{a_, 1, 0}});
-  EXPECT_FALSE(set_.Members().empty());
+  EXPECT_EQ(set_.Published(), (InSyncMembers{{a_, 1}}));
   Tick(100, {{a_, 1, 0}});
-  EXPECT_TRUE(set_.Members().empty());
+  EXPECT_EQ(set_.Published(), (InSyncMembers{{a_, kLeavingMember}}));
+  EXPECT_EQ(InSyncSet(set_.Published()).Leaving(), Ids{a_}) << "after a restart";
   EXPECT_EQ(set_.Required(), Ids{a_});
   Record(/*candidate=*/true);
   EXPECT_EQ(set_.Required(), Ids{a_});
   Record();
   EXPECT_EQ(set_.Required(), Ids());
+}
+
+TEST_F(InSyncSetTest, NoAdmissionCountsWhileAMemberMayHaveWon) {
+  Tick(0, {{a_, 1, 0}});
+  Record();
+  Tick(0, {{a_, 1, 0}, {b_, 1, 0}});
+  Record(/*candidate=*/true);
+  EXPECT_EQ(set_.Recorded(), Ids{a_});
+  Record();
+  EXPECT_EQ(set_.Recorded(), (Ids{a_, b_}));
 }
 
 TEST_F(InSyncSetTest, KeepsTheMinimumAndReplacesAMemberWithASpare) {
@@ -55,18 +66,18 @@ TEST_F(InSyncSetTest, KeepsTheMinimumAndReplacesAMemberWithASpare) {
   Record();
   EXPECT_EQ(set_.Recorded(), Ids{a_});
   Tick(0, {});
-  EXPECT_EQ(set_.Members(), (InSyncMembers{{a_, 1}}));
+  EXPECT_EQ(set_.Published(), (InSyncMembers{{a_, 1}}));
   EXPECT_FALSE(set_.HasResponsive(1));
   Tick(0, {{b_, 1, 0}});
-  EXPECT_EQ(set_.Members(), (InSyncMembers{{b_, 1}}));
+  EXPECT_EQ(set_.Published(), (InSyncMembers{{a_, kLeavingMember}, {b_, 1}}));
 }
 
 TEST_F(InSyncSetTest, ARestartedMemberHasToCatchUpAgain) {
   Tick(100, {{a_, 1, 100}});
   Tick(100, {{a_, 2, 0}});
-  EXPECT_EQ(set_.Members(), (InSyncMembers{{a_, 1}}));
+  EXPECT_EQ(set_.Published(), (InSyncMembers{{a_, 1}}));
   Tick(100, {{a_, 2, 100}});
-  EXPECT_EQ(set_.Members(), (InSyncMembers{{a_, 2}}));
+  EXPECT_EQ(set_.Published(), (InSyncMembers{{a_, 2}}));
 }
 
 TEST_F(InSyncSetTest, RecordsHaveATextFormAndOnlyNewerOnesAreStored) {

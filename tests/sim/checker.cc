@@ -163,7 +163,11 @@ void Checker::RoleChanged(int node, Process& p) {
   if (p.forced_role || world_.server(node).founds) return;
   Epoch epoch = core.me().config_epoch;
   world_.Count("elections won");
-  auto [winner, first] = winners_.emplace(epoch, p.id);
+  constexpr uint64_t kForcedVersionStep = 1000;  // as in cluster/electorate.cc
+  const uint64_t forced_voters = core.voters().version / kForcedVersionStep;
+  const std::string group =
+      core.options().in_group() ? fmt::format("{} {}", core.me().shard_id.view(), forced_voters) : "";
+  auto [winner, first] = winners_.emplace(std::pair(group, epoch), p.id);
   if (!first && winner->second != p.id)
     world_.Violate(fmt::format("n{} wins epoch {} that {} has won", node, epoch, winner->second));
   int votes = 0;

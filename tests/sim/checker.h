@@ -74,7 +74,9 @@ class Checker {
   std::vector<Process> processes_;
   cluster::Millis paths_changed_ms_ = -1;
   std::map<std::string, Identity> identities_;
-  std::map<cluster::Epoch, std::string> winners_;
+  // A group forgets its votes when a majority of its voters loses their volumes. The first part of the key tells the
+  // electorates apart, and is empty in a cluster.
+  std::map<std::pair<std::string, cluster::Epoch>, std::string> winners_;
   std::map<uint64_t, cluster::Voters> voters_;
   bool voters_forced_ = false;
 };

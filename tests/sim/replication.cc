@@ -153,7 +153,8 @@ void World::ReplicationStep(int node) {
   const bool same_process = p.core && p.life == s.link_life && s.link_node == source;
   if ((s.link_up || s.sync == Server::Sync::kReceiving) && !same_process) return down();
   if (!p.core || p.starting || (p.following && (!p.link_up || p.primary == s.core->self()))) return down();
-  if (p.core->ComparesWithReplicas()) return down();
+  if (p.core->ComparesWithReplicas() || (!p.following && p.core->me().is(cluster::kReplica))) return down();
+  if (!p.following && config_.options.in_group() && p.core->me().slot_count == 0 && !s.link_up) return down();
   if (p.core->self() != s.primary) {  // the handshake asks who is there
     Count("replicas that found another node at their primary's address");
     return down();

@@ -21,8 +21,22 @@ void SyncRun::Check(int n, Slot slot, Part& part, const char* when) {
   if (HasAllVisible(n, slot, part)) return;
   const auto lost = [&](uint64_t value) { return !Has(n, slot, value); };
   if (forced_) return world_.Count("sync: values lost after a forced failover", std::erase_if(part.visible, lost));
-  world_.Violate(fmt::format("n{} lacks the visible value {} of slot {} {}; the in-sync copies were on nodes {}", n,
-                             *std::ranges::find_if(part.visible, lost), slot, when, fmt::join(part.in_sync, " ")));
+  const uint64_t value = *std::ranges::find_if(part.visible, lost);
+  std::set<int> kept = part.in_sync;
+  std::erase_if(kept, [&](int holder) { return lost_[holder].contains({slot, value}); });
+  world_.Violate(fmt::format("n{} lacks the visible value {} of slot {} {}; of the in-sync nodes {}, it survived on {}",
+                             n, value, slot, when, fmt::join(part.in_sync, " "), fmt::join(kept, " ")));
+}
+
+// A new primary commits the uncommitted end of its predecessor's log. The predecessor's other members need not have it.
+void SyncRun::MakeVisible(int primary, const LogEntry& entry, Part& part) {
+  part.visible.insert(entry.value);
+  const cluster::InSyncState& state = world_.core(primary).in_sync();
+  if (state.may_write) return;
+  for (const int n : part.in_sync)
+    if (n != primary && std::ranges::count(state.members, id_of_[n]) == 0 &&
+        !Stored(n).contains({entry.slot, entry.value}))
+      lost_[n][{entry.slot, entry.value}] = entry.uid;
 }
 
 // `is_new`: after a promotion or a migration.
@@ -30,6 +44,7 @@ void SyncRun::Track(int n, Slot slot, Part& part, bool is_new, bool just_recorde
   const Core& core = world_.core(n);
   const bool reigns = just_recorded || (core.ok() && !core.in_doubt() && core.in_sync().may_write);
   if (((!is_new || core.ComparesWithReplicas()) && !reigns) || !HasAllVisible(n, slot, part)) return;
+  if (!is_new && !just_recorded && !part.in_sync.empty() && !part.in_sync.contains(n)) return;  // it was replaced
   // A promotion adds a copy. The others count until the new primary accepts writes.
   if (core.in_sync().may_write) part.in_sync.clear();
   part.in_sync.insert(n);
@@ -71,9 +86,24 @@ void SyncRun::TrackInSyncCopies(int n, bool just_recorded) {
 void SyncRun::OnMemberRemoved(int primary, const NodeId& id) {
   const auto member = index_of_.find(id);
   if (member == index_of_.end() || id != id_of_[member->second]) return;
+  bool counted = false;
   for (auto& [slot, history] : slots_)
     for (Part* part : {&history.owned, &history.imported})
-      if (part->in_sync.contains(primary) && part->in_sync.erase(member->second) != 0) ExcuseLosses(slot, *part);
+      counted |= part->in_sync.contains(primary) && part->in_sync.erase(member->second) != 0;
+  if (counted) ExcuseLosses();
+}
+
+// The operator has given up the copy of a member that was removed before. If the others knew nothing of the earlier
+// group, the operator also empties that member, as the guide says.
+void SyncRun::OnGroupFounded(int primary) {
+  const int removed = world_.server(primary).unlisted;
+  if (removed < 0) return;
+  forced_ |=
+      world_.IsAlive(removed) && ServesSlots(world_.core(removed).me());  // like a takeover from a living primary
+  files_lost_ = true;
+  AssumeLost(removed);
+  for (auto& [slot, history] : slots_) ExcuseLosses(slot, history.owned);
+  if (world_.core(primary).me().config_epoch == 1) world_.scheduler().After(0, [=, this] { LoseVolume(removed); });
 }
 
 // The operator has removed them from the group.
@@ -85,10 +115,38 @@ void SyncRun::DropRemovedMembers(int primary) {
   }
 }
 
+// What the node has, or will have when it has loaded a full synchronisation or its files.
+SyncRun::StoredValues SyncRun::Stored(int n) const {
+  const Server& s = world_.server(n);
+  StoredValues values;
+  for (const LogEntry& change : s.sync == Server::Sync::kLoading ? s.image : s.log) {
+    if (change.op == LogEntry::Op::kWrite) values[{change.slot, change.value}] = change.uid;
+    if (change.op == LogEntry::Op::kDropSlot)
+      std::erase_if(values, [&](const auto& value) { return value.first.first == change.slot; });
+  }
+  return values;
+}
+
+void SyncRun::AssumeLost(int n) {
+  for (const auto& [value, uid] : Stored(n)) lost_[n][value] = std::max(lost_[n][value], uid);
+}
+
+// An older copy of a value does not count: it is from before the slot left this shard.
+void SyncRun::DiscountWhatIsStored(int n) {
+  if (lost_[n].empty()) return;
+  const StoredValues stored = Stored(n);
+  std::erase_if(lost_[n], [&](const auto& lost) {
+    const auto found = stored.find(lost.first);
+    return found != stored.end() && found->second >= lost.second;
+  });
+}
+
 void SyncRun::NoticeLosses() {
   bool any_ended = false;
   for (int n = 0; n < world_.size(); ++n) {
     if (world_.IsAlive(n)) index_of_[id_of_[n] = world_.core(n).self()] = n;
+    const auto is_back = [&](const auto& lost) { return Has(n, lost.first.first, lost.first.second); };
+    if (world_.Serves(n) && std::ranges::any_of(lost_[n], is_back)) DiscountWhatIsStored(n);
     if (At(n).life == world_.server(n).life) continue;
     At(n) = {.life = world_.server(n).life, .served = At(n).served, .imported = At(n).imported};
     any_ended = true;
@@ -97,6 +155,7 @@ void SyncRun::NoticeLosses() {
 }
 
 void SyncRun::ExcuseLosses() {
+  for (int n = 0; n < world_.size(); ++n) DiscountWhatIsStored(n);
   for (auto& [slot, history] : slots_) {
     ExcuseLosses(slot, history.owned);
     ExcuseLosses(slot, history.imported);
@@ -108,14 +167,8 @@ void SyncRun::ExcuseLosses() {
 
 void SyncRun::ExcuseLosses(Slot slot, Part& part) {
   if (part.in_sync.empty()) return;
-  std::set<uint64_t> kept;
-  for (const int n : part.in_sync) {
-    const Server& s = world_.server(n);
-    for (const LogEntry& change : s.sync == Server::Sync::kLoading ? s.image : s.log)
-      if (change.op == LogEntry::Op::kWrite && change.slot == slot) kept.insert(change.value);
-  }
   std::erase_if(part.visible, [&](uint64_t value) {
-    if (kept.contains(value)) return false;
+    if (!std::ranges::all_of(part.in_sync, [&](int n) { return lost_[n].contains({slot, value}); })) return false;
     if (always_ && !files_lost_ && !forced_) world_.Violate(fmt::format("value {} is on no in-sync disk", value));
     world_.Count("sync: values lost with every in-sync copy");
     return true;

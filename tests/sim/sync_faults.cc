@@ -10,6 +10,7 @@ namespace tessera::sim {
 void SyncRun::Suffer() {
   writing_ = suffering_ = true;
   world_.Run(300);
+  if (script_) return script_(world_);
   world_.mutable_config().effect_crash = random_.Chance(0.3) ? 0.02 : 0;
   world_.mutable_config().save_failure = random_.Chance(0.1) ? 0.05 : 0;
   const Millis end = world_.now() + 9 * kTimeoutMs, pace_ms = random_.Between(100, 2 * kTimeoutMs);
@@ -30,9 +31,10 @@ int SyncRun::OwnerOf(Slot slot) {
   return AnyNode();
 }
 
-void SyncRun::Cause() {
+void SyncRun::Cause(int n) {
   const Slot slot = AnySlot();
-  const int owner = OwnerOf(slot), n = random_.Chance(0.4) ? owner : AnyNode();
+  const int owner = OwnerOf(slot);
+  if (n < 0) n = random_.Chance(0.4) ? owner : AnyNode();
   switch (random_.Below(world_.config().options.in_group() ? 14 : 19)) {
     case 0:
       return world_.Crash(n, World::Death::kProcess);
@@ -78,6 +80,20 @@ void SyncRun::Cause() {
     default:
       return Migrate(slot, owner);
   }
+}
+
+// A new primary depends on its predecessor's members only for a moment.
+void SyncRun::StrikeNewPrimary(int n) {
+  const cluster::NodeView& me = world_.core(n).me();
+  if (me.slot_count == 0 || std::exchange(struck_in_[n], me.config_epoch) == me.config_epoch || !suffering_) return;
+  for (int fault = 0; fault < 2; ++fault)
+    world_.scheduler().After(random_.Below(random_.Chance(0.5) ? 10 : kTimeoutMs), [this, n, fault] {
+      if (!suffering_) return;
+      world_.Count("sync: faults just after a promotion");
+      NoticeLosses();
+      Cause(fault == 0 ? n : AnyNode());
+      NoticeLosses();
+    });
 }
 
 // The moments around a change of a slot's owner are too short to be hit by chance.

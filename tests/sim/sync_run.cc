@@ -18,11 +18,14 @@ LifeResult SyncRun::Run() {
     At(n).may_write = state.may_write;
     At(n).members = state.members;
     if (recorded) TrackInSyncCopies(n, /*just_recorded=*/true);
+    if (world_.server(n).founds) OnGroupFounded(n);
+    if (strikes_new_primaries_) StrikeNewPrimary(n);
     if (!world_.config().options.in_group())
       AfterStepInCluster(n);
     else if (changes_voters_ && state.on)
       DropRemovedMembers(n);
   };
+  world_.before_loss = [this](int n) { AssumeLost(n); };
   world_.after_replication = [this](int n) { keys_.ApplyMarks(n); };
   keys_.on_moved = [this](Slot slot, const std::vector<uint64_t>& values) {
     for (const uint64_t value : values)
@@ -75,6 +78,7 @@ WorldConfig SyncRun::Draw(uint64_t seed, bool trace) {
   changes_voters_ = (c.options.in_group() || c.options.all_vote) && random_.Chance(0.25);
   always_ = random_.Chance(0.5);
   forces_ = random_.Chance(0.03);
+  strikes_new_primaries_ = random_.Chance(0.3);
   c.options.node_timeout_ms = kTimeoutMs;
   c.options.repl_ping_replica_period_ms = 1000;
   c.options.require_full_coverage = false;
@@ -191,7 +195,7 @@ void SyncRun::Commit(int n) {
     if (owns) Check(n, entry.slot, history.owned, "when it commits another");
     if (s.core->MigratingTo(entry.slot) == nullptr && !history.copied && !(owns && history.mark_lost))
       Check(n, entry.slot, history.imported, "when it commits another");
-    (owns ? history.owned : history.imported).visible.insert(entry.value);
+    MakeVisible(n, entry, owns ? history.owned : history.imported);
     world_.Count("sync: values committed");
   }
   TrackInSyncCopies(n);

@@ -6,9 +6,11 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "tests/sim/key_migration.h"
@@ -21,6 +23,9 @@ class SyncRun {
  public:
   SyncRun(uint64_t seed, bool trace, bool asynchronous)
       : random_(seed * 0x9e3779b97f4a7c15ULL + 3), asynchronous_(asynchronous), world_(Draw(seed, trace)) {}
+  // `script` causes the faults, while clients write. The repairs and the checks are those of a random run.
+  SyncRun(const WorldConfig& config, std::function<void(World&)> script)
+      : random_(config.seed), asynchronous_(false), script_(std::move(script)), world_(config) {}
 
   LifeResult Run();
 
@@ -28,6 +33,8 @@ class SyncRun {
   static constexpr Millis kTimeoutMs = 500, kStepMs = 25, kPatienceMs = 40000;
   static constexpr size_t kSlotsUsed = 6;
 
+  // Each value has the uid of the entry that wrote it. A migration writes a value again.
+  using StoredValues = std::map<std::pair<Slot, uint64_t>, uint64_t>;
   struct Confirmed {
     NodeId id;
     uint32_t life;
@@ -76,10 +83,15 @@ class SyncRun {
   bool Has(int n, Slot slot, uint64_t value) const;
   bool HasAllVisible(int n, Slot slot, const Part& part) const;
   void Check(int n, Slot slot, Part& part, const char* when);
+  void MakeVisible(int primary, const LogEntry& entry, Part& part);
   void Track(int n, Slot slot, Part& part, bool is_new, bool just_recorded);
   void TrackInSyncCopies(int n, bool just_recorded = false);
   void OnMemberRemoved(int primary, const NodeId& id);
+  void OnGroupFounded(int primary);
   void DropRemovedMembers(int primary);
+  StoredValues Stored(int n) const;
+  void AssumeLost(int n);
+  void DiscountWhatIsStored(int n);
   void NoticeLosses();
   void ExcuseLosses();
   void ExcuseLosses(Slot slot, Part& part);
@@ -87,7 +99,8 @@ class SyncRun {
   // ---- faults, and the operator who repairs them (sync_faults.cc)
   void Suffer();
   int OwnerOf(Slot slot);
-  void Cause();
+  void Cause(int n = -1);  // -1: to any node
+  void StrikeNewPrimary(int n);
   void AfterStepInCluster(int n);
   void LoseData(int n);
   void LoseVolume(int n);
@@ -104,13 +117,17 @@ class SyncRun {
   Random random_;
   const bool asynchronous_;
   bool always_ = false, forces_ = false, loses_volumes_ = false, changes_voters_ = false, has_empty_shard_ = false;
+  bool strikes_new_primaries_ = false;
+  std::function<void(World&)> script_;
   std::string shape_;
   World world_;
   std::vector<Node> nodes_;
   std::map<NodeId, int> index_of_;
   std::map<int, NodeId> id_of_;  // the latest
   std::map<Slot, SlotHistory> slots_;
-  std::set<uint64_t> seen_;  // values that have been visible
+  std::set<uint64_t> seen_;                  // values that have been visible
+  std::map<int, StoredValues> lost_;         // what each node lacks for a good reason, such as its own crash
+  std::map<int, cluster::Epoch> struck_in_;  // the config epoch of each node's last promotion
   KeyMigration keys_{world_, random_, [this](int n) { return At(n).committed; }};
   int lost_node_ = -1, voter_changes_ = 0;
   NodeId lost_id_, lost_shard_;

@@ -119,6 +119,7 @@ void World::StartTimers(int node) {
 void World::Crash(int node, Death death) {
   Server& s = servers_[node];
   if (!s.core) return;
+  if (before_loss) before_loss(node);
   Trace(node, death == Death::kPower ? "loses power" : "is killed");
   if (resharding_.contains(node)) Count("deaths of a party to a reshard");
   if (s.core->ManualFailoverInProgress()) Count("deaths of a party to a manual failover");
@@ -199,12 +200,14 @@ void World::DatasetLoaded(int node, uint32_t life) {
   if (s.life != life || !s.starting || s.paused || violated()) return;
   if (Busy(node)) return scheduler_.At(s.busy_until_ms + 1, [this, node, life] { DatasetLoaded(node, life); });
   s.starting = false;
+  const ReplicationOffset loaded = s.offset();
   if (core(node).me().is(cluster::kPrimary)) DropLeftovers(node);
-  Deliver(node, {ReplicationStatusOf(node), cluster::SlotsWithKeys{.slots = SlotsWithKeys(s), .offset = s.offset()}});
+  Deliver(node, {ReplicationStatusOf(node), cluster::SlotsWithKeys{.slots = SlotsWithKeys(s), .offset = loaded}});
   if (s.life == life && s.core) StartTimers(node);
 }
 
 void World::LoseData(int node) {
+  if (before_loss) before_loss(node);
   servers_[node].log.clear();
   servers_[node].log_synced = 0;
 }
@@ -344,8 +347,8 @@ void World::AfterStep(int node, const Effects& effects) {
   });
   checker_.AfterStep(node);
   history_.AfterStep(node);
-  s.founds = false;
   if (after_step) after_step(node);
+  s.founds = false;
 }
 
 void World::SendOne(int node, cluster::Send& send) {

@@ -238,6 +238,7 @@ class World : private Hosts {
   // With synchronous replication: whether a primary has committed its whole log.
   std::function<bool(int node)> is_committed;
   std::function<void(int node)> after_step;  // after each call of a core, before its effects
+  std::function<void(int node)> before_loss;  // before a node crashes or loses its files
   std::function<void(int node)> after_replication;  // after a replica may have applied some of the stream
   bool ReshardRunning() const { return reshards_running_ > 0; }
   void SettleOpenSlots();  // SETSLOT STABLE wherever a slot is still migrating or importing

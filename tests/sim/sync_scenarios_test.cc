@@ -1,0 +1,141 @@
+// Scripted faults with synchronous replication. In each, an in-sync copy survives, so nothing may be lost.
+#include <gtest/gtest.h>
+
+#include <algorithm>
+
+#include "tests/sim/sync_run.h"
+
+namespace tessera::sim {
+namespace {
+
+constexpr Millis kNodeTimeoutMs = 500;
+
+// Node 0 is the first primary.
+void RunInGroup(int replicas, cluster::InSyncOptions in_sync, const std::function<void(World&)>& script) {
+  WorldConfig config = {.seed = 1};
+  config.primaries = 1;
+  config.replicas = replicas;
+  config.options.group.name = "g";
+  config.options.node_timeout_ms = kNodeTimeoutMs;
+  config.options.repl_ping_replica_period_ms = 1000;
+  config.options.in_sync = in_sync;
+  config.log_sync = 1;
+  config.full_sync_ms = 100;
+  config.write_every_ms = 0;
+  const auto faults = [&](World& w) {
+    w.Run(2 * kNodeTimeoutMs);
+    ASSERT_TRUE(ServesSlots(w.core(0).me()));
+    script(w);
+  };
+  EXPECT_EQ(SyncRun(config, faults).Run().violation, "");
+}
+
+// Stops within a millisecond of the event.
+bool Await(World& w, const std::function<bool()>& condition) {
+  for (const Millis end = w.now() + 20 * kNodeTimeoutMs; w.now() < end && !w.violated(); w.Run(1))
+    if (condition()) return true;
+  return false;
+}
+
+bool AwaitPromotion(World& w, int n) {
+  return Await(w, [&] { return ServesSlots(w.core(n).me()); });
+}
+
+void KillWithData(World& w, int n) {
+  w.Crash(n, World::Death::kProcess);
+  w.LoseData(n);
+}
+
+TEST(SyncScenario, ARequestToTakeOverArrivesLate) {
+  RunInGroup(2, {.target = -1, .min = 0}, [](World& w) {
+    w.mutable_config().log_sync = 0;
+    w.Run(kNodeTimeoutMs);
+    for (const int n : {1, 2}) w.HoldReplication(n, 3 * kNodeTimeoutMs, 0);
+    ASSERT_TRUE(Await(w, [&] { return w.core(0).in_sync().required.empty(); }));
+    w.Crash(0, World::Death::kPower);
+    KillWithData(w, 2);
+    w.Restart(0);
+    const cluster::NodeView& replica = *w.core(0).Find(w.core(1).self().view());
+    ASSERT_TRUE(Await(w, [&] { return replica.outbound_connected; }));
+    w.DelayNetwork(0, 1, 6 * kNodeTimeoutMs, 0);
+    w.Restart(2);
+    w.Run(kNodeTimeoutMs);
+    EXPECT_EQ(std::ranges::count(w.core(0).in_sync().required, w.core(1).self()), 1) << "it may win";
+    w.DelayNetwork(1, 0, 5 * kNodeTimeoutMs, 0);
+    w.Run(10 * kNodeTimeoutMs);
+  });
+}
+
+TEST(SyncScenario, OnlyAReplicaWhoseRemovalWasNotRecordedKeepsTheWrites) {
+  RunInGroup(2, {.target = -1, .min = 1}, [](World& w) {
+    w.mutable_config().log_sync = 0;
+    w.Run(kNodeTimeoutMs);
+    w.Crash(2, World::Death::kProcess);
+    w.Block(1, 0);
+    w.Run(kNodeTimeoutMs / 2);
+    w.Crash(0, World::Death::kPower);
+    w.Restart(2);
+    ASSERT_TRUE(AwaitPromotion(w, 1));
+    w.Run(10);
+    w.Crash(1, World::Death::kPower);
+  });
+}
+
+TEST(SyncScenario, TwoSuccessorsInARowLoseTheirDataBeforeTheyHaveMembers) {
+  RunInGroup(3, {.target = -1, .min = 1}, [](World& w) {
+    w.mutable_config().log_sync = 0;
+    w.Run(kNodeTimeoutMs);
+    ASSERT_EQ(w.Failover(1, cluster::FailoverMode::kPlain), "");
+    ASSERT_TRUE(AwaitPromotion(w, 1));
+    w.Run(10);
+    KillWithData(w, 1);
+    w.Restart(1);
+    int successor = -1;
+    ASSERT_TRUE(Await(w, [&] {
+      for (const int n : {0, 2, 3})
+        if (ServesSlots(w.core(n).me())) successor = n;
+      return successor >= 0;
+    }));
+    w.Run(10);
+    w.Crash(successor, World::Death::kPower);
+  });
+}
+
+TEST(SyncScenario, AnOldPrimaryReturnsAfterItsSuccessorHasLostItsVolume) {
+  RunInGroup(2, {.target = -1, .min = 1}, [](World& w) {
+    w.Isolate(0);
+    for (const int n : {1, 2}) w.Configure(n, /*unlisted=*/0, true);
+    int successor = -1;
+    ASSERT_TRUE(Await(w, [&] {
+      for (const int n : {1, 2})
+        if (!w.core(n).in_sync().members.empty()) successor = n;
+      return successor >= 0;
+    }));
+    w.Run(kNodeTimeoutMs);
+    const int other = 3 - successor;
+    ASSERT_TRUE(Await(w, [&] { return w.core(other).nodes().size() == 2; }));
+    KillWithData(w, successor);
+    w.LoseVolume(successor);
+    for (const int n : {1, 2}) w.Configure(n, -1, true);
+    w.MendNetwork();
+    w.Restart(successor);
+    w.Run(20 * kNodeTimeoutMs);
+  });
+}
+
+TEST(SyncScenario, AGroupIsFoundedAgainByTheCopyThatItsLastPrimaryInherited) {
+  RunInGroup(2, {.target = -1, .min = 1}, [](World& w) {
+    w.Crash(2, World::Death::kProcess);  // it misses that node 0 is replaced and returns
+    ASSERT_EQ(w.Failover(1, cluster::FailoverMode::kPlain), "");
+    ASSERT_TRUE(Await(w, [&] { return w.core(1).in_sync().may_write; }));
+    w.Run(4 * kNodeTimeoutMs);
+    ASSERT_EQ(w.Failover(0, cluster::FailoverMode::kPlain), "");
+    ASSERT_TRUE(AwaitPromotion(w, 0));
+    w.Run(10);
+    w.Crash(0, World::Death::kProcess);
+    w.LoseVolume(0);
+  });
+}
+
+}  // namespace
+}  // namespace tessera::sim
