@@ -279,7 +279,10 @@ void Synchronise(CommandContext& ctx, std::string_view id, int64_t offset, std::
   Replication& replication = ctx.services.replication;
   if (ctx.session.kind == SessionKind::kReplica) return;
   if (ctx.session.link == nullptr) return ctx.reply.Error("ERR SYNC and PSYNC need a connection");
-  if (replication.is_replica() && !replication.primary_link_up())
+  // A demoted primary starts to replicate only after nodes.conf is saved. A full synchronisation from it could
+  // overwrite a replica that has more data.
+  const bool demoted = ctx.services.bus != nullptr && ctx.services.bus->core().me().is(cluster::kReplica);
+  if ((replication.is_replica() || demoted) && !replication.primary_link_up())
     return ctx.reply.Error("NOMASTERLINK Can't SYNC while not connected with my master");
   if (ctx.services.bus != nullptr && ctx.services.bus->core().ComparesWithReplicas())
     return ctx.reply.Error("NOMASTERLINK this node has restarted, and a replica may have more data");

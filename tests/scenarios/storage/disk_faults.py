@@ -335,6 +335,29 @@ def a_node_that_cannot_save_its_epoch_is_read(options):
 
 
 @case
+def a_demoted_primary_that_cannot_save_feeds_no_replica(options):
+    """It may have less data than the replica that asks."""
+    primary, replica = (Server(options.server, cluster_enabled="yes", repl_diskless_sync_delay=0).start() for _ in range(2))
+    primary.call("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
+    replica.call("CLUSTER", "MEET", "127.0.0.1", primary.port)
+    eventually(lambda: replica.client()("CLUSTER", "REPLICATE", node_id(primary)) == b"OK", 60)
+    eventually(lambda: replica.info("replication")["master_link_status"] == "up", 60)
+    eventually(lambda: b" slave " in primary.call("CLUSTER", "NODES"), 60)
+
+    def break_disk():
+        os.remove(primary.path("nodes.conf.spare"))
+        os.mkdir(primary.path("nodes.conf.spare"))
+        return True
+
+    eventually(break_disk, ignore=OSError)
+    replica.call("CLUSTER", "FAILOVER", "TAKEOVER")
+    eventually(lambda: b"myself,slave" in primary.call("CLUSTER", "NODES"), 60)
+    equal(primary.info("replication")["role"], "master", "it does not follow yet")
+    with primary.client() as client:
+        contains(client("PSYNC", "?", -1), b"NOMASTERLINK")
+
+
+@case
 def a_promotion_waits_for_the_disk(options):
     """It is decided, and not to be forgotten. Until the disk has it, the replica keeps what it is to reign with."""
     cluster = {"cluster_enabled": "yes", "cluster_node_timeout": 2000, "repl_diskless_sync_delay": 0}
