@@ -35,7 +35,7 @@ void CommitTracker::Stop() {
   keys_.reset();
   keyspace_.RemoveObserver(this);
   batches_.clear();
-  batch_has_keys_ = timed_out_ = false;
+  batch_has_keys_ = timed_out_ = refuses_writes_ = false;
   barrier_.Report(ReplyBarrier::kReplicas, {});
 }
 
@@ -58,6 +58,11 @@ void CommitTracker::OnChange(int /*db*/, uint16_t /*slot*/, std::string_view key
 void CommitTracker::ChangeAll() {
   NoteChange();
   keys_->AddAll(closed_ + 1);
+}
+
+void CommitTracker::ChangeSlot(uint16_t slot) {
+  NoteChange();
+  keys_->AddSlot(slot, closed_ + 1);
 }
 
 StreamPosition CommitTracker::DependencyOf(const CommandRow& row, std::span<const std::string_view> argv,
@@ -96,6 +101,7 @@ void CommitTracker::Commit(std::optional<int64_t> confirmed, int64_t now_ms, int
     if (batch.offset > *confirmed || barrier_.Unmet(kOthers, {batch.position, batch.position}) != 0) break;
     committed_ = batch.position;
   }
+  keys_->OnCommitted(committed_);
   timed_out_ = lag_ms(now_ms) >= timeout_ms;
   barrier_.Report(ReplyBarrier::kReplicas,
                   {.scope = ReplyBarrier::Scope::kAll, .reached = committed_, .failed = timed_out_});

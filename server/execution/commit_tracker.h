@@ -48,6 +48,7 @@ class CommitTracker final : private store::ChangeObserver {
   void ShowOtherKey() { ++key_changes_; }
   // Something has changed that any reply may show.
   void ChangeAll();
+  void ChangeSlot(uint16_t slot);
 
   // At the end of a loop iteration, before replies are sent. Returns whether the disk has yet to learn of the batch.
   bool CloseBatch(int64_t now_ms);
@@ -55,6 +56,11 @@ class CommitTracker final : private store::ChangeObserver {
   // If a batch has waited for `timeout_ms`, the replies that depend on any pending change fail.
   void Commit(std::optional<int64_t> confirmed, int64_t now_ms, int64_t timeout_ms);
   bool timed_out() const { return timed_out_; }
+  // While clients' writes are refused, the server must not change keys either: reads of them would fail.
+  bool refuses_writes() const { return refuses_writes_; }
+  void set_refuses_writes(bool refuses) { refuses_writes_ = refuses; }
+  // Eviction must not count these bytes, because each evicted key adds to them.
+  size_t transient_bytes() const { return on() ? keys_->overflow_bytes() : 0; }
 
   // For INFO.
   int64_t lag_bytes() const { return static_cast<int64_t>(closed_ - committed_); }
@@ -69,7 +75,7 @@ class CommitTracker final : private store::ChangeObserver {
 
   void OnChange(int db, uint16_t slot, std::string_view key, store::ChangeKind kind) override;
   void OnFlush(int /*db*/) override { ChangeAll(); }
-  void OnDropSlot(int /*db*/, uint16_t /*slot*/) override { ChangeAll(); }
+  void OnDropSlot(int /*db*/, uint16_t slot) override { ChangeSlot(slot); }
   void OnSwap(int /*first*/, int /*second*/) override { ChangeAll(); }
   void NoteChange();
 
@@ -83,6 +89,7 @@ class CommitTracker final : private store::ChangeObserver {
   bool batch_has_keys_ = false;
   bool last_iteration_changed_ = false;
   bool timed_out_ = false;
+  bool refuses_writes_ = false;
   std::vector<KeyPosition> positions_;  // reused
 };
 

@@ -139,11 +139,13 @@ Dispatcher::Outcome Dispatcher::Execute(Session& session, std::span<const std::s
   const bool tracked = services_.commits.on();
   ReplyStart reply_start = {};
   const CommandRow* shows_data = nullptr;
-  if (tracked) [[unlikely]] {
+  const auto start_reply = [&] {
     reply_start = StartReply(session);
     // The replies of a run are not submitted one by one.
     if (services_.commits.has_pending()) run = nullptr;
-  }
+  };
+  if (tracked) [[unlikely]]
+    start_reply();
   Outcome outcome = Outcome::kDone;
   if (found == CommandTable::Found::kUnknown && IsOfHttp(argv[0]) && session.link != nullptr) {
     CloseForHttp(session);
@@ -160,6 +162,8 @@ Dispatcher::Outcome Dispatcher::Execute(Session& session, std::span<const std::s
     session.last_command = row;
     session.last_command_parent = parent;
     const Gatekeeper::Verdict verdict = gates_.Judge(session, *row, argv, last_us_, refusal_);
+    if (tracked) [[unlikely]]
+      start_reply();  // an eviction in the gates is no write of this command
     if (verdict == Gatekeeper::Verdict::kRefuse) [[unlikely]] {
       if (ShowsMissingKey(refusal_)) shows_data = row;
       Refuse(session, row, std::exchange(refusal_, {}));

@@ -8,6 +8,7 @@
 #include "server/clients/clients.h"
 #include "server/clients/pubsub.h"
 #include "server/config/config.h"
+#include "server/execution/commit_tracker.h"
 #include "server/execution/server_state.h"
 #include "server/execution/tracking.h"
 #include "server/memory/compaction.h"
@@ -50,6 +51,7 @@ bool Eviction::Applies() const {
   const config::Config& config = services_.config;
   if (limit() == 0 || config.import_mode || services_.server_state.is_loading()) return false;
   if (services_.server_state.is_replica() && config.replica_ignore_maxmemory) return false;
+  if (services_.commits.refuses_writes()) return false;
   return !services_.clients.any_pause() || !services_.clients.writes_paused(MonotonicUs() / 1000);
 }
 
@@ -74,7 +76,7 @@ void Eviction::SettleTold(int64_t now_us) {
 
 size_t Eviction::NotCounted() const {
   return services_.server_state.bytes_to_propagate() + services_.tracking.unsent_bytes() + told_ +
-         meter_.script_growth();
+         meter_.script_growth() + services_.commits.transient_bytes();
 }
 
 // Deleted, but not free yet: what its thread is freeing, what FLUSHALL left to the loop, what only snapshots still

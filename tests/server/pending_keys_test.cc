@@ -16,6 +16,28 @@ TEST(PendingKeys, ASettledKeyDoesNotWait) {
   EXPECT_EQ(keys.PositionOf("other", 4), 0U);
 }
 
+TEST(PendingKeys, ASettledKeyDoesNotWaitBesideManyPendingOnes) {
+  PendingKeys keys;
+  for (int i = 0; i < 65'000; ++i) keys.Add(std::to_string(i), 5, 4);
+  for (int i = 0; i < 1000; ++i) ASSERT_EQ(keys.PositionOf("settled" + std::to_string(i), 4), 0U);
+}
+
+TEST(PendingKeys, MemoryIsLimitedAndReturnsAtTheCommit) {
+  PendingKeys keys;
+  for (int i = 0; i < 200'000; ++i) keys.Add(std::to_string(i), 5, 4);
+  for (int i = 0; i < 200'000; ++i) ASSERT_EQ(keys.PositionOf(std::to_string(i), 4), 5U);
+  EXPECT_LE(keys.overflow_bytes(), 4U << 20);
+  keys.OnCommitted(5);
+  EXPECT_EQ(keys.overflow_bytes(), 0U);
+}
+
+TEST(PendingKeys, AChangeOfASlotConcernsOnlyItsKeys) {
+  PendingKeys keys;
+  keys.AddSlot(cluster::SlotOf("b"), 5);
+  EXPECT_EQ(keys.PositionOf("{b}key", 4), 5U);
+  EXPECT_EQ(keys.PositionOf("other", 4), 0U);
+}
+
 // The larger batches overflow the buckets, and the list of recent changes.
 TEST(PendingKeys, NoPendingChangeIsMissed) {
   std::mt19937 random(1);
@@ -29,6 +51,7 @@ TEST(PendingKeys, NoPendingChangeIsMissed) {
       last_change[key] = batch;
     }
     committed += random() % (batch - committed);
+    keys.OnCommitted(committed);
     if (batch % 2 != 0) continue;
     for (const auto& [key, position] : last_change) {
       if (position <= committed) continue;

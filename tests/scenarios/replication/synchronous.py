@@ -327,6 +327,36 @@ def expiry_fails_no_read_while_writes_are_refused(options):
 
 
 @case
+def settled_keys_are_read_while_writes_are_refused(options):
+    group, primary, (replica,) = synchronous_group(options, witnesses=1)
+    configure(group.nodes, "cluster-replica-no-failover", "yes")
+    settled = [f"settled:{n}" for n in range(500)]
+    with primary.client() as client:
+        client.pipeline([("PFADD", "counted", "a"), *(("SET", key, "old") for key in settled)])
+        with held_back(replica):
+            equal(code_of(client("MSET", *(word for n in range(20_000) for word in (f"pending:{n}", 1)))), "UNCOMMITTED")
+            configure([primary], "maxmemory-policy", "allkeys-random", "maxmemory", 1)
+            equal(client.pipeline([("GET", key) for key in settled]), [b"old"] * len(settled))
+            equal(client.pipeline([("PFCOUNT", "counted")] * 2), [1, 1])
+            equal(primary.info("stats")["evicted_keys"], "0")
+        eventually(lambda: primary.info("stats")["evicted_keys"] != "0", what="eviction goes on")
+
+
+@case
+def uncommitted_evictions_cause_no_further_evictions(options):
+    _, primary, (replica,) = synchronous_group(options, witnesses=1, cluster_node_timeout=30_000)
+    with primary.client() as client:
+        for part in range(10):
+            client("MSET", *(word for n in range(10_000) for word in (f"{part}:{n}", 1)))
+        configure([primary], "maxmemory-policy", "allkeys-random", "maxmemory", primary.info("memory")["used_memory"])
+        with held_back(replica):
+            client.send("MSET", *(word for n in range(10_000) for word in (f"new:{n}", 1)))
+            eventually(lambda: int(primary.info("stats")["evicted_keys"]) >= 5000, what="eviction has begun")
+            eventually(lambda: primary.info("stats")["current_eviction_exceeded_time"] == "0", what="eviction has ended")
+    assert primary.call("DBSIZE") > 50_000
+
+
+@case
 def only_an_in_sync_replica_is_elected(options):
     group, primary, (outside, inside) = synchronous_group(options, appendonly="yes", appendfsync="always")
     cut_replication(outside)
