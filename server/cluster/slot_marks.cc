@@ -39,8 +39,15 @@ void SlotMarks::Start() {
 void SlotMarks::Cron() {
   SendChanges();
   const cluster::MarksBySlot pending = std::exchange(pending_, {});
-  if (!services_.cluster->core().me().is(cluster::kReplica)) return;
+  if (!services_.cluster->core().me().is(cluster::kReplica)) return unrepeated_.clear();
   for (const auto& [slot, mark] : pending) Apply(slot, mark);
+  // The primary admits a replica to the in-sync set only after it has sent the repetition.
+  const cluster::InSyncState& in_sync = services_.cluster->core().in_sync();
+  if (!in_sync.confirms || (in_sync.electable && services_.replication.primary_link_up())) DropUnrepeatedMarks();
+}
+
+void SlotMarks::DropUnrepeatedMarks() {
+  while (!unrepeated_.empty()) Apply(*unrepeated_.begin(), {});
 }
 
 void SlotMarks::SendChanges() {
@@ -73,7 +80,7 @@ void SlotMarks::Send(cluster::Slot slot, const cluster::SlotMark& mark) {
                                       mark.node.view()};
   stream_.FeedControl(std::span(command).first(mark.kind == MarkKind::kStable ? 4 : 5));
   // No client may be sent to the target before the replicas know of the move.
-  if (services_.commits.on()) services_.commits.ChangeAll();
+  if (services_.commits.on()) services_.commits.ChangeSlot(slot);
 }
 
 void SlotMarks::Apply(std::span<const std::string_view> argv) {
@@ -89,6 +96,7 @@ void SlotMarks::Apply(std::span<const std::string_view> argv) {
 
 void SlotMarks::Apply(cluster::Slot slot, const cluster::SlotMark& mark) {
   pending_.erase(slot);
+  unrepeated_.erase(slot);
   services_.cluster->RunDeferred([&](cluster::Core& core, int64_t now_ms, cluster::Effects& effects) {
     if (!core.CopyPrimaryMark(now_ms, slot, mark, effects)) pending_[slot] = mark;
   });
@@ -109,7 +117,8 @@ void SlotMarks::ApplySnapshotMarks(std::string_view text) {
 
 void SlotMarks::JoinHistory(bool from_snapshot, std::string_view snapshot_marks) {
   pending_.clear();
-  for (const auto& [slot, mark] : services_.cluster->core().Marks()) Apply(slot, {});
+  for (const auto& [slot, mark] : services_.cluster->core().Marks()) unrepeated_.insert(slot);
+  if (from_snapshot || !services_.cluster->core().in_sync().confirms) DropUnrepeatedMarks();
   if (!from_snapshot) return;
   // The primary holds these keys now, whatever it has given away before.
   services_.cluster->RunDeferred([&](cluster::Core& core, int64_t now_ms, cluster::Effects& effects) {

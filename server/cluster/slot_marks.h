@@ -6,10 +6,12 @@
 // not understand them get a PING instead (replication/field_expiry.h).
 //
 // Marks belong to a replication history. A replica drops them when it joins another history or loads a snapshot, and
-// the primary repeats all of its marks whenever a replica connects. Owned by ClusterShell; loop thread.
+// the primary repeats all of its marks whenever a replica connects. With synchronous replication a replica may have to
+// take over before the repetition arrives, so it keeps its marks until then. Owned by ClusterShell; loop thread.
 #pragma once
 
 #include <map>
+#include <set>
 #include <span>
 #include <string_view>
 
@@ -47,13 +49,15 @@ class SlotMarks {
   void Apply(cluster::Slot slot, const cluster::SlotMark& mark);
   void ApplySnapshotMarks(std::string_view text);
   void JoinHistory(bool from_snapshot, std::string_view snapshot_marks);
+  void DropUnrepeatedMarks();
 
   Services& services_;
   ReplicationStream& stream_;
   bool started_ = false;
-  bool repeat_ = false;           // the next SendChanges also sends the marks that have not changed
-  cluster::MarksBySlot sent_;     // as the replicas know them
-  cluster::MarksBySlot pending_;  // received, but they name a node that this replica does not know yet
+  bool repeat_ = false;                 // the next SendChanges also sends the marks that have not changed
+  cluster::MarksBySlot sent_;           // as the replicas know them
+  cluster::MarksBySlot pending_;        // received, but they name a node that this replica does not know yet
+  std::set<cluster::Slot> unrepeated_;  // marks from before this replica joined the primary's history
 };
 
 }  // namespace tessera

@@ -3,20 +3,23 @@
 #include <fmt/core.h>
 
 #include <utility>
+#include <vector>
 
 #include "cluster/message.h"
 #include "protocol/request_writer.h"
+#include "protocol/split_args.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/peer_request.h"
 #include "server/config/config.h"
 #include "server/execution/commit_tracker.h"
 #include "server/records/log.h"
 #include "server/store/keyspace.h"
+#include "server/values/digest.h"
 
 namespace tessera {
 namespace {
 
-constexpr size_t kCopiesPerBatch = 500;
+constexpr size_t kCopiesPerBatch = 500, kKeyBytesLogged = 128;
 constexpr int64_t kCopiesRetryMs = 250, kCopiesWarningPeriodMs = 30'000;
 
 std::string MigrateConnectionName(cluster::Slot slot) { return fmt::format("tessera-migrate-{}", slot); }
@@ -27,10 +30,12 @@ struct StaleCopies::Job {
   cluster::Slot slot = 0;
   cluster::NodeId target;
   std::unique_ptr<PeerConnection> link;
-  size_t awaited = 0;
-  int db = 0;
+  int db = -1;
   uint64_t cursor = 0;
-  uint64_t deleted = 0;
+  std::vector<std::string> keys;  // of the current batch
+  uint64_t deleted = 0, differing = 0;
+  std::string first_differing;
+  bool uncompared = false;
 };
 
 // Other servers do not replicate synchronously, and may not support the commands.
@@ -47,6 +52,11 @@ std::optional<Migrator::Guard> StaleCopies::GuardOfMigrate(cluster::Slot slot) {
       .after_commit =
           [this](std::function<void(bool)> done) { services_.cluster->sync().AfterCommit(std::move(done)); },
       .outcome_unknown = [this, slot] { suspect_.set(slot); }};
+}
+
+void StaleCopies::Suspect(const cluster::SlotSet& slots, bool may_be_outdated) {
+  suspect_ |= slots;
+  outdated_ = may_be_outdated ? slots : cluster::SlotSet();
 }
 
 void StaleCopies::Cron() {
@@ -85,47 +95,88 @@ void StaleCopies::Start(cluster::Slot slot, const cluster::NodeView& target) {
   const std::string name = MigrateConnectionName(slot);
   protocol::AppendCommand({"CLIENT", "SETNAME", name}, &out);
   protocol::AppendCommand({"CLIENT", "KILL", "NAME", name, "SKIPME", "yes"}, &out);
-  Send(out, 2, &StaleCopies::AwaitCommit);
-}
-
-void StaleCopies::Send(std::string_view commands, size_t count, void (StaleCopies::*next)()) {
-  job_->awaited = count;
-  job_->link->Send(commands);
-  job_->link->Await(count, [this, next](const protocol::Reply& reply) {
+  job_->link->Send(out);
+  job_->link->Await(2, [this, awaited = 2](const protocol::Reply& reply) mutable {
     if (reply.IsError()) return Fail(fmt::format("it replied -{}", reply.text));
-    job_->deleted += next == &StaleCopies::DeleteSome && reply.integer == 1 ? 1 : 0;
-    if (--job_->awaited == 0) (this->*next)();
+    if (--awaited == 0) AwaitCommit();
   });
 }
 
 void StaleCopies::AwaitCommit() {
   services_.cluster->sync().AfterCommit([this, job = std::weak_ptr(job_)](bool committed) {
-    if (!job.expired()) committed ? DeleteSome() : Fail("this node's in-sync replicas do not respond");
+    if (!job.expired()) committed ? NextBatch() : Fail("this node's in-sync replicas do not respond");
   });
 }
 
-void StaleCopies::DeleteSome() {
+void StaleCopies::NextBatch() {
   Job& job = *job_;
   if (!IsSuspect(job.slot)) return job_.reset();
   services_.keyspace.SetNow(loop_.now().unix_ms);
-  while (job.db < services_.keyspace.database_count()) {
-    std::string out;
-    size_t count = 1;
-    protocol::AppendCommand({"SELECT", std::to_string(job.db)}, &out);
-    // One key per command: a target that imports the slot refuses several keys if one is missing.
+  while (job.keys.empty()) {
+    if (job.cursor == 0 && ++job.db == services_.keyspace.database_count()) return Finish();
     store::Database& db = services_.keyspace.db(job.db);
     job.cursor = db.ScanSlot(job.slot, job.cursor, kCopiesPerBatch, [&](store::EntryRef entry) {
-      if (db.IsExpired(entry)) return;  // a client may have written it anew on the target
-      protocol::AppendCommand({"ASKING"}, &out);
-      protocol::AppendCommand({"DEL", entry.key()}, &out);
-      count += 2;
+      if (!db.IsExpired(entry)) job.keys.emplace_back(entry.key());  // else a client may have written it on the target
     });
-    if (job.cursor == 0) ++job.db;
-    if (count > 1) return Send(out, count, &StaleCopies::DeleteSome);
   }
+  outdated_.test(job.slot) ? SendForKeys("DUMP", &StaleCopies::OnDump, &StaleCopies::DeleteBatch) : DeleteBatch();
+}
+
+// One key per command: a target that imports the slot refuses several keys if one is missing.
+void StaleCopies::SendForKeys(std::string_view command, OnKeyReply on_reply, Step next) {
+  std::vector<std::string> keys = std::exchange(job_->keys, {});
+  std::string out;
+  protocol::AppendCommand({"SELECT", std::to_string(job_->db)}, &out);
+  for (const std::string& key : keys) {
+    protocol::AppendCommand({"ASKING"}, &out);
+    protocol::AppendCommand({command, key}, &out);
+  }
+  job_->link->Send(out);
+  const size_t count = 1 + 2 * keys.size();
+  job_->link->Await(count, [=, this, keys = std::move(keys), index = size_t{0}](const protocol::Reply& reply) mutable {
+    const bool of_key = index > 0 && index % 2 == 0;
+    const bool may_not_dump = of_key && on_reply == &StaleCopies::OnDump && reply.text.starts_with("NOPERM");
+    if (reply.IsError() && !may_not_dump) return Fail(fmt::format("it replied -{}", reply.text));
+    if (of_key) (this->*on_reply)(keys[index / 2 - 1], reply);
+    if (++index == count) (this->*next)();
+  });
+}
+
+// If `masteruser` may not dump a key, the key is deleted without a comparison. Otherwise the slot would refuse writes.
+void StaleCopies::OnDump(const std::string& key, const protocol::Reply& reply) {
+  const store::EntryRef entry = services_.keyspace.db(job_->db).Peek(key);
+  if (reply.IsNull() || !entry) return;
+  job_->uncompared |= reply.IsError();
+  if (reply.IsError() || HasSameDigest(entry, reply.text))
+    job_->keys.push_back(key);
+  else if (job_->differing++ == 0)
+    job_->first_differing = key.substr(0, kKeyBytesLogged);
+}
+
+void StaleCopies::DeleteBatch() {
+  if (job_->keys.empty() || !IsSuspect(job_->slot)) return NextBatch();
+  SendForKeys("DEL", &StaleCopies::OnDeleted, &StaleCopies::NextBatch);
+}
+
+void StaleCopies::OnDeleted(const std::string& /*key*/, const protocol::Reply& reply) {
+  job_->deleted += reply.integer == 1 ? 1 : 0;
+}
+
+void StaleCopies::Finish() {
+  const Job& job = *job_;
+  if (job.differing != 0)
+    log::Warning(
+        "Slot {}: {} keys have other values on node {}, for example {}. This node may have gone back to older data. "
+        "Clients see this node's values until you delete those keys here. A failover deletes the other values",
+        job.slot, job.differing, job.target.view(), protocol::Quoted(job.first_differing));
+  if (job.uncompared)
+    log::Warning(
+        "Slot {}: keys on node {} were deleted without a comparison, because masteruser may not run DUMP there",
+        job.slot, job.target.view());
   log::Notice("Slot {}: deleted {} copies that an interrupted MIGRATE left on node {}. Writes are accepted again",
               job.slot, job.deleted, job.target.view());
   suspect_.reset(job.slot);
+  if (job.differing == 0) outdated_.reset(job.slot);
   job_.reset();
 }
 

@@ -10,15 +10,20 @@
 //      connection too. MIGRATE does the same before it sends keys.
 //   3. It deletes every key of the slot that it has itself.
 //
+// A source that has restarted, or was promoted by force, may have gone back to keys that it had moved already. Clients
+// may have changed those on the target since. Such a source deletes only the copies that equal its own keys.
+//
 // Owned by ClusterShell; loop thread.
 #pragma once
 
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <string>
 #include <string_view>
 
 #include "cluster/core.h"
+#include "protocol/resp_reply.h"
 #include "server/execution/services.h"
 #include "server/replication/migrator.h"
 
@@ -32,23 +37,33 @@ class StaleCopies {
 
   // None if a MIGRATE in this slot need not follow the rules above.
   std::optional<Migrator::Guard> GuardOfMigrate(cluster::Slot slot);
-  void Suspect(const cluster::SlotSet& slots) { suspect_ |= slots; }
+  // For a new or restarted primary.
+  void Suspect(const cluster::SlotSet& slots, bool may_be_outdated);
   bool IsSuspect(cluster::Slot slot) const { return suspect_.test(slot) && Guards(slot); }
   void Cron();
 
  private:
   struct Job;
+  using Step = void (StaleCopies::*)();
+  using OnKeyReply = void (StaleCopies::*)(const std::string& key, const protocol::Reply& reply);
+
   bool Guards(cluster::Slot slot) const;
   void Start(cluster::Slot slot, const cluster::NodeView& target);
-  void Send(std::string_view commands, size_t count, void (StaleCopies::*next)());
   void AwaitCommit();
-  void DeleteSome();
+  void NextBatch();
+  // Sends `command` for each key of the batch.
+  void SendForKeys(std::string_view command, OnKeyReply on_reply, Step next);
+  void OnDump(const std::string& key, const protocol::Reply& reply);
+  void DeleteBatch();
+  void OnDeleted(const std::string& key, const protocol::Reply& reply);
+  void Finish();
   void Fail(std::string_view why);
 
   EventLoop& loop_;
   Services& services_;
   cluster::SlotSet suspect_;
-  std::shared_ptr<Job> job_;  // one slot at a time
+  cluster::SlotSet outdated_;  // this node's keys may be older than the target's
+  std::shared_ptr<Job> job_;   // one slot at a time
   cluster::Slot last_slot_ = 0;
   int64_t retry_ms_ = 0, warned_ms_ = 0;  // monotonic
 };

@@ -27,7 +27,7 @@ void SyncReplication::FollowCore(const cluster::Core& core) {
   reign_ = state.reign;
   if (state.on == commits.on()) return;
   state.on ? commits.Start() : commits.Stop();
-  if (state.on) stale_copies_.Suspect(core.Migrating());
+  if (state.on) stale_copies_.Suspect(core.Migrating(), /*may_be_outdated=*/!state.has_all_writes);
 }
 
 void SyncReplication::EndIteration(const cluster::Core& core) {
@@ -50,6 +50,7 @@ void SyncReplication::EndIteration(const cluster::Core& core) {
   const bool leased = !core.in_doubt() && (core.me().slot_count == 0 || now_ms <= core.lease_until_ms());
   commits.Commit(leased && saved ? ConfirmedOffset(state) : std::nullopt, now_ms,
                  services_.config.cluster_node_timeout);
+  commits.set_refuses_writes(!WriteRefusal(core).empty());
   EndChecks(commits.timed_out() ? std::optional(false) : std::nullopt);
 }
 

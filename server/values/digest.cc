@@ -6,7 +6,10 @@
 #include <boost/uuid/detail/sha1.hpp>
 #include <iterator>
 
+#include "persistence/rdb/dump.h"
 #include "persistence/rdb/null_visitor.h"
+#include "server/store/hash.h"
+#include "server/store/hyperloglog.h"
 #include "server/values/value_walk.h"
 
 namespace tessera {
@@ -14,7 +17,19 @@ namespace {
 
 class Digest {
  public:
+  // DEBUG DIGEST must be Redis's. A comparison uses a faster hash, and leaves out what a read can change.
+  enum class Use : uint8_t { kDebug, kComparison };
+
+  explicit Digest(Use use = Use::kDebug) : use_(use) {}
+  Use use() const { return use_; }
+
   void Join(std::string_view bytes) {
+    if (use_ == Use::kComparison) {
+      XXH128_canonical_t hash;
+      XXH128_canonicalFromHash(&hash, XXH3_128bits(bytes.data(), bytes.size()));
+      for (size_t i = 0; i < sizeof hash.digest; ++i) sum_[i] ^= static_cast<char>(hash.digest[i]);
+      return;
+    }
     boost::uuids::detail::sha1 sha;
     sha.process_bytes(bytes.data(), bytes.size());
     boost::uuids::detail::sha1::digest_type words;
@@ -40,11 +55,14 @@ class Digest {
   }
 
  private:
+  Use use_;
   std::array<char, 20> sum_{};
 };
 
 // Redis's numbers of the types.
 enum : uint32_t { kStringType, kListType, kSetType, kSortedSetType, kHashType, kModuleType, kStreamType, kArrayType };
+
+namespace hll = store::hyperloglog;
 
 // Adds the values it is told to a digest.
 class ValueDigest final : public persistence::NullVisitor {
@@ -54,6 +72,10 @@ class ValueDigest final : public persistence::NullVisitor {
 
   void String(const Header&, std::string_view value) override {
     digest_.MixNumber(kStringType);
+    if (digest_.use() == Digest::Use::kComparison && value.size() >= hll::kHeaderBytes && value.starts_with("HYLL")) {
+      digest_.Mix(value.substr(0, hll::kCacheOffset));  // PFCOUNT caches its result
+      value.remove_prefix(hll::kCacheOffset + hll::kCacheBytes);
+    }
     digest_.Mix(value);
   }
   void BeginList(const Header&, uint64_t) override { Begin(kListType); }
@@ -73,6 +95,7 @@ class ValueDigest final : public persistence::NullVisitor {
   // Of arrays and module values the digest is our own.
   void BeginArray(const Header&, const persistence::ArrayInfo&) override { Begin(kArrayType); }
   void Element(uint64_t index, std::string_view value) override { JoinPair(fmt::to_string(index), value, false); }
+  bool KnowsModule(uint64_t) const override { return true; }
   void BeginModuleValue(const Header&, uint64_t module_id) override {
     Begin(kModuleType);
     digest_.Mix(fmt::to_string(module_id));
@@ -91,7 +114,7 @@ class ValueDigest final : public persistence::NullVisitor {
     digest_.MixNumber(type);
   }
   void JoinPair(std::string_view name, std::string_view value, bool expires) {
-    Digest pair;
+    Digest pair(digest_.use());
     pair.Mix(name);
     pair.Mix(value);
     if (expires) pair.Join("!!hexpire!!");
@@ -114,6 +137,14 @@ std::string DigestOfValue(store::EntryRef entry) {
   Digest digest;
   if (entry) AddValue(entry, digest);
   return digest.Hex();
+}
+
+bool HasSameDigest(store::EntryRef entry, std::string_view payload) {
+  Digest of_entry(Digest::Use::kComparison), of_payload(Digest::Use::kComparison);
+  ValueDigest entry_visitor(of_entry), payload_visitor(of_payload);
+  TellEntry(entry, {}, entry_visitor);
+  return persistence::ReadDump(payload, {}, payload_visitor, UINT32_MAX).read == persistence::DumpRead::kOk &&
+         of_entry.bytes() == of_payload.bytes();
 }
 
 std::string DigestOfDataset(store::Keyspace& keyspace) {

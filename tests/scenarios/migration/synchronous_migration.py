@@ -108,6 +108,85 @@ def an_interrupted_migrate_leaves_no_second_copy(options):
 
 
 @case
+def a_source_that_goes_back_deletes_only_equal_copies(options):
+    cluster = start(options, appendonly="no")
+    source, target = cluster.source, cluster.target
+    unchanged = {
+        "{b}string": ("SET", "x" * 100_000),
+        "{b}hash": ("HSET", *range(2000)),
+        "{b}set": ("SADD", *(f"member{n}" for n in range(2000))),
+        "{b}stream": ("XADD", "*", "a", 1),
+        "{b}json": ("JSON.SET", "$", '{"a":[1,2.5]}'),
+        "{b}filter": ("BF.ADD", "a"),
+        "{b}series": ("TS.ADD", 1, 1.5),
+        "{b}counted": ("PFADD", "a"),
+    }
+    for key, (command, *words) in unchanged.items():
+        call(cluster, command, key, *words)
+    call(cluster, "SET", "{b}changed", "old")
+    source.call("SAVE")
+    call(cluster, "PFCOUNT", "{b}counted")  # it changes only the cache in the value
+    cluster.open_slot()
+    cluster.migrate("{b}changed", *unchanged)
+    call(cluster, "SET", "{b}changed", "acknowledged")
+
+    source.kill()
+    source.start()
+    eventually(lambda: f"deleted {len(unchanged)} copies" in source.log(), 60, "the source has compared its keys")
+    contains(source.log(), f'1 keys have other values on node {node_id(target)}, for example "{{b}}changed"')
+    equal(call(cluster, "DEL", "{b}changed"), 1)
+    equal(call(cluster, "GET", "{b}changed"), b"acknowledged")
+
+
+@case
+def a_demoted_source_that_takes_over_again_still_leads_to_the_moved_keys(options):
+    cluster = start(options, min_sync_replicas=1)
+    source = cluster.source
+    replica, _ = (add_in_sync_replica(cluster, primary) for primary in (source, cluster.target))
+    call(cluster, "SET", "{b}key", "acknowledged")
+    cluster.open_slot()
+    cluster.migrate("{b}key")
+
+    source.call("CONFIG", "SET", "masterauth", "wrong")  # it gets no marks from its successor
+    replica.call("CLUSTER", "FAILOVER")
+    eventually(lambda: source.info("replication")["role"] == "slave", 60, "the failover")
+    lose_data(replica)
+    replica.start()
+    eventually(lambda: source.info("replication")["role"] == "master", 60, "the source takes over again")
+    equal(call(cluster, "GET", "{b}key"), b"acknowledged")
+
+
+@case
+def a_slot_that_opens_fails_no_read_of_another_slot(options):
+    cluster = start(options, min_sync_replicas=1)
+    replica = add_in_sync_replica(cluster, cluster.source)
+    call(cluster, "SET", "{b}key", "settled")
+    replica.kill()
+    eventually(lambda: cluster.source.info("replication")["sync_accepts_writes"] == "0")
+    with cluster.source.client() as client:
+        equal(client("CLUSTER", "SETSLOT", 10_000, "IMPORTING", node_id(cluster.target)).code, "UNCOMMITTED")
+        equal(client("GET", "{b}key"), b"settled")
+
+
+@case
+def each_offer_to_a_failed_target_is_logged(options):
+    cluster = start(options, cluster_require_full_coverage="no")
+    source, target = cluster.source, cluster.target
+    call(cluster, "SET", "{b}key", "acknowledged")
+    for count in (1, 2):
+        wait_for_in_sync(target, [])
+        drop_bus_messages([target], DROP_ALL)
+        cluster.begin_move()
+        eventually(lambda: source.log().count("Offering 1 slots") == count, 60, "an offer")
+        target.kill()
+        eventually(lambda: source.log().count("are not served until") == count, 60, "a warning")
+        target.start()
+        equal(call(cluster, "GET", "{b}key"), b"acknowledged")
+        cluster.wait_until_agreed()
+        ended_migration(source)
+
+
+@case
 def a_claim_that_only_the_source_has_heard_loses_nothing(options):
     cluster = start(options, cluster_voters="all", cluster_require_full_coverage="no")
     source, target = cluster.source, cluster.target
