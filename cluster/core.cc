@@ -92,6 +92,7 @@ std::unique_ptr<Core> Core::Load(Options options, uint64_t seed, Millis now, std
     return nullptr;
   }
   impl->ApplyOptions();
+  impl->in_sync.OnLoaded();
   impl->saved_epoch = impl->current_epoch;
   impl->known_before = true;
   impl->save_wanted = impl->state_check_wanted = impl->map_changed = false;

@@ -475,6 +475,10 @@ void InSync::AppendVariables(std::string& text) const {
   if (restarted_at_) text += fmt::format(" inSyncRestartedAt {}", *restarted_at_);
 }
 
+void InSync::OnLoaded() {
+  if (own() != nullptr) RefreshState();
+}
+
 bool InSync::ParseVariable(std::string_view name, std::string_view value) {
   if (name == "inSyncRestartedAt") return ParseNumber(value, restarted_at_.emplace()) && *restarted_at_ >= 0;
   if (name == "inSyncInherited") {

@@ -92,6 +92,8 @@ class InSync {
   // nodes.conf
   void AppendVariables(std::string& text) const;
   bool ParseVariable(std::string_view name, std::string_view value);
+  // The shell reads state() before the first event, for example to keep the keys of accepted slots.
+  void OnLoaded();
 
  private:
   struct Peer {

@@ -1,5 +1,7 @@
+#include <fmt/core.h>
 #include <gtest/gtest.h>
 
+#include "cluster/core.h"
 #include "cluster/in_sync_records.h"
 #include "cluster/in_sync_set.h"
 
@@ -97,6 +99,18 @@ TEST_F(InSyncSetTest, RecordsHaveATextFormAndOnlyNewerOnesAreStored) {
   EXPECT_NE(records.digest(), 0u);
   records.Erase(a_);
   EXPECT_EQ(records.digest(), 0u);
+}
+
+TEST(InSync, KnowsItsAcceptedSlotsBeforeTheFirstEvent) {
+  const std::string text = fmt::format(
+      "{0} 10.0.0.1:7000@17000,,shard-id={0} myself,master - 0 0 1 connected 0-99\n"
+      "{1} 10.0.0.2:7000@17000,,shard-id={1} master - 0 0 2 connected 100-16383\n"
+      "vars currentEpoch 2 lastVoteEpoch 0 inSync {0},5,1,{0},2,1,1,1:0:{1}:100-100\n",
+      std::string(40, 'a'), std::string(40, 'b'));
+  std::string error;
+  const auto core = Core::Load({.in_sync = {.target = -1}}, 1, 1000, text, &error);
+  ASSERT_NE(core, nullptr) << error;
+  EXPECT_EQ(core->in_sync().arriving, SlotSet().set(100));
 }
 
 }  // namespace

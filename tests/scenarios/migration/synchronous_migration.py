@@ -1,8 +1,10 @@
 """Slot migration with synchronous replication: a failure in the middle loses no write and undoes no deletion."""
 
 import os
+import re
 import shutil
 import sys
+from pathlib import Path
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 
@@ -10,7 +12,7 @@ from support.cluster import info_of, node_id
 from support.in_sync import held_back, wait_for_in_sync
 from support.resp import Error, ReplyError
 from support.scenario import case, contains, equal, main
-from support.shards import SLOT, Shards, ended_migration, keys_in_slot, owner_seen_by
+from support.shards import SLOT, Shards, ended_migration, keys_in_slot, last_migration, owner_seen_by
 from support.wait import eventually
 
 NOT_READY = (OSError, ReplyError)
@@ -186,14 +188,57 @@ def each_offer_to_a_failed_target_is_logged(options):
         ended_migration(source)
 
 
+def wait_for_five_voters(cluster):
+    for server in cluster.servers:
+        eventually(lambda: (info := info_of(server))["cluster_voters"] == "all" and int(info["cluster_voters_count"]) == 5, 60)
+
+
+@case
+def a_target_that_restarts_keeps_the_keys_of_accepted_slots(options):
+    cluster = start(options, cluster_voters="all", cluster_require_full_coverage="no", appendfsync="always")
+    source, target = cluster.source, cluster.target
+    others = [cluster.third, cluster.add_replica(cluster.third), cluster.add_replica(cluster.third)]
+    wait_for_five_voters(cluster)
+    for server in cluster.servers:
+        server.call("CONFIG", "SET", "cluster-node-timeout", 15_000)
+    call(cluster, "SET", "{b}key", "acknowledged")
+    acceptance = re.compile(rb",1:0:\w{40}:%d-" % SLOT)
+
+    def has_accepted():
+        return any(acceptance.search(path.read_bytes()) for path in Path(target.directory).glob("nodes.conf*"))
+
+    def accept_without_a_majority():
+        """Fails if the grant has expired meanwhile."""
+        drop_bus_messages([target], DROP_ALL)
+        drop_bus_messages(others, DROP_NONE)
+        try:
+            cluster.begin_move()
+            eventually(lambda: last_migration(source)["state"] in (b"failover-granted", b"failed"), 60, interval_s=0.01)
+            drop_bus_messages(others, DROP_ALL)
+        finally:
+            drop_bus_messages([target], DROP_NONE)
+            target.call("DEBUG", "CLUSTERLINK", "KILL", "TO", node_id(source))  # its ping was lost
+        eventually(lambda: has_accepted() or last_migration(source)["state"] == b"failed", 60, ignore=(OSError,))
+        return has_accepted()
+
+    eventually(accept_without_a_majority, 120, interval_s=1, ignore=NOT_READY)
+    target.kill()
+    for server in (source, *others):  # no message arrives while the target loads
+        server.stop()
+    target.start()
+    for server in (source, *others):
+        server.cont()
+    drop_bus_messages(others, DROP_NONE)
+    equal(call(cluster, "GET", "{b}key"), b"acknowledged")
+
+
 @case
 def a_claim_that_only_the_source_has_heard_loses_nothing(options):
     cluster = start(options, cluster_voters="all", cluster_require_full_coverage="no")
     source, target = cluster.source, cluster.target
     replica = add_in_sync_replica(cluster, target)
     others = [replica, cluster.third, cluster.add_replica(cluster.third)]
-    for server in cluster.servers:
-        eventually(lambda: (info := info_of(server))["cluster_voters"] == "all" and int(info["cluster_voters_count"]) == 5, 60)
+    wait_for_five_voters(cluster)
     call(cluster, "SET", "{b}key", "acknowledged")
     target_id = node_id(target)
 
