@@ -141,6 +141,24 @@ def a_source_that_goes_back_deletes_only_equal_copies(options):
 
 
 @case
+def a_source_that_may_not_dump_deletes_copies_and_warns(options):
+    cluster = start(options, appendonly="no")
+    source, target = cluster.source, cluster.target
+    call(cluster, "SET", "{b}key", "value")
+    source.call("SAVE")
+    cluster.open_slot()
+    cluster.migrate("{b}key")
+    target.call("ACL", "SETUSER", "default", "-dump")
+
+    source.kill()
+    source.start()
+    eventually(lambda: "deleted 1 copies" in source.log(), 60, "the source has deleted the copy")
+    contains(source.log(), "deleted without a comparison")
+    equal(call(cluster, "DEL", "{b}key"), 1)
+    equal(call(cluster, "GET", "{b}key"), None)
+
+
+@case
 def a_demoted_source_that_takes_over_again_still_leads_to_the_moved_keys(options):
     cluster = start(options, min_sync_replicas=1)
     source = cluster.source
