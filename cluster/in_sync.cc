@@ -383,7 +383,8 @@ bool InSync::IsOutdated(const NodeView& node) const {
   return records_.SuccessorOf(*primary) != nullptr && (primary->is_primary() || IsReplica(node));
 }
 
-// A node's first message names no shard. If this node followed it as a stranger, its copy would no longer count.
+// A node's first message names no shard. A replica that follows a primary of an unknown shard marks its own copy as
+// foreign, and that copy then no longer counts as in sync.
 bool InSync::LearnShardOf(NodeView& claimant) {
   const bool is_new = d_.now - claimant.created_ms <= d_.options.node_timeout_ms;
   if (!is_new || !(state_.on || state_.confirms)) return true;
@@ -457,7 +458,7 @@ void InSync::CompareWithMembers(const LoadedFiles& files, CopyComparison& compar
                     NodeName(*awaited)));
 }
 
-// The request may arrive late, when this node has gone on after all. The replica must then not win without its writes.
+// The request may arrive after this primary has resumed writes. The replica must not win without those writes.
 void InSync::BeforeAskingToTakeOver(const NodeView& replica) {
   if (!state_.on) return;
   InSyncMembers members = set_.Published();

@@ -64,7 +64,7 @@ class InSyncSet {
   void Update(Millis elapsed_ms, Millis node_timeout_ms, const InSyncOptions& options,
               const Confirmations& confirmations, const Predicate& follows);
   // A majority of the voters has stored Published(). A leaving replica stays required if it `may_be_elected` already.
-  // No admission counts while any required replica may, because the winner need not know of the new member.
+  // New members are not recorded while a required replica is a candidate, because it may win without knowing them.
   void OnRecorded(const Predicate& may_be_elected);
 
   InSyncMembers Published() const;  // the members, and those that are leaving

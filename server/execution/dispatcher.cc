@@ -163,7 +163,7 @@ Dispatcher::Outcome Dispatcher::Execute(Session& session, std::span<const std::s
     session.last_command_parent = parent;
     const Gatekeeper::Verdict verdict = gates_.Judge(session, *row, argv, last_us_, refusal_);
     if (tracked) [[unlikely]]
-      start_reply();  // an eviction in the gates is no write of this command
+      start_reply();  // the gates may have evicted keys, and this reply must not wait for that
     if (verdict == Gatekeeper::Verdict::kRefuse) [[unlikely]] {
       if (ShowsMissingKey(refusal_)) shows_data = row;
       Refuse(session, row, std::exchange(refusal_, {}));
