@@ -2,7 +2,7 @@
 # no other. Where libraries are shared (preset asan) the linker refuses what reaches up.
 set(below tessera_cluster tessera_persistence tessera_protocol fmt::fmt)
 foreach(room IN ITEMS base vectors store config rows values acl records net clients memory execution durability replication scripting cluster process
-                      status metrics commands types frontend tools)
+                      status metrics commands types frontend)
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${room}/*.cc)
   list(FILTER sources EXCLUDE REGEX "/scripting/lua[a-z0-9]*/")  # engines.cmake compiles these
   add_library(server_${room} ${sources})
@@ -38,6 +38,11 @@ target_compile_definitions(server_base PUBLIC TESSERA_VERSION="${PROJECT_VERSION
 add_library(server_parts node.cc node_options.cc parts.cc)
 target_link_libraries(server_parts PUBLIC ${below})
 
+# A restore tries the definitions of a backup on a server of its own.
+file(GLOB sources CONFIGURE_DEPENDS tools/*.cc)
+add_library(server_tools ${sources})
+target_link_libraries(server_tools PUBLIC server_parts)
+
 # Parsing headers is a third of the compile time, so the libraries share two precompiled headers. The lowest library of each
 # list owns the header, because the others then depend on it.
 set(standard_headers <fmt/format.h> <algorithm> <charconv> <chrono> <cmath> <deque> <functional> <map> <memory> <optional> <random>
@@ -58,4 +63,4 @@ share_precompiled_headers("${lower_libraries}" ${standard_headers})
 share_precompiled_headers("${upper_libraries}" ${standard_headers} commands/data.h commands/specs.h commands/table.h)
 
 add_executable(tessera-server main.cc)
-target_link_libraries(tessera-server PRIVATE server_parts ${TESSERA_ALLOCATOR_LIBRARY})
+target_link_libraries(tessera-server PRIVATE server_tools ${TESSERA_ALLOCATOR_LIBRARY})

@@ -51,6 +51,20 @@ inline std::string FileWords(const std::vector<std::string>& words) {
 // Some editors put it at the beginning of a file.
 inline constexpr std::string_view kByteOrderMark = "\xef\xbb\xbf";
 
+inline std::string_view WithoutByteOrderMark(std::string_view text) {
+  return text.substr(text.starts_with(kByteOrderMark) ? kByteOrderMark.size() : 0);
+}
+
+// Windows PowerShell writes such files.
+inline bool IsUtf16(std::string_view text) { return text.starts_with("\xff\xfe") || text.starts_with("\xfe\xff"); }
+inline constexpr std::string_view kUtf16Refusal = "The text is in UTF-16: save it as UTF-8";
+
+// The password or secret that a file holds, without what an editor or `echo` has added.
+inline std::string_view SecretIn(std::string_view text) {
+  text = WithoutByteOrderMark(text);
+  return text.substr(0, text.find_last_not_of("\r\n") + 1);
+}
+
 // The whole file; no value with errno set if it cannot be read.
 inline std::optional<std::string> ReadFile(const std::string& path) {
   const std::unique_ptr<std::FILE, int (*)(std::FILE*)> file(std::fopen(path.c_str(), "re"), std::fclose);

@@ -101,8 +101,10 @@ void RdbApplier::ApplyModuleAux(const LoadedRecord& record) {
   ModuleAux aux;
   if (loader == nullptr || !aux.Read(record.value))
     return log::Warning("{}: data of the module {} is skipped", source_.name, record.name);
-  if (const std::string reason = loader->load(aux.payload, aux.version, keyspace_); !reason.empty())
+  if (const std::string reason = loader->load(aux.payload, aux.version, keyspace_); !reason.empty()) {
     log::Warning("{}: data of the module {} is skipped: {}", source_.name, record.name, reason);
+    loaded_.skipped_definitions = reason;
+  }
 }
 
 Error RdbApplier::ApplyEntry(LoadedRecord& record, int64_t now_ms) {

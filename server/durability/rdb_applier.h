@@ -27,6 +27,8 @@ struct LoadedRdb {
   std::string slot_marks;     // the open slots of a Valkey primary
   bool of_valkey = false;     // Valkey wrote it
   uint64_t saved_memory = 0;  // used by the server that wrote it
+  // Why search indexes or dictionaries in the format of Redis were left out.
+  std::string skipped_definitions;
   uint64_t keys_loaded = 0, keys_expired = 0;
   // The expired keys by database, if the history continues: its replicas need their deletion.
   std::vector<std::pair<int, std::string>> dropped;

@@ -7,6 +7,7 @@
 
 #include "cluster/text.h"
 #include "persistence/files/posix_file_system.h"
+#include "server/config/text_file.h"
 
 namespace tessera::tools {
 namespace {
@@ -29,7 +30,8 @@ Error ReadPassword(std::string_view path, Arguments& arguments) {
   persistence::PosixFileSystem files;
   const auto text = persistence::ReadFile(files, std::string(path));
   if (!text.ok()) return text.status().text();
-  arguments.connection.password = text->substr(0, text->find_last_not_of("\r\n") + 1);
+  if (config::IsUtf16(*text)) return fmt::format("{}: {}", path, config::kUtf16Refusal);
+  arguments.connection.password = config::SecretIn(*text);
   return arguments.connection.password.empty() ? fmt::format("{} is empty", path) : "";
 }
 
@@ -60,6 +62,7 @@ bool* FindFlag(std::string_view name, Arguments& arguments) {
   if (name == "--tls") return &arguments.connection.tls;
   if (name == "--insecure") return &arguments.connection.insecure;
   if (name == "--overwrite") return &arguments.overwrite;
+  if (name == "--force") return &arguments.force;
   return name == "--check" ? &arguments.only_check : nullptr;
 }
 
@@ -68,8 +71,8 @@ Error CheckCombination(Tool tool, const Arguments& arguments) {
   if (tool == Tool::kBackup && arguments.paths.size() != 1) return "backup needs one directory";
   if (tool == Tool::kRestore && arguments.paths.empty()) return "restore needs a directory or RDB files";
   if (tool != Tool::kBackup && arguments.keep != 0) return "--keep is an option of backup";
-  if (tool != Tool::kRestore && (arguments.overwrite || arguments.only_check))
-    return "--overwrite and --check are options of restore";
+  if (tool != Tool::kRestore && (arguments.overwrite || arguments.only_check || arguments.force))
+    return "--overwrite, --check and --force are options of restore";
   if (arguments.address.port == 0 && !arguments.only_check) return "name any node with --address HOST:PORT";
   if (!connection.user.empty() && connection.password.empty())
     return "--user needs a password, in REDISCLI_AUTH or --password-file";

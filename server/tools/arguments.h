@@ -27,7 +27,7 @@ struct Arguments {
   status::Address address;
   ConnectionOptions connection;
   int keep = 0;  // 0: the directory is the backup itself
-  bool overwrite = false, only_check = false;
+  bool overwrite = false, only_check = false, force = false;
 };
 
 // Also reads the password from its file or from REDISCLI_AUTH.

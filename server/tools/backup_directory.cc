@@ -11,9 +11,9 @@
 #include <ctime>
 #include <filesystem>
 
-#include "cluster/text.h"
 #include "persistence/files/atomic_file.h"
 #include "persistence/files/posix_file_system.h"
+#include "server/config/text_file.h"
 
 namespace tessera::tools {
 namespace {
@@ -22,7 +22,7 @@ using persistence::JoinPath;
 using persistence::PosixFileSystem;
 
 constexpr std::string_view kManifest = "MANIFEST", kManifestHead = "# Tessera backup, format 1";
-constexpr std::string_view kIncomplete = "INCOMPLETE", kShardPrefix = "tessera-shard-";
+constexpr std::string_view kIncomplete = "INCOMPLETE", kShardPrefix = "tessera-shard-", kTakenPrefix = "# taken ";
 
 std::string ManifestEnd(size_t files) { return fmt::format("# end of {} files", files); }
 
@@ -39,27 +39,23 @@ std::string SeriesName(std::string time) {
   return time;
 }
 
-std::vector<std::string> NamesIn(const std::string& directory) {
-  auto names = PosixFileSystem().List(directory);
-  return names.ok() ? std::move(*names) : std::vector<std::string>();
+constexpr std::string_view kTimePattern = "0000-00-00T00-00-00Z";
+
+bool IsTime(std::string_view name) {
+  const auto fits = [](char c, char wanted) { return wanted == '0' ? c >= '0' && c <= '9' : c == wanted; };
+  return std::ranges::equal(name, kTimePattern, fits);
 }
 
 std::vector<std::string> BackupsIn(const std::string& series) {
-  constexpr std::string_view kPattern = "0000-00-00T00-00-00Z";
-  const auto fits = [](char c, char wanted) { return wanted == '0' ? c >= '0' && c <= '9' : c == wanted; };
   std::vector<std::string> paths;
   for (const std::string& name : NamesIn(series))
-    if (std::ranges::equal(name, kPattern, fits)) paths.push_back(JoinPath(series, name));
+    if (IsTime(name)) paths.push_back(JoinPath(series, name));
   return paths;
 }
 
 // Matches the files that a backup writes, but not files derived from them, such as compressed copies.
 bool IsOwnFile(std::string_view name) {
   return (IsShardFile(name) && (name.ends_with(".rdb") || name.ends_with(".rdb.filtered"))) || name == "MANIFEST.tmp";
-}
-
-bool IsInterrupted(const std::string& directory) {
-  return !IsCompleteBackup(directory) && access(JoinPath(directory, kIncomplete).c_str(), F_OK) == 0;
 }
 
 // A link leads to a backup that somebody has moved elsewhere.
@@ -99,6 +95,24 @@ bool IsCompleteBackup(const std::string& directory) {
   return access(JoinPath(directory, kManifest).c_str(), F_OK) == 0 || (errno != ENOENT && errno != ENOTDIR);
 }
 
+bool IsInterrupted(const std::string& directory) {
+  return !IsCompleteBackup(directory) && access(JoinPath(directory, kIncomplete).c_str(), F_OK) == 0;
+}
+
+std::string TimeOfBackup(const std::string& path) {
+  const std::string manifest = config::ReadFile(JoinPath(path, kManifest)).value_or("");
+  const size_t line = manifest.find(kTakenPrefix);
+  const std::string text = line != manifest.npos ? manifest.substr(line + kTakenPrefix.size())
+                                                 : std::filesystem::path(path).filename().string();
+  const std::string time = SeriesName(text.substr(0, kTimePattern.size()));
+  return IsTime(time) ? time : "";
+}
+
+std::vector<std::string> NamesIn(const std::string& directory) {
+  auto names = PosixFileSystem().List(directory);
+  return names.ok() ? std::move(*names) : std::vector<std::string>();
+}
+
 bool IsShardFile(std::string_view name) { return name.starts_with(kShardPrefix); }
 
 std::vector<std::string> CompleteBackupsIn(const std::string& series) {
@@ -113,16 +127,23 @@ Error ReadManifest(const std::string& directory, std::vector<WrittenFile>& files
   const std::string path = JoinPath(directory, kManifest);
   const auto text = persistence::ReadFile(file_system, path);
   if (!text.ok()) return text.status().text();
-  const std::vector<std::string_view> lines = cluster::Split(*text, '\n', true);
+  if (config::IsUtf16(*text)) return fmt::format("{}: {}", path, config::kUtf16Refusal);
+  std::vector<std::string_view> lines;
+  for (std::string_view rest = config::WithoutByteOrderMark(*text); !rest.empty();)
+    if (const std::string_view line = config::NextLine(rest); !line.empty()) lines.push_back(line);
   if (lines.empty() || lines.front() != kManifestHead)
     return fmt::format("{} does not begin with '{}': it is damaged, or of a newer version", path, kManifestHead);
   for (const std::string_view line : lines) {
     if (line.starts_with('#')) continue;
-    const std::string_view name = line.substr(std::min(line.size(), kDigits + 2));
-    if (!IsShardFile(name) || name.find('/') != name.npos) return fmt::format("{} is damaged", path);
+    // `sha256sum --binary` puts an asterisk before the name.
+    const std::string_view name = line.substr(std::min(line.size(), line.find_first_not_of(" \t*", kDigits)));
+    if (!IsShardFile(name) || name.find('/') != name.npos)
+      return fmt::format("{} is damaged: {} is not a checksum and the name of a shard's file", path,
+                         protocol::Quoted(line.substr(0, 2 * kDigits)));
     files.push_back({.path = JoinPath(directory, name), .sha256 = std::string(line.substr(0, kDigits))});
   }
-  if (files.empty() || lines.back() != ManifestEnd(files.size())) return fmt::format("{} is incomplete", path);
+  if (files.empty() || std::ranges::find(lines, ManifestEnd(files.size())) == lines.end())
+    return fmt::format("{} is incomplete", path);
   return {};
 }
 
@@ -155,7 +176,7 @@ Error NewBackup::OpenSingle(Progress& progress) {
     if (Error error = RemoveBackupFiles(given_)) return error;
   }
   for (const std::string& name : NamesIn(given_))
-    if (name != "lost+found")
+    if (name != "lost+found" && name != ".DS_Store")
       return fmt::format("{} is not empty: it has {}. Use a new directory, or --keep N", given_, name);
   path_ = given_;
   return {};
@@ -176,7 +197,7 @@ Error NewBackup::OpenInSeries(Progress& progress) {
 std::string NewBackup::NextFile() { return JoinPath(path_, fmt::format("{}{}.rdb", kShardPrefix, ++files_)); }
 
 Error NewBackup::Commit(std::span<const WrittenFile> files, std::string_view source) {
-  std::string text = fmt::format("{}\n# taken {} from {}\n", kManifestHead, time_, source);
+  std::string text = fmt::format("{}\n{}{} from {}\n", kManifestHead, kTakenPrefix, time_, source);
   for (const WrittenFile& file : files)
     text += fmt::format("{}  {}\n", file.sha256, std::filesystem::path(file.path).filename().string());
   text += ManifestEnd(files.size()) + "\n";

@@ -23,6 +23,11 @@
 namespace tessera::tools {
 
 bool IsCompleteBackup(const std::string& directory);
+bool IsInterrupted(const std::string& directory);
+// From its MANIFEST, or else from the beginning of its name. Empty if neither has it. Later times sort higher.
+std::string TimeOfBackup(const std::string& path);
+// Sorted. Empty if the directory cannot be read.
+std::vector<std::string> NamesIn(const std::string& directory);
 // Whether a backup writes files of this name before its MANIFEST.
 bool IsShardFile(std::string_view name);
 // The paths of the complete backups in a series, oldest first.

@@ -57,10 +57,10 @@ bool IsTemporary(const Reply& reply) {
 
 bool IsConnectionFailure(const Reply& reply) { return reply.IsError() && reply.text.starts_with(kIoError); }
 
-Connection::Connection(const Connector& connector, Address address) : address_(std::move(address)) {
-  Connect(std::min(connector.options.timeout_s, kConnectTimeoutMaxS));
+Connection::Connection(const Connector& connector, Address address, int timeout_s) : address_(std::move(address)) {
+  Connect(std::min(timeout_s, kConnectTimeoutMaxS));
   if (!failed() && connector.tls != nullptr) StartTls(connector);
-  if (!failed()) SetTimeout(connector.options.timeout_s);
+  if (!failed()) SetTimeout(timeout_s);
   if (!failed() && !connector.options.password.empty()) LogIn(connector.options);
 }
 

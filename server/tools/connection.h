@@ -9,6 +9,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "protocol/resp_reply.h"
 #include "server/net/tls_context.h"
@@ -34,11 +35,14 @@ bool IsConnectionFailure(const Reply& reply);
 
 class Connection {
  public:
-  Connection(const Connector& connector, Address address);
+  Connection(const Connector& connector, Address address)
+      : Connection(connector, std::move(address), connector.options.timeout_s) {}
+  Connection(const Connector& connector, Address address, int timeout_s);
   ~Connection();
   Connection(const Connection&) = delete;
 
   const Address& address() const { return address_; }
+  void SetTimeout(int timeout_s);
 
   Reply Call(std::span<const std::string_view> command);
   Reply Call(std::initializer_list<std::string_view> command) { return Call({command.begin(), command.size()}); }
@@ -59,7 +63,6 @@ class Connection {
   void Connect(int timeout_s);
   void StartTls(const Connector& connector);
   void LogIn(const ConnectionOptions& options);
-  void SetTimeout(int timeout_s);
   bool Receive();
   void Fail(std::string_view reason);
   void FailInTransfer(int result);

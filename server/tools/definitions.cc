@@ -29,7 +29,9 @@ std::string LibraryName(std::string_view code) {
 
 Error Definitions::Add(const persistence::RdbRecord& record) {
   using Kind = persistence::RdbRecord::Kind;
-  if (record.kind == Kind::kFunction) libraries_.emplace(LibraryName(record.value), record.value);
+  if (record.kind == Kind::kFunction &&
+      libraries_.emplace(LibraryName(record.value), record.value).first->second != record.value)
+    differing_.insert(SubjectOf({"FUNCTION", std::string(record.value)}));
   if (record.kind == Kind::kFunction && !protocol::EqualsIgnoreCase(record.value.substr(0, 5), "#!lua"))
     return fmt::format("the function library {} is not written in Lua", protocol::Quoted(LibraryName(record.value)));
   if (record.kind == Kind::kModuleAux) return AddModuleData(record);
@@ -46,6 +48,8 @@ Error Definitions::AddModuleData(const persistence::RdbRecord& record) {
   applier.Begin({.name = "RDB file"});
   LoadedRecord loaded{record};
   if (Error error = applier.Apply(loaded, 0)) return error;
+  if (const std::string& reason = applier.loaded().skipped_definitions; !reason.empty())
+    unreadable_.insert(fmt::format("some search definitions ({}) cannot be restored: {}", record.name, reason));
   for (const auto& [name, section] : keyspace.sections())
     for (const std::string& item : section.items())
       if (Error error = AddItem(name, item)) return error;
@@ -74,8 +78,15 @@ Error Definitions::AddIndex(std::string_view encoded) {
   for (const std::string& alias : schema.aliases) commands.push_back({"FT.ALIASUPDATE", alias, schema.name});
   for (const auto& [term, groups] : schema.synonyms)
     for (const std::string& group : groups) commands.push_back({"FT.SYNUPDATE", schema.name, group, term});
-  indexes_.emplace(schema.name, std::move(commands));
+  if (indexes_.emplace(schema.name, commands).first->second != commands) differing_.insert(SubjectOf(commands[0]));
+  prefixes_.insert(schema.prefixes.begin(), schema.prefixes.end());
   return {};
+}
+
+std::string Definitions::SubjectOf(const Command& command) {
+  if (command[0] == "FUNCTION") return "the function library " + protocol::Quoted(LibraryName(command.back()));
+  if (command[0] == "FT.DICTADD") return "the search dictionary " + protocol::Quoted(command[1]);
+  return "the search index " + protocol::Quoted(command[command[0] == "FT.ALIASUPDATE" ? 2 : 1]);
 }
 
 std::vector<Command> Definitions::FunctionCommands() const {

@@ -11,10 +11,9 @@
 #include "persistence/rdb/rdb_reader.h"
 #include "server/base/error.h"
 #include "server/config/config.h"
+#include "server/tools/key_encoder.h"
 
 namespace tessera::tools {
-
-using Command = std::vector<std::string>;
 
 class Definitions {
  public:
@@ -29,6 +28,14 @@ class Definitions {
   std::vector<Command> SearchCommands() const;
   size_t libraries() const { return libraries_.size(); }
   size_t indexes() const { return indexes_.size(); }
+  const std::set<std::string>& prefixes() const { return prefixes_; }  // of the indexes
+  // Such as `the search index "books"`, for one of the commands above.
+  static std::string SubjectOf(const Command& command);
+
+  // The subjects of which the files have several versions.
+  const std::set<std::string>& differing() const { return differing_; }
+  // The reasons why some definitions in the files of Redis are left out.
+  const std::set<std::string>& unreadable() const { return unreadable_; }
 
  private:
   Error AddItem(std::string_view section, std::string_view item);
@@ -39,6 +46,7 @@ class Definitions {
   std::map<std::string, std::string> libraries_;
   std::map<std::string, std::vector<Command>> indexes_;
   std::map<std::string, std::set<std::string>> dictionaries_;
+  std::set<std::string> prefixes_, differing_, unreadable_;
 };
 
 }  // namespace tessera::tools

@@ -1,4 +1,5 @@
-// Reads a file from its beginning. A file that was compressed as a whole, as by gzip, is read through that program.
+// Reads a file from its beginning, as often as needed. A file that was compressed as a whole, as by gzip, is read
+// through that program.
 #pragma once
 
 #include <sys/types.h>
@@ -20,15 +21,19 @@ class FileReader {
   ~FileReader();
   FileReader(const FileReader&) = delete;
 
+  const std::string& path() const { return path_; }
+  // Starts at the beginning. Later calls read the same file as the first, even if it has been replaced or deleted.
   persistence::Status Open();
   // Fills `out`, except at the end of the file.
   persistence::Result<size_t> Read(std::span<char> out);
 
  private:
   persistence::Status StartProgram(const char* program);
+  void StopProgram();
 
   const std::string path_;
-  int fd_ = -1;  // the file, or the program's output
+  int file_ = -1, program_output_ = -1;
+  const char* decompressor_ = nullptr;
   pid_t program_ = 0;
 };
 

@@ -7,14 +7,14 @@
 
 #include "persistence/rdb/rdb_reader.h"
 #include "server/store/entry.h"
+#include "server/tools/key_encoder.h"
 #include "server/tools/router.h"
 
 namespace tessera::tools {
 
 class KeyWriter {
  public:
-  // `argument_bytes_max` is the longest argument that the servers accept.
-  KeyWriter(const Connector& connector, const std::vector<Primary>& primaries, uint64_t argument_bytes_max);
+  KeyWriter(const Connector& connector, const std::vector<Primary>& primaries, KeyEncoder::Target encoding);
 
   // `object` is null for a string.
   Error Write(const persistence::RdbRecord& record, const store::Object* object);
@@ -24,15 +24,12 @@ class KeyWriter {
   std::vector<Connection*> connections() const { return router_.connections(); }
 
  private:
-  bool MakePayload(const persistence::RdbRecord& record, const store::Object* object);
   Error WriteInParts(const persistence::RdbRecord& record, const store::Object* object);
   Error Execute(const persistence::RdbRecord& record, std::string commands, size_t replies);
   bool OnReply(const Router::Request& request, const Reply& reply);
 
   Router router_;
-  const uint64_t argument_bytes_max_;
-  const bool to_valkey_;
-  std::string payload_;
+  KeyEncoder encoder_;
   uint64_t skipped_ = 0;
 };
 

@@ -37,16 +37,37 @@ bool AddIfPrimary(const Connector& connector, const Address& address, Primaries&
   return true;
 }
 
+// Such a node matters only if it has received slots or keys. So it gets little time, and its errors stop nothing.
+void AddIfSlotlessPrimary(const Connector& connector, const Address& address, Primaries& primaries) {
+  constexpr int kTimeoutS = 3;
+  Primary node = {std::make_unique<Connection>(connector, address, std::min(connector.options.timeout_s, kTimeoutS))};
+  if (const Reply reply = node.Refresh(); reply.IsError() && primaries.missing.empty())
+    primaries.missing = node.connection->Describe(reply);
+  const auto is_same = [&](const Primary& other) { return other.view.id == node.view.id; };
+  if (node.view.id.empty() || std::ranges::any_of(primaries.reached, is_same)) return;
+  node.connection->SetTimeout(connector.options.timeout_s);
+  const auto sends_keys_there = [&](const Primary& source) {
+    return std::ranges::any_of(source.view.migrating, [&](const auto& mark) { return mark.second == node.view.id; });
+  };
+  const bool holds_keys =
+      node.view.owned.any() || !node.view.importing.empty() || std::ranges::any_of(primaries.reached, sends_keys_there);
+  (holds_keys ? primaries.reached : primaries.spares).push_back(std::move(node));
+}
+
 // The given address may be a load balancer's, so the nodes' own addresses come first.
 void FindInCluster(const Connector& connector, Connection& first, Primaries& primaries) {
   const Reply reply = first.Call({"CLUSTER", "NODES"});
   if (reply.IsError()) return NoteFailure(first, reply, primaries);
   const std::vector<status::ListedNode> nodes = status::ParseClusterNodes(reply.text);
-  for (const status::ListedNode& node : nodes) {
-    // If the first node is cut off, a replica that it cannot reach may have been promoted.
-    if (node.is_primary ? node.failed && node.slots.empty() : !node.suspected) continue;
-    AddIfPrimary(connector, nodes.size() == 1 || node.address.host.empty() ? first.address() : node.address, primaries);
-  }
+  const auto address_of = [&](const status::ListedNode& node) {
+    return nodes.size() == 1 || node.address.host.empty() ? first.address() : node.address;
+  };
+  for (const status::ListedNode& node : nodes)
+    if (!node.slots.empty()) AddIfPrimary(connector, address_of(node), primaries);
+  // If the first node is cut off, a replica that it cannot reach may have been promoted.
+  for (const status::ListedNode& node : nodes)
+    if (node.slots.empty() && (node.is_primary ? !node.failed : node.suspected))
+      AddIfSlotlessPrimary(connector, address_of(node), primaries);
 }
 
 void FindInGroup(const Connector& connector, const Address& given, const status::Fields& info, Primaries& primaries) {

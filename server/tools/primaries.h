@@ -23,9 +23,10 @@ struct Primary {
 };
 
 struct Primaries {
-  std::vector<Primary> reached;
-  std::string missing = {};  // why others may be absent; that can pass
-  Error error = {};          // waiting will not help
+  std::vector<Primary> reached;      // those that own slots, or that keys are moving to
+  std::vector<Primary> spares = {};  // the other primaries of a cluster
+  std::string missing = {};          // why others may be absent; that can pass
+  Error error = {};                  // waiting will not help
 
   // "a cluster of 3 shards", for example. At least one must have been reached.
   std::string Description() const;

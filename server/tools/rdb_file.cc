@@ -8,7 +8,6 @@
 
 #include "persistence/crc64.h"
 #include "persistence/files/posix_file_system.h"
-#include "server/tools/file_reader.h"
 
 namespace tessera::tools {
 namespace {
@@ -95,10 +94,10 @@ Error FileWriter::Finish(WrittenFile& file) {
   return status_.text();
 }
 
-Error ScanRdb(const std::string& path, const RdbScan& scan) {
+Error ScanRdb(FileReader& file, const RdbScan& scan) {
   using persistence::RdbRead;
   constexpr uint64_t kEndMarkBytes = 40;  // `redis-cli --rdb -` leaves the end mark of the transfer in its output
-  FileReader file(path);
+  const std::string& path = file.path();
   if (const persistence::Status status = file.Open(); !status.ok()) return status.text();
   persistence::RdbReader reader({.skim = scan.skim});
   std::string chunk(kFileChunkBytes, '\0');
@@ -138,7 +137,8 @@ Error FilterRdb(WrittenFile& file, const std::function<bool(const RdbRecord&)>& 
     return {};
   };
   AnyModule values;
-  if (Error error = ScanRdb(file.path, {.values = values, .on_record = on_record, .skim = true})) return error;
+  FileReader unfiltered(file.path);
+  if (Error error = ScanRdb(unfiltered, {.values = values, .on_record = on_record, .skim = true})) return error;
   if (Error error = copy.Finish(file.bytes, filtered)) return error;
   const persistence::Status renamed = files.Rename(filtered.path, file.path);
   filtered.path = file.path;

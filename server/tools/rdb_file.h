@@ -11,6 +11,7 @@
 #include "persistence/rdb/null_visitor.h"
 #include "persistence/rdb/rdb_reader.h"
 #include "server/base/error.h"
+#include "server/tools/file_reader.h"
 
 struct evp_md_ctx_st;  // of OpenSSL
 
@@ -65,7 +66,7 @@ struct RdbScan {
   std::function<void(std::string_view bytes)> on_bytes = {};             // the whole file, in pieces
   bool skim = false;
 };
-Error ScanRdb(const std::string& path, const RdbScan& scan);
+Error ScanRdb(FileReader& file, const RdbScan& scan);
 
 // Rewrites an uncompressed file with only the keys that `keep` accepts.
 Error FilterRdb(WrittenFile& file, const std::function<bool(const RdbRecord&)>& keep);

@@ -21,15 +21,11 @@ uint64_t ArgumentBytesMaxOf(Connection& connection) {
   return std::min(option("proto-max-bulk-len", kDefault), option("client-query-buffer-limit", 2 * kDefault) / 10 * 9);
 }
 
-bool IsForbidden(const Reply& reply) {
-  return reply.IsError() && (reply.text.starts_with("NOPERM") || reply.text.starts_with("ERR unknown command"));
-}
-
 }  // namespace
 
-Error RestoreTarget::Connect(const Address& any_node) {
+Error RestoreTarget::Connect() {
   for (const Deadline deadline(connector_.options.timeout_s);; PauseBeforeRetry()) {
-    primaries_ = FindPrimaries(connector_, any_node);
+    primaries_ = FindPrimaries(connector_, any_node_);
     if (primaries_.error) return primaries_.error;
     const std::string reason = WhyNotReady();
     if (reason.empty()) break;
@@ -42,8 +38,11 @@ Error RestoreTarget::Connect(const Address& any_node) {
   // The first one passes the search indexes on, which only a primary with slots is sure to do.
   std::stable_partition(primaries_.reached.begin(), primaries_.reached.end(),
                         [](const Primary& node) { return node.view.owned.any(); });
-  for (const Primary& node : primaries_.reached)
-    argument_bytes_max_ = std::min(argument_bytes_max_, ArgumentBytesMaxOf(*node.connection));
+  encoding_ = {};
+  for (const Primary& node : primaries_.reached) {
+    encoding_.argument_bytes_max = std::min(encoding_.argument_bytes_max, ArgumentBytesMaxOf(*node.connection));
+    encoding_.is_valkey |= node.info.Has("valkey_version");
+  }
   return {};
 }
 
@@ -62,88 +61,87 @@ std::string RestoreTarget::WhyNotReady() {
   return {};
 }
 
-Error RestoreTarget::CheckFits(const Contents& contents) {
-  if (contents.longest_string > argument_bytes_max_)
-    return fmt::format("the backup has a string of {}. Raise proto-max-bulk-len and client-query-buffer-limit",
-                       status::BytesText(contents.longest_string));
-  for (const Primary& node : primaries_.reached)
-    if (Error error = CheckNodeFits(node, contents)) return error;
-  return {};
-}
-
-Error RestoreTarget::CheckNodeFits(const Primary& node, const Contents& contents) {
-  Connection& connection = *node.connection;
-  uint64_t bytes = 0;
-  for (size_t slot = 0; slot < contents.slot_bytes.size(); ++slot)
-    if (node.view.owned[slot]) bytes += contents.slot_bytes[slot];
-  if (const auto limit = static_cast<uint64_t>(node.info.Number("maxmemory")); limit != 0 && bytes > limit)
-    return fmt::format("{} would get at least {} of data, but its maxmemory is {}", connection.address().Text(),
-                       status::BytesText(bytes), status::BytesText(limit));
-
-  if (contents.last_database != 0) {
-    const Reply reply = Call(connection, {"SELECT", std::to_string(contents.last_database)});
-    if (reply.IsError())
-      return fmt::format("the backup has keys in database {}, so the option {} must be at least {} ({})",
-                         contents.last_database, node.in_cluster() ? "cluster-databases" : "databases",
-                         contents.last_database + 1, connection.Describe(reply));
-    if (Error error = Run(connection, {"SELECT", "0"})) return error;
-  }
-  // These commands change nothing, as the writes are invalid. The replies show whether the user may run them.
-  std::vector<Command> probes = {{"RESTORE", contents.sample_key, "0", ""}};
-  if (contents.definitions.libraries() > 0)
-    probes.insert(probes.end(), {{"FUNCTION", "LIST"}, {"FUNCTION", "LOAD", ""}});
-  if (contents.definitions.indexes() > 0) probes.push_back({"FT.CREATE", "index", "SCHEMA", "field", "no type"});
-  for (const Command& probe : probes) {
-    const Reply reply = connection.Call(std::vector<std::string_view>(probe.begin(), probe.end()));
-    if (IsForbidden(reply)) return fmt::format("the backup needs {}: {}", probe[0], connection.Describe(reply));
-  }
-  return {};
-}
-
-Error RestoreTarget::CheckEmpty() {
-  uint64_t keys = 0;
-  size_t libraries = 0;
+std::string RestoreTarget::DescribeData() {
+  int64_t keys = 0, libraries = 0;
   for (const Primary& node : primaries_.reached) {
-    keys += static_cast<uint64_t>(node.info.Keys());
-    libraries = std::max(libraries, Call(*node.connection, {"FUNCTION", "LIST"}).elements.size());
+    keys += node.info.Keys();
+    libraries = std::max(libraries, node.info.Number("number_of_libraries"));
   }
-  const size_t indexes = Call(first(), {"FT._LIST"}).elements.size();
-  if (keys + libraries + indexes == 0) return {};
-  return fmt::format("{} is not empty: it has {}. To delete its data first, add --overwrite", primaries_.Description(),
-                     keys > 0        ? status::Counted(keys, "key")
-                     : libraries > 0 ? status::Counted(libraries, "function library", "function libraries")
-                                     : status::Counted(indexes, "search index", "search indexes"));
+  if (keys > 0) return status::Counted(static_cast<uint64_t>(keys), "key");
+  if (libraries > 0) return status::Counted(static_cast<uint64_t>(libraries), "function library", "function libraries");
+  const uint64_t indexes = CountIndexes();
+  return indexes > 0 ? status::Counted(indexes, "search index", "search indexes") : "";
+}
+
+// The user may lack FT._LIST.
+uint64_t RestoreTarget::CountIndexes() {
+  if (const Reply list = Call(first(), {"FT._LIST"}); !list.IsError()) return list.elements.size();
+  const status::Fields info = status::Fields::OfInfo(Call(first(), {"INFO", "search"}).text);
+  return static_cast<uint64_t>(info.Number("search_number_of_indexes"));
 }
 
 Error RestoreTarget::DeleteEverything() {
+  has_deleted_ = true;
   for (const Primary& node : primaries_.reached)
     if (Error error = Run(*node.connection, {"FLUSHALL", "ASYNC"})) return error;
+  // Keys may have moved meanwhile to a node that was flushed already, or that had no slots.
+  if (Error error = Connect()) return error;
   for (const Primary& node : primaries_.reached)
-    if (!Call(*node.connection, {"FUNCTION", "LIST"}).elements.empty())
-      if (Error error = Run(*node.connection, {"FUNCTION", "FLUSH"})) return error;
-  // A cluster drops the indexes some time after the flush, and the new ones may have the same names.
-  for (const Reply& index : Call(first(), {"FT._LIST"}).elements) Call(first(), {"FT.DROPINDEX", index.text});
-  // Until the old keys are freed, they count against maxmemory.
+    if (node.info.Keys() > 0)
+      if (Error error = Run(*node.connection, {"FLUSHALL", "ASYNC"})) return error;
+  DeleteDefinitions();
+  // Until the old keys are freed, they count against maxmemory. So the evictions count from here.
   const Deadline deadline(connector_.options.timeout_s);
-  for (const Primary& node : primaries_.reached)
-    while (status::Fields::OfInfo(Call(*node.connection, {"INFO", "memory"}).text).Number("lazyfree_pending_objects") >
-               0 &&
-           !deadline.passed())
-      PauseBeforeRetry();
+  for (Primary& node : primaries_.reached) {
+    for (;; PauseBeforeRetry()) {
+      const Reply reply = Call(*node.connection, {"INFO"});
+      if (reply.IsError()) return node.connection->Describe(reply);
+      node.info = status::Fields::OfInfo(reply.text);
+      if (node.info.Number("lazyfree_pending_objects") == 0 || deadline.passed()) break;
+    }
+  }
   return {};
 }
 
-bool RestoreTarget::Define(const Definitions& definitions) {
-  bool all_accepted = true;
-  const auto define = [&](Connection& connection, const Command& command) {
-    const Error error = Run(connection, command);
-    if (error) progress_.Note(error.text());
-    all_accepted &= !error;
-  };
+// The keys are gone now, so a failure here must not keep the new ones away.
+void RestoreTarget::DeleteDefinitions() {
+  for (const Primary& node : primaries_.reached)
+    if (node.info.Number("number_of_libraries") > 0) NoteFailure(Run(*node.connection, {"FUNCTION", "FLUSH"}));
+  // A cluster drops the indexes some time after the flush, and the new ones may have the same names.
+  for (const Reply& index : Call(first(), {"FT._LIST"}).elements) Call(first(), {"FT.DROPINDEX", index.text});
+  if (CountIndexes() > 0) NoteFailure("The old search indexes could not be dropped with FT._LIST and FT.DROPINDEX");
+}
+
+void RestoreTarget::NoteFailure(const Error& error) {
+  if (!error) return;
+  progress_.Note(error.text());
+  has_right_definitions_ = false;
+}
+
+void RestoreTarget::Define(const Definitions& definitions) {
   for (const Command& command : definitions.FunctionCommands())
-    for (const Primary& node : primaries_.reached) define(*node.connection, command);
-  for (const Command& command : definitions.SearchCommands()) define(first(), command);
-  return all_accepted;
+    for (const Primary& node : primaries_.reached) NoteFailure(Run(*node.connection, command));
+  for (const Command& command : definitions.SearchCommands()) NoteFailure(Run(first(), command));
+  CopyFunctionsToSpares(definitions);
+}
+
+// A spare may get slots later. It refuses writes if it lacks the replicas for synchronous replication.
+void RestoreTarget::CopyFunctionsToSpares(const Definitions& definitions) {
+  for (const Primary& spare : primaries_.spares) {
+    std::vector<Command> commands = definitions.FunctionCommands();
+    if (has_deleted_ && spare.info.Number("number_of_libraries") > 0)
+      commands.insert(commands.begin(), Command{"FUNCTION", "FLUSH"});
+    // The plan of a declared shape copies the functions itself.
+    const std::string plan = spare.info.Text("cluster_plan_state");
+    for (const Command& command : commands) {
+      const Reply reply = spare.connection->Call(std::vector<std::string_view>(command.begin(), command.end()));
+      if (!reply.IsError()) continue;
+      if (plan.empty() || plan == "off")
+        progress_.Note("Warning: copy the functions to this node before you give it slots: " +
+                       spare.connection->Describe(reply));
+      break;
+    }
+  }
 }
 
 Error RestoreTarget::Confirm(const std::vector<Connection*>& written) {
@@ -169,7 +167,9 @@ Error RestoreTarget::Confirm(const std::vector<Connection*>& written) {
 Reply RestoreTarget::Call(Connection& connection, const Command& command) {
   for (const Deadline deadline(connector_.options.timeout_s);; PauseBeforeRetry()) {
     Reply reply = connection.Call(std::vector<std::string_view>(command.begin(), command.end()));
-    if (!IsTemporary(reply) || deadline.passed()) return reply;
+    // After UNCOMMITTED the command has run, but a failover may undo it. Only FT.CREATE cannot run twice.
+    const bool uncommitted = reply.IsError() && reply.text.starts_with("UNCOMMITTED ") && command[0] != "FT.CREATE";
+    if (!(IsTemporary(reply) || uncommitted) || deadline.passed()) return reply;
   }
 }
 

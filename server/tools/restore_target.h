@@ -1,4 +1,4 @@
-// The servers that a backup is restored into: what must hold before the keys are written, and afterwards.
+// The servers that a backup is restored into, and the steps of a restore besides writing the keys.
 #pragma once
 
 #include <cstdint>
@@ -6,52 +6,50 @@
 #include <vector>
 
 #include "server/tools/definitions.h"
+#include "server/tools/key_encoder.h"
 #include "server/tools/primaries.h"
 #include "server/tools/progress.h"
 
 namespace tessera::tools {
 
-// What the files hold.
-struct Contents {
-  Definitions definitions;
-  uint64_t keys = 0, expired_keys = 0;
-  uint32_t last_database = 0;
-  uint64_t longest_string = 0;
-  std::vector<uint64_t> slot_bytes = std::vector<uint64_t>(cluster::kSlotCount);  // a lower bound of their memory
-  std::string sample_key = {};
-};
-
 class RestoreTarget {
  public:
-  RestoreTarget(const Connector& connector, Progress& progress) : connector_(connector), progress_(progress) {}
+  RestoreTarget(const Connector& connector, Address any_node, Progress& progress)
+      : connector_(connector), any_node_(std::move(any_node)), progress_(progress) {}
 
-  // Waits until all slots are served.
-  Error Connect(const Address& any_node);
+  // Opens new connections, and waits until all slots are served.
+  Error Connect();
+  const Connector& connector() const { return connector_; }
   const Primaries& primaries() const { return primaries_; }
-  uint64_t argument_bytes_max() const { return argument_bytes_max_; }
-
-  // These two change nothing.
-  Error CheckFits(const Contents& contents);
-  Error CheckEmpty();
+  KeyEncoder::Target encoding() const { return encoding_; }
+  // "3 keys", for example. Empty if the target has no keys, functions or indexes.
+  std::string DescribeData();
 
   Error DeleteEverything();
-  // Goes on after a definition that is refused. Reports each, and returns false if there was one.
-  bool Define(const Definitions& definitions);
+  void Define(const Definitions& definitions);
+  // False if one of these two could not delete or create a definition. They report that, and go on.
+  bool has_right_definitions() const { return has_right_definitions_; }
   // Fails if a failover or an eviction may have lost keys, and waits for the replicas.
   Error Confirm(const std::vector<Connection*>& written);
 
- private:
-  std::string WhyNotReady();
-  Error CheckNodeFits(const Primary& node, const Contents& contents);
-  // Repeats the command after temporary errors.
+  // Both repeat the command after temporary errors.
   Reply Call(Connection& connection, const Command& command);
   Error Run(Connection& connection, const Command& command);
+
+ private:
+  std::string WhyNotReady();
+  uint64_t CountIndexes();
+  void DeleteDefinitions();
+  void NoteFailure(const Error& error);
+  void CopyFunctionsToSpares(const Definitions& definitions);
   Connection& first() { return *primaries_.reached.front().connection; }
 
   const Connector& connector_;
+  const Address any_node_;
   Progress& progress_;
   Primaries primaries_;
-  uint64_t argument_bytes_max_ = UINT64_MAX;
+  KeyEncoder::Target encoding_;
+  bool has_deleted_ = false, has_right_definitions_ = true;
 };
 
 }  // namespace tessera::tools

@@ -14,10 +14,17 @@ struct Source {
   std::string sha256 = {};  // empty if unknown
   // Those that its node owned. A file of `redis-cli --cluster backup` may also have keys of slots that were moving.
   SlotSet slots = ~SlotSet();
+  std::string backup = {};  // the directory whose MANIFEST or nodes.json lists the file
+  bool is_named = false;    // on the command line
 };
 
-// `path` is an RDB file, a backup, a series of backups, the directory of `redis-cli --cluster backup`, or a directory
-// of RDB files. Refuses a backup that is incomplete.
-Error AddSources(const std::string& path, std::vector<Source>& sources);
+struct Findings {
+  std::vector<std::string> warnings;
+  std::vector<std::string> objections;  // they stop a restore without --force
+};
+
+// Each path is an RDB file, a backup, a series of backups, the directory of `redis-cli --cluster backup`, or a
+// directory of RDB files. Refuses a directory with an incomplete backup.
+Error FindSources(const std::vector<std::string>& paths, std::vector<Source>& sources, Findings& findings);
 
 }  // namespace tessera::tools

@@ -14,6 +14,7 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.all_types import commands_of_every_type, differences, fill_bytes
 from support.background import Background
+from support.backups import LIBRARY, backup, new_cluster, new_path, new_server, restore, send
 from support.certificates import Authority
 from support.cluster import node_id, nodes_seen_by, redis_cli
 from support.cluster_tool import finish_tool, start_tool, tool
@@ -23,7 +24,7 @@ from support.manual import recipe
 from support.ports import free_port
 from support.process import Server, temporary_directory
 from support.rdb import encode_text
-from support.resp import Error, ReplyError
+from support.resp import ReplyError
 from support.samples import SAMPLES
 from support.scenario import case, contains, equal, main
 from support.scripted_primary import rdb_file
@@ -32,38 +33,7 @@ from support.slots import key_slot
 from support.volume import Volume
 from support.wait import eventually
 
-LIBRARY = "#!lua name=lib\nredis.register_function('answer', function() return 42 end)"
 FAR_MS = 4_000_000_000_000
-
-
-def new_path():
-    return os.path.join(temporary_directory(), "backup")
-
-
-def backup(options, node, *arguments, path=None, **expected):
-    path = path or new_path()
-    tool(options.server, "backup", path, "--address", node.address, *arguments, **expected)
-    return path
-
-
-def restore(options, path, node, *arguments, **expected):
-    return tool(options.server, "restore", path, "--address", node.address, *arguments, **expected)
-
-
-def send(server, commands, database=0):
-    commands = [("SELECT", database), *commands]
-    with server.client(timeout_s=120) as client:
-        for command, reply in zip(commands, client.pipeline(commands, window=200)):
-            assert not isinstance(reply, Error), (command[:3], reply)
-
-
-def new_server(options, **more):
-    return Server(options.server, enable_debug_command="yes", **more).start()
-
-
-def new_cluster(binary, **more):
-    """With a node timeout that a busy machine does not reach."""
-    return Shards(binary, appendonly="no", node_timeout_ms=30_000, **more)
 
 
 def digest(*servers):
