@@ -28,8 +28,8 @@ spec:
     - {name: client, port: 6379, targetPort: client}
     - {name: bus, port: 16379, targetPort: bus}
 ---
-# One node at a time: a drain waits until the one before is in sync again. While slots are not served no pod is ready, and
-# drains wait on purpose: what is lost may be needed.
+# One node at a time: a drain waits until the one before is in sync again. A pod that is not ready may always be evicted,
+# because its data stays on its volume.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -37,6 +37,7 @@ metadata:
   labels: {app.kubernetes.io/name: tessera}
 spec:
   maxUnavailable: 1
+  unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels: {app.kubernetes.io/name: tessera, app.kubernetes.io/component: node}
 ---
@@ -87,7 +88,14 @@ spec:
             - /etc/tessera/tessera.conf
             - --cluster-announce-hostname
             - $(POD_NAME).tessera-nodes
+            # Behind the proxy of a service mesh, the other nodes cannot see where a connection comes from.
+            - --cluster-announce-ip
+            - $(POD_IP)
+            - --replica-announce-ip
+            - $(POD_IP)
           env:
+            - name: POD_IP
+              valueFrom: {fieldRef: {fieldPath: status.podIP}}
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             # kubectl create secret generic tessera --from-literal=password=..., before the first apply

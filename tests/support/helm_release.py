@@ -158,12 +158,15 @@ class Release:
         before = self.pod_ids()
         if with_volumes:
             self.kubectl("delete", "pvc", "--wait=false", *(f"data-{name}" for name in names))
+        self.freeze(names)
+        self.kubectl("delete", "pod", "--grace-period=1", "--wait=false", *names)
+        self.wait_until_replaced({name: before[name] for name in names})
+
+    def freeze(self, names):
         servers = [pid for name in names for pid in self._server_processes(name)]
         equal(len(servers), len(names), "server processes")
         for pid in servers:
             os.kill(pid, signal.SIGSTOP)
-        self.kubectl("delete", "pod", "--grace-period=1", "--wait=false", *names)
-        self.wait_until_replaced({name: before[name] for name in names})
 
     def _server_processes(self, pod):
         wanted = {f"POD_NAME={pod}", f"DOMAIN={self.namespace}.svc.cluster.local"}

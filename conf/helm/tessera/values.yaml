@@ -95,8 +95,10 @@ externalAccess:
   type: NodePort  # or LoadBalancer
   # NodePort: pod N has this port + N.
   firstNodePort: 30000
-  # One IPv4 address for each pod. LoadBalancer needs them. For NodePort, the default is the address of the pod's machine.
+  # One IPv4 or IPv6 address for each pod. LoadBalancer needs them. For NodePort, the default is the address of the pod's machine.
   addresses: []
+  # With `helm template` or Argo CD, set this to the old number of pods while you scale in. The leaving pods then keep their Services.
+  minServices: 0
   annotations: {}
 
 backup:
@@ -104,6 +106,7 @@ backup:
   # The PersistentVolumeClaim that keeps the backups. Create it yourself, so that it outlives the release.
   existingClaim: ""
   schedule: "0 3 * * *"
+  timeZone: ""  # of the schedule, such as Europe/Dublin; default: that of the Kubernetes control plane
   suspend: false
   keep: 7
   # A backup fails after this time, so that it cannot block the later ones.
@@ -114,6 +117,7 @@ backup:
   restore:
     from: ""  # the name of a backup; default: the newest
     overwrite: false  # delete the present data first
+    force: false  # see `tessera-cluster restore --force`
 
 metrics:
   # These two need the Prometheus operator.
@@ -133,6 +137,8 @@ metrics:
 pdb:
   enabled: true
   maxUnavailable: 1
+  # Whether pods that are not ready may be evicted. Default: AlwaysAllow with persistence, and IfHealthyBudget without.
+  unhealthyPodEvictionPolicy: ""
 
 networkPolicy:
   # Only the release's own pods can then reach the bus port.
@@ -164,12 +170,16 @@ containerSecurityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
   capabilities: {drop: [ALL]}
+# OpenShift assigns the user and the group itself, so the IDs 999 are left out there. auto detects it; always and never do not.
+adaptToOpenShift: auto
 
 livenessProbe: {initialDelaySeconds: 10, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6, terminationGracePeriodSeconds: 120}
 readinessProbe: {periodSeconds: 3, timeoutSeconds: 3, failureThreshold: 2}
 
-# The longest that a pod may take to move its data away when you scale in: one week. A restart does not wait this long.
-drainTimeoutSeconds: 604800
+# The longest that a pod may take to move its data away when you scale in. Raise it first if that may take more than an hour.
+drainTimeoutSeconds: 3600
+# A server that has not exited this long after SIGTERM is killed.
+stopTimeoutSeconds: 120
 
 # The chart refuses upgrades that would lose data or get stuck, and says why. Set this to go ahead anyway, and reset it afterwards.
 skipUpgradeChecks: false
@@ -178,8 +188,12 @@ nameOverride: ""
 fullnameOverride: ""
 clusterDomain: cluster.local
 commonLabels: {}
+# For the servers' pods.
 podLabels: {}
 podAnnotations: {}
+# For the pods of backups, restores and `helm test`.
+jobLabels: {}
+jobAnnotations: {}
 extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []

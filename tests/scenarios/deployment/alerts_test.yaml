@@ -163,3 +163,20 @@ tests:
         exp_alerts:
           - exp_labels: {job: tessera, instance: a, severity: warning}
             exp_annotations: {summary: "The certificate of a expires within a week."}
+  - name: TesseraCertificateExpired
+    interval: 1m
+    input_series:
+      - {series: 'redis_tls_server_cert_expires_in_seconds{job="tessera",instance="a"}', values: 30 0}
+      - {series: 'redis_tls_server_cert_expires_in_seconds{job="tessera",instance="restarted"}', values: _ 0}
+      - {series: 'redis_tls_ca_cert_expires_in_seconds{job="tessera",instance="restarted"}', values: _ 900000}
+      - {series: 'redis_tls_server_cert_expires_in_seconds{job="tessera",instance="plain"}', values: 0 0}
+      - {series: 'redis_tls_ca_cert_expires_in_seconds{job="tessera",instance="plain"}', values: 0 0}
+    alert_rule_test:
+      - {alertname: TesseraCertificateExpired, eval_time: 0m}
+      - alertname: TesseraCertificateExpired
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {job: tessera, instance: a, severity: critical}
+            exp_annotations: {summary: "The certificate of a has expired."}
+          - exp_labels: {job: tessera, instance: restarted, severity: critical}
+            exp_annotations: {summary: "The certificate of restarted has expired."}

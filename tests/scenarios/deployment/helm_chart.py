@@ -4,10 +4,13 @@
 It uses the helm that $TESSERA_HELM names, or else the one on the PATH.
 """
 
+import contextlib
+import hashlib
 import json
 import os
 import re
 import shutil
+import signal
 import subprocess
 import sys
 import textwrap
@@ -16,6 +19,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../
 from support.helm_release import CHART, merged
 from support.process import run, temporary_directory
 from support.scenario import case, contains, equal, main
+from support.wait import eventually
 
 HELM = os.environ.get("TESSERA_HELM") or shutil.which("helm")
 ODD_PASSWORD = "a \"b\" 'c' \\d $(e) #f ü"
@@ -44,9 +48,9 @@ def helm(*arguments, values, **options):
     return run([HELM, *arguments, CHART, "-f", "-"], input=json.dumps(values), **options)
 
 
-def render(values):
+def render(values, *flags):
     """The text of each object, by (kind, name)."""
-    texts = helm("template", "tessera", "--namespace", "space", values=values).split("\n---\n")
+    texts = helm("template", "tessera", "--namespace", "space", *flags, values=values).split("\n---\n")
     return {re.search(r"^kind: (\w+)\nmetadata:\n  name: (\S+)", text, re.M).groups(): text for text in texts if "\nkind: " in text}
 
 
@@ -110,24 +114,63 @@ def bad_values_are_refused_with_the_reason(options):
         ({"extraConfig": 'rename-command CONFIG ""'}, "cannot rename"),
         ({"image": {"tag": 20261226}}, "tag"),
         (merged(EVERYTHING["cluster"], {"networkPolicy": {"clientsFrom": []}}), "ipBlock"),
+        ({"extraConfig": "hz 20\nbind 127.0.0.1 -::1"}, 'cannot have "bind 127.0.0.1 -::1"'),
+        ({"extraConfig": "metrics-bind 10.0.0.0"}, "cannot have"),
         ({"extraConfig": "appendonly no"}, "cannot switch appendonly off"),
     ]:
         contains(helm("template", values=values, check=False).partition("Error: ")[2], reason)
 
 
-def start_pod(server, values, variables, option):
-    """Runs the rendered start script in a temporary directory. The server prints one option instead of starting."""
+@case
+def values_for_particular_platforms(options):
+    cluster = EVERYTHING["cluster"]
+    objects = render(cluster)
+    contains(objects["StatefulSet", "tessera"], "terminationGracePeriodSeconds: 3600\n")
+    contains(objects["PodDisruptionBudget", "tessera"], "unhealthyPodEvictionPolicy: AlwaysAllow")
+    contains(render({"architecture": "cluster", "persistence": {"enabled": False}})["PodDisruptionBudget", "tessera"], "IfHealthyBudget")
+    render({"extraConfig": "bind 0.0.0.0\nmetrics-bind * -::*"})
+
+    def ids(objects):
+        return set(re.findall(r"(?:runAsUser|runAsGroup|fsGroup): (\d+)", "".join(objects.values())))
+
+    openshift = ("--api-versions", "security.openshift.io/v1")
+    equal((ids(objects), ids(render(cluster, *openshift)), ids(render({**cluster, "adaptToOpenShift": "always"}))), ({"999"}, set(), set()))
+    equal(ids(render({"podSecurityContext": {"runAsUser": 1000700}}, *openshift)), {"1000700"})
+    equal(ids(render({"adaptToOpenShift": "never"}, *openshift)), {"999"})
+
+    changes = {"externalAccess": {"minServices": 10}, "backup": {"timeZone": "Europe/Dublin"}, "jobAnnotations": {"mesh": "none"}, "jobLabels": {"a": "b"}}
+    objects = render(merged(cluster, changes))
+    equal({name for _, name in objects if "external" in name}, {f"tessera-external-{n}" for n in range(10)})
+    contains(objects["CronJob", "tessera-backup"], 'timeZone: "Europe/Dublin"')
+    for pod in (("CronJob", "tessera-backup"), ("CronJob", "tessera-restore"), ("Pod", "tessera-test")):
+        contains(objects[pod], "mesh: none")
+        contains(objects[pod], " a: b")
+
+
+def launch_pod(command, values, variables):
+    """Runs the rendered start script in a temporary directory, with `command` in place of the server."""
     root = temporary_directory()
     text = render(values)["ConfigMap", "tessera"].replace("/etc/tessera", root).replace("/run/tessera/", f"{root}/run-").replace("/data", root)
-    text = text.replace("exec tessera-server", f"exec {server} --print-option {option}").replace("follow_shape &", "true")
+    text = text.replace("exec tessera-server", f"exec {command}").replace("follow_shape &", "true")
     for name, content in re.findall(r"^  (\S+): \|-?\n((?:    .*\n| *\n)*)", text + "\n", re.M):
         with open(os.path.join(root, name), "w") as file:
             file.write(textwrap.dedent(content))
     pod = {"RELEASE": "tessera", "DOMAIN": "space.svc", "POD_NAME": "tessera-1", "MACHINE": "machine", "ZONE": "", "NODE_SECRET": "nodes"}
     pod["DEFAULT_PERMISSIONS"] = "~* &* +@all"
     environment = {"PATH": os.environ["PATH"], "ARCHITECTURE": values.get("architecture", "standalone"), **pod, **variables}
-    done = subprocess.run(["bash", f"{root}/start.sh"], env=environment, capture_output=True, text=True, timeout=120)
-    return done.stdout.rstrip("\n") if done.returncode == 0 else f"failed: {done.stderr}"
+    pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
+    return subprocess.Popen(["bash", f"{root}/start.sh"], env=environment, text=True, start_new_session=True, **pipes)
+
+
+def output_of_pod(command, values, variables):
+    pod = launch_pod(command, values, variables)
+    output, errors = pod.communicate(timeout=120)
+    return output.rstrip("\n") if pod.returncode == 0 else f"failed: {errors}"
+
+
+def start_pod(server, values, variables, option):
+    """The server prints one option instead of starting."""
+    return output_of_pod(f"{server} --print-option {option}", values, variables)
 
 
 @case
@@ -139,6 +182,40 @@ def the_server_accepts_the_configuration(options):
     equal(start_pod(options.server, EVERYTHING["replication"], passwords, "failover-group-members"), members)
     equal(start_pod(options.server, EVERYTHING["cluster"], outside, "cluster-announce-client-port"), "30001")
     contains(start_pod(options.server, {}, {"REDISCLI_AUTH": ""}, "port"), "failed: chart: the password of the default user is empty")
+
+
+@case
+def pods_announce_their_addresses(options):
+    cluster = merged(EVERYTHING["cluster"], {"externalAccess": {"addresses": [f"fd00::{n}" for n in range(6)]}})
+    pod = {"EXTERNAL_ADDRESSES": "", "MACHINE_ADDRESS": "fd00::9", "POD_IP": "fd01::1"}
+    contains(render(cluster)["StatefulSet", "tessera"], "{name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}")
+    for option, value in {"cluster-announce-client-ipv6": "fd00::9", "cluster-announce-ip": "fd01::1", "replica-announce-ip": "fd01::1"}.items():
+        equal(start_pod(options.server, cluster, pod, option), value)
+
+
+@case
+def passwords_work_with_and_without_their_line_break(options):
+    secrets = {"REDISCLI_AUTH": "new\n", "PREVIOUS_SECRET": "old\r\n", "ACL_USER_0": "reader +@read", "ACL_SECRET_0": "one\n"}
+    users = {line.split()[1]: set(re.findall(r"#(\w+)", line)) for line in output_of_pod("grep ^user", {}, secrets).splitlines()}
+    for user, passwords in {"default": ("new", "new\n", "old", "old\r\n"), "reader": ("one", "one\n"), "tessera-node": ("nodes",)}.items():
+        equal(users[user], {hashlib.sha256(password.encode()).hexdigest() for password in passwords}, user)
+
+
+@case
+def a_server_that_ignores_sigterm_is_killed(options):
+    def exit_code(handler):
+        pod = launch_pod(f"""bash -c 'trap "{handler}" TERM; echo ready; while sleep 0.1; do :; done'""", {}, {"STOP_TIMEOUT": "2"})
+        try:
+            equal(pod.stdout.readline(), "ready\n")
+            with open(f"/proc/{pod.pid}/status") as status:
+                eventually(lambda: status.seek(0) or int(re.search(r"SigCgt:\s*(\w+)", status.read())[1], 16) >> (signal.SIGTERM - 1) & 1, 10)
+            pod.terminate()
+            return pod.wait(20)
+        finally:
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(pod.pid, signal.SIGKILL)
+
+    equal((exit_code("exit 0"), exit_code("exit 3"), exit_code(":")), (0, 3, 128 + signal.SIGKILL))
 
 
 # Stands in for DNS, the server and the clock. $WANTED is the shape; DNS has $CACHED for the first 30 seconds, and fails until $DNS_FROM.

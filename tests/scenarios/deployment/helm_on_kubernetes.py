@@ -406,6 +406,58 @@ def cluster_from_outside_with_too_much_data_to_shrink(options):
 
 
 @case
+def platform_with_assigned_ids_and_a_server_that_hangs(options):
+    """The IDs are those that OpenShift might assign. The password is as `echo` writes it."""
+    with Release("platform") as release:
+        release.apply("Secret", "own", stringData={"password": "typed\n"})
+        release.upgrade(
+            architecture="replication", auth={"existingSecret": "own"}, stopTimeoutSeconds=10, jobAnnotations={"mesh": "none"},
+            podSecurityContext={"runAsUser": 1000700000, "runAsGroup": 0, "fsGroup": 1000700000},
+            backup={**with_backups(release), "timeZone": "Europe/Dublin"},
+        )  # fmt: skip
+        release.password = "typed"
+        release.helm("test")
+        for port, service in ((6379, "tessera"), (26379, "tessera-sentinel")):
+            for password in ("typed", "typed\n"):
+                release.service(service, port=port, login=[password])
+        for pod, node in zip(release.pods().values(), release.nodes().values()):
+            equal(node("CONFIG", "GET", "cluster-announce-ip")[1].decode(), pod["status"]["podIP"])
+            equal(node.info("server")["config_warnings"], "")
+        equal(release.get("pdb", "tessera")["spec"]["unhealthyPodEvictionPolicy"], "AlwaysAllow")
+        with Writer(release) as writer:
+            succeeded, log = release.run_job("backup")
+            assert succeeded, log
+            hanging = next(name for name in release.pods() if name != release.a_primary())
+            before = release.pod_ids()[hanging]
+            release.freeze([hanging])
+            release.kubectl("delete", "pod", "--wait=false", hanging)
+            release.wait_until_replaced({hanging: before})
+            writer.check("restarted a pod whose server hung")
+
+
+@case
+def platform_with_the_claims_of_an_earlier_release(options):
+    with Release("claims") as release:
+
+        def uninstall():
+            release.uninstall()
+            eventually(lambda: not release.pods(), 300, "the pods are gone", 2)
+
+        release.upgrade(architecture="cluster", cluster={"shards": 4, "replicasPerShard": 0}, auth={"enabled": False})
+        check_cluster(release, 4, 0)
+        equal({node.info("server")["config_warnings"] for node in release.nodes().values()}, {""})
+        with Writer(release) as writer:
+            writer.check("installed")
+            uninstall()
+            contains(release.refusal(cluster={"shards": 3}), "have data for 4 pods")
+            release.upgrade()
+            reshape(release, writer, 3, 0)
+            uninstall()
+            release.upgrade()
+            writer.check("installed again beside the claim of a drained pod")
+
+
+@case
 def plain_manifests(options):
     """The test of conf/kubernetes has cases that need a real Kubernetes."""
     run(["ctr", "--namespace", "k8s.io", "images", "tag", "--force", kubernetes.IMAGE, "docker.io/library/tessera:latest"])

@@ -90,6 +90,9 @@ def the_manifests_fit_each_other(options):
     encrypted = [o for o in yaml.safe_load_all(run(["kubectl", "kustomize", f"{FOLDER}-tls"])) if o]
     equal(len(encrypted), len(objects))
     equal(run(["kubectl", "kustomize", f"{FOLDER}-tls"]).count("mountPath: /certificates"), 2)
+    equal(re.findall(r"\b999\b", run(["kubectl", "kustomize", f"{FOLDER}-openshift"])), [], "fixed IDs on OpenShift")
+    equal(container["args"][container["args"].index("--cluster-announce-ip") + 1], "$(POD_IP)")
+    equal(by_kind["PodDisruptionBudget"][0]["spec"]["unhealthyPodEvictionPolicy"], "AlwaysAllow")
 
 
 @case

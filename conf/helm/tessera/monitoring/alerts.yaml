@@ -71,9 +71,17 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has refused connections. Check maxclients."
-      # The metric is 0 without TLS, and also after the certificate has expired.
       - alert: TesseraCertificateExpiresSoon
         expr: 0 < redis_tls_server_cert_expires_in_seconds{job="tessera"} < 7 * 86400
         labels: {severity: warning}
         annotations:
           summary: "The certificate of {{ $labels.instance }} expires within a week."
+      # The metric is also 0 without TLS. A server with TLS has had a valid certificate, or has a valid authority.
+      - alert: TesseraCertificateExpired
+        expr: >-
+          redis_tls_server_cert_expires_in_seconds{job="tessera"} == 0
+          and (max_over_time(redis_tls_server_cert_expires_in_seconds{job="tessera"}[7d]) > 0
+          or redis_tls_ca_cert_expires_in_seconds{job="tessera"} > 0)
+        labels: {severity: critical}
+        annotations:
+          summary: "The certificate of {{ $labels.instance }} has expired."

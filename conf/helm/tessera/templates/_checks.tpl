@@ -46,6 +46,14 @@
 {{- with regexFind (printf `(?im)^\s*(%s)\s` $owned) $v.extraConfig -}}
 {{- fail (printf "extraConfig cannot set %s, because the chart does." (trim .)) -}}
 {{- end -}}
+{{- range regexFindAll `(?im)^\s*(metrics-)?bind\s.*$` $v.extraConfig -1 -}}
+{{- if not (regexMatch `[\s"']-?(\*|0\.0\.0\.0|::\*?)([\s"']|$)|(?i:metrics-bind)\s+""` .) -}}
+{{- fail (printf "extraConfig cannot have %q, because probes, Services and other pods connect to each pod's own address. Use networkPolicy to restrict clients." (trim .)) -}}
+{{- end -}}
+{{- end -}}
+{{- if regexMatch `(?im)^\s*failover-witness\s+["']?yes` $v.extraConfig -}}
+{{- fail "extraConfig cannot set failover-witness, because no pod would hold data." -}}
+{{- end -}}
 {{- if regexMatch `(?im)^\s*user\s+["']?(default|tessera-node)["']?(\s|$)` $v.extraConfig -}}
 {{- fail "extraConfig cannot define the users default and tessera-node, because the chart does. Use auth.permissions to restrict default." -}}
 {{- end -}}
@@ -68,6 +76,25 @@ tessera/group: {{ eq .Values.architecture "replication" | ternary .Values.sentin
 tessera/tls: {{ quote .Values.tls.enabled }}
 tessera/nodes: "{{ with include "tessera.nodesPassword" . }}{{ sha256sum . }}{{ end }}"
 tessera/pod: {{ include "tessera.pod" . | fromYaml | toJson | sha256sum }}
+{{- end -}}
+
+{{/* Refuses to install fewer pods than the kept claims have data for. See volume-record.yaml. */}}
+{{- define "tessera.checkInstall" -}}
+{{- $name := include "tessera.fullname" . -}}
+{{- $v := .Values -}}
+{{- if and .Release.IsInstall $v.persistence.enabled (not $v.persistence.existingClaim) (not $v.skipUpgradeChecks) -}}
+{{- $recorded := lookup "v1" "ConfigMap" .Release.Namespace (print $name "-volumes") | dig "data" "pods" "" -}}
+{{- $needed := 0 -}}
+{{- range lookup "v1" "PersistentVolumeClaim" .Release.Namespace "" | dig "items" list -}}
+{{- if and (regexMatch (printf `^data-%s-\d+$` $name) .metadata.name) (not .metadata.deletionTimestamp) -}}
+{{- $count := regexFind `\d+$` .metadata.name | atoi | add1 -}}
+{{- if or (not $recorded) (le $count (atoi $recorded)) }}{{ $needed = max $needed $count }}{{ end -}}
+{{- end -}}
+{{- end -}}
+{{- if gt (int $needed) (include "tessera.pods" . | int) -}}
+{{- fail (printf "The claims of an earlier release have data for %d pods, but this one would have %s. Install with the old architecture and size, and then scale in. To start empty, delete the claims data-%s-N. To go ahead anyway, add --set skipUpgradeChecks=true." $needed (include "tessera.pods" .) $name) -}}
+{{- end -}}
+{{- end -}}
 {{- end -}}
 
 {{/* Refuses an upgrade that would lose data or get stuck. lookup finds nothing under `helm template`. */}}

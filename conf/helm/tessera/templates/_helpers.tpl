@@ -57,11 +57,23 @@ labels:
 {{- if and (eq .Values.architecture "replication") .Values.sentinel.enabled }}yes{{ end -}}
 {{- end -}}
 
+{{/* Takes (list $ CONTEXT). OpenShift refuses the default IDs. Others were chosen by the user, and stay. */}}
+{{- define "tessera.securityContext" -}}
+{{- $mode := (first .).Values.adaptToOpenShift | default "auto" -}}
+{{- $context := last . | default dict | deepCopy -}}
+{{- if or (eq $mode "always") (and (eq $mode "auto") ((first .).Capabilities.APIVersions.Has "security.openshift.io/v1")) -}}
+{{- range list "runAsUser" "runAsGroup" "fsGroup" -}}
+{{- if eq (get $context . | toString) "999" }}{{ $_ := unset $context . }}{{ end -}}
+{{- end -}}
+{{- end -}}
+{{- toYaml $context -}}
+{{- end -}}
+
 {{/* What the pods of the servers, the backups and the test have in common. */}}
 {{- define "tessera.podBasics" -}}
 automountServiceAccountToken: false
 enableServiceLinks: false
-securityContext: {{- toYaml .Values.podSecurityContext | nindent 2 }}
+securityContext: {{- include "tessera.securityContext" (list . .Values.podSecurityContext) | nindent 2 }}
 {{- range $name := list "serviceAccountName" "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" }}
 {{- with get $.Values $name }}
 {{ $name }}: {{- toYaml . | nindent 2 }}
@@ -75,7 +87,7 @@ securityContext: {{- toYaml .Values.podSecurityContext | nindent 2 }}
 {{- $version := empty $image.digest | ternary (printf ":%s" ($image.tag | default .Chart.AppVersion)) (printf "@%s" $image.digest) -}}
 image: {{ print $path $version | quote }}
 imagePullPolicy: {{ $image.pullPolicy }}
-securityContext: {{- toYaml .Values.containerSecurityContext | nindent 2 }}
+securityContext: {{- include "tessera.securityContext" (list . .Values.containerSecurityContext) | nindent 2 }}
 {{- end -}}
 
 {{- define "tessera.certificateVolume" -}}

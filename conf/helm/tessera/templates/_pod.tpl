@@ -2,6 +2,7 @@
 {{- define "tessera.pod" -}}
 {{- $name := include "tessera.fullname" . -}}
 {{- $alone := eq .Values.architecture "standalone" -}}
+{{- $stop := .Values.stopTimeoutSeconds | default 120 | int -}}
 {{- $selector := include "tessera.serverLabels" . | fromYaml -}}
 metadata:
   labels: {{- merge dict $selector .Values.podLabels .Values.commonLabels | toYaml | nindent 4 }}
@@ -13,7 +14,7 @@ metadata:
     {{- end }}
 spec:
   {{- include "tessera.podBasics" . | nindent 2 }}
-  terminationGracePeriodSeconds: {{ ternary 120 .Values.drainTimeoutSeconds $alone | int }}
+  terminationGracePeriodSeconds: {{ ternary $stop (max $stop .Values.drainTimeoutSeconds) $alone }}
   {{- with .Values.affinity }}
   affinity: {{- toYaml . | nindent 4 }}
   {{- end }}
@@ -82,6 +83,8 @@ spec:
 - {name: RELEASE, value: {{ include "tessera.fullname" . }}}
 - {name: DOMAIN, value: {{ include "tessera.domain" . }}}
 - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+- {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+- {name: STOP_TIMEOUT, value: {{ .Values.stopTimeoutSeconds | default 120 | int | quote }}}
 - {name: MACHINE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
 - {name: ZONE, valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}}
 - {name: NODE_SECRET, valueFrom: {secretKeyRef: {name: {{ include "tessera.nodesSecret" . | quote }}, key: password}}}

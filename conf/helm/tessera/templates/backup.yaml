@@ -9,6 +9,9 @@ metadata: {{- include "tessera.metadata" (list $ (print "-" $task)) | nindent 2 
 spec:
   {{- if eq $task "backup" }}
   schedule: {{ quote $backup.schedule }}
+  {{- with $backup.timeZone }}
+  timeZone: {{ quote . }}
+  {{- end }}
   suspend: {{ $backup.suspend }}
   {{- else }}
   # Only a template for `kubectl create job --from`. The 31st of February never comes.
@@ -24,7 +27,10 @@ spec:
       {{- end }}
       template:
         metadata:
-          labels: {{- merge (dict "app.kubernetes.io/component" $task) (include "tessera.releaseLabels" $ | fromYaml) $.Values.commonLabels | toYaml | nindent 12 }}
+          labels: {{- merge (dict "app.kubernetes.io/component" $task) (include "tessera.releaseLabels" $ | fromYaml) ($.Values.jobLabels | default dict) $.Values.commonLabels | toYaml | nindent 12 }}
+          {{- with $.Values.jobAnnotations }}
+          annotations: {{- toYaml . | nindent 12 }}
+          {{- end }}
         spec:
           {{- include "tessera.podBasics" $ | nindent 10 }}
           restartPolicy: Never
@@ -37,7 +43,7 @@ spec:
                 {{- if eq $task "backup" }}
                 - tessera-cluster backup /backup/{{ include "tessera.fullname" $ }} --keep {{ int $backup.keep }} {{ $connection }}; cd /backup; ls -d */*
                 {{- else }}
-                - exec tessera-cluster restore /backup/{{ $backup.restore.from | default (include "tessera.fullname" $) }}{{ if $backup.restore.overwrite }} --overwrite{{ end }} {{ $connection }}
+                - exec tessera-cluster restore /backup/{{ $backup.restore.from | default (include "tessera.fullname" $) }}{{ if $backup.restore.overwrite }} --overwrite{{ end }}{{ if $backup.restore.force }} --force{{ end }} {{ $connection }}
                 {{- end }}
               env:
                 - {name: REDISCLI_AUTH, valueFrom: {secretKeyRef: {name: {{ include "tessera.nodesSecret" $ | quote }}, key: password}}}

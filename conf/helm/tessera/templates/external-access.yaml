@@ -1,9 +1,10 @@
 {{- with .Values.externalAccess }}
 {{- if .enabled }}
 {{- $name := include "tessera.fullname" $ }}
-{{- /* A pod that leaves keeps its Service until the next upgrade, because it serves clients while it is drained. */}}
+{{- /* A pod that leaves keeps its Service until the next upgrade, because it serves clients while it is drained.
+`helm template` cannot look it up, and needs minServices. */}}
 {{- $live := lookup "apps/v1" "StatefulSet" $.Release.Namespace $name | dig "status" "replicas" 0 }}
-{{- range $n := max $live (include "tessera.pods" $) | int | until }}
+{{- range $n := max $live (include "tessera.pods" $) (.minServices | default 0) | int | until }}
 {{- $access := $.Values.externalAccess }}
 ---
 apiVersion: v1

@@ -4,6 +4,8 @@ kind: PodDisruptionBudget
 metadata: {{- include "tessera.metadata" (list . "") | nindent 2 }}
 spec:
   maxUnavailable: {{ .Values.pdb.maxUnavailable }}
+  {{- /* While a cluster is down, no pod is ready. Without volumes, evicting them all would lose the data. */}}
+  unhealthyPodEvictionPolicy: {{ .Values.pdb.unhealthyPodEvictionPolicy | default (ternary "AlwaysAllow" "IfHealthyBudget" .Values.persistence.enabled) }}
   selector:
     matchLabels: {{- include "tessera.serverLabels" . | nindent 6 }}
 {{- end }}

@@ -1,4 +1,5 @@
 {{- include "tessera.checkValues" . }}
+{{- include "tessera.checkInstall" . }}
 {{- include "tessera.checkUpgrade" . }}
 apiVersion: apps/v1
 kind: StatefulSet

@@ -3,10 +3,13 @@
 apiVersion: v1
 kind: Pod
 metadata:
-  {{- include "tessera.metadata" (list . "-test" (dict "app.kubernetes.io/component" "test")) | nindent 2 }}
+  {{- include "tessera.metadata" (list . "-test" (merge (dict "app.kubernetes.io/component" "test") (.Values.jobLabels | default dict))) | nindent 2 }}
   annotations:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation
+    {{- with .Values.jobAnnotations }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
 spec:
   {{- include "tessera.podBasics" . | nindent 2 }}
   restartPolicy: Never
@@ -17,6 +20,8 @@ spec:
         - bash
         - -ec
         - |
+          # Clients use the password without the line break that its Secret may have.
+          [ ! -v REDISCLI_AUTH ] || REDISCLI_AUTH=$(printf %s "$REDISCLI_AUTH" | sed 's/\r$//')
           call() { timeout 20 redis-cli{{ include "tessera.tlsArguments" . }} "$@"; }
           # After a restart, DNS may return a pod's old address for another 30 seconds.
           expect() { # NAME PATTERN COMMAND...
