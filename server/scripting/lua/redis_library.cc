@@ -9,6 +9,7 @@
 #include <string>
 #include <string_view>
 
+#include "protocol/args.h"
 #include "protocol/number.h"
 #include "server/base/version.h"
 #include "server/scripting/flags.h"
@@ -230,6 +231,13 @@ int DebugPrint(lua_State* lua) {
 
 // ---- libraries of functions
 
+// As in Redis, the case matters only in a script's shebang line.
+std::optional<ScriptFlag> FunctionFlagNamed(std::string_view name) {
+  for (const FlagName& known : kFlagNames)
+    if (protocol::EqualsIgnoreCase(known.name, name)) return known.flag;
+  return std::nullopt;
+}
+
 // The fields of register_function{...}. Returns what is wrong, or null.
 const char* ReadNamedArguments(lua_State* lua, RegisteredFunction& function) {
   bool named = false;
@@ -237,27 +245,27 @@ const char* ReadNamedArguments(lua_State* lua, RegisteredFunction& function) {
     if (lua_isstring(lua, -2) == 0) return "ERR named argument key given to redis.register_function is not a string";
     // A number is none of the names; read as text in place it would confuse lua_next.
     const std::string_view key = lua_type(lua, -2) == LUA_TSTRING ? TextAt(lua, -2) : std::string_view();
-    if (key == "function_name") {
+    if (protocol::EqualsIgnoreCase(key, "function_name")) {
       if (lua_isstring(lua, -1) == 0)
         return "ERR function_name argument given to redis.register_function must be a string";
       function.name = TextAt(lua, -1);
       named = true;
-    } else if (key == "description") {
+    } else if (protocol::EqualsIgnoreCase(key, "description")) {
       if (lua_isstring(lua, -1) == 0)
         return "ERR description argument given to redis.register_function must be a string";
       function.description = TextAt(lua, -1);
       function.has_description = true;
-    } else if (key == "callback") {
+    } else if (protocol::EqualsIgnoreCase(key, "callback")) {
       if (!lua_isfunction(lua, -1)) return "ERR callback argument given to redis.register_function must be a function";
       function.function = Interpreter::Of(lua).Keep(lua);
       continue;
-    } else if (key == "flags") {
+    } else if (protocol::EqualsIgnoreCase(key, "flags")) {
       if (!lua_istable(lua, -1))
         return "ERR flags argument to redis.register_function must be a table representing function flags";
       for (int i = 1;; ++i) {
         lua_rawgeti(lua, -1, i);
         if (lua_isnil(lua, -1)) break;
-        const auto flag = lua_type(lua, -1) == LUA_TSTRING ? FlagNamed(TextAt(lua, -1)) : std::nullopt;
+        const auto flag = lua_type(lua, -1) == LUA_TSTRING ? FunctionFlagNamed(TextAt(lua, -1)) : std::nullopt;
         if (!flag) return "ERR unknown flag given";
         function.flags |= *flag;
         lua_pop(lua, 1);
