@@ -104,6 +104,8 @@ class ClusterShell {
   SyncReplication& sync() { return sync_; }
   // Without the slots whose keys are hidden (slot_imports.h).
   cluster::SlotSet SlotsWithKeys() const;
+  // The core gets this with every tick and message. Call it before a command that must not act on an older state.
+  void TellReplicationStatus();
   // Runs one of the core's commands, command(core, now_ms, effects), and carries out its effects.
   template <typename Command>
   auto Run(Command command) {
@@ -146,7 +148,6 @@ class ClusterShell {
   void Tick();
   void Tell(const cluster::Event& event);
   void OnBusEvent(const cluster::Event& event);
-  void TellReplicationStatus();
   void NoticeEndOfHandOver();
   // finding.cc
   std::string SecretPath() const;

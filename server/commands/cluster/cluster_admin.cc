@@ -165,6 +165,7 @@ void Failover(CommandContext& ctx, ClusterShell& shell) {
       return ctx.reply.Error(kSyntaxError);
     }
   }
+  shell.TellReplicationStatus();  // the disk may have failed just now
   RunAndReply(ctx, shell,
               [&](Core& core, int64_t now_ms, Effects& effects) { return core.Failover(now_ms, mode, effects); });
 }

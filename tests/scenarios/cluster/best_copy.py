@@ -140,6 +140,19 @@ def a_healthy_replica_is_elected_before_one_with_a_full_disk(options):
 
 
 @case
+def a_failover_is_refused_as_soon_as_the_disk_has_failed(options):
+    """The request follows the failed write at once, before the next tick or message of the cluster bus."""
+    cluster, primary = start_cluster(options, 0)
+    volume = Volume(megabytes=2)
+    replica = add_replica(cluster, primary, volume.path)
+    volume.fill()
+    with replica.client() as client:
+        primary.call("SET", "{b}large", "x" * 100_000)
+        eventually(lambda: client.info("persistence")["aof_last_write_status"] == "err", interval_s=0)
+        contains(str(client("CLUSTER", "FAILOVER")), "cannot write to its disk")
+
+
+@case
 def a_forced_primary_with_a_full_disk_does_not_come_back_with_less(options):
     cluster, first = start_cluster(options, 0)
     second, ballast = replica_with_full_disk(cluster, first, 1)
