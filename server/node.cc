@@ -112,6 +112,7 @@ void Node::Shell::ServeAmidScript(bool busy) {
   frontend.FlushReplicas();
   loop.ServeUrgent();
   if (hears_before) bus->OnBusPolled();
+  lifecycle.OnScriptRunning();
   if (!busy) return;
   frontend.PollOtherClients();
   durability.WriteLog();
@@ -320,7 +321,7 @@ void Node::Shell::WatchSignals() {
   std::signal(SIGPIPE, SIG_IGN);
   std::signal(SIGHUP, SIG_IGN);
   std::signal(SIGXFSZ, SIG_IGN);  // a file that may not grow is a write that fails, as on a full disk
-  signals = std::make_unique<boost::asio::signal_set>(loop.io(), SIGTERM, SIGINT);
+  signals = std::make_unique<boost::asio::signal_set>(loop.urgent().io(), SIGTERM, SIGINT);
   struct Waiter {
     static void Wait(Shell& parts) {
       parts.signals->async_wait([&parts](const boost::system::error_code& error, int signal) {
@@ -336,7 +337,7 @@ void Node::Shell::WatchSignals() {
                               parts.bus != nullptr);
         options.now |= again;
         options.failover &= !again;
-        static_cast<void>(parts.lifecycle.RequestShutdown(options, nullptr));  // the log tells
+        parts.lifecycle.OnSignal(options);
         Wait(parts);
       });
     }

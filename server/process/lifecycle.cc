@@ -13,6 +13,7 @@
 #include "server/cluster/cluster_shell.h"
 #include "server/config/config.h"
 #include "server/durability/durability.h"
+#include "server/execution/execution_unit.h"
 #include "server/memory/memory_meter.h"
 #include "server/process/systemd.h"
 #include "server/records/log.h"
@@ -39,6 +40,8 @@ constexpr int64_t kRedirectMs = 200;
 constexpr int64_t kSaveBytesPerMs = 50 << 10;
 // A disk this many times slower than that is still waited for by systemd.
 constexpr int64_t kSlowDisk = 10;
+// An ordinary script ends within this time, so that it is never cut short.
+constexpr int64_t kScriptGraceMs = 1000;
 
 bool IsLoading(const Services& services) { return services.durability.loading() || services.replication.loading(); }
 
@@ -46,6 +49,20 @@ bool ServesSlots(const Services& services) {
   if (services.bus == nullptr) return false;
   const cluster::NodeView& me = services.bus->core().me();
   return me.is(cluster::kPrimary) && me.slot_count != 0;
+}
+
+// Whether a failure to save this node's data would lose nothing.
+bool IsDispensableCopy(const Services& services) {
+  if (services.replication.primary_link_up()) return true;
+  const bool has_own_data = services.bus != nullptr ? ServesSlots(services) : !services.replication.is_replica();
+  if (has_own_data) return false;
+  if (services.keyspace.size() == 0) return true;
+  if (services.bus == nullptr) return false;
+  // A replica with a full disk may be unable to synchronise with a healthy primary.
+  const cluster::Core& core = services.bus->core();
+  const cluster::NodeView* primary = core.Find(core.me().primary.view());
+  return primary != nullptr && !primary->is(cluster::kPfail | cluster::kFail) &&
+         primary->offset >= services.replication.data_offset();
 }
 
 // What is written last is written on the loop, which hears of no signal meanwhile. A second SIGINT must end it all the
@@ -78,6 +95,7 @@ Error Lifecycle::RequestShutdown(const ShutdownOptions& options, Session* client
   if (shutting_down()) {
     Join(options, client == nullptr);
   } else {
+    if (client != nullptr) requested_ms_ = loop_.now().mono_ms();
     Begin(options);
   }
   if (loop_.stopped()) return {};
@@ -86,6 +104,41 @@ Error Lifecycle::RequestShutdown(const ShutdownOptions& options, Session* client
     services_.blocking.Block(*client, BlockKind::kShutdown, 0,
                              [](Session& session, WakeReason) { session.reply.Error(kFailed); });
   return {};
+}
+
+void Lifecycle::OnSignal(const ShutdownOptions& options) {
+  if (!pending_signal_ && !shutting_down()) requested_ms_ = loop_.now().mono_ms();
+  pending_signal_ = options;
+  loop_.Post([this] { ObeySignal(); });
+}
+
+void Lifecycle::ObeySignal() {
+  if (const auto options = std::exchange(pending_signal_, std::nullopt))
+    static_cast<void>(RequestShutdown(*options, nullptr));  // it logs a failure
+}
+
+void Lifecycle::OnScriptRunning() {
+  if ((!pending_signal_ && !shutting_down()) || loop_.stopped()) return;
+  RunningScript& script = services_.scripts.running();
+  const int64_t waited_ms = loop_.now().mono_ms() - requested_ms_;
+  if (std::min(waited_ms, script.figures().duration_ms) < kScriptGraceMs) return;
+  // This works if the script has not written. The shutdown then takes its usual course.
+  if (script.Kill(script.figures().purpose).empty()) return;
+  if ((pending_signal_ && pending_signal_->now) || waited_ms >= services_.config.shutdown_timeout * 1000)
+    ExitDuringScript();
+}
+
+// The dataset has a part of the script's writes, so it must reach neither the files nor a replica.
+void Lifecycle::ExitDuringScript() {
+  ShutdownOptions options = std::exchange(pending_signal_, std::nullopt).value_or(options_);
+  options.save = ShutdownOptions::Save::kNoSave;
+  options.now = true;
+  options.failover = false;
+  log::Warning("The script {} has written and does not end. Shutting down without its writes{}",
+               services_.scripts.running().figures().name,
+               services_.config.appendonly ? "" : ", and without saving the changes since the last snapshot");
+  static_cast<void>(RequestShutdown(options, nullptr));
+  if (loop_.stopped()) services_.unit.Abandon();
 }
 
 void Lifecycle::Begin(const ShutdownOptions& options) {
@@ -117,8 +170,7 @@ void Lifecycle::Join(const ShutdownOptions& options, bool by_signal) {
 }
 
 bool Lifecycle::WaitForMovingKeys() {
-  if (options_.now || services_.config.shutdown_timeout == 0 || !services_.migrator.busy())
-    return false;
+  if (options_.now || services_.config.shutdown_timeout == 0 || !services_.migrator.busy()) return false;
   stage_ = Stage::kMovingKeys;
   waiting_since_ms_ = loop_.now().mono_ms();
   return true;
@@ -255,7 +307,8 @@ bool Lifecycle::Finish() {
       {.rdb = MustSave() || WorthSaving(),
        .missing_aof_base = !amid_script && (!elsewhere_too || SaveMs() <= ms_left())});
   if (error) {
-    const bool elsewhere = handed_over_ && !MustSave();
+    const bool elsewhere =
+        (handed_over_ || IsDispensableCopy(services_)) && options_.save != ShutdownOptions::Save::kSave;
     if (!options_.force && !elsewhere && options_.save != ShutdownOptions::Save::kNoSave) {
       log::Warning(
           "Not shutting down, because data would be lost: {}. The server keeps running; use SHUTDOWN FORCE or NOSAVE "
@@ -264,8 +317,8 @@ bool Lifecycle::Finish() {
       Stay();
       return false;
     }
-    log::Warning("Shutting down although saving failed{}: {}", elsewhere ? "; the new primary has the data" : "",
-                 error.text());
+    const std::string_view holder = handed_over_ ? "; the new primary has the data" : "; a primary has the data";
+    log::Warning("Shutting down although saving failed{}: {}", elsewhere ? holder : "", error.text());
   }
   if (!signalled_) TellSystemd(services_.config, "STOPPING=1");
   log::Warning("Tessera is now ready to exit, bye bye...");

@@ -8,12 +8,15 @@
 //               hand-over is tried again
 //   finish      the append-only file is written and synced, then the dataset saved as configured; the loop stops
 //
+// A signal that comes during a script waits for the script's end, for a bounded time (OnScriptRunning).
+//
 // A request that comes while an earlier one waits joins it: both end together, and ABORT or a failure cancels both.
 #pragma once
 
 #include <algorithm>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "server/base/error.h"
@@ -39,11 +42,15 @@ class Lifecycle {
   // Begins the shutdown. Empty = it goes on (the caller gets no reply; `client`, if any, is answered only when it is
   // cancelled or fails), otherwise why not ("ERR ...").
   Error RequestShutdown(const ShutdownOptions& options, Session* client);
+  // May be called during a command. The shutdown begins after it.
+  void OnSignal(const ShutdownOptions& options);
+  // Called often while a script runs. Ends a script that holds up a shutdown for too long.
+  void OnScriptRunning();
   // SHUTDOWN ABORT; false when none is under way.
   bool Abort();
   bool shutting_down() const { return stage_ != Stage::kServing; }
   // A signal has requested or joined the current shutdown.
-  bool signalled() const { return shutting_down() && signalled_; }
+  bool signalled() const { return pending_signal_ || (shutting_down() && signalled_); }
   // Until shutdown-timeout is over.
   int64_t ms_left() const { return std::max<int64_t>(deadline_ms_ - loop_.now().mono_ms(), 0); }
   int exit_code() const { return exit_code_; }
@@ -51,6 +58,8 @@ class Lifecycle {
 
  private:
   enum class Stage : uint8_t { kServing, kMovingKeys, kHandingOver, kRedirecting, kWaiting };
+  void ObeySignal();
+  void ExitDuringScript();
   void Begin(const ShutdownOptions& options);
   void Join(const ShutdownOptions& options, bool by_signal);
   // Keys that MIGRATE has sent are still to be deleted here. False = none are.
@@ -75,6 +84,8 @@ class Lifecycle {
   int64_t deadline_ms_ = 0;  // monotonic: begin plus shutdown-timeout
   int64_t waiting_since_ms_ = 0;
   std::unique_ptr<EventLoop::Timer> redirecting_;
+  std::optional<ShutdownOptions> pending_signal_;
+  int64_t requested_ms_ = 0;  // monotonic: the first signal or SHUTDOWN
   bool signalled_ = false;
   int exit_code_ = 0;
 };
