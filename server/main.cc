@@ -27,6 +27,7 @@
 #include "server/config/environment.h"
 #include "server/config/option.h"
 #include "server/config/option_help.h"
+#include "server/config/option_warnings.h"
 #include "server/config/options.h"
 #include "server/durability/append_only_file.h"
 #include "server/durability/file_check.h"
@@ -193,6 +194,7 @@ int main(int argc, char** argv) {
       tessera::UsableMemory(tessera::ReadContainerMemory(), tessera::SystemMemory());
   const tessera::CommandTable commands = tessera::AllCommands();
   tessera::acl::Users users(commands);  // which only tell whether the rules are good
+  std::vector<std::string> warnings;  // the log is not open yet
   const tessera::config::LoadHooks hooks{
       .is_command = [&](std::string_view name) { return commands.FindTop(name) != nullptr; },
       .is_built_in_module = tessera::IsBuiltInModule,
@@ -200,7 +202,8 @@ int main(int argc, char** argv) {
           [&](const Config& config, const tessera::config::UserLine& line) {
             users.SetPubsubDefault(config.acl_pubsub_default);
             return users.Define(line.name, std::vector<std::string_view>(line.rules.begin(), line.rules.end()));
-          }};
+          },
+      .warn = [&](std::string warning) { warnings.push_back(std::move(warning)); }};
   tessera::config::Environment environment;
   // The image keeps the server's files private, unless the container was given another umask.
   if (environment.in_image())
@@ -235,6 +238,8 @@ int main(int argc, char** argv) {
     tessera::log::Notice("loadmodule {}: this module is built in, so the file and its arguments are not used", line);
   if (!options.invalid().empty())
     tessera::log::Warning("Ignored, because the value is invalid: {}", fmt::join(options.invalid(), ", "));
+  for (const auto& warning : tessera::config::OptionWarnings(config)) warnings.push_back(warning.text);
+  for (const std::string& warning : warnings) tessera::log::Warning("Configuration: {}", warning);
 
   tessera::persistence::PosixFileSystem files;
   tessera::RemoveLeftImages(files, ".");

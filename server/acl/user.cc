@@ -10,6 +10,7 @@
 #include "server/acl/request.h"
 #include "server/acl/selector.h"
 #include "server/config/password_hash.h"
+#include "server/config/text_file.h"
 
 namespace tessera::acl {
 namespace {
@@ -136,6 +137,9 @@ std::string_view User::RemovePassword(const std::string& hash) {
 void User::SetOnlyPassword(const std::string& password) {
   (void)Apply(password.empty() ? "nopass" : "resetpass");
   if (!password.empty()) AddPassword(config::PasswordHash(password));
+  // A Kubernetes Secret that was made from a file often ends with a line break, which clients may or may not send.
+  if (const std::string typed(config::SecretIn(password)); !typed.empty() && typed != password)
+    AddPassword(config::PasswordHash(typed));
 }
 
 std::string_view User::AddSelector(std::string_view rules) {

@@ -103,8 +103,11 @@ std::string Users::Text() const {
 std::string Users::Replace(std::string_view text, std::string_view source, const std::string& password) {
   std::map<std::string, User, std::less<>> users;
   std::vector<std::string> errors;
+  std::string_view line_text;
   const auto complain = [&](int line, std::string_view why) {
-    errors.push_back(fmt::format("{}:{}: {}", source, line, why));
+    // A password's hash begins with '#' too.
+    const bool has_hash = line_text.find(" #") != line_text.npos && line_text.find(" # ") == line_text.npos;
+    errors.push_back(fmt::format("{}:{}: {}{}", source, line, why, has_hash ? "" : config::LineHint(line_text)));
   };
   if (text.starts_with("\xff\xfe") || text.starts_with("\xfe\xff")) {
     complain(1, "The text is in UTF-16: save it as UTF-8");
@@ -112,7 +115,8 @@ std::string Users::Replace(std::string_view text, std::string_view source, const
   }
   if (text.starts_with(config::kByteOrderMark)) text.remove_prefix(config::kByteOrderMark.size());
   for (int line = 1; !text.empty(); ++line) {
-    const std::vector<std::string_view> words = Words(config::NextLine(text));
+    line_text = config::NextLine(text);
+    const std::vector<std::string_view> words = Words(line_text);
     if (words.empty() || words[0].starts_with('#')) continue;
     if (words[0] != "user" || words.size() < 2) {
       complain(line, "should start with user keyword followed by the username");

@@ -20,6 +20,7 @@ namespace {
 constexpr uint32_t kStrangersMessageMax = 1u << 20;
 constexpr int kBetweenReplacementsMs = 200, kGraceMs = 10'000;
 constexpr int64_t kRefusalLogPeriodUs = 10'000'000;
+constexpr int64_t kRefusalLifetimeUs = 10'000'000;  // longer than the pause between two attempts
 
 }  // namespace
 
@@ -42,6 +43,7 @@ TcpLink::Events ClusterBus::EventsOf(cluster::LinkId id) {
           .closed =
               [this, id](const std::string& reason) {
                 log::Debug("Cluster bus link {:x} closed: {}", id, reason);
+                if (const auto link = links_.find(id); link != links_.end()) NoteRefusal(link->second, reason);
                 Lost(id, false);
               }};
 }
@@ -62,6 +64,7 @@ void ClusterBus::Begin(int fd, std::shared_ptr<ByteStream> stream) {
 }
 
 void ClusterBus::Open(const cluster::OpenLink& open, int timeout_ms, const std::string& source_address) {
+  links_[open.link].dialled = Refusal{open.by_name ? open.hostname : open.ip, open.bus_port};
   links_[open.link].tcp = TcpLink::Connect(reactor_,
                                            {.host = open.by_name ? open.hostname : open.ip,
                                             .port = open.bus_port,
@@ -75,6 +78,21 @@ void ClusterBus::ExpectHandshake(Link& link, GroupHandshake::Side side) const {
   if (config_.in_group())
     link.handshake =
         std::make_unique<GroupHandshake>(side, config_.failover_group, config_.requirepass, config_.masterauth);
+}
+
+void ClusterBus::NoteRefusal(const Link& link, std::string_view closing_reason) {
+  const bool tls_failed = config_.in_group() && closing_reason.starts_with("TLS handshake");
+  if (!link.dialled || (link.handshake == nullptr && !tls_failed)) return;
+  refusal_ = link.dialled;
+  refusal_->time_us = MonotonicUs();
+  refusal_->reason = tls_failed ? fmt::format("has another tls-cluster or certificate authority ({})", closing_reason)
+                     : link.handshake->has_peers_greeting()
+                         ? "has another failover-group name or another password"
+                         : "is not in a failover group, or has another tls-cluster";
+}
+
+std::optional<ClusterBus::Refusal> ClusterBus::RecentRefusal() const {
+  return refusal_ && MonotonicUs() - refusal_->time_us < kRefusalLifetimeUs ? refusal_ : std::nullopt;
 }
 
 void ClusterBus::OnConnected(cluster::LinkId id) {
@@ -97,6 +115,7 @@ bool ClusterBus::ContinueHandshake(cluster::LinkId id, std::string_view& input) 
                    result == Result::kNoGroup ? "it is no member of a failover group"
                                               : "its failover-group or its password differs from this node's");
     }
+    NoteRefusal(link, {});
     link.tcp->Close();
     Lost(id, false);
     return false;
@@ -104,6 +123,8 @@ bool ClusterBus::ContinueHandshake(cluster::LinkId id, std::string_view& input) 
   if (!output.empty()) link.tcp->Send(output);
   if (result == Result::kDone) {
     link.handshake.reset();
+    if (refusal_ && link.dialled && link.dialled->host == refusal_->host && link.dialled->bus_port == refusal_->bus_port)
+      refusal_.reset();
     if ((id & cluster::kInboundLinkBit) == 0) on_event_(cluster::LinkOpened{id});
   }
   return links_.contains(id);

@@ -5,6 +5,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -47,6 +48,15 @@ class ClusterBus {
   static constexpr int64_t kDropNothing = -1, kDropAll = -2;
   void Drop(int64_t message_type) { dropped_type_ = message_type; }
 
+  // A member of a failover group that this node has reached, and with which the handshake has failed.
+  struct Refusal {
+    std::string host;
+    uint16_t bus_port = 0;
+    std::string reason = {};
+    int64_t time_us = 0;
+  };
+  std::optional<Refusal> RecentRefusal() const;
+
   struct Figures {
     cluster::LinkId link;
     size_t pending;   // bytes not yet sent
@@ -61,7 +71,9 @@ class ClusterBus {
     std::shared_ptr<TcpLink> tcp;
     std::string received;  // not yet a whole message
     std::unique_ptr<GroupHandshake> handshake;  // in a failover group, until it is done
+    std::optional<Refusal> dialled;             // the other end of an outbound link
   };
+  void NoteRefusal(const Link& link, std::string_view closing_reason);
   void ExpectHandshake(Link& link, GroupHandshake::Side side) const;
   void OnConnected(cluster::LinkId id);
   // Consumes the handshake's part of `input`. False if the link is gone.
@@ -87,6 +99,7 @@ class ClusterBus {
   int grace_ = 0;  // turns until links are ended that others opened
   int64_t dropped_type_ = kDropNothing;
   int64_t next_refusal_log_us_ = 0;
+  std::optional<Refusal> refusal_;
 };
 
 }  // namespace tessera

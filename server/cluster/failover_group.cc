@@ -106,10 +106,28 @@ std::string FailoverGroup::WhyNotServing() const {
   return "This node has not joined its failover group yet";
 }
 
+std::string FailoverGroup::FindRefusal() const {
+  const std::optional<ClusterBus::Refusal> refusal = shell_.links().RecentRefusal();
+  if (!refusal) return {};
+  std::string member = fmt::format("at {}, bus port {},", refusal->host, refusal->bus_port);
+  for (const std::string& name : core().options().group.members) {
+    const NodeAddress listed = ParseNodeAddress(name);
+    const int bus_port = listed.bus_port.value_or(listed.port.value_or(0) + cluster::kBusPortOffset);
+    if (listed.host == refusal->host && bus_port == refusal->bus_port) member = name;
+  }
+  return fmt::format("member {} {}", member, refusal->reason);
+}
+
 std::string FailoverGroup::NotReadyReason() const {
   if (serves_writes()) return {};
-  if (!core().GroupWaitsFor().empty()) return core().GroupWaitsFor();
-  if (!has_majority()) return "no majority of the failover group is reachable";
+  const std::string& awaited = core().GroupWaitsFor();
+  if (!awaited.empty() || !has_majority()) {
+    // The core cannot see why a link does not open.
+    const std::string refusal = FindRefusal();
+    if (awaited.empty())
+      return "no majority of the failover group is reachable" + (refusal.empty() ? "" : ": " + refusal);
+    return !refusal.empty() && awaited.ends_with("does not answer") ? refusal : awaited;
+  }
   // A rolling restart must not stop the next member before this one counts.
   if (core().voters().next || (!cluster::Votes(core().me()) && !core().MemberName(core().self()).empty()))
     return "the voters of the failover group are changing";
@@ -136,6 +154,7 @@ bool FailoverGroup::MayServe() {
 }
 
 Error FailoverGroup::StartHandOver(const cluster::NodeId& to) {
+  shell_.TellReplicationStatus();  // the disk may have failed just now
   return shell_.Run([&](cluster::Core& core, int64_t now_ms, cluster::Effects& effects) {
     return core.StartGroupFailover(now_ms, to, effects);
   });

@@ -78,6 +78,7 @@ class FailoverGroup {
   GroupMember Describe(const cluster::NodeView& node) const;
   bool MayServe();
   std::string WhyNotServing() const;
+  std::string FindRefusal() const;  // why a member that responds has no link with this node; empty if none is known
 
   EventLoop& loop_;
   Services& services_;

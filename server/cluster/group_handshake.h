@@ -28,6 +28,8 @@ class GroupHandshake {
   enum class Result { kIncomplete, kDone, kNoGroup, kWrongProof };
   // Consumes its part of `input`, and appends to `output` what must be sent.
   Result Receive(std::string_view& input, std::string& output);
+  // A listener closes the link without a reply if it does not accept the proofs.
+  bool has_peers_greeting() const { return !peer_nonce_.empty(); }
 
  private:
   std::string Proofs(Side of) const;

@@ -15,6 +15,7 @@
 #include "server/cluster/node_address.h"
 #include "server/cluster/proof.h"
 #include "server/config/options.h"
+#include "server/config/text_file.h"
 #include "server/durability/durability.h"
 #include "server/execution/server_state.h"
 #include "server/memory/memory_meter.h"
@@ -54,7 +55,9 @@ Error ShapeShell::Start(cluster::Core& core) {
   if (!config.cluster_join_secret_file.empty()) {
     const auto text = persistence::ReadFile(files_, config.cluster_join_secret_file);
     if (!text.ok()) return fmt::format("Cannot read cluster-join-secret-file: {}", text.status().text());
-    secret_from_file_ = text->substr(0, text->find_last_not_of("\r\n") + 1);
+    secret_from_file_ = config::SecretIn(*text);
+    if (const std::string_view flaw = config::SecretFlaw(*text); !flaw.empty())
+      log::Warning("Check the cluster-join-secret-file {}: {}", config.cluster_join_secret_file, flaw);
     if (secret_from_file_.empty())
       return fmt::format("The cluster-join-secret-file {} is empty", config.cluster_join_secret_file);
   }

@@ -8,6 +8,7 @@
 #include <cstdio>
 #include <cstring>
 #include <filesystem>
+#include <map>
 
 #include <fmt/core.h>
 
@@ -16,6 +17,7 @@
 #include "server/config/option.h"
 #include "server/config/special_options.h"
 #include "server/config/text_file.h"
+#include "server/config/variable.h"
 
 namespace tessera::config {
 namespace {
@@ -39,16 +41,18 @@ bool IsOfNewerServers(const Option& option) {
          option.name == "hide-user-data-from-log";
 }
 
-bool HasWildcard(std::string_view path) { return path.find_first_of("*?[") != std::string_view::npos; }
-
-// What may be wrong with a line that looks right.
-std::string_view Hint(std::string_view line) {
-  for (const std::string_view invisible : {"\u00a0", "\u200b", "\ufeff"})
-    if (line.find(invisible) != std::string_view::npos)
-      return ". The line has an invisible character, such as a non-breaking space: retype its spaces";
-  if (line.find(" #") != std::string_view::npos) return ". A comment needs a line of its own";
-  return {};
+bool IsListOfNodes(const Option& option) {
+  return option.name == "cluster-seeds" || option.name == "failover-group-members";
 }
+
+// Other options refuse a line with a comment at its end. These would lose the line, or take the comment for addresses.
+Words WithoutComment(const Option& option, Words values) {
+  if (values.empty() || !(IsOfNewerServers(option) || option.name.ends_with("bind"))) return values;
+  const auto is_comment = [](std::string_view word) { return word.starts_with('#'); };
+  return {values.begin(), std::find_if(values.begin() + 1, values.end(), is_comment)};
+}
+
+bool HasWildcard(std::string_view path) { return path.find_first_of("*?[") != std::string_view::npos; }
 
 std::vector<std::string> Expanded(const std::string& pattern) {
   std::vector<std::string> paths;
@@ -77,11 +81,18 @@ class Loader {
   }
 
   std::optional<LoadFault> LoadText(const std::string& source, std::string_view text, int line_number) {
-    if (text.starts_with("\xff\xfe") || text.starts_with("\xfe\xff"))
-      return LoadFault{source, 0, {}, "The text is in UTF-16: save it as UTF-8"};
-    if (text.starts_with(kByteOrderMark)) text.remove_prefix(kByteOrderMark.size());
+    if (IsUtf16(text)) return LoadFault{source, 0, {}, std::string(kUtf16Refusal)};
+    text = WithoutByteOrderMark(text);
+    const Place outer = std::exchange(place_, {source, ++texts_});
+    std::optional<LoadFault> fault = LoadLines(source, text, line_number);
+    place_ = outer;
+    return fault;
+  }
+
+  std::optional<LoadFault> LoadLines(const std::string& source, std::string_view text, int line_number) {
     for (; !text.empty(); ++line_number) {
       const std::string_view line = NextLine(text);
+      place_.line = line_number;
       if (line.empty() || line[0] == '#') continue;
       std::optional<LoadFault> nested;
       std::string reason = LoadLine(source, line, nested);
@@ -90,7 +101,7 @@ class Loader {
         if (nested->line != 0) return nested;
         reason = nested->reason;
       }
-      if (!reason.empty()) return LoadFault{source, line_number, std::string(line), reason.append(Hint(line))};
+      if (!reason.empty()) return LoadFault{source, line_number, std::string(line), reason.append(LineHint(line))};
       if (user_places_.size() < config_.users.size())
         user_places_.push_back({source, line_number, std::string(line), {}});
     }
@@ -121,6 +132,9 @@ class Loader {
     if (const std::string_view reason = RefuseGroup(config_); !reason.empty()) return std::string(reason);
     if (config_.target_sync_replicas != 0 && !config_.has_bus())
       return "target-sync-replicas needs a cluster or a failover group";
+    if (config_.cluster_enabled && config_.databases != config_.cluster_databases &&
+        config_.databases != Config().databases)
+      Warn("databases has no effect with cluster-enabled yes: use cluster-databases");
     if (config_.cluster_enabled) config_.databases = config_.cluster_databases;
     if (!config_.aclfile.empty() && !config_.users.empty())
       return "users are defined both by an ACL file (aclfile) and by 'user' lines: use only one of the two";
@@ -138,6 +152,16 @@ class Loader {
   }
 
  private:
+  struct Place {
+    std::string source;
+    int text = 0;  // counts the files and other sources, so that it differs if a file is included twice
+    int line = 0;
+  };
+
+  void Warn(std::string warning) const {
+    if (hooks_.warn) hooks_.warn(std::move(warning));
+  }
+
   // Returns the reason the line is refused, or empty; a fault within an included file goes to `nested`.
   std::string LoadLine(std::string_view source, std::string_view line, std::optional<LoadFault>& nested) {
     std::vector<std::string_view> words;
@@ -150,8 +174,11 @@ class Loader {
       if (reason.empty() && hooks_.applied) hooks_.applied(source, directive);
       return reason;
     };
-    if (const Option* option = options_.Find(name)) return noted(option->name, LoadOption(*option, values));
-    if (IsRemovedOption(name) && !values.empty()) return {};
+    if (const Option* option = options_.Find(name)) return noted(option->name, LoadOption(*option, WithoutComment(*option, values)));
+    if (IsRemovedOption(name) && !values.empty()) {
+      Warn(fmt::format("{} has no effect: Redis has removed it", name));
+      return {};
+    }
     if (EqualsIgnoreCase(name, "include") && values.size() == 1) {
       nested = Include(std::string(values[0]));
       return {};
@@ -200,10 +227,12 @@ class Loader {
     std::vector<std::string_view> words;
     if (multi && values.size() == 1 && !values[0].empty() && protocol::SplitArgs(values[0], text, words))
       values = words;
+    const std::string before = OptionText(config_, option);
     const bool good = multi && values.size() == 1 && values[0].empty() ? SetOptionFromText(config_, option, "", reason)
                                                                        : SetOption(config_, option, values, reason);
     if (!good && IsOfNewerServers(option) && !values.empty()) {
       options_.NoteInvalid(option.name);
+      Warn(fmt::format("{}, line {}: {} is ignored: {}", place_.source, place_.line, option.name, reason));
       return {};
     }
     if (!good) return reason.empty() ? std::string(kBadDirective) : reason;
@@ -211,7 +240,28 @@ class Loader {
       save_seen_ = true;
       if (!config_.save.empty()) config_.save.insert(config_.save.begin(), earlier.begin(), earlier.end());
     }
+    const Place last = std::exchange(places_[&option], place_);
+    if (last.text != 0 && !is_save && option.name != "client-output-buffer-limit") FollowUp(option, last, before);
     return {};
+  }
+
+  // The option had the value `before` from an earlier line. To override another source is normal, as the command line
+  // and CONFIG REWRITE do.
+  void FollowUp(const Option& option, const Place& last, const std::string& before) {
+    const std::string now = OptionText(config_, option);
+    if (now == before) return;
+    if (!IsListOfNodes(option)) {
+      if (last.text == place_.text)
+        Warn(fmt::format("{}: {} is set twice, and line {} replaces line {}", place_.source, option.name, place_.line,
+                         last.line));
+    } else if (last.text != place_.text) {
+      Warn(fmt::format("{} in {} replaces the list in {}", option.name, place_.source, last.source));
+    } else if (!now.empty()) {
+      std::vector<std::string> nodes = SplitList(before);
+      for (const std::string& node : SplitList(now))
+        if (std::ranges::find(nodes, node) == nodes.end()) nodes.push_back(node);
+      option.set_text(config_, fmt::format("{}", fmt::join(nodes, " ")));
+    }
   }
 
   std::string RenameCommand(std::string_view from, std::string_view to) {
@@ -243,7 +293,9 @@ class Loader {
     const int newlines = newlines_;
     std::optional<LoadFault> fault;
     if (HasWildcard(full)) {
-      for (const std::string& match : Expanded(full)) {
+      const std::vector<std::string> matches = Expanded(full);
+      if (matches.empty()) Warn(fmt::format("include {} matches no file", path));
+      for (const std::string& match : matches) {
         fault = LoadFile(match, match);
         if (fault) break;
       }
@@ -260,6 +312,9 @@ class Loader {
   Config& config_;
   const LoadHooks& hooks_;
   std::string scratch_;
+  Place place_;                            // of the current line
+  std::map<const Option*, Place> places_;  // of each option's last line
+  int texts_ = 0;
   int newlines_ = 0;
   int depth_ = 0;
   bool save_seen_ = false;

@@ -1,7 +1,8 @@
 // From redis.conf and redis-server's command line to a Config.
 //   server [file | -] [--option value ...]
 // A file is lines of "option word ..." with the quoting of split_args.h; '#' begins a comment line; "include path" may
-// have wildcards and reads the file in that place. Later lines win. "-" reads standard input behind the file. What
+// have wildcards and reads the file in that place. Later lines win, except in
+// the lists of save points and of nodes. "-" reads standard input behind the file. What
 // follows "--" on the command line is read as if appended to the file: an option takes the next word whatever it is,
 // then all words up to the next that begins with "--".
 // An image or unit may have defaults of its own: lines of the same form in the environment variable TESSERA_DEFAULTS,
@@ -62,6 +63,8 @@ struct LoadHooks {
   std::function<std::string(const Config&, const UserLine&)> refuse_user;
   // Called for each line that was applied, with an option's primary name.
   std::function<void(std::string_view source, std::string_view directive)> applied;
+  // Called for each line that has no effect, or another than it seems to have.
+  std::function<void(std::string warning)> warn;
   // Skips the checks of the whole configuration, which create the log file.
   bool only_read = false;
 };

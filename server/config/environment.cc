@@ -160,7 +160,10 @@ std::optional<Assignment> Environment::ReadOne(const Variable& variable, const s
     const std::string path = value;
     const auto text = ReadFile(path);
     const char* reason = text ? "" : std::strerror(errno);
-    value = text ? text->substr(0, text->find_last_not_of("\r\n") + 1) : "";
+    value = text ? SecretIn(*text) : "";
+    const bool is_secret = name.find("PASS") != name.npos || name.find("SECRET") != name.npos;
+    if (const std::string_view flaw = text && is_secret ? SecretFlaw(*text) : ""; !flaw.empty())
+      effects_.warnings.push_back(fmt::format("Check the file {} of {}: {}", path, name, flaw));
     // The file would have set requirepass, whichever user the password belongs to.
     if (is_password && value.empty()) effects_.need_password.push_back(name);
     if (!text && HoldsArguments(variable)) {
@@ -177,6 +180,8 @@ std::optional<Assignment> Environment::ReadOne(const Variable& variable, const s
     if (!text) return ignore(fmt::format("cannot read {}: {}", path, reason));
     files_read_.push_back(path);
     if (value.empty()) return ignore(fmt::format("{} is empty", path));
+  } else if (value.ends_with('\n') && !HoldsArguments(variable)) {
+    effects_.warnings.push_back(fmt::format("{} ends with a line break, which is part of its value", name));
   }
   if ((variable.flags & kPortNumber) != 0 && value.find_first_not_of("0123456789") != std::string::npos)
     return value.find("://") == std::string::npos ? ignore("it is not a port number") : std::nullopt;

@@ -529,13 +529,15 @@ constexpr Option kOptions[] = {
                 .Described("Name of the failover group that this node belongs to. It can be set on a running server, "
                            "but not changed.")),
     String<&Config::failover_group_members>("failover-group-members", "", kMultiWord | kEmptyIsUnset, {}, RefuseMembers)
-        .Described("All members of the failover group, this node included, each as host[:port[@bus-port]]."),
+        .Described("All members of the failover group, this node included, each as host[:port[@bus-port]]. Several "
+                   "lines of one file add up."),
     Bool<&Config::failover_witness>("failover-witness", "no", kImmutable)
         .Described("Vote in the failover group without holding data."),
     Int<&Config::sentinel_port>("sentinel-port", "0", 0, 65535)
         .Described("Port on which this member of a failover group answers as a Sentinel. 0 disables it."),
     String<&Config::sentinel_password>("sentinel-password", "", kSensitive | kEmptyIsUnset)
         .Described("Password of sentinel-port."),
+    Bool<kReadAsText>("sentinel-acl-users", "no").Described("Let ACL users log in on sentinel-port too."),
     Int<&Config::primary_port>("primary-port", "0", 0, 65535)
         .Described("Port that leads to the failover group's current primary from every member. 0 disables it."),
     Int<&Config::replica_port>("replica-port", "0", 0, 65535)

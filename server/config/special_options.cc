@@ -18,6 +18,7 @@
 #include "protocol/split_args.h"
 #include "server/base/version.h"
 #include "server/config/text_file.h"
+#include "server/config/variable.h"
 
 namespace tessera::config {
 namespace {
@@ -442,28 +443,26 @@ std::string_view RefuseGroupName(std::string_view value) {
   return printable && value.size() <= 255 ? "" : "failover-group is one word of at most 255 printable ASCII characters";
 }
 
-std::string_view RefuseMembers(std::string_view value) {
-  constexpr std::string_view kForm = "failover-group-members are host[:port[@bus-port]], separated by spaces";
-  if (!RefuseSeeds(value).empty()) return kForm;
+bool IsNodeAddress(std::string_view word) {
   // Removes a valid port from the end of `word`.
-  const auto cut_port = [](std::string_view& word, size_t separator) {
+  const auto cut_port = [&word](size_t separator) {
     const auto port = protocol::ParseInt64(word.substr(separator + 1));
     word = word.substr(0, separator);
     return port && *port > 0 && *port <= 65535;
   };
-  std::vector<std::string_view> seen;
-  while (!value.empty()) {
-    std::string_view word = value.substr(0, value.find(' '));
-    value.remove_prefix(std::min(word.size() + 1, value.size()));
-    if (word.empty()) continue;
-    if (std::ranges::count(seen, word) != 0) return "failover-group-members names a member twice";
-    seen.push_back(word);
-    if (const size_t at = word.find('@'); at != word.npos && !cut_port(word, at)) return kForm;
-    const size_t colon = word.rfind(':');
-    const bool has_port =
-        colon != word.npos && (word.starts_with('[') ? !word.ends_with(']') : word.find(':') == colon);
-    if ((has_port && !cut_port(word, colon)) || word.empty() || word.starts_with('[') != word.ends_with(']'))
-      return kForm;
+  if (const size_t at = word.find('@'); at != word.npos && !cut_port(at)) return false;
+  const size_t colon = word.rfind(':');
+  const bool has_port = colon != word.npos && (word.starts_with('[') ? !word.ends_with(']') : word.find(':') == colon);
+  return (!has_port || cut_port(colon)) && !word.empty() && word.starts_with('[') == word.ends_with(']');
+}
+
+std::string_view RefuseMembers(std::string_view value) {
+  constexpr std::string_view kForm = "failover-group-members are host[:port[@bus-port]], separated by spaces";
+  if (!RefuseSeeds(value).empty()) return kForm;
+  const std::vector<std::string> members = SplitList(value);
+  for (const std::string& member : members) {
+    if (std::ranges::count(members, member) > 1) return "failover-group-members names a member twice";
+    if (!IsNodeAddress(member)) return kForm;
   }
   return "";
 }

@@ -18,6 +18,9 @@ extern const SpecialKind kLatencyPercentilesOption;
 // maxmemory in bytes from what it was given as, when memory_limit has changed.
 void ResolveMaxmemory(Config& config);
 
+// Whether it is host[:port[@bus-port]], with valid ports.
+bool IsNodeAddress(std::string_view word);
+
 // Reasons to refuse a value, empty if there is none.
 std::string_view RefuseShutdownFlags(int64_t flags);
 std::string_view RefuseDbFilename(std::string_view value);

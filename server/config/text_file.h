@@ -33,6 +33,15 @@ inline std::string_view NextLine(std::string_view& text) {
   return line;
 }
 
+// What may be wrong with a line that looks right.
+inline std::string_view LineHint(std::string_view line) {
+  for (const std::string_view invisible : {"\u00a0", "\u200b", "\ufeff"})
+    if (line.find(invisible) != std::string_view::npos)
+      return ". The line has an invisible character, such as a non-breaking space: retype its spaces";
+  if (line.find(" #") != std::string_view::npos) return ". A comment needs a line of its own";
+  return {};
+}
+
 // True for a character that would end the line, or change its meaning, if it were written as it is.
 inline bool NeedsQuotes(char c) { return static_cast<unsigned char>(c) < ' ' || c == '"' || c == '\'' || c == '\x7f'; }
 
@@ -63,6 +72,14 @@ inline constexpr std::string_view kUtf16Refusal = "The text is in UTF-16: save i
 inline std::string_view SecretIn(std::string_view text) {
   text = WithoutByteOrderMark(text);
   return text.substr(0, text.find_last_not_of("\r\n") + 1);
+}
+
+// Why the secret of this file is probably not the one that its author has typed. Empty if it looks right.
+inline std::string_view SecretFlaw(std::string_view text) {
+  const std::string_view secret = SecretIn(text);
+  if (IsUtf16(text)) return "it is in UTF-16, and should be saved as UTF-8";
+  if (secret.find_first_of("\r\n") != secret.npos) return "it has several lines, and all are part of the secret";
+  return Trimmed(secret) != secret ? "it begins or ends with white space, which is part of the secret" : "";
 }
 
 // The whole file; no value with errno set if it cannot be read.

@@ -69,9 +69,10 @@ void GroupMemberLines(const MetricSources& sources, std::string& out) {
   int index = 0;
   for (const GroupMember& m : sources.services.group->Members())
     out += fmt::format(
-        "failover_group_member{}:host={},port={},role={},health={},votes={:d},synchronised={:d},offset={},id={}\r\n",
+        "failover_group_member{}:host={},port={},role={},health={},votes={:d},synchronised={:d},offset={},id={},"
+        "electable={:d}\r\n",
         index++, m.host, m.port != 0 ? m.port : m.tls_port, NameOf(m.role), NameOf(m.health), m.votes, m.synchronised,
-        m.offset, m.id.view());
+        m.offset, m.id.view(), m.may_be_elected);
 }
 
 }  // namespace tessera::metrics

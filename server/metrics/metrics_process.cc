@@ -12,6 +12,8 @@
 #include "server/clients/client_limits.h"
 #include "server/clients/clients.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/config/option_warnings.h"
+#include "server/config/options.h"
 #include "server/execution/blocked_keys.h"
 #include "server/execution/eviction.h"
 #include "server/execution/tracking.h"
@@ -32,6 +34,19 @@ namespace {
 uint64_t Peak(Source s) { return std::max<uint64_t>(Counters(s).peak_memory, s.used_memory); }
 uint64_t Dataset(Source s) { return s.dataset_bytes(); }
 uint64_t Startup(Source s) { return s.services.memory.startup_bytes(); }
+
+Value ConfigWarnings(Source s) {
+  std::string text;
+  const auto add = [&text](const std::string& warning) { text += (text.empty() ? "" : "; ") + warning; };
+  for (const config::OptionWarning& warning : config::OptionWarnings(s.services.config))
+    if (warning.is_serious) add(warning.text);
+  // CONFIG SET may have corrected it since.
+  for (const std::string& name : s.services.options.invalid())
+    if (const config::Option& option = *s.services.options.Find(name);
+        config::OptionText(s.services.config, option) == option.initial)
+      add(name + " is ignored, because its value is invalid");
+  return OneLine(text);
+}
 
 const ContainerMemory& Container(Source s) { return s.services.container_memory; }
 
@@ -100,6 +115,7 @@ constexpr MetricRow kServer[] = {
     {"config_file", kText, [](Source s) { return Text(s.services.options.config_file()); }},
     {"availability_zone", kText, [](Source s) { return Text(Config(s).availability_zone); }},
     {"not_ready_because", kText, [](Source s) -> Value { return NotReadyReason(s.services); }},
+    {"config_warnings", kText, ConfigWarnings},
     {"io_threads_active",
      kGauge,
      [](Source s) {

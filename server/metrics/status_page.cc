@@ -86,7 +86,10 @@ status::NodeReport StatusPage::OwnReport(const std::string& info, const std::str
       {.type = Type::kBulk, .text = info}, {}, {.type = Type::kBulk, .text = cluster_nodes}, {}};
   status::NodeReport report = status::ParseReport(replies);
   if (services_.cluster == nullptr) return report;
-  report.cluster_is_down = !services_.cluster->core().Figures().ok;
+  const cluster::InfoFigures figures = services_.cluster->core().Figures();
+  report.cluster_is_down = !figures.ok;
+  report.voters = figures.voters;
+  report.reachable_voters = figures.reachable_voters;
   for (const auto& job : services_.cluster->migrations().entries())
     if (!job->ended() && !job->target.empty())
       report.migrations.push_back(

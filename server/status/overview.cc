@@ -60,11 +60,13 @@ class Assessment {
   Overview Finish() && {
     overview_.has_slots = survey_.kind == Survey::Kind::kCluster;
     overview_.has_slots ? AddCluster() : AddReplicatedServer();
+    CheckMajority();
     AddMoves();
     AddPlan();
     AddTotals();
     for (const auto& [reason, count] : refusals_)
       Warn(fmt::format("No metrics from {}: {}", Counted(count, "node"), reason));
+    AddConfigWarnings();
     Conclude();
     return std::move(overview_);
   }
@@ -124,17 +126,49 @@ class Assessment {
     if (primary->report.refuses_writes)
       Alert(subject + " refuses writes: its primary lacks a majority or in-sync replicas");
     std::set<std::string> zones = {primary->report.zone};
-    size_t copies = 1;
+    size_t copies = 1, electable = 0;
     for (const Member* other : others) {
       if (other->role != Role::kReplica || IsDown(*other)) continue;
       ++copies;
+      electable += other->is_electable ? 1 : 0;
       zones.insert(other->report.zone);
     }
     if (copies == 1)
       Warn(subject + " has no replica");
     else if (zones.size() == 1 && !zones.begin()->empty())
       Warn(fmt::format("{} has {} copies in one zone, {}", subject, copies == 2 ? "both" : "all", *zones.begin()));
+    if (copies > 1 && electable == 0) Warn(subject + " has no replica that may be elected");
+    expects_failover_ |= electable > 0 && survey_.kind != Survey::Kind::kServer;
     AddRows(std::move(shard), primary, others);
+  }
+
+  // A primary is a voter, so a failover needs a majority without it.
+  void CheckMajority() {
+    int64_t voters = 0, reachable = 0;
+    for (const Member& member : survey_.members) {
+      voters += member.slots.empty() ? 0 : 1;
+      reachable += member.slots.empty() || IsDown(member) ? 0 : 1;
+    }
+    const auto lists_voters = [](const Member& member) {
+      return member.role == Role::kPrimary && member.report.voters > 0;
+    };
+    if (const auto primary = std::ranges::find_if(survey_.members, lists_voters); primary != survey_.members.end()) {
+      voters = primary->report.voters;
+      reachable = primary->report.reachable_voters;
+    }
+    if (!expects_failover_ || voters == 0 || reachable - 1 > voters / 2) return;
+    Warn(fmt::format("If a primary fails, no replica can be elected: {} of {} would remain, which is no majority",
+                     std::max<int64_t>(reachable - 1, 0), Counted(Amount(voters), "voter")));
+  }
+
+  // The nodes usually share their configuration.
+  void AddConfigWarnings() {
+    std::map<std::string, Members> nodes;
+    for (const Member& member : survey_.members)
+      for (const std::string& warning : member.report.config_warnings) nodes[warning].push_back(&member);
+    for (const auto& [warning, members] : nodes)
+      Warn(fmt::format("Configuration of {}: {}",
+                       members.size() == 1 ? NameOf(*members[0]) : Counted(members.size(), "node"), warning));
   }
 
   void AddRows(ShardRows shard, const Member* primary, Members others) {
@@ -279,6 +313,7 @@ class Assessment {
   const Survey& survey_;
   std::map<std::string, const Member*> by_id_;
   std::map<std::string, uint64_t> refusals_;  // how many nodes gave each reply
+  bool expects_failover_ = false;             // some shard has a replica that may be elected
   Overview overview_;
 };
 

@@ -121,6 +121,7 @@ std::vector<ListedNode> ParseClusterNodes(std::string_view text) {
     node.suspected = has("fail?");
     node.failed = has("fail");
     node.is_primary = has("master");
+    node.no_failover = has("nofailover");
     if (words[3] != "-") node.primary_id = words[3];
     ParseNumber(words[6], node.epoch);
     if (words.size() == kFirstSlotWord) continue;

@@ -55,7 +55,7 @@ struct ListedNode {
   Address address;
   std::string hostname;
   bool myself = false, suspected = false, failed = false;
-  bool is_primary = false;
+  bool is_primary = false, no_failover = false;
   std::string primary_id;  // of a replica
   uint64_t epoch = 0;
   std::vector<SlotRange> slots;

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "cluster/text.h"
+
 namespace tessera::status {
 namespace {
 
@@ -30,6 +32,11 @@ NodeReport ReportIn(const Fields& info) {
   report.keys = info.Keys();
   report.requests_per_s = info.Number("instantaneous_ops_per_sec");
   report.clients = info.Number("connected_clients");
+  report.voters = info.Number("failover_group_voters");
+  report.reachable_voters = info.Number("failover_group_reachable_voters");
+  const std::string warnings = info.Text("config_warnings");
+  for (const std::string_view warning : cluster::Split(warnings, ';', true))
+    report.config_warnings.emplace_back(warning.substr(warning.starts_with(' ') ? 1 : 0));
   return report;
 }
 
@@ -45,6 +52,7 @@ void ListCluster(const Address& first, std::string_view cluster_nodes, Survey& s
                                         : node.suspected ? Member::Health::kSuspected
                                                          : Member::Health::kUp,
                               .is_first = node.myself,
+                              .is_electable = !node.no_failover,
                               .primary_id = node.primary_id,
                               .slots = node.slots});
   }
@@ -62,7 +70,8 @@ void ListGroup(const Fields& info, Survey& survey) {
                                                           : Member::Role::kJoining,
                               .health = health == "failed"      ? Member::Health::kFailed
                                         : health == "suspected" ? Member::Health::kSuspected
-                                                                : Member::Health::kUp});
+                                                                : Member::Health::kUp,
+                              .is_electable = listed.Text("electable") != "0"});
   }
 }
 
@@ -142,7 +151,10 @@ NodeReport ParseReport(std::span<const Reply> replies) {
   if (replies[0].IsError()) return {.failure = replies[0].text, .refused = true};
   NodeReport report = ReportIn(Fields::OfInfo(replies[0].text));
   if (replies.size() == 1) return report;
-  report.cluster_is_down = Fields::OfInfo(replies[1].text).Text("cluster_state") == "fail";
+  const Fields cluster = Fields::OfInfo(replies[1].text);
+  report.cluster_is_down = cluster.Text("cluster_state") == "fail";
+  report.voters = cluster.Number("cluster_voters_count");
+  report.reachable_voters = cluster.Number("cluster_voters_reachable");
   AddOpenSlots(replies[2].text, report);
   AddMigrations(replies[3], report);
   return report;

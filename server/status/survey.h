@@ -32,6 +32,8 @@ struct NodeReport {
   bool is_replica = false, link_is_up = false;
   bool refuses_writes = false;  // a primary without its lease or without enough in-sync replicas
   bool cluster_is_down = false;
+  int64_t voters = 0, reachable_voters = 0;  // 0 if the voters are the primaries with slots
+  std::vector<std::string> config_warnings = {};
   int64_t offset = 0, memory = 0, memory_limit = 0, keys = 0, requests_per_s = 0, clients = 0;
   // The other node by slot.
   std::map<int, std::string> migrating = {}, importing = {};
@@ -48,6 +50,7 @@ struct Member {
   Role role = Role::kPrimary;
   Health health = Health::kUp;
   bool is_first = false;  // the node that has listed the members; the INFO of a group does not say which that is
+  bool is_electable = true;
   std::string primary_id = {};
   std::vector<SlotRange> slots = {};
   // Outside a cluster or a group, a replica chooses the address that its primary lists. It must not get the password,

@@ -30,7 +30,8 @@ Error ReadPassword(std::string_view path, Arguments& arguments) {
   persistence::PosixFileSystem files;
   const auto text = persistence::ReadFile(files, std::string(path));
   if (!text.ok()) return text.status().text();
-  if (config::IsUtf16(*text)) return fmt::format("{}: {}", path, config::kUtf16Refusal);
+  if (const std::string_view flaw = config::SecretFlaw(*text); !flaw.empty())
+    fmt::print(stderr, "Warning: check the password file {}: {}\n", path, flaw);
   arguments.connection.password = config::SecretIn(*text);
   return arguments.connection.password.empty() ? fmt::format("{} is empty", path) : "";
 }

@@ -1,4 +1,5 @@
 // CONFIG: the options themselves, their texts and their rewriting are in server/config/.
+#include "server/base/one_line.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/shape_shell.h"
 #include "server/commands/admin/config_info.h"
@@ -6,6 +7,7 @@
 #include "server/commands/help.h"
 #include "server/commands/table.h"
 #include "server/config/option.h"
+#include "server/config/option_warnings.h"
 #include "server/config/options.h"
 #include "server/durability/durability.h"
 #include "server/execution/context.h"
@@ -33,11 +35,14 @@ void ConfigSet(CommandContext& ctx) {
   for (size_t i = 2; i + 1 < ctx.argv.size(); i += 2)
     if (config::Options::IsSensitive(ctx.argv[i])) ctx.HideArgument(i + 1);
   const config::Options::Caller caller{.local = IsLocal(ctx.session), .loading = ctx.services.durability.loading()};
+  const std::vector<config::OptionWarning> known = config::OptionWarnings(ctx.services.config);
   const std::string refusal = ctx.services.options.Set(ctx.argv.subspan(2), caller);
   if (!refusal.empty()) return ctx.reply.Error(refusal);
   for (size_t i = 2; i + 1 < ctx.argv.size(); i += 2)
     if (const config::Option* option = ctx.services.options.Find(ctx.argv[i]); !option->InEffect())
       log::Warning("Option '{}' is accepted, but without effect in this version", option->name);
+  for (const config::OptionWarning& warning : config::OptionWarnings(ctx.services.config))
+    if (std::ranges::find(known, warning) == known.end()) log::Warning("Configuration: {}", OneLine(warning.text));
   ctx.reply.Ok();
 }
 
