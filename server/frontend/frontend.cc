@@ -158,7 +158,8 @@ void Frontend::Accept(PendingConnection pending) {
       !services_.users.default_user()->enters_freely() || (is_sentinel && !config.sentinel_password.empty());
   if (config.protected_mode && !has_password && !unix_socket && !IsLoopback(peer_ip))
     return Refuse(pending, kProtectedModeRefusal);
-  if (is_sentinel) return group_ports_->sentinel().Serve(fd, stream, peer_ip);
+  if (is_sentinel)
+    return group_ports_->sentinel().Serve(fd, stream, {peer_ip, Bracketed(peer_ip, peer_port), LocalAddress(fd)});
   // The role may have changed during the TLS handshake.
   if (listener == Listeners::Listener::kPrimary && !group_ports_->serves()) return Refuse(pending, "");
   if (!unix_socket && config.tcp_keepalive > 0) SetKeepAlive(fd, config.tcp_keepalive);

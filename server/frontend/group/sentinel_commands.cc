@@ -3,15 +3,20 @@
 #include <fmt/format.h>
 #include <unistd.h>
 
-#include <cctype>
+#include <algorithm>
 #include <optional>
 
 #include "protocol/args.h"
 #include "protocol/glob.h"
 #include "protocol/number.h"
+#include "server/acl/users.h"
 #include "server/clients/client_info.h"
+#include "server/config/option.h"
 #include "server/config/password_hash.h"
+#include "server/config/text_file.h"
 #include "server/execution/dispatcher.h"
+#include "server/execution/permissions.h"
+#include "server/frontend/group/sentinel_catalog.h"
 #include "server/frontend/group/sentinel_format.h"
 #include "server/metrics/info.h"
 
@@ -26,22 +31,42 @@ constexpr size_t kSubscriptionsMax = 1000, kChannelBytesMax = 256;
 
 // ---- the connection
 
+std::string OptionNamed(const Context& ctx, std::string_view name) {
+  return config::OptionText(ctx.config, *config::FindOption(name));
+}
+
+bool AdmitsAclUsers(const Context& ctx) { return OptionNamed(ctx, "sentinel-acl-users") == "yes"; }
+
 bool LogIn(Context& ctx, std::string_view user, std::string_view password) {
   const std::string& wanted = ctx.config.sentinel_password;
   // Hashes are compared, so that the time taken reveals nothing about the password.
-  if (user != "default" ||
-      (!wanted.empty() && config::PasswordHash(std::string(password)) != config::PasswordHash(wanted)))
-    return false;
-  ctx.session.authenticated = true;
-  return true;
+  const std::string given = config::PasswordHash(std::string(password)), typed(config::SecretIn(wanted));
+  const bool matches =
+      given == config::PasswordHash(wanted) || (!typed.empty() && given == config::PasswordHash(typed));
+  if (user == "default" && (wanted.empty() || matches)) {
+    ctx.session.authenticated = true;
+    ctx.session.user = acl::User::Unjudged();
+    return true;
+  }
+  if (!AdmitsAclUsers(ctx)) return false;
+  // A user without a password would open the port to everybody.
+  const auto known = ctx.services.users.Find(user);
+  if (known != nullptr && known->has_no_password() && !wanted.empty()) return false;
+  return ctx.services.permissions.LogIn(ctx.session, user, password, "AUTH");
 }
+
+// Otherwise the others may have elected a primary that this node does not know.
+bool KnowsPrimary(const Context& ctx) { return ctx.view.has_majority && ctx.view.primary() != nullptr; }
+
+// Every client library tries its next Sentinel after a connection error, and many do not after an error reply.
+void SendToAnotherSentinel(Context& ctx) { ctx.session.link->CloseAfterReply(); }
 
 bool IsLoggedIn(const Context& ctx) { return ctx.session.authenticated || ctx.config.sentinel_password.empty(); }
 
 void Auth(Context& ctx) {
   protocol::ReplyWriter& reply = ctx.session.reply;
   if (ctx.argv.size() > 3) return reply.Error(protocol::kSyntaxError);
-  if (ctx.argv.size() == 2 && ctx.config.sentinel_password.empty())
+  if (ctx.argv.size() == 2 && ctx.config.sentinel_password.empty() && !AdmitsAclUsers(ctx))
     return reply.Error(
         "ERR AUTH <password> called without any password configured for the default user. Are you sure your "
         "configuration is correct?");
@@ -50,6 +75,8 @@ void Auth(Context& ctx) {
 }
 
 void Hello(Context& ctx) {
+  // Lettuce asks only the first Sentinel whose handshake succeeds.
+  if (!KnowsPrimary(ctx)) return SendToAnotherSentinel(ctx);
   protocol::ReplyWriter& reply = ctx.session.reply;
   const auto version = ctx.argv.size() >= 2 ? protocol::ParseInt64(ctx.argv[1]) : reply.version();
   if (!version) return reply.Error("ERR Protocol version is not an integer or out of range");
@@ -122,6 +149,40 @@ void ClientSetInfo(Context& ctx) {
   (is_name ? ctx.session.lib_name : ctx.session.lib_version) = ctx.argv[3];
   ctx.session.reply.Ok();
 }
+
+std::string ClientLine(const Context& ctx, const Context::Peer& peer) {
+  // The session cannot refer to a command of this port.
+  constexpr std::string_view kNoCommand = " cmd=NULL";
+  std::string line = DescribeClient(peer.session, ctx.services.commands, ctx.now_us) + "\n";
+  return line.replace(line.find(kNoCommand), kNoCommand.size(), fmt::format(" cmd={}", peer.last_command));
+}
+
+void ClientInfo(Context& ctx) { ctx.session.reply.Verbatim("txt", ClientLine(ctx, {ctx.session, ctx.last_command})); }
+
+void ClientList(Context& ctx) {
+  protocol::ReplyWriter& reply = ctx.session.reply;
+  std::optional<ClientType> type;
+  std::vector<int64_t> ids;
+  protocol::ArgReader args(ctx.argv, 2);
+  if (ctx.argv.size() == 4 && args.Check("TYPE")) {
+    type = ClientTypeByName(args.Next());
+    if (!type) return reply.Error(fmt::format("ERR Unknown client type '{}'", ctx.argv[3]));
+  } else if (args.Check("ID", 1)) {
+    while (args.HasNext()) ids.push_back(args.NextInt("ERR Invalid client ID"));
+  } else if (args.HasNext()) {
+    args.SyntaxError();
+  }
+  if (!args.ok()) return reply.Error(args.error());
+  std::ranges::sort(ids);
+  std::string text;
+  for (const Context::Peer& peer : ctx.list_clients())
+    if ((!type || TypeOf(peer.session) == *type) &&
+        (ids.empty() || std::ranges::binary_search(ids, static_cast<int64_t>(peer.session.id))))
+      text += ClientLine(ctx, peer);
+  reply.Verbatim("txt", text);
+}
+
+void WhoAmI(Context& ctx) { ctx.session.reply.Bulk(ctx.session.user->name()); }
 
 void Info(Context& ctx) {
   const auto names = ctx.argv.subspan(1);
@@ -213,18 +274,22 @@ void Masters(Context& ctx) {
   WriteInstances(ctx.session.reply, instances);
 }
 
-// Without a majority this node's primary may have been replaced. Clients that ignore the flags would keep going there,
-// so this reply and the next make them try another Sentinel.
+// Clients that ignore the flags would keep going to a replaced primary, so this reply and the next make them try
+// another Sentinel.
 void Master(Context& ctx) {
-  if (!ctx.view.has_majority || ctx.view.primary() == nullptr)
+  if (!KnowsPrimary(ctx))
     return ctx.session.reply.Error("NOQUORUM This node does not know the current primary. Ask another member");
   WriteFields(ctx.session.reply, PrimaryFields(ctx.view, ctx.client));
 }
 
 void GetMasterAddress(Context& ctx) {
+  if (ctx.argv[2] != ctx.view.name) return ctx.session.reply.NullArray();
+  // Predis and Redisson take a null reply for a wrong name, and go on after IDONTKNOW. redis-rb 4, which sends the
+  // command in lower case, gives up after any error reply.
+  if (!KnowsPrimary(ctx) && ctx.argv[0] == "sentinel") return SendToAnotherSentinel(ctx);
+  if (!KnowsPrimary(ctx))
+    return ctx.session.reply.Error("IDONTKNOW This node does not know the current primary. Ask another member");
   const GroupView::Member* primary = ctx.view.primary();
-  if (ctx.argv[2] != ctx.view.name || primary == nullptr || !ctx.view.has_majority)
-    return ctx.session.reply.NullArray();
   ctx.session.reply.Array(2);
   ctx.session.reply.Bulk(primary->HostFor(ctx.client));
   ctx.session.reply.BulkInteger(primary->PortFor(ctx.client));
@@ -278,19 +343,30 @@ void RefuseMonitoring(Context& ctx) {
       "port");
 }
 
-void Help(Context& ctx);
+// The nearest equivalents of Sentinel's own settings. The nodes' login stays secret, because this port is often open.
+void Config(Context& ctx) {
+  if (EqualsIgnoreCase(ctx.argv[2], "set")) return RefuseMonitoring(ctx);
+  if (!EqualsIgnoreCase(ctx.argv[2], "get"))
+    return ctx.session.reply.Error(
+        "ERR Only SENTINEL CONFIG GET <param> [<param> <param> ...] / SET <param> <value> [<param> <value> ...] are "
+        "supported.");
+  const char* uses_names = ctx.config.cluster_announce_hostname.empty() ? "no" : "yes";
+  Fields settings = {{"resolve-hostnames", uses_names},
+                     {"announce-hostnames", uses_names},
+                     {"announce-ip", ctx.config.cluster_announce_client_ipv4},
+                     {"announce-port", "0"},
+                     {"sentinel-user", ""},
+                     {"sentinel-pass", ""},
+                     {"loglevel", OptionNamed(ctx, "loglevel")}};
+  std::erase_if(settings, [&](const auto& setting) {
+    return std::ranges::none_of(ctx.argv.subspan(3), [&](std::string_view glob) {
+      return protocol::GlobMatch(glob, setting.first, protocol::GlobCase::kInsensitive);
+    });
+  });
+  WriteFields(ctx.session.reply, settings);
+}
 
 // ---- the table
-
-enum CommandTrait : uint8_t { kBeforeLogin = 1, kWhileListening = 2, kNamesGroup = 4 };
-
-struct Command {
-  std::string_view name, subcommand;
-  int arity;  // negative = at least
-  void (*handler)(Context&);
-  uint8_t traits = 0;
-  std::string_view summary = {};  // for HELP
-};
 
 constexpr Command kCommands[] = {
     {"auth", "", -2, Auth, kBeforeLogin},
@@ -308,7 +384,17 @@ constexpr Command kCommands[] = {
     {"client", "getname", 2, ClientGetName, 0, "Return the name of the connection."},
     {"client", "setname", 3, ClientSetName, 0, "Name the connection."},
     {"client", "setinfo", 4, ClientSetInfo, 0, "Set the name or version of the client library."},
+    {"client", "info", 2, ClientInfo, 0, "Describe the connection."},
+    {"client", "list", -2, ClientList, 0, "Describe the connections of this port."},
     {"client", "help", 2, Help, 0, "Print this help."},
+    {"acl", "whoami", 2, WhoAmI, 0, "Return the user of the connection."},
+    {"acl", "help", 2, Help, 0, "Print this help."},
+    {"command", "", -1, CommandInfo},
+    {"command", "info", -2, CommandInfo, 0, "Describe the named commands, or all."},
+    {"command", "docs", -2, CommandDocs, 0, "Return the documentation of the named commands, or of all."},
+    {"command", "count", 2, CommandCount, 0, "Return the number of commands."},
+    {"command", "list", 2, CommandList, 0, "Return the names of all commands."},
+    {"command", "help", 2, Help, 0, "Print this help."},
     {"sentinel", "masters", 2, Masters, 0, "List the group's primary and its state."},
     {"sentinel", "primaries", 2, Masters},
     {"sentinel", "master", 3, Master, kNamesGroup, "Show the primary and its state."},
@@ -328,29 +414,13 @@ constexpr Command kCommands[] = {
     {"sentinel", "monitor", -2, RefuseMonitoring},
     {"sentinel", "remove", -2, RefuseMonitoring},
     {"sentinel", "set", -2, RefuseMonitoring},
-    {"sentinel", "config", -2, RefuseMonitoring},
+    {"sentinel", "config", -4, Config, 0, "With GET, return the settings that match the patterns."},
     {"sentinel", "help", 2, Help, 0, "Print this help."},
 };
 
-std::string UpperCase(std::string_view name) {
-  std::string text(name);
-  for (char& c : text) c = static_cast<char>(std::toupper(static_cast<unsigned char>(c)));
-  return text;
-}
-
-void Help(Context& ctx) {
-  std::vector<std::string> lines = {UpperCase(ctx.argv[0]) +
-                                    " <subcommand> [<arg> [value] [opt] ...]. Subcommands are:"};
-  for (const Command& command : kCommands) {
-    if (command.summary.empty() || !EqualsIgnoreCase(command.name, ctx.argv[0])) continue;
-    lines.push_back(UpperCase(command.subcommand) + ((command.traits & kNamesGroup) != 0 ? " <group-name>" : ""));
-    lines.push_back(fmt::format("    {}", command.summary));
-  }
-  ctx.session.reply.Array(static_cast<int64_t>(lines.size()));
-  for (const std::string& line : lines) ctx.session.reply.SimpleString(line);
-}
-
 }  // namespace
+
+std::span<const Command> Commands() { return kCommands; }
 
 void Execute(Context& ctx) {
   protocol::ReplyWriter& reply = ctx.session.reply;
@@ -366,11 +436,12 @@ void Execute(Context& ctx) {
   };
   const Command* command = first;
   std::string name(first->name);
-  if (!first->subcommand.empty()) {
+  const bool has_subcommands = first + 1 != std::end(kCommands) && first[1].name == first->name;
+  if (has_subcommands && (argv.size() > 1 || !first->subcommand.empty())) {
     if (argv.size() < 2) return refuse_arity(name);
     command = std::ranges::find_if(
         kCommands, [&](const Command& one) { return has_name(one) && EqualsIgnoreCase(one.subcommand, argv[1]); });
-    if (command == std::end(kCommands))
+    if (command == std::end(kCommands) || command->subcommand.empty())
       return reply.Error(
           fmt::format("ERR unknown subcommand '{}'. Try {} HELP.", argv[1].substr(0, 128), UpperCase(name)));
     name += fmt::format("|{}", command->subcommand);
@@ -385,6 +456,7 @@ void Execute(Context& ctx) {
                     name));
   if ((command->traits & kNamesGroup) != 0 && argv[2] != ctx.view.name)
     return reply.Error("ERR No such master with that name");
+  ctx.last_command = std::move(name);
   command->handler(ctx);
 }
 

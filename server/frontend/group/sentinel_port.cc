@@ -7,6 +7,7 @@
 
 #include "protocol/resp_parser.h"
 #include "server/acl/users.h"
+#include "server/execution/permissions.h"
 #include "server/frontend/group/sentinel_commands.h"
 #include "server/frontend/group/sentinel_format.h"
 #include "server/frontend/listeners.h"
@@ -14,6 +15,7 @@
 #include "server/net/tcp_link.h"
 #include "server/records/log.h"
 #include "server/records/stats.h"
+#include "server/rows/command_table.h"
 
 namespace tessera {
 namespace {
@@ -27,13 +29,16 @@ constexpr size_t kSentinelOutputPause = 64 << 10, kSentinelOutputMax = 1 << 20;
 
 class SentinelPort::Client final : public SessionLink {
  public:
-  Client(SentinelPort& port, uint64_t id, cluster::Audience audience, bool from_loopback)
+  Client(SentinelPort& port, uint64_t id, cluster::Audience audience, Addresses addresses)
       : port_(port),
         session_(id),
         audience_(audience),
-        from_loopback_(from_loopback),
+        from_loopback_(IsLoopback(addresses.ip)),
         events_(port.events_.try_emplace({audience.tls, audience.ipv6}, port.services_.config).first->second) {
     session_.link = this;
+    session_.peer = std::move(addresses.peer);
+    session_.local = std::move(addresses.local);
+    session_.created_us = session_.last_interaction_us = port.loop_.now().mono_us;
     session_.authenticated = port.services_.config.sentinel_password.empty();
     parser_.limits().max_bulk = kSentinelRequestBytesMax;
   }
@@ -43,6 +48,7 @@ class SentinelPort::Client final : public SessionLink {
   }
 
   void Start(int fd, std::shared_ptr<ByteStream> stream) {
+    fd_ = fd;
     TcpLink::Events events;
     events.received = [this](std::string_view bytes) {
       input_.append(bytes);
@@ -87,7 +93,11 @@ class SentinelPort::Client final : public SessionLink {
     link_->PauseReading(!needs_input);
   }
 
-  Figures figures() const override { return {}; }
+  Figures figures() const override {
+    Figures figures;
+    figures.fd = fd_;
+    return figures;
+  }
 
  private:
   // Returns true if it stopped because no complete request is left.
@@ -113,22 +123,44 @@ class SentinelPort::Client final : public SessionLink {
   }
 
   void Execute(std::span<const std::string_view> argv) {
-    const Services& services = port_.services_;
+    Services& services = port_.services_;
+    if (IsAclUser() && services.users.Find(session_.user->name()) != session_.user)
+      return CloseNow("its user was deleted");
+    session_.last_interaction_us = port_.loop_.now().mono_us;
     sentinel::Context context{.argv = argv,
                               .session = session_,
                               .client = audience_,
                               .view = port_.view_,
                               .config = services.config,
+                              .services = services,
+                              .last_command = last_command_,
                               .events = events_,
                               .start_failover = [this] { return StartFailover(); },
+                              .list_clients = [this] { return ListClients(); },
+                              .now_us = port_.loop_.now().mono_us,
                               .uptime_s = (port_.loop_.now().mono_us - services.stats.started_us) / 1'000'000,
                               .connected_clients = port_.clients_.size()};
     sentinel::Execute(context);
   }
 
+  bool IsAclUser() const { return session_.user != acl::User::Unjudged(); }
+
+  std::vector<sentinel::Context::Peer> ListClients() const {
+    std::vector<sentinel::Context::Peer> peers;
+    for (const auto& [id, client] : port_.clients_)
+      if (!client->closed_) peers.push_back({client->session_, client->last_command_});
+    return peers;
+  }
+
   // A failover disconnects every client. If the data needs a password, strangers must not be able to cause that.
   std::string StartFailover() const {
     const Services& services = port_.services_;
+    if (IsAclUser()) {
+      constexpr std::string_view kFailover[] = {"failover"};
+      const CommandRow* row = services.commands.FindInLog(kFailover).row;
+      if (row != nullptr && services.permissions.Allows(session_, *row, kFailover)) return port_.start_failover_();
+      return "NOPERM SENTINEL FAILOVER needs a user who may run FAILOVER";
+    }
     if (!from_loopback_ && services.config.sentinel_password.empty() && !services.users.default_user()->enters_freely())
       return "NOPERM Without sentinel-password, SENTINEL FAILOVER is accepted only from the loopback interface";
     return port_.start_failover_();
@@ -141,7 +173,8 @@ class SentinelPort::Client final : public SessionLink {
   PubSub& events_;
   std::shared_ptr<TcpLink> link_;
   protocol::RequestParser parser_;
-  std::string input_;
+  int fd_ = -1;
+  std::string input_, last_command_ = "NULL";
   bool input_ended_ = false, closing_ = false, closed_ = false;
 };
 
@@ -151,10 +184,10 @@ SentinelPort::SentinelPort(EventLoop& loop, Services& services, const GroupView&
 
 SentinelPort::~SentinelPort() = default;
 
-void SentinelPort::Serve(int fd, std::shared_ptr<ByteStream> stream, const std::string& ip) {
-  const cluster::Audience audience{.tls = stream->encrypted(), .ipv6 = ip.find(':') != std::string::npos};
+void SentinelPort::Serve(int fd, std::shared_ptr<ByteStream> stream, Addresses addresses) {
+  const cluster::Audience audience{.tls = stream->encrypted(), .ipv6 = addresses.ip.find(':') != std::string::npos};
   const uint64_t id = ++last_id_;
-  auto client = std::make_unique<Client>(*this, id, audience, IsLoopback(ip));
+  auto client = std::make_unique<Client>(*this, id, audience, std::move(addresses));
   client->Start(fd, std::move(stream));
   clients_.emplace(id, std::move(client));
 }

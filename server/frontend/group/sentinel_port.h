@@ -23,8 +23,12 @@ class SentinelPort {
   SentinelPort(EventLoop& loop, Services& services, const GroupView& view, std::function<std::string()> start_failover);
   ~SentinelPort();
 
+  struct Addresses {
+    std::string ip;
+    std::string peer, local;  // with their ports
+  };
   // Takes ownership of the socket.
-  void Serve(int fd, std::shared_ptr<ByteStream> stream, const std::string& ip);
+  void Serve(int fd, std::shared_ptr<ByteStream> stream, Addresses addresses);
   void OnViewChanged(const GroupView& before);
   size_t connections() const { return clients_.size(); }
 

@@ -11,7 +11,7 @@ from support.group_ports import NAME, GroupWithPorts, read_events
 from support.ports import free_port
 from support.process import Server, run, temporary_directory
 from support.resp import Client, encode
-from support.scenario import case, contains, equal, main
+from support.scenario import Skip, case, contains, equal, main
 from support.wait import eventually
 
 
@@ -73,12 +73,68 @@ def a_dead_primary_and_a_lost_majority(options):
     subscriber, sentinel = subscribe(alone), alone.sentinel(protocol=3)
     for node in group.replicas():
         node.kill()
-    eventually(lambda: address_from(sentinel) is None)
+    eventually(lambda: getattr(sentinel("SENTINEL", "GET-MASTER-ADDR-BY-NAME", NAME), "code", "") == "IDONTKNOW")
+    equal(sentinel("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "other"), None)
+    # Lettuce and redis-rb go on only after a connection error.
+    for request in (("HELLO", 3), ("sentinel", "get-master-addr-by-name", NAME)):
+        with alone.sentinel() as client:
+            client.send(*request)
+            equal(client.socket.recv(100), b"", str(request))
     assert subscriber.at_end()
     contains(sentinel("SENTINEL", "MASTERS")[0][b"flags"], b"s_down")
     equal(sentinel("SENTINEL", "MASTER", NAME).code, "NOQUORUM")
     contains(sentinel("SENTINEL", "CKQUORUM", NAME), b"NOQUORUM 1 usable")
     contains(sentinel("SENTINEL", "FAILOVER", NAME), b"No majority")
+
+
+@case
+def predis_passes_a_member_that_is_cut_off(options):
+    if not os.path.isdir("/usr/share/php/Predis"):
+        raise Skip("Debian's php-predis is not installed")
+    group = GroupWithPorts(options.server, cluster_node_timeout=2000, enable_debug_command="yes")
+    primary, (cut_off, other) = group.primary(), group.replicas()
+    cut_off.call("DEBUG", "DROP-CLUSTER-PACKET-FILTER", -2)
+    eventually(lambda: b"NOQUORUM" in cut_off.sentinel()("SENTINEL", "CKQUORUM", NAME))
+    sentinels = " ".join(f"{node.host}:{node.options['sentinel-port']}" for node in (cut_off, primary, other))
+    program = os.path.join(os.path.dirname(os.path.abspath(__file__)), "client_programs/by_predis.php")
+    run(["env", f"SENTINELS={sentinels}", "php", program])
+    equal(group.primary([primary, other]).call("GET", "predis"), b"1")
+
+
+@case
+def clients_commands_and_acl_users(options):
+    group = GroupWithPorts(options.server, sentinel_password="watch")
+    node = group.primary()
+    sentinel, subscriber = node.sentinel(), node.sentinel()
+    for client in (sentinel, subscriber):
+        client.ok("AUTH", "watch")
+    subscriber("CLIENT", "SETNAME", "events")
+    subscriber("SUBSCRIBE", "+switch-master")
+    own = sentinel.ok("CLIENT", "INFO").decode()
+    for part in (f"id={sentinel('CLIENT', 'ID')} addr=127.0.0.1:{sentinel.socket.getsockname()[1]} ", " cmd=client|info user=default "):
+        contains(own, part)
+    (line,) = sentinel.ok("CLIENT", "LIST", "TYPE", "pubsub").splitlines()
+    contains(line, b" name=events ")
+    contains(sentinel.ok("CLIENT", "LIST"), b" name=events ")
+    commands = {entry[0]: entry for entry in sentinel.ok("COMMAND")}
+    equal((len(commands), commands[b"ping"][1], b"get" in commands), (sentinel("COMMAND", "COUNT"), -1, False))
+    contains([entry[0] for entry in commands[b"sentinel"][9]], b"sentinel|masters")
+    equal(sentinel("COMMAND", "INFO", "get", "ping"), [None, commands[b"ping"]])
+    equal(sentinel.ok("COMMAND", "DOCS")[::2], list(commands))
+
+    node.call("ACL", "SETUSER", "application", "on", ">secret", "+@read")
+    user = node.sentinel()
+    equal(user("AUTH", "application", "secret").code, "WRONGPASS")
+    node.call("CONFIG", "SET", "sentinel-acl-users", "yes")
+    # The default user of the data port needs no password, which must not open this port.
+    for login in (("application", "wrong"), ("default", "anything"), ("anything",)):
+        equal(user("AUTH", *login).code, "WRONGPASS")
+    user.ok("HELLO", 2, "AUTH", "application", "secret")
+    equal((user("ACL", "WHOAMI"), address_from(user)), (b"application", (node.host, node.port)))
+    equal(user("SENTINEL", "FAILOVER", NAME).code, "NOPERM")
+    node.call("ACL", "DELUSER", "application")
+    user.send("PING")
+    equal(user.socket.recv(100), b"")
 
 
 @case
