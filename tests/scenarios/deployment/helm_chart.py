@@ -17,6 +17,7 @@ import textwrap
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.helm_release import CHART, merged
+from support.kubernetes_api import api_with
 from support.process import run, temporary_directory
 from support.scenario import case, contains, equal, main
 from support.wait import eventually
@@ -145,6 +146,26 @@ def values_for_particular_platforms(options):
     for pod in (("CronJob", "tessera-backup"), ("CronJob", "tessera-restore"), ("Pod", "tessera-test")):
         contains(objects[pod], "mesh: none")
         contains(objects[pod], " a: b")
+
+
+@case
+def an_installation_needs_a_pod_for_each_claim_with_data(options):
+    def install(shards, claims, recorded=None, **values):
+        objects = [{"kind": "PersistentVolumeClaim", "metadata": {"name": f"data-{name}"}} for name in claims]
+        if recorded:
+            owner = {"labels": {"app.kubernetes.io/managed-by": "Helm"}, "annotations": {"meta.helm.sh/release-name": "tessera", "meta.helm.sh/release-namespace": "space"}}
+            objects.append({"kind": "ConfigMap", "metadata": {"name": "tessera-volumes", **owner}, "data": {"pods": recorded}})
+        with api_with(objects, "space") as kubeconfig:
+            flags = ["--namespace", "space", "--kubeconfig", kubeconfig, "--dry-run=server", "--disable-openapi-validation"]
+            return helm("template", "tessera", *flags, values={"architecture": "cluster", "cluster": {"shards": shards}, **values}, check=False)
+
+    ten = [f"tessera-{n}" for n in range(10)]
+    for output in (install(3, ten), install(3, ten, recorded="10")):
+        contains(output, "have data for 10 pods, but this one would have 6")
+    for output in (install(5, ten), install(3, ten, skipUpgradeChecks=True), install(3, ["tessera-b-9"]), install(3, [], recorded="10")):
+        contains(output, "kind: StatefulSet")
+    # Four of the pods were drained before the release was uninstalled.
+    contains(install(3, ten, recorded="6"), 'pods: "6"')
 
 
 def launch_pod(command, values, variables):
