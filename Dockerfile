@@ -19,7 +19,7 @@ RUN set -eu; \
     mv "$PACKAGE" /tessera.deb
 
 FROM debian:bookworm-slim
-ARG VERSION=0.1.0
+ARG VERSION=0.2.0
 LABEL org.opencontainers.image.title="Tessera" \
       org.opencontainers.image.description="Redis Cluster-compatible in-memory server" \
       org.opencontainers.image.licenses="BSD-3-Clause" \

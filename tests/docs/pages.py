@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Checks the manual: links lead somewhere, the README lists every page, and the troubleshooting guide quotes real messages."""
+"""Checks the manual: links lead somewhere, the README lists every page, the troubleshooting guide quotes real messages,
+and all packages have one version."""
 
 import os
 import re
@@ -64,6 +65,18 @@ def unknown_messages():
                 yield f"docs/guides/troubleshooting.md quotes a message that the server does not have: {message}"
 
 
+def other_versions():
+    version = re.search(r"project\(tessera VERSION (\S+)", (ROOT / "CMakeLists.txt").read_text())[1]
+    for path, text in (
+        ("Dockerfile", f"ARG VERSION={version}\n"),
+        ("conf/helm/tessera/Chart.yaml", f"version: {version}\nappVersion: {version}\n"),
+        ("conf/package/changelog", f"tessera ({version})"),
+        ("docs/guides/upgrading.md", f"Version {version} "),
+    ):
+        if text not in (ROOT / path).read_text():
+            yield f"{path} does not have the version {version}"
+
+
 if __name__ == "__main__":
-    problems = [*broken_links(), *unlisted_pages(), *missing_pages(), *unknown_messages()]
+    problems = [*broken_links(), *unlisted_pages(), *missing_pages(), *unknown_messages(), *other_versions()]
     sys.exit("\n".join(problems) or None)
