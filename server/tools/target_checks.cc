@@ -87,8 +87,9 @@ Error TargetChecks::CheckFits(bool overwrite) {
     if (Error error = CheckSize(node)) return error;
     if (Error error = CheckDatabases(node)) return error;
     if (Error error = CheckRights(node, overwrite)) return error;
-    if (Error error = CheckTakesWrites(node, overwrite)) return error;
     if (Error error = CheckTypes(node)) return error;
+    // This comes last, because it also reports a connection that has broken during the others.
+    if (Error error = CheckTakesWrites(node, overwrite)) return error;
   }
   return {};
 }
