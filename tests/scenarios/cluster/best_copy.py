@@ -29,14 +29,14 @@ def start_cluster(options, replicas=1, **settings):
     for server in cluster.servers[1:]:
         server.call("CLUSTER", "MEET", "127.0.0.1", primary.port)
     added = [add_replica(cluster, primary) for _ in range(replicas)]
-    for server in added:
+    for server in cluster.servers if added else []:
         eventually(lambda: has_recorded(server, len(added)), what=f"nodes.conf of {server} is up to date")
     return cluster, primary, *added
 
 
-def has_recorded(replica, replica_count):
-    """nodes.conf is saved a moment after a change. A replica that is killed before that restarts with the old view."""
-    with open(replica.path("nodes.conf")) as file:
+def has_recorded(server, replica_count):
+    """nodes.conf is saved a moment after a change. A node that is killed before that restarts with the old view."""
+    with open(server.path("nodes.conf")) as file:
         text = file.read()
     return text.count("slave ") == replica_count and "copy foreign" not in text and "copy behind" not in text
 
