@@ -157,13 +157,14 @@ void Get(CommandContext& ctx) {
     return ctx.reply.Error("ERR TSDB: wrong 3rd argument");
   const Series* series = ValueOrError<Series>(ctx, ctx.Find(ctx.argv[1]), kNoSeries);
   if (series == nullptr) return;
-  std::optional<Sample> sample = latest ? PendingSample(ctx, ctx.argv[1], *series) : std::nullopt;
-  if (const Samples& stored = series->samples(); !stored.empty() && (!sample || sample->time <= stored.last().time))
-    sample = stored.last();
-  ctx.reply.Array(sample ? 2 : 0);
-  if (!sample) return;
-  ctx.reply.Integer(sample->time);
-  ReplyWithValue(ctx.reply, sample->value);
+  const std::optional<Sample> pending = latest ? PendingSample(ctx, ctx.argv[1], *series) : std::nullopt;
+  const Samples& stored = series->samples();
+  if (!pending && stored.empty()) return ctx.reply.Array(0);
+  Sample sample = pending.value_or(Sample());
+  if (!stored.empty() && (!pending || sample.time <= stored.last().time)) sample = stored.last();
+  ctx.reply.Array(2);
+  ctx.reply.Integer(sample.time);
+  ReplyWithValue(ctx.reply, sample.value);
 }
 
 void Range(CommandContext& ctx) { RangeOfOneKey(ctx, Direction::kForward); }
