@@ -175,11 +175,12 @@ class Session {
       pushes.append(bytes);
       return;
     }
-    if (link != nullptr && link->OutputFull()) return;
+    if (receives_rdb || (link != nullptr && link->OutputFull())) return;
     out.Append(bytes);
     if (link != nullptr) link->OutputPending();
   }
   bool executing = false;
+  bool receives_rdb = false;  // it is sent in pieces, so no reply or message may get into the output meanwhile
   std::string pushes;
 
   // A replica's connection, seen by the primary (kind == kReplica).

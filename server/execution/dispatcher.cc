@@ -44,6 +44,15 @@ bool IsRedirection(std::string_view error) {
 // A redirection during a migration says that a key is not here.
 bool ShowsMissingKey(std::string_view error) { return error.starts_with("ASK ") || error.starts_with("TRYAGAIN "); }
 
+// An acknowledgement needs no reply, and the replica repeats it. Redis also disconnects a replica that expects a reply.
+Dispatcher::Outcome IgnoreDuringRdb(Session& session, Argv argv) {
+  if (argv.size() < 2 || !protocol::EqualsIgnoreCase(argv[1], "ACK")) {
+    log::Warning("Disconnecting replica {}: it sent a command while it was receiving the RDB", session.peer);
+    session.link->CloseNow("command during a full synchronisation");
+  }
+  return Dispatcher::Outcome::kDone;
+}
+
 // What reached the client while its own command ran.
 void SendPushes(Session& session) { session.Push(std::exchange(session.pushes, {})); }
 
@@ -124,8 +133,10 @@ inline Dispatcher::ReplyStart Dispatcher::StartReply(const Session& session) con
 
 Dispatcher::Outcome Dispatcher::Execute(Session& session, std::span<const std::string_view> argv, int64_t wall_ms,
                                         ReadRun* run) {
-  if (session.kind == SessionKind::kSlotSource) [[unlikely]]
-    return Import(session, argv, wall_ms);
+  if (session.kind != SessionKind::kNormal) [[unlikely]] {
+    if (session.kind == SessionKind::kSlotSource) return Import(session, argv, wall_ms);
+    if (session.receives_rdb) return IgnoreDuringRdb(session, argv);
+  }
   const int64_t begin_us = last_us_;
   session.last_interaction_us = begin_us;
   // Otherwise a script runs, to which time stands still, and which others are only told of.

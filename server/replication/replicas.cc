@@ -80,6 +80,7 @@ class Replicas::Snapshot {
     options.info.replication_id = services.replication.replication_id();
     for (Session* session : targets) {
       session->replica->state = State::kReceiving;
+      session->receives_rdb = true;
       session->replica->features.OnSnapshot(services.keyspace);
       session->replica->acknowledged = session->replica->fsynced = 0;
       session->replica->image_taken_ms = owner.loop_.now().mono_ms();
@@ -304,6 +305,7 @@ bool Replicas::Work() {
     if (side.only_image && finished->diskless()) return session.link->CloseAfterReply();
     if (finished->diskless()) {
       side.state = State::kAwaitingAck;
+      session.receives_rdb = false;
       if (side.old_protocol) BecomeOnline(session);
       return;
     }
@@ -344,6 +346,7 @@ void Replicas::SendImage(Session& session) {
 void Replicas::BecomeOnline(Session& session) {
   Session::ReplicaSide& side = *session.replica;
   side.state = State::kOnline;
+  session.receives_rdb = false;
   side.unknown = WordsUnknownTo(side);
   side.acknowledged_ms = loop_.now().mono_ms();
   SendStream(session);

@@ -414,5 +414,32 @@ def stale_and_unreachable(options):
         equal(client("GET", "k"), None)
 
 
+@case
+def nothing_gets_into_the_middle_of_an_rdb(options):
+    primary = Server(options.server, repl_diskless_sync_delay=0).start()
+    primary.call("SET", "key", os.urandom(30 << 20))
+    with primary.client(protocol=3) as replica:
+        replica.send("SUBSCRIBE", "channel")
+        replica.send("SYNC")
+        read_bytes(replica, 100_000)
+        primary.call("PUBLISH", "channel", "a message")
+        assert b"a message" not in read_bytes(replica, 29 << 20)
+    with primary.client() as replica:
+        replica.send("SYNC")
+        read_bytes(replica, 100_000)
+        replica.send("ECHO", "a reply")
+        assert b"a reply" not in read_bytes(replica, 29 << 20)
+    contains(primary.log(), "sent a command while it was receiving the RDB")
+
+
+def read_bytes(client, count):
+    """Fewer if the server closes the connection."""
+    pieces = []
+    while count > 0 and (piece := client.socket.recv(1 << 20)):
+        pieces.append(piece)
+        count -= len(piece)
+    return b"".join(pieces)
+
+
 if __name__ == "__main__":
     main()
