@@ -46,6 +46,7 @@ struct Options {
   Millis ping_interval_ms = 0;  // 0 = half the node timeout, which is the most in any case: the lease lives by pongs
   int replica_validity_factor = 10;
   int migration_barrier = 1;
+  int min_replicas_to_write = 0;
   bool allow_replica_migration = true;
   bool require_full_coverage = true;
   bool replica_no_failover = false;
@@ -397,6 +398,7 @@ class Core {
   SlotSet Migrating() const;  // all such slots
   const NodeView* ImportingFrom(Slot slot) const;
   MarksBySlot Marks() const;  // all migrating and importing slots
+  SlotSet Unclaimed() const;  // their owner no longer claims them, and no other node has done so yet
   SlotSet InTransit() const;  // whole, from here or to here: nobody is served there for a moment
   bool ManualFailoverInProgress() const;
   // Synchronous replication (in_sync.h). Any call that takes `now` may change the state.

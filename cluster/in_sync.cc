@@ -369,6 +369,17 @@ bool InSync::IsListed(const NodeView& node) const {
   return primary != nullptr && primary->members.contains(node.id);
 }
 
+// The primary's own min-sync-replicas is not known here. All nodes should have the same.
+bool InSync::IsNeededForWrites(const NodeView& replica) const {
+  const InSyncRecord* primary = records_.Find(replica.primary);
+  if (primary == nullptr || !primary->on || !primary->members.contains(replica.id)) return false;
+  const auto others = std::ranges::count_if(primary->members, [&](const auto& member) {
+    const NodeView* node = d_.Lookup(member.first);
+    return node != nullptr && node != &replica && !node->is(kPfail | kFail) && member.second != kLeavingMember;
+  });
+  return others < d_.options.in_sync.min;
+}
+
 bool InSync::Leads(const NodeView& node) const {
   const InSyncRecord* primary = records_.PrimaryOf(node.shard_id);
   return primary != nullptr && primary->on && primary->node == node.id;

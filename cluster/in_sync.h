@@ -73,6 +73,8 @@ class InSync {
   void WarnIfNotInSync();
   // Whether the node is in the record of its shard's latest primary. The longest of these copies is the best one.
   bool IsListed(const NodeView& node) const;
+  // Whether the replica's shard would refuse writes without it.
+  bool IsNeededForWrites(const NodeView& replica) const;
   // Whether the node is the latest primary of its shard. Its record can arrive before its claim.
   bool Leads(const NodeView& node) const;
   // Whether the node is, or follows, a primary that has been replaced.

@@ -1,5 +1,6 @@
 // A replica of a primary with replicas to spare moves to a primary that lost its last one. All replicas decide alike
 // without talking: of the primaries with the most working replicas, the replica with the smallest id goes.
+// A replica stays if its shard would refuse writes without it.
 #include "cluster/core_impl.h"
 
 namespace tessera::cluster {
@@ -35,9 +36,10 @@ void Core::Impl::MigrateToOrphanIfBest() {
     if (!target) target = &node;
   }
   if (!target || most < 2 || Failed(*mine) || working[mine->id] != most) return;
-  if (mine_reachable <= options.migration_barrier) return;
+  if (mine_reachable <= std::max(options.migration_barrier, options.min_replicas_to_write)) return;
+  if (in_sync.IsNeededForWrites(*me)) return;
   for (const auto& [id, node] : nodes) {
-    NodeView* primary = IsReplica(node) && !Failed(node) ? PrimaryOf(node) : nullptr;
+    NodeView* primary = IsReplica(node) && !Failed(node) && !in_sync.IsNeededForWrites(node) ? PrimaryOf(node) : nullptr;
     if (primary && IsPrimary(*primary) && working[primary->id] == most && id < me->id) return;  // another goes
   }
   // Right after a failover the natural replicas are still on their way to the new primary.

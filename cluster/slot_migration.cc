@@ -85,6 +85,8 @@ Core::Error Core::TakeSlots(Millis now, const SlotSet& slots, std::string_view f
   return "";
 }
 
+SlotSet Core::Unclaimed() const { return impl_->unclaimed & impl_->assigned; }
+
 SlotSet Core::InTransit() const {
   SlotSet slots = impl_->claim.slots | impl_->in_sync.transfers().held();
   for (const Impl::Gift& gift : impl_->gifts) slots |= gift.slots;

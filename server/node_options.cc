@@ -211,6 +211,7 @@ void Node::Shell::WireClusterOptions(config::Options& options) {
                      "cluster-ping-interval",
                      "cluster-replica-validity-factor",
                      "cluster-migration-barrier",
+                     "min-replicas-to-write",
                      "cluster-allow-replica-migration",
                      "cluster-require-full-coverage",
                      "cluster-replica-no-failover",

@@ -7,6 +7,20 @@
 #include "cluster/shape/agent.h"
 
 namespace tessera::cluster::shape {
+namespace {
+
+constexpr size_t kNamesMax = size_t{2} * kShardsMax;
+
+// FNV-1a. Unlike std::hash, it is the same on every platform.
+uint64_t DigestOfName(std::string_view name) {
+  uint64_t digest = 0xcbf29ce484222325;
+  for (const unsigned char c : name) digest = (digest ^ c) * 0x100000001b3;
+  return digest;
+}
+
+bool HasDuties(const NodeView& node) { return node.slot_count > 0 || node.is(kReplica); }
+
+}  // namespace
 
 bool Agent::IsMember(const NodeId& id) const {
   const NodeView* node = core_.Find(id.view());
@@ -30,8 +44,14 @@ std::string Agent::WhyNotAdmitted(const Answer& answer, const Report& own) const
   if (!answer.proven) return "its cluster-join-secret differs from this node's";
   if (candidate.declaration.shape.shards == 0) return "it has no declared shape";
   if (own.owners == 0) return {};
-  // A forgotten node that returns with its files sees the same owners as soon as they have answered its pings.
-  if (candidate.owners != 0 && candidate.owners != own.owners)
+  // A forgotten node that returns with its files usually learns the owners from the replies to its pings. With
+  // synchronous replication it accepts a failover only from a member's record, so it has to be admitted first.
+  const auto has_succeeded_it = [&](const auto& entry) {
+    return entry.second.slot_count > 0 && entry.second.shard_id == candidate.shard;
+  };
+  const bool returns =
+      candidate.knows_requester && (candidate.slots == 0 || std::ranges::any_of(core_.nodes(), has_succeeded_it));
+  if (candidate.owners != 0 && candidate.owners != own.owners && !returns)
     return core_.nodes().size() > 1 ? "it belongs to another cluster"
                                     : "this node has slots of its own. Empty its directory to let it join";
   return candidate.knows_requester ? "" : "it has not asked to join yet";
@@ -71,6 +91,91 @@ void Agent::ForgetReplaced(const Local& local, Effects& effects) {
     if (core_.Forget(local.now, id.str(), effects).empty()) core_.Announce(local.now, effects);
     return;
   }
+}
+
+// Whether a new node has the name of this dead one, or its address if it has no name. Node names need not be unique, so
+// the new node must be idle, and must have joined after the last message of the dead one.
+bool Agent::IsLost(const NodeView& node) const {
+  if (!node.endpoint.hostname.empty() || node.human_nodename.empty()) return IsReplaced(node);
+  return IsDown(node) && std::ranges::any_of(core_.nodes(), [&](const auto& entry) {
+           const NodeView& other = entry.second;
+           return !IsDown(other) && !HasDuties(other) && other.human_nodename == node.human_nodename &&
+                  other.created_ms >= node.data_received_ms;
+         });
+}
+
+// A restarted primary waits for the copies of its in-sync replicas. An address alone does not show that one is gone,
+// because the replica may return at another.
+void Agent::ForgetLostReplica(const Local& local, Effects& effects) {
+  if (!core_.ComparesWithReplicas()) return;
+  for (const auto& [id, node] : core_.nodes()) {
+    if (node.shard_id != core_.me().shard_id || node.slot_count > 0 || AnnouncedName(node).empty() || !IsLost(node))
+      continue;
+    if (core_.Forget(local.now, id.str(), effects).empty()) core_.Announce(local.now, effects);
+    return;
+  }
+}
+
+// Each node decides by itself, because CLUSTER FORGET of an owner of slots does not spread.
+void Agent::GiveUpLostShard(const Local& local, Effects& effects) {
+  const auto& nodes = core_.nodes();
+  for (const auto& [id, node] : nodes) {
+    if (node.slot_count == 0 || !IsLost(node)) continue;
+    const NodeView* best_copy = nullptr;
+    bool awaits_replica = false;
+    for (const auto& [replica_id, replica] : nodes) {
+      if (replica.primary != id || IsLost(replica)) continue;
+      awaits_replica |= IsDown(replica) || replica.copy.state == CopyState::kStarting;
+      if (replica.copy.of_this_shard() && (best_copy == nullptr || IsBetter(replica.copy, best_copy->copy)))
+        best_copy = &replica;
+    }
+    // Without a majority there is no election. If every unreachable node is lost, no other side can hold one either.
+    const InfoFigures figures = core_.Figures();
+    const auto may_return = [this](const auto& entry) { return IsDown(entry.second) && !IsLost(entry.second); };
+    if (best_copy == &core_.me() && figures.reachable_voters <= figures.voters / 2 &&
+        std::ranges::none_of(nodes, may_return)) {
+      core_.Failover(local.now, FailoverMode::kTakeover, effects);
+      return;
+    }
+    if (awaits_replica || best_copy != nullptr || local.loading) continue;
+    const std::string warning =
+        fmt::format("Giving up the {} slots of node {} with their data, because a new node has replaced it and no copy "
+                    "is left (cluster-replace-lost-shards)",
+                    node.slot_count, id.view());
+    if (core_.me().primary == id) core_.ReplicateNobody(local.now, effects);
+    if (core_.Forget(local.now, id.str(), effects).empty()) effects.emplace_back(Note{Severity::kWarning, warning});
+    return;
+  }
+}
+
+// A node that has missed the last claim of a lost node still sees the slots at their former owner.
+void Agent::ReleaseUnclaimedSlots(const Local& local, Effects& effects) {
+  const SlotSet unclaimed = core_.Unclaimed();
+  if (unclaimed.none()) return;
+  int claimed = 0;
+  for (const Member& member : Observe(local).members) {
+    if (!member.report || !member.report->busy.empty()) return;
+    claimed += member.report->slots;
+  }
+  if (claimed < kSlotCount) core_.DelSlots(local.now, unclaimed, effects);
+}
+
+void Agent::RememberNames() {
+  std::vector<uint64_t>& names = saved_.names;
+  for (const auto& [id, node] : core_.nodes()) {
+    if (!HasDuties(node) || AnnouncedName(node).empty()) continue;
+    const uint64_t digest = DigestOfName(AnnouncedName(node));
+    if (std::ranges::count(names, digest) == 0) names.push_back(digest);
+  }
+  if (names.size() > kNamesMax) names.erase(names.begin(), names.end() - kNamesMax);
+}
+
+std::vector<NodeId> Agent::FindReturnedNodes() const {
+  std::vector<NodeId> returned;
+  for (const auto& [id, node] : core_.nodes())
+    if (!HasDuties(node) && std::ranges::count(saved_.names, DigestOfName(AnnouncedName(node))) != 0)
+      returned.push_back(id);
+  return returned;
 }
 
 std::string Agent::FindSeedsProblem(const std::vector<Answer>& answers, const Report& own) const {

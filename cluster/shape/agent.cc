@@ -35,10 +35,6 @@ uint64_t DigestOf(const NodeId& id) {
   return digest;
 }
 
-const std::string& AnnouncedName(const NodeView& node) {
-  return node.endpoint.hostname.empty() ? node.human_nodename : node.endpoint.hostname;
-}
-
 // `count` of the slots, from the end that touches `neighbour` if one does. That keeps the ranges few.
 SlotSet PickSlots(const SlotSet& from, int count, const SlotSet& neighbour) {
   std::vector<size_t> slots;
@@ -104,6 +100,7 @@ void Agent::Merge(const Declaration& other) {
 
 void Agent::OnReset() {
   saved_.declaration = {.shape = saved_.configured};
+  saved_.names.clear();
   answers_.clear();
   callers_.clear();
 }
@@ -197,6 +194,7 @@ bool Agent::IsElectable(const Local& local) const {
 Report Agent::OwnReport(const Local& local) const {
   const NodeView& me = core_.me();
   Report report;
+  report.revision = kReportRevision;
   report.id = me.id;
   report.address = AddressOf(me);
   report.bus_port = me.endpoint.bus_port;
@@ -230,7 +228,7 @@ Report Agent::OwnReport(const Local& local) const {
   } else if (core_.ManualFailoverInProgress()) {
     report.busy = "is in a manual failover";
   } else if (core_.ComparesWithReplicas()) {
-    report.busy = "has restarted, and compares its data with its replicas";
+    report.busy = kComparesWithReplicas;
   } else if (!report.replica && !core_.Marks().empty()) {
     report.busy = "has slots that are marked as migrating or importing";
   } else if (!report.replica && core_.InTransit().any()) {
@@ -239,7 +237,15 @@ Report Agent::OwnReport(const Local& local) const {
   if (plan_.state == State::kWorking) report.activity = plan_.detail;
   report.data_bytes = local.data_bytes;
   report.capacity_bytes = local.capacity_bytes;
-  report.min_replicas = std::min(local.min_replicas, kReplicasMax);
+  const Durability& durability = report.durability = local.durability;
+  report.min_replicas = std::min(std::max(durability.min_sync_replicas, durability.min_replicas_to_write), kReplicasMax);
+  report.shard = me.shard_id;
+  report.sync_eligible = local.sync_eligible;
+  report.in_sync = core_.in_sync().electable;
+  report.out_of_memory = local.out_of_memory;
+  report.functions = local.functions;
+  report.indexes = local.indexes;
+  if (!local.has_join_secret) report.returned = FindReturnedNodes();
   return report;
 }
 
@@ -299,6 +305,10 @@ Agent::Outcome Agent::TakeStep(const Local& local, const Request& request, Effec
     case Kind::kMigrate:
       if (other == nullptr || other == &core_.me() || !other->is(kPrimary)) return {"ERR the target is not a primary"};
       outcome.exports = PickSlots(core_.me().slots, step.slots, other->slots);
+      return outcome;
+    case Kind::kCopyFunctions:
+      if (other == nullptr || other->slot_count == 0) return {"ERR the source of the functions has no slots"};
+      outcome.functions_from = AddressOf(*other);
       return outcome;
     case Kind::kClaim: {
       if (!core_.me().is(kPrimary)) return {"ERR the node is not a primary"};
@@ -367,7 +377,8 @@ void Agent::KeepReports(const std::vector<Answer>& answers) {
 }
 
 Observation Agent::Observe(const Local& local) const {
-  Observation observation = {.observer = core_.self(), .members = {}, .seeds_problem = seeds_problem_};
+  Observation observation = {
+      .observer = core_.self(), .members = {}, .seeds_problem = seeds_problem_, .has_join_secret = local.has_join_secret};
   observation.members.reserve(core_.nodes().size());
   for (const auto& [id, node] : core_.nodes()) {
     if (node.is(kHandshake)) continue;
@@ -405,7 +416,11 @@ std::optional<Order> Agent::EndRound(const Local& local, const std::vector<Answe
   }
   seeds_problem_ = FindSeedsProblem(answers, OwnReport(local));
   Admit(local, answers, effects);
+  if (local.replaces_lost_shards && PlacesReplicas()) GiveUpLostShard(local, effects);
   ForgetReplaced(local, effects);
+  ForgetLostReplica(local, effects);
+  ReleaseUnclaimedSlots(local, effects);
+  RememberNames();
 
   const Observation observation = Observe(local);
   const Plan before = std::exchange(plan_, MakePlan(observation, declaration()));

@@ -29,7 +29,12 @@ struct Local {
   Millis now = 0;
   std::string zone, host;
   uint64_t data_bytes = 0, capacity_bytes = 0;
-  int min_replicas = 0;
+  bool out_of_memory = false;  // see Report
+  Durability durability;
+  bool sync_eligible = true;
+  uint64_t functions = 0, indexes = 0;  // see Report
+  bool has_join_secret = false;
+  bool replaces_lost_shards = false;
   bool has_keys = false;
   bool link_up = false;  // to its primary
   bool loading = false;
@@ -106,6 +111,7 @@ class Agent {
   struct Outcome {
     std::string error;
     SlotSet exports = {};  // the caller migrates these to the step's other node
+    std::optional<Address> functions_from = {};  // the caller fetches the function libraries there
   };
   Outcome TakeStep(const Local& local, const Request& request, Effects& effects);
 
@@ -135,6 +141,12 @@ class Agent {
   std::string WhyNotAdmitted(const Answer& answer, const Report& own) const;
   void Admit(const Local& local, const std::vector<Answer>& answers, Effects& effects);
   void ForgetReplaced(const Local& local, Effects& effects);
+  bool IsLost(const NodeView& node) const;
+  void ReleaseUnclaimedSlots(const Local& local, Effects& effects);
+  void ForgetLostReplica(const Local& local, Effects& effects);
+  void GiveUpLostShard(const Local& local, Effects& effects);
+  void RememberNames();
+  std::vector<NodeId> FindReturnedNodes() const;
   std::string FindSeedsProblem(const std::vector<Answer>& answers, const Report& own) const;
 
   Core& core_;
@@ -155,6 +167,10 @@ class Agent {
   std::string failure_;
   bool hurried_ = true;  // something has changed since the last round began
 };
+
+inline const std::string& AnnouncedName(const NodeView& node) {
+  return node.endpoint.hostname.empty() ? node.human_nodename : node.endpoint.hostname;
+}
 
 // This node considers it unreachable.
 inline bool IsDown(const NodeView& node) { return node.is(kPfail | kFail); }

@@ -7,6 +7,8 @@
 #include <set>
 #include <tuple>
 
+#include "cluster/shape/guards.h"
+
 namespace tessera::cluster::shape {
 namespace {
 
@@ -23,6 +25,32 @@ bool IsPreferredToStay(const Member* a, const Member* b) {
   if (x.idle() != y.idle()) return y.idle();
   if (x.address != y.address) return NaturallyBefore(x.address.Text(), y.address.Text());
   return a->id < b->id;
+}
+
+// Without a join secret, an idle node with a new name may belong to another deployment. It gets only a vacant place.
+void PutStrangersLast(const Observation& observation, Members& all) {
+  if (observation.has_join_secret) return;
+  std::set<NodeId> returned;
+  std::set<std::string_view> names_in_use;
+  for (const Member* member : all) {
+    returned.insert(member->report->returned.begin(), member->report->returned.end());
+    if (!member->report->idle()) names_in_use.insert(member->report->name);
+  }
+  std::ranges::stable_partition(all, [&](const Member* member) {
+    return !member->report->idle() || (returned.contains(member->id) && !names_in_use.contains(member->report->name));
+  });
+}
+
+// The first `places` candidates, but with at least `eligible_wanted` nodes that have sync-eligible, if there are so many.
+Members ChooseStaying(const Members& candidates, int places, int eligible_wanted) {
+  int reserved = std::min(eligible_wanted, static_cast<int>(std::ranges::count_if(candidates, IsEligible)));
+  Members staying;
+  for (const Member* member : candidates) {
+    if (static_cast<int>(staying.size()) + (IsEligible(member) ? 0 : reserved) >= places) continue;
+    staying.push_back(member);
+    if (IsEligible(member)) reserved = std::max(0, reserved - 1);
+  }
+  return staying;
 }
 
 int CountWantedShards(const Observation& observation, const Shape& shape, int staying, bool may_shrink) {
@@ -47,13 +75,17 @@ int CountWantedShards(const Observation& observation, const Shape& shape, int st
   return std::min({grown, shape.shards, std::max(filled, std::min(kShardsForFailover, nodes))});
 }
 
-// Prefers a node that an earlier plan has given replicas, then one that is far from the other primaries.
+// Prefers a node that may get slots, then one that an earlier plan has given replicas, then one that is far from the
+// other primaries.
 void AddShards(Layout& layout, std::vector<Shard>& empty) {
   Members primaries;
   for (const Shard& shard : layout.shards) primaries.push_back(shard.primary);
   while (static_cast<int>(layout.shards.size()) < layout.wanted_shards && !empty.empty()) {
-    const auto best = std::ranges::min_element(
-        empty, {}, [&](const Shard& shard) { return std::tuple(-shard.size(), Closeness(*shard.primary, primaries)); });
+    const auto best = std::ranges::min_element(empty, {}, [&](const Shard& shard) {
+      const Member& node = *shard.primary;
+      const bool weaker = !primaries.empty() && !WeakerDurability(node, *primaries.front()).empty();
+      return std::tuple(weaker, -shard.size(), !IsEligible(&node), Closeness(node, primaries));
+    });
     primaries.push_back(best->primary);
     layout.shards.push_back(std::move(*best));
     empty.erase(best);
@@ -61,6 +93,17 @@ void AddShards(Layout& layout, std::vector<Shard>& empty) {
 }
 
 }  // namespace
+
+Members Shard::all() const {
+  Members members = staying;
+  members.insert(members.end(), leaving.begin(), leaving.end());
+  return members;
+}
+
+int EligibleReplicasWanted(const Report& primary, const Shape& shape) {
+  const Durability& durability = primary.durability;
+  return durability.synchronous() ? std::min(shape.replicas, std::max(durability.min_sync_replicas, 1)) : 0;
+}
 
 bool NaturallyBefore(std::string_view a, std::string_view b) {
   const auto take = [](std::string_view& text) {
@@ -92,15 +135,22 @@ Layout MakeLayout(const Observation& observation, const Shape& shape, bool may_s
   for (const Member& member : observation.members)
     if (member.report) all.push_back(&member);
   std::ranges::sort(all, IsPreferredToStay);
+  PutStrangersLast(observation, all);
 
-  // Shards that cannot be dissolved keep their replicas too.
-  const auto owners = std::ranges::count_if(all, [](const Member* member) { return member->report->slots > 0; });
-  const int places = (may_shrink ? shape.shards : std::max(shape.shards, static_cast<int>(owners))) * shape.copies();
-  Layout layout;
+  Members candidates;
+  int owners = 0, eligible_per_shard = 0;
   for (const Member* member : all) {
-    const bool drains = member->report->draining && (may_shrink || member->report->idle());
-    if (!drains && static_cast<int>(layout.staying.size()) < places) layout.staying.push_back(member);
+    const Report& report = *member->report;
+    if (!report.draining || !(may_shrink || report.idle())) candidates.push_back(member);
+    owners += report.slots > 0 ? 1 : 0;
+    if (report.durability.synchronous())
+      eligible_per_shard = std::max(eligible_per_shard, 1 + EligibleReplicasWanted(report, shape));
   }
+  // Shards that cannot be dissolved keep their replicas too.
+  const int shards = may_shrink ? shape.shards : std::max(shape.shards, owners);
+  Layout layout;
+  layout.staying =
+      ChooseStaying(candidates, shards * shape.copies(), shards * eligible_per_shard);
   const std::set<const Member*> stays(layout.staying.begin(), layout.staying.end());
   layout.wanted_shards = CountWantedShards(observation, shape, static_cast<int>(stays.size()), may_shrink);
 
@@ -117,13 +167,17 @@ Layout MakeLayout(const Observation& observation, const Shape& shape, bool may_s
       layout.shards.push_back(by_primary[member->id]);
     } else if (stays.contains(member)) {
       empty.push_back(by_primary[member->id]);
+    } else if (!member->report->draining) {
+      layout.spares.push_back(member);
     }
   }
 
-  // The shards to dissolve are those that would need the most new copies, then those with the fewest slots to move.
+  // The shards to dissolve are those with the fewest copies now, so that no slot loses a copy by moving. Next come clearly
+  // smaller ones, so that a move does not change its direction. Then come those that would need the most new copies.
   while (static_cast<int>(layout.shards.size()) > layout.wanted_shards) {
-    const auto worst = std::ranges::min_element(layout.shards, {}, [](const Shard& shard) {
-      return std::tuple(shard.size(), shard.slots(), shard.primary->id);
+    const auto worst = std::ranges::min_element(layout.shards, {}, [&](const Shard& shard) {
+      return std::tuple(std::min(shard.copies(), shape.copies()), (shard.slots() + kSlotsAtOnce / 2) / kSlotsAtOnce,
+                        shard.size(), shard.slots(), shard.primary->id);
     });
     layout.dissolved.push_back(std::move(*worst));
     layout.shards.erase(worst);
@@ -161,8 +215,10 @@ std::string ShrinkRefusal(const Layout& layout) {
   // A node may stay in its shard with what it holds already.
   for (const Member* member : layout.staying) {
     const Report& report = *member->report;
-    const bool receives = !layout.dissolved.empty() || report.idle();
-    if (moves_data && receives && report.capacity_bytes != 0 && share > report.capacity_bytes)
+    const auto could_lead = [&](const Shard& shard) { return HasRoomInPlaceOf(*member, *shard.primary); };
+    const bool receives =
+        !layout.dissolved.empty() || (report.idle() && !std::ranges::all_of(layout.shards, could_lead));
+    if (moves_data && receives && !HasRoomFor(*member, share))
       return fmt::format("each of {} shards would hold {} bytes, but maxmemory leaves {} only {}", layout.wanted_shards,
                          share, member->label, report.capacity_bytes);
   }

@@ -9,6 +9,8 @@
 
 namespace tessera::cluster::shape {
 
+inline constexpr int kSlotsAtOnce = 256;  // in one migration
+
 // Members that have a report.
 using Members = std::vector<const Member*>;
 
@@ -19,6 +21,8 @@ struct Shard {
 
   int slots() const { return primary->report->slots; }
   int size() const { return static_cast<int>(staying.size()); }
+  int copies() const { return size() + static_cast<int>(leaving.size()); }
+  Members all() const;
 };
 
 struct Layout {
@@ -27,8 +31,12 @@ struct Layout {
   std::vector<Shard> dissolved;  // that give all their slots away
   Members staying;               // all nodes that the shape has a place for
   Members unplaced;              // those of them that are idle and in no shard
+  Members spares;                // idle nodes that the shape has no place for, and that are not draining
   Members strays;                // replicas of nodes that lead no shard
 };
+
+// How many replicas of this primary must have sync-eligible. Without one, a synchronous shard cannot fail over.
+int EligibleReplicasWanted(const Report& primary, const Shape& shape);
 
 // With `may_shrink` false, no shard is dissolved and only idle nodes count as draining.
 Layout MakeLayout(const Observation& observation, const Shape& shape, bool may_shrink);

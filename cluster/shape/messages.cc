@@ -18,6 +18,9 @@ constexpr std::string_view kLastLine = "end\n";
 template <typename T, typename Message>
 concept MaybeConst = std::same_as<std::remove_const_t<T>, Message>;
 
+template <typename T>
+concept Enum = std::is_enum_v<T>;
+
 void VisitFields(MaybeConst<Declaration> auto& declaration, auto& visit) {
   visit("shards", declaration.shape.shards);
   visit("replicas", declaration.shape.replicas);
@@ -27,6 +30,7 @@ void VisitFields(MaybeConst<Declaration> auto& declaration, auto& visit) {
 }
 
 void VisitFields(MaybeConst<Report> auto& report, auto& visit) {
+  visit("revision", report.revision);
   visit("id", report.id);
   visit("ip", report.address.ip);
   visit("port", report.address.port);
@@ -56,6 +60,17 @@ void VisitFields(MaybeConst<Report> auto& report, auto& visit) {
   visit("data-bytes", report.data_bytes);
   visit("capacity-bytes", report.capacity_bytes);
   visit("min-replicas", report.min_replicas);
+  visit("target-sync-replicas", report.durability.target_sync_replicas);
+  visit("min-sync-replicas", report.durability.min_sync_replicas);
+  visit("min-replicas-to-write", report.durability.min_replicas_to_write);
+  visit("persistence", report.durability.persistence);
+  visit("shard", report.shard);
+  visit("sync-eligible", report.sync_eligible);
+  visit("in-sync", report.in_sync);
+  visit("out-of-memory", report.out_of_memory);
+  visit("functions", report.functions);
+  visit("indexes", report.indexes);
+  visit("returned", report.returned);
 }
 
 void VisitFields(MaybeConst<Request> auto& request, auto& visit) {
@@ -76,10 +91,11 @@ void VisitFields(MaybeConst<SavedState> auto& state, auto& visit) {
   visit("configured-replicas", state.configured.replicas);
   visit("rewritten-shards", state.rewritten.shards);
   visit("rewritten-replicas", state.rewritten.replicas);
+  visit("names", state.names);
 }
 
 std::string FieldText(std::integral auto number) { return std::to_string(number); }
-std::string FieldText(Step::Kind kind) { return std::to_string(static_cast<int>(kind)); }
+std::string FieldText(Enum auto value) { return std::to_string(static_cast<int>(value)); }
 std::string FieldText(const NodeId& id) { return id.str(); }
 
 // Texts end up in logs and in replies of one line.
@@ -89,9 +105,10 @@ std::string FieldText(std::string text) {
   return text;
 }
 
-std::string FieldText(const std::vector<NodeId>& ids) {
+template <typename T>
+std::string FieldText(const std::vector<T>& items) {
   std::string text;
-  for (const NodeId& id : ids) text += id.str() + ' ';
+  for (const T& item : items) text += FieldText(item) + ' ';
   return text;
 }
 
@@ -102,10 +119,11 @@ bool ParseField(std::string_view text, bool& flag) {
   return flag || text == "0";
 }
 
-bool ParseField(std::string_view text, Step::Kind& kind) {
+template <Enum T>
+bool ParseField(std::string_view text, T& value) {
   uint8_t number = 0;
   if (!ParseNumber(text, number)) return false;
-  kind = static_cast<Step::Kind>(number);
+  value = static_cast<T>(number);
   return true;
 }
 
@@ -119,9 +137,10 @@ bool ParseField(std::string_view text, std::string& value) {
   return true;
 }
 
-bool ParseField(std::string_view text, std::vector<NodeId>& ids) {
+template <typename T>
+bool ParseField(std::string_view text, std::vector<T>& items) {
   return std::ranges::all_of(Split(text, ' ', /*skip_empty=*/true),
-                             [&ids](std::string_view id) { return ParseField(id, ids.emplace_back()); });
+                             [&items](std::string_view item) { return ParseField(item, items.emplace_back()); });
 }
 
 std::string WriteFields(const auto& message) {

@@ -49,8 +49,28 @@ struct Address {
   auto operator<=>(const Address&) const = default;
 };
 
+// The numbers are sent to other nodes. A higher one loses less in a crash.
+enum class Persistence : uint8_t { kNone = 0, kSnapshots = 1, kAof = 2, kAofAlways = 3 };
+
+// The options that decide when a node accepts a write as a primary, and what the write then survives.
+struct Durability {
+  int target_sync_replicas = 0;
+  int min_sync_replicas = 0;  // 0 if synchronous replication is off
+  int min_replicas_to_write = 0;
+  Persistence persistence = Persistence::kNone;
+
+  bool synchronous() const { return target_sync_replicas != 0; }
+  bool operator==(const Durability&) const = default;
+};
+
+inline constexpr std::string_view kComparesWithReplicas = "has restarted, and compares its data with its replicas";
+
+// A report of revision 0 comes from Tessera 0.1. It lacks the fields from `durability` on.
+inline constexpr int kReportRevision = 1;
+
 // A node's report about itself.
 struct Report {
+  int revision = 0;
   NodeId id;
   Address address;
   uint16_t bus_port = 0;
@@ -83,6 +103,14 @@ struct Report {
   uint64_t capacity_bytes = 0;  // 0: no limit
   int min_replicas = 0;         // with fewer, it would refuse writes as a primary
 
+  Durability durability;
+  NodeId shard;
+  bool sync_eligible = true;
+  bool in_sync = false;        // as a replica, it is in its primary's in-sync set
+  bool out_of_memory = false;  // its last import did not fit into its maxmemory
+  uint64_t functions = 0, indexes = 0;  // digests; 0 if there are none
+  std::vector<NodeId> returned;         // idle members whose names it has seen on nodes with duties
+
   bool idle() const { return !replica && slots == 0; }
   bool operator==(const Report&) const = default;
 };
@@ -97,6 +125,7 @@ struct Step {
     kClaim = 4,      // take `slots` slots that have no owner
     kMigrate = 5,    // move `slots` slots to `other`
     kForget = 6,     // forget `other`
+    kCopyFunctions = 7,  // replace the function libraries by those of `other`
   };
   Kind kind = Kind::kNone;
   NodeId node = {};  // the node that acts
@@ -121,6 +150,7 @@ struct SavedState {
   Declaration declaration;
   Shape configured;  // what the node's configuration said at the last start
   Shape rewritten;   // what CONFIG REWRITE has put into the file since; the command line may override that
+  std::vector<uint64_t> names;  // digests of the names of all nodes that have had duties, the newest last
 
   bool operator==(const SavedState&) const = default;
 };

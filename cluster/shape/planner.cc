@@ -41,6 +41,18 @@ std::optional<Plan> FindMissingNode(const Observation& observation) {
   return std::nullopt;
 }
 
+std::optional<Plan> FindAwaitedReplica(const Observation& observation) {
+  for (const Member& primary : observation.members) {
+    if (!primary.report || primary.report->busy != kComparesWithReplicas) continue;
+    for (const Member& member : observation.members)
+      if (member.down && member.shard == primary.shard)
+        return Plan{State::kWaiting, fmt::format("{} has restarted, and {} may have more data. Start that node, or give "
+                                                 "up its data with CLUSTER FORGET {}",
+                                                 primary.label, member.label, member.id.view())};
+  }
+  return std::nullopt;
+}
+
 // No step is based on a view that some node does not share.
 std::optional<Plan> FindUnsettledNode(const Observation& observation) {
   const Report& own = *ObserverOf(observation).report;
@@ -50,16 +62,17 @@ std::optional<Plan> FindUnsettledNode(const Observation& observation) {
   for (const Member& member : observation.members) {
     if (!member.report) continue;
     const Report& report = *member.report;
+    // A replica cannot forget its primary. If the others have forgotten that node, the plan releases the replica.
+    const bool follows_member = std::ranges::count(observation.members, report.primary, &Member::id) != 0;
     if (report.members != own.members || report.owners != own.owners || report.coordinator != own.coordinator ||
-        report.slots != member.slots || (!report.primary.empty() && report.primary != member.primary))
+        report.slots != member.slots || (follows_member && report.primary != member.primary))
       return Plan{State::kWorking,
                   fmt::format("waiting for {} to share this node's view of the cluster", member.label)};
   }
   return std::nullopt;
 }
 
-// Slots without an owner may have one that this node does not know. See "One cluster only" in
-// docs/guides/declared-shape.md.
+// Slots without an owner may have one that this node does not know. docs/internals/declared-shape.md has the proof.
 std::optional<Plan> FindObstacleToClaims(const Observation& observation, const Shape& shape, const Layout& layout) {
   const int owned = CountOwnedSlots(observation);
   if (owned == kSlotCount) return std::nullopt;
@@ -77,6 +90,19 @@ std::optional<Plan> FindObstacleToClaims(const Observation& observation, const S
     return Plan{State::kWaiting, fmt::format("the shape needs {} nodes, and {} have found each other", shape.nodes(),
                                              layout.staying.size())};
   return std::nullopt;
+}
+
+// The declared shape, unless its shards would refuse writes. The present shards are then kept and repaired.
+Shape WritableShape(const Observation& observation, Shape shape) {
+  const bool formed = CountOwnedSlots(observation) > 0;
+  int owners = 0, min_replicas = 0;
+  for (const Member& member : observation.members) {
+    owners += member.slots > 0 ? 1 : 0;
+    if (member.report && (member.slots > 0 || !formed))
+      min_replicas = std::max(min_replicas, member.report->min_replicas);
+  }
+  if (shape.replicas >= min_replicas) return shape;
+  return {formed ? owners : shape.shards, min_replicas};
 }
 
 std::vector<Role> AssignRoles(const Observation& observation, const Shape& shape, const Layout& layout) {
@@ -111,23 +137,29 @@ std::string_view NameOf(Role role) {
 }
 
 std::string DrainRefusal(const Observation& observation, const Shape& shape) {
-  return ShrinkRefusal(MakeLayout(observation, shape, /*may_shrink=*/true));
+  return ShrinkRefusal(MakeLayout(observation, WritableShape(observation, shape), /*may_shrink=*/true));
 }
 
 Plan MakePlan(const Observation& observation, const Declaration& declaration) {
-  const Shape& shape = declaration.shape;
-  if (shape.shards == 0) return {};
+  if (declaration.shape.shards == 0) return {};
+  const Shape shape = WritableShape(observation, declaration.shape);
   Layout layout = MakeLayout(observation, shape, /*may_shrink=*/true);
   const std::string refusal = ShrinkRefusal(layout);
   // Repairs go on although the cluster cannot shrink.
   if (!refusal.empty()) layout = MakeLayout(observation, shape, /*may_shrink=*/false);
 
-  std::optional<Plan> obstacle = FindMissingNode(observation);
+  std::optional<Plan> obstacle = FindAwaitedReplica(observation);
+  if (!obstacle) obstacle = FindMissingNode(observation);
   if (!obstacle) obstacle = FindUnsettledNode(observation);
   if (!obstacle) obstacle = FindObstacleToClaims(observation, shape, layout);
   Plan plan = obstacle ? std::move(*obstacle) : NextStep(observation, shape, layout);
   if (!obstacle && !refusal.empty() && plan.state != State::kWorking)
     plan = {State::kWaiting, "cannot shrink: " + refusal};
+  const bool repairs = obstacle || plan.state == State::kWorking;
+  if (shape != declaration.shape && (!repairs || CountOwnedSlots(observation) == 0))
+    plan = {State::kWaiting, fmt::format("the shape has {} replicas per shard, but min-sync-replicas or "
+                                         "min-replicas-to-write requires {} to accept writes",
+                                         declaration.shape.replicas, shape.replicas)};
 
   if (CountOwnedSlots(observation) == 0) plan.state = State::kForming;
   if (declaration.paused) plan = {State::kPaused, std::move(plan.detail)};

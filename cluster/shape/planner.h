@@ -31,6 +31,7 @@ struct Observation {
   std::vector<Member> members;
   // Empty if every address of every seed has answered and is a member. Otherwise no slot without an owner is claimed.
   std::string seeds_problem;
+  bool has_join_secret = false;  // so every member belongs to this deployment
 };
 
 enum class State { kOff, kForming, kWorking, kWaiting, kPaused, kDone };

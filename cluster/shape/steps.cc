@@ -5,24 +5,17 @@
 #include <fmt/core.h>
 
 #include <algorithm>
-#include <functional>
-#include <numeric>
 #include <optional>
 #include <tuple>
+
+#include "cluster/shape/guards.h"
+#include "cluster/shape/moves.h"
 
 namespace tessera::cluster::shape {
 namespace {
 
 using Kind = Step::Kind;
 using Finding = std::optional<Plan>;
-
-// Limits of one migration. The bytes are estimated from the source's average.
-constexpr int kSlotsAtOnce = 256;
-constexpr uint64_t kBytesAtOnce = 64 << 20;
-// No slot moves while every shard is within this fraction of its share.
-constexpr int kBalanceTolerance = 100;
-
-bool IsSynced(const Member* member) { return member->report->synced; }
 
 Members StayingReplicas(const Shard& shard) {
   Members replicas = shard.staying;
@@ -70,24 +63,43 @@ class Rules {
   Plan Apply() const {
     for (const auto rule :
          {&Rules::ReleaseStray, &Rules::FreeNodeForNewShard, &Rules::PlaceIdleNode, &Rules::ForgetDeadNode,
-          &Rules::EvenOutReplicas, &Rules::ReplaceLeavingPrimary, &Rules::ReleaseReplacedReplica, &Rules::AwaitReplicas,
-          &Rules::SpreadCopies, &Rules::MoveSlots, &Rules::ReleaseLeavingReplica, &Rules::AwaitSuccessor,
-          &Rules::BalancePrimaries, &Rules::AwaitNodes})
+          &Rules::SupplyEligibleReplica, &Rules::EvenOutReplicas, &Rules::RepairWithSpare,
+          &Rules::ReplaceLeavingPrimary, &Rules::ReleaseReplacedReplica, &Rules::AwaitReplicas, &Rules::SpreadCopies,
+          &Rules::MoveSlots, &Rules::ReleaseDrainingReplica, &Rules::AwaitMove, &Rules::AwaitSuccessor,
+          &Rules::BalancePrimaries, &Rules::AwaitNodes, &Rules::AwaitWrites})
       if (Finding finding = (this->*rule)()) return std::move(*finding);
-    return {State::kDone};
+    return {State::kDone, FindWeakerReplica()};
   }
 
  private:
   bool AnyDown() const { return std::ranges::any_of(observation_.members, &Member::down); }
   static bool PrimaryLeaves(const Shard& shard) { return std::ranges::count(shard.leaving, shard.primary) != 0; }
 
+  // Negative if the shard lacks staying replicas with sync-eligible. A leaving primary needs one more, as its successor.
+  int EligibleSurplus(const Shard& shard) const {
+    const int wanted = EligibleReplicasWanted(*shard.primary->report, shape_);
+    const auto eligible = static_cast<int>(std::ranges::count_if(StayingReplicas(shard), IsEligible));
+    return eligible - wanted - (shard.primary->report->durability.synchronous() && PrimaryLeaves(shard) ? 1 : 0);
+  }
+
+  // The staying replicas that may go to another shard.
+  Members MovableReplicas(const Shard& shard) const {
+    Members replicas = StayingReplicas(shard);
+    const bool has_surplus = EligibleSurplus(shard) > 0;
+    std::erase_if(replicas, [&](const Member* replica) {
+      return (IsEligible(replica) && !has_surplus) || (IsSynced(replica) && !CanSpare(shard, *replica));
+    });
+    return replicas;
+  }
+
   Finding ReleaseStray() const { return layout_.strays.empty() ? Finding() : Release(*layout_.strays.front()); }
 
   Finding FreeNodeForNewShard() const {
     if (static_cast<int>(layout_.shards.size()) >= layout_.wanted_shards) return {};
     for (const Shard& shard : layout_.shards) {
-      if (shard.size() <= shape_.copies()) continue;
-      const Member* replica = std::ranges::max(StayingReplicas(shard), {}, [&](const Member* member) {
+      const Members movable = MovableReplicas(shard);
+      if (shard.size() <= shape_.copies() || movable.empty()) continue;
+      const Member* replica = std::ranges::max(movable, {}, [&](const Member* member) {
         return std::tuple(!IsSynced(member), Closeness(*member, shard.staying));
       });
       return AfterOthersSync(shard, *replica, Release(*replica));
@@ -107,9 +119,52 @@ class Rules {
     for (const Shard& other : layout_.shards)
       if (other.size() < shape_.copies()) competitors.push_back(other.primary);
     const Member* node = std::ranges::min(idle, {}, [&](const Member* member) {
-      return std::tuple(Closeness(*member, shard.staying), -Closeness(*member, competitors));
+      const bool useless = EligibleSurplus(shard) < 0 && !IsEligible(member);
+      const bool weaker = !WeakerDurability(*member, *shard.primary).empty();
+      return std::tuple(useless, weaker, Closeness(*member, shard.staying), -Closeness(*member, competitors));
     });
     return Replicate(*node, shard);
+  }
+
+  // The shard may have too many replicas afterwards. EvenOutReplicas then moves one without sync-eligible away.
+  Finding SupplyEligibleReplica() const {
+    for (const Shard& to : layout_.shards) {
+      if (EligibleSurplus(to) >= 0) continue;
+      if (const auto idle = std::ranges::find_if(layout_.unplaced, IsEligible); idle != layout_.unplaced.end())
+        return Replicate(**idle, to);
+      for (const Shard& from : layout_.shards) {
+        if (from.size() < to.size()) continue;
+        Members able = MovableReplicas(from);
+        std::erase_if(able, [](const Member* member) { return !IsEligible(member); });
+        if (able.empty()) continue;
+        const Member* replica =
+            std::ranges::min(able, {}, [&](const Member* member) { return CostOfMove(*member, from, to); });
+        return AfterOthersSync(from, *replica, Replicate(*replica, to, ", which needs one with sync-eligible"));
+      }
+    }
+    return {};
+  }
+
+  // While shards are dissolved, the nodes that will complete the others are not free yet. A spare stands in for them.
+  Finding RepairWithSpare() const {
+    std::vector<const Shard*> owners;
+    int copies_wanted = 0;
+    for (const auto* shards : {&layout_.shards, &layout_.dissolved}) {
+      for (const Shard& shard : *shards) {
+        if (shard.slots() == 0) continue;
+        owners.push_back(&shard);
+        copies_wanted = std::clamp(shard.copies(), copies_wanted, shape_.copies());
+      }
+    }
+    std::ranges::stable_sort(owners, {}, &Shard::copies);
+    Members idle = layout_.spares;
+    idle.insert(idle.end(), layout_.unplaced.begin(), layout_.unplaced.end());
+    std::ranges::stable_partition(idle, IsEligible);
+    if (idle.empty()) return {};
+    for (const Shard* shard : owners)
+      if (shard->copies() < copies_wanted || (!HasEnoughReplicas(*shard) && IsEligible(idle.front())))
+        return Replicate(*idle.front(), *shard);
+    return {};
   }
 
   // Every slot has a live owner here, or the planner would not have come this far. A dead node is not forgotten while
@@ -121,7 +176,9 @@ class Rules {
       const auto misses_it = [&](const Shard& shard) {
         return shard.primary->shard == member.shard && std::ranges::count_if(shard.staying, IsSynced) < shape_.copies();
       };
-      if (member.down && (member.replaced || std::ranges::none_of(layout_.shards, misses_it)))
+      const bool missed =
+          std::ranges::any_of(layout_.shards, misses_it) || std::ranges::any_of(layout_.dissolved, misses_it);
+      if (member.down && (member.replaced || !missed))
         return StepFor(observer, Kind::kForget, fmt::format("forgetting the dead node {}", member.id.view()),
                        member.id);
     }
@@ -143,7 +200,7 @@ class Rules {
       if (to.size() >= shape_.copies()) continue;
       for (const Shard& from : layout_.shards) {
         if (from.size() < to.size() + 2) continue;
-        for (const Member* replica : StayingReplicas(from)) {
+        for (const Member* replica : MovableReplicas(from)) {
           const std::tuple rank(to.size() - from.size(), CostOfMove(*replica, from, to), IsSynced(replica));
           if (best && rank >= best_rank) continue;
           best = AfterOthersSync(from, *replica, Replicate(*replica, to));
@@ -157,8 +214,11 @@ class Rules {
   Finding ReplaceLeavingPrimary() const {
     for (const Shard& shard : layout_.shards) {
       Members able = shard.staying;
-      std::erase_if(able, [](const Member* member) { return !member->report->electable; });
-      if (!PrimaryLeaves(shard) || able.empty()) continue;
+      if (!PrimaryLeaves(shard)) continue;
+      std::erase_if(able, [&](const Member* member) {
+        return !member->report->electable || !FailoverRefusal(shard, *member).empty();
+      });
+      if (able.empty()) continue;
       const Member* successor = std::ranges::min(
           able, {}, [&](const Member* member) { return Closeness(*member, primaries_, shard.primary); });
       return FailOver(*successor, shard, "because it leaves its shard");
@@ -166,17 +226,15 @@ class Rules {
     return {};
   }
 
-  Finding ReleaseReplicaIf(const std::function<bool(const Shard&)>& can_spare) const {
-    for (const Shard& shard : layout_.shards)
-      for (const Member* member : shard.leaving)
-        if (member != shard.primary && can_spare(shard)) return Release(*member);
-    return {};
-  }
-
   Finding ReleaseReplacedReplica() const {
-    return ReleaseReplicaIf([this](const Shard& shard) {
-      return std::ranges::count_if(shard.staying, IsSynced) >= 1 + std::max(shape_.replicas, MinReplicas(shard));
-    });
+    for (const Shard& shard : layout_.shards) {
+      if (std::ranges::count_if(shard.staying, IsSynced) < shape_.copies()) continue;
+      for (const Member* member : shard.leaving) {
+        const bool missed = IsEligible(member) && !member->report->draining && EligibleSurplus(shard) < 0;
+        if (member != shard.primary && !missed && CanSpare(shard, *member)) return Release(*member);
+      }
+    }
+    return {};
   }
 
   Finding AwaitReplicas() const {
@@ -186,15 +244,14 @@ class Rules {
     return {};
   }
 
-  static int MinReplicas(const Shard& shard) { return shard.primary->report->min_replicas; }
-
   // The lowest change in cost that moving `replica` can bring. If the shards are of one size, that includes the move in
   // the other direction, which EvenOutReplicas then makes.
-  static int64_t CostOfExchange(const Member& replica, const Shard& from, const Shard& to) {
+  int64_t CostOfExchange(const Member& replica, const Shard& from, const Shard& to) const {
     if (from.size() > to.size()) return CostOfMove(replica, from, to);
     int64_t lowest = 0;
     for (const Member* other : to.staying) {
       if (other == to.primary || from.size() < to.size()) continue;
+      if (IsEligible(other) && EligibleSurplus(to) + (IsEligible(&replica) ? 1 : 0) <= 0) continue;
       lowest = std::min(lowest, Closeness(replica, to.staying, other) - Closeness(replica, from.staying) +
                                     Closeness(*other, from.staying, &replica) - Closeness(*other, to.staying));
     }
@@ -205,8 +262,7 @@ class Rules {
   Finding SpreadCopies() const {
     if (AnyDown() || !layout_.dissolved.empty()) return {};
     for (const Shard& from : layout_.shards) {
-      if (from.slots() > 0 && from.size() - 2 < MinReplicas(from)) continue;
-      for (const Member* replica : StayingReplicas(from)) {
+      for (const Member* replica : MovableReplicas(from)) {
         if (Closeness(*replica, from.staying) == 0) continue;
         for (const Shard& to : layout_.shards)
           if (&to != &from && CostOfExchange(*replica, from, to) < 0)
@@ -216,72 +272,39 @@ class Rules {
     return {};
   }
 
-  // By how many slots each shard exceeds its share. The shards with the most slots keep the remainder.
-  std::vector<int> Surpluses() const {
-    const std::vector<Shard>& shards = layout_.shards;
-    std::vector<size_t> order(shards.size());
-    std::iota(order.begin(), order.end(), 0);
-    std::ranges::stable_sort(order, {}, [&](size_t i) { return -shards[i].slots(); });
-    std::vector<int> surpluses(shards.size());
-    for (size_t rank = 0; rank < order.size(); ++rank) {
-      const size_t share = kSlotCount / shards.size() + (rank < kSlotCount % shards.size() ? 1 : 0);
-      surpluses[order[rank]] = shards[order[rank]].slots() - static_cast<int>(share);
-    }
-    return surpluses;
-  }
-
   Finding MoveSlots() const {
-    const std::vector<Shard>& shards = layout_.shards;
-    const std::vector<int> surpluses = Surpluses();
-    const auto needy = std::ranges::find_if(surpluses, [](int surplus) { return surplus < 0; });
-    if (needy == surpluses.end()) return {};
-    const Shard& to = shards[static_cast<size_t>(needy - surpluses.begin())];
-
-    int unowned = kSlotCount;
-    for (const Member& member : observation_.members) unowned -= member.slots;
-    if (unowned > 0) {
-      const int count = std::min(unowned, -*needy);
-      return StepFor(*to.primary, Kind::kClaim, fmt::format("assigning {} slots to {}", count, to.primary->label), {},
-                     count);
-    }
-    if (!layout_.dissolved.empty())
-      return Migrate(layout_.dissolved.front(), to, std::min(layout_.dissolved.front().slots(), -*needy));
-    const int tolerance = std::max(1, kSlotCount / static_cast<int>(shards.size()) / kBalanceTolerance);
-    if (std::ranges::all_of(surpluses, [tolerance](int surplus) { return std::abs(surplus) <= tolerance; })) return {};
-    const auto rich = std::ranges::find_if(surpluses, [](int surplus) { return surplus > 0; });
-    return Migrate(shards[static_cast<size_t>(rich - surpluses.begin())], to, std::min(*rich, -*needy));
-  }
-
-  static Plan Migrate(const Shard& from, const Shard& to, int wanted) {
-    if (!to.primary->report->accepts_writes)
-      return {State::kWorking, fmt::format("waiting for {} to have enough replicas in sync", to.primary->label)};
-    const uint64_t slot_bytes = from.primary->report->data_bytes / static_cast<uint64_t>(from.slots()) + 1;
-    const int most = static_cast<int>(std::clamp<uint64_t>(kBytesAtOnce / slot_bytes, 1, kSlotsAtOnce));
-    // Batches of equal size leave no remainder that is small enough to be tolerated.
-    const int batches = (wanted + most - 1) / most;
-    const int count = wanted / batches;
-    const uint64_t needed = to.primary->report->data_bytes + slot_bytes * static_cast<uint64_t>(count);
-    for (const Member* member : to.staying)
-      if (member->report->capacity_bytes != 0 && needed > member->report->capacity_bytes)
-        return {State::kWaiting, fmt::format("{} needs a higher maxmemory to take more slots", member->label)};
-    return StepFor(*from.primary, Kind::kMigrate,
-                   fmt::format("moving {} slots from {} to {}", count, from.primary->label, to.primary->label),
-                   to.primary->id, count);
+    Finding move = NextMove(observation_, shape_, layout_);
+    return move && move->state == State::kWaiting ? Finding() : move;
   }
 
   // Runs when no replacement is about to join the shard.
-  Finding ReleaseLeavingReplica() const {
-    return ReleaseReplicaIf([](const Shard& shard) { return shard.size() > MinReplicas(shard); });
+  Finding ReleaseDrainingReplica() const {
+    if (!layout_.dissolved.empty()) return {};
+    for (const Shard& shard : layout_.shards)
+      for (const Member* member : shard.leaving)
+        if (member != shard.primary && member->report->draining && shard.size() > shard.primary->report->min_replicas &&
+            CanSpare(shard, *member))
+          return Release(*member);
+    return {};
   }
+
+  Finding AwaitMove() const { return NextMove(observation_, shape_, layout_); }
 
   Finding AwaitSuccessor() const {
     for (const Shard& shard : layout_.shards) {
       if (shard.leaving.empty()) continue;
-      const std::string& label = shard.leaving.front()->label;
-      if (shard.size() > MinReplicas(shard))
-        return Plan{State::kWorking, fmt::format("waiting for a replica that can take over from {}", label)};
-      return Plan{State::kWaiting,
-                  fmt::format("without {}, its shard would have too few nodes to accept writes", label)};
+      const std::string& label = (PrimaryLeaves(shard) ? shard.primary : shard.leaving.front())->label;
+      const auto eligible = std::ranges::count_if(StayingReplicas(shard), IsEligible) - (PrimaryLeaves(shard) ? 1 : 0);
+      const Report& primary = *shard.primary->report;
+      if (shard.size() <= primary.min_replicas ||
+          (primary.durability.synchronous() && eligible < primary.durability.min_sync_replicas))
+        return Plan{State::kWaiting,
+                    fmt::format("without {}, its shard would have too few nodes to accept writes", label)};
+      const auto is_refused = [&](const Member* member) { return !FailoverRefusal(shard, *member).empty(); };
+      if (PrimaryLeaves(shard) && std::ranges::all_of(shard.staying, is_refused))
+        return Plan{State::kWaiting, fmt::format("no replica may take over from {}: {}", label,
+                                                 FailoverRefusal(shard, *shard.staying.front()))};
+      return Plan{State::kWorking, fmt::format("waiting for a replica that can take over from {}", label)};
     }
     return {};
   }
@@ -303,7 +326,9 @@ class Rules {
     for (const Shard& shard : layout_.shards) {
       for (const Member* replica : StayingReplicas(shard)) {
         const Report &own = *replica->report, &primary = *shard.primary->report;
-        if (own.electable && own.volunteers && (own.zone != primary.zone || own.host != primary.host))
+        const bool keeps_eligible = primary.sync_eligible || !primary.durability.synchronous();
+        if (own.electable && own.volunteers && (own.zone != primary.zone || own.host != primary.host) &&
+            keeps_eligible && FailoverRefusal(shard, *replica).empty())
           candidates.emplace_back(&shard, replica, CostOfFailover(*replica, shard, primaries_));
       }
     }
@@ -324,6 +349,29 @@ class Rules {
     if (staying >= shape_.nodes()) return {};
     return Plan{State::kWaiting,
                 fmt::format("the shape needs {} nodes, and {} are available", shape_.nodes(), staying)};
+  }
+
+  Finding AwaitWrites() const {
+    for (const Shard& shard : layout_.shards) {
+      const std::string& label = shard.primary->label;
+      if (!HasEnoughReplicas(shard))
+        return Plan{State::kWaiting, fmt::format("{} refuses writes, because too few of its replicas have "
+                                                 "sync-eligible yes",
+                                                 label)};
+      if (!shard.primary->report->accepts_writes)
+        return Plan{State::kWorking, fmt::format("waiting for {} to have enough replicas in sync", label)};
+    }
+    return {};
+  }
+
+  // The plan cannot keep such a replica from being elected, so it only warns.
+  std::string FindWeakerReplica() const {
+    for (const Shard& shard : layout_.shards)
+      for (const Member* replica : StayingReplicas(shard))
+        if (const std::string weakness = WeakerDurability(*replica, *shard.primary);
+            !weakness.empty() && IsEligible(replica))
+          return "a failover would weaken the durability: " + weakness;
+    return {};
   }
 
   const Observation& observation_;

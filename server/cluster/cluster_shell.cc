@@ -73,6 +73,12 @@ void ClusterShell::DatasetLoaded() {
   if (has_slots()) shape_->DatasetLoaded();
 }
 
+bool ClusterShell::IsSpare() const {
+  const cluster::NodeView& me = core_->me();
+  return has_slots() && me.slot_count == 0 && me.is(cluster::kPrimary) && !imports_.under_way() &&
+         core_->in_sync().arriving.none() && core_->Marks().empty();
+}
+
 void ClusterShell::OptionsChanged() {
   Run([this](cluster::Core& core, int64_t now_ms, cluster::Effects& effects) {
     core.SetOptions(now_ms, CoreOptions(), effects);

@@ -57,6 +57,8 @@ class ClusterShell {
   void OnBusPolled();
   // End of a turn: while a manual failover waits for an offset, the core hears of it at once.
   void EndOfTurn();
+  // A primary that has no slots and imports none. It holds no keys, so it needs no replicas to accept a write.
+  bool IsSpare() const;
   // With synchronous replication: empty, or why a write is refused.
   std::string_view SyncWriteRefusal() const { return sync_.WriteRefusal(*core_); }
 

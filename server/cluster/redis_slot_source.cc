@@ -71,6 +71,7 @@ void RedisSlotSource::ContinueHandshake(Channel& channel) {
 
 void RedisSlotSource::Received(Channel& channel, std::string_view bytes) {
   if (ended_) return;
+  session_.network_in += bytes.size();
   channel.input.append(bytes);
   if (channel.executes) Execute(channel);
 }

@@ -17,10 +17,13 @@
 #include "server/config/options.h"
 #include "server/config/text_file.h"
 #include "server/durability/durability.h"
+#include "server/execution/eviction.h"
+#include "server/execution/execution_unit.h"
 #include "server/execution/server_state.h"
-#include "server/memory/memory_meter.h"
 #include "server/records/log.h"
+#include "server/records/stats.h"
 #include "server/replication/replication.h"
+#include "server/scripting/scripts.h"
 #include "server/store/keyspace.h"
 
 namespace tessera {
@@ -29,12 +32,37 @@ namespace {
 namespace shape = cluster::shape;
 
 constexpr int64_t kPlanRequestTimeoutMs = 2000;
-constexpr int64_t kPauseAfterFailedMigrationMs = 3000;
+constexpr int64_t kPauseAfterFailureMs = 3000;
 // All containers on one machine read the same ID from this file.
 constexpr char kBootIdPath[] = "/proc/sys/kernel/random/boot_id";
 
 shape::Shape ShapeIn(const config::Config& config) {
   return {static_cast<int>(config.cluster_shards), static_cast<int>(config.cluster_replicas_per_shard)};
+}
+
+shape::Durability DurabilityIn(const config::Config& config) {
+  using shape::Persistence;
+  const bool always = config.appendfsync == config::AppendFsync::kAlways;
+  return {.target_sync_replicas = static_cast<int>(config.target_sync_replicas),
+          .min_sync_replicas = config.target_sync_replicas != 0 ? static_cast<int>(config.min_sync_replicas) : 0,
+          .min_replicas_to_write = static_cast<int>(config.min_replicas_to_write),
+          .persistence = config.appendonly     ? (always ? Persistence::kAofAlways : Persistence::kAof)
+                         : config.save.empty() ? Persistence::kNone
+                                               : Persistence::kSnapshots};
+}
+
+void ReplaceFunctions(Services& services, const std::vector<protocol::Reply>& codes) {
+  std::vector<std::string> libraries;
+  services.unit.Begin();
+  const std::string_view flush[] = {"FUNCTION", "FLUSH"};
+  services.unit.Propagate(0, flush);
+  for (const protocol::Reply& code : codes) {
+    const std::string_view load[] = {"FUNCTION", "LOAD", libraries.emplace_back(code.text)};
+    services.unit.Propagate(0, load);
+  }
+  services.scripts.functions().Take(libraries, /*flush=*/true);
+  ++services.stats.dirty;
+  services.unit.End();
 }
 
 // Empty if the command has succeeded.
@@ -46,7 +74,7 @@ std::string FailureOf(const PeerClient::Result& result) {
 }  // namespace
 
 ShapeShell::ShapeShell(EventLoop& loop, persistence::FileSystem& files, Services& services)
-    : loop_(loop), files_(files), services_(services), resolver_(loop) {}
+    : loop_(loop), files_(files), services_(services), memory_(services), resolver_(loop) {}
 
 std::string ShapeShell::Path() const { return services_.config.cluster_config_file + ".shape"; }
 
@@ -74,6 +102,8 @@ Error ShapeShell::Start(cluster::Core& core) {
   const shape::Shape configured = ShapeIn(config);
   agent_.emplace(core, saved, configured, loop_.now().unix_ms);
   FollowAgent();
+  services_.eviction.SetRelief(
+      [this] { return agent_->PlacesReplicas() && memory_.FreeImports(loop_.now().mono_ms()); });
   services_.options.Subscribe({"cluster-shards", "cluster-replicas-per-shard", "cluster-join-secret"},
                               [this](const config::Config& now, const config::Config& before) {
                                 if (ShapeIn(now) != ShapeIn(before))
@@ -113,12 +143,13 @@ shape::Local ShapeShell::Describe() const {
   local.now = loop_.now().mono_ms();
   local.zone = OneLine(config.availability_zone);
   local.host = config.availability_host.empty() ? boot_id_ : OneLine(config.availability_host);
-  local.data_bytes = services_.keyspace.entry_bytes() + services_.keyspace.heap_bytes();
-  if (config.maxmemory != 0)
-    local.capacity_bytes =
-        config.maxmemory - std::min<uint64_t>(services_.memory.startup_bytes(), config.maxmemory - 1);
-  local.min_replicas = static_cast<int>(
-      std::max(config.target_sync_replicas != 0 ? config.min_sync_replicas : 0, config.min_replicas_to_write));
+  memory_.Describe(local);
+  local.durability = DurabilityIn(config);
+  local.sync_eligible = config.sync_eligible;
+  local.functions = services_.keyspace.functions().digest();
+  local.indexes = services_.keyspace.section(store::kSearchIndexesSection).digest();
+  local.has_join_secret = !Secret().empty();
+  local.replaces_lost_shards = config.cluster_replace_lost_shards;
   local.has_keys = services_.keyspace.size() != 0;
   local.loading = services_.replication.loading() || services_.durability.loading();
   // After a failover, a crash would lose what the append-only file lacks.
@@ -130,14 +161,38 @@ shape::Local ShapeShell::Describe() const {
 
 std::string ShapeShell::DescribeMigrations() const {
   if (services_.replication.is_replica()) return {};
+  if (functions_call_ != nullptr) return "is copying functions";
+  if (!functions_problem_.empty() && loop_.now().mono_ms() - functions_failed_ms_ < kPauseAfterFailureMs)
+    return "could not copy functions: " + functions_problem_;
   for (const auto& job : services_.cluster->migrations().entries()) {
     const bool exports = job->operation == SlotMigration::Operation::kExport;
     if (!job->ended()) return fmt::format("is {} {} slots", exports ? "sending" : "receiving", job->slots.count());
     const int64_t age_ms = loop_.now().unix_ms - job->updated_ms;
-    if (exports && job->state == SlotMigration::State::kFailed && age_ms >= 0 && age_ms < kPauseAfterFailedMigrationMs)
+    if (exports && job->state == SlotMigration::State::kFailed && age_ms >= 0 && age_ms < kPauseAfterFailureMs)
       return "could not send slots: " + OneLine(job->message);
   }
   return {};
+}
+
+void ShapeShell::FetchFunctions(const shape::Address& address) {
+  const auto done = [this](const PeerClient::Result& result) {
+    const std::unique_ptr<PeerCall> ended = std::move(functions_call_);
+    const cluster::NodeView& me = services_.cluster->core().me();
+    // A library that a client has loaded meanwhile on a node with slots must stay.
+    if (!me.is(cluster::kPrimary) || (me.slot_count > 0 && !services_.keyspace.functions().items().empty())) return;
+    functions_problem_ = FailureOf(result);
+    functions_failed_ms_ = loop_.now().mono_ms();
+    if (functions_problem_.empty()) ReplaceFunctions(services_, result.replies.back().elements);
+  };
+  functions_call_ = services_.peers.Call(RequestTo(address, {"CLUSTER", "SYNCPLAN", "FUNCTIONS"}), done);
+}
+
+void ShapeShell::WarnOfMissingSecret() {
+  const bool missing = agent_->active() && Secret().empty();
+  if (std::exchange(warned_of_secret_, missing) || !missing) return;
+  log::Warning(
+      "The declared shape has no join secret, so any node that reaches this cluster can join it and get its data. Set "
+      "cluster-join-secret");
 }
 
 void ShapeShell::SaveIfChanged() {
@@ -151,6 +206,7 @@ void ShapeShell::SaveIfChanged() {
 // After every call that may have changed the agent.
 void ShapeShell::FollowAgent() {
   SaveIfChanged();
+  WarnOfMissingSecret();
   config::Config& config = services_.options.mutable_config();
   if (const shape::Shape declared = agent_->declaration().shape; declared != ShapeIn(config)) {
     log::Notice("The cluster's declared shape is {} shards with {} replicas each", declared.shards, declared.replicas);
@@ -245,6 +301,7 @@ std::string ShapeShell::TakeStep(std::string_view request_text) {
   });
   const cluster::NodeView* target = shell.core().Find(request.step.other.view());
   if (outcome.exports.any() && target != nullptr) shell.exports().Begin(outcome.exports, *target, {});
+  if (outcome.functions_from) FetchFunctions(*outcome.functions_from);
   FollowAgent();
   return outcome.error;
 }

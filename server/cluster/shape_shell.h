@@ -3,6 +3,7 @@
 //
 //   CLUSTER SYNCPLAN REPORT request nonce proof  ->  [report, proof]
 //   CLUSTER SYNCPLAN STEP request                ->  +OK, or an error
+//   CLUSTER SYNCPLAN FUNCTIONS                   ->  [the code of each library]
 //
 // A proof is an HMAC-SHA256 of the nonce and the request or report, with the join secret as its key.
 //
@@ -19,6 +20,7 @@
 #include "cluster/shape/agent.h"
 #include "persistence/files/file_system.h"
 #include "server/base/error.h"
+#include "server/cluster/shape_memory.h"
 #include "server/execution/services.h"
 #include "server/net/event_loop.h"
 #include "server/net/peer_client.h"
@@ -61,6 +63,8 @@ class ShapeShell {
   std::string Path() const;
   cluster::shape::Local Describe() const;
   std::string DescribeMigrations() const;
+  void FetchFunctions(const cluster::shape::Address& address);
+  void WarnOfMissingSecret();
   const std::string& Secret() const;
   std::string Proof(std::string_view kind, std::string_view nonce, std::string_view text) const;
   void SaveIfChanged();
@@ -78,6 +82,11 @@ class ShapeShell {
   persistence::FileSystem& files_;
   Services& services_;
   std::optional<cluster::shape::Agent> agent_;
+  ShapeMemory memory_;
+  std::unique_ptr<PeerCall> functions_call_;
+  std::string functions_problem_;
+  int64_t functions_failed_ms_ = 0;
+  bool warned_of_secret_ = false;
   std::string secret_from_file_, boot_id_;
   bool loaded_ = false;
   cluster::shape::SavedState on_disk_;

@@ -12,6 +12,7 @@
 #include "server/base/random.h"
 #include "server/clients/clients.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/migration_checksum.h"
 #include "server/cluster/peer_request.h"
 #include "server/cluster/slot_imports.h"
 #include "server/config/config.h"
@@ -51,11 +52,13 @@ struct SlotExports::Job {
   int db = kNoDatabase;      // selected by `changes`
   bool in_transaction = false, multi_sent = false;
   bool pause_wanted = false, grant_wanted = false;
-  int64_t heard_ms = 0, acknowledged_ms = 0, pause_began_ms = 0;  // monotonic
+  bool to_tessera = false;
+  MigrationChecksum checksum;
+  bool to_new_shard = false;  // of a declared shape, which has copied this node's functions there
+  int64_t heard_ms = 0, next_ack_ms = 0, pause_began_ms = 0;  // monotonic
 
   bool ended() const { return record->ended(); }
   bool started() const { return link != nullptr || session_id != 0; }
-  void Say(std::string_view word) { protocol::AppendCommand({"CLUSTER", "SYNCSLOTS", word}, &changes); }
 };
 
 SlotExports::SlotExports(EventLoop& loop, Services& services, ReplicationStream& stream, SlotMigrationLog& log)
@@ -119,10 +122,24 @@ void SlotExports::Heard(const Session& session, std::string_view word) {
   }
 }
 
-void SlotExports::Send(const Job& job, std::string_view bytes) {
+void SlotExports::Send(Job& job, std::string_view bytes) {
+  if (job.to_tessera) job.checksum.AddBytes(bytes);
   if (job.link != nullptr) return job.link->Send(bytes);
   const uint64_t id = job.record->state == State::kSnapshot ? job.snapshot_session_id : job.session_id;
   if (Session* session = services_.clients.Find(id)) session->Push(bytes);
+}
+
+void SlotExports::SendSubcommand(Job& job, std::vector<std::string_view> words) {
+  words.insert(words.begin(), {"CLUSTER", "SYNCSLOTS"});
+  std::string command;
+  protocol::AppendCommand(words, &command);
+  Send(job, command);
+}
+
+void SlotExports::SendAfterChanges(Job& job, std::string_view word) {
+  if (!job.changes.empty()) Send(job, std::exchange(job.changes, {}));
+  if (job.to_tessera) SendSubcommand(job, {"CHECKSUM", job.checksum.Text()});
+  SendSubcommand(job, {word});
 }
 
 size_t SlotExports::Unsent(const Job& job) const {
@@ -135,6 +152,8 @@ size_t SlotExports::Unsent(const Job& job) const {
 
 void SlotExports::Connect(Job& job, const cluster::NodeView& target) {
   const config::Config& config = services_.config;
+  job.to_tessera = target.abilities != 0;
+  job.to_new_shard = target.slot_count == 0 && services_.cluster->core().options().has_shape;
   PeerConnection::Events events;
   events.received = [this, &job](std::string_view bytes) { OnReceived(job, bytes); };
   events.closed = [this, &job](const std::string& reason) {
@@ -194,7 +213,7 @@ void SlotExports::OnSubcommand(Job& job, std::string_view word, std::string_view
 
 void SlotExports::StartSnapshot(Job& job) {
   Change(job, State::kSnapshot);
-  Acknowledge(job);  // Valkey takes nothing before it has seen one
+  AcknowledgeIfDue(job);  // Valkey takes nothing before it has seen one
   SnapshotJob::Options options;
   options.format = SnapshotJob::Format::kCommands;
   options.checksums = false;
@@ -203,6 +222,7 @@ void SlotExports::StartSnapshot(Job& job) {
   job.snapshot = std::make_unique<SnapshotJob>(services_.keyspace, options, [this, &job](const std::string& chunk) {
     job.snapshot->Consumed(chunk.size());
     Send(job, chunk);
+    AcknowledgeIfDue(job);
   });
   stream_.SetListener(this);
 }
@@ -224,9 +244,12 @@ void SlotExports::OnCommand(int db, std::span<const std::string_view> command) {
   FindRoutedKeys(*row, command, positions_);
   const auto slot_of = [&](const KeyPosition& key) { return cluster::SlotOf(command[static_cast<size_t>(key.index)]); };
   // Functions and search definitions are in no slot.
-  const bool all = positions_.empty() && row->has(kWrite) && row->group != Group::kModule &&
-                   !EqualsIgnoreCase(command[0], "FUNCTION");
+  const bool functions = EqualsIgnoreCase(command[0], "FUNCTION");
+  const bool all = positions_.empty() && row->has(kWrite) && row->group != Group::kModule && !functions;
   for (const auto& job : jobs_) {
+    // Clients load functions only on nodes with slots, so the target would miss this change.
+    if (functions && job->to_new_shard && job->record->state != State::kGranted)
+      End(*job, State::kFailed, "The functions changed before the target had its first slots");
     if (job->ended() || (job->snapshot == nullptr && job->record->state < State::kStream)) continue;
     // Of FLUSHALL the target cannot be told, and nothing is left that is worth the way.
     if (all) {
@@ -269,9 +292,7 @@ bool SlotExports::Work(Job& job) {
     const bool more = job.snapshot->Step();
     if (!job.snapshot->complete()) return more;
     job.snapshot.reset();
-    std::string end;
-    protocol::AppendCommand({"CLUSTER", "SYNCSLOTS", "SNAPSHOT-EOF"}, &end);
-    Send(job, end);
+    SendSubcommand(job, {"SNAPSHOT-EOF"});
     Change(job, State::kStream);
   }
   if (job.grant_wanted) Grant(job);
@@ -287,19 +308,19 @@ bool SlotExports::Work(Job& job) {
       Grant(job);
       return false;
     }
-    job.Say("PAUSED");
+    SendAfterChanges(job, "PAUSED");
   }
   if (!job.changes.empty() && job.record->state >= State::kStream) Send(job, std::exchange(job.changes, {}));
   return false;
 }
 
-// Between any two commands, also of a snapshot: the link takes whole ones.
-void SlotExports::Acknowledge(Job& job) {
-  job.acknowledged_ms = loop_.now().mono_ms();
-  if (job.link == nullptr) return;
-  std::string out;
-  protocol::AppendCommand({"CLUSTER", "SYNCSLOTS", "ACK"}, &out);
-  job.link->Send(out);
+// The snapshot sends a long command in pieces. An ACK between them would become a part of the value.
+void SlotExports::AcknowledgeIfDue(Job& job) {
+  const int64_t now_ms = loop_.now().mono_ms();
+  if (job.link == nullptr || now_ms < job.next_ack_ms) return;
+  if (job.snapshot != nullptr && !job.snapshot->between_commands()) return;
+  job.next_ack_ms = now_ms + kExportAckEveryMs;
+  SendSubcommand(job, {"ACK"});
 }
 
 void SlotExports::Grant(Job& job) {
@@ -318,8 +339,7 @@ void SlotExports::Grant(Job& job) {
   if (!error.empty()) return End(job, State::kFailed, error);
   Change(job, State::kGranted);
   HoldAnew();
-  job.Say(job.link != nullptr ? "FAILOVER-GRANTED" : "STREAM-EOF");
-  Send(job, std::exchange(job.changes, {}));
+  SendAfterChanges(job, job.link != nullptr ? "FAILOVER-GRANTED" : "STREAM-EOF");
 }
 
 void SlotExports::SlotMapChanged() {
@@ -396,8 +416,8 @@ void SlotExports::Cron() {
     } else if (job->record->state == State::kPaused &&
                now_ms - job->pause_began_ms > config.cluster_slot_migration_write_pause_timeout) {
       End(*job, State::kFailed, "The target did not request the slots while writes were paused");
-    } else if (job->record->state > State::kConnecting && now_ms - job->acknowledged_ms > kExportAckEveryMs) {
-      Acknowledge(*job);
+    } else if (job->record->state > State::kConnecting) {
+      AcknowledgeIfDue(*job);
     }
   }
 }

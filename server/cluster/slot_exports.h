@@ -11,7 +11,10 @@
 //                                         <──  REQUEST-FAILOVER
 //   FAILOVER-GRANTED                      ──>   takes the slots (cluster/slot_migration.cc) and hangs up
 //
-// A Tessera target that gives up sends FAIL and the reason before it hangs up.
+// Both ends send ACK every second, but never in the middle of a command.
+//
+// A Tessera target also gets CHECKSUM (migration_checksum.h) before PAUSED and FAILOVER-GRANTED. If it gives up, it
+// sends FAIL and the reason before it hangs up.
 //
 // Targets of Redis 8.4 and later call themselves, and get the same on two connections: redis_slot_source.h says how.
 //
@@ -69,13 +72,15 @@ class SlotExports final : public CommandListener {
   Job& Add(SlotMigration record);
   void StartNext();
   void Connect(Job& job, const cluster::NodeView& target);
-  void Send(const Job& job, std::string_view bytes);
+  void Send(Job& job, std::string_view bytes);
+  void SendSubcommand(Job& job, std::vector<std::string_view> words);
+  void SendAfterChanges(Job& job, std::string_view word);
   size_t Unsent(const Job& job) const;
   void RecordActivity(Job& job);
   void OnReceived(Job& job, std::string_view bytes);
   void OnSubcommand(Job& job, std::string_view word, std::string_view argument);
   void StartSnapshot(Job& job);
-  void Acknowledge(Job& job);
+  void AcknowledgeIfDue(Job& job);
   void Grant(Job& job);
   bool Work();
   bool Work(Job& job);

@@ -12,6 +12,7 @@
 #include "server/clients/blocking.h"
 #include "server/clients/clients.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/migration_checksum.h"
 #include "server/cluster/peer_request.h"
 #include "server/cluster/redis_slot_source.h"
 #include "server/cluster/slot_replicas.h"
@@ -53,6 +54,8 @@ struct SlotImports::Job {
   std::unique_ptr<EventLoop::Timer> timer = nullptr;
   std::unique_ptr<PeerCall> request = nullptr;       // to the source, should this node have asked first
   std::unique_ptr<RedisSlotSource> redis = nullptr;  // ... and the source be one of Redis 8
+  MigrationChecksum checksum = {}, checksum_before_command = {};
+  uint64_t input_bytes = 0;  // of the source's session, at the last Cron
 
   bool ended() const { return record->ended(); }
 };
@@ -226,9 +229,10 @@ void SlotImports::Say(const Job& job, std::string_view word) {
   });
 }
 
-void SlotImports::OnSubcommand(Session& session, std::string_view word) {
+void SlotImports::OnSubcommand(Session& session, std::span<const std::string_view> words) {
   Job* job = Of(session);
   if (job == nullptr) return;
+  const std::string_view word = words.front();
   job->heard_ms = loop_.now().mono_ms();
   job->record->heard_ms = loop_.now().unix_ms;
   if (EqualsIgnoreCase(word, "SNAPSHOT-EOF") && job->record->state == State::kSnapshot) {
@@ -244,12 +248,26 @@ void SlotImports::OnSubcommand(Session& session, std::string_view word) {
     RequestSlots(*job);
   } else if (EqualsIgnoreCase(word, "FAILOVER-GRANTED") && job->asked_ms != 0) {
     Take(*job);
+  } else if (EqualsIgnoreCase(word, "CHECKSUM") && words.back() != job->checksum_before_command.Text()) {
+    End(*job, State::kFailed, "The checksum of the received data differs from the source's");
   }
 }
 
-std::string SlotImports::Refusal(const Session& source, const CommandRow& row, std::span<const std::string_view> argv) {
-  const Job* job = Of(source);
+bool SlotImports::FailForLackOfMemory() {
+  bool failed = std::ranges::any_of(dropping_, [](const Dropping& one) { return one.job->ended(); });
+  for (const auto& job : jobs_) {
+    if (job->ended() || job->granted_ms != 0) continue;
+    End(*job, State::kFailed, "The slots do not fit into the target's maxmemory");
+    failed = true;
+  }
+  return failed;
+}
+
+std::string SlotImports::Admit(const Session& source, const CommandRow& row, std::span<const std::string_view> argv) {
+  Job* job = Of(source);
   if (job == nullptr) return "ERR the import has ended";
+  job->checksum_before_command = job->checksum;
+  if (job->redis == nullptr) job->checksum.AddCommand(argv);
   if (row.group == Group::kScripting) {
     // Redis sends its function libraries before the keys. No source sends scripts, which could change any slot.
     return job->redis != nullptr && row.name == "restore" ? ""
@@ -416,6 +434,10 @@ void SlotImports::Cron() {
   std::erase_if(refused_, [&](const Refused& one) { return now_ms - one.since_ms > kCallsWithinMs; });
   for (const auto& job : jobs_) {
     if (job->ended()) continue;
+    // The source sends no ACK in the middle of a long value, so any input counts.
+    const Session* source = services_.clients.Find(job->session_id);
+    if (source != nullptr && std::exchange(job->input_bytes, source->network_in) != source->network_in)
+      job->heard_ms = now_ms;
     if (now_ms - job->heard_ms > services_.config.repl_timeout * 1000) {
       End(*job, State::kFailed, "The source stopped responding");
     } else if (now_ms - job->acknowledged_ms > kImportAckEveryMs) {

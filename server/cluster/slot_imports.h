@@ -43,6 +43,7 @@ class SlotImports final : public store::ChangeObserver {
   // Returns whether it was there to be cancelled.
   bool Cancel(const SlotMigration& record);
 
+  bool under_way() const { return !jobs_.empty(); }
   // It is asked for slots at this moment.
   bool RequestsSlotsFrom(const cluster::NodeId& source) const;
 
@@ -50,12 +51,16 @@ class SlotImports final : public store::ChangeObserver {
   // Its first words. They are answered when the keys that these slots have left behind are dropped; without an error
   // the session is the source's from then on.
   void Establish(Session& session, SlotMigration job);
-  void OnSubcommand(Session& session, std::string_view word);
-  // Why this command is no part of the source's import; empty if it is. It may change only the imported slots.
-  std::string Refusal(const Session& source, const CommandRow& row, std::span<const std::string_view> argv);
+  // `words` follow CLUSTER SYNCSLOTS.
+  void OnSubcommand(Session& session, std::span<const std::string_view> words);
+  // Call it once for each command of a source. Returns an error if the command changes more than the imported slots.
+  std::string Admit(const Session& source, const CommandRow& row, std::span<const std::string_view> argv);
   // True while a script runs: the source's commands must not become part of it. The sources resume after it.
   bool WaitsForScript();
   bool SendsSnapshot(const Session& source);  // and not yet the changes behind it
+  // The node is above its memory limit. Ends all imports, so that no key is evicted for them. Returns whether any has
+  // ended, or the keys of a failed one are still being dropped.
+  bool FailForLackOfMemory();
   // A command failed, or the connection ended.
   void Fail(const Session& session, std::string_view why);
 

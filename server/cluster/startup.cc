@@ -23,6 +23,7 @@ cluster::Options ClusterShell::CoreOptions() const {
   options.ping_interval_ms = config.cluster_ping_interval;
   options.replica_validity_factor = static_cast<int>(config.cluster_replica_validity_factor);
   options.migration_barrier = static_cast<int>(config.cluster_migration_barrier);
+  options.min_replicas_to_write = static_cast<int>(config.min_replicas_to_write);
   options.allow_replica_migration = config.cluster_allow_replica_migration;
   options.require_full_coverage = config.cluster_require_full_coverage;
   options.replica_no_failover = config.cluster_replica_no_failover;

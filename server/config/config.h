@@ -299,6 +299,7 @@ struct Config {
   int64_t cluster_replicas_per_shard;
   std::string cluster_join_secret;
   std::string cluster_join_secret_file;
+  bool cluster_replace_lost_shards;
 
   // Failover group
   std::string failover_group;

@@ -518,6 +518,9 @@ constexpr Option kOptions[] = {
         .Described("With cluster-shards, admit only nodes that prove that they know this text."),
     String<&Config::cluster_join_secret_file>("cluster-join-secret-file", "", kImmutable | kEmptyIsUnset)
         .Described("File that holds the join secret. It is read at the start, and cluster-join-secret overrides it."),
+    Bool<&Config::cluster_replace_lost_shards>("cluster-replace-lost-shards", "no")
+        .Described("With cluster-shards, give up the data of a shard once new nodes have the names of all its nodes. "
+                   "For caches without volumes."),
     Enum<&Config::cluster_preferred_endpoint_type>("cluster-preferred-endpoint-type", "ip", kEndpointChoices)
         .Described("Kind of address in redirections and in CLUSTER SLOTS."),
     Enum<&Config::cluster_voters>("cluster-voters", "primaries", kVoterChoices)

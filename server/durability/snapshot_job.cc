@@ -152,6 +152,7 @@ void SnapshotJob::HandOver() {
   if (format_ == Format::kCommands && checksums_) AddSum();
   held_bytes_max_ = std::max(held_bytes_max_, held_bytes());
   unconsumed_ += buffer_.size();
+  between_commands_ = commands_.at_boundary();
   std::string chunk;
   chunk.reserve(kChunkBytes + 4096);
   chunk.swap(buffer_);

@@ -49,6 +49,8 @@ class SnapshotJob final : public store::SnapshotVisitor {
   void RunToEnd();
   // Everything was handed to the sink.
   bool complete() const { return complete_; }
+  // In the format kCommands: whether the sink has got only whole commands so far. Long ones come in several pieces.
+  bool between_commands() const { return between_commands_; }
   // Once complete: whether what was handed over can be read back.
   persistence::Status status() const;
   void Consumed(size_t bytes) { unconsumed_ -= bytes; }
@@ -98,7 +100,7 @@ class SnapshotJob final : public store::SnapshotVisitor {
   std::vector<bool> announced_;
   KeyPace pace_;
   size_t unconsumed_ = 0;
-  bool complete_ = false;
+  bool complete_ = false, between_commands_ = true;
   int64_t interrupted_us_ = 0;  // when the last slice ran out of time; 0 = it ended otherwise
   size_t waiting_bytes_ = 0, waiting_values_bytes_ = 0, held_bytes_max_ = 0;
   std::deque<Waiting> waiting_;  // the first one is being told while walk_ is set

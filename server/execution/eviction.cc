@@ -132,7 +132,7 @@ Eviction::Result Eviction::EvictForCommand() {
     if (exceeded_since_us_ != 0) Note(Result::kEnough, MonotonicUs());
     return Result::kEnough;
   }
-  if (!Applies()) return Result::kEnough;
+  if (!Applies() || IsRelieved()) return Result::kEnough;
   const int64_t now_us = MonotonicUs();
   if (limit() != services_.config.maxmemory) WarnOfCeiling(now_us);
   if (services_.config.maxmemory_policy == Policy::kNoEviction) return Note(Result::kFull, now_us);
@@ -160,7 +160,7 @@ bool Eviction::Step() {
   running_ = false;
   const size_t excess = Excess();
   const int64_t now_us = MonotonicUs();
-  if (excess == 0 || !Applies() || services_.config.maxmemory_policy == Policy::kNoEviction) {
+  if (excess == 0 || !Applies() || services_.config.maxmemory_policy == Policy::kNoEviction || IsRelieved()) {
     if (excess == 0) Note(Result::kEnough, now_us);
     return false;
   }

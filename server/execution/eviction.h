@@ -53,6 +53,8 @@ class Eviction {
     ceiling_ = bytes;
     if (pressure == MemoryPressure::kCritical) guard_.ReadAgain();
   }
+  // `free_other_memory` is called before keys are evicted or writes refused. While it returns true, neither happens.
+  void SetRelief(std::function<bool()> free_other_memory) { free_other_memory_ = std::move(free_other_memory); }
   // Before a command; only while there is a limit.
   Result MakeRoom();
   // Background work: true while there is more to do at once.
@@ -65,6 +67,8 @@ class Eviction {
   // Runs what tells clients of changes at the end of a turn. If keys were evicted, its messages are counted as theirs.
   void Tell(const std::function<void()>& tell);
 
+  // What counts towards the limit.
+  size_t Used();
   // What the limit does not concern, as long as it takes memory.
   size_t NotCounted() const;
   // Milliseconds above the limit: since CONFIG RESETSTAT, and now if it is exceeded.
@@ -104,12 +108,12 @@ class Eviction {
   uint64_t ToldSoFar() const;
   // Takes off told_ what has been read.
   void SettleTold(int64_t now_us);
-  // What counts towards the limit.
-  size_t Used();
+  bool IsRelieved() { return free_other_memory_ != nullptr && free_other_memory_(); }
 
   Services& services_;
   MemoryMeter& meter_;
   const LazyFree& lazy_free_;
+  std::function<bool()> free_other_memory_;
   std::vector<Candidate> pool_;  // ascending by score
   uint64_t ceiling_ = 0;
   ContainerGuard guard_;

@@ -124,7 +124,8 @@ std::string Gates::WriteRefusal() const {
     if (const std::string_view refusal = services_.bus->SyncWriteRefusal(); !refusal.empty())
       return std::string(refusal);
   const Replication& replication = services_.replication;
-  if (!replication.is_replica() && !replication.EnoughReplicasToWrite())
+  if (!replication.is_replica() && !replication.EnoughReplicasToWrite() &&
+      (services_.cluster == nullptr || !services_.cluster->IsSpare()))
     return "NOREPLICAS Not enough good replicas to write.";
   if (replication.is_replica() && services_.config.replica_read_only)
     return "READONLY You can't write against a read only replica.";
@@ -161,11 +162,12 @@ bool Gates::ImportWaits(int64_t now_ms) {
 }
 
 std::string Gates::ImportRefusal(Session& source, const CommandRow& row, Argv argv) {
-  std::string refusal = services_.cluster->imports().Refusal(source, row, argv);
+  const bool full = IsFull();  // first, because it may end the import
+  std::string refusal = services_.cluster->imports().Admit(source, row, argv);
   if (refusal.empty())
     refusal = services_.permissions.Refusal(source, row, argv, source.db, Permissions::Context::kNone);
   if (!refusal.empty()) return refusal;
-  return IsFull() ? std::string(kOutOfMemoryRefusal) : WriteRefusal();
+  return full ? std::string(kOutOfMemoryRefusal) : WriteRefusal();
 }
 
 void Gates::EndImport(Session& session, std::string_view why) { services_.cluster->imports().Fail(session, why); }

@@ -17,7 +17,7 @@ struct Services;
 
 namespace tessera::search {
 
-inline constexpr std::string_view kIndexesSection = "search";
+inline constexpr std::string_view kIndexesSection = store::kSearchIndexesSection;
 
 class Indexer;
 

@@ -277,6 +277,7 @@ class Assessment {
     overview_.plan = plan.detail.empty() ? plan.state : plan.state + ": " + plan.detail;
     if (plan.state == "paused") Warn("The plan is paused, so the cluster does not repair itself");
     if (plan.state == "waiting") Warn("The plan is waiting: " + plan.detail);
+    if (plan.state == "done" && !plan.detail.empty()) Warn("The plan is done, but " + plan.detail);
   }
 
   void AddTotals() {

@@ -44,7 +44,7 @@ class ShapedCluster:
     def add(self, **options):
         index = len(self.servers)
         port = self._seed_ports[index] if index < len(self._seed_ports) else free_port()
-        server = Server(self.binary, port=port, cluster_announce_human_nodename=f"node-{index + 1}", **{**self.options, **options})
+        server = Server(self.binary, port=port, **{"cluster_announce_human_nodename": f"node-{index + 1}", **self.options, **options})
         if self.tls:
             server.options.update({"port": 0, "tls-port": port, "tls-cluster": "yes", "tls-replication": "yes"})
         server.client = lambda **more: self._connect(port, **more)

@@ -284,7 +284,7 @@ constexpr CommandRow kSubcommands[] = {
         Subcommand("slots", 2, kTells, InCluster<on::Slots>, "3.0.0", kPerNode,
                    "Lists the ranges of slots and the nodes that serve them.", {}, kNondeterministic, kSlotsHistory),
         "7.0.0", "`CLUSTER SHARDS`"),
-    OfAllDatabases(Subcommand("syncplan", -4, kAdmin | kNoScript | kNoMulti | kTells, InCluster<on::SyncPlan>, "7.2.0",
+    OfAllDatabases(Subcommand("syncplan", -3, kAdmin | kNoScript | kNoMulti | kTells, InCluster<on::SyncPlan>, "7.2.0",
                               kPerNode, "Exchanges reports and steps for the declared shape between nodes (internal).",
                               {}, kNondeterministic)),
     OfAllDatabases(Subcommand("syncslots", -3, kAdministers | kInStream | kSystemCommand, InCluster<on::SyncSlots>,

@@ -349,7 +349,7 @@ void Migration(CommandContext& ctx, ClusterShell& shell) {
 void SyncSlots(CommandContext& ctx, ClusterShell& shell) {
   ctx.PropagateNothing();
   Session& session = ctx.session;
-  if (session.kind == SessionKind::kSlotSource) return shell.imports().OnSubcommand(session, ctx.argv[2]);
+  if (session.kind == SessionKind::kSlotSource) return shell.imports().OnSubcommand(session, ctx.argv.subspan(2));
   if (IsReplay(session)) return ApplyReplicatedMigration(ctx, shell);
   if (session.of_node) return AnswerRedis(ctx, shell);
   if (!EqualsIgnoreCase(ctx.argv[2], "ESTABLISH")) {

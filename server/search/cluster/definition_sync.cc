@@ -228,15 +228,18 @@ void ShareChange(CommandContext& ctx, std::vector<std::string> entries, DropDocu
     ctx.PropagateIn(0, std::vector<std::string_view>(command.begin(), command.end()));
 
   std::vector<PeerClient::Request> requests;
+  std::vector<bool> has_slots;  // of each request's node; a spare has no documents
   bool shard_is_missing = false;
   for (const auto& [id, node] : services.cluster->core().nodes()) {
-    if (TakesDefinitions(node))
+    if (TakesDefinitions(node)) {
+      has_slots.push_back(node.slot_count > 0);
       requests.push_back({.peer = ClientPortOf(node.endpoint, ctx.config),
                           .commands = commands,
                           .timeout_ms = deletes ? kDeletionTimeoutMs : kSyncTimeoutMs,
                           .connect_timeout_ms = kConnectTimeoutMs});
-    else
+    } else {
       shard_is_missing |= node.slot_count > 0 && !node.is(cluster::kMyself);
+    }
   }
   // MULTI and scripts cannot wait. Their changes spread in the background.
   if (commands.empty() || services.unit.nested()) return reply(ctx.reply);
@@ -256,9 +259,9 @@ void ShareChange(CommandContext& ctx, std::vector<std::string> entries, DropDocu
   // The change has happened, so the reply is the same if the client is unblocked early.
   services.blocking.Block(ctx.session, BlockKind::kExternal, 0,
                           [finish = std::move(finish)](Session& session, WakeReason) { finish(session.reply); });
-  wait->call = services.peers.CallAll(std::move(requests), [&services, &session = ctx.session, raw = wait.get()](
+  wait->call = services.peers.CallAll(std::move(requests), [&services, &session = ctx.session, raw = wait.get(), has_slots](
                                                                const std::vector<PeerClient::Result>& results) {
-    raw->incomplete |= !std::ranges::all_of(results, Succeeded);
+    for (size_t i = 0; i < results.size(); ++i) raw->incomplete |= has_slots[i] && !Succeeded(results[i]);
     services.blocking.Wake(session, WakeReason::kReady);
   });
 }

@@ -1,0 +1,110 @@
+#include "cluster/shape/moves.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <cstdlib>
+#include <numeric>
+
+#include "cluster/shape/guards.h"
+#include "cluster/shape/steps.h"
+
+namespace tessera::cluster::shape {
+namespace {
+
+// In one migration, as estimated from the source's average.
+constexpr uint64_t kBytesAtOnce = 64 << 20;
+// No slot moves while every shard is within this fraction of its share.
+constexpr int kBalanceTolerance = 100;
+
+// By how many slots each shard exceeds its share. The shards with the most slots keep the remainder.
+std::vector<int> Surpluses(const std::vector<Shard>& shards) {
+  std::vector<size_t> order(shards.size());
+  std::iota(order.begin(), order.end(), 0);
+  std::ranges::stable_sort(order, {}, [&](size_t i) { return -shards[i].slots(); });
+  std::vector<int> surpluses(shards.size());
+  for (size_t rank = 0; rank < order.size(); ++rank) {
+    const size_t share = kSlotCount / shards.size() + (rank < kSlotCount % shards.size() ? 1 : 0);
+    surpluses[order[rank]] = shards[order[rank]].slots() - static_cast<int>(share);
+  }
+  return surpluses;
+}
+
+// A node gets the functions and indexes of `owner` before its first slots. It may have older ones from an earlier role.
+std::optional<Plan> PrepareForSlots(const Member& node, const Member& owner) {
+  const Report &own = *node.report, &wanted = *owner.report;
+  if (own.revision == 0 || wanted.revision == 0) return std::nullopt;
+  if (own.functions != wanted.functions && (own.slots == 0 || own.functions == 0))
+    return StepFor(node, Step::Kind::kCopyFunctions,
+                   fmt::format("copying the functions from {} to {}", owner.label, node.label), owner.id);
+  if (own.indexes != wanted.indexes && own.slots == 0)
+    return Plan{State::kWorking, fmt::format("waiting for {} to get the search indexes of {}", node.label, owner.label)};
+  return std::nullopt;
+}
+
+Plan Claim(const Layout& layout, const Shard& to, int count) {
+  const Shard& largest = *std::ranges::max_element(layout.shards, {}, &Shard::slots);
+  if (largest.slots() > 0)
+    if (std::optional<Plan> preparation = PrepareForSlots(*to.primary, *largest.primary)) return *preparation;
+  return StepFor(*to.primary, Step::Kind::kClaim, fmt::format("assigning {} slots to {}", count, to.primary->label), {},
+                 count);
+}
+
+Plan Migrate(const Shard& from, const Shard& to, int wanted, const Shape& shape) {
+  const uint64_t slot_bytes = from.primary->report->data_bytes / static_cast<uint64_t>(from.slots()) + 1;
+  const int most = static_cast<int>(std::clamp<uint64_t>(kBytesAtOnce / slot_bytes, 1, kSlotsAtOnce));
+  // Batches of equal size leave no remainder that is small enough to be tolerated.
+  const int batches = (wanted + most - 1) / most;
+  const int count = wanted / batches;
+  std::optional<Plan> first = FindObstacleToMove(from, to, slot_bytes * static_cast<uint64_t>(count), shape);
+  if (!first) first = PrepareForSlots(*to.primary, *from.primary);
+  if (first) return *first;
+  return StepFor(*from.primary, Step::Kind::kMigrate,
+                 fmt::format("moving {} slots from {} to {}", count, from.primary->label, to.primary->label),
+                 to.primary->id, count);
+}
+
+// A shard that lacks a replica can get one only from the shard that is being dissolved. The complete shards take those
+// slots first, beyond their share.
+std::optional<Plan> FreeNodesForRepair(const Layout& layout, const Shape& shape) {
+  const Shard& from = layout.dissolved.front();
+  const auto is_incomplete = [](const Shard& shard) { return !HasEnoughReplicas(shard); };
+  if (std::ranges::none_of(layout.shards, is_incomplete)) return std::nullopt;
+  std::vector<const Shard*> shards;
+  for (const Shard& shard : layout.shards) shards.push_back(&shard);
+  std::ranges::stable_sort(shards, {}, &Shard::slots);
+  for (const Shard* to : shards)
+    if (Plan plan = Migrate(from, *to, from.slots(), shape); plan.state != State::kWaiting) return plan;
+  return std::nullopt;
+}
+
+}  // namespace
+
+std::optional<Plan> NextMove(const Observation& observation, const Shape& shape, const Layout& layout) {
+  const std::vector<Shard>& shards = layout.shards;
+  if (shards.empty()) return std::nullopt;
+  const std::vector<int> surpluses = Surpluses(shards);
+  int unowned = kSlotCount;
+  for (const Member& member : observation.members) unowned -= member.slots;
+  const int tolerance = std::max(1, kSlotCount / static_cast<int>(shards.size()) / kBalanceTolerance);
+  const bool balanced = std::ranges::all_of(surpluses, [&](int surplus) { return std::abs(surplus) <= tolerance; });
+  const bool dissolves = !layout.dissolved.empty();
+  if (balanced && unowned == 0 && !dissolves) return std::nullopt;
+
+  const auto rich = static_cast<size_t>(std::ranges::find_if(surpluses, [](int surplus) { return surplus > 0; }) -
+                                        surpluses.begin());
+  std::optional<Plan> obstacle;
+  for (size_t needy = 0; needy < shards.size(); ++needy) {
+    const int lack = -surpluses[needy];
+    if (lack <= 0) continue;
+    if (unowned > 0) return Claim(layout, shards[needy], std::min(unowned, lack));
+    const Shard& from = dissolves ? layout.dissolved.front() : shards[rich];
+    Plan plan = Migrate(from, shards[needy], std::min(dissolves ? from.slots() : surpluses[rich], lack), shape);
+    if (plan.state != State::kWaiting) return plan;
+    if (!obstacle) obstacle = std::move(plan);
+  }
+  if (std::optional<Plan> plan = dissolves ? FreeNodesForRepair(layout, shape) : std::nullopt) return plan;
+  return obstacle;
+}
+
+}  // namespace tessera::cluster::shape

@@ -1,0 +1,44 @@
+#include "server/cluster/shape_memory.h"
+
+#include <algorithm>
+
+#include "server/cluster/cluster_shell.h"
+#include "server/config/config.h"
+#include "server/execution/eviction.h"
+#include "server/memory/memory_meter.h"
+#include "server/replication/replication.h"
+#include "server/store/keyspace.h"
+
+namespace tessera {
+namespace {
+
+// Search indexes and the allocator return memory a little after the keys have gone.
+constexpr int64_t kMemoryReturnsWithinMs = 2000;
+// The slots may have become smaller by then. A higher limit allows the next attempt at once.
+constexpr int64_t kRetryAfterOverflowMs = 60'000;
+
+uint64_t Minus(uint64_t a, uint64_t b) { return a - std::min(a, b); }
+
+}  // namespace
+
+// The data is measured instead of counted, so that it includes search indexes and whatever else grows with the keys.
+void ShapeMemory::Describe(cluster::shape::Local& local) const {
+  const store::Keyspace& keyspace = services_.keyspace;
+  const Backlog* backlog = services_.replication.backlog();
+  const uint64_t overhead = services_.memory.startup_bytes() + (backlog != nullptr ? backlog->size() : 0);
+  const uint64_t free_in_pages = Minus(keyspace.mapped_bytes(), keyspace.entry_bytes());
+  local.data_bytes = std::max<uint64_t>(keyspace.entry_bytes() + keyspace.heap_bytes(),
+                                        Minus(services_.eviction.Used(), overhead + free_in_pages));
+  const uint64_t limit = services_.eviction.limit();
+  if (limit == 0) return;
+  local.capacity_bytes = std::max<uint64_t>(1, Minus(limit, overhead));
+  local.out_of_memory =
+      overflow_ && limit <= overflow_->limit_bytes && local.now - overflow_->freed_ms < kRetryAfterOverflowMs;
+}
+
+bool ShapeMemory::FreeImports(int64_t now_ms) {
+  if (services_.cluster->imports().FailForLackOfMemory()) overflow_ = {services_.eviction.limit(), now_ms};
+  return overflow_ && now_ms - overflow_->freed_ms < kMemoryReturnsWithinMs;
+}
+
+}  // namespace tessera

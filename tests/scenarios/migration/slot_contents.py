@@ -1,0 +1,47 @@
+#!/usr/bin/env python3
+"""An atomic slot migration delivers every value unchanged."""
+
+import os
+import sys
+import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+from support.cluster import node_id
+from support.large_values import digests, write_large_values
+from support.scenario import case, contains, equal, main
+from support.shards import SLOT, Shards, ended_migration, keys_in_slot, last_migration
+from support.wait import eventually
+
+
+@case
+def a_heartbeat_does_not_enter_a_large_value(options):
+    shards = Shards(options.server, enable_debug_command="yes")
+    with shards.source.client() as client:
+        keys = write_large_values(client, "{b}", 36 << 20, 20_000)
+        expected = digests(client, keys)
+    # The target stops reading while heartbeats are due, so the source waits in the middle of a command each time.
+    shards.target.call("CLIENT", "PAUSE", 1200, "WRITE")
+    shards.begin_move()
+    while last_migration(shards.source)["state"] not in (b"success", b"failed"):
+        time.sleep(1.23)
+        shards.target.call("CLIENT", "PAUSE", 1200, "WRITE")
+    equal(ended_migration(shards.source), ("success", ""))
+    with shards.target.client() as client:
+        equal(digests(client, keys), expected)
+
+
+@case
+def the_target_refuses_data_with_a_wrong_checksum(options):
+    shards = Shards(options.server)
+    with shards.target.client() as link:
+        link.ok("CLUSTER", "SYNCSLOTS", "ESTABLISH", "SOURCE", node_id(shards.source), "NAME", "a" * 40, "SLOTSRANGE", SLOT, SLOT)
+        link.send("SET", "{b}key", "damaged")
+        link.send("CLUSTER", "SYNCSLOTS", "CHECKSUM", "0123456789abcdef")
+        link.send("CLUSTER", "SYNCSLOTS", "SNAPSHOT-EOF")
+        eventually(lambda: last_migration(shards.target)["state"] == b"failed", 10, "the import fails")
+    contains(last_migration(shards.target)["message"], b"checksum")
+    eventually(lambda: keys_in_slot(shards.target) == 0)
+
+
+if __name__ == "__main__":
+    main()
