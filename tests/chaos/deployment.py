@@ -1,29 +1,28 @@
 """The nodes of a run and what an operator does with them, for each shape: a cluster, a failover group, and one primary with its replicas.
 
-A shard is a fixed list of nodes. Roles change, also by surprise on a busy machine, so they are always read from the nodes.
+A shard is a fixed list of nodes, except with a declared shape (declared.py). Roles change, also by surprise on a busy machine, so they are always read from the nodes.
 """
 
 from support.cluster import parse_nodes
 from support.resp import ReplyError
-from support.slots import SLOTS
+from support.slots import SLOTS, key_slot
 from support.wait import TimedOut
 
 from .node import NOT_YET, PATIENCE_S, Node, wait_for
 
 
 class Deployment:
-    SHARDS = 1
-
     def __init__(self, setup, logs, network):
         self.setup, self.network = setup, network
         places = iter(network.hosts if network else ())
         # The peer begins as the primary of the first shard and as a replica in the second.
         peers = {(0, 0), (1, 1)} if setup.peer else ()
         self.shards = [
-            [Node(f"{'abc'[shard]}{member}", setup, logs, next(places, None), (shard, member) in peers) for member in range(1 + setup.replicas)]
-            for shard in range(self.SHARDS)
+            [Node(f"{'abcd'[shard]}{member}", setup, logs, next(places, None), (shard, member) in peers) for member in range(1 + setup.replicas)]
+            for shard in range(setup.shards)
         ]
         self.nodes = [node for shard in self.shards for node in shard]
+        self.nodes += [Node(f"spare{number}", setup, logs, next(places, None)) for number in range(setup.spares)]
 
     def start(self):
         for node in self.nodes:
@@ -92,6 +91,10 @@ class Deployment:
                     return f"{replica} does not follow {primary}"
                 if info["master_replid"] != infos[primary]["master_replid"]:
                     return f"{replica} has another replication id than {primary}"
+                if self.setup.synchronous and info.get("in_sync") != "1":
+                    return f"{replica} is not in the in-sync set"
+            if self.setup.synchronous and infos[primary].get("sync_accepts_writes") != "1":
+                return f"{primary} refuses writes"
         return None
 
     def _request_failover(self, replica, *command):
@@ -201,11 +204,9 @@ class Group(Deployment):
 
 
 class Cluster(Deployment):
-    SHARDS = 3
-
     def _join(self):
         for number, (primary, *_) in enumerate(self.shards):
-            primary.call("CLUSTER", "ADDSLOTSRANGE", number * SLOTS // self.SHARDS, (number + 1) * SLOTS // self.SHARDS - 1)
+            primary.call("CLUSTER", "ADDSLOTSRANGE", number * SLOTS // len(self.shards), (number + 1) * SLOTS // len(self.shards) - 1)
             primary.call("CLUSTER", "SET-CONFIG-EPOCH", number + 1)
         for node in self.nodes[1:]:
             self._meet(node)
@@ -230,6 +231,12 @@ class Cluster(Deployment):
 
     def owns(self, node, slot):
         return any(first <= slot <= last for first, last in self.myself(node).ranges)
+
+    def owns_key(self, node, key):
+        return self.owns(node, key_slot(key))
+
+    def owner_of_key(self, key):
+        return self.owner(key_slot(key))
 
     def owner(self, slot):
         def only_owner():

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from support.slots import key_slot
 
-from . import faults
+from . import bulk, faults, reshaping
 from .migration import AtomicMove, KeyMove
 from .node import wait_for
 from .workload import TAGS
@@ -18,10 +18,18 @@ class Event:
     elections: bool = False  # it needs nodes that elect: a cluster or a failover group
     isolation: bool = False  # it needs namespaces, for a partition or a small disk
     peers: str = "without"  # runs with Redis or Valkey: "without" them, "also" with them, or "only" with them
+    declared: str = "also"  # the same for a declared shape. Its plan would undo some events, or change their shards meanwhile
+    synchronous: bool = True  # False: it expects writes that synchronous replication would refuse
 
     def fits(self, setup, isolated):
-        with_peers = self.peers != ("without" if setup.peer else "only")
-        return (setup.elects or not self.elections) and with_peers and (setup.cluster or not self.cluster_only) and (isolated or not self.isolation)
+        return (
+            self.peers != ("without" if setup.peer else "only")
+            and self.declared != ("without" if setup.declared else "only")
+            and (self.synchronous or not setup.synchronous)
+            and (setup.elects or not self.elections)
+            and (setup.cluster or not self.cluster_only)
+            and (isolated or not self.isolation)
+        )
 
 
 def _any_fault(world, node):
@@ -291,11 +299,11 @@ EVENTS = {
     "primary-dies": Event(_at("any_primary", faults.die), peers="also"),
     "hand-over": Event(_at("any_primary", faults.terminate), peers="also"),
     "restart-replica": Event(_at("any_replica", faults.terminate), peers="also"),
-    "rolling-restart": Event(rolling_restart, elections=True),
+    "rolling-restart": Event(rolling_restart, elections=True, declared="without"),
     "restart-from-rdb": Event(_at("any_node", faults.restart_from_rdb)),
     "crash": Event(_at("any_node", faults.crash)),
     "crash-of-all": Event(crash_of_all),
-    "crash-of-all-with-lost-volume": Event(crash_of_all_with_lost_volume, elections=True),
+    "crash-of-all-with-lost-volume": Event(crash_of_all_with_lost_volume, elections=True, declared="without"),
     "lost-aof": Event(_at("any_primary", faults.lose_aof), elections=True),
     "freeze": Event(_at("any_node", faults.freeze)),
     "lost-volume": Event(_at("any_node", faults.lose_volume)),
@@ -305,18 +313,30 @@ EVENTS = {
     "full-sync": Event(full_sync, peers="also"),
     "crash-in-full-sync": Event(crash_in_full_sync),
     "isolate-primary": Event(_at("any_primary", faults.isolate), isolation=True),
-    "cut-replica": Event(cut_replica, isolation=True),
+    "cut-replica": Event(cut_replica, isolation=True, synchronous=False),
     "full-disk": Event(full_disk, isolation=True),
     "hand-over-from-full-disk": Event(hand_over_from_full_disk, elections=True, isolation=True),
-    "hand-over-to-full-disk": Event(hand_over_to_full_disk, isolation=True),
+    "hand-over-to-full-disk": Event(hand_over_to_full_disk, isolation=True, synchronous=False),
     "eviction": Event(eviction, peers="also"),
     "flush": Event(flush, peers="also"),
-    "fault-in-atomic-migration": Event(fault_in_atomic_migration, cluster_only=True),
-    "fault-after-atomic-migration": Event(fault_after_atomic_migration, cluster_only=True),
-    "source-dies-after-migration": Event(source_dies_after_migration, cluster_only=True),
-    "migration-from-cut-source": Event(_migration_with_cut("source"), cluster_only=True, isolation=True),
-    "migration-to-cut-target": Event(_migration_with_cut("target"), cluster_only=True, isolation=True),
+    "fault-in-atomic-migration": Event(fault_in_atomic_migration, cluster_only=True, declared="without"),
+    "fault-after-atomic-migration": Event(fault_after_atomic_migration, cluster_only=True, declared="without"),
+    "source-dies-after-migration": Event(source_dies_after_migration, cluster_only=True, declared="without"),
+    "migration-from-cut-source": Event(_migration_with_cut("source"), cluster_only=True, isolation=True, synchronous=False, declared="without"),
+    "migration-to-cut-target": Event(_migration_with_cut("target"), cluster_only=True, isolation=True, synchronous=False, declared="without"),
     "eviction-in-atomic-migration": Event(eviction_in_atomic_migration, cluster_only=True),
     "fault-in-key-migration": Event(fault_in_key_migration, cluster_only=True),
     "fault-after-key-migration": Event(fault_after_key_migration, cluster_only=True),
+    "large-values-in-atomic-migration": Event(bulk.large_values_in_atomic_migration, cluster_only=True),
+    "large-values-in-key-migration": Event(bulk.large_values_in_key_migration, cluster_only=True),
+    "large-values-in-files": Event(bulk.large_values_in_files),
+    "backup-under-writes": Event(bulk.backup_under_writes),
+    "backup-and-restore": Event(bulk.backup_and_restore),
+    "refused-restore": Event(bulk.restore_into_a_shard_that_refuses_writes),
+    "change-of-shape": Event(reshaping.change_of_shape, declared="only"),
+    "fault-in-change-of-shape": Event(reshaping.fault_in_change_of_shape, declared="only"),
+    "lost-replica-in-shrink": Event(reshaping.lost_replica_in_shrink, declared="only"),
+    "shrink-without-memory": Event(reshaping.shrink_without_memory, declared="only"),
+    "drain": Event(reshaping.drain, declared="only"),
+    "replicas-of-one-shard-die": Event(reshaping.replicas_of_one_shard_die, declared="only"),
 }

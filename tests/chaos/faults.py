@@ -171,4 +171,9 @@ def memory_shortage(world, node):
     wait_for(evicts, f"{node} evicts keys")
     yield
     world.note("lift the memory limit of {}", node)
-    wait_for(lambda: node.call("CONFIG", "SET", "maxmemory", 0, "maxmemory-policy", "noeviction"), f"{node} accepts CONFIG SET")
+    restore_memory_limit(world, node)
+
+
+def restore_memory_limit(world, node):
+    words = [word for option in world.setup.memory_options.items() for word in option]
+    wait_for(lambda: node.call("CONFIG", "SET", *words), f"{node} accepts CONFIG SET")

@@ -14,6 +14,7 @@ from .arguments import SCRATCH_DATABASES
 from .contents import differences, read_contents
 from .history import Judge
 from .node import PATIENCE_S, wait_for
+from .residents import Residents
 from .search import create_index, disagreements
 from .workload import TAGS
 
@@ -46,15 +47,21 @@ class Invariants:
         self._previous = {}
         self._deleted = set()
         self._needs_index = True
+        self.residents = Residents(deployment)
         self._index_findings = {}
         self.judged_writes = self.excused_writes = 0
 
-    def check(self, allowances, shards_with_files):
-        """Raises a Violation. Loading files takes long, so that is done only for the given shards."""
+    def check(self, allowances, touched_nodes):
+        """Raises a Violation. Loading files takes long, so that is done only for the shards of the given nodes."""
         findings = self._index_findings = {}
         if self._needs_index and not self._setup.peer:
             create_index(self._deployment.primary(self._deployment.shards[0]))
+            self.residents.create()
             self._needs_index = False
+        if not self._setup.peer:
+            findings["data that no client changes is not as it was"] = self._in_the_end(self.residents.findings)
+            findings["a query over all shards was incomplete"] = self._workload.take_incomplete_queries()
+            self._workload.residents_exist = True
         if self._setup.cluster:
             findings["a slot is open"] = self._in_the_end(self._open_slots)
             findings["a node keeps keys of a slot that it does not own"] = self._in_the_end(self._foreign_keys)
@@ -64,7 +71,7 @@ class Invariants:
             primary = self._deployment.primary(shard)
             held = self._read(primary)
             data |= held
-            for name, copy in self._copies(primary, shard in shards_with_files):
+            for name, copy in self._copies(primary, any(node in shard for node in touched_nodes)):
                 findings[f"{name} differs from the primary {primary}"] = differences(held, "primary", copy, "copy   ")
         findings["a key that no client wrote has changed"] = self._changes_of_resting_keys(data, allowances)
         findings["a deleted key has returned"] = [f"{key} in database {database}" for database, key in self._deleted & data.keys()]
@@ -75,10 +82,18 @@ class Invariants:
         self._previous = data
         self._delete(keys)
 
+    def read_all(self):
+        """What the primaries hold, as `read_contents` gives it."""
+        data = {}
+        for shard in self._deployment.shards:
+            data |= read_contents(self._deployment.primary(shard), self._setup.databases, self._setup.exact_streams, self._setup.cluster)
+        return data
+
     def expect_flush(self, is_flushed):
         """Keys for which `is_flushed(database, key)` holds were deleted on purpose since the last check."""
         self._previous = {place: value for place, value in self._previous.items() if not is_flushed(*place)}
         self._needs_index = True
+        self._workload.residents_exist = False
 
     def _in_the_end(self, find):
         try:

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs of run.py with one seed after the other, in all shapes, until the time is over. It goes on after a failure, and keeps the
+"""Runs of run.py with one seed after the other, some with a peer, until the time is over. It goes on after a failure, and keeps the
 output, logs and files of each run that failed."""
 
 import argparse
@@ -16,8 +16,7 @@ sys.path.insert(0, os.path.dirname(HERE))
 from support.namespaces import SKIPPED
 from support.scenario import add_server_options
 
-KINDS = (["--shape", "cluster"], ["--shape", "standalone"], ["--shape", "group"], ["--peer", "redis"], ["--shape", "all-voters"], ["--peer", "valkey"],
-         ["--shape", "cluster"], ["--shape", "standalone", "--peer", "redis"], ["--shape", "cluster"], ["--shape", "standalone", "--peer", "valkey"])  # fmt: skip
+KINDS = ([], [], [], [], ["--peer", "redis"], [], [], [], [], ["--peer", "valkey"])
 
 
 def main():

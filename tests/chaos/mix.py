@@ -20,10 +20,13 @@ class Request:
 class Vocabulary:
     """The generators that every server of a run understands. `server` is an empty Tessera, `peer` another server or None."""
 
-    def __init__(self, server, peer=None, cluster=False, databases=1):
+    def __init__(self, server, peer=None, cluster=False, databases=1, functions=True):
         names = write_commands(server) & write_commands(peer or server)
         if databases == 1:
             names -= {"flushdb", "swapdb", "move"}
+        if not functions:
+            names -= {name for name in names if name.startswith("function|")}
+        self.functions = functions
         if cluster:
             names -= {"swapdb"}
         if cluster and peer and "valkey_version" in peer.info("server"):
@@ -70,6 +73,8 @@ class Mix:
         if succeeded is not None and (name := self._chance.choice(self._names)) not in succeeded:
             return Request(name, self.commands(name, prefix))
         form = "plain" if self._blocking else self._chance.choices(("plain", "multi", "eval", "fcall", "odd"), (12, 3, 2, 1, 2))[0]
+        if form == "fcall" and not self._vocabulary.functions:
+            form = "eval"
         if form == "odd" and self._odd.rows:
             return Request(None, [self._odd.draw(prefix)])
         name = self._draw_name()

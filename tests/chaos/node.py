@@ -3,6 +3,7 @@
 import os
 import shutil
 
+from support.cluster import parse_nodes
 from support.process import Server
 from support.resp import ReplyError
 from support.volume import Volume
@@ -10,6 +11,7 @@ from support.wait import eventually
 
 # For anything that must happen. Only a failing run waits this long.
 PATIENCE_S = 60
+DISK_MEGABYTES = 48
 # What a node that is starting, loading or changing its role may answer.
 NOT_YET = (OSError, ReplyError)
 
@@ -22,7 +24,7 @@ class Node(Server):
     def __init__(self, name, setup, logs, place=None, is_peer=False):
         """`place` is a Host of support/namespaces.py. Without one the node can be neither cut off nor given a full disk."""
         self.name, self.setup, self.place, self.is_peer = name, setup, place, is_peer
-        self.volume = Volume(megabytes=48) if place else None
+        self.volume = Volume(megabytes=DISK_MEGABYTES) if place else None
         self._connection = None
         config_file = os.path.join(logs, f"{name}.conf")
         with open(config_file, "w") as file:
@@ -78,7 +80,10 @@ class Node(Server):
         self.call("CONFIG", "SET", *(word for name, value in options.items() for word in (name.replace("_", "-"), value)))
 
     def is_primary(self):
-        return self.info("replication")["role"] == "master"
+        """A spare is none."""
+        if self.info("replication")["role"] != "master":
+            return False
+        return not self.setup.declared or any("myself" in entry.flags and entry.ranges for entry in parse_nodes(self.call("CLUSTER", "NODES")).values())
 
     def id(self):
         return self.call("CLUSTER", "MYID").decode()

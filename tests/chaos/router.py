@@ -10,7 +10,7 @@ _TRY_ELSEWHERE = ("MOVED", "ASK", "READONLY", "CLUSTERDOWN", "LOADING", "MASTERD
 
 
 class Unknown(Exception):
-    """The request was sent, and the connection broke or timed out."""
+    """The request was sent, and the connection broke or timed out, or the reply was UNCOMMITTED."""
 
 
 class Router:
@@ -54,6 +54,13 @@ class Router:
             node = self._by_port.get(int(refusal.rsplit(b":", 1)[1])) if refusal.code in ("MOVED", "ASK") else None
         return None, None
 
+    def request_at(self, node, command):
+        """The reply of this node, or None."""
+        try:
+            return (self._send(node, 0, [command], asking=False) or [None])[0]
+        except Unknown:
+            return None
+
     def follow_up(self, node, command):
         """The reply to one more command on the connection of the last request, or None."""
         try:
@@ -80,6 +87,8 @@ class Router:
         except OSError:
             self._disconnect(node)
             raise Unknown from None
+        if any(isinstance(reply, Error) and reply.code == "UNCOMMITTED" for reply in replies):
+            raise Unknown
         if replies[0] != b"OK":
             raise ProtocolViolation(f"{node} answers SELECT {database} with {replies[0]}")
         return [reply for reply, (_, wanted) in zip(replies, sent) if wanted]

@@ -19,7 +19,7 @@ sys.path[:1] = [TESTS, os.path.join(TESTS, "compat")]
 from chaos.events import EVENTS
 from chaos.invariants import Violation
 from chaos.node import wait_for
-from chaos.setup import PEER_VARIABLES, Setup
+from chaos.setup import PEER_VARIABLES, SHAPES, Setup
 from chaos.world import World
 from support import namespaces, process, volume
 from support.scenario import add_server_options, resolve
@@ -30,14 +30,16 @@ def parse_options():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     add_server_options(parser)
     parser.add_argument("--seed", type=int, default=random.randrange(10**9), help="default: a new one")
-    parser.add_argument("--shape", choices=("cluster", "all-voters", "group", "standalone"), default="cluster")
+    parser.add_argument("--shape", choices=SHAPES, help="default: the seed decides")
+    parser.add_argument("--set", nargs="+", default=[], metavar="FIELD=NUMBER",
+                        help="fix a part of the setup: shards, replicas, spares, zones, megabits or min_sync_replicas; `none` is allowed too")  # fmt: skip
     parser.add_argument("--peer", choices=PEER_VARIABLES, help="some nodes are Redis 8 ($TESSERA_REDIS_8) or Valkey 9 ($TESSERA_VALKEY)")
     parser.add_argument("--events", nargs="+", choices=EVENTS, default=list(EVENTS), metavar="EVENT", help=f"default: all of {', '.join(EVENTS)}")
     parser.add_argument("--rounds", type=int, help="number of events; default: each once. None comes again before all have come")
     parser.add_argument("--loose-streams", action="store_true", help="for older versions: do not compare idle consumers, delivery counts and times")
     parser.add_argument("--logs", help="folder that keeps the logs and files of a failed run (default: a new one)")
     options = parser.parse_args()
-    if options.shape in ("group", "all-voters") and options.peer:
+    if options.shape in ("group", "all-voters", "declared") and options.peer:
         parser.error(f"--shape {options.shape} has only Tessera nodes")
     return options
 
@@ -72,7 +74,9 @@ def report(world, options, error, logs):
         node.kill()
         shutil.copytree(node.directory, os.path.join(kept, node.name), ignore=shutil.ignore_patterns("ballast"), dirs_exist_ok=True)
         print(f"--- the end of the log of {node} ---", *node.log().splitlines()[-12:], sep="\n")
-    repeat = [sys.argv[0], "--server", options.server, "--seed", options.seed, "--shape", options.shape]
+    repeat = [sys.argv[0], "--server", options.server, "--seed", options.seed]
+    repeat += ["--shape", options.shape] if options.shape else []
+    repeat += ["--set", *options.set] if options.set else []
     repeat += ["--peer", options.peer] if options.peer else []
     repeat += ["--loose-streams"] if options.loose_streams else []
     repeat += ["--rounds", options.rounds] if options.rounds else []
@@ -92,7 +96,8 @@ def main():
     if no_isolation := namespaces.try_to_enter(mounts=True):
         print(f"without partitions and full disks: {no_isolation}")
     options.server = resolve(options.server)
-    setup = Setup.draw(options.seed, options.server, options.shape, options.peer, options.loose_streams)
+    fixed = {name: None if value == "none" else int(value) for name, value in (word.split("=") for word in options.set)}
+    setup = Setup.draw(options.seed, options.server, options.shape, options.peer, options.loose_streams, fixed)
     names = [name for name in options.events if EVENTS[name].fits(setup, not no_isolation)]
     if not names:
         namespaces.skip("none of these events can happen in this setup")

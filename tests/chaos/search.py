@@ -11,7 +11,7 @@ _VALUES = (b"a", b"b", b"1")
 def create_index(primary):
     """In a cluster, a flush may have left the index."""
     command = ("FT.CREATE", "hashes", "SCHEMA", _FIELD, "AS", "first", "TAG", "CASESENSITIVE", "SEPARATOR", "\0", "1", "TEXT")
-    wait_for(lambda: primary.call("FT._LIST") or primary.call(*command), f"{primary} creates the index")
+    wait_for(lambda: b"hashes" in primary.call("FT._LIST") or primary.call(*command), f"{primary} creates the index")
 
 
 def disagreements(server, contents):

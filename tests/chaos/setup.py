@@ -1,17 +1,27 @@
-"""What a run's seed decides before any server starts: the shape, security, threads and options."""
+"""What a run's seed decides before any server starts: the shape, durability, security, threads, links and options."""
 
 import os
 import random
+import re
 from dataclasses import dataclass, field
 
 from generator import SETTINGS
 from support.certificates import Authority
+from support.scenario import ROOT
 
 from .arguments import DATABASES
 
 NODE_TIMEOUT_MS = 2000
 PEER_VARIABLES = {"redis": "TESSERA_REDIS_8", "valkey": "TESSERA_VALKEY"}
+SHAPES = ("cluster", "all-voters", "declared", "group", "standalone")
 _PASSWORD = "secret"
+
+
+def _node_user():
+    """The rules that the manual gives to `masteruser`, with those for all of Tessera's features."""
+    with open(os.path.join(ROOT, "docs/guides/users.md")) as page:
+        rules = re.search(r"^ *user node on \S+ (.*)$", page.read(), re.M)[1]
+    return f"user node on >{_PASSWORD} {rules} +dump +cluster|syncplan +ft._shard +ft._apply +ft._versions +ts._shard\n"
 
 
 @dataclass
@@ -28,12 +38,20 @@ class Setup:
     tls: bool
     io_threads: int
     compacts: bool  # the nodes move every block in memory all the time
+    declared: bool = False  # a cluster with a declared shape
+    shards: int = 1  # at the start
+    spares: int = 0  # at the start, with a declared shape
+    zones: int = 0
+    min_sync_replicas: int = None  # None: replication is asynchronous
+    megabits: int = None  # of each node's link; None: unlimited
     options: dict = field(default_factory=dict)
 
     @classmethod
-    def draw(cls, seed, server, shape, peer, loose_streams):
+    def draw(cls, seed, server, shape, peer, loose_streams, fixed):
+        """`shape` may be None. `fixed` has values of fields that are not to be drawn."""
         chance = random.Random(f"{seed}:setup")
-        cluster = shape in ("cluster", "all-voters")
+        shape = shape or random.Random(f"{seed}:shape").choice(("cluster", "standalone") if peer else (*SHAPES, "declared"))
+        cluster = shape in ("cluster", "all-voters", "declared")
         setup = cls(
             server=server,
             cluster=cluster,
@@ -56,9 +74,37 @@ class Setup:
             "repl-diskless-load": chance.choice(("disabled", "swapdb", "on-empty-db")),
             **chance.choice(SETTINGS),
         }
+        setup.declared, setup.shards = shape == "declared", 3 if cluster else 1
+        if not peer:
+            setup._draw_own_features(random.Random(f"{seed}:features"))
+        vars(setup).update(fixed)
+        if setup.synchronous:
+            setup.min_sync_replicas = min(setup.min_sync_replicas, setup.replicas)
         if setup.all_voters:
             setup.options["cluster-voters"] = "all"
         return setup
+
+    def _draw_own_features(self, chance):
+        if self.elects and chance.random() < 0.5:
+            self.min_sync_replicas = chance.choice((0, 1, 1, 2))
+        if self.declared:
+            self.shards = chance.choice((3, 4)) if self.replicas == 1 else 3
+            self.spares, self.zones = chance.choice((0, 1, 2)), chance.choice((0, 0, 2, 3))
+        if self.cluster and self.security == "acl" and chance.random() < 0.5:
+            self.security = "acl with a node user"
+        self.megabits = chance.choice((None, None, 100))
+        self.memory_options = {
+            "maxmemory": chance.choice((0, "1gb")),
+            "maxmemory-policy": chance.choice(("noeviction", "allkeys-lru", "volatile-lfu")),
+        }
+
+    @property
+    def synchronous(self):
+        return self.min_sync_replicas is not None
+
+    @property
+    def nodes(self):
+        return self.shards * (1 + self.replicas) + self.spares
 
     @property
     def elects(self):
@@ -67,16 +113,20 @@ class Setup:
     def __post_init__(self):
         self.peer_server = os.environ[PEER_VARIABLES[self.peer]] if self.peer else None
         self.login = {"open": None, "password": ("default", _PASSWORD), "acl": ("admin", _PASSWORD)}[self.security]
-        self.tls_context, self._tls_options = None, {}
+        self.memory_options = {"maxmemory": 0, "maxmemory-policy": "noeviction"}
+        self.tls_context, self._tls_options, self._tls_arguments = None, {}, []
         if self.tls:
             authority = Authority()
-            self.tls_context = authority.client(authority.issue("client"))
+            issued = authority.issue("client")
+            self.tls_context, self._tls_arguments = authority.client(issued), authority.arguments(issued)
             self._tls_options = authority.server_options(tls_replication="yes", tls_cluster="yes")
 
     def __str__(self):
-        options = ", ".join(f"{name} {value}" for name, value in self.options.items())
+        options = ", ".join(f"{name} {value}" for name, value in (self.memory_options | self.options).items())
+        shape = "declared shape" if self.declared else "cluster" if self.cluster else "group" if self.group else "standalone"
         return (
-            f"{'cluster' if self.cluster else 'group' if self.group else 'standalone'}, peer {self.peer}, replicas {self.replicas}, databases {self.databases}, "
+            f"{shape}, peer {self.peer}, shards {self.shards}, replicas {self.replicas}, spares {self.spares}, zones {self.zones}, "
+            f"min-sync-replicas {self.min_sync_replicas}, Mbit/s {self.megabits}, databases {self.databases}, "
             f"{self.security}, {'TLS' if self.tls else 'no TLS'}, io-threads {self.io_threads}, "
             f"{'constant' if self.compacts else 'normal'} compaction, {options}"
         )
@@ -87,6 +137,10 @@ class Setup:
             return {"databases": self.databases}
         return {"cluster-enabled": "yes", **({"cluster-databases": self.databases} if self.databases > 1 else {})}
 
+    def tool_arguments(self):
+        """For tessera-cluster. It reads the password from its environment."""
+        return [*self._tls_arguments, *(["--user", self.login[0]] if self.login else [])]
+
     def node_options(self, is_peer):
         options = {
             "appendonly": "yes", "auto-aof-rewrite-min-size": "2mb", "repl-diskless-sync-delay": 0, "repl-ping-replica-period": 1,
@@ -94,6 +148,10 @@ class Setup:
         }  # fmt: skip
         if self.elects:
             options |= {"cluster-node-timeout": NODE_TIMEOUT_MS, "cluster-allow-replica-migration": "no"}
+        if self.synchronous:
+            options |= {"target-sync-replicas": -1, "min-sync-replicas": self.min_sync_replicas}
+        if not is_peer:
+            options |= self.memory_options
         if is_peer:
             # Their own files are not under test. Redis 8.8 loses fields whose TTL was removed when it loads its AOF.
             options |= {"appendonly": "no", "save": "3600 1"}
@@ -103,10 +161,12 @@ class Setup:
             options |= {"compaction-stress": "yes"}
         if self.security == "password":
             options |= {"requirepass": _PASSWORD, "masterauth": _PASSWORD}
-        if self.security == "acl":
-            options |= {"masteruser": "admin", "masterauth": _PASSWORD}
+        if self.security.startswith("acl"):
+            options |= {"masteruser": "admin" if self.security == "acl" else "node", "masterauth": _PASSWORD}
         return options
 
     def users(self):
         """Lines for the configuration file."""
-        return f"user default off\nuser admin on >{_PASSWORD} ~* &* +@all\n" if self.security == "acl" else ""
+        if not self.security.startswith("acl"):
+            return ""
+        return f"user default off\nuser admin on >{_PASSWORD} ~* &* +@all\n" + ("" if self.security == "acl" else _node_user())

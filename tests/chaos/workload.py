@@ -13,6 +13,7 @@ from .arguments import CALL
 from .history import Key, Write
 from .mix import Mix
 from .node import PATIENCE_S, wait_for
+from .residents import QUERIES, is_complete
 from .router import Router, Unknown
 
 # One hash tag in each third of the slots: few slots, so that each of them holds every type.
@@ -108,8 +109,24 @@ class _HistoryClient(_Client):
         key.writes.append(write)
         self.acknowledged += 1
         if self.chance.random() < 0.1:
-            replicas = self.workload.setup.replicas
+            replicas = 2 if self.workload.setup.declared else self.workload.setup.replicas  # the most that a shard may have
             write.confirmed = self.router.follow_up(node, ["WAIT", replicas, 50]) == replicas
+
+
+class _QueryClient(_Client):
+    """Sends queries over all shards to any node."""
+
+    def __init__(self, workload):
+        super().__init__(workload, "queries", 0.05)
+        self.incomplete = []
+
+    def step(self):
+        if not self.workload.residents_exist:
+            return
+        query, node = self.chance.choice(list(QUERIES)), self.chance.choice(self.workload.nodes)
+        reply = self.router.request_at(node, query)
+        if reply is not None and not isinstance(reply, Error) and not is_complete(query, reply):
+            self.incomplete.append(f"{node} answers {query[0]} with {len(reply)} items at {self.workload.now():.3f}")
 
 
 class Workload:
@@ -121,7 +138,10 @@ class Workload:
         self._began = time.monotonic()
         self._mixers = [_MixClient(self, tag, vocabulary, blocking) for tag in TAGS for blocking in (False, True)]
         self._recorders = [_HistoryClient(self, tag) for tag in TAGS]
-        for client in self._mixers + self._recorders:
+        self.residents_exist = False
+        self._reader = _QueryClient(self)
+        self._clients = [*self._mixers, *self._recorders, self._reader]
+        for client in self._clients:
             client.start()
 
     def now(self):
@@ -133,13 +153,13 @@ class Workload:
 
     def pause(self):
         self.running.clear()
-        for client in self._mixers + self._recorders:
+        for client in self._clients:
             assert client.busy.acquire(timeout=PATIENCE_S), "a client hangs"
             client.busy.release()
         self._raise_errors()
 
     def _raise_errors(self):
-        for client in self._mixers + self._recorders:
+        for client in self._clients:
             if client.error:
                 raise client.error
 
@@ -154,6 +174,10 @@ class Workload:
     def take_history(self):
         """The recorded keys. The clients, which must be paused, go on with new ones."""
         return [key for client in self._recorders for key in client.take_keys()]
+
+    def take_incomplete_queries(self):
+        texts, self._reader.incomplete = self._reader.incomplete, []
+        return texts
 
     def succeeded(self):
         return sum((collections.Counter(dict(client.succeeded)) for client in self._mixers), collections.Counter())

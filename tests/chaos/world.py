@@ -7,6 +7,7 @@ from support.namespaces import Network
 from support.process import Server
 from support.slots import key_slot
 
+from .declared import Declared
 from .deployment import Cluster, Group, Standalone
 from .history import Excuse
 from .invariants import Allowances, Invariants
@@ -16,7 +17,8 @@ from .workload import TAGS, Workload
 
 def _vocabulary(setup):
     servers = [Server(binary).start() for binary in (setup.server, setup.peer_server) if binary]
-    vocabulary = Vocabulary(*servers, cluster=setup.cluster, databases=setup.databases)
+    # The plan of a declared shape waits while the shards have different functions. residents.py changes them on all shards.
+    vocabulary = Vocabulary(*servers, cluster=setup.cluster, databases=setup.databases, functions=not setup.declared)
     for server in servers:
         server.kill()
     return vocabulary
@@ -27,8 +29,10 @@ class World:
         """`isolated`: this program runs in namespaces of its own, so nodes can have their own addresses and disks."""
         self.seed, self.setup = seed, setup
         self.chance = random.Random(f"{seed}:start")
-        shape = Cluster if setup.cluster else Group if setup.group else Standalone
-        self.network = Network(shape.SHARDS * (1 + setup.replicas)) if isolated else None
+        shape = Declared if setup.declared else Cluster if setup.cluster else Group if setup.group else Standalone
+        self.network = Network(setup.nodes) if isolated else None
+        for host in self.network.hosts if isolated and setup.megabits else ():
+            self.network.throttle(host, setup.megabits)
         self.deployment = shape(setup, logs, self.network)
         self.workload = Workload(seed, setup, self.deployment.nodes, _vocabulary(setup))
         self.invariants = Invariants(self.deployment, self.workload, random.Random(f"{seed}:invariants"))
@@ -67,14 +71,15 @@ class World:
         self.workload.wait_for_writes(10)
         self.workload.pause()
         self.deployment.settle()
-        self.invariants.check(self.allowances, [self.deployment.shard_of(node) for node in self._touched])
+        self.invariants.check(self.allowances, self._touched)
         self.allowances, self._touched, self._checked_at = Allowances(), [], self.workload.now()
         self.workload.switch_halves()
         self.workload.resume()
 
     def excuse_unreplicated_writes(self, node):
         """To be called when a node that could not reach its replicas has stopped acknowledging writes."""
-        self.allowances.excuses.append(Excuse(node, self._checked_at, self.workload.now()))
+        if not self.setup.synchronous:
+            self.allowances.excuses.append(Excuse(node, self._checked_at, self.workload.now()))
 
     # What events choose from. A primary is drawn by way of a slot that is being written, because other shards are idle.
 

@@ -1,5 +1,5 @@
-// sim [--seed N] [--seeds N] [--seconds N] [--shape group|all-voters] [--with FAULT]... [--blips] [--sync] [--trace]
-//     [--keep-going] [--require-branches]
+// sim [--seed N] [--seeds N] [--seconds N] [--shape group|all-voters|declared|any] [--with FAULT]... [--blips] [--sync]
+//     [--trace] [--keep-going] [--require-branches]
 //
 // Simulates one random cluster for each seed, for at most so many seconds of CPU. --with adds a kind of fault to those
 // that each seed draws. The exit status is 1 when a rule was broken, or when a rare branch was never reached.
@@ -8,11 +8,13 @@
 #include <ctime>
 #include <map>
 #include <string>
+#include <string_view>
 
 #include "fmt/core.h"
 #include "tests/sim/blips.h"
 #include "tests/sim/coverage.h"
 #include "tests/sim/life.h"
+#include "tests/sim/shape/run.h"
 #include "tests/sim/sync_run.h"
 
 namespace {
@@ -20,13 +22,38 @@ namespace {
 // Fewer may well miss a branch.
 constexpr uint64_t kLivesForBranches = 200;
 
+enum class Kind { kCluster, kAllVoters, kGroup, kDeclared, kSync, kBlips, kAny };
+
+tessera::sim::LifeResult RunOne(Kind kind, uint64_t seed, bool trace, uint32_t troubles) {
+  using tessera::sim::Shape;
+  // The short kinds come more often.
+  constexpr Kind kKinds[] = {Kind::kCluster, Kind::kDeclared, Kind::kSync,     Kind::kAllVoters,
+                             Kind::kGroup,   Kind::kSync,     Kind::kDeclared};
+  switch (kind == Kind::kAny ? kKinds[seed % std::size(kKinds)] : kind) {
+    case Kind::kAllVoters:
+      return tessera::sim::Live(seed, trace, troubles, Shape::kAllVoters);
+    case Kind::kGroup:
+      return tessera::sim::Live(seed, trace, troubles, Shape::kGroup);
+    case Kind::kDeclared:
+      return tessera::sim::RunWithDeclaredShape(seed, trace);
+    case Kind::kSync:
+      return tessera::sim::RunWithSyncReplication(seed, trace);
+    case Kind::kBlips:
+      return tessera::sim::LiveWithBlips(seed, trace);
+    default:
+      return tessera::sim::Live(seed, trace, troubles, Shape::kCluster);
+  }
+}
+
 }  // namespace
 
 int main(int argc, char** argv) {
   uint64_t seed = 1, seeds = 1, seconds = 0, failed = 0;
-  bool blips = false, sync = false, trace = false, keep_going = false, require_branches = false;
+  bool trace = false, keep_going = false, require_branches = false;
   uint32_t troubles = 0;
-  tessera::sim::Shape shape = tessera::sim::Shape::kCluster;
+  Kind kind = Kind::kCluster;
+  const std::map<std::string_view, Kind> shapes = {
+      {"group", Kind::kGroup}, {"all-voters", Kind::kAllVoters}, {"declared", Kind::kDeclared}, {"any", Kind::kAny}};
   std::string repeated_options;
   for (int i = 1; i < argc; ++i) {
     auto number = [&] { return i + 1 < argc ? std::strtoull(argv[++i], nullptr, 10) : 0; };
@@ -37,17 +64,16 @@ int main(int argc, char** argv) {
     } else if (!std::strcmp(argv[i], "--seconds")) {
       seconds = number();
     } else if (!std::strcmp(argv[i], "--blips")) {
-      blips = true;
+      kind = Kind::kBlips;
       repeated_options += " --blips";
     } else if (!std::strcmp(argv[i], "--sync")) {
-      sync = true;
+      kind = Kind::kSync;
       repeated_options += " --sync";
     } else if (!std::strcmp(argv[i], "--with") && i + 1 < argc && tessera::sim::TroubleNamed(argv[i + 1]) != 0) {
       troubles |= tessera::sim::TroubleNamed(argv[++i]);
       repeated_options += fmt::format(" --with {}", argv[i]);
-    } else if (!std::strcmp(argv[i], "--shape") && i + 1 < argc &&
-               (!std::strcmp(argv[i + 1], "group") || !std::strcmp(argv[i + 1], "all-voters"))) {
-      shape = !std::strcmp(argv[++i], "group") ? tessera::sim::Shape::kGroup : tessera::sim::Shape::kAllVoters;
+    } else if (!std::strcmp(argv[i], "--shape") && i + 1 < argc && shapes.contains(argv[i + 1])) {
+      kind = shapes.at(argv[++i]);
       repeated_options += fmt::format(" --shape {}", argv[i]);
     } else if (!std::strcmp(argv[i], "--trace")) {
       trace = true;
@@ -58,7 +84,7 @@ int main(int argc, char** argv) {
     } else {
       fmt::print(stderr,
                  "usage: sim [--seed N] [--seeds N] [--seconds N] [--with FAULT]... [--blips] [--trace] [--keep-going] "
-                 "[--require-branches] [--sync] [--shape group|all-voters]\n");
+                 "[--require-branches] [--sync] [--shape group|all-voters|declared|any]\n");
       return 2;
     }
   }
@@ -69,9 +95,7 @@ int main(int argc, char** argv) {
   auto elapsed = [] { return static_cast<double>(std::clock()) / CLOCKS_PER_SEC; };
   for (uint64_t s = seed; s < seed + seeds; ++s) {
     if (seconds > 0 && elapsed() > static_cast<double>(seconds)) break;
-    tessera::sim::LifeResult r = sync    ? tessera::sim::RunWithSyncReplication(s, trace)
-                                 : blips ? tessera::sim::LiveWithBlips(s, trace)
-                                         : tessera::sim::Live(s, trace, troubles, shape);
+    tessera::sim::LifeResult r = RunOne(kind, s, trace, troubles);
     ++done;
     lived += r.lived_ms;
     heal_max = std::max(heal_max, r.heal_ms);

@@ -154,6 +154,11 @@ class Network:
         assert process.stdout.readline() == "ready\n", "no delay line"
         run(["ip", "link", "set", tap, "master", "br0", "up"])
 
+    def throttle(self, host, megabits):
+        """The host sends at most this many Mbit/s, until it is called with None. `heal` leaves that as it is."""
+        limit = ["replace", "dev", "eth0", "root", "tbf", "rate", f"{megabits}mbit", "burst", "256kb", "latency", "50ms"]
+        run([*host.prefix, "tc", "qdisc", *(limit if megabits else ["del", "dev", "eth0", "root"])])
+
     def _undelay(self):
         for host, process in self._delays.items():
             process.kill()

@@ -45,6 +45,10 @@ class Volume:
             _run("mount", "-o", f"loop{options}", self.image, self.path)
         _mounted.append(self.path)
 
+    def resize(self, megabytes):
+        """For a tmpfs."""
+        _run("mount", "-o", f"remount,size={megabytes}m", self.path)
+
     def fill(self, name="ballast"):
         """Leaves not a byte; returns the file that does it."""
         ballast = os.path.join(self.path, name)

@@ -63,6 +63,7 @@ cluster::Options Fleet::OptionsOf(int node) const {
   options.announced.port = kFleetPort;
   options.announced.bus_port = kFleetBusPort;
   if (config.announces_names) options.announced.hostname = host.name;
+  options.in_sync = host.in_sync;
   options.has_shape = true;
   options.ignores_meet = config.has_secret;
   options.abstains = host.agent && host.agent->Abstains();
@@ -87,7 +88,7 @@ void Fleet::Start(int node, bool new_address) {
   Trace(node, fmt::format("starts as {} at {}", volume.id.view(), host.ip));
   host.agent.emplace(*host.core, volume.saved, host.configured, now());
   if (!host.core->me().endpoint.ip.empty()) Deliver(node, cluster::OwnAddress{host.ip});
-  if (host.core->me().is(cluster::kPrimary)) volume.data &= host.core->me().slots;  // leftovers of imports
+  if (host.core->me().is(cluster::kPrimary)) volume.data &= KeptSlots(*host.core);  // leftovers of imports
   ReportReplication(node);
   Deliver(node, cluster::SlotsWithKeys{.slots = volume.data, .offset = volume.offset});
   Later(node, random_.Below(kFleetTickMs), [this, node] { Tick(node); });
@@ -99,6 +100,7 @@ void Fleet::Kill(int node, bool power_lost) {
   Host& host = hosts[node];
   if (host.core == nullptr) return;
   Trace(node, power_lost ? "loses power" : "is killed");
+  disturbed_ms = now();
   host.volume.nodes_conf = host.core->StateText();
   host.volume.secret = host.core->SecretText();
   host.volume.saved = host.agent->saved();
@@ -127,6 +129,31 @@ void Fleet::GiveUp(const SlotSet& slots) {
   for (Host& host : hosts) host.volume.owned &= ~slots;
 }
 
+void Fleet::ApplyOptions(int node) {
+  disturbed_ms = now();
+  if (!Alive(node)) return;
+  Operate(node, [&](cluster::Core& core, cluster::Effects& effects) { core.SetOptions(now(), OptionsOf(node), effects); });
+}
+
+void Fleet::LoadFunctions() {
+  SlotSet reached;
+  for (const Host& host : hosts) {
+    const bool replica = host.core != nullptr && host.core->me().is(cluster::kReplica);
+    if (host.exists && (host.core == nullptr || host.migrations > 0 || (replica && host.linked_to < 0))) return;
+    if (host.core != nullptr) reached |= host.core->me().slots;
+  }
+  if (!reached.all()) return;
+  ++counters["loads of functions"];
+  ++functions_loaded_;
+  disturbed_ms = now();
+  for (size_t node = 0; node < hosts.size(); ++node) {
+    Host& host = hosts[node];
+    if (host.core == nullptr || host.core->me().slot_count == 0) continue;
+    host.volume.functions = functions_loaded_;
+    ChangeData(static_cast<int>(node), host.volume.data);
+  }
+}
+
 void Fleet::Operate(int node, const std::function<void(cluster::Core&, cluster::Effects&)>& command) {
   cluster::Effects effects;
   command(*hosts[node].core, effects);
@@ -145,6 +172,7 @@ void Fleet::OnMessage(int node, LinkId link, std::string_view bytes, const std::
 void Fleet::Tick(int node) {
   Replicate(node);
   ReportReplication(node);
+  ReportConfirmations(node);
   Deliver(node, cluster::Tick{});
   Later(node, kFleetTickMs, [this, node] { Tick(node); });
 }
@@ -170,7 +198,7 @@ void Fleet::CarryOut(int node, cluster::Effects effects) {
     } else if (std::holds_alternative<cluster::BecomePrimary>(effect)) {
       host.follows = {};
       host.linked_to = -1;
-      host.volume.data &= host.core->me().slots;
+      host.volume.data &= KeptSlots(*host.core);
     } else if (std::holds_alternative<cluster::EmptyDataset>(effect)) {
       host.volume.data.reset();
       host.volume.offset = 0;
@@ -198,6 +226,16 @@ void Fleet::ReportReplication(int node) {
                                            .data_offset = host.volume.offset});
 }
 
+void Fleet::ReportConfirmations(int node) {
+  if (!hosts[node].core->in_sync().on) return;
+  cluster::Confirmations confirmations = {.offset = hosts[node].volume.offset};
+  for (const Host& replica : hosts) {
+    if (replica.linked_to != node || !replica.sync_eligible || !replica.core->in_sync().confirms) continue;
+    confirmations.replicas.push_back({replica.volume.id, replica.core->in_sync().incarnation, replica.volume.offset});
+  }
+  Deliver(node, confirmations);
+}
+
 void Fleet::Replicate(int node) {
   Host& host = hosts[node];
   const int source = HostOf(host.follows);
@@ -213,6 +251,7 @@ void Fleet::Replicate(int node) {
   host.linked_to = source;
   host.last_io_ms = now();
   host.volume.data = hosts[source].volume.data;
+  host.volume.functions = hosts[source].volume.functions;
   host.volume.offset = hosts[source].volume.offset;
 }
 

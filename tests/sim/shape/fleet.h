@@ -27,12 +27,16 @@ struct Volume {
   std::optional<shape::SavedState> saved;
   SlotSet owned;  // according to nodes_conf
   SlotSet data;
+  uint64_t functions = 0;  // the version of the function libraries
   cluster::ReplicationOffset offset = 0;
 };
 
 struct Host {
   std::string name, zone, machine, ip;
   shape::Shape configured;
+  cluster::InSyncOptions in_sync;
+  bool sync_eligible = true;
+  int capacity_slots = 0;  // its maxmemory; 0 is no limit
   bool knows_secret = true;
   bool exists = false;  // it has been started, and has not been removed for good
   bool powered = true;
@@ -57,6 +61,7 @@ struct FleetConfig {
   cluster::Options options;
   bool announces_names = true;
   bool has_secret = false;
+  bool replaces_lost_shards = false;
   double death_at_step = 0;  // the chance that a party to a step dies just then
   double late_step = 0;      // the chance that a step is delayed by seconds
   bool trace = false;
@@ -84,6 +89,9 @@ class Fleet : private Hosts {
   shape::Local Describe(int node) const;
   void FollowAgent(int node);          // after each call of an agent
   int HostOf(const NodeId& id) const;  // -1 if no volume has this ID
+  void ApplyOptions(int node);
+  // Loads a new version of the functions on every node with slots. Does nothing unless all of them are in order.
+  void LoadFunctions();
   // Accepts that the keys of these slots are gone.
   void GiveUp(const SlotSet& slots);
 
@@ -92,6 +100,8 @@ class Fleet : private Hosts {
   std::string violation;
   std::map<std::string, uint64_t> counters;
   uint64_t slots_moved = 0;
+  bool functions_may_differ = false;  // they were loaded between a step's reports and its end, or lost with all data
+  Millis disturbed_ms = 0;  // the last fault or change of options; a step cannot know of one after its reports
 
  private:
   bool Powered(int node) const override { return hosts[node].powered; }
@@ -116,6 +126,7 @@ class Fleet : private Hosts {
   void CarryOut(int node, cluster::Effects effects);
   void Tick(int node);
   void ReportReplication(int node);
+  void ReportConfirmations(int node);
   void Replicate(int node);
   void ChangeData(int node, const SlotSet& data);
 
@@ -124,19 +135,30 @@ class Fleet : private Hosts {
   void StartRound(int node);
   void EndRound(int node, const std::vector<shape::Answer>& answers);
   std::string TakeStep(int node, const shape::Request& request);
-  void CheckCopies(int loser, const shape::Step& step);
-  void CheckClaim(int node, const SlotSet& slots);
   void MaybeDie(int node);
   struct Migration;
   void GiveSlots(const std::shared_ptr<Migration>& job);
   void TakeSlots(const std::shared_ptr<Migration>& job);
+  void EndImport(const Migration& job);
+
+  // step_checks.cc
+  void CheckCopies(int loser, const shape::Step& step);
+  void CheckClaim(int node, const SlotSet& slots);
+  void CheckFunctions(int node, const shape::Step& step);
+  void CheckWritesGoOn(int leaver, const shape::Step& step);
+  void CheckNewHolder(int from, int to, int slots_there, const shape::Step& step);
+  bool WasCalm(const shape::Step& step) const;
 
   Random random_;
   Scheduler scheduler_;
   Network network_;
   int addresses_given_ = 0;
+  uint64_t functions_loaded_ = 0;
 };
 
+inline SlotSet KeptSlots(const cluster::Core& core) { return core.me().slots | core.in_sync().arriving; }
+
+inline constexpr Millis kFleetRequestTimeoutMs = 2000;
 inline constexpr uint16_t kFleetPort = 6379, kFleetBusPort = 16379;
 
 }  // namespace tessera::sim

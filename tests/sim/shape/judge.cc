@@ -86,15 +86,21 @@ std::string DifferenceFromShape(const Fleet& fleet, shape::Shape wanted) {
   HostList placed;
   for (const HostList& shard : shards) {
     if (static_cast<int>(shard.size()) != wanted.copies()) return shard[0]->name + " has a wrong number of replicas";
+    const cluster::InSyncState& in_sync = shard[0]->core->in_sync();
+    if (in_sync.on && !in_sync.may_write) return shard[0]->name + " refuses writes";
+    if (shard[0]->volume.functions != shards[0][0]->volume.functions && !fleet.functions_may_differ)
+      return shard[0]->name + " has other functions";
     if (std::abs(shard[0]->core->me().slot_count - share) > share / 100 + 1) return "the slots are unbalanced";
     placed.insert(placed.end(), shard.begin(), shard.end());
   }
+  const bool names_decide =
+      fleet.config.announces_names && fleet.config.has_secret && std::ranges::all_of(members, &Host::sync_eligible);
   for (size_t i = 0; i < members.size(); ++i) {
     const cluster::NodeView& me = members[i]->core->me();
     if (std::ranges::count(placed, members[i]) != 0) continue;
     if (me.is(cluster::kReplica) || (wanted.nodes() >= 3 && Votes(me)))
       return members[i]->name + " is spare, but has duties";
-    if (fleet.config.announces_names && static_cast<int>(i) < wanted.nodes()) return members[i]->name + " is spare";
+    if (names_decide && static_cast<int>(i) < wanted.nodes()) return members[i]->name + " is spare";
   }
   return {};
 }
@@ -106,6 +112,9 @@ std::string FlawOfPlacement(const Fleet& fleet) {
     primaries.push_back(shard[0]);
     if ((shard[0]->core->me().slots & ~shard[0]->volume.data).any()) return shard[0]->name + " lacks keys of its slots";
   }
+  // The plan gives up a better placement if that would stop writes, weaken the durability or evict keys.
+  const auto restricts = [](const Host* host) { return host->in_sync.target != 0 || host->capacity_slots != 0; };
+  if (std::ranges::any_of(RunningMembers(fleet), restricts)) return {};
   if (SharesNeedlessly(shards, &Host::zone)) return "two copies of a shard are in one zone";
   if (shards[0][0]->zone.empty() && SharesNeedlessly(shards, &Host::machine)) return "two copies are on one host";
   if (PairsInOneZone(primaries) > FewestPairsOfPrimaries(shards, chosen)) return "the primaries are unbalanced";

@@ -1,4 +1,4 @@
-// What the server's ShapeShell does around the agent, atomic slot migrations, and the checks of each step.
+// What the server's ShapeShell does around the agent, and atomic slot migrations.
 #include <fmt/core.h>
 
 #include <algorithm>
@@ -11,7 +11,9 @@ namespace {
 
 using Kind = shape::Step::Kind;
 
-constexpr Millis kFleetRequestTimeoutMs = 2000;
+constexpr uint64_t kSlotBytes = 1000;
+
+bool AcceptsImport(const cluster::Core& core) { return !core.in_sync().on || core.in_sync().may_write; }
 
 }  // namespace
 
@@ -21,6 +23,14 @@ shape::Local Fleet::Describe(int node) const {
   local.now = now();
   local.zone = host.zone;
   local.host = host.machine;
+  local.data_bytes = host.volume.data.count() * kSlotBytes;
+  local.capacity_bytes = static_cast<uint64_t>(host.capacity_slots) * kSlotBytes;
+  local.durability = {.target_sync_replicas = host.in_sync.target,
+                      .min_sync_replicas = host.in_sync.target != 0 ? host.in_sync.min : 0};
+  local.sync_eligible = host.sync_eligible;
+  local.functions = host.volume.functions;
+  local.has_join_secret = config.has_secret;
+  local.replaces_lost_shards = config.replaces_lost_shards;
   local.has_keys = host.volume.data.any();
   local.link_up = host.linked_to >= 0;
   if (host.migrations > 0) local.busy = "is migrating slots";
@@ -124,34 +134,19 @@ void Fleet::MaybeDie(int node) {
   });
 }
 
-// A step must not discard or disown the last copy of a slot. It cannot know of a death after its report.
-void Fleet::CheckCopies(int loser, const shape::Step& step) {
-  if (loser < 0) return;
-  SlotSet only = hosts[loser].volume.data;
-  for (const Host& host : hosts) {
-    if (&host == &hosts[loser]) continue;
-    if (host.stopped_ms + 2 * kFleetRequestTimeoutMs >= step.report_ms && host.volume.offset == 0) return;
-    only &= ~host.volume.data;
-  }
-  if (only.any()) Violate(fmt::format("a step gives up the only copy of {} slots, on n{}", only.count(), loser));
-}
-
-void Fleet::CheckClaim(int node, const SlotSet& slots) {
-  for (const Host& host : hosts)
-    if (&host != &hosts[node] && (slots & (host.core != nullptr ? host.core->me().slots : host.volume.owned)).any())
-      Violate(fmt::format("a second cluster: n{} claims slots that {} owns", node, host.name));
-}
-
 struct Fleet::Migration {
   SlotSet slots;
   int source, target;
   uint32_t source_run, target_run;
+  Millis deadline_ms;
+  bool offered = false;
   cluster::Core::Grant grant = {};
 };
 
 std::string Fleet::TakeStep(int node, const shape::Request& request) {
   static constexpr const char* kStepNames[] = {
-      "", "steps: replicate", "steps: release", "steps: fail over", "steps: claim", "steps: migrate", "steps: forget"};
+      "", "steps: replicate", "steps: release", "steps: fail over", "steps: claim", "steps: migrate", "steps: forget",
+      "steps: copy functions"};
   Host& host = hosts[node];
   const shape::Step& step = request.step;
   const SlotSet before = host.core->me().slots;
@@ -168,9 +163,21 @@ std::string Fleet::TakeStep(int node, const shape::Request& request) {
     CheckCopies(HostOf(step.other), step);
   } else if (step.kind == Kind::kRelease || step.kind == Kind::kReplicate) {
     CheckCopies(node, step);
+    CheckWritesGoOn(node, step);
+  } else if (step.kind == Kind::kFailOver) {
+    CheckNewHolder(host.linked_to, node, static_cast<int>(host.volume.data.count()), step);
+  } else if (const int target = HostOf(step.other); step.kind == Kind::kMigrate && target >= 0) {
+    CheckNewHolder(node, target, static_cast<int>((hosts[target].volume.data | outcome.exports).count()), step);
+    CheckFunctions(target, step);
+    functions_may_differ |= hosts[target].volume.functions != functions_loaded_;
+  } else if (step.kind == Kind::kCopyFunctions && target >= 0 && Alive(target) && Connected(node, target)) {
+    host.volume.functions = hosts[target].volume.functions;
+    ChangeData(node, host.volume.data);
   } else if (step.kind == Kind::kClaim) {
     const SlotSet claimed = host.core->me().slots & ~before;
     CheckClaim(node, claimed);
+    functions_may_differ |= claimed.all();
+    CheckFunctions(node, step);
     ChangeData(node, host.volume.data | claimed);
   }
   // With the step on its disk, and nothing sent yet.
@@ -181,7 +188,7 @@ std::string Fleet::TakeStep(int node, const shape::Request& request) {
 
   const int target = HostOf(step.other);
   if (outcome.exports.any() && target >= 0 && Alive(target)) {
-    const auto job = std::make_shared<Migration>(Migration{outcome.exports, node, target, host.run, hosts[target].run});
+    const auto job = std::make_shared<Migration>(Migration{outcome.exports, node, target, host.run, hosts[target].run, now() + 5000});
     ++host.migrations;
     ++hosts[target].migrations;
     scheduler_.After(1 + random_.Below(60), [this, job] { GiveSlots(job); });
@@ -193,36 +200,43 @@ void Fleet::GiveSlots(const std::shared_ptr<Migration>& job) {
   Host &source = hosts[job->source], &target = hosts[job->target];
   std::string error = "broken off";
   if (source.run == job->source_run && target.run == job->target_run && Connected(job->source, job->target) &&
-      target.core->me().is(cluster::kPrimary)) {
+      target.core->me().is(cluster::kPrimary) && (job->offered || AcceptsImport(*target.core))) {
+    // The keys are there before the source offers the slots.
+    if (!std::exchange(job->offered, true))
+      ChangeData(job->target, target.volume.data | (source.volume.data & job->slots));
     Operate(job->source, [&](cluster::Core& core, cluster::Effects& effects) {
       error = core.GiveSlots(now(), job->slots, target.volume.id.view(), effects);
     });
   }
+  if (error == cluster::Core::kNotYet && now() < job->deadline_ms)
+    return scheduler_.After(10, [this, job] { GiveSlots(job); });
   if (source.run == job->source_run) --source.migrations;
   if (!error.empty()) {
-    if (target.run == job->target_run) --target.migrations;
+    if (target.run == job->target_run) EndImport(*job);
     return;
   }
   job->grant = {now(), now() + 1};
-  ChangeData(job->target, target.volume.data | (source.volume.data & job->slots));
   Later(job->target, 1, [this, job] { TakeSlots(job); });
   MaybeDie(random_.Chance(0.5) ? job->source : job->target);
 }
 
 void Fleet::TakeSlots(const std::shared_ptr<Migration>& job) {
-  Host& target = hosts[job->target];
   std::string error;
   Operate(job->target, [&](cluster::Core& core, cluster::Effects& effects) {
     error = core.TakeSlots(now(), job->slots, hosts[job->source].volume.id.view(), job->grant, effects);
   });
   if (error == cluster::Core::kNotYet) return Later(job->target, 5, [this, job] { TakeSlots(job); });
+  EndImport(*job);
+  if (!error.empty()) return;
+  slots_moved += job->slots.count();
+  MaybeDie(job->target);
+}
+
+void Fleet::EndImport(const Migration& job) {
+  Host& target = hosts[job.target];
   --target.migrations;
-  if (error.empty()) {
-    slots_moved += job->slots.count();
-    MaybeDie(job->target);
-  } else if (target.core->me().is(cluster::kPrimary)) {
-    ChangeData(job->target, target.volume.data & (target.core->me().slots | ~job->slots));
-  }
+  const SlotSet dropped = job.slots & target.volume.data & ~KeptSlots(*target.core);
+  if (dropped.any() && target.core->me().is(cluster::kPrimary)) ChangeData(job.target, target.volume.data & ~dropped);
 }
 
 }  // namespace tessera::sim

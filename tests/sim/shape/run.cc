@@ -1,13 +1,9 @@
-// shape_sim [--seed N] [--seeds N] [--seconds N] [--trace]
-//
-// Simulates one cluster with a declared shape for each seed, for at most so many seconds of CPU time. ../README.md
-// lists the faults and the checks. The exit status is 1 if a check has failed.
+#include "tests/sim/shape/run.h"
+
 #include <fmt/core.h>
 
 #include <algorithm>
 #include <cstdlib>
-#include <ctime>
-#include <string_view>
 
 #include "cluster/quorum.h"
 #include "tests/sim/shape/fleet.h"
@@ -43,7 +39,14 @@ class ShapeRun {
       host.configured = shape_;
       host.knows_secret = node != kIntruder;
     }
+    config.replaces_lost_shards = config.announces_names && random_.Chance(0.2);
+    DrawDurability();
+    description_ = fmt::format("declared shape {} x {}, {} zones, target-sync-replicas {}, min-sync-replicas {}{}{}",
+                               shape_.shards, shape_.copies(), zones, in_sync_.target, in_sync_.min,
+                               config.options.all_vote ? ", all vote" : "", config.has_secret ? ", join secret" : "");
   }
+
+  const std::string& description() const { return description_; }
 
   Fleet& Run() {
     StartAtRandom();
@@ -64,6 +67,7 @@ class ShapeRun {
     Heal();
     Converge();
     if (!reshaped_ && fleet_.slots_moved != 0) fleet_.Violate("slots have moved without a change of shape");
+    if (fleet_.violation.empty() && random_.Chance(0.1)) StartStranger();
     if (fleet_.violation.empty() && random_.Chance(0.3)) ChangeShapeInPeace();
     return fleet_;
   }
@@ -73,13 +77,57 @@ class ShapeRun {
     const int replicas = static_cast<int>(random_.Chance(0.6) ? 1 : random_.Below(3));
     return {static_cast<int>(random_.Between(1, replicas == 2 ? 3 : 4)), replicas};
   }
+
+  // In some runs the hosts differ, as when an option was set by CONFIG SET or a machine is smaller.
+  void DrawDurability() {
+    if (random_.Chance(0.5))
+      in_sync_ = {.target = random_.Chance(0.7) ? -1 : 1, .min = static_cast<int>(random_.Between(0, shape_.replicas))};
+    const double ineligible = random_.Chance(0.3) ? 0.3 : 0, asynchronous = random_.Chance(0.2) ? 0.3 : 0;
+    const double limited = random_.Chance(0.25) ? 0.6 : 0;
+    for (Host& each : fleet_.hosts) {
+      if (!random_.Chance(asynchronous)) each.in_sync = in_sync_;
+      each.sync_eligible = in_sync_.target == 0 || !random_.Chance(ineligible);
+      if (random_.Chance(limited)) each.capacity_slots = random_.Chance(0.5) ? 6000 : 9000;
+    }
+  }
+
+  // The operator changes only what the plan is waiting for, and only if there is no other way.
+  void CorrectOptions() {
+    const auto waits_for = [this](std::string_view text) {
+      for (int node = 0; node < size_; ++node) {
+        if (!Runs(node)) continue;
+        const shape::Status status = host(node).agent->CurrentStatus(fleet_.Describe(node));
+        if (status.state != "working" && status.detail.find(text) != std::string::npos) return true;
+      }
+      return false;
+    };
+    const bool lacks_memory = waits_for("maxmemory"), lacks_sync = waits_for("target-sync-replicas");
+    const bool lowers_min = in_sync_.min > shape_.replicas && waits_for("min-sync-replicas");
+    const auto eligible = std::ranges::count_if(fleet_.hosts, [](const Host& each) {
+      return each.core != nullptr && each.knows_secret && each.sync_eligible;
+    });
+    const int eligible_wanted = shape_.shards * (1 + std::min(shape_.replicas, std::max(in_sync_.min, 1)));
+    const bool lacks_eligible = in_sync_.target != 0 && eligible < eligible_wanted && waits_for("");
+    if (lowers_min) in_sync_.min = shape_.replicas;
+    if (!lacks_memory && !lacks_sync && !lowers_min && !lacks_eligible) return;
+    ++fleet_.counters["operator: changes of options"];
+    fleet_.Trace(0, "the operator changes options");
+    reshaped_ = true;
+    for (int node = 0; node <= kHostsMax; ++node) {
+      if (lacks_memory) host(node).capacity_slots = 0;
+      if (lacks_sync || lowers_min) host(node).in_sync = in_sync_;
+      host(node).sync_eligible |= lacks_eligible;
+      fleet_.ApplyOptions(node);
+    }
+  }
+
   Host& host(int node) { return fleet_.hosts[node]; }
   bool Runs(int node) { return host(node).core != nullptr; }
   int AnyNode() { return static_cast<int>(random_.Below(size_)); }
 
   void StartLater(int node, Millis delay) {
     fleet_.scheduler().After(delay, [this, node] {
-      if ((node < size_ || node == kIntruder) && !healed_) fleet_.Start(node, random_.Chance(0.4));
+      if ((node < size_ || node == kIntruder) && node != retired_ && !healed_) fleet_.Start(node, random_.Chance(0.4));
     });
   }
 
@@ -95,6 +143,7 @@ class ShapeRun {
 
   void Partition(Millis duration) {
     ++fleet_.counters["partitions"];
+    fleet_.disturbed_ms = std::max(fleet_.disturbed_ms, fleet_.now() + duration);
     const uint64_t sides = random_.Next();
     const bool one_way = random_.Chance(0.2);
     fleet_.Trace(0, fmt::format("partition {:010b}{}", sides & 1023, one_way ? ", one way" : ""));
@@ -112,8 +161,19 @@ class ShapeRun {
     StartLater(node, random_.Below(3 * timeout_ms_));
   }
 
+  // A replica goes for good. A spare or a new node with another name has to take its place.
+  void Retire(int node) {
+    if (node == 0 || !Runs(node) || host(node).linked_to < 0 || !std::exchange(may_lose_volume_, false)) return;
+    ++fleet_.counters["replicas lost for good"];
+    fleet_.Kill(node, random_.Chance(0.3));
+    fleet_.LoseVolume(node);
+    host(node).exists = false;
+    retired_ = node;
+    AddNodesFor(shape_);
+  }
+
   void AddNodesFor(shape::Shape shape) {
-    for (; size_ < shape.nodes(); ++size_) StartLater(size_, random_.Below(timeout_ms_));
+    for (; size_ < shape.nodes() + (retired_ < 0 ? 0 : 1); ++size_) StartLater(size_, random_.Below(timeout_ms_));
   }
 
   // On the first host, which keeps its volume: a change that no disk remembers is no change.
@@ -149,7 +209,7 @@ class ShapeRun {
 
   void RandomEvent() {
     const int node = AnyNode();
-    switch (random_.Below(8)) {
+    switch (random_.Below(11)) {
       case 0:
         return Partition(random_.Below(4 * timeout_ms_));
       case 1:
@@ -162,6 +222,13 @@ class ShapeRun {
         return ChangeShape(random_.Chance(0.5));
       case 6:
         return Drain(node);
+      case 7:
+        return Retire(node);
+      case 8:
+        return fleet_.LoadFunctions();
+      case 9:
+        // The checks of steps apply in calm times only.
+        return fleet_.Run(5 * timeout_ms_);
       default:
         for (int each = 0; each < size_; ++each)
           if (random_.Chance(0.7)) Restart(each, /*loses_volume=*/false);
@@ -174,6 +241,7 @@ class ShapeRun {
     fleet_.config.death_at_step = fleet_.config.late_step = 0;
     fleet_.network().UnblockAll();
     for (int node = 0; node < size_; ++node) {
+      if (node == retired_) continue;
       fleet_.Start(node, /*new_address=*/false);
       host(node).agent->CancelDrain();
     }
@@ -192,7 +260,10 @@ class ShapeRun {
         if (!shape::IsDown(lost) || fleet_.HostOf(id) >= 0) continue;
         const bool slots_lack_owner = core.Figures().slots_assigned < cluster::kSlotCount;
         const bool lacks_majority = core.Figures().reachable_voters <= core.Figures().voters / 2;
-        if (lost.slot_count > 0 || slots_lack_owner || lacks_majority) return Help(node, NodeId(id), lacks_majority);
+        // A restarted primary that waits for a replica forgets it by itself only if a new node has its name.
+        const bool awaited = core.ComparesWithReplicas() && lost.shard_id == core.me().shard_id &&
+                             (!fleet_.config.announces_names || retired_ >= 0);
+        if (lost.slot_count > 0 || slots_lack_owner || lacks_majority || awaited) return Help(node, NodeId(id), lacks_majority);
       }
     }
   }
@@ -246,6 +317,7 @@ class ShapeRun {
     const Millis end = fleet_.now() + kConvergenceMs;
     while (fleet_.violation.empty() && !fleet_.RunUntil(6 * timeout_ms_, converged)) {
       HelpAfterLostVolume();
+      CorrectOptions();
       if (fleet_.now() < end) continue;
       std::string text = "no convergence: " + DifferenceFromShape(fleet_, shape_);
       for (int node = 0; node < size_; ++node) {
@@ -261,23 +333,39 @@ class ShapeRun {
       fleet_.Violate("a node without the secret has joined");
   }
 
+  // A node of another deployment has the same seeds, and a name that comes first.
+  void StartStranger() {
+    if (fleet_.config.has_secret || !fleet_.config.announces_names || size_ == kHostsMax) return;
+    if (!std::ranges::all_of(fleet_.hosts, &Host::sync_eligible)) return;
+    ++fleet_.counters["strangers"];
+    const int node = size_++;
+    host(node).name = "another-1";
+    fleet_.Start(node, /*new_address=*/true);
+    Converge();
+    const cluster::NodeView& me = host(node).core->me();
+    if (me.is(cluster::kReplica) || me.slot_count > 0) fleet_.Violate("a node with a new name has displaced a member");
+  }
+
   // Without faults, no more slots move than the new number of shards requires. Then the spares stop.
   void ChangeShapeInPeace() {
     const int shards_before = shape_.shards;
     const uint64_t moved_before = fleet_.slots_moved;
     healed_ = false;
+    if (random_.Chance(0.5)) fleet_.LoadFunctions();
+    const uint64_t corrections = fleet_.counters["operator: changes of options"];
     ChangeShape(/*by_file=*/false);
     Converge();
     const int most = std::max(shards_before, shape_.shards);
     const int needed = cluster::kSlotCount * std::abs(shape_.shards - shards_before) / most;
     const uint64_t moved = fleet_.slots_moved - moved_before;
     const int allowed = needed + (needed == 0 ? 0 : cluster::kSlotCount / 100);
-    if (moved > static_cast<uint64_t>(allowed))
+    if (moved > static_cast<uint64_t>(allowed) && corrections == fleet_.counters["operator: changes of options"])
       fleet_.Violate(fmt::format("{} slots have moved where {} were enough", moved, needed));
     fleet_.counters["slots moved in peace"] += moved;
     fleet_.counters["slots that had to move in peace"] += static_cast<uint64_t>(needed);
     if (!fleet_.violation.empty()) return;
     for (int node = 1; node < size_; ++node) {
+      if (!Runs(node)) continue;
       const cluster::NodeView& me = host(node).core->me();
       if (me.is(cluster::kReplica) || me.slot_count > 0 || Votes(me)) continue;
       ++fleet_.counters["spares stopped"];
@@ -291,43 +379,20 @@ class ShapeRun {
   Random& random_;
   const Millis timeout_ms_ = 2000;
   shape::Shape shape_;
+  cluster::InSyncOptions in_sync_;
+  std::string description_;
+  int retired_ = -1;
   int size_ = 0;  // the hosts below this index are meant to run
   bool reshaped_ = false, healed_ = false;
   bool may_lose_volume_ = true;
 };
 
 }  // namespace
-}  // namespace tessera::sim
 
-int main(int argc, char** argv) {
-  std::map<std::string_view, uint64_t> numbers = {{"--seed", 1}, {"--seeds", 1}, {"--seconds", 0}};
-  bool trace = false;
-  for (int i = 1; i < argc; ++i) {
-    const std::string_view name = argv[i];
-    if (name == "--trace") {
-      trace = true;
-    } else if (numbers.contains(name) && i + 1 < argc) {
-      numbers[name] = std::strtoull(argv[++i], nullptr, 10);
-    } else {
-      fmt::print(stderr, "usage: shape_sim [--seed N] [--seeds N] [--seconds N] [--trace]\n");
-      return 2;
-    }
-  }
-  const auto cpu_seconds = [] { return static_cast<double>(std::clock()) / CLOCKS_PER_SEC; };
-  std::map<std::string, uint64_t> counters;
-  uint64_t runs = 0, failed = 0;
-  for (; runs < numbers["--seeds"]; ++runs) {
-    if (numbers["--seconds"] != 0 && cpu_seconds() > static_cast<double>(numbers["--seconds"])) break;
-    const uint64_t seed = numbers["--seed"] + runs;
-    tessera::sim::ShapeRun run(seed, trace);
-    const tessera::sim::Fleet& fleet = run.Run();
-    for (const auto& [what, count] : fleet.counters) counters[what] += count;
-    if (fleet.violation.empty()) continue;
-    ++failed;
-    fmt::print("FAILED {}\n  again: shape_sim --seed {} --trace\n", fleet.violation, seed);
-    std::fflush(stdout);
-  }
-  for (const auto& [what, count] : counters) fmt::print("{:>12}  {}\n", count, what);
-  fmt::print("{} runs in {:.1f} s of CPU time; {} failed\n", runs, cpu_seconds(), failed);
-  return failed > 0 ? 1 : 0;
+LifeResult RunWithDeclaredShape(uint64_t seed, bool trace) {
+  ShapeRun run(seed, trace);
+  const Fleet& fleet = run.Run();
+  return {.violation = fleet.violation, .shape = run.description(), .lived_ms = fleet.now(), .counters = fleet.counters};
 }
+
+}  // namespace tessera::sim
