@@ -27,6 +27,7 @@ if(CCACHE)
 endif()
 
 # The presets compile several files of a folder as one, which takes half the time: most of it goes into headers.
+set(CMAKE_UNITY_BUILD_BATCH_SIZE 0)
 if(CMAKE_UNITY_BUILD AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   add_compile_options(-Wno-subobject-linkage)  # a file's own types are a header's then, to the compiler
 endif()

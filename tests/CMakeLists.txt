@@ -3,6 +3,8 @@ if(TESSERA_SANITIZE OR CMAKE_CROSSCOMPILING)
   add_compile_options(-O0)
 endif()
 
+set(CMAKE_UNITY_BUILD_BATCH_SIZE 8)
+
 # tests/run gives CTest three processors for each core, because most tests mostly wait and take one. A test that computes all the
 # time takes two. COST says what starts first.
 function(tessera_heavy)

@@ -316,7 +316,7 @@ constexpr CommandRow kAclSubcommands[] = {
      .complexity = "O(1)",
      .summary = "Returns the user of this connection."},
 };
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kAclTable[] = {
     {.name = "acl",
      .arity = -2,
      .group = Group::kServer,
@@ -328,6 +328,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> AclCommands() { return kRows; }
+std::span<const CommandRow> AclCommands() { return kAclTable; }
 
 }  // namespace tessera

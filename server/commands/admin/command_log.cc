@@ -164,7 +164,7 @@ constexpr CommandRow kCommandlogSubcommands[] = {
                          kKindArg, kSlowlogResetTips),
 };
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kCommandLogTable[] = {
     {.name = "commandlog",
      .arity = -2,
      .group = Group::kServer,
@@ -183,6 +183,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> CommandLogCommands() { return kRows; }
+std::span<const CommandRow> CommandLogCommands() { return kCommandLogTable; }
 
 }  // namespace tessera

@@ -135,7 +135,7 @@ constexpr CommandRow kConfigSubcommands[] = {
      .tips = kOnAllNodesTips,
      .history = kConfigSetHistory},
 };
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kConfigTable[] = {
     {.name = "config",
      .arity = -2,
      .group = Group::kServer,
@@ -147,6 +147,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> ConfigCommands() { return kRows; }
+std::span<const CommandRow> ConfigCommands() { return kConfigTable; }
 
 }  // namespace tessera

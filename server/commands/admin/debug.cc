@@ -362,7 +362,7 @@ void Debug(CommandContext& ctx) {
   RefuseSyntax(ctx);
 }
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kDebugTable[] = {
     {.name = "debug",
      .arity = -2,
      .flags = kAdmin | kNoScript | kLoading | kStale | kUntouched | kSystemCommand,
@@ -375,6 +375,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> DebugCommands() { return kRows; }
+std::span<const CommandRow> DebugCommands() { return kDebugTable; }
 
 }  // namespace tessera

@@ -124,7 +124,7 @@ constexpr ArgSpec kShutdownArgs[] = {
 constexpr HistoryEntry kBgsaveHistory[] = {{"3.2.2", "Knows SCHEDULE."}};
 constexpr HistoryEntry kShutdownHistory[] = {{"7.0.0", "Added NOW, FORCE and ABORT."}};
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kDurabilityTable[] = {
     {.name = "save",
      .arity = 1,
      .flags = kAdmin | kNoScript | kNoAsyncLoading | kNoMulti,
@@ -175,6 +175,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> DurabilityCommands() { return kRows; }
+std::span<const CommandRow> DurabilityCommands() { return kDurabilityTable; }
 
 }  // namespace tessera

@@ -240,7 +240,7 @@ constexpr CommandRow kSubcommands[] = {
     Subcommand("stop", 2, Stop, "Stops tracking. HOTKEYS GET still reports the results.", kTips),
 };
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kHotKeysTable[] = {
     {.name = "hotkeys",
      .arity = -2,
      .group = Group::kServer,
@@ -252,6 +252,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> HotKeyCommands() { return kRows; }
+std::span<const CommandRow> HotKeyCommands() { return kHotKeysTable; }
 
 }  // namespace tessera

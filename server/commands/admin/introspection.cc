@@ -376,7 +376,7 @@ constexpr CommandRow kCommandSubcommands[] = {
      .args = kCommandListArgs,
      .tips = kUnordered},
 };
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kIntrospectionTable[] = {
     {.name = "command",
      .arity = -1,
      .flags = kLoading | kStale,
@@ -392,6 +392,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> IntrospectionCommands() { return kRows; }
+std::span<const CommandRow> IntrospectionCommands() { return kIntrospectionTable; }
 
 }  // namespace tessera

@@ -195,7 +195,7 @@ constexpr CommandRow kLatencySubcommands[] = {
      .args = kLatencyResetArgs,
      .tips = kLatencyResetTips},
 };
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kLatencyTable[] = {
     {.name = "latency",
      .arity = -2,
      .group = Group::kServer,
@@ -207,6 +207,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> LatencyCommands() { return kRows; }
+std::span<const CommandRow> LatencyCommands() { return kLatencyTable; }
 
 }  // namespace tessera

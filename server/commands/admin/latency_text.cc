@@ -11,7 +11,7 @@ namespace tessera {
 namespace {
 
 constexpr size_t kWidth = 80;
-constexpr size_t kRows = 4;
+constexpr size_t kLatencyTextTable = 4;
 
 // Two digits and a unit at most: "7s", "12m", "3h", "5d".
 std::string Age(int64_t seconds) {
@@ -91,9 +91,9 @@ std::string DrawSpikes(std::string_view name, const LatencyMonitor::Event& event
     const auto first = bars.begin() + static_cast<ptrdiff_t>(from);
     const auto last = bars.begin() + static_cast<ptrdiff_t>(std::min(from + kWidth, bars.size()));
     if (from != 0) text += '\n';
-    for (size_t row = kRows; row-- > 0;) {
+    for (size_t row = kLatencyTextTable; row-- > 0;) {
       for (auto bar = first; bar != last; ++bar) {
-        const int step = static_cast<int>((bar->ms - low) / range * (kRows * kStepCount - 1));
+        const int step = static_cast<int>((bar->ms - low) / range * (kLatencyTextTable * kStepCount - 1));
         const int here = step - static_cast<int>(row) * kStepCount;
         text += here < 0 ? ' ' : here < kStepCount ? kSteps[here] : '|';
       }

@@ -338,7 +338,7 @@ constexpr ArgSpec kFailoverArgs[] = {
     {.name = "milliseconds", .type = ArgType::kInteger, .flags = kOptional, .token = "TIMEOUT"}};
 constexpr std::string_view kWaitTips[] = {"request_policy:all_shards", "response_policy:agg_min"};
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kReplicationTable[] = {
     {.name = "replicaof",
      .arity = 3,
      .flags = kAdmin | kNoScript | kStale | kNoAsyncLoading,
@@ -428,6 +428,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> ReplicationCommands() { return kRows; }
+std::span<const CommandRow> ReplicationCommands() { return kReplicationTable; }
 
 }  // namespace tessera

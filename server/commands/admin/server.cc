@@ -136,7 +136,7 @@ constexpr CommandRow kModuleSubcommands[] = {
      .summary = "Replies with an error: built-in modules cannot be unloaded.",
      .args = kModuleUnloadArgs},
 };
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kServerTable[] = {
     {.name = "info",
      .arity = -1,
      .flags = kLoading | kStale,
@@ -177,6 +177,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> ServerCommands() { return kRows; }
+std::span<const CommandRow> ServerCommands() { return kServerTable; }
 
 }  // namespace tessera

@@ -126,16 +126,16 @@ void ArLastItems(CommandContext& ctx) {
 
 // ---- rows
 
-constexpr ArgSpec kKey = {.name = "key", .type = ArgType::kKey, .key_spec = 0};
+constexpr ArgSpec kInsertionKey = {.name = "key", .type = ArgType::kKey, .key_spec = 0};
 constexpr ArgSpec kValues = {.name = "value", .flags = kMultiple};
-constexpr ArgSpec kInsertArgs[] = {kKey, kValues};
-constexpr ArgSpec kRingArgs[] = {kKey, {.name = "size", .type = ArgType::kInteger}, kValues};
-constexpr ArgSpec kSeekArgs[] = {kKey, {.name = "index", .type = ArgType::kInteger}};
-constexpr ArgSpec kLastItemsArgs[] = {kKey,
+constexpr ArgSpec kInsertArgs[] = {kInsertionKey, kValues};
+constexpr ArgSpec kRingArgs[] = {kInsertionKey, {.name = "size", .type = ArgType::kInteger}, kValues};
+constexpr ArgSpec kSeekArgs[] = {kInsertionKey, {.name = "index", .type = ArgType::kInteger}};
+constexpr ArgSpec kLastItemsArgs[] = {kInsertionKey,
                                       {.name = "count", .type = ArgType::kInteger},
                                       {.name = "rev", .type = ArgType::kPureToken, .flags = kOptional, .token = "REV"}};
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kArrayInsertionTable[] = {
     {.name = "arinsert",
      .arity = -3,
      .flags = kWrite | kDenyOom | kFast,
@@ -195,6 +195,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> ArrayInsertionCommands() { return kRows; }
+std::span<const CommandRow> ArrayInsertionCommands() { return kArrayInsertionTable; }
 
 }  // namespace tessera

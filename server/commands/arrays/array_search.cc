@@ -294,7 +294,7 @@ constexpr ArgSpec kOpArgs[] = {kArrayRange[0],
                                kArrayRange[2],
                                {.name = "operation", .type = ArgType::kOneOf, .children = kOperationArgs}};
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kArraySearchTable[] = {
     {.name = "argrep",
      .arity = -6,
      .flags = kReadOnly,
@@ -321,6 +321,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> ArraySearchCommands() { return kRows; }
+std::span<const CommandRow> ArraySearchCommands() { return kArraySearchTable; }
 
 }  // namespace tessera

@@ -267,7 +267,7 @@ constexpr CommandRow Row(std::string_view name, int arity, uint64_t flags, Comma
           .args = args};
 }
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kArraysTable[] = {
     Row("arcount", 2, kReadOnly | kFast, ArCount, kReadsKey, kOneKey, "O(1)", "Counts the values of an array."),
     Row("ardel", -3, kWrite | kFast, ArDel, kDeletesIn, kIndexesArgs, "O(N*log(M)) for N indexes and M values.",
         "Deletes the values at the given indexes of an array."),
@@ -293,6 +293,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> ArrayCommands() { return kRows; }
+std::span<const CommandRow> ArrayCommands() { return kArraysTable; }
 
 }  // namespace tessera

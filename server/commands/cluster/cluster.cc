@@ -292,7 +292,7 @@ constexpr CommandRow kSubcommands[] = {
                               "Coordinates an atomic slot migration between nodes (internal).")),
 };
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kClusterTable[] = {
     {.name = "cluster",
      .arity = -2,
      .group = Group::kCluster,
@@ -352,6 +352,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> ClusterCommands() { return kRows; }
+std::span<const CommandRow> ClusterCommands() { return kClusterTable; }
 
 }  // namespace tessera

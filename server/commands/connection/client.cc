@@ -378,7 +378,7 @@ constexpr CommandRow kClientSubcommands[] = {
      .complexity = "O(N) in the number of paused clients.",
      .summary = "Ends a pause."},
 };
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kClientTable[] = {
     {.name = "client",
      .arity = -2,
      .flags = kKeepsCaching,
@@ -391,6 +391,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> ClientCommands() { return kRows; }
+std::span<const CommandRow> ClientCommands() { return kClientTable; }
 
 }  // namespace tessera

@@ -165,7 +165,7 @@ constexpr HistoryEntry kHelloHistory[] = {
 constexpr ArgSpec kPingArgs[] = {{.name = "message", .flags = kOptional}};
 constexpr std::string_view kPingTips[] = {"request_policy:all_shards", "response_policy:all_succeeded"};
 constexpr ArgSpec kSelectArgs[] = {{.name = "index", .type = ArgType::kInteger}};
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kConnectionTable[] = {
     {.name = "auth",
      .arity = -2,
      .flags = kNoScript | kLoading | kStale | kFast | kNoAuth | kAllowBusy,
@@ -242,6 +242,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> ConnectionCommands() { return kRows; }
+std::span<const CommandRow> ConnectionCommands() { return kConnectionTable; }
 
 }  // namespace tessera

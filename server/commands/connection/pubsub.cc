@@ -73,8 +73,7 @@ void Unsubscribe(CommandContext& ctx) { UnsubscribeFrom(ctx, Kind::kChannel, "un
 void PSubscribe(CommandContext& ctx) { SubscribeTo(ctx, Kind::kPattern, "psubscribe"); }
 void PUnsubscribe(CommandContext& ctx) { UnsubscribeFrom(ctx, Kind::kPattern, "punsubscribe"); }
 void SSubscribe(CommandContext& ctx) {
-  if (ctx.services.unit.nested())
-    return ctx.reply.Error("ERR SSUBSCRIBE isn't allowed for a DENY BLOCKING client");
+  if (ctx.services.unit.nested()) return ctx.reply.Error("ERR SSUBSCRIBE isn't allowed for a DENY BLOCKING client");
   SubscribeTo(ctx, Kind::kShardChannel, "ssubscribe");
 }
 void SUnsubscribe(CommandContext& ctx) { UnsubscribeFrom(ctx, Kind::kShardChannel, "sunsubscribe"); }
@@ -129,8 +128,7 @@ void PubsubNumpat(CommandContext& ctx) {
 
 // A client that monitors already is not answered, as in Redis.
 void Monitor(CommandContext& ctx) {
-  if (ctx.services.unit.nested())
-    return ctx.reply.Error("ERR MONITOR isn't allowed for DENY BLOCKING client");
+  if (ctx.services.unit.nested()) return ctx.reply.Error("ERR MONITOR isn't allowed for DENY BLOCKING client");
   if (ctx.session.kind != SessionKind::kNormal || ctx.session.monitoring) return;
   ctx.services.monitors.Add(ctx.session);
   ctx.reply.Ok();
@@ -208,7 +206,7 @@ constexpr CommandRow kPubsubSubcommands[] = {
      .args = kOptionalShardChannelArgs},
 };
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kPubsubTable[] = {
     {.name = "monitor",
      .arity = 1,
      .flags = kAdmin | kNoScript | kLoading | kStale,
@@ -307,6 +305,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> PubsubCommands() { return kRows; }
+std::span<const CommandRow> PubsubCommands() { return kPubsubTable; }
 
 }  // namespace tessera

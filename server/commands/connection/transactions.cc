@@ -141,7 +141,7 @@ constexpr ArgSpec kExecArgs[] = {{.name = "condition",
                                   .children = kConditionKinds}};
 constexpr uint64_t kControl = kNoScript | kLoading | kStale | kFast | kTransactionControl;
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kTransactionsTable[] = {
     {.name = "multi",
      .arity = 1,
      .flags = kControl | kAllowBusy | kInStream,
@@ -197,6 +197,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> TransactionCommands() { return kRows; }
+std::span<const CommandRow> TransactionCommands() { return kTransactionsTable; }
 
 }  // namespace tessera

@@ -171,7 +171,7 @@ constexpr ArgSpec kDistArgs[] = {
     {.name = "member2"},
     {.name = "unit", .type = ArgType::kOneOf, .flags = kOptional, .children = kUnitChoice}};
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kGeoTable[] = {
     {.name = "geoadd",
      .arity = -5,
      .flags = kWrite | kDenyOom,
@@ -221,6 +221,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> GeoCommands() { return kRows; }
+std::span<const CommandRow> GeoCommands() { return kGeoTable; }
 
 }  // namespace tessera

@@ -399,7 +399,7 @@ constexpr ArgSpec kByMemberRoArgs[] = {
     {.name = "count-block", .type = ArgType::kBlock, .flags = kOptional, .children = kCount},
     {.name = "order", .type = ArgType::kOneOf, .flags = kOptional, .children = kOrderChoice}};
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kGeoSearchTable[] = {
     {.name = "geosearch",
      .arity = -7,
      .flags = kReadOnly,
@@ -485,6 +485,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> GeoSearchCommands() { return kRows; }
+std::span<const CommandRow> GeoSearchCommands() { return kGeoSearchTable; }
 
 }  // namespace tessera

@@ -204,19 +204,20 @@ constexpr ArgSpec kConditions[] = {{.name = "nx", .type = ArgType::kPureToken, .
                                    {.name = "lt", .type = ArgType::kPureToken, .token = "LT"}};
 constexpr ArgSpec kFieldList[] = {{.name = "numfields", .type = ArgType::kInteger},
                                   {.name = "field", .flags = kMultiple}};
-constexpr ArgSpec kKeyArg = {.name = "key", .type = ArgType::kKey, .key_spec = 0};
+constexpr ArgSpec kExpiryKeyArg = {.name = "key", .type = ArgType::kKey, .key_spec = 0};
 constexpr ArgSpec kConditionArg = {
     .name = "condition", .type = ArgType::kOneOf, .flags = kOptional, .children = kConditions};
 constexpr ArgSpec kFieldsArg = {.name = "fields", .type = ArgType::kBlock, .token = "FIELDS", .children = kFieldList};
-constexpr ArgSpec kSecondsArgs[] = {kKeyArg, {.name = "seconds", .type = ArgType::kInteger}, kConditionArg, kFieldsArg};
+constexpr ArgSpec kSecondsArgs[] = {
+    kExpiryKeyArg, {.name = "seconds", .type = ArgType::kInteger}, kConditionArg, kFieldsArg};
 constexpr ArgSpec kMillisecondsArgs[] = {
-    kKeyArg, {.name = "milliseconds", .type = ArgType::kInteger}, kConditionArg, kFieldsArg};
+    kExpiryKeyArg, {.name = "milliseconds", .type = ArgType::kInteger}, kConditionArg, kFieldsArg};
 constexpr ArgSpec kInstantSecondsArgs[] = {
-    kKeyArg, {.name = "unix-time-seconds", .type = ArgType::kUnixTime}, kConditionArg, kFieldsArg};
+    kExpiryKeyArg, {.name = "unix-time-seconds", .type = ArgType::kUnixTime}, kConditionArg, kFieldsArg};
 constexpr ArgSpec kInstantMillisecondsArgs[] = {
-    kKeyArg, {.name = "unix-time-milliseconds", .type = ArgType::kUnixTime}, kConditionArg, kFieldsArg};
-constexpr ArgSpec kAskArgs[] = {kKeyArg, kFieldsArg};
-constexpr std::string_view kPerField = "O(N) for N fields given.";
+    kExpiryKeyArg, {.name = "unix-time-milliseconds", .type = ArgType::kUnixTime}, kConditionArg, kFieldsArg};
+constexpr ArgSpec kAskArgs[] = {kExpiryKeyArg, kFieldsArg};
+constexpr std::string_view kPerFieldGiven = "O(N) for N fields given.";
 
 constexpr CommandRow Setter(std::string_view name, CommandHandler handler, std::span<const ArgSpec> args,
                             std::string_view summary) {
@@ -228,7 +229,7 @@ constexpr CommandRow Setter(std::string_view name, CommandHandler handler, std::
           .keys = kUpdatesKey,
           .group = Group::kHash,
           .since = "7.4.0",
-          .complexity = kPerField,
+          .complexity = kPerFieldGiven,
           .summary = summary,
           .args = args};
 }
@@ -242,13 +243,13 @@ constexpr CommandRow Asker(std::string_view name, CommandHandler handler, std::s
           .keys = kReadsKey,
           .group = Group::kHash,
           .since = "7.4.0",
-          .complexity = kPerField,
+          .complexity = kPerFieldGiven,
           .summary = summary,
           .args = kAskArgs,
           .tips = kNondeterministic};
 }
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kHashExpiryTable[] = {
     Setter("hexpire", HExpire, kSecondsArgs, "Sets the time to live of hash fields, in seconds."),
     Setter("hpexpire", HPExpire, kMillisecondsArgs, "Sets the time to live of hash fields, in milliseconds."),
     Setter("hexpireat", HExpireAt, kInstantSecondsArgs, "Sets the Unix time in seconds at which hash fields expire."),
@@ -266,13 +267,13 @@ constexpr CommandRow kRows[] = {
      .keys = kUpdatesKey,
      .group = Group::kHash,
      .since = "7.4.0",
-     .complexity = kPerField,
+     .complexity = kPerFieldGiven,
      .summary = "Removes the expiry of hash fields.",
      .args = kAskArgs},
 };
 
 }  // namespace
 
-std::span<const CommandRow> HashExpiryCommands() { return kRows; }
+std::span<const CommandRow> HashExpiryCommands() { return kHashExpiryTable; }
 
 }  // namespace tessera

@@ -271,10 +271,9 @@ constexpr ArgSpec kGetExpiries[] = {kSeconds,
                                     kUnixSeconds,
                                     kUnixMilliseconds,
                                     {.name = "persist", .type = ArgType::kPureToken, .token = "PERSIST"}};
-constexpr ArgSpec kFieldAndValue[] = {{.name = "field"}, {.name = "value"}};
-constexpr ArgSpec kPairs[] = {
-    {.name = "numfields", .type = ArgType::kInteger},
-    {.name = "data", .type = ArgType::kBlock, .flags = kMultiple, .children = kFieldAndValue}};
+constexpr ArgSpec kHsetexPair[] = {{.name = "field"}, {.name = "value"}};
+constexpr ArgSpec kPairs[] = {{.name = "numfields", .type = ArgType::kInteger},
+                              {.name = "data", .type = ArgType::kBlock, .flags = kMultiple, .children = kHsetexPair}};
 constexpr ArgSpec kNames[] = {{.name = "numfields", .type = ArgType::kInteger}, {.name = "field", .flags = kMultiple}};
 constexpr ArgSpec kHSetExArgs[] = {
     kKeyArg,
@@ -294,7 +293,7 @@ constexpr ArgSpec kHGetExArgs[] = {
 constexpr ArgSpec kHGetDelArgs[] = {kKeyArg, kNamedFields};
 constexpr std::string_view kPerField = "O(N) for N fields given.";
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kHashFieldsTable[] = {
     {.name = "hsetex",
      .arity = -6,
      .flags = kWrite | kDenyOom | kFast,
@@ -332,6 +331,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> HashFieldCommands() { return kRows; }
+std::span<const CommandRow> HashFieldCommands() { return kHashFieldsTable; }
 
 }  // namespace tessera

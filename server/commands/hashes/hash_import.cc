@@ -157,7 +157,7 @@ constexpr CommandRow kSubcommands[] = {
      .args = kSetArgs},
 };
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kHashImportTable[] = {
     {.name = "himport",
      .arity = -2,
      .group = Group::kHash,
@@ -169,6 +169,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> HashImportCommands() { return kRows; }
+std::span<const CommandRow> HashImportCommands() { return kHashImportTable; }
 
 }  // namespace tessera

@@ -305,7 +305,7 @@ constexpr ArgSpec kRandArgs[] = {
 constexpr HistoryEntry kHSetHistory[] = {{"4.0.0", "Accepts multiple `field` and `value` arguments."}};
 constexpr HistoryEntry kHDelHistory[] = {{"2.4.0", "Accepts multiple `field` arguments."}};
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kHashesTable[] = {
     {.name = "hset",
      .arity = -4,
      .flags = kWrite | kDenyOom | kFast,
@@ -495,6 +495,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> HashCommands() { return kRows; }
+std::span<const CommandRow> HashCommands() { return kHashesTable; }
 
 }  // namespace tessera

@@ -132,7 +132,7 @@ constexpr ArgSpec kPexpireatArgs[] = {
     {.name = "condition", .type = ArgType::kOneOf, .flags = kOptional, .since = "7.0.0", .children = kExpireCondition}};
 constexpr HistoryEntry kTtlHistory[] = {{"2.8.0", "The reply -2."}};
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kExpiryTable[] = {
     {.name = "expire",
      .arity = -3,
      .flags = kWrite | kFast,
@@ -244,6 +244,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> ExpiryCommands() { return kRows; }
+std::span<const CommandRow> ExpiryCommands() { return kExpiryTable; }
 
 }  // namespace tessera

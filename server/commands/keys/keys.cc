@@ -229,7 +229,7 @@ constexpr ArgSpec kFlushdbArgs[] = {
 constexpr std::string_view kFlushdbTips[] = {"request_policy:all_shards", "response_policy:all_succeeded"};
 constexpr HistoryEntry kFlushHistory[] = {{"4.0.0", "`ASYNC`."}, {"6.2.0", "`SYNC`."}};
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kKeysTable[] = {
     {.name = "del",
      .arity = -2,
      .flags = kWrite,
@@ -377,6 +377,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> KeyCommands() { return kRows; }
+std::span<const CommandRow> KeyCommands() { return kKeysTable; }
 
 }  // namespace tessera

@@ -123,7 +123,7 @@ constexpr ArgSpec kMigrateArgs[] = {
 constexpr HistoryEntry kMigrateHistory[] = {
     {"3.0.0", "`COPY` and `REPLACE`."}, {"3.0.6", "`KEYS`."}, {"4.0.7", "`AUTH`."}, {"6.0.0", "`AUTH2`."}};
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kMigrateTable[] = {
     {.name = "migrate",
      .arity = -6,
      .flags = kWrite | kMovableKeys | kNoMulti | kMovesSlots,  // it finishes later, which a transaction cannot
@@ -142,6 +142,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> MigrateCommands() { return kRows; }
+std::span<const CommandRow> MigrateCommands() { return kMigrateTable; }
 
 }  // namespace tessera

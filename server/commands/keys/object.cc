@@ -377,7 +377,7 @@ constexpr CommandRow kMemoryRows[] = {
      .args = kMemoryUsageArgs},
 };
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kObjectTable[] = {
     {.name = "object",
      .arity = -2,
      .group = Group::kGeneric,
@@ -396,6 +396,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> ObjectCommands() { return kRows; }
+std::span<const CommandRow> ObjectCommands() { return kObjectTable; }
 
 }  // namespace tessera

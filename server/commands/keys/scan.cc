@@ -107,7 +107,7 @@ constexpr std::string_view kRandomkeyTips[] = {"request_policy:all_shards", "res
                                                "nondeterministic_output"};
 constexpr std::string_view kDbsizeTips[] = {"request_policy:all_shards", "response_policy:agg_sum"};
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kScanTable[] = {
     {.name = "keys",
      .arity = 2,
      .flags = kReadOnly,
@@ -155,6 +155,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> ScanCommands() { return kRows; }
+std::span<const CommandRow> ScanCommands() { return kScanTable; }
 
 }  // namespace tessera

@@ -345,7 +345,7 @@ constexpr ArgSpec kSortArgs[] = {
 constexpr ArgSpec kSortRoArgs[] = {kKeyArg, kByArg, kLimitArg, kGetArg, kOrderArg, kAlphaArg};
 constexpr std::string_view kSortComplexity = "O(N*log(N)) for N elements, O(N) without sorting.";
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kSortTable[] = {
     {.name = "sort",
      .arity = -2,
      .flags = kWrite | kDenyOom | kMovableKeys | kShowsAnyKey,
@@ -373,6 +373,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> SortCommands() { return kRows; }
+std::span<const CommandRow> SortCommands() { return kSortTable; }
 
 }  // namespace tessera

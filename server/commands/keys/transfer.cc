@@ -210,7 +210,7 @@ constexpr ArgSpec kRestoreArgs[] = {
 constexpr HistoryEntry kRestoreHistory[] = {
     {"3.0.0", "`REPLACE`."}, {"5.0.0", "`ABSTTL`."}, {"5.0.0", "`IDLETIME` and `FREQ`."}};
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kTransferTable[] = {
     {.name = "dump",
      .arity = 2,
      .flags = kReadOnly,
@@ -262,6 +262,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> TransferCommands() { return kRows; }
+std::span<const CommandRow> TransferCommands() { return kTransferTable; }
 
 }  // namespace tessera

@@ -127,7 +127,7 @@ constexpr ArgSpec kLinsertArgs[] = {{.name = "key", .type = ArgType::kKey, .key_
                                     {.name = "pivot"},
                                     {.name = "element"}};
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kListEditTable[] = {
     {.name = "lset",
      .arity = 4,
      .flags = kWrite | kDenyOom,
@@ -176,6 +176,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> ListEditCommands() { return kRows; }
+std::span<const CommandRow> ListEditCommands() { return kListEditTable; }
 
 }  // namespace tessera

@@ -1,6 +1,6 @@
 // Lists: moves from one to another, pops from the first of several, and the forms of these that wait for an element.
-// What waits tries again from the beginning when a list has come (server/execution/blocked_keys.h), and is propagated as what it
-// did: LPOP, LMOVE and the like.
+// What waits tries again from the beginning when a list has come (server/execution/blocked_keys.h), and is propagated
+// as what it did: LPOP, LMOVE and the like.
 #include <algorithm>
 #include <limits>
 #include <string>
@@ -352,7 +352,7 @@ constexpr ArgSpec kBlmpopArgs[] = {{.name = "timeout", .type = ArgType::kDouble}
                                    {.name = "where", .type = ArgType::kOneOf, .children = kSides},
                                    {.name = "count", .type = ArgType::kInteger, .flags = kOptional, .token = "COUNT"}};
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kListMovesTable[] = {
     {.name = "lmove",
      .arity = 5,
      .flags = kWrite | kDenyOom,
@@ -474,6 +474,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> ListMoveCommands() { return kRows; }
+std::span<const CommandRow> ListMoveCommands() { return kListMovesTable; }
 
 }  // namespace tessera

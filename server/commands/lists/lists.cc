@@ -244,7 +244,7 @@ constexpr ArgSpec kLposArgs[] = {
     {.name = "num-matches", .type = ArgType::kInteger, .flags = kOptional, .token = "COUNT"},
     {.name = "len", .type = ArgType::kInteger, .flags = kOptional, .token = "MAXLEN"}};
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kListsTable[] = {
     {.name = "lpush",
      .arity = -3,
      .flags = kWrite | kDenyOom | kFast,
@@ -365,6 +365,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> ListCommands() { return kRows; }
+std::span<const CommandRow> ListCommands() { return kListsTable; }
 
 }  // namespace tessera

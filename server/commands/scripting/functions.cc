@@ -292,7 +292,7 @@ constexpr CommandRow kSubcommands[] = {
 
 constexpr ArgSpec kFunctionArgs[] = {{.name = "function"}, kScriptArgs[0], kScriptArgs[1], kScriptArgs[2]};
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kFunctionsTable[] = {
     {.name = "function",
      .arity = -2,
      .group = Group::kScripting,
@@ -307,6 +307,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> FunctionCommands() { return kRows; }
+std::span<const CommandRow> FunctionCommands() { return kFunctionsTable; }
 
 }  // namespace tessera

@@ -20,7 +20,7 @@ void EvalShaReadOnly(CommandContext& ctx) { ctx.services.scripts.EvalSha(ctx, Ac
 uint64_t FlagsOfCode(const Services& services, Argv argv) { return services.scripts.FlagsOfCode(argv[1]); }
 uint64_t FlagsOfDigest(const Services& services, Argv argv) { return services.scripts.FlagsOfDigest(argv[1]); }
 
-void Load(CommandContext& ctx) {
+void LoadScript(CommandContext& ctx) {
   std::string error;
   const std::string digest = ctx.services.scripts.Load(ctx.argv[2], &error);
   if (digest.empty()) return ctx.reply.Error(error);
@@ -39,7 +39,7 @@ void Show(CommandContext& ctx) {
   ctx.reply.Bulk(*code);
 }
 
-void Flush(CommandContext& ctx) {
+void FlushScripts(CommandContext& ctx) {
   if (ctx.argv.size() > 3 || (ctx.argv.size() == 3 && !protocol::EqualsIgnoreCase(ctx.argv[2], "SYNC") &&
                               !protocol::EqualsIgnoreCase(ctx.argv[2], "ASYNC")))
     return ctx.reply.Error("ERR SCRIPT FLUSH only support SYNC|ASYNC option");
@@ -66,13 +66,16 @@ void Debug(CommandContext& ctx) {
 
 constexpr ArgSpec kEvalArgs[] = {{.name = "script"}, kScriptArgs[0], kScriptArgs[1], kScriptArgs[2]};
 constexpr ArgSpec kEvalShaArgs[] = {{.name = "sha1"}, kScriptArgs[0], kScriptArgs[1], kScriptArgs[2]};
-constexpr ArgSpec kLoadArgs[] = {{.name = "script"}};
+constexpr ArgSpec kScriptLoadArgs[] = {{.name = "script"}};
 constexpr ArgSpec kShownDigest[] = {{.name = "sha1"}};
 constexpr ArgSpec kDigests[] = {{.name = "sha1", .flags = kMultiple}};
-constexpr ArgSpec kModes[] = {{.name = "async", .type = ArgType::kPureToken, .token = "ASYNC"},
-                              {.name = "sync", .type = ArgType::kPureToken, .token = "SYNC"}};
-constexpr ArgSpec kFlushArgs[] = {
-    {.name = "flush-type", .type = ArgType::kOneOf, .flags = kOptional, .since = "6.2.0", .children = kModes}};
+constexpr ArgSpec kScriptFlushModes[] = {{.name = "async", .type = ArgType::kPureToken, .token = "ASYNC"},
+                                         {.name = "sync", .type = ArgType::kPureToken, .token = "SYNC"}};
+constexpr ArgSpec kScriptFlushArgs[] = {{.name = "flush-type",
+                                         .type = ArgType::kOneOf,
+                                         .flags = kOptional,
+                                         .since = "6.2.0",
+                                         .children = kScriptFlushModes}};
 constexpr ArgSpec kDebugModes[] = {{.name = "yes", .type = ArgType::kPureToken, .token = "YES"},
                                    {.name = "sync", .type = ArgType::kPureToken, .token = "SYNC"},
                                    {.name = "no", .type = ArgType::kPureToken, .token = "NO"}};
@@ -81,7 +84,7 @@ constexpr HistoryEntry kFlushHistory[] = {{"6.2.0", "Added the `ASYNC` and `SYNC
 constexpr std::string_view kOnAllNodes[] = {"request_policy:all_nodes", "response_policy:all_succeeded"};
 constexpr std::string_view kExistsTips[] = {"request_policy:all_shards", "response_policy:agg_logical_and"};
 
-constexpr CommandRow kSubcommands[] = {
+constexpr CommandRow kScriptSubcommands[] = {
     {.name = "debug",
      .arity = 3,
      .flags = kNoScript,
@@ -107,12 +110,12 @@ constexpr CommandRow kSubcommands[] = {
      .arity = -2,
      .flags = kNoScript,
      .acl = kAclScripting,
-     .handler = Flush,
+     .handler = FlushScripts,
      .group = Group::kScripting,
      .since = "2.6.0",
      .complexity = "O(N) in the number of scripts.",
      .summary = "Empties the cache of scripts.",
-     .args = kFlushArgs,
+     .args = kScriptFlushArgs,
      .tips = kOnAllNodes,
      .history = kFlushHistory},
     ScriptHelpCommand("5.0.0"),
@@ -121,12 +124,12 @@ constexpr CommandRow kSubcommands[] = {
      .arity = 3,
      .flags = kNoScript | kStale,
      .acl = kAclScripting,
-     .handler = Load,
+     .handler = LoadScript,
      .group = Group::kScripting,
      .since = "2.6.0",
      .complexity = "O(N) in the length of the script.",
      .summary = "Compiles a script and keeps it in the cache.",
-     .args = kLoadArgs,
+     .args = kScriptLoadArgs,
      .tips = kOnAllNodes},
     {.name = "show",
      .arity = 3,
@@ -140,7 +143,7 @@ constexpr CommandRow kSubcommands[] = {
      .args = kShownDigest},
 };
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kScriptingTable[] = {
     ScriptCommand("eval", "2.6.0", Eval, FlagsOfCode, ScriptAccess::kAny, kEvalArgs, "Runs a Lua script."),
     ScriptCommand("eval_ro", "7.0.0", EvalReadOnly, FlagsOfCode, ScriptAccess::kReadOnly, kEvalArgs,
                   "Runs a read-only Lua script."),
@@ -154,11 +157,11 @@ constexpr CommandRow kRows[] = {
      .since = "2.6.0",
      .complexity = "Depends on the subcommand.",
      .summary = "Commands for the cache of Lua scripts.",
-     .subcommands = kSubcommands},
+     .subcommands = kScriptSubcommands},
 };
 
 }  // namespace
 
-std::span<const CommandRow> ScriptingCommands() { return kRows; }
+std::span<const CommandRow> ScriptingCommands() { return kScriptingTable; }
 
 }  // namespace tessera

@@ -302,7 +302,7 @@ constexpr ArgSpec kUnionCardArgs[] = {
     {.name = "approx", .type = ArgType::kPureToken, .flags = kOptional, .token = "APPROX"},
     kCardArgs[2]};
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kSetAlgebraTable[] = {
     {.name = "sinter",
      .arity = -2,
      .flags = kReadOnly,
@@ -409,6 +409,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> SetAlgebraCommands() { return kRows; }
+std::span<const CommandRow> SetAlgebraCommands() { return kSetAlgebraTable; }
 
 }  // namespace tessera

@@ -250,7 +250,7 @@ constexpr HistoryEntry kManyMembers[] = {{"2.4.0", "Accepts multiple `member` ar
 constexpr HistoryEntry kPopHistory[] = {{"3.2.0", "Added the `count` argument."}};
 constexpr HistoryEntry kRandHistory[] = {{"2.6.0", "Added the optional `count` argument."}};
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kSetsTable[] = {
     {.name = "sadd",
      .arity = -3,
      .flags = kWrite | kDenyOom | kFast,
@@ -373,6 +373,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> SetCommands() { return kRows; }
+std::span<const CommandRow> SetCommands() { return kSetsTable; }
 
 }  // namespace tessera

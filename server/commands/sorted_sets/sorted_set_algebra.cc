@@ -361,7 +361,7 @@ constexpr ArgSpec kCardArgs[] = {{.name = "numkeys", .type = ArgType::kInteger},
                                  {.name = "key", .type = ArgType::kKey, .flags = kMultiple, .key_spec = 0},
                                  {.name = "limit", .type = ArgType::kInteger, .flags = kOptional, .token = "LIMIT"}};
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kSortedSetAlgebraTable[] = {
     {.name = "zunion",
      .arity = -3,
      .flags = kReadOnly | kMovableKeys,
@@ -447,6 +447,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> SortedSetAlgebraCommands() { return kRows; }
+std::span<const CommandRow> SortedSetAlgebraCommands() { return kSortedSetAlgebraTable; }
 
 }  // namespace tessera

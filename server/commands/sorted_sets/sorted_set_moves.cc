@@ -239,7 +239,7 @@ constexpr ArgSpec kMoveMemberArgs[] = {
     {.name = "members", .type = ArgType::kBlock, .token = "MEMBERS", .children = kMembers}};
 constexpr std::string_view kComplexity = "O(K*log(N)) for K members moved and N members in the larger set.";
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kSortedSetMovesTable[] = {
     {.name = "zmove",
      .arity = -4,
      .flags = kWrite | kDenyOom,
@@ -277,6 +277,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> SortedSetMoveCommands() { return kRows; }
+std::span<const CommandRow> SortedSetMoveCommands() { return kSortedSetMovesTable; }
 
 }  // namespace tessera

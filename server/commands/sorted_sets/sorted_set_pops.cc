@@ -175,7 +175,7 @@ constexpr ArgSpec kBMPopArgs[] = {{.name = "timeout", .type = ArgType::kDouble},
                                   {.name = "where", .type = ArgType::kOneOf, .children = kWhereChoice},
                                   {.name = "count", .type = ArgType::kInteger, .flags = kOptional, .token = "COUNT"}};
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kSortedSetPopsTable[] = {
     {.name = "zpopmin",
      .arity = -2,
      .flags = kWrite | kFast,
@@ -248,6 +248,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> SortedSetPopCommands() { return kRows; }
+std::span<const CommandRow> SortedSetPopCommands() { return kSortedSetPopsTable; }
 
 }  // namespace tessera

@@ -273,7 +273,8 @@ constexpr ArgSpec kRangeArgs[] = {
     {.name = "withscores", .type = ArgType::kPureToken, .flags = kOptional, .token = "WITHSCORES"},
     kXx};
 constexpr HistoryEntry kRangeHistory[] = {{"6.2.0", "Added `REV`, `BYSCORE`, `BYLEX` and `LIMIT`."}};
-constexpr KeySpec kStores[] = {{.flags = kKeyOW | kKeyUpdate, .index = 1}, {.flags = kKeyRO | kKeyAccess, .index = 2}};
+constexpr KeySpec kStoresRange[] = {{.flags = kKeyOW | kKeyUpdate, .index = 1},
+                                    {.flags = kKeyRO | kKeyAccess, .index = 2}};
 constexpr ArgSpec kRangeStoreArgs[] = {
     {.name = "dst", .type = ArgType::kKey, .key_spec = 0},
     {.name = "src", .type = ArgType::kKey, .key_spec = 1},
@@ -325,7 +326,7 @@ constexpr ArgSpec kRanksArgs[] = {{.name = "key", .type = ArgType::kKey, .key_sp
                                   {.name = "start", .type = ArgType::kInteger},
                                   {.name = "stop", .type = ArgType::kInteger}};
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kSortedSetRangesTable[] = {
     {.name = "zrange",
      .arity = -4,
      .flags = kReadOnly,
@@ -343,7 +344,7 @@ constexpr CommandRow kRows[] = {
      .flags = kWrite | kDenyOom,
      .acl = kAclSortedSet,
      .handler = ZRangeStore,
-     .keys = kStores,
+     .keys = kStoresRange,
      .group = Group::kSortedSet,
      .since = "6.2.0",
      .complexity = "O(log(N)+M) for N elements, M of them in the range.",
@@ -475,6 +476,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> SortedSetRangeCommands() { return kRows; }
+std::span<const CommandRow> SortedSetRangeCommands() { return kSortedSetRangesTable; }
 
 }  // namespace tessera

@@ -362,7 +362,7 @@ constexpr ArgSpec kScanArgs[] = {
     {.name = "noscores", .type = ArgType::kPureToken, .flags = kOptional, .token = "NOSCORES"}};
 constexpr HistoryEntry kScanHistory[] = {{"8.0.0", "Added noscores option."}};
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kSortedSetsTable[] = {
     {.name = "zadd",
      .arity = -4,
      .flags = kWrite | kDenyOom | kFast,
@@ -484,6 +484,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> SortedSetCommands() { return kRows; }
+std::span<const CommandRow> SortedSetCommands() { return kSortedSetsTable; }
 
 }  // namespace tessera

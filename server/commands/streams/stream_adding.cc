@@ -323,7 +323,7 @@ constexpr HistoryEntry kXAddHistory[] = {
 constexpr HistoryEntry kXTrimHistory[] = {{"6.2.0", "Added the `MINID` trimming strategy and the `LIMIT` option."},
                                           {"8.2.0", "Added the `KEEPREF`, `DELREF` and `ACKED` options."}};
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kStreamAddingTable[] = {
     {.name = "xadd",
      .arity = -5,
      .flags = kWrite | kDenyOom | kFast,
@@ -354,6 +354,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> StreamAddCommands() { return kRows; }
+std::span<const CommandRow> StreamAddCommands() { return kStreamAddingTable; }
 
 }  // namespace tessera

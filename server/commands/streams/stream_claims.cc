@@ -355,16 +355,16 @@ constexpr HistoryEntry kXAutoClaimHistory[] = {
 constexpr ArgSpec kNackModes[] = {{.name = "silent", .type = ArgType::kPureToken, .token = "SILENT"},
                                   {.name = "fail", .type = ArgType::kPureToken, .token = "FAIL"},
                                   {.name = "fatal", .type = ArgType::kPureToken, .token = "FATAL"}};
-constexpr ArgSpec kCountedIds[] = {{.name = "numids", .type = ArgType::kInteger}, {.name = "id", .flags = kMultiple}};
+constexpr ArgSpec kNackIds[] = {{.name = "numids", .type = ArgType::kInteger}, {.name = "id", .flags = kMultiple}};
 constexpr ArgSpec kXNackArgs[] = {
     {.name = "key", .type = ArgType::kKey, .key_spec = 0},
     {.name = "group"},
     {.name = "mode", .type = ArgType::kOneOf, .children = kNackModes},
-    {.name = "ids", .type = ArgType::kBlock, .token = "IDS", .children = kCountedIds},
+    {.name = "ids", .type = ArgType::kBlock, .token = "IDS", .children = kNackIds},
     {.name = "count", .type = ArgType::kInteger, .flags = kOptional, .token = "RETRYCOUNT"},
     {.name = "force", .type = ArgType::kPureToken, .flags = kOptional, .token = "FORCE"}};
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kStreamClaimsTable[] = {
     {.name = "xautoclaim",
      .arity = -6,
      .flags = kWrite | kFast,
@@ -405,6 +405,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> StreamClaimCommands() { return kRows; }
+std::span<const CommandRow> StreamClaimCommands() { return kStreamClaimsTable; }
 
 }  // namespace tessera

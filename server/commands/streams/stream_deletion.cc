@@ -140,18 +140,18 @@ void XAckDel(CommandContext& ctx) {
 constexpr KeySpec kAcksAndDeletes[] = {{.flags = kKeyRW | kKeyUpdate | kKeyDelete, .index = 1}};
 constexpr ArgSpec kXDelArgs[] = {{.name = "key", .type = ArgType::kKey, .key_spec = 0},
                                  {.name = "id", .flags = kMultiple}};
-constexpr ArgSpec kReferences[] = {{.name = "keepref", .type = ArgType::kPureToken, .token = "KEEPREF"},
-                                   {.name = "delref", .type = ArgType::kPureToken, .token = "DELREF"},
-                                   {.name = "acked", .type = ArgType::kPureToken, .token = "ACKED"}};
+constexpr ArgSpec kDeletionReferences[] = {{.name = "keepref", .type = ArgType::kPureToken, .token = "KEEPREF"},
+                                           {.name = "delref", .type = ArgType::kPureToken, .token = "DELREF"},
+                                           {.name = "acked", .type = ArgType::kPureToken, .token = "ACKED"}};
 constexpr ArgSpec kCountedIds[] = {{.name = "numids", .type = ArgType::kInteger}, {.name = "id", .flags = kMultiple}};
-constexpr ArgSpec kCondition = {
-    .name = "condition", .type = ArgType::kOneOf, .flags = kOptional, .children = kReferences};
+constexpr ArgSpec kDeletionCondition = {
+    .name = "condition", .type = ArgType::kOneOf, .flags = kOptional, .children = kDeletionReferences};
 constexpr ArgSpec kIds = {.name = "ids", .type = ArgType::kBlock, .token = "IDS", .children = kCountedIds};
-constexpr ArgSpec kXDelExArgs[] = {{.name = "key", .type = ArgType::kKey, .key_spec = 0}, kCondition, kIds};
+constexpr ArgSpec kXDelExArgs[] = {{.name = "key", .type = ArgType::kKey, .key_spec = 0}, kDeletionCondition, kIds};
 constexpr ArgSpec kXAckDelArgs[] = {
-    {.name = "key", .type = ArgType::kKey, .key_spec = 0}, {.name = "group"}, kCondition, kIds};
+    {.name = "key", .type = ArgType::kKey, .key_spec = 0}, {.name = "group"}, kDeletionCondition, kIds};
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kStreamDeletionTable[] = {
     {.name = "xackdel",
      .arity = -6,
      .flags = kWrite | kFast,
@@ -189,6 +189,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> StreamDeletionCommands() { return kRows; }
+std::span<const CommandRow> StreamDeletionCommands() { return kStreamDeletionTable; }
 
 }  // namespace tessera

@@ -268,11 +268,11 @@ constexpr KeySpec kInsertsSecond[] = {{.flags = kKeyRW | kKeyInsert, .index = 2}
 constexpr KeySpec kDeletesInSecond[] = {{.flags = kKeyRW | kKeyDelete, .index = 2}};
 constexpr KeySpec kUpdatesSecond[] = {{.flags = kKeyRW | kKeyUpdate, .index = 2}};
 
-constexpr ArgSpec kIdChoices[] = {{.name = "id"}, {.name = "new-id", .type = ArgType::kPureToken, .token = "$"}};
+constexpr ArgSpec kGroupIdChoices[] = {{.name = "id"}, {.name = "new-id", .type = ArgType::kPureToken, .token = "$"}};
 constexpr ArgSpec kCreateArgs[] = {
     {.name = "key", .type = ArgType::kKey, .key_spec = 0},
     {.name = "group"},
-    {.name = "id-selector", .type = ArgType::kOneOf, .children = kIdChoices},
+    {.name = "id-selector", .type = ArgType::kOneOf, .children = kGroupIdChoices},
     {.name = "mkstream", .type = ArgType::kPureToken, .flags = kOptional, .token = "MKSTREAM"},
     {.name = "entries-read",
      .type = ArgType::kInteger,
@@ -281,7 +281,7 @@ constexpr ArgSpec kCreateArgs[] = {
      .display = "entries-read-id"}};
 constexpr ArgSpec kSetIdArgs[] = {{.name = "key", .type = ArgType::kKey, .key_spec = 0},
                                   {.name = "group"},
-                                  {.name = "id-selector", .type = ArgType::kOneOf, .children = kIdChoices},
+                                  {.name = "id-selector", .type = ArgType::kOneOf, .children = kGroupIdChoices},
                                   {.name = "entriesread",
                                    .type = ArgType::kInteger,
                                    .flags = kOptional,
@@ -376,7 +376,7 @@ constexpr CommandRow kXGroupSubcommands[] = {
      .history = kSetIdHistory},
 };
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kStreamGroupsTable[] = {
     {.name = "xack",
      .arity = -4,
      .flags = kWrite | kFast,
@@ -412,6 +412,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> StreamGroupCommands() { return kRows; }
+std::span<const CommandRow> StreamGroupCommands() { return kStreamGroupsTable; }
 
 }  // namespace tessera

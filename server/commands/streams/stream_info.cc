@@ -233,7 +233,7 @@ void XInfoConsumers(CommandContext& ctx) {
 // ---- rows
 
 constexpr KeySpec kReadsSecond[] = {{.flags = kKeyRO | kKeyAccess, .index = 2}};
-constexpr ArgSpec kGroupArgs[] = {{.name = "key", .type = ArgType::kKey, .key_spec = 0}, {.name = "group"}};
+constexpr ArgSpec kConsumersArgs[] = {{.name = "key", .type = ArgType::kKey, .key_spec = 0}, {.name = "group"}};
 constexpr ArgSpec kFullParts[] = {{.name = "full", .type = ArgType::kPureToken, .token = "FULL"},
                                   {.name = "count", .type = ArgType::kInteger, .flags = kOptional, .token = "COUNT"}};
 constexpr ArgSpec kStreamArgs[] = {
@@ -259,7 +259,7 @@ constexpr CommandRow kXInfoSubcommands[] = {
      .since = "5.0.0",
      .complexity = "O(N) for N consumers.",
      .summary = "Describes the consumers of a group.",
-     .args = kGroupArgs,
+     .args = kConsumersArgs,
      .tips = kNondeterministic,
      .history = kConsumersHistory},
     {.name = "groups",
@@ -297,7 +297,7 @@ constexpr CommandRow kXInfoSubcommands[] = {
      .history = kStreamHistory},
 };
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kStreamInfoTable[] = {
     {.name = "xinfo",
      .arity = -2,
      .group = Group::kStream,
@@ -309,6 +309,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> StreamInfoCommands() { return kRows; }
+std::span<const CommandRow> StreamInfoCommands() { return kStreamInfoTable; }
 
 }  // namespace tessera

@@ -93,7 +93,7 @@ constexpr ArgSpec kXCfgSetArgs[] = {
 constexpr ArgSpec kXIdmpRecordArgs[] = {
     {.name = "key", .type = ArgType::kKey, .key_spec = 0}, {.name = "pid"}, {.name = "iid"}, {.name = "stream-id"}};
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kStreamProducersTable[] = {
     {.name = "xcfgset",
      .arity = -2,
      .flags = kWrite | kFast,
@@ -120,6 +120,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> StreamProducerCommands() { return kRows; }
+std::span<const CommandRow> StreamProducerCommands() { return kStreamProducersTable; }
 
 }  // namespace tessera

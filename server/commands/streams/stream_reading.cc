@@ -473,7 +473,7 @@ bool FindStreams(Argv argv, std::vector<KeyPosition>& keys) {
   return false;
 }
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kStreamReadingTable[] = {
     {.name = "xread",
      .arity = -4,
      .flags = kReadOnly | kBlocking | kMovableKeys,
@@ -502,6 +502,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> StreamReadCommands() { return kRows; }
+std::span<const CommandRow> StreamReadCommands() { return kStreamReadingTable; }
 
 }  // namespace tessera

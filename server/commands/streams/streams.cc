@@ -103,7 +103,7 @@ constexpr HistoryEntry kXSetIdHistory[] = {
     {"7.0.0", "Added the `entries_added` and `max_deleted_entry_id` arguments."}};
 constexpr HistoryEntry kRangeHistory[] = {{"6.2.0", "Added exclusive ranges."}};
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kStreamsTable[] = {
     {.name = "xlen",
      .arity = 2,
      .flags = kReadOnly | kFast,
@@ -155,6 +155,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> StreamCommands() { return kRows; }
+std::span<const CommandRow> StreamCommands() { return kStreamsTable; }
 
 }  // namespace tessera

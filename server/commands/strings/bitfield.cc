@@ -264,7 +264,7 @@ constexpr ArgSpec kBitfieldRoArgs[] = {{.name = "key", .type = ArgType::kKey, .k
                                         .token = "GET",
                                         .children = kGetBlock}};
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kBitfieldTable[] = {
     {.name = "bitfield",
      .arity = -2,
      .flags = kWrite | kDenyOom,
@@ -292,6 +292,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> BitfieldCommands() { return kRows; }
+std::span<const CommandRow> BitfieldCommands() { return kBitfieldTable; }
 
 }  // namespace tessera

@@ -346,7 +346,7 @@ constexpr ArgSpec kBitopArgs[] = {{.name = "operation", .type = ArgType::kOneOf,
                                   {.name = "destkey", .type = ArgType::kKey, .key_spec = 0},
                                   {.name = "key", .type = ArgType::kKey, .flags = kMultiple, .key_spec = 1}};
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kBitmapsTable[] = {
     {.name = "setbit",
      .arity = 4,
      .flags = kWrite | kDenyOom,
@@ -432,6 +432,6 @@ bool ReadBitOffset(CommandContext& ctx, std::string_view text, unsigned field_wi
   return true;
 }
 
-std::span<const CommandRow> BitmapCommands() { return kRows; }
+std::span<const CommandRow> BitmapCommands() { return kBitmapsTable; }
 
 }  // namespace tessera

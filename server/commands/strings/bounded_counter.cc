@@ -198,11 +198,12 @@ void IncrEx(CommandContext& ctx) {
 
 constexpr ArgSpec kAmounts[] = {{.name = "float", .type = ArgType::kDouble, .token = "BYFLOAT"},
                                 {.name = "integer", .type = ArgType::kInteger, .token = "BYINT"}};
-constexpr ArgSpec kExpiration[] = {{.name = "seconds", .type = ArgType::kInteger, .token = "EX"},
-                                   {.name = "milliseconds", .type = ArgType::kInteger, .token = "PX"},
-                                   {.name = "unix-time-seconds", .type = ArgType::kUnixTime, .token = "EXAT"},
-                                   {.name = "unix-time-milliseconds", .type = ArgType::kUnixTime, .token = "PXAT"},
-                                   {.name = "persist", .type = ArgType::kPureToken, .token = "PERSIST"}};
+constexpr ArgSpec kIncrexExpiration[] = {
+    {.name = "seconds", .type = ArgType::kInteger, .token = "EX"},
+    {.name = "milliseconds", .type = ArgType::kInteger, .token = "PX"},
+    {.name = "unix-time-seconds", .type = ArgType::kUnixTime, .token = "EXAT"},
+    {.name = "unix-time-milliseconds", .type = ArgType::kUnixTime, .token = "PXAT"},
+    {.name = "persist", .type = ArgType::kPureToken, .token = "PERSIST"}};
 constexpr ArgSpec kConditions[] = {{.name = "nx", .type = ArgType::kPureToken, .token = "NX"},
                                    {.name = "xx", .type = ArgType::kPureToken, .token = "XX"}};
 constexpr ArgSpec kArgs[] = {
@@ -216,14 +217,14 @@ constexpr ArgSpec kArgs[] = {
      .summary = "Stops at the bound, or at the type's limit, instead of leaving the value unchanged."},
     {.name = "lowerbound", .flags = kOptional, .token = "LBOUND", .summary = "Has the same type as the increment."},
     {.name = "upperbound", .flags = kOptional, .token = "UBOUND", .summary = "Has the same type as the increment."},
-    {.name = "expiration", .type = ArgType::kOneOf, .flags = kOptional, .children = kExpiration},
+    {.name = "expiration", .type = ArgType::kOneOf, .flags = kOptional, .children = kIncrexExpiration},
     {.name = "enx",
      .type = ArgType::kPureToken,
      .flags = kOptional,
      .token = "ENX",
      .summary = "The expiry is set only if the key has none."}};
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kBoundedCounterTable[] = {
     {.name = "increx",
      .arity = -2,
      .flags = kWrite | kDenyOom | kFast,
@@ -239,6 +240,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> BoundedCounterCommands() { return kRows; }
+std::span<const CommandRow> BoundedCounterCommands() { return kBoundedCounterTable; }
 
 }  // namespace tessera

@@ -143,7 +143,7 @@ bool FindDelexKey(Argv argv, std::vector<KeyPosition>& keys) {
   return true;
 }
 
-constexpr ArgSpec kKeyAndValue[] = {{.name = "key", .type = ArgType::kKey, .key_spec = 0}, {.name = "value"}};
+constexpr ArgSpec kMsetexPair[] = {{.name = "key", .type = ArgType::kKey, .key_spec = 0}, {.name = "value"}};
 constexpr ArgSpec kExistence[] = {{.name = "nx", .type = ArgType::kPureToken, .token = "NX"},
                                   {.name = "xx", .type = ArgType::kPureToken, .token = "XX"}};
 constexpr ArgSpec kExpiration[] = {{.name = "seconds", .type = ArgType::kInteger, .token = "EX"},
@@ -153,7 +153,7 @@ constexpr ArgSpec kExpiration[] = {{.name = "seconds", .type = ArgType::kInteger
                                    {.name = "keepttl", .type = ArgType::kPureToken, .token = "KEEPTTL"}};
 constexpr ArgSpec kMSetExArgs[] = {
     {.name = "numkeys", .type = ArgType::kInteger},
-    {.name = "data", .type = ArgType::kBlock, .flags = kMultiple, .children = kKeyAndValue},
+    {.name = "data", .type = ArgType::kBlock, .flags = kMultiple, .children = kMsetexPair},
     {.name = "condition", .type = ArgType::kOneOf, .flags = kOptional, .children = kExistence},
     {.name = "expiration", .type = ArgType::kOneOf, .flags = kOptional, .children = kExpiration}};
 constexpr ArgSpec kComparison[] = {{.name = "ifeq-value", .token = "IFEQ"},
@@ -165,7 +165,7 @@ constexpr ArgSpec kDelexArgs[] = {
     {.name = "condition", .type = ArgType::kOneOf, .flags = kOptional, .children = kComparison}};
 constexpr std::string_view kMSetExTips[] = {"request_policy:multi_shard", "response_policy:all_succeeded"};
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kConditionalStringsTable[] = {
     {.name = "msetex",
      .arity = -4,
      .flags = kWrite | kDenyOom | kMovableKeys,
@@ -200,7 +200,7 @@ constexpr CommandRow kRows[] = {
      .since = "9.0.0",
      .complexity = "O(1)",
      .summary = "Deletes a key if it holds the string given.",
-     .args = kKeyAndValue},
+     .args = kMsetexPair},
     {.name = "digest",
      .arity = 2,
      .flags = kReadOnly | kFast,
@@ -216,6 +216,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> ConditionalStringCommands() { return kRows; }
+std::span<const CommandRow> ConditionalStringCommands() { return kConditionalStringsTable; }
 
 }  // namespace tessera

@@ -72,7 +72,7 @@ constexpr ArgSpec kDecrbyArgs[] = {{.name = "key", .type = ArgType::kKey, .key_s
 constexpr ArgSpec kIncrbyfloatArgs[] = {{.name = "key", .type = ArgType::kKey, .key_spec = 0},
                                         {.name = "increment", .type = ArgType::kDouble}};
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kCountersTable[] = {
     {.name = "incr",
      .arity = 2,
      .flags = kWrite | kDenyOom | kFast,
@@ -132,6 +132,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> CounterCommands() { return kRows; }
+std::span<const CommandRow> CounterCommands() { return kCountersTable; }
 
 }  // namespace tessera

@@ -220,7 +220,7 @@ constexpr KeySpec kDebugsKey[] = {{.flags = kKeyRW | kKeyAccess, .index = 2}};
 constexpr ArgSpec kPfdebugArgs[] = {{.name = "subcommand", .type = ArgType::kString},
                                     {.name = "key", .type = ArgType::kKey, .key_spec = 0}};
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kHyperloglogTable[] = {
     {.name = "pfadd",
      .arity = -2,
      .flags = kWrite | kDenyOom | kFast,
@@ -278,6 +278,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> HyperLogLogCommands() { return kRows; }
+std::span<const CommandRow> HyperLogLogCommands() { return kHyperloglogTable; }
 
 }  // namespace tessera

@@ -202,15 +202,15 @@ void Lcs(CommandContext& ctx) {
 
 // ---- rows
 
-constexpr ArgSpec kKeyAndValue[] = {{.name = "key", .type = ArgType::kKey, .key_spec = 0},
-                                    {.name = "value", .type = ArgType::kString}};
+constexpr ArgSpec kAppendArgs[] = {{.name = "key", .type = ArgType::kKey, .key_spec = 0},
+                                   {.name = "value", .type = ArgType::kString}};
 constexpr ArgSpec kSetrangeArgs[] = {{.name = "key", .type = ArgType::kKey, .key_spec = 0},
                                      {.name = "offset", .type = ArgType::kInteger},
                                      {.name = "value", .type = ArgType::kString}};
 constexpr ArgSpec kGetrangeArgs[] = {{.name = "key", .type = ArgType::kKey, .key_spec = 0},
                                      {.name = "start", .type = ArgType::kInteger},
                                      {.name = "end", .type = ArgType::kInteger}};
-constexpr KeySpec kReadsKeys[] = {{.flags = kKeyRO | kKeyAccess, .index = 1, .last_key = 1}};
+constexpr KeySpec kReadsTwoKeys[] = {{.flags = kKeyRO | kKeyAccess, .index = 1, .last_key = 1}};
 constexpr ArgSpec kLcsArgs[] = {
     {.name = "key1", .type = ArgType::kKey, .key_spec = 0},
     {.name = "key2", .type = ArgType::kKey, .key_spec = 0},
@@ -219,7 +219,7 @@ constexpr ArgSpec kLcsArgs[] = {
     {.name = "min-match-len", .type = ArgType::kInteger, .flags = kOptional, .token = "MINMATCHLEN"},
     {.name = "withmatchlen", .type = ArgType::kPureToken, .flags = kOptional, .token = "WITHMATCHLEN"}};
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kStringPartsTable[] = {
     {.name = "append",
      .arity = 3,
      .flags = kWrite | kDenyOom | kFast,
@@ -230,7 +230,7 @@ constexpr CommandRow kRows[] = {
      .since = "2.0.0",
      .complexity = "O(1) amortised for short additions, because capacity is reserved in advance.",
      .summary = "Adds bytes at the end of a string, creating it if needed.",
-     .args = kKeyAndValue},
+     .args = kAppendArgs},
     {.name = "strlen",
      .arity = 2,
      .flags = kReadOnly | kFast,
@@ -282,7 +282,7 @@ constexpr CommandRow kRows[] = {
      .flags = kReadOnly,
      .acl = kAclString,
      .handler = Lcs,
-     .keys = kReadsKeys,
+     .keys = kReadsTwoKeys,
      .group = Group::kString,
      .since = "7.0.0",
      .complexity = "O(N*M) for strings of N and M bytes.",
@@ -292,6 +292,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> StringPartCommands() { return kRows; }
+std::span<const CommandRow> StringPartCommands() { return kStringPartsTable; }
 
 }  // namespace tessera

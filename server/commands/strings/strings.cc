@@ -305,7 +305,7 @@ constexpr ArgSpec kMsetArgs[] = {
 constexpr std::string_view kMsetTips[] = {"request_policy:multi_shard", "response_policy:all_succeeded"};
 constexpr KeySpec kInsertsKeys[] = {{.flags = kKeyOW | kKeyInsert, .index = 1, .last_key = -1, .step = 2}};
 
-constexpr CommandRow kRows[] = {
+constexpr CommandRow kStringsTable[] = {
     {.name = "set",
      .arity = -3,
      .flags = kWrite | kDenyOom,
@@ -443,6 +443,6 @@ constexpr CommandRow kRows[] = {
 
 }  // namespace
 
-std::span<const CommandRow> StringCommands() { return kRows; }
+std::span<const CommandRow> StringCommands() { return kStringsTable; }
 
 }  // namespace tessera
