@@ -202,6 +202,9 @@ def the_server_accepts_the_configuration(options):
     members = " ".join(f"tessera-{n}.tessera-nodes.space.svc:6379" for n in range(3))
     equal(start_pod(options.server, EVERYTHING["replication"], passwords, "failover-group-members"), members)
     equal(start_pod(options.server, EVERYTHING["cluster"], outside, "cluster-announce-client-port"), "30001")
+    for has_volumes, replaces in ((True, "no"), (False, "yes")):
+        values = {"architecture": "cluster", "persistence": {"enabled": has_volumes}}
+        equal(start_pod(options.server, values, {}, "cluster-replace-lost-shards"), replaces)
     contains(start_pod(options.server, {}, {"REDISCLI_AUTH": ""}, "port"), "failed: chart: the password of the default user is empty")
 
 

@@ -458,6 +458,16 @@ def platform_with_the_claims_of_an_earlier_release(options):
 
 
 @case
+def platform_with_a_cache_that_loses_a_shard(options):
+    with Release("lost") as release:
+        release.upgrade(architecture="cluster", cluster={"replicasPerShard": 0}, persistence={"enabled": False}, auth={"enabled": False})
+        check_cluster(release, 3, 0)
+        release.lose_pods(["tessera-1"])
+        check_cluster(release, 3, 0)
+        release.helm("test")
+
+
+@case
 def plain_manifests(options):
     """The test of conf/kubernetes has cases that need a real Kubernetes."""
     run(["ctr", "--namespace", "k8s.io", "images", "tag", "--force", kubernetes.IMAGE, "docker.io/library/tessera:latest"])

@@ -27,6 +27,10 @@ sentinel-port 26379
 cluster-enabled yes
 cluster-voters all
 cluster-seeds {{ include "tessera.fullname" . }}-nodes.{{ include "tessera.domain" . }}
+{{- if not .Values.persistence.enabled }}
+# A new pod has no data, so waiting for a lost shard would keep the cluster down for good.
+cluster-replace-lost-shards yes
+{{- end }}
 {{- if and .Values.tls.enabled (not .Values.externalAccess.enabled) }}
 # A certificate cannot name the pods' addresses.
 cluster-preferred-endpoint-type hostname
