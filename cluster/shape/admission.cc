@@ -138,10 +138,10 @@ void Agent::GiveUpLostShard(const Local& local, Effects& effects) {
       return;
     }
     if (awaits_replica || best_copy != nullptr || local.loading) continue;
-    const std::string warning =
-        fmt::format("Giving up the {} slots of node {} with their data, because a new node has replaced it and no copy "
-                    "is left (cluster-replace-lost-shards)",
-                    node.slot_count, id.view());
+    const std::string warning = fmt::format(
+        "Giving up the {} slots of node {} with their data, because a new node has replaced it and no copy "
+        "is left (cluster-replace-lost-shards)",
+        node.slot_count, id.view());
     if (core_.me().primary == id) core_.ReplicateNobody(local.now, effects);
     if (core_.Forget(local.now, id.str(), effects).empty()) effects.emplace_back(Note{Severity::kWarning, warning});
     return;

@@ -238,7 +238,8 @@ Report Agent::OwnReport(const Local& local) const {
   report.data_bytes = local.data_bytes;
   report.capacity_bytes = local.capacity_bytes;
   const Durability& durability = report.durability = local.durability;
-  report.min_replicas = std::min(std::max(durability.min_sync_replicas, durability.min_replicas_to_write), kReplicasMax);
+  report.min_replicas =
+      std::min(std::max(durability.min_sync_replicas, durability.min_replicas_to_write), kReplicasMax);
   report.shard = me.shard_id;
   report.sync_eligible = local.sync_eligible;
   report.in_sync = core_.in_sync().electable;
@@ -377,8 +378,10 @@ void Agent::KeepReports(const std::vector<Answer>& answers) {
 }
 
 Observation Agent::Observe(const Local& local) const {
-  Observation observation = {
-      .observer = core_.self(), .members = {}, .seeds_problem = seeds_problem_, .has_join_secret = local.has_join_secret};
+  Observation observation = {.observer = core_.self(),
+                             .members = {},
+                             .seeds_problem = seeds_problem_,
+                             .has_join_secret = local.has_join_secret};
   observation.members.reserve(core_.nodes().size());
   for (const auto& [id, node] : core_.nodes()) {
     if (node.is(kHandshake)) continue;

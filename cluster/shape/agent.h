@@ -110,7 +110,7 @@ class Agent {
   Report Serve(const Local& local, const Request& request, const std::string& local_ip);
   struct Outcome {
     std::string error;
-    SlotSet exports = {};  // the caller migrates these to the step's other node
+    SlotSet exports = {};                        // the caller migrates these to the step's other node
     std::optional<Address> functions_from = {};  // the caller fetches the function libraries there
   };
   Outcome TakeStep(const Local& local, const Request& request, Effects& effects);

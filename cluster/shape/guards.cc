@@ -24,8 +24,7 @@ Members OthersIn(const Shard& shard, const Member& node) {
 }
 
 std::string LacksSync(const Member& node, const Member& holder) {
-  if (!AreComparable(node, holder) || node.report->durability.synchronous() ||
-      !holder.report->durability.synchronous())
+  if (!AreComparable(node, holder) || node.report->durability.synchronous() || !holder.report->durability.synchronous())
     return {};
   return fmt::format("{} has target-sync-replicas 0, but {} replicates synchronously", node.label, holder.label);
 }
@@ -63,7 +62,7 @@ std::string WeakerDurability(const Member& node, const Member& holder) {
   if (own.min_sync_replicas < other.min_sync_replicas) return lower("min-sync-replicas");
   if (own.min_replicas_to_write < other.min_replicas_to_write) return lower("min-replicas-to-write");
   if (own.persistence >= other.persistence) return {};
-  const char* const missing = own.persistence == Persistence::kAof         ? "appendfsync always"
+  const char* const missing = own.persistence == Persistence::kAof           ? "appendfsync always"
                               : other.persistence == Persistence::kSnapshots ? "save points"
                                                                              : "appendonly yes";
   return fmt::format("{} has {}, and {} has not", holder.label, missing, node.label);
@@ -79,7 +78,9 @@ bool HasRoomInPlaceOf(const Member& node, const Member& primary) {
          (limit != 0 && HasRoomFor(node, limit / 100 * kSameCapacityPercent));
 }
 
-bool HasEnoughReplicas(const Shard& shard) { return AreEnough(*shard.primary->report, OthersIn(shard, *shard.primary)); }
+bool HasEnoughReplicas(const Shard& shard) {
+  return AreEnough(*shard.primary->report, OthersIn(shard, *shard.primary));
+}
 
 bool CanSpare(const Shard& shard, const Member& replica) {
   if (shard.slots() == 0) return true;
@@ -89,7 +90,8 @@ bool CanSpare(const Shard& shard, const Member& replica) {
   // With a limited target, a replica outside the in-sync set is admitted only when a place is free.
   const auto confirms = [&](const Member* member) {
     const Report& report = *member->report;
-    return report.in_sync || report.revision == 0 || (IsEligible(member) && primary.durability.target_sync_replicas > 0);
+    return report.in_sync || report.revision == 0 ||
+           (IsEligible(member) && primary.durability.target_sync_replicas > 0);
   };
   return std::ssize(rest) >= primary.min_replicas &&
          std::ranges::count_if(rest, confirms) >= primary.durability.min_sync_replicas;

@@ -41,7 +41,8 @@ void PutStrangersLast(const Observation& observation, Members& all) {
   });
 }
 
-// The first `places` candidates, but with at least `eligible_wanted` nodes that have sync-eligible, if there are so many.
+// The first `places` candidates, but with at least `eligible_wanted` nodes that have sync-eligible, if there are so
+// many.
 Members ChooseStaying(const Members& candidates, int places, int eligible_wanted) {
   int reserved = std::min(eligible_wanted, static_cast<int>(std::ranges::count_if(candidates, IsEligible)));
   Members staying;
@@ -149,8 +150,7 @@ Layout MakeLayout(const Observation& observation, const Shape& shape, bool may_s
   // Shards that cannot be dissolved keep their replicas too.
   const int shards = may_shrink ? shape.shards : std::max(shape.shards, owners);
   Layout layout;
-  layout.staying =
-      ChooseStaying(candidates, shards * shape.copies(), shards * eligible_per_shard);
+  layout.staying = ChooseStaying(candidates, shards * shape.copies(), shards * eligible_per_shard);
   const std::set<const Member*> stays(layout.staying.begin(), layout.staying.end());
   layout.wanted_shards = CountWantedShards(observation, shape, static_cast<int>(stays.size()), may_shrink);
 
@@ -172,8 +172,9 @@ Layout MakeLayout(const Observation& observation, const Shape& shape, bool may_s
     }
   }
 
-  // The shards to dissolve are those with the fewest copies now, so that no slot loses a copy by moving. Next come clearly
-  // smaller ones, so that a move does not change its direction. Then come those that would need the most new copies.
+  // The shards to dissolve are those with the fewest copies now, so that no slot loses a copy by moving. Next come
+  // clearly smaller ones, so that a move does not change its direction. Then come those that would need the most new
+  // copies.
   while (static_cast<int>(layout.shards.size()) > layout.wanted_shards) {
     const auto worst = std::ranges::min_element(layout.shards, {}, [&](const Shard& shard) {
       return std::tuple(std::min(shard.copies(), shape.copies()), (shard.slots() + kSlotsAtOnce / 2) / kSlotsAtOnce,

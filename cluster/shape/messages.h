@@ -106,8 +106,8 @@ struct Report {
   Durability durability;
   NodeId shard;
   bool sync_eligible = true;
-  bool in_sync = false;        // as a replica, it is in its primary's in-sync set
-  bool out_of_memory = false;  // its last import did not fit into its maxmemory
+  bool in_sync = false;                 // as a replica, it is in its primary's in-sync set
+  bool out_of_memory = false;           // its last import did not fit into its maxmemory
   uint64_t functions = 0, indexes = 0;  // digests; 0 if there are none
   std::vector<NodeId> returned;         // idle members whose names it has seen on nodes with duties
 
@@ -119,12 +119,12 @@ struct Step {
   // The numbers are sent to other nodes.
   enum class Kind : uint8_t {
     kNone = 0,
-    kReplicate = 1,  // become a replica of `other`
-    kRelease = 2,    // stop being a replica, and drop the data
-    kFailOver = 3,   // take over from the primary
-    kClaim = 4,      // take `slots` slots that have no owner
-    kMigrate = 5,    // move `slots` slots to `other`
-    kForget = 6,     // forget `other`
+    kReplicate = 1,      // become a replica of `other`
+    kRelease = 2,        // stop being a replica, and drop the data
+    kFailOver = 3,       // take over from the primary
+    kClaim = 4,          // take `slots` slots that have no owner
+    kMigrate = 5,        // move `slots` slots to `other`
+    kForget = 6,         // forget `other`
     kCopyFunctions = 7,  // replace the function libraries by those of `other`
   };
   Kind kind = Kind::kNone;
@@ -148,8 +148,8 @@ struct Request {
 
 struct SavedState {
   Declaration declaration;
-  Shape configured;  // what the node's configuration said at the last start
-  Shape rewritten;   // what CONFIG REWRITE has put into the file since; the command line may override that
+  Shape configured;             // what the node's configuration said at the last start
+  Shape rewritten;              // what CONFIG REWRITE has put into the file since; the command line may override that
   std::vector<uint64_t> names;  // digests of the names of all nodes that have had duties, the newest last
 
   bool operator==(const SavedState&) const = default;

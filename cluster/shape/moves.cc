@@ -38,7 +38,8 @@ std::optional<Plan> PrepareForSlots(const Member& node, const Member& owner) {
     return StepFor(node, Step::Kind::kCopyFunctions,
                    fmt::format("copying the functions from {} to {}", owner.label, node.label), owner.id);
   if (own.indexes != wanted.indexes && own.slots == 0)
-    return Plan{State::kWorking, fmt::format("waiting for {} to get the search indexes of {}", node.label, owner.label)};
+    return Plan{State::kWorking,
+                fmt::format("waiting for {} to get the search indexes of {}", node.label, owner.label)};
   return std::nullopt;
 }
 
@@ -91,8 +92,8 @@ std::optional<Plan> NextMove(const Observation& observation, const Shape& shape,
   const bool dissolves = !layout.dissolved.empty();
   if (balanced && unowned == 0 && !dissolves) return std::nullopt;
 
-  const auto rich = static_cast<size_t>(std::ranges::find_if(surpluses, [](int surplus) { return surplus > 0; }) -
-                                        surpluses.begin());
+  const auto rich =
+      static_cast<size_t>(std::ranges::find_if(surpluses, [](int surplus) { return surplus > 0; }) - surpluses.begin());
   std::optional<Plan> obstacle;
   for (size_t needy = 0; needy < shards.size(); ++needy) {
     const int lack = -surpluses[needy];

@@ -46,9 +46,10 @@ std::optional<Plan> FindAwaitedReplica(const Observation& observation) {
     if (!primary.report || primary.report->busy != kComparesWithReplicas) continue;
     for (const Member& member : observation.members)
       if (member.down && member.shard == primary.shard)
-        return Plan{State::kWaiting, fmt::format("{} has restarted, and {} may have more data. Start that node, or give "
-                                                 "up its data with CLUSTER FORGET {}",
-                                                 primary.label, member.label, member.id.view())};
+        return Plan{State::kWaiting,
+                    fmt::format("{} has restarted, and {} may have more data. Start that node, or give "
+                                "up its data with CLUSTER FORGET {}",
+                                primary.label, member.label, member.id.view())};
   }
   return std::nullopt;
 }

@@ -75,7 +75,8 @@ class Rules {
   bool AnyDown() const { return std::ranges::any_of(observation_.members, &Member::down); }
   static bool PrimaryLeaves(const Shard& shard) { return std::ranges::count(shard.leaving, shard.primary) != 0; }
 
-  // Negative if the shard lacks staying replicas with sync-eligible. A leaving primary needs one more, as its successor.
+  // Negative if the shard lacks staying replicas with sync-eligible. A leaving primary needs one more, as its
+  // successor.
   int EligibleSurplus(const Shard& shard) const {
     const int wanted = EligibleReplicasWanted(*shard.primary->report, shape_);
     const auto eligible = static_cast<int>(std::ranges::count_if(StayingReplicas(shard), IsEligible));

@@ -135,7 +135,7 @@ class Session {
   bool tls = false;
   bool via_primary_port = false;  // it is closed when this node no longer serves as its group's primary
   bool via_replica_port = false;  // it is closed when this node becomes the primary
-  bool inline_request = false;  // the current command came as a line of text, not as a RESP array
+  bool inline_request = false;    // the current command came as a line of text, not as a RESP array
   bool close_asap = false;
   ReplyMode reply_mode = ReplyMode::kOn;
   ScriptDebugging script_debugging = ScriptDebugging::kOff;

@@ -125,7 +125,8 @@ std::string_view SyncReplication::WriteRefusal(const cluster::Core& core) const 
   if (core.in_sync().unsupported)
     return "CLUSTERDOWN A voter or a node of this shard does not support synchronous replication. The log names it";
   if (!core.in_sync().may_commit) return "CLUSTERDOWN The voters have not recorded this primary's in-sync set";
-  if (!core.in_sync().may_write && !services_.bus->IsSpare()) return "CLUSTERDOWN Fewer replicas are in sync than min-sync-replicas requires";
+  if (!core.in_sync().may_write && !services_.bus->IsSpare())
+    return "CLUSTERDOWN Fewer replicas are in sync than min-sync-replicas requires";
   if (services_.commits.timed_out()) return "CLUSTERDOWN Earlier writes are not confirmed by the in-sync replicas";
   return {};
 }

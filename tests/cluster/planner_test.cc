@@ -27,7 +27,8 @@ class PlannerTest : public testing::Test {
     member.slots = report.slots = slots;
     member.primary = report.primary = primary;
     member.shard = primary.empty() ? member.id : primary;
-    report.replica = report.electable = report.settled = !primary.empty();
+    report.revision = kReportRevision;
+    report.replica = report.in_sync = report.electable = report.settled = !primary.empty();
     report.serves = report.synced = report.volunteers = report.accepts_writes = true;
     observation_.members.push_back(member);
   }
@@ -98,6 +99,32 @@ TEST_F(PlannerTest, ExchangesReplicasUnlessThatStopsWrites) {
   EXPECT_EQ(PlanFor(3).step.kind, Step::Kind::kReplicate);
   for (size_t index = 0; index < 6; ++index) ReportOf(index).min_replicas = 1;
   EXPECT_EQ(PlanFor(3).state, State::kDone);
+}
+
+TEST_F(PlannerTest, DoesNotFailOverToANodeThatPromisesLessOrIsTooSmall) {
+  Add(0, IdOf(0));
+  ReportOf(0).draining = true;
+  ReportOf(0).data_bytes = 1000;
+  ReportOf(0).durability.persistence = ReportOf(6).durability.persistence = Persistence::kAof;
+  EXPECT_EQ(PlanFor(3).step.node, IdOf(6));
+  ReportOf(6).capacity_bytes = 999;
+  EXPECT_EQ(PlanFor(3).state, State::kWaiting);
+  EXPECT_EQ(PlanFor(3).step, Step());
+}
+
+TEST_F(PlannerTest, ComparesNothingWithAReportThatLacksTheFields) {
+  for (size_t index = 0; index < 6; ++index) {
+    ReportOf(index).durability.persistence = Persistence::kAof;
+    ReportOf(index).functions = 7;
+  }
+  Add(0, {});
+  Add(0, IdOf(6));
+  ReportOf(6).revision = ReportOf(7).revision = 0;
+  EXPECT_EQ(PlanFor(4).step.kind, Step::Kind::kMigrate);
+  ReportOf(6).revision = kReportRevision;
+  EXPECT_EQ(PlanFor(4).state, State::kWaiting);
+  ReportOf(6).durability.persistence = Persistence::kAofAlways;
+  EXPECT_EQ(PlanFor(4).step.kind, Step::Kind::kCopyFunctions);
 }
 
 TEST(NaturalOrder, ComparesNumbersByValue) {

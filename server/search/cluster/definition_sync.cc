@@ -259,8 +259,8 @@ void ShareChange(CommandContext& ctx, std::vector<std::string> entries, DropDocu
   // The change has happened, so the reply is the same if the client is unblocked early.
   services.blocking.Block(ctx.session, BlockKind::kExternal, 0,
                           [finish = std::move(finish)](Session& session, WakeReason) { finish(session.reply); });
-  wait->call = services.peers.CallAll(std::move(requests), [&services, &session = ctx.session, raw = wait.get(), has_slots](
-                                                               const std::vector<PeerClient::Result>& results) {
+  wait->call = services.peers.CallAll(std::move(requests), [&services, &session = ctx.session, raw = wait.get(),
+                                                            has_slots](const std::vector<PeerClient::Result>& results) {
     for (size_t i = 0; i < results.size(); ++i) raw->incomplete |= has_slots[i] && !Succeeded(results[i]);
     services.blocking.Wake(session, WakeReason::kReady);
   });

@@ -132,7 +132,8 @@ void Fleet::GiveUp(const SlotSet& slots) {
 void Fleet::ApplyOptions(int node) {
   disturbed_ms = now();
   if (!Alive(node)) return;
-  Operate(node, [&](cluster::Core& core, cluster::Effects& effects) { core.SetOptions(now(), OptionsOf(node), effects); });
+  Operate(node,
+          [&](cluster::Core& core, cluster::Effects& effects) { core.SetOptions(now(), OptionsOf(node), effects); });
 }
 
 void Fleet::LoadFunctions() {

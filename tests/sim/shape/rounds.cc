@@ -144,9 +144,14 @@ struct Fleet::Migration {
 };
 
 std::string Fleet::TakeStep(int node, const shape::Request& request) {
-  static constexpr const char* kStepNames[] = {
-      "", "steps: replicate", "steps: release", "steps: fail over", "steps: claim", "steps: migrate", "steps: forget",
-      "steps: copy functions"};
+  static constexpr const char* kStepNames[] = {"",
+                                               "steps: replicate",
+                                               "steps: release",
+                                               "steps: fail over",
+                                               "steps: claim",
+                                               "steps: migrate",
+                                               "steps: forget",
+                                               "steps: copy functions"};
   Host& host = hosts[node];
   const shape::Step& step = request.step;
   const SlotSet before = host.core->me().slots;
@@ -188,7 +193,8 @@ std::string Fleet::TakeStep(int node, const shape::Request& request) {
 
   const int target = HostOf(step.other);
   if (outcome.exports.any() && target >= 0 && Alive(target)) {
-    const auto job = std::make_shared<Migration>(Migration{outcome.exports, node, target, host.run, hosts[target].run, now() + 5000});
+    const auto job = std::make_shared<Migration>(
+        Migration{outcome.exports, node, target, host.run, hosts[target].run, now() + 5000});
     ++host.migrations;
     ++hosts[target].migrations;
     scheduler_.After(1 + random_.Below(60), [this, job] { GiveSlots(job); });

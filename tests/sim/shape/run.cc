@@ -103,9 +103,8 @@ class ShapeRun {
     };
     const bool lacks_memory = waits_for("maxmemory"), lacks_sync = waits_for("target-sync-replicas");
     const bool lowers_min = in_sync_.min > shape_.replicas && waits_for("min-sync-replicas");
-    const auto eligible = std::ranges::count_if(fleet_.hosts, [](const Host& each) {
-      return each.core != nullptr && each.knows_secret && each.sync_eligible;
-    });
+    const auto eligible = std::ranges::count_if(
+        fleet_.hosts, [](const Host& each) { return each.core != nullptr && each.knows_secret && each.sync_eligible; });
     const int eligible_wanted = shape_.shards * (1 + std::min(shape_.replicas, std::max(in_sync_.min, 1)));
     const bool lacks_eligible = in_sync_.target != 0 && eligible < eligible_wanted && waits_for("");
     if (lowers_min) in_sync_.min = shape_.replicas;
@@ -263,7 +262,8 @@ class ShapeRun {
         // A restarted primary that waits for a replica forgets it by itself only if a new node has its name.
         const bool awaited = core.ComparesWithReplicas() && lost.shard_id == core.me().shard_id &&
                              (!fleet_.config.announces_names || retired_ >= 0);
-        if (lost.slot_count > 0 || slots_lack_owner || lacks_majority || awaited) return Help(node, NodeId(id), lacks_majority);
+        if (lost.slot_count > 0 || slots_lack_owner || lacks_majority || awaited)
+          return Help(node, NodeId(id), lacks_majority);
       }
     }
   }
@@ -392,7 +392,8 @@ class ShapeRun {
 LifeResult RunWithDeclaredShape(uint64_t seed, bool trace) {
   ShapeRun run(seed, trace);
   const Fleet& fleet = run.Run();
-  return {.violation = fleet.violation, .shape = run.description(), .lived_ms = fleet.now(), .counters = fleet.counters};
+  return {
+      .violation = fleet.violation, .shape = run.description(), .lived_ms = fleet.now(), .counters = fleet.counters};
 }
 
 }  // namespace tessera::sim
