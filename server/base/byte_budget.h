@@ -1,0 +1,99 @@
+// The memory that one request may use for its intermediate results and its reply.
+//
+// Code that can grow with the request takes bytes from the budget before it allocates them. The first refusal is final.
+// So inner loops only have to stop, and the handler checks exceeded() once, before it replies. Destroying the budget
+// returns all its bytes. Not thread-safe.
+#pragma once
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <string_view>
+
+namespace tessera {
+
+inline constexpr std::string_view kOverBudget =
+    "ERR The query needs too much memory: narrow it, or raise query-memory-limit";
+
+class ByteBudget {
+ public:
+  // What the budgets of a node share. It must outlive them.
+  class Pool {
+   public:
+    virtual ~Pool() = default;
+    // Of one budget. All budgets together may hold twice as much.
+    virtual size_t limit() const = 0;
+    size_t held() const { return held_; }
+
+   private:
+    friend class ByteBudget;
+    size_t held_ = 0;
+  };
+
+  // Every budget may hold this much, so that large queries cannot make small ones fail.
+  static constexpr size_t kGuaranteedBytes = 1 << 20;
+  static constexpr size_t kUnlimited = SIZE_MAX / 4;
+
+  // A budget that belongs to no pool.
+  explicit ByteBudget(size_t limit = kUnlimited) : extra_(limit) {}
+  explicit ByteBudget(Pool& pool) : pool_(&pool) {}
+  ByteBudget(const ByteBudget&) = delete;
+  ByteBudget& operator=(const ByteBudget&) = delete;
+  ~ByteBudget() { Return(held_); }
+
+  // Whether `bytes` more could be held. If not, the budget is exceeded.
+  bool Fits(size_t bytes) {
+    if (bytes > granted_ - held_ && !exceeded() && !Grant(bytes)) Fail(kOverBudget);
+    return !exceeded();
+  }
+  bool Take(size_t bytes) {
+    if (!Fits(bytes)) return false;
+    held_ += bytes;
+    if (pool_ != nullptr) pool_->held_ += bytes;
+    return true;
+  }
+  // The product may be of any size.
+  bool Take(size_t count, size_t bytes_each) {
+    size_t bytes = 0;
+    return Take(__builtin_mul_overflow(count, bytes_each, &bytes) ? SIZE_MAX : bytes);
+  }
+  void Return(size_t bytes) {
+    bytes = std::min(bytes, held_);
+    held_ -= bytes;
+    if (pool_ != nullptr) pool_->held_ -= bytes;
+  }
+  // Raises the limit by the size of a stored value, which can therefore always be read as a whole.
+  void Allow(size_t bytes) { extra_ = std::min(extra_ + std::min(bytes, kUnlimited), kUnlimited); }
+  // Ends the request because of another limit. `error` must be a constant.
+  void Fail(std::string_view error) {
+    if (!exceeded()) error_ = error;
+  }
+
+  bool exceeded() const { return !error_.empty(); }
+  std::string_view error() const { return error_; }
+  size_t held() const { return held_; }
+
+  // Returns everything that is taken during its life. For the work on one row or document.
+  class Scope {
+   public:
+    explicit Scope(ByteBudget& budget) : budget_(budget), held_(budget.held_) {}
+    Scope(const Scope&) = delete;
+    Scope& operator=(const Scope&) = delete;
+    ~Scope() { budget_.Return(budget_.held_ - std::min(budget_.held_, held_)); }
+
+   private:
+    ByteBudget& budget_;
+    const size_t held_;
+  };
+
+ private:
+  // Raises `granted_` in steps, so that the limit is rarely computed.
+  bool Grant(size_t bytes);
+
+  Pool* const pool_ = nullptr;
+  size_t extra_ = 0;  // on top of the pool's limit
+  size_t held_ = 0, granted_ = pool_ != nullptr ? kGuaranteedBytes : extra_;
+  std::string_view error_;
+};
+
+}  // namespace tessera

@@ -1,0 +1,45 @@
+#include "server/base/byte_budget.h"
+
+#include <gtest/gtest.h>
+
+namespace tessera {
+namespace {
+
+constexpr size_t kMegabyte = 1 << 20;
+
+struct TenMegabytes final : ByteBudget::Pool {
+  size_t limit() const override { return 10 * kMegabyte; }
+};
+
+TEST(ByteBudget, TheFirstRefusalIsFinal) {
+  ByteBudget budget(100);
+  EXPECT_TRUE(budget.Take(60));
+  {
+    const ByteBudget::Scope scope(budget);
+    EXPECT_TRUE(budget.Take(4, 10));
+  }
+  EXPECT_EQ(budget.held(), 60u);
+  EXPECT_FALSE(budget.Take(SIZE_MAX / 2, 4));
+  EXPECT_FALSE(budget.Take(1));
+  budget.Fail("later");
+  EXPECT_EQ(budget.error(), kOverBudget);
+}
+
+TEST(ByteBudget, APoolLimitsEachBudgetAndTheirSum) {
+  TenMegabytes pool;
+  {
+    ByteBudget first(pool), second(pool), third(pool), small(pool), of_a_large_value(pool);
+    EXPECT_TRUE(first.Take(10 * kMegabyte));
+    EXPECT_FALSE(first.Fits(1));
+    EXPECT_TRUE(second.Take(9 * kMegabyte));
+    EXPECT_FALSE(third.Take(2 * kMegabyte));
+    of_a_large_value.Allow(30 * kMegabyte);
+    EXPECT_TRUE(of_a_large_value.Take(30 * kMegabyte));
+    EXPECT_TRUE(small.Take(ByteBudget::kGuaranteedBytes));
+    EXPECT_EQ(pool.held(), 50 * kMegabyte);
+  }
+  EXPECT_EQ(pool.held(), 0u);
+}
+
+}  // namespace
+}  // namespace tessera
