@@ -1,5 +1,7 @@
 #include "protocol/output_buffer.h"
 
+#include <malloc.h>
+
 #include <algorithm>
 #include <cassert>
 #include <cstdlib>
@@ -19,17 +21,22 @@ void OutputBuffer::Swap(OutputBuffer& other) {
   std::swap(head_, other.head_);
   std::swap(tail_, other.tail_);
   std::swap(allocated_, other.allocated_);
+  const size_t owned = owned_.bytes();
+  owned_.Set(other.owned_.bytes());
+  other.owned_.Set(owned);
 }
 
 OutputBuffer::Chunk* OutputBuffer::Allocate(size_t capacity) {
   void* memory = std::malloc(sizeof(Chunk) + capacity);
   if (memory == nullptr) throw std::bad_alloc();
   allocated_ += sizeof(Chunk) + capacity;
+  owned_.Set(owned_.bytes() + malloc_usable_size(memory));
   return new (memory) Chunk{nullptr, capacity, 0, 0};
 }
 
 void OutputBuffer::Free(Chunk* chunk) {
   allocated_ -= sizeof(Chunk) + chunk->capacity;
+  owned_.Set(owned_.bytes() - malloc_usable_size(chunk));
   if (chunk->kept != nullptr) chunk->keeper.release(chunk->keeper.keeper, chunk->keeper.what);
   std::free(chunk);
 }

@@ -10,6 +10,9 @@
 #include <cstddef>
 #include <cstring>
 #include <string_view>
+#include <utility>
+
+#include "protocol/byte_share.h"
 
 namespace tessera::protocol {
 
@@ -42,6 +45,9 @@ class OutputBuffer {
   bool empty() const { return size_ == 0; }
   // Memory held, spare room included; what client-output-buffer-limit measures.
   size_t allocated() const { return allocated_; }
+  // Adds that memory to `total`, except the bytes that somebody else keeps and the one chunk that an empty buffer
+  // retains. A move does not change either's total.
+  void CountIn(ByteShare::Total total) { owned_.CountIn(std::move(total)); }
   // How that is made up, for CLIENT LIST: the oldest chunk and how many follow it. O(chunks).
   struct Chunks {
     size_t first_bytes = 0, first_capacity = 0, more = 0;
@@ -133,6 +139,7 @@ class OutputBuffer {
   Chunk* head_ = nullptr;
   Chunk* tail_ = nullptr;
   size_t allocated_ = 0;
+  ByteShare owned_{kChunkBytes};
 };
 
 }  // namespace tessera::protocol

@@ -30,17 +30,19 @@ void ReplyWriter::Line(char type, std::string_view text) {
   out_->Append("\r\n");
 }
 
+// The code is the first word as the client reads it: line ends are sent as spaces.
 [[gnu::noinline]] void ReplyWriter::Error(std::string_view text) {
+  Error(text, text.substr(0, text.find_first_of(" \r\n")));
+}
+
+[[gnu::noinline]] void ReplyWriter::Error(std::string_view text, std::string_view code) {
   if (sink_ != nullptr) {
     sink_->Error(text);
   } else {
     Line('-', text);
   }
   ++error_count_;
-  // The code is the first word as the client reads it: line ends were sent as spaces.
-  const std::string_view code = text.substr(0, std::min(text.find_first_of(" \r\n"), sizeof(error_code_)));
-  std::memcpy(error_code_, code.data(), code.size());
-  error_code_length_ = static_cast<uint8_t>(code.size());
+  error_code_length_ = static_cast<uint8_t>(code.copy(error_code_, sizeof(error_code_)));
 }
 
 void ReplyWriter::EndArrayBehind(std::string_view first, const Deferred& at, int64_t n) {

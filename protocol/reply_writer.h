@@ -38,6 +38,8 @@ class ReplyWriter {
   void SimpleString(std::string_view text);
   // The whole text with its code: "ERR syntax error". Line ends within become spaces.
   void Error(std::string_view text);
+  // For a text that does not begin with a fixed word. The error counts as `code`.
+  void Error(std::string_view text, std::string_view code);
 
   void Integer(int64_t value) {
     if (sink_ != nullptr) [[unlikely]]

@@ -47,6 +47,8 @@ class RequestParser {
   ParseResult Parse(std::string_view buffer, std::vector<std::string_view>& argv);
   // After an inline command: whether any of its words lives in the parser.
   bool holds_words() const { return !scratch_.empty(); }
+  // The memory that the parser holds for an incomplete command.
+  size_t allocated() const { return words_.capacity() * sizeof(Span); }
 
   // After kNeedMore: how many bytes beyond the end of the buffer the current bulk and its CRLF still need; 0 if
   // unknown.

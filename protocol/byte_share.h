@@ -1,0 +1,41 @@
+// One object's part of a total that many objects add up, such as the memory of all clients' buffers. The total is
+// known without visiting them. Not thread-safe.
+#pragma once
+
+#include <algorithm>
+#include <cstddef>
+#include <memory>
+#include <utility>
+
+namespace tessera::protocol {
+
+class ByteShare {
+ public:
+  using Total = std::shared_ptr<size_t>;
+
+  // The first `exempt_bytes` are left out of the total.
+  explicit ByteShare(size_t exempt_bytes = 0) : exempt_bytes_(exempt_bytes) {}
+  ByteShare(const ByteShare&) = delete;
+  ByteShare& operator=(const ByteShare&) = delete;
+  ~ByteShare() { Set(0); }
+
+  // Moves the share to another total. Null stands for none.
+  void CountIn(Total total) {
+    const size_t bytes = bytes_;
+    Set(0);
+    total_ = std::move(total);
+    Set(bytes);
+  }
+  void Set(size_t bytes) {
+    if (total_ != nullptr) *total_ += std::max(bytes, exempt_bytes_) - std::max(bytes_, exempt_bytes_);
+    bytes_ = bytes;
+  }
+  size_t bytes() const { return bytes_; }
+
+ private:
+  Total total_;
+  const size_t exempt_bytes_;
+  size_t bytes_ = 0;
+};
+
+}  // namespace tessera::protocol
