@@ -39,7 +39,8 @@ Index& IndexOfSize(uint64_t size) {
     product.color = std::to_string(random() % 4);
     product.price = std::to_string(random() % size);
     product.name = "box " + std::to_string(random() % (size / kMatches));
-    index->Put("product:" + std::to_string(i), product);
+    tessera::ByteBudget unlimited;
+    index->Put("product:" + std::to_string(i), product, unlimited);
   }
   return *index;
 }

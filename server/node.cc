@@ -124,7 +124,7 @@ void Node::Shell::ServeAmidScript(bool busy) {
 void Node::Shell::EndIteration() {
   if (bus != nullptr && bus->MustPollBusBeforeReplies()) PollBusBeforeReplies();
   ResumeWaitingClients();
-  eviction.Tell([this] { tracking.EndOfTurn(); });
+  tracking.EndOfTurn();
   durability.EndOfTurn();
   if (bus != nullptr) bus->EndOfTurn();
   frontend.EndOfIteration();

@@ -9,6 +9,7 @@ namespace tessera {
 
 Parts::Parts(config::Options& options, persistence::FileSystem& files, const store::KeyspaceOptions& keyspace_options)
     : config(options.config()),
+      queries(config, memory),
       keyspace(keyspace_options),
       types(AllTypes()),
       commands(AllCommands()),
@@ -58,6 +59,7 @@ Parts::Parts(config::Options& options, persistence::FileSystem& files, const sto
                .scripts = scripts,
                .migrator = migrator,
                .memory = memory,
+               .queries = queries,
                .eviction = eviction,
                .compaction = compaction,
                .lazy_free = lazy_free,

@@ -30,6 +30,7 @@
 #include "server/memory/container_memory.h"
 #include "server/memory/lazy_free.h"
 #include "server/memory/memory_meter.h"
+#include "server/memory/query_memory.h"
 #include "server/net/disk_thread.h"
 #include "server/net/event_loop.h"
 #include "server/net/io_threads.h"
@@ -68,6 +69,7 @@ struct Parts : private ServerState {
   Error JoinGroup();
 
   const config::Config& config;
+  QueryMemory queries;  // before everything that may hold a budget
   EventLoop loop;
   LazyFree lazy_free;  // before the keyspace that uses it
   store::Keyspace keyspace;

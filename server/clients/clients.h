@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <vector>
 
 #include "server/clients/session.h"
@@ -13,7 +14,11 @@ namespace tessera {
 class Clients {
  public:
   uint64_t NextId() { return ++last_id_; }
-  void Add(Session& session) { sessions_.emplace(session.id, &session); }
+  void Add(Session& session) {
+    sessions_.emplace(session.id, &session);
+    session.out.CountIn(buffer_bytes_);
+    session.input.CountIn(buffer_bytes_);
+  }
   void Remove(Session& session) { sessions_.erase(session.id); }
   Session* Find(uint64_t id) const {
     auto it = sessions_.find(id);
@@ -29,6 +34,8 @@ class Clients {
   };
   const Totals& CountTotals(int64_t mono_ms);
   const std::map<uint64_t, Session*>& all() const { return sessions_; }
+  // The memory of unread replies and unexecuted requests, without the output for replicas. It causes no eviction.
+  const protocol::ByteShare::Total& buffer_bytes() const { return buffer_bytes_; }
 
   // CLIENT PAUSE and the pause of a manual failover; the stricter and the later one win. Instants: monotonic ms.
   enum class PauseScope : uint8_t { kWrites, kAll };
@@ -57,6 +64,7 @@ class Clients {
 
   uint64_t last_id_ = 0;
   std::map<uint64_t, Session*> sessions_;
+  const protocol::ByteShare::Total buffer_bytes_ = std::make_shared<size_t>(0);
   Totals totals_;
   int64_t totals_ms_ = 0;
   PauseState pauses_[3];

@@ -137,9 +137,7 @@ size_t PubSub::Deliver(const Topic& topic, std::string_view head, std::string_vi
   AppendBulk(frame_, message);
   for (Session* session : topic.listeners) {
     frame_[0] = session->reply.version() == 2 ? '*' : '>';  // all that differs between the versions
-    const size_t before = session->out.allocated();
     session->Push(frame_);
-    told_bytes_ += session->out.allocated() - before;
   }
   Empty(frame_);
   return topic.listeners.size();

@@ -57,7 +57,6 @@ class PubSub {
   // How many channels or patterns have listeners.
   size_t size(Kind kind) const { return topics_[static_cast<int>(kind)].size(); }
   size_t ListenerCount(Kind kind, std::string_view name) const;
-  uint64_t told_bytes() const { return told_bytes_; }  // memory that messages have taken, since the start
   void ForEach(Kind kind, const std::function<void(std::string_view name)>& visit) const;
 
  private:
@@ -84,7 +83,6 @@ class PubSub {
   Topics topics_[kKinds];
   std::unordered_map<const Session*, Memberships> memberships_[kKinds];
   std::string frame_;  // reused
-  uint64_t told_bytes_ = 0;
 };
 
 }  // namespace tessera

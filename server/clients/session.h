@@ -115,6 +115,7 @@ class Session {
 
   protocol::OutputBuffer out;
   protocol::ReplyWriter reply;  // writes to `out`; knows the RESP version
+  protocol::ByteShare input;    // the memory of its unexecuted requests, including an open transaction
 
   int db = 0;
   // Who it is. Nobody judges sessions that are no client's (of a primary's stream, of a log).

@@ -176,6 +176,7 @@ struct Config {
   // limit.
   uint64_t memory_limit = 0;
   MaxmemoryPolicy maxmemory_policy;
+  int64_t query_memory_limit;  // 0: automatic
   int64_t maxmemory_samples;
   int64_t maxmemory_eviction_tenacity;
   bool memory_compaction;

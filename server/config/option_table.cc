@@ -210,6 +210,10 @@ constexpr Option kOptions[] = {
                                                   "memory, or auto for 70%. 0 means no limit.")),
     Enum<&Config::maxmemory_policy>("maxmemory-policy", "noeviction", kMaxmemoryPolicyChoices)
         .Described("Which keys to evict at maxmemory. With noeviction, commands that need memory fail instead."),
+    Memory<&Config::query_memory_limit>("query-memory-limit", "0", 0, kLongMax / 4)
+        .Described(
+            "Memory that one query of search, JSON, time series or vector sets may use. 0 means half of maxmemory, "
+            "between 32 MiB and 1 GiB."),
     Int<&Config::maxmemory_samples>("maxmemory-samples", "5", 1, kIntMax)
         .Described("Keys sampled per eviction. More samples choose better and cost more CPU time."),
     Int<&Config::maxmemory_eviction_tenacity>("maxmemory-eviction-tenacity", "10", 0, 100)

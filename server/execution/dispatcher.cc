@@ -32,7 +32,9 @@
 namespace tessera {
 namespace {
 
-constexpr size_t kErrorKindsMax = 128;
+// Scripts choose their own error codes. They get only a part of the table, so that the server's codes always count.
+constexpr size_t kScriptErrorKindsMax = 128, kErrorKindsMax = 512;
+constexpr std::string_view kOtherErrors = "ERRORSTATS_OVERFLOW";
 
 // What the cluster answers in place of a command; clients act on it, also when it answers EXEC.
 bool IsRedirection(std::string_view error) {
@@ -344,14 +346,15 @@ void Dispatcher::Refuse(Session& session, const CommandRow* row, std::string_vie
   CountError(session.reply.last_error_code());
 }
 
-void Dispatcher::CountError(std::string_view code) {
+void Dispatcher::CountError(std::string_view code, bool of_script) {
   Stats& stats = services_.stats;
   ++stats.total_error_replies;
   auto it = stats.errors.find(code);
   if (it != stats.errors.end()) {
     ++it->second;
-  } else if (stats.errors.size() < kErrorKindsMax) {
-    stats.errors.emplace(code, 1);
+  } else {
+    ++stats.errors[std::string(
+        stats.errors.size() < (of_script ? kScriptErrorKindsMax : kErrorKindsMax) ? code : kOtherErrors)];
   }
 }
 
@@ -456,7 +459,7 @@ void Dispatcher::Call(Session& session, Session& client, protocol::ReplyWriter& 
     failure =
         reply.error_count() != errors && stats.total_error_replies == errors_counted ? Failure::kNew : Failure::kNone;
   command_stats.failed_calls += failure != Failure::kNone;
-  if (failure == Failure::kNew) CountError(reply.last_error_code());
+  if (failure == Failure::kNew) CountError(reply.last_error_code(), row.group == Group::kScripting);
   if (LatencyMonitor& latency = services_.latency; latency.on() && !session.is_blocked())
     latency.Offer(row.has(kFast) ? "fast-command" : "command", duration_us);
   const int64_t slow_us = services_.config.slowlog_log_slower_than;

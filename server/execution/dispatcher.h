@@ -79,7 +79,7 @@ class Dispatcher {
   bool asked() const { return asked_; }
 
   // For INFO errorstats.
-  void CountError(std::string_view code);
+  void CountError(std::string_view code, bool of_script = false);
   // Of the last transaction, in order.
   struct Failure {
     size_t index;  // of the command

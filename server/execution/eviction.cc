@@ -6,7 +6,6 @@
 
 #include "server/base/clock.h"
 #include "server/clients/clients.h"
-#include "server/clients/pubsub.h"
 #include "server/config/config.h"
 #include "server/execution/commit_tracker.h"
 #include "server/execution/server_state.h"
@@ -15,6 +14,7 @@
 #include "server/memory/container_memory.h"
 #include "server/memory/lazy_free.h"
 #include "server/memory/memory_meter.h"
+#include "server/memory/query_memory.h"
 #include "server/records/latency_monitor.h"
 #include "server/records/log.h"
 #include "server/store/keyspace.h"
@@ -55,28 +55,10 @@ bool Eviction::Applies() const {
   return !services_.clients.any_pause() || !services_.clients.writes_paused(MonotonicUs() / 1000);
 }
 
-uint64_t Eviction::ToldSoFar() const { return services_.tracking.told_bytes() + services_.pubsub.told_bytes(); }
-
-void Eviction::Tell(const std::function<void()>& tell) {
-  const uint64_t before = ToldSoFar();
-  tell();
-  if (std::exchange(evicted_in_turn_, false)) told_ += ToldSoFar() - before;
-}
-
-void Eviction::SettleTold(int64_t now_us) {
-  const auto& clients = services_.clients.all();
-  // A microsecond more for each client, so that a crowd is not counted all the time.
-  if (told_ == 0 || now_us - settled_us_ < kMeasureUs + static_cast<int64_t>(clients.size())) return;
-  settled_us_ = now_us;
-  size_t unread = 0;
-  for (const auto& [id, session] : clients)
-    if (session->tracking != nullptr || session->subscribed.any()) unread += session->out.allocated();
-  told_ = std::min(told_, unread);
-}
-
 size_t Eviction::NotCounted() const {
-  return services_.server_state.bytes_to_propagate() + services_.tracking.unsent_bytes() + told_ +
-         meter_.script_growth() + services_.commits.transient_bytes();
+  return services_.server_state.bytes_to_propagate() + services_.tracking.unsent_bytes() +
+         *services_.clients.buffer_bytes() + services_.queries.heap_bytes() + meter_.script_growth() +
+         services_.commits.transient_bytes();
 }
 
 // Deleted, but not free yet: what its thread is freeing, what FLUSHALL left to the loop, what only snapshots still
@@ -95,14 +77,13 @@ size_t Eviction::Used() {
   return used - std::min(used, NotCounted() + Doomed());
 }
 
-size_t Eviction::Excess() {
+size_t Eviction::Excess(size_t more) {
   const uint64_t limit = this->limit();
   if (limit == 0) return 0;
   if (evicted_and_held_ != 0 && services_.keyspace.held_by_snapshots().values == 0) evicted_and_held_ = 0;
-  const auto above = [&](size_t used) { return used > limit ? used - limit : 0; };
+  const auto above = [&](size_t used) { return used + more > limit ? used + more - limit : 0; };
   if (above(meter_.Estimate()) == 0) return 0;
   const int64_t now_us = MonotonicUs();
-  SettleTold(now_us);
   if (now_us - measured_us_ > kMeasureUs) {
     measured_us_ = now_us;
     measured_freed_ = lazy_free_.freed_bytes();  // first: what is freed meanwhile is measured
@@ -112,8 +93,8 @@ size_t Eviction::Excess() {
   return above(Used());
 }
 
-[[gnu::noinline]] Eviction::Result Eviction::MakeRoom() {
-  const Result result = EvictForCommand();
+[[gnu::noinline]] Eviction::Result Eviction::MakeRoom(size_t request_bytes) {
+  const Result result = EvictForCommand(request_bytes);
   const auto is_full = [this] {
     return guard_.IsFull(services_.container_memory.limit_bytes, meter_.Estimate() + evicted_bytes_);
   };
@@ -126,8 +107,17 @@ size_t Eviction::Excess() {
   return Result::kFull;
 }
 
-Eviction::Result Eviction::EvictForCommand() {
-  const size_t excess = Excess();
+bool Eviction::HasRoomFor(size_t bytes) {
+  if (!Applies() || Excess(bytes) == 0) return true;
+  if (services_.config.maxmemory_policy == Policy::kNoEviction) return false;
+  for (int i = 0; i < services_.keyspace.database_count(); ++i)
+    if (const store::Database& db = services_.keyspace.db(i); (OnlyVolatile() ? db.volatile_count() : db.size()) != 0)
+      return true;
+  return false;
+}
+
+Eviction::Result Eviction::EvictForCommand(size_t request_bytes) {
+  const size_t excess = Excess(request_bytes);
   if (excess == 0) {
     if (exceeded_since_us_ != 0) Note(Result::kEnough, MonotonicUs());
     return Result::kEnough;
@@ -169,7 +159,6 @@ bool Eviction::Step() {
 }
 
 void Eviction::Check() {
-  SettleTold(MonotonicUs());
   if (limit() == 0) {
     running_ = false;
     Note(Result::kEnough, MonotonicUs());
@@ -192,7 +181,6 @@ Eviction::Result Eviction::Run(size_t excess, size_t goal, int64_t start_us) {
   constexpr int64_t kAboveCeilingUs = 20'000;
   const int64_t limit_us = std::max(TimeLimitUs(), ceiling_ != 0 && Used() > ceiling_ ? kAboveCeilingUs : 0);
   const size_t data_before = Data();
-  const uint64_t told_before = ToldSoFar();
   Result result = Result::kRunning;
   for (int keys = 1;; ++keys) {
     const Found found = EvictOne();
@@ -210,8 +198,6 @@ Eviction::Result Eviction::Run(size_t excess, size_t goal, int64_t start_us) {
   running_ = result == Result::kRunning;
   data_after_ = Data();
   evicted_bytes_ += data_before - std::min(data_before, data_after_);
-  told_ += ToldSoFar() - told_before;
-  evicted_in_turn_ = true;
   if (services_.latency.on()) services_.latency.Offer("eviction-cycle", MonotonicUs() - start_us);
   return result;
 }

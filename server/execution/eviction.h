@@ -7,10 +7,10 @@
 // the loop goes on with it, a slice a turn. Until then every command frees as much as was added since the last one, so
 // that the work is spread and memory does not grow.
 //
-// How much has gone is told by the keyspace alone. Not counted against the limit is what evicting would only make grow:
-// replies to replicas, the AOF buffer, and what clients were told of evictions and have not read yet (invalidations,
-// keyspace events); client-output-buffer-limit and maxmemory-clients are for those. Nor is what is deleted already, but
-// being freed on another thread or needed by a snapshot (with fork it would be the child's).
+// The keyspace alone reports how much was freed. The limit does not count:
+//   - the output for replicas and the AOF, which eviction would only make grow
+//   - the buffers of clients and the memory of queries and scripts, so that a read never evicts; they have own limits
+//   - what is deleted, but is being freed on another thread or is needed by a snapshot
 // Loop thread.
 #pragma once
 
@@ -55,17 +55,16 @@ class Eviction {
   }
   // `free_other_memory` is called before keys are evicted or writes refused. While it returns true, neither happens.
   void SetRelief(std::function<bool()> free_other_memory) { free_other_memory_ = std::move(free_other_memory); }
-  // Before a command; only while there is a limit.
-  Result MakeRoom();
+  // Before a command; only while there is a limit. `request_bytes` is the input of a command that may store it.
+  Result MakeRoom(size_t request_bytes = 0);
+  // For work that grows in the background: whether `bytes` more fit within the limit, or keys can be evicted for them.
+  bool HasRoomFor(size_t bytes);
   // Background work: true while there is more to do at once.
   bool Step();
   // Every 100 ms: starts what nobody's command does.
   void Check();
   // CONFIG SET maxmemory and its companions.
   void OptionsChanged();
-
-  // Runs what tells clients of changes at the end of a turn. If keys were evicted, its messages are counted as theirs.
-  void Tell(const std::function<void()>& tell);
 
   // What counts towards the limit.
   size_t Used();
@@ -85,9 +84,9 @@ class Eviction {
   enum class Found : uint8_t { kYes, kNone, kNotYet };
 
   bool Applies() const;
-  Result EvictForCommand();
-  // Bytes above the limit; 0 = under it.
-  size_t Excess();
+  Result EvictForCommand(size_t request_bytes);
+  // Bytes above the limit if `more` were used too; 0 = under it.
+  size_t Excess(size_t more = 0);
   Result Run(size_t excess, size_t goal, int64_t start_us);
   Result Note(Result result, int64_t now_us);
   void WarnOfCeiling(int64_t now_us);
@@ -104,10 +103,6 @@ class Eviction {
   size_t Doomed() const;
   // Keys and values, by the keyspace's own account.
   size_t Data() const;
-  // Memory that messages to clients have taken, since the start.
-  uint64_t ToldSoFar() const;
-  // Takes off told_ what has been read.
-  void SettleTold(int64_t now_us);
   bool IsRelieved() { return free_other_memory_ != nullptr && free_other_memory_(); }
 
   Services& services_;
@@ -121,9 +116,6 @@ class Eviction {
   int64_t next_ceiling_warning_us_ = 0;
   bool running_ = false;
   size_t data_after_ = 0;  // when the last call ended
-  size_t told_ = 0;        // what messages about evictions take, of those that were unread when it was settled
-  int64_t settled_us_ = 0;
-  bool evicted_in_turn_ = false;
   int64_t measured_us_ = 0;
   uint64_t measured_freed_ = 0;  // LazyFree's figures then
   uint64_t measured_handed_ = 0;

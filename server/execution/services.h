@@ -41,6 +41,7 @@ class Monitors;
 class PeerClient;
 class Permissions;
 class PubSub;
+class QueryMemory;
 class Replication;
 class ReplyBarrier;
 class Scripts;
@@ -87,6 +88,7 @@ struct Services {
   Scripts& scripts;             // EVAL, functions
   Migrator& migrator;           // MIGRATE
   MemoryMeter& memory;          // used memory
+  QueryMemory& queries;         // query-memory-limit
   Eviction& eviction;           // maxmemory
   Compaction& compaction;       // returns fragmented memory
   LazyFree& lazy_free;          // frees large values on its thread

@@ -216,18 +216,12 @@ void Tracking::Send(Session& session, std::string_view keys) {
   if (receiver == nullptr) {
     tracking.redirect_broken = true;
     if (session.reply.version() == 3)
-      Tell(session, fmt::format(">2\r\n$21\r\ntracking-redir-broken\r\n:{}\r\n", tracking.redirect));
+      session.Push(fmt::format(">2\r\n$21\r\ntracking-redir-broken\r\n:{}\r\n", tracking.redirect));
   } else if (receiver->reply.version() == 3) {
-    Tell(*receiver, fmt::format(">2\r\n$10\r\ninvalidate\r\n{}", keys));
+    receiver->Push(fmt::format(">2\r\n$10\r\ninvalidate\r\n{}", keys));
   } else if (tracking.redirect != 0 && receiver->subscribed.any()) {
-    Tell(*receiver, fmt::format("*3\r\n$7\r\nmessage\r\n$20\r\n__redis__:invalidate\r\n{}", keys));
+    receiver->Push(fmt::format("*3\r\n$7\r\nmessage\r\n$20\r\n__redis__:invalidate\r\n{}", keys));
   }
-}
-
-void Tracking::Tell(Session& receiver, std::string_view message) {
-  const size_t before = receiver.out.allocated();
-  receiver.Push(message);
-  told_bytes_ += receiver.out.allocated() - before;
 }
 
 }  // namespace tessera

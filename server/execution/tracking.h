@@ -54,8 +54,7 @@ class Tracking final : private store::ChangeObserver {
   size_t keys() const { return readers_.size(); }
   size_t items() const { return items_; }  // pairs of key and client
   size_t prefixes() const { return prefixes_.size(); }
-  // Memory that messages have taken, since the start; and what is to be broadcast at the end of the turn, until then.
-  uint64_t told_bytes() const { return told_bytes_; }
+  // The memory of what will be broadcast at the end of the loop iteration.
   size_t unsent_bytes() const { return unsent_bytes_; }
 
  private:
@@ -76,7 +75,6 @@ class Tracking final : private store::ChangeObserver {
   void ForgetSurplus();
   // `keys`: an array of names, or null for all there are.
   void Send(Session& session, std::string_view keys);
-  void Tell(Session& receiver, std::string_view message);
 
   const config::Config& config_;
   store::Keyspace& keyspace_;
@@ -91,7 +89,6 @@ class Tracking final : private store::ChangeObserver {
   Prefixes prefixes_;
   std::map<std::string_view, Changes> changed_;  // by prefix, in this turn
   size_t unsent_bytes_ = 0;
-  uint64_t told_bytes_ = 0;
   // By how many commands everybody was told so last, in this turn.
   static constexpr uint64_t kNever = UINT64_MAX;
   uint64_t all_invalid_at_ = kNever;

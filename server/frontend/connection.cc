@@ -99,6 +99,7 @@ size_t Connection::BytesPerRead() {
 bool Connection::BeginReadAhead(ReadBuffers& input, std::span<char> buffer) {
   if (closed_ || input_ended_ || session_.executing || read_ahead_ != nullptr) return false;
   input.destination = reader_.PrepareRead(buffer, BytesPerRead(), frontend_.spare_input_);
+  if (reader_.capacity() != 0) CountInput();
   read_ahead_ = &input;
   return true;
 }
@@ -186,6 +187,16 @@ void Connection::Process(ReadBuffers& input) {
   else if (input.parsed)
     reader_.Rewind();
   if (!closed_) reader_.Consume(bytes, used, frontend_.spare_input_);
+  if (used > kBytesPerRead) input.requests.ReleaseSpare();
+  if ((reader_.capacity() | session_.transaction.bytes | session_.input.bytes()) != 0) CountInput();
+}
+
+[[gnu::noinline]] void Connection::CountInput(size_t argument_bytes) {
+  const Transaction& transaction = session_.transaction;
+  const size_t bytes = reader_.allocated() + argument_bytes + transaction.bytes +
+                       transaction.commands.size() * 2 * sizeof(QueuedCommand);
+  session_.input.Set(bytes + bytes / 4);  // the allocator rounds up
+  frontend_.spare_input_share_.Set(frontend_.spare_input_.capacity);
 }
 
 [[gnu::noinline]] void Connection::Parse(ReadBuffers& input, size_t from) {
@@ -224,6 +235,7 @@ size_t Connection::Execute(ReadBuffers& input) {
       break;
     }
     if (!std::exchange(input.parsed, false)) Parse(input, used);
+    if (input.bytes.size() > kBytesPerRead) CountInput(input.requests.allocated());
     RequestBatch batch(input, services.keyspace, session_.db);
     const bool completed = ExecuteBatch(batch);
     used = batch.position();

@@ -92,6 +92,8 @@ class Connection final : public SessionLink,
   size_t Execute(ReadBuffers& input);
   // Returns false if it had to stop because the client was postponed, blocked or closed.
   bool ExecuteBatch(RequestBatch& batch);
+  // Updates the memory that the client's unexecuted requests count for.
+  void CountInput(size_t argument_bytes = 0);
   void RejectInput(const std::string& protocol_error);
   bool MayProcess();
   // How many bytes of output may leave now.

@@ -89,6 +89,7 @@ Frontend::Frontend(EventLoop& loop, Services& services)
       group_ports_(std::make_unique<GroupPorts>(loop, services, std::bind_front(&Frontend::Admit, this))),
       read_ahead_(loop, services) {
   services.barrier.SetListener(this);
+  spare_input_share_.CountIn(services.clients.buffer_bytes());
 }
 
 Frontend::~Frontend() { services_.barrier.SetListener(nullptr); }
@@ -294,6 +295,7 @@ size_t Frontend::CountHeldReplies() const {
 void Frontend::Cron() {
   group_ports_->Cron();
   spare_input_ = {};
+  spare_input_share_.Set(0);
   read_buffers_.requests.ReleaseSpare();
   read_ahead_.ReleaseSpare();
   const int64_t now_us = loop_.now().mono_us;

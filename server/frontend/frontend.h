@@ -79,6 +79,7 @@ class Frontend : private ReplyBarrier::Listener {
   ReadBuffers read_buffers_;
   std::vector<char> read_buffer_ = std::vector<char>(kBytesPerRead);
   InputBlock spare_input_;
+  protocol::ByteShare spare_input_share_;
   ReadAhead read_ahead_;
   std::vector<Sending> sendings_;
   // PollOtherClients swaps these in, because the running command's arguments point into the usual buffers.

@@ -46,6 +46,14 @@ uint64_t FlagsOf(const Services& services, const CommandRow& row, std::span<cons
   return row.find_flags(services, std::vector<std::string_view>(queued.begin(), queued.end()));
 }
 
+// The part of the client's buffered input that is this command and its transaction. Pipelined reads may follow it.
+size_t BufferedBytesOf(const Session& session, std::span<const std::string_view> argv) {
+  if (session.input.bytes() == 0) return 0;
+  size_t bytes = session.transaction.bytes;
+  for (const std::string_view argument : argv) bytes += argument.size();
+  return std::min(bytes, session.input.bytes());
+}
+
 // A read, or a script or transaction that may contain one.
 bool MayReadData(const CommandRow& row) { return row.has(kReadOnly) || row.find_flags != nullptr; }
 
@@ -93,7 +101,7 @@ std::string Gates::Refusal(Session& session, const CommandRow& row, std::span<co
   };
   const bool writes = (flags & kWrite) != 0 || queued(kWrite);
   // Every command evicts first. If memory is still full, only commands that need more are refused, including queuing.
-  if (IsFull() &&
+  if (IsFullFor(writes ? BufferedBytesOf(session, argv) : 0) &&
       ((flags & kDenyOom) != 0 || queued(kDenyOom) || (session.transaction.open && !row.has(kTransactionControl))))
     return std::string(kOutOfMemoryRefusal);
   if (session.kind == SessionKind::kNormal && (writes || row.has(kNeedsDisk))) {
@@ -138,7 +146,12 @@ bool Gates::IsStale() const {
 }
 
 bool Gates::IsFull() {
-  return services_.eviction.limit() != 0 && services_.eviction.MakeRoom() == Eviction::Result::kFull;
+  const Session* client = services_.unit.client();
+  return IsFullFor(client != nullptr ? client->input.bytes() : 0);
+}
+
+bool Gates::IsFullFor(size_t request_bytes) {
+  return services_.eviction.limit() != 0 && services_.eviction.MakeRoom(request_bytes) == Eviction::Result::kFull;
 }
 
 std::string Gates::Redirection(Session& session, const CommandRow& row, Argv argv) {
@@ -162,7 +175,7 @@ bool Gates::ImportWaits(int64_t now_ms) {
 }
 
 std::string Gates::ImportRefusal(Session& source, const CommandRow& row, Argv argv) {
-  const bool full = IsFull();  // first, because it may end the import
+  const bool full = IsFullFor(BufferedBytesOf(source, argv));  // first, because it may end the import
   std::string refusal = services_.cluster->imports().Admit(source, row, argv);
   if (refusal.empty())
     refusal = services_.permissions.Refusal(source, row, argv, source.db, Permissions::Context::kNone);

@@ -33,6 +33,9 @@ class Gates final : public Gatekeeper {
   bool IsUnderWay(const Session& session, const CommandRow& row, Argv argv) const override;
 
  private:
+  // Buffered input is not counted as used memory, except for the `request_bytes` of a command that may store them.
+  bool IsFullFor(size_t request_bytes);
+
   Services& services_;
 };
 

@@ -29,6 +29,12 @@ void ParsedRequests::ReleaseSpare() {
     if (arguments.capacity() > kArgumentsKept) std::vector<std::string_view>().swap(arguments);
 }
 
+size_t ParsedRequests::allocated() const {
+  size_t bytes = 0;
+  for (size_t i = 0; i < count; ++i) bytes += argv[i].capacity() * sizeof(std::string_view);
+  return bytes;
+}
+
 size_t RequestReader::BytesExpected() const {
   return awaits_argument() ? parser_.needed_hint() + kAfterArgumentBytes : 0;
 }

@@ -29,6 +29,7 @@ inline constexpr size_t kBytesPerRead = 64 << 10;
 struct ParsedRequests {
   // Frees the memory that requests with many arguments have left behind.
   void ReleaseSpare();
+  size_t allocated() const;  // for the arguments of the parsed requests
 
   // The first `count` elements are valid. The others keep their memory for reuse.
   std::vector<std::vector<std::string_view>> argv = std::vector<std::vector<std::string_view>>(kRequestsAhead);
@@ -74,6 +75,7 @@ class RequestReader {
   void Clear();  // discards the buffered input
   size_t buffered_bytes() const { return buffer_.size() - consumed_; }
   size_t capacity() const { return buffer_.capacity(); }
+  size_t allocated() const { return buffer_.capacity() + parser_.allocated(); }
   size_t free_bytes() const { return buffer_.capacity() - buffer_.size(); }
 
  private:

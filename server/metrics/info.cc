@@ -9,6 +9,7 @@
 #include "server/base/one_line.h"
 #include "server/base/random.h"
 #include "server/metrics/metrics.h"
+#include "server/metrics/metrics_lines.h"
 #include "server/values/types.h"
 
 namespace tessera {
@@ -37,9 +38,9 @@ void RenderSection(const MetricSources& sources, const MetricSection& section, s
 void RenderModuleSections(const Services& services, std::span<const std::string_view> names, std::string& out) {
   for (const TypeDescriptor* type : services.types.list()) {
     const auto selects = [type](std::string_view name) { return protocol::EqualsIgnoreCase(name, type->module.name); };
-    if (type->info == nullptr || std::ranges::none_of(names, selects)) continue;
+    if (type->metrics.empty() || std::ranges::none_of(names, selects)) continue;
     out += fmt::format("{}# {}\r\n", out.empty() ? "" : "\r\n", type->module.name);
-    type->info(services, out);
+    TypeLines(services, *type, out);
   }
 }
 

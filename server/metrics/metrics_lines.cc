@@ -50,8 +50,11 @@ void ModuleLines(const MetricSources& sources, std::string& out) {
   for (const Module* module : ModulesOf(types))
     out += fmt::format("module:name={},ver={},api=1,filters=0,usedby=[],using=[],options=[]\r\n", module->name,
                        module->version);
-  for (const TypeDescriptor* type : types)
-    if (type->info != nullptr) type->info(sources.services, out);
+  for (const TypeDescriptor* type : types) TypeLines(sources.services, *type, out);
+}
+
+void TypeLines(const Services& services, const TypeDescriptor& type, std::string& out) {
+  for (const TypeMetric& metric : type.metrics) out += fmt::format("{}:{}\r\n", metric.name, metric.get(services));
 }
 
 void CommandLines(const MetricSources& s, std::string& out) {

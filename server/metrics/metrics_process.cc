@@ -21,6 +21,7 @@
 #include "server/memory/container_memory.h"
 #include "server/memory/lazy_free.h"
 #include "server/memory/memory_meter.h"
+#include "server/memory/query_memory.h"
 #include "server/metrics/info.h"
 #include "server/metrics/monitoring.h"
 #include "server/net/tls.h"
@@ -312,6 +313,14 @@ constexpr MetricRow kMemory[] = {
      kGauge,
      [](Source s) { return Uint(s.services.eviction.NotCounted()); },
      {"mem_not_counted_for_eviction_bytes", "Used bytes that maxmemory does not count."}},
+    {"mem_queries",
+     kGauge,
+     [](Source s) { return Uint(s.services.queries.held()); },
+     {"mem_queries_bytes", "Memory of the queries in progress and of cursors."}},
+    {"query_memory_limit",
+     kGauge,
+     [](Source s) { return Uint(s.services.queries.limit()); },
+     {"memory_max_query_bytes", "Memory that one query may use."}},
     {"mem_replication_backlog",
      kGauge,
      [](Source s) { return Uint(s.replication.backlog_length); },

@@ -7,6 +7,7 @@
 
 #include "server/metrics/metrics.h"
 #include "server/records/log_format.h"
+#include "server/values/types.h"
 
 namespace tessera {
 namespace {
@@ -98,6 +99,12 @@ std::string RenderPrometheus(const Services& services, Now now) {
     AppendRows(sources, section.rows, out);
     AppendSeries(sources, section.series, out);
     AppendRows(sources, section.rows_after, out);
+  }
+  for (const TypeDescriptor* type : services.types.list()) {
+    for (const TypeMetric& metric : type->metrics) {
+      AppendHead(metric.exported, "gauge", metric.help, out);
+      out += fmt::format("{}{} {}\n", kPrefix, metric.exported, metric.get(services));
+    }
   }
   return out;
 }

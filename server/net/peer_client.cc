@@ -23,6 +23,13 @@ std::string EncodeCommands(const std::vector<PeerClient::Command>& commands) {
   return out;
 }
 
+// About the memory that these bytes take as replies. Each value has at least one line.
+size_t ParsedBytes(std::string_view bytes) {
+  size_t lines = 0;
+  for (size_t at = 0; (at = bytes.find("\r\n", at)) != std::string_view::npos; at += 2) ++lines;
+  return bytes.size() + bytes.size() / 2 + lines * sizeof(protocol::Reply);
+}
+
 }  // namespace
 
 // One request to one peer.
@@ -44,14 +51,30 @@ class PeerClient::Exchange final : public PeerCall {
     may_be_stale_ = connection_ != nullptr;
     may_be_stale_ ? SendCommands() : Open();
   }
+  ~Exchange() override {
+    if (request_.budget != nullptr) request_.budget->Return(budget_bytes_);
+  }
 
  private:
   PeerConnection::Events Events() {
-    return {.closed = [this](const std::string& reason) {
-      if (std::exchange(may_be_stale_, false) && !connection_->has_received()) return Open();
-      Finish({.replies = {}, .failure = login_failure_.empty() ? reason : login_failure_});
-    }};
+    return {.closed =
+                [this](const std::string& reason) {
+                  if (std::exchange(may_be_stale_, false) && !connection_->has_received()) return Open();
+                  Finish({.replies = {}, .failure = login_failure_.empty() ? reason : login_failure_});
+                },
+            .parsing =
+                [this](std::string_view bytes) {
+                  if (request_.budget != nullptr && !Hold(ParsedBytes(bytes))) FailForBudget();
+                }};
   }
+
+  bool Hold(size_t bytes) {
+    if (!request_.budget->Take(bytes)) return false;
+    budget_bytes_ += bytes;
+    return true;
+  }
+
+  void FailForBudget() { Finish({.replies = {}, .failure = std::string(request_.budget->error())}); }
 
   void Open() {
     connection_ = client_.Connect(request_.peer, {.timeout_ms = request_.connect_timeout_ms}, Events());
@@ -74,7 +97,9 @@ class PeerClient::Exchange final : public PeerCall {
   }
 
   void SendCommands() {
-    connection_->Send(EncodeCommands(request_.commands));
+    const std::string commands = EncodeCommands(request_.commands);
+    if (request_.budget != nullptr) Hold(2 * commands.size());  // a refusal fails the call when its reply begins
+    connection_->Send(commands);
     connection_->Await(request_.commands.size(), [this](protocol::Reply& reply) {
       replies_.push_back(std::move(reply));
       if (replies_.size() < request_.commands.size()) return;
@@ -98,6 +123,7 @@ class PeerClient::Exchange final : public PeerCall {
   bool may_be_stale_ = false;  // the connection came from the pool
   std::string login_failure_;  // the better explanation if the peer then closes the connection
   std::vector<protocol::Reply> replies_;
+  size_t budget_bytes_ = 0;
   std::unique_ptr<Reactor::Timer> deadline_;
   std::shared_ptr<bool> running_ = std::make_shared<bool>();  // an expired timer cannot be cancelled
 };
@@ -119,7 +145,10 @@ class PeerClient::Batch final : public PeerCall {
   }
 
  private:
-  void Finish() { std::exchange(done_, nullptr)(std::move(results_)); }
+  void Finish() {
+    calls_.clear();  // they return their bytes to the budgets
+    std::exchange(done_, nullptr)(std::move(results_));
+  }
 
   std::function<void(std::vector<Result>)> done_;
   std::vector<Result> results_;

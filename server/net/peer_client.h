@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "protocol/resp_reply.h"
+#include "server/base/byte_budget.h"
 #include "server/net/peer_connection.h"
 #include "server/net/peer_pool.h"
 
@@ -48,6 +49,8 @@ class PeerClient {
     // If a pooled connection turns out to be dead, the commands are sent again on a new one. Commands that must not run
     // twice need false: they get a new connection, which is closed afterwards.
     bool pooled = true;
+    // Optional. The commands and the replies count against it while the call lasts, and it can fail the call.
+    std::shared_ptr<ByteBudget> budget = nullptr;
   };
   struct Result {
     std::vector<protocol::Reply> replies;  // one per command, error replies included; empty after a failure

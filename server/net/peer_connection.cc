@@ -52,6 +52,8 @@ void PeerConnection::OnReceived(std::string_view bytes) {
   has_received_ = true;
   if (awaited_.empty()) return PassOn(bytes);
   const std::shared_ptr<bool> open = open_;
+  if (const auto parsing = events_.parsing) parsing(bytes);
+  if (!*open) return;
   std::string input = std::exchange(input_, {});
   input.append(bytes);
   std::string_view rest = input;

@@ -27,6 +27,7 @@ class PeerConnection {
     std::function<void(std::string_view bytes)> received = {};
     std::function<void(const std::string& reason)> closed = {};  // once; awaited replies will not come
     std::function<void()> drained = {};                          // all output has been handed to the kernel
+    std::function<void(std::string_view bytes)> parsing = {};    // before bytes of awaited replies are parsed
   };
   using OnReply = std::function<void(protocol::Reply& reply)>;
 

@@ -71,7 +71,7 @@ void RunningScript::Run(CommandContext& ctx, const Order& order) {
   flags_ = order.flags;
   read_only_ = order.read_only || (order.flags & scripting::kNoWrites) != 0;
   wrote_ = false;
-  was_full_ = services_.dispatcher.gates().IsFull();
+  was_full_ = !read_only_ && services_.dispatcher.gates().IsFull();
   slot_ = keys > 0 && services_.cluster != nullptr ? cluster::SlotOf(rest[0]) : -1;
   wall_ms_ = ctx.now.unix_ms;
   session_.db = ctx.session.db;

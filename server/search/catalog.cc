@@ -1,7 +1,9 @@
 #include "server/search/catalog.h"
 
+#include "server/execution/eviction.h"
 #include "server/execution/server_state.h"
 #include "server/execution/services.h"
+#include "server/memory/memory_meter.h"
 #include "server/net/event_loop.h"
 #include "server/records/log.h"
 #include "server/search/aggregation/rows.h"
@@ -52,10 +54,7 @@ Catalog::Catalog(Services& services)
     if (indexes_.empty() && section_.changes() == section_changes_) return false;
     const bool busy = Refresh();
     for (const auto& [name, live] : indexes_)
-      if (live->backfilling) {
-        indexer_->Backfill(*live);
-        return true;
-      }
+      if (live->backfilling && Scan(*live)) return true;
     return busy;
   });
 }
@@ -85,7 +84,11 @@ std::string Catalog::Put(Schema schema, bool scan) {
   const std::string name = schema.name;
   if (std::string error = Install(std::move(schema), scan); !error.empty()) return error;
   WriteSection();
-  if (LiveIndex& live = *indexes_.at(name); live.backfilling) indexer_->Backfill(live);
+  if (LiveIndex& live = *indexes_.at(name); live.backfilling) {
+    // The indexes of a file are always built whole, as its keys are loaded whole.
+    if (live.scanned == 0 && !services_.server_state.is_loading()) live.scan_may_pause = true;
+    Scan(live);
+  }
   return {};
 }
 
@@ -96,8 +99,21 @@ void Catalog::Drop(std::string_view name) {
 
 bool Catalog::BringUpToDate(LiveIndex& live) {
   Refresh();
-  if (live.backfilling) indexer_->Backfill(live);
+  if (live.backfilling) Scan(live);
   return indexer_->IsCurrent(live);
+}
+
+bool Catalog::Scan(LiveIndex& live) {
+  // A small index may always be built. A large one leaves some memory for writes.
+  constexpr int64_t kSmallScanBytes = 256 << 10;
+  const size_t reserve = std::max<size_t>(1 << 20, services_.eviction.limit() / 100);
+  live.scan_paused =
+      live.scan_may_pause && live.scan_bytes > kSmallScanBytes && !services_.eviction.HasRoomFor(reserve);
+  if (live.scan_paused) return false;
+  const auto before = static_cast<int64_t>(services_.memory.Estimate());
+  indexer_->Backfill(live);
+  live.scan_bytes += static_cast<int64_t>(services_.memory.Estimate()) - before;
+  return true;
 }
 
 std::string Catalog::Install(Schema schema, bool scan) {
@@ -134,6 +150,7 @@ void Catalog::EmptyAll(bool scan) {
     std::shared_ptr<LiveIndex> empty = NewIndex(live->schema());
     empty->filter = live->filter;
     if (scan) Indexer::StartBackfill(*empty);
+    StateOf(services_).cursors.CloseAllOf(name);
     live->dropped = true;
     live = std::move(empty);
   }
@@ -142,6 +159,7 @@ void Catalog::EmptyAll(bool scan) {
 void Catalog::Remove(std::string_view name) {
   const auto found = indexes_.find(name);
   if (found == indexes_.end()) return;
+  StateOf(services_).cursors.CloseAllOf(name);
   found->second->dropped = true;
   indexes_.erase(found);
 }

@@ -49,6 +49,8 @@ class Catalog {
   std::string Install(Schema schema, bool scan);
   std::shared_ptr<LiveIndex> NewIndex(Schema schema) const;
   void Remove(std::string_view name);
+  // Scans for one slice. Returns false if the scan has to wait for memory.
+  bool Scan(LiveIndex& live);
   void ReadSection();
   void WriteSection();
   void EmptyAll(bool scan);

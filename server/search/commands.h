@@ -24,6 +24,12 @@ constexpr CommandRow SearchCommand(std::string_view name, int arity, uint64_t fl
           .summary = summary};
 }
 
+// Adds an ACL category that the command's flags do not imply.
+constexpr CommandRow InCategory(AclCategory category, CommandRow command) {
+  command.acl |= category;
+  return command;
+}
+
 std::span<const CommandRow> DefinitionCommands();
 std::span<const CommandRow> InfoCommands();
 std::span<const CommandRow> TagValuesCommands();

@@ -2,11 +2,11 @@
 #include <algorithm>
 
 #include "server/commands/data.h"
-#include "server/execution/execution_unit.h"
 #include "server/search/catalog.h"
 #include "server/search/commands.h"
 #include "server/search/deletion.h"
 #include "server/search/fan_out.h"
+#include "server/types/handlers.h"
 
 namespace tessera::search {
 namespace {
@@ -27,10 +27,13 @@ void Store(CommandContext& ctx, Schema schema, bool scan) {
   FinishDefinitionChange(ctx, name);
 }
 
+// An index serves everybody who uses its keys, so only a user who may write all of them can change it.
+bool MayChange(CommandContext& ctx, const Schema& schema) { return CheckWholeIndex(ctx, schema, KeyUse::kDelete); }
+
 std::shared_ptr<LiveIndex> IndexToChange(CommandContext& ctx, std::string_view name) {
   std::shared_ptr<LiveIndex> live = CatalogOf(ctx.services).Find(name);
   if (live == nullptr) ctx.reply.Error(kUnknownIndex);
-  return live;
+  return live != nullptr && MayChange(ctx, live->schema()) ? live : nullptr;
 }
 
 template <IfDone kIfDone>
@@ -40,6 +43,10 @@ void FtCreate(CommandContext& ctx) {
     return ReplyAlreadyDone(ctx, kIfDone, "Index already exists");
   Schema schema;
   if (const std::string error = ParseSchema(ctx.argv.subspan(1), schema); !error.empty()) return ctx.reply.Error(error);
+  if (!MayChange(ctx, schema)) return;
+  constexpr size_t kFilterBytesMax = 64 << 10;
+  if (schema.filter.size() > kFilterBytesMax && !IsReplay(ctx.session))
+    return ctx.reply.Error("The FILTER is limited to 64 KiB");
   const bool scan = !schema.skip_initial_scan;
   Store(ctx, std::move(schema), scan);
 }
@@ -58,20 +65,8 @@ void FtAlter(CommandContext& ctx) {
   Store(ctx, std::move(schema), scan);
 }
 
-// Returns true when the documents are gone. Otherwise it has replied or blocked the client.
-bool DeletePermittedDocuments(CommandContext& ctx, const std::shared_ptr<LiveIndex>& live) {
-  std::optional<ExecutionUnit::Nesting> at_once;
-  if (!PermitsWholeIndex(ctx, live->schema(), KeyUse::kDelete)) {
-    // Each key has to be checked, and none may be added afterwards. The keys of other shards are not known here.
-    const bool known = !ctx.keyspace.cluster();
-    while (known && !CatalogOf(ctx.services).BringUpToDate(*live)) {
-    }
-    if (!known || !std::ranges::all_of(live->index.Keys(), PermittedKeys(ctx, KeyUse::kDelete))) {
-      ctx.reply.Error("NOPERM No permissions to delete a key of the index");
-      return false;
-    }
-    at_once.emplace(ctx.services.unit);
-  }
+// Returns true when the documents are gone. Otherwise it has blocked the client.
+bool DeleteAllDocuments(CommandContext& ctx, const std::shared_ptr<LiveIndex>& live) {
   if (DeleteDocuments(ctx, *live)) return true;
   std::vector<std::string_view> argv(ctx.argv.begin(), ctx.argv.end());
   argv[1] = live->schema().name;  // an alias may move meanwhile
@@ -83,7 +78,7 @@ void DropIndex(CommandContext& ctx, IfDone if_done, bool deletes_documents) {
   Catalog& catalog = CatalogOf(ctx.services);
   const auto live = catalog.Find(ctx.argv[1]);
   if (live == nullptr) return ReplyAlreadyDone(ctx, if_done, kUnknownIndex);
-  if (deletes_documents && !DeletePermittedDocuments(ctx, live)) return;
+  if (!MayChange(ctx, live->schema()) || (deletes_documents && !DeleteAllDocuments(ctx, live))) return;
   const std::string name = live->schema().name;
   catalog.Drop(name);
   ++ctx.services.stats.dirty;
@@ -126,9 +121,11 @@ void SetAlias(CommandContext& ctx, bool may_move, IfDone if_done) {
   const std::string_view alias = ctx.argv[1];
   const auto target = catalog.indexes().find(ctx.argv[2]);
   if (target == catalog.indexes().end()) return ctx.reply.Error("Unknown index name (or name is an alias itself)");
+  if (!MayChange(ctx, target->second->schema())) return;
   if (catalog.indexes().contains(alias)) return ctx.reply.Error("Alias conflicts with an existing index name");
   if (std::optional<Schema> previous = WithoutAlias(catalog, alias)) {
     if (!may_move) return ReplyAlreadyDone(ctx, if_done, "Alias already exists");
+    if (!MayChange(ctx, *previous)) return;
     catalog.Put(std::move(*previous));
   }
   Schema schema = target->second->schema();
@@ -147,13 +144,17 @@ template <IfDone kIfDone>
 void FtAliasDel(CommandContext& ctx) {
   std::optional<Schema> schema = WithoutAlias(CatalogOf(ctx.services), ctx.argv[1]);
   if (!schema) return ReplyAlreadyDone(ctx, kIfDone, "Alias does not exist");
-  Store(ctx, std::move(*schema), false);
+  if (MayChange(ctx, *schema)) Store(ctx, std::move(*schema), false);
 }
 
 void FtSynUpdate(CommandContext& ctx) {
   const auto live = IndexToChange(ctx, ctx.argv[1]);
   if (live == nullptr) return;
   const std::string group(ctx.argv[2]);
+  // Each term gets the name of the group, in the definition and in its encoded form.
+  RequestBudget budget(ctx);
+  budget.Take(ctx.argv.size(), kRequestCopies * group.size());
+  if (!budget.Check(ctx.reply)) return;
   protocol::ArgReader args(ctx.argv, 3);
   const bool scan = !args.Check("SKIPINITIALSCAN");
   Schema schema = live->schema();
@@ -176,26 +177,27 @@ constexpr CommandRow OfRedisPrimary(std::string_view name, int arity, CommandHan
 constexpr CommandRow kDefinitionCommands[] = {
     SearchCommand("ft.create", -2, kDefines, FtCreate<IfDone::kFail>, "Creates an index.", kScansKeys),
     SearchCommand("ft.alter", -5, kDefines, FtAlter<IfDone::kFail>, "Adds fields to an index.", kScansKeys),
-    SearchCommand("ft.dropindex", -2, kWrite, FtDropIndex<IfDone::kFail>,
-                  "Drops an index, and with DD deletes its documents.", kMayDeleteKeys),
-    SearchCommand("ft.drop", -2, kWrite, FtDrop<IfDone::kFail>,
-                  "Drops an index, and without KEEPDOCS deletes its documents.", kMayDeleteKeys),
+    InCategory(kAclDangerous, SearchCommand("ft.dropindex", -2, kWrite, FtDropIndex<IfDone::kFail>,
+                                            "Drops an index, and with DD deletes its documents.", kMayDeleteKeys)),
+    InCategory(kAclDangerous,
+               SearchCommand("ft.drop", -2, kWrite, FtDrop<IfDone::kFail>,
+                             "Drops an index, and without KEEPDOCS deletes its documents.", kMayDeleteKeys)),
     SearchCommand("ft.aliasadd", 3, kDefines, FtAliasAdd<IfDone::kFail>, "Adds an alias to an index."),
     SearchCommand("ft.aliasupdate", 3, kDefines, FtAliasUpdate, "Adds an alias to an index, or moves it there."),
     SearchCommand("ft.aliasdel", 2, kWrite, FtAliasDel<IfDone::kFail>, "Deletes an alias."),
     SearchCommand("ft.synupdate", -4, kDefines, FtSynUpdate, "Adds terms to a synonym group.", kScansKeys),
     OfRedisPrimary("_ft._createifnx", -2, FtCreate<IfDone::kSucceed>),
     OfRedisPrimary("_ft._alterifnx", -5, FtAlter<IfDone::kSucceed>),
-    OfRedisPrimary("_ft._dropindexifx", -2, FtDropIndex<IfDone::kSucceed>),
-    OfRedisPrimary("_ft._dropifx", -2, FtDrop<IfDone::kSucceed>),
+    InCategory(kAclDangerous, OfRedisPrimary("_ft._dropindexifx", -2, FtDropIndex<IfDone::kSucceed>)),
+    InCategory(kAclDangerous, OfRedisPrimary("_ft._dropifx", -2, FtDrop<IfDone::kSucceed>)),
     OfRedisPrimary("_ft._aliasaddifnx", 3, FtAliasAdd<IfDone::kSucceed>),
     OfRedisPrimary("_ft._aliasdelifx", 2, FtAliasDel<IfDone::kSucceed>),
     OfRedisPrimary("_ft.aliasupdate", 3, FtAliasUpdate),
     OfRedisPrimary("_ft.synupdate", -4, FtSynUpdate),
     OfRedisPrimary("ft._createifnx", -2, FtCreate<IfDone::kSucceed>),
     OfRedisPrimary("ft._alterifnx", -5, FtAlter<IfDone::kSucceed>),
-    OfRedisPrimary("ft._dropindexifx", -2, FtDropIndex<IfDone::kSucceed>),
-    OfRedisPrimary("ft._dropifx", -2, FtDrop<IfDone::kSucceed>),
+    InCategory(kAclDangerous, OfRedisPrimary("ft._dropindexifx", -2, FtDropIndex<IfDone::kSucceed>)),
+    InCategory(kAclDangerous, OfRedisPrimary("ft._dropifx", -2, FtDrop<IfDone::kSucceed>)),
     OfRedisPrimary("ft._aliasaddifnx", 3, FtAliasAdd<IfDone::kSucceed>),
     OfRedisPrimary("ft._aliasdelifx", 2, FtAliasDel<IfDone::kSucceed>),
 };

@@ -53,6 +53,19 @@ struct RepeatedCall : std::enable_shared_from_this<RepeatedCall> {
   std::unique_ptr<EventLoop::Timer> timer;
 };
 
+// Returns false after a pause.
+bool DeleteIndexed(CommandContext& ctx, LiveIndex& live, const Pause& pause) {
+  LiveIndex::Deletion& deletion = live.deletion;
+  // The end is fixed, so that other clients cannot keep the deletion going for ever.
+  if (deletion.end == 0) deletion.end = live.index.id_limit();
+  for (Pacer pacer(pause, 64); deletion.next < deletion.end;) {
+    if (const DocumentRecord& record = live.index.record(deletion.next++); record.current())
+      DeleteDocument(ctx, std::string(record.key));
+    if (pacer.ShouldPause()) return false;
+  }
+  return true;
+}
+
 }  // namespace
 
 bool IsDeleting(const CommandContext& ctx, const LiveIndex& live) {
@@ -65,17 +78,17 @@ bool DeleteDocuments(CommandContext& ctx, LiveIndex& live) {
   LiveIndex::Deletion& deletion = live.deletion;
   if (!IsDeleting(ctx, live)) deletion = {};
   deletion.last_slice_ms = ctx.now.mono_ms();
-  while (!StateOf(ctx.services).catalog.BringUpToDate(live))
-    if (MayBlock(ctx)) return false;
-
-  // The end is fixed, so that other clients cannot keep the deletion going for ever.
-  if (deletion.end == 0) deletion.end = live.index.id_limit();
   const Pause pause = [&ctx, end_us = MonotonicUs() + kSliceUs] { return MayBlock(ctx) && MonotonicUs() >= end_us; };
-  for (Pacer pacer(pause, 64); deletion.next < deletion.end;) {
-    if (const DocumentRecord& record = live.index.record(deletion.next++); record.current())
-      DeleteDocument(ctx, std::string(record.key));
-    if (pacer.ShouldPause()) return false;
+  while (!StateOf(ctx.services).catalog.BringUpToDate(live)) {
+    // A scan that waits for memory gets that of the documents which it has found.
+    if (live.scan_paused) {
+      if (!DeleteIndexed(ctx, live, pause)) return false;
+      live.scan_bytes = 0;
+    }
+    if (live.backfilling) deletion.next = deletion.end = 0;
+    if (MayBlock(ctx)) return false;
   }
+  if (!DeleteIndexed(ctx, live, pause)) return false;
   for (const std::string& key : live.index.Keys()) DeleteDocument(ctx, key);  // written meanwhile
   return true;
 }

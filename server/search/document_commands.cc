@@ -1,4 +1,5 @@
 // FT.GET, FT.MGET and FT.DEL. Redis has deprecated them, but client libraries still offer them.
+#include "server/execution/commit_tracker.h"
 #include "server/search/commands.h"
 #include "server/search/deletion.h"
 #include "server/search/documents.h"
@@ -9,20 +10,22 @@ namespace {
 
 std::shared_ptr<LiveIndex> IndexOfDocuments(CommandContext& ctx) {
   std::shared_ptr<LiveIndex> live = CatalogOf(ctx.services).Find(ctx.argv[1]);
+  ctx.services.commits.ShowOtherKey();  // the definition
   if (live == nullptr) ctx.reply.Error(kUnknownIndex);
   return live;
 }
 
 // Null if the key is not one that the index covers. The client's database has to be the one that indexes cover,
 // because its permissions have been checked for that database.
-std::unique_ptr<Document> DocumentOf(CommandContext& ctx, const LiveIndex& live, std::string_view key) {
+std::unique_ptr<Document> DocumentOf(CommandContext& ctx, const LiveIndex& live, std::string_view key,
+                                     ByteBudget& budget) {
   if (ctx.session.db != 0 || !live.schema().Covers(key)) return nullptr;
-  std::unique_ptr<Document> document = OpenDocument(ctx.keyspace, key, live.schema().on);
-  return document != nullptr && (!live.filter || live.filter(key, *document)) ? std::move(document) : nullptr;
+  std::unique_ptr<Document> document = OpenDocument(ctx.keyspace, key, live.schema().on, budget);
+  return document != nullptr && (!live.filter || live.filter(key, *document, budget)) ? std::move(document) : nullptr;
 }
 
-void ReplyDocument(CommandContext& ctx, const LiveIndex& live, std::string_view key) {
-  const std::unique_ptr<Document> document = DocumentOf(ctx, live, key);
+void ReplyDocument(CommandContext& ctx, const LiveIndex& live, std::string_view key, ByteBudget& budget) {
+  const std::unique_ptr<Document> document = DocumentOf(ctx, live, key, budget);
   if (document == nullptr) return ctx.reply.Null();
   NamedValues fields;
   document->LoadAll(1, fields);
@@ -33,16 +36,22 @@ void ReplyDocument(CommandContext& ctx, const LiveIndex& live, std::string_view 
   }
 }
 
-void FtGet(CommandContext& ctx) {
-  if (const auto live = IndexOfDocuments(ctx)) ReplyDocument(ctx, *live, ctx.argv[2]);
-}
-
-void FtMGet(CommandContext& ctx) {
+void ReplyDocuments(CommandContext& ctx, bool as_array) {
   const auto live = IndexOfDocuments(ctx);
   if (live == nullptr) return;
-  ctx.reply.Array(std::ssize(ctx.argv) - 2);
-  for (const std::string_view key : ctx.argv.subspan(2)) ReplyDocument(ctx, *live, key);
+  RequestBudget budget(ctx);
+  const protocol::ReplyWriter::Deferred start = ctx.reply.Here();
+  if (as_array) ctx.reply.Array(std::ssize(ctx.argv) - 2);
+  for (const std::string_view key : ctx.argv.subspan(2)) {
+    ReplyDocument(ctx, *live, key, budget);
+    if (!budget.exceeded()) continue;
+    ctx.reply.Discard(start);
+    return ctx.reply.Error(budget.error());
+  }
 }
+
+void FtGet(CommandContext& ctx) { ReplyDocuments(ctx, false); }
+void FtMGet(CommandContext& ctx) { ReplyDocuments(ctx, true); }
 
 void FtDel(CommandContext& ctx) {
   protocol::ArgReader args(ctx.argv, 3);
@@ -50,7 +59,9 @@ void FtDel(CommandContext& ctx) {
   if (args.HasNext()) return ctx.reply.Error(kSyntaxError);
   const auto live = IndexOfDocuments(ctx);
   if (live == nullptr) return;
-  const bool exists = DocumentOf(ctx, *live, ctx.argv[2]) != nullptr;
+  RequestBudget budget(ctx);
+  const bool exists = DocumentOf(ctx, *live, ctx.argv[2], budget) != nullptr;
+  if (!budget.Check(ctx.reply)) return;
   ctx.reply.Integer(exists && DeleteDocument(ctx, ctx.argv[2]) ? 1 : 0);
 }
 

@@ -12,8 +12,9 @@ namespace {
 
 class HashDocument final : public Document {
  public:
-  HashDocument(const store::Hash& hash, int64_t now_ms)
+  HashDocument(const store::Hash& hash, int64_t now_ms, ByteBudget& budget)
       : hash_(hash),
+        budget_(budget),
         now_ms_(now_ms),
         has_expired_fields_(hash.FirstElementExpiryMs() != store::kNoExpiry && hash.FirstElementExpiryMs() < now_ms) {}
 
@@ -30,14 +31,19 @@ class HashDocument final : public Document {
     const auto field = hash_.Find(path);
     if (!field.valid() || IsExpired(field.element())) return std::nullopt;
     store::IntScratch scratch;
-    return std::string(store::Hash::ValueOf(field.element()).Text(scratch));
+    const std::string_view text = store::Hash::ValueOf(field.element()).Text(scratch);
+    return budget_.Take(text.size()) ? std::optional<std::string>(text) : std::nullopt;
   }
 
   void LoadAll(int /*dialect*/, NamedValues& out) const override {
     store::IntScratch name, value;
-    for (auto field = hash_.elements().Begin(); field.valid(); field.Next())
-      if (!IsExpired(field.element()))
-        out.emplace_back(field.value().Text(name), store::Hash::ValueOf(field.element()).Text(value));
+    for (auto field = hash_.elements().Begin(); field.valid(); field.Next()) {
+      if (IsExpired(field.element())) continue;
+      const std::string_view name_text = field.value().Text(name),
+                             text = store::Hash::ValueOf(field.element()).Text(value);
+      if (!budget_.Take(sizeof(NamedValues::value_type) + name_text.size() + text.size())) return;
+      out.emplace_back(name_text, text);
+    }
   }
 
  private:
@@ -47,6 +53,7 @@ class HashDocument final : public Document {
   }
 
   const store::Hash& hash_;
+  ByteBudget& budget_;
   const int64_t now_ms_;
   const bool has_expired_fields_;
   mutable std::forward_list<store::IntScratch> integers_;  // the texts of values that are stored as numbers
@@ -66,12 +73,14 @@ int64_t StaleAfterMs(store::EntryRef entry, int64_t now_ms) {
   return first_ms;
 }
 
-std::unique_ptr<Document> OpenDocument(store::Keyspace& keyspace, std::string_view key, DocumentType type) {
+std::unique_ptr<Document> OpenDocument(store::Keyspace& keyspace, std::string_view key, DocumentType type,
+                                       ByteBudget& budget) {
   const store::EntryRef entry = keyspace.db(0).Peek(key);
   if (!entry || (entry.has_expiry() && entry.expiry_ms() < keyspace.now_ms())) return nullptr;
-  if (type == DocumentType::kJson) return JsonDocumentOf(entry);
+  if (type == DocumentType::kJson) return JsonDocumentOf(entry, budget);
   if (entry.type() != store::Type::kHash) return nullptr;
-  auto document = std::make_unique<HashDocument>(static_cast<const store::Hash&>(*entry.object()), keyspace.now_ms());
+  auto document =
+      std::make_unique<HashDocument>(static_cast<const store::Hash&>(*entry.object()), keyspace.now_ms(), budget);
   return document->empty() ? nullptr : std::move(document);
 }
 

@@ -77,7 +77,7 @@ bool FanOutSearch(CommandContext& ctx, const std::shared_ptr<LiveIndex>& index, 
 
 void SearchShard(CommandContext& ctx, const ShardCall& call) {
   SearchRequest request;
-  if (const std::string error = ParseSearch(call.arguments, call.index->schema(), ctx.config, request); !error.empty())
+  if (const std::string error = ParseSearch(call.arguments, call.index->schema(), ctx, request); !error.empty())
     return ctx.reply.Error(error);
   request.key_filter = call.key_filter;
   if (call.moving) request.limit = UINT32_MAX;
@@ -89,7 +89,9 @@ void SearchShard(CommandContext& ctx, const ShardCall& call) {
             });
 }
 
-IndexCounts CountsOf(const LiveIndex& live) { return {live.index.size(), live.failures, live.backfilling}; }
+IndexCounts CountsOf(const LiveIndex& live) {
+  return {live.index.size(), live.failures, live.backfilling, live.scan_paused};
+}
 
 bool FanOutInfo(CommandContext& ctx, const LiveIndex& index,
                 std::function<void(protocol::ReplyWriter&, const IndexCounts&)> reply) {
@@ -104,6 +106,7 @@ bool FanOutInfo(CommandContext& ctx, const LiveIndex& index,
       counts.documents += result.total;
       counts.failures += CountIn(result.rows[0].values[0]);
       counts.backfilling |= result.rows[0].values[1].IsTrue();
+      counts.scan_paused |= result.rows[0].values.size() > 2 && result.rows[0].values[2].IsTrue();
     }
     reply(out, counts);
   };
@@ -114,7 +117,8 @@ bool FanOutInfo(CommandContext& ctx, const LiveIndex& index,
 void InfoShard(CommandContext& ctx, const ShardCall& call) {
   if (call.moving) return call.done(ctx.reply, {});
   const IndexCounts counts = CountsOf(*call.index);
-  const aggregate::Row row = {Value::Number(static_cast<double>(counts.failures)), Value::Number(counts.backfilling)};
+  const aggregate::Row row = {Value::Number(static_cast<double>(counts.failures)), Value::Number(counts.backfilling),
+                              Value::Number(counts.scan_paused)};
   call.done(ctx.reply, {.total = counts.documents, .rows = {{"", row}}});
 }
 

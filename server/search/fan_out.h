@@ -18,7 +18,7 @@ bool FanOutSearch(CommandContext& ctx, const std::shared_ptr<LiveIndex>& index, 
 // What FT.INFO adds up over the shards that answer.
 struct IndexCounts {
   uint64_t documents = 0, failures = 0;
-  bool backfilling = false;
+  bool backfilling = false, scan_paused = false;
 };
 IndexCounts CountsOf(const LiveIndex& live);
 bool FanOutInfo(CommandContext& ctx, const LiveIndex& index,

@@ -55,13 +55,24 @@ void Indexer::OnSwap(int first, int second) {
 }
 
 void Indexer::Update(LiveIndex& live, std::string_view key, bool value_changed) {
-  const std::unique_ptr<Document> document = OpenDocument(keyspace_, key, live.schema().on);
-  if (document == nullptr || (live.filter && !live.filter(key, *document))) return live.index.Remove(key);
-  const int64_t stale_after_ms = StaleAfterMs(keyspace_.db(0).Peek(key), keyspace_.now_ms());
-  if (!value_changed && live.index.SetStaleAfter(key, stale_after_ms)) return;
-  const int64_t start_us = MonotonicUs();
-  std::string error = live.index.Put(key, *document, stale_after_ms);
-  live.indexing_us += MonotonicUs() - start_us;
+  // The limit does not depend on options, so that all nodes index the same documents.
+  constexpr size_t kBytesPerDocument = 16 << 20, kBytesPerStoredByte = 32;
+  ByteBudget budget(kBytesPerDocument);
+  const std::unique_ptr<Document> document = OpenDocument(keyspace_, key, live.schema().on, budget);
+  if (document == nullptr) return live.index.Remove(key);
+  const store::EntryRef entry = keyspace_.db(0).Peek(key);
+  budget.Allow(kBytesPerStoredByte * entry.object()->MemoryBytes());
+  std::string error;
+  if (live.filter && !live.filter(key, *document, budget)) {
+    live.index.Remove(key);
+    if (budget.exceeded()) error = "The FILTER is too expensive to evaluate";
+  } else {
+    const int64_t stale_after_ms = StaleAfterMs(entry, keyspace_.now_ms());
+    if (!value_changed && live.index.SetStaleAfter(key, stale_after_ms)) return;
+    const int64_t start_us = MonotonicUs();
+    error = live.index.Put(key, *document, budget, stale_after_ms);
+    live.indexing_us += MonotonicUs() - start_us;
+  }
   if (error.empty()) return;
   ++live.failures;
   live.last_error = std::move(error);
@@ -105,6 +116,8 @@ void Indexer::StartBackfill(LiveIndex& live) {
   live.backfilling = true;
   live.slot = 0;
   live.cursor = live.scanned = 0;
+  live.scan_may_pause = live.scan_paused = false;
+  live.scan_bytes = 0;
 }
 
 bool Indexer::Backfill(LiveIndex& live) {

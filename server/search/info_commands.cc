@@ -159,8 +159,10 @@ void ReplyInfo(protocol::ReplyWriter& reply, const Services& services, LiveIndex
   const bool shows_error = live->failures > 0 && (!readable || readable(live->last_error_key));
   OpenMap errors(map.Key("Index Errors"));
   errors.Count("indexing failures", counts.failures);
-  errors.Key("last indexing error").Bulk(shows_error ? live->last_error : "N/A");
-  errors.Key("last indexing error key").Bulk(shows_error ? live->last_error_key : "N/A");
+  const std::string_view last_error = shows_error ? std::string_view(live->last_error) : "N/A";
+  errors.Key("last indexing error").Bulk(counts.scan_paused ? kScanPausedError : last_error);
+  errors.Key("last indexing error key").Bulk(shows_error && !counts.scan_paused ? live->last_error_key : "N/A");
+  errors.Key("background indexing status").Bulk(counts.scan_paused ? "OOM failure" : "OK");
 }
 
 void FtInfo(CommandContext& ctx) {
@@ -199,7 +201,7 @@ void FtSynDump(CommandContext& ctx) {
 
 constexpr CommandRow kInfoCommands[] = {
     SearchCommand("ft.info", 2, kReadOnly, FtInfo, "Returns the definition and the statistics of an index."),
-    SearchCommand("ft._list", 1, kReadOnly, FtList, "Returns the names of all indexes."),
+    InCategory(kAclAdmin, SearchCommand("ft._list", 1, kReadOnly, FtList, "Returns the names of all indexes.")),
     SearchCommand("ft.aliaslist", 2, kReadOnly, FtAliasList, "Returns the aliases of an index."),
     SearchCommand("ft.syndump", 2, kReadOnly, FtSynDump, "Returns the synonym groups of each term."),
 };

@@ -3,6 +3,7 @@
 #include <forward_list>
 
 #include "server/types/handlers.h"
+#include "server/types/json/limits.h"
 #include "server/types/json/path.h"
 #include "server/types/json/value.h"
 
@@ -11,17 +12,26 @@ namespace {
 
 class JsonDocument final : public Document {
  public:
-  explicit JsonDocument(const json::Value& value) : document_(value.Open()) {}
+  JsonDocument(const json::Value& value, ByteBudget& budget)
+      : document_(value.Open()),
+        budget_(budget),
+        path_work_(json::PathBudget(document_.view().text_bytes())),
+        work_left_(kFullPathsMax * path_work_) {}
 
   std::vector<FieldValue> Values(std::string_view path) const override {
     std::vector<FieldValue> values;
-    for (const json::View& match : Select(path)) values.push_back(Convert(match, 2));
+    for (const json::View& match : Select(path)) {
+      values.push_back(Convert(match, 2));
+      if (budget_.exceeded()) return {};
+    }
     return values;
   }
 
   std::optional<std::string> Load(std::string_view path, int dialect) const override {
     const std::vector<json::View> matches = Select(path);
     if (matches.empty()) return std::nullopt;
+    for (const json::View& match : std::span(matches).first(dialect < 3 ? 1 : matches.size()))
+      if (!budget_.Take(match.text_bytes() + 1)) return std::nullopt;
     if (dialect < 3) return matches[0].kind() == json::Kind::kString ? matches[0].AsString() : matches[0].Text();
     std::string text;
     for (const json::View& match : matches) {
@@ -32,22 +42,37 @@ class JsonDocument final : public Document {
   }
 
   void LoadAll(int dialect, NamedValues& out) const override {
+    if (!budget_.Take(sizeof(NamedValues::value_type) + document_.view().text_bytes())) return;
     const std::string text = document_.view().Text();
     out.emplace_back("$", dialect < 3 ? text : "[" + text + "]");
   }
 
  private:
+  // All paths together may cause as much work as so many paths at their limit.
+  static constexpr uint64_t kFullPathsMax = 32;
+
   std::vector<json::View> Select(std::string_view text) const {
+    if (budget_.exceeded()) return {};
     std::string error;
     std::vector<json::View> matches;
     const std::optional<json::Path> path = json::Path::Compile(text, error);
-    if (path && !path->Select(document_.view(), matches)) matches.clear();
+    if (!path) return {};
+    const ByteBudget::Scope scope(budget_);
+    work_left_ -= std::min<uint64_t>(work_left_, text.size());
+    const uint64_t granted = std::min(work_left_, path_work_);
+    uint64_t work = granted;
+    if (!path->Select(document_.view(), matches, nullptr, work, budget_)) {
+      budget_.Fail(json::kPathTooExpensive);
+      return {};
+    }
+    work_left_ -= granted - work;
     return matches;
   }
 
   // No field holds more than an array of arrays, so deeper levels are left out.
   FieldValue Convert(json::View view, int levels) const {
     using Kind = FieldValue::Kind;
+    if (!budget_.Take(sizeof(FieldValue) + (view.has_members() ? 0 : view.text_bytes()))) return {};
     switch (view.kind()) {
       case json::Kind::kNull:
         return {.kind = Kind::kNull};
@@ -65,20 +90,24 @@ class JsonDocument final : public Document {
     }
     FieldValue array{.kind = Kind::kArray};
     if (levels == 0) return array;
+    if (!budget_.Fits(view.size() * sizeof(FieldValue))) return array;
     array.elements.reserve(view.size());
     for (const auto& member : view.members()) array.elements.push_back(Convert(member.value, levels - 1));
     return array;
   }
 
   const json::Document document_;
+  ByteBudget& budget_;
+  const uint64_t path_work_;
+  mutable uint64_t work_left_;
   mutable std::forward_list<std::string> strings_;
 };
 
 }  // namespace
 
-std::unique_ptr<Document> JsonDocumentOf(store::EntryRef entry) {
+std::unique_ptr<Document> JsonDocumentOf(store::EntryRef entry, ByteBudget& budget) {
   const json::Value* value = ValueIf<json::Value>(entry);
-  return value == nullptr ? nullptr : std::make_unique<JsonDocument>(*value);
+  return value == nullptr ? nullptr : std::make_unique<JsonDocument>(*value, budget);
 }
 
 bool IsValidJsonPath(std::string_view path) {

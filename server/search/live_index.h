@@ -21,13 +21,16 @@ struct LiveIndex {
 
   Index index;
   // The compiled FILTER of the definition, or empty.
-  std::function<bool(std::string_view key, const Document& document)> filter;
+  std::function<bool(std::string_view key, const Document& document, ByteBudget& budget)> filter;
   bool dropped = false;  // or replaced by an empty index
 
   // The scan of the keys that existed before the definition.
   bool backfilling = false;
   uint32_t slot = 0;
   uint64_t cursor = 0, scanned = 0;
+  // A scan that a command has started pauses while the node has no memory left.
+  bool scan_may_pause = false, scan_paused = false;
+  int64_t scan_bytes = 0;  // by which the scan has raised the used memory
 
   // The progress of FT.DROPINDEX DD.
   struct Deletion {

@@ -7,6 +7,7 @@
 #include "server/commands/specs.h"
 #include "server/search/catalog.h"
 #include "server/search/options.h"
+#include "server/types/handlers.h"
 
 namespace tessera::search {
 namespace {
@@ -43,15 +44,24 @@ class QueryTask final : public SlicedTask {
 std::shared_ptr<LiveIndex> IndexOrError(CommandContext& ctx, std::string_view name) {
   std::shared_ptr<LiveIndex> live = CatalogOf(ctx.services).Find(name);
   if (live == nullptr)
-    ctx.reply.Error(std::string(name) + ": no such index");
+    ctx.reply.Error(MissingIndexError(name), "ERR");
   else
     ++live->uses;
   return live;
 }
 
-QueryRequest DefaultQueryRequest(const config::Config& config) {
-  const Settings settings = SettingsOf(config);
-  QueryRequest request;
+std::string MissingIndexError(std::string_view name) {
+  // Redis's text begins with the name. A first word of the name must not look like an error code, such as MOVED.
+  const bool has_words = name.find_first_of(" \r\n") != std::string_view::npos;
+  return (has_words ? "ERR " : "") + std::string(name) + ": no such index";
+}
+
+QueryRequest DefaultQueryRequest(const CommandContext& ctx) {
+  const Settings settings = SettingsOf(ctx.config);
+  QueryRequest request = {{}, {.options = {.budget = std::make_shared<RequestBudget>(ctx)}}};
+  size_t bytes = 0;
+  for (const std::string_view argument : ctx.argv) bytes += sizeof(std::string) + argument.size();
+  request.query.options.budget->Take(bytes, kRequestCopies);
   request.timeout_ms = settings.timeout_ms;
   request.partial = settings.partial_on_timeout;
   request.query.options.dialect = settings.dialect;
@@ -66,6 +76,12 @@ std::vector<std::string> ReadNames(protocol::ArgReader& args, std::string_view o
   if (count > args.Remaining()) args.Fail(error);
   std::vector<std::string> names;
   while (args.ok() && names.size() < count) names.emplace_back(args.Next());
+  return names;
+}
+
+std::vector<std::string> ReadFieldNames(protocol::ArgReader& args, std::string_view option) {
+  std::vector<std::string> names = ReadNames(args, option);
+  if (names.size() > kFieldNamesMax) args.Fail("Bad arguments for " + std::string(option) + ": too many fields");
   return names;
 }
 
@@ -105,7 +121,7 @@ bool ReadQueryArgument(protocol::ArgReader& args, QueryRequest& request) {
   } else if (args.Check("PAYLOAD")) {
     options.payload = args.Next();
   } else if (args.Check("INFIELDS")) {
-    if (auto names = ReadNames(args, "INFIELDS"); !names.empty()) options.in_fields = std::move(names);
+    if (auto names = ReadFieldNames(args, "INFIELDS"); !names.empty()) options.in_fields = std::move(names);
   } else if (args.Check("INKEYS")) {
     options.in_keys = ReadNames(args, "INKEYS");
   } else {
@@ -146,14 +162,19 @@ std::vector<std::string> PermittedPatterns(const CommandContext& ctx, KeyUse use
   return patterns;
 }
 
-bool PermitsWholeIndex(const CommandContext& ctx, const Schema& schema, KeyUse use) {
+bool CheckWholeIndex(CommandContext& ctx, const Schema& schema, KeyUse use) {
   const std::vector<std::string> patterns = PermittedPatterns(ctx, use);
-  return std::ranges::all_of(schema.prefixes, [&](const std::string& prefix) {
+  const auto is_covered = [&](const std::string& prefix) {
+    // A pattern that ends with * matches every continuation of a text that it matches, unless that * is escaped.
     return std::ranges::any_of(patterns, [&](std::string_view pattern) {
-      const std::string_view start = pattern.substr(0, pattern.size() - 1);
-      return pattern.ends_with('*') && protocol::IsLiteralGlob(start) && prefix.starts_with(start);
+      return pattern == "*" || (pattern.ends_with('*') && protocol::GlobMatch(pattern, prefix) &&
+                                protocol::GlobMatch(pattern, prefix + "x"));
     });
-  });
+  };
+  if (std::ranges::all_of(schema.prefixes, is_covered)) return true;
+  ctx.reply.Error(use == KeyUse::kRead ? "NOPERM The user may not read all keys of the index"
+                                       : "NOPERM The user may not write all keys of the index");
+  return false;
 }
 
 LocalQuery::LocalQuery(const CommandContext& ctx, LiveIndex& live, QueryRequest request)
@@ -185,7 +206,9 @@ void LocalQuery::Stop() {
 void RunQuery(CommandContext& ctx, const std::shared_ptr<LiveIndex>& index, QueryRequest request,
               std::shared_ptr<HitConsumer> consumer) {
   const TimeLimit limit = {request.timeout_ms, request.partial};
-  RunInSlices(ctx, index, limit, std::make_shared<QueryTask>(ctx, *index, std::move(request), std::move(consumer)));
+  const std::shared_ptr<ByteBudget> budget = request.query.options.budget;
+  RunInSlices(ctx, index, limit, budget,
+              std::make_shared<QueryTask>(ctx, *index, std::move(request), std::move(consumer)));
 }
 
 }  // namespace tessera::search

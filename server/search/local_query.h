@@ -16,6 +16,7 @@ namespace tessera::search {
 
 // Finds an index by name or alias. Replies "NAME: no such index" and returns null if there is none.
 std::shared_ptr<LiveIndex> IndexOrError(CommandContext& ctx, std::string_view name);
+std::string MissingIndexError(std::string_view name);
 
 struct QueryRequest : TimeLimit {
   Query query;
@@ -25,10 +26,13 @@ struct QueryRequest : TimeLimit {
   std::function<bool(std::string_view key)> key_filter;
 };
 
-// A request with the defaults from the search-* options.
-QueryRequest DefaultQueryRequest(const config::Config& config);
+// A request with the defaults from the search-* options, and with a budget that holds the command's arguments.
+QueryRequest DefaultQueryRequest(const CommandContext& ctx);
 // A count, and as many arguments.
 std::vector<std::string> ReadNames(protocol::ArgReader& args, std::string_view option);
+// The same for names of fields. They are searched linearly, so their number is limited.
+inline constexpr size_t kFieldNamesMax = 4096;
+std::vector<std::string> ReadFieldNames(protocol::ArgReader& args, std::string_view option);
 // Consumes the next argument and its values if it is PARAMS, DIALECT, TIMEOUT, VERBATIM, NOSTOPWORDS, SLOP, INORDER,
 // LANGUAGE, SCORER, BM25STD_TANH_FACTOR, EXPANDER, PAYLOAD, INFIELDS or INKEYS. Errors go to `args`.
 bool ReadQueryArgument(protocol::ArgReader& args, QueryRequest& request);
@@ -39,8 +43,8 @@ std::function<bool(std::string_view key)> PermittedKeys(const CommandContext& ct
 
 // The user's key patterns for the running command, for nodes that may not know the user.
 std::vector<std::string> PermittedPatterns(const CommandContext& ctx, KeyUse use);
-// Whether one of them allows every key that the index can have.
-bool PermitsWholeIndex(const CommandContext& ctx, const Schema& schema, KeyUse use);
+// Replies with an error and returns false unless they allow every key that the index can have.
+bool CheckWholeIndex(CommandContext& ctx, const Schema& schema, KeyUse use);
 
 // A query without expired keys, keys of hidden slots and keys that the user may not read. It sees the index as it is at
 // the first step.

@@ -14,7 +14,7 @@ void Search(CommandContext& ctx, Arguments from_query_on, bool profiled) {
   if (live == nullptr) return;
   const int64_t start_us = profiled ? MonotonicUs() : 0;
   SearchRequest request;
-  if (const std::string error = ParseSearch(from_query_on, live->schema(), ctx.config, request); !error.empty())
+  if (const std::string error = ParseSearch(from_query_on, live->schema(), ctx, request); !error.empty())
     return ctx.reply.Error(error);
   if (profiled) request.profile = {start_us, MonotonicUs(), ExplainQuery(request.query, live->index)};
   if (!FanOutSearch(ctx, live, from_query_on, request))
@@ -37,9 +37,11 @@ std::optional<std::string> Explanation(CommandContext& ctx) {
   const auto live = IndexOrError(ctx, ctx.argv[1]);
   if (live == nullptr) return std::nullopt;
   SearchRequest request;
-  const std::string error = ParseSearch(ctx.argv.subspan(2), live->schema(), ctx.config, request);
-  if (error.empty()) return ExplainQuery(request.query, live->index);
-  ctx.reply.Error(error);
+  const std::string error = ParseSearch(ctx.argv.subspan(2), live->schema(), ctx, request);
+  const ByteBudget& budget = *request.query.options.budget;
+  std::string text = error.empty() ? ExplainQuery(request.query, live->index) : "";
+  if (error.empty() && !budget.exceeded()) return text;
+  ctx.reply.Error(error.empty() ? budget.error() : error);
   return std::nullopt;
 }
 

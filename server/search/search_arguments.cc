@@ -27,6 +27,7 @@ void ReadReturn(ArgReader& args, SearchRequest& request) {
     const std::string& path = words[i];
     if (i + 1 < words.size() && protocol::EqualsIgnoreCase(words[i + 1], "AS") && (i += 2) == words.size())
       return args.Fail("RETURN path AS name - must be accompanied with NAME");
+    if (request.returned->size() == kFieldNamesMax) return args.Fail("Bad arguments for RETURN: too many fields");
     request.returned->emplace_back(path, words[i]);
   }
 }
@@ -34,7 +35,7 @@ void ReadReturn(ArgReader& args, SearchRequest& request) {
 void ReadSummary(ArgReader& args, SummaryOptions& summary) {
   for (;;) {
     if (args.Check("FIELDS"))
-      summary.fields = ReadNames(args, "SUMMARIZE");
+      summary.fields = ReadFieldNames(args, "SUMMARIZE");
     else if (args.Check("FRAGS"))
       summary.fragments = args.NextInt<uint16_t>("Bad arguments for SUMMARIZE");
     else if (args.Check("LEN"))
@@ -49,7 +50,7 @@ void ReadSummary(ArgReader& args, SummaryOptions& summary) {
 void ReadHighlight(ArgReader& args, HighlightOptions& highlight) {
   for (;;) {
     if (args.Check("FIELDS")) {
-      highlight.fields = ReadNames(args, "HIGHLIGHT");
+      highlight.fields = ReadFieldNames(args, "HIGHLIGHT");
     } else if (args.Check("TAGS")) {
       highlight.open = args.Next();
       highlight.close = args.Next();
@@ -109,15 +110,14 @@ std::string CheckHighlighting(const SearchRequest& request, const Schema& schema
 
 }  // namespace
 
-std::string ParseSearch(Arguments arguments, const Schema& schema, const config::Config& config,
-                        SearchRequest& request) {
-  static_cast<QueryRequest&>(request) = DefaultQueryRequest(config);
+std::string ParseSearch(Arguments arguments, const Schema& schema, const CommandContext& ctx, SearchRequest& request) {
+  static_cast<QueryRequest&>(request) = DefaultQueryRequest(ctx);
   ArgReader args(arguments, 0);
   const std::string_view text = args.Next();
   std::vector<RangeFilter> filters;
   while (args.HasNext()) ReadSearchArgument(args, request, filters);
   if (request.returned && request.returned->empty()) request.no_content = true;
-  if (const uint64_t most = SearchResultsMax(config); request.offset + request.limit > most)
+  if (const uint64_t most = SearchResultsMax(ctx.config); request.offset + request.limit > most)
     args.Fail("LIMIT exceeds maximum of " + std::to_string(most));
   if (args.ok()) args.Fail(ParseQuery(text, schema, request.query));
   for (const RangeFilter& filter : filters)

@@ -53,8 +53,7 @@ struct SearchResult {
 };
 
 // `arguments` start with the query string.
-std::string ParseSearch(Arguments arguments, const Schema& schema, const config::Config& config,
-                        SearchRequest& request);
+std::string ParseSearch(Arguments arguments, const Schema& schema, const CommandContext& ctx, SearchRequest& request);
 
 // kWhole gives the rows that LIMIT selects. kPart gives what a merge needs: the first offset + limit rows, or all
 // neighbours of a KNN query.

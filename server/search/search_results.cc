@@ -40,6 +40,7 @@ class RowCollector {
         shared_schema_(live_->index.shared_schema()),
         schema_(*shared_schema_),
         request_(request),
+        budget_(*request.query.options.budget),
         scope_(scope),
         sort_field_(request.sort_by ? schema_.Find(*request.sort_by) : nullptr),
         kept_max_(request.query.knn && scope == SearchScope::kPart ? UINT64_MAX
@@ -55,10 +56,12 @@ class RowCollector {
     if (kept_.size() == kept_max_) {
       if (!ComesBefore(request_, kept.row, kept_.front().row)) return;
       std::pop_heap(kept_.begin(), kept_.end(), Order{request_});
+      budget_.Return(BytesOf(kept_.back()));
       kept_.pop_back();
     }
     kept.row.key = hit.key;
     kept.distances = hit.distances;
+    budget_.Take(BytesOf(kept));
     kept_.push_back(std::move(kept));
     std::push_heap(kept_.begin(), kept_.end(), Order{request_});
   }
@@ -66,6 +69,7 @@ class RowCollector {
   // Loads one row, from the last to the first. Returns false when all are loaded.
   bool LoadRow() {
     if (kept_.size() <= (scope_ == SearchScope::kWhole ? request_.offset : 0)) return false;
+    loaded_.reserve(kept_.size());
     if (!highlighter_ && (request_.highlight || request_.summary)) highlighter_.emplace(request_.query, live_->index);
     std::pop_heap(kept_.begin(), kept_.end(), Order{request_});
     // A key may have been deleted between the slices of a long query.
@@ -92,6 +96,12 @@ class RowCollector {
     bool operator()(const Kept& a, const Kept& b) const { return ComesBefore(request, a.row, b.row); }
   };
 
+  // The row has a place in `kept_`, which has spare capacity, and then in `loaded_`.
+  static size_t BytesOf(const Kept& kept) {
+    return sizeof(Kept) * 3 / 2 + sizeof(SearchRow) + kept.row.key.size() + kept.row.sort_key.text.size() +
+           kept.distances.size() * sizeof(double);
+  }
+
   std::optional<double> DistanceNamed(std::string_view name, const std::vector<double>& distances) const {
     const std::vector<std::string>& names = request_.query.distance_names;
     for (size_t i = 0; i < names.size(); ++i)
@@ -116,7 +126,8 @@ class RowCollector {
         if (number.field == schema_.IndexOf(*sort_field_)) return NumericSortKey(number.value);
       return {};
     }
-    const auto document = OpenDocument(keyspace_, hit.key, schema_.on);
+    const ByteBudget::Scope scope(budget_);
+    const auto document = OpenDocument(keyspace_, hit.key, schema_.on, budget_);
     const std::vector<FieldValue> values = document ? document->Values(sort_field_->path) : std::vector<FieldValue>();
     if (values.empty()) return {};
     const FieldValue& value = values[0].elements.empty() ? values[0] : values[0].elements[0];
@@ -127,7 +138,7 @@ class RowCollector {
 
   bool Load(Kept& kept) const {
     SearchRow& row = kept.row;
-    const auto document = OpenDocument(keyspace_, row.key, schema_.on);
+    const auto document = OpenDocument(keyspace_, row.key, schema_.on, budget_);
     if (document == nullptr) return false;
     if (request_.with_payloads && !schema_.payload_field.empty())
       row.payload = document->Load(schema_.payload_field, 1);
@@ -143,14 +154,14 @@ class RowCollector {
   void LoadField(const Document& document, Kept& kept, const std::string& source, const std::string& name) const {
     NamedValues& fields = kept.row.fields;
     if (std::ranges::count(fields, name, &NamedValues::value_type::first) != 0) return;
-    if (const auto distance = DistanceNamed(source, kept.distances)) {
-      fields.emplace_back(name, fmt::format("{:.12g}", *distance));
-      return;
-    }
+    const auto add = [&](std::string value) {
+      if (budget_.Take(2 * sizeof(NamedValues::value_type) + name.size())) fields.emplace_back(name, std::move(value));
+    };
+    if (const auto distance = DistanceNamed(source, kept.distances)) return add(fmt::format("{:.12g}", *distance));
     const Field* field = schema_.Find(source);
     if (field == nullptr && schema_.on == DocumentType::kJson && !source.starts_with('$')) return;
     if (auto value = document.Load(field != nullptr ? field->path : source, request_.query.options.dialect))
-      fields.emplace_back(name, Decorated(field, std::move(*value)));
+      add(Decorated(field, std::move(*value)));
   }
 
   void LoadAllFields(const Document& document, Kept& kept) const {
@@ -160,6 +171,7 @@ class RowCollector {
     document.LoadAll(request_.query.options.dialect, all);
     NamedValues& fields = kept.row.fields;
     const auto first_ones = static_cast<ptrdiff_t>(fields.size());
+    fields.reserve(fields.size() + all.size());
     for (auto& [name, value] : all) {
       if (std::ranges::count(fields.begin(), fields.begin() + first_ones, name, &NamedValues::value_type::first) != 0 ||
           (!schema_.payload_field.empty() && name == schema_.payload_field))
@@ -177,7 +189,10 @@ class RowCollector {
       return options && (options->fields.empty() || std::ranges::count(options->fields, field->name) != 0) ? &*options
                                                                                                            : nullptr;
     };
-    return highlighter_->Apply(value, *field, applies(request_.highlight), applies(request_.summary));
+    std::string decorated = highlighter_->Apply(value, *field, applies(request_.highlight), applies(request_.summary));
+    budget_.Return(value.size());
+    budget_.Take(decorated.capacity());
+    return decorated;
   }
 
   store::Keyspace& keyspace_;
@@ -185,6 +200,7 @@ class RowCollector {
   const std::shared_ptr<const Schema> shared_schema_;  // the definition may change while the query waits
   const Schema& schema_;
   const SearchRequest& request_;
+  ByteBudget& budget_;
   const SearchScope scope_;
   const Field* const sort_field_;
   const uint64_t kept_max_;

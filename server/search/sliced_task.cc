@@ -12,9 +12,11 @@ namespace {
 
 class RunningTask {
  public:
-  RunningTask(Services& services, std::shared_ptr<LiveIndex> live, TimeLimit limit, std::shared_ptr<SlicedTask> task)
+  RunningTask(Services& services, std::shared_ptr<LiveIndex> live, TimeLimit limit, std::shared_ptr<ByteBudget> budget,
+              std::shared_ptr<SlicedTask> task)
       : catalog_(StateOf(services).catalog),
         live_(std::move(live)),
+        budget_(std::move(budget)),
         task_(std::move(task)),
         deadline_us_(limit.timeout_ms == 0 ? INT64_MAX : MonotonicUs() + limit.timeout_ms * 1000),
         partial_(limit.partial) {}
@@ -23,6 +25,7 @@ class RunningTask {
   bool RunSlice() {
     if (!started_ && !live_->dropped) {
       if (!catalog_.BringUpToDate(*live_)) {
+        if (live_->scan_paused) return Fail(kScanPausedError);
         if (MonotonicUs() < deadline_us_) return false;
         if (!partial_) return Fail(kTimeoutError);
         timed_out_ = true;
@@ -30,7 +33,10 @@ class RunningTask {
       started_ = true;
     }
     if (live_->dropped) return Fail(kDroppedError);
-    if (task_->Step([end_us = MonotonicUs() + kSliceUs] { return MonotonicUs() >= end_us; })) return true;
+    const bool ended = task_->Step(
+        [this, end_us = MonotonicUs() + kSliceUs] { return budget_->exceeded() || MonotonicUs() >= end_us; });
+    if (budget_->exceeded()) return Fail(budget_->error());
+    if (ended) return true;
     if (stopped_ || MonotonicUs() < deadline_us_) return false;
     if (!partial_) return Fail(kTimeoutError);
     timed_out_ = stopped_ = true;
@@ -48,6 +54,7 @@ class RunningTask {
 
   Catalog& catalog_;
   const std::shared_ptr<LiveIndex> live_;
+  const std::shared_ptr<ByteBudget> budget_;
   const std::shared_ptr<SlicedTask> task_;  // it may refer to the index, so it is destroyed first
   const int64_t deadline_us_;
   const bool partial_;
@@ -62,9 +69,10 @@ bool MayBlock(const CommandContext& ctx) {
 }
 
 void RunInSlices(CommandContext& ctx, std::shared_ptr<LiveIndex> index, TimeLimit limit,
-                 std::shared_ptr<SlicedTask> task) {
+                 std::shared_ptr<ByteBudget> budget, std::shared_ptr<SlicedTask> task) {
   constexpr int kSlicesBetweenBusPolls = 10;
-  const auto running = std::make_shared<RunningTask>(ctx.services, std::move(index), limit, std::move(task));
+  const auto running =
+      std::make_shared<RunningTask>(ctx.services, std::move(index), limit, std::move(budget), std::move(task));
   bool done = running->RunSlice();
   for (int slices = 1; !done && !MayBlock(ctx); ++slices) {
     if (slices % kSlicesBetweenBusPolls == 0) LoopOf(ctx.services).ServeUrgent();

@@ -5,6 +5,7 @@
 #include <memory>
 #include <string_view>
 
+#include "server/base/byte_budget.h"
 #include "server/execution/context.h"
 #include "server/search/engine/pause.h"
 #include "server/search/live_index.h"
@@ -13,6 +14,9 @@ namespace tessera::search {
 
 inline constexpr std::string_view kTimeoutError = "Timeout limit was reached";
 inline constexpr std::string_view kDroppedError = "The index was dropped or emptied while the command was running";
+
+inline constexpr std::string_view kScanPausedError =
+    "OOM The index is incomplete, because its scan has paused at maxmemory";
 
 // The functions may be called in later loop iterations, after the handler has returned, so a task owns all that it
 // needs. They must not change the keyspace.
@@ -36,8 +40,9 @@ struct TimeLimit {
 bool MayBlock(const CommandContext& ctx);
 
 // The task starts when the index agrees with the keys. A long task blocks its client. If the client cannot be blocked,
-// the task runs to its end or its timeout at once, and the cluster bus is served between its slices.
+// the task runs to its end or its timeout at once, and the cluster bus is served between its slices. It fails as soon
+// as `budget` is exceeded.
 void RunInSlices(CommandContext& ctx, std::shared_ptr<LiveIndex> index, TimeLimit limit,
-                 std::shared_ptr<SlicedTask> task);
+                 std::shared_ptr<ByteBudget> budget, std::shared_ptr<SlicedTask> task);
 
 }  // namespace tessera::search

@@ -1,35 +1,42 @@
 // FT.SPELLCHECK and its dictionaries.
 #include <algorithm>
 #include <map>
+#include <set>
 #include <utility>
 
 #include "server/search/cluster/shards.h"
 #include "server/search/commands.h"
 #include "server/search/engine/text.h"
 #include "server/search/state.h"
+#include "server/types/handlers.h"
 
 namespace tessera::search {
 namespace {
 
+// Each term is compared with every word of the index.
+constexpr size_t kTermsMax = 64, kTermBytesMax = 256;
+// Of a near word among the results, without its text.
+constexpr size_t kWordBytes = 192;
+
 struct SpellingRequest {
   QueryRequest query;
   int distance = 1;
-  std::vector<std::string> included, excluded;  // dictionaries
+  std::set<std::string> included, excluded;  // dictionaries
   std::vector<std::string> terms;
   std::vector<std::u32string> letters;  // of each term
+
+  const std::shared_ptr<ByteBudget>& budget() const { return query.query.options.budget; }
 };
 
 void CollectSpelledTerms(const QueryNode& node, std::vector<std::string>& terms) {
-  if (node.kind == QueryNode::Kind::kTag) return;
+  if (node.kind == QueryNode::Kind::kTag || terms.size() > kTermsMax) return;
   if (node.kind == QueryNode::Kind::kTerm && std::ranges::count(terms, node.text) == 0) terms.push_back(node.text);
   for (const QueryNode& child : node.children) CollectSpelledTerms(child, terms);
 }
 
 // `arguments` start with the query string.
 std::string ParseSpelling(CommandContext& ctx, Arguments arguments, const Schema& schema, SpellingRequest& request) {
-  // Each term is compared with every word of the index.
-  constexpr size_t kTermsMax = 64, kTermBytesMax = 256;
-  request.query = DefaultQueryRequest(ctx.config);
+  request.query = DefaultQueryRequest(ctx);
   protocol::ArgReader args(arguments, 1);
   while (args.HasNext()) {
     if (args.Check("DISTANCE")) {
@@ -38,7 +45,7 @@ std::string ParseSpelling(CommandContext& ctx, Arguments arguments, const Schema
     } else if (args.Check("TERMS")) {
       const bool included = args.Check("INCLUDE");
       if (!included && !args.Check("EXCLUDE")) args.Fail("bad format, exclude/include operation was not given");
-      (included ? request.included : request.excluded).emplace_back(args.Next());
+      (included ? request.included : request.excluded).emplace(args.Next());
     } else if (!ReadQueryArgument(args, request.query)) {
       args.Fail("Unknown argument `" + std::string(args.Peek()) + "`");
     }
@@ -74,7 +81,8 @@ class NearWords final : public SlicedTask {
       const auto near = [&](const std::u32string& term) { return IsNear(term, letters, request_->distance); };
       if (word.empty() || std::ranges::none_of(request_->letters, near)) return true;
       const auto documents = static_cast<double>(index_.CountCurrent(id));
-      if (documents > 0) result_.rows.push_back({std::string(word), {aggregate::Value::Number(documents)}});
+      if (documents > 0 && request_->budget()->Take(kWordBytes + word.size()))
+        result_.rows.push_back({std::string(word), {aggregate::Value::Number(documents)}});
       return true;
     });
   }
@@ -91,7 +99,7 @@ class NearWords final : public SlicedTask {
 // A timeout always fails: a part of the words would make correct terms look misspelled.
 void FindNearWords(CommandContext& ctx, const std::shared_ptr<LiveIndex>& live,
                    const std::shared_ptr<const SpellingRequest>& request, NearWords::Done done) {
-  RunInSlices(ctx, live, {.timeout_ms = request->query.timeout_ms},
+  RunInSlices(ctx, live, {.timeout_ms = request->query.timeout_ms}, request->budget(),
               std::make_shared<NearWords>(live->index, request, std::move(done)));
 }
 
@@ -124,6 +132,7 @@ void ReplySpelling(protocol::ReplyWriter& reply, const SpellingRequest& request,
   for (const std::string& dictionary : request.included)
     for (const std::string_view word : dictionaries.Words(dictionary)) counts.emplace(word, 0);
 
+  const protocol::ReplyWriter::Deferred whole = reply.Here();
   if (reply.version() == 3) {
     reply.Map(1);
     reply.SimpleString("results");
@@ -141,6 +150,10 @@ void ReplySpelling(protocol::ReplyWriter& reply, const SpellingRequest& request,
     for (const auto& [word, count] : counts)
       if (IsNear(request.letters[i], DecodeUtf8(word), request.distance))
         corrections.emplace_back(word, count / std::max(1.0, documents));
+    if (!request.budget()->Take(corrections.size(), sizeof(Corrections::value_type) + term.size())) {
+      reply.Discard(whole);
+      return reply.Error(request.budget()->error());
+    }
     std::ranges::stable_sort(corrections, [](const auto& a, const auto& b) { return a.second > b.second; });
     ReplyCorrections(reply, term, corrections);
     ++misspelled;
@@ -151,13 +164,12 @@ void ReplySpelling(protocol::ReplyWriter& reply, const SpellingRequest& request,
 void CheckSpelling(CommandContext& ctx) {
   const std::shared_ptr<LiveIndex> index = IndexOrError(ctx, ctx.argv[1]);
   if (index == nullptr) return;
-  if (!PermitsWholeIndex(ctx, index->schema(), KeyUse::kRead))
-    return ctx.reply.Error("NOPERM The user may not read all keys of the index");
+  if (!CheckWholeIndex(ctx, index->schema(), KeyUse::kRead)) return;
   const auto request = std::make_shared<SpellingRequest>();
   if (const std::string error = ParseSpelling(ctx, ctx.argv.subspan(2), index->schema(), *request); !error.empty())
     return ctx.reply.Error(error);
   Dictionaries& dictionaries = StateOf(ctx.services).dictionaries;
-  for (const std::vector<std::string>* names : {&request->included, &request->excluded})
+  for (const std::set<std::string>* names : {&request->included, &request->excluded})
     for (const std::string& name : *names)
       if (dictionaries.Words(name).empty()) return ctx.reply.Error("Dict does not exist: " + name);
   if (!SpansShards(ctx.services))
@@ -172,6 +184,10 @@ void CheckSpelling(CommandContext& ctx) {
 }
 
 void ChangeDictionary(CommandContext& ctx, bool present) {
+  // Each entry has the name of the dictionary.
+  RequestBudget budget(ctx);
+  budget.Take(ctx.argv.size(), kRequestCopies * ctx.argv[1].size());
+  if (!budget.Check(ctx.reply)) return;
   std::vector<std::string> changed;
   for (const std::string_view word : ctx.argv.subspan(2)) {
     const std::string entry = Dictionaries::EntryFor(ctx.argv[1], word);
@@ -198,6 +214,7 @@ void DumpDictionary(CommandContext& ctx) {
 }  // namespace
 
 void SpellingShard(CommandContext& ctx, const ShardCall& call) {
+  if (!CheckWholeIndex(ctx, call.index->schema(), KeyUse::kRead)) return;
   const auto request = std::make_shared<SpellingRequest>();
   if (const std::string error = ParseSpelling(ctx, call.arguments, call.index->schema(), *request); !error.empty())
     return ctx.reply.Error(error);

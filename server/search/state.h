@@ -1,6 +1,7 @@
 // All that search keeps per node.
 #pragma once
 
+#include "server/memory/query_memory.h"
 #include "server/search/aggregation/cursors.h"
 #include "server/search/catalog.h"
 #include "server/search/cluster/definition_sync.h"
@@ -22,7 +23,7 @@ struct State : TypeState {
   explicit State(Services& services)
       : catalog(services),
         queries(services),
-        cursors(LoopOf(services)),
+        cursors(LoopOf(services), services.queries),
         dictionaries(services.keyspace),
         definitions(services),
         definition_sync(services),

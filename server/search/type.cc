@@ -43,20 +43,35 @@ bool BeginFlush(CommandContext& ctx) { return StateOf(ctx.services).flushes.Begi
 
 constexpr AuxLoader kAuxLoaders[] = {{"ft_index0", LoadRedisIndexes}, {"scdtype00", LoadRedisDictionaries}};
 
-void AppendSearchInfo(const Services& services, std::string& out) {
-  const Indexes& indexes = StateOf(services).catalog.indexes();
-  uint64_t documents = 0, bytes = 0, failures = 0, backfilling = 0;
-  for (const auto& [name, live] : indexes) {
-    documents += live->index.size();
-    bytes += live->index.statistics().total_bytes();
-    failures += live->failures;
-    backfilling += live->backfilling ? 1 : 0;
-  }
-  out += fmt::format(
-      "search_number_of_indexes:{}\r\nsearch_number_of_active_indexes_indexing:{}\r\n"
-      "search_total_num_docs_in_indexes:{}\r\nsearch_used_memory_indexes:{}\r\nsearch_errors_indexing_failures:{}\r\n",
-      indexes.size(), backfilling, documents, bytes, failures);
+template <auto kOfIndex>
+uint64_t SumOfIndexes(const Services& services) {
+  uint64_t sum = 0;
+  for (const auto& [name, live] : StateOf(services).catalog.indexes()) sum += kOfIndex(*live);
+  return sum;
 }
+
+uint64_t One(const LiveIndex& /*live*/) { return 1; }
+uint64_t IsScanning(const LiveIndex& live) { return live.backfilling ? 1 : 0; }
+uint64_t IsPaused(const LiveIndex& live) { return live.scan_paused ? 1 : 0; }
+uint64_t DocumentCount(const LiveIndex& live) { return live.index.size(); }
+uint64_t IndexBytes(const LiveIndex& live) { return live.index.statistics().total_bytes(); }
+uint64_t FailureCount(const LiveIndex& live) { return live.failures; }
+
+constexpr TypeMetric kSearchMetrics[] = {
+    {"search_number_of_indexes", "search_number_of_indexes", "Search indexes.", SumOfIndexes<One>},
+    {"search_number_of_active_indexes_indexing", "search_number_of_active_indexes_indexing",
+     "Indexes whose scan of the existing keys has not ended.", SumOfIndexes<IsScanning>},
+    {"search_total_num_docs_in_indexes", "search_total_num_docs_in_indexes", "Documents in this node's indexes.",
+     SumOfIndexes<DocumentCount>},
+    {"search_used_memory_indexes", "search_used_memory_indexes_bytes", "Estimated memory of the indexes.",
+     SumOfIndexes<IndexBytes>},
+    {"search_errors_indexing_failures", "search_errors_indexing_failures",
+     "Times that a document could not be indexed, over the existing indexes.", SumOfIndexes<FailureCount>},
+    {"search_OOM_indexing_failures_indexes_count", "search_oom_indexing_failures_indexes_count",
+     "Indexes whose scan has paused at maxmemory.", SumOfIndexes<IsPaused>},
+    {"search_global_total", "search_global_total", "Open cursors.",
+     [](const Services& services) -> uint64_t { return StateOf(services).cursors.size(); }},
+};
 
 }  // namespace
 
@@ -72,7 +87,7 @@ const TypeDescriptor kType = {
     .options = Options(),
     .start = StartSearch,
     .flushing = BeginFlush,
-    .info = AppendSearchInfo,
+    .metrics = kSearchMetrics,
     .aux_loaders = kAuxLoaders,
 };
 

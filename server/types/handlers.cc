@@ -5,6 +5,7 @@
 
 #include "server/execution/eviction.h"
 #include "server/memory/memory_meter.h"
+#include "server/memory/query_memory.h"
 
 namespace tessera {
 
@@ -29,8 +30,37 @@ uint64_t AllocatableBytes(const CommandContext& ctx) {
   const uint64_t limit = maxmemory != 0 ? maxmemory : ctx.config.memory_limit;
   if (IsReplay(ctx.session) || limit == 0) return UINT64_MAX;
   const bool evicts = maxmemory != 0 && ctx.config.maxmemory_policy != config::MaxmemoryPolicy::kNoEviction;
-  const uint64_t kept = evicts ? ctx.services.memory.startup_bytes() : ctx.services.memory.Estimate();
+  uint64_t kept = evicts ? ctx.services.memory.startup_bytes() : ctx.services.memory.Estimate();
+  if (maxmemory != 0 && !evicts) kept -= std::min<uint64_t>(kept, ctx.services.eviction.NotCounted());
   return std::max(kAlwaysAllowed, limit - std::min(limit, kept));
+}
+
+RequestBudget::RequestBudget(const CommandContext& ctx) : ByteBudget(ctx.services.queries) {
+  // A pipeline pauses at this many unread bytes. A transaction cannot pause, so its further replies count.
+  constexpr size_t kUnreadBytesFree = 32 << 20;
+  const size_t unread = ctx.session.out.size();
+  if (IsReplay(ctx.session))
+    Allow(kUnlimited);
+  else if (unread > kUnreadBytesFree && !ctx.row.can_write())
+    Take(unread - kUnreadBytesFree);
+}
+
+bool RequestBudget::Check(protocol::ReplyWriter& reply) const {
+  if (exceeded()) reply.Error(error());
+  return !exceeded();
+}
+
+bool CheckSteps(CommandContext& ctx, double steps) {
+  if (steps <= kStepsMax || IsReplay(ctx.session)) return true;
+  ctx.reply.Error(kTooManySteps);
+  return false;
+}
+
+double HashingSteps(Argv items) {
+  constexpr size_t kStepsPerHash = 4, kBytesPerStep = 4;
+  size_t steps = items.size() * kStepsPerHash;
+  for (const std::string_view item : items) steps += item.size() / kBytesPerStep;
+  return static_cast<double>(steps);
 }
 
 int64_t IntegerOption(const config::Config& config, const config::Option& option) {

@@ -7,6 +7,7 @@
 #include <string_view>
 #include <utility>
 
+#include "server/base/byte_budget.h"
 #include "server/commands/edit.h"
 #include "server/commands/specs.h"
 #include "server/values/type_descriptor.h"
@@ -47,6 +48,22 @@ void ReplyWithCounts(CommandContext& ctx, std::initializer_list<NamedCount> coun
 // How many bytes a client may ask to allocate at once: what maxmemory, the container and the machine leave. Commands
 // from the primary or the AOF have no limit, because they have succeeded before.
 uint64_t AllocatableBytes(const CommandContext& ctx);
+
+// The budget of the running command, under query-memory-limit. Commands from the primary or the AOF have no limit.
+class RequestBudget final : public ByteBudget {
+ public:
+  explicit RequestBudget(const CommandContext& ctx);
+  // Replies with the error and returns false if the budget is exceeded.
+  bool Check(protocol::ReplyWriter& reply) const;
+};
+
+// For a command that cannot pause, and whose work is a product of its arguments and the shape of a value. A step is
+// a few nanoseconds of work. Replies with an error and returns false if there would be too many.
+inline constexpr uint64_t kStepsMax = 250'000'000;
+inline constexpr std::string_view kTooManySteps = "ERR The command would take too long: ask for less at once";
+bool CheckSteps(CommandContext& ctx, double steps);
+// The steps to hash each of these items once.
+double HashingSteps(Argv items);
 
 // The definition of a command whose only key is its first argument.
 constexpr CommandRow KeyCommand(std::string_view name, int arity, uint64_t flags, CommandHandler handler,

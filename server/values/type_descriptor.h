@@ -40,6 +40,12 @@ struct AuxLoader {
   std::string (*load)(ModulePayload& payload, int version, store::Keyspace& keyspace);
 };
 
+// A field of INFO modules, and of the section with the module's name. Prometheus gets it as "redis_" and `exported`.
+struct TypeMetric {
+  std::string_view name, exported, help;
+  uint64_t (*get)(const Services& services);
+};
+
 struct TypeDescriptor {
   std::string_view name;  // nine characters, as TYPE replies and RDB files hold it
   Module module;
@@ -57,11 +63,12 @@ struct TypeDescriptor {
   std::unique_ptr<TypeState> (*start)(Services& services) = nullptr;
   // Optional. Called after RENAME, for values that refer to each other by key.
   void (*renamed)(CommandContext& ctx, std::string_view from, std::string_view to) = nullptr;
+  // Optional. Called before RENAME. Returns an error reply, or nothing.
+  std::string_view (*rename_refusal)(CommandContext& ctx, std::string_view from) = nullptr;
   // Optional. Called before FLUSHALL or FLUSHDB empties database 0. Returns true if it has blocked the client and will
   // reply in place of the command.
   bool (*flushing)(CommandContext& ctx) = nullptr;
-  // Optional. Appends "name:value\r\n" lines to INFO modules, and to the section with the module's name.
-  void (*info)(const Services& services, std::string& out) = nullptr;
+  std::span<const TypeMetric> metrics;  // gauges
   std::span<const AuxLoader> aux_loaders;
 };
 

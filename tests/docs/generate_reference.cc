@@ -161,6 +161,12 @@ std::string MetricsOfSection(const MetricSection& section) {
 std::string MetricsPage() {
   std::string page(kMetricsIntroduction);
   for (const MetricSection& section : MetricSections()) page += MetricsOfSection(section);
+  for (const TypeDescriptor* type : AllTypes()) {
+    if (type->metrics.empty()) continue;
+    page += fmt::format("\n## {}\n{}", type->module.name, TableHead({"metric", "type", "field", "description"}));
+    for (const TypeMetric& metric : type->metrics)
+      page += MetricEntry(metric.exported, "gauge", metric.name, metric.help);
+  }
   return page;
 }
 

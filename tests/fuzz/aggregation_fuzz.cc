@@ -41,7 +41,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   aggregate::Pipeline::Source source;
   source.in_schema = source.is_sortable = [](std::string_view name) { return name.size() == 1; };
   source.parameter = [](std::string_view name) { return std::optional(name); };
-  source.bytes_max = 1 << 20;
+  source.budget = std::make_shared<tessera::ByteBudget>(1 << 20);
   aggregate::Pipeline pipeline(steps, source);
 
   const Value values[] = {Value::Number(3),  Value::Number(-0.5), Value::Number(1e300),     Value::String("12"),

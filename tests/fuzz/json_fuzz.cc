@@ -42,7 +42,8 @@ void CheckPath(const Path& path, const Document& document) {
   std::vector<View> matches;
   Locations locations;
   uint64_t budget = 20'000;
-  if (!path.Select(document.view(), matches, &locations, budget)) return;
+  tessera::ByteBudget memory(1 << 16);
+  if (!path.Select(document.view(), matches, &locations, budget, memory)) return;
   Require(locations.size() == matches.size() && (!path.singular() || matches.size() <= 1), "the number of matches");
   Document copy = document;
   copy.Edit(locations, Document::Overlaps::kChange, [&](Document& value, size_t index) {
@@ -60,7 +61,9 @@ void CheckTextAndPath(std::string_view input) {
   if (document) {
     const std::string compact = document->view().Text();
     std::string spaced;
-    AppendWithLayout(compact, {"\t", "\n", " "}, SIZE_MAX, spaced);
+    const Layout layout = {"\t", "\n", " "};
+    AppendWithLayout(compact, layout, spaced);
+    Require(static_cast<double>(spaced.size()) == BytesWithLayout(compact, layout), "the size is known beforehand");
     RequireText(parser.Parse(spaced).value(), compact);
     parser.Parse(text, kDepthMax, &kFloatTypes[text.size() % std::size(kFloatTypes)]);
   }

@@ -80,7 +80,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   Query query{.options = {.dialect = data[0] % 4 + 1, .parameters = {{"q", "ab"}, {"k", "3"}, {"w", "red"}}}};
   query.options.scorer = static_cast<Scorer>(data[0] / 4 % 9);
   if (!ParseQuery({reinterpret_cast<const char*>(data) + 1, size - 1}, index.schema(), query).empty()) return 0;
-  for (size_t i = 0; i < kDocuments; ++i) index.Put(std::to_string(i), DocumentNumber(i));
+  tessera::ByteBudget budget;
+  for (size_t i = 0; i < kDocuments; ++i) index.Put(std::to_string(i), DocumentNumber(i), budget);
   if (ExplainQuery(query, index).empty()) std::abort();
   const HighlightOptions highlight;
   const SummaryOptions summary{.words = 2};
@@ -98,7 +99,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
       index.Remove(std::to_string(i));
       Fields document = DocumentNumber(i + size % 7);
       document.values.erase("v");  // a larger graph would make vector ranges approximate
-      index.Put(std::to_string(i + 1 + step), document);
+      index.Put(std::to_string(i + 1 + step), document, budget);
     }
   }
   if (query.knn ? found.size() != std::min<uint64_t>(query.knn->count, expected.size()) : found != expected)

@@ -35,7 +35,7 @@ class EvictionTest : public testing::Test {
   }
   // Leaves room for `bytes` more than what is used now.
   void LimitTo(int64_t more_bytes) {
-    const auto used = static_cast<int64_t>(server.memory.Measure());
+    const auto used = static_cast<int64_t>(server.memory.Measure() - server.eviction.NotCounted());
     ASSERT_GT(used + more_bytes, 0);
     server.options.mutable_config().maxmemory = static_cast<uint64_t>(used + more_bytes);
   }
@@ -215,7 +215,7 @@ int EvictedBeforeListeners(CommandFixture& server, std::string_view listen, int6
   for (int turn = 0; turn < 100; ++turn) {
     server.eviction.Step();
     for (int i = 0; i < 3; ++i) server("PING");
-    server.eviction.Tell([&server] { server.tracking.EndOfTurn(); });
+    server.tracking.EndOfTurn();
   }
   size_t unread = 0;
   for (const Session& listener : listeners) unread += listener.out.allocated();

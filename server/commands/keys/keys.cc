@@ -59,17 +59,21 @@ bool ExistsIn(CommandContext& ctx, int db, std::string_view key) {
 
 void RenameTo(CommandContext& ctx, bool replace) {
   const std::string_view from = ctx.argv[1], to = ctx.argv[2];
-  if (!ctx.FindForWrite(from)) return ctx.reply.Error(kNoSuchKey);
+  const store::EntryRef source = ctx.FindForWrite(from);
+  if (!source) return ctx.reply.Error(kNoSuchKey);
+  const TypeDescriptor* type =
+      source.type() == store::Type::kModule ? &static_cast<const ModuleValue*>(source.object())->descriptor() : nullptr;
   if (from == to) return replace ? ctx.reply.Ok() : ctx.reply.Integer(0);
   if (!replace && ctx.FindForWrite(to)) return ctx.reply.Integer(0);
+  if (type != nullptr && type->rename_refusal != nullptr)
+    if (const std::string_view refusal = type->rename_refusal(ctx, from); !refusal.empty())
+      return ctx.reply.Error(refusal);
   const bool replaces = ctx.TellsOfNewKeys() && ExistsIn(ctx, ctx.session.db, to);
   if (!ctx.db().MoveEntry(from, ctx.db(), to)) return ctx.reply.Error(kOutOfMemory);
   if (replaces) ctx.Notify('n', "new", to);
   ctx.Notify('g', "rename_from", from);
   ctx.Notify('g', "rename_to", to);
-  if (const store::EntryRef entry = ctx.db().Peek(to); entry && entry.type() == store::Type::kModule)
-    if (const auto renamed = static_cast<const ModuleValue*>(entry.object())->descriptor().renamed)
-      renamed(ctx, from, to);
+  if (type != nullptr && type->renamed != nullptr) type->renamed(ctx, from, to);
   replace ? ctx.reply.Ok() : ctx.reply.Integer(1);
 }
 

@@ -23,7 +23,7 @@ using aggregate::Value;
 class Aggregation : public HitConsumer {
  public:
   Aggregation(CommandContext& ctx, std::shared_ptr<LiveIndex> index)
-      : services_(ctx.services), index_(std::move(index)), request_(DefaultQueryRequest(ctx.config)) {}
+      : services_(ctx.services), index_(std::move(index)), request_(DefaultQueryRequest(ctx)) {}
 
   // `arguments` start with the query string. Replies with an error and returns false if they are not valid.
   bool Parse(CommandContext& ctx, Arguments arguments) {
@@ -66,8 +66,11 @@ class Aggregation : public HitConsumer {
     for (size_t i = 0; i < std::min(distances, hit.distances.size()); ++i)
       if (!std::isnan(hit.distances[i])) row[i] = Value::Number(hit.distances[i]);
     if (request_.scores) row[distances] = Value::Number(hit.score);
-    LoadRow(services_.keyspace, index_->schema(), *pipeline_, hit.key, request_.query.options.dialect, row);
-    Take(hit.key, std::move(row));
+    {
+      const ByteBudget::Scope scope(budget());  // the stage that keeps the row takes it again
+      LoadRow(services_.keyspace, index_->schema(), *pipeline_, hit.key, request_.query.options.dialect, row);
+    }
+    if (!budget().exceeded()) Take(hit.key, std::move(row));
   }
 
   bool FinishSome() override { return pipeline_->FinishSome(); }
@@ -82,6 +85,7 @@ class Aggregation : public HitConsumer {
     }
     if (next_result_ == results.size()) return pipeline_->FinishSome();
     Row& row = results[next_result_].rows[next_row_++].values;
+    budget().Return(aggregate::MemoryBytesOf(row));
     row.resize(pipeline_->width());
     Take({}, std::move(row));
     return pipeline_->error().empty();
@@ -90,6 +94,7 @@ class Aggregation : public HitConsumer {
   void Reply(protocol::ReplyWriter& reply, std::string_view warning) {
     if (!pipeline_->error().empty()) return reply.Error(pipeline_->error());
     if (cursor_) {
+      if (index_->dropped) return reply.Error(kDroppedError);
       Cursors& cursors = StateOf(services_).cursors;
       if (const int64_t id = cursors.Open(reply, *cursor_, pipeline_)) cursors.Read(reply, id, 0, warning);
       return;
@@ -100,6 +105,8 @@ class Aggregation : public HitConsumer {
   }
 
  protected:
+  ByteBudget& budget() const { return *request_.query.options.budget; }
+
   virtual void Take(std::string_view /*key*/, Row row) {
     ++taken_;
     pipeline_->Push(std::move(row));
@@ -149,7 +156,6 @@ class ShardAggregation final : public Aggregation {
 
   bool FinishSome() override { return false; }
   void Finish(protocol::ReplyWriter& reply, bool timed_out) override {
-    if (!memory_.error.empty()) return reply.Error(memory_.error);
     result_.total = matches_;
     result_.timed_out = timed_out;
     call_.done(reply, result_);
@@ -157,13 +163,12 @@ class ShardAggregation final : public Aggregation {
 
  private:
   void Take(std::string_view key, Row row) override {
-    memory_.Hold(aggregate::MemoryBytesOf(row));
-    if (memory_.error.empty()) result_.rows.push_back({std::string(call_.moving ? key : ""), std::move(row)});
+    if (budget().Take(aggregate::MemoryBytesOf(row) + sizeof(ShardRow) + (call_.moving ? key.size() : 0)))
+      result_.rows.push_back({std::string(call_.moving ? key : ""), std::move(row)});
   }
 
   ShardCall call_;
   ShardResult result_;
-  aggregate::Progress memory_ = {.held_bytes_max = Pipeline::Source().bytes_max};
 };
 
 void RunAggregation(CommandContext& ctx, std::string_view name, Arguments arguments, bool profile) {

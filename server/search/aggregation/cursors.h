@@ -1,5 +1,6 @@
 // The results of aggregations that clients read in batches. A cursor holds the finished rows, so later writes do not
-// change them. It exists only on the node that created it, and only for the same user.
+// change them. It exists only on the node that created it, and only for the same user. The cursors of a node share the
+// limit of one query, and end with their index.
 #pragma once
 
 #include <cstdint>
@@ -30,14 +31,15 @@ class Cursors {
  public:
   static constexpr size_t kPerIndexMax = 128;
 
-  explicit Cursors(EventLoop& loop) : loop_(loop) {}
+  Cursors(EventLoop& loop, ByteBudget::Pool& memory) : loop_(loop), memory_(memory) {}
 
   // Returns the id, or replies with an error and returns 0.
   int64_t Open(protocol::ReplyWriter& reply, const CursorOptions& options, std::shared_ptr<aggregate::Pipeline> rows);
   bool Has(int64_t id, std::string_view index, std::string_view user) const;
   // Sends the next batch and the id, which is 0 after the last batch. A `count` of 0 keeps the batch size.
   void Read(protocol::ReplyWriter& reply, int64_t id, size_t count = 0, std::string_view warning = {});
-  void Close(int64_t id) { open_.erase(id); }
+  void Close(int64_t id);
+  void CloseAllOf(std::string_view index);
   size_t CountFor(std::string_view index) const;
   size_t size() const { return open_.size(); }
 
@@ -50,6 +52,8 @@ class Cursors {
   void Touch(int64_t id);
 
   EventLoop& loop_;
+  ByteBudget::Pool& memory_;
+  size_t bytes_ = 0;  // of all cursors
   std::map<int64_t, Cursor> open_;
   int64_t last_id_ = 0;
 };

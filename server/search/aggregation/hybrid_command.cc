@@ -29,7 +29,7 @@ class HybridSearch final : public SlicedTask {
       : services_(ctx.services), index_(std::move(index)), started_us_(ctx.now.mono_us) {}
 
   bool Parse(CommandContext& ctx, Arguments arguments) {
-    std::string error = ParseHybrid(arguments, index_->schema(), ctx.config, request_);
+    std::string error = ParseHybrid(arguments, index_->schema(), ctx, request_);
     if (error.empty()) {
       BuildPipeline();
       error = pipeline_->error();
@@ -52,7 +52,8 @@ class HybridSearch final : public SlicedTask {
     self->text_query_.emplace(ctx, *self->index_, request.text);
     self->vector_query_.emplace(ctx, *self->index_, request.vector);
     // The reply has a place for warnings in both protocols, so partial results do not go unnoticed.
-    RunInSlices(ctx, self->index_, {.timeout_ms = request.text.timeout_ms, .partial = true}, self);
+    RunInSlices(ctx, self->index_, {.timeout_ms = request.text.timeout_ms, .partial = true},
+                request.text.query.options.budget, self);
   }
 
   bool Step(const Pause& pause) override {
@@ -88,6 +89,7 @@ class HybridSearch final : public SlicedTask {
     if (pushed_ == order_.size()) return pipeline_->FinishSome();
     const size_t i = order_[pushed_++];
     Row& row = rows_[i].values;
+    pipeline_->budget().Return(aggregate::MemoryBytesOf(row));  // the stage that keeps the row takes it again
     row[kKeyColumn] = Value::String(rows_[i].key);
     row[kCombinedColumn] = Value::Number(combined_[i]);
     for (size_t j = 0; j < named_scores_.size(); ++j) row[kNamedScoreColumns + j] = row[named_scores_[j]];
@@ -113,9 +115,11 @@ class HybridSearch final : public SlicedTask {
  private:
   using Ranking = std::map<std::pair<double, uint64_t>, std::string>;  // the best key first
 
-  static void Keep(Ranking& ranking, size_t size, double cost, const Hit& hit) {
+  void Keep(Ranking& ranking, size_t size, double cost, const Hit& hit) {
+    constexpr size_t kCandidateBytes = 256;  // in the ranking, and later in the lists of rows
     const std::pair order(std::isnan(cost) ? INFINITY : cost, hit.sequence);
     if (ranking.size() == size && order >= ranking.rbegin()->first) return;
+    if (ranking.size() < size && !pipeline_->budget().Take(kCandidateBytes + 3 * hit.key.size())) return;
     ranking.emplace(order, hit.key);
     if (ranking.size() > size) ranking.erase(std::prev(ranking.end()));
   }
@@ -129,6 +133,7 @@ class HybridSearch final : public SlicedTask {
     std::vector<ShardRow>& rows = local_[0].rows;
     const auto [place, added] = row_of_key_.try_emplace(entry.mapped(), rows.size());
     if (added) {
+      pipeline_->budget().Take(pipeline_->width(), sizeof(Value));
       rows.push_back({entry.mapped(), Row(pipeline_->width())});
       LoadRow(services_.keyspace, index_->schema(), *pipeline_, entry.mapped(), request_.text.query.options.dialect,
               rows.back().values);
@@ -207,6 +212,7 @@ class HybridSearch final : public SlicedTask {
 
   // As in Redis, WITHCURSOR gives the two rankings separately.
   void ReplyCursors(protocol::ReplyWriter& reply) {
+    if (index_->dropped) return reply.Error(kDroppedError);
     Cursors& cursors = StateOf(services_).cursors;
     const auto open = [&](const std::vector<size_t>& order, size_t column) {
       const auto ranking =

@@ -218,9 +218,8 @@ class HybridParser {
 
 }  // namespace
 
-std::string ParseHybrid(Arguments arguments, const Schema& schema, const config::Config& config,
-                        HybridRequest& request) {
-  request.text = DefaultQueryRequest(config);
+std::string ParseHybrid(Arguments arguments, const Schema& schema, const CommandContext& ctx, HybridRequest& request) {
+  request.text = DefaultQueryRequest(ctx);
   return HybridParser(arguments, schema, request).Parse();
 }
 

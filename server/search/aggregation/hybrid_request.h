@@ -27,7 +27,6 @@ struct HybridRequest {
 };
 
 // `arguments` start with SEARCH. Returns an error reply, or nothing.
-std::string ParseHybrid(Arguments arguments, const Schema& schema, const config::Config& config,
-                        HybridRequest& request);
+std::string ParseHybrid(Arguments arguments, const Schema& schema, const CommandContext& ctx, HybridRequest& request);
 
 }  // namespace tessera::search

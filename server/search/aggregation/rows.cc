@@ -55,6 +55,7 @@ aggregate::Pipeline::Source PipelineSource(const Schema& schema, const QueryOpti
   };
   source.json = schema.on == DocumentType::kJson;
   source.seed = seed;
+  source.budget = options.budget;
   return source;
 }
 
@@ -62,12 +63,12 @@ void LoadRow(store::Keyspace& keyspace, const Schema& schema, const aggregate::P
              int dialect, aggregate::Row& row) {
   std::unique_ptr<Document> document;
   const auto open = [&] {
-    if (document == nullptr) document = OpenDocument(keyspace, key, schema.on);
+    if (document == nullptr) document = OpenDocument(keyspace, key, schema.on, pipeline.budget());
     return document != nullptr;
   };
   for (const aggregate::Pipeline::Input& input : pipeline.inputs()) {
     if (input.source == aggregate::kKeyProperty)
-      row[input.column] = Value::String(std::string(key));
+      row[input.column] = pipeline.budget().Take(key.size()) ? Value::String(std::string(key)) : Value();
     else if (open())
       row[input.column] = LoadValue(*document, schema, input, dialect);
   }
@@ -76,6 +77,7 @@ void LoadRow(store::Keyspace& keyspace, const Schema& schema, const aggregate::P
   NamedValues fields;
   document->LoadAll(dialect, fields);
   std::vector<Value> all;
+  all.reserve(2 * fields.size());
   for (auto& [name, text] : fields) {
     all.push_back(Value::String(std::move(name)));
     all.push_back(Value::String(std::move(text)));
@@ -113,7 +115,7 @@ void ReplyRows(protocol::ReplyWriter& reply, aggregate::Pipeline& pipeline, size
       reply.SimpleString("extra_attributes");
     }
     ReplyRow(reply, pipeline, pipeline.output().front());
-    pipeline.output().pop_front();
+    pipeline.PopOutput();
     if (resp3) {
       reply.SimpleString("values");
       reply.Array(0);
@@ -144,19 +146,22 @@ std::string CompileIndexFilter(const Schema& schema, IndexFilter& filter) {
   };
   names.parameter = [](std::string_view) { return std::optional<std::string_view>(); };
   std::string error;
-  aggregate::Expression condition = aggregate::Expression::Parse(schema.filter, names, error);
+  ByteBudget unlimited;
+  aggregate::Expression condition = aggregate::Expression::Parse(schema.filter, names, unlimited, error);
   if (!error.empty()) return "Invalid FILTER expression: " + error;
-  filter = [columns = std::move(columns), condition = std::move(condition)](std::string_view key,
-                                                                            const Document& document) {
+  filter = [columns = std::move(columns), condition = std::move(condition)](
+               std::string_view key, const Document& document, ByteBudget& budget) {
+    const ByteBudget::Scope scope(budget);
     aggregate::Row row;
     for (const Column& column : columns) {
-      std::optional<std::string> text =
-          column.path == aggregate::kKeyProperty ? std::string(key) : document.Load(column.path, kScalarDialect);
+      std::optional<std::string> text = column.path == aggregate::kKeyProperty && budget.Take(key.size())
+                                            ? std::string(key)
+                                            : document.Load(column.path, kScalarDialect);
       const std::optional<double> number = text && column.numeric ? protocol::ParseDouble(*text) : std::nullopt;
       row.push_back(number ? Value::Number(*number) : text ? Value::String(std::move(*text)) : Value());
     }
     std::string failure;
-    return condition.Evaluate(row, failure).IsTrue() && failure.empty();
+    return condition.Evaluate(row, budget, failure).IsTrue() && failure.empty() && !budget.exceeded();
   };
   return {};
 }

@@ -16,7 +16,8 @@ namespace tessera::search {
 // The result refers to `schema` and `options`.
 aggregate::Pipeline::Source PipelineSource(const Schema& schema, const QueryOptions& options, uint64_t seed);
 
-// Fills the columns that the pipeline takes from the document. `row` has the pipeline's width.
+// Fills the columns that the pipeline takes from the document. `row` has the pipeline's width. The values stay in
+// the pipeline's budget.
 void LoadRow(store::Keyspace& keyspace, const Schema& schema, const aggregate::Pipeline& pipeline, std::string_view key,
              int dialect, aggregate::Row& row);
 
@@ -28,7 +29,7 @@ void ReplyRows(protocol::ReplyWriter& reply, aggregate::Pipeline& pipeline, size
                std::string_view warning);
 
 // Compiles the FILTER of FT.CREATE. A document for which the expression fails is not indexed.
-using IndexFilter = std::function<bool(std::string_view key, const Document& document)>;
+using IndexFilter = std::function<bool(std::string_view key, const Document& document, ByteBudget& budget)>;
 std::string CompileIndexFilter(const Schema& schema, IndexFilter& filter);
 
 }  // namespace tessera::search

@@ -10,6 +10,7 @@
 #include "server/search/cluster/shard_protocol.h"
 #include "server/search/commands.h"
 #include "server/search/deletion.h"
+#include "server/search/local_query.h"
 #include "server/search/sliced_task.h"
 #include "server/search/state.h"
 
@@ -70,6 +71,7 @@ std::string ApplyIndex(CommandContext& ctx, std::string_view name, std::string_v
 
 void ApplyDefinitions(CommandContext& ctx) {
   if (ctx.argv.size() % kApplyArgumentsPerEntry != 1) return ctx.reply.Error(kSyntaxError);
+  if (!CheckWholeIndex(ctx, {.prefixes = {""}}, KeyUse::kDelete)) return;  // it can change any index
   State& state = StateOf(ctx.services);
   state.definitions.Refresh();
   ctx.PropagateNothing();

@@ -11,6 +11,7 @@
 #include "server/execution/execution_unit.h"
 #include "server/search/cluster/shard_protocol.h"
 #include "server/search/cluster/shards.h"
+#include "server/search/engine/aggregate/stages.h"
 #include "server/search/state.h"
 
 namespace tessera::search {
@@ -48,6 +49,7 @@ class Gathering {
   }
 
   void Reply(protocol::ReplyWriter& reply) {
+    if (query_.budget->exceeded()) return reply.Error(query_.budget->error());
     if (!error_.empty()) return reply.Error(error_);
     query_.reply(reply, results_, warning_);
   }
@@ -71,7 +73,8 @@ class Gathering {
         {.peer = std::move(address),
          .commands = std::move(commands),
          .timeout_ms = query_.timeout_ms == 0 ? 0 : std::min<int64_t>(query_.timeout_ms, INT32_MAX) + kShardSlackMs,
-         .connect_timeout_ms = kConnectTimeoutMs});
+         .connect_timeout_ms = kConnectTimeoutMs,
+         .budget = query_.budget});
   }
 
   void Send(void (Gathering::*next)()) {
@@ -86,6 +89,7 @@ class Gathering {
 
   void AskOwners() {
     ++attempts_;
+    held_results_.emplace(*query_.budget);
     results_.clear();
     moving_ = {};
     moving_keys_.clear();
@@ -96,7 +100,7 @@ class Gathering {
     unsettled_.clear();
     first_step_ = true;
     definition_hash_ = StateOf(services_).definitions.HashOfIndex(index_);
-    if (definition_hash_ == 0) return Fail(index_ + ": no such index");
+    if (definition_hash_ == 0) return Fail(MissingIndexError(index_));
     if (!core_.ok() && !query_.some_shards) return Fail("CLUSTERDOWN The cluster is down");
     assigned_.reset();
     for (const auto& [id, node] : core_.nodes()) {
@@ -121,7 +125,7 @@ class Gathering {
   }
 
   void Conclude() {
-    if (!error_.empty()) return Wake();
+    if (!error_.empty() || query_.budget->exceeded()) return Wake();
     if (!unsettled_.empty()) {
       if (LoopOf(services_).now().mono_ms() >= give_up_ms_) return Fail(unsettled_);
       timer_ = LoopOf(services_).After(std::min(attempts_, 50), [this] { AskOwners(); });
@@ -182,6 +186,7 @@ class Gathering {
       if (moving && !moving_keys_.insert(reply[i].text).second) continue;
       std::optional<aggregate::Row> values = aggregate::DecodeRow(reply[i + 1].text);
       if (!values) return false;
+      if (!query_.budget->Take(aggregate::MemoryBytesOf(*values) + sizeof(ShardRow) + reply[i].text.size())) break;
       result.rows.push_back({std::move(reply[i].text), std::move(*values)});
     }
     return true;
@@ -223,6 +228,7 @@ class Gathering {
   std::vector<std::string> asked_;
   cluster::SlotSet assigned_, covered_, excused_;
   std::vector<std::pair<std::string, std::string>> imports_;
+  std::optional<ByteBudget::Scope> held_results_;
   std::vector<ShardResult> results_;
   ShardResult moving_;
   std::unordered_set<std::string> moving_keys_;
@@ -236,7 +242,8 @@ ShardQuery ShardQueryFor(std::string_view task, Arguments arguments, const Query
   ShardQuery query = {.task = std::string(task),
                       .arguments = {arguments.begin(), arguments.end()},
                       .timeout_ms = request.timeout_ms,
-                      .some_shards = request.some_shards};
+                      .some_shards = request.some_shards,
+                      .budget = request.query.options.budget};
   query.arguments.insert(query.arguments.end(), {"DIALECT", std::to_string(request.query.options.dialect), "TIMEOUT",
                                                  std::to_string(request.timeout_ms)});
   return query;

@@ -61,6 +61,7 @@ struct ShardQuery {
   std::vector<std::string> arguments;
   int64_t timeout_ms = 0;    // for the task itself; 0: none
   bool some_shards = false;  // a missing shard gives a warning instead of an error
+  std::shared_ptr<ByteBudget> budget = std::make_shared<ByteBudget>();  // for the replies and their rows
   // Optional. Called again and again, in slices of the event loop, until it returns false.
   std::function<bool(std::vector<ShardResult>& results)> merge_some;
   std::function<void(protocol::ReplyWriter& reply, std::vector<ShardResult>& results, std::string_view warning)> reply;

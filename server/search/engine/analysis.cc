@@ -12,19 +12,25 @@ namespace {
 
 class Analyzer {
  public:
-  Analyzer(const Document& document, const Schema& schema, Stemmers& stemmers, Analysis& out)
-      : document_(document), schema_(schema), stemmers_(stemmers), out_(out), language_(schema.language) {}
+  Analyzer(const Document& document, const Schema& schema, Stemmers& stemmers, ByteBudget& budget, Analysis& out)
+      : document_(document),
+        schema_(schema),
+        stemmers_(stemmers),
+        budget_(budget),
+        out_(out),
+        language_(schema.language) {}
 
   std::string Run() {
     ReadAttributes();
+    if (budget_.exceeded()) return "The language, score or payload is too expensive to read";
     for (const Field& field : schema_.fields) {
       if (field.no_index && !field.sortable) continue;
       const std::vector<FieldValue> values = document_.Values(field.path);
       if (values.empty() && field.index_missing) out_.tokens.push_back({.term = MissingTerm(schema_.IndexOf(field))});
       values_in_field_ = 0;
-      for (const FieldValue& value : values)
-        if (!Add(field, value, true))
-          return "Invalid value for the " + std::string(NameOf(field.type)) + " field `" + field.name + "`";
+      const bool valid = std::ranges::all_of(values, [&](const FieldValue& value) { return Add(field, value, true); });
+      if (budget_.exceeded()) return "The field `" + field.name + "` is too expensive to index";
+      if (!valid) return "Invalid value for the " + std::string(NameOf(field.type)) + " field `" + field.name + "`";
     }
     return {};
   }
@@ -68,27 +74,30 @@ class Analyzer {
     return false;
   }
 
+  void AddToken(Analysis::Token token) {
+    if (budget_.Take(sizeof token + token.term.size())) out_.tokens.push_back(std::move(token));
+  }
+
   void AddText(const Field& field, std::string_view text) {
     // The gap keeps a phrase from spanning two elements of an array.
     constexpr uint32_t kGapBetweenValues = 99;
     if (values_in_field_++ > 0) position_ = std::min(position_ + kGapBetweenValues, kPositionMax);
-    if (text.empty() && field.index_empty) out_.tokens.push_back({WordTerm(""), position_, field.text_ordinal});
-    for (Tokenizer words(text, language_); words.Next();) {
+    if (text.empty() && field.index_empty) AddToken({WordTerm(""), position_, field.text_ordinal});
+    for (Tokenizer words(text, language_); !budget_.exceeded() && words.Next();) {
       if (schema_.IsStopWord(words.word())) continue;
       position_ = std::min(position_ + 1, kPositionMax);
       out_.length += field.weight;
       for (std::string& term : TermsOfWord(words.word(), field, schema_, stemmers_, language_))
-        out_.tokens.push_back({std::move(term), position_, field.text_ordinal});
+        AddToken({std::move(term), position_, field.text_ordinal});
     }
   }
 
   void AddTags(const Field& field, std::string_view text) {
-    for (size_t begin = 0; begin <= text.size();) {
+    for (size_t begin = 0; begin <= text.size() && !budget_.exceeded();) {
       const size_t end = field.separator == 0 ? text.size() : std::min(text.find(field.separator, begin), text.size());
       const std::string_view tag = TrimSpaces(text.substr(begin, end - begin));
       if (!tag.empty() || field.index_empty)
-        out_.tokens.push_back(
-            {.term = TagTerm(schema_.IndexOf(field), field.case_sensitive ? std::string(tag) : FoldCase(tag))});
+        AddToken({.term = TagTerm(schema_.IndexOf(field), field.case_sensitive ? std::string(tag) : FoldCase(tag))});
       begin = end + 1;
     }
   }
@@ -119,7 +128,7 @@ class Analyzer {
       }
       bytes = SpaceOf(field.vector).FromNumbers(numbers);
     }
-    if (bytes.size() != field.vector.bytes()) return false;
+    if (bytes.size() != field.vector.bytes() || !budget_.Take(bytes.size())) return false;
     out_.vectors.push_back({schema_.IndexOf(field), std::move(bytes)});
     return true;
   }
@@ -127,6 +136,7 @@ class Analyzer {
   const Document& document_;
   const Schema& schema_;
   Stemmers& stemmers_;
+  ByteBudget& budget_;
   Analysis& out_;
   std::string language_;
   uint32_t position_ = 0;
@@ -135,8 +145,9 @@ class Analyzer {
 
 }  // namespace
 
-std::string Analyze(const Document& document, const Schema& schema, Stemmers& stemmers, Analysis& analysis) {
-  return Analyzer(document, schema, stemmers, analysis).Run();
+std::string Analyze(const Document& document, const Schema& schema, Stemmers& stemmers, ByteBudget& budget,
+                    Analysis& analysis) {
+  return Analyzer(document, schema, stemmers, budget, analysis).Run();
 }
 
 std::vector<std::string> TermsOfWord(std::string_view word, const Field& field, const Schema& schema,

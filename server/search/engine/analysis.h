@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "server/base/byte_budget.h"
 #include "server/search/engine/document.h"
 #include "server/search/engine/schema.h"
 #include "server/search/engine/text.h"
@@ -38,8 +39,9 @@ struct Analysis {
   std::string payload;
 };
 
-// Fails if a value does not fit its field's type. Such a document is not indexed at all.
-std::string Analyze(const Document& document, const Schema& schema, Stemmers& stemmers, Analysis& analysis);
+// Fails if a value does not fit its field's type, or if the budget is exceeded. Such a document is not indexed at all.
+std::string Analyze(const Document& document, const Schema& schema, Stemmers& stemmers, ByteBudget& budget,
+                    Analysis& analysis);
 
 // The terms under which a word of a TEXT field is found: itself, its stem, its sound and its synonym groups.
 std::vector<std::string> TermsOfWord(std::string_view word, const Field& field, const Schema& schema,

@@ -49,12 +49,15 @@ class Explainer {
     const std::vector<Expansion> terms = ExpandWord(node, query_.options, index_);
     if (terms.size() == 1) return node.text.empty() ? "\"\"" : node.text;
     std::string text = "UNION {\n";
-    for (const Expansion& term : terms)
+    const std::string scope = Scope(node);
+    for (const Expansion& term : terms) {
+      if (!query_.options.budget->Fits(out_.size() + text.size())) break;
       text.append(indent)
           .append("  ")
-          .append(Scope(node))
+          .append(scope)
           .append(term.term, term.term.starts_with('w') ? 1 : 0)
           .append(&term == terms.data() ? "\n" : "(expanded)\n");
+    }
     return text + indent + "}";
   }
 
@@ -107,6 +110,7 @@ class Explainer {
   }
 
   void Write(const QueryNode& node, size_t depth, bool in_tag = false) {
+    if (!query_.options.budget->Fits(out_.size())) return;
     const std::string indent(2 * depth, ' ');
     out_ += indent + Scope(node) + Head(node, indent, in_tag);
     if (!node.children.empty()) {
@@ -128,6 +132,10 @@ class Explainer {
 
 }  // namespace
 
-std::string ExplainQuery(const Query& query, const Index& index) { return Explainer(query, index).Run(); }
+std::string ExplainQuery(const Query& query, const Index& index) {
+  std::string text = Explainer(query, index).Run();
+  query.options.budget->Take(text.size());
+  return text;
+}
 
 }  // namespace tessera::search

@@ -8,6 +8,7 @@
 
 namespace tessera::search {
 
+// The text counts against the query's budget, and is incomplete if that is exceeded.
 std::string ExplainQuery(const Query& query, const Index& index);
 
 }  // namespace tessera::search

@@ -53,7 +53,9 @@ std::vector<Fragment> ChooseFragments(const std::vector<WordSpan>& words, const 
 }  // namespace
 
 Highlighter::Highlighter(const Query& query, const Index& index)
-    : index_(index), language_(query.options.language.empty() ? index.schema().language : query.options.language) {
+    : index_(index),
+      budget_(*query.options.budget),
+      language_(query.options.language.empty() ? index.schema().language : query.options.language) {
   AddTerms(query.root, query.options);
 }
 
@@ -64,7 +66,8 @@ void Highlighter::AddTerms(const QueryNode& node, const QueryOptions& options) {
   if (node.kind == Kind::kTerm) {
     for (const Expansion& word : ExpandWord(node, options, index_)) terms_[word.term] |= word.fields;
   } else if (!node.text.empty()) {
-    patterns_.emplace_back(WordPattern(node, options), node.text_fields);
+    if (budget_.Take(node.text.size(), sizeof(char32_t)))
+      patterns_.emplace_back(WordPattern(node, options), node.text_fields);
   }
 }
 
@@ -80,8 +83,14 @@ bool Highlighter::Matches(const std::string& word, const Field& field) const {
 std::string Highlighter::Apply(std::string_view text, const Field& field, const HighlightOptions* highlight,
                                const SummaryOptions* summary) const {
   std::vector<WordSpan> words;
-  for (Tokenizer tokens(text, language_); tokens.Next();)
+  const ByteBudget::Scope scope(budget_);
+  const size_t mark_bytes = highlight != nullptr ? highlight->open.size() + highlight->close.size() : 0;
+  for (Tokenizer tokens(text, language_); tokens.Next();) {
+    // Each pattern reads the word.
+    if (!budget_.Take(sizeof(WordSpan) + patterns_.size() * tokens.word().size())) return {};
     words.push_back({tokens.begin(), tokens.end(), Matches(tokens.word(), field)});
+    if (words.back().matches && !budget_.Take(mark_bytes)) return {};
+  }
   std::string out;
   if (summary == nullptr) {
     AppendMarked(text, words, 0, text.size(), highlight, out);
@@ -92,6 +101,7 @@ std::string Highlighter::Apply(std::string_view text, const Field& field, const 
     const size_t shown = std::max<size_t>(summary->words * summary->fragments, 1);
     return std::string(words.size() <= shown ? text : text.substr(0, words[shown - 1].end));
   }
+  if (!budget_.Take(fragments.size(), summary->separator.size())) return {};
   for (const Fragment& fragment : fragments) {
     // As in Redis, the text after the matches ends at a separator, and the end of the whole text is not one.
     const WordSpan& last = words[fragment.last];

@@ -28,7 +28,7 @@ class Highlighter {
  public:
   // It refers to both arguments.
   Highlighter(const Query& query, const Index& index);
-  // `field` is a TEXT field. Either of the options may be null.
+  // `field` is a TEXT field. Either of the options may be null. The result is empty if the query's budget is exceeded.
   std::string Apply(std::string_view text, const Field& field, const HighlightOptions* highlight,
                     const SummaryOptions* summary) const;
 
@@ -37,6 +37,7 @@ class Highlighter {
   bool Matches(const std::string& word, const Field& field) const;
 
   const Index& index_;
+  ByteBudget& budget_;
   std::string language_;
   std::map<std::string, TextFields> terms_;
   std::vector<std::pair<WordPattern, TextFields>> patterns_;

@@ -32,10 +32,10 @@ DocId Index::NewId() {
   return id;
 }
 
-std::string Index::Put(std::string_view key, const Document& document, int64_t stale_after_ms) {
+std::string Index::Put(std::string_view key, const Document& document, ByteBudget& budget, int64_t stale_after_ms) {
   FreeRetired();  // so that writes cannot retire documents faster than they are freed
   Analysis analysis;
-  if (std::string error = Analyze(document, *schema_, stemmers_, analysis); !error.empty()) {
+  if (std::string error = Analyze(document, *schema_, stemmers_, budget, analysis); !error.empty()) {
     Remove(key);
     return error;
   }

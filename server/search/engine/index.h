@@ -67,7 +67,8 @@ class Index {
 
   // Adds or replaces a document. After an error, the index has no document with this key. `stale_after_ms` is when the
   // key or one of its fields expires.
-  std::string Put(std::string_view key, const Document& document, int64_t stale_after_ms = kNeverStale);
+  std::string Put(std::string_view key, const Document& document, ByteBudget& budget,
+                  int64_t stale_after_ms = kNeverStale);
   void Remove(std::string_view key);
   // Frees one retired document that no view sees. Returns false if there is none.
   bool FreeRetired();

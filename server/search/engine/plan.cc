@@ -43,6 +43,9 @@ bool AreWordsClose(const Plan& plan, DocId id, const DocumentRecord& record) {
   for (const Plan& child : plan.children)
     if (auto positions = child.Positions(id, record); !positions.empty()) lists.push_back(std::move(positions));
   if (lists.size() < 2) return true;
+  size_t positions = 0;
+  for (const std::vector<uint32_t>& list : lists) positions += list.size();
+  if (!plan.budget->Fits(lists.size() * positions)) return false;  // each position may be compared with each list
   const int64_t slop = plan.slop < 0 ? INT32_MAX : plan.slop;
   return plan.in_order ? AreCloseInOrder(lists, slop) : AreCloseInAnyOrder(lists, slop);
 }
@@ -62,7 +65,9 @@ void Plan::ForEachTermIn(const DocumentRecord& record,
       occurrence = std::partition_point(occurrence, end, [&](const Occurrence& o) { return o.term < term->id; });
     } else {
       const auto last = std::partition_point(occurrence, end, [&](const Occurrence& o) { return o.term == term->id; });
-      if (!visit(*term++, {occurrence, last})) return;
+      if (!budget->Take(static_cast<size_t>(last - occurrence) * sizeof(Occurrence)) ||
+          !visit(*term++, {occurrence, last}))
+        return;
     }
   }
 }

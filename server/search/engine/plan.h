@@ -22,6 +22,9 @@ struct Plan {
   enum class Kind : uint8_t { kNothing, kAll, kWords, kTags, kNumeric, kGeo, kNear, kAnd, kOr, kNot, kOptional };
   Kind kind = Kind::kNothing;
   const QueryNode* node = nullptr;
+  // The occurrences that are read in a document count against it. That limits time as well as the lists of positions.
+  // The caller returns them after each document.
+  ByteBudget* budget = nullptr;
   size_t estimate = 0;                          // of the candidates
   std::vector<PlanTerm> terms;                  // kWords and kTags: any of these, ordered by id
   double min = 0, max = 0;                      // kNumeric, and the latitudes of kGeo; both included

@@ -51,6 +51,7 @@ Planner::~Planner() = default;
 void Planner::Outline(const QueryNode& node, Plan& plan) {
   using Kind = QueryNode::Kind;
   plan.node = &node;
+  plan.budget = options_.budget.get();
   plan.kind = PlanKindOf(node.kind);
   if (plan.kind == Plan::Kind::kAnd) {
     plan.slop = node.kind == Kind::kPhrase ? 0 : node.slop >= 0 ? node.slop : options_.slop;
@@ -117,6 +118,8 @@ bool Planner::BindVectorRange(const VectorClause& clause, Plan& plan, const Paus
         vectors::QueryOptions{.ef = clause.ef_runtime, .epsilon = clause.epsilon});
   if (!lookup_->Step(pause)) return false;
   const vectors::Matches& matches = lookup_->matches();
+  constexpr size_t kDistanceBytes = 48;
+  if (plan.estimate == 0 && !options_.budget->Take(matches.size(), kDistanceBytes)) return false;
   if (plan.estimate == 0) plan.distances.reserve(matches.size());
   for (Pacer pacer(pause, 256); plan.estimate < matches.size();) {
     const vectors::Match& match = matches[plan.estimate++];
@@ -145,7 +148,7 @@ void Planner::BindRange(const QueryNode& node, Plan& plan) const {
 }
 
 void Planner::AddTerm(std::optional<TermId> id, const TextFields& fields, Plan& plan) const {
-  if (!id) return;
+  if (!id || !options_.budget->Take(2 * sizeof(PlanTerm))) return;
   const size_t count = index_.dictionary().Documents(*id).size();
   const auto with = static_cast<double>(count), all = std::max(static_cast<double>(index_.size()), with);
   plan.terms.push_back({*id, fields, std::logb(1 + (all + 1) / with), std::log(1 + (all - with + 0.5) / (with + 0.5))});

@@ -4,14 +4,19 @@
 #include <bitset>
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "server/base/byte_budget.h"
 #include "server/search/engine/schema.h"
 
 namespace tessera::search {
+
+// A request keeps up to this many copies of its arguments and of its parsed query.
+inline constexpr size_t kRequestCopies = 3;
 
 using TextFields = std::bitset<kTextFieldsMax>;  // by Field::text_ordinal
 
@@ -102,6 +107,8 @@ struct QueryOptions {
   double tanh_factor = 4;
   std::string payload;  // for the HAMMING scorer
   size_t prefix_length_min = 2, expansions_max = 200;
+  // Of the whole request, from its arguments to its reply. Copies of the query share it.
+  std::shared_ptr<ByteBudget> budget = std::make_shared<ByteBudget>();
 };
 
 struct Query {

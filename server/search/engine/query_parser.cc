@@ -76,7 +76,8 @@ std::string ReadRange(Arguments values, QueryNode& node) {
 }
 
 void SetPhonetic(QueryNode& node, bool phonetic) {
-  if (!node.phonetic) node.phonetic = phonetic;
+  if (node.phonetic) return;  // and so have its children
+  node.phonetic = phonetic;
   for (QueryNode& child : node.children) SetPhonetic(child, phonetic);
 }
 
@@ -112,7 +113,7 @@ class QueryParser {
  private:
   // They bound the stack and the memory that a query takes.
   static constexpr int kDepthMax = 128;
-  static constexpr size_t kNodesMax = 100'000, kDistancesMax = 256;
+  static constexpr size_t kNodesMax = 100'000, kDistancesMax = 256, kPatternBytesMax = 4096;
 
   bool AtFactor() {
     in_.SkipSeparators();
@@ -124,8 +125,16 @@ class QueryParser {
     return in_.Take("|");
   }
 
+  // Matching takes the length of such a pattern times that of a word.
+  QueryNode CheckedPattern(QueryNode node) {
+    if ((node.kind == NodeKind::kWildcard || node.kind == NodeKind::kInfix) && node.text.size() > kPatternBytesMax)
+      in_.Fail("A wildcard or infix pattern is limited to 4096 bytes");
+    return node;
+  }
+
   void CountNode() {
     if (++nodes_ > kNodesMax) in_.Fail("The query has too many terms");
+    in_.Hold(sizeof(QueryNode));
   }
 
   MaybeNode Expression() { return modern_ ? Union() : Intersection(); }
@@ -194,7 +203,7 @@ class QueryParser {
     }
     if (in_.AtQuote()) return Phrase();
     if (in_.Peek() == '%') return Fuzzy();
-    if (const auto pattern = WildcardPattern()) return WordNode(NodeKind::kWildcard, *pattern, start);
+    if (const auto pattern = WildcardPattern()) return CheckedPattern(WordNode(NodeKind::kWildcard, *pattern, start));
     if (modern_ && in_.TakeKeyword("ismissing")) {
       in_.SkipSpaces();
       if (in_.Take("(")) return Missing();
@@ -207,7 +216,7 @@ class QueryParser {
     }
     const std::string word = in_.WordOrParameter();
     QueryNode node = WordNode(AffixKind(open_start, in_.Take("*")), word, start);
-    if (node.kind != NodeKind::kTerm) return node;
+    if (node.kind != NodeKind::kTerm) return CheckedPattern(std::move(node));
     if (word.empty()) RequireEmptyText();
     if (language_ == kChinese && std::ranges::any_of(word, [](char c) { return (c & 0x80) != 0; }))
       return PhraseOf(word, start);
@@ -387,7 +396,7 @@ class QueryParser {
   MaybeNode Tags(const Field* field) {
     QueryNode node{.kind = NodeKind::kTag};
     do {
-      QueryNode tag = Tag();
+      QueryNode tag = CheckedPattern(Tag());
       if (field != nullptr && tag.text.empty()) RequireEmpty(field->index_empty);
       if (field != nullptr && !field->case_sensitive) tag.text = FoldCase(tag.text);
       node.children.push_back(std::move(tag));
@@ -553,10 +562,12 @@ std::string ParseQuery(std::string_view text, const Schema& schema, Query& query
   query.root = {};
   query.knn.reset();
   query.distance_names.clear();
+  if (query.options.budget->exceeded()) return std::string(query.options.budget->error());
   return QueryParser(text, schema, query).Run();
 }
 
 std::string AddRangeFilter(std::string_view field_name, Arguments values, const Schema& schema, Query& query) {
+  if (!query.options.budget->Take(sizeof(QueryNode), kRequestCopies)) return std::string(query.options.budget->error());
   QueryNode filter;
   if (std::string error = ReadRange(values, filter); !error.empty()) return error;
   const FieldType type = filter.kind == NodeKind::kGeo ? FieldType::kGeo : FieldType::kNumeric;

@@ -59,6 +59,11 @@ void QueryRun::Begin() {
   checks_between_pauses_ = kNodesBetweenPauses / CountPlanNodes(plan_) + 1;
   FindYieldingRanges(plan_, yielding_);
   if (query_.knn && query_.knn->count == 0) return;
+  // For the bitmap of candidates, and for the neighbours that a search keeps.
+  constexpr size_t kNeighbourBytes = 64;
+  const size_t neighbours = query_.knn ? std::max<uint64_t>(query_.knn->count, query_.knn->ef_runtime) : 0;
+  if (!query_.options.budget->Take(planner_.id_limit() / 8 + std::min(neighbours, index_.size()) * kNeighbourBytes))
+    return;
   if (!query_.knn || !PrefersVectorIndex()) {
     candidates_.emplace(FindCandidates());
     return;
@@ -72,6 +77,7 @@ void QueryRun::Begin() {
 }
 
 bool QueryRun::Matches(DocId id) const {
+  const ByteBudget::Scope scope(*query_.options.budget);
   const DocumentRecord& record = index_.record(id);
   return view_.Sees(record) && plan_.Matches(id, record) && (!settings_.accepts || settings_.accepts(record.key));
 }
@@ -158,12 +164,17 @@ bool QueryRun::EmitHeldBack(const Add& add, const Pause& pause) {
   return true;
 }
 
+double QueryRun::ScoreOf(DocId id) const {
+  const ByteBudget::Scope scope(*query_.options.budget);
+  return scoring_.Score(plan_, id, index_.record(id));
+}
+
 void QueryRun::Emit(DocId id, double knn_distance, const Add& add) {
   const DocumentRecord& record = index_.record(id);
   hit_.id = id;
   hit_.key = record.key;
   hit_.sequence = record.added;
-  hit_.score = settings_.scores ? scoring_.Score(plan_, id, record) : 0;
+  hit_.score = settings_.scores ? ScoreOf(id) : 0;
   if (!std::isfinite(hit_.score))
     hit_.score = hit_.score > 0 ? DBL_MAX : 0;  // after huge weights; hits must stay ordered
   hit_.distances.assign(query_.distance_names.size(), NAN);
@@ -173,7 +184,7 @@ void QueryRun::Emit(DocId id, double knn_distance, const Add& add) {
       hit_.distances[static_cast<size_t>(range->node->vector.distance)] = found->second;
   if (!settings_.scores || query_.options.scorer != Scorer::kBm25StdNorm) return add(hit_);
   highest_score_ = std::max(highest_score_, hit_.score);
-  held_.push_back(hit_);
+  if (query_.options.budget->Take(2 * sizeof(Hit) + hit_.distances.size() * sizeof(double))) held_.push_back(hit_);
 }
 
 }  // namespace tessera::search

@@ -31,6 +31,7 @@ class QueryRun {
   ~QueryRun();
 
   // Passes hits to `add` until `pause` returns true. Returns true when there are no more.
+  // The hits are incomplete if the query's budget is exceeded, and the caller must then end the run.
   bool Step(const Add& add, const Pause& pause);
   // Ends the search early. The remaining steps pass on the hits that were held back, such as the nearest vectors so
   // far.
@@ -48,6 +49,7 @@ class QueryRun {
   bool CheckCandidates(const Add& add, const Pause& pause);
   bool EmitHeldBack(const Add& add, const Pause& pause);
   void RankBatch();
+  double ScoreOf(DocId id) const;
   void Emit(DocId id, double knn_distance, const Add& add);
 
   Index& index_;

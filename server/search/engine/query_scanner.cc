@@ -60,8 +60,10 @@ std::string QueryScanner::Parameter() {
   if (options_.dialect == 1 || !AtWord()) FailHere();
   const std::string name = Word();
   const auto found = options_.parameters.find(name);
-  if (found != options_.parameters.end()) return found->second;
-  Fail("No such parameter `" + name + "`");
+  if (found == options_.parameters.end())
+    Fail("No such parameter `" + name + "`");
+  else if (Hold(found->second.size()))
+    return found->second;
   return {};
 }
 
@@ -95,6 +97,11 @@ std::string QueryScanner::Value() {
   value += Unescape(Until(" \t\r\n,;()[]{}|"));
   if (value.empty()) FailHere();
   return value;
+}
+
+bool QueryScanner::Hold(size_t bytes) {
+  if (!options_.budget->Take(bytes, kRequestCopies)) Fail(std::string(options_.budget->error()));
+  return ok();
 }
 
 void QueryScanner::Fail(std::string message) {

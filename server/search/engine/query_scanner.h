@@ -41,6 +41,9 @@ class QueryScanner {
   // An argument within brackets or braces. A parameter is replaced by its value, after any ( or sign.
   std::string Value();
 
+  // Takes memory for a part of the query from its budget. Returns false after any error.
+  bool Hold(size_t bytes);
+
   bool ok() const { return error_.empty(); }
   const std::string& error() const { return error_; }
   void Fail(std::string message);

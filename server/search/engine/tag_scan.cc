@@ -15,7 +15,7 @@ bool TagScan::Step(const Index& index, const Pause& pause) {
       }
       const DocumentRecord& record = index.record(id);
       if (!record.current() || (accepts_ && !accepts_(record.key))) return true;
-      tags_.emplace_back(tag);
+      if (budget_.Take(2 * sizeof(std::string) + tag.size())) tags_.emplace_back(tag);
       return false;
     });
     return !paused;

@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "server/base/byte_budget.h"
 #include "server/search/engine/index.h"
 #include "server/search/engine/pause.h"
 
@@ -15,8 +16,8 @@ namespace tessera::search {
 class TagScan {
  public:
   // If `accepts` is given, only documents whose keys it accepts count.
-  TagScan(uint16_t field, std::function<bool(std::string_view key)> accepts)
-      : field_(field), accepts_(std::move(accepts)) {}
+  TagScan(uint16_t field, std::function<bool(std::string_view key)> accepts, ByteBudget& budget)
+      : field_(field), accepts_(std::move(accepts)), budget_(budget) {}
 
   // Returns true when tags() is complete.
   bool Step(const Index& index, const Pause& pause);
@@ -25,6 +26,7 @@ class TagScan {
  private:
   uint16_t field_;
   std::function<bool(std::string_view)> accepts_;
+  ByteBudget& budget_;
   // A tag may have many documents before the first that counts, so a step can end in the middle of them.
   std::string next_tag_;
   DocId next_document_ = 0;

@@ -150,9 +150,13 @@ bool Tokenizer::Next() {
 }
 
 bool IsKnownLanguage(std::string_view language) {
-  for (const char** name = sb_stemmer_list(); *name != nullptr; ++name)
-    if (language == *name) return true;
-  return language == kChinese;
+  // Not the list of the installed library: a replica with an older one must accept the same definitions.
+  constexpr std::string_view kLanguages[] = {
+      "arabic",  "armenian",   "basque",  "catalan",   kChinese,  "danish",     "dutch",      "english",
+      "finnish", "french",     "german",  "greek",     "hindi",   "hungarian",  "indonesian", "irish",
+      "italian", "lithuanian", "nepali",  "norwegian", "porter",  "portuguese", "romanian",   "russian",
+      "serbian", "spanish",    "swedish", "tamil",     "turkish", "yiddish"};
+  return std::ranges::count(kLanguages, language) != 0;
 }
 
 Stemmers::~Stemmers() {

@@ -99,6 +99,12 @@ void Reserve(CommandContext& ctx) {
   if (CreateFilter(ctx, parameters)) ctx.reply.Ok();
 }
 
+// An item tests about two bits of each layer, and sets all its bits in the last one.
+bool CheckItems(CommandContext& ctx, size_t items, const Filter& filter) {
+  return CheckSteps(
+      ctx, static_cast<double>(items) * static_cast<double>(2 * filter.layers.size() + filter.layers.back().hashes));
+}
+
 enum class Form : uint8_t { kSingle, kArray };
 
 // Without `parameters`, the filter must exist.
@@ -112,6 +118,7 @@ void AddItems(CommandContext& ctx, Argv items, Form form, const std::optional<Pa
     if (!CreateFilter(ctx, *parameters)) return;
   }
 
+  if (form == Form::kArray && !CheckItems(ctx, items.size(), ValueIf<Value>(ctx.FindForWrite(key))->filter)) return;
   const uint64_t bytes_max = AllocatableBytes(ctx);
   const auto array = form == Form::kArray ? std::optional(ctx.reply.Defer()) : std::nullopt;
   Edit<Value> value(ctx, key);
@@ -175,6 +182,8 @@ void ReplyWithPresence(CommandContext& ctx) {
 }
 
 void ExistsMany(CommandContext& ctx) {
+  const Value* value = ValueIf<Value>(ctx.db().Peek(ctx.argv[1]));
+  if (value != nullptr && !CheckItems(ctx, ctx.argv.size() - 2, value->filter)) return;
   ctx.reply.Array(static_cast<int64_t>(ctx.argv.size() - 2));
   ReplyWithPresence(ctx);
 }

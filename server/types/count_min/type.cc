@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <set>
 #include <utility>
 #include <vector>
 
@@ -21,7 +22,10 @@ void CreateSketch(CommandContext& ctx, const ArgReader& args, int64_t width, int
   if (!args.ok()) return ctx.reply.Error(args.error());
   auto sketch = Sketch::Create(static_cast<uint64_t>(width), static_cast<uint64_t>(depth), AllocatableBytes(ctx));
   if (sketch == nullptr) return ctx.reply.Error("CMS: Insufficient memory to create the key");
-  if (CreateKey(ctx, ctx.argv[1], std::move(sketch))) ctx.reply.Ok();
+  if (!CreateKey(ctx, ctx.argv[1], std::move(sketch))) return;
+  // The logarithm of CMS.INITBYPROB may be rounded differently on a replica.
+  ctx.Propagate({"CMS.INITBYDIM", ctx.argv[1], NumberText(width), NumberText(depth)});
+  ctx.reply.Ok();
 }
 
 void InitByDimensions(CommandContext& ctx) {
@@ -46,9 +50,14 @@ void InitByProbability(CommandContext& ctx) {
                static_cast<int64_t>(std::ceil(-std::log2(probability))));
 }
 
+bool CheckItems(CommandContext& ctx, const Sketch& sketch) {
+  return CheckSteps(ctx, HashingSteps(ctx.argv.subspan(2)) * static_cast<double>(sketch.depth()));
+}
+
 void IncrementBy(CommandContext& ctx) {
   if (ctx.argv.size() % 2 != 0) return RefuseArity(ctx);
-  if (ValueOrError<Sketch>(ctx, ctx.FindForWrite(ctx.argv[1]), kNoKey) == nullptr) return;
+  const Sketch* before = ValueOrError<Sketch>(ctx, ctx.FindForWrite(ctx.argv[1]), kNoKey);
+  if (before == nullptr || !CheckItems(ctx, *before)) return;
   std::vector<std::pair<std::string_view, int64_t>> increments;
   ArgReader args(ctx.argv, 2);
   while (args.HasNext()) {
@@ -69,7 +78,7 @@ void IncrementBy(CommandContext& ctx) {
 
 void Query(CommandContext& ctx) {
   const Sketch* sketch = ValueOrError<Sketch>(ctx, ctx.Find(ctx.argv[1]), kNoKey);
-  if (sketch == nullptr) return;
+  if (sketch == nullptr || !CheckItems(ctx, *sketch)) return;
   ctx.reply.Array(static_cast<int64_t>(ctx.argv.size() - 2));
   for (const std::string_view item : ctx.argv.subspan(2)) ctx.reply.Integer(sketch->Count(item));
 }
@@ -93,6 +102,12 @@ void Merge(CommandContext& ctx) {
       args.Fail("CMS: width/depth is not equal");
   }
   if (!args.ok()) return ctx.reply.Error(args.error());
+  // Only a source that is named again causes more work than the stored data does.
+  std::set<const Sketch*> distinct;
+  for (const Sketch::Weighted& source : sources) distinct.insert(source.sketch);
+  if (!CheckSteps(
+          ctx, static_cast<double>(count - distinct.size()) * static_cast<double>(target->width() * target->depth())))
+    return;
   std::unique_ptr<Sketch> sum = Sketch::Sum(sources);
   if (sum == nullptr) return ctx.reply.Error("CMS: MERGE overflow");
   if (!ctx.db().SetObject(ctx.argv[1], std::move(sum), store::Expiry::Keep())) return ctx.reply.Error(kOutOfMemory);

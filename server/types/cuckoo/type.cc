@@ -100,6 +100,14 @@ void Reserve(CommandContext& ctx) {
 enum class Duplicates : uint8_t { kAdd, kSkip };
 constexpr int kAdded = 1, kPresent = 0, kFull = -1;
 
+// An item visits each layer, and in a full filter it also moves other items.
+bool CheckItems(CommandContext& ctx, size_t items, const Filter& filter, bool adds) {
+  constexpr uint64_t kSlotsPerStep = 16;
+  const uint64_t buckets = 2 * filter.layer_count() + (adds ? filter.shape().iterations : 0);
+  const uint64_t steps = buckets * (1 + filter.shape().bucket_size / kSlotsPerStep);
+  return CheckSteps(ctx, static_cast<double>(items) * static_cast<double>(steps));
+}
+
 // Returns one of the three numbers for each item, or nothing after an error reply. Without `parameters`, the filter
 // must exist.
 std::vector<int> AddItems(CommandContext& ctx, Argv items, Duplicates duplicates,
@@ -108,6 +116,7 @@ std::vector<int> AddItems(CommandContext& ctx, Argv items, Duplicates duplicates
   const store::EntryRef entry = ctx.FindForWrite(key);
   if (!entry && parameters ? !CreateFilter(ctx, *parameters) : ValueOrError<Filter>(ctx, entry, kNotFound) == nullptr)
     return {};
+  if (items.size() > 1 && !CheckItems(ctx, items.size(), *ValueIf<Filter>(ctx.FindForWrite(key)), true)) return {};
   const uint64_t bytes_max = AllocatableBytes(ctx);
   const uint64_t layers_max =
       IsReplay(ctx.session) ? Filter::kLayersMax : static_cast<uint64_t>(IntegerOption(ctx.config, kLayersOption));
@@ -161,6 +170,8 @@ void ReplyWithPresence(CommandContext& ctx) {
 }
 
 void ExistsMany(CommandContext& ctx) {
+  const Filter* filter = ValueIf<Filter>(ctx.db().Peek(ctx.argv[1]));
+  if (filter != nullptr && !CheckItems(ctx, ctx.argv.size() - 2, *filter, false)) return;
   ctx.reply.Array(static_cast<int64_t>(ctx.argv.size() - 2));
   ReplyWithPresence(ctx);
 }

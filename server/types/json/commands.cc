@@ -48,7 +48,7 @@ constexpr ArgSpec kDebugArgs[] = {{.name = "subcommand", .type = ArgType::kOneOf
 
 constexpr KeySpec kAllButLast[] = {{.flags = kKeyRO | kKeyAccess, .index = 1, .last_key = -2}};
 constexpr KeySpec kEveryThird[] = {{.flags = kKeyRW | kKeyAccess | kKeyUpdate, .index = 1, .last_key = -1, .step = 3}};
-constexpr KeySpec kSecondArgument[] = {{.flags = kKeyRO, .index = 2}};
+constexpr KeySpec kSecondArgument[] = {{.flags = kKeyRO | kKeyAccess, .index = 2}};
 
 constexpr uint64_t kGrows = kWrite | kDenyOom;
 constexpr std::string_view kPerMatch = "O(1) for each match.", kBySize = "O(N) in the size of the values.";

@@ -9,6 +9,7 @@
 #include <string_view>
 #include <vector>
 
+#include "server/base/byte_budget.h"
 #include "server/types/json/document.h"
 #include "server/types/json/path_syntax.h"
 
@@ -26,10 +27,15 @@ class Path {
   // Only names and indexes, so at most one value matches.
   bool singular() const { return query_.singular(); }
 
-  // Appends the matches in Redis's order. Returns false if that takes more than PathBudget.
-  bool Select(View root, std::vector<View>& matches) const;
-  // The same with the caller's budget, which is reduced. `locations` may be null.
-  bool Select(View root, std::vector<View>& matches, Locations* locations, uint64_t& budget) const;
+  // Whether a filter has a regular expression. The matches then depend on the version of RE2.
+  bool has_patterns() const { return has_patterns_; }
+  // The longest start of a valid path that has only names and indexes, as a JSONPath. Every match lies within its
+  // value.
+  static std::string StemOf(std::string_view text);
+
+  // Appends the matches in Redis's order, and reduces `work` (see PathBudget). Returns false if that or `memory` is
+  // used up. `locations` may be null.
+  bool Select(View root, std::vector<View>& matches, Locations* locations, uint64_t& work, ByteBudget& memory) const;
 
   // For a singular path that is not the root. The label is empty if the path ends with an index.
   std::string_view last_label() const { return query_.segments.back().selectors[0].label; }
@@ -37,7 +43,7 @@ class Path {
 
  private:
   Query query_;
-  bool legacy_ = false;
+  bool legacy_ = false, has_patterns_ = false;
 };
 
 }  // namespace tessera::json

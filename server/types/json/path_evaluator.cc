@@ -20,7 +20,7 @@ std::optional<Member> SelectOne(const Selector& selector, View parent) {
 
 class Evaluator {
  public:
-  Evaluator(View root, uint64_t budget) : root_(root), work_(budget) {}
+  Evaluator(View root, uint64_t budget, ByteBudget& memory) : root_(root), work_(budget), memory_(memory) {}
 
   struct Output {
     std::vector<View>& matches;
@@ -34,6 +34,9 @@ class Evaluator {
     if (segments.empty()) {
       // The caller may scan each match.
       if (!SpendOnScan(value) || !work_.Spend(out.steps.size() / 4)) return;
+      // A write keeps each location twice, and a result for each match.
+      constexpr size_t kMatchBytes = 24, kLocationBytes = 96, kStepBytes = 12;
+      if (!Hold(out.locations == nullptr ? kMatchBytes : kLocationBytes + out.steps.size() * kStepBytes)) return;
       out.matches.push_back(value);
       if (out.locations != nullptr) out.locations->Add(out.steps);
       return;
@@ -50,6 +53,9 @@ class Evaluator {
   uint64_t budget() const { return work_.budget(); }
 
  private:
+  // A lack of memory also uses up the work, which ends all loops.
+  bool Hold(size_t bytes) { return memory_.Take(bytes) || work_.Spend(work_.budget()); }
+
   bool SpendOnScan(View parent) { return work_.Spend(1 + parent.slot().size() / 32); }
 
   void Enter(Segments segments, const Member& member, Output& out) {
@@ -95,6 +101,7 @@ class Evaluator {
     if (expression.type == Expression::Type::kAnd) return std::ranges::all_of(expression.operands, passes);
     if (expression.type == Expression::Type::kOr) return std::ranges::any_of(expression.operands, passes);
 
+    const ByteBudget::Scope operands(memory_);
     const size_t base = values_.size(), computed = computed_.size();
     bool result = false;
     if (expression.type == Expression::Type::kCall && expression.function->test != nullptr) {
@@ -127,6 +134,13 @@ class Evaluator {
     return false;
   }
 
+  // A function's result is small, or shares its argument's nodes, or joins strings.
+  static uint64_t StringBytes(Arguments arguments) {
+    uint64_t bytes = 0;
+    for (const View argument : arguments) bytes += argument.has_members() ? 0 : argument.text_bytes();
+    return bytes;
+  }
+
   static uint64_t ReadingCost(View value) { return value.text_bytes() / 16; }
 
   // Returns false if the call has no result because of its arguments.
@@ -151,7 +165,8 @@ class Evaluator {
     } else if (expression.type == Expression::Type::kCall && expression.function->compute != nullptr) {
       const size_t base = values_.size();
       Document result;
-      if (PushArguments(expression, current)) result = expression.function->compute(Arguments(values_).subspan(base));
+      if (PushArguments(expression, current) && Hold(StringBytes(Arguments(values_).subspan(base))))
+        result = expression.function->compute(Arguments(values_).subspan(base));
       PopTo(base);
       if (!result.empty()) values_.push_back(computed_.emplace_back(std::move(result)).view());
     } else {
@@ -163,6 +178,7 @@ class Evaluator {
 
   const View root_;
   Work work_;
+  ByteBudget& memory_;
   size_t recursion_ = 0;
   std::vector<View> values_;      // a stack of operands
   std::list<Document> computed_;  // the operands that are not in the document
@@ -170,24 +186,21 @@ class Evaluator {
 
 }  // namespace
 
-bool Path::Select(View root, std::vector<View>& matches) const {
-  uint64_t budget = PathBudget(root.text_bytes());
-  return Select(root, matches, nullptr, budget);
-}
-
-bool Path::Select(View root, std::vector<View>& matches, Locations* locations, uint64_t& budget) const {
-  Evaluator evaluator(root, budget);
+bool Path::Select(View root, std::vector<View>& matches, Locations* locations, uint64_t& work,
+                  ByteBudget& memory) const {
+  Evaluator evaluator(root, work, memory);
   Evaluator::Output out{matches, locations};
   if (locations != nullptr) out.steps.reserve(query_.segments.size());
   evaluator.Walk(query_.segments, root, out);
-  budget = evaluator.budget();
-  return budget > 0;
+  work = evaluator.budget();
+  return work > 0;
 }
 
 std::optional<View> Path::SelectParent(View root, Locations& location) const {
   std::vector<View> matches;
   Evaluator::Output out{matches, &location};
-  Evaluator(root, UINT64_MAX).Walk(Segments(query_.segments).first(query_.segments.size() - 1), root, out);
+  ByteBudget memory;
+  Evaluator(root, UINT64_MAX, memory).Walk(Segments(query_.segments).first(query_.segments.size() - 1), root, out);
   return matches.empty() ? std::nullopt : std::optional(matches[0]);
 }
 

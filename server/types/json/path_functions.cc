@@ -12,6 +12,26 @@
 
 namespace tessera::json {
 
+namespace {
+
+// RE2 accepts (?<name>...) only since 2023, and (?P<name>...) in every version.
+std::string WithPortableGroupNames(std::string_view pattern) {
+  std::string portable;
+  bool escaped = false, in_class = false;
+  size_t group = std::string_view::npos;  // where the last group began
+  for (size_t i = 0; i < pattern.size(); ++i) {
+    const char byte = pattern[i];
+    if (byte == '<' && i >= 2 && group == i - 2 && pattern[i - 1] == '?') portable += 'P';
+    portable += byte;
+    if (!escaped && (byte == '[' || byte == ']')) in_class = byte == '[';
+    if (!escaped && !in_class && byte == '(') group = i;
+    escaped = !escaped && byte == '\\';
+  }
+  return portable;
+}
+
+}  // namespace
+
 struct Work::Patterns {
   std::map<std::string, re2::RE2> compiled;
 };
@@ -30,7 +50,7 @@ bool Work::Matches(std::string_view text, const std::string& pattern, bool whole
     re2::RE2::Options options;
     options.set_log_errors(false);
     options.set_max_mem(kPatternMemoryBytes);
-    found = patterns_->compiled.try_emplace(pattern, pattern, options).first;
+    found = patterns_->compiled.try_emplace(pattern, WithPortableGroupNames(pattern), options).first;
     const bool too_large = found->second.error_code() == re2::RE2::ErrorPatternTooLarge;
     Spend(too_large ? budget_ : 10 * static_cast<uint64_t>(std::max(0, found->second.ProgramSize())));
   }
@@ -193,7 +213,7 @@ constexpr Function kFunctions[] = {
     Comparison(">=", IsOrdered<false, true>),
     Comparison("<", IsOrdered<true, false>),
     Comparison(">", IsOrdered<false, false>),
-    Comparison("=~", MatchesPattern),
+    {"=~", Form::kComparison, Takes::kAnyPair, 2, MatchesPattern, nullptr, true},
     Comparison("in", IsIn),
     Comparison("nin", Negated<IsIn>, Takes::kAnyPairOrNone),
     Comparison("subsetof", HasElement<false, false>),
@@ -207,8 +227,8 @@ constexpr Function kFunctions[] = {
     Computation("*", Apply<Operation::kMultiply>, 2, Form::kProduct),
     Computation("/", Apply<Operation::kDivide>, 2, Form::kProduct),
     Computation("%", Apply<Operation::kRemainder>, 2, Form::kProduct),
-    {"match", Form::kNamed, Takes::kOneEach, 2, MatchesStandardPattern<true>},
-    {"search", Form::kNamed, Takes::kOneEach, 2, MatchesStandardPattern<false>},
+    {"match", Form::kNamed, Takes::kOneEach, 2, MatchesStandardPattern<true>, nullptr, true},
+    {"search", Form::kNamed, Takes::kOneEach, 2, MatchesStandardPattern<false>, nullptr, true},
     {"count", Form::kNamed, Takes::kAllValues, 1, nullptr,
      [](Arguments values) { return Document::OfInteger(values.size()); }},
     {"value", Form::kNamed, Takes::kAllValues, 1, nullptr,

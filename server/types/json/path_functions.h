@@ -52,6 +52,7 @@ struct Function {
   // One of these is set. An empty document is the result "nothing".
   bool (*test)(Arguments arguments, Work& work) = nullptr;
   Document (*compute)(Arguments arguments) = nullptr;
+  bool takes_pattern = false;  // a regular expression
 };
 
 // An operator precedes those that are a prefix of it.

@@ -37,6 +37,8 @@ class PathParser {
     return query;
   }
   std::string& error() { return error_; }
+  bool has_patterns() const { return has_patterns_; }
+  size_t stem_bytes() const { return stem_bytes_; }
 
  private:
   char Peek(size_t ahead = 0) const { return at_ + ahead < text_.size() ? text_[at_ + ahead] : '\0'; }
@@ -104,6 +106,7 @@ class PathParser {
       } else {
         segment.selectors.push_back({.type = Selector::Type::kName, .label = LabelOf(ParseBareName())});
       }
+      if (nesting_ == 0 && stem_bytes_ == before_space && segment.singular()) stem_bytes_ = at_;
     }
   }
 
@@ -241,6 +244,7 @@ class PathParser {
   }
 
   Expression Call(const Function* function, Expression left, Expression right) {
+    has_patterns_ |= function->takes_pattern;
     Expression call{.type = Expression::Type::kCall, .function = function};
     call.operands.push_back(AsValue(std::move(left)));
     call.operands.push_back(AsValue(std::move(right)));
@@ -311,6 +315,7 @@ class PathParser {
   }
 
   Expression ParseArguments(const Function* function, std::vector<Expression> operands) {
+    has_patterns_ |= function->takes_pattern;
     if (!TakeAfterSpace(")")) {
       do operands.push_back(ParseArithmetic(Function::Form::kSum));
       while (TakeAfterSpace(","));
@@ -386,15 +391,29 @@ class PathParser {
 
   const std::string_view text_;
   const bool strict_, of_valkey_;
-  size_t at_ = 0, nesting_ = 0;
+  size_t at_ = 0, nesting_ = 0, stem_bytes_ = 1;
+  bool has_patterns_ = false;
   std::string error_;
 };
 
+bool IsLegacy(std::string_view text) {
+  return !text.starts_with('$') || (text.size() > 1 && text[1] != '.' && text[1] != '[' && !IsSpace(text[1]));
+}
+
+std::string Rooted(std::string_view legacy) { return std::string(legacy.starts_with('.') ? "$" : "$.").append(legacy); }
+
 }  // namespace
+
+std::string Path::StemOf(std::string_view text) {
+  const std::string rooted = IsLegacy(text) ? Rooted(text) : std::string(text);
+  PathParser parser(rooted, Spelling::kStrict);
+  parser.Parse();
+  return rooted.substr(0, parser.error().empty() ? parser.stem_bytes() : 1);
+}
 
 std::optional<Path> Path::Compile(std::string_view text, std::string& error, Spelling spelling) {
   Path path;
-  path.legacy_ = !text.starts_with('$') || (text.size() > 1 && text[1] != '.' && text[1] != '[' && !IsSpace(text[1]));
+  path.legacy_ = IsLegacy(text);
   if (text == "$" || text == ".") return path;
   if (spelling == Spelling::kStrict && text.size() > kPathBytesMax) {
     error = "ERR the path is longer than 64 KiB";
@@ -404,10 +423,10 @@ std::optional<Path> Path::Compile(std::string_view text, std::string& error, Spe
     error = "Couldn't parse as UTF-8 string";
     return std::nullopt;
   }
-  const std::string rooted =
-      path.legacy_ ? std::string(text.starts_with('.') ? "$" : "$.").append(text) : std::string();
+  const std::string rooted = path.legacy_ ? Rooted(text) : std::string();
   PathParser parser(path.legacy_ ? rooted : text, spelling);
   path.query_ = parser.Parse();
+  path.has_patterns_ = parser.has_patterns();
   if (parser.error().empty()) return path;
   error = std::move(parser.error());
   return std::nullopt;

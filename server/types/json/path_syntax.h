@@ -27,6 +27,8 @@ struct Selector {
 struct Segment {
   bool descends = false;  // `..`
   std::vector<Selector> selectors;
+
+  bool singular() const { return !descends && selectors.size() == 1 && selectors[0].type <= Selector::Type::kIndex; }
 };
 
 struct Query {
@@ -45,10 +47,6 @@ struct Expression {
   std::vector<Expression> operands;
 };
 
-inline bool Query::singular() const {
-  return std::ranges::all_of(segments, [](const Segment& segment) {
-    return !segment.descends && segment.selectors.size() == 1 && segment.selectors[0].type <= Selector::Type::kIndex;
-  });
-}
+inline bool Query::singular() const { return std::ranges::all_of(segments, &Segment::singular); }
 
 }  // namespace tessera::json

@@ -4,22 +4,28 @@
 
 namespace tessera::json {
 
-bool AppendWithLayout(std::string_view text, const Layout& layout, size_t bytes_max, std::string& out) {
+namespace {
+
+// Passes each piece of the result to `put`, with the number of its repetitions.
+template <typename Put>
+void LayOut(std::string_view text, const Layout& layout, const Put& put) {
   size_t level = 0;
   const auto new_line = [&] {
-    out += layout.newline;
-    for (size_t i = 0; i < level && out.size() <= bytes_max; ++i) out += layout.indent;
+    put(layout.newline, 1);
+    put(layout.indent, layout.indent.empty() ? 0 : level);
   };
   const char* const end = text.data() + text.size();
-  for (const char* at = text.data(); at < end && out.size() <= bytes_max;) {
+  for (const char* at = text.data(); at < end;) {
     const char* const begin = at++;
+    const auto put_token = [&] { put(std::string_view(begin, at), 1); };
     switch (*begin) {
       case '[':
       case '{':
-        out += *begin;
         if (*at == ']' || *at == '}') {
-          out += *at++;
+          ++at;
+          put_token();
         } else {
+          put_token();
           ++level;
           new_line();
         }
@@ -28,21 +34,36 @@ bool AppendWithLayout(std::string_view text, const Layout& layout, size_t bytes_
       case '}':
         --level;
         new_line();
-        out += *begin;
+        put_token();
         break;
       case ',':
-        out += ',';
+        put_token();
         new_line();
         break;
       case ':':
-        out.append(":").append(layout.space);
+        put_token();
+        put(layout.space, 1);
         break;
       default:
         at = SkipValue(begin, end);
-        out.append(begin, at);
+        put_token();
     }
   }
-  return out.size() <= bytes_max;
+}
+
+}  // namespace
+
+void AppendWithLayout(std::string_view text, const Layout& layout, std::string& out) {
+  LayOut(text, layout, [&out](std::string_view piece, size_t times) {
+    for (; times > 0; --times) out += piece;
+  });
+}
+
+double BytesWithLayout(std::string_view text, const Layout& layout) {
+  double bytes = 0;
+  LayOut(text, layout,
+         [&bytes](std::string_view piece, size_t times) { bytes += static_cast<double>(piece.size() * times); });
+  return bytes;
 }
 
 void TextPieces::Begin(View value) {

@@ -15,8 +15,10 @@ struct Layout {
   bool compact() const { return indent.empty() && newline.empty() && space.empty(); }
 };
 
-// Adds white space to compact text. Returns false as soon as `out` exceeds `bytes_max`.
-bool AppendWithLayout(std::string_view text, const Layout& layout, size_t bytes_max, std::string& out);
+// Adds white space to compact text.
+void AppendWithLayout(std::string_view text, const Layout& layout, std::string& out);
+// How many bytes that appends.
+double BytesWithLayout(std::string_view text, const Layout& layout);
 
 // The compact text of a value that stays unchanged meanwhile.
 class TextPieces {

@@ -25,6 +25,21 @@ bool CheckReplySize(CommandContext& ctx, View root, uint64_t bytes) {
   return false;
 }
 
+// The same for a reply that is built from these bytes.
+bool ReserveReply(CommandContext& ctx, View root, uint64_t bytes, RequestBudget& memory) {
+  if (!CheckReplySize(ctx, root, bytes)) return false;
+  memory.Take(bytes);
+  return memory.Check(ctx.reply);
+}
+
+uint64_t NameBytesOf(std::span<const View> values) {
+  uint64_t bytes = 0;
+  for (const View value : values)
+    if (value.is_object())
+      for (const Member& member : value.members()) bytes += member.label.size();
+  return bytes;
+}
+
 // The first match of a legacy path, or else an array of all.
 void AppendMatches(std::span<const View> values, bool legacy, std::string& out) {
   if (legacy) return values[0].AppendText(out);
@@ -68,14 +83,36 @@ bool ReadGetOptions(CommandContext& ctx, GetOptions& options) {
 
 void ReplyWithText(CommandContext& ctx, std::string_view text, const Layout& layout) {
   if (layout.compact()) return ctx.reply.Bulk(text);
+  const double bytes = BytesWithLayout(text, layout);
+  if (bytes > kTextBytesMax) return ctx.reply.Error(kReplyTooLarge);
+  RequestBudget memory(ctx);
+  memory.Allow(text.size());
+  memory.Take(static_cast<size_t>(bytes));
+  if (!memory.Check(ctx.reply)) return;
   std::string spaced;
-  AppendWithLayout(text, layout, kTextBytesMax, spaced) ? ctx.reply.Bulk(spaced) : ctx.reply.Error(kReplyTooLarge);
+  spaced.reserve(static_cast<size_t>(bytes));
+  AppendWithLayout(text, layout, spaced);
+  ctx.reply.Bulk(spaced);
+}
+
+// For one key of JSON.MGET.
+void ReplyWithMatches(CommandContext& ctx, const Path& path, View root, Matches& matches) {
+  matches.values.clear();
+  uint64_t work = BudgetFor(ctx, root);
+  if (const ByteBudget::Scope scope(matches.memory); !FindMatches(ctx, path, root, matches, work)) return;
+  if (path.legacy() && matches.values.empty()) return ctx.reply.Null();
+  const std::span<const View> values = std::span(matches.values).first(path.legacy() ? 1 : matches.values.size());
+  if (!ReserveReply(ctx, root, TextBytesOf(values), matches.memory)) return;
+  std::string text;
+  AppendMatches(values, path.legacy(), text);
+  ctx.reply.Bulk(text);
 }
 
 struct Inspection {
-  std::optional<Kind> kind;    // of the values that the command describes
-  bool reads_members = false;  // so the work grows with the size of the matches
-  bool nested = false;         // the reply is inside one more array
+  std::optional<Kind> kind;                                          // of the values that the command describes
+  bool reads_members = false;                                        // so the work grows with the size of the matches
+  uint64_t (*reply_bytes)(std::span<const View> matches) = nullptr;  // if the reply does too
+  bool nested = false;                                               // the reply is inside one more array
   // The reply if there is no value to describe: an error, or null if the text is empty.
   std::string_view missing_key, legacy_missing_key, legacy_missing_path, legacy_wrong_kind;
 };
@@ -85,7 +122,7 @@ template <typename Describe>
 void Inspect(CommandContext& ctx, const Inspection& how, const Describe& describe) {
   const std::optional<Document> document = OpenKey(ctx, ctx.Find(ctx.argv[1]));
   const std::optional<Path> path = document ? ReadPath(ctx, PathArgument(ctx)) : std::nullopt;
-  Matches matches;
+  Matches matches(ctx);
   if (!path || (!document->empty() && !FindMatches(ctx, *path, document->view(), matches))) return;
   const auto refuse = [&](std::string_view error) { error.empty() ? ctx.reply.Null() : ctx.reply.Error(error); };
   const auto fits = [&](View value) { return !how.kind || value.kind() == *how.kind; };
@@ -96,6 +133,9 @@ void Inspect(CommandContext& ctx, const Inspection& how, const Describe& describ
     return fits(matches.values[0]) ? describe(matches.values[0]) : refuse(how.legacy_wrong_kind);
   }
   if (how.reads_members && !CheckReplySize(ctx, document->view(), TextBytesOf(matches.values))) return;
+  if (how.reply_bytes != nullptr &&
+      !ReserveReply(ctx, document->view(), how.reply_bytes(matches.values), matches.memory))
+    return;
   ctx.reply.Array(static_cast<int64_t>(matches.values.size()));
   for (const View value : matches.values) fits(value) ? describe(value) : ctx.reply.Null();
 }
@@ -144,7 +184,8 @@ void Get(CommandContext& ctx) {
   }
   if (options.paths.empty()) options.paths.emplace_back(".");
 
-  Matches matches;
+  Matches matches(ctx);
+  matches.memory.Allow(root.text_bytes());
   std::vector<size_t> ends;  // of each path's matches
   bool legacy = options.expansion == Expansion::kNone;
   uint64_t budget = BudgetFor(ctx, root);
@@ -163,8 +204,7 @@ void Get(CommandContext& ctx) {
     if (legacy && matches_of(path).empty()) return ctx.reply.Error(kMissingPath);
     bytes += TextBytesOf(legacy ? matches_of(path).first(1) : matches_of(path));
   }
-  if (!CheckReplySize(ctx, root, bytes)) return;
-
+  if (!ReserveReply(ctx, root, bytes, matches.memory)) return;
   if (options.expansion != Expansion::kNone) {
     ctx.reply.Array(static_cast<int64_t>(ends.size()));
     for (size_t path = 0; path < ends.size(); ++path) {
@@ -194,6 +234,10 @@ void GetMany(CommandContext& ctx) {
   const Argv keys = ctx.argv.subspan(1, ctx.argv.size() - 2);
   std::string error;
   const std::optional<Path> path = Path::Compile(ctx.argv.back(), error);
+  Matches matches(ctx);
+  std::set<const Value*> large;  // each may be read once as a whole
+  uint64_t large_bytes = 0;
+  const protocol::ReplyWriter::Deferred start = ctx.reply.Here();
   ctx.reply.Array(static_cast<int64_t>(keys.size()));
   for (const std::string_view key : keys) {
     const Value* value = ValueIf<Value>(ctx.Find(key));
@@ -202,15 +246,16 @@ void GetMany(CommandContext& ctx) {
       continue;
     }
     const Document document = value->Open();
-    Matches matches;
-    if (!FindMatches(ctx, *path, document.view(), matches)) continue;
-    if (path->legacy() && matches.values.empty()) {
-      ctx.reply.Null();
-    } else if (path->legacy() || CheckReplySize(ctx, document.view(), TextBytesOf(matches.values))) {
-      std::string text;
-      AppendMatches(matches.values, path->legacy(), text);
-      ctx.reply.Bulk(text);
+    const View root = document.view();
+    if (root.text_bytes() > kInlineBytesMax && large.insert(value).second) {
+      matches.memory.Allow(root.text_bytes());
+      large_bytes += root.text_bytes();
     }
+    ReplyWithMatches(ctx, *path, root, matches);
+    if (matches.work > ManyKeysBudget(large_bytes)) matches.memory.Fail(kTooManySteps);
+    if (!matches.memory.exceeded()) continue;
+    ctx.reply.Discard(start);
+    return ctx.reply.Error(matches.memory.error());
   }
 }
 
@@ -266,7 +311,11 @@ void ObjectLength(CommandContext& ctx) {
 
 void ObjectKeys(CommandContext& ctx) {
   Inspect(ctx,
-          {.kind = Kind::kObject, .reads_members = true, .missing_key = kMissingKey, .legacy_wrong_kind = kNotAnObject},
+          {.kind = Kind::kObject,
+           .reads_members = true,
+           .reply_bytes = NameBytesOf,
+           .missing_key = kMissingKey,
+           .legacy_wrong_kind = kNotAnObject},
           [&](View object) {
             ctx.reply.Array(static_cast<int64_t>(object.size()));
             for (const Member& member : object.members()) ctx.reply.Bulk(member.name());
@@ -274,7 +323,7 @@ void ObjectKeys(CommandContext& ctx) {
 }
 
 void Resp(CommandContext& ctx) {
-  Inspect(ctx, {.reads_members = true, .legacy_missing_path = kMissingPath},
+  Inspect(ctx, {.reads_members = true, .reply_bytes = TextBytesOf, .legacy_missing_path = kMissingPath},
           [&](View value) { ReplyAsResp(ctx.reply, value); });
 }
 
@@ -289,7 +338,7 @@ void Debug(CommandContext& ctx) {
   if (ctx.argv.size() < 3) return RefuseArity(ctx);
   const std::optional<Document> document = OpenKey(ctx, ctx.Find(ctx.argv[2]));
   const std::optional<Path> path = document ? ReadPath(ctx, PathArgument(ctx, 3)) : std::nullopt;
-  Matches matches;
+  Matches matches(ctx);
   if (!path || (!document->empty() && !FindMatches(ctx, *path, document->view(), matches))) return;
   if (!path->legacy()) {
     ctx.reply.Array(static_cast<int64_t>(matches.values.size()));

@@ -29,6 +29,13 @@ std::optional<Path> ReadPath(CommandContext& ctx, std::string_view text) {
 
 std::optional<Input> ReadJson(CommandContext& ctx, std::string_view text, std::string_view error_prefix,
                               const FloatType* float_type) {
+  // maxmemory limits what a write may send.
+  constexpr size_t kParsingBytesPerByte = 14;
+  if (!ctx.row.can_write()) {
+    RequestBudget budget(ctx);
+    budget.Take(text.size(), kParsingBytesPerByte);
+    if (!budget.Check(ctx.reply)) return std::nullopt;
+  }
   Parser& parser = ctx.services.types.StateOf<State>(kType).parser;
   if (std::optional<Document> value = parser.Parse(text, DepthLimit(ctx), float_type))
     return Input{std::move(*value), parser.depth()};
@@ -41,12 +48,17 @@ uint64_t BudgetFor(const CommandContext& ctx, View root) {
 }
 
 bool FindMatches(CommandContext& ctx, const Path& path, View root, Matches& matches, uint64_t& budget) {
-  if (path.Select(root, matches.values, ctx.row.can_write() ? &matches.locations : nullptr, budget)) return true;
-  ctx.reply.Error("ERR the path is too expensive to evaluate on this document");
+  const uint64_t before = budget;
+  const bool found =
+      path.Select(root, matches.values, ctx.row.can_write() ? &matches.locations : nullptr, budget, matches.memory);
+  matches.work += before - budget;
+  if (found) return true;
+  ctx.reply.Error(matches.memory.exceeded() ? matches.memory.error() : kPathTooExpensive);
   return false;
 }
 
 bool FindMatches(CommandContext& ctx, const Path& path, View root, Matches& matches) {
+  matches.memory.Allow(root.text_bytes());
   uint64_t budget = BudgetFor(ctx, root);
   return FindMatches(ctx, path, root, matches, budget);
 }
@@ -62,7 +74,7 @@ bool CheckGrowth(CommandContext& ctx, View root, const Locations& locations, Gro
   if (bytes == 0 || IsReplay(ctx.session)) return true;
   if (root.text_bytes() + bytes > kTextBytesMax) return refuse("ERR the document would be larger than 512 MiB");
   // With one location, the request itself was as large as the growth.
-  return locations.size() == 1 || bytes <= AllocatableBytes(ctx) || refuse(kOutOfMemory);
+  return locations.size() == 1 || growth.earlier_bytes + bytes <= AllocatableBytes(ctx) || refuse(kOutOfMemory);
 }
 
 void ChangeKey(CommandContext& ctx, std::string_view key, Document& document, const std::function<bool()>& change) {
@@ -72,6 +84,19 @@ void ChangeKey(CommandContext& ctx, std::string_view key, Document& document, co
   value->Store(document);
   if (value.Commit(changed ? 1 : 0) && changed)
     ctx.Notify('d', ctx.row.name == "json.forget" ? "json.del" : ctx.row.name, key);
+}
+
+void PropagateResult(CommandContext& ctx, std::string_view key, const Document& document, std::string_view path_text) {
+  if (IsReplay(ctx.session)) return;
+  const std::string stem = Path::StemOf(path_text);
+  std::string error;
+  std::vector<View> values;
+  uint64_t work = UINT64_MAX;
+  ByteBudget memory;
+  if (const std::optional<Path> path = Path::Compile(stem, error))
+    path->Select(document.view(), values, nullptr, work, memory);
+  const bool whole = values.empty();
+  ctx.Propagate({"JSON.SET", key, whole ? "$" : std::string_view(stem), (whole ? document.view() : values[0]).Text()});
 }
 
 std::optional<Expansion> ReadExpansion(CommandContext& ctx, std::string_view word, std::string_view word_for_none) {

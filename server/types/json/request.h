@@ -6,6 +6,8 @@
 #include <vector>
 
 #include "server/execution/context.h"
+#include "server/types/handlers.h"
+#include "server/types/json/limits.h"
 #include "server/types/json/parser.h"
 #include "server/types/json/path.h"
 #include "server/types/json/value.h"
@@ -44,9 +46,14 @@ std::optional<Input> ReadJson(CommandContext& ctx, std::string_view text, std::s
                               const FloatType* float_type = nullptr);
 
 struct Matches {
+  explicit Matches(const CommandContext& ctx) : memory(ctx) {}
+
+  RequestBudget memory;  // for the matches and the reply
   std::vector<View> values;
   Locations locations;  // only for a command that writes
+  uint64_t work = 0;    // of all searches so far
 };
+// The work that the command's paths may cause in this document.
 uint64_t BudgetFor(const CommandContext& ctx, View root);
 bool FindMatches(CommandContext& ctx, const Path& path, View root, Matches& matches, uint64_t& budget);
 bool FindMatches(CommandContext& ctx, const Path& path, View root, Matches& matches);
@@ -55,12 +62,17 @@ bool FindMatches(CommandContext& ctx, const Path& path, View root, Matches& matc
 struct Growth {
   size_t depth = 0;
   uint64_t text_bytes = 0;
+  uint64_t earlier_bytes = 0;  // that the command has added before
 };
 bool CheckGrowth(CommandContext& ctx, View root, const Locations& locations, Growth growth);
 
 // Runs `change` on the document that was opened from this existing key, and stores the result. If `change` returns
 // true, the key counts as modified and the command's keyspace event is sent.
 void ChangeKey(CommandContext& ctx, std::string_view key, Document& document, const std::function<bool()>& change);
+
+// Propagates the value that contains all matches of the path, in place of the command. For a change that depends on the
+// version of a library, which may differ on a replica or after an upgrade.
+void PropagateResult(CommandContext& ctx, std::string_view key, const Document& document, std::string_view path_text);
 
 // The option FORMAT of JSON.GET and JSON.ARRPOP: how many levels of a value become RESP3 aggregates.
 enum class Expansion : uint8_t { kNone, kOneLevel, kAll };

@@ -18,6 +18,9 @@ struct Assignment {
   Locations locations;    // none if the command has no effect
   std::string new_label;  // if set, the value becomes a new member of the object at the location
 
+  bool by_pattern = false;  // see Path::has_patterns
+  uint64_t added_bytes = 0, work = 0;
+
   void ApplyTo(Document& document) const {
     const auto assign = [this](Document& target, size_t /*index*/) {
       if (!new_label.empty())
@@ -32,7 +35,8 @@ struct Assignment {
 };
 
 std::optional<Assignment> PlanAssignment(CommandContext& ctx, const Document& document, std::string_view path_text,
-                                         Input input, Condition condition, Existing existing) {
+                                         Input input, Condition condition, Existing existing,
+                                         uint64_t earlier_bytes = 0) {
   const auto refuse = [&](std::string_view error) {
     ctx.reply.Error(error);
     return std::nullopt;
@@ -41,6 +45,7 @@ std::optional<Assignment> PlanAssignment(CommandContext& ctx, const Document& do
   if (!path) return std::nullopt;
   Growth growth{input.depth, input.value.view().text_bytes()};
   Assignment plan{std::move(input.value), existing};
+  plan.by_pattern = path->has_patterns();
   if (document.empty()) {
     if (condition == Condition::kIfPresent) return plan;
     if (!path->is_root()) return refuse("ERR new objects must be created at the root");
@@ -49,8 +54,9 @@ std::optional<Assignment> PlanAssignment(CommandContext& ctx, const Document& do
   }
 
   const View root = document.view();
-  Matches matches;
+  Matches matches(ctx);
   if (!FindMatches(ctx, *path, root, matches)) return std::nullopt;
+  plan.work = matches.work;
   if (!matches.values.empty() && condition != Condition::kIfMissing) {
     plan.locations = std::move(matches.locations);
     if (matches.values.size() == 1 && existing == Existing::kReplace)
@@ -66,6 +72,8 @@ std::optional<Assignment> PlanAssignment(CommandContext& ctx, const Document& do
     plan.new_label = path->last_label();
     growth = {growth.depth + 1, growth.text_bytes + plan.new_label.size() + 1};
   }
+  growth.earlier_bytes = earlier_bytes;
+  plan.added_bytes = plan.locations.size() * growth.text_bytes;
   return CheckGrowth(ctx, root, plan.locations, growth) ? std::optional(std::move(plan)) : std::nullopt;
 }
 
@@ -115,11 +123,13 @@ void SetOrMerge(CommandContext& ctx, Existing existing) {
       PlanAssignment(ctx, *document, ctx.argv[2], std::move(*input), condition, existing);
   if (!plan) return;
   if (plan->locations.size() == 0) return ctx.reply.Null();
-  if (Assign(ctx, key, !document->empty(), *document, *plan)) ctx.reply.Ok();
+  if (!Assign(ctx, key, !document->empty(), *document, *plan)) return;
+  if (plan->by_pattern) PropagateResult(ctx, key, *document, ctx.argv[2]);
+  ctx.reply.Ok();
 }
 
 // The part of JSON.DEL and JSON.CLEAR that finds the matches. The document is empty if the key is missing.
-bool FindForRemoval(CommandContext& ctx, Document& document, Matches& matches) {
+bool FindForRemoval(CommandContext& ctx, Document& document, Matches& matches, bool& by_pattern) {
   if (ctx.argv.size() > 3) {
     RefuseArity(ctx);
     return false;
@@ -128,6 +138,7 @@ bool FindForRemoval(CommandContext& ctx, Document& document, Matches& matches) {
   const std::optional<Path> path = opened ? ReadPath(ctx, PathArgument(ctx)) : std::nullopt;
   if (!path) return false;
   document = std::move(*opened);
+  by_pattern = path->has_patterns();
   return document.empty() || FindMatches(ctx, *path, document.view(), matches);
 }
 
@@ -157,11 +168,14 @@ void SetMany(CommandContext& ctx) {
   };
   std::vector<Staged> staged;
   std::map<std::string_view, size_t> index_of;
+  bool by_pattern = false;
+  uint64_t added_bytes = 0, work = 0, stored_bytes = 0;
   for (size_t i = 1; i < ctx.argv.size(); i += 3) {
     const auto [index, is_new] = index_of.try_emplace(ctx.argv[i], staged.size());
     if (is_new) {
       std::optional<Document> document = OpenKey(ctx, ctx.FindForWrite(ctx.argv[i]));
       if (!document) return;
+      if (!document->empty()) stored_bytes += document->view().text_bytes();
       staged.push_back({ctx.argv[i], !document->empty(), std::move(*document)});
     }
     Staged& one = staged[index->second];
@@ -169,21 +183,29 @@ void SetMany(CommandContext& ctx) {
     if (has_changed) one.last->ApplyTo(one.document);
     std::optional<Input> input = ReadJson(ctx, ctx.argv[i + 2]);
     if (!input) return;
-    one.last =
-        PlanAssignment(ctx, one.document, ctx.argv[i + 1], std::move(*input), Condition::kAlways, Existing::kReplace);
+    one.last = PlanAssignment(ctx, one.document, ctx.argv[i + 1], std::move(*input), Condition::kAlways,
+                              Existing::kReplace, added_bytes);
     if (!one.last) return;
+    by_pattern |= one.last->by_pattern;
+    added_bytes += one.last->added_bytes;
+    work += one.last->work;
+    if (work > ManyKeysBudget(stored_bytes) && !IsReplay(ctx.session)) return ctx.reply.Error(kTooManySteps);
     if (!has_changed && one.last->locations.size() == 0) one.last.reset();
   }
-  for (Staged& one : staged)
-    if (one.last && !Assign(ctx, one.key, one.exists, one.document, *one.last)) return;
+  for (Staged& one : staged) {
+    if (!one.last) continue;
+    if (!Assign(ctx, one.key, one.exists, one.document, *one.last)) return;
+    if (by_pattern) PropagateResult(ctx, one.key, one.document, "$");
+  }
   ctx.reply.Ok();
 }
 
 void Delete(CommandContext& ctx) {
   const std::string_view key = ctx.argv[1];
   Document document;
-  Matches matches;
-  if (!FindForRemoval(ctx, document, matches)) return;
+  Matches matches(ctx);
+  bool by_pattern = false;
+  if (!FindForRemoval(ctx, document, matches, by_pattern)) return;
   if (matches.values.empty()) return ctx.reply.Integer(0);
   int64_t deleted = 1;
   bool deletes_key = false;
@@ -206,14 +228,17 @@ void Delete(CommandContext& ctx) {
     ctx.Notify('d', "json.del", key);
     // Valkey and older versions of Redis keep a document that has become empty.
     ctx.Propagate({"JSON.DEL", key});
+  } else if (by_pattern) {
+    PropagateResult(ctx, key, document, PathArgument(ctx));
   }
   ctx.reply.Integer(deleted);
 }
 
 void Clear(CommandContext& ctx) {
   Document document;
-  Matches matches;
-  if (!FindForRemoval(ctx, document, matches)) return;
+  Matches matches(ctx);
+  bool by_pattern = false;
+  if (!FindForRemoval(ctx, document, matches, by_pattern)) return;
   if (document.empty()) return ctx.reply.Error(kMissingKey);
   int64_t cleared = 0;
   ChangeKey(ctx, ctx.argv[1], document, [&] {
@@ -225,6 +250,7 @@ void Clear(CommandContext& ctx) {
     });
     return cleared > 0;
   });
+  if (by_pattern && cleared > 0) PropagateResult(ctx, ctx.argv[1], document, PathArgument(ctx));
   ctx.reply.Integer(cleared);
 }
 

@@ -13,6 +13,7 @@ struct Update {
   bool (*applies)(View value);
   Growth growth;
   bool may_fail = false;
+  bool uses_library = false;  // so the result may differ on another node
 };
 
 struct Outcome {
@@ -38,7 +39,7 @@ std::optional<Results> Run(CommandContext& ctx, const Update& update, const Chan
   const std::optional<Path> path = document ? ReadPath(ctx, update.path) : std::nullopt;
   if (!path) return std::nullopt;
   if (document->empty()) return refuse(kMissingKey);
-  Matches matches;
+  Matches matches(ctx);
   if (!FindMatches(ctx, *path, document->view(), matches)) return std::nullopt;
 
   Results results{path->legacy(), std::vector<Document>(matches.values.size())};
@@ -70,6 +71,8 @@ std::optional<Results> Run(CommandContext& ctx, const Update& update, const Chan
   };
   ChangeKey(ctx, ctx.argv[1], *document, std::cref(change_document));
   if (!error.empty()) return refuse(error);
+  if (changed && (update.uses_library || path->has_patterns()))
+    PropagateResult(ctx, ctx.argv[1], *document, update.path);
   return results;
 }
 
@@ -98,8 +101,10 @@ void ChangeNumbers(CommandContext& ctx, Operation operation) {
   const std::optional<Input> input = ReadJson(ctx, ctx.argv[3], "ERR ");
   if (!input) return;
   const View operand = input->value.view();
-  const Update update = {
-      .path = ctx.argv[2], .applies = [](View value) { return value.is_number(); }, .may_fail = true};
+  const Update update = {.path = ctx.argv[2],
+                         .applies = [](View value) { return value.is_number(); },
+                         .may_fail = true,
+                         .uses_library = operation == Operation::kPower};
   std::optional<Results> results = Run(ctx, update, [&](Document& number) -> Outcome {
     if (!operand.is_number()) return {.error = "bad input number"};
     Document result = Calculate(operation, number.view(), operand);

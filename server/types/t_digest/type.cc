@@ -94,6 +94,11 @@ void Merge(CommandContext& ctx) {
     highest_compression = std::max(highest_compression, source->compression());
   }
   if (target != nullptr) sources.push_back(target);
+  constexpr double kStepsPerCentroid = 16;  // it is sorted with its source, and again with the result
+  double centroids = 0;
+  for (const Digest* source : sources)
+    centroids += static_cast<double>(source->statistics().merged_nodes + source->statistics().unmerged_nodes);
+  if (!CheckSteps(ctx, centroids * kStepsPerCentroid)) return;
   auto sum =
       std::make_unique<Digest>(compression.value_or(target != nullptr ? target->compression() : highest_compression));
   for (const Digest* source : sources) {

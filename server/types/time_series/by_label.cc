@@ -23,19 +23,27 @@ namespace {
 constexpr size_t kSlotBitmapBytes = store::kSlotCount / 8;
 constexpr CommandRow kReader = {.name = "ts.mget", .arity = 2, .flags = kReadOnly, .keys = kReadsKey};
 
+// For the parsed query, where each value of a list becomes a string. Returns false after an error reply.
+bool HoldArguments(CommandContext& ctx, RequestBudget& budget) {
+  for (const std::string_view argument : ctx.argv)
+    budget.Take(argument.size() +
+                (1 + static_cast<size_t>(std::ranges::count(argument, ','))) * 2 * sizeof(std::string));
+  return budget.Check(ctx.reply);
+}
+
 // Returns false after an error reply.
-bool FindOnThisNode(CommandContext& ctx, const LabelQuery& query, Found& found) {
+bool FindOnThisNode(CommandContext& ctx, const LabelQuery& query, Found& found, RequestBudget& budget) {
   uint64_t values = 0;
   for (std::string& key : ctx.services.types.StateOf<LabelIndex>(kType).Find(ctx.session.db, query.matchers)) {
     const Series* series = PeekSeries(ctx, key);
     if (series == nullptr) continue;
-    std::optional<Rows> rows = query.reads_samples() ? QuerySeries(ctx, key, *series, query.range) : Rows();
-    if (rows && query.range.with_empty) values += rows->values.size();
-    if (!rows || values > kEmptyBucketsMax) {
-      ctx.reply.Error(kTooManyBuckets);
-      return false;
+    Rows rows = query.reads_samples() ? QuerySeries(ctx, key, *series, query.range, budget) : Rows();
+    if (query.range.with_empty && (values += rows.values.size()) > kEmptyBucketsMax) budget.Fail(kTooManyBuckets);
+    if (!query.exclude_empty || rows.size() > 0) {
+      budget.Take(query.BytesOf(key, series->labels()));
+      found[std::move(key)] = {series->labels(), std::move(rows)};
     }
-    if (!query.exclude_empty || rows->size() > 0) found[std::move(key)] = {series->labels(), std::move(*rows)};
+    if (!budget.Check(ctx.reply)) return false;
   }
   return true;
 }
@@ -90,6 +98,8 @@ struct Gathering {
   std::string Take(const PeerClient::Result& result) {
     if (!result.ok()) return result.failure;
     const protocol::Reply& reply = result.replies.front();
+    for (const std::string_view limit : {kOverBudget, kTooManyBuckets})
+      if (reply.IsError() && reply.text == limit) budget->Fail(limit);
     if (reply.IsError()) return reply.text;
     if (reply.elements.empty() || reply.elements[0].text.size() != kSlotBitmapBytes) return "its reply is malformed";
     for (size_t i = 0; i < kSlotBitmapBytes; ++i)
@@ -102,20 +112,24 @@ struct Gathering {
       if (series.rows.values.size() != series.rows.size() * series.rows.width) return "its reply is malformed";
       const std::vector<protocol::Reply>& labels = entry.elements[1].elements;
       for (size_t i = 0; i + 1 < labels.size(); i += 2) series.labels.emplace_back(labels[i].text, labels[i + 1].text);
+      const size_t row_bytes = entry.elements[2].text.size() + entry.elements[3].text.size();
+      if (!budget->Take(query.BytesOf(entry.elements[0].text, series.labels) + row_bytes)) break;
       found.emplace(entry.elements[0].text, std::move(series));
     }
     return {};
   }
 
   void Answer(Session& session) {
+    if (!budget->Check(session.reply)) return;
     if (failure.empty() && missing.find_first_not_of('\0') != std::string::npos) failure = "its slots have just moved";
     if (!failure.empty()) return session.reply.Error("TRYAGAIN TSDB: a shard did not answer the query: " + failure);
-    if (ApplyKeyPatterns(session, command, session.reply, query, found)) query.Reply(session.reply, found);
+    if (ApplyKeyPatterns(session, command, session.reply, query, found)) query.Reply(session.reply, found, *budget);
   }
 
   size_t command;
   LabelQuery query;
   Found found;
+  std::shared_ptr<RequestBudget> budget;
   std::string missing;  // a bitmap of the slots that no shard has answered for
   std::string failure = "the wait was interrupted";
   std::unique_ptr<PeerCall> call;
@@ -139,6 +153,8 @@ std::vector<PeerClient::Request> RequestsToOtherShards(const CommandContext& ctx
 }  // namespace
 
 void QueryByLabel(CommandContext& ctx) {
+  const auto budget = std::make_shared<RequestBudget>(ctx);
+  if (!HoldArguments(ctx, *budget)) return;
   protocol::ArgReader args(ctx.argv);
   LabelQuery query = LabelQuery::Parse(ctx.row.name, args);
   if (!args.ok()) return ctx.reply.Error(args.error());
@@ -146,17 +162,18 @@ void QueryByLabel(CommandContext& ctx) {
   if (!requests.empty() && (ctx.session.kind != SessionKind::kNormal || ctx.services.unit.nested()))
     return ctx.reply.Error("ERR TSDB: a query over several shards cannot run inside MULTI or a script");
   Found found;
-  if (!FindOnThisNode(ctx, query, found)) return;
+  if (!FindOnThisNode(ctx, query, found, *budget)) return;
   if (requests.empty()) {
     if (ApplyKeyPatterns(ctx.session, ctx.services.users.NumberOf(ctx.row), ctx.reply, query, found))
-      query.Reply(ctx.reply, found);
+      query.Reply(ctx.reply, found, *budget);
     return;
   }
 
   const cluster::Core& core = ctx.services.cluster->core();
+  for (PeerClient::Request& request : requests) request.budget = budget;
   const auto is_elsewhere = [&](const cluster::NodeView& owner) { return !IsOwnShard(core, owner); };
   const auto state = std::make_shared<Gathering>(Gathering{ctx.services.users.NumberOf(ctx.row), std::move(query),
-                                                           std::move(found), SlotBitmap(core, is_elsewhere)});
+                                                           std::move(found), budget, SlotBitmap(core, is_elsewhere)});
   Blocking& blocking = ctx.services.blocking;
   // The blocked client owns the state, so the requests end if it leaves.
   blocking.Block(ctx.session, BlockKind::kExternal, 0, [state](Session& session, WakeReason reason) {
@@ -174,11 +191,13 @@ void QueryByLabel(CommandContext& ctx) {
 
 void QueryShard(CommandContext& ctx) {
   if (ctx.services.cluster == nullptr) return ctx.reply.Error("ERR This instance has cluster support disabled");
+  RequestBudget budget(ctx);
+  if (!HoldArguments(ctx, budget)) return;
   protocol::ArgReader args(ctx.argv, 2);
   const LabelQuery query = LabelQuery::Parse(ctx.argv[1], args);
   if (!args.ok()) return ctx.reply.Error(args.error());
   Found found;
-  if (!FindOnThisNode(ctx, query, found) ||
+  if (!FindOnThisNode(ctx, query, found, budget) ||
       !ApplyKeyPatterns(ctx.session, ctx.services.users.NumberOf(ctx.row), ctx.reply, query, found))
     return;
   const cluster::Core& core = ctx.services.cluster->core();

@@ -12,13 +12,15 @@
 namespace tessera::time_series {
 
 inline constexpr std::string_view kNoSeries = "ERR TSDB: the key does not exist";
+// Each is searched linearly. Files and primaries may bring more.
+inline constexpr size_t kLabelsMax = 4096, kRulesMax = 1024, kMatchersMax = 1024;
 
 // ---- settings.cc
 std::span<const config::Option> Options();
 // The arguments of TS.CREATE, which the commands that may create a series have too.
 struct GivenSettings {
   // Consumes one option, or one unknown argument: Redis ignores those.
-  void ReadNext(protocol::ArgReader& args);
+  void ReadNext(const CommandContext& ctx, protocol::ArgReader& args);
   void ApplyTo(Series& series) const;
 
   std::optional<int64_t> retention_ms, chunk_bytes, ignored_ms;
@@ -44,10 +46,16 @@ void Delete(CommandContext& ctx);
 const Series* PeekSeries(CommandContext& ctx, std::string_view key);
 // Whether the rule of `source` for `destination` exists on both sides.
 bool AreLinked(CommandContext& ctx, std::string_view source, std::string_view destination);
+// Whether the series names a source or a destination that may be on the other node of a key-by-key migration.
+// Commands that use the link must then fail, because a missing key would otherwise count as the end of its rule.
+bool HasLinkInTransit(CommandContext& ctx, std::string_view key, const Series& series);
+inline constexpr std::string_view kLinkInTransit =
+    "TRYAGAIN TSDB: the slot is moving, and the other key of a compaction rule is not on this node";
 // For LATEST: the result so far of the bucket that this destination will get next.
 std::optional<Sample> PendingSample(CommandContext& ctx, std::string_view key, const Series& series);
 void CreateRule(CommandContext& ctx);
 void DeleteRule(CommandContext& ctx);
+std::string_view RenameRefusal(CommandContext& ctx, std::string_view from);
 void OnRenamed(CommandContext& ctx, std::string_view from, std::string_view to);
 
 // ---- range_arguments.cc
@@ -75,14 +83,15 @@ class RangeArguments {
 };
 
 // ---- reading.cc
-inline constexpr std::string_view kTooManyBuckets = "ERR TSDB: EMPTY would report too many buckets; use COUNT";
+
 void ReplyWithValue(protocol::ReplyWriter& reply, double value);
 void ReplyWithRows(protocol::ReplyWriter& reply, const Rows& rows);
 // A null value is a label that the series lacks.
 void ReplyWithLabel(protocol::ReplyWriter& reply, std::string_view name, const std::string* value);
 void BeginLabels(protocol::ReplyWriter& reply, size_t count);
-std::optional<Rows> QuerySeries(CommandContext& ctx, std::string_view key, const Series& series,
-                                const RangeQuery& query);
+// A failure is in the budget.
+Rows QuerySeries(CommandContext& ctx, std::string_view key, const Series& series, const RangeQuery& query,
+                 ByteBudget& budget);
 void Get(CommandContext& ctx);
 void Range(CommandContext& ctx);
 void ReverseRange(CommandContext& ctx);

@@ -21,6 +21,7 @@ void ReadMatchers(ArgReader& args, LabelQuery& query) {
   while (args.HasNext() && !IsQueryKeyword(args.Peek())) {
     std::optional<Matcher> matcher = Matcher::Parse(args.Next());
     if (!matcher) return args.Fail("ERR TSDB: failed parsing labels");
+    if (query.matchers.size() == kMatchersMax) return args.Fail("ERR TSDB: a query can have at most 1024 filters");
     query.matchers.push_back(std::move(*matcher));
   }
   if (std::ranges::none_of(query.matchers, &Matcher::selects))
@@ -46,6 +47,8 @@ void ReadOptions(ArgReader& args, LabelQuery& query, RangeArguments* range) {
     } else if (args.Check("SELECTED_LABELS")) {
       while (args.HasNext() && !IsQueryKeyword(args.Peek())) query.selected_labels.emplace_back(args.Next());
       if (query.selected_labels.empty()) args.Fail("ERR TSDB: SELECTED_LABELS should have at least 1 parameter");
+      if (query.selected_labels.size() > kLabelsMax)
+        args.Fail("ERR TSDB: SELECTED_LABELS can name at most 4096 labels");
     } else if (range == nullptr) {
       args.Check("LATEST") ? void(query.range.latest = true) : args.Skip();
     } else if (args.Check("GROUPBY")) {
@@ -144,15 +147,23 @@ Rows Reduce(const SeriesGroup& group, Aggregator reducer, const RangeQuery& rang
   return rows;
 }
 
-void ReplyWithGroups(Writer& reply, const LabelQuery& query, Aggregator reducer, const Found& found) {
+void ReplyWithGroups(Writer& reply, const LabelQuery& query, Aggregator reducer, const Found& found,
+                     ByteBudget& budget) {
+  constexpr size_t kTimeBytes = sizeof(Accumulator) + 40;  // with its node of the map
   std::map<std::string, SeriesGroup> groups;
   for (const auto& [key, series] : found) {
     const std::string* value = FindLabel(series.labels, query.label);
     if (value == nullptr) continue;
     SeriesGroup& group = groups[*value];
     group.keys.push_back(key);
-    for (size_t row = 0; row < series.rows.size(); ++row)
-      group.by_time[series.rows.times[row]].Add({0, series.rows.values[row]});
+    for (size_t row = 0; row < series.rows.size(); ++row) {
+      const auto [time, added] = group.by_time.try_emplace(series.rows.times[row]);
+      if (added && !budget.Take(kTimeBytes)) return reply.Error(budget.error());
+      time->second.Add({0, series.rows.values[row]});
+    }
+    // RESP2 has the names of a group's keys as a label, which may be selected many times.
+    if (!budget.Take(static_cast<size_t>(std::ranges::count(query.selected_labels, "__source__")), key.size()))
+      return reply.Error(budget.error());
   }
   BeginEntries(reply, groups.size());
   for (const auto& [value, group] : groups) {
@@ -200,10 +211,21 @@ LabelQuery LabelQuery::Parse(std::string_view command, ArgReader& args) {
   return query;
 }
 
-void LabelQuery::Reply(Writer& reply, const Found& found) const {
+size_t LabelQuery::BytesOf(std::string_view key, const Labels& labels) const {
+  constexpr size_t kSeriesBytes = 192, kReplyLabelBytes = 24;
+  size_t bytes = kSeriesBytes + key.size();
+  for (const auto& entry : labels) bytes += sizeof entry + entry.first.size() + entry.second.size();
+  for (const std::string& name : selected_labels) {
+    const std::string* value = FindLabel(labels, name);
+    bytes += kReplyLabelBytes + name.size() + (value != nullptr ? value->size() : 0);
+  }
+  return bytes;
+}
+
+void LabelQuery::Reply(Writer& reply, const Found& found, ByteBudget& budget) const {
   if (!reads_samples()) return ReplyWithNames(reply, *this, found);
   if (kind == Kind::kLastSamples) return ReplyWithLastSamples(reply, *this, found);
-  reducer ? ReplyWithGroups(reply, *this, *reducer, found) : ReplyWithRanges(reply, *this, found);
+  reducer ? ReplyWithGroups(reply, *this, *reducer, found, budget) : ReplyWithRanges(reply, *this, found);
 }
 
 }  // namespace tessera::time_series

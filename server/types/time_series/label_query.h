@@ -23,7 +23,9 @@ struct LabelQuery {
   // `command` is the name in lower case. The error, if any, is in `args`.
   static LabelQuery Parse(std::string_view command, protocol::ArgReader& args);
   bool reads_samples() const { return kind >= Kind::kLastSamples; }
-  void Reply(protocol::ReplyWriter& reply, const Found& found) const;
+  // The memory of one series among the results, without its rows, and of its part of the reply.
+  size_t BytesOf(std::string_view key, const Labels& labels) const;
+  void Reply(protocol::ReplyWriter& reply, const Found& found, ByteBudget& budget) const;
 
   Kind kind = Kind::kKeys;
   std::vector<Matcher> matchers;

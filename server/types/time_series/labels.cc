@@ -29,12 +29,14 @@ std::optional<Matcher> Matcher::Parse(std::string_view expression) {
     matcher.values.emplace_back(value.substr(begin, end - begin));
     begin = end + 1;
   }
+  std::ranges::sort(matcher.values);
+  matcher.values.erase(std::unique(matcher.values.begin(), matcher.values.end()), matcher.values.end());
   return matcher;
 }
 
 bool Matcher::Matches(const Labels& labels) const {
   const std::string* value = FindLabel(labels, name);
-  const bool equal = values.empty() ? value == nullptr : value != nullptr && std::ranges::count(values, *value) != 0;
+  const bool equal = values.empty() ? value == nullptr : value != nullptr && std::ranges::binary_search(values, *value);
   return equal != negated;
 }
 

@@ -23,7 +23,7 @@ struct Matcher {
   bool selects() const { return !negated && !values.empty(); }
 
   std::string name;
-  std::vector<std::string> values;
+  std::vector<std::string> values;  // sorted, each once
   bool negated = false;
 };
 

@@ -7,25 +7,38 @@
 namespace tessera::time_series {
 namespace {
 
+// Of a time or a value in Rows, whose vectors have spare capacity.
+constexpr size_t kCellBytes = 12;
+
 class Query {
  public:
-  Query(const Samples& samples, const RangeQuery& query, std::optional<Sample> latest)
-      : samples_(samples), query_(query), latest_(latest), reverse_(query.direction == Direction::kReverse) {}
+  Query(const Samples& samples, const RangeQuery& query, ByteBudget& budget, std::optional<Sample> latest)
+      : samples_(samples),
+        query_(query),
+        budget_(budget),
+        latest_(latest),
+        reverse_(query.direction == Direction::kReverse) {}
 
   Rows Raw() const {
     Rows rows;
     Scan(query_.interval, query_.direction, [&](Sample sample) {
       rows.times.push_back(sample.time);
       rows.values.push_back(sample.value);
-      return rows.size() < query_.count;
+      return budget_.Take(2 * kCellBytes) && rows.size() < query_.count;
     });
     return rows;
   }
 
-  std::optional<Rows> Aggregated() const {
-    std::vector<Bucket> buckets = Collect();
-    if (query_.with_empty && !AddEmpty(buckets)) return std::nullopt;
-    return RowsOf(buckets);
+  Rows Aggregated() const {
+    std::vector<Bucket> buckets;
+    {
+      const ByteBudget::Scope scope(budget_);
+      buckets = Collect();
+    }
+    if (query_.with_empty && !budget_.exceeded() && !AddEmpty(buckets)) budget_.Fail(kTooManyBuckets);
+    uint64_t rows = 0;
+    for (const Bucket& bucket : buckets) rows += bucket.repeats;
+    return budget_.Take(rows, (1 + query_.aggregators.size()) * kCellBytes) ? RowsOf(buckets) : Rows();
   }
 
  private:
@@ -63,6 +76,7 @@ class Query {
       const int64_t start = query_.buckets.StartOf(sample.time);
       if (buckets.empty() || buckets.back().start != start) {
         if (!buckets.empty() && HasResult(buckets.back()) && ++complete == query_.count) return false;
+        if (!budget_.Take(sizeof(Bucket) + sizeof(Neighbours))) return false;
         buckets.push_back({start, {}});
       }
       buckets.back().samples.Add(sample);
@@ -166,6 +180,7 @@ class Query {
 
   const Samples& samples_;
   const RangeQuery& query_;
+  ByteBudget& budget_;
   const std::optional<Sample> latest_;
   const bool reverse_;
 };
@@ -181,9 +196,9 @@ std::optional<Sample> FirstValidSample(const Samples& samples, Interval interval
 
 }  // namespace
 
-std::optional<Rows> RunQuery(const Samples& samples, const RangeQuery& query, std::optional<Sample> latest) {
+Rows RunQuery(const Samples& samples, const RangeQuery& query, ByteBudget& budget, std::optional<Sample> latest) {
   if (latest && !samples.empty() && latest->time <= samples.last().time) latest.reset();
-  const Query run(samples, query, latest);
+  const Query run(samples, query, budget, latest);
   return query.aggregators.empty() ? run.Raw() : run.Aggregated();
 }
 

@@ -7,12 +7,14 @@
 #include <utility>
 #include <vector>
 
+#include "server/base/byte_budget.h"
 #include "server/types/time_series/aggregation.h"
 
 namespace tessera::time_series {
 
 // EMPTY can ask for any number of buckets, whatever the series holds.
 inline constexpr uint64_t kEmptyBucketsMax = 10'000'000;
+inline constexpr std::string_view kTooManyBuckets = "ERR TSDB: EMPTY would report too many buckets; use COUNT";
 
 struct RangeQuery {
   enum class BucketTime : uint8_t { kStart, kMiddle, kEnd };
@@ -39,8 +41,9 @@ struct Rows {
   std::vector<double> values;
 };
 
-// `latest` counts as a further sample after the last. Returns nothing if kEmptyBucketsMax is exceeded.
-std::optional<Rows> RunQuery(const Samples& samples, const RangeQuery& query, std::optional<Sample> latest = {});
+// `latest` counts as a further sample after the last. The rows stay in the budget, and are incomplete if it is
+// exceeded.
+Rows RunQuery(const Samples& samples, const RangeQuery& query, ByteBudget& budget, std::optional<Sample> latest = {});
 
 // The nearest sample that is not NaN.
 std::optional<Sample> ValidSampleBefore(const Samples& samples, int64_t time);

@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <cctype>
 #include <cmath>
+#include <set>
 #include <vector>
 
 #include "server/execution/blocked_keys.h"
@@ -21,12 +22,14 @@ void RangeOfOneKey(CommandContext& ctx, Direction direction) {
     if (!range.ReadNext()) args.Skip();  // as Redis does
   const RangeQuery query = range.Finish();
   if (!args.ok()) return ctx.reply.Error(args.error());
-  const std::optional<Rows> rows = QuerySeries(ctx, ctx.argv[1], *series, query);
-  rows ? ReplyWithRows(ctx.reply, *rows) : ctx.reply.Error(kTooManyBuckets);
+  RequestBudget budget(ctx);
+  const Rows rows = QuerySeries(ctx, ctx.argv[1], *series, query, budget);
+  if (budget.Check(ctx.reply)) ReplyWithRows(ctx.reply, rows);
 }
 
 // One row for each time that any series has. A series without that time shows NaN.
-void ReplyWithJoined(ReplyWriter& reply, const std::vector<Rows>& parts, const RangeQuery& query) {
+void ReplyWithJoined(ReplyWriter& reply, const std::vector<Rows>& parts, const RangeQuery& query,
+                     RequestBudget& budget) {
   std::vector<int64_t> times;
   size_t width = 0;
   for (const Rows& rows : parts) {
@@ -37,6 +40,8 @@ void ReplyWithJoined(ReplyWriter& reply, const std::vector<Rows>& parts, const R
   times.erase(std::unique(times.begin(), times.end()), times.end());
   if (query.direction == Direction::kReverse) std::ranges::reverse(times);
   times.resize(std::min<uint64_t>(times.size(), query.count));
+  budget.Take(times.size(), width * sizeof(double));
+  if (!budget.Check(reply)) return;
   std::vector<size_t> next(parts.size());
   reply.Array(static_cast<int64_t>(times.size()));
   for (const int64_t time : times) {
@@ -61,19 +66,25 @@ void RangeOfSeveralKeys(CommandContext& ctx, Direction direction) {
   RangeArguments range(args, direction, keys);
   while (args.HasNext())
     if (!range.ReadNext()) args.SyntaxError();
+  RequestBudget budget(ctx);
   std::vector<Rows> parts;
-  uint64_t values = 0;
+  std::set<const Series*> distinct;
+  uint64_t values = 0, scanned_again = 0;
   for (size_t i = 0; i < keys; ++i) {
     const RangeQuery query = range.Finish(i);
     if (!args.ok()) return ctx.reply.Error(args.error());
     const Series* series = ValueOrError<Series>(ctx, ctx.Find(ctx.argv[2 + i]), kNoSeries);
     if (series == nullptr) return;
-    std::optional<Rows> rows = QuerySeries(ctx, ctx.argv[2 + i], *series, query);
-    if (rows && query.with_empty) values += rows->values.size();
-    if (!rows || values > kEmptyBucketsMax) return ctx.reply.Error(kTooManyBuckets);
-    parts.push_back(std::move(*rows));
+    // A series that is named again is scanned again, also if a filter leaves no row.
+    if (!distinct.insert(series).second &&
+        (scanned_again += series->samples().chunks().size() * Chunk::kSamplesMax) > kStepsMax)
+      budget.Fail(kTooManySteps);
+    budget.Take(sizeof(Rows) + (query.times ? query.times->size() * sizeof(int64_t) : 0));
+    const Rows& rows = parts.emplace_back(QuerySeries(ctx, ctx.argv[2 + i], *series, query, budget));
+    if (query.with_empty && (values += rows.values.size()) > kEmptyBucketsMax) budget.Fail(kTooManyBuckets);
+    if (!budget.Check(ctx.reply)) return;
   }
-  ReplyWithJoined(ctx.reply, parts, range.Finish());
+  ReplyWithJoined(ctx.reply, parts, range.Finish(), budget);
 }
 
 int64_t NextCursor(protocol::ArgReader& args, const Series* series) {
@@ -145,9 +156,10 @@ void ReplyWithLabel(ReplyWriter& reply, std::string_view name, const std::string
   value != nullptr ? reply.Bulk(*value) : reply.Null();
 }
 
-std::optional<Rows> QuerySeries(CommandContext& ctx, std::string_view key, const Series& series,
-                                const RangeQuery& query) {
-  return RunQuery(series.samples(), query, query.latest ? PendingSample(ctx, key, series) : std::nullopt);
+Rows QuerySeries(CommandContext& ctx, std::string_view key, const Series& series, const RangeQuery& query,
+                 ByteBudget& budget) {
+  if (query.latest && series.source && HasLinkInTransit(ctx, key, series)) budget.Fail(kLinkInTransit);
+  return RunQuery(series.samples(), query, budget, query.latest ? PendingSample(ctx, key, series) : std::nullopt);
 }
 
 void Get(CommandContext& ctx) {
@@ -157,6 +169,7 @@ void Get(CommandContext& ctx) {
     return ctx.reply.Error("ERR TSDB: wrong 3rd argument");
   const Series* series = ValueOrError<Series>(ctx, ctx.Find(ctx.argv[1]), kNoSeries);
   if (series == nullptr) return;
+  if (latest && series->source && HasLinkInTransit(ctx, ctx.argv[1], *series)) return ctx.reply.Error(kLinkInTransit);
   const std::optional<Sample> pending = latest ? PendingSample(ctx, ctx.argv[1], *series) : std::nullopt;
   const Samples& stored = series->samples();
   if (!pending && stored.empty()) return ctx.reply.Array(0);
@@ -200,7 +213,9 @@ void Read(CommandContext& ctx) {
   if (!args.ok()) return ctx.reply.Error(args.error());
 
   const RangeQuery query = {.interval = {.from = cursor}, .count = static_cast<uint64_t>(max_count)};
-  const Rows rows = series != nullptr ? RunQuery(series->samples(), query).value_or(Rows()) : Rows();
+  RequestBudget budget(ctx);
+  const Rows rows = series != nullptr ? RunQuery(series->samples(), query, budget) : Rows();
+  if (!budget.Check(ctx.reply)) return;
   const bool timed_out = deadline_us != 0 && MonotonicUs() >= deadline_us;
   if (rows.size() >= static_cast<uint64_t>(min_count) || timed_out || (was_found && series == nullptr))
     return ReplyWithRows(ctx.reply, rows);
@@ -219,6 +234,7 @@ void Info(CommandContext& ctx) {
   const std::string_view key = ctx.argv[1];
   const Series* series = ValueOrError<Series>(ctx, ctx.Find(key), kNoSeries);
   if (series == nullptr) return;
+  if (HasLinkInTransit(ctx, key, *series)) return ctx.reply.Error(kLinkInTransit);
   const bool debug = ctx.argv.size() == 3 && protocol::EqualsIgnoreCase(ctx.argv[2], "DEBUG");
   const Samples& samples = series->samples();
   const Settings& settings = series->settings;

@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "server/cluster/cluster_shell.h"
 #include "server/execution/commit_tracker.h"
 #include "server/types/time_series/commands.h"
 
@@ -30,6 +31,7 @@ void RemoveRule(Series& series, std::string_view destination) {
 }  // namespace
 
 const Series* PeekSeries(CommandContext& ctx, std::string_view key) {
+  ctx.services.commits.ShowOtherKey();
   const store::Viewer viewer = IsReplay(ctx.session) ? store::Viewer::kPrimary : store::Viewer::kClient;
   return ValueIf<Series>(ctx.db().Lookup(key, {store::Touch::kNo, viewer}));
 }
@@ -41,10 +43,21 @@ bool AreLinked(CommandContext& ctx, std::string_view source, std::string_view de
   return from != nullptr && from->FindRule(destination) != nullptr;
 }
 
+bool HasLinkInTransit(CommandContext& ctx, std::string_view key, const Series& series) {
+  if ((series.rules.empty() && !series.source) || ctx.services.cluster == nullptr || IsReplay(ctx.session))
+    return false;
+  const cluster::Core& core = ctx.services.cluster->core();
+  const cluster::Slot slot = cluster::SlotOf(key);
+  if (core.MigratingTo(slot) == nullptr && core.ImportingFrom(slot) == nullptr) return false;
+  const auto is_away = [&](const std::string& other) {
+    return cluster::SlotOf(other) == slot && !ctx.db().Peek(other);
+  };
+  return (series.source && is_away(*series.source)) || std::ranges::any_of(series.rules, is_away, &Rule::destination);
+}
+
 std::optional<Sample> PendingSample(CommandContext& ctx, std::string_view key, const Series& series) {
   const Series* source = series.source ? PeekSeries(ctx, *series.source) : nullptr;
   const Rule* rule = source != nullptr ? source->FindRule(key) : nullptr;
-  if (series.source) ctx.services.commits.ShowOtherKey();
   return rule != nullptr ? source->OpenResult(*rule) : std::nullopt;
 }
 
@@ -64,6 +77,8 @@ void CreateRule(CommandContext& ctx) {
   const Series* source = ValueOrError<Series>(ctx, ctx.FindForWrite(from), kNoSeries);
   const Series* destination = source != nullptr ? ValueOrError<Series>(ctx, ctx.FindForWrite(to), kNoSeries) : nullptr;
   if (destination == nullptr) return;
+  if (HasLinkInTransit(ctx, from, *source) || HasLinkInTransit(ctx, to, *destination))
+    return ctx.reply.Error(kLinkInTransit);
   if (HasSource(ctx, from, *source)) return ctx.reply.Error("ERR TSDB: the source key already has a source rule");
   if (HasSource(ctx, to, *destination)) return ctx.reply.Error("ERR TSDB: the destination key already has a src rule");
   if (HasDestination(ctx, to, *destination))
@@ -72,6 +87,8 @@ void CreateRule(CommandContext& ctx) {
   // Links that lost their other side end here, so that they do not pile up.
   std::vector<Rule> rules = source->rules;
   std::erase_if(rules, [&](const Rule& rule) { return !AreLinked(ctx, from, rule.destination); });
+  if (rules.size() >= kRulesMax && !IsReplay(ctx.session))
+    return ctx.reply.Error("ERR TSDB: a series can have at most 1024 rules");
   rules.push_back({.destination = std::string(to), .aggregator = *aggregator, .buckets = buckets});
   ChangeSeries(ctx, from, [&](Series& series) {
     series.rules = std::move(rules);
@@ -95,6 +112,11 @@ void DeleteRule(CommandContext& ctx) {
   ctx.Notify('d', "ts.deleterule:src", from);
   ctx.Notify('d', "ts.deleterule:dest", to);
   ctx.reply.Ok();
+}
+
+std::string_view RenameRefusal(CommandContext& ctx, std::string_view from) {
+  const Series* series = ValueIf<Series>(ctx.db().Peek(from));
+  return series != nullptr && HasLinkInTransit(ctx, from, *series) ? kLinkInTransit : "";
 }
 
 void OnRenamed(CommandContext& ctx, std::string_view from, std::string_view to) {

@@ -1,6 +1,7 @@
 #include "server/types/time_series/series.h"
 
 #include <algorithm>
+#include <array>
 #include <cmath>
 #include <utility>
 
@@ -18,6 +19,38 @@ double Resolve(DuplicatePolicy policy, double stored, double added) {
 
 }  // namespace
 
+bool Correction::IsPossible(Aggregator aggregator) {
+  using enum Aggregator;
+  return std::ranges::count(std::array{kMin, kMax, kSum, kCount, kFirst, kLast, kCountNan, kCountAll}, aggregator) != 0;
+}
+
+double Correction::Apply(Aggregator aggregator, double result) const {
+  using enum Aggregator;
+  const double old_part = before.Result(aggregator), new_part = after.Result(aggregator);
+  if (aggregator != kMin && aggregator != kMax && aggregator != kFirst && aggregator != kLast)
+    return result + (new_part - old_part);
+  if (after.count == 0) return result;
+  // The result is one sample's value. If that is none of the retained samples, it still counts.
+  if (result == old_part || aggregator == kLast) return new_part;
+  if (aggregator == kFirst) return result;
+  return aggregator == kMin ? std::min(result, new_part) : std::max(result, new_part);
+}
+
+void Correction::Apply(Accumulator& bucket) const {
+  if (bucket.count == 0 && bucket.nan_count == 0) {
+    bucket = after;
+    return;
+  }
+  bucket.count += after.count - std::min(after.count, before.count);
+  bucket.nan_count = std::max(bucket.nan_count + after.nan_count, before.nan_count) - before.nan_count;
+  bucket.sum += after.sum - before.sum;
+  bucket.sum_of_squares += after.sum_of_squares - before.sum_of_squares;
+  bucket.min = Apply(Aggregator::kMin, bucket.min);
+  bucket.max = Apply(Aggregator::kMax, bucket.max);
+  bucket.first.value = Apply(Aggregator::kFirst, bucket.first.value);
+  if (after.count > 0) bucket.last = after.last;
+}
+
 size_t Series::MemoryBytes() const {
   return sizeof(*this) + samples_.MemoryBytes() + label_bytes_ + rules.size() * sizeof(Rule);
 }
@@ -31,6 +64,11 @@ void Series::SetLabels(Labels labels) {
 const Rule* Series::FindRule(std::string_view destination) const {
   const auto rule = std::ranges::find(rules, destination, &Rule::destination);
   return rule == rules.end() ? nullptr : &*rule;
+}
+
+bool Series::IsPartlyDropped(const Rule& rule, int64_t time) const {
+  return settings.retention_ms > 0 && !samples_.empty() &&
+         std::max<int64_t>(rule.buckets.StartOf(time), 0) < samples_.last().time - settings.retention_ms;
 }
 
 void Series::ApplyRetention() {
@@ -53,11 +91,37 @@ Series::Added Series::Add(Sample sample, DuplicatePolicy policy, std::vector<Com
       return Added::kMixesNan;
     sample.value = Resolve(policy, stored->value, sample.value);
   }
-  samples_.Put(sample);
-  for (Rule& rule : rules)
-    appends ? Advance(rule, sample, compactions) : Recompute(rule, {sample.time, sample.time}, compactions);
+  if (appends) {
+    samples_.Put(sample);
+    for (Rule& rule : rules) Advance(rule, sample, compactions);
+  } else {
+    Insert(sample, compactions);
+  }
   ApplyRetention();
   return Added::kYes;
+}
+
+void Series::Insert(Sample late, std::vector<Compaction>& compactions) {
+  std::vector<std::optional<Accumulator>> before(rules.size());
+  for (size_t i = 0; i < rules.size(); ++i)
+    if (rules[i].open_start && IsPartlyDropped(rules[i], late.time))
+      before[i] = Accumulate(rules[i].buckets, rules[i].buckets.StartOf(late.time));
+  samples_.Put(late);
+  for (size_t i = 0; i < rules.size(); ++i) {
+    if (before[i])
+      Correct(rules[i], rules[i].buckets.StartOf(late.time), *before[i], compactions);
+    else
+      Recompute(rules[i], {late.time, late.time}, compactions);
+  }
+}
+
+void Series::Correct(Rule& rule, int64_t start, const Accumulator& before, std::vector<Compaction>& compactions) const {
+  const Correction correction = {before, Accumulate(rule.buckets, start)};
+  if (start == rule.open_start)
+    correction.Apply(rule.open);
+  else if (Correction::IsPossible(rule.aggregator))
+    compactions.push_back(
+        {.destination = rule.destination, .corrected = {{std::max<int64_t>(start, 0), rule.aggregator, correction}}});
 }
 
 uint64_t Series::Delete(Interval interval, std::vector<Compaction>& compactions) {
@@ -73,6 +137,9 @@ uint64_t Series::Delete(Interval interval, std::vector<Compaction>& compactions)
 void Series::Apply(const Compaction& compaction) {
   if (compaction.erased) samples_.Erase(*compaction.erased);
   for (const Sample& sample : compaction.samples) samples_.Put(sample);
+  if (const auto& corrected = compaction.corrected)
+    if (const std::optional<Sample> old = samples_.First({corrected->time, corrected->time}, Direction::kForward))
+      samples_.Put({old->time, corrected->correction.Apply(corrected->aggregator, old->value)});
   ApplyRetention();
 }
 
@@ -123,7 +190,8 @@ void Series::Reopen(Rule& rule) const {
 void Series::Recompute(Rule& rule, Interval changed, std::vector<Compaction>& compactions) const {
   const Buckets& buckets = rule.buckets;
   if (rule.aggregator == Aggregator::kTimeWeighted) {
-    if (const auto before = ValidSampleBefore(samples_, changed.from)) changed.from = before->time;
+    if (const auto before = ValidSampleBefore(samples_, changed.from); before && !IsPartlyDropped(rule, before->time))
+      changed.from = before->time;
     if (const auto after = ValidSampleAfter(samples_, changed.to)) changed.to = after->time;
   }
   // After a deletion, a closed bucket may be the open one again.
@@ -137,7 +205,8 @@ void Series::Recompute(Rule& rule, Interval changed, std::vector<Compaction>& co
     const int64_t end = std::min(buckets.EndOf(last_start), *rule.open_start);
     const RangeQuery query = {
         .interval = {std::max<int64_t>(from, 0), end}, .aggregators = {rule.aggregator}, .buckets = buckets};
-    const Rows rows = RunQuery(samples_, query).value_or(Rows());
+    ByteBudget unlimited;
+    const Rows rows = RunQuery(samples_, query, unlimited);
     for (size_t row = 0; row < rows.size() && rows.times[row] < end; ++row)
       compaction.samples.push_back({rows.times[row], rows.values[row]});
   }

@@ -43,11 +43,28 @@ struct Rule {
   Accumulator open;
 };
 
+// The change of a bucket whose older samples are past the retention. `before` and `after` cover the retained ones.
+struct Correction {
+  // Whether the bucket's result can be corrected without its older samples.
+  static bool IsPossible(Aggregator aggregator);
+  double Apply(Aggregator aggregator, double result) const;
+  void Apply(Accumulator& bucket) const;
+
+  Accumulator before, after;
+};
+
 // What a change of a series means for the destination of one of its rules.
 struct Compaction {
   std::string destination;
   std::optional<Interval> erased;  // first
   std::vector<Sample> samples;
+  // In place of those, for a bucket that cannot be computed again.
+  struct Corrected {
+    int64_t time;
+    Aggregator aggregator;
+    Correction correction;
+  };
+  std::optional<Corrected> corrected;
 };
 
 class Series final : public TypedValue<Series, kType> {
@@ -65,6 +82,8 @@ class Series final : public TypedValue<Series, kType> {
 
   const Samples& samples() const { return samples_; }
   const Rule* FindRule(std::string_view destination) const;
+  // Whether the rule's bucket at this time begins before the retention period.
+  bool IsPartlyDropped(const Rule& rule, int64_t time) const;
   // The result of the rule's open bucket so far.
   std::optional<Sample> OpenResult(const Rule& rule, std::optional<Sample> next = {}) const;
 
@@ -82,8 +101,11 @@ class Series final : public TypedValue<Series, kType> {
   std::optional<std::string> source;
 
  private:
+  // For a sample that is not later than the last one.
+  void Insert(Sample late, std::vector<Compaction>& compactions);
   void Advance(Rule& rule, Sample appended, std::vector<Compaction>& compactions) const;
   void Recompute(Rule& rule, Interval changed, std::vector<Compaction>& compactions) const;
+  void Correct(Rule& rule, int64_t start, const Accumulator& before, std::vector<Compaction>& compactions) const;
   void Reopen(Rule& rule) const;
   Accumulator Accumulate(const Buckets& buckets, int64_t start) const;
   Accumulator OpenBucket(const Rule& rule) const;

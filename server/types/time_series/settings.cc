@@ -74,7 +74,7 @@ Labels NextLabels(protocol::ArgReader& args) {
 std::optional<GivenSettings> ReadSettings(CommandContext& ctx) {
   protocol::ArgReader args(ctx.argv, 2);
   GivenSettings given;
-  while (args.HasNext()) given.ReadNext(args);
+  while (args.HasNext()) given.ReadNext(ctx, args);
   if (args.ok()) return given;
   ctx.reply.Error(args.error());
   return std::nullopt;
@@ -84,7 +84,7 @@ std::optional<GivenSettings> ReadSettings(CommandContext& ctx) {
 
 std::span<const config::Option> Options() { return kOptions; }
 
-void GivenSettings::ReadNext(protocol::ArgReader& args) {
+void GivenSettings::ReadNext(const CommandContext& ctx, protocol::ArgReader& args) {
   if (args.Check("RETENTION")) {
     retention_ms = args.NextIntBetween(0, INT64_MAX, "ERR TSDB: Couldn't parse RETENTION");
   } else if (args.Check("CHUNK_SIZE")) {
@@ -109,6 +109,8 @@ void GivenSettings::ReadNext(protocol::ArgReader& args) {
     ignored_difference = difference;
   } else if (args.Check("LABELS")) {
     labels = NextLabels(args);
+    if (labels->size() > kLabelsMax && !IsReplay(ctx.session))
+      args.Fail("ERR TSDB: a series can have at most 4096 labels");
   } else {
     args.Skip();
   }

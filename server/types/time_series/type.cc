@@ -158,6 +158,7 @@ const TypeDescriptor kType = {
       return std::make_unique<LabelIndex>(services.keyspace);
     },
     .renamed = OnRenamed,
+    .rename_refusal = RenameRefusal,
 };
 
 }  // namespace tessera::time_series

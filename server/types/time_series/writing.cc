@@ -32,16 +32,37 @@ void WriteCompactions(CommandContext& ctx, std::string_view source, const std::v
     destination->Apply(compaction);
     if (!destination.Commit()) continue;
     ctx.SignalKey(compaction.destination);
-    if (!compaction.samples.empty()) ctx.Notify('d', "ts.add:dest", compaction.destination);
+    if (!compaction.samples.empty() || compaction.corrected) ctx.Notify('d', "ts.add:dest", compaction.destination);
   }
 }
 
+bool HasDestinationInTransit(CommandContext& ctx, std::string_view key, const Series* series) {
+  return series != nullptr && !series->rules.empty() && HasLinkInTransit(ctx, key, *series);
+}
+
+// Whether a rule that passes `test` has a bucket at this time that is partly past the retention.
+template <typename Test>
+bool HasPartlyDroppedBucket(CommandContext& ctx, std::string_view key, const Series& series, int64_t time, Test test) {
+  return !IsReplay(ctx.session) && std::ranges::any_of(series.rules, [&](const Rule& rule) {
+    return series.IsPartlyDropped(rule, time) && test(rule) && AreLinked(ctx, key, rule.destination);
+  });
+}
+
+// The sample would change a written bucket, whose result can be neither computed again nor corrected.
+bool IsTooLate(CommandContext& ctx, std::string_view key, const Series& series, int64_t time) {
+  return HasPartlyDroppedBucket(ctx, key, series, time, [time](const Rule& rule) {
+    return !Correction::IsPossible(rule.aggregator) && rule.open_start && rule.buckets.StartOf(time) < *rule.open_start;
+  });
+}
+
 // Adds a sample to a series that exists, and replies. Returns whether the series changed.
-bool AddSample(CommandContext& ctx, std::string_view key, Sample sample, std::optional<DuplicatePolicy> policy,
-               std::string_view event) {
+bool AddSample(CommandContext& ctx, std::string_view key, const Series& stored, Sample sample,
+               std::optional<DuplicatePolicy> policy, std::string_view event) {
+  const bool too_late = IsTooLate(ctx, key, stored, sample.time);
   std::vector<Compaction> compactions;
   Edit<Series> series(ctx, key);
-  const Series::Added added = series->Add(sample, policy.value_or(series->settings.policy), compactions);
+  const Series::Added added =
+      too_late ? Series::Added::kTooOld : series->Add(sample, policy.value_or(series->settings.policy), compactions);
   const int64_t time = added == Series::Added::kIgnored ? series->samples().last().time : sample.time;
   if (!series.Commit(added == Series::Added::kYes)) return false;
   switch (added) {
@@ -72,8 +93,9 @@ const Series* FindOrCreate(CommandContext& ctx, const GivenSettings& given) {
   const std::string_view key = ctx.argv[1];
   if (!ctx.FindForWrite(key) && !CreateSeries(ctx, key, given)) return nullptr;
   const Series* series = ValueIf<Series>(ctx.FindForWrite(key));
-  if (series == nullptr) ctx.reply.Error(kNotASeries);
-  return series;
+  if (series != nullptr && !HasDestinationInTransit(ctx, key, series)) return series;
+  ctx.reply.Error(series == nullptr ? kNotASeries : kLinkInTransit);
+  return nullptr;
 }
 
 void Increment(CommandContext& ctx, double sign, std::string_view event) {
@@ -87,7 +109,7 @@ void Increment(CommandContext& ctx, double sign, std::string_view event) {
     if (args.Check("TIMESTAMP"))
       time = NextSampleTime(ctx, args);
     else
-      given.ReadNext(args);
+      given.ReadNext(ctx, args);
   }
   if (!args.ok()) return ctx.reply.Error(args.error());
   const Series* series = FindOrCreate(ctx, given);
@@ -96,7 +118,7 @@ void Increment(CommandContext& ctx, double sign, std::string_view event) {
   if (time < last.time)
     return ctx.reply.Error("ERR TSDB: timestamp must be equal to or higher than the maximum existing timestamp");
   if (std::isnan(last.value)) return ctx.reply.Error("ERR TSDB: cannot increment/decrement NaN value");
-  if (AddSample(ctx, ctx.argv[1], {time, last.value + sign * increment}, DuplicatePolicy::kLast, event))
+  if (AddSample(ctx, ctx.argv[1], *series, {time, last.value + sign * increment}, DuplicatePolicy::kLast, event))
     ctx.Propagate({event, ctx.argv[1], ctx.argv[2], "TIMESTAMP", NumberText(time)});
 }
 
@@ -106,9 +128,10 @@ void Add(CommandContext& ctx) {
   protocol::ArgReader args(ctx.argv, 2);
   const Sample sample = NextSample(ctx, args);
   GivenSettings given;
-  while (args.HasNext()) given.ReadNext(args);
+  while (args.HasNext()) given.ReadNext(ctx, args);
   if (!args.ok()) return ctx.reply.Error(args.error());
-  if (FindOrCreate(ctx, given) == nullptr || !AddSample(ctx, ctx.argv[1], sample, given.on_duplicate, "ts.add")) return;
+  const Series* series = FindOrCreate(ctx, given);
+  if (series == nullptr || !AddSample(ctx, ctx.argv[1], *series, sample, given.on_duplicate, "ts.add")) return;
   if (given.on_duplicate)
     ctx.Propagate(
         {"TS.ADD", ctx.argv[1], NumberText(sample.time), ctx.argv[3], "ON_DUPLICATE", NameOf(*given.on_duplicate)});
@@ -118,6 +141,10 @@ void Add(CommandContext& ctx) {
 
 void AddMany(CommandContext& ctx) {
   if (ctx.argv.size() % 3 != 1) return RefuseArity(ctx);
+  // Clients repeat the whole command after TRYAGAIN, so it must not have added a sample.
+  for (size_t at = 1; at < ctx.argv.size() && ctx.keyspace.cluster(); at += 3)
+    if (HasDestinationInTransit(ctx, ctx.argv[at], ValueIf<Series>(ctx.db().Peek(ctx.argv[at]))))
+      return ctx.reply.Error(kLinkInTransit);
   const NumberText now(ctx.now.unix_ms);
   std::vector<std::string_view> command = {"TS.MADD"};
   ctx.reply.Array(static_cast<int64_t>(ctx.argv.size() / 3));
@@ -125,10 +152,11 @@ void AddMany(CommandContext& ctx) {
     const std::string_view key = ctx.argv[at], time = ctx.argv[at + 1];
     protocol::ArgReader args(ctx.argv, at + 1);
     const Sample sample = NextSample(ctx, args);
-    if (ValueIf<Series>(ctx.FindForWrite(key)) == nullptr) args.Fail(kNotASeries);
+    const Series* series = ValueIf<Series>(ctx.FindForWrite(key));
+    if (series == nullptr) args.Fail(kNotASeries);
     if (!args.ok())
       ctx.reply.Error(args.error());
-    else if (AddSample(ctx, key, sample, std::nullopt, "ts.add"))
+    else if (AddSample(ctx, key, *series, sample, std::nullopt, "ts.add"))
       command.insert(command.end(), {key, time == "*" ? now : time, ctx.argv[at + 2]});
   }
   if (command.size() > 1) ctx.PropagateIn(ctx.session.db, command);
@@ -143,7 +171,19 @@ void Delete(CommandContext& ctx) {
   protocol::ArgReader args(ctx.argv, 2);
   const Interval interval = NextInterval(args);
   if (!args.ok()) return ctx.reply.Error(args.error());
-  if (ValueOrError<Series>(ctx, ctx.FindForWrite(key), kNoSeries) == nullptr) return;
+  const Series* stored = ValueOrError<Series>(ctx, ctx.FindForWrite(key), kNoSeries);
+  if (stored == nullptr) return;
+  if (HasDestinationInTransit(ctx, key, stored)) return ctx.reply.Error(kLinkInTransit);
+  // Without the latest samples, the bucket of an earlier one is computed again.
+  int64_t earliest = interval.from;
+  if (const Samples& samples = stored->samples(); !samples.empty() && interval.to >= samples.last().time)
+    if (const std::optional<Sample> last = samples.First({0, interval.from - 1}, Direction::kReverse);
+        last && interval.from <= samples.last().time)
+      earliest = last->time;
+  if (HasPartlyDroppedBucket(ctx, key, *stored, earliest, [](const Rule&) { return true; }))
+    return ctx.reply.Error(
+        "ERR TSDB: Can't delete an event which is older than retention time, in such case no valid way to update the "
+        "downsample");
   std::vector<Compaction> compactions;
   Edit<Series> series(ctx, key);
   const uint64_t deleted = series->Delete(interval, compactions);

@@ -33,11 +33,23 @@ void Reserve(CommandContext& ctx) {
   if (CreateKey(ctx, ctx.argv[1], std::move(sketch))) ctx.reply.Ok();
 }
 
+// The steps to hash the command's items for each row.
+double CountingSteps(const CommandContext& ctx, const Shape& shape) {
+  return HashingSteps(ctx.argv.subspan(2)) * static_cast<double>(shape.depth);
+}
+
+// The steps to find so many items among the top k.
+double ListSteps(size_t items, const Shape& shape) {
+  constexpr double kEntriesPerStep = 8;
+  return static_cast<double>(items) * static_cast<double>(shape.k) / kEntriesPerStep;
+}
+
 void AddItems(CommandContext& ctx, bool with_increments) {
   constexpr int64_t kIncrementMax = 100'000;
   constexpr std::string_view kBadIncrement =
       "TopK: increment must be an integer greater or equal to 0 and smaller or equal to 100,000";
-  if (ValueOrError<Sketch>(ctx, ctx.FindForWrite(ctx.argv[1]), kNoKey) == nullptr) return;
+  const Sketch* before = ValueOrError<Sketch>(ctx, ctx.FindForWrite(ctx.argv[1]), kNoKey);
+  if (before == nullptr) return;
   std::vector<std::pair<std::string_view, int64_t>> increments;
   ArgReader args(ctx.argv, 2);
   while (args.HasNext()) {
@@ -45,6 +57,13 @@ void AddItems(CommandContext& ctx, bool with_increments) {
     increments.emplace_back(item, with_increments ? args.NextIntBetween(0, kIncrementMax, kBadIncrement) : 1);
   }
   if (!args.ok()) return ctx.reply.Error(args.error());
+  // Each unit of an increment may draw a random number in each row.
+  constexpr double kDrawsPerStep = 4;
+  const Shape& shape = before->shape();
+  double draws = 0;
+  for (const auto& [item, increment] : increments)
+    draws += static_cast<double>(increment) * static_cast<double>(shape.depth);
+  if (!CheckSteps(ctx, CountingSteps(ctx, shape) + ListSteps(increments.size(), shape) + draws / kDrawsPerStep)) return;
   Edit<Sketch> sketch(ctx, ctx.argv[1]);
   ctx.reply.Array(static_cast<int64_t>(increments.size()));
   for (const auto& [item, increment] : increments) {
@@ -62,14 +81,14 @@ const Sketch* FindSketch(CommandContext& ctx) { return ValueOrError<Sketch>(ctx,
 
 void Query(CommandContext& ctx) {
   const Sketch* sketch = FindSketch(ctx);
-  if (sketch == nullptr) return;
+  if (sketch == nullptr || !CheckSteps(ctx, ListSteps(ctx.argv.size() - 2, sketch->shape()))) return;
   ctx.reply.Array(static_cast<int64_t>(ctx.argv.size() - 2));
   for (const std::string_view item : ctx.argv.subspan(2)) ctx.reply.Bool(sketch->IsTop(item));
 }
 
 void Count(CommandContext& ctx) {
   const Sketch* sketch = FindSketch(ctx);
-  if (sketch == nullptr) return;
+  if (sketch == nullptr || !CheckSteps(ctx, CountingSteps(ctx, sketch->shape()))) return;
   ctx.reply.Array(static_cast<int64_t>(ctx.argv.size() - 2));
   for (const std::string_view item : ctx.argv.subspan(2)) ctx.reply.Integer(sketch->Count(item));
 }

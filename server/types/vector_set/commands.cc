@@ -173,7 +173,8 @@ struct QueryOptions {
   bool with_scores = false, with_attributes = false;
 };
 
-void ParseQueryOptions(ArgReader& args, QueryOptions& options) {
+void ParseQueryOptions(ArgReader& args, QueryOptions& options, ByteBudget& budget) {
+  constexpr size_t kCompiledBytesPerByte = 128;
   const auto next_count = [&args](int64_t max, std::string_view error) {
     return static_cast<size_t>(args.NextIntBetween(1, max, error));
   };
@@ -194,7 +195,10 @@ void ParseQueryOptions(ArgReader& args, QueryOptions& options) {
       options.search.radius = 2 * args.NextDouble("ERR invalid EPSILON");
       if (options.search.radius <= 0) args.Fail("ERR invalid EPSILON");
     } else if (args.Check("FILTER", 1)) {
-      if (const auto near = options.filter.emplace(args.Next()).error())
+      const std::string_view expression = args.Next();
+      if (!budget.Take(expression.size(), kCompiledBytesPerByte))
+        args.Fail(budget.error());
+      else if (const auto near = options.filter.emplace(expression, kStepsMax).error())
         args.Fail(fmt::format("ERR syntax error in FILTER expression near: {}", *near));
     } else if (!args.Check("NOTHREAD")) {
       args.Fail("ERR syntax error in VSIM command");
@@ -210,7 +214,8 @@ void Similar(CommandContext& ctx) {
   ArgReader args(ctx.argv, 2);
   const std::vector<float> vector = NextQuery(args, set);
   QueryOptions options;
-  ParseQueryOptions(args, options);
+  RequestBudget budget(ctx);
+  ParseQueryOptions(args, options, budget);
   if (!args.ok()) return ctx.reply.Error(args.error());
 
   vectors::Search& search = options.search;
@@ -223,6 +228,7 @@ void Similar(CommandContext& ctx) {
     };
   }
   const std::vector<vectors::Neighbour> nearest = set.Find(vector, search);
+  if (options.filter && options.filter->exhausted()) return ctx.reply.Error(kTooManySteps);
 
   const int details = options.with_scores + options.with_attributes;
   const bool as_map = details > 0 && ctx.reply.version() == 3;
@@ -351,9 +357,16 @@ void RandomMember(CommandContext& ctx) {
   const Members& members = found.set->members;
   const auto draw = [&ctx](Slot below) { return static_cast<Slot>(ctx.keyspace.RandomBelow(below)); };
   if (*count < 0) {
+    constexpr size_t kFramingBytes = 16;
+    RequestBudget budget(ctx);
+    const protocol::ReplyWriter::Deferred start = ctx.reply.Here();
+    budget.Take(static_cast<size_t>(-*count), kFramingBytes);
     ctx.reply.Array(-*count);
-    for (int64_t i = 0; i < -*count && !ctx.ReplyIsLost(i); ++i) ctx.reply.Bulk(members[draw(members.size())].name);
-    return;
+    for (int64_t i = 0; i < -*count && !budget.exceeded() && !ctx.ReplyIsLost(i); ++i)
+      if (const std::string& name = members[draw(members.size())].name; budget.Take(name.size())) ctx.reply.Bulk(name);
+    if (!budget.exceeded()) return;
+    ctx.reply.Discard(start);
+    return ctx.reply.Error(budget.error());
   }
   // The first steps of a Fisher-Yates shuffle. The map holds the positions that differ from the identity.
   const auto distinct = static_cast<Slot>(std::min<int64_t>(*count, members.size()));

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cctype>
 #include <cmath>
+#include <cstring>
 
 namespace tessera::vector_set {
 
@@ -30,7 +31,16 @@ bool AreEqual(Arg a, Arg b) {
 
 bool IsIn(Arg a, Arg b) {
   if (b.items != nullptr) return std::ranges::any_of(*b.items, [&a](Arg item) { return AreEqual(a, item); });
-  return a.kind == Kind::kString && b.kind == Kind::kString && b.text.find(a.text) != std::string_view::npos;
+  // Unlike find, memmem takes linear time.
+  return a.kind == Kind::kString && b.kind == Kind::kString &&
+         (a.text.empty() || memmem(b.text.data(), b.text.size(), a.text.data(), a.text.size()) != nullptr);
+}
+
+constexpr size_t kFilterBytesPerStep = 8;
+
+uint64_t StepsFor(Arg a, Arg b) {
+  const uint64_t comparisons = b.items != nullptr ? b.items->size() : 1;
+  return 1 + comparisons * (1 + a.text.size() / kFilterBytesPerStep) + b.text.size() / kFilterBytesPerStep;
 }
 
 constexpr int kPower = 5, kNot = 6;
@@ -90,14 +100,16 @@ size_t WordSize(std::string_view text, std::string_view also) {
 
 }  // namespace
 
-Filter::Filter(std::string_view expression) { error_ = Compile(expression); }
+Filter::Filter(std::string_view expression, uint64_t steps_max) : steps_left_(steps_max) {
+  error_ = Compile(expression);
+}
 
 // On failure, `rest` begins with the bad token, or is empty if a string or list has no end.
 std::optional<Filter::Step> Filter::TakeOperand(std::string_view& rest) {
   if (TakePrefix(rest, ".")) {
     const std::string_view name = rest.substr(0, WordSize(rest, "_-"));
     rest.remove_prefix(name.size());
-    return Step{.is_field = true, .operand = {.text = name}};
+    return Step{.field = fields_.try_emplace(name, fields_.size()).first->second, .operand = {.text = name}};
   }
   if (TakePrefix(rest, "[")) {
     std::vector<Operand>& items = constants_.lists.emplace_front();
@@ -153,18 +165,33 @@ std::optional<std::string_view> Filter::Compile(std::string_view expression) {
   return wants_operand || !waiting.empty() ? std::optional(expression) : std::nullopt;
 }
 
+bool Filter::Spend(uint64_t steps) {
+  steps_left_ -= std::min(steps_left_, steps);
+  return !exhausted();
+}
+
 bool Filter::Matches(std::string_view attributes) {
+  constexpr uint64_t kFreeStepsPerElement = 1000;
+  if (exhausted()) return false;
+  steps_left_ += kFreeStepsPerElement + attributes.size();
   OperandStorage storage;
   stack_.clear();
+  values_.assign(fields_.size(), std::nullopt);
+  if (!Spend(steps_.size())) return false;
   for (const Step& step : steps_) {
     if (step.operation != nullptr) {
       const Operand right = stack_.back();
       if (step.operation->precedence != kNot) stack_.pop_back();
+      if (!Spend(StepsFor(stack_.back(), right))) return false;
       stack_.back() = {.number = step.operation->apply(stack_.back(), right)};
+    } else if (step.field) {
+      std::optional<Operand>& value = values_[*step.field];
+      if (!value && Spend(attributes.size() / kFilterBytesPerStep))
+        value = ReadField(attributes, step.operand.text, storage);
+      if (!value) return false;
+      stack_.push_back(*value);
     } else {
-      const auto operand = step.is_field ? ReadField(attributes, step.operand.text, storage) : step.operand;
-      if (!operand) return false;
-      stack_.push_back(*operand);
+      stack_.push_back(step.operand);
     }
   }
   return IsTrue(stack_.back());

@@ -227,6 +227,25 @@ def a_replica_does_what_its_primary_did(options):
             equal(plain(replica.call("JSON.MGET", "d", "e", ".")), expected, vendor.decode())
 
 
+@case
+def a_replica_needs_no_regular_expressions(options):
+    primary = Server(options.server, appendonly="yes", appendfsync="always", **DEBUG).start()
+    replica = Server(options.server, replicaof=[primary.host, primary.port], **DEBUG).start()
+    wait_until_caught_up(primary, replica)
+    some = '[?(@.s=~"(?<n>a)")]'
+    check(primary.client(), [
+        ('JSON.SET d $ {"l":[{"s":"a"},{"s":"b"},{"s":"ca","v":[]}],"n":1.1}', "OK"), ("EXPIRE d 1000", 1),
+        (f"JSON.SET d $.l{some}.v [1]", "OK"), (f"JSON.ARRAPPEND d l{some}.v 2", 2), (f"JSON.MERGE d $..{some} {{\"m\":1}}", "OK"),
+        (f"JSON.MSET e $ 1 d $.l{some}.m 2", "OK"), ("JSON.CLEAR d $.l[?match(@.s,'a')].m", 1), ("JSON.NUMPOWBY d $.n 2", "[1.2100000000000002]"),
+        (f"JSON.DEL d $.l{some}.s", 2), ("JSON.GET d $.l", '[[{"m":0},{"s":"b"},{"v":[1,2],"m":2}]]'),
+    ])  # fmt: skip
+    wait_until_caught_up(primary, replica)
+    equal(replica.call("DEBUG", "DIGEST"), primary.call("DEBUG", "DIGEST"))
+    with open(primary.path("appendonlydir", "appendonly.aof.1.incr.aof"), "rb") as log:
+        stream = log.read()
+    assert b"[?" not in stream and b"NUMPOWBY" not in stream and b"$.l\r\n" in stream, stream
+
+
 def records(count):
     return {f"user:{i}": {"id": i, "name": f"name {i}", "text": "x" * (i % 1500), "scores": [i, 0.5]} for i in range(count)}
 

@@ -13,7 +13,8 @@ namespace tessera::search::aggregate {
 
 class Expression::Parser {
  public:
-  Parser(std::string_view text, const Names& names, std::string& error) : text_(text), names_(names), error_(error) {}
+  Parser(std::string_view text, const Names& names, ByteBudget& budget, std::string& error)
+      : text_(text), names_(names), budget_(budget), error_(error) {}
 
   Expression ParseAll() {
     Expression expression = ParseBinary(0, 0);
@@ -104,6 +105,7 @@ class Expression::Parser {
   }
 
   Expression ParseOperand(int depth) {
+    if (!budget_.Take(3 * sizeof(Expression))) return Fail(std::string(budget_.error()));  // with its operator
     if (Take('(')) {
       Expression inner = ParseBinary(0, depth + 1);
       return Take(')') ? std::move(inner) : SyntaxError();
@@ -142,6 +144,7 @@ class Expression::Parser {
   Expression ParseParameter() {
     const std::string name = TakeName();
     const std::optional<std::string_view> value = names_.parameter(name);
+    if (value && !budget_.Take(value->size())) return Fail(std::string(budget_.error()));
     return value ? Constant(Value::String(std::string(*value))) : Fail("No such parameter `" + name + "`");
   }
 
@@ -191,31 +194,36 @@ class Expression::Parser {
   std::string_view text_;
   size_t at_ = 0;
   const Names& names_;
+  ByteBudget& budget_;
   std::string& error_;
 };
 
-Expression Expression::Parse(std::string_view text, const Names& names, std::string& error) {
-  return Parser(text, names, error).ParseAll();
+Expression Expression::Parse(std::string_view text, const Names& names, ByteBudget& budget, std::string& error) {
+  return Parser(text, names, budget, error).ParseAll();
 }
 
-Value Expression::Evaluate(const Row& row, std::string& error) const {
+Value Expression::Evaluate(const Row& row, ByteBudget& budget, std::string& error) const {
   if (!error.empty()) return {};
-  const auto holds = [&](size_t operand) { return operands_[operand].Evaluate(row, error).IsTrue(); };
+  const auto hold = [&](size_t bytes) {
+    if (!budget.Take(bytes) && error.empty()) error = budget.error();
+    return error.empty();
+  };
+  const auto holds = [&](size_t operand) { return operands_[operand].Evaluate(row, budget, error).IsTrue(); };
   switch (operation_) {
     case Operation::kConstant:
-      return constant_;
+      return hold(constant_.text.size()) ? constant_ : Value();
     case Operation::kColumn:
       if (row[column_].is(Value::Kind::kMissing))
         error =
             "Could not find the value for a parameter name, consider using EXISTS if applicable for " + constant_.text;
-      return row[column_];
+      return hold(row[column_].text.size()) ? row[column_] : Value();
     case Operation::kExists: {
       const Expression& operand = operands_[0];
       return Value::Number(operand.operation_ == Operation::kColumn ? !row[operand.column_].absent()
-                                                                    : !operand.Evaluate(row, error).absent());
+                                                                    : !operand.Evaluate(row, budget, error).absent());
     }
     case Operation::kCase:
-      return operands_[holds(0) ? 1 : 2].Evaluate(row, error);
+      return operands_[holds(0) ? 1 : 2].Evaluate(row, budget, error);
     case Operation::kNot:
       return Value::Number(!holds(0));
     case Operation::kOr:
@@ -225,11 +233,12 @@ Value Expression::Evaluate(const Row& row, std::string& error) const {
     case Operation::kCall: {
       std::vector<Value> arguments;
       arguments.reserve(operands_.size());
-      for (const Expression& operand : operands_) arguments.push_back(operand.Evaluate(row, error));
-      return error.empty() ? CallFunction(*function_, arguments, error) : Value();
+      for (const Expression& operand : operands_) arguments.push_back(operand.Evaluate(row, budget, error));
+      Value result = error.empty() ? CallFunction(*function_, arguments, error) : Value();
+      return hold(result.MemoryBytes()) ? std::move(result) : Value();
     }
     default: {
-      const Value a = operands_[0].Evaluate(row, error), b = operands_[1].Evaluate(row, error);
+      const Value a = operands_[0].Evaluate(row, budget, error), b = operands_[1].Evaluate(row, budget, error);
       if (!error.empty()) return {};
       return operation_ < Operation::kAdd ? Compare(a, b, error) : Calculate(a, b, error);
     }

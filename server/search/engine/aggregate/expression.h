@@ -12,6 +12,7 @@
 #include <string_view>
 #include <vector>
 
+#include "server/base/byte_budget.h"
 #include "server/search/engine/aggregate/value.h"
 
 namespace tessera::search::aggregate {
@@ -25,9 +26,10 @@ class Expression {
     std::function<std::optional<std::string_view>(std::string_view)> parameter;
   };
 
-  // Both set `error`, which must be empty, if they fail.
-  static Expression Parse(std::string_view text, const Names& names, std::string& error);
-  Value Evaluate(const Row& row, std::string& error) const;
+  // Both set `error`, which must be empty, if they fail. The expression stays in the budget, and so does every value
+  // that an evaluation makes.
+  static Expression Parse(std::string_view text, const Names& names, ByteBudget& budget, std::string& error);
+  Value Evaluate(const Row& row, ByteBudget& budget, std::string& error) const;
 
  private:
   class Parser;

@@ -36,12 +36,13 @@ Value Contains(Arguments in, std::string& /*error*/) {
   const std::string &text = in[0].text, &part = in[1].text;
   if (part.empty()) return Count(text.size() + 1);
   // Knuth-Morris-Pratt, because overlapping matches would make repeated searches quadratic.
-  std::vector<size_t> border(part.size());
+  if (part.size() > text.size()) return Count(0);
+  std::vector<uint32_t> border(part.size());
   const auto advance = [&](size_t matched, char c) {
     while (matched > 0 && (matched == part.size() || part[matched] != c)) matched = border[matched - 1];
     return matched + (part[matched] == c ? 1 : 0);
   };
-  for (size_t i = 1; i < part.size(); ++i) border[i] = advance(border[i - 1], part[i]);
+  for (size_t i = 1; i < part.size(); ++i) border[i] = static_cast<uint32_t>(advance(border[i - 1], part[i]));
   size_t count = 0, matched = 0;
   for (const char c : text) {
     matched = advance(matched, c);
@@ -84,9 +85,17 @@ Value Format(Arguments in, std::string& error) {
   return Value::String(std::move(out));
 }
 
+// Each byte once, so that a search for them takes a bounded time for each byte of a text.
+std::string DistinctBytes(std::string_view bytes) {
+  std::string distinct;
+  for (const char byte : bytes)
+    if (distinct.find(byte) == std::string::npos) distinct += byte;
+  return distinct;
+}
+
 Value Split(Arguments in, std::string& /*error*/) {
-  const std::string_view separators = in.size() > 1 ? std::string_view(in[1].text) : ",";
-  const std::string_view strip = in.size() > 2 ? std::string_view(in[2].text) : " ";
+  const std::string separators = in.size() > 1 ? DistinctBytes(in[1].text) : ",";
+  const std::string strip = in.size() > 2 ? DistinctBytes(in[2].text) : " ";
   std::vector<Value> parts;
   for (std::string_view rest = in[0].text; !rest.empty() && parts.size() < kSplitPartsMax;) {
     const std::string_view part = rest.substr(0, rest.find_first_of(separators));

@@ -48,7 +48,8 @@ class Pipeline::Builder {
     if (const std::optional<size_t> from = Find(load.source); from && *from < source_.computed.size()) {
       // The query computes this property, so the new name is a copy of it.
       const Expression::Names names = {.column = [from](std::string_view) { return from; }, .parameter = nullptr};
-      pipeline_.stages_.push_back(ApplyStage(Expression::Parse("@it", names, error_), AddColumn(load.alias)));
+      pipeline_.stages_.push_back(
+          ApplyStage(Expression::Parse("@it", names, *source_.budget, error_), AddColumn(load.alias)));
     } else {
       pipeline_.inputs_.push_back({.source = load.source, .column = AddColumn(load.alias), .in_load = true});
     }
@@ -79,7 +80,8 @@ class Pipeline::Builder {
     const auto column = [&](std::string_view name) {
       return only_loaded && !Find(name) && !source_.is_sortable(name) ? std::nullopt : FindOrLoad(name);
     };
-    return Expression::Parse(step.expression, {.column = column, .parameter = source_.parameter}, error_);
+    return Expression::Parse(step.expression, {.column = column, .parameter = source_.parameter}, *source_.budget,
+                             error_);
   }
 
   std::unique_ptr<Stage> StageOf(size_t index) {
@@ -97,7 +99,9 @@ class Pipeline::Builder {
       case Step::Kind::kSort: {
         std::vector<SortColumn> order;
         order.reserve(step.properties.size());
-        for (const Step::Property& by : step.properties) order.push_back({Require(by.name), by.descending});
+        for (const Step::Property& by : step.properties)
+          if (const size_t column = Require(by.name); std::ranges::count(order, column, &SortColumn::column) == 0)
+            order.push_back({column, by.descending});
         return SortStage(std::move(order), SortedRowsNeeded(index));
       }
       default:
@@ -146,8 +150,9 @@ class Pipeline::Builder {
 };
 
 Pipeline::Pipeline(const Steps& steps, const Source& source) {
-  progress_.held_bytes_max = source.bytes_max;
+  progress_.budget = source.budget;
   Builder(*this, steps, source).Build();
+  for (const std::string& name : columns_) progress_.name_bytes += name.size();
   for (size_t i = 0; i < stages_.size(); ++i) {
     stages_[i]->progress = &progress_;
     if (i > 0) stages_[i - 1]->next = stages_[i].get();
@@ -162,6 +167,22 @@ bool Pipeline::FinishSome() {
   if (!error().empty() || finished_stages_ == stages_.size()) return false;
   if (!stages_[finished_stages_]->FlushRow()) ++finished_stages_;
   return true;
+}
+
+void Pipeline::PopOutput() {
+  const size_t bytes = progress_.OutputBytesOf(progress_.output.front());
+  progress_.Release(bytes);
+  progress_.output_bytes -= bytes;
+  progress_.output.pop_front();
+}
+
+void Pipeline::KeepOnlyOutput(std::shared_ptr<ByteBudget> budget) {
+  stages_.clear();
+  inputs_ = std::vector<Input>();
+  finished_stages_ = 0;
+  progress_.Release(progress_.output_bytes);
+  progress_.budget = std::move(budget);
+  progress_.Hold(progress_.output_bytes + progress_.name_bytes + columns_.size() * sizeof(std::string));
 }
 
 std::vector<std::pair<std::string_view, const Value*>> Pipeline::FieldsOf(const Row& row) const {

@@ -29,7 +29,7 @@ class Pipeline {
     std::function<std::optional<std::string_view>(std::string_view)> parameter;
     bool json = false;
     uint64_t seed = 0;
-    size_t bytes_max = size_t{1} << 30;
+    std::shared_ptr<ByteBudget> budget = std::make_shared<ByteBudget>();
   };
   // A field of the document that belongs into a column.
   struct Input {
@@ -54,7 +54,12 @@ class Pipeline {
 
   // After an error the pipeline ignores all calls.
   const std::string& error() const { return progress_.error; }
-  std::deque<Row>& output() { return progress_.output; }
+  const std::deque<Row>& output() const { return progress_.output; }
+  size_t output_bytes() const { return progress_.output_bytes; }
+  void PopOutput();
+  // For a cursor: frees everything but the output, which counts against this budget from now on.
+  void KeepOnlyOutput(std::shared_ptr<ByteBudget> budget);
+  ByteBudget& budget() const { return *progress_.budget; }
   // How many rows there were before SORTBY and LIMIT cut them.
   uint64_t total() const { return progress_.output.size() + progress_.rows_cut; }
 

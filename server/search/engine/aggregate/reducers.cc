@@ -86,7 +86,7 @@ class DistinctValues final : public Accumulator {
       value.AppendIdentity(identity);
       if (!seen_.insert(std::move(identity)).second) continue;
       if (result_ == Result::kList) values_.push_back(value);
-      bytes += 2 * value.MemoryBytes();
+      bytes += (result_ == Result::kList ? 3 : 2) * value.MemoryBytes();
     }
     return bytes;
   }
@@ -111,7 +111,7 @@ class Quantile final : public Accumulator {
     const size_t before = numbers_.size();
     for (const Value& value : ElementsOf(row[column_]))
       if (const auto x = value.ToNumber(); x && !std::isnan(*x)) numbers_.push_back(*x);
-    return (numbers_.size() - before) * sizeof(double);
+    return (numbers_.size() - before) * 2 * sizeof(double);
   }
 
   Value Finish() override {
@@ -167,13 +167,10 @@ class RandomSample final : public Accumulator {
     if (value.absent()) return 0;
     state_ = state_ * 6364136223846793005 + 1442695040888963407;
     const uint64_t place = (state_ >> 24) % ++seen_;
-    if (sample_.size() < size_)
-      sample_.push_back(value);
-    else if (place < size_)
-      sample_[place] = value;
-    else
-      return 0;
-    return value.MemoryBytes();
+    if (sample_.size() < size_) return sample_.emplace_back(value).MemoryBytes();
+    if (place >= size_) return 0;
+    const size_t before = sample_[place].MemoryBytes();
+    return std::max((sample_[place] = value).MemoryBytes(), before) - before;
   }
   Value Finish() override { return Value::List(std::move(sample_)); }
 

@@ -5,15 +5,22 @@
 #include <unordered_map>
 #include <utility>
 
+#include "server/base/reused_buffer.h"
+
 namespace tessera::search::aggregate {
 namespace {
+
+Value Evaluate(const Expression& expression, const Row& row, Progress& progress) {
+  const ByteBudget::Scope scope(*progress.budget);
+  return expression.Evaluate(row, *progress.budget, progress.error);
+}
 
 class Applier final : public Stage {
  public:
   Applier(Expression expression, size_t column) : expression_(std::move(expression)), column_(column) {}
 
   void Push(Row row) override {
-    Value value = expression_.Evaluate(row, progress->error);
+    Value value = Evaluate(expression_, row, *progress);
     const size_t bytes = value.MemoryBytes();
     progress->Hold(bytes);
     if (row.size() <= column_) row.resize(column_ + 1);
@@ -32,7 +39,7 @@ class RowFilter final : public Stage {
   explicit RowFilter(Expression condition) : condition_(std::move(condition)) {}
 
   void Push(Row row) override {
-    if (condition_.Evaluate(row, progress->error).IsTrue() && progress->error.empty()) next->Push(std::move(row));
+    if (Evaluate(condition_, row, *progress).IsTrue() && progress->error.empty()) next->Push(std::move(row));
   }
 
  private:
@@ -54,15 +61,23 @@ class Grouper final : public Stage {
       progress->error = "A row belongs to too many groups";
       return;
     }
+    // All copies of keys count, also those whose groups exist. That limits the time too.
+    size_t key_bytes = 0;
     for (size_t i = 0; i < combinations && progress->error.empty(); ++i) {
       key_.clear();
       size_t rest = i;
       for (const size_t column : keys_) {
         key_.push_back(Choice(row[column], rest % ChoicesIn(row[column])));
         rest /= ChoicesIn(row[column]);
+        if (progress->budget->Fits(key_bytes += 2 * key_.back().MemoryBytes())) continue;
+        progress->error = progress->budget->error();
+        return;
       }
-      for (const auto& accumulator : FindGroup().accumulators) progress->Hold(accumulator->Add(row));
+      for (const auto& accumulator : FindGroup().accumulators)
+        if (progress->error.empty()) progress->Hold(accumulator->Add(row));
     }
+    key_.clear();
+    Empty(identity_);
   }
 
   bool FlushRow() override {
@@ -94,7 +109,7 @@ class Grouper final : public Stage {
     const auto [place, added] = places_.try_emplace(identity_, groups_.size());
     if (!added) return groups_[place->second];
     constexpr size_t kBytesPerObject = 128;
-    progress->Hold(2 * MemoryBytesOf(key_) + (reducers_.size() + 1) * kBytesPerObject);
+    progress->Hold(MemoryBytesOf(key_) + identity_.size() + (reducers_.size() + 2) * kBytesPerObject);
     Group& group = groups_.emplace_back();
     group.row = key_;
     for (const Reducer& reducer : reducers_) group.accumulators.push_back(reducer());
@@ -174,7 +189,9 @@ class Limiter final : public Stage {
 class Collector final : public Stage {
  public:
   void Push(Row row) override {
-    progress->Hold(MemoryBytesOf(row));
+    const size_t bytes = progress->OutputBytesOf(row);
+    progress->Hold(bytes);
+    progress->output_bytes += bytes;
     progress->output.push_back(std::move(row));
   }
 };
@@ -182,13 +199,14 @@ class Collector final : public Stage {
 }  // namespace
 
 void Progress::Hold(size_t bytes) {
-  held_bytes += bytes;
-  if (held_bytes > held_bytes_max && error.empty())
-    error = "The aggregation needs too much memory: narrow the query, load fewer fields, or add LIMIT";
+  if (!budget->Take(bytes) && error.empty()) error = budget->error();
 }
 
+size_t Progress::OutputBytesOf(const Row& row) const { return MemoryBytesOf(row) + name_bytes; }
+
 size_t MemoryBytesOf(const Row& row) {
-  size_t bytes = sizeof(Row);
+  constexpr size_t kNodeBytes = 32;  // of the container that holds the row
+  size_t bytes = sizeof(Row) + kNodeBytes + (row.capacity() - row.size()) * sizeof(Value);
   for (const Value& value : row) bytes += value.MemoryBytes();
   return bytes;
 }

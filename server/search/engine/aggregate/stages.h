@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "server/base/byte_budget.h"
 #include "server/search/engine/aggregate/expression.h"
 #include "server/search/engine/aggregate/reducers.h"
 #include "server/search/engine/aggregate/value.h"
@@ -16,10 +17,13 @@ namespace tessera::search::aggregate {
 // What the stages of one pipeline share.
 struct Progress {
   void Hold(size_t bytes);
-  void Release(size_t bytes) { held_bytes -= bytes; }
+  void Release(size_t bytes) const { budget->Return(bytes); }
+  size_t OutputBytesOf(const Row& row) const;
 
   std::string error;
-  size_t held_bytes = 0, held_bytes_max = 0;
+  std::shared_ptr<ByteBudget> budget;
+  size_t name_bytes = 0;  // the reply repeats the names of the columns in each row
+  size_t output_bytes = 0;
   uint64_t rows_cut = 0;  // by SORTBY and LIMIT, since the last GROUPBY
   std::deque<Row> output;
 };

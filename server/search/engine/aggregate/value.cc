@@ -113,10 +113,11 @@ std::string Value::ToText() const {
 }
 
 size_t Value::MemoryBytes() const {
-  size_t bytes = sizeof(Value) + text.size();
-  if (items != nullptr)
-    for (const Value& item : *items) bytes += item.MemoryBytes();
-  return bytes;
+  constexpr size_t kInlineText = 15, kListBytes = 48;
+  size_t bytes = sizeof(Value) + (text.capacity() > kInlineText ? text.capacity() : 0);
+  if (items == nullptr) return bytes;
+  for (const Value& item : *items) bytes += item.MemoryBytes();
+  return bytes + kListBytes + (items->capacity() - items->size()) * sizeof(Value);
 }
 
 void Value::AppendIdentity(std::string& out) const {
