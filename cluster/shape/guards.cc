@@ -38,14 +38,19 @@ std::optional<Plan> FindWeakerNode(const Shard& from, const Shard& to) {
 }
 
 std::optional<Plan> FindMissingCopy(const Shard& from, const Shard& to, const Shape& shape) {
-  const auto wanted = std::min<int64_t>(std::ranges::count_if(from.all(), IsSynced), shape.copies());
+  // Slots that accept no writes gain by any move, and their shard's nodes are needed elsewhere.
+  const auto wanted =
+      HasEnoughReplicas(from) ? std::min<int64_t>(std::ranges::count_if(from.all(), IsSynced), shape.copies()) : 1;
   const std::string& label = to.primary->label;
   if (to.primary->report->min_replicas > shape.replicas)
     return Plan{State::kWaiting, fmt::format("the min-sync-replicas or min-replicas-to-write of {} requires more "
                                              "replicas than the shape has",
                                              label)};
   if (to.copies() < wanted || !HasEnoughReplicas(to))
-    return Plan{State::kWaiting, fmt::format("{} needs another replica before it takes more slots", label)};
+    return Plan{State::kWaiting, fmt::format("{} needs another replica{} before it takes more slots", label,
+                                             to.copies() > to.primary->report->min_replicas && to.copies() >= wanted
+                                                 ? " with sync-eligible yes"
+                                                 : "")};
   if (std::ranges::count_if(to.all(), IsSynced) < wanted || !to.primary->report->accepts_writes)
     return Plan{State::kWorking, fmt::format("waiting for {} to have enough replicas in sync", label)};
   return std::nullopt;

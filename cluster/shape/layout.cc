@@ -172,13 +172,14 @@ Layout MakeLayout(const Observation& observation, const Shape& shape, bool may_s
     }
   }
 
-  // The shards to dissolve are those with the fewest copies now, so that no slot loses a copy by moving. Next come
-  // clearly smaller ones, so that a move does not change its direction. Then come those that would need the most new
+  // The shards to dissolve are those that refuse writes or have the fewest copies, so that no slot loses by moving.
+  // Next come clearly smaller ones, so that a move keeps its direction. Then come those that would need the most new
   // copies.
   while (static_cast<int>(layout.shards.size()) > layout.wanted_shards) {
     const auto worst = std::ranges::min_element(layout.shards, {}, [&](const Shard& shard) {
-      return std::tuple(std::min(shard.copies(), shape.copies()), (shard.slots() + kSlotsAtOnce / 2) / kSlotsAtOnce,
-                        shard.size(), shard.slots(), shard.primary->id);
+      const int batches = (shard.slots() + kSlotsAtOnce / 2) / kSlotsAtOnce;
+      return std::tuple(HasEnoughReplicas(shard), std::min(shard.copies(), shape.copies()), batches, shard.size(),
+                        shard.slots(), shard.primary->id);
     });
     layout.dissolved.push_back(std::move(*worst));
     layout.shards.erase(worst);

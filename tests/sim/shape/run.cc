@@ -106,7 +106,13 @@ class ShapeRun {
     const auto eligible = std::ranges::count_if(
         fleet_.hosts, [](const Host& each) { return each.core != nullptr && each.knows_secret && each.sync_eligible; });
     const int eligible_wanted = shape_.shards * (1 + std::min(shape_.replicas, std::max(in_sync_.min, 1)));
-    const bool lacks_eligible = in_sync_.target != 0 && eligible < eligible_wanted && waits_for("");
+    // If all eligible nodes are primaries, no shard can take the slots of another and so free one of them.
+    const bool any_writes = std::ranges::any_of(fleet_.hosts, [](const Host& each) {
+      return each.core != nullptr && each.core->me().slot_count > 0 && each.core->in_sync().may_write;
+    });
+    const bool lacks_eligible =
+        in_sync_.target != 0 &&
+        (eligible < eligible_wanted ? waits_for("") : !any_writes && waits_for("sync-eligible"));
     if (lowers_min) in_sync_.min = shape_.replicas;
     if (!lacks_memory && !lacks_sync && !lowers_min && !lacks_eligible) return;
     ++fleet_.counters["operator: changes of options"];
