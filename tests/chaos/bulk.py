@@ -29,9 +29,14 @@ def _large_values(world, tag):
     # The node timeout is short, and the bus shares the link with the replicas.
     if world.network and world.setup.megabits:
         world.network.throttle(source.place, None)
-    with source.client() as client:
-        keys = write_large_values(client, f"{tag}large:", megabytes << 20, world.chance.choice((3000, 20_000)))
-        expected = digests(client, keys)
+    element_bytes = world.chance.choice((3000, 20_000))
+
+    def write():
+        with world.owner(tag).client() as client:
+            return digests(client, write_large_values(client, f"{tag}large:", megabytes << 20, element_bytes))
+
+    expected = wait_for(write, "the large values are committed")
+    keys = list(expected)
     deployment.settle()
     if world.network:
         world.network.throttle(source.place, _SLOW_MEGABITS)
@@ -85,6 +90,11 @@ def large_values_in_files(world):
         faults.crash(world, primary)
 
 
+def _any_address(world):
+    """A replica outside a cluster or a group does not lead the tools to its primary."""
+    return world.chance.choice(world.deployment.nodes) if world.setup.elects else world.any_primary()
+
+
 def _run_tool(world, node, *arguments):
     """Returns None after a success, or else the tool's output."""
     setup = world.setup
@@ -108,7 +118,7 @@ def _back_up_at_rest(world):
         for shard in world.deployment.shards:
             world.deployment.primary(shard).call("FUNCTION", "FLUSH")
     data, directory = world.invariants.read_all(), os.path.join(temporary_directory(), "backup")
-    failure = _run_tool(world, world.chance.choice(world.deployment.nodes), "backup", directory)
+    failure = _run_tool(world, _any_address(world), "backup", directory)
     assert failure is None, failure
     return directory, data
 
@@ -117,7 +127,7 @@ def backup_and_restore(world):
     directory, data = _back_up_at_rest(world)
     tag = world.any_tag()
     world.owner(tag).call("SET", f"{tag}after the backup", 1)
-    failure = _run_tool(world, world.chance.choice(world.deployment.nodes), "restore", directory, "--overwrite")
+    failure = _run_tool(world, _any_address(world), "restore", directory, "--overwrite")
     assert failure is None, failure
     _assert_data(world, data, "after the restore")
     world.workload.resume()
@@ -130,7 +140,7 @@ def restore_into_a_shard_that_refuses_writes(world):
     primary.configure(min_replicas_to_write=5)
     with primary.client() as client:
         assert isinstance(client("FLUSHALL"), Error)
-    failure = _run_tool(world, world.chance.choice(world.deployment.nodes), "restore", directory, "--overwrite", "--timeout", 2)
+    failure = _run_tool(world, _any_address(world), "restore", directory, "--overwrite", "--timeout", 2)
     primary.configure(min_replicas_to_write=0)
     assert failure is not None, "the restore has succeeded"
     _assert_data(world, data, f"after a restore that failed with {failure}")
@@ -139,6 +149,6 @@ def restore_into_a_shard_that_refuses_writes(world):
 
 def backup_under_writes(world):
     directory = os.path.join(temporary_directory(), "backup")
-    node = world.chance.choice(world.deployment.nodes)
+    node = _any_address(world)
     failure = _run_tool(world, node, "backup", directory) or _run_tool(world, node, "restore", directory, "--check")
     assert failure is None, failure

@@ -1,6 +1,6 @@
 """Values of every type that are sent in pieces: from a few hundred kilobytes to tens of megabytes."""
 
-from .resp import Error
+from .resp import Error, ReplyError
 from .samples import SAMPLES
 
 
@@ -17,12 +17,15 @@ def _collections(prefix, element):
 
 
 def write_large_values(client, prefix, string_bytes, element_bytes):
-    """Returns the keys. The values are blanks, which a server ignores if it takes them for a command."""
-    commands = [("SET", f"{prefix}empty", ""), ("SET", f"{prefix}string", b" " * string_bytes), *_collections(prefix, b" " * element_bytes)]
+    """Replaces the keys, and returns them. The values are blanks, which a server ignores if it takes them for a command."""
+    keys = [prefix + name for name in ("empty", "string", "list", "set", "hash", "zset", "array", "stream", *(sample.KEY for sample in SAMPLES))]
+    commands = [("DEL", *keys), ("SET", f"{prefix}empty", ""), ("SET", f"{prefix}string", b" " * string_bytes)]
+    commands += _collections(prefix, b" " * element_bytes)
     commands += [command for sample in SAMPLES for command in sample.large(prefix + sample.KEY)]
     for command, reply in zip(commands, client.pipeline(commands, window=20)):
-        assert not isinstance(reply, Error), (command[:2], reply)
-    return [prefix + name for name in ("empty", "string", "list", "set", "hash", "zset", "array", "stream", *(sample.KEY for sample in SAMPLES))]
+        if isinstance(reply, Error):
+            raise ReplyError(f"{command[:2]}: {reply}")
+    return keys
 
 
 def digests(client, keys):
