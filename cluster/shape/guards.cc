@@ -87,6 +87,12 @@ bool HasEnoughReplicas(const Shard& shard) {
   return AreEnough(*shard.primary->report, OthersIn(shard, *shard.primary));
 }
 
+bool HasEnoughReplicasWithout(const Shard& shard, const Member& replica) {
+  Members rest = OthersIn(shard, *shard.primary);
+  std::erase(rest, &replica);
+  return shard.slots() == 0 || AreEnough(*shard.primary->report, rest);
+}
+
 bool CanSpare(const Shard& shard, const Member& replica) {
   if (shard.slots() == 0) return true;
   const Report& primary = *shard.primary->report;

@@ -23,6 +23,8 @@ bool HasRoomInPlaceOf(const Member& node, const Member& primary);
 
 // Whether the shard has the replicas that its primary needs to accept writes, once they have synchronised.
 bool HasEnoughReplicas(const Shard& shard);
+// The same if this replica left.
+bool HasEnoughReplicasWithout(const Shard& shard, const Member& replica);
 // Whether the shard still accepts writes right after this replica has left it.
 bool CanSpare(const Shard& shard, const Member& replica);
 

@@ -31,6 +31,8 @@ Plan AwaitSync(const Member& member) {
 Plan AfterOthersSync(const Shard& shard, const Member& leaver, Plan plan) {
   for (const Member* member : shard.staying)
     if (IsSynced(&leaver) && !IsSynced(member)) return AwaitSync(*member);
+  if (IsSynced(&leaver) && !CanSpare(shard, leaver))
+    return {State::kWorking, fmt::format("waiting for {} to have enough replicas in sync", shard.primary->label)};
   return plan;
 }
 
@@ -88,7 +90,7 @@ class Rules {
     Members replicas = StayingReplicas(shard);
     const bool has_surplus = EligibleSurplus(shard) > 0;
     std::erase_if(replicas, [&](const Member* replica) {
-      return (IsEligible(replica) && !has_surplus) || (IsSynced(replica) && !CanSpare(shard, *replica));
+      return (IsEligible(replica) && !has_surplus) || (IsSynced(replica) && !HasEnoughReplicasWithout(shard, *replica));
     });
     return replicas;
   }
@@ -267,7 +269,7 @@ class Rules {
         if (Closeness(*replica, from.staying) == 0) continue;
         for (const Shard& to : layout_.shards)
           if (&to != &from && CostOfExchange(*replica, from, to) < 0)
-            return Replicate(*replica, to, ", to spread the copies");
+            return AfterOthersSync(from, *replica, Replicate(*replica, to, ", to spread the copies"));
       }
     }
     return {};

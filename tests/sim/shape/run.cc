@@ -359,7 +359,11 @@ class ShapeRun {
     healed_ = false;
     if (random_.Chance(0.5)) fleet_.LoadFunctions();
     const uint64_t corrections = fleet_.counters["operator: changes of options"];
+    // The cluster would otherwise grow in several rounds, as the new nodes arrive.
+    host(0).agent->Pause(true, fleet_.now());
     ChangeShape(/*by_file=*/false);
+    fleet_.Run(2 * timeout_ms_);
+    host(0).agent->Pause(false, fleet_.now());
     Converge();
     const int most = std::max(shards_before, shape_.shards);
     const int needed = cluster::kSlotCount * std::abs(shape_.shards - shards_before) / most;
