@@ -142,6 +142,12 @@ void SlotExports::SendAfterChanges(Job& job, std::string_view word) {
   SendSubcommand(job, {word});
 }
 
+size_t SlotExports::buffer_bytes() const {
+  size_t bytes = 0;
+  for (const auto& job : jobs_) bytes += job->changes.capacity() + (job->link ? job->link->buffer_bytes() : 0);
+  return bytes;
+}
+
 size_t SlotExports::Unsent(const Job& job) const {
   if (job.link != nullptr) return job.changes.size() + job.link->pending();
   size_t unsent = job.changes.size();

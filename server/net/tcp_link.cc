@@ -285,6 +285,7 @@ void TcpLink::FinishSending() {
 }
 
 size_t TcpLink::pending() const { return impl_->out.size(); }
+size_t TcpLink::buffer_bytes() const { return impl_->out.allocated(); }
 bool TcpLink::open() const { return !impl_->dead; }
 
 void TcpLink::Close() {

@@ -41,7 +41,8 @@ class TcpLink : public std::enable_shared_from_this<TcpLink> {
   ~TcpLink();
 
   void Send(std::string_view bytes);
-  size_t pending() const;  // bytes not yet handed to the kernel
+  size_t pending() const;       // bytes not yet handed to the kernel
+  size_t buffer_bytes() const;  // the memory that holds them
   // Signals the end of the output to the peer, after what is pending. The link goes on reading. Not for TLS.
   void FinishSending();
   // No more callbacks; what is pending is dropped.
