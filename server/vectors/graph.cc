@@ -1,6 +1,7 @@
 #include "server/vectors/graph.h"
 
 #include <algorithm>
+#include <cassert>
 #include <numeric>
 #include <tuple>
 
@@ -31,6 +32,7 @@ int Graph::LevelFor(uint64_t seed) const {
 }
 
 void Graph::RestoreNode(const Point& point, int level) {
+  assert(point.size() == space_.point_bytes());
   point.copy(points_.Append(), space_.point_bytes());
   if (options_) links_.AddNode(level);
 }
@@ -95,6 +97,7 @@ void Graph::Attach(Slot slot, int layer, std::span<const Neighbour> candidates) 
   if (!links_.Of(slot, layer).empty()) return;
 
   // All candidates are full. The node takes the middle of an existing link, which disconnects nothing.
+  assert(!candidates.empty() && !links_.Of(candidates.front().slot, layer).empty());
   const Slot near = candidates.front().slot, far = links_.Of(near, layer).back();
   links_.Disconnect(near, far, layer);
   links_.Connect(slot, near, layer);
@@ -126,6 +129,7 @@ bool Graph::TryConnect(Slot slot, const Neighbour& other, int layer) {
 }
 
 void Graph::Remove(Slot slot) {
+  assert(slot < size());
   if (options_) {
     if (slot == entry_) entry_ = NextEntry();
     for (int layer = links_.Level(slot); layer >= 0; --layer) {
@@ -187,6 +191,7 @@ void Graph::Reconnect(std::span<const Slot> orphans, int layer) {
 
 Found Graph::Find(std::string_view point, const Search& search) const {
   if (size() == 0 || search.k == 0 || search.ef == 0) return {};
+  assert(point.size() == space_.point_bytes());
   Walk walk(*this, point.data(), search);
   const bool ended = walk.Continue(search);
   std::vector<Neighbour> found = walk.TakeKept();

@@ -25,6 +25,7 @@ void Links::AddNode(int level) {
 }
 
 void Links::RemoveNode(Slot slot) {
+  assert(slot < bottom_.size() && Of(slot, 0).empty());
   for (int layer = Level(slot); layer > 0; --layer) {
     const uint32_t index = Find(slot, layer - 1).above;
     const List moved = *reinterpret_cast<const List*>(upper_[upper_.size() - 1]);
@@ -65,6 +66,7 @@ void Links::Disconnect(Slot a, Slot b, int layer) {
 }
 
 void Links::Restore(Slot slot, int layer, std::span<const Slot> neighbours) {
+  assert(slot < bottom_.size() && layer <= Level(slot));
   for (const Slot other : neighbours)
     if (other != slot && HasRoom(slot, layer) && !Has(slot, other, layer)) Append(slot, other, layer);
 }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <bit>
+#include <cassert>
 #include <cstring>
 #include <new>
 
@@ -19,6 +20,7 @@ Records::Page::~Page() {
 Records::Records(size_t record_bytes) : record_bytes_(static_cast<uint32_t>(record_bytes)) {
   const size_t page_bytes = std::bit_ceil(std::clamp<size_t>(64 * record_bytes, 16 << 10, 2 << 20));
   per_page_ = static_cast<uint32_t>((page_bytes - Page::kHeaderBytes) / record_bytes);
+  assert(per_page_ >= 2);
   reciprocal_ = UINT64_MAX / per_page_ + 1;
 }
 
@@ -35,6 +37,7 @@ void Records::Reallocate(uint32_t page, size_t bytes) {
 }
 
 char* Records::Edit(uint32_t index) {
+  assert(index < size_);
   const Page& page = pages_.Edit()[PageOf(index)];
   if (page.shared()) Reallocate(PageOf(index), page.size());
   return page.data() + OffsetOf(index);
@@ -52,6 +55,7 @@ char* Records::Append() {
 }
 
 void Records::Remove(uint32_t index) {
+  assert(index < size_);
   if (index != --size_) {
     char* to = Edit(index);
     std::memcpy(to, (*this)[size_], record_bytes_);

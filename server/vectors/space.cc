@@ -130,6 +130,7 @@ Point Space::ToPoint(std::string_view vector, std::optional<double> scale) const
 
 std::string Space::ToVector(std::string_view point) const {
   using processor::kernels::Read;
+  assert(point.size() == point_bytes());
   const char* elements = &point[header_bytes_];
   std::string vector(elements, vector_bytes_);
   if (!estimates()) return vector;

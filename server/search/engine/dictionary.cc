@@ -1,5 +1,7 @@
 #include "server/search/engine/dictionary.h"
 
+#include <cassert>
+
 namespace tessera::search {
 
 std::optional<TermId> Dictionary::Find(std::string_view term) const {
@@ -33,6 +35,7 @@ TermId Dictionary::Add(std::string_view term, DocId document) {
 }
 
 void Dictionary::Remove(TermId term, DocId document) {
+  assert(term < terms_.size() && !terms_[term].documents.empty());
   Term& entry = terms_[term];
   entry.documents.Erase(document);
   --records_;

@@ -1,6 +1,7 @@
 #include "server/search/engine/index.h"
 
 #include <algorithm>
+#include <cassert>
 
 #include "server/vectors/index.h"
 
@@ -11,6 +12,7 @@ Index::Index(Schema schema) { Extend(std::move(schema)); }
 Index::~Index() = default;
 
 void Index::Extend(Schema schema) {
+  assert(schema.fields.size() >= fields_.size());
   schema_ = std::make_shared<Schema>(std::move(schema));
   while (fields_.size() < schema_->fields.size()) {
     const Field& field = schema_->fields[fields_.size()];
@@ -44,6 +46,7 @@ std::string Index::Put(std::string_view key, const Document& document, ByteBudge
   const bool in_place = old && views_.empty();
   if (old) Retire(*old);
   if (in_place) {
+    assert(retired_.back() == *old);
     retired_.pop_back();
     ClearLists(*old);
   }
@@ -111,6 +114,7 @@ void Index::Remove(std::string_view key) {
 
 void Index::Retire(DocId id) {
   DocumentRecord& record = records_[id];
+  assert(record.current());
   ids_.erase(record.key);
   total_length_ = ids_.empty() ? 0 : total_length_ - record.length;
   SetStaleAfter(id, kNeverStale);
@@ -131,6 +135,7 @@ void Index::ClearLists(DocId id) {
 bool Index::FreeRetired() {
   if (retired_.empty() || (!views_.empty() && records_[retired_.front()].removed > *views_.begin())) return false;
   const DocId id = retired_.front();
+  assert(!records_[id].current());
   retired_.pop_front();
   ClearLists(id);
   SetVectors(id, {});

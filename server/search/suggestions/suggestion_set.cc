@@ -8,6 +8,7 @@
 
 #include "protocol/number.h"
 #include "server/search/engine/text.h"
+#include "server/store/check.h"
 #include "server/store/relocator.h"
 
 namespace tessera::search {
@@ -23,6 +24,7 @@ Suggestion SuggestionIn(std::string_view member) {
   member.remove_prefix(member.find('\0') + 1);
   suggestion.text = member.substr(0, member.find('\0'));
   member.remove_prefix(suggestion.text.size() + 1);
+  STORE_CHECK(member.size() >= sizeof suggestion.score);
   std::memcpy(&suggestion.score, member.data(), sizeof suggestion.score);
   suggestion.payload = member.substr(sizeof suggestion.score);
   return suggestion;

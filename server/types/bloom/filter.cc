@@ -5,6 +5,7 @@
 #include <numbers>
 #include <utility>
 
+#include "server/store/check.h"
 #include "server/store/murmur.h"
 
 namespace tessera::bloom {
@@ -96,6 +97,7 @@ std::optional<Filter> Filter::Create(uint64_t capacity, double error_rate, uint6
 bool Filter::Contains(std::string_view item) const { return AnyHasAllBits(layers, HashOf(item, flags)); }
 
 Filter::Added Filter::Add(std::string_view item, uint64_t bytes_max) {
+  STORE_CHECK(!layers.empty());
   const ItemHash hash = HashOf(item, flags);
   if (AnyHasAllBits(layers, hash)) return Added::kPresent;
   if (const Layer& last = layers.back(); last.items >= last.capacity) {

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 
+#include "server/store/check.h"
 #include "server/store/murmur.h"
 
 namespace tessera::count_min {
@@ -42,7 +43,11 @@ uint32_t Sketch::Add(std::string_view item, uint64_t increment) {
 
 std::unique_ptr<Sketch> Sketch::Sum(std::span<const Weighted> sources) {
   constexpr size_t kBlock = 1024;
+  STORE_CHECK(!sources.empty());
   const Sketch& first = *sources.front().sketch;
+  STORE_CHECK(std::ranges::all_of(sources, [&](const Weighted& source) {
+    return source.sketch->width_ == first.width_ && source.sketch->depth_ == first.depth_;
+  }));
   std::unique_ptr<Sketch> sum = Create(first.width_, first.depth_, UINT64_MAX);
   for (const auto& [sketch, weight] : sources) sum->total_ += sketch->total_ * static_cast<uint64_t>(weight);
   std::array<uint32_t, kBlock> counters{};

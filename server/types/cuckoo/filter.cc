@@ -6,6 +6,7 @@
 #include <optional>
 #include <utility>
 
+#include "server/store/check.h"
 #include "server/store/murmur.h"
 
 namespace tessera::cuckoo {
@@ -34,6 +35,7 @@ class Bucket {
  public:
   Bucket(const PagedBytes& layer, uint64_t size, uint64_t bucket)
       : first_((bucket & (layer.size() / size - 1)) * size), size_(size) {
+    STORE_CHECK(size <= slots_.size());
     layer.Read(first_, {slots_.data(), size});
   }
   uint64_t first_slot() const { return first_; }

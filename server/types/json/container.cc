@@ -6,6 +6,7 @@
 #include <new>
 #include <random>
 
+#include "server/store/check.h"
 #include "server/store/hash.h"
 #include "server/store/relocator.h"
 #include "server/types/json/text.h"
@@ -21,6 +22,7 @@ struct Container::Leaf {
 
   static size_t BytesFor(size_t count, size_t text_bytes) { return sizeof(Leaf) + 2 * count + text_bytes; }
   static Leaf* Create(size_t count, size_t text_bytes, size_t links) {
+    STORE_CHECK(count <= UINT16_MAX && links <= count && text_bytes <= UINT32_MAX);
     return new (Allocate(BytesFor(count, text_bytes)))
         Leaf{{}, static_cast<uint32_t>(text_bytes), static_cast<uint16_t>(count), static_cast<uint16_t>(links)};
   }
@@ -128,6 +130,7 @@ size_t Container::PartOf(uint32_t position) const {
 }
 
 std::string_view Container::At(uint32_t position) const {
+  STORE_CHECK(position < positions());
   const size_t part = PartOf(position);
   return parts_[part].leaf->At(position - BeginOf(part));
 }
@@ -153,6 +156,7 @@ std::optional<uint32_t> Container::Find(std::string_view label) const {
 void Container::BuildIndex(uint64_t capacity) {
   index_ = {};
   if (!is_object_ || positions() <= kUnindexedMax) return;
+  STORE_CHECK(capacity > size_);
   std::vector<uint32_t> cells(capacity);
   for (uint32_t position = 0, part = 0; position < positions(); ++position) {
     const std::string_view entry = At(position, part);
@@ -177,6 +181,7 @@ Container::Leaf& Container::OwnLeaf(size_t part) {
 }
 
 std::string Container::Take(uint32_t position) {
+  STORE_CHECK(position < positions() && !holders.shared());
   const size_t part = PartOf(position);
   Leaf& leaf = OwnLeaf(part);
   std::string_view entry = leaf.At(position - BeginOf(part));
@@ -192,6 +197,7 @@ std::string Container::Take(uint32_t position) {
 }
 
 void Container::Put(uint32_t position, std::string_view slot) {
+  STORE_CHECK(position < positions() && !slot.empty());
   const size_t part = PartOf(position);
   const uint32_t index = position - BeginOf(part);
   Leaf& leaf = *parts_[part].leaf;
@@ -201,6 +207,7 @@ void Container::Put(uint32_t position, std::string_view slot) {
     const std::string_view entries[] = {entry};
     return Splice(part, index, 1, entries);
   }
+  STORE_CHECK(!leaf.holders.shared() && LinkIn(old) == nullptr);
   slot.copy(const_cast<char*>(old.data()) + label.size(), slot.size());
   if (Node* node = LinkIn(slot)) {
     Hold(node);
@@ -211,6 +218,7 @@ void Container::Put(uint32_t position, std::string_view slot) {
 }
 
 void Container::Insert(uint32_t position, Entries entries) {
+  STORE_CHECK(!holders.shared() && (is_object_ ? position == positions() : position <= positions()));
   size_ += static_cast<uint32_t>(entries.size());
   if (parts_.empty()) {
     Repack(0, 0, entries, kLeafBytes);
@@ -229,10 +237,12 @@ void Container::Insert(uint32_t position, Entries entries) {
 }
 
 void Container::Erase(std::span<const uint32_t> positions) {
+  STORE_CHECK(!holders.shared() && positions.size() <= size_);
   size_ -= static_cast<uint32_t>(positions.size());
   std::vector<std::string_view> kept;
   // One leaf at a time, and from the end, so that the remaining positions stay valid.
   while (!positions.empty()) {
+    STORE_CHECK(positions.back() < this->positions());
     const size_t part = PartOf(positions.back());
     const uint32_t begin = BeginOf(part);
     const auto first = std::ranges::lower_bound(positions, begin);
@@ -269,6 +279,7 @@ void Container::MergeIfSmall(size_t part) {
 
 void Container::Splice(size_t part, uint32_t index, uint32_t count, Entries entries) {
   Leaf& old = OwnLeaf(part);
+  STORE_CHECK(index + count <= old.count);
   const size_t after = index + count, from = old.OffsetOf(index), to = old.OffsetOf(after);
   size_t added_bytes = 0, links = old.links;
   for (const std::string_view entry : entries) {
@@ -313,6 +324,7 @@ void Container::Splice(size_t part, uint32_t index, uint32_t count, Entries entr
 }
 
 void Container::Repack(size_t part, size_t count, Entries entries, size_t leaf_bytes) {
+  STORE_CHECK(part + count <= parts_.size());
   std::vector<Part> packed;
   uint32_t end = BeginOf(part);
   while (!entries.empty()) {

@@ -5,6 +5,7 @@
 #include <deque>
 #include <numeric>
 
+#include "server/store/check.h"
 #include "server/types/json/text.h"
 
 namespace tessera::json {
@@ -72,6 +73,7 @@ Document Document::OfEntries(bool is_object, Entries entries) {
 }
 
 Container& Document::OwnContainer() {
+  STORE_CHECK(view().container() != nullptr);
   if (LinkIn(slot_)->holders.shared()) *this = Adopt(LinkTo(new Container(*view().container())));
   return *static_cast<Container*>(LinkIn(slot_));
 }
@@ -168,6 +170,7 @@ void Document::EditMembersOfText(std::span<const uint32_t> positions, const Chan
 }
 
 void Document::AppendEntries(Entries entries) {
+  STORE_CHECK(view().has_members());
   if (view().container() != nullptr) {
     Container& container = OwnContainer();
     container.Insert(container.positions(), entries);
@@ -186,6 +189,7 @@ void Document::Insert(size_t index, std::span<const Document> values) {
   const std::vector<std::string_view> slots = SlotsOf(values);
   if (view().container() != nullptr) return OwnContainer().Insert(static_cast<uint32_t>(index), slots);
   std::vector<std::string_view> all = EntriesOf(view());
+  STORE_CHECK(index <= all.size());
   all.insert(all.begin() + static_cast<ptrdiff_t>(index), slots.begin(), slots.end());
   *this = OfEntries(false, all);
 }
@@ -199,6 +203,7 @@ void Document::Erase(size_t index, size_t count) {
     return UseTextIfSmall();
   }
   std::vector<std::string_view> all = EntriesOf(view());
+  STORE_CHECK(index <= all.size() && count <= all.size() - index);
   const auto first = all.begin() + static_cast<ptrdiff_t>(index);
   all.erase(first, first + static_cast<ptrdiff_t>(count));
   *this = OfEntries(false, all);
@@ -211,6 +216,7 @@ void Document::Add(std::string_view label, View value) {
 }
 
 void Document::AppendString(View suffix) {
+  STORE_CHECK(view().kind() == Kind::kString && suffix.kind() == Kind::kString);
   if (Node* node = LinkIn(slot_)) {
     slot_ = LinkTo(LongString::Append(static_cast<LongString*>(node), suffix.stored_text()));
   } else {

@@ -5,6 +5,7 @@
 #include <cstdlib>
 #include <new>
 
+#include "server/store/check.h"
 #include "server/types/json/container.h"
 #include "server/types/json/text.h"
 
@@ -19,6 +20,7 @@ void* Allocate(size_t bytes) {
 size_t AllocatedBytes(const void* block) { return malloc_usable_size(const_cast<void*>(block)); }
 
 LongString* LongString::Create(std::string_view quoted) {
+  STORE_CHECK(quoted.size() >= 2);
   auto* string = new (Allocate(sizeof(LongString) + quoted.size()))
       LongString{{.is_string = true}, quoted.size(), UnquotedSize(quoted)};
   quoted.copy(reinterpret_cast<char*>(string + 1), quoted.size());
@@ -26,6 +28,7 @@ LongString* LongString::Create(std::string_view quoted) {
 }
 
 LongString* LongString::Append(LongString* string, std::string_view quoted) {
+  STORE_CHECK(string->is_string && quoted.size() >= 2);
   const size_t kept = string->text_bytes - 1, bytes = sizeof(LongString) + kept + quoted.size() - 1;
   if (string->holders.shared() || bytes > AllocatedBytes(string)) {
     auto* larger = new (Allocate(bytes + bytes / 16)) LongString(*string);

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <charconv>
 
+#include "server/store/check.h"
 #include "server/types/json/text.h"
 
 namespace tessera::json {
@@ -76,6 +77,7 @@ std::optional<Member> View::At(size_t index) const {
 
 Member View::AtPosition(uint32_t position) const {
   const Container* large = container();
+  STORE_CHECK(large != nullptr || (position > 0 && position + 1 < slot_.size()));
   return large != nullptr ? MemberOfEntry(large->At(position), large->is_object(), position)
                           : MemberOfText(slot_, position);
 }

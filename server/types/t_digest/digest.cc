@@ -5,10 +5,13 @@
 #include <numbers>
 #include <utility>
 
+#include "server/store/check.h"
+
 namespace tessera::t_digest {
 
 std::vector<Centroid> Digest::Sorted() const {
   std::vector<Centroid> sorted = *centroids_;
+  STORE_CHECK(merged_ <= sorted.size());
   const auto unmerged = sorted.begin() + static_cast<ptrdiff_t>(merged_);
   std::sort(unmerged, sorted.end());
   std::inplace_merge(sorted.begin(), unmerged, sorted.end());

@@ -3,6 +3,8 @@
 #include <cmath>
 #include <optional>
 
+#include "server/store/check.h"
+
 namespace tessera::time_series {
 namespace {
 
@@ -54,6 +56,7 @@ Sample Chunk::Code::Read(BitReader& in) {
 }
 
 void Chunk::Append(Sample sample) {
+  STORE_CHECK(count_ < kSamplesMax && (count_ == 0 || sample.time > last_.time));
   if (count_ == 0) {
     first_time_ = sample.time;
     code_.time.last = static_cast<uint64_t>(sample.time);
@@ -75,6 +78,7 @@ std::vector<Sample> Chunk::Decode() const {
   for (Sample& sample : samples)
     sample =
         compressed_ ? code.Read(in) : Sample{static_cast<int64_t>(in.Read(64)), std::bit_cast<double>(in.Read(64))};
+  STORE_CHECK(!in.overran());
   return samples;
 }
 

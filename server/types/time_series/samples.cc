@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/store/check.h"
+
 namespace tessera::time_series {
 namespace {
 
@@ -58,6 +60,7 @@ void Samples::Append(Sample sample) {
 
 void Samples::Replace(size_t begin, size_t end, std::span<const Sample> samples) {
   Chunks& all = chunks_.Edit();
+  STORE_CHECK(begin <= end && end <= all.size());
   for (size_t i = begin; i < end; ++i) {
     bytes_ -= BytesOf(*all[i]);
     stored_ -= all[i]->count();
@@ -87,6 +90,7 @@ void Samples::Put(Sample sample) {
   const size_t index = ChunkAt(sample.time);
   std::vector<Sample> samples = chunks()[index]->Decode();
   const auto place = std::ranges::lower_bound(samples, sample.time, {}, &Sample::time);
+  STORE_CHECK(place != samples.end());
   if (place->time == sample.time)
     *place = sample;
   else

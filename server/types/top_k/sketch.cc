@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/store/check.h"
 #include "server/store/murmur.h"
 #include "server/types/chunks.h"
 
@@ -98,6 +99,7 @@ std::optional<std::string> Sketch::Add(std::string_view item, uint32_t increment
     cells_.Set(index, cell);
     if (cell.fingerprint == fingerprint) count = std::max(count, cell.count);
   }
+  STORE_CHECK(!heap_->empty());
   if (count < heap_->front().count) return std::nullopt;
 
   const size_t at = Find(item);

@@ -3,9 +3,12 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/store/check.h"
+
 namespace tessera::vector_set {
 
 Members::Position Members::LowerBound(std::string_view name) const {
+  STORE_CHECK(!by_name_->empty());
   const auto before = [&](Slot slot) { return (*this)[slot].name < name; };
   const auto chunk = std::partition_point(by_name_->begin(), by_name_->end() - 1,
                                           [&](const auto& slots) { return before(slots->back()); });
@@ -56,10 +59,12 @@ void Members::Add(Member member) {
 }
 
 void Members::Remove(Slot slot) {
+  STORE_CHECK(slot < size_);
   Count((*this)[slot], -1);
   auto& sorted = by_name_.Edit();
   const Position at = LowerBound((*this)[slot].name);
   std::vector<Slot>& slots = sorted[at.chunk].Edit();
+  STORE_CHECK(at.index < std::ssize(slots) && slots[at.index] == slot);
   slots.erase(slots.begin() + at.index);
   if (slots.empty()) sorted.erase(sorted.begin() + static_cast<ptrdiff_t>(at.chunk));
 
@@ -74,6 +79,7 @@ void Members::Remove(Slot slot) {
 }
 
 void Members::SetAttributes(Slot slot, std::string_view text) {
+  STORE_CHECK(slot < size_);
   Member& member = Edit(slot);
   Count(member, -1);
   member.attributes = text.empty() ? CopyOnWrite<std::string>() : CopyOnWrite(std::string(text));

@@ -4,6 +4,8 @@
 #include <bit>
 #include <cmath>
 
+#include "server/store/check.h"
+
 namespace tessera::vector_set {
 
 Projection Projection::Create(size_t inputs, size_t outputs) {
@@ -22,6 +24,7 @@ std::string_view Projection::bytes() const {
 
 // Each sum is taken in order, which rounds as Redis does. Several rows at once keep the processor busy.
 std::vector<float> Projection::Apply(std::span<const float> vector) const {
+  STORE_CHECK(inputs_ != 0 && vector.size() == inputs_);
   constexpr size_t kRows = 8;
   std::vector<float> result(matrix_->size() / inputs_);
   for (size_t first = 0; first < result.size(); first += kRows) {

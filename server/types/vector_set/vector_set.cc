@@ -5,6 +5,8 @@
 #include <cstring>
 #include <utility>
 
+#include "server/store/check.h"
+
 namespace tessera::vector_set {
 namespace {
 
@@ -20,6 +22,7 @@ vectors::Space SpaceOf(size_t dimensions, Quantisation quantisation) {
 double Similarity(double distance) { return std::isinf(distance) ? 0.5 : 1 - std::clamp(distance, 0.0, 2.0) / 2; }
 
 std::vector<float> FloatsOf(std::string_view bytes) {
+  STORE_CHECK(bytes.size() % sizeof(float) == 0);
   std::vector<float> floats(bytes.size() / sizeof(float));
   bytes.copy(reinterpret_cast<char*>(floats.data()), bytes.size());
   return floats;
@@ -72,6 +75,7 @@ std::vector<vectors::Neighbour> VectorSet::Find(std::span<const float> vector, c
 }
 
 std::vector<float> VectorSet::VectorAt(Slot slot) const {
+  STORE_CHECK(slot < members.size() && members.size() == graph.size());
   const std::string bytes = graph.VectorAt(slot);
   const Member& member = members[slot];
   std::vector<float> vector = quantisation == Quantisation::kNone ? FloatsOf(bytes) : std::vector<float>(dimensions());
