@@ -63,6 +63,8 @@ tessera_test(server LIBS server_parts HEADERS <gtest/gtest.h> "${CMAKE_CURRENT_S
 tessera_test(processor)
 target_compile_options(processor_tests PRIVATE -ffp-contract=off)  # as for server_vectors
 tessera_test(vectors LIBS server_vectors)
+tessera_test(search LIBS server_search_engine)
+tessera_test(types LIBS server_types)
 add_subdirectory(docs)
 
 # The processor-specific code, cross-compiled and emulated. tests/long does the same with the whole server.
