@@ -141,5 +141,27 @@ TEST(Index, RandomQueriesAgreeWithAModelWhileDocumentsChange) {
   EXPECT_EQ(test.index.statistics().numbers, 0u);
 }
 
+TEST(Index, NearestVectorsRespectTheFilter) {
+  for (const std::string algorithm : {"FLAT", "HNSW"}) {
+    TestIndex test("i SCHEMA n NUMERIC v VECTOR " + algorithm + " 6 TYPE INT8 DIM 1 DISTANCE_METRIC L2");
+    for (char c = 'a'; c <= 'z'; ++c) test.Put({&c, 1}, {{"n", std::to_string(c % 2)}, {"v", std::string(1, c)}});
+    const std::pair<const char*, const char*> cases[] = {
+        {"*=>[KNN 3 @v $q]", "lmn"}, {"@n:[1 1]=>[KNN 3 @v $q]", "kmo"}, {"@v:[VECTOR_RANGE 4 $q]", "klmno"}};
+    for (const auto& [text, keys] : cases) EXPECT_EQ(test.Keys(text), keys) << algorithm << text;
+  }
+}
+
+TEST(Index, SchemaSurvivesEncoding) {
+  const TestIndex test("i PREFIX 1 p: STOPWORDS 1 no SCHEMA t AS title TEXT WEIGHT 2 g TAG SEPARATOR ;");
+  Schema schema;
+  ASSERT_EQ(DecodeSchema(EncodeSchema(test.index.schema()), schema), "");
+  EXPECT_TRUE(schema.Covers("p:1") && !schema.Covers("q:1"));
+  EXPECT_TRUE(schema.IsStopWord("no") && !schema.IsStopWord("the"));
+  ASSERT_EQ(schema.fields.size(), 2u);
+  EXPECT_EQ(schema.fields[0].name, "title");
+  EXPECT_EQ(schema.fields[0].weight, 2);
+  EXPECT_EQ(schema.fields[1].separator, ';');
+}
+
 }  // namespace
 }  // namespace tessera::search

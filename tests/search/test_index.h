@@ -29,8 +29,9 @@ class TestIndex {
     return index.Put(key, Hash(fields), budget);
   }
 
+  // The parameter $q is the vector with the one element 'm'.
   Query Parse(std::string_view text, Scorer scorer = Scorer::kBm25Std) const {
-    Query query{.options = {.dialect = 2, .scorer = scorer}};
+    Query query{.options = {.dialect = 2, .parameters = {{"q", "m"}}, .scorer = scorer}};
     EXPECT_EQ(ParseQuery(text, index.schema(), query), "") << text;
     return query;
   }

@@ -122,5 +122,25 @@ TEST(TimeSeries, RuleAndRangeQueryAgreeWithSumsAfterLateSamples) {
   EXPECT_TRUE(BitsOf(destination.samples()) == closed);
 }
 
+TEST(TimeSeries, RetentionDropsAndRefusesOldSamples) {
+  Series series(true);
+  series.settings.retention_ms = 100;
+  std::vector<Compaction> compactions;
+  for (int64_t time = 0; time <= 3000; ++time) series.Add({time, 1}, DuplicatePolicy::kBlock, compactions);
+  EXPECT_EQ(series.samples().Count(), 101u);
+  EXPECT_EQ(series.samples().chunks().size(), 1u);
+  EXPECT_EQ(series.Add({2899, 2}, DuplicatePolicy::kSum, compactions), Series::Added::kTooOld);
+  EXPECT_EQ(series.Add({2900, 2}, DuplicatePolicy::kSum, compactions), Series::Added::kYes);
+}
+
+TEST(TimeSeries, LabelMatchers) {
+  const Labels labels = {{"a", "1"}};
+  for (const char* text : {"a=1", "a=(2,1)", "a!=2", "a!=", "b=", "b!=1"})
+    EXPECT_TRUE(Matcher::Parse(text).value().Matches(labels)) << text;
+  for (const char* text : {"a=2", "a=", "a=()", "a!=(1,2)", "b!="})
+    EXPECT_FALSE(Matcher::Parse(text).value().Matches(labels)) << text;
+  for (const char* text : {"a", "=1", "a=(1"}) EXPECT_FALSE(Matcher::Parse(text)) << text;
+}
+
 }  // namespace
 }  // namespace tessera::time_series

@@ -55,5 +55,41 @@ TEST(VectorSet, MembersKeepTheirVectorsThroughRemovalAndLoading) {
   }
 }
 
+// Enough members to split the chunks of the sorted list, and then to empty them.
+TEST(VectorSet, MembersStayInOrderAndCopiesStayUnchanged) {
+  std::mt19937 random(2);
+  const auto names_of = [](const Members& members) {
+    std::vector<std::string> names;
+    members.VisitFrom("", [&](std::string_view name) {
+      names.emplace_back(name);
+      return true;
+    });
+    return names;
+  };
+  Members members;
+  std::vector<std::string> by_slot;
+  for (int i = 0; i < 2500; ++i) members.Add({.name = by_slot.emplace_back(std::to_string(i * 7 % 2500))});
+  const Members copy = members;
+  std::vector<std::string> sorted = by_slot;
+  std::ranges::sort(sorted);
+  while (!by_slot.empty()) {
+    const auto slot = static_cast<Slot>(random() % by_slot.size());
+    ASSERT_EQ(members.Find(by_slot[slot]).value(), slot);
+    members.Remove(slot);
+    ASSERT_FALSE(members.Find(by_slot[slot]));
+    std::swap(by_slot[slot], by_slot.back());
+    by_slot.pop_back();
+  }
+  EXPECT_TRUE(names_of(members).empty());
+  EXPECT_TRUE(names_of(copy) == sorted);
+}
+
+TEST(VectorSet, SquareProjectionKeepsLengths) {
+  const std::vector<float> projected = Projection::Create(4, 4).Apply(std::vector<float>{1, 2, 2, 4});
+  float square = 0;
+  for (const float number : projected) square += number * number;
+  EXPECT_FLOAT_EQ(square, 25);
+}
+
 }  // namespace
 }  // namespace tessera::vector_set
