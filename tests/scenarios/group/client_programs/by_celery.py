@@ -9,7 +9,8 @@ import redis
 from celery import Celery
 
 app = Celery("by_celery", broker=os.environ["REDIS_URL"])
-app.conf.broker_transport_options = {"socket_timeout": 5}
+# The timeout must come before the MASTERDOWN of a node that is cut off, because a worker exits on an error reply.
+app.conf.broker_transport_options = {"socket_timeout": 3}
 counters = redis.Redis.from_url(os.environ["REDIS_URL"], socket_timeout=5)
 
 
