@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""An atomic slot migration delivers every value unchanged."""
+"""An atomic slot migration delivers every value unchanged, and its source evicts no key for it."""
 
 import os
 import sys
@@ -41,6 +41,26 @@ def the_target_refuses_data_with_a_wrong_checksum(options):
         eventually(lambda: last_migration(shards.target)["state"] == b"failed", 10, "the import fails")
     contains(last_migration(shards.target)["message"], b"checksum")
     eventually(lambda: keys_in_slot(shards.target) == 0)
+
+
+@case
+def data_that_waits_for_the_target_causes_no_eviction(options):
+    shards = Shards(options.server, maxmemory_policy="allkeys-random")
+    source, value = shards.source, "v" * 10_000
+    with source.client() as client:
+        for number in range(2000):
+            client.ok("SET", f"{{b}}{number}", value)
+        client.ok("CONFIG", "SET", "maxmemory", int(source.info("memory")["used_memory"]) + (6 << 20))
+        shards.target.call("CLIENT", "PAUSE", 30_000, "WRITE")
+        shards.begin_move()
+        eventually(lambda: last_migration(source)["state"] == b"snapshotting", 10, "the source sends its snapshot")
+        # The dataset keeps its size, while 20 MB of changes wait for the target.
+        for _ in range(2000):
+            client.ok("SET", "{b}0", value)
+    equal(int(source.info("stats")["evicted_keys"]), 0, "evicted keys")
+    shards.target.call("CLIENT", "UNPAUSE")
+    equal(ended_migration(source), ("success", ""))
+    equal(keys_in_slot(shards.target), 2000)
 
 
 if __name__ == "__main__":
