@@ -26,9 +26,10 @@ def _large_values(world, tag):
         volume.resize(_LARGE_DISK_MEGABYTES)
     megabytes, source = world.chance.choice((1, 15, 36)), world.owner(tag)
     world.note(f"write large values, up to {megabytes} MB, at {{}}", source)
-    # The node timeout is short, and the bus shares the link with the replicas.
-    if world.network and world.setup.megabits:
-        world.network.throttle(source.place, None)
+    # The node timeout is short, and the bus shares the link with the replicas. Any node of the shard can become its primary.
+    slow_nodes = deployment.shard_of(source) if world.network and world.setup.megabits else []
+    for node in slow_nodes:
+        world.network.throttle(node.place, None)
     element_bytes = world.chance.choice((3000, 20_000))
 
     def write():
@@ -38,6 +39,8 @@ def _large_values(world, tag):
     expected = wait_for(write, "the large values are committed")
     keys = list(expected)
     deployment.settle()
+    for node in slow_nodes:
+        world.network.throttle(node.place, world.setup.megabits)
     if world.network:
         world.network.throttle(source.place, _SLOW_MEGABITS)
     yield
