@@ -348,7 +348,9 @@ def uncommitted_evictions_cause_no_further_evictions(options):
     with primary.client() as client:
         for part in range(10):
             client("MSET", *(word for n in range(10_000) for word in (f"{part}:{n}", 1)))
-        configure([primary], "maxmemory-policy", "allkeys-random", "maxmemory", primary.info("memory")["used_memory"])
+        memory = primary.info("memory")
+        counted = int(memory["used_memory"]) - int(memory["mem_not_counted_for_evict"])
+        configure([primary], "maxmemory-policy", "allkeys-random", "maxmemory", counted)
         with held_back(replica):
             client.send("MSET", *(word for n in range(10_000) for word in (f"new:{n}", 1)))
             eventually(lambda: int(primary.info("stats")["evicted_keys"]) >= 5000, what="eviction has begun")
