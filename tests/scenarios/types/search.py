@@ -257,7 +257,7 @@ def every_long_step_is_sliced(options):
         (("FT.SEARCH", "idx", "*", "LIMIT", 0, 2500, "HIGHLIGHT", "RETURN", 400, *["t", "AS", "a", "n"] * 100), lambda reply: len(reply) == 5001),
     ]:  # fmt: skip
         reply, iterations = count_iterations(client, *command)
-        assert expected(reply) and iterations >= 5, (command[0], str(command[2])[:40], iterations, str(reply)[:200])
+        assert expected(reply) and iterations >= 8, (command[0], str(command[2])[:40], iterations, str(reply)[:200])
         late = client(*command, "TIMEOUT", 1)
         if command[0] == "FT.HYBRID":
             equal(late[5], [b"Timeout limit was reached (VSIM)"])
