@@ -2,7 +2,7 @@
 
 import sys
 
-from redis.cluster import RedisCluster
+from redis.cluster import RedisCluster  # type: ignore[import]
 
 TRANSFER = "redis.call('DECRBY', KEYS[1], ARGV[1]) return redis.call('INCRBY', KEYS[2], ARGV[1])"
 

@@ -2,7 +2,7 @@
 
 import sys
 
-from redis.sentinel import Sentinel
+from redis.sentinel import Sentinel  # type: ignore[import]
 
 first_port = int(sys.argv[1]) if len(sys.argv) > 1 else 26379
 sentinel = Sentinel([("127.0.0.1", first_port + number) for number in range(3)], socket_timeout=1)

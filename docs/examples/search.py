@@ -3,7 +3,7 @@
 import json
 import sys
 
-from redis.cluster import RedisCluster
+from redis.cluster import RedisCluster  # type: ignore[import]
 
 PRODUCTS = [{"name": "red kettle", "price": 30}, {"name": "steel kettle", "price": 55}, {"name": "red teapot", "price": 20}]
 
