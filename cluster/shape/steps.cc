@@ -251,10 +251,13 @@ class Rules {
   // the other direction, which EvenOutReplicas then makes.
   int64_t CostOfExchange(const Member& replica, const Shard& from, const Shard& to) const {
     if (from.size() > to.size()) return CostOfMove(replica, from, to);
+    if (from.size() < to.size()) return 0;
+    // If no other replica may leave, EvenOutReplicas would send this one back, again and again.
+    Shard grown = to;
+    grown.staying.push_back(&replica);
     int64_t lowest = 0;
-    for (const Member* other : to.staying) {
-      if (other == to.primary || from.size() < to.size()) continue;
-      if (IsEligible(other) && EligibleSurplus(to) + (IsEligible(&replica) ? 1 : 0) <= 0) continue;
+    for (const Member* other : MovableReplicas(grown)) {
+      if (other == &replica) continue;
       lowest = std::min(lowest, Closeness(replica, to.staying, other) - Closeness(replica, from.staying) +
                                     Closeness(*other, from.staying, &replica) - Closeness(*other, to.staying));
     }

@@ -101,6 +101,16 @@ TEST_F(PlannerTest, ExchangesReplicasUnlessThatStopsWrites) {
   EXPECT_EQ(PlanFor(3).state, State::kDone);
 }
 
+TEST_F(PlannerTest, BeginsNoExchangeThatItCannotFinish) {
+  for (size_t index = 0; index < 6; ++index) {
+    ReportOf(index).zone = std::to_string(index % 3);
+    ReportOf(index).sync_eligible = false;
+  }
+  // These shards lack an eligible replica, so none of their replicas may leave.
+  for (const size_t index : {1, 2}) ReportOf(index).durability.min_sync_replicas = 1;
+  EXPECT_EQ(PlanFor(3).step, Step());
+}
+
 TEST_F(PlannerTest, DoesNotFailOverToANodeThatPromisesLessOrIsTooSmall) {
   Add(0, IdOf(0));
   ReportOf(0).draining = true;
