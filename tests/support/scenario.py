@@ -39,7 +39,7 @@ def resolve(binary):
 
 
 def main(parser=None):
-    """Parses the command line, runs all cases or those named, and exits with 0 when all passed."""
+    """Parses the command line, runs all cases or those named, and exits with 0 when none failed, or with 77 when all were skipped."""
     parser = parser or argparse.ArgumentParser(description=sys.modules["__main__"].__doc__)
     add_server_options(parser)
     parser.add_argument("--reference-from", metavar="VARIABLE",
@@ -54,7 +54,7 @@ def main(parser=None):
     if not (getattr(options, "image", None) or getattr(options, "compile", False)):  # an image brings its own
         options.server = resolve(options.server)
     options.reference = resolve(options.reference)
-    failed = ran = 0
+    failed = skipped = ran = 0
     for function in _cases:
         if options.cases and not any(name in function.__name__ for name in options.cases):
             continue
@@ -66,6 +66,7 @@ def main(parser=None):
             function(options)
         except Skip as reason:
             outcome = f"skipped: {reason}"
+            skipped += 1
         except Exception:
             outcome = "FAILED"
             failed += 1
@@ -77,7 +78,7 @@ def main(parser=None):
         print(f"{function.__name__}: {outcome} ({time.monotonic() - start:.1f} s)", flush=True)
     if ran == 0:
         sys.exit("no such case")
-    sys.exit(1 if failed else 0)
+    sys.exit(1 if failed else 77 if skipped == ran else 0)
 
 
 def equal(actual, expected, what=""):
