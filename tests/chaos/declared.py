@@ -61,7 +61,9 @@ class Declared(Cluster):
 
     def _disorder(self):
         for node in self.nodes:
-            if (plan := self.plan(node))["state"] != "done" or self._shape_in(plan) != self.shape:
+            plan = self.plan(node)
+            waits_for_test = self.moves_keys and "marked as migrating" in plan["detail"]
+            if not (plan["state"] == "done" or waits_for_test) or self._shape_in(plan) != self.shape:
                 return f"the plan of {node} for {self._shape_in(plan)} is {plan['state']}: {plan['detail']}"
         by_port = {node.port: node for node in self.nodes}
         entries = sorted(self.view(self.nodes[0]).values(), key=lambda entry: entry.port)

@@ -14,6 +14,7 @@ from .node import NOT_YET, PATIENCE_S, Node, wait_for
 class Deployment:
     def __init__(self, setup, logs, network):
         self.setup, self.network = setup, network
+        self.moves_keys = False  # the test has marked a slot as migrating
         places = iter(network.hosts if network else ())
         # The peer begins as the primary of the first shard and as a replica in the second.
         peers = {(0, 0), (1, 1)} if setup.peer else ()

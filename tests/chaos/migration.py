@@ -96,6 +96,7 @@ class KeyMove(Move):
     def open(self):
         self.world.note(f"move slot {self.slot} key by key from {{}} to {{}}", self.source, self.target)
         self.world.allowances.shifted_expiries = True
+        self.deployment.moves_keys = True
         self._mark()
 
     def _mark(self):
@@ -131,3 +132,4 @@ class KeyMove(Move):
         self.world.note(f"give slot {self.slot} to {{}}", self.target)
         for node in (self.target, self.source):
             node.call("CLUSTER", "SETSLOT", self.slot, "NODE", self.target.id())
+        self.deployment.moves_keys = False
