@@ -156,7 +156,7 @@ class Agent {
   Millis electable_since_ms_ = 0;
   int failovers_tried_ = 0;  // since this node was last a primary
   Millis next_failover_ms_ = 0;
-  Millis all_claimed_ms_ = 0;  // when this node last saw no unclaimed slot
+  Millis all_claimed_ms_ = 0;              // when this node last saw no unclaimed slot
   std::pair<NodeId, Millis> last_report_;  // to which coordinator, and when
 
   std::map<Address, Millis> callers_;  // unknown nodes, and when they called last
