@@ -12,9 +12,22 @@ from . import faults
 from .contents import differences
 from .migration import AtomicMove, KeyMove
 from .node import DISK_MEGABYTES, wait_for
+from .setup import NODE_TIMEOUT_MS
 
 _SLOW_MEGABITS = 100
 _LARGE_DISK_MEGABYTES = 1000
+_DEFAULT_NODE_TIMEOUT_MS = 15000
+
+
+@contextlib.contextmanager
+def _default_node_timeout(world):
+    """A write must be committed within the node timeout. On busy cores, tens of megabytes take longer than the short one of these runs."""
+    nodes = world.deployment.nodes if world.setup.synchronous else []
+    for node in nodes:
+        node.configure(cluster_node_timeout=_DEFAULT_NODE_TIMEOUT_MS)
+    yield
+    for node in nodes:
+        node.configure(cluster_node_timeout=NODE_TIMEOUT_MS)
 
 
 @contextlib.contextmanager
@@ -36,7 +49,8 @@ def _large_values(world, tag):
         with world.owner(tag).client() as client:
             return digests(client, write_large_values(client, f"{tag}large:", megabytes << 20, element_bytes))
 
-    expected = wait_for(write, "the large values are committed")
+    with _default_node_timeout(world):
+        expected = wait_for(write, "the large values are committed")
     keys = list(expected)
     deployment.settle()
     for node in slow_nodes:
