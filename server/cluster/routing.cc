@@ -36,6 +36,7 @@ struct ClusterShell::Query {
   int missing = 0, existing = 0;  // counted only while the slot moves
   bool moving = false;            // the slot is migrating or importing here
   bool read_only = true;
+  bool may_write = false;  // also a script without flags, which counts as read-only until it writes
   bool moves_slots = false;
   bool shard_channels = true;  // nothing but SPUBLISH, SSUBSCRIBE ...: any node of the shard will do
 };
@@ -47,7 +48,9 @@ void ClusterShell::SelectIn(Query& query, std::string_view index) const {
 }
 
 std::string ClusterShell::AddKeys(Query& query, const CommandRow& row, std::span<const std::string_view> argv) {
-  query.read_only &= ((row.find_flags == nullptr ? row.flags : row.find_flags(services_, argv)) & kWrite) == 0;
+  const uint64_t flags = row.find_flags == nullptr ? row.flags : row.find_flags(services_, argv);
+  query.read_only &= (flags & kWrite) == 0;
+  query.may_write |= (flags & (kWrite | kMayReplicate)) != 0 && !row.has(kReadOnly);
   query.moves_slots |= row.has(kMovesSlots);
   // Where keys are miscounted there are none: the command runs here and says what is wrong with it.
   FindRoutedKeys(row, argv, key_scratch_);
@@ -186,7 +189,7 @@ std::string ClusterShell::Judge(const Query& query, const Session& session) {
   const cluster::NodeView* from = core_->ImportingFrom(slot);
   if (query.across_databases) return std::string(kTryAgain);
   // Not ASK either: a key may have expired here while its deletion is on the way to the target.
-  if (to != nullptr && !query.read_only && !query.shard_channels && sync_.stale_copies().IsSuspect(slot))
+  if (to != nullptr && query.may_write && !query.shard_channels && sync_.stale_copies().IsSuspect(slot))
     return "TRYAGAIN An interrupted MIGRATE may have left copies on the target, which are being deleted";
   if (query.moves_slots && (to != nullptr || from != nullptr)) return {};
   if (to != nullptr && mine && query.missing > 0) {
