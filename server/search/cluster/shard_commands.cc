@@ -97,6 +97,8 @@ void AnswerForShard(CommandContext& ctx) {
   std::optional<aggregate::Row> patterns = aggregate::DecodeRow(ctx.argv[kShardPatterns]);
   if (task == std::end(kShardTasks) || !scope || !patterns) return ctx.reply.Error(kSyntaxError);
 
+  if (core.ComparesWithReplicas())
+    return ctx.reply.Error("LOADING This node has restarted, and a replica may have more data");
   const cluster::SlotSet slots = scope->Covered(core);
   if (scope->kind == SlotScope::Kind::kImporting && slots != scope->imports) return ctx.reply.Error(kSlotsMovedError);
   if (slots.none()) return WriteShardResult(ctx.reply, slots, "", {});

@@ -254,9 +254,9 @@ bool SpansShards(const Services& services) {
   const cluster::Core& core = services.cluster->core();
   const cluster::NodeId& primary = core.me().is(cluster::kReplica) ? core.me().primary : core.self();
   const auto is_other_owner = [&](const auto& entry) { return entry.second.slot_count > 0 && entry.first != primary; };
-  // A new node may have the definitions before it knows of any owner of slots.
+  // A new node may have the definitions before it knows of any owner of slots. A restarted one may lack documents.
   return core.Figures().slots_assigned == 0 || std::ranges::any_of(core.nodes(), is_other_owner) ||
-         core.Migrating().any() || core.InTransit().any();
+         core.Migrating().any() || core.InTransit().any() || core.ComparesWithReplicas();
 }
 
 void AskShards(CommandContext& ctx, const LiveIndex& index, ShardQuery query) {

@@ -33,6 +33,10 @@ bool HoldArguments(CommandContext& ctx, RequestBudget& budget) {
 
 // Returns false after an error reply.
 bool FindOnThisNode(CommandContext& ctx, const LabelQuery& query, Found& found, RequestBudget& budget) {
+  if (ctx.services.cluster != nullptr && ctx.services.cluster->core().ComparesWithReplicas()) {
+    ctx.reply.Error("TRYAGAIN TSDB: this node has restarted, and a replica may have more data");
+    return false;
+  }
   uint64_t values = 0;
   for (std::string& key : ctx.services.types.StateOf<LabelIndex>(kType).Find(ctx.session.db, query.matchers)) {
     const Series* series = PeekSeries(ctx, key);
