@@ -21,7 +21,7 @@ _DEFAULT_NODE_TIMEOUT_MS = 15000
 
 @contextlib.contextmanager
 def _default_node_timeout(world):
-    """A write must be committed within the node timeout. On busy cores, tens of megabytes take longer than the short one of these runs."""
+    """A replica must confirm a write within half the node timeout. Tens of megabytes take longer than the short one of these runs."""
     nodes = world.deployment.nodes if world.setup.synchronous else []
     for node in nodes:
         node.configure(cluster_node_timeout=_DEFAULT_NODE_TIMEOUT_MS)
@@ -84,13 +84,13 @@ def _used_megabytes(volume):
 
 def large_values_in_atomic_migration(world):
     tag = world.any_tag()
-    with _large_values(world, tag), AtomicMove(world, tag) as move:
+    with _large_values(world, tag), _default_node_timeout(world), AtomicMove(world, tag) as move:
         move.complete()
 
 
 def large_values_in_key_migration(world):
     tag = world.any_tag()
-    with _large_values(world, tag):
+    with _large_values(world, tag), _default_node_timeout(world):
         move = KeyMove(world, tag)
         move.open()
         move.complete()
