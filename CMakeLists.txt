@@ -8,8 +8,11 @@ set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 
 set(TESSERA_SANITIZE "" CACHE STRING "Sanitizers, as in -fsanitize=: address,undefined or thread")
 set(TESSERA_ALLOCATOR "jemalloc" CACHE STRING "jemalloc, mimalloc or libc; sanitizer builds always use libc")
-option(TESSERA_TESTS "Build the programs in tests/" ON)
-option(TESSERA_BENCH "Build the programs in bench/" ON)
+# The server alone needs neither library.
+find_package(GTest QUIET)
+find_package(benchmark QUIET)
+option(TESSERA_TESTS "Build the programs in tests/" ${GTest_FOUND})
+option(TESSERA_BENCH "Build the programs in bench/" ${benchmark_FOUND})
 option(TESSERA_LTO "Link-time optimisation of release builds; without it an edit is linked in seconds" ON)
 
 include(server/processor/processor.cmake)
@@ -21,10 +24,12 @@ if("${CMAKE_SYSTEM_PROCESSOR} ${CMAKE_CXX_COMPILER_ID} ${CMAKE_CXX_COMPILER_VERS
 endif()
 option(TESSERA_WERROR "Treat warnings as errors" ${tested_compiler})
 
+# Only a new build directory looks for ccache. In an existing one, a new launcher would compile everything again.
 find_program(CCACHE ccache)
-if(CCACHE)
-  set(CMAKE_CXX_COMPILER_LAUNCHER ${CCACHE})
+if(NOT CCACHE)
+  set(CCACHE "" CACHE FILEPATH "ccache, or empty for none" FORCE)
 endif()
+set(CMAKE_CXX_COMPILER_LAUNCHER ${CCACHE})
 
 # The presets compile several files of a folder as one, which takes half the time: most of it goes into headers.
 set(CMAKE_UNITY_BUILD_BATCH_SIZE 0)

@@ -8,7 +8,7 @@ FROM debian:bookworm-slim AS build
 ARG PACKAGE=
 WORKDIR /source
 COPY conf/install-packages conf/packages.txt conf/
-RUN [ -n "$PACKAGE" ] || conf/install-packages build
+RUN [ -n "$PACKAGE" ] || conf/install-packages build package
 COPY . .
 RUN set -eu; \
     if [ -z "$PACKAGE" ]; then \

@@ -13,7 +13,7 @@ jobs:
     container: debian:bookworm
     steps:
       - uses: actions/checkout@v4
-      - run: conf/install-packages build
+      - run: conf/install-packages build package
       - run: cmake --preset release -DTESSERA_TESTS=OFF -DTESSERA_BENCH=OFF
       - run: cmake --build build/release --target deb
       - uses: actions/upload-artifact@v4

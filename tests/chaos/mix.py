@@ -2,8 +2,8 @@
 
 from dataclasses import dataclass
 
-import generator
-from rows import read_rows
+from compat import generator
+from compat.rows import read_rows
 
 from .arguments import CALL, CALLER_LIBRARY, Arguments, Payloads
 from .commands import BLOCKING, TEMPLATES, TEMPLATES_WITHOUT_FLAG, WEIGHTS, write_commands

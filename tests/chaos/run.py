@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """One run: real servers under a random workload go through random events, and the invariants are checked after each event.
 
 The seed decides the setup, the events and the commands. It cannot decide their timing, so a failure may need several tries.
@@ -14,21 +13,22 @@ import sys
 import tempfile
 import traceback
 
-TESTS = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:1] = [TESTS, os.path.join(TESTS, "compat")]
 from chaos.events import EVENTS
 from chaos.invariants import Violation
 from chaos.node import wait_for
 from chaos.setup import PEER_VARIABLES, SHAPES, Setup
 from chaos.world import World
-from support import namespaces, process, volume
-from support.scenario import add_server_options, resolve
+from support import namespaces, process
+from support.scenario import DEFAULT_SERVER, Skip, program_from, resolve
 from support.wait import TimedOut
+
+SKIPPED = 77  # the exit code of a run that cannot take place
+_INSIDE = "TESSERA_TEST_INSIDE_NAMESPACE"
 
 
 def parse_options():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    add_server_options(parser)
+    parser.add_argument("--server", default=DEFAULT_SERVER, help="default: $TESSERA_SERVER, or the quick build")
     parser.add_argument("--seed", type=int, default=random.randrange(10**9), help="default: a new one")
     parser.add_argument("--shape", choices=SHAPES, help="default: the seed decides")
     parser.add_argument("--set", nargs="+", default=[], metavar="FIELD=NUMBER",
@@ -89,18 +89,28 @@ def report(world, options, error, logs):
     print(text)
 
 
-def main():
-    options = parse_options()
-    if options.peer and not os.environ.get(PEER_VARIABLES[options.peer]):
-        namespaces.skip(f"{PEER_VARIABLES[options.peer]} names no server")
-    if no_isolation := namespaces.try_to_enter(mounts=True):
+def enter_namespace():
+    """Starts this program again inside, where it returns None. Otherwise it returns why that is not possible."""
+    if _INSIDE in os.environ:
+        return None
+    try:
+        command = [*namespaces.launcher(), sys.executable, *sys.argv]
+    except Skip as reason:
+        return str(reason)
+    os.execvpe(command[0], command, {**os.environ, _INSIDE: "1"})
+
+
+def run(options):
+    if options.peer:
+        program_from(PEER_VARIABLES[options.peer])
+    if no_isolation := enter_namespace():
         print(f"without partitions and full disks: {no_isolation}")
     options.server = resolve(options.server)
     fixed = {name: None if value == "none" else int(value) for name, value in (word.split("=") for word in options.set)}
     setup = Setup.draw(options.seed, options.server, options.shape, options.peer, options.loose_streams, fixed)
     names = [name for name in options.events if EVENTS[name].fits(setup, not no_isolation)]
     if not names:
-        namespaces.skip("none of these events can happen in this setup")
+        raise Skip("none of these events can happen in this setup")
     print(f"seed {options.seed}: {setup}", flush=True)
     logs = process.temporary_directory()
     world = World(options.seed, setup, logs, not no_isolation)
@@ -109,11 +119,11 @@ def main():
     except Exception as error:
         report(world, options, error, logs)
         sys.exit(1)
-    finally:
-        for node in world.deployment.nodes:
-            node.kill()
-        volume.unmount_all()
 
 
-if __name__ == "__main__":
-    main()
+def main():
+    try:
+        run(parse_options())
+    except Skip as reason:
+        print(reason)
+        sys.exit(SKIPPED)

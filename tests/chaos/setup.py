@@ -5,7 +5,7 @@ import random
 import re
 from dataclasses import dataclass, field
 
-from generator import SETTINGS
+from compat.generator import SETTINGS
 from support.certificates import Authority
 from support.scenario import ROOT
 

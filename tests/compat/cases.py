@@ -1,11 +1,10 @@
-#!/usr/bin/env python3
 """Runs the hand-written scripts of cases/*.txt against two servers and compares every reply, in RESP2 and RESP3, and the
 keyspace events of every command (outside of clusters).
 
 A script is a list of cases; each starts with an empty keyspace and fresh connections.
 
     # comment                          %cluster      at the top: two clusters of two nodes, see pair.py
-                                       %against redis-8 or valkey   at the top: the reference is that server, see newer_cases.py
+                                       %against redis-8 or valkey   at the top: the reference is that server; those scripts are in newer_cases/
     == name of the case                %start NAME VALUE   at the top: an option of both servers
     SET key "a\\x00b"                   a command, quoted as in redis-cli; every reply is compared
     b: GET key                         ... on another connection named b; in a cluster, names starting with "two" go to node 2
@@ -22,21 +21,13 @@ A script is a list of cases; each starts with an empty keyspace and fresh connec
     %deaf                              at the top of the script: nobody listens to keyspace events
 """
 
-import argparse
-import glob
 import os
 import re
-import sys
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, ".."))
-import normalise
-from events import Listeners
-from pair import Pair
-from support import process
+from compat import normalise
+from compat.events import Listeners
 from support.resp import encode, frame_value
-from support.scenario import add_server_options, resolve
 from support.wait import eventually
 
 _ESCAPES = {"n": b"\n", "r": b"\r", "t": b"\t", "a": b"\a", "b": b"\b"}
@@ -227,54 +218,3 @@ def scan(client, arguments):
 def frame_value_of(client, *arguments):
     client.send(*arguments)
     return frame_value(client.read_frame())
-
-
-# Where the newer servers are that %against names.
-NEWER_SERVERS = {"redis-8": "TESSERA_REDIS_8", "valkey": "TESSERA_VALKEY"}
-
-
-def reference_for(script, default):
-    """None when the server that the script needs is not given."""
-    if script.against is None:
-        return default
-    path = os.environ.get(NEWER_SERVERS[script.against])
-    return resolve(path) if path else None
-
-
-def main(folder="cases"):
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    add_server_options(parser)
-    parser.add_argument("scripts", nargs="*", help="names or paths of scripts (default: all)")
-    options = parser.parse_args()
-    options.server = resolve(options.server)
-    paths = sorted(glob.glob(os.path.join(HERE, folder, "*.txt")))
-    if options.scripts:
-        wanted = {os.path.basename(name).removesuffix(".txt") for name in options.scripts}
-        paths = [path for path in paths if os.path.basename(path).removesuffix(".txt") in wanted]
-    failed, skipped = not paths, 0
-    for path in paths:
-        script = Script(path)
-        reference = reference_for(script, options.reference)
-        if reference is None:
-            print(f"{os.path.basename(path)}: skipped, {NEWER_SERVERS[script.against]} is not set", flush=True)
-            skipped += 1
-            continue
-        runner = Runner(script, Pair(options.server, resolve(reference), script.options, script.cluster))
-        for name, protocols, lines in script.cases:
-            for protocol in protocols:
-                if runner.pair.running():
-                    runner.run_case(name, protocol, lines)
-        if not runner.pair.running():
-            runner.differences.append("a server has died")
-            process.dump_logs()
-        print(f"{os.path.basename(path)}: {runner.commands} replies, {len(runner.differences)} differences", end="")
-        print("".join(f", {count} expected ({name})" for name, count in runner.expected.items()), flush=True)
-        for difference in runner.differences:
-            print("  " + difference)
-        failed |= bool(runner.differences)
-        process.end_all()
-    sys.exit(1 if failed else 77 if skipped == len(paths) else 0)
-
-
-if __name__ == "__main__":
-    main()

@@ -1,7 +1,7 @@
 """Comparing units of several commands whose replies may differ between two correct servers. Each check gets the commands and
 the pairs of replies, and a function that compares one command's replies strictly; it returns what is wrong, or None."""
 
-import normalise
+from compat import normalise
 
 _PACKED = {b"listpack", b"intset", b"ziplist"}
 

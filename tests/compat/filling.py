@@ -1,13 +1,7 @@
 """A server filled with every type: by hand, with each encoding that a file or a stream may carry, and by the generator."""
 
-import os
-import sys
-
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, HERE)
-sys.path.insert(0, os.path.join(HERE, ".."))
-from generator import FAMILIES, Generator, learn_families
-from rows import read_rows
+from compat.generator import FAMILIES, Generator, learn_families
+from compat.rows import read_rows
 from support.resp import Error
 
 FAR_MS = 4_000_000_000_000

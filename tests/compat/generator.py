@@ -7,9 +7,9 @@ transaction). The same seed and rows give the same units.
 
 import random
 
-import checks
+from compat import checks
 from support.slots import key_slot
-from values import MEMBERS, PATTERNS, Values
+from compat.values import Values
 
 FAMILIES = {
     "string": "k", "bitmap": "b", "hyperloglog": "p", "list": "l", "set": "s", "hash": "h", "sorted-set": "z", "geo": "g", "stream": "x",
@@ -60,7 +60,6 @@ DEFAULT_SETTINGS = {
     "set-max-listpack-value": 64, "zset-max-listpack-entries": 128, "zset-max-listpack-value": 64, "list-max-listpack-size": -2,
     "stream-node-max-entries": 100, "hll-sparse-max-bytes": 3000, "list-compress-depth": 0, "stream-node-max-bytes": 4096,
 }  # fmt: skip
-
 
 # How often the dataset goes into a file and comes back.
 RELOADS = 0.002

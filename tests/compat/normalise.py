@@ -1,12 +1,9 @@
 """What two correct servers may answer differently: hooks that take the freedom out of a reply, and the named differences
 between the reference (Redis 7.0) and what Tessera follows (Redis 7.2)."""
 
-import os
 import re
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
 from support.rdb import decode_dump
 
 # Milliseconds by which the clocks of two servers may differ that get their commands at the same time.
@@ -516,7 +513,6 @@ EXPECTED = [
         r".",
     ),
 ]
-
 
 # (name, reason, command): commands whose keyspace events differ.
 EXPECTED_EVENTS = [

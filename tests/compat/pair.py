@@ -1,11 +1,8 @@
 """Two servers that get the same commands: A under test, B the reference. Alone, or as two clusters of two nodes each."""
 
-import os
 import re
 import select
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
 from support.cluster import info_of, node_id, nodes_seen_by
 from support.process import Server
 from support.resp import Client

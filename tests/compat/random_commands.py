@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Sends the same random commands to two servers and compares what they answer, what they notify, and what they hold afterwards.
 
 The commands are made from the servers' own command tables: in turns from the reference's and from that of the server under test.
@@ -8,25 +7,18 @@ fewer and fewer commands until no command can be left out, and printed as a scri
 commands.
 """
 
-import argparse
-import os
-import random
-import sys
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, ".."))
-import normalise
-from events import Listeners
-from generator import DEFAULT_SETTINGS, FAMILIES, Generator, Unit, learn_families
-from normalise import show
-from pair import NoAnswer, Pair, exchange
-from rows import read_rows, without_news
-from shrinking import shortest
+from compat import normalise
+from compat.events import Listeners
+from compat.generator import DEFAULT_SETTINGS, FAMILIES, Unit, learn_families
+from compat.normalise import show
+from compat.pair import NoAnswer, exchange
+from compat.rows import read_rows, without_news
+from compat.shrinking import shortest
 from support.dataset import read_database
 from support.rdb import make_dump
 from support.resp import Incomplete, encode, parse_frame
-from support.scenario import add_server_options, resolve
 
 END = b"end of round"
 DATABASES = (0, 1, 15)
@@ -248,68 +240,12 @@ def both_know(pair, mute):
     return [[theirs[name] for name in common], [without_news(ours[name], theirs[name]) for name in common]], missing
 
 
-def add_round_options(parser):
-    """What every program that compares random rounds is asked for."""
-    parser.add_argument("--seed", type=int, default=None, help="default: a new one, printed")
-    parser.add_argument("--seconds", type=float, default=40)
-    parser.add_argument("--rounds", type=int, help="instead of --seconds")
-    parser.add_argument("--first", type=int, default=0, help="number of the first round, to run one again")
-    parser.add_argument("--failures", type=int, default=5, help="stop after this many differing rounds")
-    parser.add_argument("--shrink-seconds", type=float, default=30)
-
-
-def main(cluster=False):
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    add_server_options(parser)
-    add_round_options(parser)
-    parser.add_argument("--commands", type=int, default=500, help="units of commands per round")
-    parser.add_argument("--only", action="append", choices=sorted(FAMILIES), help="a family of commands; may be repeated")
-    parser.add_argument("--mute", action="append", default=[], help="a command to leave out; may be repeated")
-    parser.add_argument("--mute-failed", action="store_true", help="go on without a command that has differed")
-    parser.add_argument("--cluster", action="store_true", default=cluster, help="two clusters of two nodes instead of two servers")
-    parser.add_argument("--no-events", action="store_true", help="do not compare keyspace events")
-    options = parser.parse_args()
-    seed = options.seed if options.seed is not None else random.SystemRandom().randrange(1 << 32)
-    print(f"seed {seed}", flush=True)
-    # Timeouts of blocking commands are looked at so many times a second.
-    pair = Pair(resolve(options.server), resolve(options.reference), {"hz": 500, "enable-debug-command": "yes"}, options.cluster)
-    tables, missing = both_know(pair, set(options.mute))
-    groups = {row.group for row in tables[0]}
-    payloads = [] if options.cluster else [payload for family, payload in payloads_for_restore(pair.b.servers[0]) if family in groups]
-    tester = Tester(pair, not options.no_events)
-    start = time.monotonic()
-    rounds = failures = sent = 0
-    muted = set()
-    while (rounds < options.rounds) if options.rounds else (time.monotonic() < start + options.seconds):
-        number = options.first + rounds
-        generator = Generator(f"{seed}/{number}", tables[number // 2 % 2], payloads, options.cluster, options.only, muted)
-        protocol = 2 + number % 2
-        units = [generator.unit() for _ in range(options.commands)]
-        rounds += 1
-        sent += sum(len(unit.commands) for unit in units)
-        found = tester.difference(protocol, units, generator.settings)
-        if not found:
-            continue
-        failures += 1
-        settings = generator.settings
-        units, settings = tester.shrink(protocol, units, settings, options.shrink_seconds)
-        found = tester.difference(protocol, units, settings) or found
-        print(f"\nround {number}, RESP{protocol}: {found[0]}\n  shortest sequence{f' with {settings}' if settings else ''}:")
-        shown = [command for unit in units for command in unit.commands]
-        for command in shown[-60:]:
-            print("    " + show(command)[:400])
-        sys.stdout.flush()
-        if options.mute_failed:
-            muted.add((found[1] or show(shown[-1][:1])).upper())
-        if failures >= options.failures:
-            break
-    elapsed = time.monotonic() - start
-    print(f"{rounds} rounds, {sent} commands to each server in {elapsed:.0f} s; {failures} rounds differ", end="")
-    print("".join(f"; {count} expected ({name})" for name, count in sorted(tester.expected.items())))
-    if missing:
-        print(f"missing: {' '.join(missing)}")
-    sys.exit(1 if failures or missing else 0)
-
-
-if __name__ == "__main__":
-    main()
+# The settings of every test that compares random rounds.
+ROUND_SETTINGS = {
+    "seed": 1,  # None for a new one, which is printed
+    "rounds": None,
+    "seconds": None,  # instead of rounds
+    "first": 0,  # number of the first round, to run one again
+    "failures": 5,  # stop after this many differing rounds
+    "shrink_seconds": 30,
+}

@@ -1,4 +1,4 @@
-"""Clients that wait for elements of sorted sets: stories of waiting.py."""
+"""Clients that wait for elements of sorted sets: stories of waiting_test.py."""
 
 SORTED_SET_STORIES = {
     "first come, first served from either end": """

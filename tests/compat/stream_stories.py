@@ -1,4 +1,4 @@
-"""Clients that wait for entries of streams: stories of waiting.py."""
+"""Clients that wait for entries of streams: stories of waiting_test.py."""
 
 STREAM_STORIES = {
     "readers of a stream all get the entry": """

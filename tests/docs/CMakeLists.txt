@@ -5,5 +5,3 @@ add_dependencies(unit_tests generate_reference)
 add_custom_target(reference COMMAND generate_reference write ${PROJECT_SOURCE_DIR}/docs/reference)
 
 add_test(NAME docs/reference COMMAND generate_reference check ${PROJECT_SOURCE_DIR}/docs/reference)
-add_test(NAME docs/pages COMMAND python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/pages.py)
-tessera_start_after_build()

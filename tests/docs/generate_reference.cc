@@ -21,7 +21,7 @@
 namespace tessera {
 namespace {
 
-constexpr std::string_view kRegenerate = "cmake --build build/release --target reference";
+constexpr std::string_view kRegenerate = "cmake --build build/quick --target reference";
 
 constexpr std::string_view kCommandsIntroduction = R"(# Commands
 This page lists every command that Tessera implements. The commands behave as in Redis, except as described in

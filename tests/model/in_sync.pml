@@ -5,7 +5,7 @@
  * A log is a set of writes. One node may crash and lose its log, unless it is the only in-sync copy.
  *
  * The property: the latest primary has every write that was acknowledged or read.
- * -DWITHOUT_<RULE> removes one rule. check.py expects a violation for each.
+ * -DWITHOUT_<RULE> removes one rule. models_test.py expects a violation for each.
  *
  * Not modelled: changes of the voters, which the simulator covers, and slot migration (slot_transfer.pml). */
 #define N 3

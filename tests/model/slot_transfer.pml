@@ -5,7 +5,7 @@
  * recorded. Whether it has what was only published, or has heard of a claim, is chance. There are no clocks.
  *
  * The property: some shard has the latest write, and a shard that serves the slot has it.
- * -DWITHOUT_<RULE> removes one rule. check.py expects a violation for each. */
+ * -DWITHOUT_<RULE> removes one rule. models_test.py expects a violation for each. */
 #ifndef WRITES
 #define WRITES 3
 #endif

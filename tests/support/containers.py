@@ -3,45 +3,24 @@
 Everything of a test program carries a label with its process id. What a program that was killed left behind is removed by
 the next one.
 
-$CONTAINER_ENGINE chooses between the two. Where containers cannot run their tests are skipped; with TESSERA_CONTAINERS=required
-these fail instead.
+$CONTAINER_ENGINE chooses between the two. Where containers cannot run, their tests are skipped.
 """
 
-import atexit
+import functools
 import glob
 import json
 import os
 import re
 import shutil
 import subprocess
-import sys
 import time
 
 from .cluster import Cluster
-from .process import Server, converse, run, temporary_directory
+from .process import Server, at_end, converse, run, temporary_directory
 from .scenario import ROOT, Skip
 
 BASE = "debian:bookworm-slim"
 _LABEL = "tessera-test"
-SKIPPED = 77
-
-
-def skip(reason):
-    """Ends the program, which cannot run here."""
-    _fail_if_required(reason)
-    print(f"skipped: {reason}")
-    sys.exit(SKIPPED)
-
-
-def skip_case(reason):
-    """Ends only this case."""
-    _fail_if_required(reason)
-    raise Skip(reason)
-
-
-def _fail_if_required(reason):
-    if os.environ.get("TESSERA_CONTAINERS") == "required":
-        raise AssertionError(f"tests in containers are required here (TESSERA_CONTAINERS), but {reason}")
 
 
 def debian_package(server, directory):
@@ -54,20 +33,35 @@ def debian_package(server, directory):
 
 
 class Engine:
-    """The container command. `unusable` says why containers cannot run here, or is empty."""
+    """The container command. A test calls `require` or `image` first."""
 
     def __init__(self):
-        self.command, self.unusable = "", "neither docker nor podman is installed"
+        self.command = ""
         self.prefix = f"t{os.getpid()}-"
+
+    @functools.cached_property
+    def _obstacle(self):
+        """Why containers cannot run here, or nothing."""
+        obstacle = "neither docker nor podman is installed"
         names = [os.environ["CONTAINER_ENGINE"]] if "CONTAINER_ENGINE" in os.environ else ["docker", "podman"]
         for name in filter(shutil.which, names):
             self.command = name
-            self.unusable = self._why_unusable()
-            if not self.unusable:
-                break
-        if not self.unusable:
-            self._sweep(lambda pid: pid == os.getpid() or not os.path.exists(f"/proc/{pid}"))
-            atexit.register(self.close)
+            if not (obstacle := self._why_unusable()):
+                self._sweep(lambda pid: pid == os.getpid() or not os.path.exists(f"/proc/{pid}"))
+                return ""
+        self.command = ""
+        return obstacle
+
+    def require(self):
+        """Skips the test where containers cannot run. The containers of the test end with it."""
+        if self._obstacle:
+            raise Skip(f"containers cannot run: {self._obstacle}")
+        at_end(self._remove_containers)
+
+    def image(self, server=None):
+        """As `require`, and returns the image of `_build`, which all tests share."""
+        self.require()
+        return self._build(server)
 
     def _why_unusable(self):
         try:
@@ -97,7 +91,8 @@ class Engine:
     def logs(self, name):
         return self("logs", name, check=False)
 
-    def build(self, server=None):
+    @functools.cache
+    def _build(self, server):
         """The image; with `server` from the Debian package of the build it belongs to, otherwise compiled. Returns its name."""
         context, arguments = ROOT, []
         if server:
@@ -123,8 +118,17 @@ class Engine:
                 if found and over(int(found[1])):
                     self(*remove, id, check=False)
 
+    def _remove_containers(self):
+        for id in self("ps", "-a", "-q", "--filter", f"label={_LABEL}={os.getpid()}", check=False).split():
+            self("rm", "-f", "-v", id, check=False)
+
     def close(self):
-        self._sweep(lambda pid: pid == os.getpid())
+        if self.command:
+            self._sweep(lambda pid: pid == os.getpid())
+        self._build.cache_clear()
+
+
+engine = Engine()
 
 
 class ContainerServer(Server):
@@ -214,8 +218,3 @@ class ContainerCluster(Cluster):
             [(prompt, command), *dialogue, (prompt, "exit")],
             **limits,
         )
-
-
-if __name__ == "__main__":
-    found = Engine()
-    print(f"tests in containers are skipped: {found.unusable}" if found.unusable else f"tests in containers run with {found.command}")

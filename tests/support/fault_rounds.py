@@ -7,7 +7,6 @@ writes acknowledged since the round began, when replicas had all that was acknow
 and for whole keys only in slots that were being moved while a shard failed over. Without a failover nothing may be lost.
 """
 
-import argparse
 import os
 import random
 import shutil
@@ -24,15 +23,15 @@ from .wait import TimedOut, eventually
 BALLAST_BYTES = 10_000
 
 
-def parser(description, node_timeout_ms, ballast):
-    result = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
-    result.add_argument("--rounds", type=int, default=0, help="random rounds (default: those that CI has time for)")
-    result.add_argument("--seed", type=int, default=1)
-    result.add_argument("--only", help="only faults whose name contains this")
-    result.add_argument("--node-timeout-ms", type=int, default=node_timeout_ms)
-    result.add_argument("--ballast", type=int, default=ballast, help="keys of 10 kB, so that saving and synchronising take a while")
-    result.add_argument("--keep-going", metavar="FOLDER", help="after a failed round keep the logs there and build a new cluster")
-    return result
+def settings(node_timeout_ms, ballast):
+    return {
+        "rounds": 0,  # random rounds; 0 for those that CI has time for
+        "seed": 1,
+        "only": None,  # only faults whose name contains this
+        "node_timeout_ms": node_timeout_ms,
+        "ballast": ballast,  # keys of 10 kB, so that saving and synchronising take a while
+        "keep_going": None,  # a folder: after a failed round, keep the logs there and build a new cluster
+    }
 
 
 class Round:

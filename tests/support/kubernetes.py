@@ -12,14 +12,13 @@ It needs root, Docker or podman to build the images, and these programs:
 import glob
 import os
 import shutil
-import signal
 import subprocess
 import sys
 import tempfile
 
 from . import containers
 from .process import run, temporary_directory
-from .scenario import ROOT
+from .scenario import ROOT, Skip
 from .wait import eventually
 
 INSIDE = "TESSERA_KUBERNETES_DIRECTORY"  # inside, this variable names the directory
@@ -40,30 +39,29 @@ _PREFIX = "tessera-kubernetes-"
 def _find_programs() -> None:
     """Puts the programs on the PATH, or skips the test."""
     if os.getuid() != 0:
-        containers.skip("the Kubernetes needs root")
+        raise Skip("the Kubernetes needs root")
     missing = [name for name in ("containerd", "ctr", "runc", "nft", "ip", "openssl", f"{CNI_PLUGINS}/ptp") if not shutil.which(name)]
     if missing:
-        containers.skip(f"{', '.join(missing)} not found; run conf/install-packages containers kubernetes")
+        raise Skip(f"{', '.join(missing)} not found; run conf/install-packages containers kubernetes")
     for programs, packages in PACKAGES:
         directory = os.path.join(ROOT, "build/peers", packages[0])
         if not os.path.isdir(directory):
             if all(map(shutil.which, programs)):
                 continue
             if not shutil.which("micromamba"):
-                containers.skip(f"neither micromamba nor all of {', '.join(programs)} are installed")
+                raise Skip(f"neither micromamba nor all of {', '.join(programs)} are installed")
             run(["micromamba", "create", "-y", "-q", "-p", directory, "-c", "conda-forge", *packages], timeout_s=1800)
         os.environ["PATH"] = f"{directory}/bin:{os.environ['PATH']}"
 
 
 def _save_images(directory: str, server: str, image: str | None) -> None:
     """There is no registry, so the node imports its images from files."""
-    engine = containers.Engine()
-    if engine.unusable:
-        containers.skip(engine.unusable)
+    engine = containers.engine
+    engine.require()
     context = temporary_directory()
     with open(os.path.join(context, "Dockerfile"), "w") as file:
         file.write(f'FROM {containers.BASE}\nUSER 65535\nENTRYPOINT ["sleep", "infinity"]\n')
-    built = {PAUSE_IMAGE: engine.build_from(context, "tessera-pause"), IMAGE: image or engine.build(server)}
+    built = {PAUSE_IMAGE: engine.build_from(context, "tessera-pause"), IMAGE: image or engine.image(server)}
     with open(os.path.join(directory, "images"), "w") as index:
         for number, (name, source) in enumerate(built.items()):
             engine("save", "-o", os.path.join(directory, f"image-{number}.tar"), source, timeout_s=600)
@@ -112,7 +110,6 @@ def run_inside(command: list[str], server: str, image: str | None = None) -> int
     """Returns the command's exit status. The node has IMAGE: `image`, or else one made of the build that `server` belongs to."""
     _find_programs()
     _remove_leftovers()
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
     directory = os.path.join(tempfile.gettempdir(), f"{_PREFIX}{os.getpid()}")
     os.mkdir(directory, 0o700)
     try:

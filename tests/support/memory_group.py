@@ -1,9 +1,9 @@
 """A control group with a memory limit for a server under test, on machines where one may be made (version 1 or 2)."""
 
-import atexit
 import os
 import time
 
+from .process import at_end
 from .scenario import Skip
 
 _V1, _V2 = "/sys/fs/cgroup/memory", "/sys/fs/cgroup"
@@ -23,7 +23,7 @@ class MemoryGroup:
             self._write("memory.limit_in_bytes" if self.version == 1 else "memory.max", limit_bytes)
         except OSError as error:
             raise Skip(f"NO MEMORY LIMITS HERE, nothing is shown: {error}") from None
-        atexit.register(self.remove)
+        at_end(self.remove)
 
     def _write(self, name, value):
         with open(os.path.join(self.path, name), "w") as file:

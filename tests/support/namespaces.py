@@ -1,6 +1,6 @@
 """Hosts with addresses of their own on one machine: network namespaces on a bridge, whose frames a test can drop or delay.
 
-`enter` starts the test program anew inside a network namespace of its own (and a user namespace, when it is not root), which is
+`run_inside` starts a test inside a network namespace of its own (and a user namespace, when it is not root), which is
 the switch and the clients' host at once. Each `Host` is a further namespace, kept alive by a sleeping process. Nothing has a name
 outside, so that everything is gone with the program, however it ends.
 """
@@ -12,39 +12,27 @@ import sys
 import time
 
 from .process import run
+from .scenario import Skip
 
-SKIPPED = 77  # the exit code that CTest takes for "skipped"
-_INSIDE = "TESSERA_TEST_INSIDE_NAMESPACE"
 _NET = "10.77.0"
 
 
-def enter():
-    """Goes on inside, or ends the program with SKIPPED and the reason."""
-    if reason := try_to_enter():
-        skip(reason)
-
-
-def try_to_enter(mounts=False):
-    """Goes on inside and returns None, or returns why that is not possible. With `mounts` the program also has mounts of its own."""
-    if os.environ.get(_INSIDE):
-        return None
+def launcher():
+    """The words that start a command with a network and mounts of its own. Where that is not possible, the test is skipped."""
     missing = [tool for tool in ("ip", "nft", "unshare", "nsenter", "setpriv") if shutil.which(tool) is None]
     if missing:
-        return f"these tools are not installed: {', '.join(missing)} (Debian: iproute2, nftables, util-linux)"
-    unshare = ["unshare", "--net"] if os.getuid() == 0 else ["unshare", "--user", "--map-root-user", "--net"]
-    probe = "ip link add br0 type bridge && ip link add p0 type veth peer name e0 && nft add table bridge lab"
-    if mounts:
-        unshare.append("--mount")
-        probe += " && mount -t tmpfs tmpfs /tmp"
+        raise Skip(f"network namespaces need these tools: {', '.join(missing)} (Debian: iproute2, nftables, util-linux)")
+    unshare = ["unshare", *([] if os.getuid() == 0 else ["--user", "--map-root-user"]), "--net", "--mount"]
+    probe = "ip link add br0 type bridge && ip link add p0 type veth peer name e0 && nft add table bridge lab && mount -t tmpfs tmpfs /tmp"
     tried = subprocess.run([*unshare, "sh", "-c", probe], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     if tried.returncode != 0:
-        return f"network namespaces are not permitted here: {tried.stdout.strip()}"
-    os.execvpe(unshare[0], [*unshare, sys.executable, "-B", *sys.argv], {**os.environ, _INSIDE: "1"})
+        raise Skip(f"network namespaces are not permitted here: {tried.stdout.strip()}")
+    return unshare
 
 
-def skip(reason):
-    print(f"SKIPPED, nothing was tested: {reason}", flush=True)
-    sys.exit(SKIPPED)
+def run_inside(command, _options):
+    """For the marker in_child."""
+    return subprocess.run(["setpriv", "--pdeathsig", "KILL", *launcher(), *command]).returncode
 
 
 class Host:

@@ -12,6 +12,7 @@ import socket
 import tempfile
 
 _FIRST, _LAST, _BUS_OFFSET = 16400, 22299, 10000
+_KEPT_LOCKS = 100
 _locks = []
 
 
@@ -43,6 +44,13 @@ def _lock(port):
         pass
     lock.close()
     return None
+
+
+def release_old_ports():
+    """For the time between two tests. The latest ports stay locked, because a thread of the last test may still connect to them."""
+    for lock in _locks[:-_KEPT_LOCKS]:
+        lock.close()
+    del _locks[:-_KEPT_LOCKS]
 
 
 def free_port():

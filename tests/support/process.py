@@ -7,7 +7,6 @@ import select
 import shutil
 import signal
 import subprocess
-import sys
 import tempfile
 import time
 
@@ -17,6 +16,7 @@ from .wait import eventually
 
 _servers = []
 _directories = []
+_clean_ups = []
 
 
 def temporary_directory(prefix="tessera-test-"):
@@ -25,22 +25,27 @@ def temporary_directory(prefix="tessera-test-"):
     return path
 
 
+def at_end(clean_up):
+    """end_all calls the function after it has killed the servers, and before it removes the directories."""
+    _clean_ups.append(clean_up)
+
+
 @atexit.register
 def end_all():
     """Kills what still runs and removes the temporary directories."""
     for server in _servers:
         server.kill()
     _servers.clear()
+    while _clean_ups:
+        _clean_ups.pop()()
     for path in _directories:
         shutil.rmtree(path, ignore_errors=True)
     _directories.clear()
 
 
-def dump_logs(lines=15):
+def last_log_lines(lines=15):
     """The last log lines of every server of this test, for a failure report."""
-    for server in _servers:
-        sys.stderr.write(f"--- {server} ---\n")
-        sys.stderr.write("".join(line + "\n" for line in server.log().splitlines()[-lines:]))
+    return "\n".join(line for server in _servers for line in (f"--- {server} ---", *server.log().splitlines()[-lines:]))
 
 
 class StartFailed(AssertionError):

@@ -1,22 +1,11 @@
 """A small cluster with a known layout, for tests that move the slot of the keys `{b}...` between two shards."""
 
-import os
-
 from .cluster import Cluster, node_id, nodes_seen_by
 from .scenario import equal
 from .slots import SLOTS, key_slot
 from .wait import eventually
 
 SLOT = key_slot("b")
-
-
-def newer_servers(*variables):
-    """The paths in those of the environment variables that are set."""
-    for variable in variables:
-        if os.environ.get(variable):
-            yield os.environ[variable]
-        else:
-            print(f"skipped: {variable} names no server")
 
 
 def last_migration(server):

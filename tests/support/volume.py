@@ -1,13 +1,12 @@
 """Small real file systems for tests: mounted below a temporary directory, taken apart with the test. Needs root."""
 
-import atexit
 import contextlib
 import fcntl
 import os
 import struct
 import subprocess
 
-from .process import temporary_directory
+from .process import at_end, temporary_directory
 from .scenario import Skip
 
 _mounted = []
@@ -24,8 +23,7 @@ def _run(*command):
     return done.stdout
 
 
-@atexit.register
-def unmount_all():
+def _unmount_all():
     while _mounted:
         subprocess.run(["umount", "-l", _mounted.pop()], capture_output=True)
 
@@ -44,6 +42,7 @@ class Volume:
             _run("mkfs.ext4", "-q", "-m", "0", self.image)
             _run("mount", "-o", f"loop{options}", self.image, self.path)
         _mounted.append(self.path)
+        at_end(_unmount_all)
 
     def resize(self, megabytes):
         """For a tmpfs."""

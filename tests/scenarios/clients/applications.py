@@ -1,23 +1,23 @@
-#!/usr/bin/env python3
 """Programs that speak Lua to the server do their work on it, across a restart or while its replica takes over.
 
 Their side of it is in applications/: each file says what its program does, and writes "interrupt" when the server's moment has
-come. What is not from Debian comes from the npm registry; without node, npm and the registry those cases are skipped, and the test
-ends with 77.
+come. What is not from Debian comes from the npm registry; without node, npm and the registry those cases are skipped.
 """
 
 import os
 import subprocess
-import sys
 import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.certificates import Authority
 from support.npm import npm_install
 from support.ports import free_port
 from support.process import Server
-from support.scenario import Skip, case, contains, equal, main
+from support.scenario import contains, equal
 from support.wait import eventually
+
+pytestmark = pytest.mark.extended
 
 HERE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "applications")
 DEBIANS_PYTHON = "/usr/bin/python3"  # the one that has Debian's packages
@@ -28,9 +28,7 @@ def python(file, arguments, interrupt):
 
 
 def node(file, arguments, interrupt):
-    folder, missing = npm_install(HERE)
-    if missing:
-        raise Skip(missing)
+    folder = npm_install(HERE)
     play(["node", os.path.join(folder, file), *arguments], interrupt)
 
 
@@ -74,26 +72,22 @@ def restarting(options):
     return server, restart
 
 
-@case
-def celery(options):
+def test_celery(options):
     server, restart = restarting(options)
     play([DEBIANS_PYTHON, "-B", "celery_jobs.py"], restart, REDIS_PORT=str(server.port))
 
 
-@case
-def redis_py(options):
+def test_redis_py(options):
     server, restart = restarting(options)
     python("scripts_of_redis_py.py", [server.port], restart)
 
 
-@case
-def sidekiq(options):
+def test_sidekiq(options):
     server, restart = restarting(options)
     play(["ruby", "sidekiq_jobs.rb"], restart, REDIS_PORT=str(server.port))
 
 
-@case
-def bull(options):
+def test_bull(options):
     server, restart = restarting(options)
     node("bull.js", [server.port], restart)
 
@@ -117,14 +111,12 @@ def primary_and_replica(options, **more):
     return primary, replica, hand_over
 
 
-@case
-def bullmq(options):
+def test_bullmq(options):
     primary, replica, hand_over = primary_and_replica(options)
     node("bullmq.js", [primary.port, replica.port], hand_over)
 
 
-@case
-def clients_with_tls(options):
+def test_clients_with_tls(options):
     authority = Authority()
     for program in (python, node):
         *servers, hand_over = primary_and_replica(options, tls_port=free_port, tls_cluster="yes", tls_replication="yes", **authority.server_options())
@@ -138,32 +130,21 @@ def clients_with_tls(options):
         program("tls_clients." + ("py" if program == python else "js"), arguments, change_roles)
 
 
-@case
-def redlock(options):
+def test_redlock(options):
     servers = [Server(options.server).start() for _ in range(3)]
     node("redlock.js", [server.port for server in servers], servers[0].kill)
 
 
-@case
-def rate_limiter_flexible(options):
+def test_rate_limiter_flexible(options):
     server, restart = restarting(options)
     node("rate-limiter.js", [server.port], restart)
 
 
-@case
-def ioredis(options):
+def test_ioredis(options):
     server, restart = restarting(options)
     node("scripts_of_ioredis.js", [server.port], restart)
 
 
-@case
-def node_redis(options):
+def test_node_redis(options):
     server, restart = restarting(options)
     node("scripts_of_node_redis.js", [server.port], restart)
-
-
-try:
-    main()
-except SystemExit as end:
-    skipped = npm_install.cache_info().currsize and npm_install(HERE)[1]
-    sys.exit(end.code or (77 if skipped else 0))

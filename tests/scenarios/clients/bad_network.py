@@ -1,22 +1,32 @@
-#!/usr/bin/env python3
 """Crowds of clients that mean no good: storms of connects, silence, a byte a second, slow reading. The established client is
-served, the limits hold, and everything is as before when they are gone. Long form: --seconds 60 --rate 10000 --crowd 3000."""
+served, the limits hold, and everything is as before when they are gone."""
 
-import argparse
 import os
 import socket
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.cluster import nodes_seen_by
 from support.crowd import Crowd, Latencies, connect, one_byte_a_second, raise_file_limit, silent, slow_readers, storm
 from support.process import Server
 from support.resp import Client, encode
-from support.scenario import Skip, case, equal, main
+from support.scenario import Skip, equal
 from support.wait import eventually
 
+pytestmark = pytest.mark.long_form(3, seconds=60, crowd=3000)
+SETTINGS = {
+    "seconds": 4,  # how long the storm lasts
+    "rate": 10000,  # connects a second
+    "crowd": 800,  # clients that only stay
+}
+
 MB = 1 << 20
+
+
+@pytest.fixture(autouse=True)
+def _many_files():
+    raise_file_limit()
 
 
 def resident_kb(server):
@@ -40,8 +50,7 @@ def within_bounds(before, during):
     assert during.part(0.99) <= bound, f"p99 {during.part(0.99):.1f} ms, more than {bound:.0f} ms"
 
 
-@case
-def established_clients_are_served(options):
+def test_established_clients_are_served(options):
     server = Server(options.server, client_output_buffer_limit=["normal", "8mb", "0", "0"]).start()
     client = server.client()
     client.ok("SET", "big", b"x" * 2 * MB)
@@ -72,8 +81,7 @@ def established_clients_are_served(options):
     equal(client("GET", "established"), b"x" * 100)
 
 
-@case
-def peers_that_vanished_are_found_out(options):
+def test_peers_that_vanished_are_found_out(options):
     """Half-open connections: the peer's machine was cut off and started anew; its kernel knows nothing of them."""
     server = Server(options.server, tcp_keepalive=1).start()
     client = server.client()
@@ -90,8 +98,7 @@ def peers_that_vanished_are_found_out(options):
     eventually(lambda: client.info("clients")["connected_clients"] == "1", 60, "the half-open connections are closed")
 
 
-@case
-def maxclients_is_exact(options):
+def test_maxclients_is_exact(options):
     for binary in both(options):
         server = Server(binary, maxclients=30).start()
         clients = [server.client()]
@@ -121,8 +128,7 @@ def maxclients_is_exact(options):
         server.kill()
 
 
-@case
-def the_bus_has_its_part_of_maxclients(options):
+def test_the_bus_has_its_part_of_maxclients(options):
     for binary in both(options):
         a, b = (Server(binary, maxclients=20, cluster_enabled="yes").start() for _ in range(2))
         a.call("CLUSTER", "MEET", "127.0.0.1", b.port)
@@ -143,8 +149,7 @@ def the_bus_has_its_part_of_maxclients(options):
         b.kill()
 
 
-@case
-def the_bus_works_while_clients_hold_every_place(options):
+def test_the_bus_works_while_clients_hold_every_place(options):
     raise_file_limit()
     servers = [Server(options.server, maxclients=200, cluster_enabled="yes", cluster_node_timeout=2000).start()
                for _ in range(3)]  # fmt: skip
@@ -171,8 +176,7 @@ def the_bus_works_while_clients_hold_every_place(options):
         peer.close()
 
 
-@case
-def query_buffers_are_bounded(options):
+def test_query_buffers_are_bounded(options):
     filler = b"x" * MB
     for binary in both(options):
         server = Server(binary, client_query_buffer_limit="2mb").start()
@@ -198,8 +202,7 @@ def query_buffers_are_bounded(options):
         server.kill()
 
 
-@case
-def a_blocked_client_that_is_gone_takes_nothing(options):
+def test_a_blocked_client_that_is_gone_takes_nothing(options):
     """However much it had sent behind its command: its end must be heard."""
     for binary in both(options):
         server = Server(binary).start()
@@ -226,8 +229,7 @@ def hoarder(server, *command):
     return client
 
 
-@case
-def output_buffers_are_bounded(options):
+def test_output_buffers_are_bounded(options):
     for binary in both(options):
         hard = ["normal", "4mb", "0", "0", "pubsub", "4mb", "0", "0", "replica", "4mb", "0", "0"]
         soft = ["normal", "0", "1mb", "1", "pubsub", "0", "1mb", "1", "replica", "0", "1mb", "1"]
@@ -267,8 +269,7 @@ def output_buffers_are_bounded(options):
             server.kill()
 
 
-@case
-def a_soft_limit_waits_its_time(options):
+def test_a_soft_limit_waits_its_time(options):
     server = Server(options.server, client_output_buffer_limit=["pubsub", "0", "1mb", "4"]).start()
     keeper = server.client()
     patient, hoarding = server.client(timeout_s=60), hoarder(server, "SUBSCRIBE", "news")
@@ -283,12 +284,3 @@ def a_soft_limit_waits_its_time(options):
         equal(listeners, 2, "listeners before the time is over")
     eventually(lambda: keeper("PUBSUB", "NUMSUB", "news")[1] == 1, 60, "the one that reads nothing is dropped")
     hoarding.socket.close()
-
-
-if __name__ == "__main__":
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--seconds", type=int, default=4, help="how long the storm lasts (default: %(default)s)")
-    parser.add_argument("--rate", type=int, default=10000, help="connects a second (default: %(default)s)")
-    parser.add_argument("--crowd", type=int, default=800, help="clients that only stay (default: %(default)s)")
-    raise_file_limit()
-    main(parser)

@@ -1,18 +1,15 @@
-#!/usr/bin/env python3
 """The tools that come with Redis run through: redis-benchmark's tests, redis-cli's modes."""
 
 import os
 import re
 import select
 import subprocess
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.cluster import Cluster
 from support.process import Server, run
 from support.resp import encode
-from support.scenario import Skip, case, contains, equal, main
+from support.scenario import Skip, contains, equal
 
 
 def until_written(arguments, pattern, limit_s=60):
@@ -33,8 +30,7 @@ def until_written(arguments, pattern, limit_s=60):
     return text
 
 
-@case
-def redis_benchmark(options):
+def test_redis_benchmark(options):
     server = Server(options.server).start()
     for extra in ([], ["-P", "16"], ["--threads", "2"], ["-k", "0", "-c", "20"]):
         output = run(["redis-benchmark", "-p", server.port, "-n", 4000, "-r", 1000, "-q", "-t", "ping,set,get,incr,mset", *extra])
@@ -77,8 +73,7 @@ def skip_without_types(server):
         raise Skip("the server does not have all types yet")
 
 
-@case
-def redis_benchmark_default_list(options):
+def test_redis_benchmark_default_list(options):
     for extra in (["-n", 1000], ["-n", 10_000, "-P", 16, "-r", 500], ["-n", 1000, "-3", "-d", 300, "-c", 7]):
         server = Server(options.server).start()
         skip_without_types(server)
@@ -86,8 +81,7 @@ def redis_benchmark_default_list(options):
         server.kill()
 
 
-@case
-def redis_benchmark_every_name(options):
+def test_redis_benchmark_every_name(options):
     server = Server(options.server).start()
     skip_without_types(server)
     for name, titles in NAMES.items():
@@ -95,8 +89,7 @@ def redis_benchmark_every_name(options):
         equal(benchmark(server, "-n", 1000, "-t", name, "-P", 8), titles, f"-t {name}")
 
 
-@case
-def redis_benchmark_in_cluster_mode(options):
+def test_redis_benchmark_in_cluster_mode(options):
     cluster = Cluster(options.server, 3, node_timeout_ms=15000)
     cluster.create(replicas=0)
     output = run(["redis-benchmark", "-p", cluster.servers[0].port, "--cluster", "-n", 2000, "-q", "-t", "set,get,hset,sadd"])
@@ -104,8 +97,7 @@ def redis_benchmark_in_cluster_mode(options):
     contains(output.replace("\r", "\n"), "GET: ")
 
 
-@case
-def redis_cli_modes(options):
+def test_redis_cli_modes(options):
     server = Server(options.server).start()
     port = server.port
     with server.client() as client:
@@ -128,8 +120,7 @@ def redis_cli_modes(options):
     equal(output.split(), ["OK", "QUEUED", "QUEUED", "OK", "1", "OK", "0"])
 
 
-@case
-def redis_cli_pipe_and_rdb(options):
+def test_redis_cli_pipe_and_rdb(options):
     server = Server(options.server).start()
     commands = "".join(encode(("SET", f"k{i}", i)).decode() for i in range(20_000))
     contains(run(["redis-cli", "-p", server.port, "--pipe"], input=commands), "errors: 0, replies: 20000")
@@ -146,23 +137,17 @@ def redis_cli_pipe_and_rdb(options):
         contains(file.read(), b"register_function")
 
 
-@case
-def redis_cli_as_replica(options):
+def test_redis_cli_as_replica(options):
     """redis-cli --replica asks for the stream like a replica does and prints what arrives."""
     server = Server(options.server, repl_diskless_sync_delay=0).start()
     server.call("SET", "before", 1)
     until_written(["redis-cli", "-p", server.port, "--replica"], "SYNC with master, discarding")
 
 
-@case
-def redis_cli_with_a_password(options):
+def test_redis_cli_with_a_password(options):
     server = Server(options.server, requirepass="secret").start()
     contains(run(["redis-cli", "-p", server.port, "ping"], check=False), "NOAUTH Authentication required.")
     contains(run(["redis-cli", "-p", server.port, "-a", "secret", "ping"]), "PONG")
     contains(run(["redis-cli", "-p", server.port, "--user", "default", "--pass", "secret", "ping"]), "PONG")
     contains(run(["redis-cli", "-u", f"redis://default:secret@127.0.0.1:{server.port}/3", "client", "list"]), "db=3")
     contains(run(["redis-cli", "-p", server.port, "-a", "wrong", "ping"], check=False), "WRONGPASS")
-
-
-if __name__ == "__main__":
-    main()

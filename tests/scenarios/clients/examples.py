@@ -1,14 +1,15 @@
-#!/usr/bin/env python3
 """The programs in docs/examples work against what `conf/cluster up` starts."""
 
 import contextlib
 import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.ports import free_ports_in_a_row
 from support.process import run, temporary_directory
-from support.scenario import ROOT, case, equal, main
+from support.scenario import ROOT, equal
+
+pytestmark = pytest.mark.extended
 
 INTERPRETERS = {".py": "/usr/bin/python3", ".php": "php"}  # Debian's Python has Debian's packages
 
@@ -29,8 +30,7 @@ def check(name, port, expected):
         equal(run(command), expected, f"{name}, {attempt}")
 
 
-@case
-def with_a_cluster(options):
+def test_with_a_cluster(options):
     port = free_ports_in_a_row(6)
     with local_nodes(options, "--port", port):
         check("cluster.py", port, "page 42\nsavings: 30\n")
@@ -38,12 +38,7 @@ def with_a_cluster(options):
         check("search.py", port, "1 found: example:product:0 is the red kettle\n")
 
 
-@case
-def with_a_failover_group(options):
+def test_with_a_failover_group(options):
     port, sentinel_port, primary_port = (free_ports_in_a_row(3) for _ in range(3))
     with local_nodes(options, "--group", "--port", port, "--sentinel-port", sentinel_port, "--primary-port", primary_port):
         check("failover_group.py", sentinel_port, "hello\n")
-
-
-if __name__ == "__main__":
-    main()

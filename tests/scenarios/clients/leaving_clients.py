@@ -1,17 +1,11 @@
-#!/usr/bin/env python3
 """Clients that have gone count no longer, from the next request of anybody on."""
 
-import os
-import sys
-
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.process import Server
-from support.scenario import case, equal, main
+from support.scenario import equal
 from support.wait import eventually
 
 
-@case
-def their_place_is_free(options):
+def test_their_place_is_free(options):
     server = Server(options.server, maxclients=2, enable_debug_command="yes").start()
     eventually(lambda: server.call("PING") == b"PONG", 60, "the start's connections are gone")
     with server.client() as client:
@@ -36,8 +30,7 @@ def their_place_is_free(options):
             equal(server.client().read(), b"ERR max number of clients reached")
 
 
-@case
-def nothing_is_given_to_them(options):
+def test_nothing_is_given_to_them(options):
     server = Server(options.server).start()
     with server.client() as client:
         lost = 0
@@ -51,8 +44,7 @@ def nothing_is_given_to_them(options):
         equal(lost, 0)
 
 
-@case
-def nobody_counts_them(options):
+def test_nobody_counts_them(options):
     server = Server(options.server, protected_mode="no").start()
     with server.client() as client:
         for _ in range(100):
@@ -70,7 +62,3 @@ def nobody_counts_them(options):
             figures = client.info("clients")
             equal((figures["connected_clients"], figures["tracking_clients"]), ("1", "0"))
             equal(client("CLIENT", "LIST").count(b"\n"), 1)
-
-
-if __name__ == "__main__":
-    main()

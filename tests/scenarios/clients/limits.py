@@ -1,16 +1,13 @@
-#!/usr/bin/env python3
 """Limits and manners on the wire: maxclients, idle time, buffer limits, broken protocol, requests cut anywhere."""
 
 import resource
 import socket
-import sys
 import os
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.process import Server, temporary_directory
 from support.resp import Client, encode
-from support.scenario import case, contains, equal, main
+from support.scenario import contains, equal
 from support.wait import eventually
 
 
@@ -25,8 +22,7 @@ def cpu_seconds(server):
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
-@case
-def maxclients(options):
+def test_maxclients(options):
     server = Server(options.server, maxclients=20).start()
     clients = [server.client()]
     eventually(lambda: clients[0].info("clients")["connected_clients"] == "1", 60, "the start's connections are gone")
@@ -47,8 +43,7 @@ def maxclients(options):
     equal(clients[0].info("clients")["maxclients"], "20")
 
 
-@case
-def idle_clients_are_dropped(options):
+def test_idle_clients_are_dropped(options):
     server = Server(options.server, timeout=1).start()
     idle, busy = server.client(), server.client()
     equal(idle("PING"), b"PONG")
@@ -68,8 +63,7 @@ def idle_clients_are_dropped(options):
     assert idle.at_end(), "the idle client is still there"
 
 
-@case
-def slow_reader_hits_the_output_limit(options):
+def test_slow_reader_hits_the_output_limit(options):
     server = Server(options.server, client_output_buffer_limit=["normal", "20mb", "0", "0"]).start()
     with server.client() as client:
         client.ok("SET", "big", b"x" * 5_000_000)
@@ -92,8 +86,7 @@ def slow_reader_hits_the_output_limit(options):
         slow.close()
 
 
-@case
-def limit_over_time_drops_the_slow_reader(options):
+def test_limit_over_time_drops_the_slow_reader(options):
     server = Server(options.server, client_output_buffer_limit=["normal", "0", "1mb", "1"]).start()
     with server.client() as client:
         client.ok("SET", "big", b"x" * 5_000_000)
@@ -104,8 +97,7 @@ def limit_over_time_drops_the_slow_reader(options):
                    "the slow reader is dropped")  # fmt: skip
 
 
-@case
-def small_replies_are_within_any_output_limit(options):
+def test_small_replies_are_within_any_output_limit(options):
     """As those that fit the fixed buffer of a Redis client, which nobody counts."""
     for binary in (options.server, options.reference):
         server = Server(binary, client_output_buffer_limit=["normal", "1", "0", "0"]).start()
@@ -118,8 +110,7 @@ def small_replies_are_within_any_output_limit(options):
         server.kill()
 
 
-@case
-def big_replies_to_a_fair_reader(options):
+def test_big_replies_to_a_fair_reader(options):
     server = Server(options.server).start()
     with server.client() as client:
         value = os.urandom(1 << 20) * 64
@@ -130,8 +121,7 @@ def big_replies_to_a_fair_reader(options):
         assert all(reply == value for reply in replies)
 
 
-@case
-def query_buffer_limit(options):
+def test_query_buffer_limit(options):
     server = Server(options.server, client_query_buffer_limit="2mb").start()
     client = server.client()
     try:
@@ -146,8 +136,7 @@ def query_buffer_limit(options):
         equal(other("PING"), b"PONG")
 
 
-@case
-def a_large_argument_takes_a_buffer_of_its_length(options):
+def test_a_large_argument_takes_a_buffer_of_its_length(options):
     server = Server(options.server, maxmemory_clients="100mb").start()
     with server.client() as client, server.client() as other:
         client.ok("SET", "k", b"x" * 70_000_000)
@@ -155,8 +144,7 @@ def a_large_argument_takes_a_buffer_of_its_length(options):
         equal(other("STRLEN", "k"), 70_000_000)
 
 
-@case
-def what_a_client_registers_counts_as_its_memory(options):
+def test_what_a_client_registers_counts_as_its_memory(options):
     server = Server(options.server, maxmemory_clients=200_000).start()
     with server.client() as client:
         registered = 0
@@ -172,8 +160,7 @@ def what_a_client_registers_counts_as_its_memory(options):
     equal(server.info("stats")["tracking_total_prefixes"], "0")
 
 
-@case
-def a_large_argument_leaves_no_memory_behind(options):
+def test_a_large_argument_leaves_no_memory_behind(options):
     server = Server(options.server).start()
     with server.client() as client:
         client.ok("SET", "k", b"x" * 16_777_221)
@@ -181,8 +168,7 @@ def a_large_argument_leaves_no_memory_behind(options):
         eventually(lambda: int(client.info("memory")["mem_clients_normal"]) < 1_000_000, 60, "the connection lets go of it")
 
 
-@case
-def inline_and_unauthenticated_limits(options):
+def test_inline_and_unauthenticated_limits(options):
     server = Server(options.server).start()
     client = server.client()
     try:
@@ -217,8 +203,7 @@ def inline_and_unauthenticated_limits(options):
     assert client.at_end()
 
 
-@case
-def requests_cut_at_every_byte(options):
+def test_requests_cut_at_every_byte(options):
     server = Server(options.server).start()
     request = (
         encode(("SET", "key", "value\r\n$5")) + b"\r\nping\r\n" + encode(("GET", "key")) + b"set  k2 \"a b\"\n" + b"*0\r\n"
@@ -242,8 +227,7 @@ def requests_cut_at_every_byte(options):
     eventually(lambda: server.info("clients")["connected_clients"] == "1", 60)
 
 
-@case
-def deep_pipeline_in_one_write(options):
+def test_deep_pipeline_in_one_write(options):
     server = Server(options.server).start()
     with server.client() as client:
         count = 20_000
@@ -251,8 +235,7 @@ def deep_pipeline_in_one_write(options):
         equal(client.read_many(count), list(range(1, count + 1)))
 
 
-@case
-def sockets(options):
+def test_sockets(options):
     directory = temporary_directory()
     path = os.path.join(directory, "s")
     server = Server(options.server, unixsocket=path, unixsocketperm="700", bind=["127.0.0.1", "-::1"]).start()
@@ -268,8 +251,7 @@ def sockets(options):
     assert not os.path.exists(path), "the socket's file is left behind"
 
 
-@case
-def half_closed_client_gets_its_answers(options):
+def test_half_closed_client_gets_its_answers(options):
     server = Server(options.server).start()
     with server.client() as client:
         client.socket.sendall(encode(("SET", "k", "v")) * 100)
@@ -286,8 +268,7 @@ def half_closed_client_gets_its_answers(options):
         assert client.at_end()
 
 
-@case
-def requests_behind_a_long_flush_are_done_though_the_client_has_ended(options):
+def test_requests_behind_a_long_flush_are_done_though_the_client_has_ended(options):
     server = Server(options.server, enable_debug_command="yes").start()
     server.call("DEBUG", "POPULATE", 300_000)
     with server.client() as client:
@@ -297,8 +278,7 @@ def requests_behind_a_long_flush_are_done_though_the_client_has_ended(options):
     equal(server.call("GET", "after"), b"1")
 
 
-@case
-def all_requests_before_the_first_reply_is_read(options):
+def test_all_requests_before_the_first_reply_is_read(options):
     """Many libraries write their whole pipeline first. More replies wait than the server prepares at once."""
     server = Server(options.server).start()
     server.call("SET", "k", b"x" * 200)
@@ -309,8 +289,7 @@ def all_requests_before_the_first_reply_is_read(options):
         equal(client.read_many(requests), [b"x" * 200] * requests)
 
 
-@case
-def empty_requests_between_others(options):
+def test_empty_requests_between_others(options):
     server = Server(options.server).start()
     ping = encode(["PING"])
     with server.client() as client:
@@ -322,8 +301,7 @@ def empty_requests_between_others(options):
                 equal(client.read(), b"PONG", f"cut {cut} behind {empty}")
 
 
-@case
-def out_of_descriptors(options):
+def test_out_of_descriptors(options):
     """Who cannot be accepted waits; the server neither spins nor ends, and goes on when there is room. The log says so, though it is a file too."""
     server = Server(options.server, logfile="the.log").start()
     with server.client() as client:
@@ -342,16 +320,14 @@ def out_of_descriptors(options):
     contains(server.log(), "Cannot accept a connection: Too many open files")
 
 
-@case
-def few_descriptors_leave_room_for_clients(options):
+def test_few_descriptors_leave_room_for_clients(options):
     for binary in (options.server, options.reference):
         server = Server(binary, prefix=["prlimit", "--nofile=200"]).start()
         equal(server.call("CONFIG", "GET", "maxclients"), [b"maxclients", b"168"])
         server.kill()
 
 
-@case
-def the_log_says_what_the_system_cuts(options):
+def test_the_log_says_what_the_system_cuts(options):
     with open("/proc/sys/net/core/somaxconn") as file:
         longest = int(file.read())
     for backlog, said in ((longest, False), (longest + 1, True)):
@@ -360,8 +336,7 @@ def the_log_says_what_the_system_cuts(options):
         server.kill()
 
 
-@case
-def keepalive_is_as_long_as_the_system_allows(options):
+def test_keepalive_is_as_long_as_the_system_allows(options):
     server = Server(options.server, tcp_keepalive=86400).start()
     with server.client() as client:
         equal(client("PING"), b"PONG")
@@ -374,8 +349,7 @@ def keepalive_is_as_long_as_the_system_allows(options):
         assert 32_000 < int(ticks, 16) / os.sysconf("SC_CLK_TCK") <= 32_768, timer
 
 
-@case
-def many_connections_come_and_go(options):
+def test_many_connections_come_and_go(options):
     server = Server(options.server).start()
     for _ in range(20):
         clients = [server.client() for _ in range(100)]
@@ -389,8 +363,7 @@ def many_connections_come_and_go(options):
     assert int(server.info("stats")["total_connections_received"]) >= 2000
 
 
-@case
-def graceful_shutdown(options):
+def test_graceful_shutdown(options):
     for number in (15, 2):
         server = Server(options.server, save="900 1").start()
         server.call("SET", "k", "v")
@@ -404,12 +377,7 @@ def graceful_shutdown(options):
         equal(server.wait(60), 0, "exit code after SHUTDOWN")
 
 
-@case
-def protected_mode(options):
+def test_protected_mode(options):
     server = Server(options.server, bind=["127.0.0.1"], protected_mode="yes").start()
     equal(server.call("PING"), b"PONG")
     equal(server.call("CONFIG", "GET", "protected-mode"), [b"protected-mode", b"yes"])
-
-
-if __name__ == "__main__":
-    main()

@@ -1,15 +1,12 @@
-#!/usr/bin/env python3
 """The cost of a command does not grow with the number of functions, libraries, scripts, groups, consumers, pending entries,
 clients, watched keys, users or channels. Compares the server's own CPU time at two sizes, so other load on the machine does not
 count. support/lookups.py has the commands."""
 
-import os
-import sys
+import pytest
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.lookups import SUBJECTS, costs_us
 from support.process import Server
-from support.scenario import case, equal, main
+from support.scenario import equal
 
 SIZE_RATIO = 40
 GROWTH_MAX = 5  # a linear cost grows by up to SIZE_RATIO
@@ -23,26 +20,16 @@ def costs_on_new_server(options, subject, n):
     return costs
 
 
-def check(subject):
-    def run(options):
-        growing = None
-        for _ in range(ATTEMPTS):
-            small, large = (costs_on_new_server(options, subject, n) for n in (subject.large // SIZE_RATIO, subject.large))
-            growing = {
-                label: f"{small[label]:.1f} -> {large[label]:.1f} us"
-                for label in growing or small
-                if large[label] > GROWTH_MAX * small[label]
-            }
-            if not growing:
-                break
-        equal(growing, {}, "costs that grow")
-
-    run.__name__ = "many_" + subject.name.replace(" ", "_")
-    case(run)
-
-
-for each in SUBJECTS:
-    check(each)
-
-if __name__ == "__main__":
-    main()
+@pytest.mark.parametrize("subject", SUBJECTS, ids=lambda subject: subject.name.replace(" ", "_"))
+def test_many(options, subject):
+    growing = None
+    for _ in range(ATTEMPTS):
+        small, large = (costs_on_new_server(options, subject, n) for n in (subject.large // SIZE_RATIO, subject.large))
+        growing = {
+            label: f"{small[label]:.1f} -> {large[label]:.1f} us"
+            for label in growing or small
+            if large[label] > GROWTH_MAX * small[label]
+        }
+        if not growing:
+            break
+    equal(growing, {}, "costs that grow")

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """A pipeline is answered, counted, logged and propagated as if its commands had come one by one.
 
 Keys are fetched ahead of their commands, and reads of one kind are executed together. Neither may show.
@@ -6,16 +5,13 @@ Keys are fetched ahead of their commands, and reads of one kind are executed tog
 
 import argparse
 import glob
-import os
 import random
-import sys
 from collections.abc import Sequence
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.cluster import Cluster, info_of, node_id
 from support.process import Server
 from support.resp import Client, encode
-from support.scenario import case, equal, main
+from support.scenario import equal
 from support.slots import key_slot
 from support.wait import eventually
 
@@ -102,19 +98,16 @@ def compare(options: argparse.Namespace, *greeting: str, **settings: object) -> 
         equal(pipelined.get(name), single.get(name), name)
 
 
-@case
-def plain(options: argparse.Namespace) -> None:
+def test_plain(options: argparse.Namespace) -> None:
     compare(options)
     compare(options, io_threads=2, io_threads_always_active="yes")
 
 
-@case
-def in_a_cluster_that_lacks_a_slot(options: argparse.Namespace) -> None:
+def test_in_a_cluster_that_lacks_a_slot(options: argparse.Namespace) -> None:
     compare(options, cluster_enabled="yes", cluster_require_full_coverage="no")
 
 
-@case
-def for_a_slot_on_its_way(options: argparse.Namespace) -> None:
+def test_for_a_slot_on_its_way(options: argparse.Namespace) -> None:
     """ASKING is good for one command, and each key is where it is."""
     cluster = Cluster(options.server, 2, 5000)
     source, target = cluster.servers
@@ -131,25 +124,21 @@ def for_a_slot_on_its_way(options: argparse.Namespace) -> None:
         equal(taker.pipeline([("ASKING",), new, new]), [b"OK", None, f"MOVED {slot} {source.address}".encode()])
 
 
-@case
-def of_a_user_who_may_not_read_all(options: argparse.Namespace) -> None:
+def test_of_a_user_who_may_not_read_all(options: argparse.Namespace) -> None:
     compare(options, "ACL SETUSER some on nopass +@all ~key:[1-9]* ~expired:*", "AUTH some any")
 
 
-@case
-def of_a_client_that_gets_pushes(options: argparse.Namespace) -> None:
+def test_of_a_client_that_gets_pushes(options: argparse.Namespace) -> None:
     compare(options, "HELLO 3", "CLIENT TRACKING ON")
     compare(options, "HELLO 3", "CONFIG SET notify-keyspace-events Emx", "MULTI", "PSUBSCRIBE *", "EXEC")
 
 
-@case
-def with_logs_of_large_commands(options: argparse.Namespace) -> None:
+def test_with_logs_of_large_commands(options: argparse.Namespace) -> None:
     for request, reply in ((30_000, 19_000), (27, -1), (-1, 100)):
         compare(options, commandlog_request_larger_than=request, commandlog_reply_larger_than=reply)
 
 
-@case
-def with_those_who_want_every_command(options: argparse.Namespace) -> None:
+def test_with_those_who_want_every_command(options: argparse.Namespace) -> None:
     server = Server(options.server, slowlog_log_slower_than=0).start()
     reads = [("GET", key) for key in KEYS]
     with server.client() as client, server.client() as monitor:
@@ -165,8 +154,7 @@ def with_those_who_want_every_command(options: argparse.Namespace) -> None:
         equal([monitor.read().split(b'"')[-2].decode() for _ in KEYS], KEYS, "what the monitor saw")
 
 
-@case
-def of_inline_commands(options: argparse.Namespace) -> None:
+def test_of_inline_commands(options: argparse.Namespace) -> None:
     """Words in quotes are kept in a place that the next such word takes over."""
     draw = random.Random(1)
     words = [f"word{number}".encode() for number in range(300)]
@@ -176,12 +164,7 @@ def of_inline_commands(options: argparse.Namespace) -> None:
         equal(client.read_many(len(words)), words)
 
 
-@case
-def with_a_reply_skipped(options: argparse.Namespace) -> None:
+def test_with_a_reply_skipped(options: argparse.Namespace) -> None:
     with Server(options.server).start().client() as client:
         client.send_raw(b"".join(map(encode, [("CLIENT", "REPLY", "SKIP"), ("ECHO", "a"), ("ECHO", "b"), ("ECHO", "c"), ("PING",)])))
         equal(client.read_until(b"+PONG\r\n"), b"$1\r\nb\r\n$1\r\nc\r\n+PONG\r\n")
-
-
-if __name__ == "__main__":
-    main()

@@ -1,17 +1,13 @@
-#!/usr/bin/env python3
 """Clients whose requests are all there when the server looks up. Their sockets are read before the first of them is heard."""
 
 import argparse
-import os
 import random
-import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.process import Server
 from support.resp import Client, encode
-from support.scenario import case, contains, equal, main
+from support.scenario import contains, equal
 from support.wait import eventually
 
 THREADS = ({}, {"io_threads": 2, "io_threads_always_active": "yes"})
@@ -39,8 +35,7 @@ def known_clients(server: Server, count: int) -> list[Client]:
     return clients
 
 
-@case
-def each_gets_its_own_replies(options: argparse.Namespace) -> None:
+def test_each_gets_its_own_replies(options: argparse.Namespace) -> None:
     """Pipelines of many lengths and values of many sizes, cut anywhere."""
     draw = random.Random(1)
     for threads in THREADS:
@@ -63,8 +58,7 @@ def each_gets_its_own_replies(options: argparse.Namespace) -> None:
                 equal([client.read() for _ in range(2 * len(values))], [reply for value in values for reply in (b"OK", value)])
 
 
-@case
-def who_was_read_beside_an_endless_script_is_answered(options: argparse.Namespace) -> None:
+def test_who_was_read_beside_an_endless_script_is_answered(options: argparse.Namespace) -> None:
     for threads in THREADS:
         server = Server(options.server, busy_reply_threshold=50, **threads).start()
         script, *others = known_clients(server, 20)
@@ -81,8 +75,7 @@ def who_was_read_beside_an_endless_script_is_answered(options: argparse.Namespac
             equal(client("ECHO", "next"), b"next")
 
 
-@case
-def who_is_killed_after_being_read_writes_nothing(options: argparse.Namespace) -> None:
+def test_who_is_killed_after_being_read_writes_nothing(options: argparse.Namespace) -> None:
     for threads in THREADS:
         server = Server(options.server, **threads).start()
         killer, *others = known_clients(server, 20)
@@ -95,7 +88,3 @@ def who_is_killed_after_being_read_writes_nothing(options: argparse.Namespace) -
         written_before = killer.read()
         assert written_before < len(others), "all were heard before they were killed"
         equal(killer("DBSIZE"), written_before)
-
-
-if __name__ == "__main__":
-    main()

@@ -1,23 +1,26 @@
-#!/usr/bin/env python3
 """Who does not belong is not let in: raw bytes on the client's port, AUTH, protected mode, the cluster bus, and whoever answers
-where a replica's primary should be. Outcomes are compared with the reference server's. Long form: --rounds 2000 (random bytes)."""
+where a replica's primary should be. Outcomes are compared with the reference server's."""
 
-import argparse
-import os
 import random
 import re
 import select
 import socket
-import sys
 import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support import bus
 from support.cluster import info_of, nodes_seen_by
 from support.process import Server
 from support.resp import Client, encode
-from support.scenario import Skip, case, equal, main
+from support.scenario import Skip, equal
 from support.wait import eventually
+
+pytestmark = pytest.mark.long_form(3, seed=7, rounds=20000)
+SETTINGS = {
+    "rounds": 300,  # random inputs
+    "seed": 1,
+}
 
 STRANGER = "f" * 40
 # What a client that is not authenticated may be told of a command.
@@ -100,8 +103,7 @@ BROKEN = [
 ]  # fmt: skip
 
 
-@case
-def broken_requests_are_answered_as_redis_does(options):
+def test_broken_requests_are_answered_as_redis_does(options):
     compare(options, BROKEN)
     server = Server(options.server).start()
     outcomes(server, HTTP)
@@ -110,8 +112,7 @@ def broken_requests_are_answered_as_redis_does(options):
     equal(server.log().count("HTTP"), 1, "mentioned once a minute")
 
 
-@case
-def random_bytes(options):
+def test_random_bytes(options):
     chance = random.Random(options.seed)
     pieces = [encode(["SET", "k", "v"]), encode(["GET", "k"]), b"PING\r\n", b"*3\r\n", b"$3\r\n", b"\r\n", b"$-1\r\n", b"*2\r\n$4\r\nECHO\r\n$3\r\nabc\r\n"]
     inputs = []
@@ -124,8 +125,7 @@ def random_bytes(options):
     compare(options, inputs)
 
 
-@case
-def before_authentication(options):
+def test_before_authentication(options):
     password = "right"
     requests = [
         encode(["AUTH", "wrong"]), encode(["AUTH", "default", "wrong"]), encode(["AUTH", "nobody", password]), encode(["AUTH", ""]),
@@ -171,8 +171,7 @@ def before_authentication(options):
         equal(client("DBSIZE"), 0)
 
 
-@case
-def a_password_that_comes_and_goes(options):
+def test_a_password_that_comes_and_goes(options):
     for binary in (options.server, options.reference):
         server = Server(binary).start()
         early, admin = server.client(), server.client()
@@ -204,8 +203,7 @@ def own_address():
         return probe.getsockname()[0]
 
 
-@case
-def protected_mode(options):
+def test_protected_mode(options):
     outside = own_address()
     for binary in (options.server, options.reference):
         server = Server(binary, bind=["*"], protected_mode="yes").start()
@@ -256,8 +254,7 @@ def seen(server):
     return nodes, info_of(server)["cluster_current_epoch"], info_of(server)["cluster_state"]
 
 
-@case
-def strangers_on_the_bus_are_not_heard(options):
+def test_strangers_on_the_bus_are_not_heard(options):
     told = {}
     for binary in (options.server, options.reference):
         a, b = two_nodes(binary)
@@ -319,8 +316,7 @@ def strangers_on_the_bus_are_not_heard(options):
     assert not different, f"(here, there): {different}"
 
 
-@case
-def known_peers_may_not_lie_about_everything(options):
+def test_known_peers_may_not_lie_about_everything(options):
     """A message in the name of a node of the cluster is believed, as in Redis; what it cannot mean is not."""
     a, b = two_nodes(options.server)
     a_id, b_id = a.call("CLUSTER", "MYID").decode(), b.call("CLUSTER", "MYID").decode()
@@ -354,8 +350,7 @@ def known_peers_may_not_lie_about_everything(options):
     equal({n.id for n in nodes_seen_by(a).values()}, {a_id, b_id})
 
 
-@case
-def large_messages_of_strangers_are_not_awaited(options):
+def test_large_messages_of_strangers_are_not_awaited(options):
     a, _ = two_nodes(options.server)
     peers = []
     for length in (2 * MB, 1 << 30, 0xFFFFFFFF):
@@ -399,8 +394,7 @@ class Liar:
         self.listener.close()
 
 
-@case
-def who_is_no_primary(options):
+def test_who_is_no_primary(options):
     handshake = b"+PONG\r\n+OK\r\n+OK\r\n"
     id_ = b"a" * 40
     endless = [b"x" * MB] * 64
@@ -424,10 +418,3 @@ def who_is_no_primary(options):
         assert liar.sent < 16 * MB, f"{liar.sent} bytes were read of {chunks[0][:60]}"
         server.call("REPLICAOF", "NO", "ONE")
         equal(server.call("GET", "mine"), b"1", f"{chunks[0][:60]}")
-
-
-if __name__ == "__main__":
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--rounds", type=int, default=300, help="random inputs (default: %(default)s)")
-    parser.add_argument("--seed", type=int, default=1)
-    main(parser)

@@ -1,26 +1,25 @@
-#!/usr/bin/env python3
 """Everything that helper threads do, at once and under load; meant for a server built with ThreadSanitizer:
 
     cmake --preset tsan -DTESSERA_BENCH=OFF && cmake --build build/tsan --target tessera-server
-    tests/scenarios/clients/threads.py --server build/tsan/server/tessera-server
+    tests/run clients/threads --server=build/tsan/server/tessera-server
 """
 
-import argparse
-import os
 import subprocess
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.certificates import Authority
 from support.ports import free_port
 from support.process import Server
-from support.scenario import case, contains, equal, main
+from support.scenario import contains, equal
 from support.wait import eventually
 from support.writer import Writer, check
 
-parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-parser.add_argument("--seconds", type=float, default=8, help="of load in each case")
+pytestmark = pytest.mark.long_form(3, seconds=60)
+SETTINGS = {
+    "seconds": 2,  # of load in each case
+}
 
 
 def load(server, seconds, also=lambda client, turn: None):
@@ -49,16 +48,14 @@ def end(*servers):
         assert "ThreadSanitizer" not in server.log(), server.log()[-6000:]
 
 
-@case
-def policies(options):
+def test_policies(options):
     for policy in ("always", "everysec"):
         server = Server(options.server, appendonly="yes", appendfsync=policy, save="1 1").start()
         load(server, options.seconds)
         end(server)
 
 
-@case
-def switching(options):
+def test_switching(options):
     server = Server(options.server, appendonly="yes", appendfsync="always").start()
 
     def switch(client, turn):
@@ -69,8 +66,7 @@ def switching(options):
     end(server)
 
 
-@case
-def replica(options):
+def test_replica(options):
     primary = Server(options.server, appendonly="yes").start()
     follower = Server(options.server, appendonly="yes", replicaof=["localhost", primary.port]).start()
 
@@ -87,8 +83,7 @@ def replica(options):
     end(follower, primary)
 
 
-@case
-def cluster_nodes(options):
+def test_cluster_nodes(options):
     """nodes.conf is saved over and over while slots move and the AOF is written."""
     nodes = [Server(options.server, cluster_enabled="yes", cluster_node_timeout=15000, appendonly="yes").start() for _ in range(2)]
     nodes[0].call("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
@@ -105,8 +100,7 @@ def cluster_nodes(options):
     end(*nodes)
 
 
-@case
-def io_threads(options):
+def test_io_threads(options):
     """They read, parse, encrypt and write, while clients come and go, are killed and told of changes, and the number of threads
     changes."""
     authority = Authority()
@@ -143,8 +137,7 @@ def io_threads(options):
     end(server)
 
 
-@case
-def lazy_freeing(options):
+def test_lazy_freeing(options):
     """Large values and whole datasets are given back by another thread, while snapshots are written."""
     server = Server(options.server, appendonly="yes", maxmemory_policy="allkeys-random").start()
     big = b"x" * 200_000
@@ -164,7 +157,3 @@ def lazy_freeing(options):
     load(server, options.seconds, churn)
     eventually(lambda: int(server.info("memory")["lazyfreed_objects"]) > 0, 60, "something was given back by the other thread")
     end(server)
-
-
-if __name__ == "__main__":
-    main(parser)

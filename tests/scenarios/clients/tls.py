@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """TLS on every link: clients with good and bad certificates, replication with Redis, clusters, and the way from plain to TLS."""
 
 import os
@@ -6,9 +5,7 @@ import re
 import shutil
 import socket
 import ssl
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.all_types import link_is_up
 from support.certificates import Authority
 from support.cluster import Cluster
@@ -16,7 +13,7 @@ from support.history import Recorder
 from support.ports import free_port
 from support.process import Server, run, temporary_directory
 from support.resp import Client
-from support.scenario import ROOT, case, contains, equal, main
+from support.scenario import ROOT, contains, equal
 from support.slots import key_slot
 from support.wait import eventually
 
@@ -40,8 +37,7 @@ def refused(server, context):
     return False
 
 
-@case
-def who_is_let_in(options):
+def test_who_is_let_in(options):
     authority = Authority()
     server = server_with(authority, options.server)
     good = authority.client(authority.issue("client"))
@@ -66,8 +62,7 @@ def who_is_let_in(options):
             equal(nobody("PING"), b"PONG")
 
 
-@case
-def clients_need_only_know_the_highest_authority(options):
+def test_clients_need_only_know_the_highest_authority(options):
     """The one between stands in the server's file of authorities, not with its certificate."""
     root = Authority("root")
     server = server_with(Authority("between", issuer=root), options.server, tls_auth_clients="no")
@@ -75,8 +70,7 @@ def clients_need_only_know_the_highest_authority(options):
         equal(client("PING"), b"PONG")
 
 
-@case
-def who_does_not_finish_the_handshake_holds_nobody_up(options):
+def test_who_does_not_finish_the_handshake_holds_nobody_up(options):
     authority = Authority()
     server = server_with(authority, options.server, tls_auth_clients="no", maxclients=40)
     silent = [socket.create_connection(("127.0.0.1", tls_port(server))) for _ in range(30)]
@@ -86,8 +80,7 @@ def who_does_not_finish_the_handshake_holds_nobody_up(options):
         one.close()
 
 
-@case
-def values_of_all_sizes(options):
+def test_values_of_all_sizes(options):
     authority = Authority()
     server = server_with(authority, options.server, tls_auth_clients="no")
     sizes = [0, 1, 100, (16 << 10) - 20, 16 << 10, (16 << 10) + 1, 70_000, 1 << 20, 20_000_000]
@@ -100,8 +93,7 @@ def values_of_all_sizes(options):
         equal([len(reply) for reply in replies], [i + 1 for i in range(0, 40_000, 13)])
 
 
-@case
-def certificates_are_replaced_while_it_runs(options):
+def test_certificates_are_replaced_while_it_runs(options):
     authority = Authority()
     server = server_with(authority, options.server, tls_auth_clients="no")
 
@@ -124,8 +116,7 @@ def certificates_are_replaced_while_it_runs(options):
     equal(serial(), now)
 
 
-@case
-def authorities_in_a_folder_are_replaced_too(options):
+def test_authorities_in_a_folder_are_replaced_too(options):
     authority, folder = Authority(), temporary_directory()
     client = authority.client(authority.issue("client"))
 
@@ -144,8 +135,7 @@ def authorities_in_a_folder_are_replaced_too(options):
         contains(late("INFO", "server"), f"tcp_port:{tls_port(server)}\r\n".encode())
 
 
-@case
-def options_may_come_one_by_one(options):
+def test_options_may_come_one_by_one(options):
     """In any order, and though a file that an option does not need is gone."""
     authority = Authority()
     server = server_with(authority, options.server, tls_auth_clients="no", tls_ca_cert_file="", tls_client_cert_file="/nowhere")
@@ -162,8 +152,7 @@ def options_may_come_one_by_one(options):
         client.ok("CONFIG", "SET", "tls-port", 0)
 
 
-@case
-def a_refused_replica_says_why(options):
+def test_a_refused_replica_says_why(options):
     authority = Authority()
     primary = server_with(authority, options.server)
     strange = server_with(Authority("another"), options.server)
@@ -173,8 +162,7 @@ def a_refused_replica_says_why(options):
     eventually(lambda: "unknown ca" in strange.log(), 30, "the log names the reason")
 
 
-@case
-def keys_with_passwords_and_chosen_protocols(options):
+def test_keys_with_passwords_and_chosen_protocols(options):
     authority = Authority()
     certificate, key = authority.issue("locked")
     run(["openssl", "ec", "-aes128", "-passout", "pass:secret", "-in", key, "-out", f"{key}.locked"])
@@ -188,8 +176,7 @@ def keys_with_passwords_and_chosen_protocols(options):
         equal(client.socket.version(), "TLSv1.3")
 
 
-@case
-def the_certificate_names_the_user(options):
+def test_the_certificate_names_the_user(options):
     authority = Authority()
     server = server_with(authority, options.server, tls_auth_clients_user="CN")
     server.call("ACL", "SETUSER", "ann", "on", "+@all", "~*")
@@ -201,8 +188,7 @@ def the_certificate_names_the_user(options):
     equal(server.info("stats")["acl_access_denied_tls_cert"], "1")
 
 
-@case
-def replication_with_redis(options):
+def test_replication_with_redis(options):
     authority = Authority()
     for binaries in ((options.server, options.reference), (options.reference, options.server), (options.server, options.server)):
         primary = server_with(authority, binaries[0], repl_diskless_sync_delay=0)
@@ -228,8 +214,7 @@ def cluster_of_six(binary, authority=None, **options):
     return cluster
 
 
-@case
-def handshakes_between_nodes_have_normal_priority(options):
+def test_handshakes_between_nodes_have_normal_priority(options):
     """With a lower one they time out on a busy machine. The test's own connections are plain, so it causes no other handshakes."""
     authority = Authority()
     first, second = (
@@ -247,8 +232,7 @@ def moved(client, key):
     return int(client("GET", key).rpartition(b":")[2])
 
 
-@case
-def a_cluster(options):
+def test_a_cluster(options):
     authority = Authority()
     cluster = cluster_of_six(options.server, authority, tls_cluster="yes", tls_replication="yes")
     cli = authority.arguments(authority.issue("operator"))
@@ -293,8 +277,7 @@ def steps_of_the_manual():
     return [re.findall(r"^ {7}(CONFIG .*)$", step, re.M) for step in steps]
 
 
-@case
-def a_running_cluster_changes_to_tls(options):
+def test_a_running_cluster_changes_to_tls(options):
     authority = Authority()
     cluster = cluster_of_six(options.server)
     cluster.create()
@@ -325,8 +308,7 @@ def a_running_cluster_changes_to_tls(options):
     contains(cluster.redis_cli(*cli, "--cluster", "check", f"127.0.0.1:{ports[cluster.servers[0]]}"), "[OK] All 16384 slots covered.")
 
 
-@case
-def a_certificate_of_another_algorithm_waits_for_its_key(options):
+def test_a_certificate_of_another_algorithm_waits_for_its_key(options):
     authority = Authority()
     server = server_with(authority, options.server, tls_auth_clients="no")
     certificate, key = (os.path.join(authority.directory, name) for name in ("rsa.crt", "rsa.key"))
@@ -347,8 +329,7 @@ def a_certificate_of_another_algorithm_waits_for_its_key(options):
     eventually(lambda: subject() == "rsa", 30, "the new pair is used")
 
 
-@case
-def any_uri_of_the_certificate_may_name_the_user(options):
+def test_any_uri_of_the_certificate_may_name_the_user(options):
     authority = Authority()
     server = server_with(authority, options.server, tls_auth_clients_user="URI")
     issued = authority.issue("app", extensions="subjectAltName=URI:urn:none,URI:urn:off,DNS:localhost,URI:urn:ann,URI:urn:bob")
@@ -364,8 +345,7 @@ def any_uri_of_the_certificate_may_name_the_user(options):
     equal(server.info("stats")["acl_access_denied_tls_cert"], "1")
 
 
-@case
-def a_resumed_session_does_not_replace_a_certificate(options):
+def test_a_resumed_session_does_not_replace_a_certificate(options):
     authority = Authority()
     server = server_with(authority, options.server, tls_auth_clients="no")
     context = authority.client()
@@ -386,8 +366,7 @@ def a_resumed_session_does_not_replace_a_certificate(options):
     equal(answer, b"")
 
 
-@case
-def the_script_debugger_stays_encrypted(options):
+def test_the_script_debugger_stays_encrypted(options):
     authority = Authority()
     server = server_with(authority, options.server, tls_auth_clients="no")
     with Client(tls_port(server), tls=authority.client()) as client:
@@ -399,7 +378,3 @@ def the_script_debugger_stays_encrypted(options):
     with Client(tls_port(server), tls=authority.client()) as client:
         contains(client("SCRIPT", "DEBUG", "YES"), b"not available over TLS")
         equal(client("EVAL", "return 1", 0), 1)
-
-
-if __name__ == "__main__":
-    main()

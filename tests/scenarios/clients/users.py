@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Users with rights in real processes: files as people save them, replicas and clusters whose nodes log in, tools that have a
 user of least rights each. These users are the manual's; a change here is one there."""
 
@@ -7,14 +6,14 @@ import re
 import shutil
 import signal
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.http import get, parse_metrics, value
 from support.ports import free_port
 from support.process import Server, StartFailed, run, temporary_directory
 from support.resp import Error, encode, parse_info
-from support.scenario import ROOT, Skip, case, contains, equal, main
+from support.scenario import ROOT, Skip, contains, equal
 from support.wait import eventually
 
 EXPORTER = shutil.which("prometheus-redis-exporter") or shutil.which("redis_exporter")
@@ -50,8 +49,7 @@ def refused(server):
     raise AssertionError(f"{server} started")
 
 
-@case
-def files_as_people_save_them(options):
+def test_files_as_people_save_them(options):
     for text in (b"user ann on >a ~a* +get\nuser bob off", b"\xef\xbb\xbf# Ann and Bob\r\n\r\nuser ann on >a ~a* +get\r\nuser bob off\r\n"):
         server = Server(options.server, aclfile=write(text)).start()
         equal(server.call("ACL", "USERS"), [b"ann", b"bob", b"default"])
@@ -69,8 +67,7 @@ def files_as_people_save_them(options):
     contains(refused(Server(options.server, aclfile="/nonexistent/users.acl")), "/nonexistent/users.acl': No such file")
 
 
-@case
-def saved_whole_or_not_at_all(options):
+def test_saved_whole_or_not_at_all(options):
     path = write("user ann on >a ~a* +get\n")
     server = Server(options.server, aclfile=path).start()
     with server.client() as admin:
@@ -93,8 +90,7 @@ def saved_whole_or_not_at_all(options):
         equal(admin("ACL", "LIST"), told, "nothing has changed")
 
 
-@case
-def the_configuration_keeps_users(options):
+def test_the_configuration_keeps_users(options):
     path = write("# ours\nuser ann on >a ~a* +get\ntimeout 0\n", "redis.conf")
     server = Server(options.server, config_file=path, requirepass="secret").start()
     with as_user(server, "default", "secret") as admin:
@@ -111,8 +107,7 @@ def the_configuration_keeps_users(options):
         equal(admin("ACL", "LIST"), told)
 
 
-@case
-def who_loses_a_channel_is_disconnected(options):
+def test_who_loses_a_channel_is_disconnected(options):
     server = Server(options.server).start()
     with server.client() as admin:
         admin.ok("ACL", "SETUSER", "ann", "on", "nopass", "+@all", "&news", "&jobs")
@@ -129,8 +124,7 @@ def who_loses_a_channel_is_disconnected(options):
                 pass
 
 
-@case
-def replicas_log_in(options):
+def test_replicas_log_in(options):
     """Of and to Redis as well; with a user who may do nothing else."""
     rules = users_of_the_manual("replica").split()[2:]
     for primary_binary, replica_binary in (
@@ -182,8 +176,7 @@ class GuardedCluster:
         return run(["redis-cli", "--user", "admin", "--pass", self.passwords["admin"], "--no-auth-warning", *arguments], timeout_s=400)
 
 
-@case
-def a_cluster_with_default_off(options):
+def test_a_cluster_with_default_off(options):
     cluster = GuardedCluster(options.server)
     first = cluster.servers[0]
     made = subprocess.run(
@@ -229,8 +222,8 @@ def a_cluster_with_default_off(options):
         equal([(note[b"username"], note[b"object"]) for note in notes], [], f"{server} refused nothing")
 
 
-@case
-def the_exporter_has_a_user_of_its_own(options):
+@pytest.mark.extended
+def test_the_exporter_has_a_user_of_its_own(options):
     if EXPORTER is None:
         raise Skip("no prometheus-redis-exporter on this machine (apt install prometheus-redis-exporter)")
     lines = users_of_the_manual("exporter")
@@ -258,8 +251,7 @@ def rules_of(client, name):
     return next(line for line in client.ok("ACL", "LIST") if line.split()[1] == name.encode()).decode()
 
 
-@case
-def reset_and_selectors_follow_the_current_channel_default(options):
+def test_reset_and_selectors_follow_the_current_channel_default(options):
     with Server(options.server).start().client() as client:
         client.ok("ACL", "SETUSER", "default", "reset", "on", "nopass", "+@all", "(+get)")
         assert "&*" not in rules_of(client, "default"), rules_of(client, "default")
@@ -285,8 +277,7 @@ FOREIGN_RULES = {
 }
 
 
-@case
-def rules_of_other_servers_load_and_survive_a_restart(options):
+def test_rules_of_other_servers_load_and_survive_a_restart(options):
     text = "".join(f"user u{i} on nopass {rules}\n" for i, rules in enumerate(FOREIGN_RULES))
     for where, command in (({"aclfile": write(text)}, ["ACL", "SAVE"]), ({"config_file": write(text, "a.conf")}, ["CONFIG", "REWRITE"])):
         if "config_file" in where:  # there, quotes belong to the file's syntax
@@ -306,14 +297,12 @@ def rules_of_other_servers_load_and_survive_a_restart(options):
             server.terminate()
 
 
-@case
-def a_password_that_an_acl_file_overrides_is_reported(options):
+def test_a_password_that_an_acl_file_overrides_is_reported(options):
     server = Server(options.server, requirepass="secret", aclfile=write("user default on nopass +@all\n")).start()
     contains(server.log(), "clients need no password")
 
 
-@case
-def the_log_of_refusals_shows_the_transaction(options):
+def test_the_log_of_refusals_shows_the_transaction(options):
     server = Server(options.server).start()
     server.call("ACL", "SETUSER", "ann", "on", ">pw", "+@all", "~*")
     with as_user(server, "ann", "pw") as ann:
@@ -328,8 +317,7 @@ def the_log_of_refusals_shows_the_transaction(options):
         contains(entry[b"client-info"], field)
 
 
-@case
-def input_is_limited_until_the_client_has_logged_in(options):
+def test_input_is_limited_until_the_client_has_logged_in(options):
     server = Server(options.server, requirepass="secret").start()
     with as_user(server, "default", "secret") as known, server.client() as unknown, as_user(server, "default", "secret") as admin:
         admin.ok("CLIENT", "PAUSE", 600_000, "ALL")
@@ -340,7 +328,3 @@ def input_is_limited_until_the_client_has_logged_in(options):
             pass
         assert unknown.at_end(10), "the server keeps what the client sends"
         equal(server.log().count("unexecuted input exceeds"), 1, "only that client is closed")
-
-
-if __name__ == "__main__":
-    main()

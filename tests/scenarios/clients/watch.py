@@ -1,15 +1,11 @@
-#!/usr/bin/env python3
 """WATCH where keys have expired but are not deleted yet, and where whole databases or slots go away."""
 
 import itertools
-import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.all_types import link_is_up, wait_until_caught_up
 from support.cluster import info_of
 from support.process import Server
-from support.scenario import case, equal, main
+from support.scenario import equal
 from support.slots import key_slot
 from support.wait import eventually
 
@@ -38,14 +34,12 @@ def outcomes(binary):
     return found
 
 
-@case
-def expired_keys_count_as_missing_as_in_redis(options):
+def test_expired_keys_count_as_missing_as_in_redis(options):
     ours, theirs = outcomes(options.server), outcomes(options.reference)
     equal({steps: executed for steps, executed in ours.items() if executed != theirs[steps]}, {})
 
 
-@case
-def the_primary_deletes_what_had_expired_on_the_replica(options):
+def test_the_primary_deletes_what_had_expired_on_the_replica(options):
     primary = Server(options.server, enable_debug_command="yes", repl_diskless_sync_delay=0).start()
     primary.call("DEBUG", "SET-ACTIVE-EXPIRE", 0)
     replica = Server(options.server).start()
@@ -62,8 +56,7 @@ def the_primary_deletes_what_had_expired_on_the_replica(options):
             equal(executes(watcher), expected, key)
 
 
-@case
-def dropping_a_slot_concerns_only_its_own_keys(options):
+def test_dropping_a_slot_concerns_only_its_own_keys(options):
     server = Server(options.server, cluster_enabled="yes").start()
     server.call("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
     eventually(lambda: info_of(server)["cluster_state"] == "ok", 60)
@@ -73,7 +66,3 @@ def dropping_a_slot_concerns_only_its_own_keys(options):
             watcher.ok("WATCH", key)
         server.call("CLUSTER", "FLUSHSLOT", key_slot("a"))
         equal((executes(of_a), executes(of_b)), (False, True))
-
-
-if __name__ == "__main__":
-    main()

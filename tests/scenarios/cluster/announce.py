@@ -1,18 +1,11 @@
-#!/usr/bin/env python3
 """Clients are told other addresses than peers: cluster-announce-client-ipv4, -ipv6, -port, by the family they came with."""
 
-import argparse
-import os
 import socket
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.cluster import Cluster, node_id, parse_nodes
 from support.process import run
-from support.scenario import Skip, case, contains, equal, main
+from support.scenario import Skip, contains, equal
 from support.wait import eventually
-
-parser = argparse.ArgumentParser(description=__doc__)
 
 
 def has_ipv6():
@@ -24,8 +17,7 @@ def has_ipv6():
         return False
 
 
-@case
-def by_the_family_of_the_connection(options):
+def test_by_the_family_of_the_connection(options):
     if not has_ipv6():
         raise Skip("no IPv6 on this machine")
     cluster = Cluster(options.server, 3, node_timeout_ms=15000, bind=["127.0.0.1", "::1"])
@@ -61,7 +53,3 @@ def by_the_family_of_the_connection(options):
     equal(parse_nodes(second.call("CLUSTER", "NODES"))[node_id(first)].port, first.port)
     second.call("CONFIG", "SET", "cluster-announce-client-ipv4", "", "cluster-announce-client-port", "0")
     eventually(lambda: ask("get", "k4") == f"MOVED 8455 127.0.0.1:{second.port}", 60, "and is taken back")
-
-
-if __name__ == "__main__":
-    main(parser)

@@ -1,16 +1,13 @@
-#!/usr/bin/env python3
 """The best copy of a shard's data wins: at a hand-over, in an election and after a restart."""
 
 import os
 import shutil
-import sys
 import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.cluster import Cluster, info_of, node_id, nodes_seen_by
 from support.process import Server
 from support.resp import Error, ReplyError
-from support.scenario import case, contains, equal, main
+from support.scenario import contains, equal
 from support.volume import Volume
 from support.wait import eventually
 
@@ -113,8 +110,7 @@ def replica_with_full_disk(cluster, primary, confirmed_by):
     return replica, ballast
 
 
-@case
-def no_hand_over_to_a_replica_with_a_full_disk(options):
+def test_no_hand_over_to_a_replica_with_a_full_disk(options):
     cluster, primary = start_cluster(options, 0, appendfsync="always")
     replica, ballast = replica_with_full_disk(cluster, primary, 1)
     equal(primary.terminate(), 0)
@@ -128,8 +124,7 @@ def no_hand_over_to_a_replica_with_a_full_disk(options):
     all_hold(cluster, [primary, replica], 100)
 
 
-@case
-def a_healthy_replica_is_elected_before_one_with_a_full_disk(options):
+def test_a_healthy_replica_is_elected_before_one_with_a_full_disk(options):
     cluster, primary, healthy = start_cluster(options)
     failing, _ = replica_with_full_disk(cluster, primary, 2)
     with failing.client() as client:
@@ -139,8 +134,7 @@ def a_healthy_replica_is_elected_before_one_with_a_full_disk(options):
     equal(role(failing), "slave")
 
 
-@case
-def a_failover_is_refused_as_soon_as_the_disk_has_failed(options):
+def test_a_failover_is_refused_as_soon_as_the_disk_has_failed(options):
     """The request follows the failed write at once, before the next tick or message of the cluster bus."""
     cluster, primary = start_cluster(options, 0)
     volume = Volume(megabytes=2)
@@ -152,8 +146,7 @@ def a_failover_is_refused_as_soon_as_the_disk_has_failed(options):
         contains(str(client("CLUSTER", "FAILOVER")), "cannot write to its disk")
 
 
-@case
-def a_forced_primary_with_a_full_disk_does_not_come_back_with_less(options):
+def test_a_forced_primary_with_a_full_disk_does_not_come_back_with_less(options):
     cluster, first = start_cluster(options, 0)
     second, ballast = replica_with_full_disk(cluster, first, 1)
     second.call("CLUSTER", "FAILOVER", "FORCE")
@@ -165,8 +158,7 @@ def a_forced_primary_with_a_full_disk_does_not_come_back_with_less(options):
     all_hold(cluster, [first, second], 100)
 
 
-@case
-def a_primary_that_restarts_with_less_gives_way(options):
+def test_a_primary_that_restarts_with_less_gives_way(options):
     def cut_aof(server):
         with open(server.path("appendonlydir", "appendonly.aof.1.incr.aof"), "r+b") as file:
             file.truncate(2000)
@@ -186,8 +178,23 @@ def a_primary_that_restarts_with_less_gives_way(options):
         kill_all(cluster)
 
 
-@case
-def a_primary_that_restarts_with_everything_keeps_its_role(options):
+def test_a_primary_that_restarts_with_less_answers_no_query_over_all_shards(options):
+    cluster, primary, replica = start_cluster(options, cluster_require_full_coverage="no", **NO_FILES)
+    other = cluster.servers[1]
+    other.call("FT.CREATE", "index", "SCHEMA", "kind", "TAG")
+    primary.call("HSET", "{b}document", "kind", "a")
+    primary.call("TS.CREATE", "{b}series", "LABELS", "kind", "a")
+    write(primary, 0, 1)
+    replica.stop()
+    primary.kill()
+    primary.start()
+    for server in (primary, other):
+        with server.client() as client:
+            for query in (("FT.SEARCH", "index", "*", "NOCONTENT"), ("TS.QUERYINDEX", "kind=a")):
+                assert isinstance(reply := client(*query), Error), f"{server} answers {query} with {reply}"
+
+
+def test_a_primary_that_restarts_with_everything_keeps_its_role(options):
     """PINGs advance the replica's offset, and are in no file."""
     for files in (AOF, RDB):
         cluster, primary, replica = start_cluster(options, repl_ping_replica_period=1, cluster_replica_validity_factor=0, **files)
@@ -208,8 +215,7 @@ def a_primary_that_restarts_with_everything_keeps_its_role(options):
         kill_all(cluster)
 
 
-@case
-def a_replica_that_joined_after_the_last_write_has_more(options):
+def test_a_replica_that_joined_after_the_last_write_has_more(options):
     for files in (NO_FILES, RDB):
         cluster, primary = start_cluster(options, 0, **files)
         cluster.wait_until_agreed()
@@ -221,8 +227,7 @@ def a_replica_that_joined_after_the_last_write_has_more(options):
         kill_all(cluster)
 
 
-@case
-def a_replica_that_nodes_conf_does_not_list_as_one_has_more(options):
+def test_a_replica_that_nodes_conf_does_not_list_as_one_has_more(options):
     cluster, primary = start_cluster(options, 0, **NO_FILES)
     cluster.wait_until_agreed()
     write(primary, 0, 100, confirmed_by=0)
@@ -237,8 +242,7 @@ def a_replica_that_nodes_conf_does_not_list_as_one_has_more(options):
     wait_until_serves(replica, 100)
 
 
-@case
-def a_replica_from_an_abandoned_history_does_not_take_over(options):
+def test_a_replica_from_an_abandoned_history_does_not_take_over(options):
     cluster, primary, replica = start_cluster(options, cluster_replica_validity_factor=0, **RDB)
     write(primary, 0, 10)
     primary.call("SAVE")
@@ -259,8 +263,7 @@ def a_replica_from_an_abandoned_history_does_not_take_over(options):
     all_hold(cluster, [primary, replica], 30)
 
 
-@case
-def a_cache_does_not_come_back_with_the_file_of_an_old_synchronisation(options):
+def test_a_cache_does_not_come_back_with_the_file_of_an_old_synchronisation(options):
     cluster, primary = start_cluster(options, 0, **NO_FILES)
     cluster.wait_until_agreed()
     write(primary, 0, 100, confirmed_by=0)
@@ -272,8 +275,7 @@ def a_cache_does_not_come_back_with_the_file_of_an_old_synchronisation(options):
     all_hold(cluster, [primary, replica], 0)
 
 
-@case
-def a_backup_restored_into_a_stopped_cluster_stays(options):
+def test_a_backup_restored_into_a_stopped_cluster_stays(options):
     cluster, primary, replica = start_cluster(options, **RDB)
     write(primary, 0, 50)
     primary.call("SAVE")
@@ -286,8 +288,7 @@ def a_backup_restored_into_a_stopped_cluster_stays(options):
     all_hold(cluster, [primary, replica], 50)
 
 
-@case
-def an_offset_from_another_shard_ranks_nobody(options):
+def test_an_offset_from_another_shard_ranks_nobody(options):
     cluster, primary, replica = start_cluster(options)
     write(primary, 0, 10)
     other = join(cluster)
@@ -305,8 +306,7 @@ def an_offset_from_another_shard_ranks_nobody(options):
     all_hold(cluster, [replica, other, newcomer], 10)
 
 
-@case
-def a_forced_promotion_drops_the_keys_of_another_shard(options):
+def test_a_forced_promotion_drops_the_keys_of_another_shard(options):
     cluster, primary, replica = start_cluster(options)
     write(primary, 0, 10)
     other = cluster.servers[1]
@@ -324,8 +324,7 @@ def move_slot(cluster, slot, source, target):
     eventually(lambda: all(any(a <= slot <= b for a, b in nodes_seen_by(s)[node_id(target)].ranges) for s in cluster.servers))
 
 
-@case
-def a_replica_that_never_caught_up_waits_for_the_better_copy(options):
+def test_a_replica_that_never_caught_up_waits_for_the_better_copy(options):
     cluster, first, second, late = start_cluster(options, 2, cluster_replica_validity_factor=0)
     write(first, 0, 10, 2)
     late.call("CONFIG", "SET", "masterauth", "wrong")  # its next synchronisation fails
@@ -349,8 +348,7 @@ def a_replica_that_never_caught_up_waits_for_the_better_copy(options):
     all_hold(cluster, [second, late], 100)
 
 
-@case
-def all_restart_and_a_primary_has_lost_its_volume(options):
+def test_all_restart_and_a_primary_has_lost_its_volume(options):
     for files in (AOF, RDB):
         cluster, primary, *replicas = start_cluster(options, 2, **files)
         best, stale = sorted(replicas, key=node_id, reverse=True)  # a tie would go to the smaller id
@@ -377,8 +375,7 @@ def all_restart_and_a_primary_has_lost_its_volume(options):
         kill_all(cluster)
 
 
-@case
-def a_restarted_replica_waits_for_a_primary_that_is_only_late(options):
+def test_a_restarted_replica_waits_for_a_primary_that_is_only_late(options):
     cluster, primary, replica = start_cluster(options)
     write(primary, 0, 50)
     replica.kill()
@@ -391,8 +388,7 @@ def a_restarted_replica_waits_for_a_primary_that_is_only_late(options):
     all_hold(cluster, [primary, replica], 100)
 
 
-@case
-def a_replica_has_every_write_that_was_acknowledged(options):
+def test_a_replica_has_every_write_that_was_acknowledged(options):
     """No cluster. The primary is killed right after a reply, while other clients keep it busy."""
 
     def increment(client, seen):
@@ -417,7 +413,3 @@ def a_replica_has_every_write_that_was_acknowledged(options):
         eventually(lambda: replica.info("replication")["master_link_status"] == "down")
         assert int(replica.call("GET", "n")) >= max([last, *seen]), "the replica lacks an acknowledged write"
         replica.kill()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,22 +1,23 @@
-#!/usr/bin/env python3
 """A cluster under load whose clocks are not to be relied on: wall clocks are set, and a primary's machine stands still."""
 
-import argparse
-import os
 import random
-import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.clocks import settable_clocks, shift_clocks
 from support.cluster import Cluster, nodes_seen_by
 from support.cluster_client import Writer
 from support.process import Server
 from support.resp import Client, Error
-from support.scenario import case, equal, main
+from support.scenario import equal
 from support.slots import key_slot
 from support.wait import eventually
+
+SETTINGS = {
+    "rounds": 1,  # how often a primary stands still
+}
 
 NODE_TIMEOUT_MS = 2000
 
@@ -32,8 +33,7 @@ def state_changes(cluster):
     return [line for server in cluster.servers for line in server.log().splitlines() if "Cluster state changed" in line]
 
 
-@case
-def wall_clocks_are_set(options):
+def test_wall_clocks_are_set(options):
     """Nobody notices, but for the dates that users are shown."""
     cluster = built(options)
     before = state_changes(cluster)
@@ -54,8 +54,7 @@ def wall_clocks_are_set(options):
     equal(dict(writer.failures), {}, "failed writes")
 
 
-@case
-def idle_times_do_not_follow(options):
+def test_idle_times_do_not_follow(options):
     """In Redis what was used before the clock was set back has been idle for 194 days."""
     server = Server(options.server, prefix=settable_clocks()).start()
     with server.client() as client:
@@ -80,8 +79,8 @@ def write_until_refused(port, key, acknowledged):
         pass
 
 
-@case
-def a_primary_stands_still_and_no_clock_shows_it(options):
+@pytest.mark.long_form(10, rounds=100)
+def test_a_primary_stands_still_and_no_clock_shows_it(options):
     """As in a virtual machine that is paused. What it acknowledges when it goes on would be lost: its replica took over."""
     cluster = built(options)
     slot, behind_s = key_slot("{still}"), {}
@@ -113,9 +112,3 @@ def a_primary_stands_still_and_no_clock_shows_it(options):
             found = {key: int(client.ok("GET", key) or -1) for key in acknowledged}
         lost = {key: (number, found[key]) for key, number in acknowledged.items() if found[key] < number}
         equal(lost, {}, "lost writes: acknowledged, found")
-
-
-if __name__ == "__main__":
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--rounds", type=int, default=1, help="how often a primary stands still")
-    main(parser)

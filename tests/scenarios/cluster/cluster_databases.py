@@ -1,15 +1,14 @@
-#!/usr/bin/env python3
 """A cluster with several databases (`cluster-databases`): slots move with the keys of all of them, replicas take over and restart with
-all of them. Where TESSERA_VALKEY names a server of Valkey 9, its valkey-cli moves slots too."""
+all of them. Against Valkey 9, its valkey-cli moves slots too."""
 
 import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.cluster import Cluster, node_id
 from support.process import run
 from support.resp import Error
-from support.scenario import case, contains, equal, main
+from support.scenario import contains, equal
 from support.shards import Shards
 from support.slots import key_slot
 from support.wait import eventually
@@ -42,8 +41,8 @@ def check(cluster):
                 equal(client("GET", f"{{{tag}}}"), f"{tag} in {database}".encode())
 
 
-@case
-def databases_survive_moves_and_failovers(options):
+@pytest.mark.against("debian", "valkey")
+def test_databases_survive_moves_and_failovers(options):
     cluster = Cluster(options.server, 6, cluster_databases=DATABASES, appendonly="yes")
     cluster.create(replicas=1)
     fill(cluster)
@@ -77,12 +76,12 @@ def databases_survive_moves_and_failovers(options):
     cluster.wait_until_agreed()
     check(cluster)
 
-    valkey = os.environ.get("TESSERA_VALKEY")
-    if valkey:
+    valkey_cli = os.path.join(os.path.dirname(options.reference), "valkey-cli")
+    if os.path.exists(valkey_cli):
         count = len([tag for tag in TAGS if cluster.primary_of(key_slot(tag)) is source])
         assert count > 0
         slots = sum(last - first + 1 for first, last in cluster.nodes()[node_id(source)].ranges)
-        run([os.path.join(os.path.dirname(valkey), "valkey-cli"), "--cluster", "reshard", source.address, "--cluster-from", node_id(source),
+        run([valkey_cli, "--cluster", "reshard", source.address, "--cluster-from", node_id(source),
              "--cluster-to", node_id(target), "--cluster-slots", slots // 2, "--cluster-yes"], timeout_s=120)  # fmt: skip
         cluster.wait_until_agreed()
         check(cluster)
@@ -101,8 +100,7 @@ def databases_survive_moves_and_failovers(options):
     check(cluster)
 
 
-@case
-def no_key_of_an_open_slot_gets_a_second_value_through_another_database(options):
+def test_no_key_of_an_open_slot_gets_a_second_value_through_another_database(options):
     shards = Shards(options.server, cluster_databases=2)
     with shards.source.client() as source, shards.target.client() as target:
         source.ok("SET", "{b}k", "in 0")
@@ -127,7 +125,3 @@ def no_key_of_an_open_slot_gets_a_second_value_through_another_database(options)
         shards.migrate("{b}k", database=1)
         shards.close_slot()
         equal(target.pipeline([["GET", "{b}k"], ["SELECT", 1], ["GET", "{b}k"], ["COPY", "{b}k", "{b}copy", "DB", 0]]), [b"in 0", b"OK", b"in 1", 1])
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """conf/create-cluster, which one-shot containers run: it makes a cluster once, goes on where it was interrupted, and keeps off
 clusters that are made or others'."""
 
@@ -6,13 +5,11 @@ import os
 import shutil
 import stat
 import subprocess
-import sys
 from concurrent.futures import ThreadPoolExecutor
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.cluster import Cluster, node_id, nodes_seen_by
 from support.process import run, temporary_directory
-from support.scenario import ROOT, case, contains, equal, main
+from support.scenario import ROOT, contains, equal
 from support.wait import eventually
 
 CREATE = os.path.join(ROOT, "conf/create-cluster")
@@ -77,15 +74,13 @@ def interrupted_after(orders, options):
         server.kill()
 
 
-@case
-def interrupted_anywhere_and_run_again(options):
+def test_interrupted_anywhere_and_run_again(options):
     # Side by side: most of it is waiting for the nodes to hear of each other.
     with ThreadPoolExecutor(3) as pool:
         list(pool.map(lambda orders: interrupted_after(orders, options), (3, 8, 11, 13, 15, STEPS)))
 
 
-@case
-def a_cluster_that_is_made_is_left_alone(options):
+def test_a_cluster_that_is_made_is_left_alone(options):
     cluster = Cluster(options.server, node_timeout_ms=NODE_TIMEOUT_MS)
     equal(create(cluster.servers)[0], 0)
     # An operator's doings since: a fail-over and one node more.
@@ -114,8 +109,7 @@ def a_cluster_that_is_made_is_left_alone(options):
     equal(len(nodes_seen_by(left)), 1)
 
 
-@case
-def another_cluster_is_not_swallowed(options):
+def test_another_cluster_is_not_swallowed(options):
     cluster = Cluster(options.server, nodes=7, node_timeout_ms=NODE_TIMEOUT_MS)
     ours, other = cluster.servers[:6], cluster.servers[5:]
     other[1].call("CLUSTER", "MEET", "127.0.0.1", other[0].port)
@@ -126,7 +120,3 @@ def another_cluster_is_not_swallowed(options):
     equal(code, 1, output)
     contains(output, "which is not one of the given nodes")
     equal([len(nodes_seen_by(server)) for server in ours], [1] * 5 + [2])
-
-
-if __name__ == "__main__":
-    main()

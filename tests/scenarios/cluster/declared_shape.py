@@ -1,28 +1,21 @@
-#!/usr/bin/env python3
-"""A cluster with a declared shape forms, grows, shrinks and repairs itself. --long adds the slower cases."""
+"""A cluster with a declared shape forms, grows, shrinks and repairs itself."""
 
-import argparse
 import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.certificates import Authority
 from support.cluster import Cluster, node_id
 from support.cluster_client import Writer
 from support.process import Server, StartFailed, temporary_directory
-from support.scenario import Skip, case, contains, equal, main
+from support.scenario import contains, equal
 from support.shaped_cluster import ShapedCluster
 from support.wait import eventually
 
-parser = argparse.ArgumentParser(description=__doc__)
-parser.add_argument("--long", action="store_true")
+pytestmark = pytest.mark.long_form(3, long=True)
+SETTINGS = {"long": False}
 
 SYNCHRONOUS = {"target_sync_replicas": -1, "cluster_voters": "all"}
-
-
-def only_if_long(options):
-    if not options.long:
-        raise Skip("needs --long")
 
 
 def formed(options, shards, replicas, **server_options):
@@ -64,8 +57,7 @@ def count_moved(before, after):
     return sum(before[slot].isdisjoint(after[slot]) for slot in before)
 
 
-@case
-def forms_repairs_grows_and_drains(options):
+def test_forms_repairs_grows_and_drains(options):
     cluster = ShapedCluster(options.server, 3, 1, cluster_join_secret="open sesame", cluster_node_timeout=5000, **SYNCHRONOUS)
     first = cluster.add(availability_zone="a")
     cluster.wait_for("forming", "waiting for the seed")
@@ -109,8 +101,7 @@ def forms_repairs_grows_and_drains(options):
     finish(writer)
 
 
-@case
-def admits_only_nodes_that_prove_the_secret(options):
+def test_admits_only_nodes_that_prove_the_secret(options):
     path = os.path.join(temporary_directory(), "secret")
     with open(path, "w") as file:
         file.write("open sesame\n")
@@ -137,8 +128,7 @@ def admits_only_nodes_that_prove_the_secret(options):
     eventually(lambda: not not_ready_because(stranger), 60, "a spare is ready")
 
 
-@case
-def keeps_the_only_copy(options):
+def test_keeps_the_only_copy(options):
     cluster = formed(options, 3, 0)
     first, second, last = cluster.servers
     for server in cluster.servers:
@@ -168,8 +158,7 @@ def keeps_the_only_copy(options):
         cluster.wait_for("done")
 
 
-@case
-def a_changed_file_changes_the_shape(options):
+def test_a_changed_file_changes_the_shape(options):
     cluster = formed(options, 1, 1, cluster_node_timeout=15000)
     first, second = cluster.servers
 
@@ -190,8 +179,7 @@ def a_changed_file_changes_the_shape(options):
     eventually(lambda: first.info("cluster")["cluster_plan_state"] == "done", 60, "INFO shows the state")
 
 
-@case
-def a_rewritten_file_changes_nothing(options):
+def test_a_rewritten_file_changes_nothing(options):
     for command_line in ({}, {"cluster_shards": 1}):
         path = os.path.join(temporary_directory(), "tessera.conf")
         with open(path, "w") as file:
@@ -204,8 +192,7 @@ def a_rewritten_file_changes_nothing(options):
         equal(server.start().call("CONFIG", "GET", "cluster-shards")[1], b"3")
 
 
-@case
-def refuses_bad_input(options):
+def test_refuses_bad_input(options):
     server = Server(options.server, cluster_enabled="yes").start()
     equal(server.call("CLUSTER", "PLAN")[:2], [b"state", b"off"])
     assert not os.path.exists(server.path("nodes.conf.shape"))
@@ -238,8 +225,7 @@ def refuses_bad_input(options):
             raise AssertionError(f"the server has started with {changes}")
 
 
-@case
-def an_existing_cluster_adopts_a_shape(options):
+def test_an_existing_cluster_adopts_a_shape(options):
     old = Cluster(options.server, repl_diskless_sync_delay=0)
     old.create()
     old.wait_until_replicas_online()
@@ -253,9 +239,8 @@ def an_existing_cluster_adopts_a_shape(options):
     old.check()
 
 
-@case
-def grows_and_shrinks_by_the_shape_alone(options):
-    only_if_long(options)
+@pytest.mark.long_only
+def test_grows_and_shrinks_by_the_shape_alone(options):
     for server_options in ({}, SYNCHRONOUS):
         cluster = formed(options, 3, 1, cluster_node_timeout=5000, **server_options)
         writer = writer_for(cluster)
@@ -286,9 +271,8 @@ def grows_and_shrinks_by_the_shape_alone(options):
             server.kill()
 
 
-@case
-def changes_the_number_of_replicas(options):
-    only_if_long(options)
+@pytest.mark.long_only
+def test_changes_the_number_of_replicas(options):
     cluster = formed(options, 3, 1, cluster_node_timeout=5000)
     writer = writer_for(cluster)
     for shards, replicas in ((2, 2), (6, 0), (3, 1)):
@@ -296,7 +280,3 @@ def changes_the_number_of_replicas(options):
         cluster.wait_for("done", shape=(shards, replicas))
         equal([len(shard) for shard in set(cluster.owners().values())], [1 + replicas] * shards)
     finish(writer)
-
-
-if __name__ == "__main__":
-    main(parser)

@@ -1,12 +1,9 @@
-#!/usr/bin/env python3
 """A primary whose disk keeps failing hands over to a replica whose disk works."""
 
 import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.resp import ReplyError
-from support.scenario import case, equal, main
+from support.scenario import equal
 from support.one_shard import cluster_shard, group_shard, is_primary, primary_of, wait_until_in_sync
 from support.volume import Volume
 from support.wait import eventually
@@ -39,15 +36,9 @@ def check_hand_over(start, binary):
     equal(len({server.call("DEBUG", "DIGEST") for server in servers}), 1, "different digests")
 
 
-@case
-def the_primary_of_a_shard_hands_over(options):
+def test_the_primary_of_a_shard_hands_over(options):
     check_hand_over(cluster_shard, options.server)
 
 
-@case
-def the_primary_of_a_group_hands_over(options):
+def test_the_primary_of_a_group_hands_over(options):
     check_hand_over(group_shard, options.server)
-
-
-if __name__ == "__main__":
-    main()

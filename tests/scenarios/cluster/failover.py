@@ -1,14 +1,10 @@
-#!/usr/bin/env python3
 """Primaries change under load: by hand in all three ways, by kill -9, and after the plug of all six was pulled at once."""
 
-import os
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.cluster import Cluster, node_id, nodes_seen_by
 from support.cluster_client import ClusterClient, Writer
-from support.scenario import case, equal, main
+from support.scenario import equal
 from support.slots import key_slot
 from support.wait import eventually
 
@@ -40,8 +36,7 @@ def reports_are_sound(cluster):
                 assert fields[b"direction"] in (b"to", b"from") and fields[b"send-buffer-used"] >= 0, fields
 
 
-@case
-def by_hand_under_load(options):
+def test_by_hand_under_load(options):
     cluster = built(options)
     writer = Writer([s.port for s in cluster.servers]).start()
     # Each in another shard: primaries do not vote twice about one of them within two node timeouts.
@@ -84,8 +79,7 @@ def offsets_agree(cluster):
         eventually(lambda: primary.call("DBSIZE") == server.call("DBSIZE"), 30, "as many keys")
 
 
-@case
-def by_kill_under_load(options):
+def test_by_kill_under_load(options):
     cluster = built(options, appendfsync="always")
     writer = Writer([s.port for s in cluster.servers]).start()
     for _ in range(2):
@@ -116,8 +110,7 @@ def by_kill_under_load(options):
         server.kill()
 
 
-@case
-def all_at_once(options):
+def test_all_at_once(options):
     cluster = built(options, NO_FAILOVER_MS, appendfsync="always")
     client = ClusterClient([s.port for s in cluster.servers])
     for turn in range(2):
@@ -140,8 +133,7 @@ def all_at_once(options):
         server.kill()
 
 
-@case
-def slots_lost_while_loading(options):
+def test_slots_lost_while_loading(options):
     """A primary comes back and hears while it loads that others have most of its slots: none of their keys stays, neither in
     memory nor in its log, where a fix would take them for the slot's latest."""
     cluster = Cluster(options.server, 3, NO_FAILOVER_MS)
@@ -174,8 +166,7 @@ def slots_lost_while_loading(options):
         back.kill()
 
 
-@case
-def killed_while_the_replica_loads(options):
+def test_killed_while_the_replica_loads(options):
     """Two primaries die when their replicas have all of their data and load it: each takes over with everything. One replica
     knew the shard before and may stand with data of any age, the other is new to it and may not."""
     keys = 500000
@@ -218,8 +209,7 @@ def killed_while_the_replica_loads(options):
         server.kill()
 
 
-@case
-def replicas_follow_the_heir(options):
+def test_replicas_follow_the_heir(options):
     """Three replicas of one primary: after its death two of them follow the third, with partial resyncs."""
     cluster = Cluster(options.server, 6, NODE_TIMEOUT_MS, repl_diskless_sync_delay=0, cluster_allow_replica_migration="no")
     cluster.create(replicas=1)
@@ -254,8 +244,7 @@ def replicas_follow_the_heir(options):
         server.kill()
 
 
-@case
-def host_names_are_told(options):
+def test_host_names_are_told(options):
     cluster = built(options, NO_FAILOVER_MS)
     for number, server in enumerate(cluster.servers):
         server.call("CONFIG", "SET", "cluster-announce-hostname", f"node-{number}.example")
@@ -273,7 +262,3 @@ def host_names_are_told(options):
     assert moved and all(b".example:" in reply for reply in moved), replies[:5]
     for server in cluster.servers:
         server.kill()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,24 +1,28 @@
-#!/usr/bin/env python3
 """A cluster grows and shrinks by one redis-cli after the other, with no pause in between: new primaries that get slots with keys, a
 replica for them, nodes that are removed as soon as they were added. Every command must succeed, and every key stay.
 
-`--rounds` and `--nodes` choose how often and in how large a cluster; `--count` goes on after failures and tells at the end how
+`rounds` and `nodes` choose how often and in how large a cluster; `count` goes on after failures and tells at the end how
 often each was seen."""
 
-import argparse
 import collections
 import itertools
-import os
 import re
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.cluster import Cluster, info_of, node_id, nodes_seen_by
 from support.cluster_client import ClusterClient
 from support.process import Server, end_all, run
-from support.scenario import case, equal, main
+from support.scenario import equal
 from support.slots import key_slot
 from support.wait import eventually
+
+pytestmark = pytest.mark.long_form(30, rounds=100, nodes=[3, 30])
+SETTINGS = {
+    "rounds": 2,  # of each kind
+    "nodes": [3],  # members from the start, for one cluster after the other
+    "count": False,  # go on after failures and count them by their text
+}
 
 NODE_TIMEOUT_MS = 15000  # the default, on which the waits of a node that joins depend
 MOVED = 5  # slots at a time
@@ -123,8 +127,7 @@ class Growth:
     ROUNDS = (grow_and_shrink, add_and_remove, add_and_rebalance)
 
 
-@case
-def a_new_cluster_serves_at_once(options):
+def test_a_new_cluster_serves_at_once(options):
     cluster = Cluster(options.server, 3, NODE_TIMEOUT_MS, appendonly="no")
     redis_cli("create", *[server.address for server in cluster.servers], "--cluster-yes")
     for server in cluster.servers:
@@ -133,8 +136,7 @@ def a_new_cluster_serves_at_once(options):
             assert reply == b"OK" or reply.code == "MOVED", f"{server}: {reply}"
 
 
-@case
-def who_loads_tells_of_the_cluster(options):
+def test_who_loads_tells_of_the_cluster(options):
     """redis-cli asks a node that has just given its last slot away and loads the image of its new primary."""
     server = Server(options.server, cluster_enabled="yes", enable_debug_command="yes").start()
     server.call("DEBUG", "POPULATE", 3000)
@@ -155,8 +157,7 @@ def who_loads_tells_of_the_cluster(options):
     equal(loads(), True)
 
 
-@case
-def without_a_pause(options):
+def test_without_a_pause(options):
     failures = collections.Counter()
     for nodes in options.nodes:
         growth = None
@@ -180,11 +181,3 @@ def without_a_pause(options):
     for text, count in failures.most_common():
         print(f"    {count:4} of {options.rounds} rounds: {text}", flush=True)
     equal(failures.total(), 0, "rounds that failed")
-
-
-if __name__ == "__main__":
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--rounds", type=int, default=2, help="of each kind (default: %(default)s)")
-    parser.add_argument("--nodes", type=int, nargs="+", default=[3], help="members from the start, for one cluster after the other (default: 3)")
-    parser.add_argument("--count", action="store_true", help="go on after failures and count them by their text")
-    main(parser)

@@ -1,22 +1,25 @@
-#!/usr/bin/env python3
 """A primary that is told to stop hands its slots over first: how long writes stand still, what is kept, and when it cannot."""
 
-import argparse
-import os
 import signal
 import statistics
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.cluster import Cluster, node_id, nodes_seen_by
 from support.cluster_client import ClusterClient, Writer
 from support.gap import GapWriter
 from support.process import Server
 from support.resp import ReplyError
-from support.scenario import case, contains, equal, main
+from support.scenario import contains, equal
 from support.slots import key_slot
 from support.wait import eventually
+
+pytestmark = pytest.mark.long_form(15, rounds=100)
+SETTINGS = {
+    "rounds": 5,  # hand-overs under load
+    "gap_ms": 200,  # allowed median of the write gap
+}
 
 KEY = "gap"
 SLOT = key_slot(KEY)
@@ -96,16 +99,14 @@ def short_gaps(gaps, usual, limit_ms, what):
     assert median < limit_ms, f"{what}: {gaps}, otherwise {usual}"
 
 
-@case
-def write_gap(options):
+def test_write_gap(options):
     """Back and forth between the two nodes of a shard, within two node timeouts: votes for manual failovers do not wait."""
     cluster = built(options.server, appendfsync="everysec")
     rounds(cluster, options.rounds, options.gap_ms, "own replicas")
     end(cluster)
 
 
-@case
-def write_gap_with_redis_replicas(options):
+def test_write_gap_with_redis_replicas(options):
     """The replicas are stock Redis, asked as an operator would ask them; the password of the cluster is used."""
     binaries = [options.server] * 3 + [options.reference] * 3
     cluster = built(binaries)
@@ -135,8 +136,7 @@ def write_gap_with_redis_replicas(options):
     end(cluster)
 
 
-@case
-def all_at_once(options):
+def test_all_at_once(options):
     """Nobody is left to hand over to: every node ends soon, and what was acknowledged is there afterwards."""
     cluster = built(options.server, appendfsync="everysec")
     client = ClusterClient([s.port for s in cluster.servers])
@@ -158,8 +158,7 @@ def all_at_once(options):
     end(cluster)
 
 
-@case
-def refusals(options):
+def test_refusals(options):
     """What cannot be handed over: no replica, one that hangs, one that must not; and the options of SHUTDOWN."""
     cluster = built(options.server)
     nodes = cluster.nodes()
@@ -229,8 +228,7 @@ def refusals(options):
     terminate(alone)
 
 
-@case
-def to_a_replica_that_is_still_synchronising(options):
+def test_to_a_replica_that_is_still_synchronising(options):
     """A rolling restart: the one node was away and has everything to fetch yet when the other is told to stop."""
     cluster = built(options.server, node_timeout_ms=3000, save="", appendonly="no", repl_diskless_sync_delay=5, repl_backlog_size="16kb")
     primary = cluster.primary_of(SLOT)
@@ -246,8 +244,7 @@ def to_a_replica_that_is_still_synchronising(options):
     end(cluster)
 
 
-@case
-def no_long_save(options):
+def test_no_long_save(options):
     """A dataset that takes longer to save than there is time: the slots go first, the save is left out."""
     cluster = built(options.server, save="900 1", shutdown_timeout=3, appendonly="no")
     victim = cluster.primary_of(SLOT)
@@ -263,8 +260,7 @@ def no_long_save(options):
     end(cluster)
 
 
-@case
-def time_for_the_save(options):
+def test_time_for_the_save(options):
     """Nothing but the save holds the data, and a replica that has just begun to synchronise is not waited for beyond it."""
     alone = Server(options.server, save="900 1", appendonly="no", shutdown_timeout=5, repl_diskless_sync_delay=0).start()
     with alone.client() as client:
@@ -279,10 +275,3 @@ def time_for_the_save(options):
     alone.start()
     equal(alone.call("DBSIZE"), 16)
     alone.kill()
-
-
-if __name__ == "__main__":
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--rounds", type=int, default=5, help="hand-overs under load (default: %(default)s)")
-    parser.add_argument("--gap-ms", type=int, default=200, help="allowed median of the write gap (default: %(default)s)")
-    main(parser)

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """A replica that is told to leave its primary keeps none of its keys, whenever it dies.
 
 With those keys it would claim their slots at the next start, and could take them from their owner.
@@ -6,11 +5,9 @@ With those keys it would claim their slots at the next start, and could take the
 
 import itertools
 import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.cluster import Cluster, info_of, node_id
-from support.scenario import case, contains, equal, main
+from support.scenario import contains, equal
 from support.wait import eventually
 
 FILES = ({"appendonly": "yes"}, {"appendonly": "no", "save": "3600 1"}, {"appendonly": "no", "save": ""})
@@ -31,8 +28,7 @@ def primary_and_replica(options, files):
     return cluster
 
 
-@case
-def killed_afterwards(options):
+def test_killed_afterwards(options):
     for files, way_out in itertools.product(FILES, WAYS_OUT):
         cluster = primary_and_replica(options, files)
         primary, replica = cluster.servers
@@ -46,8 +42,7 @@ def killed_afterwards(options):
         replica.kill()
 
 
-@case
-def killed_before_nodes_conf_tells(options):
+def test_killed_before_nodes_conf_tells(options):
     """With empty files and its old role it gets all keys again."""
     for files in FILES:
         cluster = primary_and_replica(options, files)
@@ -66,8 +61,7 @@ def killed_before_nodes_conf_tells(options):
         replica.kill()
 
 
-@case
-def a_file_that_cannot_be_replaced_is_removed(options):
+def test_a_file_that_cannot_be_replaced_is_removed(options):
     _, replica = primary_and_replica(options, {"appendonly": "no"}).servers
     os.mkdir(replica.path(f"temp-{replica.pid}.rdb"))  # where the new file would be written
     equal(replica.call("CLUSTER", "RESET"), b"OK")
@@ -75,8 +69,7 @@ def a_file_that_cannot_be_replaced_is_removed(options):
     contains(replica.log(), "dump.rdb is removed instead")
 
 
-@case
-def a_backup_beside_the_aof_stays(options):
+def test_a_backup_beside_the_aof_stays(options):
     _, replica = primary_and_replica(options, {"appendonly": "yes", "save": ""}).servers
     equal(replica.call("CLUSTER", "RESET"), b"OK")
     replica.kill()
@@ -84,8 +77,7 @@ def a_backup_beside_the_aof_stays(options):
     equal(replica.call("DBSIZE"), 1)
 
 
-@case
-def what_it_is_given_next_is_kept(options):
+def test_what_it_is_given_next_is_kept(options):
     _, node = primary_and_replica(options, {"appendonly": "yes", "appendfsync": "always"}).servers
     with node.client() as client:
         equal(client.pipeline([("MULTI",), ("CLUSTER", "RESET"), ("EXEC",)])[-1], [b"OK"])
@@ -95,7 +87,3 @@ def what_it_is_given_next_is_kept(options):
     node.kill()
     node.start()
     equal(node.call("KEYS", "*"), [b"own"])
-
-
-if __name__ == "__main__":
-    main()

@@ -1,15 +1,11 @@
-#!/usr/bin/env python3
 """A node of ours and a node of the reference on one bus: they meet, agree on slots and epochs, and redirect to each other."""
 
 import itertools
-import sys
-import os
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.cluster import Cluster, info_of, node_id, nodes_seen_by, redis_cli
 from support.cluster_client import ClusterClient
 from support.process import Server
-from support.scenario import case, contains, equal, main
+from support.scenario import contains, equal
 from support.wait import eventually
 
 NODE_TIMEOUT_MS = 5000
@@ -38,8 +34,7 @@ def two_nodes(options, who_meets, node_timeout_ms=NO_FAILURE_MS):
     return first, second
 
 
-@case
-def meet_and_redirect(options):
+def test_meet_and_redirect(options):
     for who in ("ours", "theirs"):
         first, second = two_nodes(options, who)
         nodes = nodes_seen_by(first)
@@ -64,8 +59,7 @@ def meet_and_redirect(options):
             server.kill()
 
 
-@case
-def slots_move_between_them(options):
+def test_slots_move_between_them(options):
     first, second = two_nodes(options, "ours")
     first.call("SET", "k2", "v2")
     for source, target in ((first, second), (second, first)):
@@ -76,8 +70,7 @@ def slots_move_between_them(options):
         equal(holder.call("GET", "k2"), b"v2")
 
 
-@case
-def a_newcomer_whose_only_acquaintance_leaves(options):
+def test_a_newcomer_whose_only_acquaintance_leaves(options):
     """It knows everybody from the one it met, who left before telling the others: they learn of it all the same."""
     members = [Server(binary, cluster_enabled="yes", cluster_node_timeout=NODE_TIMEOUT_MS).start()
                for binary in (options.server, options.reference, options.reference)]  # fmt: skip
@@ -97,8 +90,7 @@ def a_newcomer_whose_only_acquaintance_leaves(options):
         eventually(lambda: sorted(n.port for n in nodes_seen_by(server).values()) == sorted(s.port for s in left), 60, f"{server} knows those who stay")
 
 
-@case
-def failure_of_either_is_seen(options):
+def test_failure_of_either_is_seen(options):
     for who in ("ours", "theirs"):
         first, second = two_nodes(options, who, NODE_TIMEOUT_MS)
         second.kill()
@@ -110,8 +102,7 @@ def failure_of_either_is_seen(options):
             server.kill()
 
 
-@case
-def six_nodes_with_failover_across(options):
+def test_six_nodes_with_failover_across(options):
     """Primaries and replicas of both kinds: every failover crosses from one kind to the other."""
     binaries = list(itertools.islice(itertools.cycle((options.server, options.reference)), 6))
     cluster = Cluster(binaries, 6, NODE_TIMEOUT_MS, repl_diskless_sync_delay=0)
@@ -143,7 +134,3 @@ def six_nodes_with_failover_across(options):
         cluster.wait_until_agreed()
         for key in range(300):
             equal(client("GET", f"key:{key}"), str(key).encode())
-
-
-if __name__ == "__main__":
-    main()

@@ -1,28 +1,33 @@
-#!/usr/bin/env python3
 """Three Tessera and three Redis nodes in one cluster, in every pairing of primary and replica.
 
 Created with redis-cli, filled with every type, failed over by kill -9 and by CLUSTER FAILOVER (plain, FORCE, TAKEOVER) in both
 directions, resharded in both directions under load, grown and shrunk, every node restarted. After each step `redis-cli --cluster
 check` must be content, every key must be what it was, on its primary and on the replica, and no acknowledged write of a client that
-goes on all the time may be gone. By default one layout, and of each kind of step some; `--long` takes all of them, `--layout all`
-all four layouts, `--rounds N --seed S` adds random sequences of steps.
+goes on all the time may be gone. By default one layout, and of each kind of step some; the long form takes all of them in
+all four layouts, and adds random sequences of steps.
 """
 
-import argparse
-import os
 import random
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support import process
 from support.all_types import commands_of_every_type, differences
 from support.cluster import Cluster, node_id, nodes_seen_by, redis_cli
 from support.cluster_client import Writer
 from support.dataset import read_database
 from support.resp import Client, Error, ReplyError
-from support.scenario import Skip, case, equal, main
+from support.scenario import equal
 from support.slots import key_slot
 from support.wait import eventually
+
+pytestmark = pytest.mark.long_form(30, layout="all", long=True, rounds=10, seed=1)
+SETTINGS = {
+    "layout": "a",
+    "long": False,  # all steps of each kind, with more data
+    "rounds": 0,  # random sequences after the cases
+    "seed": None,  # of the first round
+}
 
 NODE_TIMEOUT_MS = 5000
 RESHARDED = 150  # slots at a time
@@ -237,8 +242,7 @@ def all_steps(mixed):
         mixed.restart(server, ("SIGTERM", "SIGKILL")[number % 2])
 
 
-@case
-def every_step(options):
+def test_every_step(options):
     for layout in LAYOUTS if options.layout == "all" else [options.layout]:
         print(f"  layout {layout}: {LAYOUTS[layout]}", flush=True)
         mixed = Mixed(options, layout)
@@ -287,20 +291,9 @@ def random_steps(options, seed):
         mixed.end()
 
 
-@case
-def random_sequences(options):
-    if not options.rounds:
-        raise Skip("long form only: --rounds")
+@pytest.mark.long_only
+def test_random_sequences(options):
     seed = options.seed if options.seed is not None else random.SystemRandom().randrange(1 << 31)
     for number in range(options.rounds):
         random_steps(options, seed + number)
         process.end_all()
-
-
-if __name__ == "__main__":
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--layout", choices=[*LAYOUTS, "all"], default="a")
-    parser.add_argument("--long", action="store_true", help="all steps of each kind, with more data")
-    parser.add_argument("--rounds", type=int, default=0, help="random sequences after the cases")
-    parser.add_argument("--seed", type=int, help="of the first round")
-    main(parser)

@@ -1,25 +1,27 @@
-#!/usr/bin/env python3
 """All nodes go down and come back under other addresses: the cluster finds itself again, without MEET, with its data.
 
 On loopback addresses here; new_addresses_in_namespaces.py has hosts of their own for the nodes.
 """
 
-import argparse
 import os
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.cluster import parse_nodes
 from support.moving import LIMIT_S, NODE_TIMEOUT_MS, NODES, Host, Hosts, is_written_down, moves
 from support.process import Server, run
 from support.resp import ReplyError, parse_info
-from support.scenario import case, contains, equal, main
+from support.scenario import contains, equal
 from support.wait import eventually
 
+pytestmark = pytest.mark.long_form(30, rounds=100)
+SETTINGS = {
+    "rounds": 3,  # moves of the whole cluster
+}
 
-@case
-def by_seeds(options):
+
+def test_by_seeds(options):
     """Own addresses from the interface (here: what they are bound to), peers from the list of seeds."""
     hosts = Hosts(options, cluster_seeds=["127.0.0.1:1"])
     hosts.create()
@@ -27,16 +29,14 @@ def by_seeds(options):
     hosts.end()
 
 
-@case
-def by_seeds_and_announced(options):
+def test_by_seeds_and_announced(options):
     hosts = Hosts(options, announce=True, cluster_seeds=["127.0.0.1:1"])
     hosts.create()
     moves(hosts, max(1, options.rounds // 2), "seeds, announced addresses")
     hosts.end()
 
 
-@case
-def by_name(options):
+def test_by_name(options):
     """All addresses in nodes.conf are wrong; the host names lead on. One machine, so the ports tell the nodes apart."""
     servers = []
     for number in range(NODES):
@@ -79,8 +79,7 @@ def by_name(options):
         server.kill()
 
 
-@case
-def strangers(options):
+def test_strangers(options):
     """Another process with the id of a node that is down, or of one that lives, does not get its place."""
     hosts = Hosts(options, cluster_seeds=["127.0.0.1:1"])
     hosts.create()
@@ -106,9 +105,3 @@ def strangers(options):
     equal({parse_nodes(h.call("CLUSTER", "NODES"))[id].host for h in hosts.hosts}, {"127.21.7.7"})
     stranger.server.kill()
     hosts.end()
-
-
-if __name__ == "__main__":
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--rounds", type=int, default=3, help="moves of the whole cluster (default: %(default)s; long: 100)")
-    main(parser)

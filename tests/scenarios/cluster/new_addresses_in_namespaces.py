@@ -1,25 +1,25 @@
-#!/usr/bin/env python3
 """new_addresses.py with a host of its own for every node (support/namespaces.py): bound to nothing, the nodes learn their new
 addresses from their interfaces; other subnets, and neighbours' used addresses on the same one.
-
-Ends with 77 where namespaces are not permitted, and says why.
 """
 
-import argparse
 import os
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support import namespaces
 from support.cluster import parse_nodes
 from support.moving import NODES, Host, Hosts, moves
-from support.scenario import case, equal, main
+from support.scenario import equal
 from support.wait import eventually
 
+pytestmark = [pytest.mark.extended, pytest.mark.long_form(30, rounds=50), pytest.mark.in_child(launch=namespaces.run_inside)]
+SETTINGS = {
+    "rounds": 3,  # moves of the whole cluster
+}
 
-@case
-def by_seeds(options):
+
+def test_by_seeds(options):
     with namespaces.Network(NODES) as network:
         hosts = Hosts(options, network=network, cluster_seeds=["127.0.0.1:1"])
         hosts.create()
@@ -27,8 +27,7 @@ def by_seeds(options):
         hosts.end()
 
 
-@case
-def a_stranger_at_a_used_address(options):
+def test_a_stranger_at_a_used_address(options):
     """Who knows the id of a node that is away and calls from elsewhere, or from another member's old address, gets nothing."""
     with namespaces.Network(NODES + 1) as network:
         hosts = Hosts(options, network=network, cluster_seeds=["127.0.0.1:1"])
@@ -58,10 +57,3 @@ def a_stranger_at_a_used_address(options):
         hosts.wait_until_found(60)
         stranger.server.kill()
         hosts.end()
-
-
-if __name__ == "__main__":
-    namespaces.enter()
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--rounds", type=int, default=3, help="moves of the whole cluster (default: %(default)s; long: 100)")
-    main(parser)

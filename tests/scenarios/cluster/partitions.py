@@ -1,27 +1,27 @@
-#!/usr/bin/env python3
 """Partitions of every shape between nodes with addresses of their own, with writes going on, and their healing.
 
 The nodes live in network namespaces (support/namespaces.py); the clients see all of them unless a shape says otherwise. A primary
 that lost the majority must stop acknowledging within the node timeout, the majority must go on, and after healing all nodes must
 agree and hold the same (support/fault_rounds.py).
 
-    partitions.py --rounds 100 --seed 3            # at random, by hand
-    partitions.py --rounds 10 --only one_way       # one kind
+    tests/run partitions --set=rounds=100 --set=seed=3  # at random, by hand
+    tests/run partitions --set=rounds=10 --set=only=one_way  # one kind
 """
 
-import os
-import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support import namespaces
 from support.cluster import info_of, nodes_seen_by
-from support.fault_rounds import Harness, parser
+from support.fault_rounds import Harness, settings
 from support.resp import Client, Error
-from support.scenario import case, main
 from support.slots import key_slot
 from support.wait import eventually
+
+pytestmark = [pytest.mark.extended, pytest.mark.long_form(60, rounds=100), pytest.mark.in_child(launch=namespaces.run_inside)]
+SETTINGS = settings(node_timeout_ms=3000, ballast=300)
 
 SHAPES = []
 
@@ -365,8 +365,7 @@ def any_paths(r, net):
 SHORT = (primary_alone, two_against_one, three_sides, one_way_nobody_hears_the_primary, two_primaries_apart, far_away_and_lossy)
 
 
-@case
-def rounds(options):
+def test_rounds(options):
     with namespaces.Network(6) as network:
         NETWORK.update({host.address: host for host in network.hosts})
 
@@ -393,8 +392,3 @@ def rounds(options):
 
         catalogue = {function: with_network(function) for function in SHAPES}
         harness.run(list(catalogue.values()), [catalogue[function] for function in SHORT])
-
-
-if __name__ == "__main__":
-    namespaces.enter()
-    main(parser(__doc__, node_timeout_ms=3000, ballast=300))

@@ -1,14 +1,9 @@
-#!/usr/bin/env python3
 """The plan of a declared shape makes nothing worse: it stops no shard, evicts no key, and weakens no promise."""
 
-import os
-import sys
-
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.cluster import Cluster, node_id, nodes_seen_by
 from support.cluster_client import ClusterClient
 from support.resp import ReplyError
-from support.scenario import case, contains, equal, main
+from support.scenario import contains, equal
 from support.shaped_cluster import ShapedCluster
 from support.wait import eventually
 
@@ -78,8 +73,7 @@ def assert_shrink_waits_for_memory(cluster, room):
     eventually(lambda: sum(primary.call("DBSIZE") for primary in cluster.primaries()) == keys, 10, "all keys are there")
 
 
-@case
-def a_shrink_counts_the_search_indexes(options):
+def test_a_shrink_counts_the_search_indexes(options):
     cluster = formed(options, 2, 0, maxmemory_policy="allkeys-lru", appendonly="no")
     cluster.servers[0].call("FT.CREATE", "texts", "SCHEMA", "text", "TEXT")
     for server in cluster.servers:
@@ -89,8 +83,7 @@ def a_shrink_counts_the_search_indexes(options):
     assert_shrink_waits_for_memory(cluster, 3_000_000)
 
 
-@case
-def one_large_slot_evicts_nothing(options):
+def test_one_large_slot_evicts_nothing(options):
     cluster = formed(options, 3, 0, maxmemory_policy="allkeys-lru", appendonly="no")
     client = client_of(cluster)
     for tag in "bcd":  # one in each shard
@@ -100,8 +93,7 @@ def one_large_slot_evicts_nothing(options):
     assert_shrink_waits_for_memory(cluster, 8_000_000)
 
 
-@case
-def a_shard_is_repaired_during_a_shrink(options):
+def test_a_shard_is_repaired_during_a_shrink(options):
     cluster = formed(options, 4, 1, **SYNC)
     cluster.servers[0].call("CLUSTER", "PLAN", "PAUSE")
     declare(cluster, 3, 1)
@@ -116,8 +108,7 @@ def a_shard_is_repaired_during_a_shrink(options):
     assert_writable(cluster)
 
 
-@case
-def a_shrink_frees_a_node_for_a_repair(options):
+def test_a_shrink_frees_a_node_for_a_repair(options):
     cluster = formed(options, 4, 1, **SYNC)
     for replica in cluster.servers[6:]:
         replica.kill()
@@ -126,8 +117,7 @@ def a_shrink_frees_a_node_for_a_repair(options):
     assert_writable(cluster)
 
 
-@case
-def no_shard_gives_up_a_replica_that_it_needs(options):
+def test_no_shard_gives_up_a_replica_that_it_needs(options):
     cluster = formed(options, 3, 2, min_sync_replicas=2, **SYNC)
     broken, *healthy = cluster.primaries()
     for replica in replicas_of(cluster, broken):
@@ -136,8 +126,7 @@ def no_shard_gives_up_a_replica_that_it_needs(options):
     equal([(len(replicas_of(cluster, primary)), accepts_writes(primary)) for primary in healthy], [(2, True)] * 2)
 
 
-@case
-def replica_migration_leaves_the_replicas_that_writes_need(options):
+def test_replica_migration_leaves_the_replicas_that_writes_need(options):
     cluster = Cluster(options.server, 9, repl_diskless_sync_delay=0, min_sync_replicas=2, **SYNC)
     cluster.create(replicas=2)
     broken, *healthy = cluster.servers[:3]
@@ -156,8 +145,7 @@ def replica_migration_leaves_the_replicas_that_writes_need(options):
     eventually(lambda: accepts_writes(broken), 60, "a replica that its shard can spare migrates")
 
 
-@case
-def a_shape_without_enough_replicas_waits(options):
+def test_a_shape_without_enough_replicas_waits(options):
     cluster = formed(options, 3, 1, **SYNC)
     declare(cluster, 6, 0)
     eventually(lambda: cluster.plan()["state"] == "waiting", 10, "the plan waits")
@@ -165,8 +153,7 @@ def a_shape_without_enough_replicas_waits(options):
     assert_writable(cluster)
 
 
-@case
-def the_eligible_replicas_stay(options):
+def test_the_eligible_replicas_stay(options):
     cluster = formed(options, 3, 2, **SYNC)
     for primary in cluster.primaries():
         replicas_of(cluster, primary)[0].call("CONFIG", "SET", "sync-eligible", "no")
@@ -177,8 +164,7 @@ def the_eligible_replicas_stay(options):
     assert_writable(cluster)
 
 
-@case
-def slots_do_not_move_to_a_shard_that_promises_less(options):
+def test_slots_do_not_move_to_a_shard_that_promises_less(options):
     cluster = formed(options, 1, 1, appendonly="no")
     for server in cluster.servers:
         server.call("CONFIG", "SET", "target-sync-replicas", -1, "appendonly", "yes")
@@ -192,8 +178,7 @@ def slots_do_not_move_to_a_shard_that_promises_less(options):
     cluster.wait_for("done", shape=(2, 1))
 
 
-@case
-def a_node_gets_the_functions_before_its_slots(options):
+def test_a_node_gets_the_functions_before_its_slots(options):
     cluster = formed(options, 2, 0, spares=1)
     for server in cluster.servers:
         server.call("ACL", "SETUSER", "node", "on", ">secret", "~*", "+@all", "-function")
@@ -215,8 +200,7 @@ def a_node_gets_the_functions_before_its_slots(options):
     cluster.wait_for("done", shape=(2, 0))
 
 
-@case
-def a_spare_takes_definitions_without_replicas(options):
+def test_a_spare_takes_definitions_without_replicas(options):
     for replica_options in (SYNC, {"min_replicas_to_write": 1}):
         cluster = formed(options, 2, 1, spares=1, **replica_options)
         first, spare = cluster.primaries()[0], cluster.servers[-1]
@@ -233,8 +217,7 @@ def a_spare_takes_definitions_without_replicas(options):
             server.kill()
 
 
-@case
-def nodes_with_new_names_displace_nobody(options):
+def test_nodes_with_new_names_displace_nobody(options):
     cluster = formed(options, 3, 0)
     contains(cluster.servers[0].log(), "has no join secret")
     owners = cluster.owners()
@@ -244,8 +227,7 @@ def nodes_with_new_names_displace_nobody(options):
     assert cluster.owners() == owners, "slots have moved"
 
 
-@case
-def a_cache_replaces_a_lost_shard(options):
+def test_a_cache_replaces_a_lost_shard(options):
     cluster = formed(options, 3, 0, cluster_replace_lost_shards="yes")
     load_version(cluster, 1)
     assert_writable(cluster)
@@ -259,7 +241,3 @@ def a_cache_replaces_a_lost_shard(options):
         assert cluster.servers[0].call("DBSIZE") > 0
         equal(versions(cluster), [1, 1, 1])
         assert_writable(cluster)
-
-
-if __name__ == "__main__":
-    main()

@@ -1,21 +1,22 @@
-#!/usr/bin/env python3
 """Processes of a cluster are killed (-9) and frozen (SIGSTOP) under load, round after round, at the worst moments.
 
 What is verified after each round, and which loss the rules of Redis excuse, is told in support/fault_rounds.py.
 
-    process_faults.py --rounds 300 --seed 7        # hundreds, by hand
-    process_faults.py --rounds 50 --only reshard   # one kind
+    tests/run process_faults --set=rounds=300 --set=seed=7  # hundreds, by hand
+    tests/run process_faults --set=rounds=50 --set=only=reshard  # one kind
 """
 
 import os
 import shutil
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
-from support.fault_rounds import Harness, parser
+import pytest
+
+from support.fault_rounds import Harness, settings
 from support.resp import ReplyError
-from support.scenario import case, main
 from support.wait import TimedOut, eventually
+
+pytestmark = pytest.mark.long_form(60, rounds=200)
+SETTINGS = settings(node_timeout_ms=2500, ballast=1500)
 
 FAULTS = []
 
@@ -394,11 +395,6 @@ def all_run(harness):
         server.wait_until_ready(60)
 
 
-@case
-def rounds(options):
+def test_rounds(options):
     harness = Harness(options, lambda: all_run(harness))
     harness.run(FAULTS, SHORT)
-
-
-if __name__ == "__main__":
-    main(parser(__doc__, node_timeout_ms=2500, ballast=1500))

@@ -1,16 +1,12 @@
-#!/usr/bin/env python3
 """Pub/sub in a cluster of our nodes and one of the reference, and between a primary and its replicas: who hears what, and
 what becomes of listeners when a slot leaves."""
 
 import glob
-import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.cluster import Cluster, info_of, node_id, nodes_seen_by
 from support.process import Server
 from support.resp import Error
-from support.scenario import case, equal, main
+from support.scenario import equal
 from support.wait import eventually
 
 # Slots: k2 449, k1 12706.
@@ -65,8 +61,7 @@ def every_link_is_up(servers):
         )  # fmt: skip
 
 
-@case
-def messages_reach_every_node(options):
+def test_messages_reach_every_node(options):
     cluster = mixed_cluster(options)
     clients = [listener(server, "SUBSCRIBE", "news") for server in cluster.servers]
     patterns = [listener(server, "PSUBSCRIBE", "n*s") for server in cluster.servers]
@@ -89,8 +84,7 @@ def messages_reach_every_node(options):
     assert int(info["cluster_stats_messages_publish_sent"]) > 500, info
 
 
-@case
-def a_large_message_holds_up_nobody(options):
+def test_a_large_message_holds_up_nobody(options):
     cluster = Cluster(options.server, nodes=3, node_timeout_ms=5000, appendonly="no")
     cluster.create(replicas=0)
     every_link_is_up(cluster.servers)
@@ -102,8 +96,7 @@ def a_large_message_holds_up_nobody(options):
         assert "Cluster state changed: fail" not in server.log() and "FAIL" not in server.log(), server
 
 
-@case
-def shard_messages_stay_in_the_shard(options):
+def test_shard_messages_stay_in_the_shard(options):
     cluster = mixed_cluster(options)
     ours, theirs, third, replica = cluster.servers
     clients = [listener(server, "SSUBSCRIBE", "k2") for server in (ours, replica)]
@@ -120,8 +113,7 @@ def shard_messages_stay_in_the_shard(options):
         assert isinstance(reply, Error) and reply.startswith(b"CROSSSLOT"), reply
 
 
-@case
-def a_slot_that_leaves_ends_its_shard_channels(options):
+def test_a_slot_that_leaves_ends_its_shard_channels(options):
     cluster = mixed_cluster(options)
     ours, theirs, _, replica = cluster.servers
     clients = [listener(server, "SSUBSCRIBE", "k2") for server in (ours, replica)]
@@ -135,8 +127,7 @@ def a_slot_that_leaves_ends_its_shard_channels(options):
         equal(client("PING"), b"PONG")
 
 
-@case
-def replicas_hear_their_primary(options):
+def test_replicas_hear_their_primary(options):
     for primary_binary, replica_binary in (
         (options.server, options.server), (options.server, options.reference), (options.reference, options.server),
     ):  # fmt: skip
@@ -167,8 +158,7 @@ def replicas_hear_their_primary(options):
         replica.kill()
 
 
-@case
-def listeners_that_do_not_read_are_given_up(options):
+def test_listeners_that_do_not_read_are_given_up(options):
     server = Server(options.server, client_output_buffer_limit="pubsub 1mb 0 0").start()
     deaf = listener(server, "SUBSCRIBE", "c")
     payload = b"x" * 100_000
@@ -183,8 +173,7 @@ def listeners_that_do_not_read_are_given_up(options):
     deaf.close()
 
 
-@case
-def shard_channels_in_transactions(options):
+def test_shard_channels_in_transactions(options):
     primary, replica, target = Cluster(options.server, 3, appendonly="no").servers
     primary.call("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
     for server in (replica, target):
@@ -206,7 +195,3 @@ def shard_channels_in_transactions(options):
     equal(transaction(primary, "SPUBLISH k2 m"), [b"QUEUED", [0]])
     equal(transaction(primary, "SPUBLISH k2 m", "GET {k2}here"), [b"QUEUED", b"QUEUED", [0, b"1"]])
     equal(transaction(primary, "SPUBLISH k2 m", "GET k2"), [b"QUEUED", "ASK", "EXECABORT"])
-
-
-if __name__ == "__main__":
-    main()

@@ -1,17 +1,13 @@
-#!/usr/bin/env python3
 """Resident memory follows the data, the server stays within its container, and moving blocks changes no value."""
 
-import os
 import random
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support import fragmenting
 from support.fragmenting import MB, is_compact
 from support.memory_group import MemoryGroup
 from support.process import Server
 from support.resp import Error
-from support.scenario import case, contains, equal, main
+from support.scenario import contains, equal
 from support.wait import eventually
 
 DEBUG = {"enable_debug_command": "yes"}
@@ -25,8 +21,7 @@ def wait_until_compact(server):
     eventually(lambda: is_compact(server), 120, "resident memory follows the used memory", interval_s=0.1)
 
 
-@case
-def memory_comes_back_after_deletions(options):
+def test_memory_comes_back_after_deletions(options):
     for thin_out in (fragmenting.thin_out_strings, fragmenting.thin_out_hashes, fragmenting.thin_out_long_strings):
         server = Server(options.server, memory_compaction="no", **DEBUG).start()
         thin_out(server)
@@ -43,8 +38,7 @@ def memory_comes_back_after_deletions(options):
         server.kill()
 
 
-@case
-def a_cache_whose_values_grow_survives_in_300_mb(options):
+def test_a_cache_whose_values_grow_survives_in_300_mb(options):
     group = MemoryGroup(300 * MB)
     server = Server(options.server, prefix=group.prefix()).start()
     fragmenting.grow_values(server)
@@ -55,8 +49,7 @@ def a_cache_whose_values_grow_survives_in_300_mb(options):
     wait_until_compact(server)
 
 
-@case
-def a_full_container_refuses_writes_or_evicts(options):
+def test_a_full_container_refuses_writes_or_evicts(options):
     for size in (100, 5000):
         group = MemoryGroup(64 * MB)
         server = Server(options.server, prefix=group.prefix()).start()
@@ -83,15 +76,13 @@ def refusals(client, commands):
     return len(errors)
 
 
-@case
-def scripts_do_not_overfill_a_container(options):
+def test_scripts_do_not_overfill_a_container(options):
     server = Server(options.server, prefix=MemoryGroup(64 * MB).prefix()).start()
     with server.client() as client:
         assert refusals(client, (("EVAL", "return redis.call('SET', KEYS[1], ARGV[1])", 1, i, "v" * 50_000) for i in range(1500))) > 0
 
 
-@case
-def large_values_replace_small_ones_in_a_container(options):
+def test_large_values_replace_small_ones_in_a_container(options):
     server = Server(options.server, prefix=MemoryGroup(100 * MB).prefix(), maxmemory="75%", maxmemory_policy="allkeys-random", **DEBUG).start()
     with server.client(timeout_s=120) as client:
         client.ok("DEBUG", "POPULATE", 550_000, "small", 100)
@@ -99,8 +90,7 @@ def large_values_replace_small_ones_in_a_container(options):
         eventually(lambda: client("SET", "last", "v" * MB) == b"OK", 120, "writes are accepted")
 
 
-@case
-def a_stalled_replica_does_not_overfill_a_container(options):
+def test_a_stalled_replica_does_not_overfill_a_container(options):
     server = Server(options.server, prefix=MemoryGroup(100 * MB).prefix(), maxmemory_policy="allkeys-lru", repl_diskless_sync_delay=0).start()
     with server.client(timeout_s=120) as client:
         refusals(client, (("SET", i, "v" * 20_000) for i in range(5000)))
@@ -112,8 +102,7 @@ def a_stalled_replica_does_not_overfill_a_container(options):
         eventually(lambda: client("SET", "last", "v") == b"OK", 120, "writes are accepted")
 
 
-@case
-def flushed_data_that_a_snapshot_holds_does_not_overfill_a_container(options):
+def test_flushed_data_that_a_snapshot_holds_does_not_overfill_a_container(options):
     server = Server(options.server, prefix=MemoryGroup(64 * MB).prefix(), rdb_key_save_delay=100_000, **DEBUG).start()
     with server.client() as client:
         client.ok("DEBUG", "POPULATE", 8000, "old", 5000)
@@ -137,8 +126,7 @@ def random_writes(chance, count):
         ))  # fmt: skip
 
 
-@case
-def moving_every_block_changes_nothing(options):
+def test_moving_every_block_changes_nothing(options):
     stress = {"compaction_stress": "yes", "list_compress_depth": 1, **DEBUG}
     primary = Server(options.server, appendonly="yes", repl_diskless_sync_delay=0, io_threads=2, io_threads_always_active="yes", **stress).start()
     replica = Server(options.server, replicaof=["127.0.0.1", primary.port], **DEBUG).start()
@@ -168,8 +156,7 @@ def moving_every_block_changes_nothing(options):
     equal(primary.terminate(), 0)
 
 
-@case
-def list_compress_depth_saves_memory(options):
+def test_list_compress_depth_saves_memory(options):
     server = Server(options.server, **DEBUG).start()
     jobs = [b'{"class":"Mailer","queue":"default","retry":true,"args":[%d]}' % i for i in range(20_000)]
     with server.client() as client:
@@ -189,7 +176,3 @@ def list_compress_depth_saves_memory(options):
         equal(client("DEBUG", "DIGEST"), digest)
         assert client("MEMORY", "USAGE", "plain") < plain / 3
         assert client("RPOP", "pushed", 20_000) == jobs[::-1]
-
-
-if __name__ == "__main__":
-    main()

@@ -1,23 +1,21 @@
-#!/usr/bin/env python3
 """A million keys that expire in the same second, while a client pings: nobody waits long, and all are gone soon.
 
 The longest pause is printed. What fails the test is not that figure, which is the machine's as much as the server's, but its kind:
 pings during which the server has worked longer than a part of the keyspace takes must be rare.
 """
 
-import argparse
-import sys
 import os
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.process import Server
 from support.resp import encode
-from support.scenario import case, equal, main
+from support.scenario import equal
 from support.wait import eventually
 
-parser = argparse.ArgumentParser(description=__doc__)
-parser.add_argument("--keys", type=int, default=1_000_000)
+pytestmark = pytest.mark.long_form(2, keys=1_000_000)
+SETTINGS = {"keys": 1_000_000}
 
 
 def load(server, count, at_ms):
@@ -62,8 +60,7 @@ class Worked:
             return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
-@case
-def a_million_in_one_second(options):
+def test_a_million_in_one_second(options):
     server = Server(options.server).start()
     moment = load_in_time(server, options.keys, max(5, options.keys / 60_000))
     waits, stalled = [], []
@@ -94,8 +91,7 @@ def a_million_in_one_second(options):
     equal(int(server.info("stats")["expired_keys"]), options.keys)
 
 
-@case
-def replica_follows(options):
+def test_replica_follows(options):
     primary = Server(options.server, repl_diskless_sync_delay=0).start()
     replica = Server(options.server, replicaof=["127.0.0.1", primary.port]).start()
     eventually(lambda: replica.info("replication")["master_link_status"] == "up", 60)
@@ -120,8 +116,7 @@ def in_step(primary, replica):
     equal(primary.call("WAIT", 1, 25000), 1)
 
 
-@case
-def what_expires_in_the_file_of_a_node_that_is_away(options):
+def test_what_expires_in_the_file_of_a_node_that_is_away(options):
     """A replica may not drop what its primary has renewed meanwhile; a primary must tell its replicas what it dropped."""
     primary, replica = pair(options)
     primary.call("SET", "hits", 7, "PX", 1500)
@@ -146,8 +141,7 @@ def what_expires_in_the_file_of_a_node_that_is_away(options):
     equal(replica.call("GET", "hits"), b"1")
 
 
-@case
-def a_promoted_replica_does_not_write_to_what_has_expired(options):
+def test_a_promoted_replica_does_not_write_to_what_has_expired(options):
     primary, replica = pair(options)
     primary.call("SET", "hits", 7, "PX", 500)
     in_step(primary, replica)
@@ -158,8 +152,7 @@ def a_promoted_replica_does_not_write_to_what_has_expired(options):
         equal(client("GET", "hits"), b"1")
 
 
-@case
-def a_writable_replica_does_not_write_to_what_has_expired(options):
+def test_a_writable_replica_does_not_write_to_what_has_expired(options):
     primary, replica = pair(options)
     replica.call("CONFIG", "SET", "replica-read-only", "no")
     primary.call("SET", "hits", 7, "PX", 500)
@@ -168,7 +161,3 @@ def a_writable_replica_does_not_write_to_what_has_expired(options):
     time.sleep(0.5)
     equal(replica.call("INCR", "hits"), 1)
     equal(replica.call("GET", "hits"), b"1")
-
-
-if __name__ == "__main__":
-    main(parser)

@@ -1,26 +1,23 @@
-#!/usr/bin/env python3
 """Memory limits under pressure: maxmemory holds while a million keys are written, its replica stays the same, large values
 and whole datasets go away without holding others up, and clients that hold too much are sent away."""
 
-import argparse
 import itertools
 import os
 import random
 import shutil
 import socket
-import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.process import Server
 from support.resp import Error, encode, parse_info
-from support.scenario import case, equal, main
+from support.scenario import equal
 from support.wait import eventually
 
-parser = argparse.ArgumentParser(description=__doc__)
-parser.add_argument("--keys", type=int, default=1_000_000)
-parser.add_argument("--hit-rates", action="store_true", help="also compare hit rates with the reference server (minutes)")
+pytestmark = pytest.mark.long_form(5, keys=1_000_000)
+SETTINGS = {"keys": 300_000}
 
 BATCH = 2000
 
@@ -69,8 +66,7 @@ class Pinger(threading.Thread):
         return f"p50 {self.waits[len(self.waits) // 2] * 1e3:.2f} ms, max {self.waits[-1] * 1e3:.2f} ms"
 
 
-@case
-def a_million_sets_under_a_limit(options):
+def test_a_million_sets_under_a_limit(options):
     limit = (4 << 20) + options.keys * 20
     primary = Server(options.server, maxmemory=limit, maxmemory_policy="allkeys-lru").start()
     replica = Server(options.server, replicaof=["localhost", primary.port]).start()
@@ -114,8 +110,7 @@ def contents(server):
                 return found
 
 
-@case
-def a_lowered_limit_does_not_hold_others_up(options):
+def test_a_lowered_limit_does_not_hold_others_up(options):
     server = Server(options.server, maxmemory_policy="allkeys-random").start()
     with server.client(timeout_s=120) as client:
         write(client, 0, options.keys // 2)
@@ -129,8 +124,7 @@ def a_lowered_limit_does_not_hold_others_up(options):
     print(f"  {used - target} bytes evicted in {time.monotonic() - start:.2f} s, PING meanwhile: {pinger.stop()}")
 
 
-@case
-def evictions_do_not_lead_to_more(options):
+def test_evictions_do_not_lead_to_more(options):
     """What is to be freed is freed, however much there is to tell of it."""
     surplus = 500_000
     server = Server(options.server, maxmemory_policy="allkeys-lru", maxmemory_eviction_tenacity=100, notify_keyspace_events="Ee").start()
@@ -152,8 +146,7 @@ def evictions_do_not_lead_to_more(options):
     assert 90_000 < left < 99_000, f"{left} keys are left"
 
 
-@case
-def a_flush_does_not_hold_others_up(options):
+def test_a_flush_does_not_hold_others_up(options):
     for mode in ("SYNC", "ASYNC"):
         server = Server(options.server, enable_debug_command="yes").start()
         with server.client(timeout_s=300) as client:
@@ -175,8 +168,7 @@ def a_flush_does_not_hold_others_up(options):
         print(f"  FLUSHALL {mode} took {took * 1e3:.1f} ms, PING meanwhile: {pinger.stop()}")
 
 
-@case
-def large_values_die_elsewhere(options):
+def test_large_values_die_elsewhere(options):
     server = Server(options.server).start()
     big = b"x" * (8 << 20)
     with server.client(timeout_s=60) as client:
@@ -191,8 +183,7 @@ def large_values_die_elsewhere(options):
     equal(number(server, "memory", "lazyfreed_objects"), 0)
 
 
-@case
-def no_eviction_refuses_and_recovers(options):
+def test_no_eviction_refuses_and_recovers(options):
     server = Server(options.server).start()
     with server.client() as client:
         with server.client() as filler:
@@ -212,8 +203,7 @@ def no_eviction_refuses_and_recovers(options):
         equal(number(server, "stats", "current_eviction_exceeded_time"), 0)
 
 
-@case
-def the_largest_clients_go_first(options):
+def test_the_largest_clients_go_first(options):
     server = Server(options.server, maxmemory_clients="8mb").start()
     with server.client() as client:
         client.ok("SET", "large", b"x" * (1 << 20))
@@ -246,11 +236,9 @@ def the_largest_clients_go_first(options):
         eventually(lambda: number(server, "stats", "evicted_clients") == 2, 60)
 
 
-@case
-def hit_rates_of_a_cache(options):
+@pytest.mark.long_only
+def test_hit_rates_of_a_cache(options):
     """Keys are read with Zipf's frequencies and written when missing; the cache holds about a fifth of them."""
-    if not options.hit_rates:
-        return
     servers = [options.server] + ([options.reference] if shutil.which(options.reference) else [])
     for policy in ("allkeys-lru", "allkeys-lfu", "allkeys-random"):
         for binary in servers:
@@ -289,7 +277,3 @@ def hit_rate(server, count, held=0.2):
                 hits += replies
                 total += BATCH
     return hits / total
-
-
-if __name__ == "__main__":
-    main(parser)

@@ -1,26 +1,25 @@
-#!/usr/bin/env python3
 """In a container of 512 MB with data for 60 % of it: snapshots, rewrites of the append-only file and full synchronisations
 under writes do not get the server killed. And maxmemory as a part of the container's limit."""
 
-import argparse
 import concurrent.futures
-import os
 import random
-import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.memory_group import MemoryGroup
 from support.process import Server
 from support.resp import encode
-from support.scenario import Skip, case, contains, equal, main
+from support.scenario import contains, equal
 from support.wait import eventually
 
-parser = argparse.ArgumentParser(description=__doc__)
-parser.add_argument("--limit-mb", type=int, default=512)
-parser.add_argument("--rounds", type=int, default=1, help="of every kind of work (default: %(default)s)")
-parser.add_argument("--full-speed", action="store_true", help="writers that do not pause, but end after 20 s")
+pytestmark = pytest.mark.long_form(15, rounds=5, full_speed=True)
+SETTINGS = {
+    "limit_mb": 512,
+    "rounds": 1,  # of every kind of work
+    "full_speed": False,  # writers that do not pause, but end after 20 s
+}
 
 MB = 1 << 20
 SIZES = [20, 100, 100, 400, 1000, 4000]  # of values
@@ -80,8 +79,7 @@ class Peak:
             return next(int(line.split()[1]) // 1024 for line in file if line.startswith("VmHWM"))
 
 
-@case
-def at_sixty_per_cent(options):
+def test_at_sixty_per_cent(options):
     group = MemoryGroup(options.limit_mb * MB)
     server = Server(
         options.server, prefix=group.prefix(), appendonly="yes", appendfsync="everysec", auto_aof_rewrite_percentage=0,
@@ -141,8 +139,7 @@ def at_sixty_per_cent(options):
     equal(server.terminate(60), 0)
 
 
-@case
-def maxmemory_as_a_part(options):
+def test_maxmemory_as_a_part(options):
     group = MemoryGroup(200 * MB)
     server = Server(options.server, prefix=group.prefix(), maxmemory="50%", maxmemory_policy="allkeys-lru").start(60)
     contains(server.log(), "the container may use 200.00M")
@@ -167,8 +164,7 @@ def maxmemory_as_a_part(options):
     equal(server.terminate(60), 0)
 
 
-@case
-def rewritten_as_given(options):
+def test_rewritten_as_given(options):
     server = Server(options.server)
     path = server.path("my.conf")
     with open(path, "w") as file:
@@ -183,7 +179,3 @@ def rewritten_as_given(options):
     with open(path) as file:
         contains(file.read(), "maxmemory auto\n")
     assert int(server.info("memory")["maxmemory"]) > 0
-
-
-if __name__ == "__main__":
-    main(parser)

@@ -1,13 +1,10 @@
-#!/usr/bin/env python3
 """The server stores and frees keys correctly where the kernel's pages have 16 or 64 KiB (emulated by support/large_pages.c)."""
 
 import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.process import Server, run, temporary_directory
 from support.resp import Error
-from support.scenario import ROOT, case, equal, main
+from support.scenario import ROOT, equal
 
 KEYS = 24_000
 RUN = 800  # keys that fill about one and a half pages in each of the arena's 16 regions
@@ -49,15 +46,9 @@ def exercise(options, page_bytes):
     equal(server.terminate(), 0, "exit code")
 
 
-@case
-def pages_of_16_kib(options):
+def test_pages_of_16_kib(options):
     exercise(options, 16 << 10)
 
 
-@case
-def pages_of_64_kib(options):
+def test_pages_of_64_kib(options):
     exercise(options, 64 << 10)
-
-
-if __name__ == "__main__":
-    main()

@@ -1,23 +1,21 @@
-#!/usr/bin/env python3
 """Streams on their own: what Redis 7.2 does differently from the reference that the comparisons run against, and large
 streams, which are copied, saved and deleted without holding others up."""
 
-import argparse
-import os
-import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.dataset import Held, read_all
 from support.process import Server
 from support.resp import Error, encode
-from support.scenario import case, equal, main
-from support.shards import newer_servers
+from support.scenario import equal, program_from
 from support.wait import eventually
 
-parser = argparse.ArgumentParser(description=__doc__)
-parser.add_argument("--entries", type=int, default=100_000, help="of the large stream")
+pytestmark = pytest.mark.long_form(3, entries=1_000_000)
+SETTINGS = {
+    "entries": 100_000,  # of the large stream
+}
 
 BATCH = 2000
 
@@ -26,8 +24,7 @@ def fields(flat):
     return dict(zip(flat[::2], flat[1::2]))
 
 
-@case
-def consumers_are_made_by_looking(options):
+def test_consumers_are_made_by_looking(options):
     server = Server(options.server).start()
     with server.client() as client:
         client.ok("XGROUP", "CREATE", "s", "g", "$", "MKSTREAM")
@@ -50,8 +47,7 @@ def consumers_are_made_by_looking(options):
         assert times[b"claimer"][1] > times[b"claimer"][0] - 1000 and abs(times[b"auto"][0] / 1000 - time.time()) < 60
 
 
-@case
-def what_is_refused(options):
+def test_what_is_refused(options):
     server = Server(options.server).start()
     with server.client() as client:
         for i in (5, 6):
@@ -107,8 +103,7 @@ def milliseconds_of(server, *command):
     return int(dict(pair.split("=") for pair in stats.split(","))["usec"]) / 1000
 
 
-@case
-def a_large_stream_stays_calm(options):
+def test_a_large_stream_stays_calm(options):
     server = Server(options.server).start()
     with server.client(timeout_s=120) as client:
         fill(client, options.entries)
@@ -133,8 +128,7 @@ def a_large_stream_stays_calm(options):
             assert figures[name] < 5, f"{name} of {options.entries} entries took {figures[name]} ms"
 
 
-@case
-def a_large_stream_is_saved_as_it_was(options):
+def test_a_large_stream_is_saved_as_it_was(options):
     """What is written meanwhile is not in the file."""
     server = Server(options.server, save="").start()
     with server.client(timeout_s=120) as client:
@@ -152,8 +146,7 @@ def a_large_stream_is_saved_as_it_was(options):
         assert read_all(server, view=Held.exact) == expected, "the file holds something else than the server did when the save began"
 
 
-@case
-def many_pending_entries_get_no_index(options):
+def test_many_pending_entries_get_no_index(options):
     server = Server(options.server).start()
     with server.client() as client:
         client.pipeline(("XADD", "s", f"{i + 1}-0", "f", "v") for i in range(5000))
@@ -165,8 +158,7 @@ def many_pending_entries_get_no_index(options):
         assert client.ok("MEMORY", "USAGE", "s") < before * 1.1
 
 
-@case
-def fields_of_redis_8_appear_with_its_version_or_its_features(options):
+def test_fields_of_redis_8_appear_with_its_version_or_its_features(options):
     def newer_fields(client):
         """Whether XINFO STREAM has idmp-duration, whether its FULL form has, and whether that has nacked-count."""
         short, full = (fields(client.ok("XINFO", "STREAM", "s", *form)) for form in ([], ["FULL"]))
@@ -183,18 +175,17 @@ def fields_of_redis_8_appear_with_its_version_or_its_features(options):
                 equal(newer_fields(client), (True, True, nacked), version)
 
 
-@case
-def a_stream_from_redis_8_has_idmp_fields_only_if_it_uses_them(options):
-    for redis in newer_servers("TESSERA_REDIS_8"):
-        theirs, ours = Server(redis).start(), Server(options.server).start()
-        for key, idmp in (("plain", []), ("used", ["IDMP", "producer", "message"])):
-            theirs.call("XADD", key, *idmp, "*", "f", "v")
-            ours.call("RESTORE", key, 0, theirs.call("DUMP", key))
-            equal(b"idmp-duration" in ours.call("XINFO", "STREAM", key), bool(idmp), key)
+@pytest.mark.extended
+def test_a_stream_from_redis_8_has_idmp_fields_only_if_it_uses_them(options):
+    redis = program_from("TESSERA_REDIS_8")
+    theirs, ours = Server(redis).start(), Server(options.server).start()
+    for key, idmp in (("plain", []), ("used", ["IDMP", "producer", "message"])):
+        theirs.call("XADD", key, *idmp, "*", "f", "v")
+        ours.call("RESTORE", key, 0, theirs.call("DUMP", key))
+        equal(b"idmp-duration" in ours.call("XINFO", "STREAM", key), bool(idmp), key)
 
 
-@case
-def entries_read_is_limited_as_in_the_claimed_version(options):
+def test_entries_read_is_limited_as_in_the_claimed_version(options):
     def positions(server):
         return [(group[b"entries-read"], group[b"lag"]) for group in map(fields, server.call("XINFO", "GROUPS", "s"))]
 
@@ -211,7 +202,3 @@ def entries_read_is_limited_as_in_the_claimed_version(options):
             again = Server(options.server, directory=server.directory, redis_version=other, appendonly="yes").start()
             equal(positions(again), [expected] * 2, f"the AOF of {version} under {other}")
             again.terminate()
-
-
-if __name__ == "__main__":
-    main(parser)

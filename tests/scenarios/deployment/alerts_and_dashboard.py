@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The alert rules pass their unit tests, and they and the dashboard fit what a real Prometheus scrapes from real servers."""
 
 import json
@@ -6,17 +5,19 @@ import os
 import re
 import shutil
 import subprocess
-import sys
 import urllib.parse
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.certificates import Authority
 from support.group import Group
 from support.http import get
 from support.ports import free_port
 from support.process import Server, run, temporary_directory
-from support.scenario import ROOT, Skip, case, equal, main
+from support.scenario import ROOT, Skip, equal
 from support.wait import eventually
+
+pytestmark = pytest.mark.extended
 
 ALERTS = os.path.join(ROOT, "conf/helm/tessera/monitoring/alerts.yaml")
 DASHBOARD = os.path.join(ROOT, "conf/helm/tessera/monitoring/dashboard.json")
@@ -64,16 +65,14 @@ def with_variables(text):
     return text
 
 
-@case
-def every_rule_passes_its_unit_test(options):
+def test_every_rule_passes_its_unit_test(options):
     need("promtool")
     run(["promtool", "check", "rules", ALERTS])
     run(["promtool", "test", "rules", UNIT_TESTS])
     equal(re.findall(r"- name: (\w+)", read(UNIT_TESTS)), re.findall(r"- alert: (\w+)", read(ALERTS)), "tested rules")
 
 
-@case
-def every_query_finds_data(options):
+def test_every_query_finds_data(options):
     need("prometheus")
     group = Group(
         options.server, appendonly="yes", maxmemory="100mb", target_sync_replicas=-1, cluster_node_timeout=15000,
@@ -104,7 +103,3 @@ def every_query_finds_data(options):
 
     with Prometheus([*group.nodes, node]) as prometheus:
         eventually(all_answered, 120, "every query has data", interval_s=1, ignore=(OSError, LookupError))
-
-
-if __name__ == "__main__":
-    main()

@@ -1,36 +1,33 @@
-#!/usr/bin/env python3
 """The compose files in conf/ as users start them, with clients outside that follow redirections or ask a Sentinel.
 
-Takes docker compose or podman-compose. Ends with 77 where containers cannot run, and says why; with
-TESSERA_CONTAINERS=required that is a failure.
+Takes docker compose or podman-compose.
 """
 
-import argparse
 import os
 import random
 import re
 import shutil
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.certificates import Authority
 from support.cluster import parse_nodes
 from support.cluster_client import ClusterClient
-from support.containers import Engine, skip, skip_case
+from support.containers import engine
 from support.ports import bindable
 from support.process import run, temporary_directory
 from support.resp import Client, ProtocolViolation, ReplyError, parse_info
-from support.scenario import ROOT, case, contains, equal, main
+from support.scenario import ROOT, Skip, contains, equal
 from support.wait import eventually
 
-parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-parser.add_argument("--image", help="an image that is there already")
+pytestmark = [pytest.mark.containers, pytest.mark.timeout(1800)]
+SETTINGS = {
+    "image": None,  # an image that is there already
+}
 
 PORTS = range(6381, 6387)
 PASSWORD = "correct\\horse \"1"
-engine = Engine()
-built = None
 
 
 def compose_command(file):
@@ -47,9 +44,9 @@ def compose_command(file):
             file.write(text)
         return ["docker-compose", "-f", copy]
     if not shutil.which("podman-compose"):
-        skip(f"{engine.command} has no compose here")
+        raise Skip(f"{engine.command} has no compose here")
     if "network_mode: host" in open(path).read():
-        skip_case("podman-compose adds a network to containers on the host's")
+        raise Skip("podman-compose adds a network to containers on the host's")
     return ["podman-compose", "-f", path]
 
 
@@ -76,16 +73,12 @@ def ready():
 
 def prepare(options, file):
     """(command, project) to run the file with the image."""
-    global built
-    if engine.unusable:
-        skip(engine.unusable)
+    engine.require()
     command = compose_command(file)
     busy = [port for port in PORTS if not bindable(port)]
     if busy:
-        skip(f"the ports of the compose file are taken: {busy}")
-    if built is None:
-        built = options.image or engine.build(options.server)
-    os.environ["TESSERA_IMAGE"] = built
+        raise Skip(f"the ports of the compose file are taken: {busy}")
+    os.environ["TESSERA_IMAGE"] = options.image or engine.image(options.server)
     return command, f"{engine.prefix}compose"
 
 
@@ -159,8 +152,7 @@ def container(project, service):
     return next((n for n in names if n.startswith(project) and service in n), service)
 
 
-@case
-def on_a_bridge(options):
+def test_on_a_bridge(options):
     def check(nodes):
         equal(sorted(n.port for n in nodes.values()), list(PORTS))
         equal({n.host for n in nodes.values()}, {"127.0.0.1"})
@@ -170,8 +162,7 @@ def on_a_bridge(options):
     up_and_down(options, "compose.yaml", check, subnet=f"10.{random.randrange(130, 250)}.{random.randrange(1, 250)}")
 
 
-@case
-def on_the_host(options):
+def test_on_the_host(options):
     def check(nodes):
         equal(sorted(n.port for n in nodes.values()), list(PORTS))
         equal(sorted(n.bus_port for n in nodes.values()), [p + 10000 for p in PORTS])
@@ -179,8 +170,7 @@ def on_the_host(options):
     up_and_down(options, "compose.host.yaml", check)
 
 
-@case
-def with_a_password(options):
+def test_with_a_password(options):
     """It keeps strangers out, but neither the nodes nor the health check."""
     command, project = prepare(options, "compose.host.yaml")
     compose = [*command, "-p", project]
@@ -203,8 +193,7 @@ def with_a_password(options):
         del os.environ["TESSERA_PASSWORD"]
 
 
-@case
-def with_certificates(options):
+def test_with_certificates(options):
     """All links are TLS as soon as there is a folder with certificates; that of a node is good for all here."""
     authority = Authority()
     folder = temporary_directory()
@@ -241,12 +230,11 @@ def encrypted(options, file, tls_arguments):
         engine("network", "rm", f"{project}_default", check=False)
 
 
-@case
-def a_failover_group(options):
+def test_a_failover_group(options):
     command, project = prepare(options, "compose.group.yaml")
     sentinel_ports, primary_ports = range(26379, 26382), range(7381, 7384)
     if busy := [port for port in (*sentinel_ports, *primary_ports) if not bindable(port)]:
-        skip_case(f"the ports of the compose file are taken: {busy}")
+        raise Skip(f"the ports of the compose file are taken: {busy}")
     compose = [*command, "-p", project]
     nodes = {port: f"node-{number}" for number, port in enumerate(PORTS[:3], 1)}
     os.environ["TESSERA_PASSWORD"] = PASSWORD
@@ -290,7 +278,3 @@ def a_failover_group(options):
         run([*compose, "down", "-v"], timeout_s=300, check=False)
         engine("network", "rm", f"{project}_default", check=False)
         del os.environ["TESSERA_PASSWORD"]
-
-
-if __name__ == "__main__":
-    main(parser)

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Runs the commands of docs/guides/getting-started.md and backup.md as they are written there."""
 
 import contextlib
@@ -6,9 +5,7 @@ import glob
 import os
 import shutil
 import signal
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.all_types import commands_of_every_type, differences, fill_all
 from support.cluster import parse_nodes
 from support.dataset import Held, read_all, read_database
@@ -16,7 +13,7 @@ from support.manual import carry_out, recipe
 from support.ports import free_port
 from support.process import Server, temporary_directory
 from support.resp import Client
-from support.scenario import ROOT, case, contains, equal, main
+from support.scenario import ROOT, contains, equal
 from support.slots import key_slot
 from support.wait import eventually
 
@@ -89,8 +86,7 @@ class ThreeMachines:
         return next(place for place, node in self.primaries().items() if any(a <= key_slot(key) <= b for a, b in node.ranges))
 
 
-@case
-def one_server(options):
+def test_one_server(options):
     start, use, stop = recipe("getting-started", "Run one server")
     with workplace(options) as (root, path):
         variables = {"PORT": free_port(), "DATA": root, "PATH": path}
@@ -103,8 +99,7 @@ def one_server(options):
             equal(client.ok("GET", "greeting"), b"hello")
 
 
-@case
-def a_cluster_survives_a_killed_primary(options):
+def test_a_cluster_survives_a_killed_primary(options):
     kill, read, show, restart, swap_back = recipe("getting-started", "Kill a primary")
     with workplace(options) as (root, path):
         cluster = ThreeMachines(root, path)
@@ -130,8 +125,7 @@ def a_cluster_survives_a_killed_primary(options):
         eventually(lambda: not processes_in(root), 60, "all nodes exit")
 
 
-@case
-def backup_and_restore_of_one_server(options):
+def test_backup_and_restore_of_one_server(options):
     original = Server(options.server, repl_diskless_sync_delay=0).start()
     fill_all(original, databases=(0, 5))
     original.call("FUNCTION", "LOAD", LIBRARY)
@@ -152,8 +146,7 @@ def backup_and_restore_of_one_server(options):
         equal(restored.call("FCALL", "answer", 0), 42)
 
 
-@case
-def backup_and_restore_of_a_cluster(options):
+def test_backup_and_restore_of_a_cluster(options):
     def contents(cluster):
         held = {}
         for place in cluster.primaries():
@@ -183,7 +176,3 @@ def backup_and_restore_of_a_cluster(options):
         equal(differences(contents(restored), expected), "")
         for place in restored.primaries():
             equal(call(*place, "FCALL", "answer", 0), 42)
-
-
-if __name__ == "__main__":
-    main()

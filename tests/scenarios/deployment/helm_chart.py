@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The Helm chart lints, renders, and refuses bad values, and the server accepts what it renders. helm_on_kubernetes.py does the rest.
 
 It uses the helm that $TESSERA_HELM names, or else the one on the PATH.
@@ -12,17 +11,19 @@ import re
 import shutil
 import signal
 import subprocess
-import sys
 import textwrap
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.helm_release import CHART, merged
 from support.kubernetes_api import api_with
 from support.process import run, temporary_directory
-from support.scenario import case, contains, equal, main
+from support.scenario import contains, equal
 from support.wait import eventually
 
 HELM = os.environ.get("TESSERA_HELM") or shutil.which("helm")
+pytestmark = [pytest.mark.extended, pytest.mark.skipif(not HELM, reason="TESSERA_HELM is not set, and helm is not installed")]
+
 ODD_PASSWORD = "a \"b\" 'c' \\d $(e) #f ü"
 COMMON = {
     "auth": {"aclUsers": {"reader": {"permissions": "~* +@read", "password": "one"}, "other": {"permissions": "+ping"}}, "usersExistingSecret": "users"},
@@ -59,8 +60,7 @@ def labels_in(text):
     return set(re.findall(r'app\.kubernetes\.io/(\w+): "?(\w+)', text))
 
 
-@case
-def each_architecture_lints_and_has_its_objects(options):
+def test_each_architecture_lints_and_has_its_objects(options):
     common = {
         "ConfigMap tessera", "ConfigMap tessera-dashboard", "CronJob tessera-backup", "CronJob tessera-restore", "NetworkPolicy tessera",
         "Pod tessera-test", "PrometheusRule tessera", "Secret tessera", "Secret tessera-nodes", "Service tessera", "Service tessera-nodes",
@@ -87,8 +87,7 @@ def each_architecture_lints_and_has_its_objects(options):
             assert labels_in(policy) and labels_in(policy) <= labels_in(pod)
 
 
-@case
-def scaling_restarts_no_pod_but_other_changes_do(options):
+def test_scaling_restarts_no_pod_but_other_changes_do(options):
     def pod(**changes):
         values = merged({"architecture": "cluster", "auth": {"password": "one", "nodesExistingSecret": "nodes"}}, changes)
         return render(values)["StatefulSet", "tessera"].partition("\n  template:")[2]
@@ -98,8 +97,7 @@ def scaling_restarts_no_pod_but_other_changes_do(options):
     assert before not in (pod(auth={"password": "two"}), pod(extraConfig="hz 20"))
 
 
-@case
-def bad_values_are_refused_with_the_reason(options):
+def test_bad_values_are_refused_with_the_reason(options):
     for values, reason in [
         ({"architecture": "sentinel"}, "architecture"),
         ({"replica": {"replicaCount": 3}}, "replica"),
@@ -122,8 +120,7 @@ def bad_values_are_refused_with_the_reason(options):
         contains(helm("template", values=values, check=False).partition("Error: ")[2], reason)
 
 
-@case
-def values_for_particular_platforms(options):
+def test_values_for_particular_platforms(options):
     cluster = EVERYTHING["cluster"]
     objects = render(cluster)
     contains(objects["StatefulSet", "tessera"], "terminationGracePeriodSeconds: 3600\n")
@@ -148,8 +145,7 @@ def values_for_particular_platforms(options):
         contains(objects[pod], " a: b")
 
 
-@case
-def an_installation_needs_a_pod_for_each_claim_with_data(options):
+def test_an_installation_needs_a_pod_for_each_claim_with_data(options):
     def install(shards, claims, recorded=None, **values):
         objects = [{"kind": "PersistentVolumeClaim", "metadata": {"name": f"data-{name}"}} for name in claims]
         if recorded:
@@ -194,8 +190,7 @@ def start_pod(server, values, variables, option):
     return output_of_pod(f"{server} --print-option {option}", values, variables)
 
 
-@case
-def the_server_accepts_the_configuration(options):
+def test_the_server_accepts_the_configuration(options):
     passwords = {"REDISCLI_AUTH": ODD_PASSWORD, "PREVIOUS_SECRET": "old", "ACL_USER_0": "reader ~* +@read", "ACL_SECRET_0": "one"}
     outside = {"EXTERNAL_ADDRESSES": "", "MACHINE_ADDRESS": "127.0.0.1", "FIRST_NODE_PORT": "30000"}
     equal(start_pod(options.server, EVERYTHING["standalone"], passwords, "requirepass"), ODD_PASSWORD)
@@ -208,8 +203,7 @@ def the_server_accepts_the_configuration(options):
     contains(start_pod(options.server, {}, {"REDISCLI_AUTH": ""}, "port"), "failed: chart: the password of the default user is empty")
 
 
-@case
-def pods_announce_their_addresses(options):
+def test_pods_announce_their_addresses(options):
     cluster = merged(EVERYTHING["cluster"], {"externalAccess": {"addresses": [f"fd00::{n}" for n in range(6)]}})
     pod = {"EXTERNAL_ADDRESSES": "", "MACHINE_ADDRESS": "fd00::9", "POD_IP": "fd01::1"}
     contains(render(cluster)["StatefulSet", "tessera"], "{name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}")
@@ -217,16 +211,14 @@ def pods_announce_their_addresses(options):
         equal(start_pod(options.server, cluster, pod, option), value)
 
 
-@case
-def passwords_work_with_and_without_their_line_break(options):
+def test_passwords_work_with_and_without_their_line_break(options):
     secrets = {"REDISCLI_AUTH": "new\n", "PREVIOUS_SECRET": "old\r\n", "ACL_USER_0": "reader +@read", "ACL_SECRET_0": "one\n"}
     users = {line.split()[1]: set(re.findall(r"#(\w+)", line)) for line in output_of_pod("grep ^user", {}, secrets).splitlines()}
     for user, passwords in {"default": ("new", "new\n", "old", "old\r\n"), "reader": ("one", "one\n"), "tessera-node": ("nodes",)}.items():
         equal(users[user], {hashlib.sha256(password.encode()).hexdigest() for password in passwords}, user)
 
 
-@case
-def a_server_that_ignores_sigterm_is_killed(options):
+def test_a_server_that_ignores_sigterm_is_killed(options):
     def exit_code(handler):
         pod = launch_pod(f"""bash -c 'trap "{handler}" TERM; echo ready; while sleep 0.1; do :; done'""", {}, {"STOP_TIMEOUT": "2"})
         try:
@@ -266,17 +258,9 @@ def stop_pod(keyspace="db0:keys=1", **variables):
     return run(["env", f"KEYSPACE={keyspace}", *map("=".join, {**pod, **variables}.items()), "bash", "-c", script]).strip().rpartition("\n")[2]
 
 
-@case
-def a_pod_that_may_be_leaving_does_not_stop_with_its_keys(options):
+def test_a_pod_that_may_be_leaving_does_not_stop_with_its_keys(options):
     equal(stop_pod(WANTED="4x1"), "")
     equal(stop_pod(WANTED="3x1"), "chart: this pod is drained")
     equal(stop_pod(WANTED="3x1", CACHED="4x1"), "chart: this pod is drained")
     equal(stop_pod(WANTED="3x1", DNS_FROM="110"), "chart: this pod is drained")
     equal(stop_pod(WANTED="3x1", DNS_FROM="110", keyspace=""), "chart: stopping anyway")
-
-
-if __name__ == "__main__":
-    if not HELM:
-        print("skipped: helm is not installed, and TESSERA_HELM does not name it")
-        sys.exit(77)
-    main()

@@ -1,27 +1,40 @@
-#!/usr/bin/env python3
 """The Helm chart on a real Kubernetes, under writes: installation, upgrades, scaling, lost pods and volumes, backup and restore.
 
-It starts its own Kubernetes, as tests/kubernetes does, unless it already runs inside one.
+Each test starts its own Kubernetes, as tests/kubernetes does, unless it already runs inside one.
 """
 
-import argparse
 import json
 import os
+import subprocess
 import sys
 import urllib.request
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
-from support import kubernetes, scenario
+import pytest
+
+from support import kubernetes
 from support.certificates import Authority
 from support.helm_release import Release, RoutingClient, Writer
 from support.kubernetes_node import ADDRESS, NODE
 from support.process import run
 from support.resp import ReplyError
-from support.scenario import case, contains, equal, main
+from support.scenario import contains, equal
 from support.wait import eventually
+
+SETTINGS = {
+    "image": None,  # an image of Docker or podman to use, instead of one made of the server's build
+}
 
 ODD_PASSWORD = "a \"b\" 'c' \\d $(e) #f ü"
 SYNCHRONOUS = {"enabled": True}
+
+
+def launch(command, options):
+    if kubernetes.INSIDE in os.environ:
+        return subprocess.run(command).returncode
+    return kubernetes.run_inside(command, options.server, options.image)
+
+
+pytestmark = [pytest.mark.long_only, pytest.mark.long_form(55), pytest.mark.in_child(launch=launch)]
 
 
 def with_backups(release):
@@ -133,8 +146,7 @@ def restore_into(second, backup_log, saved, **values):
     print(f"  restored {len(saved)} writes into the architecture {values['architecture']}", flush=True)
 
 
-@case
-def standalone_with_a_volume(options):
+def test_standalone_with_a_volume(options):
     with Release("standalone") as release:
         release.apply("Secret", "users", stringData={"other": "two"})
         users = {"reader": {"permissions": "~* +get", "password": "one"}, "other": {"permissions": "+ping"}}
@@ -164,8 +176,7 @@ def standalone_with_a_volume(options):
             reinstall(release, writer)
 
 
-@case
-def standalone_behind_a_load_balancer_moves_by_a_scheduled_backup(options):
+def test_standalone_behind_a_load_balancer_moves_by_a_scheduled_backup(options):
     def jobs():
         return {job["metadata"]["name"] for job in release.get("jobs")["items"]}
 
@@ -188,8 +199,7 @@ def standalone_behind_a_load_balancer_moves_by_a_scheduled_backup(options):
             equal(set(outside.connections), {(address, 6379) for address in addresses}, "addresses in redirections")
 
 
-@case
-def standalone_without_a_volume(options):
+def test_standalone_without_a_volume(options):
     with Release("cache") as release:
         term = {"matchExpressions": [{"key": release.namespace, "operator": "Exists"}]}
         affinity = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}}
@@ -242,8 +252,7 @@ def check_group(release, size):
     eventually(settled, 120, f"the group has {size} voters", interval_s=2)
 
 
-@case
-def replication_synchronous(options):
+def test_replication_synchronous(options):
     with Release("replication") as release:
         release.upgrade("--wait", architecture="replication", synchronousReplication=SYNCHRONOUS, backup=with_backups(release))
         release.password = release.stored_password()
@@ -288,8 +297,7 @@ def replication_synchronous(options):
             check_group(release, 3)
 
 
-@case
-def replication_with_tls_and_a_secret(options):
+def test_replication_with_tls_and_a_secret(options):
     with Release("tls") as release:
         release.password = "first"
         release.apply("Secret", "own", stringData={"secret": "first"})
@@ -340,8 +348,7 @@ def scale_in_during_a_rollout(release, writer):
     writer.check("scaled in during a rollout")
 
 
-@case
-def cluster_synchronous(options):
+def test_cluster_synchronous(options):
     with Release("cluster") as release:
         release.upgrade("--wait", architecture="cluster", synchronousReplication=SYNCHRONOUS, backup=with_backups(release))
         release.password = release.stored_password()
@@ -364,8 +371,7 @@ def cluster_synchronous(options):
             check_cluster(release, 3, 1)
 
 
-@case
-def cluster_from_outside_with_too_much_data_to_shrink(options):
+def test_cluster_from_outside_with_too_much_data_to_shrink(options):
     with Release("outside") as release:
         release.upgrade(
             architecture="cluster", cluster={"shards": 4, "replicasPerShard": 0}, externalAccess={"enabled": True},
@@ -405,8 +411,7 @@ def cluster_from_outside_with_too_much_data_to_shrink(options):
             restore_into(second, log, saved, architecture="replication")
 
 
-@case
-def platform_with_assigned_ids_and_a_server_that_hangs(options):
+def test_platform_with_assigned_ids_and_a_server_that_hangs(options):
     """The IDs are those that OpenShift might assign. The password is as `echo` writes it."""
     with Release("platform") as release:
         release.apply("Secret", "own", stringData={"password": "typed\n"})
@@ -435,8 +440,7 @@ def platform_with_assigned_ids_and_a_server_that_hangs(options):
             writer.check("restarted a pod whose server hung")
 
 
-@case
-def platform_with_the_claims_of_an_earlier_release(options):
+def test_platform_with_the_claims_of_an_earlier_release(options):
     with Release("claims") as release:
 
         def uninstall():
@@ -457,8 +461,7 @@ def platform_with_the_claims_of_an_earlier_release(options):
             writer.check("installed again beside the claim of a drained pod")
 
 
-@case
-def platform_with_a_cache_that_loses_a_shard(options):
+def test_platform_with_a_cache_that_loses_a_shard(options):
     with Release("lost") as release:
         release.upgrade(architecture="cluster", cluster={"replicasPerShard": 0}, persistence={"enabled": False}, auth={"enabled": False})
         check_cluster(release, 3, 0)
@@ -467,21 +470,8 @@ def platform_with_a_cache_that_loses_a_shard(options):
         release.helm("test")
 
 
-@case
-def plain_manifests(options):
+def test_plain_manifests(options):
     """The test of conf/kubernetes has cases that need a real Kubernetes."""
     run(["ctr", "--namespace", "k8s.io", "images", "tag", "--force", kubernetes.IMAGE, "docker.io/library/tessera:latest"])
     test = os.path.join(os.path.dirname(os.path.abspath(__file__)), "kubernetes.py")
-    # These cases use the image and not --server, which may not be built.
-    print(run(["env", "TESSERA_KUBERNETES=1", sys.executable, "-B", test, "--server", options.reference, "pods_"], timeout_s=1800))
-
-
-if __name__ == "__main__":
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--image", help="an image of Docker or podman to use, instead of one made of the server's build")
-    if kubernetes.INSIDE in os.environ:
-        main(parser)
-    scenario.add_server_options(parser)
-    parser.add_argument("cases", nargs="*", help="run only the cases whose name contains one of these")
-    known = parser.parse_args()
-    sys.exit(kubernetes.run_inside([sys.executable, "-B", *sys.argv], known.server, known.image))
+    print(run(["env", "TESSERA_KUBERNETES=1", sys.executable, "-m", "pytest", "-k", "pods_", test], timeout_s=1800))

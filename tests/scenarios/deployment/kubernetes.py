@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """What conf/kubernetes tells the server is what it understands, and the manifests fit each other; and on demand the whole in a real
 Kubernetes: with TESSERA_KUBERNETES=1, where kubectl reaches one (kind, minikube ...) whose machines have the image `tessera`."""
 
@@ -7,24 +6,23 @@ import os
 import re
 import shutil
 import subprocess
-import sys
 import time
 from hashlib import sha256
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.certificates import Authority
 from support.http import get
 from support.ports import free_port
 from support.process import Server, run, temporary_directory
 from support.resp import ReplyError
-from support.scenario import ROOT, Skip, case, contains, equal, main
+from support.scenario import ROOT, Skip, contains, equal
 from support.wait import eventually
 
 FOLDER = os.path.join(ROOT, "conf/kubernetes")
 
 
-@case
-def a_pod_starts_with_the_configuration(options):
+def test_a_pod_starts_with_the_configuration(options):
     """As the StatefulSet starts it; only the places are others."""
     metrics = free_port()
     server = Server(
@@ -39,8 +37,8 @@ def a_pod_starts_with_the_configuration(options):
     eventually(lambda: get(metrics, "/readyz")[0] == 200, 30, "ready")
 
 
-@case
-def the_manifests_fit_each_other(options):
+@pytest.mark.extended
+def test_the_manifests_fit_each_other(options):
     if not shutil.which("kubectl"):
         raise Skip("no kubectl on this machine")
     try:
@@ -95,8 +93,7 @@ def the_manifests_fit_each_other(options):
     equal(by_kind["PodDisruptionBudget"][0]["spec"]["unhealthyPodEvictionPolicy"], "AlwaysAllow")
 
 
-@case
-def a_node_waits_for_who_can_take_over(options):
+def test_a_node_waits_for_who_can_take_over(options):
     """What preStop asks."""
 
     def spare(server):
@@ -160,8 +157,9 @@ class Pods:
         return self.kubectl("create", "--raw", path, "-f", "-", input=json.dumps(eviction), check=False)
 
 
-@case
-def six_pods_in_a_real_kubernetes(options):
+@pytest.mark.long_only
+@pytest.mark.long_form(3)
+def test_six_pods_in_a_real_kubernetes(options):
     with Pods() as pods:
         kubectl = pods.kubectl
         kubectl("apply", "-k", FOLDER)
@@ -189,8 +187,9 @@ def six_pods_in_a_real_kubernetes(options):
         equal(key_counts(), keys, "with their keys")
 
 
-@case
-def pods_with_users_of_their_own(options):
+@pytest.mark.long_only
+@pytest.mark.long_form(3)
+def test_pods_with_users_of_their_own(options):
     """`default` is off, nodes and probes have the rights that the manual gives them; a drain takes one pod at a time."""
     folder = shutil.copytree(FOLDER, os.path.join(temporary_directory(), "kubernetes"))
     with open(os.path.join(ROOT, "docs/guides/users.md")) as manual, open(os.path.join(folder, "tessera.conf"), "a") as configuration:
@@ -209,8 +208,9 @@ def pods_with_users_of_their_own(options):
         pods.wait_until_ready("both gone in turn: all are ready again")
 
 
-@case
-def pods_with_certificates(options):
+@pytest.mark.long_only
+@pytest.mark.long_form(3)
+def test_pods_with_certificates(options):
     with Pods() as pods:
         authority = Authority()
         files = dict(zip(("tls.crt", "tls.key", "ca.crt"), (*authority.issue("tessera"), authority.certificate)))
@@ -220,7 +220,3 @@ def pods_with_certificates(options):
         tls = "--tls --cacert /certificates/ca.crt --cert /certificates/tls.crt --key /certificates/tls.key".split()
         equal(pods.kubectl("exec", "tessera-0", "--", "redis-cli", *tls, "-c", "-h", "tessera", "set", "k", "v"), "OK\n")
         assert "PONG" not in pods.kubectl("exec", "tessera-0", "--", "redis-cli", "ping", check=False)
-
-
-if __name__ == "__main__":
-    main()

@@ -1,39 +1,30 @@
-#!/usr/bin/env python3
 """The image in the place of other images: Bitnami's, redis-stack, Harbor's, Valkey's, and the one of OT-Container-Kit's operator.
-
-Ends with 77 where containers cannot run, and says why; with TESSERA_CONTAINERS=required that is a failure.
 """
 
-import argparse
 import os
 import re
 import shlex
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
-from support.containers import Engine, skip, skip_case
+import pytest
+
+from support.containers import engine
 from support.ports import free_port
 from support.process import Server, temporary_directory
 from support.resp import Client, ProtocolViolation, ReplyError
-from support.scenario import ROOT, case, contains, equal, main
+from support.scenario import ROOT, Skip, contains, equal
 from support.wait import eventually
 
-parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-parser.add_argument("--image", help="an image that is there already")
-
-engine = Engine()
-built = None
+pytestmark = [pytest.mark.containers, pytest.mark.timeout(1800)]
+SETTINGS = {
+    "image": None,  # an image that is there already
+}
 
 
 def image(options):
-    global built
-    if engine.unusable:
-        skip(engine.unusable)
+    engine.require()
     if os.getuid() != 0:
-        skip_case("only root can look into the volumes")
-    if built is None:
-        built = options.image or engine.build(options.server)
-    return built
+        raise Skip("only root can look into the volumes")
+    return options.image or engine.image(options.server)
 
 
 class Container:
@@ -99,8 +90,7 @@ def volume_of_redis(options, **arguments):
     return redis.directory
 
 
-@case
-def bitnami_primary_and_replica(options):
+def test_bitnami_primary_and_replica(options):
     data = volume_of_redis(options, appendonly="yes")
     engine.run("--rm", "--no-healthcheck", "-v", f"{data}:/v", image(options), "chown", "-R", "1001:0", "/v")
     variables = {
@@ -128,8 +118,7 @@ def bitnami_primary_and_replica(options):
             contains(os.listdir(os.path.join(volumes["/bitnami"], "valkey/data")), "appendonlydir")
 
 
-@case
-def bitnami_cluster(options):
+def test_bitnami_cluster(options):
     """The nodes know each other only by name. The guide's command then adds a node."""
     network = f"{engine.prefix}bitnami"
     names = [f"{engine.prefix}node-{number}" for number in (1, 2, 3, 4)]
@@ -167,8 +156,7 @@ def bitnami_cluster(options):
         engine("network", "rm", network, check=False)
 
 
-@case
-def redis_stack(options):
+def test_redis_stack(options):
     variables = {"REDIS_ARGS": "--port {port} --requirepass secret --appendonly yes", "REDISEARCH_ARGS": "TIMEOUT 0"}
     volumes = {"/redis-stack.conf": file_with("appendonly no\nmaxclients 77\n")}
     with Container(options, variables, volumes=volumes, password="secret") as server:
@@ -177,8 +165,7 @@ def redis_stack(options):
         contains(server.log(), "REDISEARCH_ARGS is ignored")
 
 
-@case
-def an_operators_pod_without_the_entrypoint(options):
+def test_an_operators_pod_without_the_entrypoint(options):
     variables = {
         "SETUP_MODE": "standalone", "PERSISTENCE_ENABLED": "true", "REDIS_PORT": "{port}", "REDIS_PASSWORD": "secret",
         "VALKEY_EXTRA_FLAGS": "--maxclients 77",
@@ -191,8 +178,7 @@ def an_operators_pod_without_the_entrypoint(options):
     contains(engine.run(*flags, image(options), "--timeout", "0", check=False), "clients would need no password")
 
 
-@case
-def data_goes_to_the_volume(options):
+def test_data_goes_to_the_volume(options):
     harbor = volume_of_redis(options, save="1 1")
     volumes = {"/var/lib/redis": harbor, "/opt/bitnami/redis/data": temporary_directory(), "/usr/local/etc/redis": temporary_directory()}
     with Container(options, {}, "--port", "{port}", volumes=volumes) as server:
@@ -207,8 +193,7 @@ def data_goes_to_the_volume(options):
         equal([server.option("dir"), server("SAVE")], ["/srv/redis", b"OK"])
 
 
-@case
-def valkeys_tools(options):
+def test_valkeys_tools(options):
     with Container(options, {"VALKEY_PASSWORD": "secret"}, "--port", "{port}", "--appendonly", "yes", password="secret") as server:
         replies = server.shell(f"""
             VALKEYCLI_AUTH=secret valkey-cli -p {server.port} set 'a key' valkey://value
@@ -219,8 +204,7 @@ def valkeys_tools(options):
         equal(server.shell("valkey-check-rdb dump.rdb >/dev/null; head -c -9 dump.rdb >cut; valkey-check-rdb cut >/dev/null 2>&1 || echo bad"), "bad\n")
 
 
-@case
-def backups_by_a_scheduled_job(options):
+def test_backups_by_a_scheduled_job(options):
     server, backups = Server(options.server).start(), temporary_directory()
     os.chown(backups, 999, 999)
     server.call("SET", "k", "v")
@@ -235,8 +219,7 @@ def backups_by_a_scheduled_job(options):
     equal(server.call("GET", "k"), b"v")
 
 
-@case
-def a_server_started_by_a_shell_saves_when_stopped(options):
+def test_a_server_started_by_a_shell_saves_when_stopped(options):
     start = "valkey-server --port {port} --requirepass $REDIS_PASSWORD"
     for flags, command in (
         ([], ["sh", "-c", start]),
@@ -250,7 +233,3 @@ def a_server_started_by_a_shell_saves_when_stopped(options):
             equal(os.listdir(data), ["dump.rdb"], str(command))
             equal(status, 143 if command[0] == "bash" else 0, str(command))
     equal(engine.once(image(options), "sh", "-c", "sh -c 'exit 3' redis-server; echo $?"), "3\n")
-
-
-if __name__ == "__main__":
-    main(parser)

@@ -1,19 +1,19 @@
-#!/usr/bin/env python3
 """The Debian package on a machine with systemd: installed, used, upgraded, removed, purged.
 
-The machine is a container. Ends with 77 where containers cannot run, and says why; with TESSERA_CONTAINERS=required that is a
-failure.
+The machine is a container.
 """
 
 import os
 import shutil
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
-from support.containers import BASE, Engine, debian_package, skip, skip_case
+import pytest
+
+from support.containers import BASE, debian_package, engine
 from support.process import run, temporary_directory
-from support.scenario import case, contains, equal, main
+from support.scenario import Skip, contains, equal
 from support.wait import eventually
+
+pytestmark = [pytest.mark.containers, pytest.mark.timeout(1800)]
 
 # Debian's images forbid packages to start services.
 MACHINE = f"""FROM {BASE}
@@ -43,11 +43,8 @@ class Machine:
         return self("apt-get install -y -q --reinstall --no-install-recommends /packages/tessera_*.deb", timeout_s=300)
 
 
-@case
-def the_life_of_a_package(options):
-    engine = Engine()
-    if engine.unusable:
-        skip(engine.unusable)
+def test_the_life_of_a_package(options):
+    engine.require()
     machine = Machine(engine, options.server)
 
     machine.install()
@@ -94,8 +91,7 @@ def the_life_of_a_package(options):
     equal(left, "/var/lib/tessera-backup\n", "purging leaves only what is not the package's")
 
 
-@case
-def the_package_follows_debians_policy(options):
+def test_the_package_follows_debians_policy(options):
     directory = temporary_directory()
     package = debian_package(options.server, directory)
     run(["dpkg-deb", "-x", package, directory])
@@ -105,9 +101,5 @@ def the_package_follows_debians_policy(options):
     for library in ("Lua 5.1", "LuaJIT", "libbacktrace", "libiberty", "xxHash", "Boost"):
         contains(notices, library)
     if not shutil.which("lintian"):
-        skip_case("lintian is not installed")
+        raise Skip("lintian is not installed")
     run(["lintian", "--allow-root", "--fail-on", "error", package], timeout_s=300)
-
-
-if __name__ == "__main__":
-    main()

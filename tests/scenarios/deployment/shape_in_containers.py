@@ -1,27 +1,27 @@
-#!/usr/bin/env python3
 """Containers go from 6 nodes to 10 to 6 and lose a volume, under writes. The only commands are the two changes of shape.
 
-The seed is one name with the addresses of all containers. Ends with 77 where containers cannot run.
+The seed is one name with the addresses of all containers.
 """
 
-import argparse
 import os
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.cluster_client import Writer
-from support.containers import Engine, skip
+from support.containers import engine
 from support.ports import free_port
 from support.process import temporary_directory
 from support.resp import Client, ProtocolViolation, ReplyError
-from support.scenario import case, equal, main
+from support.scenario import equal
 from support.shaped_cluster import parse_plan
 from support.wait import eventually
 
-parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-parser.add_argument("--image", help="an image that is there already")
-parser.add_argument("--keys", type=int, default=20000)
+pytestmark = [pytest.mark.containers, pytest.mark.long_only, pytest.mark.long_form(5, keys=20000)]
+SETTINGS = {
+    "image": None,  # an image that is there already
+    "keys": 20000,
+}
 
 
 class Deployment:
@@ -83,12 +83,9 @@ class Deployment:
         self.engine("network", "rm", self.network, check=False)
 
 
-@case
-def six_ten_six_and_a_lost_volume(options):
-    engine = Engine()
-    if engine.unusable:
-        skip(engine.unusable)
-    nodes = Deployment(engine, options.image or engine.build(options.server))
+def test_six_ten_six_and_a_lost_volume(options):
+    engine.require()
+    nodes = Deployment(engine, options.image or engine.image(options.server))
     try:
         for number in range(1, 7):
             nodes.start(number)
@@ -127,7 +124,3 @@ def six_ten_six_and_a_lost_volume(options):
         raise
     finally:
         nodes.close()
-
-
-if __name__ == "__main__":
-    main(parser)

@@ -1,21 +1,21 @@
-#!/usr/bin/env python3
 """Builds the server with Clang, and in a fresh root of Debian 13. Each of these servers then runs the tutorial."""
 
-import argparse
 import os
 import shlex
 import shutil
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.process import temporary_directory
-from support.scenario import ROOT, Skip, case, main
+from support.scenario import ROOT, Skip
 
-parser = argparse.ArgumentParser(description=__doc__)
-parser.add_argument("--root", help="a root of Debian 13 to keep between runs (default: a temporary one)")
-parser.add_argument("--mirror", default="http://deb.debian.org/debian", help="for debootstrap (default: %(default)s)")
-parser.add_argument("--define", action="append", default=[], metavar="NAME=VALUE", help="a variable for CMake")
+pytestmark = [pytest.mark.long_only, pytest.mark.long_form(20)]
+SETTINGS = {
+    "root": None,  # a root of Debian 13 to keep between runs (default: a temporary one)
+    "mirror": "http://deb.debian.org/debian",  # for debootstrap
+    "define": [],  # a variable for CMake
+}
 
 
 def build_and_test(options, directory, *definitions):
@@ -23,18 +23,16 @@ def build_and_test(options, directory, *definitions):
     flags = shlex.join(f"-D{definition}" for definition in [*definitions, *options.define])
     return (
         f"cmake --preset release -B {directory} {flags} && cmake --build {directory} --target tessera-server && "
-        f"python3 -B tests/scenarios/deployment/walkthrough.py --keys 300 --server {directory}/server/tessera-server"
+        f"/usr/bin/python3 -m pytest tests/scenarios/deployment/walkthrough.py --set=keys=300 --server={directory}/server/tessera-server"
     )
 
 
-@case
-def clang(options):
-    command = "conf/install-packages build development clang && " + build_and_test(options, "build/clang", "CMAKE_CXX_COMPILER=clang++")
+def test_clang(options):
+    command = "conf/install-packages build test clang && " + build_and_test(options, "build/clang", "CMAKE_CXX_COMPILER=clang++")
     subprocess.run(["sh", "-c", command], cwd=ROOT, check=True)
 
 
-@case
-def debian_13(options):
+def test_debian_13(options):
     if os.geteuid() != 0 or shutil.which("debootstrap") is None:
         raise Skip("needs root and debootstrap")
     root = os.path.abspath(options.root or temporary_directory())
@@ -45,11 +43,7 @@ def debian_13(options):
         os.chmod(file.name, 0o755)
     shutil.rmtree(f"{root}/src", ignore_errors=True)  # a root that is used again may hold files that have since moved
     shutil.copytree(ROOT, f"{root}/src", ignore=shutil.ignore_patterns("build", ".git"))
-    command = "cd /src && conf/install-packages && " + build_and_test(options, "build/release")
+    command = "cd /src && conf/install-packages build test && " + build_and_test(options, "build/release")
     # The mounts end with their namespace, before the root is removed.
     enter = 'mount -t proc proc "$0/proc" && mount --rbind /dev "$0/dev" && exec chroot "$0" env -i PATH=/usr/sbin:/usr/bin sh -c "$1"'
     subprocess.run(["unshare", "--mount", "sh", "-c", enter, root, command], check=True)
-
-
-if __name__ == "__main__":
-    main(parser)

@@ -1,50 +1,39 @@
-#!/usr/bin/env python3
 """The tutorial in real containers: the image, its entrypoint, one node with a redis.conf and a volume, then steps 2 to 12.
 
-    tests/scenarios/deployment/walkthrough_in_containers.py            builds the image around the release server
-    tests/scenarios/deployment/walkthrough_in_containers.py --compile  builds it as users do, from the sources
-    tests/scenarios/deployment/walkthrough_in_containers.py --image I  takes an image that is there
-
-Uses docker or podman, or what $CONTAINER_ENGINE names. Ends with 77 where containers cannot run, and says why; with
-TESSERA_CONTAINERS=required that is a failure.
+Uses docker or podman, or what $CONTAINER_ENGINE names.
 """
 
-import argparse
 import json
 import os
 import re
 import shutil
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.certificates import Authority
-from support.containers import ContainerCluster, Engine, skip, skip_case
+from support.containers import ContainerCluster, engine
 from support.ports import bindable, free_port
 from support.process import run, temporary_directory
 from support.resp import Client, ProtocolViolation, ReplyError
-from support.scenario import ROOT, case, contains, equal, main
+from support.scenario import ROOT, Skip, contains, equal
 from support.tutorial import walk
 from support.wait import eventually
 
-parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-parser.add_argument("--image", help="an image that is there already")
-parser.add_argument("--compile", action="store_true", help="compile the server in the image's build")
-parser.add_argument("--keys", type=int, default=1000)
-parser.add_argument("--node-timeout-ms", type=int, help="for shorter failovers (default: the stock 15 s)")
+pytestmark = [pytest.mark.long_form(15, compile=True, node_timeout_ms=None), pytest.mark.containers, pytest.mark.timeout(1800)]
+SETTINGS = {
+    "image": None,  # an image that is there already
+    "compile": False,  # compile the server in the image's build
+    "keys": 1000,
+    "node_timeout_ms": 5000,  # for shorter failovers; None for the stock 15 s
+}
 
 TUTORIAL_PORTS = range(6381, 6389)
-engine = Engine()
-built = None
 
 
 def image(options):
-    global built
-    if engine.unusable:
-        skip(engine.unusable)
-    if built is None:
-        built = options.image or engine.build(None if options.compile else options.server)
-    return built
+    engine.require()
+    return options.image or engine.image(None if options.compile else options.server)
 
 
 def name(what):
@@ -66,8 +55,7 @@ def status_of(text):
     return dict(line.split(":\t", 1) for line in text.splitlines() if ":\t" in line)
 
 
-@case
-def image_says_what_it_is(options):
+def test_image_says_what_it_is(options):
     inspected = json.loads(engine("image", "inspect", image(options)))[0]
     config = inspected["Config"]
     equal(config["Entrypoint"], ["docker-entrypoint.sh"])
@@ -84,8 +72,7 @@ def image_says_what_it_is(options):
     equal(engine.once(image(options), "id", "redis").strip(), "uid=999(redis) gid=999(redis) groups=999(redis)")
 
 
-@case
-def entrypoint_starts_like_the_official_one(options):
+def test_entrypoint_starts_like_the_official_one(options):
     """Whoever starts it: the server runs as who it should, writes to /data, and stops with 0."""
     port = free_port()
     server = ["--port", port, "--appendonly", "yes"]
@@ -122,8 +109,7 @@ def entrypoint_starts_like_the_official_one(options):
     contains(unhealthy, "refused", "a server that does not answer is not healthy")
 
 
-@case
-def who_comes_from_valkey_finds_everything(options):
+def test_who_comes_from_valkey_finds_everything(options):
     port = free_port()
     engine.run(
         "-d", "--name", name("entry"), "--net", "host", "--user", "valkey", "-e", f"VALKEY_EXTRA_FLAGS=--port {port} --bind * -::*",
@@ -136,8 +122,7 @@ def who_comes_from_valkey_finds_everything(options):
     engine("rm", "-f", "-v", name("entry"))
 
 
-@case
-def the_check_speaks_tls_as_the_server_does(options):
+def test_the_check_speaks_tls_as_the_server_does(options):
     """Whatever the options say of certificates; a key with a password is the server's alone."""
     authority, folder = Authority(), temporary_directory()
     certificate, key = authority.issue("server")
@@ -164,8 +149,7 @@ def the_check_speaks_tls_as_the_server_does(options):
             engine("rm", "-f", "-v", name("entry"))
 
 
-@case
-def the_check_has_a_user_of_its_own(options):
+def test_the_check_has_a_user_of_its_own(options):
     """Where `default` is off; with the rights that the manual gives it."""
     port = free_port()
     file = os.path.join(temporary_directory(), "redis.conf")
@@ -183,8 +167,7 @@ def the_check_has_a_user_of_its_own(options):
     engine("rm", "-f", "-v", name("entry"))
 
 
-@case
-def anybody_reads_a_mounted_configuration(options):
+def test_anybody_reads_a_mounted_configuration(options):
     """Where Debian's package has a folder of its own; with line ends of Windows, and a password from a file with lines."""
     port = free_port()
     file = os.path.join(temporary_directory(), "redis.conf")
@@ -200,8 +183,7 @@ def anybody_reads_a_mounted_configuration(options):
     engine("rm", "-f", "-v", name("entry"))
 
 
-@case
-def protected_mode_is_off(options):
+def test_protected_mode_is_off(options):
     """Whoever sets defaults of his own, or replaces the entrypoint."""
     port = free_port()
     for flags, maxclients in ((["-e", "TESSERA_DEFAULTS=maxclients 77"], b"77"), (["--entrypoint", "redis-server"], b"10000")):
@@ -213,8 +195,7 @@ def protected_mode_is_off(options):
         engine("rm", "-f", "-v", name("entry"))
 
 
-@case
-def the_variables_hold_without_the_entrypoint(options):
+def test_the_variables_hold_without_the_entrypoint(options):
     """As with `command:` in Kubernetes."""
     port = free_port()
     engine.run(
@@ -228,8 +209,7 @@ def the_variables_hold_without_the_entrypoint(options):
     engine("rm", "-f", "-v", name("entry"))
 
 
-@case
-def health_check_finds_the_server(options):
+def test_health_check_finds_the_server(options):
     port = free_port()
     directory = temporary_directory()
     os.chmod(directory, 0o755)
@@ -250,7 +230,7 @@ def stock_redis_conf(directory):
         with open("/etc/redis/redis.conf") as file:
             text = file.read()
     except OSError as error:
-        skip_case(f"no stock redis.conf to mount: {error}")
+        raise Skip(f"no stock redis.conf to mount: {error}")
     for pattern, line in (
         (r"^bind .*", "# bind 127.0.0.1 -::1"),
         (r"^protected-mode .*", "protected-mode no"),
@@ -271,8 +251,7 @@ def stock_redis_conf(directory):
     return path
 
 
-@case
-def step_1_one_node_with_a_configuration_and_a_volume(options):
+def test_step_1_one_node_with_a_configuration_and_a_volume(options):
     configuration = stock_redis_conf(temporary_directory())
     data = temporary_directory("tessera-data-")
     port = 6379 if bindable(6379) else free_port()
@@ -316,8 +295,7 @@ def step_1_one_node_with_a_configuration_and_a_volume(options):
     engine("rm", "-f", "-v", name("some-redis"))
 
 
-@case
-def steps_2_to_12_six_nodes(options):
+def test_steps_2_to_12_six_nodes(options):
     ports = list(TUTORIAL_PORTS)
     if not all(bindable(p) and bindable(p + 10000) for p in ports):
         ports = [free_port() for _ in ports]
@@ -327,7 +305,3 @@ def steps_2_to_12_six_nodes(options):
     walk(cluster, options.keys)
     print(f"  docker stop of a primary took {first.stop_s[0]:.2f} s")
     assert first.stop_s[0] < 10, "docker stop took longer than its grace period"
-
-
-if __name__ == "__main__":
-    main(parser)

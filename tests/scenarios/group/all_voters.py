@@ -1,13 +1,8 @@
-#!/usr/bin/env python3
-"""`cluster-voters all`: replicas vote too. With --reference, a Redis node that joins ends it."""
+"""`cluster-voters all`: replicas vote too. A Redis node that joins ends it."""
 
-import os
-import sys
-
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.cluster import Cluster, info_of, node_id, nodes_seen_by
 from support.resp import ReplyError
-from support.scenario import case, equal, main
+from support.scenario import equal
 from support.slots import SLOTS
 from support.wait import eventually
 
@@ -37,8 +32,7 @@ def wait_for_voters(servers, rule, count):
     eventually(agreed, 60, f"{count} voters by the rule {rule}")
 
 
-@case
-def one_shard_fails_over(options):
+def test_one_shard_fails_over(options):
     cluster = create(options.server, shards=1, nodes=3)
     primary, *replicas = cluster.servers
     eventually(lambda: primary.call("SET", "n", 0), 60, ignore=NOT_YET)
@@ -55,8 +49,7 @@ def one_shard_fails_over(options):
     equal(eventually(lambda: winner.call("INCR", "n"), 60, ignore=NOT_YET), written + 1)
 
 
-@case
-def six_nodes_survive_the_loss_of_two_primaries(options):
+def test_six_nodes_survive_the_loss_of_two_primaries(options):
     cluster = create(options.server, shards=3, nodes=6, cluster_voters="all")
     wait_for_voters(cluster.servers, "all", 6)
     dead, alive = cluster.servers[:2], cluster.servers[2:]
@@ -70,8 +63,7 @@ def six_nodes_survive_the_loss_of_two_primaries(options):
     wait_for_voters(alive, "all", 4)
 
 
-@case
-def another_server_brings_the_default_rule_back(options):
+def test_another_server_brings_the_default_rule_back(options):
     cluster = create(options.server, shards=1, nodes=3, cluster_voters="all")
     own = list(cluster.servers)
     wait_for_voters(own, "all", 3)
@@ -86,7 +78,3 @@ def another_server_brings_the_default_rule_back(options):
     for server in own:
         server.call("CLUSTER", "FORGET", id)
     wait_for_voters(own, "all", 3)
-
-
-if __name__ == "__main__":
-    main()

@@ -1,19 +1,16 @@
-#!/usr/bin/env python3
 """A failover group forms, looks like a standalone server, and replaces its primary."""
 
 import os
 import pathlib
-import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support import http
 from support.group import Group
 from support.ports import free_port
 from support.process import Server, StartFailed
 from support.resp import Error
-from support.scenario import case, contains, equal, main
+from support.scenario import contains, equal
 from support.wait import eventually
 
 
@@ -30,8 +27,7 @@ def write_everywhere(group, key, replicas):
         eventually(lambda: client.ok("WAIT", replicas, 1000) >= replicas, 60, "the replicas have the write")
 
 
-@case
-def looks_standalone(options):
+def test_looks_standalone(options):
     ports = [free_port() for _ in range(3)]
     with Group(options.server, node_options=lambda index: {"metrics-port": ports[index]}) as group:
         primary, replica = group.primary(), group.replicas()[0]
@@ -55,8 +51,7 @@ def looks_standalone(options):
         equal(serving, [int(node is primary) for node in group.nodes])
 
 
-@case
-def the_replica_with_most_data_wins(options):
+def test_the_replica_with_most_data_wins(options):
     with Group(options.server, appendonly="yes") as group:
         old = group.primary()
         # With equal data the smaller ID would win.
@@ -72,8 +67,7 @@ def the_replica_with_most_data_wins(options):
         equal([node.call("GET", "late") for node in group.nodes], [b"1"] * 3)
 
 
-@case
-def planned_failovers_lose_no_write(options):
+def test_planned_failovers_lose_no_write(options):
     with Group(options.server, cluster_node_timeout=15000) as group:
         acknowledged, stopping = [0], threading.Event()
 
@@ -106,8 +100,7 @@ def planned_failovers_lose_no_write(options):
         assert "failed: standing for election" not in last.log(), "the primary has not handed over"
 
 
-@case
-def a_witness_votes_and_holds_nothing(options):
+def test_a_witness_votes_and_holds_nothing(options):
     with Group(options.server, witnesses=1) as group:
         first, second, witness = group.nodes
         write_everywhere(group, "k", replicas=1)
@@ -123,8 +116,7 @@ def a_witness_votes_and_holds_nothing(options):
         equal(first.call("GET", "k"), b"1")
 
 
-@case
-def a_minority_does_not_serve_until_forced(options):
+def test_a_minority_does_not_serve_until_forced(options):
     with Group(options.server) as group:
         primary = group.primary()
         write_everywhere(group, "k", replicas=2)
@@ -145,8 +137,7 @@ def a_minority_does_not_serve_until_forced(options):
         equal(group.info(primary)["failover_group_voters"], "3")
 
 
-@case
-def a_replica_is_forced_when_the_primary_never_returns(options):
+def test_a_replica_is_forced_when_the_primary_never_returns(options):
     """After a restart of all, the replicas cannot know how much more the primary has."""
     with Group(options.server, appendonly="yes") as group:
         primary, (replica, other) = group.primary(), group.replicas()
@@ -165,8 +156,7 @@ def a_replica_is_forced_when_the_primary_never_returns(options):
         equal(replica.call("INCR", "k"), 2)
 
 
-@case
-def a_cache_survives_restarts_of_its_primary(options):
+def test_a_cache_survives_restarts_of_its_primary(options):
     """No node has data files. The primary comes back at once, first with its nodes.conf and then without."""
     with Group(options.server) as group:
         write_everywhere(group, "k", replicas=2)
@@ -181,8 +171,7 @@ def a_cache_survives_restarts_of_its_primary(options):
             equal([node.call("GET", "k") for node in group.nodes], [b"1"] * 3)
 
 
-@case
-def an_empty_primary_waits_for_its_only_replica(options):
+def test_an_empty_primary_waits_for_its_only_replica(options):
     with Group(options.server, witnesses=1) as group:
         primary, replica, _ = group.nodes
         write_everywhere(group, "k", replicas=1)
@@ -198,8 +187,7 @@ def an_empty_primary_waits_for_its_only_replica(options):
         equal(primary.call("GET", "k"), b"1")
 
 
-@case
-def bad_options_are_refused(options):
+def test_bad_options_are_refused(options):
     def start_fails(reason, directory=None, **line):
         try:
             Server(options.server, directory=directory, **line).start()
@@ -219,7 +207,3 @@ def bad_options_are_refused(options):
     start_fails("failover-group is not set", node.directory)
     start_fails("belongs to the failover group mymaster", node.directory, cluster_enabled="yes")
     start_fails("not to a witness", node.directory, failover_group="mymaster", failover_group_members=node.address, failover_witness="yes")
-
-
-if __name__ == "__main__":
-    main()

@@ -1,37 +1,35 @@
-#!/usr/bin/env python3
 """Real programs keep working while their group loses its primary, is partitioned, and restarts.
 
 redis-py, ioredis, node-redis and redis-rb ask the Sentinels. Celery and Sidekiq use one address, a load balancer over the nodes'
 primary ports. Each program is started once and counts its work in a key (client_programs/). After each fault, every count must grow.
 """
 
-import argparse
 import contextlib
 import os
 import random
 import socket
 import subprocess
-import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support import namespaces
 from support.group_ports import NAME, GroupWithPorts
 from support.npm import npm_install
 from support.process import temporary_directory
 from support.resp import ReplyError
-from support.scenario import case, main
 from support.wait import eventually
+
+SETTINGS = {
+    "rounds": 0,  # further faults, chosen at random
+    "seed": 1,
+}
 
 HERE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "client_programs")
 DEBIANS_PYTHON = "/usr/bin/python3"
 NPM_FOLDER = "TESSERA_TEST_NPM_FOLDER"
 COUNTS = ["redis-py", "ioredis", "node-redis", "redis-rb", "celery-tasks", "sidekiq"]
-
-parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-parser.add_argument("--rounds", type=int, default=0, help="further faults, chosen at random (default: %(default)s)")
-parser.add_argument("--seed", type=int, default=1)
 
 
 class LoadBalancer:
@@ -108,8 +106,16 @@ def programs(group, balancer):
             process.wait()
 
 
-@case
-def keep_working(options):
+def launch(command, options):
+    """The namespace has no network, so the packages are installed first."""
+    os.environ[NPM_FOLDER] = npm_install(HERE)
+    return namespaces.run_inside(command, options)
+
+
+@pytest.mark.extended
+@pytest.mark.long_form(10, rounds=60, seed=7)
+@pytest.mark.in_child(launch=launch)
+def test_keep_working(options):
     with namespaces.Network(3) as network:
         group = GroupWithPorts(
             options.server, network.hosts, cluster_node_timeout=2000, appendonly="yes", requirepass="secret", sentinel_password="watch"
@@ -178,15 +184,3 @@ def keep_working(options):
             for fault in faults:
                 group.wait_until_settled()
                 fault(group.primary(), group.replicas())
-
-
-if __name__ == "__main__":
-    # The namespace has no network, so the packages are installed first. This process keeps them while a child runs the test.
-    if NPM_FOLDER not in os.environ:
-        folder, missing = npm_install(HERE)
-        if missing:
-            namespaces.skip(missing)
-        child = ["setpriv", "--pdeathsig", "KILL", sys.executable, "-B", *sys.argv]
-        sys.exit(subprocess.run(child, env={**os.environ, NPM_FOLDER: folder}).returncode)
-    namespaces.enter()
-    main(parser)

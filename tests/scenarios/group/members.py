@@ -1,15 +1,10 @@
-#!/usr/bin/env python3
 """Who belongs to a failover group: running servers become one, members come and go, and a password keeps others out."""
 
-import os
-import sys
-
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.group import Group
 from support.ports import free_port
 from support.process import Server
 from support.resp import Error
-from support.scenario import case, contains, equal, main
+from support.scenario import contains, equal
 from support.wait import eventually
 
 
@@ -32,8 +27,7 @@ def join(server, group):
     server.call("CONFIG", "SET", "failover-group", group.name, "failover-group-members", " ".join(group.members))
 
 
-@case
-def a_running_primary_becomes_a_group(options):
+def test_a_running_primary_becomes_a_group(options):
     """The primary is last in the list, and has no files. Its replica joins while it runs, too."""
     group = Group(options.server)
     new = group.nodes[0]
@@ -60,8 +54,7 @@ def a_running_primary_becomes_a_group(options):
     equal(int(group.primary().call("GET", "n")), writes)
 
 
-@case
-def keys_of_a_newcomer_are_not_overwritten(options):
+def test_keys_of_a_newcomer_are_not_overwritten(options):
     group = Group(options.server, size=2)
     group.nodes = [Server(options.server, port=node.port, **group.options).start() for node in group.nodes]
     for node in group.nodes:
@@ -83,8 +76,7 @@ def keys_of_a_newcomer_are_not_overwritten(options):
         assert isinstance(client("SET", "k", 1), Error)
 
 
-@case
-def members_come_and_go(options):
+def test_members_come_and_go(options):
     with Group(options.server, size=1) as group:
         first = group.primary()
         first.call("SET", "k", "v")
@@ -105,8 +97,7 @@ def members_come_and_go(options):
         equal(group.primary().call("GET", "k"), b"v")
 
 
-@case
-def two_of_three_lose_their_volumes(options):
+def test_two_of_three_lose_their_volumes(options):
     with Group(options.server) as group:
         survivor = group.replicas()[1]
         group.primary().call("SET", "k", "v")
@@ -119,8 +110,7 @@ def two_of_three_lose_their_volumes(options):
         equal([node.call("GET", "k") for node in group.nodes], [b"v"] * 3)
 
 
-@case
-def only_nodes_with_the_password_join(options):
+def test_only_nodes_with_the_password_join(options):
     with Group(options.server, host="localhost", requirepass="secret") as group:
         primary = group.primary()
         equal(group.info(primary)["failover_group_primary"], f"localhost:{primary.port}")
@@ -136,7 +126,3 @@ def only_nodes_with_the_password_join(options):
         gone.start(requirepass="new", masterauth="secret")
         group.wait_until_settled()
         equal(group.info(replica)["failover_group_reachable_voters"], "3")
-
-
-if __name__ == "__main__":
-    main()

@@ -1,32 +1,31 @@
-#!/usr/bin/env python3
 """A failover group on hosts of its own (support/namespaces.py): names that lead to new addresses, and a partition.
-
-Ends with 77 where namespaces are not permitted, and says why.
 """
 
 import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support import namespaces
 from support.group import Group
 from support.process import run, temporary_directory
 from support.resp import Error
-from support.scenario import case, equal, main
+from support.scenario import equal
 from support.wait import eventually
 
-HOSTS_FILE = None
+pytestmark = [pytest.mark.extended, pytest.mark.in_child(launch=namespaces.run_inside)]
 
 
 def publish_names(group, network):
-    """The file is bound over /etc/hosts in this program's own mount namespace."""
-    with open(HOSTS_FILE, "w") as file:
+    with open("/etc/hosts", "w") as file:
         for index, (node, place) in enumerate(zip(group.nodes, network.hosts)):
             file.write(f"{place.address} member{index}\n")
             node.host = place.address
 
 
 def group_on(network, binary):
+    # The test has mounts of its own, so the machine's file stays as it is.
+    with open(os.path.join(temporary_directory(), "hosts"), "w") as hosts:
+        run(["mount", "--bind", hosts.name, "/etc/hosts"])
     group = Group(binary, appendonly="yes", bind="*", protected_mode="no")
     for node, place in zip(group.nodes, network.hosts):
         node.port, node.prefix = 6379, list(place.prefix)
@@ -35,8 +34,7 @@ def group_on(network, binary):
     return group
 
 
-@case
-def names_lead_to_new_addresses(options):
+def test_names_lead_to_new_addresses(options):
     with namespaces.Network(3) as network, group_on(network, options.server) as group:
         group.primary().call("SET", "k", "v")
         # First all addresses are new, then each node gets another's.
@@ -52,8 +50,7 @@ def names_lead_to_new_addresses(options):
             eventually(lambda: all(group.info(node)["failover_group_primary"] == name for node in group.nodes))
 
 
-@case
-def a_partition_never_has_two_primaries(options):
+def test_a_partition_never_has_two_primaries(options):
     with namespaces.Network(3) as network, group_on(network, options.server) as group:
         old = group.primary()
         place = network.hosts[group.nodes.index(old)]
@@ -68,14 +65,3 @@ def a_partition_never_has_two_primaries(options):
         network.heal()
         equal(group.wait_until_settled(), new)
         eventually(lambda: old.call("GET", "writer") == new.host.encode())
-
-
-if __name__ == "__main__":
-    if reason := namespaces.try_to_enter(mounts=True):
-        namespaces.skip(reason)
-    HOSTS_FILE = os.path.join(temporary_directory(), "hosts")
-    with open(HOSTS_FILE, "w"):
-        run(["mount", "--bind", HOSTS_FILE, "/etc/hosts"])
-    # The file's directory is removed after the first case, and the mount stays.
-    HOSTS_FILE = "/etc/hosts"
-    main()

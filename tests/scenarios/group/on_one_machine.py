@@ -1,18 +1,14 @@
-#!/usr/bin/env python3
 """`tessera-cluster up --group` (conf/cluster) starts a group, and starts it again with its data."""
 
 import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.ports import free_ports_in_a_row
 from support.process import run, temporary_directory
 from support.resp import Client
-from support.scenario import ROOT, case, contains, equal, main
+from support.scenario import ROOT, contains, equal
 
 
-@case
-def up_down_and_up(options):
+def test_up_down_and_up(options):
     data = temporary_directory()
     port, sentinel_port, primary_port = (free_ports_in_a_row(3) for _ in range(3))
 
@@ -31,7 +27,3 @@ def up_down_and_up(options):
         contains(tool("up", "--port", port, check=False), "holds a failover group")
     finally:
         tool("wipe")
-
-
-if __name__ == "__main__":
-    main()

@@ -1,18 +1,16 @@
-#!/usr/bin/env python3
 """primary-port leads to the primary from every node, with the rights and limits of a direct connection; replica-port to a replica."""
 
 import os
 import socket
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support import namespaces
 from support.certificates import Authority
 from support.group_ports import NAME, GroupWithPorts
 from support.ports import free_port
-from support.process import run
 from support.resp import Client, encode
-from support.scenario import Skip, case, contains, equal, main
+from support.scenario import contains, equal
 from support.wait import eventually
 
 
@@ -33,8 +31,7 @@ def is_refused(connect):
     return False
 
 
-@case
-def replica_port_leads_to_a_replica(options):
+def test_replica_port_leads_to_a_replica(options):
     group = GroupWithPorts(options.server, requirepass="secret")
     for node in group.nodes:
         node.options["replica-port"] = free_port()
@@ -65,8 +62,7 @@ def replica_port_leads_to_a_replica(options):
     eventually(lambda: served_by(promoted.via_replica_port()) == promoted.port, what="without replicas, the node itself serves")
 
 
-@case
-def every_node_leads_to_the_primary(options):
+def test_every_node_leads_to_the_primary(options):
     group = GroupWithPorts(options.server, witnesses=1, requirepass="secret")
     primary = group.primary()
     primary.call("ACL", "SETUSER", "reader", "on", ">read", "~*", "+get")
@@ -100,8 +96,7 @@ def every_node_leads_to_the_primary(options):
                 assert broken.at_end(), header
 
 
-@case
-def a_change_of_primary_closes_connections(options):
+def test_a_change_of_primary_closes_connections(options):
     group = GroupWithPorts(options.server, cluster_node_timeout=3000)
     for count, change in enumerate((lambda old: old.sentinel().ok("SENTINEL", "FAILOVER", NAME), lambda old: old.stop())):
         old, others = group.primary(), group.replicas()
@@ -121,8 +116,7 @@ def a_change_of_primary_closes_connections(options):
         equal([node.via_primary_port()("INCR", "count") for node in group.nodes], [3 * count + 1, 3 * count + 2, 3 * count + 3])
 
 
-@case
-def new_clients_wait_for_a_primary(options):
+def test_new_clients_wait_for_a_primary(options):
     group = GroupWithPorts(options.server, cluster_node_timeout=2000)
     old, others = group.primary(), group.replicas()
     old.kill()
@@ -141,8 +135,7 @@ def new_clients_wait_for_a_primary(options):
     contains(raw(others[0])("PING"), b"MASTERDOWN The failover group has no primary")
 
 
-@case
-def limits_and_back_pressure(options):
+def test_limits_and_back_pressure(options):
     group = GroupWithPorts(options.server)
     primary, relay = group.primary(), group.replicas()[0]
     admin, relay_admin = primary.client(), relay.client()
@@ -184,8 +177,7 @@ def limits_and_back_pressure(options):
     assert raw(relay).at_end()
 
 
-@case
-def tls_and_client_certificates(options):
+def test_tls_and_client_certificates(options):
     authority = Authority()
     context = authority.client(authority.issue("alice"))
     group = GroupWithPorts(options.server, tls_auth_clients_user="CN", **authority.server_options())
@@ -206,11 +198,10 @@ def tls_and_client_certificates(options):
     assert is_refused(replica.sentinel), "no plain port"
 
 
-@case
-def a_relay_does_not_make_a_client_local(options):
+@pytest.mark.in_child(launch=namespaces.run_inside)
+@pytest.mark.extended
+def test_a_relay_does_not_make_a_client_local(options):
     """The nodes reach each other on the loopback interface, and the client comes from another address of this namespace."""
-    if no_namespace:
-        raise Skip(no_namespace)
     with namespaces.Network(0) as network:
         group = GroupWithPorts(options.server, bind="0.0.0.0", enable_debug_command="local")
         primary = group.primary()
@@ -235,10 +226,3 @@ def a_relay_does_not_make_a_client_local(options):
 
         primary.call("ACL", "SETUSER", "default", ">secret")
         equal(remote(primary, "sentinel-port")("SENTINEL", "FAILOVER", NAME).code, "NOPERM")
-
-
-if __name__ == "__main__":
-    no_namespace = namespaces.try_to_enter()
-    if not no_namespace:
-        run(["ip", "link", "set", "lo", "up"])
-    main()

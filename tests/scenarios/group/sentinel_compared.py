@@ -1,16 +1,17 @@
-#!/usr/bin/env python3
 """sentinel-port gives the replies and events of a real Sentinel (7.2 or later) that watches a primary with two replicas."""
 
 import os
 import re
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.group_ports import NAME, GroupWithPorts, read_events
 from support.process import Server, temporary_directory
 from support.resp import Client
-from support.scenario import case, equal, main
+from support.scenario import equal
 from support.wait import eventually
+
+pytestmark = pytest.mark.against("redis-8")
 
 PASSWORD = "watch"
 BEFORE_LOGIN = """PING | GET a | SENTINEL FOO | SENTINEL MASTERS | SENTINEL MASTER | SUBSCRIBE a | INFO | HELLO | HELLO 3
@@ -85,8 +86,7 @@ def start_redis(binary):
     return Side(primary, replicas, ports)
 
 
-@case
-def replies_and_events(options):
+def test_replies_and_events(options):
     theirs = start_redis(options.reference)
     group = GroupWithPorts(options.server, sentinel_password=PASSWORD)
     ours = Side(group.primary(), group.replicas(), [node.options["sentinel-port"] for node in group.nodes])
@@ -100,7 +100,3 @@ def replies_and_events(options):
     # The real Sentinels need some seconds to find each other and the replicas.
     eventually(same_replies, 60, interval_s=0.5, ignore=(AssertionError,))
     equal(ours.failover_events(), theirs.failover_events())
-
-
-if __name__ == "__main__":
-    main()

@@ -1,17 +1,16 @@
-#!/usr/bin/env python3
 """sentinel-port: failovers and their events, a node without a majority, passwords, TLS and bad input."""
 
 import os
 import socket
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.certificates import Authority
 from support.group_ports import NAME, GroupWithPorts, read_events
 from support.ports import free_port
 from support.process import Server, run, temporary_directory
 from support.resp import Client, encode
-from support.scenario import Skip, case, contains, equal, main
+from support.scenario import Skip, contains, equal
 from support.wait import eventually
 
 
@@ -31,8 +30,7 @@ def has(channel, text=""):
     return lambda events: events[-1][0] == channel and text in events[-1][1]
 
 
-@case
-def failover_from_any_member_closes_the_clients_of_the_old_primary(options):
+def test_failover_from_any_member_closes_the_clients_of_the_old_primary(options):
     group = GroupWithPorts(options.server, witnesses=1)
     for protocol, asked in zip((2, 3, 2), group.nodes):
         old, (new,) = group.primary(), group.replicas()
@@ -54,8 +52,7 @@ def failover_from_any_member_closes_the_clients_of_the_old_primary(options):
     equal(group.primary().call("GET", "failovers"), b"3")
 
 
-@case
-def a_dead_primary_and_a_lost_majority(options):
+def test_a_dead_primary_and_a_lost_majority(options):
     group = GroupWithPorts(options.server, cluster_node_timeout=2000)
     old, others = group.primary(), group.replicas()
     subscriber = subscribe(others[0])
@@ -87,8 +84,8 @@ def a_dead_primary_and_a_lost_majority(options):
     contains(sentinel("SENTINEL", "FAILOVER", NAME), b"No majority")
 
 
-@case
-def predis_passes_a_member_that_is_cut_off(options):
+@pytest.mark.extended
+def test_predis_passes_a_member_that_is_cut_off(options):
     if not os.path.isdir("/usr/share/php/Predis"):
         raise Skip("Debian's php-predis is not installed")
     group = GroupWithPorts(options.server, cluster_node_timeout=2000, enable_debug_command="yes")
@@ -101,8 +98,7 @@ def predis_passes_a_member_that_is_cut_off(options):
     equal(group.primary([primary, other]).call("GET", "predis"), b"1")
 
 
-@case
-def clients_commands_and_acl_users(options):
+def test_clients_commands_and_acl_users(options):
     group = GroupWithPorts(options.server, sentinel_password="watch")
     node = group.primary()
     sentinel, subscriber = node.sentinel(), node.sentinel()
@@ -137,8 +133,7 @@ def clients_commands_and_acl_users(options):
     equal(user.socket.recv(100), b"")
 
 
-@case
-def passwords_channels_and_bad_input(options):
+def test_passwords_channels_and_bad_input(options):
     group = GroupWithPorts(options.server, requirepass="data", sentinel_password="watch")
     primary = group.primary()
     sentinel = primary.sentinel()
@@ -170,8 +165,7 @@ def passwords_channels_and_bad_input(options):
     equal(primary.sentinel()("PING"), b"PONG")
 
 
-@case
-def tls_clients_get_tls_ports(options):
+def test_tls_clients_get_tls_ports(options):
     authority = Authority()
     context = authority.client(authority.issue("client"))
     group = GroupWithPorts(options.server, **authority.server_options())
@@ -188,8 +182,7 @@ def tls_clients_get_tls_ports(options):
     raise AssertionError(f"a client without a certificate got {reply}")
 
 
-@case
-def refused_configurations(options):
+def test_refused_configurations(options):
     path = os.path.join(temporary_directory(), "sentinel.conf")
     with open(path, "w") as file:
         file.write("sentinel monitor mymaster 127.0.0.1 6379 2\n")
@@ -198,7 +191,3 @@ def refused_configurations(options):
     server = Server(options.server, sentinel_port=free_port()).launch()
     equal(server.wait(), 1)
     contains(server.log(), "sentinel-port and primary-port need failover-group")
-
-
-if __name__ == "__main__":
-    main()

@@ -1,15 +1,10 @@
-#!/usr/bin/env python3
 """A failover group with no plain port: the bus, replication, clients, Sentinel and the primary port all use TLS."""
 
-import os
-import sys
-
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.certificates import Authority
 from support.group import Group
 from support.ports import free_port
 from support.resp import Client
-from support.scenario import case, equal, main
+from support.scenario import equal
 from support.wait import eventually
 
 
@@ -29,8 +24,7 @@ class TlsGroup(Group):
         return super().client(node, tls=self.context, **options)
 
 
-@case
-def forms_and_fails_over(options):
+def test_forms_and_fails_over(options):
     with TlsGroup(options.server) as group:
         old = group.primary()
         with group.client(old) as client:
@@ -48,7 +42,3 @@ def forms_and_fails_over(options):
             with Client(node.options["primary-port"], tls=group.context) as client:
                 client.ok("AUTH", "secret")
                 equal(client.info("server")["process_id"], str(new.pid))
-
-
-if __name__ == "__main__":
-    main()

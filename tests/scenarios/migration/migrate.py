@@ -1,21 +1,17 @@
-#!/usr/bin/env python3
 """MIGRATE: keys move between servers while clients go on writing, and no acknowledged write is lost on the way."""
 
 import concurrent.futures
-import os
 import random
 import select
-import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.cluster import Cluster, node_id
 from support.cluster_client import ClusterClient
 from support.process import Server
 from support.proxy import Proxy
 from support.resp import Error
-from support.scenario import case, contains, equal, main
+from support.scenario import contains, equal
 from support.slots import key_slot
 from support.wait import eventually
 
@@ -24,8 +20,7 @@ def migrate(client, target, *keys, options=(), db=0, timeout_ms=25000):
     return client("MIGRATE", "127.0.0.1", target.port, "", db, timeout_ms, *options, "KEYS", *keys)
 
 
-@case
-def between_all_kinds_of_servers(options):
+def test_between_all_kinds_of_servers(options):
     tessera, other = Server(options.server).start(), Server(options.server).start()
     redis = Server(options.reference).start()
     for source, target in ((tessera, other), (tessera, redis), (redis, tessera)):
@@ -54,8 +49,7 @@ def between_all_kinds_of_servers(options):
             equal(here("EXISTS", "k"), 0)
 
 
-@case
-def some_keys_refused(options):
+def test_some_keys_refused(options):
     source, target = Server(options.server).start(), Server(options.server).start()
     with source.client() as here, target.client() as there:
         here("MSET", "a", "1", "b", "2", "c", "3")
@@ -65,8 +59,7 @@ def some_keys_refused(options):
         equal(there("MGET", "a", "b", "c"), [b"1", b"taken", b"3"])
 
 
-@case
-def passwords(options):
+def test_passwords(options):
     source, target = Server(options.server).start(), Server(options.server, requirepass="secret").start()
     with source.client() as here, target.client() as there:
         there("AUTH", "secret")
@@ -80,8 +73,7 @@ def passwords(options):
         equal(there("MGET", "k", "k2"), [b"v", b"v"])
 
 
-@case
-def silent_and_dead_targets(options):
+def test_silent_and_dead_targets(options):
     source, target = Server(options.server).start(), Server(options.server).start()
     with source.client() as here, source.client() as bystander:
         here("SET", "k", "v")
@@ -111,8 +103,7 @@ def silent_and_dead_targets(options):
         equal(here("GET", "k"), b"v")
 
 
-@case
-def written_while_under_way(options):
+def test_written_while_under_way(options):
     """The target sleeps while the keys travel: they can be read, and who writes them waits and finds them gone."""
     source, target = Server(options.server, appendonly="yes").start(), Server(options.server).start()
     with source.client() as here, source.client() as reader, source.client() as writer, target.client() as there:
@@ -139,8 +130,7 @@ def written_while_under_way(options):
     equal(source.call("MGET", "a", "b", "c"), [b"3", None, b"3"])
 
 
-@case
-def a_script_waits_for_keys_under_way(options):
+def test_a_script_waits_for_keys_under_way(options):
     """Its write would be deleted together with the key when the target confirms the older value."""
     source, target = Server(options.server).start(), Server(options.server).start()
     with source.client() as here, source.client() as reader, source.client() as named, source.client() as unnamed:
@@ -156,8 +146,7 @@ def a_script_waits_for_keys_under_way(options):
         equal((here("MGET", "a", "b"), target.call("MGET", "a", "b")), ([b"3", b"4"], [b"1", b"2"]))
 
 
-@case
-def a_key_that_never_rests(options):
+def test_a_key_that_never_rests(options):
     source, target = Server(options.server).start(), Server(options.server).start()
     acknowledged = {}
 
@@ -217,8 +206,7 @@ class MovingSlots:
             self.nodes[node].call("CLUSTER", "SETSLOT", slot, "NODE", self.ids[target])
 
 
-@case
-def taken_and_renewed_before_the_target_answers(options):
+def test_taken_and_renewed_before_the_target_answers(options):
     moving = MovingSlots(options, delay_s=0.5)
     source, target = moving.nodes
     client = ClusterClient([source.port], timeout_s=20)
@@ -233,8 +221,7 @@ def taken_and_renewed_before_the_target_answers(options):
     equal(client("LRANGE", "jobs", 0, -1), [b"new"])
 
 
-@case
-def marks_of_slots_outlive_the_process(options):
+def test_marks_of_slots_outlive_the_process(options):
     """Keys have left the source, and only the mark tells clients where they are: it must not be behind its acknowledgement."""
     cluster = Cluster(options.server, nodes=2)
     cluster.start()
@@ -266,8 +253,7 @@ def marks_of_slots_outlive_the_process(options):
     equal(moved, 3)
 
 
-@case
-def every_answer_is_right_while_slots_move(options):
+def test_every_answer_is_right_while_slots_move(options):
     """Each key has one client, which therefore knows every answer."""
     moving = MovingSlots(options, delay_s=0.02)
     tags = ("a", "b", "c")
@@ -307,7 +293,3 @@ def every_answer_is_right_while_slots_move(options):
         asked = sum(worker.result() for worker in workers)
     print(f"  {moves * len(tags)} slots moved, {asked} commands sent after their key")
     assert asked > 0
-
-
-if __name__ == "__main__":
-    main()

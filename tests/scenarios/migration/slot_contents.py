@@ -1,20 +1,15 @@
-#!/usr/bin/env python3
 """An atomic slot migration delivers every value unchanged, and its source evicts no key for it."""
 
-import os
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.cluster import node_id
 from support.large_values import digests, write_large_values
-from support.scenario import case, contains, equal, main
+from support.scenario import contains, equal
 from support.shards import SLOT, Shards, ended_migration, keys_in_slot, last_migration
 from support.wait import eventually
 
 
-@case
-def a_heartbeat_does_not_enter_a_large_value(options):
+def test_a_heartbeat_does_not_enter_a_large_value(options):
     shards = Shards(options.server, enable_debug_command="yes")
     with shards.source.client() as client:
         keys = write_large_values(client, "{b}", 36 << 20, 20_000)
@@ -30,8 +25,7 @@ def a_heartbeat_does_not_enter_a_large_value(options):
         equal(digests(client, keys), expected)
 
 
-@case
-def the_target_refuses_data_with_a_wrong_checksum(options):
+def test_the_target_refuses_data_with_a_wrong_checksum(options):
     shards = Shards(options.server)
     with shards.target.client() as link:
         link.ok("CLUSTER", "SYNCSLOTS", "ESTABLISH", "SOURCE", node_id(shards.source), "NAME", "a" * 40, "SLOTSRANGE", SLOT, SLOT)
@@ -43,8 +37,7 @@ def the_target_refuses_data_with_a_wrong_checksum(options):
     eventually(lambda: keys_in_slot(shards.target) == 0)
 
 
-@case
-def data_that_waits_for_the_target_causes_no_eviction(options):
+def test_data_that_waits_for_the_target_causes_no_eviction(options):
     shards = Shards(options.server, maxmemory_policy="allkeys-random")
     source, value = shards.source, "v" * 10_000
     with source.client() as client:
@@ -61,7 +54,3 @@ def data_that_waits_for_the_target_causes_no_eviction(options):
     shards.target.call("CLIENT", "UNPAUSE")
     equal(ended_migration(source), ("success", ""))
     equal(keys_in_slot(shards.target), 2000)
-
-
-if __name__ == "__main__":
-    main()

@@ -1,15 +1,14 @@
-#!/usr/bin/env python3
 """Failovers during and right after the move of a slot: open slots carry on, and no node keeps keys that have moved away."""
 
 import os
 import shutil
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.cluster import node_id, nodes_seen_by
 from support.resp import ReplyError
-from support.scenario import case, contains, equal, main
-from support.shards import SLOT, Shards, cut_replication, keys_in_slot, marks, newer_servers, owner_seen_by
+from support.scenario import contains, equal, program_from
+from support.shards import SLOT, Shards, cut_replication, keys_in_slot, marks, owner_seen_by
 from support.wait import TimedOut, eventually
 
 
@@ -37,18 +36,15 @@ def check_promoted_replica_drops_moved_keys(options, keys, restart):
     equal((replica.call("KEYS", "*"), marks(replica)), ([b"f"], []))
 
 
-@case
-def a_promoted_replica_drops_the_keys_of_a_slot_that_has_moved(options):
+def test_a_promoted_replica_drops_the_keys_of_a_slot_that_has_moved(options):
     check_promoted_replica_drops_moved_keys(options, 1000, restart=False)
 
 
-@case
-def a_replica_remembers_over_a_restart_which_slots_have_moved(options):
+def test_a_replica_remembers_over_a_restart_which_slots_have_moved(options):
     check_promoted_replica_drops_moved_keys(options, 5000, restart=True)
 
 
-@case
-def a_source_that_died_after_the_hand_over_returns_to_its_own_shard(options):
+def test_a_source_that_died_after_the_hand_over_returns_to_its_own_shard(options):
     shards = Shards(options.server)
     source, replica = shards.source, shards.add_replica(shards.source)
     source.call("CLUSTER", "SAVECONFIG")
@@ -87,8 +83,7 @@ def check_move_carries_on(shards):
     equal(target.call("MGET", "{b}moved", "{b}stays"), [b"1", b"2"])
 
 
-@case
-def a_move_carries_on_after_failovers_of_source_and_target(options):
+def test_a_move_carries_on_after_failovers_of_source_and_target(options):
     shards = Shards(options.server)
     of_source, of_target = shards.add_replica(shards.source), shards.add_replica(shards.target)
     half_move(shards)
@@ -105,8 +100,7 @@ def take_over(replica, primary):
     return eventually(lambda: primary.info("replication")["role"] == "slave", 6)
 
 
-@case
-def a_move_carries_on_after_manual_failovers_to_and_fro(options):
+def test_a_move_carries_on_after_manual_failovers_to_and_fro(options):
     shards = Shards(options.server)
     pairs = [(primary, shards.add_replica(primary)) for primary in (shards.source, shards.target)]
     half_move(shards)
@@ -118,8 +112,7 @@ def a_move_carries_on_after_manual_failovers_to_and_fro(options):
     check_move_carries_on(shards)
 
 
-@case
-def redis_cli_finishes_a_move_after_a_failover(options):
+def test_redis_cli_finishes_a_move_after_a_failover(options):
     shards = Shards(options.server)
     replica, _ = shards.add_replica(shards.source), shards.add_replica(shards.target)
     half_move(shards)
@@ -133,8 +126,7 @@ def redis_cli_finishes_a_move_after_a_failover(options):
     equal(shards.primary_of(SLOT).call("MGET", "{b}moved", "{b}stays"), [b"1", b"2"])  # it may choose either node
 
 
-@case
-def replicas_know_open_slots_after_a_full_sync_and_a_restart(options):
+def test_replicas_know_open_slots_after_a_full_sync_and_a_restart(options):
     shards = Shards(options.server, appendonly="no")
     of_source, of_target = shards.add_replica(shards.source), shards.add_replica(shards.target)
     of_source.kill()
@@ -152,8 +144,7 @@ def replicas_know_open_slots_after_a_full_sync_and_a_restart(options):
     check_move_carries_on(shards)
 
 
-@case
-def replicas_redirect_reads_and_forget_closed_slots(options):
+def test_replicas_redirect_reads_and_forget_closed_slots(options):
     shards = Shards(options.server)
     of_source, of_target = shards.add_replica(shards.source), shards.add_replica(shards.target)
     half_move(shards)
@@ -179,10 +170,10 @@ def replicas_redirect_reads_and_forget_closed_slots(options):
                 assert b"SETSLOT" not in file.read(), "other servers could not load this AOF"
 
 
-@case
-def replicas_that_know_no_open_slots_get_no_errors(options):
+@pytest.mark.extended
+def test_replicas_that_know_no_open_slots_get_no_errors(options):
     shards = Shards(options.server)
-    replicas = [shards.add_replica(shards.source, binary) for binary in (options.reference, *newer_servers("TESSERA_REDIS_8"))]
+    replicas = [shards.add_replica(shards.source, binary) for binary in (options.reference, program_from("TESSERA_REDIS_8"))]
     half_move(shards)
     check_move_carries_on(shards)
     shards.wait_until_replicas_have_all()
@@ -191,8 +182,7 @@ def replicas_that_know_no_open_slots_get_no_errors(options):
     equal(shards.source.info("stats")["sync_full"], str(len(replicas)))
 
 
-@case
-def an_import_of_a_primary_that_sends_no_marks_is_not_dropped(options):
+def test_an_import_of_a_primary_that_sends_no_marks_is_not_dropped(options):
     """The slot comes back to a shard that had given it away."""
     shards = Shards(options.server, source=options.reference)
     replica = shards.add_replica(shards.source)
@@ -206,35 +196,31 @@ def an_import_of_a_primary_that_sends_no_marks_is_not_dropped(options):
     check_move_carries_on(shards)
 
 
-@case
-def valkey_and_tessera_replicas_carry_on_for_each_other(options):
-    for valkey in newer_servers("TESSERA_VALKEY"):
-        shards = Shards(options.server, source=valkey)
-        of_source, of_target = shards.add_replica(shards.source), shards.add_replica(shards.target, valkey)
-        half_move(shards)
-        eventually(lambda: marks(of_source), 10, "the replica has the mark from the stream")
-        of_source.kill()
-        shutil.rmtree(of_source.path("appendonlydir"))
-        of_source.start()  # a full sync, in which Valkey puts the marks into the snapshot
-        shards.wait_until_replicas_have_all()
-        shards.fail_over(shards.source, of_source)
-        shards.fail_over(shards.target, of_target)
-        check_move_carries_on(shards)
+@pytest.mark.extended
+def test_valkey_and_tessera_replicas_carry_on_for_each_other(options):
+    valkey = program_from("TESSERA_VALKEY")
+    shards = Shards(options.server, source=valkey)
+    of_source, of_target = shards.add_replica(shards.source), shards.add_replica(shards.target, valkey)
+    half_move(shards)
+    eventually(lambda: marks(of_source), 10, "the replica has the mark from the stream")
+    of_source.kill()
+    shutil.rmtree(of_source.path("appendonlydir"))
+    of_source.start()  # a full sync, in which Valkey puts the marks into the snapshot
+    shards.wait_until_replicas_have_all()
+    shards.fail_over(shards.source, of_source)
+    shards.fail_over(shards.target, of_target)
+    check_move_carries_on(shards)
 
 
-@case
-def a_promoted_replica_drops_what_its_redis_primary_had_half_imported(options):
-    for redis in newer_servers("TESSERA_REDIS_8"):
-        shards = Shards(options.server, source=redis, target=redis)
-        replica = shards.add_replica(shards.target)
-        shards.source.call("EVAL", "for i = 1, 2000 do redis.call('SET', '{b}' .. i, string.rep('v', 1000)) end", 1, "b")
-        shards.source.call("CONFIG", "SET", "rdb-key-save-delay", 10_000)
-        shards.target.call("CLUSTER", "MIGRATION", "IMPORT", SLOT, SLOT)
-        eventually(lambda: keys_in_slot(replica) > 0, 30, "keys arrive")
-        shards.fail_over(shards.target, replica)
-        eventually(lambda: keys_in_slot(replica) == 0, 20, "the promoted replica drops the keys")
-        equal((marks(replica), keys_in_slot(shards.source)), ([], 2000))
-
-
-if __name__ == "__main__":
-    main()
+@pytest.mark.extended
+def test_a_promoted_replica_drops_what_its_redis_primary_had_half_imported(options):
+    redis = program_from("TESSERA_REDIS_8")
+    shards = Shards(options.server, source=redis, target=redis)
+    replica = shards.add_replica(shards.target)
+    shards.source.call("EVAL", "for i = 1, 2000 do redis.call('SET', '{b}' .. i, string.rep('v', 1000)) end", 1, "b")
+    shards.source.call("CONFIG", "SET", "rdb-key-save-delay", 10_000)
+    shards.target.call("CLUSTER", "MIGRATION", "IMPORT", SLOT, SLOT)
+    eventually(lambda: keys_in_slot(replica) > 0, 30, "keys arrive")
+    shards.fail_over(shards.target, replica)
+    eventually(lambda: keys_in_slot(replica) == 0, 20, "the promoted replica drops the keys")
+    equal((marks(replica), keys_in_slot(shards.source)), ([], 2000))

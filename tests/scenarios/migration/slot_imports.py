@@ -1,17 +1,16 @@
-#!/usr/bin/env python3
 """The target of an atomic slot migration: what its replicas and its AOF get, and what the source may send."""
 
 import os
 import re
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.all_types import commands_of_every_type, differences
 from support.cluster import node_id, nodes_seen_by
 from support.dataset import Held, read_all
 from support.resp import Error, encode
-from support.scenario import ROOT, case, contains, equal, main
-from support.shards import (SLOT, Shards, cut_replication, ended_migration, keys_in_slot, last_migration, newer_servers, owner_seen_by,
+from support.scenario import ROOT, contains, equal, newer_servers, program_from
+from support.shards import (SLOT, Shards, cut_replication, ended_migration, keys_in_slot, last_migration, owner_seen_by,
                             restore_replication)  # fmt: skip
 from support.wait import eventually
 
@@ -96,29 +95,28 @@ def check_copies_of_import(options, source, databases=1, redis=False):
     equal(shards.target.call("FUNCTION", "LIST"), functions)
 
 
-@case
-def replica_and_aof_get_an_import_from_tessera(options):
+def test_replica_and_aof_get_an_import_from_tessera(options):
     check_copies_of_import(options, options.server, databases=2)
 
 
-@case
-def replica_and_aof_get_an_import_from_valkey(options):
-    for valkey in newer_servers("TESSERA_VALKEY"):
-        check_copies_of_import(options, valkey, databases=2)
+@pytest.mark.extended
+def test_replica_and_aof_get_an_import_from_valkey(options):
+    valkey = program_from("TESSERA_VALKEY")
+    check_copies_of_import(options, valkey, databases=2)
 
 
-@case
-def replica_and_aof_get_an_import_from_redis(options):
-    for redis in newer_servers("TESSERA_REDIS_8"):
-        check_copies_of_import(options, redis, redis=True)
+@pytest.mark.extended
+def test_replica_and_aof_get_an_import_from_redis(options):
+    redis = program_from("TESSERA_REDIS_8")
+    check_copies_of_import(options, redis, redis=True)
 
 
-@case
-def the_node_user_of_the_manual_moves_slots(options):
+@pytest.mark.extended
+def test_the_node_user_of_the_manual_moves_slots(options):
     with open(os.path.join(ROOT, "docs/guides/users.md")) as page:
         rules = re.search(r"^ *user node (.*)$", page.read(), re.M)[1].split()
     password = next(rule[1:] for rule in rules if rule.startswith(">"))
-    for other in (options.server, *newer_servers("TESSERA_VALKEY")):
+    for other in (options.server, program_from("TESSERA_VALKEY")):
         shards = Shards(options.server, target=other, cluster_databases=2)
         for server in shards.servers:
             server.call("ACL", "SETUSER", "node", *rules)
@@ -156,8 +154,7 @@ def send(link, *commands):
     link.socket.sendall(b"".join(encode(command.split() if isinstance(command, str) else command) for command in commands))
 
 
-@case
-def a_cancelled_import_leaves_nothing_in_replica_and_aof(options):
+def test_a_cancelled_import_leaves_nothing_in_replica_and_aof(options):
     shards = Shards(options.server, cluster_databases=2)
     replica = shards.add_replica(shards.target)
     with establish(shards) as link:
@@ -176,8 +173,7 @@ def a_cancelled_import_leaves_nothing_in_replica_and_aof(options):
     eventually(lambda: holds_nothing(shards.target), 30, "the AOF brings none back")
 
 
-@case
-def an_import_changes_only_its_slots_and_only_with_permission(options):
+def test_an_import_changes_only_its_slots_and_only_with_permission(options):
     shards = Shards(options.server, cluster_databases=2)
     target = shards.target
     target.call("SET", "c", "kept")
@@ -205,8 +201,7 @@ def an_import_changes_only_its_slots_and_only_with_permission(options):
         equal((target.call("GET", "c"), target.call("FCALL", "answer", 0)), (b"kept", 42), str(commands))
 
 
-@case
-def moving_a_slot_needs_access_to_all_databases(options):
+def test_moving_a_slot_needs_access_to_all_databases(options):
     shards = Shards(options.server, cluster_databases=2)
     shards.source.call("ACL", "SETUSER", "one", "on", "nopass", "+@all", "~*", "db=1")
     with shards.source.client() as client:
@@ -218,8 +213,7 @@ def moving_a_slot_needs_access_to_all_databases(options):
             contains(client("CLUSTER", *command.split()), b"NOPERM", command)
 
 
-@case
-def an_import_does_not_become_part_of_a_busy_script(options):
+def test_an_import_does_not_become_part_of_a_busy_script(options):
     """The script has turned off replication for its own writes."""
     shards = Shards(options.server, busy_reply_threshold=10)
     replica = shards.add_replica(shards.target)
@@ -234,8 +228,7 @@ def an_import_does_not_become_part_of_a_busy_script(options):
         eventually(lambda: keys_in_slot(replica) == 1, 10, "the replica has the key")
 
 
-@case
-def the_source_keeps_the_slot_while_an_electable_replica_lacks_it(options):
+def test_the_source_keeps_the_slot_while_an_electable_replica_lacks_it(options):
     shards = Shards(options.server)
     replica = shards.add_replica(shards.target)
     shards.source.call("SET", "{b}k", "v")
@@ -255,9 +248,9 @@ def the_source_keeps_the_slot_while_an_electable_replica_lacks_it(options):
     equal(replica.call("MGET", "{b}k", "{b}meanwhile"), [b"v", b"writes go on"])
 
 
-@case
-def other_sources_keep_the_slot_too(options):
-    for source in newer_servers("TESSERA_VALKEY", "TESSERA_REDIS_8"):
+@pytest.mark.extended
+def test_other_sources_keep_the_slot_too(options):
+    for source in newer_servers():
         shards = Shards(options.server, source=source)
         cut_replication(shards.add_replica(shards.target))
         shards.source.call("SET", "{b}k", "v")
@@ -266,8 +259,7 @@ def other_sources_keep_the_slot_too(options):
         equal((shards.source.call("APPEND", "{b}k", "v"), owner_seen_by(shards.target)), (2, node_id(shards.source)))
 
 
-@case
-def keys_that_expire_or_are_evicted_during_a_move_stay_away(options):
+def test_keys_that_expire_or_are_evicted_during_a_move_stay_away(options):
     shards = Shards(options.server)
     source, target, replica = shards.source, shards.target, shards.add_replica(shards.target)
     source.call("MSET", "{b}kept", 1, "{b}expires", 2)
@@ -289,8 +281,7 @@ def keys_that_expire_or_are_evicted_during_a_move_stay_away(options):
     equal(differences(contents(replica, 1), contents(target, 1)), "")
 
 
-@case
-def a_full_target_fails_the_import_instead_of_evicting_its_keys(options):
+def test_a_full_target_fails_the_import_instead_of_evicting_its_keys(options):
     shards = Shards(options.server, maxmemory_policy="allkeys-random")
     shards.source.call("EVAL", "for i = 1, 300 do redis.call('SET', '{b}' .. i, string.rep('v', 100000)) end", 1, "b")
     shards.target.call("CONFIG", "SET", "maxmemory", int(shards.target.info("memory")["used_memory"]) + 10_000_000)
@@ -300,8 +291,7 @@ def a_full_target_fails_the_import_instead_of_evicting_its_keys(options):
     equal(keys_in_slot(shards.source), 300)
 
 
-@case
-def a_failed_replica_is_waited_for_but_not_one_that_never_stands(options):
+def test_a_failed_replica_is_waited_for_but_not_one_that_never_stands(options):
     shards = Shards(options.server)
     replica = shards.add_replica(shards.target)
     id = node_id(replica)
@@ -318,14 +308,9 @@ def a_failed_replica_is_waited_for_but_not_one_that_never_stands(options):
     shards.move()
 
 
-@case
-def a_replica_behind_address_translation_confirms_too(options):
+def test_a_replica_behind_address_translation_confirms_too(options):
     shards = Shards(options.server, replica_announce_port=1)
     replica = shards.add_replica(shards.target)
     shards.source.call("SET", "{b}k", "v")
     shards.move()
     equal(keys_in_slot(replica), 1)
-
-
-if __name__ == "__main__":
-    main()

@@ -1,18 +1,17 @@
-#!/usr/bin/env python3
 """Slots that move whole (CLUSTER MIGRATESLOTS, CLUSTER MIGRATION): all of their keys, under load, whoever dies meanwhile."""
 
 import glob
 import os
 import subprocess
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.cluster import Cluster, node_id
 from support.cluster_client import Writer
 from support.process import Server, run
 from support.resp import encode
-from support.scenario import case, contains, equal, main, resolve
+from support.scenario import contains, equal, program_from
 from support.slots import SLOTS, key_slot
 from support.wait import eventually
 
@@ -38,8 +37,7 @@ def move(source, target, *ranges):
                       60, "the migration ends")
 
 
-@case
-def all_keys_move_and_replicas_have_them(options):
+def test_all_keys_move_and_replicas_have_them(options):
     cluster = Cluster(options.server, 6, appendonly="yes", enable_debug_command="yes")
     cluster.create(replicas=1)
     source, target = source_and_target(cluster)
@@ -66,8 +64,7 @@ def all_keys_move_and_replicas_have_them(options):
     cluster.wait_until_replicas_have_all()
 
 
-@case
-def writes_go_on_while_slots_go_to_and_fro(options):
+def test_writes_go_on_while_slots_go_to_and_fro(options):
     cluster = Cluster(options.server, 6, appendonly="yes")
     cluster.create(replicas=1)
     writer = Writer([server.port for server in cluster.servers])
@@ -84,8 +81,7 @@ def writes_go_on_while_slots_go_to_and_fro(options):
     print(writer.report())
 
 
-@case
-def whoever_dies_no_write_is_lost_and_no_slot_open(options):
+def test_whoever_dies_no_write_is_lost_and_no_slot_open(options):
     cluster = Cluster(options.server, 6, appendonly="yes", appendfsync="always", repl_diskless_sync_delay=0)
     cluster.create(replicas=1)
     writer = Writer([server.port for server in cluster.servers])
@@ -114,8 +110,7 @@ def whoever_dies_no_write_is_lost_and_no_slot_open(options):
     writer.stop()
 
 
-@case
-def slots_that_come_back_at_once_wait_until_their_old_keys_are_dropped(options):
+def test_slots_that_come_back_at_once_wait_until_their_old_keys_are_dropped(options):
     """These are dropped a few at a time all the same."""
     cluster = Cluster(options.server, 3)
     cluster.create(replicas=0)
@@ -131,8 +126,7 @@ def slots_that_come_back_at_once_wait_until_their_old_keys_are_dropped(options):
         equal((migrations(target)[0][b"state"], client("CLUSTER", "COUNTKEYSINSLOT", SLOT)), (b"success", 300_000))
 
 
-@case
-def scripts_and_transactions_do_not_wait_for_old_keys(options):
+def test_scripts_and_transactions_do_not_wait_for_old_keys(options):
     cluster = Cluster(options.server, 3)
     cluster.create(replicas=0)
     source, target = source_and_target(cluster)
@@ -149,8 +143,7 @@ def scripts_and_transactions_do_not_wait_for_old_keys(options):
         contains(client.pipeline([["MULTI"], words, ["EXEC"]])[-1][0], b"dedicated connection")
 
 
-@case
-def slots_move_while_clients_keep_both_ends_busy(options):
+def test_slots_move_while_clients_keep_both_ends_busy(options):
     """The stream of their writes must not outrun the link, nor the target's slow commands starve it."""
     cluster = Cluster(options.server, 3, node_timeout_ms=15000)
     cluster.create(replicas=0)
@@ -168,8 +161,7 @@ def slots_move_while_clients_keep_both_ends_busy(options):
     equal((job[b"state"], job[b"message"], target.call("CLUSTER", "COUNTKEYSINSLOT", SLOT)), (b"success", b"", 101_000))
 
 
-@case
-def half_moved_keys_are_nobodys(options):
+def test_half_moved_keys_are_nobodys(options):
     """Neither counted nor found at the target, and dropped when the migration is cancelled."""
     cluster = Cluster(options.server, 3, appendonly="yes")
     cluster.create(replicas=0)
@@ -192,8 +184,7 @@ def half_moved_keys_are_nobodys(options):
     equal(move(source, target, SLOT, SLOT)[b"state"], b"success")
 
 
-@case
-def what_is_dropped_stays_dropped(options):
+def test_what_is_dropped_stays_dropped(options):
     """Also in images that begin while it is: for a replica, and for the append-only file."""
     cluster = Cluster(options.server, 6, appendonly="yes", auto_aof_rewrite_percentage=0, repl_diskless_sync_delay=0)
     cluster.create(replicas=1)
@@ -218,8 +209,7 @@ def what_is_dropped_stays_dropped(options):
     equal(source.call("CLUSTER", "COUNTKEYSINSLOT", SLOT), 0)
 
 
-@case
-def replicas_are_waited_for_while_keys_are_dropped(options):
+def test_replicas_are_waited_for_while_keys_are_dropped(options):
     """Else they would be cut off for all that they have not read yet, and need the whole dataset anew."""
     cluster = Cluster(options.server, 6, appendonly="no")
     cluster.create(replicas=1)
@@ -248,8 +238,7 @@ def replicas_are_waited_for_while_keys_are_dropped(options):
         equal(client.info("stats")["sync_full"], full_synchronisations)
 
 
-@case
-def who_owns_some_of_the_slots_keeps_only_those(options):
+def test_who_owns_some_of_the_slots_keeps_only_those(options):
     """After a life that ended amid a migration, of which the cluster settled a part otherwise."""
     mine, lost = key_slot("mine"), key_slot("lost")
     server = Server(options.server, cluster_enabled="yes", appendonly="yes")
@@ -287,13 +276,10 @@ REFUSED = {
 }  # fmt: skip
 
 
-@case
-def the_makers_words_are_refused_as_they_refuse_them(options):
+@pytest.mark.extended
+def test_the_makers_words_are_refused_as_they_refuse_them(options):
     for variable, commands in REFUSED.items():
-        binary = os.environ.get(variable)
-        if not binary:
-            print(f"skipped: {variable} names no server")
-            continue
+        binary = program_from(variable)
         answers = []
         for server in (options.server, binary):
             cluster = Cluster(server, 2).start()
@@ -311,13 +297,10 @@ def the_makers_words_are_refused_as_they_refuse_them(options):
             equal(ours, theirs, f"CLUSTER {command}")
 
 
-@case
-def slots_go_to_real_servers_and_back_under_load(options):
+@pytest.mark.extended
+def test_slots_go_to_real_servers_and_back_under_load(options):
     for variable in ("TESSERA_VALKEY", "TESSERA_REDIS_8"):
-        binary = os.environ.get(variable)
-        if not binary:
-            print(f"skipped: {variable} names no server")
-            continue
+        binary = program_from(variable)
         cluster = Cluster([options.server, binary, options.server], 3)
         cluster.create(replicas=0)
         writer = Writer([server.port for server in cluster.servers], keys=200)
@@ -336,14 +319,11 @@ def slots_go_to_real_servers_and_back_under_load(options):
         print(f"{binary}: {writer.report()}")
 
 
-@case
-def valkey_cli_rebalances_with_it(options):
-    if not os.environ.get("TESSERA_VALKEY"):
-        print("skipped: TESSERA_VALKEY names no server")
-        return
+@pytest.mark.extended
+def test_valkey_cli_rebalances_with_it(options):
     cluster = Cluster(options.server, 3)
     cluster.create(replicas=0)
-    cli = os.path.join(os.path.dirname(resolve(os.environ["TESSERA_VALKEY"])), "valkey-cli")
+    cli = os.path.join(os.path.dirname(program_from("TESSERA_VALKEY")), "valkey-cli")
     source, target = source_and_target(cluster)
     run([cli, "--cluster", "reshard", source.address, "--cluster-from", node_id(source), "--cluster-to", node_id(target), "--cluster-slots", 1500,
          "--cluster-yes", "--cluster-use-atomic-slot-migration"])  # fmt: skip
@@ -353,7 +333,3 @@ def valkey_cli_rebalances_with_it(options):
     assert all(abs(node.slots - SLOTS / 3) < SLOTS / 50 for node in cluster.nodes().values())
     equal({job[b"state"] for server in cluster.servers for job in migrations(server)}, {b"success"})
     contains(source.call("INFO", "commandstats").decode() + target.call("INFO", "commandstats").decode(), "migrateslots")
-
-
-if __name__ == "__main__":
-    main()

@@ -1,15 +1,11 @@
-#!/usr/bin/env python3
 """CLUSTER SLOT-STATS counts the memory of each slot while values of every kind change, and anew after a restart."""
 
-import os
-import sys
 from collections import Counter
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.all_types import Families, Load, fill_all
 from support.cluster import info_of
 from support.process import Server
-from support.scenario import case, equal, main
+from support.scenario import equal
 from support.slots import key_slot
 from support.wait import eventually
 
@@ -38,8 +34,7 @@ def is_right(server):
     eventually(lambda: told(server) == added_up(server), 30, "each slot is the sum of its keys")
 
 
-@case
-def memory_of_a_slot_is_that_of_its_keys(options):
+def test_memory_of_a_slot_is_that_of_its_keys(options):
     families = Families(options.server)
     server = Server(options.server, cluster_enabled="yes", cluster_slot_stats_enabled="mem", appendonly="yes").start()
     server.call("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
@@ -99,8 +94,7 @@ TRAFFIC = [
 ]
 
 
-@case
-def traffic_is_counted_as_in_redis_and_valkey(options):
+def test_traffic_is_counted_as_in_redis_and_valkey(options):
     primary = counting_primary(options.server)
     with primary.client() as client, primary.client() as subscriber:
         subscriber("SSUBSCRIBE", "b")
@@ -123,8 +117,7 @@ def traffic_is_counted_as_in_redis_and_valkey(options):
             eventually(lambda: traffic(replica) == (27, 35), 10, "the replica has counted the write and the message")
 
 
-@case
-def statistics_start_again_with_a_new_owner(options):
+def test_statistics_start_again_with_a_new_owner(options):
     primary = counting_primary(options.server)
     primary.call("GET", "b")
     primary.call("CLUSTER", "DELSLOTS", 1)
@@ -138,7 +131,3 @@ def statistics_start_again_with_a_new_owner(options):
     replica.call("CLUSTER", "FAILOVER", "TAKEOVER")
     eventually(lambda: primary.info("replication")["role"] == "slave", 60, "the primary has stepped down")
     equal(traffic(primary), (0, 0))
-
-
-if __name__ == "__main__":
-    main()

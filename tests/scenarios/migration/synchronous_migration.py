@@ -1,17 +1,13 @@
 """Slot migration with synchronous replication: a failure in the middle loses no write and undoes no deletion."""
 
-import os
 import re
 import shutil
-import sys
 from pathlib import Path
-
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 
 from support.cluster import info_of, node_id
 from support.in_sync import held_back, wait_for_in_sync
 from support.resp import Error, ReplyError
-from support.scenario import case, contains, equal, main
+from support.scenario import contains, equal
 from support.shards import SLOT, Shards, ended_migration, keys_in_slot, last_migration, owner_seen_by
 from support.wait import eventually
 
@@ -72,8 +68,7 @@ def lose_data(server):
     shutil.rmtree(server.path("appendonlydir"))
 
 
-@case
-def an_interrupted_migrate_leaves_no_second_copy(options):
+def test_an_interrupted_migrate_leaves_no_second_copy(options):
     cluster = start(options)
     source_replica, target_replica = (add_in_sync_replica(cluster, primary) for primary in (cluster.source, cluster.target))
     cluster.target.call("CONFIG", "SET", "min-sync-replicas", 1)  # so that it goes on waiting for its replica
@@ -88,6 +83,7 @@ def an_interrupted_migrate_leaves_no_second_copy(options):
     with held_back(target_replica), cluster.source.client() as client:
         assert isinstance(client(*migrate, "{b}timeout", 0, 60_000), Error)
         equal(key_count(cluster.target), 2)
+        equal(client("EVAL", "return redis.call('DEL', KEYS[1])", 1, "{b}timeout").code, "TRYAGAIN", "a script may be repeated")
     equal(call(cluster, "DEL", "{b}timeout"), 1)
     equal(call(cluster, "GET", "{b}timeout"), None, "a deleted key")
     equal(call(cluster, "GET", "{b}expired"), b"on the target")
@@ -109,8 +105,7 @@ def an_interrupted_migrate_leaves_no_second_copy(options):
     equal(call(cluster, "MGET", "{b}timeout", "{b}failover", "{b}kept"), [None, None, b"3"])
 
 
-@case
-def a_source_that_goes_back_deletes_only_equal_copies(options):
+def test_a_source_that_goes_back_deletes_only_equal_copies(options):
     cluster = start(options, appendonly="no")
     source, target = cluster.source, cluster.target
     unchanged = {
@@ -140,8 +135,7 @@ def a_source_that_goes_back_deletes_only_equal_copies(options):
     equal(call(cluster, "GET", "{b}changed"), b"acknowledged")
 
 
-@case
-def a_source_that_may_not_dump_deletes_copies_and_warns(options):
+def test_a_source_that_may_not_dump_deletes_copies_and_warns(options):
     cluster = start(options, appendonly="no")
     source, target = cluster.source, cluster.target
     call(cluster, "SET", "{b}key", "value")
@@ -158,8 +152,7 @@ def a_source_that_may_not_dump_deletes_copies_and_warns(options):
     equal(call(cluster, "GET", "{b}key"), None)
 
 
-@case
-def a_demoted_source_that_takes_over_again_still_leads_to_the_moved_keys(options):
+def test_a_demoted_source_that_takes_over_again_still_leads_to_the_moved_keys(options):
     cluster = start(options, min_sync_replicas=1)
     source = cluster.source
     replica, _ = (add_in_sync_replica(cluster, primary) for primary in (source, cluster.target))
@@ -176,8 +169,7 @@ def a_demoted_source_that_takes_over_again_still_leads_to_the_moved_keys(options
     equal(call(cluster, "GET", "{b}key"), b"acknowledged")
 
 
-@case
-def a_slot_that_opens_fails_no_read_of_another_slot(options):
+def test_a_slot_that_opens_fails_no_read_of_another_slot(options):
     cluster = start(options, min_sync_replicas=1)
     replica = add_in_sync_replica(cluster, cluster.source)
     call(cluster, "SET", "{b}key", "settled")
@@ -188,8 +180,7 @@ def a_slot_that_opens_fails_no_read_of_another_slot(options):
         equal(client("GET", "{b}key"), b"settled")
 
 
-@case
-def each_offer_to_a_failed_target_is_logged(options):
+def test_each_offer_to_a_failed_target_is_logged(options):
     cluster = start(options, cluster_require_full_coverage="no")
     source, target = cluster.source, cluster.target
     call(cluster, "SET", "{b}key", "acknowledged")
@@ -211,8 +202,7 @@ def wait_for_five_voters(cluster):
         eventually(lambda: (info := info_of(server))["cluster_voters"] == "all" and int(info["cluster_voters_count"]) == 5, 60)
 
 
-@case
-def a_target_that_restarts_keeps_the_keys_of_accepted_slots(options):
+def test_a_target_that_restarts_keeps_the_keys_of_accepted_slots(options):
     cluster = start(options, cluster_voters="all", cluster_require_full_coverage="no", appendfsync="always")
     source, target = cluster.source, cluster.target
     others = [cluster.third, cluster.add_replica(cluster.third), cluster.add_replica(cluster.third)]
@@ -250,8 +240,7 @@ def a_target_that_restarts_keeps_the_keys_of_accepted_slots(options):
     equal(call(cluster, "GET", "{b}key"), b"acknowledged")
 
 
-@case
-def a_claim_that_only_the_source_has_heard_loses_nothing(options):
+def test_a_claim_that_only_the_source_has_heard_loses_nothing(options):
     cluster = start(options, cluster_voters="all", cluster_require_full_coverage="no")
     source, target = cluster.source, cluster.target
     replica = add_in_sync_replica(cluster, target)
@@ -273,8 +262,7 @@ def a_claim_that_only_the_source_has_heard_loses_nothing(options):
     cluster.wait_until_agreed()
 
 
-@case
-def the_replica_of_a_new_shard_takes_over_slots_that_it_has_not_heard_of(options):
+def test_the_replica_of_a_new_shard_takes_over_slots_that_it_has_not_heard_of(options):
     cluster = start(options)
     target, replica = add_empty_target(cluster)
     call(cluster, "SET", "{b}key", "acknowledged")
@@ -289,8 +277,7 @@ def the_replica_of_a_new_shard_takes_over_slots_that_it_has_not_heard_of(options
     equal(owner_seen_by(cluster.source, SLOT), node_id(replica))
 
 
-@case
-def a_new_shard_keeps_the_keys_that_it_has_imported_one_by_one(options):
+def test_a_new_shard_keeps_the_keys_that_it_has_imported_one_by_one(options):
     cluster = start(options)
     target, _ = add_empty_target(cluster)
     call(cluster, "SET", "{b}key", "acknowledged")
@@ -299,7 +286,3 @@ def a_new_shard_keeps_the_keys_that_it_has_imported_one_by_one(options):
     lose_data(target)
     target.start()
     equal(call(cluster, "GET", "{b}key"), b"acknowledged")
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Why slots: what moves when a fourth node joins three, for the three ways of placing keys that the tutorial compares.
 
     hash modulo   node = hash(key) mod nodes
@@ -8,15 +7,16 @@
 Prints the fraction of keys that moved and how evenly they lie afterwards, and fails when the figures do not tell the story.
 """
 
-import argparse
 import bisect
 import hashlib
 import random
-import sys
-import os
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.slots import SLOTS, key_slot
+
+pytestmark = pytest.mark.long_form(2, keys=300_000)
+SETTINGS = {"keys": 100_000}
 
 
 def hash64(text):
@@ -59,11 +59,7 @@ def figures(before, after, keys):
     return moved, shares
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--keys", type=int, default=100_000)
-    parser.add_argument("--server", help="ignored; every test program takes it")
-    options = parser.parse_args()
+def test_slots_move_few_keys_and_stay_even(options):
     keys = [f"user:{random.Random(index).getrandbits(40)}" for index in range(options.keys)]
     table = three_ranges()
     rows = {
@@ -87,7 +83,3 @@ def main():
     spread = {name: max(shares) - min(shares) for name, (_, shares) in rows.items()}
     assert spread["16384 slots"] < 0.02 < spread["ring, 1 point per node"]
     assert spread["16384 slots"] < spread["ring, 100 points per node"]
-
-
-if __name__ == "__main__":
-    main()

@@ -1,17 +1,16 @@
-#!/usr/bin/env python3
 """Configuration: stock files load, faults stop the start and say where, SET is all or nothing, REWRITE keeps comments."""
 
 import glob
 import os
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.certificates import Authority
 from support.ports import free_port
 from support.process import Server, temporary_directory
 from support.resp import Client, Error
-from support.scenario import ROOT, Skip, case, contains, equal, main
+from support.scenario import ROOT, Skip, contains, equal, newer_servers
 from support.wait import eventually
 
 
@@ -35,8 +34,7 @@ def start_fails(options, text, *arguments, input=None):
     return done.stdout
 
 
-@case
-def stock_files_load(options):
+def test_stock_files_load(options):
     paths = [p for p in ["/etc/redis/redis.conf", *sorted(glob.glob(os.path.join(ROOT, "tests/config/data/*.conf")))] if os.access(p, os.R_OK)]
     if not paths:
         raise Skip("no stock redis.conf on this machine")
@@ -54,8 +52,7 @@ def stock_files_load(options):
         print(f"  {path}", flush=True)
 
 
-@case
-def file_and_command_line(options):
+def test_file_and_command_line(options):
     server = with_file(options, 'maxclients 100\ntimeout 5\nrequirepass "a \\x41\\"b"\nappendfsync no\n', timeout="7", loglevel="warning")
     server.start()
     with server.client() as client:
@@ -66,8 +63,7 @@ def file_and_command_line(options):
         equal(client("CONFIG", "GET", "appendfsync"), [b"appendfsync", b"no"])
 
 
-@case
-def includes(options):
+def test_includes(options):
     directory = temporary_directory()
     for name, text in {"a.conf": "timeout 11\n", "b.conf": "maxclients 123\n"}.items():
         with open(os.path.join(directory, name), "w") as file:
@@ -77,8 +73,7 @@ def includes(options):
     equal(server.call("CONFIG", "GET", "maxclients"), [b"maxclients", b"123"])
 
 
-@case
-def configuration_from_standard_input(options):
+def test_configuration_from_standard_input(options):
     directory = temporary_directory()
     server = Server(options.server, directory=directory)
     process = subprocess.Popen(
@@ -93,8 +88,7 @@ def configuration_from_standard_input(options):
     equal(server.call("CONFIG", "GET", "timeout"), [b"timeout", b"9"])
 
 
-@case
-def faults_stop_the_start(options):
+def test_faults_stop_the_start(options):
     for text, line, reason in (
         ("port 1\nnosuchoption yes\n", 2, "Bad directive or wrong number of arguments"),
         ("# fine\n\ntimeout\n", 3, "wrong number of arguments"),
@@ -121,8 +115,7 @@ def faults_stop_the_start(options):
     contains(done.stdout, "can't open config file '/nosuch/file.conf': No such file or directory")
 
 
-@case
-def version_and_help(options):
+def test_version_and_help(options):
     output = subprocess.run([options.server, "--version"], stdout=subprocess.PIPE, text=True, timeout=60, check=True).stdout
     contains(output, "v=")
     done = subprocess.run([options.server, "--help"], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=60)
@@ -130,8 +123,7 @@ def version_and_help(options):
     contains(done.stdout, "  --metrics-port <0 to 65535>\n      HTTP port for /metrics")
 
 
-@case
-def the_log_has_the_lines_people_wait_for(options):
+def test_the_log_has_the_lines_people_wait_for(options):
     server = Server(options.server, unixsocket="s", save="900 1").start()
     server.call("SET", "k", "v")
     equal(server.terminate(), 0)
@@ -146,8 +138,7 @@ def the_log_has_the_lines_people_wait_for(options):
         at = log.index(words, at) + len(words)
 
 
-@case
-def port_in_use(options):
+def test_port_in_use(options):
     first = Server(options.server).start()
     second = Server(options.server, port=first.port).launch()
     assert second.wait(60) != 0
@@ -155,8 +146,7 @@ def port_in_use(options):
     equal(first.call("PING"), b"PONG")
 
 
-@case
-def a_failed_start_leaves_the_pid_file_alone(options):
+def test_a_failed_start_leaves_the_pid_file_alone(options):
     directory = temporary_directory()
     first = Server(options.server, directory=directory, pidfile="my.pid").start()
     second = Server(options.server, directory=directory, port=first.port, pidfile="my.pid").launch()
@@ -165,8 +155,7 @@ def a_failed_start_leaves_the_pid_file_alone(options):
         equal(int(file.read()), first.pid)
 
 
-@case
-def changes_that_cannot_be_made_real_are_taken_back(options):
+def test_changes_that_cannot_be_made_real_are_taken_back(options):
     first, second = Server(options.server).start(), Server(options.server).start()
     with first.client() as client:
         for name, value, before in (("port", second.port, str(first.port)), ("bind", "203.0.113.1", "127.0.0.1")):
@@ -175,8 +164,7 @@ def changes_that_cannot_be_made_real_are_taken_back(options):
             equal(first.call("PING"), b"PONG")
 
 
-@case
-def shutdown_options_of_signals(options):
+def test_shutdown_options_of_signals(options):
     server = Server(options.server, save="900 1", shutdown_on_sigterm="nosave").start()
     server.call("SET", "k", "v")
     equal(server.terminate(), 0)
@@ -192,8 +180,7 @@ def shutdown_options_of_signals(options):
     assert os.path.exists(server.path("dump.rdb"))
 
 
-@case
-def a_shutdown_that_waits_tells_how_long(options):
+def test_a_shutdown_that_waits_tells_how_long(options):
     primary = Server(options.server, shutdown_timeout=60, repl_diskless_sync_delay=0).start()
     replica = Server(options.server, replicaof=["127.0.0.1", primary.port]).start()
     eventually(lambda: replica.info("replication")["master_link_status"] == "up", 60, "link up")
@@ -206,8 +193,7 @@ def a_shutdown_that_waits_tells_how_long(options):
     equal(primary.wait(), 0)
 
 
-@case
-def choice_of_the_oom_killer(options):
+def test_choice_of_the_oom_killer(options):
     """oom_score_adj follows the options and the role, as with Redis; what the kernel refuses is taken back."""
     servers = [Server(binary).start() for binary in (options.server, options.reference)]
 
@@ -240,8 +226,7 @@ def choice_of_the_oom_killer(options):
     equal(both("CONFIG", "SET", "oom-score-adj", "no"), started + 200)
 
 
-@case
-def huge_pages_are_off_unless_wanted(options):
+def test_huge_pages_are_off_unless_wanted(options):
     def allowed(server):
         with open(f"/proc/{server.pid}/status") as file:
             found = [line.split()[1] for line in file if line.startswith("THP_enabled:")]
@@ -253,8 +238,7 @@ def huge_pages_are_off_unless_wanted(options):
     equal(allowed(Server(options.server, disable_thp="no").start()), "1")
 
 
-@case
-def two_nodes_never_share_a_nodes_file(options):
+def test_two_nodes_never_share_a_nodes_file(options):
     first = Server(options.server, cluster_enabled="yes").start()
     second = Server(options.server, directory=first.directory, cluster_enabled="yes").launch()
     assert second.wait(60) != 0
@@ -262,8 +246,7 @@ def two_nodes_never_share_a_nodes_file(options):
     equal(first.call("PING"), b"PONG")
 
 
-@case
-def set_is_all_or_nothing(options):
+def test_set_is_all_or_nothing(options):
     server = Server(options.server).start()
     with server.client() as client:
         equal(client("CONFIG", "SET", "timeout", 5, "maxclients", 200), b"OK")
@@ -272,8 +255,7 @@ def set_is_all_or_nothing(options):
             equal(client("CONFIG", "GET", "timeout"), [b"timeout", b"5"])
 
 
-@case
-def rewrite_keeps_comments_and_order(options):
+def test_rewrite_keeps_comments_and_order(options):
     text = (
         "# This is my server.\n\ntimeout 5\n\n# How many may come\nmaxclients 100\n  # indented\nappendfsync no\n"
         "client-output-buffer-limit replica 128mb 32mb 30\n# the end\n"
@@ -316,15 +298,13 @@ def rewrite_keeps_comments_and_order(options):
             equal(file.read(), again, "a second rewrite changes nothing")
 
 
-@case
-def rewrite_without_a_file(options):
+def test_rewrite_without_a_file(options):
     server = Server(options.server).start()
     with server.client() as client:
         equal(client("CONFIG", "REWRITE"), b"ERR The server is running without a config file")
 
 
-@case
-def log_file_and_pid_file(options):
+def test_log_file_and_pid_file(options):
     directory = temporary_directory()
     server = Server(options.server, directory=directory, enable_protected_configs="yes", logfile=os.path.join(directory, "my.log"),
                     pidfile=os.path.join(directory, "my.pid")).start()  # fmt: skip
@@ -341,8 +321,7 @@ def log_file_and_pid_file(options):
     assert not os.path.exists(os.path.join(directory, "my.pid")), "the pid file is left behind"
 
 
-@case
-def options_of_newer_servers_can_be_set_and_rewritten(options):
+def test_options_of_newer_servers_can_be_set_and_rewritten(options):
     wanted = {"availability-zone": "eu west", "hide-user-data-from-log": "yes", "dual-channel-replication-enabled": "yes",
               "slowlog-entry-max-argc": "64", "rdb-version-check": "relaxed", "rdma-bind": "192.0.2.1 192.0.2.2"}  # fmt: skip
     server = with_file(options, "availability-zone old\nlookahead 8\nunixsocketgroup wheel\n").start()
@@ -362,18 +341,15 @@ def options_of_newer_servers_can_be_set_and_rewritten(options):
     contains(server.log(), "without effect in this version: lookahead")
 
 
-@case
-def invalid_values_of_newer_servers_options_do_not_stop_the_start(options):
+def test_invalid_values_of_newer_servers_options_do_not_stop_the_start(options):
     server = with_file(options, "cluster-blacklist-ttl -1\nhide-user-data-from-log true\navailability-zone us east\n").start()
     contains(server.log(), "Ignored, because the value is invalid: cluster-blacklist-ttl, hide-user-data-from-log, availability-zone")
     equal(server.call("CONFIG", "GET", "cluster-blacklist-ttl"), [b"cluster-blacklist-ttl", b"60"])
 
 
-@case
-def every_option_of_a_newer_server_is_known(options):
-    binaries = [os.environ[name] for name in ("TESSERA_REDIS_8", "TESSERA_VALKEY") if name in os.environ]
-    if not binaries:
-        raise Skip("TESSERA_REDIS_8 and TESSERA_VALKEY name no server")
+@pytest.mark.extended
+def test_every_option_of_a_newer_server_is_known(options):
+    binaries = newer_servers()
     with Server(options.server).start().client() as ours:
         for binary in binaries:
             with Server(binary).start().client(protocol=3) as theirs:
@@ -383,8 +359,7 @@ def every_option_of_a_newer_server_is_known(options):
                         equal(ours("CONFIG", "SET", name, value), b"OK", name.decode())
 
 
-@case
-def a_value_cannot_add_lines_to_the_rewritten_file(options):
+def test_a_value_cannot_add_lines_to_the_rewritten_file(options):
     server = with_file(options, "").start()
     with server.client() as client:
         client.ok("CONFIG", "SET", "metrics-bind", "127.0.0.1\nrequirepass one")
@@ -398,8 +373,7 @@ def a_value_cannot_add_lines_to_the_rewritten_file(options):
         equal(client("ROLE")[1], b"\nrequirepass")
 
 
-@case
-def scripting_commands_can_be_renamed_and_removed(options):
+def test_scripting_commands_can_be_renamed_and_removed(options):
     server = with_file(options, 'rename-command EVAL ""\nrename-command SCRIPT code\nrename-command FCALL ""\n').start()
     with server.client() as client:
         for command in (["EVAL", "return 1", 0], ["SCRIPT", "FLUSH"], ["FCALL", "f", 0]):
@@ -412,8 +386,7 @@ def environment(**variables):
     return ["env", *(f"TESSERA_{name}={value}" for name, value in variables.items())]
 
 
-@case
-def the_server_reads_its_variables_itself(options):
+def test_the_server_reads_its_variables_itself(options):
     password = 'two "lines"\n\\'
     server = with_file(options, "", prefix=environment(PASSWORD=password, USER="node", PORT="tcp://192.0.2.1:6379")).start()
     with server.client() as client:
@@ -428,8 +401,7 @@ def the_server_reads_its_variables_itself(options):
         equal(client("AUTH", "other"), b"OK", "the file comes later")
 
 
-@case
-def variables_choose_the_port_and_the_certificates(options):
+def test_variables_choose_the_port_and_the_certificates(options):
     authority, port = Authority(), free_port()
     pair = authority.issue("tls")
     for variables, tls in (({}, None), ({"CERTIFICATES": authority.directory}, authority.client(pair))):
@@ -441,7 +413,3 @@ def variables_choose_the_port_and_the_certificates(options):
             equal(client("CONFIG", "GET", "port")[1], b"0" if tls else str(port).encode())
             equal(client("CONFIG", "GET", "tls-replication")[1], b"yes" if tls else b"no")
         server.terminate()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,16 +1,13 @@
-#!/usr/bin/env python3
 """No setting is dropped, overwritten or without effect silently, and the status shows what endangers a failover."""
 
 import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.cluster_tool import tool
 from support.group import Group
 from support.http import get
 from support.ports import free_port
 from support.process import Server, run, temporary_directory
-from support.scenario import ROOT, case, contains, equal, main
+from support.scenario import ROOT, contains, equal
 from support.shaped_cluster import ShapedCluster
 from support.wait import eventually
 
@@ -32,8 +29,7 @@ def status_of(options, server):
     return tool(options.server, "status", server.address, "--timeout", 60)
 
 
-@case
-def lists_of_nodes_add_up_within_a_file(options):
+def test_lists_of_nodes_add_up_within_a_file(options):
     for name in ("failover-group-members", "cluster-seeds"):
         lines = f"{name} a\n{name} b:7000 a\n{name} c\n"
         equal(value_of(options, name, lines), "a b:7000 c")
@@ -50,8 +46,7 @@ def lists_of_nodes_add_up_within_a_file(options):
     contains(server.log(), f"cluster-seeds in {path} replaces the list in")
 
 
-@case
-def lines_that_are_overwritten_or_dropped(options):
+def test_lines_that_are_overwritten_or_dropped(options):
     text = "hz 20\nhz 30\nsave 10 1\nsave 20 2\ninclude /nonexistent/*.conf\ngopher-enabled yes\nhide-user-data-from-log true\ndatabases 32\n"
     server = Server(options.server, config_file=file_with(text), cluster_enabled="yes").start()
     warnings = [line.partition("Configuration: ")[2] for line in server.log().splitlines() if "Configuration: " in line]
@@ -66,8 +61,7 @@ def lines_that_are_overwritten_or_dropped(options):
     equal(value_of(options, "bind", "bind 127.0.0.1 -::1 # only local clients"), "127.0.0.1 -::1")
 
 
-@case
-def options_without_their_prerequisites(options):
+def test_options_without_their_prerequisites(options):
     metrics = free_port()
     server = Server(
         options.server, metrics_port=metrics, failover_group_members=["a", "b", "c"], cluster_shards=3,
@@ -88,8 +82,7 @@ def options_without_their_prerequisites(options):
     equal(stock.info("server")["config_warnings"], "")
 
 
-@case
-def addresses_with_bad_ports(options):
+def test_addresses_with_bad_ports(options):
     seeds = ["a.invalid:70000", "a.invalid:63x9", "a.invalid:7000@0", "good.invalid:7000@17000"]
     server = Server(options.server, cluster_enabled="yes", cluster_seeds=seeds, replica_announce_ip="10.0.0.1:6379", replica_priority=0).start()
     for text in (server.log(), server.info("server")["config_warnings"]):
@@ -98,8 +91,7 @@ def addresses_with_bad_ports(options):
         assert "has good.invalid" not in text
 
 
-@case
-def secrets_as_editors_save_them(options):
+def test_secrets_as_editors_save_them(options):
     def start(**variables):
         return Server(options.server, prefix=["env", *map("=".join, variables.items())]).start()
 
@@ -117,8 +109,7 @@ def secrets_as_editors_save_them(options):
     eventually(lambda: all(len(cluster.nodes(node)) == 2 for node in cluster.servers), 20, "the nodes admit each other")
 
 
-@case
-def the_status_warns_if_one_failure_would_stop_failover(options):
+def test_the_status_warns_if_one_failure_would_stop_failover(options):
     with Group(options.server, size=2, cluster_node_timeout=15_000) as group:
         contains(status_of(options, group.primary()), "no replica can be elected: 1 of 2 voters would remain")
     with Group(options.server, cluster_node_timeout=15_000) as group:
@@ -139,8 +130,7 @@ def the_status_warns_if_one_failure_would_stop_failover(options):
     eventually(lambda: all("Healthy" in get(port, "/status")[1] for port in ports), 60, interval_s=0.5)
 
 
-@case
-def a_member_that_differs_is_named_with_the_cause(options):
+def test_a_member_that_differs_is_named_with_the_cause(options):
     for own, cause in (
         ({"failover-group": "other"}, "has another failover-group name or another password"),
         ({"requirepass": "other"}, "has another failover-group name or another password"),
@@ -155,7 +145,3 @@ def a_member_that_differs_is_named_with_the_cause(options):
             eventually(lambda: cause in get(ports[2], "/readyz")[1], 20, "the odd member reports it too")
         for node in group.nodes:
             node.kill()
-
-
-if __name__ == "__main__":
-    main()

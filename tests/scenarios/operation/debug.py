@@ -1,15 +1,12 @@
-#!/usr/bin/env python3
 """DEBUG and the hidden options that tests of others use: what they promise happens, and ends when they are set back."""
 
 import os
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.cluster import info_of, node_id, nodes_seen_by
 from support.process import Server
 from support.resp import Error
-from support.scenario import case, contains, equal, main
+from support.scenario import contains, equal
 from support.wait import eventually
 
 
@@ -24,8 +21,7 @@ def pair(options, **more):
     return first, second
 
 
-@case
-def messages_of_a_type_are_lost(options):
+def test_messages_of_a_type_are_lost(options):
     first, second = pair(options, cluster_node_timeout=1000)
     other = node_id(second)
     with first.client() as listener:
@@ -46,8 +42,7 @@ def messages_of_a_type_are_lost(options):
     eventually(lambda: "fail?" not in nodes_seen_by(first)[other].flags, 60, "it is heard again")
 
 
-@case
-def links_break(options):
+def test_links_break(options):
     first, second = pair(options)
     other = node_id(second)
 
@@ -70,8 +65,7 @@ def links_break(options):
         equal(client("DEBUG", "CLUSTERLINK", "KILL", "to", "x"), b"ERR Unknown node x")
 
 
-@case
-def pings_as_often_as_wanted(options):
+def test_pings_as_often_as_wanted(options):
     first, _ = pair(options)
     sent = lambda: int(info_of(first)["cluster_stats_messages_ping_sent"])  # noqa: E731
     first.call("CONFIG", "SET", "cluster-ping-interval", 100)
@@ -81,8 +75,7 @@ def pings_as_often_as_wanted(options):
     assert time.monotonic() - began < 15
 
 
-@case
-def what_is_done_from_time_to_time_stops(options):
+def test_what_is_done_from_time_to_time_stops(options):
     server = Server(options.server, enable_debug_command="yes").start()
     server.call("DEBUG", "PAUSE-CRON", 1)
     server.call("SET", "k", "v", "PX", 1)
@@ -94,8 +87,7 @@ def what_is_done_from_time_to_time_stops(options):
     equal(server.terminate(), 0, "a paused server can be ended")
 
 
-@case
-def wrong_checksums_count_or_not(options):
+def test_wrong_checksums_count_or_not(options):
     server = Server(options.server, enable_debug_command="yes").start()
     server.call("SET", "k", "v")
     server.call("SAVE")
@@ -111,8 +103,7 @@ def wrong_checksums_count_or_not(options):
         equal(client("GET", "k"), b"v")
 
 
-@case
-def output_buffers_stay_or_go(options):
+def test_output_buffers_stay_or_go(options):
     server = Server(options.server, enable_debug_command="yes").start()
     with server.client() as idle, server.client() as client:
         idle.ok("CLIENT", "SETNAME", "idle")
@@ -129,13 +120,8 @@ def output_buffers_stay_or_go(options):
         eventually(lambda: kept() == 0, 60, "the buffer of an idle client is given back")
 
 
-@case
-def only_when_allowed(options):
+def test_only_when_allowed(options):
     server = Server(options.server).start()
     with server.client() as client:
         for words in (("PAUSE-CRON", 1), ("SET-SKIP-CHECKSUM-VALIDATION", 1), ("DROP-CLUSTER-PACKET-FILTER", 1)):
             contains(client("DEBUG", *words), b"DEBUG command not allowed")
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Environment variables: Tessera's own, and those of other images, which count only in the container image.
 
 These cases need no container, because TESSERA_IN_IMAGE=yes is all that tells the server. other_images.py has the others.
@@ -7,13 +6,11 @@ These cases need no container, because TESSERA_IN_IMAGE=yes is all that tells th
 import os
 import re
 import shutil
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.certificates import Authority
 from support.ports import free_port
 from support.process import Server, StartFailed, run, temporary_directory
-from support.scenario import ROOT, Skip, case, contains, equal, main
+from support.scenario import ROOT, Skip, contains, equal
 from support.wait import eventually
 
 
@@ -53,8 +50,7 @@ def require_password(server, password):
         equal(client("AUTH", password), b"OK")
 
 
-@case
-def every_password_variable_closes_the_server(options):
+def test_every_password_variable_closes_the_server(options):
     for name in ("REDIS_PASSWORD", "VALKEY_PASSWORD", "TESSERA_PASSWORD"):
         for variables in ({name: 'se"cret 1'}, {f"{name}_FILE": file_with('se"cret 1\r\n')}):
             server = start(options, variables)
@@ -67,8 +63,7 @@ def every_password_variable_closes_the_server(options):
         contains(server.log(), f"{name} sets requirepass, appendonly yes")
 
 
-@case
-def a_host_ignores_the_variables_of_other_images(options):
+def test_a_host_ignores_the_variables_of_other_images(options):
     variables = {"REDIS_PASSWORD": "for-clients", "REDIS_NODES": "a b", "REDIS_ARGS": "--banana", "VALKEY_EXTRA_FLAGS": "--banana"}
     server = start(options, {**variables, "TESSERA_IN_IMAGE": ""})
     equal(server.call("SET", "k", "v"), b"OK")
@@ -80,8 +75,7 @@ def a_host_ignores_the_variables_of_other_images(options):
     contains(refusal(options, {"TESSERA_IN_IMAGE": "", "TESSERA_PASSWORD_FILE": "/nowhere"}), "cannot read /nowhere")
 
 
-@case
-def it_never_starts_open_with_a_password_variable(options):
+def test_it_never_starts_open_with_a_password_variable(options):
     nopass = "default on nopass ~* &* +@all"
     for variables, arguments, reason in (
         ({"REDIS_PASSWORD": "secret"}, {"requirepass": ""}, "command line sets an empty requirepass"),
@@ -104,23 +98,20 @@ def it_never_starts_open_with_a_password_variable(options):
     contains(start(options, {"REDIS_PASS": "secret"}).log(), "REDIS_PASS does not set the password of this server")
 
 
-@case
-def the_join_secret_can_come_from_a_file(options):
+def test_the_join_secret_can_come_from_a_file(options):
     server = start(options, {"TESSERA_JOIN_SECRET_FILE": file_with("open sesame\n")})
     equal(server.call("CONFIG", "GET", "cluster-join-secret")[1], b"open sesame")
     for path in ("/nowhere", file_with("\n")):
         contains(refusal(options, {"TESSERA_JOIN_SECRET_FILE": path}), "cannot read a secret from")
 
 
-@case
-def an_unreadable_file_of_arguments_is_fatal(options):
+def test_an_unreadable_file_of_arguments_is_fatal(options):
     for name in ("REDIS_ARGS_FILE", "REDIS_EXTRA_FLAGS_FILE", "VALKEY_EXTRA_FLAGS_FILE"):
         contains(refusal(options, {name: "/nowhere"}), f"{name} is set, but the server cannot read /nowhere")
         equal(value_of(options, "port", {name: file_with("\n")}), "6379")
 
 
-@case
-def the_entrypoint_passes_on_no_empty_password(options):
+def test_the_entrypoint_passes_on_no_empty_password(options):
     if run(["sh", "-c", "setpriv --reuid=redis --regid=redis --clear-groups id -un 2>&1"], check=False) != "redis\n":
         raise Skip("it needs root, setpriv and the user redis")
     directory = temporary_directory()  # the entrypoint gives it to the user redis
@@ -135,8 +126,7 @@ def the_entrypoint_passes_on_no_empty_password(options):
         equal(re.findall("(?m)^REDIS_.*", output), [expected.format(secret)])
 
 
-@case
-def explicit_settings_win(options):
+def test_explicit_settings_win(options):
     server = start(options, {"REDIS_PASSWORD": "variable", "REDIS_AOF_ENABLED": "yes"}, requirepass="argument")
     require_password(server, "argument")
     contains(server.log(), "REDIS_PASSWORD does not set requirepass: command line overrides it")
@@ -158,22 +148,19 @@ def explicit_settings_win(options):
     equal(value_of(options, "port", {"REDIS_ARGS": "--user a on --port 2"}, "--user", "a", "on", "--port", 2), "2")
 
 
-@case
-def quoted_arguments_may_be_on_the_command_line_too(options):
+def test_quoted_arguments_may_be_on_the_command_line_too(options):
     for name in ("REDIS_ARGS", "VALKEY_EXTRA_FLAGS"):
         equal(value_of(options, "requirepass", {name: '--requirepass "a b"'}, "--requirepass", "a b", "--port", 2), "a b")
     equal(value_of(options, "requirepass", {"REDIS_ARGS": '--requirepass "a"'}), '"a"')
 
 
-@case
-def valkeys_flags_win_although_the_command_line_has_them(options):
+def test_valkeys_flags_win_although_the_command_line_has_them(options):
     for flags in ("--maxmemory 10mb", "--user a on --maxmemory 10mb"):
         equal(value_of(options, "maxmemory", {"VALKEY_EXTRA_FLAGS": flags}, *flags.split(), "--maxmemory", "20mb"), str(10 << 20))
     equal(value_of(options, "save", {"VALKEY_EXTRA_FLAGS": "--save 60 1"}, "--save", 60, 1), "60 1")
 
 
-@case
-def variables_set_their_options(options):
+def test_variables_set_their_options(options):
     operator = {"SETUP_MODE": "standalone"}
     tls = {"REDIS_TLS_ENABLED": "true"}
     replica = {"VALKEY_REPLICATION_MODE": "replica", "VALKEY_PRIMARY_HOST": "primary", "VALKEY_PASSWORD": "own"}
@@ -200,8 +187,7 @@ def variables_set_their_options(options):
             equal(value_of(options, option, variables), value, f"{option} with {variables}")
 
 
-@case
-def commands_are_disabled(options):
+def test_commands_are_disabled(options):
     server = start(options, {"REDIS_DISABLE_COMMANDS": "FLUSHDB,GRAPH.QUERY, flushall,KEYS,FLUSHDB"}, rename_command=["KEYS", "NAMES"])
     with server.client() as client:
         for command in ("FLUSHDB", "FLUSHALL"):
@@ -211,8 +197,7 @@ def commands_are_disabled(options):
     contains(refusal(options, {}, rename_command=["GRAPH.QUERY", "X"]), "No such command")
 
 
-@case
-def bad_and_ignored_variables_are_named(options):
+def test_bad_and_ignored_variables_are_named(options):
     ignored = {
         "REDISEARCH_ARGS": "x", "REDIS_SENTINEL_HOST": "x", "REDIS_MASTER_HOST": "x", "REDIS_AOF_ENABLED": "maybe",
         "REDIS_PORT_NUMBER": "x", "REDIS_DATA_DIR": "./on/the/host", "REDIS_CLUSTER_CREATOR": "yes", "VALKEY_IO_THREADS": "2",
@@ -228,8 +213,7 @@ def bad_and_ignored_variables_are_named(options):
         contains(refusal(options, variables), message)
 
 
-@case
-def config_rewrite_does_not_copy_variables(options):
+def test_config_rewrite_does_not_copy_variables(options):
     file = file_with("timeout 5\n")
     server = start(options, {"REDIS_PASSWORD": "secret", "REDIS_ARGS": "--maxclients 77"}, config_file=file)
     with server.client() as client:
@@ -239,8 +223,7 @@ def config_rewrite_does_not_copy_variables(options):
         equal(re.findall("secret|maxclients", rewritten.read()), [])
 
 
-@case
-def an_rdb_file_is_loaded_when_a_variable_turns_the_aof_on(options):
+def test_an_rdb_file_is_loaded_when_a_variable_turns_the_aof_on(options):
     """An older image ignored the variable, and so it left only an RDB file."""
     old = Server(options.server).start()
     old.call("SET", "old", "v")
@@ -255,8 +238,7 @@ def an_rdb_file_is_loaded_when_a_variable_turns_the_aof_on(options):
     equal(server.start().call("EXISTS", "old", "new"), 2)
 
 
-@case
-def an_rdb_file_that_is_newer_than_the_aof_is_kept(options):
+def test_an_rdb_file_that_is_newer_than_the_aof_is_kept(options):
     def write(server, value):
         server.call("SET", "k", value)
         server.call("SAVE")
@@ -294,8 +276,7 @@ def an_rdb_file_that_is_newer_than_the_aof_is_kept(options):
     equal(backups(), [], "an older RDB file needs no backup")
 
 
-@case
-def the_creator_joins_nodes_over_tls(options):
+def test_the_creator_joins_nodes_over_tls(options):
     authority = Authority()
     certificate, key = authority.issue("node")
     ports = [free_port() for _ in range(3)]
@@ -311,8 +292,7 @@ def the_creator_joins_nodes_over_tls(options):
     equal([run([*cli, "set", name, "v"]) for name in "abc"], ["OK\n"] * 3)
 
 
-@case
-def the_guide_lists_every_variable(options):
+def test_the_guide_lists_every_variable(options):
     with open(os.path.join(ROOT, "server/config/variable_table.cc")) as table:
         names = re.findall(r'\.(?:name|alias) = "([^"]+)"', table.read())
     text = ""
@@ -321,7 +301,3 @@ def the_guide_lists_every_variable(options):
             text += guide.read()
     assert len(names) > 50
     equal([name for name in names if f"`{name.replace('*', 'REDIS')}`" not in text], [])
-
-
-if __name__ == "__main__":
-    main()

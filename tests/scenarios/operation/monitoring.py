@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """What monitoring sees: the page for Prometheus, the probes, Debian's redis_exporter pointed at the server, the queries of
 well-known dashboards, lines of the log as JSON; and that nothing sent to the HTTP port disturbs the server."""
 
@@ -10,15 +9,15 @@ import shutil
 import signal
 import socket
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.cluster import Cluster, info_of, redis_cli
 from support.http import get, metrics, parse_metrics, value
 from support.ports import free_port
 from support.process import Server
 from support.resp import encode
-from support.scenario import Skip, case, contains, equal, main
+from support.scenario import Skip, contains, equal
 from support.wait import eventually
 
 EXPORTER = shutil.which("prometheus-redis-exporter") or shutil.which("redis_exporter")
@@ -116,8 +115,7 @@ def use(server):
         client("NOSUCH")
 
 
-@case
-def page_and_probes(options):
+def test_page_and_probes(options):
     server = monitored(options.server, maxmemory="100mb").start()
     use(server)
     samples = metrics(server.http)
@@ -152,8 +150,7 @@ def page_and_probes(options):
         pass
 
 
-@case
-def dashboards(options):
+def test_dashboards(options):
     primary = monitored(options.server, maxmemory="100mb", repl_diskless_sync_delay=0).start()
     use(primary)
     replica = monitored(options.server, replicaof=["127.0.0.1", primary.port]).start()
@@ -193,8 +190,8 @@ def exported(server):
         process.wait()
 
 
-@case
-def exporter(options):
+@pytest.mark.extended
+def test_exporter(options):
     if EXPORTER is None:
         raise Skip("no prometheus-redis-exporter on this machine (apt install prometheus-redis-exporter)")
     for mode in ("no", "yes"):
@@ -216,8 +213,7 @@ def exporter(options):
         equal(sorted(found[server] - own), [], "names the exporter finds here and the page does not have")
 
 
-@case
-def ready_means_loaded(options):
+def test_ready_means_loaded(options):
     server = monitored(options.server, appendonly="yes").start()
     with server.client(timeout_s=60) as client:
         for first in range(0, 300_000, 5000):
@@ -240,8 +236,7 @@ def ready_means_loaded(options):
     equal(set(seen[:-1]), {(503, "loading the dataset\n")})
 
 
-@case
-def ready_means_synchronised(options):
+def test_ready_means_synchronised(options):
     primary = Server(options.server, repl_diskless_sync_delay=0)
     replica = monitored(options.server, replicaof=["127.0.0.1", primary.port]).start()
     equal(get(replica.http, "/readyz"), (503, f"not synchronised with the primary 127.0.0.1:{primary.port}\n"))
@@ -254,8 +249,7 @@ def ready_means_synchronised(options):
     equal(get(replica.http, "/readyz")[0], 200)
 
 
-@case
-def ready_means_slots_served(options):
+def test_ready_means_slots_served(options):
     cluster = Cluster(options.server, nodes=3, node_timeout_ms=6000, appendonly="no")
     for server in cluster.servers:
         server.http = free_port()
@@ -273,8 +267,7 @@ def ready_means_slots_served(options):
         equal(get(server.http, "/healthz")[0], 200)
 
 
-@case
-def not_ready_while_shutting_down(options):
+def test_not_ready_while_shutting_down(options):
     primary = monitored(options.server, repl_diskless_sync_delay=0, shutdown_timeout=60).start()
     replica = Server(options.server, replicaof=["127.0.0.1", primary.port]).start()
     eventually(lambda: replica.info("replication")["master_link_status"] == "up", 60, "the replica is synchronised")
@@ -286,8 +279,7 @@ def not_ready_while_shutting_down(options):
     equal(primary.wait(90), 0)
 
 
-@case
-def bad_http(options):
+def test_bad_http(options):
     server = monitored(options.server).start()
     chance = random.Random(5)
     good = b"GET /metrics HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\n\r\n"
@@ -338,8 +330,7 @@ def bad_http(options):
         connection.close()
 
 
-@case
-def log_formats(options):
+def test_log_formats(options):
     server = Server(options.server, log_format="json").start()
     server.call("CONFIG", "SET", "loglevel", "debug")
     lines = [json.loads(line) for line in server.log().splitlines()]
@@ -353,7 +344,3 @@ def log_formats(options):
     equal(server.terminate(), 0)
     last_words = next(line for line in server.log().splitlines() if "bye bye" in line)
     assert re.fullmatch(rf'pid={server.pid} role=primary timestamp="[^"]+" level=warning message="[^"]+"', last_words), last_words
-
-
-if __name__ == "__main__":
-    main()

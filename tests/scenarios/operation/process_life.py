@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """How the process starts and ends, among service managers and scripts: reports of crashes, systemd's notifications, servers in the
 background, pid files, the image's health check."""
 
@@ -8,12 +7,10 @@ import re
 import signal
 import socket
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.process import Server, run, temporary_directory
 from support.resp import Error
-from support.scenario import ROOT, case, contains, equal, main
+from support.scenario import ROOT, contains, equal
 from support.wait import eventually
 
 HEALTH = os.path.join(ROOT, "conf/tessera-health")
@@ -35,8 +32,7 @@ def crash(server, *command):
     return server.wait()
 
 
-@case
-def a_signal_leaves_a_report(options):
+def test_a_signal_leaves_a_report(options):
     for number in (signal.SIGSEGV, signal.SIGABRT, signal.SIGBUS, signal.SIGFPE, signal.SIGILL):
         server = Server(options.server, logfile="the.log", pidfile="my.pid").start()
         server.call("CONFIG", "SET", "maxmemory-policy", "noeviction")
@@ -51,8 +47,7 @@ def a_signal_leaves_a_report(options):
         equal(os.path.exists(server.path("my.pid")), False, "the pid file names nobody")
 
 
-@case
-def faults_of_its_own_leave_a_report(options):
+def test_faults_of_its_own_leave_a_report(options):
     for command, number, parts in (
         ("SEGFAULT", signal.SIGSEGV, []),
         ("PANIC", signal.SIGABRT, []),
@@ -64,8 +59,7 @@ def faults_of_its_own_leave_a_report(options):
             contains(report_of(server), part, command)
 
 
-@case
-def the_report_keeps_to_the_log_format(options):
+def test_the_report_keeps_to_the_log_format(options):
     server = Server(options.server, log_format="json").start()
     server.signal(signal.SIGSEGV)
     server.wait()
@@ -73,8 +67,7 @@ def the_report_keeps_to_the_log_format(options):
     contains(messages, "------ INFO OUTPUT ------")
 
 
-@case
-def no_report_when_it_is_not_wanted(options):
+def test_no_report_when_it_is_not_wanted(options):
     server = Server(options.server, crash_log_enabled="no").start()
     server.signal(signal.SIGSEGV)
     equal(server.wait(), -signal.SIGSEGV)
@@ -118,8 +111,7 @@ def asks_for_time(lines):
     return any(int(line.removeprefix("EXTEND_TIMEOUT_USEC=")) >= 10_000_000 for line in lines if line.startswith("EXTEND"))
 
 
-@case
-def systemd_hears_when_the_data_are_loaded_and_that_the_end_begins(options):
+def test_systemd_hears_when_the_data_are_loaded_and_that_the_end_begins(options):
     manager = Manager()
     server = Server(options.server, prefix=["env", f"NOTIFY_SOCKET={manager.path}"], supervised="systemd",
                     enable_debug_command="yes", appendonly="yes", save="3600 1").start()  # fmt: skip
@@ -140,8 +132,7 @@ def systemd_hears_when_the_data_are_loaded_and_that_the_end_begins(options):
     equal(asks_for_time(before), True, "loading may take its time")
 
 
-@case
-def systemd_does_not_end_whose_shutdown_was_called_off(options):
+def test_systemd_does_not_end_whose_shutdown_was_called_off(options):
     manager = Manager()
     server = Server(options.server, prefix=["env", f"NOTIFY_SOCKET={manager.path}"], supervised="systemd",
                     repl_diskless_sync_delay=0).start()  # fmt: skip
@@ -158,8 +149,7 @@ def systemd_does_not_end_whose_shutdown_was_called_off(options):
     equal("STOPPING=1" in manager.rest(), False)
 
 
-@case
-def a_server_in_the_background_starts_or_fails(options):
+def test_a_server_in_the_background_starts_or_fails(options):
     server = Server(options.server, daemonize="yes", pidfile="my.pid").launch()
     equal(server.wait(), 0, "the command ends when the server is there")
     with open(server.path("my.pid")) as file:
@@ -182,8 +172,7 @@ def a_server_in_the_background_starts_or_fails(options):
             os.kill(pid, signal.SIGKILL)
 
 
-@case
-def pid_file_and_socket_are_removed_by_their_owner(options):
+def test_pid_file_and_socket_are_removed_by_their_owner(options):
     first = Server(options.server, pidfile="my.pid", unixsocket="my.sock").start()
     second = Server(options.server, directory=first.directory, pidfile="my.pid", unixsocket="my.sock").start()
     equal(first.terminate(), 0)
@@ -194,8 +183,7 @@ def pid_file_and_socket_are_removed_by_their_owner(options):
     equal([name for name in os.listdir(second.directory) if name.startswith("my.")], [])
 
 
-@case
-def a_limit_of_file_sizes_is_a_full_disk(options):
+def test_a_limit_of_file_sizes_is_a_full_disk(options):
     server = Server(options.server, prefix=["prlimit", f"--fsize={1 << 20}"], appendonly="yes").start()
     server.call("SET", "small", "value")
     with server.client() as client:
@@ -204,15 +192,10 @@ def a_limit_of_file_sizes_is_a_full_disk(options):
         equal(client("GET", "small"), b"value")
 
 
-@case
-def a_server_that_hangs_is_unhealthy(options):
+def test_a_server_that_hangs_is_unhealthy(options):
     server = Server(options.server).start()
     environment = {**os.environ, "TESSERA_HOST": "127.0.0.1", "TESSERA_PORT": str(server.port)}
     check = lambda word: subprocess.Popen([HEALTH, word], env=environment, stdout=subprocess.PIPE, text=True)
     equal([check(word).wait(60) for word in ("alive", "ready")], [0, 0])
     server.stop()
     equal([one.wait(60) for one in [check(word) for word in ("alive", "ready", "spare")]], [1, 1, 1], "Docker reserves other codes")
-
-
-if __name__ == "__main__":
-    main()

@@ -1,16 +1,12 @@
-#!/usr/bin/env python3
 """INFO and the log: a client's text cannot forge lines, and fields report what is under way."""
 
-import os
 import re
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.cluster import info_of
 from support.ports import free_port
 from support.process import Server
 from support.resp import encode
-from support.scenario import case, contains, equal, main
+from support.scenario import contains, equal
 from support.wait import eventually
 
 
@@ -18,16 +14,14 @@ def info_lines(client, section="everything"):
     return client.ok("INFO", section).decode().splitlines()
 
 
-@case
-def error_codes_cannot_forge_lines_of_info(options):
+def test_error_codes_cannot_forge_lines_of_info(options):
     with Server(options.server).start().client() as client:
         for text in ("X\r\nrole:slave\r\ny z", "A:B#C d", "V\x0bW x"):
             client("EVAL", "return redis.error_reply(ARGV[1])", 0, text)
         equal(info_lines(client, "errorstats")[1:], ["errorstat_A_B_C:count=1", "errorstat_V_W:count=1", "errorstat_X:count=1"])
 
 
-@case
-def addresses_and_options_cannot_forge_lines_of_info(options):
+def test_addresses_and_options_cannot_forge_lines_of_info(options):
     server = Server(options.server, repl_diskless_sync_delay=600).start()
     with server.client() as client, server.client() as replica:
         replica.ok("REPLCONF", "ip-address", "a,state=online\r\nforged:1", "capa", "eof")
@@ -40,8 +34,7 @@ def addresses_and_options_cannot_forge_lines_of_info(options):
         equal([line for line in info_lines(client) if line.startswith("forged")], [])
 
 
-@case
-def text_cannot_forge_lines_of_the_log(options):
+def test_text_cannot_forge_lines_of_the_log(options):
     server = Server(options.server, enable_debug_command="yes").start()
     server.call("EVAL", "redis.log(redis.LOG_WARNING, ARGV[1])", 0, "one\nforged")
     server.call("DEBUG", "LOG", "two\r\x1b[2Kforged")
@@ -50,8 +43,7 @@ def text_cannot_forge_lines_of_the_log(options):
     equal([line for line in server.log().splitlines() if not re.match(r"\d+:[MS] ", line)], [])
 
 
-@case
-def user_data_can_be_kept_out_of_the_log(options):
+def test_user_data_can_be_kept_out_of_the_log(options):
     for hide in ("no", "yes"):
         server = Server(options.server, appendonly="yes", hide_user_data_from_log=hide).start()
         server.terminate()
@@ -62,8 +54,7 @@ def user_data_can_be_kept_out_of_the_log(options):
         equal("private-key" in server.log(), hide == "no", hide)
 
 
-@case
-def subexpiry_counts_hashes_whose_fields_expire(options):
+def test_subexpiry_counts_hashes_whose_fields_expire(options):
     server = Server(options.server, cluster_enabled="yes").start()
     server.call("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
     eventually(lambda: info_of(server)["cluster_state"] == "ok", 60, "the node serves")
@@ -77,8 +68,7 @@ def subexpiry_counts_hashes_whose_fields_expire(options):
             assert client.info("keyspace")["db0"].endswith(f",subexpiry={count}"), (command, client.info("keyspace"))
 
 
-@case
-def a_paused_replica_reports_what_it_has_read(options):
+def test_a_paused_replica_reports_what_it_has_read(options):
     primary = Server(options.server, repl_diskless_sync_delay=0, repl_ping_replica_period=3600).start()
     replica = Server(options.server, replicaof=["127.0.0.1", primary.port]).start()
     eventually(lambda: "online" in primary.info("replication").get("slave0", ""), 60, "the replica is online")
@@ -94,8 +84,7 @@ def a_paused_replica_reports_what_it_has_read(options):
     eventually(lambda: has_all("slave_repl_offset") and has_all("slave_read_repl_offset"), 30, "the write was applied")
 
 
-@case
-def the_snapshot_for_a_replica_is_a_background_save(options):
+def test_the_snapshot_for_a_replica_is_a_background_save(options):
     for diskless in ("yes", "no"):
         primary = Server(options.server, repl_diskless_sync=diskless, repl_diskless_sync_delay=0, rdb_key_save_delay=1_000_000).start()
         primary.call("MSET", *(word for i in range(600) for word in (i, i)))
@@ -106,7 +95,3 @@ def the_snapshot_for_a_replica_is_a_background_save(options):
         assert int(info["rdb_current_bgsave_time_sec"]) >= 0
         replica.kill()
         primary.kill()
-
-
-if __name__ == "__main__":
-    main()

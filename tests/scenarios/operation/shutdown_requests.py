@@ -1,14 +1,11 @@
-#!/usr/bin/env python3
 """SHUTDOWN and signals that come while an earlier shutdown waits for a replica."""
 
 import os
 import signal
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.cluster import info_of, node_id
 from support.process import Server
-from support.scenario import case, contains, equal, main
+from support.scenario import contains, equal
 from support.wait import eventually
 
 FAILED = b"ERR Errors trying to SHUTDOWN. Check logs."
@@ -36,8 +33,7 @@ def saved(primary):
     return os.path.exists(primary.path("dump.rdb"))
 
 
-@case
-def a_second_shutdown_waits_and_abort_answers_both(options):
+def test_a_second_shutdown_waits_and_abort_answers_both(options):
     primary, replica = primary_with_a_lagging_replica(options)
     clients = [waiting_shutdown(primary) for _ in range(2)]
     primary.call("SHUTDOWN", "ABORT")
@@ -51,8 +47,7 @@ def a_second_shutdown_waits_and_abort_answers_both(options):
     equal(replica.call("GET", "k"), b"w")
 
 
-@case
-def now_ends_the_wait(options):
+def test_now_ends_the_wait(options):
     for arguments, saves in ((["NOW"], True), (["NOW", "NOSAVE"], False)):
         primary, _ = primary_with_a_lagging_replica(options)
         with waiting_shutdown(primary, "SAVE"), primary.client() as second:
@@ -61,8 +56,7 @@ def now_ends_the_wait(options):
         equal(saved(primary), saves)
 
 
-@case
-def a_failed_save_answers_all_and_force_goes_on(options):
+def test_a_failed_save_answers_all_and_force_goes_on(options):
     primary, _ = primary_with_a_lagging_replica(options)
     os.mkdir(primary.path("dump.rdb"))
     with waiting_shutdown(primary, "SAVE") as first, primary.client(timeout_s=10) as second:
@@ -74,8 +68,7 @@ def a_failed_save_answers_all_and_force_goes_on(options):
     contains(primary.log(), "Shutting down although saving failed")
 
 
-@case
-def the_first_signal_joins_a_shutdown_and_keeps_its_save(options):
+def test_the_first_signal_joins_a_shutdown_and_keeps_its_save(options):
     for number in (signal.SIGINT, signal.SIGTERM):
         primary, replica = primary_with_a_lagging_replica(options)
         with waiting_shutdown(primary, "SAVE"):
@@ -86,8 +79,7 @@ def the_first_signal_joins_a_shutdown_and_keeps_its_save(options):
         assert saved(primary), number.name
 
 
-@case
-def a_shutdown_joins_a_signal_and_a_second_signal_ends_the_wait(options):
+def test_a_shutdown_joins_a_signal_and_a_second_signal_ends_the_wait(options):
     primary, _ = primary_with_a_lagging_replica(options)
     primary.signal(signal.SIGTERM)
     eventually(lambda: "shutdown_in_milliseconds" in primary.info("server"), 30, "the shutdown waits")
@@ -96,8 +88,7 @@ def a_shutdown_joins_a_signal_and_a_second_signal_ends_the_wait(options):
     assert saved(primary)
 
 
-@case
-def requests_join_a_hand_over(options):
+def test_requests_join_a_hand_over(options):
     primary, replica = (Server(options.server, cluster_enabled="yes", shutdown_timeout=600, repl_diskless_sync_delay=0).start() for _ in range(2))
     primary.call("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
     replica.call("CLUSTER", "MEET", primary.host, primary.port)
@@ -113,7 +104,3 @@ def requests_join_a_hand_over(options):
         second.send("SHUTDOWN", "NOW")
         equal(primary.wait(10), 0)
     assert saved(primary)
-
-
-if __name__ == "__main__":
-    main()

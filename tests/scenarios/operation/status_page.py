@@ -1,16 +1,14 @@
-#!/usr/bin/env python3
-"""The status page of the metrics port, and `tessera-cluster status`. With --browser, also the page in headless Chromium."""
+"""The status page of the metrics port, and `tessera-cluster status`. The long form loads the page in headless Chromium."""
 
-import argparse
 import concurrent.futures
 import html.parser
 import os
 import re
 import socket
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.all_types import link_is_up
 from support.certificates import Authority
 from support.cluster import node_id
@@ -19,10 +17,14 @@ from support.group import Group
 from support.http import get
 from support.ports import free_port
 from support.process import Server, run, temporary_directory
-from support.scenario import ROOT, Skip, case, contains, equal, main
+from support.scenario import ROOT, contains, equal
 from support.shaped_cluster import ShapedCluster
 from support.shards import SLOT, Shards
 from support.wait import eventually
+
+SETTINGS = {
+    "screenshots": None,  # keep the browser's screenshot there
+}
 
 MARKUP = "<script>alert(1)</script><img/src=x>&amp;'\""
 
@@ -87,8 +89,7 @@ def info_calls(server):
     return int(server.info("commandstats").get("cmdstat_info", "calls=0").split(",")[0].removeprefix("calls="))
 
 
-@case
-def a_cluster(options):
+def test_a_cluster(options):
     cluster, replicas = zoned_cluster(options)
     source, target, third = cluster.source, cluster.target, cluster.third
     source.call("SET", "{b}secret-key", "secret-value")
@@ -138,8 +139,7 @@ def a_cluster(options):
     tool(options.server, "status", target.address, exit_code=3, says="Connection refused")
 
 
-@case
-def a_flood_costs_the_cluster_nothing_and_a_silent_node_blocks_nothing(options):
+def test_a_flood_costs_the_cluster_nothing_and_a_silent_node_blocks_nothing(options):
     cluster = Shards(options.server, appendonly="no")
     port = open_metrics(cluster.source)
     before, began = info_calls(cluster.target), time.monotonic()
@@ -167,8 +167,7 @@ def a_flood_costs_the_cluster_nothing_and_a_silent_node_blocks_nothing(options):
     tool(options.server, "status", cluster.target.address, "--timeout", 60, password="secret", says="Nodes up: 3 of 3")
 
 
-@case
-def a_declared_shape_with_a_password(options):
+def test_a_declared_shape_with_a_password(options):
     cluster = ShapedCluster(options.server, 3, 0, requirepass="secret", masterauth="secret")
     first = cluster.add()
     port = open_metrics(first)
@@ -182,8 +181,7 @@ def a_declared_shape_with_a_password(options):
         contains(text, part)
 
 
-@case
-def with_tls_only(options):
+def test_with_tls_only(options):
     """Two nodes are enough, and need few handshakes. Those run at a low priority, and are slow on a busy machine."""
     authority = Authority()
     issued = authority.issue("client")
@@ -200,8 +198,7 @@ def with_tls_only(options):
     tool(*status, "--tls", "--cacert", Authority("other").certificate, password="secret", exit_code=3, says="certificate")
 
 
-@case
-def a_group(options):
+def test_a_group(options):
     with Group(options.server, witnesses=1) as group:
         primary, (replica,), witness = group.primary(), group.replicas(), group.nodes[-1]
         port = open_metrics(witness)
@@ -213,8 +210,7 @@ def a_group(options):
         equal(page.row_of(replica)["Role"], "primary")
 
 
-@case
-def a_server_and_its_replica(options):
+def test_a_server_and_its_replica(options):
     server = Server(options.server, repl_diskless_sync_delay=0).start()
     port = open_metrics(server)
     wait_for_page(port, "Single server", "The server has no replica")
@@ -226,8 +222,7 @@ def a_server_and_its_replica(options):
     tool(options.server, "status", replica.address, exit_code=1, says=f"The server is down: its primary {server.address}")
 
 
-@case
-def a_cluster_of_redis(options):
+def test_a_cluster_of_redis(options):
     cluster = Shards(options.reference, appendonly="no")
     cluster.open_slot()
     text = tool(options.server, "status", cluster.third.address, "--timeout", 60)
@@ -241,10 +236,9 @@ def in_chromium(url, *arguments):
                 f"--user-data-dir={temporary_directory()}", *arguments, url], 300)  # fmt: skip
 
 
-@case
-def in_a_browser(options):
-    if not options.browser:
-        raise Skip("needs --browser")
+@pytest.mark.long_only
+@pytest.mark.long_form(1)
+def test_in_a_browser(options):
     run([os.path.join(ROOT, "conf/install-packages"), "browser"], 900)
     cluster, replicas = zoned_cluster(options)
     cluster.open_slot()
@@ -256,10 +250,3 @@ def in_a_browser(options):
     equal(page.row_of(cluster.third)["Zone"], MARKUP)
     equal(page.row_of(replicas[0])["Role"], "replica")
     assert os.path.getsize(picture) > 20_000, "the picture is nearly blank"
-
-
-if __name__ == "__main__":
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--browser", action="store_true", help="also load the page in Chromium")
-    parser.add_argument("--screenshots", metavar="DIRECTORY", help="keep the browser's screenshot there")
-    main(parser)

@@ -1,14 +1,10 @@
-#!/usr/bin/env python3
 """A signal ends the server in bounded time, also during a script and on a replica whose disk is full."""
 
-import os
 import signal
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.group import Group
 from support.process import Server
-from support.scenario import case, contains, equal, main
+from support.scenario import contains, equal
 from support.volume import Volume
 from support.wait import eventually
 
@@ -29,8 +25,7 @@ def busy_server(options, **settings):
     return server
 
 
-@case
-def a_script_that_has_written_is_left_out_of_the_files_and_the_replicas(options):
+def test_a_script_that_has_written_is_left_out_of_the_files_and_the_replicas(options):
     library = "#!lua name=lib\nredis.register_function('spin', function() " + HALF_DONE + " end)"
     for commands in (
         [("EVAL", HALF_DONE, 0)],
@@ -49,8 +44,7 @@ def a_script_that_has_written_is_left_out_of_the_files_and_the_replicas(options)
         assert b"half" not in server.start(appendonly="no").call("KEYS", "*")
 
 
-@case
-def a_second_signal_does_not_wait_for_the_script(options):
+def test_a_second_signal_does_not_wait_for_the_script(options):
     for second, exit_code in ((signal.SIGTERM, 0), (signal.SIGINT, 1)):
         server = busy_server(options, appendonly="yes", shutdown_timeout=600)
         with start_script(server, ("EVAL", HALF_DONE, 0)):
@@ -61,8 +55,7 @@ def a_second_signal_does_not_wait_for_the_script(options):
         equal(server.start().call("KEYS", "*"), [b"before"])
 
 
-@case
-def a_script_that_only_reads_or_ends_in_time_costs_no_data(options):
+def test_a_script_that_only_reads_or_ends_in_time_costs_no_data(options):
     ends = "redis.call('set', 'first', 1) local n = 0 for i = 1, 5e7 do n = n + i end redis.call('set', 'last', 1)"
     for script, keys in (("while true do end", {b"before"}), (ends, {b"before", b"first", b"last"})):
         server = busy_server(options, save="3600 1", shutdown_timeout=600)
@@ -84,8 +77,7 @@ def has_complete_aof(server):
     return server.info("replication")["master_link_status"] == "up" and persistence["aof_rewrite_in_progress"] == persistence["aof_rewrite_scheduled"] == "0"
 
 
-@case
-def a_replica_with_a_full_disk_exits_unless_it_has_the_last_copy(options):
+def test_a_replica_with_a_full_disk_exits_unless_it_has_the_last_copy(options):
     for primary_lives in (True, False):
         volume, primary = Volume(megabytes=2), Server(options.server, repl_diskless_sync_delay=0).start()
         replica = Server(options.server, volume.path, appendonly="yes", save="3600 1", replicaof=[primary.host, primary.port])
@@ -102,8 +94,7 @@ def a_replica_with_a_full_disk_exits_unless_it_has_the_last_copy(options):
         eventually(lambda: "Not shutting down" in replica.log(), 30, "the replica stays")
 
 
-@case
-def a_member_with_a_full_disk_exits_although_it_cannot_synchronise(options):
+def test_a_member_with_a_full_disk_exits_although_it_cannot_synchronise(options):
     volume, group = Volume(megabytes=2), Group(options.server, appendonly="yes", cluster_node_timeout=15_000)
     replica = group.nodes[2]
     replica.directory, replica.options["cluster-replica-no-failover"] = volume.path, "yes"
@@ -123,7 +114,3 @@ def a_member_with_a_full_disk_exits_although_it_cannot_synchronise(options):
 
     eventually(knows_that_it_lacks_data, 60)
     equal(replica.terminate(20), 0)
-
-
-if __name__ == "__main__":
-    main()

@@ -1,14 +1,9 @@
-#!/usr/bin/env python3
 """Changes that are easy to overlook reach every copy of the data: replicas, the AOF, the RDB file and the target of a migration."""
 
-import os
-import sys
-
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.cluster import Cluster, node_id
 from support.dataset import read_all, read_database
 from support.process import Server
-from support.scenario import case, equal, main
+from support.scenario import equal
 from support.slots import key_slot
 from support.wait import eventually
 
@@ -40,8 +35,7 @@ def replica_gets(options, *commands):
     equal(read_all(replica), read_all(primary))
 
 
-@case
-def consumers_that_got_nothing_reach_the_replica(options):
+def test_consumers_that_got_nothing_reach_the_replica(options):
     replica_gets(
         options,
         ["XREADGROUP", "GROUP", "group", "history", "STREAMS", "s", 0],
@@ -52,13 +46,11 @@ def consumers_that_got_nothing_reach_the_replica(options):
     )
 
 
-@case
-def repeated_deliveries_reach_the_replica(options):
+def test_repeated_deliveries_reach_the_replica(options):
     replica_gets(options, ["XDEL", "s", "2-0"], ["XREADGROUP", "GROUP", "group", "first", "STREAMS", "s", 0])
 
 
-@case
-def the_highest_delivery_count_does_not_overflow(options):
+def test_the_highest_delivery_count_does_not_overflow(options):
     replica_gets(
         options,
         ["XCLAIM", "s", "group", "first", 0, "1-0", "2-0", "3-0", "RETRYCOUNT", 2**63 - 1],
@@ -68,13 +60,11 @@ def the_highest_delivery_count_does_not_overflow(options):
     )
 
 
-@case
-def a_deleted_entry_that_is_given_back_stays_pending_on_the_replica(options):
+def test_a_deleted_entry_that_is_given_back_stays_pending_on_the_replica(options):
     replica_gets(options, ["XDEL", "s", "2-0"], ["XNACK", "s", "group", "FAIL", "IDS", 2, "1-0", "2-0"])
 
 
-@case
-def deleted_entries_stay_pending_in_an_aof_of_commands(options):
+def test_deleted_entries_stay_pending_in_an_aof_of_commands(options):
     server = Server(options.server, appendonly="yes", aof_use_rdb_preamble="no").start()
     add_pending_entries(server)
     server.call("XDEL", "s", "2-0")
@@ -82,8 +72,7 @@ def deleted_entries_stay_pending_in_an_aof_of_commands(options):
     equal(server.call("XCLAIM", "s", "group", "first", 0, "9-0", "FORCE", "JUSTID"), [], "a client cannot make up an entry")
 
 
-@case
-def entries_that_were_given_back_get_no_consumer_in_an_aof_of_commands(options):
+def test_entries_that_were_given_back_get_no_consumer_in_an_aof_of_commands(options):
     server = Server(options.server, appendonly="yes", aof_use_rdb_preamble="no").start()
     add_pending_entries(server)
     server.call("XNACK", "s", "group", "FAIL", "IDS", 1, "1-0")
@@ -98,8 +87,7 @@ def aof_of_commands_keeps_the_stream(server):
     equal(stream_of(server.start()), before)
 
 
-@case
-def deleted_entries_stay_pending_in_an_atomic_migration(options):
+def test_deleted_entries_stay_pending_in_an_atomic_migration(options):
     cluster = Cluster(options.server, 6, node_timeout_ms=15_000, repl_diskless_sync_delay=0)
     cluster.create(replicas=1)
     cluster.wait_until_replicas_online()
@@ -117,8 +105,7 @@ def deleted_entries_stay_pending_in_an_atomic_migration(options):
     equal(stream_of(replica, ["READONLY"]), before)
 
 
-@case
-def changes_of_functions_count_for_save_points(options):
+def test_changes_of_functions_count_for_save_points(options):
     server = Server(options.server).start()
     library = "#!lua name=library\nredis.register_function('f', function() return 1 end)"
     server.call("FUNCTION", "LOAD", library)
@@ -127,7 +114,3 @@ def changes_of_functions_count_for_save_points(options):
         server.call("SAVE")
         server.call("FUNCTION", *command)
         equal(server.info("persistence")["rdb_changes_since_last_save"], "1", command[0])
-
-
-if __name__ == "__main__":
-    main()

@@ -1,16 +1,13 @@
-#!/usr/bin/env python3
 """Replication between every pair of the two servers: full and partial resync, chains, WAIT, expiry."""
 
 import itertools
-import sys
 import os
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.process import Server
 from support.proxy import Proxy
 from support.resp import Error, encode
-from support.scenario import case, contains, equal, main
+from support.scenario import contains, equal
 from support.wait import eventually
 
 
@@ -114,23 +111,19 @@ def full_sync(options, **both):
             server.kill()
 
 
-@case
-def full_sync_through_a_file(options):
+def test_full_sync_through_a_file(options):
     full_sync(options, repl_diskless_sync="no")
 
 
-@case
-def full_sync_diskless(options):
+def test_full_sync_diskless(options):
     full_sync(options, repl_diskless_sync="yes")
 
 
-@case
-def full_sync_diskless_loaded_from_the_socket(options):
+def test_full_sync_diskless_loaded_from_the_socket(options):
     full_sync(options, repl_diskless_sync="yes", repl_diskless_load="swapdb")
 
 
-@case
-def a_replica_that_uses_no_disk(options):
+def test_a_replica_that_uses_no_disk(options):
     primary = Server(options.server, repl_diskless_sync_delay=0).start()
     fill(primary)
     replica = replica_of(options.server, primary.port, save="", repl_diskless_load="on-empty-db")
@@ -139,8 +132,7 @@ def a_replica_that_uses_no_disk(options):
     equal([name for name in os.listdir(replica.directory) if name.endswith(".rdb")], [])
 
 
-@case
-def a_primary_may_send_what_a_client_may_not(options):
+def test_a_primary_may_send_what_a_client_may_not(options):
     for first, second in server_pairs(options):
         primary = Server(first, repl_diskless_sync_delay=0, repl_backlog_size="20mb").start()
         replica = replica_of(second, primary.port, proto_max_bulk_len="1mb")
@@ -150,13 +142,11 @@ def a_primary_may_send_what_a_client_may_not(options):
         equal(replica.call("STRLEN", "large"), 3_000_000)
 
 
-@case
-def full_sync_with_aof(options):
+def test_full_sync_with_aof(options):
     full_sync(options, appendonly="yes")
 
 
-@case
-def partial_resync_after_a_cut(options):
+def test_partial_resync_after_a_cut(options):
     for primary_binary, replica_binary in server_pairs(options):
         primary = Server(primary_binary, repl_diskless_sync_delay=0, repl_backlog_size="4mb").start()
         fill(primary, 300)
@@ -192,8 +182,7 @@ def partial_resync_after_a_cut(options):
             server.kill()
 
 
-@case
-def chain_of_replicas(options):
+def test_chain_of_replicas(options):
     for first, second in server_pairs(options):
         primary = Server(first, repl_diskless_sync_delay=0).start()
         fill(primary, 500)
@@ -213,8 +202,7 @@ def chain_of_replicas(options):
             server.kill()
 
 
-@case
-def sibling_resyncs_partially_with_a_promoted_replica(options):
+def test_sibling_resyncs_partially_with_a_promoted_replica(options):
     for first, second in server_pairs(options):
         primary = Server(first, repl_diskless_sync_delay=0, **SILENT).start()
         fill(primary, 200)
@@ -234,8 +222,7 @@ def sibling_resyncs_partially_with_a_promoted_replica(options):
             server.kill()
 
 
-@case
-def data_that_differs_on_purpose(options):
+def test_data_that_differs_on_purpose(options):
     primary = Server(options.server, repl_diskless_sync_delay=0, enable_debug_command="yes").start()
     replica = replica_of(options.server, primary.port)
     eventually(lambda: link_is_up(replica), 60, "link up")
@@ -246,8 +233,7 @@ def data_that_differs_on_purpose(options):
     eventually(lambda: replica.call("DBSIZE") == primary.call("DBSIZE") + 1, 60, "the stream goes on")
 
 
-@case
-def restart_of_a_replica_resyncs_partially(options):
+def test_restart_of_a_replica_resyncs_partially(options):
     """The RDB file keeps replication id and offset over a clean restart."""
     for first, second in server_pairs(options):
         primary = Server(first, repl_diskless_sync_delay=0).start()
@@ -265,8 +251,7 @@ def restart_of_a_replica_resyncs_partially(options):
             server.kill()
 
 
-@case
-def wait_counts_replicas(options):
+def test_wait_counts_replicas(options):
     for first, second in server_pairs(options):
         primary = Server(first, repl_diskless_sync_delay=0).start()
         replicas = [replica_of(second, primary.port) for _ in range(2)]
@@ -290,8 +275,7 @@ def wait_counts_replicas(options):
             server.kill()
 
 
-@case
-def waitaof_counts_synced_logs(options):
+def test_waitaof_counts_synced_logs(options):
     """Of Redis 7.2: the reference need not know it."""
     primary = Server(options.server, appendonly="yes", repl_diskless_sync_delay=0).start()
     logging = replica_of(options.server, primary.port, appendonly="yes")
@@ -319,8 +303,7 @@ def waitaof_counts_synced_logs(options):
         server.kill()
 
 
-@case
-def waitaof_counts_the_base_of_a_full_synchronisation(options):
+def test_waitaof_counts_the_base_of_a_full_synchronisation(options):
     primary = Server(options.server, appendonly="yes", repl_diskless_sync_delay=0).start()
     replica = replica_of(options.server, primary.port, appendonly="yes", appendfsync="no")
     eventually(lambda: link_is_up(replica), 60, "link up")
@@ -336,8 +319,7 @@ def waitaof_counts_the_base_of_a_full_synchronisation(options):
         server.kill()
 
 
-@case
-def who_takes_no_diskless_image_is_answered_at_once(options):
+def test_who_takes_no_diskless_image_is_answered_at_once(options):
     for binary, (command, begin) in itertools.product(
         (options.server, options.reference), ((("PSYNC", "?", -1), b"+FULLRESYNC"), (("SYNC",), b"$"))
     ):
@@ -349,8 +331,7 @@ def who_takes_no_diskless_image_is_answered_at_once(options):
         primary.kill()
 
 
-@case
-def replica_expires_on_the_primarys_word(options):
+def test_replica_expires_on_the_primarys_word(options):
     for first, second in server_pairs(options):
         primary = Server(first, repl_diskless_sync_delay=0, repl_timeout=600, enable_debug_command="yes").start()
         with Proxy(primary.port) as proxy:
@@ -379,8 +360,7 @@ def replica_expires_on_the_primarys_word(options):
             server.kill()
 
 
-@case
-def writes_during_the_full_sync_arrive(options):
+def test_writes_during_the_full_sync_arrive(options):
     for first, second in server_pairs(options):
         primary = Server(first, repl_diskless_sync_delay=0).start()
         fill(primary, 50_000)
@@ -396,8 +376,7 @@ def writes_during_the_full_sync_arrive(options):
             server.kill()
 
 
-@case
-def stale_and_unreachable(options):
+def test_stale_and_unreachable(options):
     primary = Server(options.server).start()
     replica = Server(options.server, replica_serve_stale_data="no").start()
     with Proxy(primary.port) as proxy:
@@ -414,8 +393,7 @@ def stale_and_unreachable(options):
         equal(client("GET", "k"), None)
 
 
-@case
-def nothing_gets_into_the_middle_of_an_rdb(options):
+def test_nothing_gets_into_the_middle_of_an_rdb(options):
     primary = Server(options.server, repl_diskless_sync_delay=0).start()
     primary.call("SET", "key", os.urandom(30 << 20))
     with primary.client(protocol=3) as replica:
@@ -439,7 +417,3 @@ def read_bytes(client, count):
         pieces.append(piece)
         count -= len(piece)
     return b"".join(pieces)
-
-
-if __name__ == "__main__":
-    main()

@@ -1,26 +1,31 @@
-#!/usr/bin/env python3
 """Replication between Redis and Tessera in both directions, all types: whole, partial, chained, promoted, slow and interrupted.
 
-Every case runs with each as the primary of the other and compares key by key. `--long` runs each with all settings and larger
-amounts; `--rounds N --seed S` adds random mixes of settings, loads and faults, each printed with its seed.
+Every case runs with each as the primary of the other and compares key by key. The long form runs each with all settings and larger
+amounts, and adds random mixes of settings, loads and faults, each printed with its seed.
 """
 
-import argparse
 import glob
 import os
 import random
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support import process
 from support.all_types import Families, Load, fill_all, fill_bytes, link_is_up, same, wait_until_caught_up
 from support.dataset import Held
 from support.process import Server
 from support.proxy import Proxy
 from support.resp import Client, ReplyError
-from support.scenario import Skip, case, contains, equal, main
+from support.scenario import contains, equal
 from support.wait import eventually
+
+pytestmark = pytest.mark.long_form(30, long=True, rounds=30, seed=1)
+SETTINGS = {
+    "long": False,  # every case with all settings and larger amounts
+    "rounds": 0,  # random mixes after the cases
+    "seed": None,  # of the first round
+}
 
 _families = {}
 
@@ -75,8 +80,7 @@ def no_image_left(server):
     eventually(lambda: not glob.glob(server.path("temp-*")), 60, f"no temporary image in {server.directory}")
 
 
-@case
-def full_sync_of_every_type(options):
+def test_full_sync_of_every_type(options):
     """At rest: what arrives is exactly what was there, consumers, delivery times and all."""
     for primary_binary, replica_binary in directions(options):
         for settings in (
@@ -95,8 +99,7 @@ def full_sync_of_every_type(options):
             kill(primary, replica)
 
 
-@case
-def full_sync_under_load(options):
+def test_full_sync_under_load(options):
     for primary_binary, replica_binary in directions(options):
         for diskless in some(options, primary_binary, "no", "yes"):
             primary = primary_of(primary_binary, repl_diskless_sync=diskless)
@@ -116,8 +119,7 @@ def full_sync_under_load(options):
             kill(primary, replica)
 
 
-@case
-def partial_resync_of_every_type(options):
+def test_partial_resync_of_every_type(options):
     """The link is cut again and again in the midst of the stream, and no byte of it is lost or applied twice."""
     for primary_binary, replica_binary in directions(options):
         primary = primary_of(primary_binary, repl_backlog_size="32mb")
@@ -151,8 +153,7 @@ def partial_resync_of_every_type(options):
         kill(primary, replica)
 
 
-@case
-def large_backlog(options):
+def test_large_backlog(options):
     """Almost a backlog behind (sixty megabytes in the long form), and still only what is missing goes over the line; then too far."""
     megabytes = 64 if options.long else 16
     for primary_binary, replica_binary in directions(options):
@@ -230,18 +231,15 @@ def chained(options, kinds):
     kill(first, middle, last)
 
 
-@case
-def chain_with_tessera_in_the_middle(options):
+def test_chain_with_tessera_in_the_middle(options):
     chained(options, (options.reference, options.server, options.reference))
 
 
-@case
-def chain_with_redis_in_the_middle(options):
+def test_chain_with_redis_in_the_middle(options):
     chained(options, (options.server, options.reference, options.server))
 
 
-@case
-def siblings_follow_the_promoted_one(options):
+def test_siblings_follow_the_promoted_one(options):
     """The primary dies; of its two replicas one is promoted and the other goes on with the second id, whichever kind they are."""
     kinds = (options.reference, options.server)
     for heir_kind, sibling_kind in ((kinds[0], kinds[1]), (kinds[1], kinds[0])):
@@ -272,8 +270,7 @@ def siblings_follow_the_promoted_one(options):
             kill(heir, sibling)
 
 
-@case
-def planned_failover(options):
+def test_planned_failover(options):
     """FAILOVER changes the roles while clients write; nothing is lost, and nobody fetches the dataset again."""
     pairs = [(options.reference, options.server), (options.server, options.reference), (options.server, options.server)]
     for first_binary, second_binary in pairs:
@@ -299,8 +296,7 @@ def planned_failover(options):
         kill(first, second)
 
 
-@case
-def failover_without_a_replica_that_follows(options):
+def test_failover_without_a_replica_that_follows(options):
     for binary in (options.reference, options.server):
         first = primary_of(binary, **SILENT)
         second = replica_of(binary, first.port, **SILENT)
@@ -325,8 +321,7 @@ def failover_without_a_replica_that_follows(options):
         kill(first, second)
 
 
-@case
-def pause_freezes_a_replica(options):
+def test_pause_freezes_a_replica(options):
     for primary_binary, replica_binary in directions(options):
         primary = primary_of(primary_binary)
         replica = replica_of(replica_binary, primary.port)
@@ -349,8 +344,7 @@ def refused(server, text, *command):
     raise AssertionError(f"{command} was taken")
 
 
-@case
-def output_buffer_limit_of_replicas(options):
+def test_output_buffer_limit_of_replicas(options):
     """A replica that stops reading is dropped at the limit, the primary's memory stays bounded, and all is well afterwards."""
     for primary_binary, replica_binary in directions(options):
         for limit, what in some(options, primary_binary, ("replica 2mb 0 0", "hard"), ("replica 0 1mb 2", "soft")):
@@ -381,8 +375,7 @@ def output_buffer_limit_of_replicas(options):
             kill(primary, replica)
 
 
-@case
-def output_buffer_limit_during_the_image(options):
+def test_output_buffer_limit_during_the_image(options):
     """The stream that waits behind an image counts too."""
     for primary_binary, replica_binary in directions(options):
         for diskless in some(options, primary_binary, "no", "yes"):
@@ -404,8 +397,7 @@ def output_buffer_limit_during_the_image(options):
             kill(primary, replica)
 
 
-@case
-def slow_replica(options):
+def test_slow_replica(options):
     """A thin line for image and stream; clients of the primary do not feel it."""
     for primary_binary, replica_binary in directions(options):
         for diskless in some(options, primary_binary, "yes", "no"):
@@ -433,8 +425,7 @@ def slow_replica(options):
             kill(primary, replica)
 
 
-@case
-def replica_leaves_in_the_middle_of_the_image(options):
+def test_replica_leaves_in_the_middle_of_the_image(options):
     """Cut at random places of the image and killed in its midst, with the old data served until the new is whole."""
     for primary_binary, replica_binary in directions(options):
         for diskless in some(options, primary_binary, "no", "yes"):
@@ -470,8 +461,7 @@ def replica_leaves_in_the_middle_of_the_image(options):
             kill(primary, replica)
 
 
-@case
-def primary_dies_in_the_middle_of_the_image(options):
+def test_primary_dies_in_the_middle_of_the_image(options):
     for primary_binary, replica_binary in directions(options):
         for diskless in some(options, primary_binary, "yes", "no"):
             primary = primary_of(primary_binary, repl_diskless_sync=diskless)
@@ -496,8 +486,7 @@ def primary_dies_in_the_middle_of_the_image(options):
             kill(primary, replica)
 
 
-@case
-def replica_stops_reading_in_the_middle_of_the_image(options):
+def test_replica_stops_reading_in_the_middle_of_the_image(options):
     """The primary gives it up after repl-timeout; another replica's image is not held up for ever. Redis as primary waits without
     end for one that takes nothing of a disk-based image, so here it is only the replica."""
     rounds = [(options.reference, "no"), (options.server, "yes"), (options.reference, "yes"), (options.server, "no")]
@@ -533,8 +522,7 @@ def replica_stops_reading_in_the_middle_of_the_image(options):
         no_image_left(primary)
 
 
-@case
-def field_expiry_and_a_redis_that_does_not_know_it(options):
+def test_field_expiry_and_a_redis_that_does_not_know_it(options):
     """Redis 7.0 gets such hashes without expiries, and deletes fields when their Tessera primary says so; nothing else suffers."""
     for diskless in ("no", "yes"):
         primary = primary_of(options.server, repl_diskless_sync=diskless)
@@ -590,8 +578,7 @@ def field_expiry_and_a_redis_that_does_not_know_it(options):
         kill(primary, between, direct, behind, target)
 
 
-@case
-def keys_that_run_out(options):
+def test_keys_that_run_out(options):
     """Expiry is the primary's word, before, during and after the image, also over the promotion of the replica."""
     for primary_binary, replica_binary in directions(options):
         primary = primary_of(primary_binary)
@@ -619,8 +606,7 @@ def keys_that_run_out(options):
         replica.kill()
 
 
-@case
-def restart_of_either_with_everything(options):
+def test_restart_of_either_with_everything(options):
     """The replica comes back and goes on where it was; the primary comes back from its file and is followed again."""
     for primary_binary, replica_binary in directions(options):
         for log in some(options, primary_binary, "no", "yes"):
@@ -730,19 +716,9 @@ def random_round(options, seed):
     kill(*servers)
 
 
-@case
-def random_mixes(options):
-    if not options.rounds:
-        raise Skip("long form only: --rounds")
+@pytest.mark.long_only
+def test_random_mixes(options):
     seed = options.seed if options.seed is not None else random.SystemRandom().randrange(1 << 31)
     for number in range(options.rounds):
         random_round(options, seed + number)
         process.end_all()
-
-
-if __name__ == "__main__":
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--long", action="store_true", help="every case with all settings and larger amounts")
-    parser.add_argument("--rounds", type=int, default=0, help="random mixes after the cases")
-    parser.add_argument("--seed", type=int, help="of the first round")
-    main(parser)

@@ -1,17 +1,14 @@
-#!/usr/bin/env python3
 """A node that restarts from its AOF continues by a partial resynchronisation, unless its data may differ."""
 
 import glob
 import os
 import random
-import sys
 import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.cluster import Cluster
 from support.process import Server
 from support.resp import Error, ReplyError
-from support.scenario import case, equal, main
+from support.scenario import equal
 from support.one_shard import cluster_shard, group_shard, is_primary, offset_of, primary_of, wait_until_in_sync
 from support.wait import eventually
 
@@ -110,8 +107,7 @@ def check_rolling_restarts(shards, loads, stops):
     equal(full_syncs(servers), before, "full synchronisations")
 
 
-@case
-def a_rolling_restart_of_a_cluster(options):
+def test_a_rolling_restart_of_a_cluster(options):
     cluster = Cluster(options.server, 6, 30000, repl_diskless_sync_delay=0, enable_debug_command="yes", repl_backlog_size="32mb")
     cluster.create()
     cluster.wait_until_replicas_online()
@@ -123,20 +119,17 @@ def a_rolling_restart_of_a_cluster(options):
     check_rolling_restarts(shards, [Load(shard, tag, 1) for shard, tag in zip(shards, "bca")], [Server.terminate])
 
 
-@case
-def each_node_of_a_shard_is_killed(options):
+def test_each_node_of_a_shard_is_killed(options):
     shard = cluster_shard(options.server, **OPTIONS)
     check_rolling_restarts([shard], [Load(shard)], [Server.kill])
 
 
-@case
-def a_rolling_restart_of_a_group(options):
+def test_a_rolling_restart_of_a_group(options):
     group = group_shard(options.server, **OPTIONS)
     check_rolling_restarts([group], [Load(group)], [Server.terminate, Server.kill])
 
 
-@case
-def a_restarted_primary_serves_replicas_that_are_behind_or_ahead_by_pings(options):
+def test_a_restarted_primary_serves_replicas_that_are_behind_or_ahead_by_pings(options):
     shard = primary, behind, ahead = cluster_shard(options.server, **OPTIONS)
     before = full_syncs(shard)
     increment(primary, 5, database=2)
@@ -154,8 +147,7 @@ def a_restarted_primary_serves_replicas_that_are_behind_or_ahead_by_pings(option
     equal(full_syncs(shard), before)
 
 
-@case
-def messages_do_not_push_a_replica_out_of_the_backlog(options):
+def test_messages_do_not_push_a_replica_out_of_the_backlog(options):
     group = group_shard(options.server, **{**OPTIONS, "repl_backlog_size": "256kb"})
     primary = primary_of(group)
     replica = next(server for server in group if server is not primary)
@@ -172,8 +164,7 @@ def messages_do_not_push_a_replica_out_of_the_backlog(options):
     equal(full_syncs(group), before)
 
 
-@case
-def a_replica_continues_after_a_rewrite_and_from_a_cut_tail(options):
+def test_a_replica_continues_after_a_rewrite_and_from_a_cut_tail(options):
     shard = primary, replica = cluster_shard(options.server, 2, **OPTIONS)
     before = full_syncs(shard)
     increment(primary, 5, database=3)
@@ -194,8 +185,7 @@ def a_replica_continues_after_a_rewrite_and_from_a_cut_tail(options):
     equal(full_syncs(shard), before)
 
 
-@case
-def a_replaced_primary_continues_unless_it_is_ahead(options):
+def test_a_replaced_primary_continues_unless_it_is_ahead(options):
     group = group_shard(options.server, **{**OPTIONS, "cluster_node_timeout": 2000})
     for is_ahead in (False, True):
         before = full_syncs(group)
@@ -216,8 +206,7 @@ def a_replaced_primary_continues_unless_it_is_ahead(options):
         equal(full_syncs(group) - before, int(is_ahead))
 
 
-@case
-def a_file_that_was_changed_by_others_is_not_continued(options):
+def test_a_file_that_was_changed_by_others_is_not_continued(options):
     def append_with_redis(server):
         redis = Server(options.reference, server.directory, appendonly="yes").start()
         equal(redis.call("INCR", "{b}n"), int(primary.call("GET", "{b}n")) + 1)
@@ -241,7 +230,3 @@ def a_file_that_was_changed_by_others_is_not_continued(options):
         replica.start()
         converge(shard)
         equal(full_syncs(shard), before + 1, change.__name__)
-
-
-if __name__ == "__main__":
-    main()

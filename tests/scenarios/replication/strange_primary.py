@@ -1,13 +1,9 @@
-#!/usr/bin/env python3
 """A replica whose primary sends what it does not know: images, commands and databases of newer or larger servers."""
 
-import os
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.process import Server
-from support.scenario import case, contains, equal, main
+from support.scenario import contains, equal
 from support.scripted_primary import ScriptedPrimary, rdb_file
 from support.wait import eventually
 
@@ -18,8 +14,7 @@ def link_is_up(server):
     return server.info("replication")["master_link_status"] == "up"
 
 
-@case
-def an_image_that_cannot_be_loaded_costs_nothing(options):
+def test_an_image_that_cannot_be_loaded_costs_nothing(options):
     server = Server(options.server).start()
     server.call("SET", "own", "value")
     broken = bytearray(GOOD)
@@ -48,8 +43,7 @@ def an_image_that_cannot_be_loaded_costs_nothing(options):
         equal(server.call("KEYS", "*"), [b"key"])
 
 
-@case
-def what_fails_here_goes_on_to_replicas_and_not_into_the_log(options):
+def test_what_fails_here_goes_on_to_replicas_and_not_into_the_log(options):
     with ScriptedPrimary(GOOD, ("SELECT", 0), ("SET", "a", 1)) as primary:
         server = Server(
             options.server, appendonly="yes", repl_diskless_sync_delay=0, replicaof=["127.0.0.1", primary.port]
@@ -73,8 +67,7 @@ def what_fails_here_goes_on_to_replicas_and_not_into_the_log(options):
     equal(server.call("MGET", "a", "b", "c", "d", "key"), [b"1", None, b"3", b"4", b"image"])
 
 
-@case
-def nothing_lands_in_another_database_than_it_was_meant_for(options):
+def test_nothing_lands_in_another_database_than_it_was_meant_for(options):
     for command in (("SELECT", 20), ("MOVE", "a", 20), ("COPY", "a", "b", "DB", 20), ("SWAPDB", 3, 20)):
         with ScriptedPrimary(GOOD, ("SELECT", 3), ("SET", "a", 1), command, ("SET", "a", 2)) as primary:
             server = Server(options.server, replicaof=["127.0.0.1", primary.port]).start()
@@ -88,7 +81,3 @@ def nothing_lands_in_another_database_than_it_was_meant_for(options):
             server.start(databases=32)
             eventually(lambda: link_is_up(server), 30, "link up")
             server.kill()
-
-
-if __name__ == "__main__":
-    main()

@@ -5,10 +5,6 @@ import os
 import random
 import select
 import shutil
-import sys
-
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../compat"))
 
 from chaos.mix import Mix, Vocabulary
 from support import http
@@ -19,7 +15,7 @@ from support.one_shard import cluster_shard
 from support.ports import free_port
 from support.process import Server, run
 from support.resp import Error, ReplyError, encode, frame_value
-from support.scenario import case, contains, equal, main
+from support.scenario import contains, equal
 from support.shards import Shards
 from support.wait import eventually
 
@@ -62,8 +58,7 @@ def code_of(reply):
     return reply.code if isinstance(reply, Error) else reply
 
 
-@case
-def replies_wait_for_what_they_show(options):
+def test_replies_wait_for_what_they_show(options):
     group, primary, replicas = synchronous_group(options, notify_keyspace_events="K$", node_options=lambda _: {"metrics-port": free_port()})
     configure(group.nodes, "cluster-node-timeout", LONG_TIMEOUT_MS)
     primary.call("MSET", "settled", "old", "key", "old")
@@ -128,8 +123,7 @@ def replies_wait_for_what_they_show(options):
     contains(primary.log(), GIVES_UP)
 
 
-@case
-def every_type_hides_its_uncommitted_writes(options):
+def test_every_type_hides_its_uncommitted_writes(options):
     """After each write command, DUMP of its keys either waits or shows the old value."""
     primary, replica = cluster_shard(options.server, 2, cluster_node_timeout=LONG_TIMEOUT_MS)
     vocabulary = Vocabulary(primary, cluster=True)
@@ -183,8 +177,7 @@ def every_type_hides_its_uncommitted_writes(options):
     assert not any(isinstance(reader.read(), Error) for reader in readers)
 
 
-@case
-def transactions_expiry_and_eviction_wait_too(options):
+def test_transactions_expiry_and_eviction_wait_too(options):
     group, primary, (replica,) = synchronous_group(options, witnesses=1, enable_debug_command="yes")
     configure(group.nodes, "cluster-node-timeout", LONG_TIMEOUT_MS)
 
@@ -243,8 +236,7 @@ def output_of(client):
     return frames
 
 
-@case
-def a_replaced_primary_shows_no_write_that_is_undone(options):
+def test_a_replaced_primary_shows_no_write_that_is_undone(options):
     group, primary, (replica,) = synchronous_group(options, witnesses=1, notify_keyspace_events="KA")
     primary.call("SET", "key", "old")
     listener, cache, popper, writer = primary.client(), primary.client(protocol=3), primary.client(), primary.client()
@@ -272,8 +264,7 @@ def a_replaced_primary_shows_no_write_that_is_undone(options):
     equal([node.call("MGET", "key", "new") for node in (primary, replica)], [[b"old", None]] * 2)
 
 
-@case
-def another_replica_takes_the_place_of_a_silent_one(options):
+def test_another_replica_takes_the_place_of_a_silent_one(options):
     group = Group(options.server, target_sync_replicas=1).start()
     primary, replicas = group.primary(), group.replicas()
     member = eventually(lambda: next((node for node in replicas if node.info("replication").get("in_sync") == "1"), None), 60)
@@ -288,8 +279,7 @@ def another_replica_takes_the_place_of_a_silent_one(options):
     equal(eventually(lambda: spare.call("GET", "key"), 60, ignore=NOT_READY), b"acknowledged")
 
 
-@case
-def errors_say_whether_a_write_was_executed(options):
+def test_errors_say_whether_a_write_was_executed(options):
     group, primary, (replica,) = synchronous_group(options, witnesses=1)
     configure(group.nodes, "cluster-replica-no-failover", "yes")
     primary.call("SET", "settled", "old")
@@ -310,8 +300,7 @@ def errors_say_whether_a_write_was_executed(options):
         equal(client("MGET", "a", "refused"), [b"1", None])
 
 
-@case
-def expiry_fails_no_read_while_writes_are_refused(options):
+def test_expiry_fails_no_read_while_writes_are_refused(options):
     group, primary, (replica,) = synchronous_group(options, witnesses=1, enable_debug_command="yes")
     with primary.client() as client:
         client.ok("DEBUG", "SET-ACTIVE-EXPIRE", 0)
@@ -326,8 +315,7 @@ def expiry_fails_no_read_while_writes_are_refused(options):
     equal(replica.call("GET", "expired"), b"1")
 
 
-@case
-def settled_keys_are_read_while_writes_are_refused(options):
+def test_settled_keys_are_read_while_writes_are_refused(options):
     group, primary, (replica,) = synchronous_group(options, witnesses=1)
     configure(group.nodes, "cluster-replica-no-failover", "yes")
     settled = [f"settled:{n}" for n in range(500)]
@@ -342,8 +330,7 @@ def settled_keys_are_read_while_writes_are_refused(options):
         eventually(lambda: primary.info("stats")["evicted_keys"] != "0", what="eviction goes on")
 
 
-@case
-def uncommitted_evictions_cause_no_further_evictions(options):
+def test_uncommitted_evictions_cause_no_further_evictions(options):
     _, primary, (replica,) = synchronous_group(options, witnesses=1, cluster_node_timeout=30_000)
     with primary.client() as client:
         for part in range(10):
@@ -358,8 +345,7 @@ def uncommitted_evictions_cause_no_further_evictions(options):
     assert primary.call("DBSIZE") > 50_000
 
 
-@case
-def only_an_in_sync_replica_is_elected(options):
+def test_only_an_in_sync_replica_is_elected(options):
     group, primary, (outside, inside) = synchronous_group(options, appendonly="yes", appendfsync="always")
     cut_replication(outside)
     wait_for_in_sync(primary, [inside])
@@ -382,8 +368,7 @@ def only_an_in_sync_replica_is_elected(options):
     eventually(lambda: group.primary().call("GET", "key") == b"later", 60, ignore=(OSError, ReplyError))
 
 
-@case
-def a_restarted_primary_shows_only_what_is_committed(options):
+def test_a_restarted_primary_shows_only_what_is_committed(options):
     group, primary, (replica,) = synchronous_group(options, witnesses=1, appendonly="yes", appendfsync="always")
     configure(group.nodes, "cluster-replica-no-failover", "yes")
     with held_back(replica), primary.client() as client:
@@ -400,8 +385,7 @@ def a_restarted_primary_shows_only_what_is_committed(options):
     eventually(lambda: primary.call("GET", "key") == b"only in the primary's AOF", 60, ignore=NOT_READY)
 
 
-@case
-def a_restarted_primary_asks_a_member_that_may_take_over(options):
+def test_a_restarted_primary_asks_a_member_that_may_take_over(options):
     group, primary, (willing, unwilling) = synchronous_group(options)
     configure(group.nodes, "cluster-node-timeout", LONG_TIMEOUT_MS)
     configure([unwilling], "cluster-replica-no-failover", "yes")
@@ -416,8 +400,7 @@ def a_restarted_primary_asks_a_member_that_may_take_over(options):
     eventually(lambda: "restarted with less data than this node has" in willing.log(), 60, "the primary asks the member that may stand")
 
 
-@case
-def a_group_is_founded_again_by_the_latest_copy(options):
+def test_a_group_is_founded_again_by_the_latest_copy(options):
     group, primary, (stale, latest, *_) = synchronous_group(options, size=5, witnesses=2)
     primary.call("SET", "key", "deleted later")
     cut_replication(stale)
@@ -428,8 +411,7 @@ def a_group_is_founded_again_by_the_latest_copy(options):
     equal(latest.info("keyspace"), {})
 
 
-@case
-def a_group_without_an_in_sync_copy_says_what_it_gives_up(options):
+def test_a_group_without_an_in_sync_copy_says_what_it_gives_up(options):
     group, primary, replicas = synchronous_group(options, min_sync_replicas=0)
     for replica in replicas:
         cut_replication(replica)
@@ -449,8 +431,7 @@ def a_group_without_an_in_sync_copy_says_what_it_gives_up(options):
     contains(last.log(), GIVES_UP)
 
 
-@case
-def a_replica_outside_the_set_needs_force(options):
+def test_a_replica_outside_the_set_needs_force(options):
     cluster = Cluster(options.server, repl_diskless_sync_delay=0, target_sync_replicas=-1, min_sync_replicas=0)
     cluster.create()
     cluster.wait_until_replicas_online()
@@ -470,8 +451,7 @@ def a_replica_outside_the_set_needs_force(options):
     contains(other.log(), GIVES_UP)
 
 
-@case
-def forgetting_the_awaited_replica_gives_up_the_promise(options):
+def test_forgetting_the_awaited_replica_gives_up_the_promise(options):
     cluster = Shards(options.server, target_sync_replicas=-1, min_sync_replicas=0)
     primary = cluster.source
     replica = cluster.add_replica(primary)
@@ -487,8 +467,7 @@ def forgetting_the_awaited_replica_gives_up_the_promise(options):
     contains(primary.log(), f"Going on without node {replica_id} {GIVES_UP}")
 
 
-@case
-def it_is_refused_where_a_node_cannot_take_part(options):
+def test_it_is_refused_where_a_node_cannot_take_part(options):
     with Server(options.server).start().client() as client:
         contains(client("CONFIG", "SET", "target-sync-replicas", 1).decode(), "needs a cluster or a failover group")
     contains(run([options.server, "--port", free_port(), "--target-sync-replicas", 1], check=False), "needs a cluster or a failover group")
@@ -507,8 +486,7 @@ def it_is_refused_where_a_node_cannot_take_part(options):
     contains(primary.log(), f"({cluster.target.address}) {reason}")
 
 
-@case
-def a_configured_value_refuses_writes_where_a_node_cannot_take_part(options):
+def test_a_configured_value_refuses_writes_where_a_node_cannot_take_part(options):
     primary = Server(options.server, cluster_enabled="yes", target_sync_replicas=-1, min_sync_replicas=0).start()
     primary.call("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
     eventually(lambda: primary.call("SET", "key", 1), ignore=NOT_READY)
@@ -529,7 +507,3 @@ def a_configured_value_refuses_writes_where_a_node_cannot_take_part(options):
     configure([server], "target-sync-replicas", -1)
     with server.client() as client:
         contains(client("SET", "key", 2).decode(), "CLUSTERDOWN The failover group has not formed yet")
-
-
-if __name__ == "__main__":
-    main()

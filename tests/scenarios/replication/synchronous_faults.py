@@ -1,11 +1,10 @@
 """Rounds of faults under writes and reads. With synchronous replication no acknowledged write is lost, no value that was read
-disappears, and no refused write or deleted key appears. With --off the same rounds must show lost writes and dirty reads.
+disappears, and no refused write or deleted key appears. With `off` the same rounds must show lost writes and dirty reads.
 
-Several clusters and failover groups run side by side, because a round mostly waits. With --power-loss every round cuts the power
+Several clusters and failover groups run side by side, because a round mostly waits. With `power_loss` every round cuts the power
 of all nodes of a deployment, which then run with appendfsync always on an ext4 of their own. That needs root.
 """
 
-import argparse
 import collections
 import concurrent.futures
 import contextlib
@@ -14,19 +13,28 @@ import os
 import random
 import resource
 import shutil
-import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
 
 from support.cluster import Cluster, node_id
 from support.group import Group
 from support.in_sync import cut_replication, restore_replication
 from support.resp import Error, ReplyError
-from support.scenario import case, main
 from support.volume import Volume
 from support.wait import eventually
+
+pytestmark = pytest.mark.long_only
+SETTINGS = {
+    "rounds": 20,
+    "seconds": float("inf"),  # start no round after this time
+    "deployments": 4,
+    "node_timeout_ms": 600,
+    "seed": 1,
+    "off": False,  # replicate asynchronously
+    "power_loss": False,
+}
 
 TAG, SLOT = "{key}", 12539
 TRANSIENT = (OSError, ReplyError, EOFError)
@@ -330,8 +338,7 @@ class Deployment:
         eventually(finish, 180, "the slot has moved", ignore=TRANSIENT)
 
 
-@case
-def rounds(options):
+def run_rounds(options):
     numbers, totals, lock = itertools.count(), collections.Counter(), threading.Lock()
     failed, deadline = threading.Event(), time.monotonic() + options.seconds
 
@@ -358,13 +365,16 @@ def rounds(options):
     assert not options.off or (totals["lost"] > 0 and totals["dirty"] > 0), "the rounds find no fault without the option"
 
 
-if __name__ == "__main__":
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--rounds", type=int, default=20)
-    parser.add_argument("--seconds", type=float, default=float("inf"), help="start no round after this time")
-    parser.add_argument("--deployments", type=int, default=4)
-    parser.add_argument("--node-timeout-ms", type=int, default=600)
-    parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--off", action="store_true", help="replicate asynchronously")
-    parser.add_argument("--power-loss", action="store_true")
-    main(parser)
+@pytest.mark.long_form(15, rounds=1000, deployments=8)
+def test_nothing_is_lost(options):
+    run_rounds(options)
+
+
+@pytest.mark.long_form(15, rounds=1000, deployments=8, off=True)
+def test_asynchronous_replication_loses_writes(options):
+    run_rounds(options)
+
+
+@pytest.mark.long_form(5, rounds=100, power_loss=True)
+def test_power_loss(options):
+    run_rounds(options)

@@ -1,18 +1,19 @@
-#!/usr/bin/env python3
 """Scripts that run on: a node that runs one is no dead node, its clients hear why they wait, and somebody can end it."""
 
-import argparse
-import os
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.cluster import Cluster, nodes_seen_by, signature
 from support.process import Server
 from support.resp import Error
-from support.scenario import case, equal, main
+from support.scenario import equal
 from support.slots import key_slot
 from support.wait import eventually
+
+SETTINGS = {
+    "seconds": 6,  # how long the slow script runs
+}
 
 NODE_TIMEOUT_MS = 2000
 SPIN = "while true do end"
@@ -46,8 +47,8 @@ def kill_script(server, script):
     assert isinstance(reply, Error) and b"Script killed by user" in reply, reply
 
 
-@case
-def a_slow_script_is_no_dead_node(options):
+@pytest.mark.long_form(2, seconds=60)
+def test_a_slow_script_is_no_dead_node(options):
     """Nor is it on a replica. Nobody suspects them, and the clients of the others notice nothing."""
     cluster = built(options, busy_reply_threshold=500)
     busy, _ = pair_of(cluster, key_slot("a"))
@@ -75,8 +76,7 @@ def a_slow_script_is_no_dead_node(options):
     cluster.wait_until_agreed()
 
 
-@case
-def who_cannot_be_ended_gives_way(options):
+def test_who_cannot_be_ended_gives_way(options):
     """A script has written and runs on. Its node falls silent, the replica takes over, and nobody is told that it was done."""
     cluster = built(options, node_timeout_ms=1000, busy_reply_threshold=300, cluster_stuck_script_timeout=500)
     primary, replica = pair_of(cluster, key_slot("a"))
@@ -97,8 +97,7 @@ def who_cannot_be_ended_gives_way(options):
         equal(client("GET", "a"), b"whole")
 
 
-@case
-def nothing_is_left_of_half_a_script(options):
+def test_nothing_is_left_of_half_a_script(options):
     """SHUTDOWN NOSAVE ends the server amid a script that has written. What was acknowledged before is all there."""
     server = Server(options.server, appendonly="yes", appendfsync="always", busy_reply_threshold=200).start()
     with server.client() as writer, server.client() as script:
@@ -116,9 +115,3 @@ def nothing_is_left_of_half_a_script(options):
     server.start()
     with server.client() as client:
         equal(client("MGET", "acknowledged", "half"), [b"1", None])
-
-
-if __name__ == "__main__":
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--seconds", type=float, default=6, help="how long the slow script runs")
-    main(parser)

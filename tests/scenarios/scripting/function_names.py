@@ -1,17 +1,14 @@
-#!/usr/bin/env python3
 """No client can make two libraries hold one function name. If a file or a primary has such libraries, all their functions stay
 callable."""
 
-import os
-import sys
+import pytest
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.all_types import link_is_up, wait_until_caught_up
 from support.process import Server, end_all
 from support.rdb import encode_text, make_file, sign_dump
 from support.resp import encode
-from support.scenario import case, contains, equal, main
-from support.shards import SLOT, Shards, ended_migration, newer_servers
+from support.scenario import contains, equal, program_from
+from support.shards import SLOT, Shards, ended_migration
 from support.wait import eventually
 
 FUNCTION_RECORD = b"\xf5"
@@ -34,8 +31,7 @@ def callees(client, *names):
     return [client("FCALL", name, 0).decode() for name in names]
 
 
-@case
-def restore_refuses_a_name_that_is_taken(options):
+def test_restore_refuses_a_name_that_is_taken(options):
     server = Server(options.server).start()
     with server.client() as client:
         for present in ("a", "z"):  # before and behind the restored library
@@ -58,8 +54,7 @@ def restore_refuses_a_name_that_is_taken(options):
             equal(callees(client, "f", "g", "new"), [f"{present}.f", f"{present}.g", "ERR Function not found"])
 
 
-@case
-def restore_moves_a_name_between_libraries(options):
+def test_restore_moves_a_name_between_libraries(options):
     server = Server(options.server).start()
     with server.client() as client:
         client.ok("FUNCTION", "LOAD", library("a", "f"))
@@ -72,19 +67,19 @@ def restore_moves_a_name_between_libraries(options):
         equal((memory["number_of_functions"], memory["used_memory_functions"]), ("1", str(len(library("c", "f")))))
 
 
-@case
-def a_slot_migration_from_redis_refuses_a_name_that_is_taken(options):
-    for redis in newer_servers("TESSERA_REDIS_8"):
-        for name, outcome, callee in (("a", "success", "a.f"), ("b", "failed", "b.F")):
-            shards = Shards(options.server, source=redis, appendonly="no")
-            shards.source.call("FUNCTION", "LOAD", library("a", "f"))
-            shards.target.call("FUNCTION", "LOAD", library(name, "F"))
-            shards.target.call("CLUSTER", "MIGRATION", "IMPORT", SLOT, SLOT)
-            state, message = ended_migration(shards.target)
-            equal((state, "Function f already exists" in message), (outcome, outcome == "failed"), message)
-            with shards.target.client() as client:
-                equal(callees(client, "f"), [callee])
-            end_all()
+@pytest.mark.extended
+def test_a_slot_migration_from_redis_refuses_a_name_that_is_taken(options):
+    redis = program_from("TESSERA_REDIS_8")
+    for name, outcome, callee in (("a", "success", "a.f"), ("b", "failed", "b.F")):
+        shards = Shards(options.server, source=redis, appendonly="no")
+        shards.source.call("FUNCTION", "LOAD", library("a", "f"))
+        shards.target.call("FUNCTION", "LOAD", library(name, "F"))
+        shards.target.call("CLUSTER", "MIGRATION", "IMPORT", SLOT, SLOT)
+        state, message = ended_migration(shards.target)
+        equal((state, "Function f already exists" in message), (outcome, outcome == "failed"), message)
+        with shards.target.client() as client:
+            equal(callees(client, "f"), [callee])
+        end_all()
 
 
 # What earlier versions accepted and stored.
@@ -97,8 +92,7 @@ def check_stored_libraries(server):
     contains(server.log(), "has the same name as function")
 
 
-@case
-def stored_conflicts_stay_callable_from_an_rdb_and_a_primary(options):
+def test_stored_conflicts_stay_callable_from_an_rdb_and_a_primary(options):
     primary = Server(options.server, repl_diskless_sync_delay=0)
     with open(primary.path("dump.rdb"), "wb") as file:
         file.write(make_file(records(*STORED)))
@@ -117,14 +111,9 @@ def stored_conflicts_stay_callable_from_an_rdb_and_a_primary(options):
             equal(callees(client, "f", "more", "ADDUSER"), ["b.f", "upper.more", "upper.ADDUSER"])
 
 
-@case
-def stored_conflicts_stay_callable_from_an_aof(options):
+def test_stored_conflicts_stay_callable_from_an_aof(options):
     server = Server(options.server, appendonly="yes")
     with open(server.path("appendonly.aof"), "wb") as file:
         file.write(encode(["FUNCTION", "LOAD", STORED[0]]) + encode(["FUNCTION", "RESTORE", payload(STORED[1]), "REPLACE"]))
         file.write(b"".join(encode(["FUNCTION", "LOAD", code]) for code in STORED[2:]))
     check_stored_libraries(server.start())
-
-
-if __name__ == "__main__":
-    main()

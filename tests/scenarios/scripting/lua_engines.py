@@ -1,16 +1,11 @@
-#!/usr/bin/env python3
 """Scripts run in Lua 5.1 and give Redis's results. Code that only LuaJIT compiles runs there, wherever a library travels, and
 `lua-engine luajit` runs everything there. The expected values are those of Redis 7.2.
 """
 
-import os
-import sys
-
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.all_types import link_is_up, wait_until_caught_up
 from support.lua import ENGINE_NAME, GOTO, each_engine, fails, is_error, library, returns
 from support.process import Server
-from support.scenario import case, equal, main
+from support.scenario import equal
 from support.wait import eventually
 
 WHICH = f"return {ENGINE_NAME}"
@@ -23,8 +18,7 @@ def engines_of_libraries(server):
     return [server.call("FCALL_RO", name, 0).decode() for name in ("plain", "jumps", "escapes")]
 
 
-@case
-def the_language_is_lua_5_1(options):
+def test_the_language_is_lua_5_1(options):
     with Server(options.server).start().client() as client:
         for number, (script, expected) in enumerate([
             ("local function f(...) return #arg end return f(1, 2)", 2),
@@ -40,8 +34,7 @@ def the_language_is_lua_5_1(options):
             equal(client("FCALL", f"f{number}", 0), expected, f"as a function: {script}")
 
 
-@case
-def a_command_takes_7999_unpacked_values(options):
+def test_a_command_takes_7999_unpacked_values(options):
     push = "local t = {} for i = 1, ARGV[1] do t[i] = i end redis.call('del', 'l') return redis.call('rpush', 'l', unpack(t))"
     with Server(options.server).start().client() as client:
         for count in (7900, 7997, 7998, 7999):
@@ -49,15 +42,13 @@ def a_command_takes_7999_unpacked_values(options):
         fails(client, push, "too many results to unpack", 8000)
 
 
-@case
-def random_numbers_continue_across_scripts(options):
+def test_random_numbers_continue_across_scripts(options):
     with Server(options.server).start().client() as client:
         for expected in ([397, 841], [354, 447]):
             returns(client, "return {math.random(1000), math.random(1000)}", expected)
 
 
-@case
-def json_keeps_one_key_order(options):
+def test_json_keeps_one_key_order(options):
     for process in range(2):
         with Server(options.server).start().client() as client:
             texts = set()
@@ -67,8 +58,7 @@ def json_keeps_one_key_order(options):
             equal(texts, {b'{"name":2,"args":4,"id":1,"retry":5,"queue":3}'})
 
 
-@case
-def a_script_with_goto_runs_in_luajit(options):
+def test_a_script_with_goto_runs_in_luajit(options):
     for (_, client), default in zip(each_engine(options), (b"lua", b"luajit")):
         for head, engine in (("", default), (GOTO, b"luajit"), ("#!lua flags=no-writes\n" + GOTO, b"luajit")):
             returns(client, head + WHICH, engine)
@@ -78,8 +68,7 @@ def a_script_with_goto_runs_in_luajit(options):
             is_error(client("EVALSHA", digest, 0), "NOSCRIPT")
 
 
-@case
-def the_engine_can_be_changed_while_the_server_runs(options):
+def test_the_engine_can_be_changed_while_the_server_runs(options):
     server = Server(options.server).start()
     for code in LIBRARIES:
         server.call("FUNCTION", "LOAD", code)
@@ -90,14 +79,12 @@ def the_engine_can_be_changed_while_the_server_runs(options):
         equal(engines_of_libraries(server), [engine, "luajit", "lua"])
 
 
-@case
-def a_syntax_error_is_worded_by_lua_5_1(options):
+def test_a_syntax_error_is_worded_by_lua_5_1(options):
     with Server(options.server).start().client() as client:
         equal(client("EVAL", r"return '\300'", 0), b"ERR Error compiling script (new function): user_script:1: escape sequence too large near '''")
 
 
-@case
-def the_script_cache_holds_both_kinds(options):
+def test_the_script_cache_holds_both_kinds(options):
     """Evicting a script of one engine must not release a script of the other."""
     with Server(options.server).start().client() as client:
         scripts = [f"{GOTO * (number % 3 == 0)}return {number}" for number in range(1200)]
@@ -107,8 +94,7 @@ def the_script_cache_holds_both_kinds(options):
         equal(client.pipeline(["EVAL", script, 0] for script in scripts[-400:]), list(range(800, 1200)))
 
 
-@case
-def the_fallback_obeys_transactions_and_users(options):
+def test_the_fallback_obeys_transactions_and_users(options):
     with Server(options.server).start().client() as client:
         increment = "return redis.call('incr', KEYS[1])"
         replies = client.pipeline([["MULTI"], ["EVAL", increment, 1, "n"], ["EVAL", GOTO + increment, 1, "n"], ["EVAL", increment, 1, "n"], ["EXEC"]])
@@ -120,8 +106,7 @@ def the_fallback_obeys_transactions_and_users(options):
         equal(client("GET", "n"), b"3")
 
 
-@case
-def libraries_survive_restarts_with_either_engine(options):
+def test_libraries_survive_restarts_with_either_engine(options):
     for storage in ("rdb", "aof", "rewritten aof"):
         server = Server(options.server, appendonly="no" if storage == "rdb" else "yes", appendfsync="always").start()
         for code in LIBRARIES:
@@ -137,8 +122,7 @@ def libraries_survive_restarts_with_either_engine(options):
             equal(engines_of_libraries(server), [engine, "luajit", "lua"], storage)
 
 
-@case
-def libraries_reach_replicas_of_either_engine(options):
+def test_libraries_reach_replicas_of_either_engine(options):
     primary = Server(options.server, repl_diskless_sync_delay=0).start()
 
     def replicas():
@@ -156,8 +140,7 @@ def libraries_reach_replicas_of_either_engine(options):
         equal(replica.call("GET", "k"), b"v")
 
 
-@case
-def libraries_of_both_engines_share_one_name_space(options):
+def test_libraries_of_both_engines_share_one_name_space(options):
     server = Server(options.server).start()
     with server.client() as client:
         for code in LIBRARIES:
@@ -177,8 +160,7 @@ def libraries_of_both_engines_share_one_name_space(options):
         is_error(client("FCALL", "jumps", 0), "not found")
 
 
-@case
-def the_debugger_steps_through_either_engine(options):
+def test_the_debugger_steps_through_either_engine(options):
     server = Server(options.server).start()
     for head, engine in (("", b"lua"), (GOTO, b"luajit")):
         with server.client() as client:
@@ -188,7 +170,3 @@ def the_debugger_steps_through_either_engine(options):
             equal(client("print", "x"), [b"<value> 41"])
             equal(client("continue")[-1], b"<endsession>")
             equal(client.read(), engine)
-
-
-if __name__ == "__main__":
-    main()

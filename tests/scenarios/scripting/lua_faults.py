@@ -1,27 +1,19 @@
-#!/usr/bin/env python3
 """The Lua faults that Redis and Valkey have fixed are absent from both engines: each bad input gets an error or the right value, and
 the server stays up. The inputs were written from the descriptions in release notes and advisories.
 """
 
-import argparse
-import os
-import sys
+import pytest
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.all_types import link_is_up
 from support.lua import each_engine, fails, is_error, library, returns, wait_until_busy
 from support.process import Server
-from support.scenario import Skip, case, equal, main
+from support.scenario import equal
 from support.wait import eventually
-
-parser = argparse.ArgumentParser(description=__doc__)
-parser.add_argument("--large", action="store_true", help="also run the cases that need gigabytes of memory")
 
 READ_ONLY = "Attempt to modify a readonly table"
 
 
-@case
-def collecting_garbage_while_code_is_read(options):
+def test_collecting_garbage_while_code_is_read(options):
     """CVE-2025-49844: the parser's chunk name was freed by a collection in the reader function."""
     script = """
         local pieces, i = {ARGV[1] ~= '' and ARGV[1] or nil}, 0
@@ -38,8 +30,7 @@ def collecting_garbage_while_code_is_read(options):
         returns(client, script.replace("select(2, pcall(chunk)) or 'no error'", "pcall(chunk)"), [1], "")
 
 
-@case
-def unpack_with_extreme_ranges(options):
+def test_unpack_with_extreme_ranges(options):
     """CVE-2025-46817: the number of results overflowed."""
     for _, client in each_engine(options):
         for bounds in ("-2^31, 2^31 - 1", "0, 2^31 - 1", "-1, 2^31 - 1", "-2^31, 0", "1, 2^31 - 1", "1, 1e6"):
@@ -48,8 +39,7 @@ def unpack_with_extreme_ranges(options):
             returns(client, f"return select('#', unpack({{}}, {bounds}))", count)
 
 
-@case
-def long_brackets(options):
+def test_long_brackets(options):
     """CVE-2025-46819: the lexer read out of bounds after a long delimiter."""
     for _, client in each_engine(options):
         returns(client, "local level = string.rep('=', 1e5) return loadstring('return [' .. level .. '[x]' .. level .. ']')()", b"x")
@@ -57,11 +47,10 @@ def long_brackets(options):
         fails(client, "return [" + "=" * 100_000, "invalid long string delimiter")
 
 
-@case
-def a_delimiter_of_two_gigabytes(options):
+@pytest.mark.long_only
+@pytest.mark.long_form(1)
+def test_a_delimiter_of_two_gigabytes(options):
     """The same fault at the size at which the lexer's counter overflows."""
-    if not options.large:
-        raise Skip("needs --large")
     script = """
         local level, i = string.rep('=', 2^24), 0
         local chunk = load(function()
@@ -73,8 +62,7 @@ def a_delimiter_of_two_gigabytes(options):
         fails(client, script)
 
 
-@case
-def no_script_changes_what_the_next_one_sees(options):
+def test_no_script_changes_what_the_next_one_sees(options):
     """CVE-2025-46818: a script could leave code behind for another user's script."""
     for _, client in each_engine(options):
         for change in ("getmetatable('').__index = {}", "getmetatable('').__add = error", "getmetatable('').__index.len = nil", "string.len = nil",
@@ -90,8 +78,7 @@ def no_script_changes_what_the_next_one_sees(options):
         fails(client, "return x", "nonexistent global variable 'x'")
 
 
-@case
-def dangerous_functions_do_not_exist(options):
+def test_dangerous_functions_do_not_exist(options):
     """Without newproxy no script has a finalizer (CVE-2024-46981), and without package none loads a library (CVE-2022-0543)."""
     for _, client in each_engine(options):
         for name in "newproxy getfenv setfenv package require module dofile loadfile io debug print jit ffi".split():
@@ -100,8 +87,7 @@ def dangerous_functions_do_not_exist(options):
         returns(client, "local names = {} for name in pairs(os) do names[#names + 1] = name end return names", [b"clock"])
 
 
-@case
-def bytecode_is_refused(options):
+def test_bytecode_is_refused(options):
     """CVE-2015-4335: no loader checks bytecode."""
     for _, client in each_engine(options):
         bytecode = client.ok("EVAL", "return string.dump(function() return 1 end)", 0)
@@ -112,23 +98,20 @@ def bytecode_is_refused(options):
         returns(client, "return type(load(function() return table.remove(ARGV) end))", b"nil", bytecode)
 
 
-@case
-def vararg_functions_with_many_parameters(options):
+def test_vararg_functions_with_many_parameters(options):
     """CVE-2014-5461: a call with too few arguments wrote beyond the stack."""
     parameters = ", ".join(f"p{i}" for i in range(150))
     for _, client in each_engine(options):
         returns(client, f"local function f({parameters}, ...) return p149 or 7 end return coroutine.wrap(function() return (f()) end)()", 7)
 
 
-@case
-def hex_digits_of_bit(options):
+def test_hex_digits_of_bit(options):
     """CVE-2024-31449: the most negative number of digits overran a buffer."""
     for _, client in each_engine(options):
         returns(client, "return {bit.tohex(65535, -2^31), bit.tohex(65535, 2^31 - 1)}", [b"0000FFFF", b"0000ffff"])
 
 
-@case
-def sizes_and_offsets_of_struct(options):
+def test_sizes_and_offsets_of_struct(options):
     """CVE-2015-8080, CVE-2018-11219, CVE-2020-14147."""
     for _, client in each_engine(options):
         for call, error in (("pack('i99999999999', 1)", "integral size overflow"), ("unpack('c4294967295', 'a')", "integral size overflow"),
@@ -141,8 +124,7 @@ def sizes_and_offsets_of_struct(options):
         returns(client, "return select('#', struct.unpack(string.rep('b', 5000), string.rep('a', 5000)))", 5001)
 
 
-@case
-def lengths_and_nesting_of_cmsgpack_and_cjson(options):
+def test_lengths_and_nesting_of_cmsgpack_and_cjson(options):
     """CVE-2018-11218, CVE-2022-24834. The sizes that overflowed are in lua_limits.py."""
     for _, client in each_engine(options):
         for head in (b"\xdb", b"\xdd", b"\xdf"):
@@ -157,8 +139,7 @@ def lengths_and_nesting_of_cmsgpack_and_cjson(options):
         fails(client, unlimited + "return j.decode(string.rep('[', 1e6))", "too many nested")
 
 
-@case
-def deep_results_and_long_commands(options):
+def test_deep_results_and_long_commands(options):
     """CVE-2021-32626: C code pushed more values than the Lua stack had space for."""
     for server, client in each_engine(options):
         for nesting in ("t = {t}", "t = {map = {k = t}}", "t = {set = {[t] = true}}"):
@@ -175,8 +156,7 @@ def deep_results_and_long_commands(options):
             equal(debugger("continue")[-1], b"<endsession>")
 
 
-@case
-def errors_and_results_with_odd_tables(options):
+def test_errors_and_results_with_odd_tables(options):
     """An error without a text, or a metamethod that fails while the server reads a table, ended Redis."""
     trap = "setmetatable({}, {__index = error, __newindex = error, __tostring = error, __len = error})"
     for _, client in each_engine(options):
@@ -188,8 +168,7 @@ def errors_and_results_with_odd_tables(options):
         returns(client, "return _G", [])
 
 
-@case
-def line_breaks_do_not_forge_replies(options):
+def test_line_breaks_do_not_forge_replies(options):
     """CVE-2025-67733."""
     for _, client in each_engine(options):
         for script in ("error(ARGV[1])", "error(ARGV[1], 0)", "error({err = ARGV[1]})", "return redis.error_reply(ARGV[1])", "return {err = ARGV[1]}",
@@ -198,8 +177,7 @@ def line_breaks_do_not_forge_replies(options):
             assert b"y  +forged" in reply and echo == b"next", (script, reply, echo)
 
 
-@case
-def loading_right_after_an_asynchronous_flush(options):
+def test_loading_right_after_an_asynchronous_flush(options):
     """Valkey released the old functions in the new interpreter."""
     for _, client in each_engine(options):
         for generation in range(3):
@@ -208,8 +186,7 @@ def loading_right_after_an_asynchronous_flush(options):
             equal(replies[-100:], [generation * 100 + i for i in range(100)])
 
 
-@case
-def a_full_sync_arrives_during_a_slow_function(options):
+def test_a_full_sync_arrives_during_a_slow_function(options):
     """CVE-2026-23631: the replica freed the function that it was running."""
 
     def replica_waits(primary):
@@ -231,7 +208,3 @@ def a_full_sync_arrives_during_a_slow_function(options):
             is_error(caller.read(), "killed by user")
         eventually(lambda: link_is_up(replica), 90, "the link is up")
         equal(client("FCALL_RO", "f", 0), b"new")
-
-
-if __name__ == "__main__":
-    main(parser)

@@ -1,22 +1,16 @@
-#!/usr/bin/env python3
 """No script ends or starves the server, in either engine: recursion and memory are bounded, a script's memory evicts no key, and
 SCRIPT KILL stops every loop.
 """
 
-import argparse
-import os
 import select
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.lua import GOTO, each_engine, fails, is_error, library, returns, wait_until_busy
 from support.memory_group import MemoryGroup
 from support.process import Server
-from support.scenario import Skip, case, equal, main
+from support.scenario import equal
 from support.wait import eventually
-
-parser = argparse.ArgumentParser(description=__doc__)
-parser.add_argument("--large", action="store_true", help="also run the cases that need gigabytes of memory")
 
 MB = 1 << 20
 NO_MEMORY = "not enough memory"
@@ -43,8 +37,7 @@ def keys_are_kept(client, megabytes):
     equal(client("DBSIZE"), megabytes * 10 + 1)
 
 
-@case
-def endless_recursion_is_an_error(options):
+def test_endless_recursion_is_an_error(options):
     recursions = [
         "local function f(s) return (s:gsub('.', f)) end return f('a')",
         "local t = {} setmetatable(t, {__index = function(_, k) return (k:gsub('.', t)) end}) return t.a",
@@ -73,8 +66,7 @@ def endless_recursion_is_an_error(options):
         is_error(client("FCALL_RO", "f", 0), "stack overflow")
 
 
-@case
-def the_arguments_of_resume_overflow_a_coroutine(options):
+def test_the_arguments_of_resume_overflow_a_coroutine(options):
     script = """
         local arguments, depth = {}, 0
         for i = 1, 7900 do arguments[i] = i end
@@ -86,8 +78,7 @@ def the_arguments_of_resume_overflow_a_coroutine(options):
         assert b"stack overflow" in reply or b"too many arguments to resume" in reply, reply
 
 
-@case
-def encoding_a_large_value_evicts_nothing(options):
+def test_encoding_a_large_value_evicts_nothing(options):
     for _, client in each_engine(options, maxmemory="100mb", maxmemory_policy="allkeys-lru"):
         store_keys(client, 20)
         for call, length in (("cjson.encode({ARGV[1]})", 12_000_004), ("cmsgpack.pack(ARGV[1])", 12_000_005), ("struct.pack('s', ARGV[1])", 12_000_001)):
@@ -96,8 +87,7 @@ def encoding_a_large_value_evicts_nothing(options):
         eventually(lambda: script_memory(client) < 8 * MB, 30, "the scripts' memory is released")
 
 
-@case
-def memory_held_by_a_function_evicts_nothing(options):
+def test_memory_held_by_a_function_evicts_nothing(options):
     for _, client in each_engine(options, maxmemory="32mb", maxmemory_policy="allkeys-lru"):
         store_keys(client, 10)
         client.ok("FUNCTION", "LOAD", library("hold", BLOCK + "for i = 1, 30 do held[i] = block(i) end", head="local held = {} "))
@@ -108,8 +98,7 @@ def memory_held_by_a_function_evicts_nothing(options):
         eventually(lambda: script_memory(client) < 8 * MB, 30, "the function's memory is released")
 
 
-@case
-def the_memory_limit_covers_every_library(options):
+def test_the_memory_limit_covers_every_library(options):
     references = BLOCK + "local t = {} for i = 1, 900 do t[i] = base end "
     for server, client in each_engine(options, maxmemory="64mb"):
         for script in (
@@ -132,35 +121,31 @@ def the_memory_limit_covers_every_library(options):
         eventually(lambda: script_memory(client) < 8 * MB, 30, "the scripts' memory is released")
 
 
-@case
-def a_huge_string_is_encoded_or_refused(options):
+@pytest.mark.long_only
+@pytest.mark.long_form(1)
+def test_a_huge_string_is_encoded_or_refused(options):
     """Without maxmemory. Six times the string's length does not fit into 32 bits."""
-    if not options.large:
-        raise Skip("needs --large")
     for _, client in each_engine(options):
         reply = client("EVAL", "return #cjson.encode(string.rep('x', 360e6))", 0)
         if reply != 360_000_002:
             is_error(reply, NO_MEMORY)
 
 
-@case
-def garbage_is_collected_before_a_refusal(options):
+def test_garbage_is_collected_before_a_refusal(options):
     live = BLOCK + "local live = {} for i = 1, 36 do live[i] = block(i) end "
     for _, client in each_engine(options, maxmemory="64mb"):
         returns(client, live + "for i = 1, 100 do local short = block(-i) end return #live", 36)
         returns(client, live + "local part = base:sub(1, 1000) for i = 1, 60000 do local short = i .. part end return #live", 36)
 
 
-@case
-def a_stopped_collector_does_not_outlast_its_script(options):
+def test_a_stopped_collector_does_not_outlast_its_script(options):
     for _, client in each_engine(options):
         client.ok("EVAL", "collectgarbage('setpause', 1e6) collectgarbage('setstepmul', 1) collectgarbage() collectgarbage('stop')", 0)
         kilobytes = client.ok("EVAL", "for i = 1, 3e5 do local t = {i, i, i} end return collectgarbage('count')", 0)
         assert kilobytes < 10_000, kilobytes
 
 
-@case
-def operations_at_the_memory_limit_fail_cleanly(options):
+def test_operations_at_the_memory_limit_fail_cleanly(options):
     """The script fills its memory to the last bytes. Lua 5.1 exits the process if it cannot grow the stack of a suspended coroutine."""
     script = """
         local arguments = {} for i = 1, 5000 do arguments[i] = i end
@@ -186,8 +171,7 @@ def operations_at_the_memory_limit_fail_cleanly(options):
             is_error(reply, NO_MEMORY)
 
 
-@case
-def scripts_fit_inside_the_container(options):
+def test_scripts_fit_inside_the_container(options):
     """Scripts and functions of both engines together, with no maxmemory."""
     group = MemoryGroup(256 * MB)
     server = Server(options.server, prefix=group.prefix()).start()
@@ -207,8 +191,7 @@ def scripts_fit_inside_the_container(options):
     equal(group.kills(), 0)
 
 
-@case
-def every_loop_can_be_killed(options):
+def test_every_loop_can_be_killed(options):
     spin = "local function spin() while true do end end "
     loops = [
         spin + "spin()",
@@ -245,8 +228,7 @@ def every_loop_can_be_killed(options):
                 equal(caller("EVAL", "return 1", 0), 1)
 
 
-@case
-def a_killed_function_leaves_its_library_usable(options):
+def test_a_killed_function_leaves_its_library_usable(options):
     body = """
         worker = worker or coroutine.wrap(function(n) while true do for i = 1, n do end n = coroutine.yield(n) end end)
         if args[1] then while true do worker(10) end end
@@ -260,7 +242,3 @@ def a_killed_function_leaves_its_library_usable(options):
             is_error(caller.read(), "killed by user")
         equal(client("FCALL", "f", 0), 300_000)
         is_error(client("FUNCTION", "LOAD", "#!lua name=slow\nwhile true do end"), "FUNCTION LOAD timeout")
-
-
-if __name__ == "__main__":
-    main(parser)

@@ -1,15 +1,12 @@
-#!/usr/bin/env python3
 """SCRIPT DEBUG, as redis-cli --ldb drives it, beside what the reference server answers."""
 
 import difflib
 import os
 import re
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.process import Server, run
 from support.resp import Client, Error
-from support.scenario import case, equal, main
+from support.scenario import equal
 from support.wait import eventually
 
 COUNTING = """local total = 0
@@ -81,8 +78,7 @@ def transcript(server, script, typed, mode):
     return session + end
 
 
-@case
-def sessions_are_those_of_the_reference(options):
+def test_sessions_are_those_of_the_reference(options):
     ours, reference = Server(options.server).start(), Server(options.reference).start()
     for mode, (what, script, typed) in [("--ldb", each) for each in SESSIONS] + [("--ldb-sync-mode", SESSIONS[0])]:
         shown, expected = (transcript(server, script, typed, mode).splitlines() for server in (ours, reference))
@@ -103,8 +99,7 @@ class Session:
         return [line.decode() for line in self.client(*words)]
 
 
-@case
-def others_go_on_and_nothing_stays(options):
+def test_others_go_on_and_nothing_stays(options):
     """In a process of its own: a flush there, of a server that saves and is just saving, reaches neither data nor files."""
     server = Server(options.server, save="3600 1", appendonly="yes", rdb_key_save_delay=1000).start()
     with server.client() as other:
@@ -127,8 +122,7 @@ def others_go_on_and_nothing_stays(options):
     equal(server.call("DBSIZE"), 1000, "keys after a restart")
 
 
-@case
-def the_session_ends_with_its_client_or_server(options):
+def test_the_session_ends_with_its_client_or_server(options):
     server = Server(options.server).start()
     endless = "while true do\n local a = 1\nend"
 
@@ -150,8 +144,7 @@ def the_session_ends_with_its_client_or_server(options):
     eventually(lambda: not os.path.exists(f"/proc/{orphan}"), 20, "the process has ended with the server")
 
 
-@case
-def in_sync_mode_everybody_waits_and_changes_stay(options):
+def test_in_sync_mode_everybody_waits_and_changes_stay(options):
     server = Server(options.server, appendonly="yes").start()
     session = Session(server, "SYNC", "redis.call('set', 'a', 1)\nredis.call('set', 'b', 2)\nreturn 1")
     session("s")
@@ -175,8 +168,7 @@ def in_sync_mode_everybody_waits_and_changes_stay(options):
     equal(server.call("GET", "d"), b"4", "the key of the script that ran on")
 
 
-@case
-def what_cannot_be_debugged_says_so(options):
+def test_what_cannot_be_debugged_says_so(options):
     server = Server(options.server).start()
     with server.client() as client:
         digest = client.ok("SCRIPT", "LOAD", "return 1")
@@ -190,7 +182,3 @@ def what_cannot_be_debugged_says_so(options):
         client.ok("SCRIPT", "DEBUG", "NO")
         for reply in client("EXEC"):
             assert "outside a pipeline" in str(reply), f"in a transaction: {reply}"
-
-
-if __name__ == "__main__":
-    main()

@@ -1,26 +1,25 @@
-#!/usr/bin/env python3
 """What scripts change and the libraries of functions survive what happens to a server: kill -9 leaves no half of a script and loses
 none that was acknowledged; replicas, files and new nodes of a cluster get all of it, those of Redis too.
 """
 
-import argparse
-import os
 import random
-import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.all_types import link_is_up, wait_until_caught_up
 from support.cluster import Cluster, info_of, node_id, redis_cli
 from support.process import Server
 from support.resp import Client
-from support.scenario import case, equal, main
+from support.scenario import equal
 from support.wait import eventually
 
-parser = argparse.ArgumentParser(description=__doc__)
-parser.add_argument("--rounds", type=int, default=4, help="how often the plug is pulled")
-parser.add_argument("--seed", type=int, default=1)
+pytestmark = pytest.mark.long_form(10, rounds=200, seed=7)
+SETTINGS = {
+    "rounds": 4,  # how often the plug is pulled
+    "seed": 1,
+}
 
 # Moves a number through keys of two databases: all of them are equal whenever no script is under way.
 STEP = """
@@ -57,8 +56,7 @@ class Stepper(threading.Thread):
             pass
 
 
-@case
-def pulled_plug(options):
+def test_pulled_plug(options):
     chance = random.Random(options.seed)
     server = Server(options.server, appendonly="yes", appendfsync="always").start()
     reached = [0] * 3
@@ -86,8 +84,7 @@ def pulled_plug(options):
                 reached[name] = value
 
 
-@case
-def replicas_of_both_kinds(options):
+def test_replicas_of_both_kinds(options):
     primary = Server(options.server, repl_diskless_sync_delay=0).start()
     primary.call("FUNCTION", "LOAD", LIBRARY)
     replicas = [Server(binary, replicaof=["127.0.0.1", primary.port], appendonly="yes").start() for binary in (options.server, options.reference)]
@@ -117,8 +114,7 @@ def replicas_of_both_kinds(options):
             replica.start(replicaof=None)
 
 
-@case
-def whom_a_script_tells(options):
+def test_whom_a_script_tells(options):
     """redis.set_repl chooses among the file and the replicas; the database selected is the right one for each."""
     primary = Server(options.server, repl_diskless_sync_delay=0, appendonly="yes", appendfsync="always").start()
     replica = Server(options.server, replicaof=["127.0.0.1", primary.port]).start()
@@ -145,8 +141,7 @@ def whom_a_script_tells(options):
     equal(held(primary), {0: after, 1: "ALL AOF", 2: "ALL", 3: "AOF", 4: "", 5: "AOF"}, "the file")
 
 
-@case
-def files(options):
+def test_files(options):
     """An RDB file, an append-only file that was rewritten, and one that was not."""
     for settings in ({"appendonly": "no"}, {"appendonly": "yes"}):
         server = Server(options.server, **settings).start()
@@ -162,8 +157,7 @@ def files(options):
             server.start()
 
 
-@case
-def new_node_of_a_cluster(options):
+def test_new_node_of_a_cluster(options):
     cluster = Cluster(options.server, nodes=3)
     cluster.create(replicas=0)
     for server in cluster.servers:
@@ -173,8 +167,7 @@ def new_node_of_a_cluster(options):
     equal([library[1] for library in fresh.call("FUNCTION", "LIST")], [b"counter"])
 
 
-@case
-def readers_at_replicas(options):
+def test_readers_at_replicas(options):
     """Those that may write are sent to the primary."""
     primary, replica = (Server(options.server, cluster_enabled="yes", repl_diskless_sync_delay=0).start() for _ in range(2))
     primary.call("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
@@ -193,8 +186,7 @@ def readers_at_replicas(options):
             equal(client(*command, 1, "n").split()[0], b"MOVED", str(command))
 
 
-@case
-def evicted_scripts_are_counted(options):
+def test_evicted_scripts_are_counted(options):
     server = Server(options.server).start()
     with server.client() as client:
         client.pipeline(["SCRIPT", "LOAD", f"return -{i}"] for i in range(10))
@@ -202,7 +194,3 @@ def evicted_scripts_are_counted(options):
         equal(client.info("stats").get("evicted_scripts"), "3")
         client.ok("CONFIG", "RESETSTAT")
         equal(client.info("stats")["evicted_scripts"], "0")
-
-
-if __name__ == "__main__":
-    main(parser)

@@ -1,7 +1,5 @@
-#!/usr/bin/env python3
 """`tessera-cluster backup` and `restore`: between all kinds of deployment, while slots move, and with bad files and targets."""
 
-import argparse
 import glob
 import gzip
 import json
@@ -9,9 +7,9 @@ import os
 import random
 import shutil
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.all_types import commands_of_every_type, differences, fill_bytes
 from support.background import Background
 from support.backups import LIBRARY, backup, new_cluster, new_path, new_server, restore, send
@@ -26,12 +24,16 @@ from support.process import Server, temporary_directory
 from support.rdb import encode_text
 from support.resp import ReplyError
 from support.samples import SAMPLES
-from support.scenario import case, contains, equal, main
+from support.scenario import contains, equal, newer_servers
 from support.scripted_primary import rdb_file
-from support.shards import SLOT, Shards, keys_in_slot, newer_servers, owner_seen_by
+from support.shards import SLOT, Shards, keys_in_slot, owner_seen_by
 from support.slots import key_slot
 from support.volume import Volume
 from support.wait import eventually
+
+SETTINGS = {
+    "backups": 8,  # how many to take while a slot keeps moving
+}
 
 FAR_MS = 4_000_000_000_000
 
@@ -85,8 +87,7 @@ def has_everything(primaries, expected):
         equal(primary.call("FT.DICTDUMP", "words"), [b"tessera"])
 
 
-@case
-def everything_survives_from_server_to_cluster_to_group(options):
+def test_everything_survives_from_server_to_cluster_to_group(options):
     server = new_server(options)
     fill_with_everything(server)
     expected = digest(server)
@@ -122,8 +123,7 @@ def everything_survives_from_server_to_cluster_to_group(options):
     equal(restored.call("TS.RANGE", "{t}sum", "-", "+"), [[0, b"5"]])
 
 
-@case
-def values_longer_than_one_argument(options):
+def test_values_longer_than_one_argument(options):
     server, chance = new_server(options), random.Random(1)
     items = [chance.randbytes(1000) for _ in range(1200)]
     send(server, [
@@ -150,8 +150,7 @@ def fill_slot(server, tag, count):
     return values
 
 
-@case
-def open_slots_in_both_directions(options):
+def test_open_slots_in_both_directions(options):
     cluster = new_cluster(options.server)
     source, target = cluster.source, cluster.target
     expected = {**fill_slot(source, "b", 30), **fill_slot(target, "c", 30)}
@@ -178,8 +177,7 @@ def open_slots_in_both_directions(options):
     equal(server.call("MGET", *expected), list(expected.values()))
 
 
-@case
-def half_an_atomic_migration(options):
+def test_half_an_atomic_migration(options):
     cluster = new_cluster(options.server)
     expected = fill_slot(cluster.source, "b", 100)
     # The target has the keys, and waits for its replica before it takes the slot.
@@ -221,8 +219,7 @@ def move_and_wait(cluster):
     cluster.source, cluster.target = cluster.target, cluster.source
 
 
-@case
-def keys_move_between_the_snapshots(options):
+def test_keys_move_between_the_snapshots(options):
     """Each time, snapshots that merely start together would miss the keys that move."""
     cluster = new_cluster(options.server)
     expected = {**fill_slot(cluster.source, "b", 20), **fill_slot(cluster.target, "c", 2), **fill_slot(cluster.third, "a", 2)}
@@ -284,8 +281,8 @@ class Mover(Background):
             self.moves += 1
 
 
-@case
-def every_key_once_while_a_slot_keeps_moving(options):
+@pytest.mark.long_form(2, backups=1000)
+def test_every_key_once_while_a_slot_keeps_moving(options):
     cluster = new_cluster(options.server)
     expected = {**fill_slot(cluster.source, "b", 300), **fill_slot(cluster.target, "c", 10)}
     paths = []
@@ -299,8 +296,8 @@ def every_key_once_while_a_slot_keeps_moving(options):
     print(f"{len(paths)} backups during {mover.moves} moves")
 
 
-@case
-def files_of_redis_and_valkey(options):
+@pytest.mark.extended
+def test_files_of_redis_and_valkey(options):
     cluster = new_cluster(options.reference)
     expected = {**fill_slot(cluster.source, "b", 20), **fill_slot(cluster.target, "c", 20)}
     equal(strings_in(options, backup(options, cluster.third)), expected)
@@ -313,7 +310,7 @@ def files_of_redis_and_valkey(options):
     os.remove(f"{path}/nodes.json")
     restore(options, path, server, "--overwrite", exit_code=1, says="it has no nodes.json")
 
-    for binary in newer_servers("TESSERA_REDIS_8", "TESSERA_VALKEY"):
+    for binary in newer_servers():
         other = Server(binary, repl_diskless_sync_delay=0).start()
         send(other, [command for _, command in commands_of_every_type()])
         send(other, [("HSET", "fields", "a", 1), ("HPEXPIREAT", "fields", FAR_MS, "FIELDS", 1, "a"), ("SAVE",)])
@@ -324,8 +321,7 @@ def files_of_redis_and_valkey(options):
             equal(server.call("HPEXPIRETIME", "fields", "FIELDS", 1, "a"), [FAR_MS])
 
 
-@case
-def bad_files_and_targets_change_nothing(options):
+def test_bad_files_and_targets_change_nothing(options):
     server = new_server(options)
     fill_bytes(server, 200)
     send(server, [("SET", "key", 1)], database=9)
@@ -376,8 +372,7 @@ def bad_files_and_targets_change_nothing(options):
     restore(options, path, evicting, exit_code=1, says="has evicted keys")
 
 
-@case
-def an_interrupted_backup_is_never_restored(options):
+def test_an_interrupted_backup_is_never_restored(options):
     server, series, single = new_server(options), new_path(), new_path()
     fill_slot(server, "b", 100)
     backup(options, server, "--keep", 2, path=series)
@@ -422,8 +417,7 @@ def an_interrupted_backup_is_never_restored(options):
     equal(sorted(os.listdir(series)), kept)
 
 
-@case
-def a_function_that_does_not_load_costs_no_keys(options):
+def test_a_function_that_does_not_load_costs_no_keys(options):
     server, path = new_server(options), os.path.join(temporary_directory(), "dump.rdb")
     for code, says, keys in ((b"#!js name=lib\n", "is not written in Lua", []), (b"#!lua name=lib\nend", "the keys are restored", [b"key"])):
         with open(path, "wb") as file:
@@ -432,8 +426,7 @@ def a_function_that_does_not_load_costs_no_keys(options):
         equal(server.call("KEYS", "*"), keys)
 
 
-@case
-def through_a_primary_that_was_replaced(options):
+def test_through_a_primary_that_was_replaced(options):
     cluster = Shards(options.server, appendonly="no", enable_debug_command="yes")
     old, successor = cluster.source, cluster.add_replica(cluster.source)
     old.call("DEBUG", "DROP-CLUSTER-PACKET-FILTER", -2)
@@ -444,24 +437,21 @@ def through_a_primary_that_was_replaced(options):
     equal(strings_in(options, backup(options, old)), {b"{b}new": b"1"})
 
 
-@case
-def a_shard_is_down(options):
+def test_a_shard_is_down(options):
     cluster, path = new_cluster(options.server), new_path()
     cluster.target.kill()
     backup(options, cluster.source, "--timeout", 2, path=path, exit_code=1, says=f"cannot back up slots 5461-10921: {cluster.target.address}")
     equal(os.listdir(path), [])
 
 
-@case
-def a_full_disk(options):
+def test_a_full_disk(options):
     server, volume = new_server(options), Volume(megabytes=1)
     fill_bytes(server, 200)
     backup(options, server, path=volume.path, exit_code=1, says="No space left on device")
     equal(os.listdir(volume.path), [])
 
 
-@case
-def users_passwords_and_tls(options):
+def test_users_passwords_and_tls(options):
     authority, tls_port = Authority(), free_port()
     server = new_server(options, tls_port=tls_port, **authority.server_options())
     fill_with_everything(server)
@@ -490,9 +480,3 @@ def users_passwords_and_tls(options):
         contains(restore(options, path, server, "--overwrite", password="three"), "Restored")
         client.ok("CONFIG", "SET", "requirepass", "")
     has_everything([server], expected)
-
-
-if __name__ == "__main__":
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--backups", type=int, default=8, help="how many to take while a slot keeps moving")
-    main(parser)

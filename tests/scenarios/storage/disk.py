@@ -1,24 +1,24 @@
-#!/usr/bin/env python3
 """What is acknowledged survives kill -9 and SIGTERM whatever the disk work under way; a full disk stops only writes."""
 
-import argparse
 import os
 import random
 import subprocess
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.process import Server, run, temporary_directory
 from support.resp import Error, encode
-from support.scenario import Skip, case, contains, equal, main
+from support.scenario import Skip, contains, equal
 from support.wait import eventually
 from support.writer import Writer, check
 
-parser = argparse.ArgumentParser(description=__doc__)
-parser.add_argument("--loops", type=int, default=6)
-parser.add_argument("--seed", type=int, default=1)
-parser.add_argument("--megabytes", type=int, default=100, help="of a large value")
+pytestmark = pytest.mark.long_form(10, loops=60, seed=7)
+SETTINGS = {
+    "loops": 6,
+    "seed": 1,
+    "megabytes": 100,  # of a large value
+}
 
 
 def begin(server, first=0, count=3):
@@ -42,8 +42,7 @@ def filled(binary, megabytes, **options):
     return server
 
 
-@case
-def kill_9_in_the_middle_of_disk_work(options):
+def test_kill_9_in_the_middle_of_disk_work(options):
     chance = random.Random(options.seed)
     for policy in ("always", "everysec", "no"):
         server = filled(options.server, 10, appendonly="yes", appendfsync=policy, save="3600 1")
@@ -62,8 +61,7 @@ def kill_9_in_the_middle_of_disk_work(options):
         server.kill()
 
 
-@case
-def policies_change_under_pipelines(options):
+def test_policies_change_under_pipelines(options):
     """No reply is left behind the gate, whatever is switched meanwhile; SIGTERM loses nothing."""
     chance = random.Random(options.seed)
     server = Server(options.server, appendonly="yes", appendfsync="always", save="").start()
@@ -91,8 +89,7 @@ def policies_change_under_pipelines(options):
     server.terminate()
 
 
-@case
-def replies_behind_a_rewrite(options):
+def test_replies_behind_a_rewrite(options):
     server = Server(options.server, appendonly="yes", appendfsync="always").start()
     with server.client(timeout_s=60) as client:
         for _ in range(20):
@@ -102,8 +99,7 @@ def replies_behind_a_rewrite(options):
     eventually(lambda: len(os.listdir(server.path("appendonlydir"))) == 3, 60, f"only base, increment and manifest of {names}")
 
 
-@case
-def acknowledged_before_sigterm_is_in_the_rdb(options):
+def test_acknowledged_before_sigterm_is_in_the_rdb(options):
     for _ in range(3):
         server = Server(options.server, save="3600 1").start()
         writers = begin(server)
@@ -126,8 +122,7 @@ def acknowledged_before_sigterm_is_in_the_rdb(options):
         server.kill()
 
 
-@case
-def what_was_flushed_does_not_come_back(options):
+def test_what_was_flushed_does_not_come_back(options):
     server = filled(options.server, 10, save="3600 1000000")
     with server.client() as client:
         client.ok("SAVE")
@@ -141,8 +136,7 @@ def what_was_flushed_does_not_come_back(options):
     server.kill()
 
 
-@case
-def sigterm_while_loading_saves_nothing(options):
+def test_sigterm_while_loading_saves_nothing(options):
     server = filled(options.server, 100, save="3600 1")
     server.call("SAVE")
     size = os.path.getsize(server.path("dump.rdb"))
@@ -163,8 +157,7 @@ def sigterm_while_loading_saves_nothing(options):
     assert seen, "the server was never seen loading"
 
 
-@case
-def large_values(options):
+def test_large_values(options):
     server = Server(options.server, appendonly="yes", auto_aof_rewrite_percentage=0).start()
     value = os.urandom(1 << 20) * options.megabytes
     with server.client(timeout_s=120) as client:
@@ -183,8 +176,7 @@ def large_values(options):
             assert client.ok("GET", "large") == value + end, "the value is not what was written"
 
 
-@case
-def failed_save_and_misconf(options):
+def test_failed_save_and_misconf(options):
     server = Server(options.server, save="3600 1").start()
     with server.client() as client:
         client.ok("SET", "k", "v")
@@ -206,8 +198,7 @@ def failed_save_and_misconf(options):
     equal([name for name in os.listdir(server.directory) if name.startswith("temp-")], [])
 
 
-@case
-def full_disk(options):
+def test_full_disk(options):
     directory = temporary_directory()
     mounted = subprocess.run(["mount", "-t", "tmpfs", "-o", "size=8m", "tmpfs", directory], capture_output=True)
     if mounted.returncode != 0:
@@ -261,7 +252,3 @@ def full_disk(options):
             equal(server.terminate(), 0)
     finally:
         subprocess.run(["umount", "-l", directory])
-
-
-if __name__ == "__main__":
-    main(parser)

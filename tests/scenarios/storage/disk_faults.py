@@ -1,27 +1,27 @@
-#!/usr/bin/env python3
 """Real disks that fill up, turn read-only, lose their volume or refuse to sync; files with cut ends and wrong bytes."""
 
-import argparse
 import glob
 import os
 import random
 import shutil
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.cluster import node_id
 from support.process import Server, temporary_directory
 from support.resp import Error, encode
-from support.scenario import Skip, case, contains, equal, main
+from support.scenario import contains, equal
 from support.volume import Volume
 from support.wait import eventually
 from support.writer import Writer
 
-parser = argparse.ArgumentParser(description=__doc__)
-parser.add_argument("--rounds", type=int, default=3, help="of each kind of fault")
-parser.add_argument("--damages", type=int, default=25, help="damaged files that a server is started on")
-parser.add_argument("--seed", type=int, default=1)
+pytestmark = pytest.mark.long_form(20, rounds=30, damages=300, seed=7)
+SETTINGS = {
+    "rounds": 3,  # of each kind of fault
+    "damages": 25,  # damaged files that a server is started on
+    "seed": 1,
+}
 
 
 def server_on(options, path, **more):
@@ -121,18 +121,15 @@ def on_full_volume(options, kind, policy, **more):
     equal(server.terminate(), 0)
 
 
-@case
-def full_tmpfs(options):
+def test_full_tmpfs(options):
     on_full_volume(options, "tmpfs", "everysec")
 
 
-@case
-def full_ext4_in_a_cluster(options):
+def test_full_ext4_in_a_cluster(options):
     on_full_volume(options, "ext4", "always", cluster_enabled="yes")
 
 
-@case
-def full_disks_of_a_whole_cluster(options):
+def test_full_disks_of_a_whole_cluster(options):
     """An epoch changes, which must be on disk before it is told: all go on serving and agree about it."""
     volume = Volume("tmpfs", 64)
     servers = []
@@ -156,8 +153,7 @@ def full_disks_of_a_whole_cluster(options):
     equal(sorted(server.call("SET", tag, "1") for server, tag in zip(servers, ("{b}", "{c}", "{a}"))), [b"OK"] * 3)
 
 
-@case
-def sync_fails(options):
+def test_sync_fails(options):
     """An ext4 in a sparse file on a full tmpfs takes writes into memory and fails when it must store them."""
     backing = Volume("tmpfs", 16)
     volume = Volume("ext4", 64, backing=backing.path)
@@ -190,8 +186,7 @@ def sync_fails(options):
     equal([server.call("GET", key) for key in ("before", "after")], [b"1", b"1"])
 
 
-@case
-def who_waits_for_a_failing_disk_is_told(options):
+def test_who_waits_for_a_failing_disk_is_told(options):
     """WAITAOF never vouches for what a full disk did not take, not even when the file is turned off."""
     volume = Volume("tmpfs", 16)
     server = server_on(options, volume.path, appendonly="yes", appendfsync="everysec").start()
@@ -208,8 +203,7 @@ def who_waits_for_a_failing_disk_is_told(options):
     server.kill()
 
 
-@case
-def scripts_on_a_full_disk(options):
+def test_scripts_on_a_full_disk(options):
     """They are refused by what they say of themselves, or at their first write; in the file each is whole or not at all."""
     volume = Volume("tmpfs", 16)
     server = server_on(options, volume.path, appendonly="yes", appendfsync="always").start()
@@ -233,8 +227,7 @@ def scripts_on_a_full_disk(options):
     equal({value[:6] for value in server.call("MGET", "a", "b")}, {b"second"})
 
 
-@case
-def file_system_gives_up(options):
+def test_file_system_gives_up(options):
     """ext4 after an error: everything is EROFS from one moment to the next, also for files that are open."""
     volume = Volume("ext4", 32)
     server = server_on(options, volume.path, appendonly="yes", appendfsync="everysec", save="1 1", cluster_enabled="yes").start()
@@ -263,8 +256,7 @@ def file_system_gives_up(options):
     server.kill()
 
 
-@case
-def volume_disappears(options):
+def test_volume_disappears(options):
     volume = Volume("tmpfs", 32)
     server = server_on(options, volume.path, appendonly="yes", appendfsync="always", save="1 1").start()
     with server.client(timeout_s=60) as client:
@@ -308,8 +300,7 @@ def volume_disappears(options):
         eventually(lambda: client("GET", "k") == b"1", 60)
 
 
-@case
-def a_node_that_cannot_save_its_epoch_is_read(options):
+def test_a_node_that_cannot_save_its_epoch_is_read(options):
     """Two of three fall silent, so that none has a majority."""
     servers = [Server(options.server, cluster_enabled="yes", cluster_node_timeout=1000).start() for _ in range(3)]
     for i, server in enumerate(servers):
@@ -334,8 +325,7 @@ def a_node_that_cannot_save_its_epoch_is_read(options):
         client.ok("SET", tag, "2")
 
 
-@case
-def a_demoted_primary_that_cannot_save_feeds_no_replica(options):
+def test_a_demoted_primary_that_cannot_save_feeds_no_replica(options):
     """It may have less data than the replica that asks."""
     primary, replica = (Server(options.server, cluster_enabled="yes", repl_diskless_sync_delay=0).start() for _ in range(2))
     primary.call("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
@@ -357,8 +347,7 @@ def a_demoted_primary_that_cannot_save_feeds_no_replica(options):
         contains(client("PSYNC", "?", -1), b"NOMASTERLINK")
 
 
-@case
-def a_promotion_waits_for_the_disk(options):
+def test_a_promotion_waits_for_the_disk(options):
     """It is decided, and not to be forgotten. Until the disk has it, the replica keeps what it is to reign with."""
     cluster = {"cluster_enabled": "yes", "cluster_node_timeout": 2000, "repl_diskless_sync_delay": 0}
     primary, replica = (Server(options.server, **cluster).start() for _ in range(2))
@@ -389,8 +378,7 @@ def damaged(chance, contents):
     return contents[:at] + bytes([contents[at] ^ mask]) + contents[at + 1 :], f"byte {at} of {len(contents)} xor {mask}"
 
 
-@case
-def damaged_files(options):
+def test_damaged_files(options):
     """Each start is right, a beginning, or an error with the file and the place."""
     chance = random.Random(options.seed)
     server = Server(options.server, appendonly="yes", save="3600 1", cluster_enabled="yes").start()
@@ -455,7 +443,3 @@ def damaged_files(options):
         victim.kill()
         shutil.rmtree(directory)
     print(f"  {started} started, {stopped} refused to")
-
-
-if __name__ == "__main__":
-    main(parser)

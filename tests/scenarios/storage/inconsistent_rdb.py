@@ -1,16 +1,12 @@
-#!/usr/bin/env python3
 """Values that contradict themselves, but that Redis 7.2 and Valkey load, are loaded with a warning and written back correctly.
 Values whose elements cannot all be kept are still refused."""
 
-import os
 import struct
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.all_types import link_is_up, wait_until_caught_up
 from support.process import Server, StartFailed
 from support.rdb import encode_length, encode_text, make_file, sign_dump
-from support.scenario import case, contains, equal, main
+from support.scenario import contains, equal
 from support.wait import eventually
 
 INTSET, HASH_LISTPACK, ZSET_LISTPACK, STREAM, SET_LISTPACK = 11, 16, 17, 19, 20
@@ -102,8 +98,7 @@ def check(server, cases):
             equal(read(client, key), expected, key)
 
 
-@case
-def a_file_loads_with_warnings_and_is_saved_correctly(options):
+def test_a_file_loads_with_warnings_and_is_saved_correctly(options):
     server = with_file(options.server, {key: value for key, (value, _, _) in ALL.items()} | {"sound": stream()}).start()
     check(server, ALL)
     for key in ALL:
@@ -117,8 +112,7 @@ def a_file_loads_with_warnings_and_is_saved_correctly(options):
     equal(again.log().count("inconsistent value"), warnings)
 
 
-@case
-def restore_repairs_summaries_and_propagates_the_repaired_value(options):
+def test_restore_repairs_summaries_and_propagates_the_repaired_value(options):
     primary = Server(options.server, repl_diskless_sync_delay=0).start()
     replica = Server(options.reference, replica_read_only="no").start()  # would keep a wrong length
     replica.call("REPLICAOF", primary.host, primary.port)
@@ -132,8 +126,7 @@ def restore_repairs_summaries_and_propagates_the_repaired_value(options):
     check(replica, WRONG_SUMMARIES)
 
 
-@case
-def a_file_is_refused_if_entries_would_be_lost(options):
+def test_a_file_is_refused_if_entries_would_be_lost(options):
     server = with_file(options.server, {"s": stream(ids=(1, 2, 2))})
     try:
         server.start()
@@ -141,7 +134,3 @@ def a_file_is_refused_if_entries_would_be_lost(options):
         contains(server.log(), "its entries are not in order of their ids")
     else:
         raise AssertionError("the server started")
-
-
-if __name__ == "__main__":
-    main()

@@ -1,12 +1,11 @@
-#!/usr/bin/env python3
 """The recipes in docs/guides/moving.md: their commands are taken from there and run as they stand, under load."""
 
 import os
 import re
-import sys
 import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.all_types import commands_of_every_type, differences, fill_all, same
 from support.cluster import Cluster, node_id, nodes_seen_by
 from support.cluster_client import Writer
@@ -14,9 +13,11 @@ from support.dataset import Held, read_all, read_database
 from support.manual import carry_out, recipe
 from support.process import Server
 from support.resp import Client, Error
-from support.scenario import case, contains, equal, main
+from support.scenario import contains, equal
 from support.slots import key_slot
 from support.wait import eventually
+
+pytestmark = pytest.mark.against("debian", "redis-8", "valkey")
 
 
 def start_as_told(block, server, **variables):
@@ -52,8 +53,7 @@ class Counter(threading.Thread):
                 self.acknowledged += 1
 
 
-@case
-def a_single_server(options):
+def test_a_single_server(options):
     start, switch = recipe("moving", "A single server")
     old = Server(options.reference, repl_diskless_sync_delay=0).start()
     new = Server(options.server)
@@ -93,8 +93,7 @@ def a_single_server(options):
     equal(old.call("FCALL", "g", 0), 2, "a function that was there and back")
 
 
-@case
-def a_cluster(options):
+def test_a_cluster(options):
     replace, leave = recipe("moving", "A cluster, a node at a time")
     old = Cluster(options.reference, 4, 15000, repl_diskless_sync_delay=0)
     for server, slots in zip(old.servers, ((0, 5461), (5462, 10922), (10923, 16383))):
@@ -153,8 +152,7 @@ def a_cluster(options):
         print(f"    {writer.report()}")
 
 
-@case
-def with_files(options):
+def test_with_files(options):
     for log in ("no", "yes"):
         old = Server(options.reference, save="900 1", appendonly=log).start()
         fill_all(old, databases=(0, 5))
@@ -163,7 +161,3 @@ def with_files(options):
         new = Server(options.server, directory=old.directory, appendonly=log).start()
         equal(differences(read_all(new, view=Held.propagated), expected), "")
         new.kill()
-
-
-if __name__ == "__main__":
-    main()

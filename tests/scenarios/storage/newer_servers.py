@@ -1,20 +1,21 @@
-#!/usr/bin/env python3
-"""Data from and to a newer server, Redis 8 or Valkey 9 (--reference): files, payloads, replication both ways, in a cluster too, and
+"""Data from and to a newer server, Redis 8 or Valkey 9: files, payloads, replication both ways, in a cluster too, and
 what cannot be taken over."""
 
 import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.all_types import commands_of_every_type, differences, fill_all, same, wait_until_caught_up
 from support.cluster import Cluster, node_id
 from support.dataset import Held, read_all
 from support.process import Server, StartFailed, run
 from support.rdb import crc64, sign_dump
-from support.scenario import Skip, case, contains, equal, main
+from support.scenario import contains, equal
 from support.scripted_primary import ScriptedPrimary
 from support.slots import key_slot
 from support.wait import eventually
+
+pytestmark = pytest.mark.against("redis-8", "valkey")
 
 FAR_MS = 4_000_000_000_000
 
@@ -72,8 +73,7 @@ def holds(server, expected, valkey, view=Held.propagated):
         equal(server.call("XLEN", "released"), 6, "what was sent twice is there once")
 
 
-@case
-def files(options):
+def test_files(options):
     for log, preamble in (("no", "no"), ("yes", "yes"), ("yes", "no")):
         old = Server(options.reference, save="900 1", appendonly=log, aof_use_rdb_preamble=preamble).start()
         valkey = is_valkey(old)
@@ -97,8 +97,7 @@ def files(options):
         new.kill()
 
 
-@case
-def replication(options):
+def test_replication(options):
     for diskless in ("no", "yes"):
         old = Server(options.reference, repl_diskless_sync=diskless, repl_diskless_sync_delay=0).start()
         valkey = is_valkey(old)
@@ -136,8 +135,7 @@ def replication(options):
             server.kill()
 
 
-@case
-def payloads(options):
+def test_payloads(options):
     old, new = Server(options.reference).start(), Server(options.server).start()
     valkey = is_valkey(old)
     fill(old)
@@ -162,12 +160,10 @@ def payloads(options):
     equal(expiries(old), EXPIRIES)
 
 
-@case
-def released_entries(options):
+@pytest.mark.against("redis-8")
+def test_released_entries(options):
     """XNACK answers as there, and what it leaves pending is the same but for how long it has been idle."""
     old = Server(options.reference).start()
-    if is_valkey(old):
-        raise Skip("it does not know XNACK")
     new = Server(options.server).start()
     setting = ["SET str 1", *(f"XADD x {i}-1 f {i}" for i in range(1, 6)), "XGROUP CREATE x g 0", "XREADGROUP GROUP g c COUNT 3 STREAMS x >"]
     steps = [
@@ -194,10 +190,9 @@ def released_entries(options):
         same(new, replica, what="a replica that never heard of XNACK")
 
 
-@case
-def a_trim_of_acknowledged_entries_is_replicated_exactly(options):
-    if is_valkey(primary := Server(options.reference, repl_diskless_sync_delay=0).start()):
-        raise Skip("Valkey has no ACKED")
+@pytest.mark.against("redis-8")
+def test_a_trim_of_acknowledged_entries_is_replicated_exactly(options):
+    primary = Server(options.reference, repl_diskless_sync_delay=0).start()
     replica = Server(options.server, replicaof=[primary.host, primary.port]).start()
     wait_until_caught_up(primary, replica)
     for id in ("1-0", "2-0"):
@@ -206,12 +201,10 @@ def a_trim_of_acknowledged_entries_is_replicated_exactly(options):
     same(primary, replica)
 
 
-@case
-def what_has_no_type_here(options):
+@pytest.mark.against("redis-8")
+def test_what_has_no_type_here(options):
     """Tessera knows all types of this Redis, so a vector set gets the name of an unknown module."""
     old = Server(options.reference, save="900 1").start()
-    if is_valkey(old):
-        raise Skip("it has no such types")
     old.call("SET", "theirs", 1)
     old.call("VADD", "points", "VALUES", 2, 1, 2, "e")
     old.call("SAVE")
@@ -240,8 +233,7 @@ def what_has_no_type_here(options):
         contains(str(refused), f'"points" holds {kind}')
 
 
-@case
-def replicas_that_do_not_know(options):
+def test_replicas_that_do_not_know(options):
     """Redis 7 follows a stream with messages of producers, in transactions too. It cannot follow while there are arrays."""
     primary, replica = Server(options.server).start(), Server("redis-server").start()
     replica.call("REPLICAOF", "127.0.0.1", primary.port)
@@ -271,8 +263,7 @@ def after_migration(held):
     return content, expires_at_ms // 60_000
 
 
-@case
-def leaving_a_primary(options):
+def test_leaving_a_primary(options):
     """CLUSTER REPLICATE NO ONE, as in Valkey: the replica becomes an empty primary, and its old one keeps everything."""
     cluster = Cluster(options.server, 1, 5000)
     primary = cluster.servers[0]
@@ -290,8 +281,7 @@ def leaving_a_primary(options):
     equal(primary.call("GET", "k"), b"v")
 
 
-@case
-def resharding(options):
+def test_resharding(options):
     """redis-cli --cluster reshard moves slots from nodes of either kind to the other."""
     cluster = Cluster(options.reference, 1, 5000)
     old = cluster.servers[0]
@@ -317,8 +307,7 @@ def resharding(options):
         equal([target.call("HPEXPIRETIME", "{%s}h" % tag, "FIELDS", 1, "f") for tag in tags], [[FAR_MS]] * len(tags))
 
 
-@case
-def slots_move_whole_while_it_follows(options):
+def test_slots_move_whole_while_it_follows(options):
     """Replicas of both, who are no part of the cluster: one is told to drop what the other gets."""
     giver, taker = (Server(options.reference, cluster_enabled="yes", repl_diskless_sync_delay=0).start() for _ in range(2))
     giver.call("CLUSTER", "ADDSLOTSRANGE", 0, 8191)
@@ -344,8 +333,7 @@ def slots_move_whole_while_it_follows(options):
         equal(follower.info("stats")["unexpected_error_replies"], "0")
 
 
-@case
-def its_replicas_survive_slots_that_move_whole(options):
+def test_its_replicas_survive_slots_that_move_whole(options):
     """The target takes a snapshot in the middle of the import, and the source drops the keys in the background."""
     keys = 3000
     cluster = Cluster([options.server] * 2 + [options.reference] * 2, 4, 10000, repl_diskless_sync_delay=0)
@@ -367,7 +355,3 @@ def its_replicas_survive_slots_that_move_whole(options):
     eventually(lambda: [server.call("DBSIZE") for server in cluster.servers] == [0, keys, 0, keys], 60, "the keys have moved")
     cluster.wait_until_replicas_have_all()
     equal([replica.info("stats")["unexpected_error_replies"] for replica in replicas], ["0", "0"])
-
-
-if __name__ == "__main__":
-    main()

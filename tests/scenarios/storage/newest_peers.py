@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Files, snapshots and payloads in the formats of Redis 8.10, Redis 8.12 and Valkey 9.2, and their commands among older servers.
 No build of these releases was available, so the bytes are made here from their documents."""
 
@@ -6,18 +5,18 @@ import os
 import random
 import struct
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.all_types import link_is_up, same, wait_until_caught_up
 from support.cluster import node_id
 from support.cluster_tool import tool
 from support.process import Server, StartFailed, temporary_directory
 from support.rdb import crc64, encode_length, encode_text, sign_dump
 from support.resp import encode
-from support.scenario import case, contains, equal, main
+from support.scenario import contains, equal, newer_servers
 from support.scripted_primary import ScriptedPrimary
-from support.shards import SLOT, Shards, ended_migration, keys_in_slot, newer_servers
+from support.shards import SLOT, Shards, ended_migration, keys_in_slot
 from support.wait import eventually
 
 USER = {b"age": b"30", b"name": b"alice"}
@@ -109,8 +108,7 @@ def files_of(server):
     return {path: open(path, "rb").read() for path in paths if path != server.log_path}
 
 
-@case
-def files_load_as_snapshot_and_as_aof_base(options):
+def test_files_load_as_snapshot_and_as_aof_base(options):
     for what, image in readable():
         server = Server(options.server, rdbcompression="lz4")
         code, output = check(options.server, "--check-rdb", write(server, "dump.rdb", image))
@@ -138,8 +136,7 @@ def files_load_as_snapshot_and_as_aof_base(options):
         server.kill()
 
 
-@case
-def an_unreadable_file_is_named_and_left_alone(options):
+def test_an_unreadable_file_is_named_and_left_alone(options):
     running = Server(options.server, enable_debug_command="yes").start()
     running.call("SET", "own", "value")
     tool = os.path.join(temporary_directory(), "valkey-check-rdb")
@@ -168,8 +165,7 @@ def an_unreadable_file_is_named_and_left_alone(options):
     contains(check(options.server, "--check-aof", manifest)[1], 'unknown command "SADDEX"')
 
 
-@case
-def a_full_sync_loads_or_keeps_the_old_data_in_every_mode(options):
+def test_a_full_sync_loads_or_keeps_the_old_data_in_every_mode(options):
     good, bad = list(readable()), list(unreadable())
     for mode in ("disabled", "swapdb", "on-empty-db"):
         server = Server(options.server, repl_diskless_load=mode).start()
@@ -191,8 +187,7 @@ def a_full_sync_loads_or_keeps_the_old_data_in_every_mode(options):
         server.kill()
 
 
-@case
-def a_slot_import_takes_templates_and_fails_at_an_unknown_type(options):
+def test_a_slot_import_takes_templates_and_fails_at_an_unknown_type(options):
     shards = Shards(options.server)
     with shards.target.client() as link:
         link.ok("CLUSTER", "SYNCSLOTS", "ESTABLISH", "SOURCE", node_id(shards.source), "NAME", "a" * 40, "SLOTSRANGE", SLOT, SLOT)
@@ -214,8 +209,7 @@ def a_slot_import_takes_templates_and_fails_at_an_unknown_type(options):
         equal(client.pipeline([["MULTI"], ["SET", "{b}", 1], ["EXEC", "NX", "{b}"]])[-1], [b"OK"])
 
 
-@case
-def older_replicas_and_the_aof_follow_the_new_commands(options):
+def test_older_replicas_and_the_aof_follow_the_new_commands(options):
     primary = Server(options.server, appendonly="yes", repl_diskless_sync_delay=0).start()
     replica = Server(options.reference, enable_debug_command="yes", replicaof=["127.0.0.1", primary.port]).start()
     wait_until_caught_up(primary, replica)
@@ -241,16 +235,12 @@ def older_replicas_and_the_aof_follow_the_new_commands(options):
     equal(replayed.call("DEBUG", "DIGEST"), replica.call("DEBUG", "DIGEST"))
 
 
-@case
-def elements_whose_back_length_got_shorter_are_read(options):
+@pytest.mark.extended
+def test_elements_whose_back_length_got_shorter_are_read(options):
     server = Server(options.server).start()
     element = b"x" * 16378
-    for binary in newer_servers("TESSERA_REDIS_8", "TESSERA_VALKEY"):
+    for binary in newer_servers():
         peer = Server(binary).start()
         peer.call("XADD", "s", "1-1", "f", element)
         server.call("RESTORE", "s", 0, peer.call("DUMP", "s"), "REPLACE")
         equal(server.call("XRANGE", "s", "-", "+"), [[b"1-1", [b"f", element]]])
-
-
-if __name__ == "__main__":
-    main()

@@ -1,19 +1,16 @@
-#!/usr/bin/env python3
 """RDB and AOF files go from the reference to us and back, and Redis's own checkers accept ours."""
 
 import itertools
 import os
 import shutil
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from compat.filling import fill_at_random, fill_every_encoding, known_families
 from support.dataset import Held, not_expired, read_all
 from support.process import Server, StartFailed, run, temporary_directory
 from support.rdb import crc64
 from support.resp import Error, encode
-from support.scenario import case, contains, equal, main
+from support.scenario import contains, equal
 from support.wait import eventually
 
 
@@ -76,8 +73,7 @@ def moved(server, binary, **options):
     return Server(binary, directory=directory, **options)
 
 
-@case
-def rdb(options):
+def test_rdb(options):
     for writer, reader in both_ways(options):
         for compression in ("yes", "no"):
             first = Server(writer, rdbcompression=compression).start()
@@ -91,8 +87,7 @@ def rdb(options):
             second.kill()
 
 
-@case
-def rdb_in_the_background(options):
+def test_rdb_in_the_background(options):
     server = Server(options.server).start()
     fill(server)
     contains(server.call("BGSAVE"), b"Background saving started")
@@ -101,8 +96,7 @@ def rdb_in_the_background(options):
     contains(run(["redis-check-rdb", server.path("dump.rdb")]), "RDB looks OK!")
 
 
-@case
-def save_points(options):
+def test_save_points(options):
     server = Server(options.server, save="1 5").start()
     with server.client() as client:
         for i in range(10):
@@ -128,8 +122,7 @@ SMALL_PACKED = {
 }  # fmt: skip
 
 
-@case
-def every_type_in_an_rdb(options):
+def test_every_type_in_an_rdb(options):
     rows, families = types_known_to_both(options)
     for seed, (writer, reader) in enumerate(both_ways(options)):
         for settings in ({}, {"rdbcompression": "no", **SMALL_PACKED}):
@@ -147,8 +140,7 @@ def every_type_in_an_rdb(options):
                 second.kill()
 
 
-@case
-def every_type_in_an_aof(options):
+def test_every_type_in_an_aof(options):
     rows, families = types_known_to_both(options)
     for seed, (writer, reader) in enumerate(both_ways(options)):
         for preamble in ("yes", "no"):
@@ -167,8 +159,7 @@ def every_type_in_an_aof(options):
             second.kill()
 
 
-@case
-def function_libraries_are_handed_on(options):
+def test_function_libraries_are_handed_on(options):
     """From an RDB of the reference through a server of ours, its AOF and a replica, and back."""
     call = "redis.register_function{function_name='f', callback=function() return 17 end, flags={'no-writes'}}"
     code = "#!lua name=mylib\n" + call
@@ -195,8 +186,7 @@ def function_libraries_are_handed_on(options):
     last.kill()
 
 
-@case
-def every_type_dumped_and_restored(options):
+def test_every_type_dumped_and_restored(options):
     rows, families = types_known_to_both(options)
     for seed, (writer, reader) in enumerate(both_ways(options)):
         for settings in ({}, SMALL_PACKED):
@@ -216,8 +206,7 @@ def every_type_dumped_and_restored(options):
             second.kill()
 
 
-@case
-def aof(options):
+def test_aof(options):
     for writer, reader in both_ways(options):
         for preamble in ("yes", "no"):
             first = Server(writer, appendonly="yes", appendfsync="always", aof_use_rdb_preamble=preamble).start()
@@ -246,8 +235,7 @@ def aof(options):
             second.kill()
 
 
-@case
-def aof_cut_at_a_moment(options):
+def test_aof_cut_at_a_moment(options):
     """aof-timestamp-enabled: redis-check-aof takes back what came later than a time, and everybody loads the file."""
     for writer, reader in both_ways(options):
         first = Server(writer, appendonly="yes", aof_timestamp_enabled="yes").start()
@@ -269,8 +257,7 @@ def aof_cut_at_a_moment(options):
             server.kill()
 
 
-@case
-def a_rewrite_asked_for_within_a_transaction(options):
+def test_a_rewrite_asked_for_within_a_transaction(options):
     """It waits for the end: the log behind the new base must not repeat what the base holds."""
     server = Server(options.server, appendonly="yes", appendfsync="always").start()
     with server.client() as client:
@@ -281,8 +268,7 @@ def a_rewrite_asked_for_within_a_transaction(options):
     equal(server.call("GET", "n"), b"2")
 
 
-@case
-def aof_switched_on_later(options):
+def test_aof_switched_on_later(options):
     server = Server(options.server).start()
     fill(server)
     server.call("CONFIG", "SET", "appendonly", "yes")
@@ -295,8 +281,7 @@ def aof_switched_on_later(options):
     same(server, expected)
 
 
-@case
-def cut_tail_is_loaded_or_refused(options):
+def test_cut_tail_is_loaded_or_refused(options):
     server = Server(options.server, appendonly="yes", appendfsync="always").start()
     for i in range(20):
         server.call("SET", f"k{i}", i)
@@ -330,8 +315,7 @@ def cut_tail_is_loaded_or_refused(options):
         raise AssertionError("an AOF with garbage in the middle was loaded")
 
 
-@case
-def torn_rdb_is_refused(options):
+def test_torn_rdb_is_refused(options):
     server = Server(options.server).start()
     fill(server)
     server.call("SAVE")
@@ -356,8 +340,7 @@ def torn_rdb_is_refused(options):
             raise AssertionError("a damaged RDB was loaded")
 
 
-@case
-def an_rdb_with_a_key_twice_is_refused(options):
+def test_an_rdb_with_a_key_twice_is_refused(options):
     server = Server(options.server)
     once = b"\x00\x03key\x01v"
     with open(server.path("dump.rdb"), "wb") as file:
@@ -371,8 +354,7 @@ def an_rdb_with_a_key_twice_is_refused(options):
         raise AssertionError("it was loaded")
 
 
-@case
-def automatic_rewrite(options):
+def test_automatic_rewrite(options):
     server = Server(options.server, appendonly="yes", auto_aof_rewrite_min_size="64kb", auto_aof_rewrite_percentage=100).start()
     with server.client() as client:
 
@@ -388,8 +370,7 @@ def automatic_rewrite(options):
     same(server, expected)
 
 
-@case
-def a_file_says_which_reader_it_takes(options):
+def test_a_file_says_which_reader_it_takes(options):
     """Redis 7.2 does not know expiries of fields: it must refuse the file, and not stop in the midst of it."""
     server = Server(options.server, enable_debug_command="yes").start()
     path = server.path("dump.rdb")
@@ -415,8 +396,7 @@ def a_file_says_which_reader_it_takes(options):
     equal(version(), b"REDIS0010")
 
 
-@case
-def a_log_with_commands_that_failed_on_a_replica_loads(options):
+def test_a_log_with_commands_that_failed_on_a_replica_loads(options):
     """Tessera used to log what its primary said, also when it did not know it."""
 
     def sum_line(offset, text):
@@ -456,8 +436,7 @@ def a_log_with_commands_that_failed_on_a_replica_loads(options):
     server.start(databases=32)
 
 
-@case
-def saving_and_loading_can_be_slowed_down(options):
+def test_saving_and_loading_can_be_slowed_down(options):
     server = Server(options.server, enable_debug_command="yes").start()
     with server.client() as client:
         client.ok("DEBUG", "POPULATE", 50)
@@ -477,7 +456,3 @@ def saving_and_loading_can_be_slowed_down(options):
         equal(client("GET", "key:1").code, "LOADING")
         client.ok("CONFIG", "SET", "key-load-delay", 0)
         eventually(lambda: client("DBSIZE") == 50, 30, "loaded")
-
-
-if __name__ == "__main__":
-    main()

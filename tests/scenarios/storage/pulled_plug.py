@@ -1,24 +1,17 @@
-#!/usr/bin/env python3
 """kill -9 under load with `appendfsync always`, again and again: every acknowledged write is there after the restart."""
 
-import argparse
 import random
-import sys
-import os
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.process import Server, run
 from support.resp import Client, encode
-from support.scenario import case, main
 from support.wait import eventually
 
-parser = argparse.ArgumentParser(description=__doc__)
-parser.add_argument("--loops", type=int, default=10)
-parser.add_argument("--writers", type=int, default=4)
-parser.add_argument("--pipeline", type=int, default=16)
-parser.add_argument("--seed", type=int, default=1)
+pytestmark = pytest.mark.long_form(10, loops=100, seed=7)
+SETTINGS = {"loops": 10, "writers": 4, "pipeline": 16, "seed": 1}
 
 KEYS = 200
 
@@ -88,13 +81,11 @@ def plug_loop(options, **server_options):
     run(["redis-check-aof", server.path("appendonlydir", "appendonly.aof.manifest")])
 
 
-@case
-def appendfsync_always(options):
+def test_appendfsync_always(options):
     plug_loop(options)
 
 
-@case
-def cluster_node(options):
+def test_cluster_node(options):
     """A node alone with all slots: nodes.conf must survive the plug too."""
     server = Server(options.server, appendonly="yes", appendfsync="always", cluster_enabled="yes").start()
     server.call("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
@@ -108,7 +99,3 @@ def cluster_node(options):
         for earlier in range(loop + 1):
             eventually(lambda: b"cluster_state:ok" in server.call("CLUSTER", "INFO"), 30)
             assert server.call("GET", f"key:{earlier}") == str(earlier).encode()
-
-
-if __name__ == "__main__":
-    main(parser)

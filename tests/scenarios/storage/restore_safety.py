@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """A restore that exits with 0 has done all its work, and one that cannot finish deletes nothing."""
 
 import glob
@@ -6,9 +5,7 @@ import os
 import random
 import shutil
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.backups import LIBRARY, backup, new_cluster, new_path, new_server, restore, send
 from support.cluster import node_id
 from support.cluster_tool import tool
@@ -16,7 +13,7 @@ from support.group import Group
 from support.process import Server, temporary_directory
 from support.rdb import encode_text
 from support.resp import ReplyError
-from support.scenario import case, contains, equal, main
+from support.scenario import contains, equal
 from support.scripted_primary import rdb_file
 from support.shaped_cluster import ShapedCluster
 from support.slots import key_slot
@@ -43,8 +40,7 @@ def count_keys(servers):
     return sum(server.call("DBSIZE") for server in servers)
 
 
-@case
-def a_spare_is_not_a_shard(options):
+def test_a_spare_is_not_a_shard(options):
     source = new_server(options)
     send(source, [("FUNCTION", "LOAD", LIBRARY), ("FT.CREATE", "books", "SCHEMA", "title", "TEXT")])
     send(source, [("HSET", f"book:{i}", "title", "story") for i in range(1000)])
@@ -73,8 +69,7 @@ def a_spare_is_not_a_shard(options):
     restore(options, path, primaries[0], "--overwrite", "--user", "tool", password="secret", says="Restored 1,000 keys")
 
 
-@case
-def keys_that_are_moving_to_a_node_without_slots(options):
+def test_keys_that_are_moving_to_a_node_without_slots(options):
     cluster = new_cluster(options.server)
     source, empty = cluster.source, Server(options.server, cluster_enabled="yes").start()
     empty.call("CLUSTER", "MEET", source.host, source.port)
@@ -88,8 +83,7 @@ def keys_that_are_moving_to_a_node_without_slots(options):
     restore(options, path, source, "--overwrite", says="Restored 2 keys")
 
 
-@case
-def one_shard_cannot_take_the_data(options):
+def test_one_shard_cannot_take_the_data(options):
     source = new_server(options)
     send(source, [("SET", f"key:{i}", i) for i in range(100)])
     path, cluster = backup(options, source), new_cluster(options.server)
@@ -111,8 +105,7 @@ def one_shard_cannot_take_the_data(options):
         refused_by_shard("NOPERM", "--user", "tool", password="secret")
 
 
-@case
-def a_synchronous_replica_has_just_stopped(options):
+def test_a_synchronous_replica_has_just_stopped(options):
     """The primary does not know that yet, so it would execute FLUSHALL and then fail to commit it."""
     path = backup(options, precious(new_server(options)))
     with Group(options.server, witnesses=1, target_sync_replicas=-1, cluster_node_timeout=3000) as group:
@@ -124,8 +117,7 @@ def a_synchronous_replica_has_just_stopped(options):
         equal(eventually(lambda: [group.primary().call("GET", "{b}precious")], 30, ignore=(OSError, ReplyError)), [b"1"])
 
 
-@case
-def rights_that_cover_only_a_part(options):
+def test_rights_that_cover_only_a_part(options):
     source, target = new_server(options), precious(new_server(options, proto_max_bulk_len="1mb"))
     send(source, [*(("SET", f"shop:{i}", i) for i in range(50)), ("SET", "blog:1", 1)])
     send(source, [("RPUSH", "shop:list", *(random.Random(i).randbytes(1000) for i in range(1200)))])
@@ -146,8 +138,7 @@ def rights_that_cover_only_a_part(options):
     equal(target.call("FUNCTION", "LIST"), [])
 
 
-@case
-def memory_for_keys_and_indexes(options):
+def test_memory_for_keys_and_indexes(options):
     source = new_server(options)
     source.call("DEBUG", "POPULATE", 100_000, "k", 2)
     target = precious(new_server(options))
@@ -166,8 +157,7 @@ def memory_for_keys_and_indexes(options):
     refused(options, backup(options, source), precious(target), "with the search indexes")
 
 
-@case
-def values_and_functions_that_the_target_cannot_load(options):
+def test_values_and_functions_that_the_target_cannot_load(options):
     source, redis = new_server(options), precious(Server(options.reference).start())
     source.call("BF.ADD", "filter", "item")
     refused(options, backup(options, source), redis, 'cannot hold values like "filter"')
@@ -182,8 +172,7 @@ def values_and_functions_that_the_target_cannot_load(options):
     equal(target.call("KEYS", "*"), [b"key"])
 
 
-@case
-def the_targets_own_file(options):
+def test_the_targets_own_file(options):
     """With save points, FLUSHALL replaces dump.rdb by an empty file."""
     server = precious(new_server(options, save="3600 1"))
     server.call("SAVE")
@@ -191,8 +180,7 @@ def the_targets_own_file(options):
     equal(server.call("GET", "{b}precious"), b"1")
 
 
-@case
-def compaction_rules_across_slots(options):
+def test_compaction_rules_across_slots(options):
     source = new_server(options)
     pairs = [*((f"raw:{i}", f"sum:{i}") for i in range(30)), ("{t}raw", "{t}sum"), ("ended", "deleted")]
     for raw, sums in pairs:
@@ -213,8 +201,7 @@ def compaction_rules_across_slots(options):
     equal(len(rules_in(path)), 31)
 
 
-@case
-def two_snapshots_of_one_server(options):
+def test_two_snapshots_of_one_server(options):
     source, other, target, directory = new_server(options), new_server(options), precious(new_server(options)), temporary_directory()
     send(source, [("SET", f"key:{i}", "old") for i in range(10)])
     old, old_backup = saved(source, f"{directory}/dump-old.rdb"), backup(options, source)
@@ -234,8 +221,7 @@ def two_snapshots_of_one_server(options):
     restore(options, new, target, saved(other, old), "--overwrite", says="which come from the first")
 
 
-@case
-def parts_of_a_backup(options):
+def test_parts_of_a_backup(options):
     cluster, target = new_cluster(options.server), precious(new_server(options))
     for node, tag in zip(cluster.servers, "bca"):
         node.call("SET", tag, 1)
@@ -257,8 +243,7 @@ def parts_of_a_backup(options):
     refused(options, first, target, "is missing", third)
 
 
-@case
-def a_series_whose_newest_backup_was_renamed(options):
+def test_a_series_whose_newest_backup_was_renamed(options):
     source, target, series = new_server(options), precious(new_server(options)), new_path()
     for key in ("old", "new"):
         source.call("SET", key, 1)
@@ -271,8 +256,7 @@ def a_series_whose_newest_backup_was_renamed(options):
     restore(options, series, target, "--overwrite", says=f"Warning: {newest}.tar is newer than")
 
 
-@case
-def files_as_other_systems_save_them(options):
+def test_files_as_other_systems_save_them(options):
     source, directory = precious(new_server(options)), temporary_directory()
     path = backup(options, source)
     with open(f"{path}/MANIFEST", "rb") as file:
@@ -294,7 +278,3 @@ def files_as_other_systems_save_them(options):
         with open(f"{directory}/{name}", "wb") as file:
             file.write(content)
     restore(options, directory, new_server(options, requirepass="secret"), "--password-file", f"{directory}/password", says="Restored 1 key")
-
-
-if __name__ == "__main__":
-    main()

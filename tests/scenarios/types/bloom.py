@@ -1,22 +1,20 @@
-#!/usr/bin/env python3
 """Bloom filters: replies, Redis's formats, the error rate, and large filters. No Redis with this module can be installed, so the
 expected values come from Redis's command reference. Long form: --megabytes 1024."""
 
-import argparse
 import math
-import os
 import struct
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.all_types import link_is_up, wait_until_caught_up
 from support.process import Server, StartFailed
 from support.rdb import sign_dump
-from support.scenario import Skip, case, contains, equal, main
+from support.scenario import contains, equal
 from support.wait import eventually
 
-parser = argparse.ArgumentParser(description=__doc__)
-parser.add_argument("--megabytes", type=int, default=64, help="size of the large filter (default: %(default)s)")
+SETTINGS = {
+    "megabytes": 64,  # size of the large filter
+}
 
 # BF.RESERVE bf 0.1 10, BF.ADD bf item1.
 BITS_PER_ITEM = struct.unpack("<d", bytes.fromhex("4af7d49edef01840"))[0]
@@ -29,8 +27,7 @@ def check(client, script):
         equal(client(*command.split()), expected, command)
 
 
-@case
-def replies(options):
+def test_replies(options):
     server = Server(options.server).start()
     with server.client() as client:
         check(client, [
@@ -59,8 +56,7 @@ def replies(options):
         equal(client("BF.INFO", "f")[b"Number of items inserted"], 4)
 
 
-@case
-def formats_are_those_of_redis(options):
+def test_formats_are_those_of_redis(options):
     def double(value):
         return b"\x04" + struct.pack("<d", value)
 
@@ -77,8 +73,7 @@ def formats_are_those_of_redis(options):
         equal(client("DUMP", "loaded"), client("DUMP", "bf"))
 
 
-@case
-def false_positives_stay_within_the_rate(options):
+def test_false_positives_stay_within_the_rate(options):
     items, probes = 20_000, 60_000
     with Server(options.server).start().client(timeout_s=120) as client:
         for rate, arguments in ((0.01, [items]), (0.01, [1000]), (0.001, [500, "EXPANSION", 4]), (0.02, [items, "NONSCALING"])):
@@ -92,8 +87,7 @@ def false_positives_stay_within_the_rate(options):
             assert 0 < wrong <= rate * probes + 3 * math.sqrt(rate * probes), (rate, arguments, wrong)
 
 
-@case
-def options_and_limits_do_not_change_replicas(options):
+def test_options_and_limits_do_not_change_replicas(options):
     debug = {"enable_debug_command": "yes"}
     primary = Server(options.server, bf_initial_size=7, repl_diskless_sync_delay=0, **debug).start()
     replica = Server(options.server, bf_error_rate=0.2, replicaof=[primary.host, primary.port], **debug).start()
@@ -109,8 +103,7 @@ def options_and_limits_do_not_change_replicas(options):
     equal(replica.call("DEBUG", "DIGEST"), primary.call("DEBUG", "DIGEST"))
 
 
-@case
-def libraries_find_the_module(options):
+def test_libraries_find_the_module(options):
     server = Server(options.server, loadmodule=["/usr/local/lib/redis/modules/redisbloom.so", "ERROR_RATE", 0.1]).start()
     contains(server.log(), "redisbloom.so ERROR_RATE 0.1: this module is built in")
     with server.client() as client:
@@ -128,12 +121,10 @@ def libraries_find_the_module(options):
         contains(str(refused), "modules are not supported")
 
 
-@case
-def redis_8_without_the_module_does_not_lose_filters_silently(options):
-    if "TESSERA_REDIS_8" not in os.environ:
-        raise Skip("needs TESSERA_REDIS_8")
+@pytest.mark.against("redis-8")
+def test_redis_8_without_the_module_does_not_lose_filters_silently(options):
     primary = Server(options.server, repl_diskless_sync_delay=0).start()
-    replica = Server(os.environ["TESSERA_REDIS_8"], replicaof=[primary.host, primary.port]).start()
+    replica = Server(options.reference, replicaof=[primary.host, primary.port]).start()
     eventually(lambda: link_is_up(replica), 60, "the replica follows")
     primary.call("BF.ADD", "f", "a")
     eventually(lambda: "MBbloom--" in replica.log(), 60, "the replica refuses the snapshot")
@@ -144,8 +135,8 @@ def resident_megabytes(server, field):
         return next(int(line.split()[1]) for line in status if line.startswith(field)) / 1024
 
 
-@case
-def a_large_filter_is_saved_and_loaded_without_a_second_copy(options):
+@pytest.mark.long_form(2, megabytes=1024)
+def test_a_large_filter_is_saved_and_loaded_without_a_second_copy(options):
     server = Server(options.server, enable_debug_command="yes").start()
     with server.client(timeout_s=300) as client:
         client.ok("BF.RESERVE", "f", 0.01, int(options.megabytes * 2**23 / 11.03))
@@ -164,7 +155,3 @@ def a_large_filter_is_saved_and_loaded_without_a_second_copy(options):
     loaded = resident_megabytes(server, "VmHWM")
     print(f"  resident MB: {before:.0f} before the save, {peak:.0f} at most during it, {loaded:.0f} at most while loading")
     assert max(peak, loaded) < before + 20 + options.megabytes / 8
-
-
-if __name__ == "__main__":
-    main(parser)

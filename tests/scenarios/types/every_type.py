@@ -1,12 +1,7 @@
-#!/usr/bin/env python3
 """Every data type in server/types/ works with the features that all types share. The values come from support/samples/."""
 
-import argparse
-import os
 import random
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from chaos.arguments import Arguments
 from chaos.commands import defines_an_index
 from support.all_types import link_is_up, wait_until_caught_up
@@ -14,15 +9,16 @@ from support.process import Server, run
 from support.rdb import sign_dump
 from support.resp import Error
 from support.samples import SAMPLES
-from support.scenario import case, contains, equal, main
+from support.scenario import contains, equal
 from support.shards import SLOT, Shards
 from support.wait import eventually
 
+SETTINGS = {
+    "type": None,  # only the sample with this KEY
+}
+
 DEBUG = {"enable_debug_command": "yes", "repl_diskless_sync_delay": 0}
 PREFIX = "{b}"  # of the keys in SLOT
-
-parser = argparse.ArgumentParser(description=__doc__)
-parser.add_argument("--type", help="only the sample with this KEY")
 
 
 def samples(options):
@@ -60,8 +56,7 @@ def digest(server):
     return server.call("DEBUG", "DIGEST")
 
 
-@case
-def every_write_command_has_a_template(options):
+def test_every_write_command_has_a_template(options):
     with Server(options.server).start().client(protocol=3) as client:
         names = [name for module in client.ok("MODULE", "LIST") for name in client.ok("COMMAND", "LIST", "FILTERBY", "MODULE", module[b"name"])]
         writes = {entry[0].decode().lower() for entry in client.ok("COMMAND", "INFO", *names) if b"write" in entry[2]}
@@ -70,8 +65,7 @@ def every_write_command_has_a_template(options):
     equal(sorted(writes - {name for sample in SAMPLES for name in sample.TEMPLATES}), [])
 
 
-@case
-def commands_on_keys_of_any_type(options):
+def test_commands_on_keys_of_any_type(options):
     server = Server(options.server, **DEBUG).start()
     fill(options, server)
     with server.client() as client:
@@ -92,8 +86,7 @@ def commands_on_keys_of_any_type(options):
         equal(client("DEBUG", "DIGEST-VALUE", *copies), before, "copies after their originals changed")
 
 
-@case
-def truncated_payloads_are_refused(options):
+def test_truncated_payloads_are_refused(options):
     server = Server(options.server).start()
     for sample in samples(options):
         create(server, sample.small(sample.KEY))
@@ -106,8 +99,7 @@ def truncated_payloads_are_refused(options):
         equal([reply for reply in replies if not reply.startswith(b"ERR Bad data format")], [], sample.KEY)
 
 
-@case
-def files_hold_the_same(options):
+def test_files_hold_the_same(options):
     for settings in ({"save": "900 1"}, {"appendonly": "yes"}, {"appendonly": "yes", "aof_use_rdb_preamble": "no"}):
         server = Server(options.server, **DEBUG, **settings).start()
         fill(options, server)
@@ -122,8 +114,7 @@ def files_hold_the_same(options):
             contains(run([options.server, "--check-rdb", server.path("dump.rdb")]), "RDB looks OK")
 
 
-@case
-def a_snapshot_ignores_later_changes(options):
+def test_a_snapshot_ignores_later_changes(options):
     server = Server(options.server, **DEBUG).start()
     fill(options, server)
     expected = digest(server)
@@ -136,8 +127,7 @@ def a_snapshot_ignores_later_changes(options):
     equal(digest(server.start()), expected)
 
 
-@case
-def replicas_hold_the_same_while_memory_is_compacted(options):
+def test_replicas_hold_the_same_while_memory_is_compacted(options):
     primary = Server(options.server, compaction_stress="yes", **DEBUG).start()
     fill(options, primary)
     replica = Server(options.server, replicaof=[primary.host, primary.port], **DEBUG).start()
@@ -151,8 +141,7 @@ def replicas_hold_the_same_while_memory_is_compacted(options):
     equal(replica.info("stats")["unexpected_error_replies"], "0")
 
 
-@case
-def a_replica_without_the_type_cannot_follow(options):
+def test_a_replica_without_the_type_cannot_follow(options):
     primary = Server(options.server, repl_diskless_sync_delay=0).start()
     replica = Server(options.reference, replicaof=[primary.host, primary.port]).start()
     eventually(lambda: link_is_up(replica), 60, "the replica follows")
@@ -168,8 +157,7 @@ def a_replica_without_the_type_cannot_follow(options):
     eventually(lambda: link_is_up(replica) and replica.call("GET", "plain") == b"1", 60, "it follows again")
 
 
-@case
-def both_kinds_of_slot_migration(options):
+def test_both_kinds_of_slot_migration(options):
     shards = Shards(options.server, node_timeout_ms=15000, **DEBUG)
     replica = shards.add_replica(shards.target)
     fill(options, shards.source)
@@ -187,13 +175,8 @@ def both_kinds_of_slot_migration(options):
     equal(digest(shards.target), digest(twin), "after MIGRATE")
 
 
-@case
-def values_are_evicted(options):
+def test_values_are_evicted(options):
     server = Server(options.server, maxmemory_policy="allkeys-random").start()
     fill(options, server)
     server.call("CONFIG", "SET", "maxmemory", 1)
     eventually(lambda: server.call("DBSIZE") == 0, 60, "all keys are evicted")
-
-
-if __name__ == "__main__":
-    main(parser)

@@ -1,24 +1,22 @@
-#!/usr/bin/env python3
-"""Random requests whose arguments are repeated, nested and enlarged stay within a cap of memory, and reads evict no key.
-Long form: --rounds 20000."""
+"""Random requests whose arguments are repeated, nested and enlarged stay within a cap of memory, and reads evict no key."""
 
-import argparse
 import json
-import os
 import random
 import select
 import struct
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.peak_memory import MB, evicted_keys, leave_free, peak_bytes
 from support.process import Server
 from support.resp import Error, to_bytes
-from support.scenario import case, equal, main
+from support.scenario import equal
 
-parser = argparse.ArgumentParser(description=__doc__)
-parser.add_argument("--seed", type=int, default=1)
-parser.add_argument("--rounds", type=int, default=250, help="requests in each case (default: %(default)s)")
+pytestmark = pytest.mark.long_form(20, seed=7, rounds=20000)
+SETTINGS = {
+    "seed": 1,
+    "rounds": 250,  # requests in each case
+}
 
 QUERY_BYTES = 32 * MB  # the default of query-memory-limit on a small node
 # Cursors may hold the limit once. A query holds it again, and its reply is a copy. The rest is for the allocator.
@@ -215,8 +213,7 @@ def send(client, command, other=None):
     return Error(reply[1 : reply.index(b"\r")]) if reply.startswith(b"-") else None
 
 
-@case
-def reads(options):
+def test_reads(options):
     def send_one(client, other, requests):
         command = requests.mutated(requests.read())
         return command, send(client, command, other)
@@ -224,8 +221,7 @@ def reads(options):
     run(options, "allkeys-lru", send_one)
 
 
-@case
-def writes(options):
+def test_writes(options):
     def send_one(client, _, requests):
         source, command = requests.write()
         command = requests.mutated(command)
@@ -240,7 +236,3 @@ def writes(options):
         return command, reply
 
     run(options, "noeviction", send_one)
-
-
-if __name__ == "__main__":
-    main(parser)

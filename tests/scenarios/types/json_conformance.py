@@ -1,23 +1,21 @@
-#!/usr/bin/env python3
 """Public test data: JSONTestSuite, the compliance suite of RFC 9535, and an RDB file that RedisJSON wrote. The data is not part of
 this repository. The cases are skipped unless --samples names its folder."""
 
-import argparse
 import json
 import os
 import re
 import shutil
-import sys
 import tarfile
 
 ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../..")
-sys.path.insert(0, os.path.join(ROOT, "tests"))
+import pytest
+
 from support.process import Server
 from support.resp import Error
-from support.scenario import Skip, case, equal, main
+from support.scenario import Skip, equal
 
-parser = argparse.ArgumentParser(description=__doc__)
-parser.add_argument("--samples", default=os.path.join(ROOT, "../shared/samples"))
+pytestmark = pytest.mark.extended
+SETTINGS = {"samples": os.path.join(ROOT, "../shared/samples")}
 
 # Where Redis's paths differ from the RFC: the names of the cases, and how many they are.
 DIFFERENCES = {
@@ -32,12 +30,11 @@ DIFFERENCES = {
 def sample(options, name):
     path = os.path.join(options.samples, name)
     if not os.path.exists(path):
-        raise Skip(f"needs {name}")
+        raise Skip(f"the shared samples lack {name}")
     return path
 
 
-@case
-def texts_are_accepted_or_refused(options):
+def test_texts_are_accepted_or_refused(options):
     with tarfile.open(sample(options, "json/parsing.tar.gz")) as archive:
         texts = {os.path.basename(member.name): archive.extractfile(member).read() for member in archive if member.isfile()}
     with Server(options.server).start().client() as client:
@@ -51,8 +48,7 @@ def texts_are_accepted_or_refused(options):
     print(f"  {len(texts)} texts agree")
 
 
-@case
-def paths_select_as_the_rfc_says(options):
+def test_paths_select_as_the_rfc_says(options):
     with open(sample(options, "json/jsonpath-cts.json"), encoding="utf-8") as file:
         cases = json.load(file)["tests"]
     differing = []
@@ -72,13 +68,8 @@ def paths_select_as_the_rfc_says(options):
         equal(sum(re.search(names, name) is not None for name in differing), count, reason)
 
 
-@case
-def a_file_of_redis_loads(options):
+def test_a_file_of_redis_loads(options):
     server = Server(options.server)
     shutil.copy(sample(options, "rdb/json-version-3.rdb"), server.path("dump.rdb"))
     with server.start().client() as client:
         equal(sorted(client.ok("JSON.TYPE", key) for key in client.ok("KEYS", "*")), [b"array", b"object", b"string"])
-
-
-if __name__ == "__main__":
-    main(parser)

@@ -1,18 +1,14 @@
-#!/usr/bin/env python3
 """JSON documents: replies, limits, Redis's formats, and large documents. No Redis with this module can be installed, so the expected
 values come from Redis's documentation."""
 
 import json
-import os
 import struct
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.all_types import wait_until_caught_up
 from support.process import Server
 from support.rdb import encode_text, sign_dump
 from support.resp import Error
-from support.scenario import case, contains, equal, main
+from support.scenario import contains, equal
 from support.scripted_primary import ScriptedPrimary, rdb_file
 from support.shards import Shards
 from support.wait import eventually
@@ -40,8 +36,7 @@ def compact(value):
     return json.dumps(value, separators=(",", ":"), ensure_ascii=False)
 
 
-@case
-def replies(options):
+def test_replies(options):
     server = Server(options.server).start()
     with server.client() as client:
         check(client, [
@@ -87,8 +82,7 @@ def replies(options):
         ])  # fmt: skip
 
 
-@case
-def numbers_and_strings_print_as_in_redis(options):
+def test_numbers_and_strings_print_as_in_redis(options):
     texts = {
         "[9223372036854775807,-9223372036854775808,18446744073709551615]": None,
         "[18446744073709551616,-9223372036854775809,-0]": "[1.8446744073709552e19,-9.223372036854776e18,-0.0]",
@@ -109,8 +103,7 @@ def numbers_and_strings_print_as_in_redis(options):
         ])  # fmt: skip
 
 
-@case
-def paths(options):
+def test_paths(options):
     items = [{"id": 1, "tag": "Alpha", "n": [1, 2]}, {"id": 2.0, "tag": "beta", "n": []}, {"id": 3, "a-b c": None}]
     selections = {
         "$.items[0,-1].id": [1, 3], "$.items[1:].id": [2.0, 3], "$.items[::-2].id": [3, 1], "$..n[*]": [1, 2],
@@ -127,8 +120,7 @@ def paths(options):
             check(client, [(("JSON.GET", "d", path), compact(matches)) for path, matches in selections.items()])
 
 
-@case
-def failed_commands_change_nothing(options):
+def test_failed_commands_change_nothing(options):
     def nested(depth):
         return "[" * depth + "]" * depth
 
@@ -157,8 +149,7 @@ def failed_commands_change_nothing(options):
         equal(client("JSON.DEL", "deep", "$" + "[0,0]" * 100), b"ERR the path is too expensive to evaluate on this document")
 
 
-@case
-def other_features_see_the_changes(options):
+def test_other_features_see_the_changes(options):
     server = Server(options.server, notify_keyspace_events="Ed").start()
     with server.client() as client, server.client(protocol=3) as reader, server.client() as events:
         events.ok("PSUBSCRIBE", "*")
@@ -187,8 +178,7 @@ def string_item(text):
     return b"\5" + encode_text(text)
 
 
-@case
-def formats_are_those_of_redis(options):
+def test_formats_are_those_of_redis(options):
     text = b'{"a":[null,true,-2,1.5,"x"]}'
     tree = (b"\2\x20\2\1\2\x40\x80" + string_item(b"a") + b"\2\x40\x40\2\5" + b"\2\1" + b"\2\x10" + string_item(b"1")
             + b"\2\x08\2\x81" + struct.pack(">q", -2) + b"\2\4\4" + struct.pack("<d", 1.5) + b"\2\2" + string_item(b"x"))  # fmt: skip
@@ -207,8 +197,7 @@ def formats_are_those_of_redis(options):
             contains(client("RESTORE", "bad", 0, sign_dump(b"\7" + module_value(version, items))), b"Bad data format")
 
 
-@case
-def a_replica_does_what_its_primary_did(options):
+def test_a_replica_does_what_its_primary_did(options):
     document = b'{"a":[1,2,3],"s":"x","on":true,"n":9223372036854775807}'
     keys = b"\xfe\0" + b"".join(b"\7" + encode_text(key) + module_value(3, string_item(document)) for key in (b"d", b"e"))
     common = ["JSON.ARRTRIM d $.a -2 5", "JSON.SET d .a[00] 7", "JSON.CLEAR d $['s','on']", "JSON.DEL e $.*"]
@@ -227,8 +216,7 @@ def a_replica_does_what_its_primary_did(options):
             equal(plain(replica.call("JSON.MGET", "d", "e", ".")), expected, vendor.decode())
 
 
-@case
-def a_replica_needs_no_regular_expressions(options):
+def test_a_replica_needs_no_regular_expressions(options):
     primary = Server(options.server, appendonly="yes", appendfsync="always", **DEBUG).start()
     replica = Server(options.server, replicaof=[primary.host, primary.port], **DEBUG).start()
     wait_until_caught_up(primary, replica)
@@ -250,8 +238,7 @@ def records(count):
     return {f"user:{i}": {"id": i, "name": f"name {i}", "text": "x" * (i % 1500), "scores": [i, 0.5]} for i in range(count)}
 
 
-@case
-def small_documents_take_little_more_than_their_text(options):
+def test_small_documents_take_little_more_than_their_text(options):
     with Server(options.server).start().client() as client:
         texts = [compact({"id": size, "text": "x" * size}) for size in range(900, 2000, 7)]
         client.pipeline([("JSON.SET", f"order:{i}", "$", text) for i, text in enumerate(texts)])
@@ -261,8 +248,7 @@ def small_documents_take_little_more_than_their_text(options):
         assert 1 < min(ratios) and max(ratios) < 1.2
 
 
-@case
-def a_write_copies_little_of_a_large_document(options):
+def test_a_write_copies_little_of_a_large_document(options):
     text = compact(records(5000))
     with Server(options.server).start().client(timeout_s=120) as client:
         client.ok("JSON.SET", "d", "$", text)
@@ -277,8 +263,7 @@ def a_write_copies_little_of_a_large_document(options):
         equal(client("JSON.GET", "copy:0"), text.encode())
 
 
-@case
-def a_document_above_8_megabytes_moves_and_is_rewritten(options):
+def test_a_document_above_8_megabytes_moves_and_is_rewritten(options):
     text = compact(records(12_000)).encode()
     assert len(text) > 9_000_000
     shards = Shards(options.server, node_timeout_ms=15000, appendonly="yes", aof_use_rdb_preamble="no", auto_aof_rewrite_percentage=0, **DEBUG)
@@ -310,7 +295,3 @@ def a_document_above_8_megabytes_moves_and_is_rewritten(options):
     with alone.start().client(timeout_s=120) as client:
         assert client.ok("JSON.GET", "{b}d") == text
         equal(client("PEXPIRETIME", "{b}d"), 2**42)
-
-
-if __name__ == "__main__":
-    main()

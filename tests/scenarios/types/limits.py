@@ -1,18 +1,14 @@
-#!/usr/bin/env python3
 """One request cannot take a node's memory, and a read never evicts keys. growing_requests.py has the random form."""
 
 import json
-import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.cluster_client import ClusterClient
 from support.http import metrics
 from support.peak_memory import MB, evicted_keys, leave_free, peak_bytes
 from support.ports import free_port
 from support.process import Server
 from support.resp import Error, encode
-from support.scenario import case, contains, equal, main
+from support.scenario import contains, equal
 from support.shards import Shards
 from support.wait import eventually
 
@@ -47,8 +43,7 @@ def fill_texts(client):
     client.pipeline([("HSET", f"doc:{n}", "t", " ".join(f"w{n}x{word}" for word in range(15))) for n in range(10_000)])
 
 
-@case
-def cursors_share_a_limit_and_end_with_their_index(options):
+def test_cursors_share_a_limit_and_end_with_their_index(options):
     _, client = start(options, maxmemory_policy="allkeys-lru")
     fill_hashes(client)
     leave_free(client, MB)
@@ -73,8 +68,7 @@ def cursors_share_a_limit_and_end_with_their_index(options):
     equal(client.info("memory")["mem_queries"], "0")
 
 
-@case
-def buffers_of_readers_evict_nothing(options):
+def test_buffers_of_readers_evict_nothing(options):
     server, client = start(options, maxmemory_policy="allkeys-lru")
     fill_hashes(client)
     leave_free(client, MB)
@@ -91,8 +85,7 @@ def buffers_of_readers_evict_nothing(options):
     refused(client("SET", "large", "v" * (8 * MB)), "OOM")
 
 
-@case
-def a_query_has_one_budget(options):
+def test_a_query_has_one_budget(options):
     server, client = start(options, maxmemory="32mb")
     client.ok("FT.CREATE", "j", "ON", "JSON", "SCHEMA", "$.n", "AS", "n", "NUMERIC")
     client.ok("FT.CREATE", "i", "SCHEMA", "t", "TEXT", "g", "TAG")
@@ -134,8 +127,7 @@ def a_query_has_one_budget(options):
     equal(len(client.ok("JSON.GET", "json")), 2 * MB + 14, "a whole document can always be read")
 
 
-@case
-def a_layout_is_refused_before_it_is_built(options):
+def test_a_layout_is_refused_before_it_is_built(options):
     server, client = start(options)
     client.ok("JSON.SET", "k", "$", json.dumps([[[1] * 1000]]))
     before = peak_bytes(server)
@@ -143,8 +135,7 @@ def a_layout_is_refused_before_it_is_built(options):
     assert peak_bytes(server) - before < 16 * MB, peak_bytes(server) - before
 
 
-@case
-def results_of_other_shards_count(options):
+def test_results_of_other_shards_count(options):
     shards = Shards(options.server, maxmemory_policy="allkeys-lru", search_timeout=0)
     shards.source.call("FT.CREATE", "i", "SCHEMA", "n", "NUMERIC")
     cluster = ClusterClient([shards.source.port])
@@ -170,8 +161,7 @@ def results_of_other_shards_count(options):
         assert client(*query).startswith(b"ERR The query " + TOO_MUCH.encode()), query
 
 
-@case
-def a_scan_pauses_at_maxmemory(options):
+def test_a_scan_pauses_at_maxmemory(options):
     server, client = start(options, enable_debug_command="yes")
     fill_texts(client)
     leave_free(client, 5 * MB)
@@ -207,8 +197,7 @@ def a_scan_pauses_at_maxmemory(options):
     equal(client.ok("KEYS", "*"), [b"other"])
 
 
-@case
-def a_scan_in_a_cache_goes_on(options):
+def test_a_scan_in_a_cache_goes_on(options):
     _, client = start(options, maxmemory_policy="allkeys-lru")
     fill_texts(client)
     leave_free(client, 5 * MB)
@@ -216,8 +205,7 @@ def a_scan_in_a_cache_goes_on(options):
     assert client.ok("FT.SEARCH", "i", "*", "LIMIT", 0, 0)[0] > 0
 
 
-@case
-def documents_that_are_too_expensive_count_as_failures(options):
+def test_documents_that_are_too_expensive_count_as_failures(options):
     server, client = start(options)
     deep = "$..*..*..*..*..n"
     client.ok("FT.CREATE", "i", "ON", "JSON", "PREFIX", 1, "deep", "SCHEMA", deep, "AS", "n", "NUMERIC")
@@ -236,8 +224,7 @@ def documents_that_are_too_expensive_count_as_failures(options):
     assert peak_bytes(server) < 150 * MB, peak_bytes(server)
 
 
-@case
-def work_that_cannot_pause_is_limited(options):
+def test_work_that_cannot_pause_is_limited(options):
     _, client = start(options)
     client.ok("CMS.INITBYDIM", "deep", 1, 1_000_000)
     client.ok("TOPK.RESERVE", "top", 10, 1, 1_000_000, 0.9)
@@ -257,8 +244,7 @@ def work_that_cannot_pause_is_limited(options):
     refused(client("TS.CREATE", "series", "LABELS", *range(2 * 4097)), "at most 4096 labels")
 
 
-@case
-def names_do_not_become_error_codes(options):
+def test_names_do_not_become_error_codes(options):
     port = free_port()
     _, client = start(options, metrics_port=port)
     for n in range(200):
@@ -274,8 +260,7 @@ def names_do_not_become_error_codes(options):
     equal((counts["errorstat_WRONGTYPE"], counts["errorstat_ERRORSTATS_OVERFLOW"], len(counts)), ("count=1", "count=73", 130))
 
 
-@case
-def search_has_metrics(options):
+def test_search_has_metrics(options):
     port = free_port()
     _, client = start(options, metrics_port=port)
     fill_hashes(client)
@@ -284,7 +269,3 @@ def search_has_metrics(options):
     equal(len(exported), len(fields))
     equal((exported["redis_search_number_of_indexes"], exported["redis_search_total_num_docs_in_indexes"]), (1, 2000))
     equal(exported["redis_search_used_memory_indexes_bytes"], int(fields["search_used_memory_indexes"]))
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The FT.* commands on one server, and how indexes follow the keyspace, files and replication."""
 
 import os
@@ -6,14 +5,14 @@ import shutil
 import struct
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.all_types import wait_until_caught_up
 from support.group import Group
 from support.in_sync import held_back, wait_for_in_sync
 from support.process import Server, run
 from support.resp import Error, parse_info
-from support.scenario import ROOT, Skip, case, contains, equal, main
-from support.shards import newer_servers
+from support.scenario import ROOT, Skip, contains, equal, newer_servers
 from support.wait import eventually
 
 SHARED = os.environ.get("TESSERA_SHARED", os.path.join(ROOT, "../shared"))
@@ -57,8 +56,7 @@ def floats(*numbers):
     return struct.pack(f"<{len(numbers)}f", *numbers)
 
 
-@case
-def words(options):
+def test_words(options):
     _, client = start(options, "SCHEMA t TEXT name TEXT NOSTEM PHONETIC dm:en")
     put(client, "t", a="The Kings of ÉCOSSE were running", b="a king runs far from home", c="e\\-mail home, far")
     put(client, "name", d="John Smith", e="Jon Smyth")
@@ -78,8 +76,7 @@ def words(options):
           b"    UNION {\n      x\n      +x(expanded)\n      <s(expanded)\n    }\n  }\n}\n")  # fmt: skip
 
 
-@case
-def chinese(options):
+def test_chinese(options):
     _, client = start(options, "LANGUAGE chinese SCHEMA t TEXT")
     put(client, "t", a="我喜欢编程，也喜欢Databases。", b="程序的编写")
     for query, expected in {"编程": "a", "编 程": "a b", "喜欢 database": "a", "欢databases": "a", "程编": "", "。": ""}.items():
@@ -87,8 +84,7 @@ def chinese(options):
     equal(client.ok("FT.SEARCH", "idx", "编写", "HIGHLIGHT", "TAGS", "[", "]")[2][1].decode(), "程序的[编][写]")
 
 
-@case
-def scores_and_highlights(options):
+def test_scores_and_highlights(options):
     _, client = start(options, "SCORE_FIELD rank SCHEMA t TEXT title TEXT WEIGHT 5")
     put(client, "t", a="red fox", b="red red wine glass")
     # ln(1 + 0.5 / 2.5) * 2 * 2.2 / (2 + 1.2 * (0.25 + 0.75 * 4 / 3)) for BM25STD
@@ -109,8 +105,7 @@ def scores_and_highlights(options):
     equal(client.ok("FT.SEARCH", "idx", "*ive | %thre%", "HIGHLIGHT", "SUMMARIZE")[2], [b"t", b"one two <b>three</b> Foxes, four <b>five</b> ... "])
 
 
-@case
-def documents_by_key(options):
+def test_documents_by_key(options):
     server, client = start(options, "PREFIX 1 d SCHEMA t TEXT")
     put(client, "t", d1="x", other="x")
     equal(client.ok("FT.MGET", "idx", "d1", "d2", "other"), [[b"t", b"x"], None, None])
@@ -122,8 +117,7 @@ def documents_by_key(options):
     refused(client, "FT.GET none d1", "Unknown index")
 
 
-@case
-def vectors_and_replies(options):
+def test_vectors_and_replies(options):
     server, client = start(options, "SCHEMA v VECTOR HNSW 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2 odd NUMERIC")
     client.pipeline([("HSET", i, "v", floats(i, 0), "odd", i % 2) for i in range(50)])
     near = ("PARAMS", 2, "q", floats(20.25, 0))
@@ -138,8 +132,7 @@ def vectors_and_replies(options):
     equal(info(client)["hash_indexing_failures"], 1)
 
 
-@case
-def json_arrays(options):
+def test_json_arrays(options):
     _, client = start(options, "ON JSON SCHEMA $.t AS t TEXT $.g[*] AS g TAG $.n AS n NUMERIC "
                       "$.v[*] AS v VECTOR FLAT 6 TYPE FLOAT16 DIM 1 DISTANCE_METRIC L2")  # fmt: skip
     client.ok("JSON.SET", "a", "$", '{"t":["x y","z"],"g":["p,q",true],"n":[1,9],"v":[[5],[1]]}')
@@ -151,8 +144,7 @@ def json_arrays(options):
     equal(client.ok("FT.SEARCH", "idx", "x", "RETURN", 1, "g", "DIALECT", 3)[2], [b"g", b'["p,q",true]'])
 
 
-@case
-def bad_input(options):
+def test_bad_input(options):
     _, client = start(options, "SCHEMA t TEXT g TAG v VECTOR FLAT 6 TYPE INT8 DIM 2 DISTANCE_METRIC IP")
     for command, text in {
         "FT.CREATE idx SCHEMA t TEXT": "Index already exists", "FT.CREATE x SCHEMA t TEXT t TAG": "Duplicate field",
@@ -173,8 +165,7 @@ def bad_input(options):
     equal((client.ok("FT._LIST"), len(info(client)["attributes"])), ([b"idx"], 3))
 
 
-@case
-def changes_of_the_keyspace(options):
+def test_changes_of_the_keyspace(options):
     _, client = start(options, "PREFIX 1 d SCHEMA t TEXT")
     put(client, "t", d1="x", d2="x", d3="x", d4="x", other="x")
     client.ok("DEBUG", "SET-ACTIVE-EXPIRE", 0)
@@ -193,8 +184,7 @@ def changes_of_the_keyspace(options):
     equal(client.ok("FT._LIST"), [])
 
 
-@case
-def eviction(options):
+def test_eviction(options):
     server, client = start(options, "SCHEMA t TEXT", maxmemory_policy="allkeys-random")
     before = int(server.info("memory")["used_memory"])
     client.pipeline([("HSET", i, "t", " ".join(f"w{i}x{j}" for j in range(20))) for i in range(1500)])
@@ -207,8 +197,7 @@ def eviction(options):
     assert documents == [keys] and keys > 100, (keys, documents)
 
 
-@case
-def long_work_leaves_room_for_others(options):
+def test_long_work_leaves_room_for_others(options):
     server = Server(options.server, search_timeout=0).start()
     client, other = server.client(timeout_s=120), server.client()
     client.pipeline([("HSET", i, "n", i) for i in range(20_000)])
@@ -238,8 +227,7 @@ def count_iterations(client, *command):
     return reply, int(parse_info(after)["eventloop_cycles"]) - int(parse_info(before)["eventloop_cycles"])
 
 
-@case
-def every_long_step_is_sliced(options):
+def test_every_long_step_is_sliced(options):
     """Each command has one step of 20 ms or more on a fast machine, and little other work."""
     _, client = start(options, "SCHEMA t TEXT NOSTEM n NUMERIC v VECTOR HNSW 10 TYPE FLOAT32 DIM 1 DISTANCE_METRIC L2 M 4 EF_CONSTRUCTION 8")
     stem = "w" * 200
@@ -265,8 +253,7 @@ def every_long_step_is_sliced(options):
             equal(late, b"Timeout limit was reached")
 
 
-@case
-def many_documents_go_in_slices(options):
+def test_many_documents_go_in_slices(options):
     server, client = start(options, "PREFIX 1 d SCHEMA n NUMERIC", appendonly="yes")
     other = server.client()
     client.pipeline([("HSET", f"d{i}", "n", i) for i in range(30_000)] + [("SET", "kept", 1)])
@@ -294,8 +281,7 @@ def many_documents_go_in_slices(options):
     equal((server.start().call("FT._LIST"), server.call("KEYS", "*")), ([], [b"kept"]))
 
 
-@case
-def key_patterns(options):
+def test_key_patterns(options):
     server, client = start(options, "SCHEMA g TAG")
     put(client, "g", a1="open", b1="secret", c1="shown")
     client.ok("ACL", "SETUSER", "u", "on", "nopass", "~a*", "%R~c*", "%W~b*", "+@search", "(~b* +get)")
@@ -319,8 +305,7 @@ def check_defined(client):
     equal((found(client, "feline", index="pets"), found(client, "@SORTABLE:[5 5]"), found(client, "small")), ("a", "b", ""))
 
 
-@case
-def restarts(options):
+def test_restarts(options):
     for settings, save in [({}, "SAVE"), ({"appendonly": "yes"}, "PING"), ({"appendonly": "yes", "aof_use_rdb_preamble": "no"}, "BGREWRITEAOF")]:
         server, client = start(options, "STOPWORDS 1 small SCHEMA t TEXT", **settings)
         define(client)
@@ -333,8 +318,7 @@ def restarts(options):
     equal(server.start().call("FT._LIST"), [])
 
 
-@case
-def replicas(options):
+def test_replicas(options):
     primary, client = start(options, "STOPWORDS 1 small SCHEMA t TEXT", repl_diskless_sync_delay=0)
     early, late = Server(options.server).start(), Server(options.server).start()
     late.call("FT.CREATE", "own", "SCHEMA", "t", "TEXT")
@@ -360,11 +344,11 @@ def replicas(options):
     equal(early.call("FT._LIST"), [])
 
 
-@case
-def replicas_without_search(options):
+@pytest.mark.extended
+def test_replicas_without_search(options):
     """A command that such a replica does not know would abort the transaction around it."""
     primary, client = start(options, "SCHEMA t TEXT", repl_diskless_sync_delay=0)
-    binaries = [options.reference, *newer_servers("TESSERA_REDIS_8", "TESSERA_VALKEY")]
+    binaries = [options.reference, *newer_servers()]
     replicas = [Server(binary, replicaof=[primary.host, primary.port]).start() for binary in binaries]
     for replica in replicas:
         wait_until_caught_up(primary, replica)
@@ -378,8 +362,7 @@ def replicas_without_search(options):
     equal(int(primary.info("stats")["sync_full"]) + int(primary.info("stats")["sync_partial_ok"]), len(replicas))
 
 
-@case
-def in_a_synchronous_group(options):
+def test_in_a_synchronous_group(options):
     group = Group(options.server, target_sync_replicas=-1).start()
     primary, replicas = group.primary(), group.replicas()
     wait_for_in_sync(primary, replicas)
@@ -402,12 +385,12 @@ def in_a_synchronous_group(options):
 
 def shared_file(path):
     if not os.path.exists(os.path.join(SHARED, path)):
-        raise Skip(f"no {path} in {SHARED}")
+        raise Skip(f"the shared samples lack {path}")
     return os.path.join(SHARED, path)
 
 
-@case
-def definitions_in_a_file_of_redis(options):
+@pytest.mark.extended
+def test_definitions_in_a_file_of_redis(options):
     server = Server(options.server)
     shutil.copyfile(shared_file("samples/rdb/search-8.0-vectors.rdb"), server.path("dump.rdb"))
     client = server.start().client()
@@ -420,12 +403,8 @@ def definitions_in_a_file_of_redis(options):
     assert "skipped" not in server.log()
 
 
-@case
-def replies_recorded_from_redis(options):
+@pytest.mark.extended
+def test_replies_recorded_from_redis(options):
     replay, server = shared_file("search-answers/replay.py"), Server(options.server, search_timeout=0).start()
     for family in ("search_sortby", "tag_escaped_special_chars", "bad_numeric_data", "text_search_fuzzy"):
         run([sys.executable, replay, str(server.port), "--family", family], timeout_s=300)
-
-
-if __name__ == "__main__":
-    main()

@@ -1,17 +1,13 @@
-#!/usr/bin/env python3
 """FT.AGGREGATE, cursors, FT.HYBRID, suggestions and spelling on one server. The expected values come from Redis's command reference,
 or are computed here."""
 
-import os
 import random
 import statistics
 import struct
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.process import Server
 from support.resp import Error
-from support.scenario import case, contains, equal, main
+from support.scenario import contains, equal
 from support.wait import eventually
 
 
@@ -38,8 +34,7 @@ def shop(options, **server_options):
     return server, client
 
 
-@case
-def expressions(options):
+def test_expressions(options):
     _, client = shop(options)
 
     def apply(expression):
@@ -64,8 +59,7 @@ def expressions(options):
     refused(client("FT.AGGREGATE", "i", "*", *["APPLY", "format('%s%s', @name, @name)", "AS", "name"] * 60), "too long")
 
 
-@case
-def reducers_agree_with_python(options):
+def test_reducers_agree_with_python(options):
     client = Server(options.server).start().client()
     client.ok(*"FT.CREATE i SCHEMA g TAG n NUMERIC".split())
     rng, groups = random.Random(1), {}
@@ -96,8 +90,7 @@ def reducers_agree_with_python(options):
         equal([int(row[b"n"]) for row in rows(client(*f"FT.AGGREGATE i * SORTBY 2 @n DESC {steps}".split()))], wanted, steps)
 
 
-@case
-def steps_and_replies(options):
+def test_steps_and_replies(options):
     server, client = shop(options)
     client.ok("HSET", "d4", "name", "milk", "extra", "x,y")
     for steps, expected in [
@@ -122,8 +115,7 @@ def steps_and_replies(options):
            b"total_results": 1, b"warning": []})  # fmt: skip
 
 
-@case
-def index_filter(options):
+def test_index_filter(options):
     _, client = shop(options)
     client.ok("FT.CREATE", "some", "FILTER", "@n >= 1 && @__key != 'd3'", "SCHEMA", "n", "NUMERIC")
     client.ok("HSET", "d1", "n", 0)
@@ -132,8 +124,7 @@ def index_filter(options):
     refused(client("FT.CREATE", "bad", "FILTER", "@n >", "SCHEMA", "n", "NUMERIC"), "Syntax error")
 
 
-@case
-def cursors(options):
+def test_cursors(options):
     server, client = shop(options)
     first, cursor = client(*"FT.AGGREGATE i * SORTBY 1 @n WITHCURSOR COUNT 1".split())
     equal(rows(first), [{b"n": b"0"}])
@@ -155,8 +146,7 @@ def cursors(options):
     eventually(lambda: not isinstance(open_cursor(1), Error), 30, "the idle cursor is closed")
 
 
-@case
-def hybrid(options):
+def test_hybrid(options):
     _, client = shop(options)
 
     def run(arguments):
@@ -194,8 +184,7 @@ def edits(a, b):
     return row[-1]
 
 
-@case
-def suggestions(options):
+def test_suggestions(options):
     client = Server(options.server).start().client()
     for command, expected in [
         ("FT.SUGADD s Hello 1 PAYLOAD p", 1), ("FT.SUGADD s help 1", 2), ("FT.SUGGET s HEL", [b"help", b"Hello"]),
@@ -215,8 +204,7 @@ def suggestions(options):
             equal(sorted(word.decode() for word in found), sorted(wanted), prefix)
 
 
-@case
-def spelling(options):
+def test_spelling(options):
     for persistence in ({}, {"appendonly": "yes", "aof_use_rdb_preamble": "no"}):
         server, client = shop(options, **persistence)
         equal(client(*"FT.DICTADD words tee sea tee gone".split()), 3)
@@ -235,7 +223,3 @@ def spelling(options):
     refused(client(*"FT.SPELLCHECK i tee DISTANCE 5".split()), "bad distance")
     client.ok("FLUSHALL")
     equal(client("FT.DICTDUMP", "words"), [])
-
-
-if __name__ == "__main__":
-    main()

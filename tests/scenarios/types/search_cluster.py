@@ -1,26 +1,24 @@
-#!/usr/bin/env python3
 """Search in a cluster: definitions reach every node, and any node answers for all shards, also while slots move.
 Long form: --moves 300."""
 
-import argparse
 import concurrent.futures
-import os
 import random
 import struct
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.certificates import Authority
 from support.cluster import node_id
 from support.process import Server
 from support.resp import Error
-from support.scenario import case, contains, equal, main
+from support.scenario import contains, equal
 from support.shards import SLOT, Shards, ended_migration, last_migration, owner_seen_by
 from support.slots import key_slot
 from support.wait import eventually
 
-parser = argparse.ArgumentParser(description=__doc__)
-parser.add_argument("--moves", type=int, default=8, help="slot migrations in the property test (default: %(default)s)")
+SETTINGS = {
+    "moves": 8,  # slot migrations in the property test
+}
 
 CREATE = "FT.CREATE i SCHEMA text TEXT tag TAG n NUMERIC v VECTOR FLAT 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC L2".split()
 WORDS = ["tea", "milk", "water", "juice"]
@@ -67,8 +65,7 @@ def definitions(server):
     return sorted(server.call("FT._LIST")), server.call("FT.DICTDUMP", "words")
 
 
-@case
-def answers_like_one_server(options):
+def test_answers_like_one_server(options):
     cluster, single = Shards(options.server, node_timeout_ms=15000), Server(options.server).start().client()
     replica = cluster.add_replica(cluster.source)
     cluster.third.call(*CREATE)
@@ -119,8 +116,7 @@ def answers_like_one_server(options):
     eventually(lambda: [server.call("DBSIZE") for server in cluster.servers] == [0] * 4, 30, "the documents are deleted")
 
 
-@case
-def definitions_reach_every_node(options):
+def test_definitions_reach_every_node(options):
     cluster = Shards(options.server, appendonly="yes", cluster_require_full_coverage="no")
     first, second, third = cluster.servers
     first.call(*CREATE)
@@ -162,8 +158,7 @@ def definitions_reach_every_node(options):
     eventually(lambda: ask(replica, *"FT.SEARCH late * LIMIT 0 0".split()) == [60], 60, "the new primary answers")
 
 
-@case
-def definitions_go_with_the_last_flush(options):
+def test_definitions_go_with_the_last_flush(options):
     cluster = Shards(options.server, node_timeout_ms=15000, search_timeout=0)
     primaries = first, second, third = list(cluster.servers)
     replica = cluster.add_replica(first)
@@ -210,8 +205,7 @@ def definitions_go_with_the_last_flush(options):
     equal(alone.start().call("FT._LIST"), [])
 
 
-@case
-def many_documents_on_other_shards(options):
+def test_many_documents_on_other_shards(options):
     cluster = Shards(options.server, node_timeout_ms=15000, search_timeout=0, appendonly="no")
     cluster.third.call(*"FT.CREATE i SCHEMA n NUMERIC".split())
     cluster.source.client().pipeline([("HSET", f"{{b}}{n}", "n", n) for n in range(10_000)])
@@ -222,8 +216,7 @@ def many_documents_on_other_shards(options):
     equal([(server.call("DBSIZE"), server.call("FT._LIST")) for server in cluster.servers], [(0, [])] * 3)
 
 
-@case
-def with_tls_and_users(options):
+def test_with_tls_and_users(options):
     authority = Authority()
     context, clients = authority.client(authority.issue("client")), []
     tls = authority.server_options(tls_cluster="yes", tls_replication="yes")
@@ -262,8 +255,7 @@ def with_tls_and_users(options):
     equal(clients[0](*"FT.SEARCH i * LIMIT 0 0".split()), [2])
 
 
-@case
-def reset_node_drops_nothing(options):
+def test_reset_node_drops_nothing(options):
     cluster = Shards(options.server)
     cluster.source.call(*CREATE)
     other = cluster.add_server(options.server)
@@ -276,8 +268,7 @@ def reset_node_drops_nothing(options):
     eventually(lambda: other.call("FT._LIST") == [b"i"], 60, "the node gets the cluster's index")
 
 
-@case
-def each_step_of_a_migration(options):
+def test_each_step_of_a_migration(options):
     cluster = Shards(options.server)
     cluster.source.call(*CREATE)
     keys = [f"{{b}}{n}".encode() for n in range(6)]
@@ -353,8 +344,8 @@ def check_random_query(rng, client, documents):
         equal(sorted((int(row[3]), row[1]) for row in reply[1:]), found, query)
 
 
-@case
-def random_queries_while_slots_move(options):
+@pytest.mark.long_form(3, moves=300)
+def test_random_queries_while_slots_move(options):
     cluster, rng, tags, documents = Shards(options.server, node_timeout_ms=15000, search_timeout=0), random.Random(4), ["a", "b", "c"], {}
     cluster.source.call(*CREATE)
     route = Router(cluster.servers)
@@ -380,7 +371,3 @@ def random_queries_while_slots_move(options):
             queries += 1
         moving.result()
     print(f"{queries} queries during {options.moves} migrations")
-
-
-if __name__ == "__main__":
-    main(parser)

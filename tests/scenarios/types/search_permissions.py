@@ -1,13 +1,8 @@
-#!/usr/bin/env python3
 """Which users may change an index, and the ACL categories of the FT.* commands."""
 
-import os
-import sys
-
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.process import Server
 from support.resp import Error
-from support.scenario import case, equal, main
+from support.scenario import equal
 
 CHANGES = [
     "FT.CREATE more PREFIX 1 shop: SCHEMA t TEXT", "FT.ALTER orders SCHEMA ADD n NUMERIC", "FT.SYNUPDATE orders g a b",
@@ -36,8 +31,7 @@ def denied(client, command):
     assert isinstance(reply, Error) and b"NOPERM" in reply, (command, reply)
 
 
-@case
-def a_change_needs_all_keys_of_the_index(options):
+def test_a_change_needs_all_keys_of_the_index(options):
     server = shop(options)
     server.call("FT.CREATE", "more", "PREFIX", 2, "blog:", "shop:", "SCHEMA", "t", "TEXT")
     for rules in ["~blog:*", "~blog:* %R~*", "~blog:* ~shop:1*", "~blog:* ~shop:\\*", "~* db=1"]:
@@ -57,8 +51,7 @@ def a_change_needs_all_keys_of_the_index(options):
         client.ok(*command.split())
 
 
-@case
-def categories_include_those_of_redis(options):
+def test_categories_include_those_of_redis(options):
     server = shop(options)
     client = user(server, "~* +@read +@write -@dangerous")
     for command in ["FT.DROPINDEX orders DD", "FT.DROP orders", "FT._DROPINDEXIFX orders", "_FT._DROPIFX orders", "FT.TAGVALS orders t"]:
@@ -69,7 +62,3 @@ def categories_include_those_of_redis(options):
     denied(client, "FT._LIST")
     client.ok("FT.DROPINDEX", "posts")
     denied(user(server, "%W~* +@all"), "JSON.DEBUG MEMORY k $[?(@==1)]")
-
-
-if __name__ == "__main__":
-    main()

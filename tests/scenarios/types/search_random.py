@@ -1,22 +1,18 @@
-#!/usr/bin/env python3
 """Under random writes, random queries find what a scan of all documents finds: on one server, and while a slot moves."""
 
-import argparse
-import os
 import random
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.process import Server
 from support.resp import Error
-from support.scenario import case, equal, main
+from support.scenario import equal
 from support.search_model import check_random_query, create_command, random_write
 from support.shards import SLOT, Shards, ended_migration
 from support.slots import key_slot
 
-parser = argparse.ArgumentParser(description=__doc__)
-parser.add_argument("--seed", type=int, default=1)
-parser.add_argument("--rounds", type=int, default=400)
+pytestmark = pytest.mark.long_form(3, seed=7, rounds=20000)
+SETTINGS = {"seed": 1, "rounds": 400}
 
 
 def on_one_server(options, on):
@@ -35,18 +31,15 @@ def on_one_server(options, on):
     assert sum(count > 0 for count in matches) > options.rounds / 2
 
 
-@case
-def hashes(options):
+def test_hashes(options):
     on_one_server(options, "HASH")
 
 
-@case
-def json_documents(options):
+def test_json_documents(options):
     on_one_server(options, "JSON")
 
 
-@case
-def across_migrations(options):
+def test_across_migrations(options):
     chance, documents = random.Random(options.seed), {}
     moving = [f"{{b}}{i}" for i in range(40)]
     others = [key for key in (f"doc:{i}" for i in range(60)) if key_slot(key) != SLOT]
@@ -83,7 +76,3 @@ def across_migrations(options):
     write_and_query(2 * steps)
     equal(ended_migration(shards.source), ("success", ""))
     write_and_query(2 * steps)
-
-
-if __name__ == "__main__":
-    main(parser)

@@ -1,19 +1,15 @@
-#!/usr/bin/env python3
 """Cuckoo filters, count-min sketches, top-k and t-digests: replies, Redis's formats, and the error bound of each on seeded data.
 No Redis with these types can be installed, so the expected replies come from Redis's command reference."""
 
 import bisect
 import collections
 import math
-import os
 import random
 import struct
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.all_types import wait_until_caught_up
 from support.process import Server
-from support.scenario import case, equal, main
+from support.scenario import equal
 
 
 def connect(options, protocol=2, **settings):
@@ -30,8 +26,7 @@ def skewed_items(seed, count):
     return [int(chance.paretovariate(0.6)) for _ in range(count)]
 
 
-@case
-def cuckoo_replies_and_formats(options):
+def test_cuckoo_replies_and_formats(options):
     header = struct.pack("<QQQQHHH", 1, 4, 0, 1, 2, 20, 1)
     slots = bytes([0, 0, 0, 0, 7, 0, 0, 0])
     with connect(options) as client:
@@ -49,8 +44,7 @@ def cuckoo_replies_and_formats(options):
         equal(client("CF.EXISTS", "copy", "item1"), 1)
 
 
-@case
-def a_cuckoo_filter_misses_nothing_and_errs_within_its_bound(options):
+def test_a_cuckoo_filter_misses_nothing_and_errs_within_its_bound(options):
     with connect(options) as client:
         for capacity, bucket_size in ((16384, 2), (16384, 4), (2048, 2)):
             client.ok("DEL", "f")
@@ -68,8 +62,7 @@ def a_cuckoo_filter_misses_nothing_and_errs_within_its_bound(options):
         equal(client.ok("CF.INFO", "f")[5], 1, "layers after deleting all")
 
 
-@case
-def count_min_replies(options):
+def test_count_min_replies(options):
     with connect(options) as client:
         check(client, [
             ("CMS.INITBYPROB a 0.001 0.01", b"OK"), ("CMS.INFO a", [b"width", 2000, b"depth", 7, b"count", 0]),
@@ -81,8 +74,7 @@ def count_min_replies(options):
         ])  # fmt: skip
 
 
-@case
-def count_min_never_underestimates_and_errs_within_its_bound(options):
+def test_count_min_never_underestimates_and_errs_within_its_bound(options):
     error, probability = 0.005, 0.05
     with connect(options) as client:
         for seed in range(3):
@@ -94,8 +86,7 @@ def count_min_never_underestimates_and_errs_within_its_bound(options):
             assert sum(over > error * 30_000 for over in excess) <= probability * len(counts)
 
 
-@case
-def top_k_replies(options):
+def test_top_k_replies(options):
     with connect(options, protocol=3) as client:
         check(client, [
             ("TOPK.RESERVE t 2", b"OK"), ("TOPK.INFO t", {b"k": 2, b"width": 8, b"depth": 7, b"decay": 0.9}),
@@ -105,8 +96,7 @@ def top_k_replies(options):
         ])  # fmt: skip
 
 
-@case
-def top_k_finds_the_frequent_items_and_never_overestimates(options):
+def test_top_k_finds_the_frequent_items_and_never_overestimates(options):
     with connect(options) as client:
         for seed in range(3):
             items = skewed_items(seed, 30_000)
@@ -119,8 +109,7 @@ def top_k_finds_the_frequent_items_and_never_overestimates(options):
             assert {item for item, _ in counts.most_common(15)} <= found.keys()
 
 
-@case
-def a_replica_draws_the_same_random_numbers(options):
+def test_a_replica_draws_the_same_random_numbers(options):
     settings = {"enable_debug_command": "yes", "repl_diskless_sync_delay": 0}
     primary = Server(options.server, **settings).start()
     primary.call("TOPK.RESERVE", "t", 5, 4, 2, 0.9)
@@ -132,8 +121,7 @@ def a_replica_draws_the_same_random_numbers(options):
     equal(replica.call("DUMP", "t"), primary.call("DUMP", "t"))
 
 
-@case
-def t_digest_replies(options):
+def test_t_digest_replies(options):
     with connect(options, protocol=3) as client:
         check(client, [
             ("TDIGEST.CREATE t", b"OK"), ("TDIGEST.RANK t 1", [-2]), ("TDIGEST.ADD t 4 1 2 2 3 3 3 4 4 4", b"OK"),
@@ -150,8 +138,7 @@ def t_digest_replies(options):
         equal([info[b"Compression"], info[b"Capacity"], info[b"Observations"]], [50, 310, 30])
 
 
-@case
-def t_digest_quantiles_err_within_the_size_of_a_centroid(options):
+def test_t_digest_quantiles_err_within_the_size_of_a_centroid(options):
     chance, count = random.Random(1), 20_000
     with connect(options, protocol=3) as client:
         for name, draw in (("uniform", chance.random), ("skewed", lambda: chance.lognormvariate(0, 3)), ("rising", iter(range(count)).__next__)):
@@ -168,13 +155,8 @@ def t_digest_quantiles_err_within_the_size_of_a_centroid(options):
             equal(client.ok("TDIGEST.QUANTILE", name, 0, 1), [values[0], values[-1]])
 
 
-@case
-def sizes_are_checked_against_maxmemory(options):
+def test_sizes_are_checked_against_maxmemory(options):
     with connect(options, maxmemory="20mb") as client:
         for command in ("CF.RESERVE k 100000000", "CMS.INITBYDIM k 10000000 5", "CMS.INITBYPROB k 1e-300 0.1", "TOPK.RESERVE k 5 9999999 4 0.9"):
             assert b"Insufficient memory" in client(*command.split()), command
         equal(client("DBSIZE"), 0)
-
-
-if __name__ == "__main__":
-    main()

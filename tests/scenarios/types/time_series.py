@@ -1,17 +1,13 @@
-#!/usr/bin/env python3
 """Time series: replies, a model of samples and rules on seeded data, and queries by label on a cluster.
 No Redis with this type can be installed, so the expected replies come from Redis's command reference."""
 
 import math
-import os
 import random
 import statistics
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.cluster_client import ClusterClient
 from support.process import Server
-from support.scenario import case, contains, equal, main
+from support.scenario import contains, equal
 from support.shards import Shards
 from support.wait import eventually
 
@@ -54,8 +50,7 @@ def nearly_equal(rows, expected, what):
         assert math.isclose(row[1], other[1], rel_tol=1e-6, abs_tol=1e-4), (what, row, other)
 
 
-@case
-def replies(options):
+def test_replies(options):
     with connect(options, protocol=2) as client:
         check(client, [
             ("TS.GET s", b"ERR TSDB: the key does not exist"), ("TS.CREATE s RETENTION 100", b"OK"), ("TS.GET s", []),
@@ -75,8 +70,7 @@ def replies(options):
         contains(client("TS.RANGE", "t", "-", "+", "AGGREGATION", "sum", 1, "EMPTY").decode(), "too many buckets")
 
 
-@case
-def samples_and_rules_agree_with_a_model(options):
+def test_samples_and_rules_agree_with_a_model(options):
     chance = random.Random(1)
     with connect(options) as client:
         for encoding in ("COMPRESSED", "UNCOMPRESSED"):
@@ -112,8 +106,7 @@ def samples_and_rules_agree_with_a_model(options):
                     nearly_equal(rows[::-1], aggregated(part, name, 90), name)
 
 
-@case
-def a_rule_follows_a_renamed_key_and_ends_with_a_deleted_one(options):
+def test_a_rule_follows_a_renamed_key_and_ends_with_a_deleted_one(options):
     with connect(options) as client:
         check(client, [
             ("TS.CREATE a", b"OK"), ("TS.CREATE b", b"OK"), ("TS.CREATERULE a b AGGREGATION sum 10", b"OK"), ("TS.ADD a 1 2", 1),
@@ -123,8 +116,7 @@ def a_rule_follows_a_renamed_key_and_ends_with_a_deleted_one(options):
         ])  # fmt: skip
 
 
-@case
-def a_reader_waits_for_samples(options):
+def test_a_reader_waits_for_samples(options):
     server = Server(options.server).start()
     with server.client() as reader:
         server.call("TS.ADD", "s", 1, 1)
@@ -136,8 +128,7 @@ def a_reader_waits_for_samples(options):
         equal(reader.read(), [[2, b"2"], [3, b"3"]])
 
 
-@case
-def the_index_of_labels_follows_the_keys(options):
+def test_the_index_of_labels_follows_the_keys(options):
     with connect(options, protocol=2) as client:
         check(client, [
             ("TS.CREATE a LABELS room hall kind heat", b"OK"), ("TS.CREATE b LABELS room cellar", b"OK"),
@@ -148,8 +139,7 @@ def the_index_of_labels_follows_the_keys(options):
         ])  # fmt: skip
 
 
-@case
-def queries_by_label_cover_the_cluster(options):
+def test_queries_by_label_cover_the_cluster(options):
     shards = Shards(options.server, node_timeout_ms=15000)
     writer = ClusterClient([server.port for server in shards.servers])
     for number in range(30):
@@ -168,8 +158,7 @@ def queries_by_label_cover_the_cluster(options):
         contains(client("TS.QUERYINDEX", "all=yes").decode(), "TRYAGAIN")
 
 
-@case
-def a_slowly_changing_series_needs_at_most_two_bytes_per_sample(options):
+def test_a_slowly_changing_series_needs_at_most_two_bytes_per_sample(options):
     chance, tenths, samples = random.Random(2), 200, []
     for second in range(50_000):
         tenths += chance.choice((-1, 0, 1))
@@ -178,7 +167,3 @@ def a_slowly_changing_series_needs_at_most_two_bytes_per_sample(options):
         client.ok("TS.CREATE", "s")
         client.ok("TS.MADD", *samples)
         assert client.ok("MEMORY", "USAGE", "s") <= 2 * 50_000
-
-
-if __name__ == "__main__":
-    main()

@@ -1,17 +1,13 @@
-#!/usr/bin/env python3
 """Compaction rules where they meet retention, slot migration and synchronous replication."""
 
-import os
 import random
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
 from support.all_types import wait_until_caught_up
 from support.group import Group
 from support.in_sync import held_back, wait_for_in_sync
 from support.process import Server
 from support.resp import Error
-from support.scenario import case, contains, equal, main
+from support.scenario import contains, equal
 from support.shards import SLOT, Shards
 from support.slots import key_slot
 from support.wait import eventually
@@ -36,8 +32,7 @@ def refused(reply, part):
     contains(reply.decode(), part)
 
 
-@case
-def an_interval_past_the_retention_is_not_computed_again(options):
+def test_an_interval_past_the_retention_is_not_computed_again(options):
     client = Server(options.server).start().client()
     create(client.ok, retention=100)
     for time in (10, 40, 50, 130):
@@ -59,8 +54,7 @@ def an_interval_past_the_retention_is_not_computed_again(options):
     equal(client.ok("TS.DEL", RAW, "-", "+"), 5, "the rules have ended")
 
 
-@case
-def late_samples_count_in_intervals_longer_than_the_retention(options):
+def test_late_samples_count_in_intervals_longer_than_the_retention(options):
     primary = Server(options.server, enable_debug_command="yes", repl_diskless_sync_delay=0).start()
     client, rng = primary.client(), random.Random(1)
     client.ok("TS.CREATE", RAW, "RETENTION", 20)
@@ -83,8 +77,7 @@ def late_samples_count_in_intervals_longer_than_the_retention(options):
     equal(replica.call("DEBUG", "DIGEST"), primary.call("DEBUG", "DIGEST"))
 
 
-@case
-def a_rule_waits_while_its_keys_are_on_two_nodes(options):
+def test_a_rule_waits_while_its_keys_are_on_two_nodes(options):
     shards = Shards(options.server)
     source, target = shards.source.client(), shards.target.client()
 
@@ -110,8 +103,7 @@ def a_rule_waits_while_its_keys_are_on_two_nodes(options):
     equal(written(target.ok), [(0, 2), (60, 2)])
 
 
-@case
-def replies_wait_for_the_other_keys_that_they_show(options):
+def test_replies_wait_for_the_other_keys_that_they_show(options):
     group = Group(options.server, target_sync_replicas=-1).start()
     primary, replicas = group.primary(), group.replicas()
     wait_for_in_sync(primary, replicas)
@@ -127,7 +119,3 @@ def replies_wait_for_the_other_keys_that_they_show(options):
             client.send(*command)
             eventually(lambda: int(primary.info("replication")["sync_held_replies"]) == held, 10, f"{command[0]} waits for the replica")
     assert not any(isinstance(client.read(), Error) for client in clients)
-
-
-if __name__ == "__main__":
-    main()

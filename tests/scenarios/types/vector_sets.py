@@ -1,19 +1,17 @@
-#!/usr/bin/env python3
 """Vector sets: a model of their members, filters, memory limits, and data exchanged with the Redis that TESSERA_REDIS_8 names.
 tests/compat/newer_cases/vector_sets.txt compares the exact replies."""
 
 import json
 import math
-import os
 import random
 import struct
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
+import pytest
+
 from support.all_types import wait_until_caught_up
 from support.process import Server
 from support.resp import Error
-from support.scenario import Skip, case, contains, equal, main
+from support.scenario import contains, equal, program_from
 
 # Key: dimensions, the words before the vector, the words after the name.
 SETS = {
@@ -25,9 +23,7 @@ SETS = {
 
 
 def redis_8(**settings):
-    if not os.environ.get("TESSERA_REDIS_8"):
-        raise Skip("TESSERA_REDIS_8 names no server")
-    return Server(os.environ["TESSERA_REDIS_8"], **settings).start()
+    return Server(program_from("TESSERA_REDIS_8"), **settings).start()
 
 
 def blob(draw, dimensions):
@@ -75,8 +71,7 @@ def hold_the_same(one, other):
         equal(ours[4::2], theirs[4::2])
 
 
-@case
-def members_agree_with_a_model(options):
+def test_members_agree_with_a_model(options):
     server = Server(options.server).start()
     draw, model, commands = random.Random(1), {}, []
     for step in range(5000):
@@ -101,8 +96,7 @@ def members_agree_with_a_model(options):
     equal(server.call("EXISTS", "k"), 0)
 
 
-@case
-def filters_beyond_redis(options):
+def test_filters_beyond_redis(options):
     server = Server(options.server).start()
     server.call("VADD", "k", "VALUES", 1, 1, "x", "SETATTR", json.dumps({"yes": True, "text": "é😀\n"}))
     deep = "(" * 50_000 + "1" + ")" * 50_000
@@ -110,8 +104,7 @@ def filters_beyond_redis(options):
         equal(server.call("VSIM", "k", "ELE", "x", "FILTER", expression), [b"x"], expression[:30])
 
 
-@case
-def a_selective_filter_needs_effort(options):
+def test_a_selective_filter_needs_effort(options):
     server = Server(options.server).start()
     send(server, [("VADD", "k", "VALUES", 2, 100, i, i, "NOQUANT", "M", 4, "EF", 8, "SETATTR", f'{{"n":{i}}}') for i in range(300)])
     query = ("VSIM", "k", "ELE", 0, "FILTER", ".n == 299")
@@ -119,8 +112,7 @@ def a_selective_filter_needs_effort(options):
     equal(server.call(*query), [b"299"])
 
 
-@case
-def a_projection_must_fit_into_maxmemory(options):
+def test_a_projection_must_fit_into_maxmemory(options):
     server = Server(options.server, maxmemory="100mb").start()
     with server.client() as client:
         contains(client("VADD", "k", "REDUCE", 30_000, "FP32", bytes(4 * 65_536), "x"), b"OOM not enough memory")
@@ -129,8 +121,8 @@ def a_projection_must_fit_into_maxmemory(options):
         assert client("MEMORY", "USAGE", "k") > 4 * 4 * 65_536
 
 
-@case
-def random_filters_agree_with_redis(options):
+@pytest.mark.extended
+def test_random_filters_agree_with_redis(options):
     draw = random.Random(2)
     values = [0, 1, 2, -1.5, "", "a", "ab", "2", True, False, None, [], [1, "a", None], [[2], 2], {"a": 1}]
     members = [("VADD", "k", "VALUES", 1, 1, i, "SETATTR", json.dumps({name: draw.choice(values) for name in draw.sample("abcd", 3)}))
@@ -148,8 +140,8 @@ def random_filters_agree_with_redis(options):
     assert sum(0 < len(reply) < 40 for reply in ours) > 200
 
 
-@case
-def files_and_payloads_go_both_ways(options):
+@pytest.mark.extended
+def test_files_and_payloads_go_both_ways(options):
     for writer in (redis_8(), Server(options.server).start()):
         change(writer, 1)
         writer.call("SAVE")
@@ -164,8 +156,8 @@ def files_and_payloads_go_both_ways(options):
         hold_the_same(writer, reader)
 
 
-@case
-def replication_goes_both_ways(options):
+@pytest.mark.extended
+def test_replication_goes_both_ways(options):
     primary, replica = redis_8(repl_diskless_sync_delay=0), Server(options.server, repl_diskless_sync_delay=0).start()
     for seed in (1, 3):
         primary.call("REPLICAOF", "NO", "ONE")
@@ -180,7 +172,3 @@ def replication_goes_both_ways(options):
         replica.call("REPLICAOF", "NO", "ONE")
         primary.call("FLUSHALL")
         primary, replica = replica, primary
-
-
-if __name__ == "__main__":
-    main()

@@ -1,16 +1,10 @@
-#!/usr/bin/env python3
 """Compares the command tables (COMMAND, COMMAND DOCS) with those of Redis 8 and Valkey 9, whose paths TESSERA_REDIS_8 and
 TESSERA_VALKEY say: whatever they know is known here, or stands below with the reason."""
 
-import argparse
-import os
-import sys
+import pytest
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, ".."))
-from support import process
 from support.process import Server
-from support.scenario import add_server_options, resolve
+from support.scenario import resolve
 
 MISSING_OPTIONS = {
     "MIGRATE": {""},  # the empty key before KEYS
@@ -84,25 +78,9 @@ def differences(ours, theirs, older):
             yield f"{name} lacks {', '.join(sorted(left))}"
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    add_server_options(parser)
-    arguments = parser.parse_args()
-    newer = [os.environ[name] for name in ("TESSERA_REDIS_8", "TESSERA_VALKEY") if os.environ.get(name)]
-    if not newer:
-        print("skipped: neither TESSERA_REDIS_8 nor TESSERA_VALKEY names a server")
-        sys.exit(77)
-    ours, older = Server(resolve(arguments.server)).start(), Server(resolve(arguments.reference)).start()
-    failed = False
-    for binary in newer:
-        theirs = Server(resolve(binary)).start()
-        with ours.client() as a, theirs.client() as b, older.client() as c:
-            lines = list(differences(a, b, c))
-        print(f"{binary}: {len(lines)} differences without a reason", *lines, sep="\n  ")
-        failed |= bool(lines)
-    process.end_all()
-    sys.exit(failed)
-
-
-if __name__ == "__main__":
-    main()
+@pytest.mark.against("redis-8", "valkey")
+def test_tables(options, pytestconfig):
+    ours, theirs, older = (Server(binary).start() for binary in (options.server, options.reference, resolve(pytestconfig.option.reference)))
+    with ours.client() as a, theirs.client() as b, older.client() as c:
+        lines = list(differences(a, b, c))
+    assert not lines, "\n".join(["differences without a reason:", *lines])

@@ -1,20 +1,14 @@
-#!/usr/bin/env python3
 """Users with the same rules on two servers: what ACL SETUSER answers, how the rules are told back, who may run what, and what
 ACL LOG notes. First every command against every category, then random rules and requests; the same seed gives the same ones.
 """
 
-import argparse
-import os
 import random
 import re
-import sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, ".."))
-from pair import Pair
-from support import process
+from compat.pair import Pair
 from support.resp import Error
-from support.scenario import add_server_options, resolve
+
+SETTINGS = {"seed": 1, "rounds": 300}
 
 KEYS = ("a1", "a2", "b1", "ab", "c")
 PATTERNS = ("a*", "*1", "ab", "?b", "[ab]1", "*", "c", "b?")
@@ -189,17 +183,10 @@ class Tester:
             raise Difference(f"ACL LOG\n    here:      {notes[0]}\n    reference: {notes[1]}")
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    add_server_options(parser)
-    parser.add_argument("--seed", type=int, default=None, help="default: another one each time, printed")
-    parser.add_argument("--rounds", type=int, default=300)
-    options = parser.parse_args()
-    seed = options.seed if options.seed is not None else random.SystemRandom().randrange(1 << 32)
-    print(f"seed {seed}", flush=True)
-    tester = Tester(Pair(resolve(options.server), resolve(options.reference), {"enable-debug-command": "yes"}))
+def test_rules(options):
+    tester = Tester(Pair(options.server, options.reference, {"enable-debug-command": "yes"}))
     failures = 0
-    steps = [tester.every_command] + [lambda n=n: tester.round(random.Random(f"{seed}/{n}")) for n in range(options.rounds)]
+    steps = [tester.every_command] + [lambda n=n: tester.round(random.Random(f"{options.seed}/{n}")) for n in range(options.rounds)]
     for number, step in enumerate(steps):
         try:
             step()
@@ -209,9 +196,4 @@ def main():
             if failures == 10:
                 break
     print(f"{len(tester.commands)} commands, {options.rounds} rounds of random rules: {failures} differ")
-    process.end_all()
-    sys.exit(1 if failures else 0)
-
-
-if __name__ == "__main__":
-    main()
+    assert not failures

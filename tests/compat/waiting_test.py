@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Clients that wait for keys: several connections to both servers, one step at a time.
 
 Each story is a list of steps `name: COMMAND ...`. After each step both servers must have answered the same connections,
@@ -18,25 +17,22 @@ After the stories come random ones about lists and sorted sets, of the same kind
 that differs is printed with as few lines as possible.
 """
 
-import argparse
 import collections
-import os
 import random
 import select
-import sys
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, ".."))
-import normalise
-from cases import split_line
-from pair import Side
-from shrinking import shortest
-from sorted_set_stories import SORTED_SET_STORIES
-from stream_stories import STREAM_STORIES
-from support import process
+import pytest
+
+from compat import normalise
+from compat.cases import split_line
+from compat.pair import Side
+from compat.shrinking import shortest
+from compat.sorted_set_stories import SORTED_SET_STORIES
+from compat.stream_stories import STREAM_STORIES
 from support.resp import encode
-from support.scenario import add_server_options, resolve
+
+SETTINGS = {"seed": 1, "rounds": 20}
 
 STORIES = {
     "first come, first served": """
@@ -258,7 +254,6 @@ STORIES = {
     """,
 }
 
-
 # On the first of two nodes; the slots of k (7629) and k3 are its own.
 CLUSTER_STORIES = {
     "the slot goes to another node": """
@@ -419,7 +414,6 @@ CHANGES = [
     "DEL l1 l2 l3 z1 z2 k1", "EXPIRE {k} 0", "EXPIRE {l} 0", "MOVE {l} 1", "FLUSHDB", "FLUSHALL", "EXISTS l1 l2 l3 z1 z2 z3 k1 k2",
 ]  # fmt: skip
 
-
 ONE_AT_A_TIME = ["LPUSH {m} {n}", "RPUSH {m} {n} {n}", "RPUSH {m} a b c d", "ZADD {y} {n} a", "ZADD {y} 1 a 2 b", "DEL {m} {y}"]
 
 
@@ -450,11 +444,24 @@ def random_story(seed):
     return lines
 
 
-def run_random(sides, options):
-    """Whether all random stories went alike."""
+def sides_of(options, cluster):
+    return [Side(name, binary, {}, cluster) for name, binary in (("A", options.server), ("B", options.reference))]
+
+
+@pytest.mark.parametrize("stories, cluster", [(STORIES, False), (SORTED_SET_STORIES, False), (STREAM_STORIES, False), (CLUSTER_STORIES, True)],
+                         ids=["lists", "sorted_sets", "streams", "cluster"])  # fmt: skip
+def test_stories(options, stories, cluster):
+    sides = sides_of(options, cluster)
+    differences = [run(name, story, sides, protocol) for name, story in stories.items() for protocol in (2, 3)]
+    assert not any(differences), "\n".join(filter(None, differences))
+
+
+@pytest.mark.long_form(15, seed=None, rounds=1000)
+def test_random_stories(options):
+    sides = sides_of(options, cluster=False)
     seed = options.seed if options.seed is not None else random.SystemRandom().randrange(1 << 32)
     print(f"seed {seed}", flush=True)
-    for number in range(options.random):
+    for number in range(options.rounds):
         lines, protocol = random_story(f"{seed}/{number}"), 2 + number % 2
 
         def differs(some):
@@ -462,37 +469,4 @@ def run_random(sides, options):
 
         if differs(lines):
             fewer = shortest(lines, differs, time.monotonic() + 60)
-            print(f"{differs(fewer)}\n  the story:")
-            print("\n".join("    " + line for line in fewer), flush=True)
-            return False
-    print(f"{options.random} random stories, no differences")
-    return True
-
-
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    add_server_options(parser)
-    parser.add_argument("stories", nargs="*", help="names of stories (default: all, and random ones)")
-    parser.add_argument("--random", type=int, default=20, help="how many random stories")
-    parser.add_argument("--seed", type=int, help="of the random stories; default: a new one, printed")
-    options = parser.parse_args()
-    failed = False
-    for stories, cluster in ((STORIES | SORTED_SET_STORIES | STREAM_STORIES, False), (CLUSTER_STORIES, True)):
-        wanted = {name: story for name, story in stories.items() if not options.stories or name in options.stories}
-        if not wanted:
-            continue
-        sides = [Side(name, resolve(binary), {}, cluster) for name, binary in (("A", options.server), ("B", options.reference))]
-        for name, story in wanted.items():
-            for protocol in (2, 3):
-                if difference := run(name, story, sides, protocol):
-                    print(difference, flush=True)
-                    failed = True
-        print(f"{len(wanted)} stories, {'differences' if failed else 'no differences'}")
-        if not cluster and not options.stories:
-            failed |= not run_random(sides, options)
-    process.end_all()
-    sys.exit(1 if failed else 0)
-
-
-if __name__ == "__main__":
-    main()
+            pytest.fail("\n    ".join([f"{differs(fewer)}\n  the story:", *fewer]))

@@ -1,20 +1,16 @@
-#!/usr/bin/env python3
 """Random commands on arrays, to Tessera and to Redis 8.8, whose path TESSERA_REDIS_8 says: every reply must be the same, and what
 one of them dumps at the end the other restores to the same array. A round that differs is run again with fewer and fewer commands,
 and printed. The same seed gives the same commands."""
 
-import argparse
-import os
 import random
-import sys
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, ".."))
-from pair import Pair
-from shrinking import shortest
-from support import process
-from support.scenario import add_server_options, resolve
+import pytest
+
+from compat.pair import Pair
+from compat.shrinking import shortest
+
+SETTINGS = {"seed": 1, "rounds": 400}
 
 LAST = 2**64 - 2
 SHRINKING_S = 60
@@ -113,17 +109,9 @@ def difference(pair, protocol, commands):
             client.close()
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    add_server_options(parser)
-    parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--rounds", type=int, default=400)
-    options = parser.parse_args()
-    reference = os.environ.get("TESSERA_REDIS_8")
-    if not reference:
-        print("skipped: TESSERA_REDIS_8 names no server")
-        sys.exit(77)
-    pair = Pair(resolve(options.server), resolve(reference), {"enable-debug-command": "yes"})
+@pytest.mark.against("redis-8")
+def test_random_commands(options):
+    pair = Pair(options.server, options.reference, {"enable-debug-command": "yes"})
     for number in range(options.rounds):
         chance = random.Random(f"{options.seed}/{number}")
         arguments = Arguments(chance)
@@ -135,12 +123,4 @@ def main():
         print(f"round {number} of seed {options.seed} differs (RESP{protocol}):")
         for command in commands:
             print("    " + " ".join(repr(word) if not word or " " in word else word for word in command)[:500])
-        print(difference(pair, protocol, commands))
-        process.end_all()
-        sys.exit(1)
-    print(f"{options.rounds} rounds, no difference")
-    process.end_all()
-
-
-if __name__ == "__main__":
-    main()
+        pytest.fail(str(difference(pair, protocol, commands)))

@@ -1,23 +1,17 @@
-#!/usr/bin/env python3
 """Every write command in the server's table has a generator, and every generator changes data."""
 
-import os
 import random
-import sys
 
-TESTS = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:1] = [TESTS, os.path.join(TESTS, "compat")]
 from chaos.arguments import DATABASES
 from chaos.commands import SENT_BY_EVENT, SENT_BY_SERVERS, TEMPLATES, write_commands
 from chaos.events import EVENTS
 from chaos.mix import Mix, Vocabulary
 from support.process import Server
 from support.resp import Error
-from support.scenario import case, equal, main
+from support.scenario import equal
 
 
-@case
-def every_write_command_has_a_generator(options):
+def test_every_write_command_has_a_generator(options):
     names = write_commands(Server(options.server).start())
     covered = {*TEMPLATES, *SENT_BY_EVENT, *SENT_BY_SERVERS}
     equal(sorted(names - covered), [], "write commands without a generator in tests/chaos/commands.py")
@@ -25,8 +19,7 @@ def every_write_command_has_a_generator(options):
     equal(set(SENT_BY_EVENT.values()) - set(EVENTS), set(), "events that do not exist")
 
 
-@case
-def every_generator_changes_data(options):
+def test_every_generator_changes_data(options):
     server = Server(options.server).start()
     vocabulary = Vocabulary(server, databases=DATABASES)
     mix = Mix(random.Random(1), vocabulary)
@@ -46,7 +39,3 @@ def every_generator_changes_data(options):
                 if not isinstance(reply, Error) and after != before:
                     del idle[name]
     assert not idle, f"generators that never changed anything, with their last command and reply: {idle}"
-
-
-if __name__ == "__main__":
-    main()

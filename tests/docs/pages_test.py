@@ -1,11 +1,11 @@
-#!/usr/bin/env python3
 """Checks the manual: links lead somewhere, the README lists every page, the troubleshooting guide quotes real messages,
 and all packages have one version."""
 
 import os
 import re
-import sys
 from pathlib import Path
+
+import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
 PAGES = [*sorted(ROOT.glob("*.md")), ROOT / "bench/README.md", *sorted(ROOT.glob("docs/**/*.md")), *sorted(ROOT.glob("tests/**/*.md"))]
@@ -77,6 +77,6 @@ def other_versions():
             yield f"{path} does not have the version {version}"
 
 
-if __name__ == "__main__":
-    problems = [*broken_links(), *unlisted_pages(), *missing_pages(), *unknown_messages(), *other_versions()]
-    sys.exit("\n".join(problems) or None)
+@pytest.mark.parametrize("problems", [broken_links, unlisted_pages, missing_pages, unknown_messages, other_versions])
+def test_manual(problems):
+    assert not (found := list(problems())), "\n".join(found)

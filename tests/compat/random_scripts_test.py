@@ -1,26 +1,24 @@
-#!/usr/bin/env python3
 """Runs the same random Lua programs on two servers and compares what they answer, what they notify, and what the servers hold
 afterwards. Some run within MULTI ... EXEC, some by their digest, some only to read. A round that differs is run again with ever
 fewer programs and lines, and printed as commands for cases/. The same seed gives the same programs.
 """
 
-import argparse
 import hashlib
-import os
 import random
 import sys
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, ".."))
-from generator import Unit
-from lua_programs import Programs
-from normalise import show
-from pair import Pair
-from random_commands import Tester, add_round_options
-from shrinking import shortest
+import pytest
+
+from compat.generator import Unit
+from compat.lua_programs import Programs
+from compat.normalise import show
+from compat.pair import Pair
+from compat.random_commands import ROUND_SETTINGS, Tester
+from compat.shrinking import shortest
 from support.resp import ProtocolViolation
-from support.scenario import add_server_options, resolve
+
+SETTINGS = ROUND_SETTINGS | {"rounds": 30, "programs": 50}
 
 KEYS = [b"s1", b"l1", b"t1", b"h1", b"z1", b"x1"]
 
@@ -79,15 +77,11 @@ class ScriptTester(Tester):
             return f"a reply that is none: {error}", None
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    add_server_options(parser)
-    add_round_options(parser)
-    parser.add_argument("--programs", type=int, default=100, help="per round")
-    options = parser.parse_args()
+@pytest.mark.long_form(15, seed=None, rounds=None, seconds=900, programs=100)
+def test_programs(options):
     seed = options.seed if options.seed is not None else random.SystemRandom().randrange(1 << 32)
     print(f"seed {seed}", flush=True)
-    tester = ScriptTester(Pair(resolve(options.server), resolve(options.reference), {"enable-debug-command": "yes"}))
+    tester = ScriptTester(Pair(options.server, options.reference, {"enable-debug-command": "yes"}))
     start = time.monotonic()
     rounds = failures = 0
     while (rounds < options.rounds) if options.rounds else (time.monotonic() < start + options.seconds):
@@ -110,8 +104,4 @@ def main():
         if failures >= options.failures:
             break
     print(f"{rounds} rounds of {options.programs} programs in {time.monotonic() - start:.0f} s; {failures} rounds differ")
-    sys.exit(1 if failures else 0)
-
-
-if __name__ == "__main__":
-    main()
+    assert not failures

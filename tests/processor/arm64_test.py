@@ -1,24 +1,27 @@
-#!/usr/bin/env python3
 """Cross-compiles the server and its unit tests for arm64 and runs them under qemu, alone and together with the native server.
 
 qemu-user shows neither the speed nor the weaker memory order of a real arm64 processor.
 """
 
-import argparse
 import functools
 import os
 import random
 import shlex
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+import pytest
+
 from support.all_types import fill_all, same, wait_until_caught_up
 from support.cluster import Cluster
 from support.dataset import Held, read_all
 from support.process import Server, temporary_directory
-from support.scenario import ROOT, case, contains, equal, main
+from support.scenario import ROOT, contains, equal
 from support.tutorial import walk
+
+pytestmark = [pytest.mark.long_only, pytest.mark.long_form(30)]
+SETTINGS = {
+    "built": None,  # use this arm64 build as it is (default: bring build/arm64 up to date)
+}
 
 QEMU = ["qemu-aarch64", "-L", os.path.join(ROOT, "build/arm64-root")]
 # qemu 7 needs seconds and gigabytes to keep track of the addresses that each arena reserves. This makes it reserve fewer.
@@ -26,9 +29,6 @@ FEW_ADDRESSES = ["-R", "12G"]
 NEEDS_ALL_ADDRESSES = "Arena.NamesEveryGranuleOfLargeRegions"
 NEEDS_SECCOMP = "OwnAddresses.AreFoundWithoutNetlink"  # which qemu-user does not emulate
 UNIT_TESTS = ["processor", "protocol", "persistence", "cluster", "config", "acl", "store", "vectors", "server"]
-
-parser = argparse.ArgumentParser(description=__doc__)
-parser.add_argument("--built", metavar="DIRECTORY", help="use this arm64 build as it is (default: bring build/arm64 up to date)")
 
 
 @functools.cache
@@ -59,8 +59,7 @@ def both_directions(options):
     return [(options.server, arm64), (arm64, options.server)]
 
 
-@case
-def unit_tests(options):
+def test_unit_tests(options):
     def passes(name, limit, pattern):
         command = [*QEMU, *limit, program(options, f"tests/{name}_tests"), "--gtest_brief=1", f"--gtest_filter={pattern}"]
         return subprocess.run(command).returncode == 0
@@ -69,19 +68,16 @@ def unit_tests(options):
     equal([name for name in UNIT_TESTS if not passes(name, FEW_ADDRESSES, f"-{NEEDS_ALL_ADDRESSES}:{NEEDS_SECCOMP}")], [], "failed programs")
 
 
-@case
-def tutorial_on_arm64(options):
+def test_tutorial_on_arm64(options):
     walk(Cluster(emulated_server(options), 6, 5000), keys=300)
 
 
-@case
-def tutorial_on_both_processors(options):
+def test_tutorial_on_both_processors(options):
     binaries = [emulated_server(options), options.server] * 3
     walk(Cluster(binaries, 6, 5000, io_threads=2, io_threads_always_active="yes"), keys=300)
 
 
-@case
-def files_load_on_the_other_processor(options):
+def test_files_load_on_the_other_processor(options):
     for writer, reader in both_directions(options):
         first = Server(writer, appendonly="yes").start()
         fill_all(first)
@@ -113,8 +109,7 @@ def computed_writes():
     yield "SORT", "a", "ALPHA", "STORE", "sorted"
 
 
-@case
-def replicas_on_the_other_processor_hold_the_same(options):
+def test_replicas_on_the_other_processor_hold_the_same(options):
     for primary_binary, replica_binary in both_directions(options):
         primary = Server(primary_binary, repl_diskless_sync_delay=0).start()
         fill_all(primary, ":synchronised")
@@ -129,16 +124,14 @@ def replicas_on_the_other_processor_hold_the_same(options):
             equal(replica.call(*command), primary.call(*command), command[0])
 
 
-@case
-def scripts_run(options):
+def test_scripts_run(options):
     server = Server(emulated_server(options)).start()
     script = "local sum = 0 for i = 1, 100000 do sum = sum + i end redis.call('SET', KEYS[1], sum) return cjson.encode({sum})"
     equal(server.call("EVAL", script, 1, "sum"), b"[5000050000]")
     equal(server.call("GET", "sum"), b"5000050000")
 
 
-@case
-def crash_report_names_the_function(options):
+def test_crash_report_names_the_function(options):
     server = Server(emulated_server(options), enable_debug_command="yes").start()
     try:
         server.call("DEBUG", "SEGFAULT")
@@ -147,7 +140,3 @@ def crash_report_names_the_function(options):
     server.wait()
     contains(server.log(), "crashed by signal: 11")
     contains(server.log(), "tessera::Dispatcher::Call at")  # the handler itself ends in a tail call
-
-
-if __name__ == "__main__":
-    main(parser)

@@ -1,26 +1,31 @@
-#!/usr/bin/env python3
 """Random commands on a primary, in both directions between the two servers: what the replica then holds must be the same.
 
 Finds what a command forgets to tell replicas (and with them the AOF), or tells in words that mean something else there. A round
 that differs is shrunk to the shortest sequence. The same seed gives the same commands.
 """
 
-import argparse
 import os
 import random
-import sys
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, HERE)
-sys.path.insert(0, os.path.join(HERE, ".."))
-from filling import known_families, random_units
-from normalise import show
-from shrinking import shortest
+import pytest
+
+from compat.filling import known_families, random_units
+from compat.normalise import show
+from compat.shrinking import shortest
 from support.dataset import Held, read_all
 from support.process import Server
-from support.scenario import add_server_options, resolve
 from support.wait import eventually
+
+SETTINGS = {
+    "seed": 1,  # None for a new one, which is printed
+    "rounds": 150,  # for each of the pairs
+    "seconds": None,  # instead of rounds
+    "first": 0,  # number of the first round, to run one again
+    "commands": 500,
+    "failures": 3,  # stop a pair after this many differing rounds
+    "only": None,  # a list of families of commands
+}
 
 
 class Replicated:
@@ -64,20 +69,11 @@ class Replicated:
         self.replica.kill()
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    add_server_options(parser)
-    parser.add_argument("--seed", type=int, default=None, help="default: a new one, printed")
-    parser.add_argument("--seconds", type=float, default=10, help="for each of the pairs")
-    parser.add_argument("--first", type=int, default=0, help="number of the first round, to run one again")
-    parser.add_argument("--rounds", type=int, help="instead of --seconds")
-    parser.add_argument("--commands", type=int, default=500)
-    parser.add_argument("--failures", type=int, default=3, help="stop a pair after this many differing rounds")
-    parser.add_argument("--only", action="append", help="a family of commands; may be repeated")
-    options = parser.parse_args()
+@pytest.mark.long_form(20, seed=None, rounds=None, seconds=300)
+def test_replicas_hold_the_same(options):
     seed = options.seed if options.seed is not None else random.SystemRandom().randrange(1 << 32)
     print(f"seed {seed}", flush=True)
-    ours, theirs = resolve(options.server), resolve(options.reference)
+    ours, theirs = options.server, options.reference
     failed = False
     for primary, replica in dict.fromkeys([(theirs, ours), (ours, theirs), (ours, ours)]):
         pair = Replicated(primary, replica)
@@ -104,8 +100,4 @@ def main():
         print(f"{names}: {rounds} rounds of {options.commands}, {failures} differ", flush=True)
         failed |= bool(failures)
         pair.kill()
-    sys.exit(1 if failed else 0)
-
-
-if __name__ == "__main__":
-    main()
+    assert not failed

@@ -1,24 +1,25 @@
-#!/usr/bin/env python3
 """Runs the programs of lua_grammar.py on two servers and compares the replies exactly. Every tenth program runs as a function, and
-every second batch uses RESP3. A program that differs is shrunk and printed with both replies. `--seed S --first N --programs 1`
-repeats program N.
-
-The reference is the Redis 7.2 that TESSERA_REDIS_7_2 or --reference names. Without one, the test is skipped.
+every second batch uses RESP3. A program that differs is shrunk and printed with both replies. The settings `seed`, `first=N` and
+`programs=1` repeat program N.
 """
 
-import argparse
-import os
 import random
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
-from lua_grammar import PRELUDE, Generator
-from pair import exchange
-from shrinking import shortest
-from support.process import Server, dump_logs
+import pytest
+
+from compat.lua_grammar import PRELUDE, Generator
+from compat.pair import exchange
+from compat.shrinking import shortest
+from support.process import Server
 from support.resp import encode, parse_frame
-from support.scenario import add_server_options, resolve
+
+SETTINGS = {
+    "seed": 1,
+    "first": 0,  # number of the first program
+    "programs": 3000,
+    "failures": 5,  # how many differing programs are printed
+}
 
 BATCH = 50
 END = b"end of the batch"
@@ -91,19 +92,10 @@ def report(servers, number, lines, found):
         print(f"  {name:9} {str(reply)[:1500]}", flush=True)
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    add_server_options(parser)
-    parser.set_defaults(reference=os.environ.get("TESSERA_REDIS_7_2"))
-    parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--first", type=int, default=0, help="number of the first program")
-    parser.add_argument("--programs", type=int, default=2000)
-    parser.add_argument("--failures", type=int, default=5, help="how many differing programs are printed")
-    options = parser.parse_args()
-    if not options.reference:
-        print("skipped: TESSERA_REDIS_7_2 names no server")
-        sys.exit(77)
-    servers = Servers([resolve(options.server), resolve(options.reference)])
+@pytest.mark.against("redis-7.2")
+@pytest.mark.long_form(3, seed=7, programs=100_000)
+def test_programs(options):
+    servers = Servers([options.server, options.reference])
     differing, completed = [], 0
     end = options.first + options.programs
     for first in range(options.first, end, BATCH):
@@ -113,7 +105,6 @@ def main():
             replies = servers.run(protocol_of(first), programs)
         except Exception:
             print(f"programs {numbers[0]} to {numbers[-1]} got no proper replies", flush=True)
-            dump_logs()
             raise
         for number, ours, theirs in zip(numbers, *replies):
             assert not any(kind == "-" and b"Error compiling" in text for kind, text in theirs), f"program {number}: {theirs}"
@@ -125,8 +116,4 @@ def main():
     print(f"seed {options.seed}: {options.programs} programs, {completed} ran to their end, {len(differing)} differ")
     # A mistake in the grammar that ends most programs early would hide every difference.
     assert options.programs < 100 or completed > 0.8 * options.programs, "too few programs ran to their end"
-    sys.exit(1 if differing else 0)
-
-
-if __name__ == "__main__":
-    main()
+    assert not differing

@@ -1,18 +1,13 @@
-#!/usr/bin/env python3
-"""Stores random doubles of all magnitudes as scores on two servers and compares the text of the replies exactly.
+"""Stores random doubles of all magnitudes as scores on two servers and compares the text of the replies exactly."""
 
-The reference is the Redis 7.2 that TESSERA_REDIS_7_2 or --reference names. Without one, the test is skipped.
-"""
-
-import argparse
 import math
-import os
 import random
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+import pytest
+
 from support.process import Server
-from support.scenario import add_server_options, resolve
+
+SETTINGS = {"seed": 1, "batches": 30}
 
 BATCH = 1000
 
@@ -34,17 +29,10 @@ def texts_of(client, scores):
     return client.ok("ZMSCORE", "z", *range(len(scores)))
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    add_server_options(parser)
-    parser.set_defaults(reference=os.environ.get("TESSERA_REDIS_7_2"))
-    parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--batches", type=int, default=30, help=f"of {BATCH} doubles each")
-    options = parser.parse_args()
-    if not options.reference:
-        print("skipped: TESSERA_REDIS_7_2 names no server")
-        sys.exit(77)
-    clients = [Server(resolve(binary)).start().client() for binary in (options.server, options.reference)]
+@pytest.mark.against("redis-7.2")
+@pytest.mark.long_form(1, seed=7, batches=2000)
+def test_texts(options):
+    clients = [Server(binary).start().client() for binary in (options.server, options.reference)]
     rng = random.Random(options.seed)
     for _ in range(options.batches):
         scores = [draw(rng) for _ in range(BATCH)]
@@ -52,7 +40,3 @@ def main():
             assert ours == theirs, f"{score.hex()}: the server prints {ours}, the reference {theirs}"
             assert float(ours) == score, f"{score.hex()}: {ours} reads back as another double"
     print(f"seed {options.seed}: {options.batches * BATCH} doubles have the same text")
-
-
-if __name__ == "__main__":
-    main()

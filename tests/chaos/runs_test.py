@@ -1,0 +1,80 @@
+"""Runs of tests/chaos-run. Together, the short ones have every event once."""
+
+import itertools
+import os
+import random
+import subprocess
+import sys
+import time
+
+import pytest
+
+from chaos.run import SKIPPED
+from support.scenario import ROOT, Skip
+
+SETTINGS = {
+    "seed": None,  # of the first run of a long form; None for a new one
+    "rounds": 15,  # events in each run of a long form
+    "seconds": None,  # no run begins after this time
+}
+RUNS = {
+    "cluster": "--seed 4 --shape cluster --set min_sync_replicas=none",
+    "declared": "--seed 1 --shape declared --set shards=3 replicas=1 spares=2 min_sync_replicas=1"
+    " --events change-of-shape lost-replica-in-shrink drain backup-and-restore",
+    "standalone": "--seed 2 --shape standalone",
+    "group": "--seed 3 --shape group --events primary-dies lost-aof rolling-restart isolate-primary",
+    "redis": "--seed 10 --shape cluster --peer redis",
+    "valkey": "--seed 10 --shape cluster --peer valkey",
+}
+PEERS_IN_TURN = ["", "", "", "", "--peer redis", "", "", "", "", "--peer valkey"]
+
+
+def run(options, arguments):
+    """A failed run keeps its logs and files, and its output says where."""
+    program = os.path.join(ROOT, "tests/chaos-run")
+    command = ["setpriv", "--pdeathsig", "KILL", sys.executable, program, "--server", options.server, *arguments.split()]
+    return subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace")
+
+
+def check(done):
+    if done.returncode == SKIPPED:
+        raise Skip(done.stdout.splitlines()[-1])
+    print(done.stdout)
+    assert done.returncode == 0
+
+
+@pytest.mark.extended
+@pytest.mark.timeout(1800)
+@pytest.mark.parametrize("name", RUNS)
+def test_run(options, name):
+    check(run(options, RUNS[name]))
+
+
+@pytest.mark.long_only
+@pytest.mark.long_form(10, seed=7, rounds=100)
+def test_many_events_in_a_group(options):
+    check(run(options, f"--shape group --seed {options.seed} --rounds {options.rounds}"))
+
+
+@pytest.mark.long_only
+@pytest.mark.long_form(10, seed=7, rounds=70)
+def test_many_events_with_all_voters(options):
+    check(run(options, f"--shape all-voters --seed {options.seed} --rounds {options.rounds}"))
+
+
+@pytest.mark.long_only
+@pytest.mark.long_form(60, seconds=3600)
+def test_an_hour_of_seeds(options):
+    """It goes on after a failure."""
+    deadline, failed = time.monotonic() + options.seconds, []
+    first = options.seed if options.seed is not None else random.randrange(10**9)
+    for seed, peer in zip(itertools.count(first), itertools.cycle(PEERS_IN_TURN)):
+        if time.monotonic() >= deadline:
+            break
+        done = run(options, f"--seed {seed} {peer} --rounds {options.rounds}")
+        if done.returncode in (0, SKIPPED):
+            print(f"seed {seed} {peer}: {done.stdout.splitlines()[-1]}", flush=True)
+        else:
+            failed.append(seed)
+            print(f"seed {seed} {peer}: FAILED{done.stdout.partition('--- FAILED')[2] or done.stdout}", flush=True)
+    assert not failed

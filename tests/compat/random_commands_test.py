@@ -1,0 +1,72 @@
+"""The comparison of random_commands.py, for two servers and for two clusters of two nodes."""
+
+import random
+import sys
+import time
+
+import pytest
+
+from compat.generator import Generator
+from compat.normalise import show
+from compat.pair import Pair
+from compat.random_commands import ROUND_SETTINGS, Tester, both_know, payloads_for_restore
+
+pytestmark = pytest.mark.long_form(60, seed=None, rounds=None, seconds=1800)
+SETTINGS = ROUND_SETTINGS | {
+    "rounds": 1500,  # clusters get a third of them
+    "commands": 500,  # units of commands per round
+    "only": None,  # a list of families of commands
+    "mute": [],  # commands to leave out
+    "mute_failed": False,  # go on without a command that has differed
+    "no_events": False,  # do not compare keyspace events
+}
+
+
+def test_two_servers(options):
+    compare(options, options.rounds, cluster=False)
+
+
+def test_two_clusters(options):
+    compare(options, options.rounds and max(1, options.rounds // 3), cluster=True)
+
+
+def compare(options, round_count, cluster):
+    seed = options.seed if options.seed is not None else random.SystemRandom().randrange(1 << 32)
+    print(f"seed {seed}", flush=True)
+    # Timeouts of blocking commands are looked at so many times a second.
+    pair = Pair(options.server, options.reference, {"hz": 500, "enable-debug-command": "yes"}, cluster)
+    tables, missing = both_know(pair, set(options.mute))
+    groups = {row.group for row in tables[0]}
+    payloads = [] if cluster else [payload for family, payload in payloads_for_restore(pair.b.servers[0]) if family in groups]
+    tester = Tester(pair, not options.no_events)
+    start = time.monotonic()
+    rounds = failures = sent = 0
+    muted = set()
+    while (rounds < round_count) if round_count else (time.monotonic() < start + options.seconds):
+        number = options.first + rounds
+        generator = Generator(f"{seed}/{number}", tables[number // 2 % 2], payloads, cluster, options.only, muted)
+        protocol = 2 + number % 2
+        units = [generator.unit() for _ in range(options.commands)]
+        rounds += 1
+        sent += sum(len(unit.commands) for unit in units)
+        found = tester.difference(protocol, units, generator.settings)
+        if not found:
+            continue
+        failures += 1
+        settings = generator.settings
+        units, settings = tester.shrink(protocol, units, settings, options.shrink_seconds)
+        found = tester.difference(protocol, units, settings) or found
+        print(f"\nround {number}, RESP{protocol}: {found[0]}\n  shortest sequence{f' with {settings}' if settings else ''}:")
+        shown = [command for unit in units for command in unit.commands]
+        for command in shown[-60:]:
+            print("    " + show(command)[:400])
+        sys.stdout.flush()
+        if options.mute_failed:
+            muted.add((found[1] or show(shown[-1][:1])).upper())
+        if failures >= options.failures:
+            break
+    elapsed = time.monotonic() - start
+    print(f"{rounds} rounds, {sent} commands to each server in {elapsed:.0f} s; {failures} rounds differ", end="")
+    print("".join(f"; {count} expected ({name})" for name, count in sorted(tester.expected.items())))
+    assert not failures
+    assert not missing, f"missing: {' '.join(missing)}"
