@@ -11,7 +11,6 @@ from compat.normalise import show
 from compat.pair import Pair
 from compat.random_commands import ROUND_SETTINGS, Tester, both_know, payloads_for_restore
 
-pytestmark = pytest.mark.long_form(60, seed=None, rounds=None, seconds=1800)
 SETTINGS = ROUND_SETTINGS | {
     "rounds": 1500,  # clusters get a third of them
     "commands": 500,  # units of commands per round
@@ -22,10 +21,18 @@ SETTINGS = ROUND_SETTINGS | {
 }
 
 
+def test_a_few_rounds(options):
+    compare(options, 100, cluster=False)
+
+
+@pytest.mark.extended
+@pytest.mark.long_form(30, seed=None, rounds=None, seconds=1800)
 def test_two_servers(options):
     compare(options, options.rounds, cluster=False)
 
 
+@pytest.mark.extended
+@pytest.mark.long_form(30, seed=None, rounds=None, seconds=1800)
 def test_two_clusters(options):
     compare(options, options.rounds and max(1, options.rounds // 3), cluster=True)
 

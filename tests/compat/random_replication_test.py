@@ -17,6 +17,7 @@ from support.dataset import Held, read_all
 from support.process import Server
 from support.wait import eventually
 
+pytestmark = pytest.mark.extended
 SETTINGS = {
     "seed": 1,  # None for a new one, which is printed
     "rounds": 150,  # for each of the pairs

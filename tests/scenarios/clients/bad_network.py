@@ -50,6 +50,7 @@ def within_bounds(before, during):
     assert during.part(0.99) <= bound, f"p99 {during.part(0.99):.1f} ms, more than {bound:.0f} ms"
 
 
+@pytest.mark.extended
 def test_established_clients_are_served(options):
     server = Server(options.server, client_output_buffer_limit=["normal", "8mb", "0", "0"]).start()
     client = server.client()

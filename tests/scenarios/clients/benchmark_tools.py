@@ -6,6 +6,8 @@ import select
 import subprocess
 import time
 
+import pytest
+
 from support.cluster import Cluster
 from support.process import Server, run
 from support.resp import encode
@@ -30,6 +32,7 @@ def until_written(arguments, pattern, limit_s=60):
     return text
 
 
+@pytest.mark.extended
 def test_redis_benchmark(options):
     server = Server(options.server).start()
     for extra in ([], ["-P", "16"], ["--threads", "2"], ["-k", "0", "-c", "20"]):

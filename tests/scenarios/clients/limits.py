@@ -5,6 +5,8 @@ import socket
 import os
 import time
 
+import pytest
+
 from support.process import Server, temporary_directory
 from support.resp import Client, encode
 from support.scenario import contains, equal
@@ -110,6 +112,7 @@ def test_small_replies_are_within_any_output_limit(options):
         server.kill()
 
 
+@pytest.mark.extended
 def test_big_replies_to_a_fair_reader(options):
     server = Server(options.server).start()
     with server.client() as client:

@@ -394,6 +394,7 @@ class Liar:
         self.listener.close()
 
 
+@pytest.mark.extended
 def test_who_is_no_primary(options):
     handshake = b"+PONG\r\n+OK\r\n+OK\r\n"
     id_ = b"a" * 40

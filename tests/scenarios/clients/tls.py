@@ -6,6 +6,8 @@ import shutil
 import socket
 import ssl
 
+import pytest
+
 from support.all_types import link_is_up
 from support.certificates import Authority
 from support.cluster import Cluster
@@ -232,6 +234,7 @@ def moved(client, key):
     return int(client("GET", key).rpartition(b":")[2])
 
 
+@pytest.mark.extended
 def test_a_cluster(options):
     authority = Authority()
     cluster = cluster_of_six(options.server, authority, tls_cluster="yes", tls_replication="yes")
@@ -277,6 +280,7 @@ def steps_of_the_manual():
     return [re.findall(r"^ {7}(CONFIG .*)$", step, re.M) for step in steps]
 
 
+@pytest.mark.extended
 def test_a_running_cluster_changes_to_tls(options):
     authority = Authority()
     cluster = cluster_of_six(options.server)

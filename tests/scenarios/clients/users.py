@@ -176,6 +176,7 @@ class GuardedCluster:
         return run(["redis-cli", "--user", "admin", "--pass", self.passwords["admin"], "--no-auth-warning", *arguments], timeout_s=400)
 
 
+@pytest.mark.extended
 def test_a_cluster_with_default_off(options):
     cluster = GuardedCluster(options.server)
     first = cluster.servers[0]

@@ -33,6 +33,7 @@ def state_changes(cluster):
     return [line for server in cluster.servers for line in server.log().splitlines() if "Cluster state changed" in line]
 
 
+@pytest.mark.extended
 def test_wall_clocks_are_set(options):
     """Nobody notices, but for the dates that users are shown."""
     cluster = built(options)

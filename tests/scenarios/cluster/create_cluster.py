@@ -7,6 +7,8 @@ import stat
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
+
 from support.cluster import Cluster, node_id, nodes_seen_by
 from support.process import run, temporary_directory
 from support.scenario import ROOT, contains, equal
@@ -74,12 +76,14 @@ def interrupted_after(orders, options):
         server.kill()
 
 
+@pytest.mark.extended
 def test_interrupted_anywhere_and_run_again(options):
     # Side by side: most of it is waiting for the nodes to hear of each other.
     with ThreadPoolExecutor(3) as pool:
         list(pool.map(lambda orders: interrupted_after(orders, options), (3, 8, 11, 13, 15, STEPS)))
 
 
+@pytest.mark.extended
 def test_a_cluster_that_is_made_is_left_alone(options):
     cluster = Cluster(options.server, node_timeout_ms=NODE_TIMEOUT_MS)
     equal(create(cluster.servers)[0], 0)

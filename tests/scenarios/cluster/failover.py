@@ -2,6 +2,8 @@
 
 import time
 
+import pytest
+
 from support.cluster import Cluster, node_id, nodes_seen_by
 from support.cluster_client import ClusterClient, Writer
 from support.scenario import equal
@@ -133,6 +135,7 @@ def test_all_at_once(options):
         server.kill()
 
 
+@pytest.mark.extended
 def test_slots_lost_while_loading(options):
     """A primary comes back and hears while it loads that others have most of its slots: none of their keys stays, neither in
     memory nor in its log, where a fix would take them for the slot's latest."""
@@ -166,6 +169,7 @@ def test_slots_lost_while_loading(options):
         back.kill()
 
 
+@pytest.mark.extended
 def test_killed_while_the_replica_loads(options):
     """Two primaries die when their replicas have all of their data and load it: each takes over with everything. One replica
     knew the shard before and may stand with data of any age, the other is new to it and may not."""

@@ -99,6 +99,7 @@ def short_gaps(gaps, usual, limit_ms, what):
     assert median < limit_ms, f"{what}: {gaps}, otherwise {usual}"
 
 
+@pytest.mark.extended
 def test_write_gap(options):
     """Back and forth between the two nodes of a shard, within two node timeouts: votes for manual failovers do not wait."""
     cluster = built(options.server, appendfsync="everysec")

@@ -21,7 +21,7 @@ from support.scenario import equal
 from support.slots import key_slot
 from support.wait import eventually
 
-pytestmark = pytest.mark.long_form(30, layout="all", long=True, rounds=10, seed=1)
+pytestmark = [pytest.mark.extended, pytest.mark.long_form(30, layout="all", long=True, rounds=10, seed=1)]
 SETTINGS = {
     "layout": "a",
     "long": False,  # all steps of each kind, with more data

@@ -1,5 +1,7 @@
 """The plan of a declared shape makes nothing worse: it stops no shard, evicts no key, and weakens no promise."""
 
+import pytest
+
 from support.cluster import Cluster, node_id, nodes_seen_by
 from support.cluster_client import ClusterClient
 from support.resp import ReplyError
@@ -93,6 +95,7 @@ def test_one_large_slot_evicts_nothing(options):
     assert_shrink_waits_for_memory(cluster, 8_000_000)
 
 
+@pytest.mark.extended
 def test_a_shard_is_repaired_during_a_shrink(options):
     cluster = formed(options, 4, 1, **SYNC)
     cluster.servers[0].call("CLUSTER", "PLAN", "PAUSE")

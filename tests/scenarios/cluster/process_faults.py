@@ -15,7 +15,7 @@ from support.fault_rounds import Harness, settings
 from support.resp import ReplyError
 from support.wait import TimedOut, eventually
 
-pytestmark = pytest.mark.long_form(60, rounds=200)
+pytestmark = [pytest.mark.extended, pytest.mark.long_form(60, rounds=200)]
 SETTINGS = settings(node_timeout_ms=2500, ballast=1500)
 
 FAULTS = []

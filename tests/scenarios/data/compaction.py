@@ -2,6 +2,8 @@
 
 import random
 
+import pytest
+
 from support import fragmenting
 from support.fragmenting import MB, is_compact
 from support.memory_group import MemoryGroup
@@ -21,6 +23,7 @@ def wait_until_compact(server):
     eventually(lambda: is_compact(server), 120, "resident memory follows the used memory", interval_s=0.1)
 
 
+@pytest.mark.extended
 def test_memory_comes_back_after_deletions(options):
     for thin_out in (fragmenting.thin_out_strings, fragmenting.thin_out_hashes, fragmenting.thin_out_long_strings):
         server = Server(options.server, memory_compaction="no", **DEBUG).start()
@@ -38,6 +41,7 @@ def test_memory_comes_back_after_deletions(options):
         server.kill()
 
 
+@pytest.mark.extended
 def test_a_cache_whose_values_grow_survives_in_300_mb(options):
     group = MemoryGroup(300 * MB)
     server = Server(options.server, prefix=group.prefix()).start()
@@ -49,6 +53,7 @@ def test_a_cache_whose_values_grow_survives_in_300_mb(options):
     wait_until_compact(server)
 
 
+@pytest.mark.extended
 def test_a_full_container_refuses_writes_or_evicts(options):
     for size in (100, 5000):
         group = MemoryGroup(64 * MB)

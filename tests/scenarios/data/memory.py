@@ -66,6 +66,7 @@ class Pinger(threading.Thread):
         return f"p50 {self.waits[len(self.waits) // 2] * 1e3:.2f} ms, max {self.waits[-1] * 1e3:.2f} ms"
 
 
+@pytest.mark.extended
 def test_a_million_sets_under_a_limit(options):
     limit = (4 << 20) + options.keys * 20
     primary = Server(options.server, maxmemory=limit, maxmemory_policy="allkeys-lru").start()

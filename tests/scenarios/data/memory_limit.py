@@ -79,6 +79,7 @@ class Peak:
             return next(int(line.split()[1]) // 1024 for line in file if line.startswith("VmHWM"))
 
 
+@pytest.mark.extended
 def test_at_sixty_per_cent(options):
     group = MemoryGroup(options.limit_mb * MB)
     server = Server(

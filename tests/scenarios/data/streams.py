@@ -103,6 +103,7 @@ def milliseconds_of(server, *command):
     return int(dict(pair.split("=") for pair in stats.split(","))["usec"]) / 1000
 
 
+@pytest.mark.extended
 def test_a_large_stream_stays_calm(options):
     server = Server(options.server).start()
     with server.client(timeout_s=120) as client:

@@ -81,6 +81,7 @@ def test_writes_go_on_while_slots_go_to_and_fro(options):
     print(writer.report())
 
 
+@pytest.mark.extended
 def test_whoever_dies_no_write_is_lost_and_no_slot_open(options):
     cluster = Cluster(options.server, 6, appendonly="yes", appendfsync="always", repl_diskless_sync_delay=0)
     cluster.create(replicas=1)
@@ -110,6 +111,7 @@ def test_whoever_dies_no_write_is_lost_and_no_slot_open(options):
     writer.stop()
 
 
+@pytest.mark.extended
 def test_slots_that_come_back_at_once_wait_until_their_old_keys_are_dropped(options):
     """These are dropped a few at a time all the same."""
     cluster = Cluster(options.server, 3)
@@ -184,6 +186,7 @@ def test_half_moved_keys_are_nobodys(options):
     equal(move(source, target, SLOT, SLOT)[b"state"], b"success")
 
 
+@pytest.mark.extended
 def test_what_is_dropped_stays_dropped(options):
     """Also in images that begin while it is: for a replica, and for the append-only file."""
     cluster = Cluster(options.server, 6, appendonly="yes", auto_aof_rewrite_percentage=0, repl_diskless_sync_delay=0)
@@ -209,6 +212,7 @@ def test_what_is_dropped_stays_dropped(options):
     equal(source.call("CLUSTER", "COUNTKEYSINSLOT", SLOT), 0)
 
 
+@pytest.mark.extended
 def test_replicas_are_waited_for_while_keys_are_dropped(options):
     """Else they would be cut off for all that they have not read yet, and need the whole dataset anew."""
     cluster = Cluster(options.server, 6, appendonly="no")

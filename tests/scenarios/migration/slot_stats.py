@@ -2,6 +2,8 @@
 
 from collections import Counter
 
+import pytest
+
 from support.all_types import Families, Load, fill_all
 from support.cluster import info_of
 from support.process import Server
@@ -34,6 +36,7 @@ def is_right(server):
     eventually(lambda: told(server) == added_up(server), 30, "each slot is the sum of its keys")
 
 
+@pytest.mark.extended
 def test_memory_of_a_slot_is_that_of_its_keys(options):
     families = Families(options.server)
     server = Server(options.server, cluster_enabled="yes", cluster_slot_stats_enabled="mem", appendonly="yes").start()

@@ -7,6 +7,8 @@ import os
 import re
 import shutil
 
+import pytest
+
 from support.certificates import Authority
 from support.ports import free_port
 from support.process import Server, StartFailed, run, temporary_directory
@@ -276,6 +278,7 @@ def test_an_rdb_file_that_is_newer_than_the_aof_is_kept(options):
     equal(backups(), [], "an older RDB file needs no backup")
 
 
+@pytest.mark.extended
 def test_the_creator_joins_nodes_over_tls(options):
     authority = Authority()
     certificate, key = authority.issue("node")

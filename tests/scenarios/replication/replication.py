@@ -4,6 +4,8 @@ import itertools
 import os
 import time
 
+import pytest
+
 from support.process import Server
 from support.proxy import Proxy
 from support.resp import Error, encode
@@ -360,6 +362,7 @@ def test_replica_expires_on_the_primarys_word(options):
             server.kill()
 
 
+@pytest.mark.extended
 def test_writes_during_the_full_sync_arrive(options):
     for first, second in server_pairs(options):
         primary = Server(first, repl_diskless_sync_delay=0).start()

@@ -80,6 +80,7 @@ def no_image_left(server):
     eventually(lambda: not glob.glob(server.path("temp-*")), 60, f"no temporary image in {server.directory}")
 
 
+@pytest.mark.extended
 def test_full_sync_of_every_type(options):
     """At rest: what arrives is exactly what was there, consumers, delivery times and all."""
     for primary_binary, replica_binary in directions(options):
@@ -119,6 +120,7 @@ def test_full_sync_under_load(options):
             kill(primary, replica)
 
 
+@pytest.mark.extended
 def test_partial_resync_of_every_type(options):
     """The link is cut again and again in the midst of the stream, and no byte of it is lost or applied twice."""
     for primary_binary, replica_binary in directions(options):
@@ -231,14 +233,17 @@ def chained(options, kinds):
     kill(first, middle, last)
 
 
+@pytest.mark.extended
 def test_chain_with_tessera_in_the_middle(options):
     chained(options, (options.reference, options.server, options.reference))
 
 
+@pytest.mark.extended
 def test_chain_with_redis_in_the_middle(options):
     chained(options, (options.server, options.reference, options.server))
 
 
+@pytest.mark.extended
 def test_siblings_follow_the_promoted_one(options):
     """The primary dies; of its two replicas one is promoted and the other goes on with the second id, whichever kind they are."""
     kinds = (options.reference, options.server)
@@ -461,6 +466,7 @@ def test_replica_leaves_in_the_middle_of_the_image(options):
             kill(primary, replica)
 
 
+@pytest.mark.extended
 def test_primary_dies_in_the_middle_of_the_image(options):
     for primary_binary, replica_binary in directions(options):
         for diskless in some(options, primary_binary, "yes", "no"):
@@ -606,6 +612,7 @@ def test_keys_that_run_out(options):
         replica.kill()
 
 
+@pytest.mark.extended
 def test_restart_of_either_with_everything(options):
     """The replica comes back and goes on where it was; the primary comes back from its file and is followed again."""
     for primary_binary, replica_binary in directions(options):

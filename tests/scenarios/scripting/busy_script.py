@@ -48,6 +48,7 @@ def kill_script(server, script):
 
 
 @pytest.mark.long_form(2, seconds=60)
+@pytest.mark.extended
 def test_a_slow_script_is_no_dead_node(options):
     """Nor is it on a replica. Nobody suspects them, and the clients of the others notice nothing."""
     cluster = built(options, busy_reply_threshold=500)
@@ -76,6 +77,7 @@ def test_a_slow_script_is_no_dead_node(options):
     cluster.wait_until_agreed()
 
 
+@pytest.mark.extended
 def test_who_cannot_be_ended_gives_way(options):
     """A script has written and runs on. Its node falls silent, the replica takes over, and nobody is told that it was done."""
     cluster = built(options, node_timeout_ms=1000, busy_reply_threshold=300, cluster_stuck_script_timeout=500)

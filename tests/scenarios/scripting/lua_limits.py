@@ -98,6 +98,7 @@ def test_memory_held_by_a_function_evicts_nothing(options):
         eventually(lambda: script_memory(client) < 8 * MB, 30, "the function's memory is released")
 
 
+@pytest.mark.extended
 def test_the_memory_limit_covers_every_library(options):
     references = BLOCK + "local t = {} for i = 1, 900 do t[i] = base end "
     for server, client in each_engine(options, maxmemory="64mb"):

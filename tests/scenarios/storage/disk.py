@@ -157,6 +157,7 @@ def test_sigterm_while_loading_saves_nothing(options):
     assert seen, "the server was never seen loading"
 
 
+@pytest.mark.extended
 def test_large_values(options):
     server = Server(options.server, appendonly="yes", auto_aof_rewrite_percentage=0).start()
     value = os.urandom(1 << 20) * options.megabytes

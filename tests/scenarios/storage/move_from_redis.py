@@ -93,6 +93,7 @@ def test_a_single_server(options):
     equal(old.call("FCALL", "g", 0), 2, "a function that was there and back")
 
 
+@pytest.mark.extended
 def test_a_cluster(options):
     replace, leave = recipe("moving", "A cluster, a node at a time")
     old = Cluster(options.reference, 4, 15000, repl_diskless_sync_delay=0)

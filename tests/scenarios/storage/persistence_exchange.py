@@ -5,6 +5,8 @@ import os
 import shutil
 import time
 
+import pytest
+
 from compat.filling import fill_at_random, fill_every_encoding, known_families
 from support.dataset import Held, not_expired, read_all
 from support.process import Server, StartFailed, run, temporary_directory
@@ -122,6 +124,7 @@ SMALL_PACKED = {
 }  # fmt: skip
 
 
+@pytest.mark.extended
 def test_every_type_in_an_rdb(options):
     rows, families = types_known_to_both(options)
     for seed, (writer, reader) in enumerate(both_ways(options)):
@@ -186,6 +189,7 @@ def test_function_libraries_are_handed_on(options):
     last.kill()
 
 
+@pytest.mark.extended
 def test_every_type_dumped_and_restored(options):
     rows, families = types_known_to_both(options)
     for seed, (writer, reader) in enumerate(both_ways(options)):
@@ -206,6 +210,7 @@ def test_every_type_dumped_and_restored(options):
             second.kill()
 
 
+@pytest.mark.extended
 def test_aof(options):
     for writer, reader in both_ways(options):
         for preamble in ("yes", "no"):

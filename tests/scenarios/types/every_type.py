@@ -2,6 +2,8 @@
 
 import random
 
+import pytest
+
 from chaos.arguments import Arguments
 from chaos.commands import defines_an_index
 from support.all_types import link_is_up, wait_until_caught_up
@@ -99,6 +101,7 @@ def test_truncated_payloads_are_refused(options):
         equal([reply for reply in replies if not reply.startswith(b"ERR Bad data format")], [], sample.KEY)
 
 
+@pytest.mark.extended
 def test_files_hold_the_same(options):
     for settings in ({"save": "900 1"}, {"appendonly": "yes"}, {"appendonly": "yes", "aof_use_rdb_preamble": "no"}):
         server = Server(options.server, **DEBUG, **settings).start()

@@ -12,7 +12,7 @@ from support.process import Server
 from support.resp import Error, to_bytes
 from support.scenario import equal
 
-pytestmark = pytest.mark.long_form(20, seed=7, rounds=20000)
+pytestmark = [pytest.mark.extended, pytest.mark.long_form(20, seed=7, rounds=20000)]
 SETTINGS = {
     "seed": 1,
     "rounds": 250,  # requests in each case

@@ -2,6 +2,8 @@
 
 import json
 
+import pytest
+
 from support.cluster_client import ClusterClient
 from support.http import metrics
 from support.peak_memory import MB, evicted_keys, leave_free, peak_bytes
@@ -224,6 +226,7 @@ def test_documents_that_are_too_expensive_count_as_failures(options):
     assert peak_bytes(server) < 150 * MB, peak_bytes(server)
 
 
+@pytest.mark.extended
 def test_work_that_cannot_pause_is_limited(options):
     _, client = start(options)
     client.ok("CMS.INITBYDIM", "deep", 1, 1_000_000)

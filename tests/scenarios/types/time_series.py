@@ -5,6 +5,8 @@ import math
 import random
 import statistics
 
+import pytest
+
 from support.cluster_client import ClusterClient
 from support.process import Server
 from support.scenario import contains, equal
@@ -70,6 +72,7 @@ def test_replies(options):
         contains(client("TS.RANGE", "t", "-", "+", "AGGREGATION", "sum", 1, "EMPTY").decode(), "too many buckets")
 
 
+@pytest.mark.extended
 def test_samples_and_rules_agree_with_a_model(options):
     chance = random.Random(1)
     with connect(options) as client:
