@@ -12,6 +12,7 @@ It needs root, Docker or podman to build the images, and these programs:
 import glob
 import os
 import shutil
+import signal
 import subprocess
 import sys
 import tempfile
@@ -110,6 +111,7 @@ def run_inside(command: list[str], server: str, image: str | None = None) -> int
     """Returns the command's exit status. The node has IMAGE: `image`, or else one made of the build that `server` belongs to."""
     _find_programs()
     _remove_leftovers()
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # so that the clean-up below runs
     directory = os.path.join(tempfile.gettempdir(), f"{_PREFIX}{os.getpid()}")
     os.mkdir(directory, 0o700)
     try:

@@ -260,6 +260,8 @@ bool SpansShards(const Services& services) {
 }
 
 void AskShards(CommandContext& ctx, const LiveIndex& index, ShardQuery query) {
+  if (ctx.services.unit.nested() && ctx.services.cluster->core().ComparesWithReplicas())
+    return ctx.reply.Error("TRYAGAIN This node has restarted, and a replica may have more data");
   if (ctx.services.unit.nested())
     return ctx.reply.Error("ERR A query that needs other shards cannot run inside MULTI or a script");
   const auto gathering = std::make_shared<Gathering>(ctx, index.schema().name, std::move(query));

@@ -188,10 +188,11 @@ def test_a_primary_that_restarts_with_less_answers_no_query_over_all_shards(opti
     replica.stop()
     primary.kill()
     primary.start()
+    eventually(lambda: primary.call("FT._LIST") == [b"index"], what="the primary has the index again")
     for server in (primary, other):
         with server.client() as client:
-            for query in (("FT.SEARCH", "index", "*", "NOCONTENT"), ("TS.QUERYINDEX", "kind=a")):
-                assert isinstance(reply := client(*query), Error), f"{server} answers {query} with {reply}"
+            contains(client("FT.SEARCH", "index", "*", "NOCONTENT"), b"CLUSTERDOWN")
+            contains(client("TS.QUERYINDEX", "kind=a"), b"TRYAGAIN")
 
 
 def test_a_primary_that_restarts_with_everything_keeps_its_role(options):

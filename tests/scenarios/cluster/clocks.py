@@ -16,7 +16,7 @@ from support.slots import key_slot
 from support.wait import eventually
 
 SETTINGS = {
-    "rounds": 1,  # how often a primary stands still
+    "rounds": 1,  # how often a primary stalls
 }
 
 NODE_TIMEOUT_MS = 2000

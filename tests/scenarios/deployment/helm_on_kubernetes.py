@@ -474,4 +474,4 @@ def test_plain_manifests(options):
     """The test of conf/kubernetes has cases that need a real Kubernetes."""
     run(["ctr", "--namespace", "k8s.io", "images", "tag", "--force", kubernetes.IMAGE, "docker.io/library/tessera:latest"])
     test = os.path.join(os.path.dirname(os.path.abspath(__file__)), "kubernetes.py")
-    print(run(["env", "TESSERA_KUBERNETES=1", sys.executable, "-m", "pytest", "-k", "pods_", test], timeout_s=1800))
+    print(run(["env", "TESSERA_KUBERNETES=1", sys.executable, "-m", "pytest", "--timeout=0", "-k", "pods_", test], timeout_s=1800))

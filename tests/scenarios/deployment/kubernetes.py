@@ -157,8 +157,7 @@ class Pods:
         return self.kubectl("create", "--raw", path, "-f", "-", input=json.dumps(eviction), check=False)
 
 
-@pytest.mark.long_only
-@pytest.mark.long_form(3)
+@pytest.mark.long_only  # helm_on_kubernetes.py runs it
 def test_six_pods_in_a_real_kubernetes(options):
     with Pods() as pods:
         kubectl = pods.kubectl
@@ -187,8 +186,7 @@ def test_six_pods_in_a_real_kubernetes(options):
         equal(key_counts(), keys, "with their keys")
 
 
-@pytest.mark.long_only
-@pytest.mark.long_form(3)
+@pytest.mark.long_only  # helm_on_kubernetes.py runs it
 def test_pods_with_users_of_their_own(options):
     """`default` is off, nodes and probes have the rights that the manual gives them; a drain takes one pod at a time."""
     folder = shutil.copytree(FOLDER, os.path.join(temporary_directory(), "kubernetes"))
@@ -208,8 +206,7 @@ def test_pods_with_users_of_their_own(options):
         pods.wait_until_ready("both gone in turn: all are ready again")
 
 
-@pytest.mark.long_only
-@pytest.mark.long_form(3)
+@pytest.mark.long_only  # helm_on_kubernetes.py runs it
 def test_pods_with_certificates(options):
     with Pods() as pods:
         authority = Authority()

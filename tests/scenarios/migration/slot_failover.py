@@ -170,16 +170,15 @@ def test_replicas_redirect_reads_and_forget_closed_slots(options):
                 assert b"SETSLOT" not in file.read(), "other servers could not load this AOF"
 
 
-@pytest.mark.extended
+@pytest.mark.against("debian", "redis-8")
 def test_replicas_that_know_no_open_slots_get_no_errors(options):
     shards = Shards(options.server)
-    replicas = [shards.add_replica(shards.source, binary) for binary in (options.reference, program_from("TESSERA_REDIS_8"))]
+    replica = shards.add_replica(shards.source, options.reference)
     half_move(shards)
     check_move_carries_on(shards)
     shards.wait_until_replicas_have_all()
-    for replica in replicas:
-        equal((replica.info("stats")["unexpected_error_replies"], keys_in_slot(replica)), ("0", 0))
-    equal(shards.source.info("stats")["sync_full"], str(len(replicas)))
+    equal((replica.info("stats")["unexpected_error_replies"], keys_in_slot(replica)), ("0", 0))
+    equal(shards.source.info("stats")["sync_full"], "1")
 
 
 def test_an_import_of_a_primary_that_sends_no_marks_is_not_dropped(options):

@@ -111,34 +111,41 @@ def test_replica_and_aof_get_an_import_from_redis(options):
     check_copies_of_import(options, redis, redis=True)
 
 
-@pytest.mark.extended
 def test_the_node_user_of_the_manual_moves_slots(options):
+    check_node_user_moves_slots(options, options.server)
+
+
+@pytest.mark.against("valkey")
+def test_the_node_user_of_the_manual_moves_slots_to_and_from_valkey(options):
+    check_node_user_moves_slots(options, options.reference)
+
+
+def check_node_user_moves_slots(options, other):
     with open(os.path.join(ROOT, "docs/guides/users.md")) as page:
         rules = re.search(r"^ *user node (.*)$", page.read(), re.M)[1].split()
     password = next(rule[1:] for rule in rules if rule.startswith(">"))
-    for other in (options.server, program_from("TESSERA_VALKEY")):
-        shards = Shards(options.server, target=other, cluster_databases=2)
-        for server in shards.servers:
-            server.call("ACL", "SETUSER", "node", *rules)
-            server.call("CONFIG", "SET", "masteruser", "node", "masterauth", password)
-        with shards.source.client() as client:
-            client.pipeline(command for _, command in commands_of_every_type("{b}") if not command[0].startswith("AR"))
-        for name, begin in (("out", shards.begin_move), ("back", lambda: shards.target.call("CLUSTER", "MIGRATION", "IMPORT", SLOT, SLOT))):
-            hold = other == options.server or name == "back"  # a Valkey target would not wait
-            if hold:
-                shards.target.call("CLIENT", "PAUSE", 60_000, "WRITE")
-            else:
-                write_rewritten(shards.source, name, 1)
-            keys = keys_in_slot(shards.source)
-            begin()
-            if hold:
-                eventually(lambda: has_begun(shards.source), 30, "the source has taken its snapshot")
-                write_rewritten(shards.source, name, 1)
-                shards.target.call("CLIENT", "UNPAUSE")
-            equal(ended_migration(shards.source), ("success", ""))
-            shards.wait_until_agreed()
-            equal((keys_in_slot(shards.target), shards.target.call("ACL", "LOG"), shards.source.call("ACL", "LOG")), (keys, [], []))
-            shards.source, shards.target = shards.target, shards.source
+    shards = Shards(options.server, target=other, cluster_databases=2)
+    for server in shards.servers:
+        server.call("ACL", "SETUSER", "node", *rules)
+        server.call("CONFIG", "SET", "masteruser", "node", "masterauth", password)
+    with shards.source.client() as client:
+        client.pipeline(command for _, command in commands_of_every_type("{b}") if not command[0].startswith("AR"))
+    for name, begin in (("out", shards.begin_move), ("back", lambda: shards.target.call("CLUSTER", "MIGRATION", "IMPORT", SLOT, SLOT))):
+        hold = other == options.server or name == "back"  # a Valkey target would not wait
+        if hold:
+            shards.target.call("CLIENT", "PAUSE", 60_000, "WRITE")
+        else:
+            write_rewritten(shards.source, name, 1)
+        keys = keys_in_slot(shards.source)
+        begin()
+        if hold:
+            eventually(lambda: has_begun(shards.source), 30, "the source has taken its snapshot")
+            write_rewritten(shards.source, name, 1)
+            shards.target.call("CLIENT", "UNPAUSE")
+        equal(ended_migration(shards.source), ("success", ""))
+        shards.wait_until_agreed()
+        equal((keys_in_slot(shards.target), shards.target.call("ACL", "LOG"), shards.source.call("ACL", "LOG")), (keys, [], []))
+        shards.source, shards.target = shards.target, shards.source
 
 
 def establish(shards, user=None):

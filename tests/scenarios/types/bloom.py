@@ -1,5 +1,5 @@
 """Bloom filters: replies, Redis's formats, the error rate, and large filters. No Redis with this module can be installed, so the
-expected values come from Redis's command reference. Long form: --megabytes 1024."""
+expected values come from Redis's command reference. Long form: --set=megabytes=1024."""
 
 import math
 import struct

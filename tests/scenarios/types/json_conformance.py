@@ -1,5 +1,5 @@
 """Public test data: JSONTestSuite, the compliance suite of RFC 9535, and an RDB file that RedisJSON wrote. The data is not part of
-this repository. The cases are skipped unless --samples names its folder."""
+this repository. The cases are skipped unless the setting `samples` names its folder."""
 
 import json
 import os

@@ -12,7 +12,7 @@ from support.group import Group
 from support.in_sync import held_back, wait_for_in_sync
 from support.process import Server, run
 from support.resp import Error, parse_info
-from support.scenario import ROOT, Skip, contains, equal, newer_servers
+from support.scenario import ROOT, Skip, contains, equal
 from support.wait import eventually
 
 SHARED = os.environ.get("TESSERA_SHARED", os.path.join(ROOT, "../shared"))
@@ -344,22 +344,19 @@ def test_replicas(options):
     equal(early.call("FT._LIST"), [])
 
 
-@pytest.mark.extended
+@pytest.mark.against("debian", "redis-8", "valkey")
 def test_replicas_without_search(options):
     """A command that such a replica does not know would abort the transaction around it."""
     primary, client = start(options, "SCHEMA t TEXT", repl_diskless_sync_delay=0)
-    binaries = [options.reference, *newer_servers()]
-    replicas = [Server(binary, replicaof=[primary.host, primary.port]).start() for binary in binaries]
-    for replica in replicas:
-        wait_until_caught_up(primary, replica)
+    replica = Server(options.reference, replicaof=[primary.host, primary.port]).start()
+    wait_until_caught_up(primary, replica)
     for name in ("i", "in", "x" * 91):  # no single PING has the length of some of these commands
         client.pipeline([("MULTI",), ("FT.CREATE", name, "PREFIX", 1, "d", "SCHEMA", "t", "TEXT"), ("SET", name, 1), ("EXEC",)])
         put(client, "t", d1="x")
         client.ok("FT.DROPINDEX", name, "DD")
-    for replica in replicas:
-        wait_until_caught_up(primary, replica)
-        equal(sorted(replica.call("KEYS", "*")), sorted(client.ok("KEYS", "*")))
-    equal(int(primary.info("stats")["sync_full"]) + int(primary.info("stats")["sync_partial_ok"]), len(replicas))
+    wait_until_caught_up(primary, replica)
+    equal(sorted(replica.call("KEYS", "*")), sorted(client.ok("KEYS", "*")))
+    equal(int(primary.info("stats")["sync_full"]) + int(primary.info("stats")["sync_partial_ok"]), 1)
 
 
 def test_in_a_synchronous_group(options):
