@@ -2,7 +2,7 @@
 
 #include <string>
 
-#include "cluster/slot.h"
+#include "cluster/base/slot.h"
 
 namespace {
 

@@ -21,7 +21,7 @@
 #include <string_view>
 #include <vector>
 
-#include "cluster/slot.h"
+#include "cluster/base/slot.h"
 #include "server/store/keyspace.h"
 #include "server/store/snapshot.h"
 

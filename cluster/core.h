@@ -25,11 +25,11 @@
 #include <variant>
 #include <vector>
 
-#include "cluster/copy.h"
-#include "cluster/failure_reports.h"
-#include "cluster/in_sync_set.h"
-#include "cluster/types.h"
-#include "cluster/voters.h"
+#include "cluster/base/copy.h"
+#include "cluster/base/types.h"
+#include "cluster/base/voters.h"
+#include "cluster/membership/failure_reports.h"
+#include "cluster/sync/in_sync_set.h"
 
 namespace tessera::cluster {
 

@@ -13,7 +13,7 @@
 #include <optional>
 #include <utility>
 
-#include "cluster/slot.h"
+#include "cluster/base/slot.h"
 #include "persistence/files/posix_file_system.h"
 #include "server/base/random.h"
 #include "server/cluster/cluster_shell.h"

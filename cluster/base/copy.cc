@@ -1,4 +1,4 @@
-#include "cluster/copy.h"
+#include "cluster/base/copy.h"
 
 #include <algorithm>
 #include <charconv>

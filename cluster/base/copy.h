@@ -9,7 +9,7 @@
 #include <string>
 #include <string_view>
 
-#include "cluster/types.h"
+#include "cluster/base/types.h"
 
 namespace tessera::cluster {
 

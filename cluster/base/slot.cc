@@ -1,4 +1,4 @@
-#include "cluster/slot.h"
+#include "cluster/base/slot.h"
 
 namespace tessera::cluster {
 namespace {

@@ -4,7 +4,7 @@
 
 #include <string_view>
 
-#include "cluster/types.h"
+#include "cluster/base/types.h"
 
 namespace tessera::cluster {
 

@@ -1,11 +1,11 @@
-#include "cluster/voters.h"
+#include "cluster/base/voters.h"
 
 #include <algorithm>
 
 #include <fmt/core.h>
 
-#include "cluster/invariant.h"
-#include "cluster/text.h"
+#include "cluster/base/invariant.h"
+#include "cluster/base/text.h"
 
 namespace tessera::cluster {
 namespace {

@@ -3,11 +3,11 @@
 //   role     = "0" replica / "1" candidate / "2" primary
 //   transfer = step ":" offer ":" shard *( ":" first-slot "-" last-slot )
 //   step     = "0" offered / "1" accepted / "2" declined
-#include "cluster/in_sync_records.h"
+#include "cluster/bus/in_sync_records.h"
 
 #include <fmt/core.h>
 
-#include "cluster/text.h"
+#include "cluster/base/text.h"
 
 namespace tessera::cluster {
 namespace {

@@ -38,13 +38,13 @@
 //   body of update            := config epoch u64, id 40, slots 2048
 //   body of module            := module id u64, length u32, type u8, bytes
 //   auth-req, auth-ack, mfstart have none
-#include "cluster/message.h"
+#include "cluster/bus/message.h"
 
 #include <cassert>
 #include <limits>
 
-#include "cluster/message_extensions.h"
-#include "cluster/message_fields.h"
+#include "cluster/bus/message_extensions.h"
+#include "cluster/bus/message_fields.h"
 #include "fmt/core.h"
 
 namespace tessera::cluster {

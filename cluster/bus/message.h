@@ -10,12 +10,12 @@
 #include <variant>
 #include <vector>
 
-#include "cluster/copy.h"
-#include "cluster/in_sync_records.h"
-#include "cluster/lease_grants.h"
-#include "cluster/secret.h"
-#include "cluster/types.h"
-#include "cluster/voters.h"
+#include "cluster/base/copy.h"
+#include "cluster/base/types.h"
+#include "cluster/base/voters.h"
+#include "cluster/bus/in_sync_records.h"
+#include "cluster/bus/secret.h"
+#include "cluster/voting/lease_grants.h"
 
 namespace tessera::cluster {
 

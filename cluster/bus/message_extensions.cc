@@ -21,11 +21,11 @@
 //      type 0x7405 member     list digest u64, Sentinel port u16, primary port u16, keys u8, unused 3
 //      type 0x7410 in-sync    digest u64, complete u64, zero-terminated records (in_sync_records.cc) with spaces
 //      between
-#include "cluster/message_extensions.h"
+#include "cluster/bus/message_extensions.h"
 
 #include <arpa/inet.h>
 
-#include "cluster/text.h"
+#include "cluster/base/text.h"
 
 namespace tessera::cluster {
 namespace {

@@ -1,8 +1,8 @@
 // The extensions behind the gossip of a ping, pong or meet. Private to cluster/message*.cc.
 #pragma once
 
-#include "cluster/message.h"
-#include "cluster/message_fields.h"
+#include "cluster/bus/message.h"
+#include "cluster/bus/message_fields.h"
 
 namespace tessera::cluster {
 

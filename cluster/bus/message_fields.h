@@ -11,7 +11,7 @@
 #include <type_traits>
 #include <utility>
 
-#include "cluster/types.h"
+#include "cluster/base/types.h"
 
 namespace tessera::cluster {
 

@@ -1,4 +1,4 @@
-#include "cluster/secret.h"
+#include "cluster/bus/secret.h"
 
 #include <bit>
 #include <charconv>

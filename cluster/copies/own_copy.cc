@@ -1,5 +1,5 @@
 // This node's copy of the data (copy.h): how the core learns its state, and reports it to the other nodes of the shard.
-#include "cluster/core_impl.h"
+#include "cluster/core/core_impl.h"
 
 namespace tessera::cluster {
 

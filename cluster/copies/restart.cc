@@ -1,8 +1,8 @@
-#include "cluster/restart.h"
+#include "cluster/copies/restart.h"
 
 #include <algorithm>
 
-#include "cluster/core_impl.h"
+#include "cluster/core/core_impl.h"
 
 namespace tessera::cluster {
 namespace {

@@ -25,7 +25,7 @@
 // and at the seeds. Whoever might be found there is asked by a probe: a link that is adopted if the right node answers.
 #include <algorithm>
 
-#include "cluster/core_impl.h"
+#include "cluster/core/core_impl.h"
 
 namespace tessera::cluster {
 namespace {

@@ -1,5 +1,5 @@
 // CLUSTER subcommands about nodes, roles and epochs. Error texts are Redis's.
-#include "cluster/core_impl.h"
+#include "cluster/core/core_impl.h"
 
 namespace tessera::cluster {
 

@@ -1,7 +1,7 @@
 // Who owns which slot, as claims arrive: the greater config epoch wins, losers are told, equal epochs are parted.
 #include <algorithm>
 
-#include "cluster/core_impl.h"
+#include "cluster/core/core_impl.h"
 
 namespace tessera::cluster {
 namespace {

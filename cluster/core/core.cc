@@ -5,7 +5,7 @@
 #include <numeric>
 #include <utility>
 
-#include "cluster/core_impl.h"
+#include "cluster/core/core_impl.h"
 
 namespace tessera::cluster {
 namespace {

@@ -12,17 +12,17 @@
 
 #include <fmt/core.h>
 
+#include "cluster/base/invariant.h"
+#include "cluster/bus/message.h"
+#include "cluster/copies/restart.h"
 #include "cluster/core.h"
-#include "cluster/disk_failover.h"
-#include "cluster/electorate.h"
-#include "cluster/exclusive_lease.h"
-#include "cluster/group.h"
-#include "cluster/in_sync.h"
-#include "cluster/invariant.h"
-#include "cluster/late_slots.h"
-#include "cluster/message.h"
-#include "cluster/quorum.h"
-#include "cluster/restart.h"
+#include "cluster/failover/disk_failover.h"
+#include "cluster/group/group.h"
+#include "cluster/membership/quorum.h"
+#include "cluster/slots/late_slots.h"
+#include "cluster/sync/in_sync.h"
+#include "cluster/voting/electorate.h"
+#include "cluster/voting/exclusive_lease.h"
 
 namespace tessera::cluster {
 

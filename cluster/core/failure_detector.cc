@@ -20,7 +20,7 @@
 #include <algorithm>
 #include <vector>
 
-#include "cluster/core_impl.h"
+#include "cluster/core/core_impl.h"
 
 namespace tessera::cluster {
 namespace {

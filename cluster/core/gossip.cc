@@ -1,7 +1,7 @@
 // What this node tells the others in pings, pongs and meets, and what it believes of what they tell of third nodes.
 #include <algorithm>
 
-#include "cluster/core_impl.h"
+#include "cluster/core/core_impl.h"
 
 namespace tessera::cluster {
 

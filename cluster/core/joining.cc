@@ -11,7 +11,7 @@
 // the others need to find it failing.
 #include <algorithm>
 
-#include "cluster/core_impl.h"
+#include "cluster/core/core_impl.h"
 
 namespace tessera::cluster {
 namespace {

@@ -16,8 +16,8 @@
 
 #include <fmt/format.h>
 
-#include "cluster/core_impl.h"
-#include "cluster/text.h"
+#include "cluster/base/text.h"
+#include "cluster/core/core_impl.h"
 
 namespace tessera::cluster {
 namespace {

@@ -1,7 +1,7 @@
 // One message from the bus: who says it, what of it is believed, who acts on it.
 #include <algorithm>
 
-#include "cluster/core_impl.h"
+#include "cluster/core/core_impl.h"
 
 namespace tessera::cluster {
 

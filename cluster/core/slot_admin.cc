@@ -1,5 +1,5 @@
 // CLUSTER subcommands about slots: assigning them, and the marks of a slot on its way. Error texts are Redis's.
-#include "cluster/core_impl.h"
+#include "cluster/core/core_impl.h"
 
 namespace tessera::cluster {
 namespace {

@@ -1,6 +1,6 @@
 // Slots that move key by key while a failover happens. A replica keeps a copy of its primary's MIGRATING and IMPORTING
 // marks, and a mark that names a replaced primary goes over to its successor.
-#include "cluster/core_impl.h"
+#include "cluster/core/core_impl.h"
 
 namespace tessera::cluster {
 

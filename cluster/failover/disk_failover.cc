@@ -1,9 +1,9 @@
-#include "cluster/disk_failover.h"
+#include "cluster/failover/disk_failover.h"
 
 #include <algorithm>
 #include <utility>
 
-#include "cluster/core_impl.h"
+#include "cluster/core/core_impl.h"
 
 namespace tessera::cluster {
 

@@ -15,7 +15,7 @@
 // Redis votes, because it gives nobody a second vote for long.
 #include <algorithm>
 
-#include "cluster/core_impl.h"
+#include "cluster/core/core_impl.h"
 
 namespace tessera::cluster {
 namespace {

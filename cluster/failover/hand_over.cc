@@ -9,7 +9,7 @@
 // others show it as what it was, a primary that failed, as they do in Valkey and after any other failover.
 #include <algorithm>
 
-#include "cluster/core_impl.h"
+#include "cluster/core/core_impl.h"
 
 namespace tessera::cluster {
 namespace {

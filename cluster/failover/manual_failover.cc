@@ -4,7 +4,7 @@
 // pings the replica with the final offset and the paused flag. 3. The replica waits until it has processed that
 // offset, then holds an election with FORCEACK. 4. The old primary learns the new config epoch, becomes a replica and
 // resumes its clients, who are redirected. Either side gives up after five seconds.
-#include "cluster/core_impl.h"
+#include "cluster/core/core_impl.h"
 
 namespace tessera::cluster {
 namespace {

@@ -1,7 +1,7 @@
 // A replica of a primary with replicas to spare moves to a primary that lost its last one. All replicas decide alike
 // without talking: of the primaries with the most working replicas, the replica with the smallest id goes.
 // A replica stays if its shard would refuse writes without it.
-#include "cluster/core_impl.h"
+#include "cluster/core/core_impl.h"
 
 namespace tessera::cluster {
 namespace {

@@ -1,10 +1,10 @@
-#include "cluster/group.h"
+#include "cluster/group/group.h"
 
 #include <algorithm>
 #include <set>
 #include <tuple>
 
-#include "cluster/core_impl.h"
+#include "cluster/core/core_impl.h"
 
 namespace tessera::cluster {
 namespace {

@@ -15,9 +15,9 @@
 #include <string_view>
 #include <vector>
 
+#include "cluster/bus/message.h"
 #include "cluster/core.h"
-#include "cluster/electorate.h"
-#include "cluster/message.h"
+#include "cluster/voting/electorate.h"
 
 namespace tessera::cluster {
 

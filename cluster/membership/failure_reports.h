@@ -3,7 +3,7 @@
 
 #include <map>
 
-#include "cluster/types.h"
+#include "cluster/base/types.h"
 
 namespace tessera::cluster {
 

@@ -1,6 +1,6 @@
-#include "cluster/quorum.h"
+#include "cluster/membership/quorum.h"
 
-#include "cluster/message.h"
+#include "cluster/bus/message.h"
 
 namespace tessera::cluster {
 

@@ -9,8 +9,8 @@
 #include <span>
 #include <vector>
 
+#include "cluster/base/voters.h"
 #include "cluster/core.h"
-#include "cluster/voters.h"
 
 namespace tessera::cluster {
 

@@ -6,7 +6,7 @@
 #include <set>
 #include <utility>
 
-#include "cluster/quorum.h"
+#include "cluster/membership/quorum.h"
 #include "cluster/shape/layout.h"
 
 namespace tessera::cluster::shape {

@@ -1,5 +1,5 @@
 // One node's part in keeping a declared shape. Like the core, it has no clock, socket or file: the server
-// (server/cluster/shape_shell.h) and the simulator drive the same code.
+// (server/cluster/shape/shape_shell.h) and the simulator drive the same code.
 //
 // A node with a shape works in rounds:
 //   1. It requests a report from every member, from the seeds if a node is missing, and from unknown nodes that called.

@@ -8,7 +8,7 @@
 #include <tuple>
 #include <type_traits>
 
-#include "cluster/text.h"
+#include "cluster/base/text.h"
 
 namespace tessera::cluster::shape {
 namespace {

@@ -9,7 +9,7 @@
 #include <string_view>
 #include <vector>
 
-#include "cluster/types.h"
+#include "cluster/base/types.h"
 
 namespace tessera::cluster::shape {
 

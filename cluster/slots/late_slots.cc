@@ -1,6 +1,6 @@
-#include "cluster/late_slots.h"
+#include "cluster/slots/late_slots.h"
 
-#include "cluster/core_impl.h"
+#include "cluster/core/core_impl.h"
 
 namespace tessera::cluster {
 namespace {

@@ -10,8 +10,8 @@
 // Private to cluster/.
 #pragma once
 
+#include "cluster/bus/message.h"
 #include "cluster/core.h"
-#include "cluster/message.h"
 
 namespace tessera::cluster {
 

@@ -15,7 +15,7 @@
 // Two shards that replicate synchronously do not rely on these timeouts. They use slot_transfers.h instead.
 #include <algorithm>
 
-#include "cluster/core_impl.h"
+#include "cluster/core/core_impl.h"
 
 namespace tessera::cluster {
 namespace {

@@ -1,9 +1,9 @@
-#include "cluster/in_sync.h"
+#include "cluster/sync/in_sync.h"
 
 #include <algorithm>
 
-#include "cluster/core_impl.h"
-#include "cluster/text.h"
+#include "cluster/base/text.h"
+#include "cluster/core/core_impl.h"
 
 namespace tessera::cluster {
 namespace {

@@ -25,11 +25,11 @@
 #include <string_view>
 #include <vector>
 
+#include "cluster/bus/in_sync_records.h"
+#include "cluster/copies/restart.h"
 #include "cluster/core.h"
-#include "cluster/in_sync_records.h"
-#include "cluster/in_sync_set.h"
-#include "cluster/restart.h"
-#include "cluster/slot_transfers.h"
+#include "cluster/sync/in_sync_set.h"
+#include "cluster/sync/slot_transfers.h"
 
 namespace tessera::cluster {
 

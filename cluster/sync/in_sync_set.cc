@@ -1,4 +1,4 @@
-#include "cluster/in_sync_set.h"
+#include "cluster/sync/in_sync_set.h"
 
 #include <algorithm>
 #include <climits>

@@ -12,8 +12,8 @@
 #include <map>
 #include <vector>
 
-#include "cluster/in_sync_records.h"
-#include "cluster/types.h"
+#include "cluster/base/types.h"
+#include "cluster/bus/in_sync_records.h"
 
 namespace tessera::cluster {
 

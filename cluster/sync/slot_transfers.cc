@@ -1,8 +1,8 @@
-#include "cluster/slot_transfers.h"
+#include "cluster/sync/slot_transfers.h"
 
 #include <algorithm>
 
-#include "cluster/core_impl.h"
+#include "cluster/core/core_impl.h"
 
 namespace tessera::cluster {
 namespace {

@@ -19,8 +19,8 @@
 #include <set>
 #include <vector>
 
+#include "cluster/bus/in_sync_records.h"
 #include "cluster/core.h"
-#include "cluster/in_sync_records.h"
 
 namespace tessera::cluster {
 

@@ -1,8 +1,8 @@
-#include "cluster/electorate.h"
+#include "cluster/voting/electorate.h"
 
 #include <algorithm>
 
-#include "cluster/core_impl.h"
+#include "cluster/core/core_impl.h"
 
 namespace tessera::cluster {
 namespace {

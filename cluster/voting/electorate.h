@@ -14,9 +14,9 @@
 #include <string>
 #include <string_view>
 
+#include "cluster/base/voters.h"
+#include "cluster/bus/message.h"
 #include "cluster/core.h"
-#include "cluster/message.h"
-#include "cluster/voters.h"
 
 namespace tessera::cluster {
 

@@ -1,8 +1,8 @@
-#include "cluster/exclusive_lease.h"
+#include "cluster/voting/exclusive_lease.h"
 
 #include <algorithm>
 
-#include "cluster/core_impl.h"
+#include "cluster/core/core_impl.h"
 
 namespace tessera::cluster {
 namespace {

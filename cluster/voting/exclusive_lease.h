@@ -10,9 +10,9 @@
 #include <string>
 #include <string_view>
 
+#include "cluster/bus/message.h"
 #include "cluster/core.h"
-#include "cluster/lease_grants.h"
-#include "cluster/message.h"
+#include "cluster/voting/lease_grants.h"
 
 namespace tessera::cluster {
 

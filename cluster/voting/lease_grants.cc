@@ -1,11 +1,11 @@
-#include "cluster/lease_grants.h"
+#include "cluster/voting/lease_grants.h"
 
 #include <algorithm>
 
 #include <fmt/core.h>
 
-#include "cluster/invariant.h"
-#include "cluster/text.h"
+#include "cluster/base/invariant.h"
+#include "cluster/base/text.h"
 
 namespace tessera::cluster {
 

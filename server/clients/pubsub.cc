@@ -2,7 +2,7 @@
 
 #include <fmt/core.h>
 
-#include "cluster/slot.h"
+#include "cluster/base/slot.h"
 #include "protocol/glob.h"
 #include "server/base/reused_buffer.h"
 #include "server/config/config.h"

@@ -8,7 +8,7 @@
 
 #include "server/clients/blocking.h"
 #include "server/clients/clients.h"
-#include "server/cluster/shape_shell.h"
+#include "server/cluster/shape/shape_shell.h"
 #include "server/config/config.h"
 #include "server/durability/durability.h"
 #include "server/execution/blocked_keys.h"

@@ -4,10 +4,10 @@
 
 #include <utility>
 
-#include "cluster/message.h"
-#include "cluster/quorum.h"
+#include "cluster/bus/message.h"
+#include "cluster/membership/quorum.h"
+#include "server/cluster/bus/node_address.h"
 #include "server/cluster/cluster_shell.h"
-#include "server/cluster/node_address.h"
 #include "server/config/config.h"
 #include "server/execution/server_state.h"
 #include "server/replication/replication.h"

@@ -1,5 +1,5 @@
 // A failover group as the rest of the server sees it: its members, its primary, and whether this node may serve. The
-// rules are in the top-level cluster/group.h. Loop thread.
+// rules are in the top-level cluster/group/group.h. Loop thread.
 #pragma once
 
 #include <cstdint>
@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "cluster/core.h"
-#include "server/base/error.h"
+#include "protocol/error.h"
 
 namespace tessera {
 

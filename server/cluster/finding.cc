@@ -6,8 +6,8 @@
 #include <random>
 
 #include "persistence/files/atomic_file.h"
+#include "server/cluster/bus/node_address.h"
 #include "server/cluster/cluster_shell.h"
-#include "server/cluster/node_address.h"
 #include "server/config/config.h"
 #include "server/net/own_addresses.h"
 #include "server/records/log.h"

@@ -1,4 +1,4 @@
-// The shell's side of a hand-over (cluster/hand_over.cc): finds the synchronised replicas, and reports the outcome.
+// The shell's side of a hand-over (cluster/failover/hand_over.cc): finds the synchronised replicas, and reports the outcome.
 #include <utility>
 
 #include "server/cluster/cluster_shell.h"

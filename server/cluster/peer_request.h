@@ -6,7 +6,7 @@
 #include <string>
 #include <string_view>
 
-#include "cluster/types.h"
+#include "cluster/base/types.h"
 #include "server/execution/services.h"
 #include "server/net/peer_client.h"
 

@@ -3,7 +3,7 @@
 
 #include <optional>
 
-#include "cluster/slot.h"
+#include "cluster/base/slot.h"
 #include "protocol/number.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/config/config.h"

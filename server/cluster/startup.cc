@@ -5,10 +5,10 @@
 
 #include "persistence/files/atomic_file.h"
 #include "server/base/random.h"
+#include "server/cluster/bus/node_address.h"
 #include "server/cluster/cluster_shell.h"
-#include "server/cluster/node_address.h"
-#include "server/cluster/nodes_file.h"
-#include "server/cluster/shape_shell.h"
+#include "server/cluster/files/nodes_file.h"
+#include "server/cluster/shape/shape_shell.h"
 #include "server/config/config.h"
 #include "server/records/log.h"
 

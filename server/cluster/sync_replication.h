@@ -1,4 +1,4 @@
-// Connects the core's in-sync set (cluster/in_sync.h) with the replication links and the commit tracker.
+// Connects the core's in-sync set (cluster/sync/in_sync.h) with the replication links and the commit tracker.
 //
 // A replica whose primary replicates synchronously acknowledges at the end of every loop iteration in which it has made
 // progress, and names itself:
@@ -16,7 +16,7 @@
 #include <vector>
 
 #include "cluster/core.h"
-#include "server/cluster/stale_copies.h"
+#include "server/cluster/migration/stale_copies.h"
 #include "server/execution/services.h"
 
 namespace tessera {
@@ -41,7 +41,7 @@ class SyncReplication {
   // Calls `done` from the loop when the in-sync replicas have confirmed something that was sent after this call. That
   // shows that this node had no successor. False after the node timeout, or if this node is replaced.
   void AfterCommit(std::function<void(bool committed)> done) { checks_.push_back({std::move(done)}); }
-  // For CLUSTER SETSLOT NODE: replies when this node has claimed the slot (cluster/slot_transfers.h).
+  // For CLUSTER SETSLOT NODE: replies when this node has claimed the slot (cluster/sync/slot_transfers.h).
   void ReplyWhenClaimed(Session& session, cluster::Slot slot);
   StaleCopies& stale_copies() { return stale_copies_; }
 

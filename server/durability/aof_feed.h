@@ -10,7 +10,7 @@
 #include <string_view>
 
 #include "persistence/aof/aof_log.h"
-#include "server/base/error.h"
+#include "protocol/error.h"
 #include "server/config/config.h"
 #include "server/execution/reply_barrier.h"
 #include "server/net/disk_thread.h"

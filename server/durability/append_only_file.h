@@ -16,7 +16,7 @@
 
 #include "persistence/aof/aof_log.h"
 #include "persistence/files/file_system.h"
-#include "server/base/error.h"
+#include "protocol/error.h"
 #include "server/durability/aof_feed.h"
 #include "server/durability/background_save.h"
 #include "server/durability/position_recorder.h"

@@ -14,7 +14,7 @@
 
 #include "persistence/aof/recovery.h"
 #include "persistence/files/file_system.h"
-#include "server/base/error.h"
+#include "protocol/error.h"
 #include "server/durability/append_only_file.h"
 #include "server/durability/recent_commands.h"
 #include "server/execution/services.h"

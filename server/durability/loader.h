@@ -5,7 +5,7 @@
 #include <string>
 
 #include "persistence/aof/recovery.h"
-#include "server/base/error.h"
+#include "protocol/error.h"
 #include "server/clients/session.h"
 #include "server/durability/key_pace.h"
 #include "server/durability/rdb_applier.h"

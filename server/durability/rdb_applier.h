@@ -7,7 +7,7 @@
 #include <utility>
 #include <vector>
 
-#include "server/base/error.h"
+#include "protocol/error.h"
 #include "server/durability/key_pace.h"
 #include "server/durability/rdb_records.h"
 

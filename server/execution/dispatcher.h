@@ -13,8 +13,8 @@
 #include <string_view>
 #include <vector>
 
+#include "protocol/error.h"
 #include "server/base/clock.h"
-#include "server/base/error.h"
 #include "server/clients/session.h"
 #include "server/execution/execution_unit.h"
 #include "server/execution/gatekeeper.h"

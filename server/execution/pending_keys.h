@@ -11,7 +11,7 @@
 #include <unordered_map>
 #include <vector>
 
-#include "cluster/slot.h"
+#include "cluster/base/slot.h"
 #include "server/execution/stream.h"
 #include "server/store/hash.h"
 

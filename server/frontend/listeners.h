@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "server/base/error.h"
+#include "protocol/error.h"
 #include "server/config/config.h"
 #include "server/net/tcp_acceptor.h"
 

@@ -9,7 +9,7 @@
 #include <string>
 #include <string_view>
 #include <vector>
-#include "server/base/error.h"
+#include "protocol/error.h"
 
 namespace tessera {
 

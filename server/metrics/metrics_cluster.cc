@@ -2,7 +2,7 @@
 #include "server/metrics/metrics_rows.h"
 
 #include "server/cluster/cluster_shell.h"
-#include "server/cluster/shape_shell.h"
+#include "server/cluster/shape/shape_shell.h"
 #include "server/execution/commit_tracker.h"
 
 namespace tessera::metrics {

@@ -4,7 +4,7 @@
 
 #include "server/base/one_line.h"
 #include "server/cluster/cluster_shell.h"
-#include "server/cluster/shape_shell.h"
+#include "server/cluster/shape/shape_shell.h"
 #include "server/config/config.h"
 #include "server/durability/durability.h"
 #include "server/metrics/prometheus.h"

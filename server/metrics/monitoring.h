@@ -5,7 +5,7 @@
 
 #include <string>
 
-#include "server/base/error.h"
+#include "protocol/error.h"
 #include "server/execution/services.h"
 #include "server/metrics/http_server.h"
 #include "server/metrics/status_page.h"

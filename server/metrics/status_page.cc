@@ -9,7 +9,7 @@
 
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/peer_request.h"
-#include "server/cluster/shape_shell.h"
+#include "server/cluster/shape/shape_shell.h"
 #include "server/config/config.h"
 #include "server/metrics/info.h"
 #include "server/net/event_loop.h"

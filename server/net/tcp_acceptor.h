@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "server/base/error.h"
+#include "protocol/error.h"
 
 namespace tessera {
 

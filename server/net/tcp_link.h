@@ -10,7 +10,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/base/error.h"
+#include "protocol/error.h"
 #include "server/net/byte_stream.h"
 
 namespace tessera {

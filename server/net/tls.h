@@ -7,7 +7,7 @@
 #include <functional>
 #include <string>
 
-#include "server/base/error.h"
+#include "protocol/error.h"
 #include "server/config/config.h"
 #include "server/net/tls_context.h"
 #include "server/net/tls_handshakes.h"

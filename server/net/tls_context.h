@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "server/base/error.h"
+#include "protocol/error.h"
 
 struct ssl_ctx_st;  // of OpenSSL
 struct ssl_st;

@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "cluster/slot.h"
+#include "cluster/base/slot.h"
 #include "protocol/request_writer.h"
 
 namespace tessera {

@@ -7,7 +7,7 @@
 #include <string_view>
 #include <vector>
 
-#include "cluster/types.h"
+#include "cluster/base/types.h"
 #include "server/records/hot_keys.h"
 
 namespace tessera {

@@ -16,7 +16,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/base/error.h"
+#include "protocol/error.h"
 #include "server/clients/session.h"
 #include "server/execution/stream.h"
 

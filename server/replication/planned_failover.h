@@ -9,7 +9,7 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
-#include "server/base/error.h"
+#include "protocol/error.h"
 
 namespace tessera {
 

@@ -51,7 +51,7 @@ void Replication::EnsureBacklog() {
 
 void Replication::PrepareFullSynchronisation() {
   // Without a backlog, writes may not have moved the offset. In a cluster, a replica with keys must be ahead of what
-  // this node would restart with (cluster/restart.h).
+  // this node would restart with (cluster/copies/restart.h).
   if (!backlog_ && !is_replica()) SkipOffsets(services_.config.has_bus() && services_.keyspace.size() != 0 ? 1 : 0);
   EnsureBacklog();
   has_past_ = true;

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "cluster/slot.h"
+#include "cluster/base/slot.h"
 #include "protocol/number.h"
 #include "server/acl/users.h"
 #include "server/clients/monitors.h"

@@ -3,7 +3,7 @@
 #include "protocol/glob.h"
 #include "server/config/option_builders.h"
 #include "server/config/options.h"
-#include "server/search/commands.h"
+#include "server/search/commands/commands.h"
 #include "server/types/handlers.h"
 
 namespace tessera::search {

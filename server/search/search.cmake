@@ -14,5 +14,6 @@ target_link_libraries(server_types PUBLIC server_search_engine)
 foreach(source IN LISTS search_sources)
   cmake_path(GET source PARENT_PATH folder)
   cmake_path(GET folder FILENAME group)
+  string(REGEX REPLACE "^(commands|indexes|queries)$" search group ${group})  # fewer units compile faster
   set_source_files_properties(${source} PROPERTIES UNITY_GROUP search_${group})
 endforeach()

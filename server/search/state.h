@@ -3,12 +3,12 @@
 
 #include "server/memory/query_memory.h"
 #include "server/search/aggregation/cursors.h"
-#include "server/search/catalog.h"
 #include "server/search/cluster/definition_sync.h"
 #include "server/search/cluster/definitions.h"
 #include "server/search/cluster/flushes.h"
-#include "server/search/dictionaries.h"
-#include "server/search/query_scheduler.h"
+#include "server/search/indexes/catalog.h"
+#include "server/search/indexes/dictionaries.h"
+#include "server/search/queries/query_scheduler.h"
 #include "server/values/type_descriptor.h"
 
 namespace tessera {

@@ -6,9 +6,9 @@
 
 #include "server/execution/services.h"
 #include "server/replication/field_expiry.h"
-#include "server/search/commands.h"
+#include "server/search/commands/commands.h"
+#include "server/search/indexes/redis_indexes.h"
 #include "server/search/options.h"
-#include "server/search/redis_indexes.h"
 #include "server/search/state.h"
 #include "server/values/types.h"
 

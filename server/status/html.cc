@@ -3,7 +3,7 @@
 
 #include <algorithm>
 
-#include "cluster/types.h"
+#include "cluster/base/types.h"
 #include "server/base/one_line.h"
 #include "server/status/overview.h"
 

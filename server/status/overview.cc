@@ -6,7 +6,7 @@
 #include <set>
 #include <utility>
 
-#include "cluster/types.h"
+#include "cluster/base/types.h"
 #include "server/status/units.h"
 
 namespace tessera::status {

@@ -4,8 +4,8 @@
 
 #include <algorithm>
 
-#include "cluster/text.h"
-#include "cluster/types.h"
+#include "cluster/base/text.h"
+#include "cluster/base/types.h"
 
 namespace tessera::status {
 namespace {

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "cluster/text.h"
+#include "cluster/base/text.h"
 
 namespace tessera::status {
 namespace {

@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <array>
 
-#include "cluster/types.h"
+#include "cluster/base/types.h"
 #include "server/base/one_line.h"
 #include "server/status/overview.h"
 

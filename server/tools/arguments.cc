@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <cstdlib>
 
-#include "cluster/text.h"
+#include "cluster/base/text.h"
 #include "persistence/files/posix_file_system.h"
 #include "server/config/text_file.h"
 

@@ -8,7 +8,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/base/error.h"
+#include "protocol/error.h"
 #include "server/status/replies.h"
 
 namespace tessera::tools {

@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <unordered_set>
 
-#include "cluster/slot.h"
+#include "cluster/base/slot.h"
 #include "server/base/one_line.h"
 #include "server/status/units.h"
 #include "server/tools/backup_directory.h"

@@ -16,7 +16,7 @@
 #include <utility>
 #include <vector>
 
-#include "server/base/error.h"
+#include "protocol/error.h"
 #include "server/tools/progress.h"
 #include "server/tools/rdb_file.h"
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <bit>
 
-#include "cluster/slot.h"
+#include "cluster/base/slot.h"
 #include "server/store/arena.h"
 #include "server/values/type_descriptor.h"
 

@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-#include "cluster/types.h"
+#include "cluster/base/types.h"
 #include "server/tools/key_encoder.h"
 
 namespace tessera::tools {

@@ -21,7 +21,7 @@
 #include <string>
 #include <vector>
 
-#include "cluster/types.h"
+#include "cluster/base/types.h"
 #include "server/status/replies.h"
 
 namespace tessera::tools {

@@ -4,13 +4,13 @@
 
 #include <optional>
 
-#include "cluster/text.h"
+#include "cluster/base/text.h"
 #include "protocol/args.h"
 #include "protocol/split_args.h"
 #include "server/durability/rdb_applier.h"
 #include "server/durability/snapshot_job.h"
-#include "server/search/catalog.h"
-#include "server/search/dictionaries.h"
+#include "server/search/indexes/catalog.h"
+#include "server/search/indexes/dictionaries.h"
 #include "server/types/all.h"
 
 namespace tessera::tools {

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "persistence/rdb/rdb_reader.h"
-#include "server/base/error.h"
+#include "protocol/error.h"
 #include "server/config/config.h"
 #include "server/tools/key_encoder.h"
 

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "persistence/rdb/rdb_reader.h"
-#include "server/base/error.h"
+#include "protocol/error.h"
 #include "server/store/entry.h"
 
 namespace tessera::tools {

@@ -10,7 +10,7 @@
 #include "persistence/files/file_system.h"
 #include "persistence/rdb/null_visitor.h"
 #include "persistence/rdb/rdb_reader.h"
-#include "server/base/error.h"
+#include "protocol/error.h"
 #include "server/tools/file_reader.h"
 
 struct evp_md_ctx_st;  // of OpenSSL

@@ -8,7 +8,7 @@
 #include "server/base/one_line.h"
 #include "server/config/options.h"
 #include "server/parts.h"
-#include "server/search/catalog.h"
+#include "server/search/indexes/catalog.h"
 #include "server/types/all.h"
 
 namespace tessera::tools {

@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <deque>
 
-#include "cluster/slot.h"
+#include "cluster/base/slot.h"
 #include "server/base/clock.h"
 #include "server/config/options.h"
 #include "server/status/units.h"

@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "server/base/error.h"
+#include "protocol/error.h"
 #include "server/tools/coverage.h"
 
 namespace tessera::tools {

@@ -2,7 +2,7 @@
 
 #include <fmt/core.h>
 
-#include "cluster/slot.h"
+#include "cluster/base/slot.h"
 #include "protocol/split_args.h"
 #include "server/status/units.h"
 #include "server/types/time_series/series.h"

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <set>
 
-#include "cluster/slot.h"
+#include "cluster/base/slot.h"
 #include "protocol/request_writer.h"
 #include "protocol/split_args.h"
 #include "server/status/units.h"

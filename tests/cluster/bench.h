@@ -10,8 +10,8 @@
 #include <utility>
 #include <vector>
 
+#include "cluster/bus/message.h"
 #include "cluster/core.h"
-#include "cluster/message.h"
 #include "fmt/core.h"
 
 namespace tessera::cluster {

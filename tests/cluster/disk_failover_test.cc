@@ -1,4 +1,4 @@
-#include "cluster/disk_failover.h"
+#include "cluster/failover/disk_failover.h"
 
 #include "tests/cluster/bench.h"
 

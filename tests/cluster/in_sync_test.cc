@@ -1,9 +1,9 @@
 #include <fmt/core.h>
 #include <gtest/gtest.h>
 
+#include "cluster/bus/in_sync_records.h"
 #include "cluster/core.h"
-#include "cluster/in_sync_records.h"
-#include "cluster/in_sync_set.h"
+#include "cluster/sync/in_sync_set.h"
 
 namespace tessera::cluster {
 namespace {

@@ -1,6 +1,6 @@
 // The golden messages were captured between nodes of redis-server 7.0.15 (announced hostnames, 127.0.0.1, client ports
 // 17801 and up, bus ports 37801 and up).
-#include "cluster/message.h"
+#include "cluster/bus/message.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "cluster/quorum.h"
+#include "cluster/membership/quorum.h"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // What a restarted primary concludes from the other nodes' reports.
-#include "cluster/restart.h"
+#include "cluster/copies/restart.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "cluster/slot.h"
+#include "cluster/base/slot.h"
 
 #include <gtest/gtest.h>
 

@@ -1,9 +1,9 @@
-#include "cluster/voters.h"
+#include "cluster/base/voters.h"
 
 #include <gtest/gtest.h>
 
-#include "cluster/lease_grants.h"
-#include "cluster/quorum.h"
+#include "cluster/membership/quorum.h"
+#include "cluster/voting/lease_grants.h"
 
 namespace tessera::cluster {
 namespace {

@@ -15,8 +15,8 @@
 
 #include <fmt/core.h>
 
+#include "cluster/bus/message.h"
 #include "cluster/core.h"
-#include "cluster/message.h"
 #include "tests/fuzz/fuzz.h"
 
 using namespace tessera::cluster;

@@ -14,8 +14,8 @@
 
 #include <fmt/core.h>
 
-#include "cluster/slot.h"
-#include "server/cluster/nodes_file.h"
+#include "cluster/base/slot.h"
+#include "server/cluster/files/nodes_file.h"
 #include "server/records/log.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/support/command_fixture.h"

@@ -1,7 +1,7 @@
 // Cluster bus messages: whatever is decoded survives being encoded and decoded again.
 #include <cstdlib>
 
-#include "cluster/message.h"
+#include "cluster/bus/message.h"
 #include "tests/fuzz/fuzz.h"
 
 using namespace tessera::cluster;

@@ -4,7 +4,7 @@
 #include <string>
 
 #include "cluster/core.h"
-#include "server/cluster/nodes_file.h"
+#include "server/cluster/files/nodes_file.h"
 #include "tests/fuzz/fuzz.h"
 
 using namespace tessera;

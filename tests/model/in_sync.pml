@@ -1,4 +1,4 @@
-/* The in-sync protocol of one shard (cluster/in_sync_records.h, cluster/in_sync_set.h), for the Spin model checker.
+/* The in-sync protocol of one shard (cluster/bus/in_sync_records.h, cluster/sync/in_sync_set.h), for the Spin model checker.
  *
  * Three nodes hold data, and three voters store their records. There are no clocks and no leases: any replica may stand
  * at any time, and a primary may give up on any replica. A partition or a pause is a step that is not taken.

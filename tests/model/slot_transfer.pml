@@ -1,4 +1,4 @@
-/* The hand-over of one slot between two synchronous shards (cluster/slot_transfers.h), for the Spin model checker.
+/* The hand-over of one slot between two synchronous shards (cluster/sync/slot_transfers.h), for the Spin model checker.
  *
  * It builds on what in_sync.pml shows. Each shard has a first primary (0) and a successor (1). Only the latest primary
  * of a shard commits writes and gets its record recorded. A successor has every committed write and all that was

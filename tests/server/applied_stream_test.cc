@@ -7,7 +7,7 @@
 #include <string_view>
 #include <vector>
 
-#include "cluster/slot.h"
+#include "cluster/base/slot.h"
 #include "protocol/request_writer.h"
 #include "server/durability/missing_database.h"
 #include "tests/support/command_fixture.h"

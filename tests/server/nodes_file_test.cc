@@ -1,4 +1,4 @@
-#include "server/cluster/nodes_file.h"
+#include "server/cluster/files/nodes_file.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "server/cluster/nodes_journal.h"
+#include "server/cluster/files/nodes_journal.h"
 
 #include <fmt/core.h>
 #include <gtest/gtest.h>

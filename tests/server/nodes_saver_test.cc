@@ -1,5 +1,5 @@
 // nodes.conf on a disk that fails at every step in turn, in a process that may end at any moment.
-#include "server/cluster/nodes_saver.h"
+#include "server/cluster/files/nodes_saver.h"
 
 #include <gtest/gtest.h>
 

@@ -3,7 +3,7 @@
 
 #include <gtest/gtest.h>
 
-#include "cluster/slot.h"
+#include "cluster/base/slot.h"
 #include "tests/support/command_fixture.h"
 
 namespace tessera {

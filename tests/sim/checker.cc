@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "cluster/message.h"
+#include "cluster/bus/message.h"
 #include "fmt/core.h"
 #include "tests/sim/history.h"
 #include "tests/sim/world.h"
@@ -163,7 +163,7 @@ void Checker::RoleChanged(int node, Process& p) {
   if (p.forced_role || world_.server(node).founds) return;
   Epoch epoch = core.me().config_epoch;
   world_.Count("elections won");
-  constexpr uint64_t kForcedVersionStep = 1000;  // as in cluster/electorate.cc
+  constexpr uint64_t kForcedVersionStep = 1000;  // as in cluster/voting/electorate.cc
   const uint64_t forced_voters = core.voters().version / kForcedVersionStep;
   const std::string group =
       core.options().in_group() ? fmt::format("{} {}", core.me().shard_id.view(), forced_voters) : "";

@@ -9,7 +9,7 @@ struct Noted {
 };
 
 constexpr Noted kNotes[] = {
-    // votes and elections (cluster/election.cc)
+    // votes and elections (cluster/failover/election.cc)
     {"is in epoch", "votes denied: epoch of the past"},
     {"has not reached a majority", "votes denied: no lease"},
     {"may have voted for their shard", "votes denied: its predecessor may vote"},

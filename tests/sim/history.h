@@ -16,7 +16,7 @@
 #include <vector>
 
 #include "cluster/core.h"
-#include "cluster/quorum.h"
+#include "cluster/membership/quorum.h"
 
 namespace tessera::sim {
 

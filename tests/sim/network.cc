@@ -1,6 +1,6 @@
 #include "tests/sim/network.h"
 
-#include "cluster/message.h"
+#include "cluster/bus/message.h"
 
 namespace tessera::sim {
 

@@ -3,7 +3,7 @@
 
 #include <gtest/gtest.h>
 
-#include "cluster/message.h"
+#include "cluster/bus/message.h"
 
 namespace tessera::sim {
 namespace {

@@ -8,7 +8,7 @@
 #include <random>
 #include <vector>
 
-#include "cluster/types.h"
+#include "cluster/base/types.h"
 
 namespace tessera::sim {
 

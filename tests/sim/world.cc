@@ -7,7 +7,7 @@
 #include <iterator>
 #include <utility>
 
-#include "cluster/message.h"
+#include "cluster/bus/message.h"
 #include "fmt/core.h"
 #include "tests/sim/coverage.h"
 

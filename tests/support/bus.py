@@ -1,4 +1,4 @@
-"""Messages of the cluster bus, made by hand (the grammar stands in cluster/message.cc), and a peer that sends them."""
+"""Messages of the cluster bus, made by hand (the grammar stands in cluster/bus/message.cc), and a peer that sends them."""
 
 import socket
 import struct

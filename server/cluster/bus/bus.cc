@@ -1,11 +1,11 @@
-#include "server/cluster/bus.h"
+#include "server/cluster/bus/bus.h"
 
 #include <fmt/core.h>
 
 #include <algorithm>
 #include <utility>
 
-#include "cluster/message.h"
+#include "cluster/bus/message.h"
 #include "server/base/clock.h"
 #include "server/base/reused_buffer.h"
 #include "server/net/event_loop.h"

@@ -11,8 +11,8 @@
 #include <vector>
 
 #include "cluster/core.h"
-#include "server/base/error.h"
-#include "server/cluster/group_handshake.h"
+#include "protocol/error.h"
+#include "server/cluster/bus/group_handshake.h"
 #include "server/config/config.h"
 #include "server/net/event_loop.h"
 #include "server/net/tcp_acceptor.h"

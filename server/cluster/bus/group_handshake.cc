@@ -1,9 +1,9 @@
-#include "server/cluster/group_handshake.h"
+#include "server/cluster/bus/group_handshake.h"
 
 #include <random>
 #include <utility>
 
-#include "server/cluster/proof.h"
+#include "server/cluster/bus/proof.h"
 
 namespace tessera {
 namespace {

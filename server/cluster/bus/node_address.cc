@@ -1,4 +1,4 @@
-#include "server/cluster/node_address.h"
+#include "server/cluster/bus/node_address.h"
 
 #include <algorithm>
 

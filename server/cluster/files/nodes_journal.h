@@ -22,7 +22,7 @@
 #include <string_view>
 
 #include "persistence/files/file_system.h"
-#include "server/cluster/nodes_file.h"
+#include "server/cluster/files/nodes_file.h"
 
 namespace tessera {
 

@@ -1,10 +1,10 @@
-#include "server/cluster/nodes_saver.h"
+#include "server/cluster/files/nodes_saver.h"
 
 #include <algorithm>
 #include <utility>
 
 #include "persistence/files/atomic_file.h"
-#include "server/cluster/nodes_file.h"
+#include "server/cluster/files/nodes_file.h"
 #include "server/records/log.h"
 
 namespace tessera {

@@ -15,7 +15,7 @@
 #include <string>
 
 #include "persistence/files/file_system.h"
-#include "server/cluster/nodes_journal.h"
+#include "server/cluster/files/nodes_journal.h"
 #include "server/net/disk_thread.h"
 #include "server/net/event_loop.h"
 

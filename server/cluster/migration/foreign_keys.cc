@@ -6,7 +6,7 @@
 #include "server/base/random.h"
 #include "server/clients/clients.h"
 #include "server/cluster/cluster_shell.h"
-#include "server/cluster/slot_imports.h"
+#include "server/cluster/migration/slot_imports.h"
 #include "server/execution/execution_unit.h"
 #include "server/records/log.h"
 #include "server/replication/field_expiry.h"

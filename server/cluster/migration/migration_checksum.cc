@@ -1,4 +1,4 @@
-#include "server/cluster/migration_checksum.h"
+#include "server/cluster/migration/migration_checksum.h"
 
 #include <fmt/core.h>
 

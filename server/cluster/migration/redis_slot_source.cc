@@ -1,4 +1,4 @@
-#include "server/cluster/redis_slot_source.h"
+#include "server/cluster/migration/redis_slot_source.h"
 
 #include <fmt/core.h>
 

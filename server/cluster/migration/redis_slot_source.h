@@ -23,7 +23,7 @@
 #include "cluster/core.h"
 #include "protocol/resp_parser.h"
 #include "server/clients/session.h"
-#include "server/cluster/slot_migration.h"
+#include "server/cluster/migration/slot_migration.h"
 #include "server/execution/services.h"
 #include "server/net/peer_connection.h"
 

@@ -1,20 +1,20 @@
-#include "server/cluster/slot_exports.h"
+#include "server/cluster/migration/slot_exports.h"
 
 #include <fmt/core.h>
 
 #include <algorithm>
 #include <utility>
 
-#include "cluster/slot.h"
+#include "cluster/base/slot.h"
 #include "protocol/args.h"
 #include "protocol/request_writer.h"
 #include "protocol/resp_parser.h"
 #include "server/base/random.h"
 #include "server/clients/clients.h"
 #include "server/cluster/cluster_shell.h"
-#include "server/cluster/migration_checksum.h"
+#include "server/cluster/migration/migration_checksum.h"
+#include "server/cluster/migration/slot_imports.h"
 #include "server/cluster/peer_request.h"
-#include "server/cluster/slot_imports.h"
 #include "server/config/config.h"
 #include "server/durability/snapshot_job.h"
 #include "server/net/event_loop.h"

@@ -9,7 +9,7 @@
 //   when little is unsent, clients' writes to the slots wait
 //   the rest, PAUSED                      ──>
 //                                         <──  REQUEST-FAILOVER
-//   FAILOVER-GRANTED                      ──>   takes the slots (cluster/slot_migration.cc) and hangs up
+//   FAILOVER-GRANTED                      ──>   takes the slots (cluster/slots/slot_migration.cc) and hangs up
 //
 // Both ends send ACK every second, but never in the middle of a command.
 //
@@ -32,7 +32,7 @@
 #include <vector>
 
 #include "cluster/core.h"
-#include "server/cluster/slot_migration.h"
+#include "server/cluster/migration/slot_migration.h"
 #include "server/execution/services.h"
 #include "server/execution/stream.h"
 #include "server/rows/command_table.h"

@@ -1,21 +1,21 @@
-#include "server/cluster/slot_imports.h"
+#include "server/cluster/migration/slot_imports.h"
 
 #include <fmt/core.h>
 
 #include <algorithm>
 #include <utility>
 
-#include "cluster/slot.h"
+#include "cluster/base/slot.h"
 #include "protocol/args.h"
 #include "protocol/request_writer.h"
 #include "server/base/random.h"
 #include "server/clients/blocking.h"
 #include "server/clients/clients.h"
 #include "server/cluster/cluster_shell.h"
-#include "server/cluster/migration_checksum.h"
+#include "server/cluster/migration/migration_checksum.h"
+#include "server/cluster/migration/redis_slot_source.h"
+#include "server/cluster/migration/slot_replicas.h"
 #include "server/cluster/peer_request.h"
-#include "server/cluster/redis_slot_source.h"
-#include "server/cluster/slot_replicas.h"
 #include "server/config/config.h"
 #include "server/execution/execution_unit.h"
 #include "server/records/log.h"

@@ -20,7 +20,7 @@
 #include <vector>
 
 #include "cluster/core.h"
-#include "server/cluster/slot_migration.h"
+#include "server/cluster/migration/slot_migration.h"
 #include "server/execution/services.h"
 #include "server/net/event_loop.h"
 #include "server/rows/command.h"

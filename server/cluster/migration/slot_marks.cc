@@ -1,4 +1,4 @@
-#include "server/cluster/slot_marks.h"
+#include "server/cluster/migration/slot_marks.h"
 
 #include <algorithm>
 #include <array>

@@ -1,4 +1,4 @@
-#include "server/cluster/slot_migration.h"
+#include "server/cluster/migration/slot_migration.h"
 
 #include <fmt/core.h>
 

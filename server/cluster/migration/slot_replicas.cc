@@ -1,4 +1,4 @@
-#include "server/cluster/slot_replicas.h"
+#include "server/cluster/migration/slot_replicas.h"
 
 #include <algorithm>
 #include <vector>

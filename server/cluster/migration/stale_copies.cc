@@ -1,11 +1,11 @@
-#include "server/cluster/stale_copies.h"
+#include "server/cluster/migration/stale_copies.h"
 
 #include <fmt/core.h>
 
 #include <utility>
 #include <vector>
 
-#include "cluster/message.h"
+#include "cluster/bus/message.h"
 #include "protocol/request_writer.h"
 #include "protocol/split_args.h"
 #include "server/cluster/cluster_shell.h"

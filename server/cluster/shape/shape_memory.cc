@@ -1,4 +1,4 @@
-#include "server/cluster/shape_memory.h"
+#include "server/cluster/shape/shape_memory.h"
 
 #include <algorithm>
 

@@ -1,4 +1,4 @@
-#include "server/cluster/shape_shell.h"
+#include "server/cluster/shape/shape_shell.h"
 
 #include <fmt/core.h>
 
@@ -11,9 +11,9 @@
 #include "persistence/files/atomic_file.h"
 #include "server/base/one_line.h"
 #include "server/base/random.h"
+#include "server/cluster/bus/node_address.h"
+#include "server/cluster/bus/proof.h"
 #include "server/cluster/cluster_shell.h"
-#include "server/cluster/node_address.h"
-#include "server/cluster/proof.h"
 #include "server/config/options.h"
 #include "server/config/text_file.h"
 #include "server/durability/durability.h"

@@ -19,8 +19,8 @@
 
 #include "cluster/shape/agent.h"
 #include "persistence/files/file_system.h"
-#include "server/base/error.h"
-#include "server/cluster/shape_memory.h"
+#include "protocol/error.h"
+#include "server/cluster/shape/shape_memory.h"
 #include "server/execution/services.h"
 #include "server/net/event_loop.h"
 #include "server/net/peer_client.h"

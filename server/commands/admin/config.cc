@@ -1,7 +1,7 @@
 // CONFIG: the options themselves, their texts and their rewriting are in server/config/.
 #include "server/base/one_line.h"
 #include "server/cluster/cluster_shell.h"
-#include "server/cluster/shape_shell.h"
+#include "server/cluster/shape/shape_shell.h"
 #include "server/commands/admin/config_info.h"
 #include "server/commands/admin/guard.h"
 #include "server/commands/help.h"

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "cluster/slot.h"
+#include "cluster/base/slot.h"
 #include "server/commands/data.h"
 #include "server/commands/help.h"
 #include "server/commands/specs.h"

@@ -7,7 +7,7 @@
 
 #include "cluster/core.h"
 #include "server/cluster/cluster_shell.h"
-#include "server/cluster/shape_shell.h"
+#include "server/cluster/shape/shape_shell.h"
 #include "server/commands/cluster/cluster.h"
 #include "server/commands/data.h"
 #include "server/commands/help.h"

@@ -1,6 +1,6 @@
 // CLUSTER subcommands that move slots whole, in the words of both makers: Valkey's are said to the source
 // (MIGRATESLOTS, GETSLOTMIGRATIONS, CANCELSLOTMIGRATIONS), Redis's to the target (MIGRATION). SYNCSLOTS is what the
-// nodes say to each other (server/cluster/slot_exports.h).
+// nodes say to each other (server/cluster/migration/slot_exports.h).
 #include <fmt/core.h>
 
 #include <algorithm>

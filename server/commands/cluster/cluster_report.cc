@@ -6,8 +6,8 @@
 #include <string>
 #include <vector>
 
+#include "cluster/base/slot.h"
 #include "cluster/core.h"
-#include "cluster/slot.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/commands/cluster/cluster.h"
 #include "server/execution/context.h"

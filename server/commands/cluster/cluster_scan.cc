@@ -9,8 +9,8 @@
 #include <optional>
 #include <string>
 
+#include "cluster/base/slot.h"
 #include "cluster/core.h"
-#include "cluster/slot.h"
 #include "protocol/glob.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/commands/cluster/cluster.h"

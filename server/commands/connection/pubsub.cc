@@ -3,7 +3,7 @@
 
 #include <fmt/core.h>
 
-#include "cluster/message.h"
+#include "cluster/bus/message.h"
 #include "protocol/glob.h"
 #include "server/clients/monitors.h"
 #include "server/cluster/cluster_shell.h"

@@ -7,7 +7,7 @@
 #include <string_view>
 #include <vector>
 
-#include "cluster/types.h"
+#include "cluster/base/types.h"
 
 namespace tessera {
 

@@ -7,9 +7,9 @@
 #include "server/acl/user.h"
 #include "server/search/aggregation/rows.h"
 #include "server/search/cluster/shards.h"
-#include "server/search/commands.h"
+#include "server/search/commands/commands.h"
 #include "server/search/engine/explain.h"
-#include "server/search/search_request.h"
+#include "server/search/queries/search_request.h"
 #include "server/search/state.h"
 
 namespace tessera::search {

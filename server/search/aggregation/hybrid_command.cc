@@ -9,7 +9,7 @@
 #include "server/search/aggregation/hybrid_request.h"
 #include "server/search/aggregation/rows.h"
 #include "server/search/cluster/shards.h"
-#include "server/search/commands.h"
+#include "server/search/commands/commands.h"
 #include "server/search/state.h"
 
 namespace tessera::search {

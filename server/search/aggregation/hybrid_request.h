@@ -10,7 +10,7 @@
 
 #include "server/search/aggregation/cursors.h"
 #include "server/search/engine/aggregate/steps.h"
-#include "server/search/local_query.h"
+#include "server/search/queries/local_query.h"
 
 namespace tessera::search {
 

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "server/search/documents.h"
 #include "server/search/engine/text.h"
+#include "server/search/indexes/documents.h"
 
 namespace tessera::search {
 namespace {

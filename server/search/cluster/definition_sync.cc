@@ -8,10 +8,10 @@
 #include "server/execution/execution_unit.h"
 #include "server/execution/server_state.h"
 #include "server/search/cluster/shard_protocol.h"
-#include "server/search/commands.h"
-#include "server/search/deletion.h"
-#include "server/search/local_query.h"
-#include "server/search/sliced_task.h"
+#include "server/search/commands/commands.h"
+#include "server/search/indexes/deletion.h"
+#include "server/search/queries/local_query.h"
+#include "server/search/queries/sliced_task.h"
 #include "server/search/state.h"
 
 namespace tessera::search {

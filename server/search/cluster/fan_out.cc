@@ -1,4 +1,4 @@
-#include "server/search/fan_out.h"
+#include "server/search/cluster/fan_out.h"
 
 #include <utility>
 

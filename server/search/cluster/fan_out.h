@@ -3,7 +3,7 @@
 #pragma once
 
 #include "server/search/cluster/definition_sync.h"
-#include "server/search/search_request.h"
+#include "server/search/queries/search_request.h"
 
 namespace tessera::search {
 

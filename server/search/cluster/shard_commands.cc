@@ -3,13 +3,13 @@
 #include <map>
 #include <utility>
 
-#include "cluster/slot.h"
+#include "cluster/base/slot.h"
 #include "protocol/glob.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/execution/execution_unit.h"
 #include "server/search/cluster/shard_protocol.h"
 #include "server/search/cluster/shards.h"
-#include "server/search/commands.h"
+#include "server/search/commands/commands.h"
 #include "server/search/state.h"
 
 namespace tessera::search {

@@ -8,7 +8,7 @@
 #include <string_view>
 #include <type_traits>
 
-#include "cluster/types.h"
+#include "cluster/base/types.h"
 
 namespace tessera::search {
 

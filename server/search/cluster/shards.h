@@ -20,7 +20,7 @@
 #include <vector>
 
 #include "server/search/engine/aggregate/value.h"
-#include "server/search/local_query.h"
+#include "server/search/queries/local_query.h"
 
 namespace tessera::search {
 

@@ -5,7 +5,7 @@
 #include <string_view>
 
 #include "server/rows/command.h"
-#include "server/search/catalog.h"
+#include "server/search/indexes/catalog.h"
 
 namespace tessera::search {
 

@@ -2,10 +2,10 @@
 #include <algorithm>
 
 #include "server/commands/data.h"
-#include "server/search/catalog.h"
-#include "server/search/commands.h"
-#include "server/search/deletion.h"
-#include "server/search/fan_out.h"
+#include "server/search/cluster/fan_out.h"
+#include "server/search/commands/commands.h"
+#include "server/search/indexes/catalog.h"
+#include "server/search/indexes/deletion.h"
 #include "server/types/handlers.h"
 
 namespace tessera::search {

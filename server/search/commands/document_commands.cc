@@ -1,8 +1,8 @@
 // FT.GET, FT.MGET and FT.DEL. Redis has deprecated them, but client libraries still offer them.
 #include "server/execution/commit_tracker.h"
-#include "server/search/commands.h"
-#include "server/search/deletion.h"
-#include "server/search/documents.h"
+#include "server/search/commands/commands.h"
+#include "server/search/indexes/deletion.h"
+#include "server/search/indexes/documents.h"
 #include "server/types/handlers.h"
 
 namespace tessera::search {

@@ -1,10 +1,10 @@
 // The commands that describe indexes.
 #include <algorithm>
 
-#include "server/search/catalog.h"
-#include "server/search/commands.h"
-#include "server/search/fan_out.h"
-#include "server/search/local_query.h"
+#include "server/search/cluster/fan_out.h"
+#include "server/search/commands/commands.h"
+#include "server/search/indexes/catalog.h"
+#include "server/search/queries/local_query.h"
 #include "server/search/state.h"
 
 namespace tessera::search {

@@ -1,10 +1,10 @@
 // FT.SEARCH, and the commands that examine a query.
 #include <algorithm>
 
-#include "server/search/commands.h"
+#include "server/search/cluster/fan_out.h"
+#include "server/search/commands/commands.h"
 #include "server/search/engine/explain.h"
-#include "server/search/fan_out.h"
-#include "server/search/search_request.h"
+#include "server/search/queries/search_request.h"
 
 namespace tessera::search {
 namespace {

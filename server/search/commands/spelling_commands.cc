@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "server/search/cluster/shards.h"
-#include "server/search/commands.h"
+#include "server/search/commands/commands.h"
 #include "server/search/engine/text.h"
 #include "server/search/state.h"
 #include "server/types/handlers.h"

@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "server/search/cluster/shards.h"
-#include "server/search/commands.h"
+#include "server/search/commands/commands.h"
 #include "server/search/engine/tag_scan.h"
 #include "server/search/options.h"
 #include "server/types/handlers.h"

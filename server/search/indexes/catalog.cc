@@ -1,4 +1,4 @@
-#include "server/search/catalog.h"
+#include "server/search/indexes/catalog.h"
 
 #include "server/execution/eviction.h"
 #include "server/execution/server_state.h"
@@ -7,9 +7,9 @@
 #include "server/net/event_loop.h"
 #include "server/records/log.h"
 #include "server/search/aggregation/rows.h"
-#include "server/search/dictionaries.h"
-#include "server/search/indexer.h"
-#include "server/search/json_document.h"
+#include "server/search/indexes/dictionaries.h"
+#include "server/search/indexes/indexer.h"
+#include "server/search/indexes/json_document.h"
 #include "server/search/state.h"
 
 namespace tessera::search {

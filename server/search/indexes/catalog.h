@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "server/search/engine/schema.h"
-#include "server/search/live_index.h"
+#include "server/search/indexes/live_index.h"
 #include "server/store/section.h"
 
 namespace tessera {

@@ -1,4 +1,4 @@
-#include "server/search/deletion.h"
+#include "server/search/indexes/deletion.h"
 
 #include <string>
 #include <utility>
@@ -7,7 +7,7 @@
 #include "server/clients/blocking.h"
 #include "server/execution/dispatcher.h"
 #include "server/net/event_loop.h"
-#include "server/search/sliced_task.h"
+#include "server/search/queries/sliced_task.h"
 #include "server/search/state.h"
 
 namespace tessera::search {

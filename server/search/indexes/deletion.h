@@ -7,7 +7,7 @@
 #include <memory>
 
 #include "server/execution/context.h"
-#include "server/search/live_index.h"
+#include "server/search/indexes/live_index.h"
 
 namespace tessera::search {
 

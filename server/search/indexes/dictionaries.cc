@@ -1,4 +1,4 @@
-#include "server/search/dictionaries.h"
+#include "server/search/indexes/dictionaries.h"
 
 namespace tessera::search {
 

@@ -1,10 +1,10 @@
-#include "server/search/documents.h"
+#include "server/search/indexes/documents.h"
 
 #include <algorithm>
 #include <forward_list>
 
 #include "server/search/engine/index.h"
-#include "server/search/json_document.h"
+#include "server/search/indexes/json_document.h"
 #include "server/store/hash_object.h"
 
 namespace tessera::search {

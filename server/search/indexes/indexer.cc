@@ -1,7 +1,7 @@
-#include "server/search/indexer.h"
+#include "server/search/indexes/indexer.h"
 
 #include "server/base/clock.h"
-#include "server/search/documents.h"
+#include "server/search/indexes/documents.h"
 
 namespace tessera::search {
 

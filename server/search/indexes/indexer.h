@@ -11,7 +11,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/search/live_index.h"
+#include "server/search/indexes/live_index.h"
 #include "server/store/keyspace.h"
 
 namespace tessera::search {

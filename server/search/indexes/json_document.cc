@@ -1,4 +1,4 @@
-#include "server/search/json_document.h"
+#include "server/search/indexes/json_document.h"
 
 #include <forward_list>
 

@@ -4,11 +4,11 @@
 //   index  = s:name u:flags u:count field* rule [u:count s:stop-word*] [u:count synonym*] u:timeout u:count s:alias*
 //   field  = s:name u:has-path [s:path] u:type u:options u:sort-index (u:id d:weight | u:flags s:separator | vector |
 //   u) rule   = s:HASH|JSON u:count s:prefix* 4(u:present [s]) d:score u:language [u:index-all]
-#include "server/search/redis_indexes.h"
+#include "server/search/indexes/redis_indexes.h"
 
 #include "server/records/log.h"
-#include "server/search/catalog.h"
-#include "server/search/dictionaries.h"
+#include "server/search/indexes/catalog.h"
+#include "server/search/indexes/dictionaries.h"
 
 namespace tessera::search {
 namespace {

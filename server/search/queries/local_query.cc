@@ -1,11 +1,11 @@
-#include "server/search/local_query.h"
+#include "server/search/queries/local_query.h"
 
 #include "protocol/glob.h"
 #include "server/acl/request.h"
 #include "server/acl/selector.h"
 #include "server/acl/users.h"
 #include "server/commands/specs.h"
-#include "server/search/catalog.h"
+#include "server/search/indexes/catalog.h"
 #include "server/search/options.h"
 #include "server/types/handlers.h"
 

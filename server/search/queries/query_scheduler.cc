@@ -1,4 +1,4 @@
-#include "server/search/query_scheduler.h"
+#include "server/search/queries/query_scheduler.h"
 
 #include "server/net/event_loop.h"
 #include "server/search/state.h"

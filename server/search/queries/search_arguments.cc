@@ -2,7 +2,7 @@
 #include <algorithm>
 
 #include "server/search/options.h"
-#include "server/search/search_request.h"
+#include "server/search/queries/search_request.h"
 
 namespace tessera::search {
 namespace {

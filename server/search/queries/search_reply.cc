@@ -1,5 +1,5 @@
 // The replies of FT.SEARCH and FT.PROFILE.
-#include "server/search/search_request.h"
+#include "server/search/queries/search_request.h"
 
 namespace tessera::search {
 namespace {

@@ -9,7 +9,7 @@
 
 #include "server/search/engine/document.h"
 #include "server/search/engine/highlight.h"
-#include "server/search/local_query.h"
+#include "server/search/queries/local_query.h"
 
 namespace tessera::search {
 

@@ -5,8 +5,8 @@
 #include <cmath>
 #include <unordered_set>
 
-#include "server/search/documents.h"
-#include "server/search/search_request.h"
+#include "server/search/indexes/documents.h"
+#include "server/search/queries/search_request.h"
 
 namespace tessera::search {
 namespace {

@@ -1,4 +1,4 @@
-#include "server/search/sliced_task.h"
+#include "server/search/queries/sliced_task.h"
 
 #include <utility>
 

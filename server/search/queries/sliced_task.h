@@ -8,7 +8,7 @@
 #include "server/base/byte_budget.h"
 #include "server/execution/context.h"
 #include "server/search/engine/pause.h"
-#include "server/search/live_index.h"
+#include "server/search/indexes/live_index.h"
 
 namespace tessera::search {
 

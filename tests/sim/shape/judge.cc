@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <cstdlib>
 
-#include "cluster/quorum.h"
+#include "cluster/membership/quorum.h"
 
 namespace tessera::sim {
 namespace {

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <cstdlib>
 
-#include "cluster/quorum.h"
+#include "cluster/membership/quorum.h"
 #include "tests/sim/shape/fleet.h"
 #include "tests/sim/shape/judge.h"
 
