@@ -22,6 +22,7 @@
 #include "server/execution/reply_barrier.h"
 #include "server/execution/server_state.h"
 #include "server/execution/services.h"
+#include "server/execution/slice_scheduler.h"
 #include "server/execution/stream.h"
 #include "server/execution/tracking.h"
 #include "server/execution/user_file.h"
@@ -110,6 +111,7 @@ struct Parts : private ServerState {
   Lifecycle lifecycle;
   Durability durability;
   Replication replication;
+  SliceScheduler scheduler;
   Migrator migrator;
   Eviction eviction;
   ClientLimits client_limits;

@@ -8,8 +8,7 @@ namespace tessera {
 namespace {
 
 // A slice is short, for clients wait for its end. Many clients make it longer: loading keeps most of the time.
-constexpr int64_t kKeysSliceUsMin = 200, kKeysSliceUsMax = 5000;
-constexpr int64_t kSliceOverOthers = 4;
+constexpr SliceBudget kLoadBudget = {.min_us = 200, .max_us = 5000, .own_share = 4, .others_share = 1};
 constexpr uint32_t kRecordsPerClockReading = 16;
 
 }  // namespace
@@ -25,7 +24,7 @@ void LoadPace::Begin(uint64_t offset) {
   begin_ = offset;
   // By the thread's clock: time in which other processes had the processor is no sign of many clients.
   const int64_t others_us = ThreadUs() - ended_thread_us_;
-  until_us_ = MonotonicUs() + std::clamp(kSliceOverOthers * others_us, kKeysSliceUsMin, kKeysSliceUsMax);
+  slice_ = Slice(MonotonicUs(), kLoadBudget.LengthUs(others_us));
   asked_ = 0;
 }
 
@@ -41,7 +40,7 @@ bool LoadPace::IsUsedUp(uint64_t offset) {
   // Of another file there is less.
   if (offset - std::min(begin_, offset) >= static_cast<uint64_t>(config_.loading_process_events_interval_bytes))
     return true;
-  return ++asked_ % kRecordsPerClockReading == 0 && MonotonicUs() >= until_us_;
+  return ++asked_ % kRecordsPerClockReading == 0 && slice_.IsOver();
 }
 
 }  // namespace tessera

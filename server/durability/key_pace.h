@@ -4,6 +4,7 @@
 
 #include <cstdint>
 
+#include "server/base/slice.h"
 #include "server/config/config.h"
 
 namespace tessera {
@@ -40,7 +41,8 @@ class LoadPace {
   const config::Config& config_;
   KeyPace keys_;
   uint64_t begin_ = 0;
-  int64_t until_us_ = 0, resting_us_ = 0;
+  Slice slice_{0, 0};
+  int64_t resting_us_ = 0;
   int64_t ended_thread_us_ = 0;  // of the slice before
   uint32_t asked_ = 0;
 };

@@ -5,7 +5,7 @@
 #include <thread>
 #include <utility>
 
-#include "server/base/clock.h"
+#include "server/base/slice.h"
 #include "server/values/module_walk.h"
 
 namespace tessera {
@@ -15,7 +15,7 @@ constexpr size_t kChunkBytes = 64 << 10;
 constexpr size_t kUnconsumedMax = 8 << 20;
 // A slice takes a quarter of the time that others took before it. Under load the snapshot so ends before what clients
 // write meanwhile outgrows the buffer of a replica.
-constexpr int64_t kSliceUsMin = 10, kSliceUsMax = 1000;
+constexpr SliceBudget kSnapshotBudget = {.min_us = 10, .max_us = kSliceUs, .own_share = 1, .others_share = 4};
 constexpr size_t kEntriesPerStep = 16;
 constexpr size_t kPartsPerStep = 512;
 // Larger values are told in slices of about this size.
@@ -176,7 +176,7 @@ bool SnapshotJob::Step() {
   if (complete_) return false;
   const int64_t now_us = MonotonicUs();
   const int64_t others_us = interrupted_us_ == 0 ? 0 : now_us - std::exchange(interrupted_us_, 0);
-  const int64_t until = now_us + std::clamp(others_us / 4, kSliceUsMin, kSliceUsMax);
+  const Slice slice(now_us, kSnapshotBudget.LengthUs(others_us));
   while (unconsumed_ < kUnconsumedMax) {
     if (pace_.on() && pace_.WaitUs(MonotonicUs()) > 0) {
       if (!buffer_.empty()) HandOver();
@@ -189,7 +189,7 @@ bool SnapshotJob::Step() {
       Finish();
       return false;
     }
-    if (const int64_t then_us = MonotonicUs(); then_us >= until) {
+    if (const int64_t then_us = MonotonicUs(); slice.IsOverAt(then_us)) {
       interrupted_us_ = then_us;
       return true;
     }

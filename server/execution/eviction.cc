@@ -4,7 +4,7 @@
 #include <cmath>
 #include <utility>
 
-#include "server/base/clock.h"
+#include "server/base/slice.h"
 #include "server/clients/clients.h"
 #include "server/config/config.h"
 #include "server/execution/commit_tracker.h"
@@ -179,7 +179,7 @@ void Eviction::OptionsChanged() {
 Eviction::Result Eviction::Run(size_t excess, size_t goal, int64_t start_us) {
   // Above the ceiling, the alternative to a longer pause is to refuse writes.
   constexpr int64_t kAboveCeilingUs = 20'000;
-  const int64_t limit_us = std::max(TimeLimitUs(), ceiling_ != 0 && Used() > ceiling_ ? kAboveCeilingUs : 0);
+  const Slice slice(start_us, std::max(TimeLimitUs(), ceiling_ != 0 && Used() > ceiling_ ? kAboveCeilingUs : 0));
   const size_t data_before = Data();
   Result result = Result::kRunning;
   for (int keys = 1;; ++keys) {
@@ -193,7 +193,7 @@ Eviction::Result Eviction::Run(size_t excess, size_t goal, int64_t start_us) {
       break;
     }
     if (freed >= goal) break;
-    if (keys % kKeysPerClockReading == 0 && MonotonicUs() - start_us > limit_us) break;
+    if (keys % kKeysPerClockReading == 0 && slice.IsOver()) break;
   }
   running_ = result == Result::kRunning;
   data_after_ = Data();

@@ -45,6 +45,7 @@ class QueryMemory;
 class Replication;
 class ReplyBarrier;
 class Scripts;
+class SliceScheduler;
 class SlowLog;
 struct KeyUsage;
 class ServerState;
@@ -68,6 +69,7 @@ struct Services {
   Clients& clients;                 // who is connected; pause
   Blocking& blocking;               // commands that finish later
   BlockedKeys& blocked_keys;        // and of those the ones that wait for keys
+  SliceScheduler& scheduler;        // long commands
   ReplyBarrier& barrier;            // replies that wait for the disk, the lease or replicas
   CommitTracker& commits;           // synchronous replication
   Watches& watches;                 // WATCH

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "server/base/clock.h"
+#include "server/base/slice.h"
 #include "server/memory/container_memory.h"
 #include "server/memory/lazy_free.h"
 #include "server/memory/memory_meter.h"
@@ -120,9 +120,11 @@ void Compaction::StartPass(const MemoryState& state, int64_t now_us) {
   due_us_ = std::clamp(due_us_, begin_us - kSavedTimeMaxUs, begin_us + kSavedTimeMaxUs);
   const bool critical = pressure_ == MemoryPressure::kCritical;
   if (due_us_ > begin_us && !critical) return false;
-  const int64_t length_us = std::min(std::max(kSliceUsMin, requests_us * percent_ / (100 - percent_)),
-                                     critical ? kCriticalSliceUs : config_.active_defrag_cycle_us);
-  const int64_t end_us = RunPass(begin_us, length_us);
+  const SliceBudget budget = {.min_us = kSliceUsMin,
+                              .max_us = critical ? kCriticalSliceUs : config_.active_defrag_cycle_us,
+                              .own_share = percent_,
+                              .others_share = 100 - percent_};
+  const int64_t end_us = RunPass(begin_us, budget.LengthUs(requests_us));
   due_us_ += std::max<int64_t>(end_us - begin_us, 1) * 100 / percent_;
   awake_since_us_ = pass_ != nullptr ? end_us : 0;
   return true;
@@ -141,12 +143,13 @@ bool Compaction::Relieve() {
 
 int64_t Compaction::RunPass(int64_t begin_us, int64_t length_us) {
   const store::CompactionPass::Counts before = pass_->counts();
+  const Slice slice(begin_us, length_us);
   bool more = true;
   int64_t end_us = 0;
   do {
     more = pass_->Step(kStepBudget);
     end_us = MonotonicUs();
-  } while (more && end_us - begin_us < length_us);
+  } while (more && !slice.IsOverAt(end_us));
   const store::CompactionPass::Counts after = pass_->counts();
   stats_.defrag_hits += after.blocks_moved - before.blocks_moved;
   stats_.defrag_misses += after.blocks_left - before.blocks_left;

@@ -128,8 +128,8 @@ class EventLoop : public Reactor {
   void BeforeSleeping(std::function<void()> wait) { before_sleeping_ = std::move(wait); }
   // In order of registration.
   void AtEndOfTurn(std::function<void()> hook) { end_of_turn_.push_back(std::move(hook)); }
-  // Called once a turn before its end for a short slice of background work; while any returns
-  // true the loop does not sleep.
+  // `slice` is called near the end of each loop iteration, and works for one slice (base/slice.h). The loop does not
+  // sleep while any of them returns true.
   void AddBackgroundWork(std::function<bool()> slice) { background_.push_back(std::move(slice)); }
 
   // The current turn's clock reading.

@@ -8,7 +8,6 @@
 #include "server/search/cluster/flushes.h"
 #include "server/search/indexes/catalog.h"
 #include "server/search/indexes/dictionaries.h"
-#include "server/search/queries/query_scheduler.h"
 #include "server/values/type_descriptor.h"
 
 namespace tessera {
@@ -22,7 +21,6 @@ EventLoop& LoopOf(const Services& services);
 struct State : TypeState {
   explicit State(Services& services)
       : catalog(services),
-        queries(services),
         cursors(LoopOf(services), services.queries),
         dictionaries(services.keyspace),
         definitions(services),
@@ -30,7 +28,6 @@ struct State : TypeState {
         flushes(services) {}
 
   Catalog catalog;
-  QueryScheduler queries;
   Cursors cursors;
   Dictionaries dictionaries;
   Definitions definitions;

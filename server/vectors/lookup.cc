@@ -28,7 +28,7 @@ Lookup::Lookup(const Index& index, std::string_view query, Search search, const 
     search_.accepts = [this, accepts = options.accepts](Slot slot) { return accepts(labels_[slot]); };
 }
 
-bool Lookup::Step(const std::function<bool()>& pause) {
+bool Lookup::Step(const Pause& pause) {
   if (graph_.size() == 0 || search_.k == 0) return true;
   search_.expired = std::cref(pause);
   for (;;) {
@@ -51,7 +51,7 @@ bool Lookup::Step(const std::function<bool()>& pause) {
   }
 }
 
-bool Lookup::Rank(const std::function<bool()>& pause) {
+bool Lookup::Rank(const Pause& pause) {
   const auto farther = [](const Match& a, const Match& b) { return b < a; };
   for (size_t done = 1; !found_.empty() || (!measured_.empty() && matches_.size() < search_.k); ++done) {
     if (!found_.empty()) {

@@ -1,12 +1,12 @@
 // A query on an Index that can be paused. It works on an O(1) copy, so the index may change between its steps.
 #pragma once
 
-#include <functional>
 #include <optional>
 #include <string_view>
 #include <unordered_set>
 #include <vector>
 
+#include "server/base/slice.h"
 #include "server/vectors/index.h"
 #include "server/vectors/walk.h"
 
@@ -26,7 +26,7 @@ class Lookup {
   Lookup(const Lookup&) = delete;
 
   // Works until `pause` returns true. Returns true when matches() is complete.
-  bool Step(const std::function<bool()>& pause);
+  bool Step(const Pause& pause);
   // Ends the search early. The remaining steps rank the vectors that it has found.
   void Stop() { stopped_ = true; }
   const Matches& matches() const { return matches_; }
@@ -35,7 +35,7 @@ class Lookup {
 
  private:
   Lookup(const Index& index, std::string_view query, Search search, const QueryOptions& options);
-  bool Rank(const std::function<bool()>& pause);
+  bool Rank(const Pause& pause);
 
   const Graph graph_;
   const Labels labels_;

@@ -3,6 +3,7 @@
 #include <optional>
 #include <utility>
 
+#include "server/base/slice.h"
 #include "server/clients/blocking.h"
 #include "server/commands/data.h"
 #include "server/commands/specs.h"
@@ -161,14 +162,12 @@ std::optional<FlushReply> ReadFlushType(CommandContext& ctx) {
 }
 
 void ReplyToFlush(CommandContext& ctx, FlushReply when) {
-  constexpr int64_t kAtOnceUs = 1000;
   const bool may_wait = when == FlushReply::kWhenFreed && ctx.session.kind == SessionKind::kNormal &&
                         ctx.session.link != nullptr && ctx.session.reply_mode == ReplyMode::kOn &&
                         !ctx.services.unit.nested();
   if (!may_wait) return ctx.reply.Ok();
   bool more = true;
-  for (const int64_t start_us = MonotonicUs(); more && MonotonicUs() - start_us < kAtOnceUs;)
-    more = ctx.keyspace.FreeStep();
+  for (const Slice slice; more && !slice.IsOver();) more = ctx.keyspace.FreeStep();
   if (!more && ctx.services.lazy_free.pending() == 0) return ctx.reply.Ok();
   ctx.services.blocking.Block(ctx.session, BlockKind::kFreeing, 0,
                               [](Session& session, WakeReason) { session.reply.Ok(); });

@@ -52,8 +52,8 @@ class HybridSearch final : public SlicedTask {
     self->text_query_.emplace(ctx, *self->index_, request.text);
     self->vector_query_.emplace(ctx, *self->index_, request.vector);
     // The reply has a place for warnings in both protocols, so partial results do not go unnoticed.
-    RunInSlices(ctx, self->index_, {.timeout_ms = request.text.timeout_ms, .partial = true},
-                request.text.query.options.budget, self);
+    RunOnIndex(ctx, self->index_, {.timeout_ms = request.text.timeout_ms, .partial = true},
+               request.text.query.options.budget, self);
   }
 
   bool Step(const Pause& pause) override {

@@ -10,8 +10,8 @@
 #include "server/search/cluster/shard_protocol.h"
 #include "server/search/commands/commands.h"
 #include "server/search/indexes/deletion.h"
+#include "server/search/queries/index_task.h"
 #include "server/search/queries/local_query.h"
-#include "server/search/queries/sliced_task.h"
 #include "server/search/state.h"
 
 namespace tessera::search {

@@ -8,7 +8,7 @@
 #include "server/cluster/cluster_shell.h"
 #include "server/execution/server_state.h"
 #include "server/search/cluster/shard_protocol.h"
-#include "server/search/queries/sliced_task.h"
+#include "server/search/queries/index_task.h"
 #include "server/search/state.h"
 
 namespace tessera::search {

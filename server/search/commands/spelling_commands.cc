@@ -99,8 +99,8 @@ class NearWords final : public SlicedTask {
 // A timeout always fails: a part of the words would make correct terms look misspelled.
 void FindNearWords(CommandContext& ctx, const std::shared_ptr<LiveIndex>& live,
                    const std::shared_ptr<const SpellingRequest>& request, NearWords::Done done) {
-  RunInSlices(ctx, live, {.timeout_ms = request->query.timeout_ms}, request->budget(),
-              std::make_shared<NearWords>(live->index, request, std::move(done)));
+  RunOnIndex(ctx, live, {.timeout_ms = request->query.timeout_ms}, request->budget(),
+             std::make_shared<NearWords>(live->index, request, std::move(done)));
 }
 
 using Corrections = std::vector<std::pair<std::string, double>>;

@@ -68,8 +68,8 @@ void TagValuesShard(CommandContext& ctx, const ShardCall& call) {
     };
   const auto budget = std::make_shared<RequestBudget>(ctx);
   // The reply has no place for a warning, so a timeout always fails.
-  RunInSlices(ctx, call.index, {.timeout_ms = SettingsOf(ctx.config).timeout_ms}, budget,
-              std::make_shared<TagValuesTask>(*field, call, std::move(accepts), *budget));
+  RunOnIndex(ctx, call.index, {.timeout_ms = SettingsOf(ctx.config).timeout_ms}, budget,
+             std::make_shared<TagValuesTask>(*field, call, std::move(accepts), *budget));
 }
 
 std::span<const CommandRow> TagValuesCommands() {

@@ -11,8 +11,8 @@
 #include <utility>
 #include <vector>
 
+#include "server/base/slice.h"
 #include "server/search/engine/hit.h"
-#include "server/search/engine/pause.h"
 #include "server/search/engine/sorted_blocks.h"
 
 namespace tessera::search {

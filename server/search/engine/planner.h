@@ -5,8 +5,8 @@
 #include <optional>
 #include <vector>
 
+#include "server/base/slice.h"
 #include "server/search/engine/expansion.h"
-#include "server/search/engine/pause.h"
 #include "server/search/engine/plan.h"
 
 namespace tessera::vectors {

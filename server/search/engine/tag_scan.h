@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "server/base/byte_budget.h"
+#include "server/base/slice.h"
 #include "server/search/engine/index.h"
-#include "server/search/engine/pause.h"
 
 namespace tessera::search {
 

@@ -7,7 +7,7 @@
 #include "server/clients/blocking.h"
 #include "server/execution/dispatcher.h"
 #include "server/net/event_loop.h"
-#include "server/search/queries/sliced_task.h"
+#include "server/search/queries/index_task.h"
 #include "server/search/state.h"
 
 namespace tessera::search {
@@ -23,7 +23,7 @@ struct RepeatedCall : std::enable_shared_from_this<RepeatedCall> {
         required(std::move(index)) {}
 
   void Schedule() {
-    StateOf(services).queries.Add([weak = weak_from_this()] {
+    services.scheduler.Add([weak = weak_from_this()] {
       if (const std::shared_ptr<RepeatedCall> call = weak.lock()) call->Run();
       return false;
     });

@@ -1,6 +1,8 @@
 #include "server/search/indexes/indexer.h"
 
-#include "server/base/clock.h"
+#include <optional>
+
+#include "server/base/slice.h"
 #include "server/search/indexes/documents.h"
 
 namespace tessera::search {
@@ -88,9 +90,9 @@ bool Indexer::CatchUp() {
   for (const NotedKey& note : std::exchange(noted_, {})) UpdateEverywhere(note.key, note.value_changed);
 
   // The clock is read only if there is something to do.
-  auto time_is_up = [end_us = int64_t{0}]() mutable {
-    if (end_us == 0) end_us = MonotonicUs() + kSliceUs;
-    return MonotonicUs() >= end_us;
+  auto time_is_up = [slice = std::optional<Slice>()]() mutable {
+    if (!slice) slice = Slice();
+    return slice->IsOver();
   };
   while (!dropped_keys_.empty()) {
     UpdateEverywhere(dropped_keys_.front(), false);
@@ -122,10 +124,10 @@ void Indexer::StartBackfill(LiveIndex& live) {
 
 bool Indexer::Backfill(LiveIndex& live) {
   constexpr size_t kKeysAtOnce = 4;
-  const int64_t end_us = MonotonicUs() + kSliceUs;
+  const Slice slice;
   // Slot by slot, because SCAN leaves out the hidden slots of an import.
   const uint32_t slots = keyspace_.cluster() ? store::kSlotCount : 1;
-  while (live.slot < slots && MonotonicUs() < end_us) {
+  while (live.slot < slots && !slice.IsOver()) {
     live.cursor = keyspace_.db(0).ScanSlot(static_cast<uint16_t>(live.slot), live.cursor, kKeysAtOnce,
                                            [&](store::EntryRef entry) {
                                              ++live.scanned;

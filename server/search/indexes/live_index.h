@@ -11,9 +11,6 @@
 
 namespace tessera::search {
 
-// How long search works at a time before other clients are served.
-inline constexpr int64_t kSliceUs = 1000;
-
 // Shared, because queries and cursors may outlast FT.DROPINDEX.
 struct LiveIndex {
   explicit LiveIndex(Schema definition) : index(std::move(definition)) {}

@@ -207,8 +207,8 @@ void RunQuery(CommandContext& ctx, const std::shared_ptr<LiveIndex>& index, Quer
               std::shared_ptr<HitConsumer> consumer) {
   const TimeLimit limit = {request.timeout_ms, request.partial};
   const std::shared_ptr<ByteBudget> budget = request.query.options.budget;
-  RunInSlices(ctx, index, limit, budget,
-              std::make_shared<QueryTask>(ctx, *index, std::move(request), std::move(consumer)));
+  RunOnIndex(ctx, index, limit, budget,
+             std::make_shared<QueryTask>(ctx, *index, std::move(request), std::move(consumer)));
 }
 
 }  // namespace tessera::search

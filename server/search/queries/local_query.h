@@ -10,7 +10,7 @@
 #include "protocol/args.h"
 #include "server/execution/context.h"
 #include "server/search/engine/query_run.h"
-#include "server/search/queries/sliced_task.h"
+#include "server/search/queries/index_task.h"
 
 namespace tessera::search {
 
