@@ -2,9 +2,10 @@
 # no other. Where libraries are shared (preset asan) the linker refuses what reaches up.
 set(below tessera_cluster tessera_persistence tessera_protocol fmt::fmt)
 foreach(room IN ITEMS base vectors store config rows values acl records net clients memory execution durability replication scripting cluster process
-                      status metrics commands types frontend)
+                      status metrics commands types search frontend)
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${room}/*.cc)
   list(FILTER sources EXCLUDE REGEX "/scripting/lua[a-z0-9]*/")  # engines.cmake compiles these
+  list(FILTER sources EXCLUDE REGEX "/server/search/engine/")  # search.cmake compiles these
   add_library(server_${room} ${sources})
   target_link_libraries(server_${room} PUBLIC ${below})
   list(PREPEND below server_${room})
@@ -37,7 +38,7 @@ include(scripting/engines.cmake)
 target_compile_definitions(server_base PUBLIC TESSERA_VERSION="${PROJECT_VERSION}")
 
 # All rooms, and what builds the parts of a server from them.
-add_library(server_parts node.cc node_options.cc parts.cc)
+add_library(server_parts all_types.cc node.cc node_options.cc parts.cc)
 target_link_libraries(server_parts PUBLIC ${below})
 
 # A restore tries the definitions of a backup on a server of its own.
@@ -52,7 +53,7 @@ set(standard_headers <fmt/format.h> <algorithm> <charconv> <chrono> <cmath> <deq
 set(lower_libraries server_base server_store server_config server_rows server_values server_acl server_records server_net server_clients
                     server_memory server_execution server_durability server_replication scripting_lua51 scripting_luajit
                     server_scripting server_cluster server_process server_status server_metrics server_search_engine)
-set(upper_libraries server_commands server_types server_frontend server_tools server_parts)
+set(upper_libraries server_commands server_types server_search server_frontend server_tools server_parts)
 function(share_precompiled_headers libraries)
   list(POP_FRONT libraries owner)
   target_precompile_headers(${owner} PRIVATE ${ARGN})

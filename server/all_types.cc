@@ -1,4 +1,4 @@
-#include "server/types/all.h"
+#include "server/all_types.h"
 
 #include <algorithm>
 #include <vector>

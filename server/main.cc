@@ -23,6 +23,7 @@
 #include "persistence/aof/recovery.h"
 #include "persistence/files/posix_file_system.h"
 #include "server/acl/users.h"
+#include "server/all_types.h"
 #include "server/config/config_file.h"
 #include "server/config/environment.h"
 #include "server/config/option.h"
@@ -41,7 +42,6 @@
 #include "server/process/systemd.h"
 #include "server/records/log.h"
 #include "server/tools/tools.h"
-#include "server/types/all.h"
 
 namespace {
 
@@ -194,7 +194,7 @@ int main(int argc, char** argv) {
       tessera::UsableMemory(tessera::ReadContainerMemory(), tessera::SystemMemory());
   const tessera::CommandTable commands = tessera::AllCommands();
   tessera::acl::Users users(commands);  // which only tell whether the rules are good
-  std::vector<std::string> warnings;  // the log is not open yet
+  std::vector<std::string> warnings;    // the log is not open yet
   const tessera::config::LoadHooks hooks{
       .is_command = [&](std::string_view name) { return commands.FindTop(name) != nullptr; },
       .is_built_in_module = tessera::IsBuiltInModule,

@@ -1,9 +1,9 @@
 #include "server/parts.h"
 
+#include "server/all_types.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/config/config.h"
 #include "server/config/options.h"
-#include "server/types/all.h"
 
 namespace tessera {
 

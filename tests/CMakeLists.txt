@@ -37,7 +37,7 @@ tessera_test(processor)
 target_compile_options(processor_tests PRIVATE -ffp-contract=off)  # as for server_vectors
 tessera_test(vectors LIBS server_vectors)
 tessera_test(search LIBS server_search_engine)
-tessera_test(types LIBS server_types)
+tessera_test(types LIBS server_search)
 add_subdirectory(docs)
 
 # The processor-specific code, cross-compiled and emulated. tests/long does the same with the whole server.

@@ -8,7 +8,7 @@
 
 namespace tessera {
 
-// types/all.h adds the commands of the other data types.
+// server/all_types.h adds the commands of the other data types.
 CommandTable CoreCommands();
 
 std::span<const CommandRow> ArrayCommands();

@@ -96,7 +96,7 @@ struct Option {
   }
 };
 
-// All rows but those of data types (types/all.h), in the order CONFIG GET and REWRITE use.
+// All rows but those of data types (server/all_types.h), in the order CONFIG GET and REWRITE use.
 std::span<const Option> AllOptions();
 
 // By name or alias in any case; null if there is none.

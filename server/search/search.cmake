@@ -1,4 +1,4 @@
-# The engine is a pure library. The rest of search reads JSON values and is listed with the types, so it joins their library.
+# The engine is a pure library. The rest of search stands above the types, because it reads JSON values.
 find_library(STEMMER_LIBRARY stemmer REQUIRED)
 find_library(UTF8PROC_LIBRARY utf8proc REQUIRED)
 file(GLOB_RECURSE engine_sources CONFIGURE_DEPENDS search/engine/*.cc)
@@ -7,10 +7,9 @@ target_link_libraries(server_search_engine PUBLIC server_vectors tessera_protoco
                       PRIVATE ${STEMMER_LIBRARY} ${UTF8PROC_LIBRARY})
 set_target_properties(server_search_engine PROPERTIES UNITY_BUILD_BATCH_SIZE 0)
 
-file(GLOB_RECURSE search_sources CONFIGURE_DEPENDS search/*.cc)
-list(REMOVE_ITEM search_sources ${engine_sources})
-target_sources(server_types PRIVATE ${search_sources})
-target_link_libraries(server_types PUBLIC server_search_engine)
+target_link_libraries(server_search PUBLIC server_search_engine)
+set_target_properties(server_search PROPERTIES UNITY_BUILD_MODE GROUP)
+get_target_property(search_sources server_search SOURCES)
 foreach(source IN LISTS search_sources)
   cmake_path(GET source PARENT_PATH folder)
   cmake_path(GET folder FILENAME group)

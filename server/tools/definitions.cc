@@ -7,11 +7,11 @@
 #include "cluster/base/text.h"
 #include "protocol/args.h"
 #include "protocol/split_args.h"
+#include "server/all_types.h"
 #include "server/durability/rdb_applier.h"
 #include "server/durability/snapshot_job.h"
 #include "server/search/indexes/catalog.h"
 #include "server/search/indexes/dictionaries.h"
-#include "server/types/all.h"
 
 namespace tessera::tools {
 namespace {

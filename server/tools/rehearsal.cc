@@ -4,12 +4,12 @@
 #include <sys/uio.h>
 
 #include "persistence/files/posix_file_system.h"
+#include "server/all_types.h"
 #include "server/base/clock.h"
 #include "server/base/one_line.h"
 #include "server/config/options.h"
 #include "server/parts.h"
 #include "server/search/indexes/catalog.h"
-#include "server/types/all.h"
 
 namespace tessera::tools {
 

@@ -7,6 +7,7 @@
 #include <deque>
 
 #include "cluster/base/slot.h"
+#include "server/all_types.h"
 #include "server/base/clock.h"
 #include "server/config/options.h"
 #include "server/status/units.h"
@@ -16,7 +17,6 @@
 #include "server/tools/rehearsal.h"
 #include "server/tools/split_rules.h"
 #include "server/tools/target_checks.h"
-#include "server/types/all.h"
 #include "server/values/value_builder.h"
 
 namespace tessera::tools {

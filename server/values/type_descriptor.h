@@ -1,5 +1,5 @@
 // What the server needs to know about a data type that Redis has as a module: Bloom filters, for example.
-// Each such type is a folder of server/types/ and a line in server/types/all.cc. No other code names it.
+// Each such type is a folder of server/types/ and a line in server/all_types.cc. No other code names it.
 #pragma once
 
 #include <functional>

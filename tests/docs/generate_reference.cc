@@ -12,11 +12,11 @@
 #include <utility>
 #include <vector>
 
+#include "server/all_types.h"
 #include "server/commands/describe.h"
 #include "server/config/option_help.h"
 #include "server/metrics/metrics.h"
 #include "server/rows/categories.h"
-#include "server/types/all.h"
 
 namespace tessera {
 namespace {

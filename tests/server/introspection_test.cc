@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <set>
 
+#include "server/all_types.h"
 #include "server/commands/describe.h"
-#include "server/types/all.h"
 #include "tests/support/command_fixture.h"
 
 namespace tessera {

@@ -1,6 +1,6 @@
 #include <gtest/gtest.h>
 
-#include "server/types/all.h"
+#include "server/all_types.h"
 
 namespace tessera {
 namespace {

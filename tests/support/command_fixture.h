@@ -14,11 +14,11 @@
 #include "protocol/resp_parser.h"
 #include "protocol/resp_reply.h"
 #include "protocol/split_args.h"
+#include "server/all_types.h"
 #include "server/clients/session.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/config/options.h"
 #include "server/parts.h"
-#include "server/types/all.h"
 #include "tests/support/memory_file_system.h"
 
 namespace tessera {
