@@ -2,12 +2,13 @@
 
 #include <utility>
 
+#include "protocol/ascii.h"
+
 namespace tessera::protocol {
 namespace {
 
 unsigned char Fold(char c, GlobCase match_case) {
-  if (match_case == GlobCase::kInsensitive && c >= 'A' && c <= 'Z') return static_cast<unsigned char>(c + 32);
-  return static_cast<unsigned char>(c);
+  return static_cast<unsigned char>(match_case == GlobCase::kInsensitive ? LowerAscii(c) : c);
 }
 
 // Whether the class that opens at pattern[i] holds `c`; leaves i behind the class.

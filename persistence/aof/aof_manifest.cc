@@ -1,11 +1,11 @@
 #include "persistence/aof/aof_manifest.h"
 
 #include <algorithm>
-#include <cctype>
 #include <charconv>
 
 #include "fmt/core.h"
 #include "persistence/crc64.h"
+#include "protocol/args.h"
 #include "protocol/split_args.h"
 
 namespace tessera::persistence {
@@ -13,11 +13,6 @@ namespace {
 
 constexpr size_t kLineBytesMax = 1024;  // Redis refuses longer ones
 constexpr std::string_view kChecksumMark = "# checksum ";
-
-bool EqualsIgnoringCase(std::string_view a, std::string_view b) {
-  return std::equal(a.begin(), a.end(), b.begin(), b.end(),
-                    [](unsigned char x, unsigned char y) { return std::tolower(x) == std::tolower(y); });
-}
 
 bool NeedsQuotes(std::string_view name) {
   return name.empty() || name[0] == '#' || std::any_of(name.begin(), name.end(), [](char c) {
@@ -53,21 +48,21 @@ std::string ParseLine(std::string_view text, ManifestLine* line) {
       auto [stop, error] = std::from_chars(value.data(), end, *out);
       return error == std::errc() && stop == end;
     };
-    if (EqualsIgnoringCase(name, "file")) {
+    if (protocol::EqualsIgnoreCase(name, "file")) {
       if (value.empty() || value == "." || value == ".." || value.find('/') != std::string::npos) {
         return fmt::format("{} is not a file name without directory", protocol::Quoted(value));
       }
       line->part.name = value;
-    } else if (EqualsIgnoringCase(name, "seq")) {
+    } else if (protocol::EqualsIgnoreCase(name, "seq")) {
       if (!number(&line->part.sequence) || line->part.sequence == 0) {
         return fmt::format("{} is not a sequence number", protocol::Quoted(value));
       }
-    } else if (EqualsIgnoringCase(name, "type")) {
+    } else if (protocol::EqualsIgnoreCase(name, "type")) {
       if (value != "b" && value != "h" && value != "i") return fmt::format("unknown type {}", protocol::Quoted(value));
       line->type = value[0];
-    } else if (EqualsIgnoringCase(name, "bytes")) {
+    } else if (protocol::EqualsIgnoreCase(name, "bytes")) {
       if (!number(&line->part.bytes_min)) return fmt::format("{} is not a number of bytes", protocol::Quoted(value));
-    } else if (EqualsIgnoringCase(name, "holds")) {
+    } else if (protocol::EqualsIgnoreCase(name, "holds")) {
       line->part.applied = value == "applied";
     }
   }

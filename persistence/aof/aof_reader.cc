@@ -1,11 +1,11 @@
 #include "persistence/aof/aof_reader.h"
 
 #include <algorithm>
-#include <cctype>
 #include <charconv>
 #include <limits>
 
 #include "fmt/core.h"
+#include "protocol/args.h"
 
 namespace tessera::persistence {
 namespace {
@@ -15,11 +15,6 @@ constexpr size_t kAnnotationBytesMax = 64 << 10;
 constexpr size_t kNumberLineBytesMax = 24;  // mark, 20 digits, CRLF
 constexpr uint64_t kArgumentsMax = std::numeric_limits<int32_t>::max();
 constexpr uint64_t kArgumentBytesMax = 4ull << 30;
-
-bool IsCommand(std::string_view name, std::string_view upper_case) {
-  return std::equal(name.begin(), name.end(), upper_case.begin(), upper_case.end(),
-                    [](unsigned char a, unsigned char b) { return std::toupper(a) == b; });
-}
 
 }  // namespace
 
@@ -173,9 +168,9 @@ AofRead AofReader::FinishCommand() {
   position_ = scan_;
   in_command_ = false;
   arguments_.clear();
-  if (argv_.size() == 1 && IsCommand(argv_[0], "MULTI")) in_transaction_ = true;
-  if (argv_.size() == 1 && IsCommand(argv_[0], "EXEC")) in_transaction_ = false;
-  const bool is_select = !in_transaction_ && argv_.size() == 2 && IsCommand(argv_[0], "SELECT");
+  if (argv_.size() == 1 && protocol::EqualsIgnoreCase(argv_[0], "MULTI")) in_transaction_ = true;
+  if (argv_.size() == 1 && protocol::EqualsIgnoreCase(argv_[0], "EXEC")) in_transaction_ = false;
+  const bool is_select = !in_transaction_ && argv_.size() == 2 && protocol::EqualsIgnoreCase(argv_[0], "SELECT");
   command_stream_offset_ = stream_position_.OnCommand(command_end_ - command_begin_, is_select);
   MarkSafe();
   return AofRead::kCommand;

@@ -7,6 +7,7 @@
 #include <optional>
 
 #include "protocol/args.h"
+#include "protocol/ascii.h"
 #include "protocol/glob.h"
 #include "protocol/number.h"
 #include "server/acl/module_names.h"
@@ -31,13 +32,6 @@ bool BreaksRules(std::string_view text) {
   return text.find_first_of(std::string_view(" \t\n\v\f\r\0", 7)) != text.npos;
 }
 
-std::string Lowered(std::string_view text) {
-  std::string lowered(text);
-  for (char& c : lowered)
-    if (c >= 'A' && c <= 'Z') c = static_cast<char>(c + 32);
-  return lowered;
-}
-
 }  // namespace
 
 // ---- rules
@@ -56,9 +50,9 @@ std::string_view Selector::Apply(std::string_view rule) {
     case '&':
       return AddChannels(rule.substr(1));
     case '+':
-      return SetCommands(true, Lowered(rule.substr(1)));
+      return SetCommands(true, protocol::LowerAscii(rule.substr(1)));
     case '-':
-      return SetCommands(false, Lowered(rule.substr(1)));
+      return SetCommands(false, protocol::LowerAscii(rule.substr(1)));
     default:
       return protocol::EqualsIgnoreCase(rule.substr(0, 3), "db=") ? SetDatabases(rule.substr(3)) : kSyntax;
   }
@@ -113,7 +107,7 @@ std::string_view Selector::AddKeysByAccess(std::string_view rule) {
   const size_t tilde = std::min(rule.find('~'), rule.size());  // "%R" is "%R~" to Redis
   if (tilde == 0) return kSyntax;
   uint8_t access = 0;
-  for (const char letter : Lowered(rule.substr(0, tilde))) {
+  for (const char letter : protocol::LowerAscii(rule.substr(0, tilde))) {
     if (letter != 'r' && letter != 'w') return kSyntax;
     access |= letter == 'r' ? kReads : kWrites;
   }

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "protocol/ascii.h"
 #include "server/config/text_file.h"
 
 namespace tessera::acl {
@@ -16,17 +17,6 @@ std::string_view RefuseName(std::string_view name) {
   if (name.empty()) return "Usernames can't be empty";
   const bool broken = name.find_first_of(std::string_view(" \t\n\v\f\r\0", 7)) != name.npos;
   return broken ? "Usernames can't contain spaces or null characters" : "";
-}
-
-std::vector<std::string_view> Words(std::string_view line) {
-  constexpr std::string_view kSpace = " \t";
-  std::vector<std::string_view> words;
-  for (size_t at = line.find_first_not_of(kSpace); at != line.npos; at = line.find_first_not_of(kSpace, at)) {
-    const size_t end = std::min(line.find_first_of(kSpace, at), line.size());
-    words.push_back(line.substr(at, end - at));
-    at = end;
-  }
-  return words;
 }
 
 // `what` the rules are, for the error.
@@ -116,7 +106,7 @@ std::string Users::Replace(std::string_view text, std::string_view source, const
   if (text.starts_with(config::kByteOrderMark)) text.remove_prefix(config::kByteOrderMark.size());
   for (int line = 1; !text.empty(); ++line) {
     line_text = config::NextLine(text);
-    const std::vector<std::string_view> words = Words(line_text);
+    const std::vector<std::string_view> words = protocol::SplitWords(line_text, " \t");
     if (words.empty() || words[0].starts_with('#')) continue;
     if (words[0] != "user" || words.size() < 2) {
       complain(line, "should start with user keyword followed by the username");

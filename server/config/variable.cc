@@ -3,6 +3,7 @@
 #include <fmt/core.h>
 
 #include "protocol/args.h"
+#include "protocol/ascii.h"
 #include "protocol/split_args.h"
 
 namespace tessera::config {
@@ -29,13 +30,8 @@ std::optional<bool> ParseSwitch(std::string_view value) {
 }
 
 std::vector<std::string> SplitList(std::string_view text, std::string_view separators) {
-  std::vector<std::string> parts;
-  for (size_t start = text.find_first_not_of(separators); start != std::string_view::npos;) {
-    const size_t end = text.find_first_of(separators, start);
-    parts.emplace_back(text.substr(start, end - start));
-    start = text.find_first_not_of(separators, end);
-  }
-  return parts;
+  const std::vector<std::string_view> words = protocol::SplitWords(text, separators);
+  return {words.begin(), words.end()};
 }
 
 }  // namespace tessera::config

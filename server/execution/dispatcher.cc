@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "protocol/ascii.h"
 #include "protocol/request_writer.h"
 #include "server/clients/blocking.h"
 #include "server/clients/client_limits.h"
@@ -165,8 +166,7 @@ Dispatcher::Outcome Dispatcher::Execute(Session& session, std::span<const std::s
   } else if (found == CommandTable::Found::kUnknown) {
     Refuse(session, nullptr, UnknownCommandText(argv));
   } else if (found == CommandTable::Found::kUnknownSubcommand) {
-    std::string container(parent->name);
-    for (char& c : container) c = static_cast<char>(std::toupper(c));
+    const std::string container = protocol::UpperAscii(parent->name);
     Refuse(session, nullptr, fmt::format("ERR unknown subcommand '{}'. Try {} HELP.", Shown(argv[1]), container));
   } else if (const int argc = static_cast<int>(argv.size());
              row->handler == nullptr || (row->arity > 0 ? argc != row->arity : argc < -row->arity)) {

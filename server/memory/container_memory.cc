@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "protocol/ascii.h"
 #include "server/config/text_file.h"
 
 namespace tessera {
@@ -13,18 +14,8 @@ namespace {
 // Version 1 says "no limit" by a number near the largest there is, rounded to pages.
 constexpr uint64_t kNoLimit = uint64_t{1} << 60;
 
-std::vector<std::string_view> Split(std::string_view text, char separator) {
-  std::vector<std::string_view> parts;
-  while (true) {
-    const size_t end = text.find(separator);
-    parts.push_back(text.substr(0, end));
-    if (end == std::string_view::npos) return parts;
-    text.remove_prefix(end + 1);
-  }
-}
-
 bool HasWord(std::string_view list, std::string_view word) {
-  const auto words = Split(list, ',');
+  const auto words = protocol::SplitFields(list, ',');
   return std::find(words.begin(), words.end(), word) != words.end();
 }
 
@@ -65,8 +56,8 @@ struct Hierarchy {
 
 // "36 25 0:31 /root /point options - type source super-options"
 void AddMounts(std::string_view mountinfo, Hierarchy& v1, Hierarchy& v2) {
-  for (std::string_view line : Split(mountinfo, '\n')) {
-    const auto fields = Split(line, ' ');
+  for (std::string_view line : protocol::SplitFields(mountinfo, '\n')) {
+    const auto fields = protocol::SplitFields(line, ' ');
     const auto dash = std::find(fields.begin(), fields.end(), "-");
     if (fields.size() < 5 || fields.end() - dash < 4) continue;
     const Mount mount{Unescaped(fields[3]), Unescaped(fields[4])};
@@ -77,7 +68,7 @@ void AddMounts(std::string_view mountinfo, Hierarchy& v1, Hierarchy& v2) {
 
 // "4:memory:/path" and "0::/path"
 void FindPaths(std::string_view cgroup, Hierarchy& v1, Hierarchy& v2) {
-  for (std::string_view line : Split(cgroup, '\n')) {
+  for (std::string_view line : protocol::SplitFields(cgroup, '\n')) {
     const size_t first = line.find(':');
     const size_t second = first == std::string_view::npos ? first : line.find(':', first + 1);
     if (second == std::string_view::npos) continue;
@@ -121,7 +112,7 @@ void Search(const Hierarchy& hierarchy, const FileReader& read, ContainerMemory&
         const std::string stat = group + "/memory.stat";
         const std::string lines = read(stat).value_or("");
         constexpr std::string_view kKey = "hierarchical_memory_limit ";
-        for (std::string_view line : Split(lines, '\n'))
+        for (std::string_view line : protocol::SplitFields(lines, '\n'))
           if (line.starts_with(kKey))
             if (const auto bytes = Number(line.substr(kKey.size()))) Lower(found, *bytes, 1, stat);
       }

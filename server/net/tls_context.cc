@@ -11,6 +11,7 @@
 #include <string_view>
 
 #include "protocol/args.h"
+#include "protocol/ascii.h"
 #include "server/config/config.h"
 
 namespace tessera {
@@ -49,11 +50,7 @@ std::optional<Versions> ReadProtocols(std::string_view text) {
       {"TLSv1", TLS1_VERSION}, {"TLSv1.1", TLS1_1_VERSION}, {"TLSv1.2", TLS1_2_VERSION}, {"TLSv1.3", TLS1_3_VERSION}};
   if (text.empty()) return Versions();
   Versions versions{.lowest = TLS1_3_VERSION, .highest = TLS1_VERSION};
-  while (!text.empty()) {
-    const size_t end = std::min(text.find_first_of(" \t"), text.size());
-    const std::string_view word = text.substr(0, end);
-    text.remove_prefix(std::min(end + 1, text.size()));
-    if (word.empty()) continue;
+  for (const std::string_view word : protocol::SplitWords(text, " \t")) {
     const auto* found = std::find_if(std::begin(kNames), std::end(kNames), [word](const Name& known) {
       return protocol::EqualsIgnoreCase(known.name, word);
     });

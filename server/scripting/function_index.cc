@@ -2,12 +2,13 @@
 
 #include <algorithm>
 
+#include "protocol/ascii.h"
+
 namespace tessera {
 
 const std::string& FunctionIndex::LowerCase(std::string_view name) const {
   scratch_ = name;
-  for (char& c : scratch_)
-    if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
+  for (char& c : scratch_) c = protocol::LowerAscii(c);
   return scratch_;
 }
 

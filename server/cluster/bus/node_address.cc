@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "protocol/ascii.h"
 #include "protocol/number.h"
 
 namespace tessera {
@@ -16,13 +17,8 @@ std::optional<uint16_t> Port(std::string_view text) {
 }  // namespace
 
 std::vector<std::string> SplitNodeAddresses(std::string_view text) {
-  std::vector<std::string> words;
-  while (!text.empty()) {
-    const size_t end = std::min(text.find_first_of(" ,"), text.size());
-    if (end != 0) words.emplace_back(text.substr(0, end));
-    text.remove_prefix(std::min(end + 1, text.size()));
-  }
-  return words;
+  const std::vector<std::string_view> words = protocol::SplitWords(text, " ,");
+  return {words.begin(), words.end()};
 }
 
 NodeAddress ParseNodeAddress(std::string_view word) {

@@ -7,6 +7,7 @@
 #include <memory>
 #include <optional>
 
+#include "protocol/ascii.h"
 #include "protocol/glob.h"
 #include "server/commands/arrays/arrays.h"
 #include "server/commands/specs.h"
@@ -50,8 +51,9 @@ class Predicate {
         return any_case_ ? EqualsIgnoreCase(value, text_) : value == text_;
       case Kind::kMatch:
         if (!any_case_) return value.find(text_) != std::string_view::npos;
-        return text_.empty() || std::search(value.begin(), value.end(), text_.begin(), text_.end(),
-                                            [](char a, char b) { return Lower(a) == Lower(b); }) != value.end();
+        return text_.empty() || std::search(value.begin(), value.end(), text_.begin(), text_.end(), [](char a, char b) {
+                                  return protocol::LowerAscii(a) == protocol::LowerAscii(b);
+                                }) != value.end();
       case Kind::kGlob:
         return protocol::GlobMatch(text_, value,
                                    any_case_ ? protocol::GlobCase::kInsensitive : protocol::GlobCase::kSensitive);
@@ -62,7 +64,6 @@ class Predicate {
   }
 
  private:
-  static char Lower(char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c | 0x20) : c; }
   // A repeated part is compiled as often as it may come: a few nested ones would take all memory.
   static bool GrowsTooLarge(std::string_view text) {
     constexpr uint64_t kStatesMax = 1 << 20;

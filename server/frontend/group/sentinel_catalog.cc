@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "protocol/args.h"
+#include "protocol/ascii.h"
 
 namespace tessera::sentinel {
 namespace {
@@ -84,18 +85,13 @@ bool RefuseManyNames(Context& ctx) {
 
 }  // namespace
 
-std::string UpperCase(std::string_view name) {
-  std::string text(name);
-  for (char& c : text) c = static_cast<char>(std::toupper(static_cast<unsigned char>(c)));
-  return text;
-}
-
 void Help(Context& ctx) {
-  std::vector<std::string> lines = {UpperCase(ctx.argv[0]) +
+  std::vector<std::string> lines = {protocol::UpperAscii(ctx.argv[0]) +
                                     " <subcommand> [<arg> [value] [opt] ...]. Subcommands are:"};
   for (const Command& command : Commands()) {
     if (command.summary.empty() || !protocol::EqualsIgnoreCase(command.name, ctx.argv[0])) continue;
-    lines.push_back(UpperCase(command.subcommand) + ((command.traits & kNamesGroup) != 0 ? " <group-name>" : ""));
+    lines.push_back(protocol::UpperAscii(command.subcommand) +
+                    ((command.traits & kNamesGroup) != 0 ? " <group-name>" : ""));
     lines.push_back(fmt::format("    {}", command.summary));
   }
   ctx.session.reply.Array(static_cast<int64_t>(lines.size()));

@@ -23,8 +23,6 @@ struct Command {
 // In sentinel_commands.cc. The definitions of one name are next to each other.
 std::span<const Command> Commands();
 
-std::string UpperCase(std::string_view name);
-
 void Help(Context& ctx);
 void CommandInfo(Context& ctx);
 void CommandDocs(Context& ctx);

@@ -7,6 +7,7 @@
 #include <optional>
 
 #include "protocol/args.h"
+#include "protocol/ascii.h"
 #include "protocol/glob.h"
 #include "protocol/number.h"
 #include "server/acl/users.h"
@@ -443,7 +444,7 @@ void Execute(Context& ctx) {
         kCommands, [&](const Command& one) { return has_name(one) && EqualsIgnoreCase(one.subcommand, argv[1]); });
     if (command == std::end(kCommands) || command->subcommand.empty())
       return reply.Error(
-          fmt::format("ERR unknown subcommand '{}'. Try {} HELP.", argv[1].substr(0, 128), UpperCase(name)));
+          fmt::format("ERR unknown subcommand '{}'. Try {} HELP.", argv[1].substr(0, 128), protocol::UpperAscii(name)));
     name += fmt::format("|{}", command->subcommand);
   }
   const int argc = static_cast<int>(argv.size());

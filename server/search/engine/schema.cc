@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "protocol/args.h"
+#include "protocol/ascii.h"
 #include "protocol/number.h"
 #include "server/search/engine/analysis.h"
 #include "server/search/engine/text.h"
@@ -73,7 +74,7 @@ std::string SetVectorAttribute(const std::string& name, std::string_view value, 
     return number >= 1 && number <= max;
   };
   const auto set_word = [value](std::string& target, std::initializer_list<std::string_view> choices) {
-    target = UpperAscii(value);
+    target = protocol::UpperAscii(value);
     return std::find(choices.begin(), choices.end(), target) != choices.end();
   };
   bool valid = false;
@@ -106,7 +107,7 @@ void ReadVectorOptions(ArgReader& args, VectorOptions& options) {
   const std::vector<std::string> words = ReadCounted(args, "vector similarity number of parameters");
   if (words.size() % 2 != 0) return args.Fail("Bad number of arguments for vector similarity index");
   for (size_t i = 0; i < words.size(); i += 2)
-    args.Fail(SetVectorAttribute(UpperAscii(words[i]), words[i + 1], options));
+    args.Fail(SetVectorAttribute(protocol::UpperAscii(words[i]), words[i + 1], options));
   if (options.element_type.empty() || options.metric.empty() || options.dimensions == 0)
     args.Fail("Missing mandatory parameter: a vector index needs TYPE, DIM and DISTANCE_METRIC");
 }
@@ -145,7 +146,7 @@ void ReadField(ArgReader& args, Schema& schema) {
   if (!args.HasNext()) return args.Fail("Field `" + field.name + "` does not have a type");
   if (schema.Find(field.name) != nullptr) return args.Fail("Duplicate field in schema - " + field.name);
   if (schema.fields.size() == kFieldsMax) return args.Fail("Schema is limited to 1024 fields");
-  const std::string type = UpperAscii(args.Next());
+  const std::string type = protocol::UpperAscii(args.Next());
   if (type == "GEOSHAPE") return args.Fail("GEOSHAPE fields are not supported");
   while (field.type != FieldType::kVector && NameOf(field.type) != type)
     field.type = static_cast<FieldType>(static_cast<int>(field.type) + 1);

@@ -8,6 +8,8 @@
 #include <numeric>
 #include <vector>
 
+#include "protocol/ascii.h"
+
 namespace tessera::search {
 namespace {
 
@@ -51,7 +53,7 @@ std::string FoldCase(std::string_view text) {
     int32_t character = 0;
     const size_t length = static_cast<unsigned char>(c) < 0x80 ? 0 : FirstCharacter(text, character);
     if (length == 0) {
-      folded += c >= 'A' && c <= 'Z' ? static_cast<char>(c | 0x20) : c;
+      folded += protocol::LowerAscii(c);
     } else {
       uint8_t bytes[4];
       folded.append(bytes, bytes + utf8proc_encode_char(utf8proc_tolower(character), bytes));
@@ -59,13 +61,6 @@ std::string FoldCase(std::string_view text) {
     text.remove_prefix(std::max<size_t>(length, 1));
   }
   return folded;
-}
-
-std::string UpperAscii(std::string_view text) {
-  std::string upper(text);
-  for (char& c : upper)
-    if (c >= 'a' && c <= 'z') c = static_cast<char>(c & ~0x20);
-  return upper;
 }
 
 std::u32string DecodeUtf8(std::string_view text) {

@@ -19,7 +19,6 @@ std::string_view TrimSpaces(std::string_view text);
 
 // Lower case. Bytes that are not UTF-8 stay as they are.
 std::string FoldCase(std::string_view text);
-std::string UpperAscii(std::string_view text);
 // A byte that is not UTF-8 becomes one character.
 std::u32string DecodeUtf8(std::string_view text);
 // The Levenshtein distance, or limit + 1 if it is greater than `limit`.

@@ -1,5 +1,6 @@
 #include "server/search/queries/local_query.h"
 
+#include "protocol/ascii.h"
 #include "protocol/glob.h"
 #include "server/acl/request.h"
 #include "server/acl/selector.h"
@@ -152,9 +153,7 @@ std::vector<std::string> PermittedPatterns(const CommandContext& ctx, KeyUse use
   for (const acl::Selector& selector : ctx.session.user->selectors()) {
     if (!selector.Judge(request).allowed()) continue;
     const std::string rules = selector.KeysText();  // a pattern has no blanks
-    for (std::string_view rest = rules; !rest.empty();) {
-      const std::string_view rule = rest.substr(0, rest.find(' '));
-      rest.remove_prefix(std::min(rest.size(), rule.size() + 1));
+    for (const std::string_view rule : protocol::SplitWords(rules, " ")) {
       if (rule.starts_with('~') || rule.starts_with(use == KeyUse::kRead ? "%R~" : "%W~"))
         patterns.emplace_back(rule.substr(rule.find('~') + 1));
     }

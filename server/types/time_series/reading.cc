@@ -5,6 +5,7 @@
 #include <set>
 #include <vector>
 
+#include "protocol/ascii.h"
 #include "server/execution/blocked_keys.h"
 #include "server/types/time_series/commands.h"
 
@@ -107,9 +108,7 @@ void ReplyWithRules(CommandContext& ctx, const Series& series) {
     ctx.reply.Bulk(rule->destination);
     if (as_map) ctx.reply.Array(3);
     ctx.reply.Integer(rule->buckets.duration);
-    std::string name(NameOf(rule->aggregator));
-    for (char& c : name) c = static_cast<char>(std::toupper(c));
-    ctx.reply.SimpleString(name);
+    ctx.reply.SimpleString(protocol::UpperAscii(NameOf(rule->aggregator)));
     ctx.reply.Integer(rule->buckets.alignment);
   }
 }

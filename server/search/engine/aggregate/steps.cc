@@ -4,6 +4,7 @@
 #include <cctype>
 #include <utility>
 
+#include "protocol/ascii.h"
 #include "protocol/number.h"
 
 namespace tessera::search::aggregate {
@@ -51,8 +52,7 @@ std::string GeneratedAlias(const Step::Reduction& reduction) {
     if (i > 0) alias += ',';
     alias += WithoutAtSign(reduction.arguments[i]);
   }
-  for (char& c : alias) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
-  return alias;
+  return protocol::LowerAscii(alias);
 }
 
 std::string MissingAtSignError(const std::string& name) {
