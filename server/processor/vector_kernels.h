@@ -12,6 +12,8 @@
 #include <type_traits>
 #include <vector>
 
+#include "server/processor/short_floats.h"
+
 #if defined(__x86_64__)
 #include <immintrin.h>
 #elif defined(__aarch64__)
@@ -30,20 +32,6 @@ struct VectorKernels {
   const char* name;
   Pair float32, split_float32, float64, float16, bfloat16, int8, uint8;
   VectorKernel differing_bits;
-};
-
-struct Float16 {
-  uint16_t bits;
-  float value() const {
-    const uint32_t sign = (bits & 0x8000U) << 16, rest = (bits & 0x7fffU) << 13;
-    const uint32_t finite = std::bit_cast<uint32_t>(std::bit_cast<float>(rest) * 0x1p112F);
-    return std::bit_cast<float>(sign | ((bits & 0x7c00) == 0x7c00 ? rest | 0x7f800000 : finite));
-  }
-};
-
-struct Bfloat16 {
-  uint16_t bits;
-  float value() const { return std::bit_cast<float>(uint32_t{bits} << 16); }
 };
 
 // A vector of floats that holds the upper halves of all elements first, and then the lower halves. The upper halves are

@@ -2,11 +2,11 @@
 
 #include <algorithm>
 #include <array>
-#include <atomic>
 #include <cstdlib>
 #include <cstring>
 #include <new>
 
+#include "server/base/holders.h"
 #include "server/store/check.h"
 #include "server/store/relocator.h"
 
@@ -15,11 +15,11 @@ namespace tessera::store {
 // The header of a block from malloc. A null node stands for zeros.
 struct alignas(8) PagedBytes::Node {
   enum class Kind : uint16_t { kPage, kBranch, kPatch };
-  std::atomic<uint32_t> holders;
+  Holders holders;
   Kind kind;
   uint16_t count;  // bytes, children, or changed bytes
 
-  bool shared() const { return holders.load(std::memory_order_acquire) > 1; }
+  bool shared() const { return holders.shared(); }
   template <typename T>
   T* body() const {
     return reinterpret_cast<T*>(const_cast<Node*>(this) + 1);
@@ -47,16 +47,16 @@ struct Patch {
 Node* NewNode(Node::Kind kind, size_t count, size_t body_bytes) {
   void* block = std::calloc(1, sizeof(Node) + body_bytes);
   if (block == nullptr) throw std::bad_alloc();
-  return new (block) Node{{1}, kind, static_cast<uint16_t>(count)};
+  return new (block) Node{{}, kind, static_cast<uint16_t>(count)};
 }
 
 Node* Hold(Node* node) {
-  if (node != nullptr) node->holders.fetch_add(1, std::memory_order_relaxed);
+  if (node != nullptr) node->holders.Add();
   return node;
 }
 
 void Release(Node* node) {
-  if (node == nullptr || node->holders.fetch_sub(1, std::memory_order_acq_rel) > 1) return;
+  if (node == nullptr || !node->holders.Remove()) return;
   if (node->kind == Node::Kind::kPatch) Release(node->body<Patch>()->page);
   if (node->kind == Node::Kind::kBranch) std::for_each_n(node->body<Node*>(), node->count, Release);
   std::free(node);

@@ -9,11 +9,10 @@
 namespace tessera::vectors {
 
 Records::Page::Page(size_t bytes)
-    : header_(new (::operator new (kHeaderBytes + bytes, std::align_val_t{kHeaderBytes})) Header{{1}, bytes}) {}
+    : header_(new (::operator new (kHeaderBytes + bytes, std::align_val_t{kHeaderBytes})) Header{{}, bytes}) {}
 
 Records::Page::~Page() {
-  if (header_ != nullptr && header_->holders.fetch_sub(1, std::memory_order_acq_rel) == 1)
-    ::operator delete (header_, std::align_val_t{kHeaderBytes});
+  if (header_ != nullptr && header_->holders.Remove()) ::operator delete (header_, std::align_val_t{kHeaderBytes});
 }
 
 // A page fills a power of two, which the allocator serves without waste.

@@ -3,13 +3,13 @@
 // every 16 KiB or more. Each changed page is duplicated once. A copy may be read and destroyed on another thread.
 #pragma once
 
-#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <utility>
 #include <vector>
 
 #include "server/base/copy_on_write.h"
+#include "server/base/holders.h"
 
 namespace tessera::vectors {
 
@@ -34,7 +34,7 @@ class Records {
     static constexpr size_t kHeaderBytes = 64;
 
     explicit Page(size_t bytes);
-    Page(const Page& other) : header_(other.header_) { header_->holders.fetch_add(1, std::memory_order_relaxed); }
+    Page(const Page& other) : header_(other.header_) { header_->holders.Add(); }
     Page(Page&& other) noexcept : header_(std::exchange(other.header_, nullptr)) {}
     Page& operator=(Page other) noexcept {
       std::swap(header_, other.header_);
@@ -42,13 +42,13 @@ class Records {
     }
     ~Page();
 
-    bool shared() const { return header_->holders.load(std::memory_order_acquire) > 1; }
+    bool shared() const { return header_->holders.shared(); }
     size_t size() const { return header_->bytes; }
     char* data() const { return reinterpret_cast<char*>(header_) + kHeaderBytes; }
 
    private:
     struct Header {
-      std::atomic<uint32_t> holders;
+      Holders holders;
       size_t bytes;
     };
     Header* header_;

@@ -4,17 +4,15 @@
 #include <cmath>
 #include <numbers>
 
+#include "server/base/sphere.h"
+
 namespace tessera {
 namespace {
 
-constexpr double kEarthRadiusMeters = 6372797.560856;
 // By so much may two ways to the same distance differ.
 constexpr double kRoundingMeters = 1;
 constexpr double kMercatorMaxMeters = 20037726.37;
 constexpr int kStepsMax = 26;
-
-double Radians(double degrees) { return degrees * (std::numbers::pi / 180); }
-double Degrees(double radians) { return radians / (std::numbers::pi / 180); }
 
 // Bit i goes to bit 2i.
 uint64_t Spread(uint32_t value) {
@@ -77,11 +75,10 @@ Bounds BoundsOf(const Cell& cell) {
 double LatitudeDistance(double a, double b) { return kEarthRadiusMeters * std::fabs(Radians(b) - Radians(a)); }
 
 double DistanceMeters(const GeoPoint& a, double cos_latitude_a, const GeoPoint& b) {
-  const double v = std::sin((Radians(b.longitude) - Radians(a.longitude)) / 2);
-  if (v == 0) return LatitudeDistance(a.latitude, b.latitude);
+  const double longitudes = Radians(b.longitude) - Radians(a.longitude);
+  if (longitudes == 0) return LatitudeDistance(a.latitude, b.latitude);
   const double latitude_a = Radians(a.latitude), latitude_b = Radians(b.latitude);
-  const double u = std::sin((latitude_b - latitude_a) / 2);
-  return 2.0 * kEarthRadiusMeters * std::asin(std::sqrt(u * u + cos_latitude_a * std::cos(latitude_b) * v * v));
+  return MetersOfHaversine(Haversine(latitude_b - latitude_a, longitudes, cos_latitude_a, std::cos(latitude_b)));
 }
 
 // About the shape; too narrow towards the pole of the other hemisphere, which does not matter.

@@ -7,6 +7,7 @@
 #include <cstring>
 #include <string_view>
 
+#include "server/base/unicode.h"
 #include "server/scripting/lua/json.h"
 #include "server/scripting/lua/scratch_buffer.h"
 
@@ -220,18 +221,15 @@ class Decoder {
   // Converts one escape, or a surrogate pair, to UTF-8.
   bool ReadUnicodeEscape(ScratchBuffer& text) {
     int code = CodeUnitAt(at_);
-    if (code < 0 || (code & 0xfc00) == 0xdc00) return false;
-    if ((code & 0xfc00) == 0xd800) {
+    if (code < 0 || IsLowSurrogate(code)) return false;
+    if (IsHighSurrogate(code)) {
       const int low = CodeUnitAt(at_ + 6);
-      if ((low & 0xfc00) != 0xdc00) return false;
-      code = 0x10000 + ((code & 0x3ff) << 10 | (low & 0x3ff));
+      if (!IsLowSurrogate(low)) return false;
+      code = static_cast<int>(JoinSurrogates(code, low));
       at_ += 6;
     }
     at_ += 6;
-    constexpr int kLeadBytes[] = {0x00, 0xc0, 0xe0, 0xf0};
-    int trailing = int{code >= 0x80} + int{code >= 0x800} + int{code >= 0x10000};
-    text.Append(static_cast<char>(kLeadBytes[trailing] | code >> (6 * trailing)));
-    while (trailing-- > 0) text.Append(static_cast<char>(0x80 | (code >> (6 * trailing) & 0x3f)));
+    EncodeUtf8(code, [&text](char byte) { text.Append(byte); });
     return true;
   }
 

@@ -2,18 +2,12 @@
 
 #include <algorithm>
 #include <cmath>
-#include <numbers>
 
 #include "protocol/number.h"
+#include "server/base/sphere.h"
 #include "server/search/engine/text.h"
 
 namespace tessera::search {
-namespace {
-
-constexpr double kEarthRadiusMeters = 6372797.560856;  // as GEODIST has it
-constexpr double kRadiansPerDegree = std::numbers::pi / 180;
-
-}  // namespace
 
 bool GeoPoint::valid() const { return std::abs(longitude) <= 180 && std::abs(latitude) <= 85.05112878; }
 
@@ -34,12 +28,11 @@ double MetersPerUnit(std::string_view unit) {
 }
 
 double MetersBetween(GeoPoint a, GeoPoint b) {
-  const double u = std::sin((b.latitude - a.latitude) * kRadiansPerDegree / 2);
-  const double v = std::sin((b.longitude - a.longitude) * kRadiansPerDegree / 2);
-  const double h = u * u + std::cos(a.latitude * kRadiansPerDegree) * std::cos(b.latitude * kRadiansPerDegree) * v * v;
-  return 2 * kEarthRadiusMeters * std::asin(std::sqrt(std::min(h, 1.0)));
+  const double haversine = Haversine(Radians(b.latitude - a.latitude), Radians(b.longitude - a.longitude),
+                                     std::cos(Radians(a.latitude)), std::cos(Radians(b.latitude)));
+  return MetersOfHaversine(std::min(haversine, 1.0));
 }
 
-double DegreesOfLatitude(double meters) { return meters / kEarthRadiusMeters / kRadiansPerDegree; }
+double DegreesOfLatitude(double meters) { return Degrees(meters / kEarthRadiusMeters); }
 
 }  // namespace tessera::search

@@ -4,6 +4,7 @@
 #include <cmath>
 #include <cstdint>
 
+#include "server/processor/short_floats.h"
 #include "server/types/json/limits.h"
 #include "server/types/json/text.h"
 
@@ -13,10 +14,7 @@ namespace {
 double DoubleOfBits(uint64_t bits, size_t bytes) {
   if (bytes == 8) return std::bit_cast<double>(bits);
   if (bytes == 4) return std::bit_cast<float>(static_cast<uint32_t>(bits));
-  const int exponent = bits >> 10 & 31;
-  const auto fraction = static_cast<double>(bits & 1023);
-  const double magnitude = exponent == 0 ? std::ldexp(fraction, -24) : std::ldexp(fraction + 1024, exponent - 25);
-  return exponent == 31 ? NAN : (bits >> 15) != 0 ? -magnitude : magnitude;
+  return processor::Float16{static_cast<uint16_t>(bits)}.value();
 }
 
 uint64_t UnsignedOfBytes(std::string_view bytes, bool little_endian) {
@@ -131,7 +129,7 @@ class CborReader {
       const size_t unused = 64 - 8 * width;
       if (at > 0) out_ += ',';
       if (is_float)
-        AppendDouble(is_bfloat ? DoubleOfBits(bits << 16, 4) : DoubleOfBits(bits, width));
+        AppendDouble(is_bfloat ? processor::Bfloat16{static_cast<uint16_t>(bits)}.value() : DoubleOfBits(bits, width));
       else
         out_ += is_signed ? std::to_string(static_cast<int64_t>(bits << unused) >> unused) : std::to_string(bits);
     }

@@ -8,11 +8,12 @@
 // Nodes count their holders and are changed only by a sole holder, so copies may be used on other threads.
 #pragma once
 
-#include <atomic>
 #include <cstdint>
 #include <cstring>
 #include <string>
 #include <string_view>
+
+#include "server/base/holders.h"
 
 namespace tessera::json {
 
@@ -29,22 +30,6 @@ struct Totals {
     blocks += other.blocks;
   }
   void operator-=(const Totals& other) { *this += {-other.text_bytes, -other.memory_bytes, -other.blocks}; }
-};
-
-// The count of a block's holders. A copy of the block starts with one holder.
-class Holders {
- public:
-  Holders() = default;
-  Holders(const Holders& /*other*/) noexcept {}
-  Holders& operator=(const Holders&) = delete;
-
-  void Add() { count_.fetch_add(1, std::memory_order_relaxed); }
-  // Returns true for the last holder.
-  bool Remove() { return count_.fetch_sub(1, std::memory_order_acq_rel) == 1; }
-  bool shared() const { return count_.load(std::memory_order_acquire) > 1; }
-
- private:
-  std::atomic<uint32_t> count_ = 1;
 };
 
 struct Node {

@@ -2,6 +2,7 @@
 #include <charconv>
 #include <utility>
 
+#include "server/base/unicode.h"
 #include "server/types/json/limits.h"
 #include "server/types/json/path.h"
 #include "server/types/json/path_functions.h"
@@ -16,12 +17,6 @@ bool IsSpace(char byte) { return byte == ' ' || byte == '\t' || byte == '\n' || 
 bool IsNameByte(char byte) {
   return IsLetter(byte) || IsDigit(byte) || (byte & 0x80) != 0 ||
          std::string_view("_-+/%$^:#@~`").find(byte) != std::string_view::npos;
-}
-
-void AppendUtf8(uint32_t point, std::string& out) {
-  const int more = point < 0x80 ? 0 : point < 0x800 ? 1 : point < 0x10000 ? 2 : 3;
-  out += static_cast<char>(more == 0 ? point : (0xff80u >> more) | point >> (6 * more));
-  for (int i = more - 1; i >= 0; --i) out += static_cast<char>(0x80 | (point >> (6 * i) & 0x3f));
 }
 
 // After the first error the parser is at the end of the text, so every loop ends.
@@ -177,10 +172,10 @@ class PathParser {
 
   uint32_t ParseCodePoint() {
     const uint32_t unit = ParseCodeUnit();
-    if (unit < 0xd800 || unit >= 0xe000) return unit;
-    const uint32_t second = unit < 0xdc00 && Take("\\u") ? ParseCodeUnit() : 0;
-    if (second < 0xdc00 || second >= 0xe000) Fail("<a surrogate pair>");
-    return 0x10000 + ((unit & 0x3ff) << 10 | (second & 0x3ff));
+    if (!IsSurrogate(unit)) return unit;
+    const uint32_t second = IsHighSurrogate(unit) && Take("\\u") ? ParseCodeUnit() : 0;
+    if (!IsLowSurrogate(second)) Fail("<a surrogate pair>");
+    return JoinSurrogates(unit, second);
   }
 
   // In a regular expression, an unknown escape such as \d stands for itself.

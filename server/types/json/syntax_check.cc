@@ -5,6 +5,7 @@
 #include <cmath>
 #include <cstdlib>
 
+#include "server/base/unicode.h"
 #include "server/types/json/text.h"
 
 namespace tessera::json {
@@ -95,12 +96,12 @@ class SyntaxChecker {
       if (!Take("u")) return Fail("invalid escape", "a string");
       unsigned unit = 0, second = 0;
       if (!TakeCodeUnit(unit)) return false;
-      if (unit < 0xd800 || unit >= 0xe000) continue;
-      if (unit < 0xdc00) {
+      if (!IsSurrogate(unit)) continue;
+      if (IsHighSurrogate(unit)) {
         if (!Take("\\") || !Take("u")) return Fail("unexpected end of hex escape", "a string");
         if (!TakeCodeUnit(second)) return false;
       }
-      if (second < 0xdc00 || second >= 0xe000) return FailBefore(at_, "lone leading surrogate in hex escape");
+      if (!IsLowSurrogate(second)) return FailBefore(at_, "lone leading surrogate in hex escape");
     }
     return true;
   }

@@ -6,6 +6,8 @@
 #include <cmath>
 #include <cstring>
 
+#include "server/base/unicode.h"
+
 namespace tessera::json {
 namespace {
 
@@ -153,7 +155,7 @@ bool IsUtf8(std::string_view bytes) {
       if (at == bytes.size() || (bytes[at] & 0xc0) != 0x80) return false;
       point = point << 6 | (bytes[at] & 0x3f);
     }
-    if (point < kLeast[length] || point > 0x10ffff || (point >= 0xd800 && point < 0xe000)) return false;
+    if (point < kLeast[length] || point > 0x10ffff || IsSurrogate(point)) return false;
   }
   return true;
 }

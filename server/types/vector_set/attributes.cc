@@ -4,6 +4,8 @@
 #include <charconv>
 #include <cstdlib>
 
+#include "server/base/unicode.h"
+
 namespace tessera::vector_set {
 namespace {
 
@@ -15,13 +17,6 @@ std::optional<uint32_t> TakeCodeUnit(std::string_view& rest) {
   return unit;
 }
 
-void AppendUtf8(uint32_t code, std::string& out) {
-  constexpr uint32_t kLead[] = {0, 0xc0, 0xe0, 0xf0};
-  int following = (code >= 0x80) + (code >= 0x800) + (code >= 0x10000);
-  out += static_cast<char>(kLead[following] | code >> 6 * following);
-  while (following-- > 0) out += static_cast<char>(0x80 | (code >> 6 * following & 0x3f));
-}
-
 // `rest` comes from TakeQuoted, so a character follows each backslash.
 std::string Unescape(std::string_view rest) {
   constexpr std::string_view kLetters = "bfnrt", kMeanings = "\b\f\n\r\t";
@@ -31,9 +26,9 @@ std::string Unescape(std::string_view rest) {
     const char letter = rest[at + 1];
     rest.remove_prefix(at + 2);
     if (std::optional<uint32_t> code = letter == 'u' ? TakeCodeUnit(rest) : std::nullopt) {
-      if (*code >> 10 == 0xd800 >> 10 && rest.starts_with("\\u")) {
+      if (IsHighSurrogate(*code) && rest.starts_with("\\u")) {
         rest.remove_prefix(2);
-        code = 0x10000 + ((*code & 0x3ff) << 10) + (TakeCodeUnit(rest).value_or(0) & 0x3ff);
+        code = JoinSurrogates(*code, TakeCodeUnit(rest).value_or(0));
       }
       AppendUtf8(*code, out);
     } else {

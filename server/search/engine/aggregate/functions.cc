@@ -4,10 +4,10 @@
 #include <cmath>
 #include <cstring>
 #include <ctime>
-#include <numbers>
 #include <utility>
 
 #include "protocol/args.h"
+#include "server/base/sphere.h"
 
 namespace tessera::search::aggregate {
 namespace {
@@ -171,11 +171,9 @@ Value GeoDistance(Arguments in, std::string& /*error*/) {
     }
   }
   if (angles.size() != 4) return Value::Number(NAN);
-  for (double& angle : angles) angle *= std::numbers::pi / 180;
-  constexpr double kEarthRadius = 6372797.560856;  // as for GEODIST
-  const double u = std::sin((angles[3] - angles[1]) / 2), v = std::sin((angles[2] - angles[0]) / 2);
-  const double metres =
-      2 * kEarthRadius * std::asin(std::sqrt(u * u + std::cos(angles[1]) * std::cos(angles[3]) * v * v));
+  for (double& angle : angles) angle = Radians(angle);
+  const double metres = MetersOfHaversine(
+      Haversine(angles[3] - angles[1], angles[2] - angles[0], std::cos(angles[1]), std::cos(angles[3])));
   return Value::Number(std::round(metres * 100) / 100);
 }
 
