@@ -129,7 +129,7 @@ class Dispatcher {
   ExecutionUnit& unit_;
   const ChangeReporter& reporter_;
   Gatekeeper& gates_;
-  SlotMeter slot_meter_{services_};
+  SlotMeter slot_meter_{services_.key_usage, unit_};
   std::vector<Failure> failed_in_transaction_;
   std::string refusal_;  // from the gates; a member, so that requests which pass need not make one
   bool asked_ = false;

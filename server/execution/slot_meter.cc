@@ -31,22 +31,22 @@ void SlotMeter::OnQueued(Session& session, const CommandRow& row, Request reques
   const int slot = SlotOf(row, request);
   if (slot < 0) return;
   session.transaction.slot = slot;
-  services_.key_usage.slots[slot].bytes_in += ReceivedBytes(session, request);
+  usage_.slots[slot].bytes_in += ReceivedBytes(session, request);
 }
 
 void SlotMeter::OnTransactionStep(int slot, size_t reply_bytes) {
   transaction_slot_ = slot;
-  if (slot >= 0) services_.key_usage.slots[slot].bytes_out += reply_bytes;
+  if (slot >= 0) usage_.slots[slot].bytes_out += reply_bytes;
 }
 
 void SlotMeter::OnExecuted(const Session& session, const CommandRow& row, Request request, int64_t duration_us,
                            size_t reply_bytes) {
-  if (services_.unit.nested()) return;
+  if (unit_.nested()) return;
   const bool exec = row.has(kEndsTransaction);
   const int transaction_slot = std::exchange(transaction_slot_, -1);
   last_slot_ = exec ? transaction_slot : SlotOf(row, request);
   if (last_slot_ < 0) return;
-  services_.key_usage.slots[last_slot_] +=
+  usage_.slots[last_slot_] +=
       {.us = static_cast<uint64_t>(duration_us),
        .bytes_in = ReceivedBytes(session, request) + (exec ? protocol::RequestBytes(kMultiRequest) : 0),
        .bytes_out = reply_bytes};
@@ -54,8 +54,7 @@ void SlotMeter::OnExecuted(const Session& session, const CommandRow& row, Reques
 
 void SlotMeter::OnPropagated(int64_t bytes) {
   const int slot = std::exchange(last_slot_, -1);
-  KeyUsage& usage = services_.key_usage;
-  if (slot >= 0 && bytes > 0) usage.slots[slot].bytes_out += static_cast<uint64_t>(bytes) * usage.replica_count();
+  if (slot >= 0 && bytes > 0) usage_.slots[slot].bytes_out += static_cast<uint64_t>(bytes) * usage_.replica_count();
 }
 
 }  // namespace tessera

@@ -12,16 +12,18 @@
 #include <vector>
 
 #include "server/clients/session.h"
-#include "server/execution/services.h"
 #include "server/rows/command.h"
 
 namespace tessera {
+
+class ExecutionUnit;
+struct KeyUsage;
 
 class SlotMeter {
  public:
   using Request = std::span<const std::string_view>;
 
-  explicit SlotMeter(Services& services) : services_(services) {}
+  SlotMeter(KeyUsage& usage, const ExecutionUnit& unit) : usage_(usage), unit_(unit) {}
 
   void OnQueued(Session& session, const CommandRow& row, Request request);
   // EXEC has executed a command of a transaction in `slot`, and has replied `reply_bytes` so far.
@@ -35,7 +37,8 @@ class SlotMeter {
  private:
   int SlotOf(const CommandRow& row, Request request);  // -1: it has no key
 
-  Services& services_;
+  KeyUsage& usage_;
+  const ExecutionUnit& unit_;
   int transaction_slot_ = -1;  // of the running EXEC
   int last_slot_ = -1;         // of the command that was executed last
   std::vector<KeyPosition> positions_;

@@ -87,7 +87,7 @@ Frontend::Frontend(EventLoop& loop, Services& services)
                    OnAccept(listener, fd, ip, port);
                  }),
       group_ports_(std::make_unique<GroupPorts>(loop, services, std::bind_front(&Frontend::Admit, this))),
-      read_ahead_(loop, services) {
+      read_ahead_(loop, services.io_threads, services.keyspace, services.stats) {
   services.barrier.SetListener(this);
   spare_input_share_.CountIn(services.clients.buffer_bytes());
 }

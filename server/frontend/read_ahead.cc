@@ -17,11 +17,15 @@ constexpr size_t kBytesOnThread = 16 << 10;
 
 }  // namespace
 
-ReadAhead::ReadAhead(EventLoop& loop, Services& services)
-    : loop_(loop), services_(services), buffer_(kLoopBufferBytes + kBytesPerRead) {
+ReadAhead::ReadAhead(EventLoop& loop, IoThreads& io_threads, store::Keyspace& keyspace, Stats& stats)
+    : loop_(loop),
+      io_threads_(io_threads),
+      keyspace_(keyspace),
+      stats_(stats),
+      buffer_(kLoopBufferBytes + kBytesPerRead) {
   loop.BeforeHearing([this](EventLoop::Several ready) {
     readers_.clear();
-    return services_.io_threads.Help(ready.size()) ? ReadOnThreads(ready) : ReadOnLoopThread(ready);
+    return io_threads_.Help(ready.size()) ? ReadOnThreads(ready) : ReadOnLoopThread(ready);
   });
 }
 
@@ -46,7 +50,7 @@ bool ReadAhead::Begin(EventLoop::SocketWatcher* watcher, std::span<char> buffer)
   }
   for (const auto step : {PrefetchBuckets, PrefetchEntries})
     for (size_t i = 0; i < readers_.size(); ++i)
-      if (inputs_[i]->parsed) step(services_.keyspace, readers_[i]->session().db, inputs_[i]->requests);
+      if (inputs_[i]->parsed) step(keyspace_, readers_[i]->session().db, inputs_[i]->requests);
   return count;
 }
 
@@ -54,9 +58,8 @@ size_t ReadAhead::ReadOnThreads(EventLoop::Several ready) {
   buffer_.resize(std::max(buffer_.size(), ready.size() * kBytesOnThread));
   for (EventLoop::SocketWatcher* const watcher : ready)
     Begin(watcher, std::span(buffer_).subspan(readers_.size() * kBytesOnThread, kBytesOnThread));
-  services_.stats.io_threads_used_us = loop_.now().mono_us;
-  services_.stats.io_threaded_reads +=
-      services_.io_threads.ForEach(readers_.size(), [this](size_t i) { readers_[i]->ReadAhead(); });
+  stats_.io_threads_used_us = loop_.now().mono_us;
+  stats_.io_threaded_reads += io_threads_.ForEach(readers_.size(), [this](size_t i) { readers_[i]->ReadAhead(); });
   return ready.size();
 }
 

@@ -8,17 +8,21 @@
 #include <span>
 #include <vector>
 
-#include "server/execution/services.h"
 #include "server/frontend/request_reader.h"
 #include "server/net/event_loop.h"
 
 namespace tessera {
 
+namespace store {
+class Keyspace;
+}
 class Connection;
+class IoThreads;
+struct Stats;
 
 class ReadAhead {
  public:
-  ReadAhead(EventLoop& loop, Services& services);
+  ReadAhead(EventLoop& loop, IoThreads& io_threads, store::Keyspace& keyspace, Stats& stats);
 
   void ReleaseSpare();
 
@@ -30,7 +34,9 @@ class ReadAhead {
   bool Begin(EventLoop::SocketWatcher* watcher, std::span<char> buffer);
 
   EventLoop& loop_;
-  Services& services_;
+  IoThreads& io_threads_;
+  store::Keyspace& keyspace_;
+  Stats& stats_;
   std::vector<char> buffer_;                          // divided among the readers
   std::vector<std::unique_ptr<ReadBuffers>> inputs_;  // one for each reader
   std::vector<Connection*> readers_;                  // the connections that were last read ahead

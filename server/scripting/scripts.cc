@@ -56,7 +56,8 @@ std::string ReadFlags(std::string_view* code, uint32_t* flags) {
 }  // namespace
 
 Scripts::Scripts(Services& services)
-    : services_(services),
+    : config_(services.config),
+      stats_(services.stats),
       running_(services),
       engines_(std::in_place, scripting::Purpose::kScripts, running_),
       functions_(services.keyspace, services.config, running_) {}
@@ -94,7 +95,7 @@ const std::string* Scripts::CodeOf(std::string_view digest) const {
 
 std::string Scripts::Compile(std::string_view code, Script& script) {
   if (std::string error = ReadFlags(&code, &script.flags); !error.empty()) return error;
-  const config::LuaEngine choice = services_.config.lua_engine;
+  const config::LuaEngine choice = config_.lua_engine;
   return engines_->Try(choice, [&](scripting::Engine& engine) {
     std::string error;
     const scripting::Function function = engine.Compile(code, &error);
@@ -118,7 +119,7 @@ Scripts::Entry* Scripts::Add(std::string_view code, const std::string& digest, b
   entry.second.place = recent_.begin();
   if (recent_.size() > kRecentMax) {
     Forget(scripts_.find(recent_.back()));
-    ++services_.stats.evicted_scripts;
+    ++stats_.evicted_scripts;
   }
   return &entry;
 }
@@ -179,7 +180,7 @@ void Scripts::EvalSha(CommandContext& ctx, Access access) {
 
 void Scripts::Run(CommandContext& ctx, Entry& entry, Access access, const scripting::Debugging* debugging) {
   Script& script = entry.second;
-  if (script.choice != services_.config.lua_engine) [[unlikely]] {
+  if (script.choice != config_.lua_engine) [[unlikely]] {
     if (const std::string error = Compile(script.code, script); !error.empty()) return ctx.reply.Error(error);
   }
   if (script.by_eval) recent_.splice(recent_.begin(), recent_, script.place);

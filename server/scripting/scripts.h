@@ -76,7 +76,8 @@ class Scripts {
   void EvalNow(CommandContext& ctx, Access access, const scripting::Debugging* debugging);
   void Run(CommandContext& ctx, Entry& entry, Access access, const scripting::Debugging* debugging = nullptr);
 
-  Services& services_;
+  const config::Config& config_;
+  Stats& stats_;
   RunningScript running_;
   std::optional<scripting::Engines> engines_;
   Cache scripts_;

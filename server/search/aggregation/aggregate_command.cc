@@ -23,7 +23,10 @@ using aggregate::Value;
 class Aggregation : public HitConsumer {
  public:
   Aggregation(CommandContext& ctx, std::shared_ptr<LiveIndex> index)
-      : services_(ctx.services), index_(std::move(index)), request_(DefaultQueryRequest(ctx)) {}
+      : keyspace_(ctx.keyspace),
+        cursors_(StateOf(ctx.services).cursors),
+        index_(std::move(index)),
+        request_(DefaultQueryRequest(ctx)) {}
 
   // `arguments` start with the query string. Replies with an error and returns false if they are not valid.
   bool Parse(CommandContext& ctx, Arguments arguments) {
@@ -68,7 +71,7 @@ class Aggregation : public HitConsumer {
     if (request_.scores) row[distances] = Value::Number(hit.score);
     {
       const ByteBudget::Scope scope(budget());  // the stage that keeps the row takes it again
-      LoadRow(services_.keyspace, index_->schema(), *pipeline_, hit.key, request_.query.options.dialect, row);
+      LoadRow(keyspace_, index_->schema(), *pipeline_, hit.key, request_.query.options.dialect, row);
     }
     if (!budget().exceeded()) Take(hit.key, std::move(row));
   }
@@ -95,8 +98,7 @@ class Aggregation : public HitConsumer {
     if (!pipeline_->error().empty()) return reply.Error(pipeline_->error());
     if (cursor_) {
       if (index_->dropped) return reply.Error(kDroppedError);
-      Cursors& cursors = StateOf(services_).cursors;
-      if (const int64_t id = cursors.Open(reply, *cursor_, pipeline_)) cursors.Read(reply, id, 0, warning);
+      if (const int64_t id = cursors_.Open(reply, *cursor_, pipeline_)) cursors_.Read(reply, id, 0, warning);
       return;
     }
     if (profile_) BeginProfile(reply);
@@ -112,7 +114,8 @@ class Aggregation : public HitConsumer {
     pipeline_->Push(std::move(row));
   }
 
-  Services& services_;
+  store::Keyspace& keyspace_;
+  Cursors& cursors_;
   std::shared_ptr<LiveIndex> index_;
   QueryRequest request_;
   uint64_t matches_ = 0, rows_needed_ = UINT64_MAX;

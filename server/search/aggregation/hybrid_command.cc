@@ -26,7 +26,10 @@ enum HybridColumn : uint8_t { kKeyColumn, kCombinedColumn, kTextColumn, kVectorC
 class HybridSearch final : public SlicedTask {
  public:
   HybridSearch(CommandContext& ctx, std::shared_ptr<LiveIndex> index)
-      : services_(ctx.services), index_(std::move(index)), started_us_(ctx.now.mono_us) {}
+      : keyspace_(ctx.keyspace),
+        cursors_(StateOf(ctx.services).cursors),
+        index_(std::move(index)),
+        started_us_(ctx.now.mono_us) {}
 
   bool Parse(CommandContext& ctx, Arguments arguments) {
     std::string error = ParseHybrid(arguments, index_->schema(), ctx, request_);
@@ -135,7 +138,7 @@ class HybridSearch final : public SlicedTask {
     if (added) {
       pipeline_->budget().Take(pipeline_->width(), sizeof(Value));
       rows.push_back({entry.mapped(), Row(pipeline_->width())});
-      LoadRow(services_.keyspace, index_->schema(), *pipeline_, entry.mapped(), request_.text.query.options.dialect,
+      LoadRow(keyspace_, index_->schema(), *pipeline_, entry.mapped(), request_.text.query.options.dialect,
               rows.back().values);
     }
     Row& row = rows[place->second].values;
@@ -213,16 +216,15 @@ class HybridSearch final : public SlicedTask {
   // As in Redis, WITHCURSOR gives the two rankings separately.
   void ReplyCursors(protocol::ReplyWriter& reply) {
     if (index_->dropped) return reply.Error(kDroppedError);
-    Cursors& cursors = StateOf(services_).cursors;
     const auto open = [&](const std::vector<size_t>& order, size_t column) {
       const auto ranking =
           std::make_shared<Pipeline>(aggregate::Steps(), Pipeline::Source{.computed = {"__key", "__score"}});
       for (const size_t i : order) ranking->Push({Value::String(rows_[i].key), rows_[i].values[column]});
-      return cursors.Open(reply, *request_.cursor, ranking);
+      return cursors_.Open(reply, *request_.cursor, ranking);
     };
     const int64_t text = open(by_text_, kTextColumn);
     const int64_t vector = text == 0 ? 0 : open(by_vector_, kVectorColumn);
-    if (vector == 0) return cursors.Close(text);
+    if (vector == 0) return cursors_.Close(text);
     reply.Map(3);
     reply.SimpleString("SEARCH");
     reply.Integer(text);
@@ -231,7 +233,8 @@ class HybridSearch final : public SlicedTask {
     ReplyWarnings(reply);
   }
 
-  Services& services_;
+  store::Keyspace& keyspace_;
+  Cursors& cursors_;
   std::shared_ptr<LiveIndex> index_;
   int64_t started_us_;
   HybridRequest request_;
