@@ -1,5 +1,5 @@
-// What a handler gets: its arguments, the database, now, the session and the reply; and, for the commands that
-// administer the server, the services by name. Handlers of data commands use nothing of `services`.
+// The input of a command handler: its arguments, the database, the time, the session and the reply. Through `services`
+// it reaches the other components, to administer the server, to block, or to account for memory.
 #pragma once
 
 #include <initializer_list>

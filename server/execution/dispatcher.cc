@@ -244,8 +244,7 @@ Dispatcher::Outcome Dispatcher::Import(Session& session, std::span<const std::st
 
 Error Dispatcher::Replay(Session& session, std::span<const std::string_view> command, int64_t wall_ms) {
   std::vector<std::string_view> words;
-  const std::span<const std::string_view> argv =
-      services_.cluster != nullptr ? command : TranslateCommand(command, words);
+  const std::span<const std::string_view> argv = services_.in_cluster() ? command : TranslateCommand(command, words);
   services_.keyspace.SetNow(wall_ms);
   const auto [found, row, parent] = services_.commands.FindInLog(argv);
   const auto refused = [this](std::string error) {

@@ -1,5 +1,6 @@
-// References to the components of a node, which parts.h builds. Command handlers use them, and so do the few components
-// that depend on many others.
+// References to the components of a node, which parts.h builds. Command handlers use them. So do the components that
+// coordinate many others, such as the dispatcher, replication and the cluster's shell. Any other class takes references
+// to the components that it uses.
 #pragma once
 
 #include <functional>
@@ -103,6 +104,11 @@ struct Services {
 
   FailoverGroup* group = nullptr;  // null outside a failover group; CONFIG SET can set it, along with `bus`
   std::vector<std::function<void()>> group_listeners = {};  // see FailoverGroup::NotifyIfChanged
+
+  // The kind of deployment. Code that goes on to use one of the pointers tests that pointer instead.
+  bool in_cluster() const { return cluster != nullptr; }
+  bool in_group() const { return group != nullptr; }
+  bool is_standalone() const { return bus == nullptr; }  // in neither; it may still have a primary or replicas
 };
 
 }  // namespace tessera

@@ -151,8 +151,8 @@ void Frontend::Accept(PendingConnection pending) {
       ++pending.tries;
       return loop_.Post([this, pending = std::move(pending)] { Accept(pending); });
     }
-    return Refuse(pending, services_.cluster != nullptr ? "-ERR max number of clients + cluster connections reached\r\n"
-                                                        : kMaxClientsRefusal);
+    return Refuse(pending, services_.in_cluster() ? "-ERR max number of clients + cluster connections reached\r\n"
+                                                  : kMaxClientsRefusal);
   }
   const bool is_sentinel = listener == Listeners::Listener::kSentinel;
   const bool has_password =
@@ -261,7 +261,7 @@ void Frontend::FlushReplies() {
 }
 
 void Frontend::EndOfIteration() {
-  if (services_.group != nullptr) group_ports_->CheckRole();
+  if (services_.in_group()) group_ports_->CheckRole();
   FlushReplies();
   if (services_.client_limits.on()) services_.client_limits.EvictIfOver();
 }

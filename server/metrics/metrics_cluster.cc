@@ -174,14 +174,14 @@ Value PlanState(Source s) {
 constexpr MetricRow kCluster[] = {
     {"cluster_enabled",
      kGauge,
-     [](Source s) { return Flag(s.services.cluster != nullptr); },
+     [](Source s) { return Flag(s.services.in_cluster()); },
      {"cluster_enabled", "1 in cluster mode."}},
     {"cluster_plan_state", kText, PlanState, {"cluster_plan_done", "1 if the cluster has its declared shape."}},
 };
 
 template <auto Member>
 Value InCluster(Source s) {
-  return s.services.cluster == nullptr ? Value(kAbsent) : Uint(static_cast<uint64_t>(s.cluster.*Member));
+  return !s.services.in_cluster() ? Value(kAbsent) : Uint(static_cast<uint64_t>(s.cluster.*Member));
 }
 
 // CLUSTER INFO.
@@ -190,7 +190,7 @@ constexpr MetricRow kClusterInfo[] = {
     {"cluster_state",
      kText,
      [](Source s) -> Value {
-       return s.services.cluster == nullptr ? Value(kAbsent) : Status{s.cluster.ok, "ok", "fail"};
+       return !s.services.in_cluster() ? Value(kAbsent) : Status{s.cluster.ok, "ok", "fail"};
      },
      {"cluster_state", "1 if the cluster serves all slots it must."}},
     {"cluster_slots_assigned",

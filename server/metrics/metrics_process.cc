@@ -88,7 +88,7 @@ constexpr MetricRow kServer[] = {
     {"redis_git_sha1", kText, [](Source) { return Text("00000000"); }},
     {"redis_git_dirty", kGauge, Zero},
     {"redis_build_id", kText, [](Source) { return Text("0"); }},
-    {"redis_mode", kText, [](Source s) { return Text(s.services.cluster != nullptr ? "cluster" : "standalone"); }},
+    {"redis_mode", kText, [](Source s) { return Text(s.services.in_cluster() ? "cluster" : "standalone"); }},
     {"os", kText, [](Source) -> Value { return OperatingSystem(); }},
     {"arch_bits", kGauge, [](Source) { return Int(sizeof(void*) * 8); }},
     {"monotonic_clock", kText, [](Source) { return Text("POSIX clock_gettime"); }},

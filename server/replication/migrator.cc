@@ -163,7 +163,7 @@ void Migrator::SendKeys(Job& job) {
   store::Database& db = services_.keyspace.db(request.db);
   const int64_t now_ms = loop_.now().unix_ms;
   services_.keyspace.SetNow(now_ms);
-  const std::string_view restore = services_.cluster != nullptr ? "RESTORE-ASKING" : "RESTORE";
+  const std::string_view restore = services_.in_cluster() ? "RESTORE-ASKING" : "RESTORE";
   std::string out, payload;
   std::vector<std::string_view> keys(request.keys.begin(), request.keys.end());
   if (!job.refused.empty()) {

@@ -308,7 +308,7 @@ bool PrimaryLink::OnHandshakeLine(std::string_view line) {
     case Step::kIdentity:
       if (line[0] == '$') return true;  // the id is the next line
       // An ACL user for replication may be refused; then the address has to do.
-      if (line.find("cluster support disabled") != line.npos && services_.group != nullptr)
+      if (line.find("cluster support disabled") != line.npos && services_.in_group())
         return Drop("a standalone server responds at the primary's address"), false;
       if (!refused && line != node_id_)
         return Drop(fmt::format("node {} responds at that address, not the primary {}", line, node_id_)), false;

@@ -96,7 +96,7 @@ void Replication::Follow(const std::string& host, uint16_t port, std::string_vie
     log::SetRole('S');
   }
   // The cluster core takes any later time as proof of a synchronisation with the new primary.
-  if (was_primary || services_.bus != nullptr) heard_primary_ms_ = 0;
+  if (was_primary || !services_.is_standalone()) heard_primary_ms_ = 0;
   services_.blocking.WakeForRoleChange();
   services_.migrator.Abandon();
   // Those who follow us stay: should our history change, they learn it when we do.
@@ -105,8 +105,8 @@ void Replication::Follow(const std::string& host, uint16_t port, std::string_vie
   ResumeRestoredHistory();
   primary_ =
       std::make_unique<PrimaryLink>(loop_, disk_, files_, services_, stream_, *this, host, port, std::string(node_id));
-  services_.options.mutable_config().replicaof_host = services_.bus == nullptr ? host : "";
-  services_.options.mutable_config().replicaof_port = services_.bus == nullptr ? port : 0;
+  services_.options.mutable_config().replicaof_host = services_.is_standalone() ? host : "";
+  services_.options.mutable_config().replicaof_port = services_.is_standalone() ? port : 0;
 }
 
 // A restarted primary may learn that it has been replaced before it has written anything. Its successor knows the data
@@ -148,8 +148,7 @@ void Replication::BecomePrimary() {
 bool Replication::shown_as_replica() const {
   if (is_replica()) return true;
   // Proxies and clients look for the one node that calls itself master.
-  return services_.group != nullptr ? services_.server_state.is_idle_member()
-                                    : !services_.config.replicaof_host.empty();
+  return services_.in_group() ? services_.server_state.is_idle_member() : !services_.config.replicaof_host.empty();
 }
 std::string Replication::primary_host() const {
   return primary_ != nullptr ? primary_->host() : services_.config.replicaof_host;
@@ -286,7 +285,7 @@ void Replication::RestoreHistory(Durability::Past past) {
     stream_.set_selected_db(past.database);
   } else {
     history_.Renew(offset);
-    if (services_.bus != nullptr && !is_replica()) restored_database_ = past.database;
+    if (!services_.is_standalone() && !is_replica()) restored_database_ = past.database;
     alone_since_ms_ = loop_.now().mono_ms();
   }
   for (const auto& [db, key] : past.dropped) {

@@ -57,7 +57,7 @@ void RunningScript::ShowToMonitors(const CommandContext& ctx) {
 void RunningScript::Run(CommandContext& ctx, const Order& order) {
   if (order.read_only && (order.flags & (scripting::kNoWrites | scripting::kCompatible)) == 0)
     return ctx.reply.Error("ERR Can not execute a script with write flag using *_ro command.");
-  if (services_.cluster != nullptr && (order.flags & scripting::kNoCluster) != 0)
+  if (services_.in_cluster() && (order.flags & scripting::kNoCluster) != 0)
     return ctx.reply.Error("ERR Can not run script on cluster, 'no-cluster' flag is set.");
   const Argv rest = ctx.argv.subspan(order.first_key);
   const auto keys = static_cast<size_t>(*protocol::ParseInt64(ctx.argv[order.first_key - 1]));
@@ -72,7 +72,7 @@ void RunningScript::Run(CommandContext& ctx, const Order& order) {
   read_only_ = order.read_only || (order.flags & scripting::kNoWrites) != 0;
   wrote_ = false;
   was_full_ = !read_only_ && services_.dispatcher.gates().IsFull();
-  slot_ = keys > 0 && services_.cluster != nullptr ? cluster::SlotOf(rest[0]) : -1;
+  slot_ = keys > 0 && services_.in_cluster() ? cluster::SlotOf(rest[0]) : -1;
   wall_ms_ = ctx.now.unix_ms;
   session_.db = ctx.session.db;
   session_.user = ctx.session.user;
@@ -163,8 +163,7 @@ std::string RunningScript::Refusal(const CommandRow& row, std::span<const std::s
       if (std::string refusal = gates.WriteRefusal(); !refusal.empty()) return refusal;
     if (was_full_ && row.has(kDenyOom) && (flags_ & scripting::kAllowOom) == 0) return std::string(kOutOfMemoryRefusal);
   }
-  return services_.cluster != nullptr && caller_->kind == SessionKind::kNormal ? RoutingRefusal(row, argv)
-                                                                               : std::string();
+  return services_.in_cluster() && caller_->kind == SessionKind::kNormal ? RoutingRefusal(row, argv) : std::string();
 }
 
 std::string RunningScript::RoutingRefusal(const CommandRow& row, std::span<const std::string_view> argv) {

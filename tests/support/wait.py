@@ -1,4 +1,4 @@
-"""Waiting for a condition: the only way in which these tests let time pass."""
+"""Waits for a condition. Prefer this to a sleep, unless the passing of time is what the test is about."""
 
 import time
 

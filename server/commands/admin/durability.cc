@@ -98,7 +98,7 @@ void Shutdown(CommandContext& ctx) {
     options.now = true;
     options.failover = false;
   }
-  if (options.failover && ctx.services.bus == nullptr)
+  if (options.failover && ctx.services.is_standalone())
     return ctx.reply.Error("ERR SHUTDOWN FAILOVER is only possible in cluster mode.");
   if (save) options.save = Lifecycle::ShutdownOptions::Save::kSave;
   if (no_save) options.save = Lifecycle::ShutdownOptions::Save::kNoSave;

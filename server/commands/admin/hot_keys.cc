@@ -78,7 +78,7 @@ class StartOptions {
     return Refuse("ERR METRICS no valid metrics passed. Supported: CPU|NET");
   }
   bool ReadSlots() {
-    if (ctx_.services.cluster == nullptr) return Refuse("ERR SLOTS parameter cannot be used in non-cluster mode");
+    if (!ctx_.services.in_cluster()) return Refuse("ERR SLOTS parameter cannot be used in non-cluster mode");
     int64_t count;
     if (!ReadNumber(1, store::kSlotCount, "ERR SLOTS count must be between 1 and 16384", count)) return false;
     if (argv_.size() - at_ - 1 < static_cast<size_t>(count)) return Refuse("ERR not enough slot numbers provided");

@@ -29,9 +29,9 @@ using protocol::EqualsIgnoreCase;
 
 void ReplicaOf(CommandContext& ctx) {
   Replication& replication = ctx.services.replication;
-  if (ctx.services.group != nullptr)
+  if (ctx.services.in_group())
     return ctx.reply.Error("ERR REPLICAOF not allowed in a failover group. Use FAILOVER to change the primary.");
-  if (ctx.services.bus != nullptr) return ctx.reply.Error("ERR REPLICAOF not allowed in cluster mode.");
+  if (ctx.services.in_cluster()) return ctx.reply.Error("ERR REPLICAOF not allowed in cluster mode.");
   if (replication.failover().state() != PlannedFailover::State::kNone)
     return ctx.reply.Error("ERR REPLICAOF not allowed while failing over.");
   ctx.PropagateNothing();
@@ -62,7 +62,7 @@ Error FailOverGroup(FailoverGroup& group, const PlannedFailover::Order& order) {
 }
 
 void Failover(CommandContext& ctx) {
-  if (ctx.services.cluster != nullptr) return ctx.reply.Error("ERR FAILOVER not allowed in cluster mode.");
+  if (ctx.services.in_cluster()) return ctx.reply.Error("ERR FAILOVER not allowed in cluster mode.");
   FailoverGroup* group = ctx.services.group;
   PlannedFailover& failover = ctx.services.replication.failover();
   if (group != nullptr && ctx.argv.size() == 2 && EqualsIgnoreCase(ctx.argv[1], "takeover")) {
@@ -299,7 +299,7 @@ void PSync(CommandContext& ctx) {
   // Our primary wants to follow us from here on (FAILOVER).
   if (ctx.argv.size() > 3 && EqualsIgnoreCase(ctx.argv[3], "failover")) {
     Replication& replication = ctx.services.replication;
-    if (ctx.services.group != nullptr) return ctx.reply.Error("ERR PSYNC FAILOVER not allowed in a failover group.");
+    if (ctx.services.in_group()) return ctx.reply.Error("ERR PSYNC FAILOVER not allowed in a failover group.");
     if (!replication.is_replica()) return ctx.reply.Error("ERR PSYNC FAILOVER can't be sent to a master.");
     if (!EqualsIgnoreCase(ctx.argv[1], replication.replication_id()))
       return ctx.reply.Error("ERR PSYNC FAILOVER replid must match my replid.");

@@ -67,7 +67,7 @@ void TrimSlots(CommandContext& ctx) {
 // Outside of a cluster it concerns only who would be sent to the primary.
 template <bool value>
 void SetReadOnly(CommandContext& ctx) {
-  if (ctx.services.cluster == nullptr && !ctx.session.follows) return ctx.reply.Error(kDisabled);
+  if (!ctx.services.in_cluster() && !ctx.session.follows) return ctx.reply.Error(kDisabled);
   ctx.session.readonly = value;
   ctx.reply.Ok();
 }

@@ -88,7 +88,7 @@ void Hello(CommandContext& ctx) {
   ctx.reply.Bulk("id");
   ctx.reply.Integer(static_cast<int64_t>(ctx.session.id));
   ctx.reply.Bulk("mode");
-  ctx.reply.Bulk(ctx.services.cluster != nullptr ? "cluster" : "standalone");
+  ctx.reply.Bulk(ctx.services.in_cluster() ? "cluster" : "standalone");
   ctx.reply.Bulk("role");
   ctx.reply.Bulk(ctx.services.replication.shown_as_replica() ? "replica" : "master");
   ctx.reply.Bulk("modules");
@@ -140,7 +140,7 @@ void Select(CommandContext& ctx) {
   ArgReader args(ctx.argv);
   const int64_t index = args.NextIntBetween(std::numeric_limits<int32_t>::min(), std::numeric_limits<int32_t>::max());
   if (!args.ok()) return ctx.reply.Error(args.error());
-  if (ctx.services.cluster != nullptr && ctx.keyspace.database_count() == 1 && index != 0)
+  if (ctx.services.in_cluster() && ctx.keyspace.database_count() == 1 && index != 0)
     return ctx.reply.Error("ERR SELECT is not allowed in cluster mode");
   if (index < 0 || index >= ctx.keyspace.database_count()) return ctx.reply.Error(kDbOutOfRange);
   ctx.session.db = static_cast<int>(index);

@@ -81,7 +81,7 @@ void SUnsubscribe(CommandContext& ctx) { UnsubscribeFrom(ctx, Kind::kShardChanne
 // In a cluster the bus carries messages, otherwise the replication stream does. The reply counts listeners here only.
 void PublishTo(CommandContext& ctx, Kind kind) {
   const std::string_view channel = ctx.argv[1], message = ctx.argv[2];
-  if (ctx.services.cluster != nullptr && channel.size() + message.size() > cluster::kPublishBytesMax)
+  if (ctx.services.in_cluster() && channel.size() + message.size() > cluster::kPublishBytesMax)
     return ctx.reply.Error("ERR channel and message are too long for the cluster bus, whose limit is 1 GB");
   const bool sharded = kind == Kind::kShardChannel;
   PubSub& pubsub = ctx.services.pubsub;

@@ -156,7 +156,7 @@ void Restore(CommandContext& ctx) {
   if (options.idle_seconds) ctx.db().SetIdleSeconds(key, static_cast<uint64_t>(*options.idle_seconds));
   ctx.db().SetFrequency(key, static_cast<uint8_t>(options.frequency.value_or(store::Keyspace::kLfuInitial)));
   ctx.Notify('g', "restore", key);
-  if (ctx.session.kind == SessionKind::kPrimary && ctx.services.cluster != nullptr && ctx.row.has(kAsking))
+  if (ctx.session.kind == SessionKind::kPrimary && ctx.services.in_cluster() && ctx.row.has(kAsking))
     ctx.services.cluster->marks().KeyImported(ctx.keyspace.Prepare(key).slot());
   const EntryRef entry = ctx.db().Lookup(key, {store::Touch::kNo, store::Viewer::kPrimary});
   const bool fields_expire =
