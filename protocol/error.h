@@ -16,6 +16,9 @@ namespace tessera {
 enum class ErrorCode : uint8_t {
   kOther,
   kTryAgain,  // the same request may succeed in a moment
+  // The cluster's replies in place of a command. Clients act on their prefix.
+  kNotServedHere,  // MOVED, CROSSSLOT, CLUSTERDOWN
+  kKeyIsMoving,    // ASK, TRYAGAIN: the key's slot is migrating, and the reply may show that the key is missing
 };
 
 class [[nodiscard]] Error {

@@ -37,15 +37,14 @@ namespace {
 constexpr size_t kScriptErrorKindsMax = 128, kErrorKindsMax = 512;
 constexpr std::string_view kOtherErrors = "ERRORSTATS_OVERFLOW";
 
-// What the cluster answers in place of a command; clients act on it, also when it answers EXEC.
-bool IsRedirection(std::string_view error) {
-  for (std::string_view code : {"MOVED ", "ASK ", "TRYAGAIN ", "CROSSSLOT ", "CLUSTERDOWN "})
-    if (error.starts_with(code)) return true;
-  return false;
+// Clients act on these replies, so EXEC must not wrap them in EXECABORT.
+bool IsRedirection(const Error& error) {
+  return error.code() == ErrorCode::kNotServedHere || error.code() == ErrorCode::kKeyIsMoving;
 }
 
-// A redirection during a migration says that a key is not here.
-bool ShowsMissingKey(std::string_view error) { return error.starts_with("ASK ") || error.starts_with("TRYAGAIN "); }
+bool ShowsMissingKey(const Error& error) { return error.code() == ErrorCode::kKeyIsMoving; }
+
+std::string_view WithoutGenericCode(std::string_view text) { return text.starts_with("ERR ") ? text.substr(4) : text; }
 
 // An acknowledgement needs no reply, and the replica repeats it. Redis also disconnects a replica that expects a reply.
 Dispatcher::Outcome IgnoreDuringRdb(Session& session, Argv argv) {
@@ -288,8 +287,8 @@ void Dispatcher::Retry(Session& session, const CommandRow& row, const CommandRow
   session.last_command_parent = parent;
   const protocol::OutputBuffer::Mark before = session.out.End();
   const ReplyStart reply_start = StartReply(session);
-  const std::string refusal = gates_.Refusal(session, row, argv);
-  if (!refusal.empty()) {
+  const Error refusal = gates_.Refusal(session, row, argv);
+  if (refusal) {
     Refuse(session, &row, refusal);
   } else {
     const bool asking = session.asking;
@@ -310,7 +309,7 @@ void Dispatcher::Retry(Session& session, const CommandRow& row, const CommandRow
   if (session.tracking != nullptr) session.tracking->next_is_exception = false;
   if (muted) session.reply.Discard(before);
   if (services_.commits.on())
-    SubmitReply(session, reply_start, refusal.empty() || ShowsMissingKey(refusal) ? &row : nullptr, argv);
+    SubmitReply(session, reply_start, !refusal || ShowsMissingKey(refusal) ? &row : nullptr, argv);
   if (!session.pushes.empty()) SendPushes(session);
   if (session.link != nullptr) {
     session.link->OutputPending();
@@ -326,7 +325,7 @@ void Dispatcher::CountAnswered(Session& session, const CommandRow& row, uint64_t
   CountError(session.reply.last_error_code());
 }
 
-void Dispatcher::Refuse(Session& session, const CommandRow* row, std::string_view error) {
+void Dispatcher::Refuse(Session& session, const CommandRow* row, const Error& error) {
   // A command that cannot even be queued spoils the transaction it was meant for.
   if (session.transaction.open) session.transaction.failed = true;
   if (row != nullptr) ++services_.stats.per_command[row].rejected_calls;
@@ -336,12 +335,12 @@ void Dispatcher::Refuse(Session& session, const CommandRow* row, std::string_vie
     services_.watches.Unwatch(session);
     session.transaction = {};
     if (!IsRedirection(error)) {
-      if (error.starts_with("ERR ")) error.remove_prefix(4);
-      session.reply.Error(fmt::format("EXECABORT Transaction discarded because of: {}", error));
+      session.reply.Error(
+          fmt::format("EXECABORT Transaction discarded because of: {}", WithoutGenericCode(error.text())));
       return CountError(session.reply.last_error_code());
     }
   }
-  session.reply.Error(error);
+  session.reply.Error(error.text());
   CountError(session.reply.last_error_code());
 }
 

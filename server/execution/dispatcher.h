@@ -115,7 +115,7 @@ class Dispatcher {
   void LogIfLarge(const CommandContext& context, size_t reply_bytes);  // COMMANDLOG
   bool CountsSlots() const;
   void CloseForHttp(Session& session);
-  void Refuse(Session& session, const CommandRow* row, std::string_view error);
+  void Refuse(Session& session, const CommandRow* row, const Error& error);
   void Queue(Session& session, const CommandRow& row, std::span<const std::string_view> argv);
   // `client`: whose doing it is.
   void Call(Session& session, Session& client, protocol::ReplyWriter& reply, const CommandRow& row,
@@ -131,7 +131,7 @@ class Dispatcher {
   Gatekeeper& gates_;
   SlotMeter slot_meter_{services_.key_usage, unit_};
   std::vector<Failure> failed_in_transaction_;
-  std::string refusal_;  // from the gates; a member, so that requests which pass need not make one
+  Error refusal_;  // from the gates; a member, so that requests which pass need not make one
   bool asked_ = false;
   ThriftyClock clock_;
   int64_t last_us_ = 0;

@@ -7,6 +7,7 @@
 #include <string>
 #include <string_view>
 
+#include "protocol/error.h"
 #include "server/clients/session.h"
 #include "server/rows/command.h"
 
@@ -21,12 +22,12 @@ class Gatekeeper {
 
   // All that is asked of a new request, in its order: IsUnderWay, Refusal, IsPaused.
   enum class Verdict : uint8_t { kPass, kRefuse, kHoldBack };
-  virtual Verdict Judge(Session& session, const CommandRow& row, Argv argv, int64_t now_us, std::string& refusal) = 0;
+  virtual Verdict Judge(Session& session, const CommandRow& row, Argv argv, int64_t now_us, Error& refusal) = 0;
   // Whether a read that has just passed does so with these arguments too. Nothing is counted or logged.
   virtual bool PassesAgain(Session& session, const CommandRow& row, Argv argv) = 0;
 
-  // The first gate that refuses, as an error reply; empty = pass.
-  virtual std::string Refusal(Session& session, const CommandRow& row, Argv argv) = 0;
+  // The reply of the first gate that refuses. The cluster's replies have the code kNotServedHere or kKeyIsMoving.
+  virtual Error Refusal(Session& session, const CommandRow& row, Argv argv) = 0;
 
   // Why nothing may be written now: the disk, the replicas, or that this is one. Empty = it may.
   virtual std::string WriteRefusal() const = 0;

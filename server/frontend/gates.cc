@@ -57,12 +57,21 @@ size_t BufferedBytesOf(const Session& session, std::span<const std::string_view>
 // A read, or a script or transaction that may contain one.
 bool MayReadData(const CommandRow& row) { return row.has(kReadOnly) || row.find_flags != nullptr; }
 
+// Routing and the checks of a write return the text of their reply.
+[[gnu::noinline]] Error WithClusterCode(std::string reply) {
+  const std::string_view prefix = std::string_view(reply).substr(0, reply.find(' '));
+  if (prefix == "ASK" || prefix == "TRYAGAIN") return {ErrorCode::kKeyIsMoving, std::move(reply)};
+  if (prefix == "MOVED" || prefix == "CROSSSLOT" || prefix == "CLUSTERDOWN")
+    return {ErrorCode::kNotServedHere, std::move(reply)};
+  return reply;
+}
+
 }  // namespace
 
 [[gnu::flatten]] Gates::Verdict Gates::Judge(Session& session, const CommandRow& row, Argv argv, int64_t now_us,
-                                             std::string& refusal) {
+                                             Error& refusal) {
   if (IsUnderWay(session, row, argv)) return Verdict::kHoldBack;
-  if (std::string why = Refusal(session, row, argv); !why.empty()) [[unlikely]] {
+  if (Error why = Refusal(session, row, argv)) [[unlikely]] {
     refusal = std::move(why);
     return Verdict::kRefuse;
   }
@@ -75,14 +84,15 @@ bool MayReadData(const CommandRow& row) { return row.has(kReadOnly) || row.find_
          Redirection(session, row, argv).empty();
 }
 
-std::string Gates::Refusal(Session& session, const CommandRow& row, std::span<const std::string_view> argv) {
+Error Gates::Refusal(Session& session, const CommandRow& row, std::span<const std::string_view> argv) {
   const config::Config& config = services_.config;
   if (!session.logged_in() && !row.has(kNoAuth)) return "NOAUTH Authentication required.";
   if (session.transaction.open && row.has(kNoMulti)) return "ERR Command not allowed inside a transaction";
   const auto context = session.transaction.open ? Permissions::Context::kTransaction : Permissions::Context::kNone;
   if (std::string refusal = services_.permissions.Refusal(session, row, argv, session.db, context); !refusal.empty())
     return refusal;
-  if (std::string redirection = Redirection(session, row, argv); !redirection.empty()) return redirection;
+  if (std::string redirection = Redirection(session, row, argv); !redirection.empty())
+    return WithClusterCode(std::move(redirection));
   if (services_.scripts.running().busy() && !row.has(kAllowBusy))
     return std::string(services_.scripts.running().BusyText());
   const uint64_t flags = FlagsOf(services_, row, argv);
@@ -106,7 +116,7 @@ std::string Gates::Refusal(Session& session, const CommandRow& row, std::span<co
     return std::string(kOutOfMemoryRefusal);
   if (session.kind == SessionKind::kNormal && (writes || row.has(kNeedsDisk))) {
     if (std::string refusal = writes ? WriteRefusal() : services_.durability.WriteRefusal(); !refusal.empty())
-      return refusal;
+      return WithClusterCode(std::move(refusal));
   }
   if (static_cast<size_t>(config.proto_max_bulk_len) > store::kPackedStringBytesMax && HasOverlongElement(row, argv))
     return "ERR Elements of more than 2 GiB cannot be stored";

@@ -19,9 +19,9 @@ class Gates final : public Gatekeeper {
   // `services` may still be under construction.
   explicit Gates(Services& services) : services_(services) {}
 
-  Verdict Judge(Session& session, const CommandRow& row, Argv argv, int64_t now_us, std::string& refusal) override;
+  Verdict Judge(Session& session, const CommandRow& row, Argv argv, int64_t now_us, Error& refusal) override;
   bool PassesAgain(Session& session, const CommandRow& row, Argv argv) override;
-  std::string Refusal(Session& session, const CommandRow& row, Argv argv) override;
+  Error Refusal(Session& session, const CommandRow& row, Argv argv) override;
   std::string WriteRefusal() const override;
   bool IsStale() const override;
   bool IsFull() override;
