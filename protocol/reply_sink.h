@@ -24,13 +24,13 @@ class ReplySink {
 
   // `n` values follow, or pairs of values in a map.
   virtual void Begin(Aggregate kind, int64_t n) = 0;
-  // Values follow until End, which tells what they are.
+  // Values follow until End, which gives their kind.
   virtual void BeginOpen() = 0;
   virtual void End(Aggregate kind, int64_t n) = 0;
   // The same for an array, with a string in front of it.
   virtual void EndBehind(std::string_view first, int64_t n) = 0;
 
-  // All that was said is taken back.
+  // Discards everything that was written.
   virtual void Restart() = 0;
 };
 

@@ -1,14 +1,14 @@
-# The shell that owns sockets, clocks and the event loop: one library per room. A room may use those that stand before it here and
-# no other. Where libraries are shared (preset asan) the linker refuses what reaches up.
+# The shell that owns sockets, clocks and the event loop: one library per layer. A layer may use only those before it in this
+# list. With shared libraries (preset asan), the linker rejects an upward dependency.
 set(below tessera_cluster tessera_persistence tessera_protocol fmt::fmt)
-foreach(room IN ITEMS base vectors store config rows values acl records net clients memory execution durability replication scripting cluster process
+foreach(layer IN ITEMS base vectors store config rows values acl records net clients memory execution durability replication scripting cluster process
                       status metrics commands types search frontend)
-  file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${room}/*.cc)
+  file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${layer}/*.cc)
   list(FILTER sources EXCLUDE REGEX "/scripting/lua[a-z0-9]*/")  # engines.cmake compiles these
   list(FILTER sources EXCLUDE REGEX "/server/search/engine/")  # search.cmake compiles these
-  add_library(server_${room} ${sources})
-  target_link_libraries(server_${room} PUBLIC ${below})
-  list(PREPEND below server_${room})
+  add_library(server_${layer} ${sources})
+  target_link_libraries(server_${layer} PUBLIC ${below})
+  list(PREPEND below server_${layer})
 endforeach()
 # The commands and the data types have one unit for each folder, and every other library is one unit.
 function(unify_by_folder target)
@@ -37,7 +37,7 @@ target_link_libraries(server_net PUBLIC Threads::Threads OpenSSL::SSL)
 include(scripting/engines.cmake)
 target_compile_definitions(server_base PUBLIC TESSERA_VERSION="${PROJECT_VERSION}")
 
-# All rooms, and what builds the parts of a server from them.
+# All layers, and the code that builds a server from them.
 add_library(server_parts all_types.cc node.cc node_options.cc parts.cc)
 target_link_libraries(server_parts PUBLIC ${below})
 

@@ -1,5 +1,5 @@
-// What a server is made of, but for its clients' sockets: built here once, for the process (node.cc) and for tests
-// without sockets. Order matters: what comes later may use what comes before as soon as it is built.
+// The components of a server, except its clients' sockets. They are built here once, for the process (node.cc) and for
+// tests without sockets. Order matters: what comes later may use what comes before as soon as it is built.
 #pragma once
 
 #include <memory>

@@ -46,7 +46,7 @@ if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
   set_tests_properties(processor/arm64 PROPERTIES LABELS extended SKIP_RETURN_CODE 77)
 endif()
 
-# The cluster on virtual time (sim/README.md). Optimised in every build: a life is a few hundred thousand steps.
+# The cluster on virtual time (sim/README.md). Optimised in every build: a run is a few hundred thousand steps.
 add_library(tessera_sim STATIC sim/blips.cc sim/checker.cc sim/coverage.cc sim/disk.cc sim/history.cc sim/key_migration.cc sim/life.cc
             sim/network.cc sim/operator.cc sim/replication.cc sim/slot_migration.cc sim/sync_checker.cc sim/sync_faults.cc
             sim/sync_run.cc sim/voters.cc sim/world.cc
@@ -58,7 +58,7 @@ target_compile_options(sim PRIVATE -O1)
 target_link_libraries(sim PRIVATE tessera_sim)
 add_dependencies(unit_tests sim)
 tessera_test(sim LIBS tessera_sim)
-# Every rare branch must be reached, for which some hundreds of lives are needed.
+# Every rare branch must be reached, for which some hundreds of runs are needed.
 add_test(NAME sim_lives COMMAND sim --seed 1 --seeds 600 --keep-going --require-branches)
 add_test(NAME sim_groups COMMAND sim --shape group --seed 1 --seeds 200 --keep-going)
 add_test(NAME sim_all_voters COMMAND sim --shape all-voters --seed 1 --seeds 100 --keep-going)

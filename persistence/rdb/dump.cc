@@ -20,7 +20,7 @@ struct Origin {
   bool is_newer = false;
 };
 
-// What is wrong with the footer, or the body in front of it and whose it is.
+// Checks the footer. Returns an error, or the body before the footer and its vendor.
 std::string CheckFooter(std::string_view payload, bool verify_checksum, std::string_view* body,
                         Origin* origin = nullptr) {
   if (payload.size() < kFooterBytes) return "shorter than its footer";

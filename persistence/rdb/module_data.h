@@ -1,5 +1,5 @@
-// What modules put into files of Redis. It says of what kind its parts are, so that who does not know the module can
-// pass over them:
+// The data that modules write into Redis's files. Each item has a type, so a reader that does not know the module can
+// skip it:
 //   data     = (1 length | 2 length | 3 float32 | 4 float64 | 5 string)* 0
 //   metadata = count:length (class:uint32le data)*     of a key (KEY_METADATA), in front of its type
 //   class    = name:4 characters of 6 bits, version:5 bits, flags:3 bits

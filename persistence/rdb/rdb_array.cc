@@ -11,7 +11,7 @@ namespace {
 
 constexpr int kElementsPerCall = 256;
 
-// As Redis writes the numbers that it keeps as such: without exponent, and told from an integer by its point.
+// Formats a number as Redis does: without an exponent, and with a point that distinguishes it from an integer.
 std::string_view TextOf(double number, char (&text)[400]) {
   char* end = std::to_chars(text, text + sizeof text - 2, number, std::chars_format::fixed).ptr;
   if (number == std::trunc(number)) {

@@ -7,7 +7,7 @@
 //          value | SLOT_IMPORT name:string count:length (first:length last:length)*     only Valkey
 //          | HASH_TEMPLATE ... | NO_EVICT before a key's type, without a body           only Redis
 //   Valkey may compress the whole file, see rdb_decompressor.h.
-//   What modules add (MODULE_AUX, KEY_METADATA) is told in module_data.h.
+//   module_data.h describes the records of modules (MODULE_AUX, KEY_METADATA).
 //   length = 00xxxxxx | 01xxxxxx byte | 10000000 uint32be | 10000001 uint64be
 //   string = length bytes | 11000000 int8 | 11000001 int16le | 11000010 int32le
 //          | 11000011 compressed-length:length length:length LZF bytes

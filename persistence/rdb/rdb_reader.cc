@@ -19,7 +19,7 @@ constexpr uint64_t kSlots = 16384;
 constexpr std::string_view kDamaged = "the data is damaged: use a backup or a replica's copy";
 constexpr std::string_view kRemove = "remove such keys on the server that wrote it and save again";
 
-// A key as messages tell it.
+// A key as error messages show it.
 std::string Shown(std::string_view key) {
   return protocol::Quoted(key.substr(0, kKeyBytesShown)) + (key.size() > kKeyBytesShown ? "..." : "");
 }

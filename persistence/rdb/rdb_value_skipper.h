@@ -1,6 +1,5 @@
-// Finds the end of a value in an RDB file without looking at what it holds, however long it is: whoever has to know
-// only whether a file can be read pays for its lengths, not for its contents. Grammars in rdb_format.h and
-// rdb_stream.h.
+// Finds the end of a value in an RDB file without decoding it. Checking whether a file is readable therefore costs only
+// the reading of lengths. The grammars are in rdb_format.h and rdb_stream.h.
 #pragma once
 
 #include <cstdint>

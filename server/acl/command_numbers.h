@@ -32,7 +32,7 @@ class CommandNumbers {
   size_t size() const { return commands_.size(); }
   std::optional<size_t> Find(std::string_view name) const;  // in lower case
   uint32_t FindCategory(std::string_view name) const { return AclCategoryByName(categories_, name); }
-  // Of a row of the table.
+  // The number of a command in the table.
   size_t Of(const CommandRow& row) const { return by_command_.at(&row); }
 
  private:

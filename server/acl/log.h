@@ -1,4 +1,4 @@
-// What was refused to users, newest first, at most acllog-max-len: what ACL LOG
+// The refused requests, newest first, at most acllog-max-len: what ACL LOG
 // shows. Loop thread.
 #pragma once
 
@@ -14,16 +14,16 @@ class Log {
  public:
   struct Entry {
     std::string_view reason;   // "auth", "command", "key" ...
-    std::string_view context;  // where it was said: "toplevel", "multi", "lua"
+    std::string_view context;  // where the command ran: "toplevel", "multi", "lua"
     std::string object;        // the command, key or channel; of a failed login the
                                // command as it was typed
     std::string user;
-    std::string client;  // in the words of CLIENT LIST
+    std::string client;  // in the format of CLIENT LIST
     int64_t created_ms, updated_ms;
     int64_t id = 0;
     int64_t count = 1;
   };
-  // What repeats an entry of the last minute is counted there: a client that
+  // A repetition of an entry of the last minute is counted there: a client that
   // tries again and again does not push out the others.
   void Add(Entry entry, size_t max_len);
   void Clear() { entries_.clear(); }

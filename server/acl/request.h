@@ -1,6 +1,5 @@
-// What somebody wants to do, as rights see it: a command and the keys, channels
-// and databases that it reaches. These are found when a rule asks for them.
-// Reused from one command to the next, so that judging takes no memory.
+// A request as ACL rules see it: a command, and the keys, channels and databases that it uses. These are found only
+// when a rule needs them. The object is reused for the next command, so that a check allocates nothing.
 #pragma once
 
 #include <cstddef>
@@ -14,7 +13,7 @@
 namespace tessera::acl {
 
 enum Access : uint8_t { kReads = 1, kWrites = 2 };
-// 0 for who only asks whether a key is there.
+// 0 for a command that only tests whether a key exists.
 uint8_t AccessOf(const KeyPosition& key);
 
 class Request {

@@ -2,9 +2,8 @@
 // has one of its own, and others between parentheses; a request is allowed when
 // one of them allows all of it.
 //
-// Rules of commands are kept as text too, each until a later one overrides it:
-// that is the normal form in which ACL LIST and files tell them, and from which
-// the same rights come about again.
+// Command rules are also kept as text, each until a later one overrides it. ACL LIST and files show this normal form,
+// and applying it gives the same permissions again.
 #pragma once
 
 #include <cstddef>

@@ -1,6 +1,5 @@
-// Who a client can be: how it gets in, and what it may do then. Sessions hold
-// users by shared pointers: rules change under them, and a user that was
-// deleted has no rights any more.
+// An ACL user: how a client authenticates as it, and what the client may then do. Sessions hold users by shared
+// pointers. So they see changes of the rules, and a deleted user has no permissions left.
 #pragma once
 
 #include <memory>
@@ -26,13 +25,13 @@ class User {
   User(User&& other) noexcept;
   User& operator=(User&& other) noexcept;
   ~User();
-  // Who may do everything, and is named like the default user.
+  // A user that may do everything, with the name of the default user.
   static std::shared_ptr<const User> Unjudged();
 
   const std::string& name() const { return name_; }
-  // Asked before each command; only of the others more must be asked.
+  // Checked before each command. Only the other users need further checks.
   bool unlimited() const { return unlimited_; }
-  // Without a password, and even without saying who one is if it is the default
+  // Without a password, and even without authentication if it is the default
   // user.
   bool enters_freely() const { return on_ && no_password_; }
   bool is_on() const { return on_; }

@@ -35,25 +35,23 @@ class Users {
   const CommandNumbers& command_numbers() const { return commands_; }
   const std::shared_ptr<User>& default_user() const { return default_; }
 
-  // All rules apply, and the user is made if need be; or nothing changes and
-  // the error tells why.
+  // Applies all rules, and creates the user if necessary. After an error nothing has changed.
   std::string Change(std::string_view name, Rules rules);
-  // The user anew, as a line of a configuration file tells it.
+  // Replaces the user with the one that a line of a configuration file defines.
   std::string Define(std::string_view name, Rules rules);
   // False: there is none. The default user must stay.
   bool Delete(std::string_view name);
 
-  // What the default user is if only its password was ever told.
+  // The default user when only its password has been configured.
   User DefaultWith(const std::string& password) const;
 
   // "user alice on ...", a line each.
   std::string Text() const;
-  // All users anew from such a text, in which lines may be empty or comments.
-  // Errors name `source` and the line, and then nothing changes. Where nothing
-  // is said of the default user it has all rights and `password`.
+  // Replaces all users with those of such a text, in which lines may be empty or comments. An error names `source` and
+  // the line, and changes nothing. If the text lacks the default user, that has all permissions and `password`.
   std::string Replace(std::string_view text, std::string_view source, const std::string& password);
 
-  // May this user run this command? Asked for who is not unlimited.
+  // Whether this user may run this command. Called only for users with restrictions.
   Verdict Judge(const User& user, const CommandRow& row, Request::Argv argv, int db) {
     return user.Judge(Begin(row, argv, db));
   }

@@ -1,4 +1,4 @@
-// What becomes of a request.
+// The result of checking a request.
 #pragma once
 
 #include <cstddef>
@@ -6,7 +6,7 @@
 
 namespace tessera::acl {
 
-// How far it got. The farthest of a user's selectors is what the user is told.
+// How far the check got. The client gets the error of the selector that got farthest.
 enum class Denied : uint8_t { kNothing, kDatabase, kCommand, kKey, kChannel };
 
 struct Verdict {

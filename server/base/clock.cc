@@ -11,9 +11,9 @@ int64_t Nanos(clockid_t clock) {
   return int64_t{ts.tv_sec} * 1'000'000'000 + ts.tv_nsec;
 }
 
-// The wall clock may jump at any moment: it is for expiry, and for what users, peers and files are told. Whatever waits
-// goes by the steady one. While this machine is suspended the other nodes do not wait, and CLOCK_BOOTTIME counts that;
-// CLOCK_MONOTONIC does not.
+// The wall clock may jump at any moment. It is used for expiry, and for the times that users, peers and files get.
+// Timeouts use the steady clock. Other nodes do not wait while this machine is suspended. CLOCK_BOOTTIME counts that
+// time, and CLOCK_MONOTONIC does not.
 int64_t SteadyNanos() { return Nanos(CLOCK_BOOTTIME); }
 
 // It begins at the time of day, so that 0 is long ago, also on a machine that was started a moment ago.

@@ -1,4 +1,5 @@
-// Now, taken once per command (or per turn of the loop) and handed on; nothing below the shell reads a clock.
+// The current time. It is read once per command or loop iteration, and passed on. Nothing below the shell reads a
+// clock.
 #pragma once
 
 #include <cstdint>
@@ -21,8 +22,9 @@ int64_t UnixUs();
 // For how long this thread has had a processor. Takes a system call.
 int64_t ThreadUs();
 
-// MonotonicUs for who asks several times a microsecond. The system is asked only when the processor has counted about
-// that long since: its clock takes a tenth of a small command's time, and waits for all that is under way.
+// MonotonicUs for callers that need it several times a microsecond. It reads the system's clock only after about a
+// microsecond of processor ticks. That clock costs a tenth of a small command, and waits for all instructions in
+// flight.
 class ThriftyClock {
  public:
   int64_t NowUs() {

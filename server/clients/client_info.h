@@ -1,4 +1,4 @@
-// One client in the words of CLIENT LIST.
+// One client in the format of CLIENT LIST.
 #pragma once
 
 #include <cstdint>

@@ -21,7 +21,7 @@ namespace {
 // A container's ports are reachable only where they are published. `docker stop` kills after ten seconds.
 constexpr std::string_view kImageDefaults = "protected-mode no\nshutdown-timeout 7";
 
-// Other images read these files without being told to. Of the main files only the first that exists is read.
+// Other images read these files by default. Of the main files only the first that exists is read.
 constexpr std::string_view kMainFiles[] = {
     "/opt/bitnami/redis/mounted-etc/redis.conf", "/opt/bitnami/valkey/mounted-etc/valkey.conf",
     "/opt/bitnami/redis/etc/redis.conf", "/opt/bitnami/valkey/etc/valkey.conf", "/redis-stack.conf"};
@@ -152,7 +152,7 @@ std::optional<Assignment> Environment::ReadOne(const Variable& variable, const s
   };
   const bool is_password = (variable.flags & kServerPassword) != 0;
   if (is_password && (in_image_ || from_file)) {
-    // With TESSERA_USER, Tessera's variable holds the password of that user, which says nothing about `default`.
+    // With TESSERA_USER, Tessera's variable holds the password of that user, and does not apply to `default`.
     const std::string user = name.starts_with("TESSERA") ? ValueOfVariable("TESSERA_USER") : "";
     if (user.empty() || user == "default") effects_.need_password.push_back(name);
   }

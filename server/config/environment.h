@@ -3,7 +3,7 @@
 // whose entrypoint was replaced.
 //
 // The image sets TESSERA_IN_IMAGE=yes. Without it only the TESSERA_ variables count, because on a host REDIS_PASSWORD
-// and its like are meant for clients. An empty variable counts as not set.
+// and similar variables are meant for clients. An empty variable counts as not set.
 //
 // Used by the main thread, during the start.
 #pragma once

@@ -1,5 +1,5 @@
-// How fast keys are saved and loaded. Tests want a snapshot or a load that takes so many microseconds per key
-// (rdb-key-save-delay, key-load-delay): it rests between its slices, and the loop goes on.
+// Limits how fast keys are saved and loaded. Tests can make each key take some microseconds (rdb-key-save-delay,
+// key-load-delay). The work then waits between its slices, and the loop keeps running.
 #pragma once
 
 #include <cstdint>

@@ -1,5 +1,5 @@
-// Commands of a server that has more databases than this one. What is meant for a database that does not exist here
-// must not land in another: whoever applies a stream or loads a file stops there.
+// Commands from a server that has more databases than this one. A command for a database that does not exist here must
+// not run in another. So replication and loading stop at such a command.
 #pragma once
 
 #include <cstdint>

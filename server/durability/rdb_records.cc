@@ -14,12 +14,12 @@
 namespace tessera {
 namespace {
 
-// What is fetched for more keys would leave the processor's first cache before it is used.
+// With more keys, prefetched data would leave the L1 cache before it is used.
 constexpr size_t kBatchRecords = 128;
 constexpr size_t kBatchBytes = 16 << 10;
-// The thread rests when it is this far ahead, until half of that is taken. So it is woken rarely.
+// The thread sleeps when it is this far ahead, until half of that is consumed. So it rarely has to be woken.
 constexpr size_t kAheadBytes = 1 << 20;
-// A thread is no gain for a smaller image.
+// A thread does not speed up a smaller RDB.
 constexpr uint64_t kThreadFromOffset = 1 << 20;
 // Clients wait meanwhile.
 constexpr std::chrono::microseconds kWaitForThread{100};

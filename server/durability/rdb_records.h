@@ -1,6 +1,6 @@
-// The records of an RDB image, read ahead in batches, so that the places of their keys come from main memory together.
-// Where the process has a second processor, a thread of its own reads a large image: it checks and unpacks the bytes
-// and builds the values, and the loop's thread only puts them into the keyspace.
+// The records of an RDB, read ahead in batches so that the buckets of their keys can be prefetched together. If the
+// process has a second processor, a separate thread reads a large RDB. It checks and decompresses the bytes and builds
+// the values. The loop thread only inserts them into the keyspace.
 #pragma once
 
 #include <condition_variable>
@@ -70,7 +70,7 @@ class RdbRecords {
   bool warned_of_no_evict_ = false;
 
   // The thread's, once there is one.
-  const config::Config config_;  // a copy: CONFIG SET works while an image loads
+  const config::Config config_;  // a copy: CONFIG SET works while an RDB loads
   ValueBuilder values_;
   Read read_;
   uint64_t offset_ = 0;

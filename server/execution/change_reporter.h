@@ -1,5 +1,5 @@
-// Hears from the keyspace's door what has changed: counts it, propagates what expired or was evicted, and tells those
-// who listen to keyspace events. Loop thread.
+// Observes the keyspace. It counts the changes, propagates expiry and eviction, and publishes keyspace events. Loop
+// thread.
 #pragma once
 
 #include <cstdint>

@@ -1,6 +1,5 @@
-// What streams and logs of cluster nodes say beyond the data, in words that mean something outside of a cluster too:
-// nodes that move whole slots tell their replicas how far they are (CLUSTER SYNCSLOTS). The keys come and go by
-// commands of their own.
+// Translates commands from a cluster node's stream or AOF for a server outside a cluster. During atomic slot migration,
+// nodes report the progress to their replicas (CLUSTER SYNCSLOTS). Separate commands add and delete the keys.
 #pragma once
 
 #include <span>

@@ -1,5 +1,5 @@
 // With synchronous replication: which changes are committed, and which of them a reply shows. Owns the barrier's
-// `kReplicas` condition. cluster/sync_replication.h tells it how far the replicas have confirmed.
+// `kReplicas` condition. cluster/sync_replication.h reports how far the replicas have confirmed.
 //
 // The changes of one loop iteration form a batch, and batches are committed whole. A change in the open batch has no
 // final position yet, so it counts as the first position after the last closed batch. Loop thread.

@@ -55,7 +55,7 @@ Dispatcher::Outcome IgnoreDuringRdb(Session& session, Argv argv) {
   return Dispatcher::Outcome::kDone;
 }
 
-// What reached the client while its own command ran.
+// Sends the messages that arrived while the client's own command ran.
 void SendPushes(Session& session) { session.Push(std::exchange(session.pushes, {})); }
 
 // CLIENT and its subcommands do not count as what follows CLIENT CACHING.
@@ -68,11 +68,11 @@ bool IsOfHttp(std::string_view word) {
   return protocol::EqualsIgnoreCase(word, "post") || protocol::EqualsIgnoreCase(word, "host:");
 }
 
-// What streams and logs are made of. Anything else there (REPLICAOF, SUBSCRIBE, MIGRATE ...) would act on what only a
-// client's session has, or on the very link it came by.
+// The commands that a stream or an AOF may hold. Anything else there (REPLICAOF, SUBSCRIBE, MIGRATE ...) would act on
+// what only a client's session has, or on the very link it came by.
 bool IsReplayable(const CommandRow& row) { return (row.can_write() && !row.has(kMovesSlots)) || row.has(kInStream); }
 
-// What a reply shows of a client's word: not more than `max` bytes, and nothing behind a NUL, as in Redis.
+// The part of an argument that an error shows: at most `max` bytes, up to the first NUL, as in Redis.
 std::string_view Shown(std::string_view word, size_t max = 128) {
   return word.substr(0, std::min(max, word.find('\0')));
 }
@@ -107,7 +107,7 @@ std::string UnknownCommandText(std::span<const std::string_view> argv) {
 
 inline bool Dispatcher::CountsSlots() const { return !services_.key_usage.slots.empty(); }
 
-// A page in somebody's browser can have it send us a request whose body holds commands.
+// A web page can make a browser send us an HTTP request whose body holds commands.
 void Dispatcher::CloseForHttp(Session& session) {
   constexpr int64_t kSayAgainUs = 60'000'000;
   if (http_said_us_ == 0 || last_us_ - http_said_us_ > kSayAgainUs) {
@@ -141,7 +141,7 @@ Dispatcher::Outcome Dispatcher::Execute(Session& session, std::span<const std::s
   }
   const int64_t begin_us = last_us_;
   session.last_interaction_us = begin_us;
-  // Otherwise a script runs, to which time stands still, and which others are only told of.
+  // Otherwise a script is running. Its time is frozen, and other clients only get BUSY.
   const bool alone = !unit_.under_way();
   if (alone) services_.keyspace.SetNow(wall_ms);
   if (services_.client_limits.on() && services_.client_limits.Check(session)) return Outcome::kDone;
@@ -222,7 +222,7 @@ Dispatcher::Outcome Dispatcher::Execute(Session& session, std::span<const std::s
   if (session.reply_mode == ReplyMode::kSkip) session.reply_mode = ReplyMode::kOn;
   if (session.reply_mode == ReplyMode::kSkipNext) session.reply_mode = ReplyMode::kSkip;
   if (alone && services_.blocked_keys.any_ready()) {
-    // Who waited for this is answered first: replies leave in the opposite order (Frontend::FlushReplies).
+    // The blocked clients are answered first: replies are sent in reverse order (Frontend::FlushReplies).
     if (session.link != nullptr && !session.out.empty()) session.link->OutputPending();
     services_.blocked_keys.Serve(wall_ms + (last_us_ - begin_us) / 1000);
   }
@@ -257,7 +257,7 @@ Error Dispatcher::Replay(Session& session, std::span<const std::string_view> com
   if (const int argc = static_cast<int>(argv.size()); row->arity > 0 ? argc != row->arity : argc < -row->arity)
     return refused(services_.commands.ArityError(*row));
   if (row->name == "ping") return {};  // in place of what some replica would not know (replication/field_expiry.h)
-  if (session.kind == SessionKind::kLoader && row->has(kPubsub)) return {};  // was heard when it was said
+  if (session.kind == SessionKind::kLoader && row->has(kPubsub)) return {};  // it was delivered when it was published
   if (!IsReplayable(*row))
     return refused(fmt::format("ERR '{}' is not a command that changes data", services_.commands.FullName(*row)));
   if (session.kind == SessionKind::kSlotSource)

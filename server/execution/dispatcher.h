@@ -1,6 +1,6 @@
-// The way of a request through the house: find the row, pass the gates, queue or call, account, propagate.
+// Executes a request: looks up the command, applies the gates, queues or calls it, counts it and propagates it.
 //
-//   connection --argv--> Execute: row, arity, auth, routing, state gates, MULTI queue
+//   connection --argv--> Execute: lookup, arity, auth, routing, state gates, MULTI queue
 //                          --> Call: handler, statistics, slow log
 //                                --> propagation (execution_unit.h)
 //
@@ -34,7 +34,7 @@ class Dispatcher {
  public:
   enum class Outcome : uint8_t {
     kDone,       // answered, queued or refused
-    kBlocked,    // will be answered later; the pipeline rests
+    kBlocked,    // will be answered later; the pipeline waits
     kPostponed,  // not executed (clients are paused, or a key is being migrated): offer it again when resumed
   };
 
@@ -43,8 +43,8 @@ class Dispatcher {
              Gatekeeper& gates)
       : services_(services), stream_(stream), unit_(unit), reporter_(reporter), gates_(gates) {}
 
-  // A client's command, with all gates. `wall_ms`: the turn's unix time. `run`: what follows it and may be executed
-  // too.
+  // Executes a client's command, with all gates. `wall_ms` is the Unix time of the loop iteration. `run` holds the
+  // following commands, which may be executed too.
   Outcome Execute(Session& session, std::span<const std::string_view> argv, int64_t wall_ms, ReadRun* run = nullptr);
 
   // A command accepted elsewhere: by our primary, or in the AOF. Refused are unknown commands, wrong arity and what
@@ -75,7 +75,7 @@ class Dispatcher {
   };
   void CallNested(const Nested& nested, const CommandRow& row, std::span<const std::string_view> argv, int64_t wall_ms);
 
-  // The client of the command that runs has said ASKING before.
+  // Whether ASKING preceded the running command.
   bool asked() const { return asked_; }
 
   // For INFO errorstats.
@@ -95,7 +95,7 @@ class Dispatcher {
     return iteration_start.unix_ms + (last_us_ - iteration_start.mono_us) / 1000;
   }
   void set_last_us(int64_t us) { last_us_ = us; }
-  // What came before in this turn, or the sleep before it, is not the next command's time.
+  // The next command is not charged for earlier work in this loop iteration, or for the sleep before it.
   void CatchUp(int64_t turn_us) { last_us_ = std::max(last_us_, turn_us); }
 
  private:
@@ -135,7 +135,7 @@ class Dispatcher {
   bool asked_ = false;
   ThriftyClock clock_;
   int64_t last_us_ = 0;
-  int64_t http_said_us_ = 0;  // when the log last spoke of HTTP clients
+  int64_t http_said_us_ = 0;  // when an HTTP client was last logged
 };
 
 // Whether the session's changes go to replicas and the AOF. Those of our primary are passed on as raw bytes instead.

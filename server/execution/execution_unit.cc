@@ -5,7 +5,7 @@
 namespace tessera {
 namespace {
 
-// What one huge unit needed is not kept.
+// The memory of one huge unit is not kept.
 constexpr size_t kPendingKept = 64;
 constexpr size_t kPendingBytesKept = 64 << 10;
 

@@ -1,5 +1,5 @@
 // An execution unit is what belongs together: one command, or one that runs others (EXEC, a script) with all of them.
-// What a unit changes enters the propagation stream together, when its outermost command ends: one frame, or MULTI ...
+// The changes of a unit enter the propagation stream together, when its outermost command ends: one frame, or MULTI ...
 // EXEC around several. Loop thread.
 #pragma once
 
@@ -16,7 +16,7 @@ namespace tessera {
 class ReplicationStream;
 class Session;
 
-// Who gets a propagated command.
+// The receivers of a propagated command.
 enum class Audience : uint8_t {
   kAll,       // replicas and the append-only file
   kReplicas,  // it changes no data (PUBLISH), or the file is not to have it
@@ -29,7 +29,7 @@ class ExecutionUnit {
   ExecutionUnit(const ExecutionUnit&) = delete;
 
   void Begin() { ++depth_; }
-  // The process ends amid the unit: nobody is told of any of it.
+  // The process exits inside the unit, so none of it is propagated or acknowledged.
   void Abandon() { abandoned_ = true; }
   bool abandoned() const { return abandoned_; }
   bool under_way() const { return depth_ > 0; }
@@ -40,7 +40,7 @@ class ExecutionUnit {
   // Adds a command to what the unit propagates; outside of a unit it enters the stream at once.
   void Propagate(int db, std::span<const std::string_view> command, Audience audience = Audience::kAll);
 
-  // Not everybody is told of what is propagated from here on, until the script that wants it so has ended.
+  // Restricts the receivers of propagated commands until the script that requests this has ended.
   void PropagateOnlyTo(bool file, bool replicas) {
     to_file_ = file;
     to_replicas_ = replicas;
@@ -55,7 +55,7 @@ class ExecutionUnit {
     ExecutionUnit& unit_;
   };
 
-  // Whose doing it is what changes while this lives. What a command runs in turn is its own doing.
+  // Attributes changes to a client while this object lives. A nested command sets its own.
   class Doing {
    public:
     Doing(ExecutionUnit& unit, const Session* client, bool writes)

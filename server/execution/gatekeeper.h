@@ -1,4 +1,4 @@
-// What stands between a client's request and its handler, for those who run commands. Whether a command may run is
+// The checks between a client's request and its handler, as the dispatcher sees them. Whether a command may run is
 // known only above them, by the whole server: frontend/gates.h answers.
 #pragma once
 
@@ -20,7 +20,7 @@ class Gatekeeper {
   using Argv = std::span<const std::string_view>;
   virtual ~Gatekeeper() = default;
 
-  // All that is asked of a new request, in its order: IsUnderWay, Refusal, IsPaused.
+  // All checks of a new request, in order: IsUnderWay, Refusal, IsPaused.
   enum class Verdict : uint8_t { kPass, kRefuse, kHoldBack };
   virtual Verdict Judge(Session& session, const CommandRow& row, Argv argv, int64_t now_us, Error& refusal) = 0;
   // Whether a read that has just passed does so with these arguments too. Nothing is counted or logged.
@@ -38,7 +38,7 @@ class Gatekeeper {
   // Where in the cluster this is to be sent instead, or why it cannot be served at all. Empty = it is served here.
   virtual std::string Redirection(Session& session, const CommandRow& row, Argv argv) = 0;
 
-  // CLIENT PAUSE and its like hold this command of this client back.
+  // Whether CLIENT PAUSE or another pause holds this client's command back.
   virtual bool IsPaused(const Session& session, const CommandRow& row, Argv argv, int64_t now_ms) const = 0;
   // So does a MIGRATE of its keys, or the migration of their slot. Asked before the command is routed.
   virtual bool IsUnderWay(const Session& session, const CommandRow& row, Argv argv) const = 0;
@@ -47,7 +47,7 @@ class Gatekeeper {
   virtual bool ImportWaits(int64_t now_ms) = 0;
   // Why the source of such an import may not run this command; empty = it may.
   virtual std::string ImportRefusal(Session& source, const CommandRow& row, Argv argv) = 0;
-  // What it sent could not be done: its slots do not come here.
+  // Fails the import, because one of the source's commands could not be executed.
   virtual void EndImport(Session& session, std::string_view why) = 0;
 };
 

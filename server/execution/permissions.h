@@ -1,5 +1,5 @@
-// Who clients are and what they may do: asks their users (acl/), words the refusals as Redis does, counts them and
-// notes them for ACL LOG. Loop thread.
+// Authenticates clients and checks their permissions against their users (acl/). It formats refusals as Redis does,
+// counts them, and records them for ACL LOG. Loop thread.
 #pragma once
 
 #include <cstdint>
@@ -48,14 +48,14 @@ class Permissions {
   bool Allows(const Session& client, const CommandRow& row, Argv argv) const {
     return client.user->unlimited() || Explanation(*client.user, row, argv, client.db).empty();
   }
-  // What ACL DRYRUN tells of somebody who tries it; empty = nothing stands against it.
+  // The reply of ACL DRYRUN. Empty if the command is allowed.
   std::string Explanation(const acl::User& user, const CommandRow& row, Argv argv, int db) const;
 
-  // AUTH and its like: the client is this user from now on, or the failure is noted.
+  // For AUTH and HELLO: switches the client to this user, or records the failure.
   bool LogIn(Session& client, std::string_view user, std::string_view password, std::string_view command);
   // Logs the client in as the first of its certificate's names that is an enabled user. Without one it stays as it was.
   void LogInByCertificate(Session& client, std::span<const std::string> names);
-  // As a new client begins: as the default user, who may still have to say a password.
+  // As a new client begins: as the default user, which may still need a password.
   void LogOut(Session& client) const;
 
   acl::Log& log() { return log_; }

@@ -30,7 +30,7 @@ class StreamSink {
   virtual void OnNewBeginning() {}
 };
 
-// Hears of each change as a command: for whoever passes on only some. What a primary sends is not told.
+// Receives each change as a command, so that it can forward a selection. It does not receive a primary's commands.
 class CommandListener {
  public:
   virtual ~CommandListener() = default;
@@ -39,7 +39,7 @@ class CommandListener {
 
 class ReplicationStream {
  public:
-  // Nobody listens: the stream costs nothing and its offset rests.
+  // Without consumers the stream costs nothing, and its offset does not advance.
   bool active() const { return !sinks_.empty() || listener_ != nullptr; }
   void SetListener(CommandListener* listener) { listener_ = listener; }  // null: none
   void AddSink(StreamSink& sink);
@@ -58,12 +58,12 @@ class ReplicationStream {
   // Bytes from our own primary, passed on unchanged.
   enum class Content : uint8_t { kData, kControl };
   void FeedRaw(std::string_view bytes, Content content);
-  // What of them the log is to have when that is only a part; they went on as kControl.
+  // The part of those commands that the AOF gets. The whole was forwarded as kControl.
   void FeedLog(std::string_view bytes);
   void FeedMulti(int db);  // MULTI and EXEC around several commands
   void FeedExec(int db);
-  // A new replica or a new AOF file begins here: the next Feed selects its database afresh, and whoever has said what
-  // an image does not hold says it again.
+  // A new replica or a new AOF file starts here. The next Feed selects its database again, and state that a snapshot
+  // does not hold is announced again.
   void BeginAnew();
   void OnNewBeginning(std::function<void()> say_again) { on_new_beginning_ = std::move(say_again); }
   // The replication id has changed, or the offset has moved without commands.

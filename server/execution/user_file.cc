@@ -61,7 +61,7 @@ void UserFile::UpdateConfiguration() {
   config.users.clear();
   if (!config.aclfile.empty()) return;
   for (const auto& [name, user] : users_.all()) {
-    // Of who has all rights and the password of requirepass that option says enough.
+    // requirepass alone describes a default user with all permissions and that password.
     if (user == users_.default_user() && user->Text() == users_.DefaultWith(config.requirepass).Text()) continue;
     std::istringstream rules(user->Text());
     config.users.push_back({name, {std::istream_iterator<std::string>(rules), {}}});

@@ -1,5 +1,5 @@
-// Where users are kept between two lives of the server: a file of their own (`aclfile`), or the `user` lines of the
-// configuration. Loop thread.
+// Stores the users across restarts: in their own file (`aclfile`), or as `user` lines of the configuration. Loop
+// thread.
 #pragma once
 
 #include <string>
@@ -18,7 +18,7 @@ class FileSystem;
 
 class UserFile {
  public:
-  // Takes over the users that the configuration tells, and follows its options.
+  // Loads the users from the configuration, and follows changes of its options.
   UserFile(config::Options& options, persistence::FileSystem& files, acl::Users& users);
 
   // Both return an error text, or nothing when all went well. Otherwise all is as it was.

@@ -1,5 +1,5 @@
-// The bytes of one socket, whatever they travel in: plain, or TLS (tls_stream.h). Whoever accepts or connects the
-// socket makes the stream; the stream does not own it.
+// The bytes of one socket, plain or through TLS (tls_stream.h). The code that accepts or connects the socket creates
+// the stream. The stream does not own the socket.
 #pragma once
 
 #include <sys/types.h>
@@ -24,11 +24,11 @@ class ByteStream {
   // Why the last call failed, if errno is not EAGAIN.
   virtual std::string Why() const;
 
-  // There is more to read, though the socket need not say so any more.
+  // Whether buffered bytes remain to be read, even if the socket is no longer readable.
   virtual bool HasBuffered() const { return false; }
   // The other end is to know that nothing follows. Before the socket is closed; never waits.
   virtual void SendCloseNotify() {}
-  // A busy connection had better keep its buffers between reads and writes, until it is told to give them back.
+  // A busy connection keeps its buffers between reads and writes, until it is asked to release them.
   virtual void KeepSpare() {}
   virtual void ReleaseSpare() {}
   virtual bool encrypted() const { return false; }

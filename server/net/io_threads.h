@@ -2,7 +2,7 @@
 // write and encrypt. The loop hands out a list of such work and goes on when all of it is done, so nothing else ever
 // runs beside them, and the rest of the server needs no locks.
 //
-// Nobody waits for a thread that has not begun: what a sleeping or crowded-out thread does not take, the others do.
+// The loop never waits for a thread that has not started. The others take the share of a sleeping or preempted one.
 // Between the lists the threads sleep, and where there is no processor left for them they are seldom woken.
 #pragma once
 
@@ -25,7 +25,7 @@ class IoThreads {
   // So many threads in all, the loop's own included: one means none beside it.
   void Resize(size_t threads);
   bool on() const { return !helpers_.empty(); }
-  // Whether a list of this length is worth waking somebody for, as things are.
+  // Whether a list of this length is currently worth waking a thread for.
   bool Help(size_t count);
   void HelpAlways(bool always) { always_ = always; }
 

@@ -28,7 +28,7 @@ constexpr uint64_t kShortestNs = 100'000;
 }  // namespace
 
 void MakeThreadPrompt() {
-  if (sched_getscheduler(0) != SCHED_OTHER) return;  // somebody knows better
+  if (sched_getscheduler(0) != SCHED_OTHER) return;  // keep the operator's setting
   const SchedulingAttributes wanted{
       .flags = kOthersAreAsBefore, .nice = getpriority(PRIO_PROCESS, 0), .runtime_ns = kShortestNs};
   syscall(SYS_sched_setattr, 0, &wanted, 0);  // nothing is lost where it is refused

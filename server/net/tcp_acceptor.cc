@@ -28,7 +28,7 @@ ino_t InodeOf(const std::string& path) {
   return stat(path.c_str(), &file) == 0 ? file.st_ino : 0;
 }
 
-// What befell the connection that was to be accepted, or its network; the next one may be all right. See accept(2).
+// Errors of the pending connection or its network. The next connection may succeed. See accept(2).
 bool IsOfThatConnection(int error) {
   switch (error) {
     case ECONNABORTED:
@@ -95,7 +95,7 @@ struct TcpAcceptor::Impl {
   std::string unix_path;
   ino_t unix_inode = 0;
   std::unique_ptr<EventLoop::Timer> retry;
-  bool starved = false;  // the last attempt found no descriptor or memory; said once in the log
+  bool starved = false;  // the last attempt found no descriptor or memory; logged once
   std::shared_ptr<bool> alive = std::make_shared<bool>(true);
 };
 

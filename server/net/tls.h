@@ -1,5 +1,6 @@
-// TLS of this server: what it shows and whom it trusts now (tls_context.h), and the handshakes (tls_handshakes.h).
-// Certificates are read anew when their files change; connections that stand keep what they began with. Loop thread.
+// The server's TLS state: its current certificates and trusted authorities (tls_context.h), and the handshakes
+// (tls_handshakes.h). Certificates are reloaded when their files change. Open connections keep the old ones. Loop
+// thread.
 #pragma once
 
 #include <array>

@@ -110,7 +110,7 @@ Error UseTrusted(SSL_CTX* context, const config::Config& config) {
                      file.empty() || directory.empty() ? "" : ", ", directory, TakeTlsError());
 }
 
-// Who vouches for our own certificate, unless its file says so: looked up here once, and not at each handshake.
+// Builds the chain of our own certificate once, unless its file has one. Otherwise each handshake would build it.
 void FindOwnChain(SSL_CTX* context) {
   STACK_OF(X509)* chain = nullptr;
   SSL_CTX_get0_chain_certs(context, &chain);

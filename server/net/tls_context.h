@@ -26,7 +26,7 @@ struct TlsDelete {
 using TlsContext = std::unique_ptr<ssl_ctx_st, TlsDelete>;
 using TlsSession = std::unique_ptr<ssl_st, TlsDelete>;
 
-// Which end of a connection this server is. A caller has a certificate of its own if tls-client-cert-file says so.
+// The server's role in a connection. As a client it uses a separate certificate if tls-client-cert-file is set.
 enum class TlsSide : uint8_t { kAnswers, kCalls };
 
 struct TlsContextResult {
@@ -46,7 +46,7 @@ std::vector<std::string> AuthorityFiles(const config::Config& config);
 // Of the one in these files that expires first.
 CertificateFacts FirstToExpire(const std::vector<std::string>& paths);
 
-// What OpenSSL complains of; its list of complaints is empty afterwards.
+// OpenSSL's error text. Its error queue is empty afterwards.
 std::string TakeTlsError();
 
 }  // namespace tessera

@@ -29,7 +29,7 @@ namespace {
 using Descriptor = boost::asio::posix::stream_descriptor;
 
 constexpr int kNiceness = 10;
-constexpr uint8_t kHandshakeRecord = 22;  // the first byte of whoever begins to speak TLS
+constexpr uint8_t kHandshakeRecord = 22;  // the first byte that a TLS client sends
 
 std::string CommonNameOf(const X509* certificate) {
   const X509_NAME* name = X509_get_subject_name(certificate);
@@ -127,7 +127,7 @@ struct TlsHandshakes::Job : std::enable_shared_from_this<Job> {
 
   void Wait(Descriptor::wait_type event, void (Job::*next)()) {
     socket.async_wait(event, [self = shared_from_this(), next](const boost::system::error_code& error) {
-      if (!error && !self->ended) ((*self).*next)();  // its socket may be somebody else's by now
+      if (!error && !self->ended) ((*self).*next)();  // its descriptor may have been reused
     });
   }
 

@@ -1,7 +1,7 @@
-// TLS handshakes, on a thread of their own: each takes about a hundred times as long as a small command, and whoever
-// is connected already should not notice that a thousand others come. The thread begins with the first handshake.
+// Runs TLS handshakes on a separate thread. Each takes about a hundred times as long as a small command, and a thousand
+// new connections must not delay the existing clients. The thread starts with the first handshake.
 //
-// A socket belongs to the handshake until it has ended, and then to whoever asked for it.
+// The handshake owns the socket until it ends. Then the caller owns it again.
 #pragma once
 
 #include <atomic>
@@ -29,7 +29,7 @@ struct TlsHandshake {
   int fd = -1;
   TlsSession session;
   TlsSide side = TlsSide::kAnswers;
-  Peers peers = Peers::kTls;  // kTlsOrPlain: the first byte tells
+  Peers peers = Peers::kTls;  // kTlsOrPlain: the first byte decides
   config::CertifiedUser user = config::CertifiedUser::kNobody;
   int timeout_ms = 10'000;
   struct Outcome {

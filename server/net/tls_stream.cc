@@ -41,7 +41,7 @@ ssize_t TlsStream::Read(char* into, size_t room) {
     const int n = SSL_read(session_.get(), into + total, static_cast<int>(std::min<size_t>(room - total, INT_MAX)));
     if (n <= 0) {
       const ssize_t meaning = Explain(n);
-      buffered_ = total != 0 && !(meaning < 0 && errno == EAGAIN);  // an end is told by the next call
+      buffered_ = total != 0 && !(meaning < 0 && errno == EAGAIN);  // the next call reports an end
       return total != 0 ? static_cast<ssize_t>(total) : meaning;
     }
     total += static_cast<size_t>(n);

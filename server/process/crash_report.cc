@@ -43,7 +43,7 @@ struct FailedAssertion {
 std::atomic<const FailedAssertion*> failed_assertion{nullptr};
 std::atomic<const CommandTable*> commands{nullptr};
 bool wanted = false;
-std::array<std::string, 2> infos;  // the one that is told, and the one that is written next
+std::array<std::string, 2> infos;  // the one to report, and the one that is written next
 std::atomic<const std::string*> info{&infos[0]};
 std::array<char, 64> build_id{};
 uintptr_t program_start = 0, program_end = 0;
@@ -132,7 +132,7 @@ void OnCrash(int signal, siginfo_t* cause, void* context) {
   pid_file::Remove();
   // Blocked until this returns, so that the core shows the place itself.
   raise(signal);
-  // The first process of a container is spared signals that somebody sent.
+  // The kernel does not deliver a signal without a handler to the first process of a container.
   if (cause->si_code <= 0 && getpid() == 1) _exit(128 + signal);
 }
 
@@ -193,7 +193,7 @@ void SetCommands(const CommandTable* table) { commands = table; }
 
 }  // namespace tessera::crash_report
 
-// In place of the C library's, which tells standard error alone: a server in the background has none.
+// Replaces the C library's function, which writes only to standard error. A daemon has none.
 extern "C" void __assert_fail(const char* expression, const char* file, unsigned line,  // NOLINT
                               const char* function) noexcept {
   const tessera::crash_report::FailedAssertion failed{expression, file, line};

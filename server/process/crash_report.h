@@ -1,7 +1,7 @@
-// What the log tells when a fault ends the process (option crash-log-enabled): signal, place, stack, the last command
-// and INFO, in a frame that searches for a crash of Redis find. Then the process dies by the same signal, with its
-// core. A signal handler tells it, which may take neither locks nor memory: what it needs is laid ready by the
-// functions below. Like the log, there is one for the process. Loop thread.
+// Logs a report when a fault ends the process (option crash-log-enabled): the signal, the address, the stack, the last
+// command and INFO. It has Redis's header and footer, so that log searches find it. The process then dies by the same
+// signal and dumps core. The signal handler may neither lock nor allocate, so the functions below prepare its data.
+// There is one for the process. Loop thread.
 #pragma once
 
 #include <string>

@@ -29,12 +29,12 @@ constexpr std::string_view kNotSafe =
     "Not shutting down, because SAFE was requested and this node is a primary that serves slots.";
 constexpr int64_t kHandOverMsMax = 5000;
 constexpr int64_t kMovingKeysMsMax = 2000;
-// A replica that lives acknowledges every second. Whoever stops this process may wait only as long as shutdown-timeout,
-// and the dataset is still to be saved.
+// A live replica acknowledges every second. The service manager may wait only as long as shutdown-timeout, and the
+// dataset still has to be saved.
 constexpr int64_t kSilenceMsMax = 3000;
 // It has been asked, and gets this long to answer.
 constexpr int64_t kAnswerMs = 1000;
-// After a hand-over clients that come again are still told where the slots are.
+// After a hand-over, clients that retry still get redirections.
 constexpr int64_t kRedirectMs = 200;
 // What a save writes at least, to judge whether one still fits into the time there is.
 constexpr int64_t kSaveBytesPerMs = 50 << 10;
@@ -65,8 +65,8 @@ bool IsDispensableCopy(const Services& services) {
          primary->offset >= services.replication.data_offset();
 }
 
-// What is written last is written on the loop, which hears of no signal meanwhile. A second SIGINT must end it all the
-// same, as in Redis.
+// The last writes run on the loop thread, which handles no signals meanwhile. A second SIGINT must still end the
+// process, as in Redis.
 class ImpatientInterrupt {
  public:
   ImpatientInterrupt() {
@@ -241,7 +241,7 @@ void Lifecycle::Cron() {
   const int64_t now_ms = loop_.now().mono_ms();
   const bool silent =
       now_ms - waiting_since_ms_ > kAnswerMs && now_ms - services_.replication.LaggardsSilentSinceMs() > kSilenceMsMax;
-  // What nobody but this node may have is saved afterwards, within the same time if it can be.
+  // Data that only this node may have is saved afterwards, within the same time if it can be.
   const int64_t all_ms = services_.config.shutdown_timeout * 1000;
   const int64_t save_ms = MustSave() && SaveMs() < all_ms ? SaveMs() : 0;
   const int64_t wait_until_ms = std::min(std::max(deadline_ms_ - save_ms, waiting_since_ms_ + kAnswerMs), deadline_ms_);
@@ -249,7 +249,7 @@ void Lifecycle::Cron() {
   if (!caught_up)
     log::Warning("Some replicas {}; they will request the missing data when they reconnect",
                  silent ? "are not responding, so the shutdown does not wait for them" : "did not catch up in time");
-  // Who was still being synchronised when the shutdown began can take over now.
+  // A replica that was still synchronising when the shutdown began can take over now.
   if (caught_up && StartHandOver()) return;
   FinishOrAnswer();
 }
@@ -277,9 +277,8 @@ bool Lifecycle::MustSave() const {
   return !services_.config.save.empty() && !services_.config.appendonly && !handed_over_;
 }
 
-// A save by configuration only costs time when the data is elsewhere too, with the new primary or in the append-only
-// file: one that would hardly end within shutdown-timeout, and might be cut short by whoever waits for this process, is
-// left out.
+// A save that only the configuration requests is optional if the new primary or the AOF has the data too. It is skipped
+// if it would hardly end within shutdown-timeout, because the service manager might kill the process meanwhile.
 bool Lifecycle::WorthSaving() const {
   if (services_.config.save.empty() || options_.save == ShutdownOptions::Save::kNoSave) return false;
   if (SaveMs() <= ms_left()) return true;
@@ -300,7 +299,7 @@ bool Lifecycle::Finish() {
   std::optional<ImpatientInterrupt> exits_at_once;
   if (signalled_) exits_at_once.emplace();
   ExtendSystemdTimeout(services_.config,
-                       kTimeoutExtensionMs + kSlowDisk * SaveMs());  // the loop stands still meanwhile
+                       kTimeoutExtensionMs + kSlowDisk * SaveMs());  // this blocks the loop
   // Half of what a script does must not be on disk.
   const bool amid_script = services_.scripts.running().active();
   const Error error = services_.durability.FinishForShutdown(

@@ -1,11 +1,11 @@
-// The file that tells scripts which process the server is (option pidfile).
+// The file from which scripts read the server's process ID (option pidfile).
 #pragma once
 
 #include <string>
 
 namespace tessera::pid_file {
 
-// `path` absolute. When it cannot be written, the log says so and the server runs without.
+// `path` is absolute. If the file cannot be written, the server logs that and runs without it.
 void Write(const std::string& path);
 // If it still names this process. Signal handlers may call it.
 void Remove();

@@ -11,13 +11,12 @@ namespace tessera {
 // Whether the option `supervised` asks for it, and systemd listens.
 bool IsUnderSystemd(const config::Config& config);
 
-// These say nothing unless it does.
-// "READY=1", "STOPPING=1", several with line ends between them.
+// These send nothing unless it does. `state` is "READY=1", "STOPPING=1", or several such lines.
 void TellSystemd(const config::Config& config, const char* state);
 // The start or the end, which has a time limit of systemd's, is under way and takes no longer than this from now on.
 void ExtendSystemdTimeout(const config::Config& config, int64_t ms);
 
-// Said every kExtendTimeoutEveryMs, while the loop turns.
+// Sent every kExtendTimeoutEveryMs while the loop runs.
 inline constexpr int kExtendTimeoutEveryMs = 2000;
 inline constexpr int64_t kTimeoutExtensionMs = 60'000;
 

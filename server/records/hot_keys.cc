@@ -21,7 +21,7 @@ struct Counter {
 
 }  // namespace
 
-// The keys that took most, as far as can be told from so many counters.
+// The most expensive keys, as far as this many counters can find them.
 class HotKeys::Table {
  public:
   explicit Table(size_t told) : told_(told) {}

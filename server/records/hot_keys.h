@@ -1,6 +1,6 @@
-// Which keys take most (HOTKEYS): processor time, and bytes of requests and replies, while somebody watches. Of rare
-// keys only the largest are remembered, so that memory does not grow with their number: one that comes back takes the
-// place of the smallest, with its figure, and may look larger than it is by that much. Loop thread.
+// Finds the most expensive keys by processor time and by bytes of requests and replies, while HOTKEYS is on. The number
+// of counters is fixed, so memory does not grow with the keys. A new key replaces the smallest counter and inherits its
+// value, so it may be overestimated by that much. Loop thread.
 #pragma once
 
 #include <cstdint>
@@ -30,7 +30,7 @@ class HotKeys {
  public:
   struct Options {
     bool by_time = false, by_bytes = false;
-    size_t count = 10;            // of keys told
+    size_t count = 10;            // of keys to report
     int64_t duration_ms = 0;      // 0: until it is stopped
     int64_t sample = 1;           // one command in so many is looked at
     std::vector<uint16_t> slots;  // ascending; empty: all

@@ -1,4 +1,4 @@
-// What commands take, by key and by slot, while somebody wants to know: HOTKEYS, CLUSTER SLOT-STATS. Loop thread.
+// The cost of commands by key and by slot, while HOTKEYS or CLUSTER SLOT-STATS collects it. Loop thread.
 #pragma once
 
 #include <cstddef>

@@ -35,7 +35,7 @@ std::string file_path;  // empty: standard output
 std::string system_ident;
 int system_facility = 0;
 
-// Makes room for the log when the process has no descriptor left, which is then what the log has to say.
+// Reserved for the log, so that it can report that the process has no descriptor left.
 std::atomic<int> spare_descriptor{-1};
 
 int OpenFile(const std::string& path) { return open(path.c_str(), O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0644); }
@@ -158,7 +158,7 @@ void WriteInSignalHandler(std::string_view line) {
   if (!file_path.empty()) {
     (void)AppendToFile(file_path, out.data(), out.size());
   } else if (write(STDOUT_FILENO, out.data(), out.size()) < 0) {
-    return;  // nobody is left to be told
+    return;  // there is nowhere left to report it
   }
 }
 

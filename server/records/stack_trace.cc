@@ -11,13 +11,13 @@
 namespace tessera {
 namespace {
 
-// Longer names are told as the linker knows them: reading them takes stack.
+// Longer names stay mangled, because demangling uses stack.
 constexpr size_t kManglingMax = 2048;
 
 void Ignore(void*, const char*, int) {}
 
-// Calls are told one late: the last one is the function that the others were put into, and the linker knows its whole
-// name.
+// Each call is reported one step late. The last one is the function that the others were inlined into, and the linker
+// has its full name.
 struct OnReplicated {
   StackTrace::Tell tell;
   void* data;

@@ -36,8 +36,8 @@ class StackTrace {
   bool complete() const { return complete_; }
   uintptr_t address(size_t i) const { return frames_[i]; }
 
-  // `tell(data, function, file, line)` for the i-th call, and for those that the compiler has put into its place,
-  // innermost first. What has no name is left out; without debug information `file` is empty.
+  // Calls `tell(data, function, file, line)` for the i-th frame and for the calls that were inlined there, innermost
+  // first. Calls without a name are skipped. Without debug information `file` is empty.
   using Tell = void (*)(void* data, std::string_view function, std::string_view file, int line);
   void Name(size_t i, Tell tell, void* data) const;
 

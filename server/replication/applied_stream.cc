@@ -89,7 +89,7 @@ void AppliedStream::CountFailure(std::string_view name, std::string_view error) 
   ++stats_.unexpected_error_replies;
   std::string kind = fmt::format("{} {}", name, error.substr(0, error.find(' ')));
   if (failures_logged_.size() >= kFailuresLoggedMax || !failures_logged_.insert(std::move(kind)).second) return;
-  // Redis's words, which alerts look for.
+  // Redis's text, which alerts look for.
   log::Warning(
       "== CRITICAL == This replica is sending an error to its master: '{}' after processing the command '{}'. The "
       "datasets may differ. The command is forwarded to this server's replicas, but not written to the append-only "

@@ -1,4 +1,4 @@
-// What a primary's commands do here, and who hears of them:
+// The effect of a primary's commands on this node, and where they are forwarded:
 //
 //   one that succeeds             replicas of ours and the append-only file
 //   one that fails                replicas alone, which may know it; the file must be loadable by this server

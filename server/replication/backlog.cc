@@ -38,7 +38,7 @@ int64_t Backlog::SkipGap(int64_t offset) const {
 
 void Backlog::Trim(int64_t unread) {
   while (!blocks_.empty() && blocks_.front().end() <= unread) {
-    // Nobody comes back to the midst of a command: one that is longer than the capacity is of no use once it is read.
+    // No replica resumes in the middle of a command. One that is longer than the capacity is of no use once it is read.
     const bool useless = static_cast<int64_t>(blocks_.front().bytes.size()) > capacity_;
     if (!useless && blocks_.front().end() > end_ - capacity_) return;
     while (!gaps_.empty() && gaps_.front().end <= blocks_.front().end()) gaps_.pop_front();

@@ -1,4 +1,4 @@
-// What replicas that come back can still be given.
+// The recent part of the stream, for replicas that reconnect.
 #pragma once
 
 #include <cstddef>
@@ -34,7 +34,7 @@ class Backlog {
   // Some of the commands from `offset` on, at least one before end(); valid until the next change.
   std::string_view Read(int64_t offset) const;
   size_t size() const { return static_cast<size_t>(end_ - first()); }
-  // Bytes beyond the capacity, held because somebody has still to read them.
+  // Bytes beyond the capacity, held because a replica has not read them yet.
   size_t held_for_readers() const;
 
  private:

@@ -40,7 +40,7 @@ struct Migrator::Job : std::enable_shared_from_this<Job> {
   // Of the request's keys, in its order. Sent ones are answered in the order of their sending.
   std::vector<std::string_view> sent, arrived;
   size_t answered = 0;
-  // Valkey refuses hashes whose fields expire in Redis's words, and takes them in its own.
+  // Valkey refuses Redis's format for hashes with field expiry, and accepts its own.
   persistence::FieldExpiryWords words = persistence::FieldExpiryWords::kRedis;
   std::vector<std::string_view> refused;
   std::string error;         // the first one
@@ -118,7 +118,7 @@ PeerConnection::Events Migrator::EventsOf(Job& job) {
 
 void Migrator::Connect(Job& job) {
   const Request& request = job.request;
-  // The stall timeout comes first, and tells a timeout from a refused connection.
+  // The stall timeout comes first, and distinguishes a timeout from a refused connection.
   const int64_t timeout_ms = std::min<int64_t>(request.timeout_ms, INT32_MAX) + 1000;
   job.link = services_.peers.Connect({.host = request.host, .port = request.port, .tls = services_.config.tls_cluster},
                                      {.timeout_ms = timeout_ms}, EventsOf(job));

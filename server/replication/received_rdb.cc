@@ -68,7 +68,7 @@ size_t ReceivedRdb::Receive(std::string_view bytes) {
   read_ += bytes.size();
   if (!Skim(bytes)) return 0;
   if (diskless()) {
-    // The mark is the image's last bytes; it may have arrived in pieces.
+    // The mark is the last bytes of the RDB. It may have arrived in pieces.
     tail_.append(bytes.substr(bytes.size() > kEndMarkBytes ? bytes.size() - kEndMarkBytes : 0));
     if (tail_.size() > kEndMarkBytes) tail_.erase(0, tail_.size() - kEndMarkBytes);
     complete_ = tail_ == end_mark_;
@@ -113,7 +113,7 @@ bool ReceivedRdb::CheckRecord() {
     if (std::string why = missing(record.database); !why.empty())
       return Refuse(persistence::RefusalOf(reader_.record(), why, std::string(kRaiseDatabases)));
   } else if (record.kind == Kind::kAux && record.name == "repl-stream-db") {
-    // In which the stream behind the image goes on.
+    // The database in which the stream continues after the RDB.
     if (std::string why = missing(protocol::ParseInt64(record.value).value_or(0)); !why.empty())
       return Refuse({record.offset, std::move(why), std::string(kRaiseDatabases)});
   }

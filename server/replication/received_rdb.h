@@ -32,7 +32,7 @@ class ReceivedRdb {
   size_t Receive(std::string_view bytes);
   bool complete() const { return complete_; }
   const std::string& error() const { return error_; }
-  // The error is the image's, and it will not be another when asked for again.
+  // The error is in the RDB itself, so a retry would fail in the same way.
   bool unreadable() const { return unreadable_; }
 
   bool diskless() const { return !end_mark_.empty(); }  // at the primary
@@ -41,7 +41,7 @@ class ReceivedRdb {
   uint64_t total_bytes() const { return total_; }  // 0 when unknown (diskless)
   uint64_t bytes() const { return read_; }
   persistence::File& file() { return *file_; }
-  // Whoever takes it keeps the file, or removes it.
+  // The caller keeps the file or removes it.
   std::unique_ptr<persistence::File> Take() { return std::move(file_); }
 
  private:

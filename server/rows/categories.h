@@ -18,7 +18,7 @@ struct BitName {
 
 // CommandTable adds the categories of modules to these two.
 std::span<const BitName<uint32_t>> AclCategoryNames();
-// Categories of the row and those its flags imply.
+// The categories of the command's definition, and those that its flags imply.
 uint32_t AclCategories(const CommandRow& row);
 // In any case; 0 when there is no category of that name (without '@').
 uint32_t AclCategoryByName(std::span<const BitName<uint32_t>> categories, std::string_view name);

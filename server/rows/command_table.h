@@ -1,5 +1,5 @@
-// Rows of commands, by name. Looking up is case-insensitive and allocates nothing; subcommands are found through their
-// parent.
+// The command definitions by name. A lookup is case-insensitive and allocates nothing. Subcommands are found through
+// their parent.
 #pragma once
 
 #include <memory>
@@ -17,8 +17,8 @@ namespace tessera {
 
 class CommandTable {
  public:
-  // The row a request names, subcommands resolved: `parent` is set when the row is a subcommand.
-  // kUnknownSubcommand: the parent exists (and is returned in `parent`), the subcommand does not.
+  // The definition that a request names. `parent` is set if it is a subcommand. With kUnknownSubcommand the parent
+  // exists and is returned in `parent`, but the subcommand does not.
   enum class Found { kYes, kUnknown, kUnknownSubcommand };
   struct Result {
     Found found;
@@ -31,7 +31,7 @@ class CommandTable {
   const CommandRow* FindTop(std::string_view name) const { return names_[PlaceOf(name)].row; }
   const std::vector<const CommandRow*>& rows() const { return rows_; }  // top level, in order of the files
   static bool SameName(std::string_view a, std::string_view b) { return protocol::EqualsIgnoreCase(a, b); }
-  // One more row, which must outlive the table.
+  // Adds a definition, which must outlive the table.
   void Add(const CommandRow& row);
   // The same for a command that Redis has in a module. `category` is an ACL category of its own, or empty.
   void AddOfModule(const CommandRow& row, std::string_view module, std::string_view category);
@@ -76,8 +76,8 @@ class CommandTable {
   std::vector<BitName<uint32_t>> categories_{AclCategoryNames().begin(), AclCategoryNames().end()};
 };
 
-// The keys of a request as COMMAND GETKEYS tells them: from its row's key specifications, and where those fail, as
-// redirections find them. Both return false when the request is malformed, and leave no keys then.
+// The keys of a request as COMMAND GETKEYS reports them: by the command's key specifications, or as routing finds them
+// if those fail. Both functions return false and no keys if the request is malformed.
 bool FindKeys(const CommandRow& row, std::span<const std::string_view> argv, std::vector<KeyPosition>& keys);
 // As redirections find them, and in the order in which they are judged: keys that are counted come first (the target of
 // ZUNIONSTORE after its sources), and a count is whatever digits it starts with.

@@ -10,7 +10,7 @@
 namespace tessera::scripting {
 namespace {
 
-// A script may say things in an endless loop. What comes beyond this before the client is answered is left out.
+// A script may log in an endless loop. Output beyond this limit is dropped until the client has been answered.
 constexpr size_t kAnswerMax = size_t{64} << 20;
 constexpr size_t kReadAtOnce = size_t{16} << 10;
 constexpr int64_t kWordsMax = 1024;

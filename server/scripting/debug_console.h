@@ -34,7 +34,7 @@ class DebugConsole {
 
   enum class Heard { kCommand, kNonsense, kNothing };  // kNothing: the client has gone
   Heard Listen();
-  // What was heard, until the next Listen.
+  // The received arguments, valid until the next Listen.
   std::span<const std::string_view> words() const { return words_; }
 
  private:

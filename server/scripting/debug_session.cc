@@ -41,7 +41,7 @@ void LeaveToParent(CommandContext& ctx, pid_t parent, int socket) {
   ctx.services.durability.LeaveFiles();
 }
 
-// As fork. No other thread is amid a line of the log, or its locks would never be free in the new process.
+// Like fork. No other thread is writing to the log meanwhile, or its locks would stay held in the new process.
 pid_t Fork() {
   const auto quiet = log::Quiet();
   return fork();

@@ -1,4 +1,4 @@
-// What a script says of itself, in its shebang line or when a function is registered.
+// The flags that a script declares in its shebang line, or a function at its registration.
 #pragma once
 
 #include <cstdint>

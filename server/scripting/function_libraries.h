@@ -1,5 +1,5 @@
-// Libraries of functions, compiled. Their code is part of the dataset (store::Keyspace) and may come from a file or a
-// primary at any time; what is compiled here follows it when somebody asks. Loop thread.
+// The compiled function libraries. Their code is part of the dataset (store::Keyspace), and a file or a primary may
+// replace it at any time. They are recompiled on demand. Loop thread.
 #pragma once
 
 #include <cstddef>
@@ -43,8 +43,8 @@ class FunctionLibraries {
   // kKeep: a library that does not compile here is added without functions, because another server has accepted it.
   enum class Unusable : uint8_t { kRefuse, kKeep };
   std::string Add(const std::vector<std::string>& codes, Present present, Unusable unusable = Unusable::kRefuse);
-  // The same from a primary or a file, which has judged them: they are kept as they are, in place of those of the same
-  // names, and compiled when somebody asks.
+  // The same for libraries from a primary or a file, which have been checked before. They replace those of the same
+  // names, and are compiled on demand.
   void Take(const std::vector<std::string>& codes, bool flush);
   // False when there is none of that name.
   bool Delete(std::string_view name);
@@ -75,7 +75,7 @@ class FunctionLibraries {
   void Install(FunctionLibrary library, std::string_view code);
   void Remove(Libraries::iterator place);
   void Release(FunctionLibrary& library);
-  // Rebuilds `libraries_` if somebody else has changed the dataset's libraries, or lua-engine has changed.
+  // Rebuilds `libraries_` if other code has changed the dataset's libraries, or lua-engine has changed.
   // Compiles nothing.
   void Follow();
   // Follows, and compiles what is not compiled yet.

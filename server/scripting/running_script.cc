@@ -83,7 +83,7 @@ void RunningScript::Run(CommandContext& ctx, const Order& order) {
   session_.kind = ctx.session.kind;
   session_.written_offset = ctx.session.written_offset;  // for WAIT and WAITAOF
 
-  // What was propagated was so by effects, command by command.
+  // The effects have been propagated, command by command.
   ctx.PropagateNothing();
   using Outcome = scripting::Engine::Outcome;
   using Failure = CommandContext::Failure;
@@ -101,7 +101,7 @@ void RunningScript::Run(CommandContext& ctx, const Order& order) {
       ctx.failure = Failure::kCounted;
       break;
   }
-  // What it would say is not on disk and never will be.
+  // Its reply would show changes that will never be on disk.
   if (services_.unit.abandoned() && caller_->link != nullptr) caller_->link->CloseNow("server is shutting down");
   caller_ = nullptr;
   busy_ = given_up_ = killed_ = false;
@@ -154,10 +154,10 @@ std::string RunningScript::Refusal(const CommandRow& row, std::span<const std::s
   if (row.has(kAdmin) && services_.durability.files_left()) return "ERR This command can be debugged in SYNC mode only";
   Gatekeeper& gates = services_.dispatcher.gates();
   if (!row.has(kStale) && gates.IsStale()) return "ERR Can not execute the command on a stale replica";
-  // PUBLISH and its like write nothing, but replicas are told of them.
+  // Commands such as PUBLISH write nothing, but they are propagated to replicas.
   if (read_only_ && row.has(kWrite | kMayReplicate))
     return "ERR Write commands are not allowed from read-only scripts.";
-  // What has written something already is brought to its end.
+  // A script that has already written is allowed to finish.
   if (!wrote_ && row.has(kWrite)) {
     if (caller_->kind == SessionKind::kNormal)
       if (std::string refusal = gates.WriteRefusal(); !refusal.empty()) return refusal;
@@ -174,7 +174,7 @@ std::string RunningScript::RoutingRefusal(const CommandRow& row, std::span<const
   if (redirection.starts_with("CLUSTERDOWN The cluster"))
     return "ERR Script attempted to execute a command while the cluster is down";
   if (!redirection.empty()) return "ERR Script attempted to access a non local key in a cluster node";
-  // Scripts that say nothing of themselves may reach for all that is here, as they always could.
+  // Scripts without flags may use any key of this node, as they always could.
   if ((flags_ & (scripting::kCompatible | scripting::kAllowCrossSlotKeys)) != 0) return {};
   std::vector<KeyPosition> keys;
   if (!FindRoutedKeys(row, argv, keys) || keys.empty()) return {};

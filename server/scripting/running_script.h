@@ -32,29 +32,29 @@ class RunningScript final : public scripting::ScriptHost {
     scripting::Function function;
     std::string_view name;  // digest, or name of the function
     uint32_t flags;         // ScriptFlag
-    bool read_only;         // EVAL_RO and its like
+    bool read_only;         // EVAL_RO, EVALSHA_RO, FCALL_RO
     size_t first_key;       // of ctx.argv; the number of keys, which was checked, stands before it
     const scripting::Debugging* debugging = nullptr;
   };
   // The flags of commands (CommandFlag) that a script with these flags is judged by before it runs.
   static uint64_t CommandFlagsOf(uint32_t flags);
-  // Of a script that is not there or wrong, which is told whatever state the server is in.
+  // For a script that is missing or invalid. That error is sent in any state of the server.
   static constexpr uint64_t kFlagsOfNone = kStale | kMayReplicate;
   // Whether the argument behind the script is a number of keys that follow; replies if not.
   static bool CheckKeyCount(CommandContext& ctx, std::string_view error_if_no_number);
-  // What it runs comes behind it, so it is shown first.
+  // Its commands follow it, so it is shown first.
   void ShowToMonitors(const CommandContext& ctx);
   // Runs it and replies.
   void Run(CommandContext& ctx, const Order& order);
 
   // ---- a script that runs on
 
-  // Called about every millisecond while a script runs, for what cannot wait until it ends. `busy`: it takes longer
-  // than busy-reply-threshold, and clients are to be told so.
+  // Called about every millisecond while a script runs, for work that cannot wait. `busy`: the script has exceeded
+  // busy-reply-threshold, and clients must get BUSY.
   void Meanwhile(std::function<void(bool busy)> serve) { serve_meanwhile_ = std::move(serve); }
   bool active() const { return caller_ != nullptr; }
   bool busy() const { return busy_; }
-  std::string_view BusyText() const;  // what clients are told then
+  std::string_view BusyText() const;  // the reply that clients get then
   // It has written, so that nobody can end it, and has had its time (cluster-stuck-script-timeout): a replica is to
   // take over.
   bool given_up() const { return given_up_; }
@@ -85,7 +85,7 @@ class RunningScript final : public scripting::ScriptHost {
     RunningScript& running_;
   };
 
-  // What TIME tells while a script runs, for whom it stands still; else 0.
+  // The frozen time that TIME returns while a script runs. Otherwise 0.
   int64_t time_us();
 
   void Call(std::span<const std::string_view> argv, protocol::ReplyWriter& reply) override;

@@ -1,4 +1,4 @@
-// What a script asks of the server that runs it.
+// The server's interface for a running script.
 #pragma once
 
 #include <cstddef>

@@ -26,7 +26,7 @@ std::string DigestOf(std::string_view code) {
   return digest;
 }
 
-// What a script says of itself, and its code without that. Returns what is wrong, or an empty text.
+// Separates a script's flags from its code. Returns an error, or an empty text.
 std::string ReadFlags(std::string_view* code, uint32_t* flags) {
   *flags = scripting::kCompatible;
   if (!code->starts_with("#!")) return {};

@@ -52,7 +52,7 @@ class Array final : public Object {
   // False when it replaced another.
   bool Set(uint64_t index, std::string_view value);
   bool Erase(uint64_t index) { return EraseRange(index, index) != 0; }
-  // Both included; says how many went. What is beside the range is not looked at.
+  // Both ends are included. Returns how many were deleted. Values outside the range are not visited.
   uint64_t EraseRange(uint64_t first, uint64_t last);
 
   class Reader;

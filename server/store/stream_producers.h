@@ -15,7 +15,7 @@
 
 namespace tessera::store {
 
-// stream-idmp-duration and stream-idmp-maxsize, or what XCFGSET said.
+// stream-idmp-duration and stream-idmp-maxsize, or the values from XCFGSET.
 struct ProducerLimits {
   uint32_t duration_s = 100;
   uint32_t messages_max = 100;  // of each producer
@@ -48,7 +48,7 @@ class StreamProducers {
   Count CountRemembered(int64_t now_ms) const;
   size_t MemoryBytes() const { return sizeof(*this) + bytes_; }
 
-  // For who tells of all: the names in order, and the messages of one, oldest first.
+  // For callers that list everything: the names in order, and one producer's messages, oldest first.
   std::vector<std::string_view> names() const;
   std::vector<Message> MessagesOf(std::string_view producer) const;
 

@@ -58,7 +58,7 @@ bool IsOwnFile(std::string_view name) {
   return (IsShardFile(name) && (name.ends_with(".rdb") || name.ends_with(".rdb.filtered"))) || name == "MANIFEST.tmp";
 }
 
-// A link leads to a backup that somebody has moved elsewhere.
+// A link leads to a backup that the user has moved elsewhere.
 bool IsLink(const std::string& path) {
   std::error_code error;
   return std::filesystem::is_symlink(path, error);

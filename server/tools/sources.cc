@@ -169,7 +169,7 @@ class SourceFinder {
     return {};
   }
 
-  // A series does not count the backups that somebody has renamed or packed.
+  // A series does not count the backups that the user has renamed or packed.
   void LookForNewer(const std::string& series, const std::vector<std::string>& names, const std::string& newest) {
     const std::string newest_time = TimeOfBackup(newest);
     for (const std::string& name : names) {

@@ -1,4 +1,4 @@
-// What rules mean, and the normal form that they are told in. The words are those of Redis 7.2.
+// The meaning of rules, and their normal form. The texts are those of Redis 7.2.
 #include "server/acl/user.h"
 
 #include <fmt/core.h>
@@ -21,7 +21,7 @@ std::vector<std::string_view> Views(const std::vector<std::string>& words) { ret
 
 class UserTest : public testing::Test {
  protected:
-  // Of a new user with these rules: what ACL LIST tells behind its name, or why there is none.
+  // Creates a user with these rules. Returns its rules as ACL LIST shows them, or the error.
   std::string Normal(std::string_view rules) {
     users_.Delete("u");
     const std::string error = users_.Change("u", Views(*protocol::SplitArgs(rules)));

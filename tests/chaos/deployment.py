@@ -167,7 +167,7 @@ class Standalone(Deployment):
         self._make_primary(max(replicas, key=lambda replica: int(replica.info("replication")["slave_repl_offset"])))
 
     def rejoin(self, node):
-        """Nothing is left to do: `restart` has told the node its primary."""
+        """Nothing is left to do: `restart` has configured the node's primary."""
 
 
 class Group(Deployment):

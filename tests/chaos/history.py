@@ -1,4 +1,4 @@
-"""What clients wrote and were told, and whether the servers kept to it. No sockets here.
+"""The clients' writes and their replies, and checks that the servers kept them. No sockets here.
 
 Each key belongs to one client, which writes growing numbers to it:
 

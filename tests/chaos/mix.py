@@ -13,7 +13,7 @@ _WHOLE_SERVER = ("flushdb", "swapdb", "function|delete", "function|flush", "func
 
 @dataclass
 class Request:
-    name: str  # of the generator whose command comes last, or None if the last reply says nothing about it
+    name: str  # of the generator whose command comes last, or None if the last reply does not depend on it
     commands: list
 
 

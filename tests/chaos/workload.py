@@ -133,7 +133,7 @@ class Workload:
     def __init__(self, seed, setup, nodes, vocabulary):
         self.seed, self.setup, self.nodes, self._vocabulary = seed, setup, nodes, vocabulary
         self.running = threading.Event()
-        # The generators write one half of their keys. The other half rests, and must come through an event unchanged.
+        # The generators write one half of their keys. The other half is idle, and must come through an event unchanged.
         self.active_half = "even"
         self._began = time.monotonic()
         self._mixers = [_MixClient(self, tag, vocabulary, blocking) for tag in TAGS for blocking in (False, True)]

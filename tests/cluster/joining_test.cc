@@ -95,7 +95,7 @@ TEST(Joining, ANewClusterServesAtOnce) {
   }
 }
 
-// Others may have known it before it was started anew.
+// Others may have known it before it was restarted.
 TEST(Joining, WithSlotsOfAnEarlierLifeWaitsForNewsOfASuccessor) {
   Members net(0, 1);
   Effects effects;

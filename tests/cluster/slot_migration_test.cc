@@ -39,7 +39,7 @@ class SlotMigrationTest : public testing::Test {
     };
     const std::string error = Do(1, take);
     if (error != Core::kNotYet) return error;
-    ++net_.now;  // it has heard the giver meanwhile
+    ++net_.now;  // it has received the source's claim meanwhile
     return Do(1, take);
   }
   void ExpectOwner(size_t owner) {
@@ -84,7 +84,7 @@ TEST_F(SlotMigrationTest, WhatNobodyTookIsServedAgainWithAGreaterEpoch) {
   net_.Run(2200);
   EXPECT_TRUE(net_.core(0).InTransit().none());
   ExpectOwner(0);
-  // Greater than that of a claim the taker may have on disk, and nobody heard.
+  // Greater than that of a claim that the target may have saved but never sent.
   EXPECT_EQ(net_.core(0).me().config_epoch, before + 2);
 }
 

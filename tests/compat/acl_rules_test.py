@@ -1,5 +1,5 @@
-"""Users with the same rules on two servers: what ACL SETUSER answers, how the rules are told back, who may run what, and what
-ACL LOG notes. First every command against every category, then random rules and requests; the same seed gives the same ones.
+"""Users with the same rules on two servers: the replies of ACL SETUSER, the rules as listed, the permitted commands,
+and ACL LOG. First every command against every category, then random rules and requests; the same seed gives the same ones.
 """
 
 import random
@@ -74,7 +74,7 @@ def rules(draw, categories, commands):
 
 
 def normal(reply):
-    """7.0 words refusals otherwise, and tells `sanitize-payload` only when it was said."""
+    """7.0 has other texts for refusals, and lists `sanitize-payload` only if it was given."""
     if isinstance(reply, list):
         return [normal(item) for item in reply if item != b"sanitize-payload"]
     if isinstance(reply, bytes):
@@ -92,7 +92,7 @@ class Tester:
     def __init__(self, pair):
         self.pair = pair
         self.admins = pair.connect(2)
-        # 7.0 rebuilds the rules of commands from their effect, where later servers tell what was said.
+        # 7.0 rebuilds the command rules from their effect. Later servers list them as they were given.
         self.tells_rules = self.admins[1].info("server")["redis_version"] >= "7.2"
         ours, reference = (self.arguments_of(admin) for admin in self.admins)
         self.arguments = {name: max(ours[name], reference[name]) for name in ours.keys() & reference.keys()}
@@ -120,7 +120,7 @@ class Tester:
         return ours
 
     def verdicts(self, requests):
-        """What DRYRUN says of each, here and there."""
+        """The replies of DRYRUN to each request, from both servers."""
         for admin in self.admins:
             for words in requests:
                 admin.send("ACL", "DRYRUN", "u", *words)

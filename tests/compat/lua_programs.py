@@ -1,5 +1,5 @@
 """Random Lua programs for EVAL: they run commands, convert what these answer, catch errors, and use the libraries that scripts
-have. What a program tells does not depend on the order of a hash table, which is each interpreter's own."""
+have. A program's result does not depend on the order of a hash table, which is each interpreter's own."""
 
 # What every program begins with. `keep` returns a value as it is, `tell` as a text with the order taken out.
 PRELUDE = r"""local kept = {}

@@ -8,7 +8,7 @@ from support.scenario import resolve
 
 MISSING_OPTIONS = {
     "MIGRATE": {""},  # the empty key before KEYS
-    "TRIMSLOTS": {"RANGES"},  # said by primaries only
+    "TRIMSLOTS": {"RANGES"},  # sent by primaries only
     "CLUSTER|SYNCSLOTS": {"ACK", "CONF", "FAIL", "RDBCHANNEL", "SNAPSHOT-EOF", "STREAM-EOF", "SYNC"},  # by nodes only
 }
 LOADS = "as in Redis 8: what a node knows of the cluster is no matter of its data"

@@ -1,4 +1,4 @@
-// One option's value, as CONFIG GET tells it.
+// One option's value, as CONFIG GET returns it.
 #pragma once
 
 #include <string>

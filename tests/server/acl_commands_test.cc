@@ -1,5 +1,5 @@
-// Users with rights, through the real dispatcher: what their clients are told, what is noted, who is disconnected. The
-// grammar of rules: tests/acl/.
+// Users with permissions, through the real dispatcher: the replies, ACL LOG, and disconnections. tests/acl/ has the
+// grammar of rules.
 #include <gtest/gtest.h>
 
 #include <string>

@@ -22,7 +22,7 @@ std::string Frame(std::string_view line) {
   return out;
 }
 
-// A replica, its primary's words, and who hears of them.
+// A replica applies its primary's commands and forwards them.
 class AppliedStreamTest : public ::testing::Test, private StreamSink {
  protected:
   AppliedStreamTest() {

@@ -1,5 +1,4 @@
-// A script that runs on: others are heard meanwhile, told that they must wait, and can end it. The words are those of
-// Redis 7.2.
+// During a slow script, other clients are read, get BUSY, and can kill it. The texts are those of Redis 7.2.
 #include <gtest/gtest.h>
 
 #include <string>
@@ -31,7 +30,7 @@ class BusyScript : public testing::Test {
     });
   }
 
-  // What `lines` are answered while the command runs; they must end it.
+  // The replies to `lines` while the command runs. They must end it.
   std::string Run(std::string_view command, std::vector<std::string_view> meanwhile) {
     lines = std::move(meanwhile);
     said.clear();
@@ -121,7 +120,7 @@ TEST_F(BusyScript, ATransactionGoesOnBehindIt) {
   EXPECT_EQ(server.TakePropagated(), (std::vector<std::string>{"MULTI", "SET a 1", "SET b 2", "EXEC"}));
 }
 
-// Who waits for a list is served when the script has ended, not by the next client that is heard.
+// A client that waits for a list is served when the script has ended, not after the next client's command.
 TEST_F(BusyScript, WhoWaitsForKeysWaitsForItsEnd) {
   Session waiting{server.clients.NextId()};
   server.clients.Add(waiting);
@@ -139,7 +138,7 @@ TEST_F(BusyScript, WhoWaitsForKeysWaitsForItsEnd) {
   server.clients.Remove(waiting);
 }
 
-// The process ends with half a script done, of which nobody is ever told.
+// The process exits in the middle of a script, whose writes are never propagated.
 TEST_F(BusyScript, ShutdownLeavesNoHalf) {
   server("SET before 1");
   server.TakePropagated();

@@ -13,8 +13,8 @@
 namespace tessera {
 namespace {
 
-// One of each kind: reads, writes that take memory, writes that free it, asks whether the disk works, control of
-// transactions, administration, messages, logging in, a script that says nothing of itself, one that may write.
+// One of each kind: reads, writes that take memory, writes that free it, checks whether the disk works, control of
+// transactions, administration, messages, logging in, a script without flags, one that may write.
 constexpr std::array<std::string_view, 10> kCommands = {"GET k",
                                                         "SET k v",
                                                         "DEL k",

@@ -31,7 +31,7 @@ bool ForbidNetlink() {
   return prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0 && prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &filter) == 0;
 }
 
-// What netlink tells.
+// The addresses according to netlink.
 std::vector<std::string> Expected() {
   std::vector<std::string> addresses;
   ifaddrs* all = nullptr;

@@ -1,4 +1,4 @@
-// Commands that Redis 7.2 does not know go down the stream in its words, so that it can follow us.
+// Commands that Redis 7.2 does not know are propagated as commands that it knows, so that it can be our replica.
 #include <gtest/gtest.h>
 
 #include "tests/support/command_fixture.h"
@@ -55,7 +55,7 @@ TEST_F(PropagatedCommands, OfACounterWithBounds) {
   EXPECT_EQ(Of("INCREX k EXAT 1"), Commands{"DEL k"});
 }
 
-// Those that 7.2 cannot compute it is told.
+// Results that 7.2 cannot compute are propagated explicitly.
 TEST_F(PropagatedCommands, OfWhatIsCombinedAndStored) {
   Do({"SET a ab", "SET b a", "ZADD y 5 m 6 n", "ZADD z 7 m", "GEOADD g 14 38 Palermo"});
   EXPECT_EQ(Of("BITOP AND d a b"), Commands{"BITOP AND d a b"});

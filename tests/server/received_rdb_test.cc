@@ -23,7 +23,7 @@ std::string Image(uint32_t database, int stream_database = 0) {
 
 class ReceivedRdbTest : public ::testing::Test {
  protected:
-  // What is wrong with `bytes` behind `head`; in pieces, until it is said.
+  // Feeds `bytes` after `head` in pieces, and returns the first error.
   std::string Receive(std::string_view head, std::string_view bytes, size_t piece = 100) {
     ReceivedRdb image(files, {.path = "temp.rdb", .databases = 16});
     if (!image.Begin(head)) return image.error();

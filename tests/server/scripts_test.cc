@@ -1,4 +1,4 @@
-// Scripts as one client sees them, and what they tell replicas and files.
+// Scripts as one client sees them, and what they propagate to replicas and files.
 #include "server/scripting/scripts.h"
 
 #include <gtest/gtest.h>

@@ -23,7 +23,7 @@ TEST(TailCalls, BecomeValuesWhereOneIsWanted) {
       {"return f'a return, here'", "return (f'a return, here')"},
       {"return [==[ ]] , ]==] .. f()", "return ([==[ ]] , ]==] .. f())"},
       {"return function() return f() end", "return (function() return f() end)"},
-      // A command has one value, whoever returns it.
+      // A command has one value, whichever function returns it.
       {"local function g() return redis.call('get', k(1)) or 0 end",
        "local function g() return (redis.call('get', k(1))) or 0 end"},
       {"local function g() return server.pcall('get') end", "local function g() return (server.pcall('get')) end"},

@@ -28,7 +28,7 @@ extern "C" int accept4(int fd, sockaddr* address, socklen_t* length, int flags) 
 namespace tessera {
 namespace {
 
-// How many turns the loop made from the first failure until the client was there.
+// The number of loop iterations from the first failure until the client was accepted.
 int IterationsUntilAccepted(std::vector<int> failures) {
   EventLoop loop;
   std::vector<std::unique_ptr<TcpAcceptor>> acceptors;

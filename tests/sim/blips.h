@@ -1,4 +1,4 @@
-// A life in which nobody dies: six nodes suffer loss, delay and pauses, each shorter than the node timeout. Every
+// A run without crashes: six nodes suffer loss, delay and pauses, each shorter than the node timeout. Every
 // election that is won there is a failover that nobody needed.
 #pragma once
 

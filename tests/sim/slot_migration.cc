@@ -62,7 +62,7 @@ void World::EndMigration(const std::shared_ptr<SlotMigration>& job, const char* 
   resharding_.clear();
   Count(how);
   Server& target = servers_[job->target];
-  // Who died or was replaced drops what it has of them when it starts, or becomes a primary.
+  // A node that died or was replaced drops its part of them when it starts, or becomes a primary.
   if (target.core == nullptr || target.life != job->target_incarnation || target.following) return;
   ForEachSlot(job->slots, [&](Slot slot) {
     if (core(job->target).me().slots.test(slot) || core(job->target).in_sync().arriving.test(slot))

@@ -1,4 +1,4 @@
-"""Certificates for tests: an authority of the test's own, and whoever it vouches for."""
+"""Certificates for tests: the test's own authority, and the certificates that it signs."""
 
 import os
 import ssl

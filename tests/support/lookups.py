@@ -177,7 +177,7 @@ def costs_us(server: Server, measured: Subject, n: int) -> dict[str, float]:
             return connections.enter_context(server.client(timeout_s=300))
 
         def settled_cpu_us() -> float:
-            # The kernel brings the figure up to date when the thread goes to sleep.
+            # The kernel brings the counter up to date when the thread goes to sleep.
             eventually(lambda: is_asleep(server), 60, "the server is idle", interval_s=0.001)
             return main_thread_cpu_us(server)
 

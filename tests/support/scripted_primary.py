@@ -1,4 +1,4 @@
-"""A primary that is an RDB image and a stream, for what no server at hand sends."""
+"""A primary that consists of an RDB and a stream, to send data that no available server sends."""
 
 import socket
 import threading
@@ -17,10 +17,10 @@ def rdb_file(records: bytes, version: int = 11) -> bytes:
 
 
 class ScriptedPrimary:
-    """Whoever asks for everything gets the image and then the stream; whoever has a part of the stream gets the rest."""
+    """A full synchronisation gets the RDB and then the stream. A partial one gets the rest of the stream."""
 
     def __init__(self, image: bytes, *stream: tuple[str | int | bytes, ...], end_mark: bool = False) -> None:
-        """With `end_mark` the image is sent without a length, and the stream follows the replica's first ACK."""
+        """With `end_mark` the RDB is sent without a length, and the stream follows the replica's first ACK."""
         self.image = image
         self.end_mark = end_mark
         self._awaits_ack = False

@@ -97,7 +97,7 @@ cluster::SlotSet SlotImports::KeptSlots() const {
   return core.me().slots | core.in_sync().arriving;
 }
 
-// What is this node's by now, by whatever way, stays.
+// Keep the slots that this node has come to own by any means.
 void SlotImports::DropForeign(const std::shared_ptr<SlotMigration>& job) {
   const cluster::SlotSet mine = KeptSlots();
   Hide(job->slots & mine, false);
@@ -113,7 +113,7 @@ void SlotImports::DropLeftovers() {
   const cluster::SlotSet mine = KeptSlots();
   for (const auto& job : std::exchange(replicated_, {})) {
     if ((job->slots & ~mine).none()) {
-      // It succeeded, and only that was not told any more.
+      // The migration succeeded, and only the report of that was lost.
       job->state = State::kSucceeded;
       Hide(job->slots, false);
       PropagateEnd(*job);
@@ -167,7 +167,7 @@ bool SlotImports::DropSome() {
   return true;
 }
 
-// A key is deleted as soon as the others are told of it: an image that begins in between would bring it back.
+// Delete each key right when its deletion is propagated. A snapshot that began in between would bring it back.
 void SlotImports::DropSomeOf(uint16_t slot, uint64_t& cursor) {
   for (int i = 0; i < services_.keyspace.database_count(); ++i) {
     store::Database& db = services_.keyspace.db(i);

@@ -8,8 +8,8 @@
 // Each question waits for the answer to the one before it: the process that Redis forks for the snapshot would overtake
 // an answer that is still to be sent.
 //
-// What arrives is executed in a session of its own, as other sources' commands are; what has changed waits in the
-// socket until the snapshot is through. Owned by a job of SlotImports; loop thread.
+// The received commands run in a session of their own, like those of other sources. The changes wait in the socket
+// until the snapshot has been applied. Owned by a job of SlotImports. Loop thread.
 #pragma once
 
 #include <cstdint>

@@ -163,7 +163,7 @@ void SlotExports::Connect(Job& job, const cluster::NodeView& target) {
   PeerConnection::Events events;
   events.received = [this, &job](std::string_view bytes) { OnReceived(job, bytes); };
   events.closed = [this, &job](const std::string& reason) {
-    // After the grant the target hangs up; whether it took the slots is told by its claim.
+    // The target disconnects after the grant. Its claim on the bus shows whether it took the slots.
     if (!job.ended() && job.record->state != State::kGranted)
       End(job, State::kFailed, fmt::format("Connection lost to target: {}", reason));
   };
@@ -257,7 +257,7 @@ void SlotExports::OnCommand(int db, std::span<const std::string_view> command) {
     if (functions && job->to_new_shard && job->record->state != State::kGranted)
       End(*job, State::kFailed, "The functions changed before the target had its first slots");
     if (job->ended() || (job->snapshot == nullptr && job->record->state < State::kStream)) continue;
-    // Of FLUSHALL the target cannot be told, and nothing is left that is worth the way.
+    // FLUSHALL cannot be sent to the target, and it leaves nothing to migrate.
     if (all) {
       End(*job, State::kFailed, fmt::format("{} changed all slots at once", command[0]));
       continue;
@@ -435,7 +435,7 @@ void SlotExports::HoldAnew() {
   for (const auto& job : jobs_)
     if (job->record->state == State::kPaused || job->record->state == State::kGranted)
       written_later_ |= job->record->slots & services_.cluster->core().me().slots;
-  // A cluster that is down says so, and lets nobody wait.
+  // A cluster that is down replies with an error at once.
   const bool held = std::exchange(holding_, written_later_.any() && services_.cluster->core().ok());
   if (held && (!holding_ || (before & ~written_later_).any())) services_.clients.ReleaseHeldBack();
 }

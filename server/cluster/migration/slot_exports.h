@@ -1,5 +1,5 @@
-// Slots that leave this node whole, in the words of Valkey 9 (CLUSTER SYNCSLOTS): the source connects to the target as
-// a client does and sends it the slots as commands, first a snapshot, then what has changed since.
+// The source's side of atomic slot migration, with Valkey 9's protocol (CLUSTER SYNCSLOTS). The source connects to the
+// target as a client, and sends the slots as commands: first a snapshot, then the changes since.
 //
 //   source                                target
 //   ESTABLISH SOURCE id NAME id SLOTSRANGE ...   ──>

@@ -406,8 +406,8 @@ void SlotImports::Observe() {
   wanted ? services_.keyspace.AddObserver(this) : services_.keyspace.RemoveObserver(this);
 }
 
-// By a client's order, or to make room for a primary's dataset, behind which the primary says anew what is under way.
-// The keyspace may not be changed from within the call.
+// The flush comes from a client, or precedes the load of a primary's dataset. In that case the primary announces its
+// running imports again. The keyspace must not be changed from within this call.
 void SlotImports::OnFlush(int) {
   cluster::SlotSet told;
   if (services_.replication.is_replica())

@@ -1,10 +1,10 @@
-// Slots that come to this node whole: the other side of slot_exports.h. The source's connection turns into a session
+// The target's side of atomic slot migration (see slot_exports.h). The source's connection turns into a session
 // whose commands are executed as they come (Dispatcher). Until the slots are this node's, their keys are hidden: no
 // walk, no count and no expiry concerns them, and clients are sent to the source.
 //
-// Replicas and the log get the keys too, and hear where they begin and end, again whenever an image begins that holds
-// some of them (CLUSTER SYNCSLOTS ESTABLISH, FINISH). So whoever starts from such a log, or takes over from such a
-// primary, knows which keys are not its own, and drops them: the source has them all.
+// Replicas and the AOF get the keys too, with marks for the start and the end (CLUSTER SYNCSLOTS ESTABLISH, FINISH).
+// The start is repeated for each snapshot that holds some of the keys. So a node that loads such an AOF, or replaces
+// such a primary, knows which keys are not its own. It drops them, because the source has them all.
 //
 // Slots that went away are emptied in the same way: hidden, and dropped a few keys at a time. Owned by ClusterShell;
 // loop thread.
@@ -30,7 +30,7 @@ namespace tessera {
 
 class Session;
 
-// What is said of a migration when it begins, as a command.
+// The command that announces the start of a migration.
 std::vector<std::string> EstablishCommand(const SlotMigration& job);
 
 class SlotImports final : public store::ChangeObserver {
@@ -48,7 +48,7 @@ class SlotImports final : public store::ChangeObserver {
   bool RequestsSlotsFrom(const cluster::NodeId& source) const;
 
   // ---- from the source
-  // Its first words. They are answered when the keys that these slots have left behind are dropped; without an error
+  // Its first command. It is answered when the keys that these slots have left behind are dropped; without an error
   // the session is the source's from then on.
   void Establish(Session& session, SlotMigration job);
   // `words` follow CLUSTER SYNCSLOTS.
@@ -75,9 +75,9 @@ class SlotImports final : public store::ChangeObserver {
   // Before this node serves slots: none of their old keys may be left.
   void FinishDropping(const cluster::SlotSet& slots);
   void EndAll(SlotMigration::State state, std::string_view why);
-  // What is half here stays for now: the new primary knows which keys these are, and drops them.
+  // Keeps the keys of unfinished imports. The new primary knows which they are, and drops them.
   void BecomeReplica(std::string_view why);
-  // The log or a replica begins with an image that holds what is here so far.
+  // The AOF or a replica starts from a snapshot that holds the keys imported so far.
   void PropagateAgain();
   void Cron();
   void SlotMapChanged();
@@ -130,7 +130,7 @@ class SlotImports final : public store::ChangeObserver {
   SlotMigrationLog& log_;
   std::list<std::unique_ptr<Job>> jobs_;
   std::vector<Refused> refused_;
-  std::list<std::shared_ptr<SlotMigration>> replicated_;  // of our primary, or of a life before
+  std::list<std::shared_ptr<SlotMigration>> replicated_;  // of our primary, or from before a restart
   std::list<Dropping> dropping_;                          // their slots are emptied
   std::map<uint64_t, cluster::SlotSet> waiting_;          // for that: sessions of sources, and what they bring
   cluster::SlotSet foreign_;                              // of all these

@@ -1,5 +1,5 @@
-// Atomic slot migrations of this node: what operators are told of those under way and of the last ones that ended
-// (CLUSTER GETSLOTMIGRATIONS, CLUSTER MIGRATION STATUS). The work is done by SlotExports and SlotImports.
+// The records of this node's running and recent atomic slot migrations, for CLUSTER GETSLOTMIGRATIONS and CLUSTER
+// MIGRATION STATUS. SlotExports and SlotImports do the work.
 #pragma once
 
 #include <cstdint>

@@ -1,4 +1,4 @@
-// The subcommands of ACL that change users. Their rows stand with the others in acl.cc.
+// The subcommands of ACL that change users. Their definitions are with the others in acl.cc.
 #pragma once
 
 namespace tessera {

@@ -78,7 +78,7 @@ void CommandlogReset(CommandContext& ctx) {
   ctx.reply.Ok();
 }
 
-// ---- rows
+// ---- command definitions
 
 constexpr ArgSpec kSlowlogGetArgs[] = {{.name = "count", .type = ArgType::kInteger, .flags = kOptional}};
 constexpr std::string_view kSlowlogGetTips[] = {"request_policy:all_nodes", "nondeterministic_output"};

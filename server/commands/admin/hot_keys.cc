@@ -17,7 +17,8 @@ using protocol::EqualsIgnoreCase;
 
 HotKeys& HotKeysOf(CommandContext& ctx) { return ctx.services.key_usage.hot_keys; }
 
-// The options of START, in Redis's words. Each reader gets the place of its option and moves to its last word.
+// The options of START, with Redis's errors. Each reader gets the position of its option and advances to its last
+// argument.
 class StartOptions {
  public:
   explicit StartOptions(CommandContext& ctx) : ctx_(ctx), argv_(ctx.argv) {}
@@ -194,7 +195,7 @@ void Get(CommandContext& ctx) {
   ctx.reply.EndMap(begin, told);
 }
 
-// ---- rows
+// ---- command definitions
 
 constexpr ArgSpec kMetricsParts[] = {{.name = "count", .type = ArgType::kInteger},
                                      {.name = "cpu", .type = ArgType::kPureToken, .flags = kOptional, .token = "CPU"},

@@ -12,8 +12,8 @@ using protocol::EqualsIgnoreCase;
 using store::Array;
 using store::EntryRef;
 
-// The indexes that were inserted at last, the youngest first: backwards from before `next`, and behind index 0 from the
-// end of the array on. As many as it has values, at most, and while `visit` says so.
+// Visits the most recently inserted indexes, newest first. It goes backwards from before `next`, and wraps from index 0
+// to the end of the array. It stops after as many as the array has values, or when `visit` returns false.
 template <typename Visit>
 void VisitLastInserted(const Array& array, uint64_t next, uint64_t count, Visit visit) {
   const uint64_t length = array.length();
@@ -89,7 +89,7 @@ void ArNext(CommandContext& ctx) {
 }
 
 void ArSeek(CommandContext& ctx) {
-  // Behind the last index there is no next one, which can be said.
+  // The client may seek past the last index, where no next index exists.
   constexpr std::string_view kNowhere = "18446744073709551615";
   uint64_t index = Array::kIndexMax + 1;
   if (ctx.argv[2] != kNowhere && !ReadIndex(ctx, ctx.argv[2], index)) return;
@@ -124,7 +124,7 @@ void ArLastItems(CommandContext& ctx) {
   for (const uint64_t index : indexes) ReplyValueAt(ctx, &array, index);
 }
 
-// ---- rows
+// ---- command definitions
 
 constexpr ArgSpec kInsertionKey = {.name = "key", .type = ArgType::kKey, .key_spec = 0};
 constexpr ArgSpec kValues = {.name = "value", .flags = kMultiple};

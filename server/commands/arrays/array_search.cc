@@ -1,4 +1,4 @@
-// Arrays by what they hold: ARGREP finds values by text, AROP makes one figure of many.
+// Commands on the contents of arrays: ARGREP finds values by text, and AROP aggregates them.
 #include <fmt/core.h>
 #include <tre/tre.h>
 

@@ -233,7 +233,7 @@ void ArDelRange(CommandContext& ctx) {
   Delete(ctx, ranges, "ardelrange");
 }
 
-// ---- rows
+// ---- command definitions
 
 constexpr ArgSpec kKey = {.name = "key", .type = ArgType::kKey, .key_spec = 0};
 constexpr ArgSpec kIndex = {.name = "index", .type = ArgType::kInteger};

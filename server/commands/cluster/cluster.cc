@@ -1,5 +1,5 @@
-// CLUSTER's rows, and ASKING, READONLY, READWRITE, by which a client tells how it wants to be routed. TRIMSLOTS is what
-// a primary of Redis 8.4 and later tells its replicas when it has given slots away.
+// The definitions of CLUSTER, and ASKING, READONLY and READWRITE, with which a client controls its routing. A primary
+// of Redis 8.4 or later sends TRIMSLOTS to its replicas when it has given slots away.
 #include "server/commands/cluster/cluster.h"
 
 #include <bitset>
@@ -73,8 +73,8 @@ void SetReadOnly(CommandContext& ctx) {
 }
 
 constexpr uint64_t kAdministers = kAdmin | kNoAsyncLoading | kStale;
-// What this node knows of the cluster has nothing to do with its data. Redis tells all of it while loading since 8, and
-// redis-cli asks a node that has just given its last slot away, and loads its new primary's image.
+// The cluster's state does not depend on the dataset, and Redis 8 reports it while loading. redis-cli queries a node
+// that has just given its last slot away and is loading its new primary's RDB.
 constexpr uint64_t kTells = kLoading | kStale;
 
 constexpr ArgSpec kNodeId[] = {{.name = "node-id"}};

@@ -1,6 +1,6 @@
-// CLUSTER subcommands that move slots whole, in the words of both makers: Valkey's are said to the source
-// (MIGRATESLOTS, GETSLOTMIGRATIONS, CANCELSLOTMIGRATIONS), Redis's to the target (MIGRATION). SYNCSLOTS is what the
-// nodes say to each other (server/cluster/migration/slot_exports.h).
+// The CLUSTER subcommands for atomic slot migration, of both vendors. Valkey's go to the source (MIGRATESLOTS,
+// GETSLOTMIGRATIONS, CANCELSLOTMIGRATIONS), and Redis's to the target (MIGRATION). The nodes send SYNCSLOTS to each
+// other (server/cluster/migration/slot_exports.h).
 #include <fmt/core.h>
 
 #include <algorithm>
@@ -47,14 +47,14 @@ void Field(CommandContext& ctx, std::string_view name, int64_t value) {
   ctx.reply.Integer(value);
 }
 
-// ---- Valkey's words
+// ---- Valkey's commands
 
 struct Group {
   SlotSet slots;
   const cluster::NodeView* target;
 };
 
-// Pairs of slots up to the first word that is none, in Valkey's words; returns the error or nothing.
+// Reads pairs of slots up to the first argument that is not a slot. Returns Valkey's error, or an empty string.
 std::string ReadRanges(Argv argv, size_t& at, SlotSet& slots) {
   const size_t begin = at;
   for (; at + 1 < argv.size() && !EqualsIgnoreCase(argv[at], "NODE"); at += 2) {
@@ -138,7 +138,7 @@ std::string_view ValkeyState(const SlotMigration& job) {
   return {};
 }
 
-// ---- Redis's words
+// ---- Redis's commands
 
 std::string_view RedisState(State state) {
   switch (state) {
@@ -227,7 +227,7 @@ void Cancel(CommandContext& ctx, ClusterShell& shell) {
   ctx.reply.Integer(cancelled);
 }
 
-// ---- what nodes say to each other
+// ---- commands between nodes
 
 // ESTABLISH SOURCE id NAME id SLOTSRANGE first last ...
 std::optional<SlotMigration> ReadEstablish(Argv argv) {
@@ -309,7 +309,7 @@ void GetSlotMigrations(CommandContext& ctx, ClusterShell& shell) {
   const auto& jobs = shell.migrations().entries();
   ctx.reply.Array(static_cast<int64_t>(jobs.size()));
   for (const auto& job : jobs) {
-    const bool on_primary = job->target.empty();  // whose, a replica is not told
+    const bool on_primary = job->target.empty();  // a replica does not learn the node
     ctx.reply.Map(on_primary ? 10 : 12);
     Field(ctx, "name", job->id);
     Field(ctx, "operation", job->operation == SlotMigration::Operation::kExport ? "EXPORT" : "IMPORT");

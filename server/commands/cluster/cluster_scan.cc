@@ -1,7 +1,7 @@
 // CLUSTERSCAN: a walk over the keys of the whole cluster, slot by slot. A cursor is
 //   <node>-{<tag>}-<position>
 // where the tag's hash is the slot that comes next, so that a client finds the node by it as by a key's. A position
-// means something only to the node that gave it, by its hash seed; another one begins the slot anew.
+// means something only to the node that gave it, by its hash seed; another one starts the slot again.
 #include <fmt/core.h>
 
 #include <algorithm>
@@ -138,7 +138,7 @@ void Scan(CommandContext& ctx, ClusterShell& shell) {
     return fmt::format("{}-{{{}}}-{}", node, Tags()[static_cast<size_t>(slot)].view(), position);
   };
   const std::optional<int> only = options.slot ? options.slot : SlotOfPattern(options.pattern);
-  if (ctx.argv[1] == "0") {  // where to go is all that can be said here
+  if (ctx.argv[1] == "0") {  // this node can only redirect the client
     ctx.reply.Array(2);
     ctx.reply.Bulk(cursor_at(only.value_or(0), kNoNode, "0"));
     return ctx.reply.Array(0);

@@ -30,7 +30,7 @@ std::optional<uint16_t> ReadSlot(CommandContext& ctx, std::string_view text) {
 
 // ---- SLOT-STATS
 
-// The figures of a slot, in order; which are counted, cluster-slot-stats-enabled says.
+// The statistics of a slot, in order. cluster-slot-stats-enabled selects those that are counted.
 struct SlotMetric {
   std::string_view name;
   uint8_t flag;  // 0: always

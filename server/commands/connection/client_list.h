@@ -1,4 +1,4 @@
-// CLIENT INFO, LIST and KILL: who is connected. Their rows stand with those of the other subcommands in client.cc.
+// CLIENT INFO, LIST and KILL. Their definitions are with those of the other subcommands in client.cc.
 #pragma once
 
 #include "server/execution/context.h"

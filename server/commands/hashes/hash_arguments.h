@@ -1,5 +1,5 @@
-// How commands on fields of a hash read their words. Redis and Valkey have the same commands, and look at the words in
-// another order: a client that was made for Valkey hears of the mistake that it would hear of there.
+// Parses the arguments of the commands on hash fields. Redis and Valkey have the same commands, but check the arguments
+// in a different order. A client that was made for Valkey gets the error that Valkey would send.
 #pragma once
 
 #include <algorithm>
@@ -10,7 +10,7 @@
 
 namespace tessera {
 
-// Valkey's word for whatever is wrong with the number of fields.
+// Valkey's error for any wrong number of fields.
 inline constexpr std::string_view kFieldCountInValkey =
     "ERR numfields should be greater than 0 and match the provided number of fields";
 
@@ -31,7 +31,7 @@ bool ReadFieldsAnywhere(CommandContext& ctx, const FieldsAnywhere& wanted, size_
 // and returns false when a field cannot expire then.
 bool ReadFieldExpiry(CommandContext& ctx, std::string_view text, int64_t unit_ms, int64_t base_ms, int64_t& expiry_ms);
 
-// Of the key and the words, Redis looks at the key first, Valkey at the words. Both checks reply what is wrong.
+// Redis checks the key first, and Valkey the arguments. Both checks send their error.
 template <typename KeyCheck, typename ArgumentCheck>
 bool CheckKeyAndArguments(const CommandContext& ctx, KeyCheck key_is_right, ArgumentCheck arguments_are_right) {
   return ctx.session.of_valkey ? arguments_are_right() && key_is_right() : key_is_right() && arguments_are_right();

@@ -196,7 +196,7 @@ void HPersist(CommandContext& ctx) {
   if (hash.Commit(changed.size()) && !changed.empty()) ctx.NotifyFields("hpersist", key, changed);
 }
 
-// ---- rows
+// ---- command definitions
 
 constexpr ArgSpec kConditions[] = {{.name = "nx", .type = ArgType::kPureToken, .token = "NX"},
                                    {.name = "xx", .type = ArgType::kPureToken, .token = "XX"},

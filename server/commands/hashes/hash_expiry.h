@@ -1,4 +1,4 @@
-// What others hear when fields of a hash expire, or will.
+// The events and the propagated commands for hash fields that expire or get an expiry.
 #pragma once
 
 #include <cstdint>

@@ -248,7 +248,7 @@ void HGetDel(CommandContext& ctx) {
   if (hash.Commit(change.count())) change.Announce(ctx, key, 0, hash.removed());
 }
 
-// ---- rows
+// ---- command definitions
 
 constexpr KeySpec kGetExKeys[] = {
     {.flags = kKeyRW | kKeyAccess | kKeyUpdate, .index = 1, .notes = "options also change the expiry"}};

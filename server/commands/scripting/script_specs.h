@@ -1,4 +1,4 @@
-// What the rows of EVAL, EVALSHA, FCALL and their read-only forms have in common, and those of SCRIPT and FUNCTION.
+// The shared parts of the definitions of EVAL, EVALSHA, FCALL and their read-only forms, and of SCRIPT and FUNCTION.
 #pragma once
 
 #include <span>

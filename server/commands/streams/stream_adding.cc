@@ -197,8 +197,8 @@ bool ChooseId(const Stream& stream, const AddOrTrim& options, int64_t now_ms, St
   return id > stream.last_id();
 }
 
-// The entry that this message became when it came before. A primary that tells of a message with its id has added it;
-// without one it had come before, also if nobody here remembers.
+// The entry that an earlier copy of this message created. If a primary sends a message with its id, it has added it. If
+// it sends none, the message was a duplicate, even if this node does not remember it.
 bool CameBefore(CommandContext& ctx, Stream& stream, const AddOrTrim& options) {
   if (options.producer.empty() || options.id_given) return false;
   const store::StreamProducers* known = stream.producers();
@@ -278,7 +278,7 @@ void XTrim(CommandContext& ctx) {
   ctx.reply.Integer(static_cast<int64_t>(trimming.gone()));
 }
 
-// ---- rows
+// ---- command definitions
 
 constexpr KeySpec kAddsTo[] = {{.flags = kKeyRW | kKeyUpdate,
                                 .index = 1,

@@ -1,5 +1,5 @@
-// Entries of a stream that go, and what consumer groups hold of them. Redis 8 lets a client say what becomes of the
-// latter (KEEPREF, DELREF, ACKED); replicas are told of the outcome by XDEL and XACK, which all of them know.
+// Deletes entries of a stream, and their references in consumer groups. In Redis 8 the client chooses what happens to
+// the references (KEEPREF, DELREF, ACKED). Replicas get the result as XDEL and XACK, which every version knows.
 #pragma once
 
 #include <cstdint>

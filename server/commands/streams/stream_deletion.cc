@@ -78,7 +78,7 @@ void ReplyNotFound(CommandContext& ctx, size_t count) {
   for (; count > 0; --count) ctx.reply.Integer(kNotFound);
 }
 
-// Whether anything changed, and who hears of it. WATCH looks at entries only.
+// Records whether anything changed, and sends the notifications. WATCH sees only changes of entries.
 void End(CommandContext& ctx, std::string_view key, Edit<Stream>& stream, const StreamChanges& changes) {
   const bool done =
       changes.deleted() > 0 ? stream.Commit(changes.deleted()) : stream.CommitInternal(changes.acknowledged());
@@ -135,7 +135,7 @@ void XAckDel(CommandContext& ctx) {
   End(ctx, key, stream, changes);
 }
 
-// ---- rows
+// ---- command definitions
 
 constexpr KeySpec kAcksAndDeletes[] = {{.flags = kKeyRW | kKeyUpdate | kKeyDelete, .index = 1}};
 constexpr ArgSpec kXDelArgs[] = {{.name = "key", .type = ArgType::kKey, .key_spec = 0},

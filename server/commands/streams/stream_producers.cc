@@ -1,5 +1,5 @@
-// Messages that producers may send again (XADD with IDMP): for how long a stream remembers them, and what replicas and
-// logs are told of each, behind the XADD itself.
+// Messages that producers may send again (XADD with IDMP): how long a stream remembers them, and the command that
+// follows XADD to replicas and the AOF.
 #include "server/commands/specs.h"
 #include "server/commands/streams/streams.h"
 #include "server/commands/table.h"
@@ -84,7 +84,7 @@ void XIdmpRecord(CommandContext& ctx) {
   if (stream.CommitInternal()) ctx.reply.Ok();
 }
 
-// ---- rows
+// ---- command definitions
 
 constexpr ArgSpec kXCfgSetArgs[] = {
     {.name = "key", .type = ArgType::kKey, .key_spec = 0},

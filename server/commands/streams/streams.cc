@@ -82,7 +82,7 @@ void ReplyWithRange(CommandContext& ctx, size_t first_at, size_t last_at, Stream
 void XRange(CommandContext& ctx) { ReplyWithRange(ctx, 2, 3, Stream::Reader::Direction::kForward); }
 void XRevRange(CommandContext& ctx) { ReplyWithRange(ctx, 3, 2, Stream::Reader::Direction::kBackward); }
 
-// ---- rows
+// ---- command definitions
 
 constexpr ArgSpec kXSetIdArgs[] = {
     {.name = "key", .type = ArgType::kKey, .key_spec = 0},

@@ -1,4 +1,4 @@
-// INCREX: a counter with bounds and a life. In the stream it is the SET of what came of it.
+// INCREX: a counter with bounds and an expiry. It is propagated as a SET of the result.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -194,7 +194,7 @@ void IncrEx(CommandContext& ctx) {
   options.by_float ? Increment<Floats>(ctx, options) : Increment<Integers>(ctx, options);
 }
 
-// ---- rows
+// ---- command definitions
 
 constexpr ArgSpec kAmounts[] = {{.name = "float", .type = ArgType::kDouble, .token = "BYFLOAT"},
                                 {.name = "integer", .type = ArgType::kInteger, .token = "BYINT"}};

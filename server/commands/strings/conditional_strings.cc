@@ -36,7 +36,7 @@ bool ReadSetSeveral(CommandContext& ctx, SetSeveral& wanted) {
     args.Skip(2 * count);
   }
   while (args.HasNext()) {
-    // Both makers log a repeated option as what it was and PXAT.
+    // Both vendors propagate a repeated option unchanged, followed by PXAT.
     if (IsReplay(ctx.session) && protocol::EqualsIgnoreCase(args.Peek(), "PXAT")) wanted.option = {};
     if (!wanted.xx && args.Check("NX")) {
       wanted.nx = true;
@@ -131,7 +131,7 @@ void DigestOfKey(CommandContext& ctx) {
   ctx.reply.Bulk(DigestOf(entry.AsString(scratch)));
 }
 
-// ---- rows
+// ---- command definitions
 
 constexpr KeySpec kSetsCountedKeys[] = {
     {.flags = kKeyOW | kKeyUpdate, .index = 1, .find = KeySpec::Find::kKeyNum, .step = 2, .first_key = 1}};

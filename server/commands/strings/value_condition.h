@@ -21,8 +21,8 @@ struct ValueCondition {
 // Which condition a word begins; kNone when none.
 ValueCondition::Kind ConditionCalled(std::string_view word);
 
-// What a condition says of a key that must be a string or missing. A missing one differs from every value. kBadDigest
-// was replied to; a missing key is not compared, so that its digest may be anything.
+// The result of a condition on a key that must be a string or missing. A missing key differs from every value. After
+// kBadDigest the error has been sent. A missing key is not compared, so any digest is accepted for it.
 enum class Verdict : uint8_t { kMet, kNotMet, kBadDigest };
 Verdict Judge(CommandContext& ctx, const ValueCondition& condition, store::EntryRef entry);
 

@@ -69,7 +69,7 @@ std::string ValueText(lua_State* lua, int index, int depth) {
   }
 }
 
-// Leaves the field on the stack and tells whether it is there.
+// Leaves the field on the stack, and returns whether it exists.
 bool PushField(lua_State* lua, int table, const char* name) {
   lua_pushstring(lua, name);
   lua_rawget(lua, table);

@@ -1,7 +1,7 @@
 // The debugger of one script: stops it at lines, and does what its client asks meanwhile (DebugConsole). What it
 // answers is made for redis-cli --ldb, which acts on some of the words.
 //
-// It hears of lines through Lua's hook, which the interpreter sets while there is a debugger.
+// Lua's hook reports each line to it. The interpreter sets the hook while there is a debugger.
 #pragma once
 
 #include <cstdint>
@@ -75,7 +75,7 @@ class Debugger {
   std::set<int64_t> breakpoints_;
   int current_line_ = 0;
   bool stepping_ = true, stop_wanted_ = false;
-  bool goes_on_ = false;  // a command of the client's says so
+  bool goes_on_ = false;  // set by a command of the client
   bool is_stopped_ = false;
   bool shows_commands_ = false;
   std::string_view ended_by_;

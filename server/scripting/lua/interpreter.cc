@@ -39,7 +39,7 @@ size_t BytesOf(std::span<const std::string_view> values) {
   return bytes;
 }
 
-// Of an error: up to a NUL, as Redis tells it.
+// An error's text ends at the first NUL, as in Redis.
 std::string_view TextOnTop(lua_State* lua) {
   const char* const text = lua_tostring(lua, -1);
   return text == nullptr ? "unknown error" : text;
@@ -61,7 +61,7 @@ void PushText(lua_State* lua, int index) {
   }
 }
 
-// What an error's table says of itself, also if the script returned it.
+// The fields of an error's table, also if the script returned it.
 Engine::Outcome OutcomeOnTop(lua_State* lua) {
   using Outcome = Engine::Outcome;
   if (!lua_istable(lua, -1)) return Outcome::kDone;

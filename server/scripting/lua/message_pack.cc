@@ -181,7 +181,7 @@ void PushText(lua_State* lua, Input& input, size_t length) {
 
 void PushTable(lua_State* lua, Input& input, size_t count, bool is_map) {
   Interpreter::Of(lua).CheckStack(lua);
-  luaL_checkstack(lua, 3, "in function mp_decode_to_lua_array");  // as Redis words it
+  luaL_checkstack(lua, 3, "in function mp_decode_to_lua_array");  // Redis's text
   lua_newtable(lua);
   // Each element has a byte at least, so a false length ends soon.
   for (size_t i = 1; i <= count && input.error == nullptr; ++i) {

@@ -210,13 +210,13 @@ int SetAudience(lua_State* lua) {
   return 0;
 }
 
-// What changes was always propagated command by command here.
+// This server always propagates the effects, command by command.
 int ReplicateCommands(lua_State* lua) {
   lua_pushboolean(lua, 1);
   return 1;
 }
 
-// Tells whether there is a debugger.
+// Returns whether there is a debugger.
 int Breakpoint(lua_State* lua) {
   Debugger* const debugger = Interpreter::Of(lua).debugger();
   if (debugger != nullptr) debugger->StopAtNextLine();
@@ -281,7 +281,7 @@ const char* ReadNamedArguments(lua_State* lua, RegisteredFunction& function) {
   return nullptr;
 }
 
-// Returns what is wrong, or null. Adds the function in any case, for whoever keeps them to release.
+// Returns an error, or null. Adds the function in any case, so that the owner of the list releases it.
 const char* Register(lua_State* lua, std::vector<RegisteredFunction>* functions) {
   if (functions == nullptr) return "ERR redis.register_function can only be called on FUNCTION LOAD command";
   const int count = lua_gettop(lua);

@@ -124,7 +124,7 @@ class Format {
   size_t alignment_ = 1;
 };
 
-// What is out of range becomes what the processors of most servers make of it.
+// A number out of range converts as it does on the processors of most servers.
 uint64_t BitsOf(lua_Number number) {
   constexpr lua_Number kTwoTo63 = 9223372036854775808.0;
   constexpr uint64_t kTopBit = uint64_t{1} << 63;

@@ -116,7 +116,7 @@ void LuaReply::Null() {
 
 void LuaReply::Begin(Aggregate kind, int64_t n) {
   const int64_t values = kind == Aggregate::kMap || kind == Aggregate::kAttribute ? 2 * n : n;
-  // What is announced is not taken for granted: a table grows by itself.
+  // The announced size is not trusted. The table grows as needed.
   constexpr int64_t kPreallocationMax = 1 << 20;
   lua_createtable(lua_, static_cast<int>(std::clamp<int64_t>(values, 0, is_complete_ ? kPreallocationMax : 0)), 0);
   frames_.push_back({.kind = kind, .table = lua_gettop(lua_), .left = values});

@@ -22,7 +22,7 @@
 
 namespace tessera::scripting::TESSERA_LUA_ENGINE {
 
-// A field of the errors of commands: whoever gets to see one again has it counted already.
+// A field that marks a command's error as counted, in case the script raises or returns it again.
 inline constexpr const char kCountedMark[] = "ignore_error_stats_update";
 
 // Leaves one value on the stack of `lua` for each reply. The stack has room for what is nested in a reply, and there is

@@ -3,7 +3,7 @@
 //   dump      = 1B 'L' 'J' version flags length name function... 00
 //   function  = length byte[4] objects numbers instructions debug [first_line lines] instruction... rest
 //
-// [...] where `debug` is not 0. An instruction has four bytes; the first tells the operation.
+// [...] where `debug` is not 0. An instruction has four bytes; the first is the opcode.
 #include "server/scripting/luajit/global_assignments.h"
 
 #include <luajit-2.1/lua.hpp>

@@ -1,6 +1,6 @@
-// `return f(x)` leaves no trace of the line it stands in: the function called takes the place of the one that calls,
-// and an error of f cannot say where it happened. In Redis's interpreter functions written in C leave the trace, and
-// clients are told the line. `return (f(x))` leaves it here, too, and means the same where one value is wanted.
+// `return f(x)` is a tail call. The callee replaces the caller on the stack, so an error in f has no line number. In
+// Redis's interpreter, C functions keep the caller's frame, and clients get the line. `return (f(x))` keeps it here
+// too, and means the same if one value is wanted.
 #pragma once
 
 #include <string>

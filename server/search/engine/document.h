@@ -21,7 +21,7 @@ struct FieldValue {
 using NamedValues = std::vector<std::pair<std::string, std::string>>;
 
 // A document and the views that it returns are valid until the keyspace changes.
-// What it returns counts against the budget that it was opened with, and is empty if that is exceeded.
+// Each result counts against the budget that it was opened with, and is empty if that is exceeded.
 class Document {
  public:
   virtual ~Document() = default;

@@ -1,7 +1,7 @@
-"""Programs that speak Lua to the server do their work on it, across a restart or while its replica takes over.
+"""Programs that use Lua scripts do their work on it, across a restart or while its replica takes over.
 
 Their side of it is in applications/: each file says what its program does, and writes "interrupt" when the server's moment has
-come. What is not from Debian comes from the npm registry; without node, npm and the registry those cases are skipped.
+come. Libraries that Debian lacks come from the npm registry; without node, npm and the registry those cases are skipped.
 """
 
 import os

@@ -24,7 +24,7 @@ def test_their_place_is_free(options):
             with server.client() as newcomer:
                 equal(newcomer("PING"), b"PONG", f"after {last_words}")
             equal(client.read(), b"OK")
-        # Nobody waits for ever at the door of a full house.
+        # No connection waits for ever while the server is at maxclients.
         with server.client() as second:
             equal(second("PING"), b"PONG")
             equal(server.client().read(), b"ERR max number of clients reached")

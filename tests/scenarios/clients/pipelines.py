@@ -42,7 +42,7 @@ def draw_commands(draw: random.Random) -> list[Command]:
 
 
 def start(options: argparse.Namespace, settings: dict[str, object]) -> Server:
-    """A server with keys that have expired and wait for somebody to find them."""
+    """A server with keys that have expired, but that no command has found yet."""
     server = Server(options.server, appendonly="yes", enable_debug_command="yes", **settings).start()
     with server.client() as client:
         if "cluster_enabled" in settings:
@@ -88,7 +88,7 @@ def compare(options: argparse.Namespace, *greeting: str, **settings: object) -> 
         at_once.send_raw(b"".join(map(encode, commands)))
         for command in commands:
             one_by_one.send(*command)
-            if command[0] == "HELLO":  # tells the id of the client
+            if command[0] == "HELLO":  # returns the id of the client
                 at_once.read()
                 one_by_one.read()
             else:

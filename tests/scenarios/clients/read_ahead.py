@@ -1,4 +1,4 @@
-"""Clients whose requests are all there when the server looks up. Their sockets are read before the first of them is heard."""
+"""Clients whose requests have all arrived when the server polls. Their sockets are read before the first request is executed."""
 
 import argparse
 import random

@@ -30,7 +30,7 @@ def tls_port(server):
 
 
 def refused(server, context):
-    """Whether the handshake fails; with TLS 1.3 a client may hear of it only when it reads."""
+    """Whether the handshake fails; with TLS 1.3 a client may notice it only when it reads."""
     try:
         with Client(tls_port(server), tls=context) as client:
             client("PING")

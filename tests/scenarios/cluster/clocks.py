@@ -1,4 +1,4 @@
-"""A cluster under load whose clocks are not to be relied on: wall clocks are set, and a primary's machine stands still."""
+"""A cluster under load whose clocks are not to be relied on: wall clocks are set, and a primary's machine is paused."""
 
 import random
 import threading
@@ -99,7 +99,7 @@ def test_a_primary_stands_still_and_no_clock_shows_it(options):
         for client in clients:
             client.start()
         eventually(lambda: len(acknowledged) == len(clients), 30, "all write")
-        time.sleep(random.uniform(0, 0.05))  # amid whatever it does then
+        time.sleep(random.uniform(0, 0.05))  # in the middle of any work
         primary.stop()
         stopped = time.monotonic()
         eventually(lambda: replica.info("replication")["role"] == "master", 60, f"{replica} takes over")

@@ -1,7 +1,7 @@
 """A cluster grows and shrinks by one redis-cli after the other, with no pause in between: new primaries that get slots with keys, a
 replica for them, nodes that are removed as soon as they were added. Every command must succeed, and every key stay.
 
-`rounds` and `nodes` choose how often and in how large a cluster; `count` goes on after failures and tells at the end how
+`rounds` and `nodes` choose how often and in how large a cluster; `count` goes on after failures and reports at the end how
 often each was seen."""
 
 import collections
@@ -31,7 +31,7 @@ COMPLAINT = re.compile(r"^.*(\[ERR\]|\*\*\*|ERR |CLUSTERDOWN|Could not|not known
 
 
 class Refused(AssertionError):
-    """A command of redis-cli that did not do what it was told."""
+    """A redis-cli command that failed."""
 
 
 def redis_cli(*arguments):
@@ -137,7 +137,7 @@ def test_a_new_cluster_serves_at_once(options):
 
 
 def test_who_loads_tells_of_the_cluster(options):
-    """redis-cli asks a node that has just given its last slot away and loads the image of its new primary."""
+    """redis-cli queries a node that has just given its last slot away and is loading its new primary's RDB."""
     server = Server(options.server, cluster_enabled="yes", enable_debug_command="yes").start()
     server.call("DEBUG", "POPULATE", 3000)
     id = node_id(server)

@@ -1,4 +1,4 @@
-"""A replica that is told to leave its primary keeps none of its keys, whenever it dies.
+"""A replica that is ordered to leave its primary keeps none of its keys, whenever it dies.
 
 With those keys it would claim their slots at the next start, and could take them from their owner.
 """

@@ -1,4 +1,4 @@
-"""What conf/kubernetes tells the server is what it understands, and the manifests fit each other; and on demand the whole in a real
+"""The server accepts the configuration in conf/kubernetes, and the manifests fit each other; and on demand the whole in a real
 Kubernetes: with TESSERA_KUBERNETES=1, where kubectl reaches one (kind, minikube ...) whose machines have the image `tessera`."""
 
 import json
@@ -79,7 +79,7 @@ def test_the_manifests_fit_each_other(options):
     for each in by_kind["Service"]:
         for port in each["spec"]["ports"]:
             equal(ports[port["targetPort"]], port["port"])
-    # A pod that ends serves until Services know, waits for who can take over, and then has time for a regular end.
+    # A pod that ends serves until Services know, waits for a replica that can take over, and then has time for a regular end.
     before_stop = container["lifecycle"]["preStop"]["exec"]["command"][-1]
     waits = [int(seconds) for seconds in re.findall(r"(?:sleep|timeout) (\d+)", before_stop)]
     equal(waits[0] >= 3, True, "it goes on serving")
@@ -115,7 +115,7 @@ def test_a_node_waits_for_who_can_take_over(options):
     eventually(lambda: spare(primary) == (1, "no replica can take over yet"), 30, "the replica is waited for")
 
 
-# Writes through the service and notes what was acknowledged, until told to stop; then looks for all of it.
+# Writes through the service and records the acknowledged writes until it is stopped. Then it checks them all.
 _CLIENT = """
 i=0; touch /tmp/acknowledged
 while [ ! -e /tmp/stop ]; do

@@ -1,4 +1,4 @@
-"""Who belongs to a failover group: running servers become one, members come and go, and a password keeps others out."""
+"""The members of a failover group: running servers become one, members come and go, and a password keeps others out."""
 
 from support.group import Group
 from support.ports import free_port

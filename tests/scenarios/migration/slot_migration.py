@@ -1,4 +1,4 @@
-"""Slots that move whole (CLUSTER MIGRATESLOTS, CLUSTER MIGRATION): all of their keys, under load, whoever dies meanwhile."""
+"""Atomic slot migration (CLUSTER MIGRATESLOTS, CLUSTER MIGRATION) moves all keys, under load, whichever node crashes meanwhile."""
 
 import glob
 import os
@@ -188,7 +188,7 @@ def test_half_moved_keys_are_nobodys(options):
 
 @pytest.mark.extended
 def test_what_is_dropped_stays_dropped(options):
-    """Also in images that begin while it is: for a replica, and for the append-only file."""
+    """Also in snapshots that begin while it is: for a replica, and for the append-only file."""
     cluster = Cluster(options.server, 6, appendonly="yes", auto_aof_rewrite_percentage=0, repl_diskless_sync_delay=0)
     cluster.create(replicas=1)
     source, target = source_and_target(cluster)
@@ -198,11 +198,11 @@ def test_what_is_dropped_stays_dropped(options):
         cluster.wait_until_replicas_have_all()
         client.ok("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", SLOT, SLOT, "NODE", node_id(target))
         eventually(lambda: "Dropping" in source.log(), 60, "the keys are dropped", interval_s=0.001)
-        client.ok("CLIENT", "PAUSE", 3000, "WRITE")  # and nothing more is, so that both images begin in the midst of it
+        client.ok("CLIENT", "PAUSE", 3000, "WRITE")  # and nothing more is, so that both snapshots begin in the midst of it
         assert client("CLUSTER", "COUNTKEYSINSLOT", SLOT) > 0, "too late"
         client("BGREWRITEAOF")
         replica.kill()
-        replica.start(appendonly="no")  # with nothing, so that it needs an image
+        replica.start(appendonly="no")  # empty, so that it needs a full synchronisation
         eventually(lambda: client("CLUSTER", "COUNTKEYSINSLOT", SLOT) == 0, 60, "all are dropped")
         eventually(lambda: client.info("persistence")["aof_rewrite_in_progress"] == "0", 60, "the file is written anew")
     cluster.wait_until_replicas_have_all()
@@ -214,7 +214,7 @@ def test_what_is_dropped_stays_dropped(options):
 
 @pytest.mark.extended
 def test_replicas_are_waited_for_while_keys_are_dropped(options):
-    """Else they would be cut off for all that they have not read yet, and need the whole dataset anew."""
+    """Otherwise their unread output would disconnect them, and they would need a full synchronisation."""
     cluster = Cluster(options.server, 6, appendonly="no")
     cluster.create(replicas=1)
     source, target = source_and_target(cluster)
@@ -243,7 +243,7 @@ def test_replicas_are_waited_for_while_keys_are_dropped(options):
 
 
 def test_who_owns_some_of_the_slots_keeps_only_those(options):
-    """After a life that ended amid a migration, of which the cluster settled a part otherwise."""
+    """After a crash during a migration, a part of which the cluster has settled differently."""
     mine, lost = key_slot("mine"), key_slot("lost")
     server = Server(options.server, cluster_enabled="yes", appendonly="yes")
     server.start()

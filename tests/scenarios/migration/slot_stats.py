@@ -1,4 +1,4 @@
-"""CLUSTER SLOT-STATS counts the memory of each slot while values of every kind change, and anew after a restart."""
+"""CLUSTER SLOT-STATS counts the memory of each slot while values of every kind change, and again after a restart."""
 
 from collections import Counter
 
@@ -32,7 +32,7 @@ def wait_until_serving(server):
 
 
 def is_right(server):
-    """What has expired is counted until it is deleted, a moment later."""
+    """Expired keys are counted until they are deleted, a moment later."""
     eventually(lambda: told(server) == added_up(server), 30, "each slot is the sum of its keys")
 
 

@@ -29,7 +29,7 @@ def test_messages_of_a_type_are_lost(options):
         listener.read()
         first.call("DEBUG", "DROP-CLUSTER-PACKET-FILTER", 4)  # PUBLISH
         second.call("PUBLISH", "news", "lost")
-        # Whoever has heard a later ping on the same link has passed over the message.
+        # A node that has received a later ping on the same link has skipped the message.
         heard = lambda: int(info_of(first)["cluster_stats_messages_received"])  # noqa: E731
         before = heard()
         eventually(lambda: heard() >= before + 3, 60, "pings and pongs still come")
@@ -70,7 +70,7 @@ def test_pings_as_often_as_wanted(options):
     sent = lambda: int(info_of(first)["cluster_stats_messages_ping_sent"])  # noqa: E731
     first.call("CONFIG", "SET", "cluster-ping-interval", 100)
     before, began = sent(), time.monotonic()
-    # One a second goes to somebody in any case.
+    # One ping a second is sent to some node in any case.
     eventually(lambda: sent() >= before + 20, 15, "twenty pings")
     assert time.monotonic() - began < 15
 

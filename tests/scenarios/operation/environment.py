@@ -1,6 +1,6 @@
 """Environment variables: Tessera's own, and those of other images, which count only in the container image.
 
-These cases need no container, because TESSERA_IN_IMAGE=yes is all that tells the server. other_images.py has the others.
+These cases need no container, because TESSERA_IN_IMAGE=yes is all that the server checks. other_images.py has the others.
 """
 
 import os

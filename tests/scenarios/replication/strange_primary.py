@@ -1,4 +1,4 @@
-"""A replica whose primary sends what it does not know: images, commands and databases of newer or larger servers."""
+"""A replica whose primary sends what it does not know: RDB files, commands and databases of newer or larger servers."""
 
 import time
 

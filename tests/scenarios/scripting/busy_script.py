@@ -1,4 +1,4 @@
-"""Scripts that run on: a node that runs one is no dead node, its clients hear why they wait, and somebody can end it."""
+"""Slow scripts: their node is not considered failed, its clients get BUSY, and a client can kill the script."""
 
 import time
 
@@ -35,7 +35,7 @@ def pair_of(cluster, slot):
 
 
 def is_busy(server):
-    """As somebody finds out who comes only now."""
+    """As a client that connects only now sees it."""
     with server.client() as client:
         return client("PING").startswith(b"BUSY ")
 
@@ -79,7 +79,7 @@ def test_a_slow_script_is_no_dead_node(options):
 
 @pytest.mark.extended
 def test_who_cannot_be_ended_gives_way(options):
-    """A script has written and runs on. Its node falls silent, the replica takes over, and nobody is told that it was done."""
+    """A script has written and keeps running. Its node stops responding, the replica takes over, and no client gets a success."""
     cluster = built(options, node_timeout_ms=1000, busy_reply_threshold=300, cluster_stuck_script_timeout=500)
     primary, replica = pair_of(cluster, key_slot("a"))
     with primary.client(timeout_s=120) as script:
@@ -100,10 +100,10 @@ def test_who_cannot_be_ended_gives_way(options):
 
 
 def test_nothing_is_left_of_half_a_script(options):
-    """SHUTDOWN NOSAVE ends the server amid a script that has written. What was acknowledged before is all there."""
+    """SHUTDOWN NOSAVE ends the server inside a script that has written. All writes that were acknowledged before survive."""
     server = Server(options.server, appendonly="yes", appendfsync="always", busy_reply_threshold=200).start()
     with server.client() as writer, server.client() as script:
-        # Both in one turn, as far as that can be had: the reply to the write must not wait for the script.
+        # Both in one loop iteration if possible: the reply to the write must not wait for the script.
         writer.send("SET", "acknowledged", 1)
         script.send("EVAL", f"redis.call('SET', 'half', 1) {SPIN}", 0)
         equal(writer.read(), b"OK")

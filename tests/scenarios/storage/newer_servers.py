@@ -258,7 +258,7 @@ def test_replicas_that_do_not_know(options):
 
 
 def after_migration(held):
-    """MIGRATE tells how long a key has to live, not until when."""
+    """MIGRATE sends a key's remaining time to live, not its expiry time."""
     content, expires_at_ms = held.propagated()
     return content, expires_at_ms // 60_000
 
@@ -308,7 +308,7 @@ def test_resharding(options):
 
 
 def test_slots_move_whole_while_it_follows(options):
-    """Replicas of both, who are no part of the cluster: one is told to drop what the other gets."""
+    """Replicas of both, outside the cluster: one must drop the keys that the other gets."""
     giver, taker = (Server(options.reference, cluster_enabled="yes", repl_diskless_sync_delay=0).start() for _ in range(2))
     giver.call("CLUSTER", "ADDSLOTSRANGE", 0, 8191)
     taker.call("CLUSTER", "ADDSLOTSRANGE", 8192, 16383)

@@ -94,7 +94,7 @@ def test_one_shard_cannot_take_the_data(options):
         refused(options, path, first, says, "--timeout", 1, *arguments, **more)
         equal(last.call("GET", "{a}precious"), b"1")
 
-    # The tool flushes the shards in the order of CLUSTER NODES, so each takes a turn.
+    # The tool flushes the shards in the order of CLUSTER NODES, so each is tried.
     for node in (first, last):
         node.call("CONFIG", "SET", "min-replicas-to-write", 1)
         refused_by_shard("NOREPLICAS")

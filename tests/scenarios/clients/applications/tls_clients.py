@@ -16,4 +16,4 @@ assert redis.Redis(port=int(ports[0]), **tls).ping()
 cluster().set("a", "x" * 100_000)
 print("interrupt", flush=True)
 sys.stdin.readline()
-assert cluster().get("a") == b"x" * 100_000  # anew: Debian's version fails when it looks for the nodes a second time
+assert cluster().get("a") == b"x" * 100_000  # a new client: Debian's version fails when it looks for the nodes a second time
