@@ -10,6 +10,7 @@
 #include "server/durability/durability.h"
 #include "server/execution/commit_tracker.h"
 #include "server/execution/eviction.h"
+#include "server/execution/execution_unit.h"
 #include "server/execution/permissions.h"
 #include "server/replication/migrator.h"
 #include "server/replication/replication.h"
