@@ -15,7 +15,10 @@ namespace tessera {
 
 enum class ErrorCode : uint8_t {
   kOther,
-  kTryAgain,  // the same request may succeed in a moment
+  kTryAgain,     // the same request may succeed in a moment
+  kUnavailable,  // a node that is needed is down, or cannot serve
+  kCannotBlock,  // the command would have to wait inside MULTI or a script
+  kExists,       // the thing to add is already there
   // The cluster's replies in place of a command. Clients act on their prefix.
   kNotServedHere,  // MOVED, CROSSSLOT, CLUSTERDOWN
   kKeyIsMoving,    // ASK, TRYAGAIN: the key's slot is migrating, and the reply may show that the key is missing

@@ -1,8 +1,8 @@
 # The shell that owns sockets, clocks and the event loop: one library per layer. A layer may use only those before it in this
 # list. With shared libraries (preset asan), the linker rejects an upward dependency.
 set(below tessera_cluster tessera_persistence tessera_protocol fmt::fmt)
-foreach(layer IN ITEMS base vectors store config rows values acl records net clients memory execution durability replication scripting cluster process
-                      status metrics commands types search frontend)
+foreach(layer IN ITEMS base vectors store config rows values acl records net clients memory execution durability replication scripting cluster shards
+                      process status metrics commands types search frontend)
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${layer}/*.cc)
   list(FILTER sources EXCLUDE REGEX "/scripting/lua[a-z0-9]*/")  # engines.cmake compiles these
   list(FILTER sources EXCLUDE REGEX "/server/search/engine/")  # search.cmake compiles these
@@ -52,7 +52,7 @@ set(standard_headers <fmt/format.h> <algorithm> <charconv> <chrono> <cmath> <deq
                      <set> <span> <string> <string_view> <unordered_map> <utility> <vector>)
 set(lower_libraries server_base server_store server_config server_rows server_values server_acl server_records server_net server_clients
                     server_memory server_execution server_durability server_replication scripting_lua51 scripting_luajit
-                    server_scripting server_cluster server_process server_status server_metrics server_search_engine)
+                    server_scripting server_cluster server_shards server_process server_status server_metrics server_search_engine)
 set(upper_libraries server_commands server_types server_search server_frontend server_tools server_parts)
 function(share_precompiled_headers libraries)
   list(POP_FRONT libraries owner)

@@ -69,6 +69,8 @@ Parts::Parts(config::Options& options, persistence::FileSystem& files, const sto
                .io_threads = io_threads,
                .tls = tls,
                .peers = peers,
+               .shards = shards,
+               .shared = shared,
                .container_memory = container_memory},
       permissions(config, keyspace, commands, unit, users, stats),
       tracking(config, keyspace, unit, *this, clients, stats),
@@ -83,6 +85,8 @@ Parts::Parts(config::Options& options, persistence::FileSystem& files, const sto
       migrator(loop, services),
       eviction(services, memory, lazy_free),
       client_limits(config, clients, commands, stats),
+      shards({loop, keyspace, commands, dispatcher, blocking}, peers, config, replication, services.cluster),
+      shared({shards, keyspace, config, *this, clients, unit, stats}),
       files_(files) {
   for (const auto& [from, to] : config.rename_commands) commands.Rename(from, to);
   memory.MarkStartup();  // the script engines exist now

@@ -46,6 +46,7 @@
 #include "server/replication/replication.h"
 #include "server/rows/command_table.h"
 #include "server/scripting/scripts.h"
+#include "server/shards/shared_catalog.h"
 #include "server/store/keyspace.h"
 #include "server/values/types.h"
 
@@ -115,6 +116,8 @@ struct Parts : private ServerState {
   Migrator migrator;
   Eviction eviction;
   ClientLimits client_limits;
+  shards::Shards shards;
+  shards::SharedCatalog shared;
   std::unique_ptr<ClusterShell> bus;  // null unless Config::has_bus()
 
  private:

@@ -18,6 +18,10 @@ class Keyspace;
 namespace acl {
 class Users;
 }
+namespace shards {
+class Shards;
+class SharedCatalog;
+}  // namespace shards
 
 class BlockedKeys;
 class Blocking;
@@ -100,6 +104,8 @@ struct Services {
   IoThreads& io_threads;                    // who read and write for clients
   Tls& tls;                                 // certificates
   PeerClient& peers;                        // requests to other servers
+  shards::Shards& shards;                   // requests of commands to other nodes of the cluster
+  shards::SharedCatalog& shared;            // state that all nodes share
   const ContainerMemory& container_memory;  // what the container may use
 
   FailoverGroup* group = nullptr;  // null outside a failover group; CONFIG SET can set it, along with `bus`

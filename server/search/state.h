@@ -3,7 +3,6 @@
 
 #include "server/memory/query_memory.h"
 #include "server/search/aggregation/cursors.h"
-#include "server/search/cluster/definition_sync.h"
 #include "server/search/cluster/definitions.h"
 #include "server/search/cluster/flushes.h"
 #include "server/search/indexes/catalog.h"
@@ -23,15 +22,15 @@ struct State : TypeState {
       : catalog(services),
         cursors(LoopOf(services), services.queries),
         dictionaries(services.keyspace),
-        definitions(services),
-        definition_sync(services),
-        flushes(services) {}
+        shared_indexes(catalog, services.keyspace.section(kIndexesSection)),
+        shared_words(dictionaries),
+        flushes(services.keyspace, catalog, services.shards, services.shared) {}
 
   Catalog catalog;
   Cursors cursors;
   Dictionaries dictionaries;
-  Definitions definitions;
-  DefinitionSync definition_sync;
+  SharedIndexes shared_indexes;
+  SharedWords shared_words;
   Flushes flushes;
 };
 

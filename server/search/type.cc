@@ -10,6 +10,7 @@
 #include "server/search/indexes/redis_indexes.h"
 #include "server/search/options.h"
 #include "server/search/state.h"
+#include "server/shards/shared_catalog.h"
 #include "server/values/types.h"
 
 namespace tessera::search {
@@ -29,7 +30,6 @@ std::span<const CommandRow> AllSearchCommands() {
              HybridCommands(),
              SpellingCommands(),
              ShardCommands(),
-             DefinitionSyncCommands(),
          })
       commands.insert(commands.end(), file.begin(), file.end());
     return commands;
@@ -37,7 +37,12 @@ std::span<const CommandRow> AllSearchCommands() {
   return kCommands;
 }
 
-std::unique_ptr<TypeState> StartSearch(Services& services) { return std::make_unique<State>(services); }
+std::unique_ptr<TypeState> StartSearch(Services& services) {
+  auto state = std::make_unique<State>(services);
+  services.shared.Register(state->shared_indexes);
+  services.shared.Register(state->shared_words);
+  return state;
+}
 
 bool BeginFlush(CommandContext& ctx) { return StateOf(ctx.services).flushes.Begin(ctx); }
 

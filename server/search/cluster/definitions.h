@@ -1,68 +1,73 @@
-// The versions of what the nodes of a cluster share: each index's definition, with its aliases and synonyms, and each
-// word of a dictionary. The higher version wins. A removed entry keeps its version, so that a node that was down cannot
-// bring it back. The versions are part of the dataset, in a store::Section.
-//
-// A command stamps its change with the time. Any other change gets the next higher version, so that
-// it replaces only the version that the node had.
+// The two kinds of state that search shares between nodes (server/shards/shared_catalog.h): the definition of each
+// index, with its aliases and synonyms, and each word of a dictionary.
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <string>
 #include <string_view>
 #include <vector>
 
-#include "server/execution/services.h"
+#include "server/execution/context.h"
+#include "server/shards/shared_kind.h"
 #include "server/store/section.h"
 
 namespace tessera::search {
 
-class Definitions {
+class Catalog;
+class Dictionaries;
+
+inline constexpr char kIndexLetter = 'i', kWordLetter = 'w';
+
+class SharedIndexes final : public shards::SharedKind {
  public:
-  struct Record {
-    uint64_t version = 0;
-    uint64_t hash = 0;  // of the body; 0 if the entry was removed
-    store::Section::Place place;
-    int64_t delete_documents_until_ms = 0;  // after FT.DROPINDEX DD; not saved
-  };
-  using Records = std::map<std::string, Record, std::less<>>;
+  // `section` is where the catalog stores the definitions.
+  SharedIndexes(Catalog& catalog, const store::Section& section) : catalog_(catalog), section_(section) {}
 
-  static constexpr char kIndexKind = 'i', kWordKind = 'w';  // the first byte of an entry's name
-
-  explicit Definitions(Services& services);
-
-  // Gives versions to the changes that no command has stamped. Returns the names of their entries.
-  std::vector<std::string> Refresh();
-  const Records& records() const { return records_; }
-  // Equal on two nodes if their records are.
-  uint64_t digest() const { return digest_; }
-  // Identifies the current definition. 0 if there is no such index.
-  uint64_t HashOfIndex(std::string_view name);
-
-  // What other nodes need to create the entry. Empty if it does not exist.
-  std::string BodyOf(std::string_view entry);
-  // Records that the entry's current state has this version.
-  Record& Stamp(std::string_view entry, uint64_t version);
-  // The same for a change that a client has just made.
-  Record& StampNow(std::string_view entry);
-  void ForgetRemoved();
+  char letter() const override { return kIndexLetter; }
+  std::string Encode(std::string_view name) override;
+  Error Check(std::string_view name, std::string_view body) override;
+  Error Apply(std::string_view name, std::string_view body) override;
+  std::vector<std::string> Names() override;
+  uint64_t generation() override { return section_.changes(); }
+  uint64_t Hash(std::string_view name) override;
 
  private:
-  void ReadSection();
-  void ReadIndexes();
-  uint64_t HashOf(std::string_view entry);
-  std::vector<std::string> ChangedEntries();
-  void Forget(Records::iterator record);
+  const std::map<std::string, uint64_t, std::less<>>& Hashes();
 
-  Services& services_;
-  store::Section& section_;
-  const store::Section& catalog_section_;
-  Records records_;
-  uint64_t digest_ = 0, digest_without_removed_ = 0;
-  std::map<std::string, uint64_t, std::less<>> index_hashes_;
-  // As of the last look at each.
-  uint64_t section_changes_ = 0, catalog_changes_ = 0, dictionaries_generation_ = 0;
-  bool compare_indexes_ = false, compare_words_ = false;
+  Catalog& catalog_;
+  const store::Section& section_;
+  std::map<std::string, uint64_t, std::less<>> hashes_;  // every query needs one
+  uint64_t hashed_generation_ = 0;
 };
+
+// The names are those of Dictionaries::EntryFor.
+class SharedWords final : public shards::SharedKind {
+ public:
+  explicit SharedWords(Dictionaries& dictionaries) : dictionaries_(dictionaries) {}
+
+  char letter() const override { return kWordLetter; }
+  std::string Encode(std::string_view name) override { return Hash(name) == 0 ? "" : "1"; }
+  Error Check(std::string_view /*name*/, std::string_view /*body*/) override { return {}; }
+  Error Apply(std::string_view name, std::string_view body) override;
+  std::vector<std::string> Names() override;
+  uint64_t generation() override;
+  uint64_t Hash(std::string_view name) override;
+
+ private:
+  Dictionaries& dictionaries_;
+};
+
+// ---- These reply to a command that has made the change on this node.
+
+enum class DropDocuments : uint8_t { kNo, kYes };
+// The index was created, changed or dropped.
+void ShareIndex(CommandContext& ctx, std::string_view name, DropDocuments documents = DropDocuments::kNo);
+// Replies with the number of words that were added or removed.
+void ShareWords(CommandContext& ctx, std::vector<std::string> names);
+
+// The reply to FT.DROPINDEX DD. `complete`: every shard has confirmed it.
+void ReplyToDeletion(protocol::ReplyWriter& reply, bool complete);
 
 }  // namespace tessera::search

@@ -3,7 +3,6 @@
 #include <utility>
 
 #include "server/execution/execution_unit.h"
-#include "server/search/cluster/definitions.h"
 #include "server/search/cluster/shards.h"
 
 namespace tessera::search {
@@ -50,11 +49,6 @@ SearchRow ToSearchRow(ShardRow from) {
 }
 
 }  // namespace
-
-void FinishDefinitionChange(CommandContext& ctx, std::string_view index_name, DropDocuments documents) {
-  ShareChange(ctx, {Definitions::kIndexKind + std::string(index_name)}, documents,
-              [](protocol::ReplyWriter& reply) { reply.Ok(); });
-}
 
 bool FanOutSearch(CommandContext& ctx, const std::shared_ptr<LiveIndex>& index, Arguments from_query_on,
                   const SearchRequest& request) {

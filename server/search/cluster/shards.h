@@ -1,16 +1,10 @@
-// How one node answers a query for the whole cluster. It sends a task to the primary of each shard, itself included,
-// and merges the results. shard_requests.cc has the asking side, and shard_commands.cc the answering side.
+// The tasks that search runs on all shards, through server/shards/query.h. shard_requests.cc has the asking side, and
+// shard_commands.cc the answering side.
 //
-//   FT._SHARD task index definition-hash scope scope-argument patterns arguments...
-//     -> slots, targets, total, timed out, then a key and an encoded row for each result
+//   FT._SHARD task index definition-hash ENVELOPE arguments...  ->  [CLAIM, total, timed out, key, encoded row, ...]
+//   FT._APPLY DELETE index definition-hash ENVELOPE ""          ->  [CLAIM, 0, 0]
 //
-// Each document must appear once although slots move, so every reply names the slots that it covers:
-//   1. Each primary answers twice, for its STABLE slots and for its MIGRATING slots. If the slots of all replies
-//   overlap
-//      or leave a gap, a slot has just changed its owner, and the query starts again.
-//   2. Then the targets of the migrating slots answer for these (IMPORTING). Keys only move from a source to its
-//   target,
-//      so a key that was gone in step 1 is found in step 2. A key that both report is kept once.
+// server/shards/wire.h describes ENVELOPE and CLAIM. Loop thread.
 #pragma once
 
 #include <functional>
@@ -23,6 +17,11 @@
 #include "server/search/queries/local_query.h"
 
 namespace tessera::search {
+
+// A task of FT._APPLY, because the ACL rules that allow FT._SHARD must not allow writes.
+inline constexpr std::string_view kDeleteTask = "DELETE";
+// The positions in a reply, after the claim.
+enum ShardResultPosition : uint8_t { kResultTotal, kResultTimedOut, kResultRows };
 
 struct ShardRow {
   std::string key;
@@ -57,7 +56,7 @@ void InfoShard(CommandContext& ctx, const ShardCall& call);
 // ---- on the node that the client has asked
 
 struct ShardQuery {
-  std::string task;  // see kShardTasks
+  std::string task;  // see kQueryTasks
   std::vector<std::string> arguments;
   int64_t timeout_ms = 0;    // for the task itself; 0: none
   bool some_shards = false;  // a missing shard gives a warning instead of an error
@@ -74,5 +73,8 @@ ShardQuery ShardQueryFor(std::string_view task, Arguments arguments, const Query
 bool SpansShards(const Services& services);
 // Blocks the client until the shards have answered. Inside MULTI or a script it replies with an error.
 void AskShards(CommandContext& ctx, const LiveIndex& index, ShardQuery query);
+// FT.DROPINDEX DD for a client that can be blocked. Every shard deletes its documents first, and the index goes last.
+// Otherwise a document could move to a shard that has already dropped the index.
+void DropWithDocumentsEverywhere(CommandContext& ctx, std::shared_ptr<LiveIndex> index);
 
 }  // namespace tessera::search

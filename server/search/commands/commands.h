@@ -39,7 +39,6 @@ std::span<const CommandRow> AggregateCommands();
 std::span<const CommandRow> HybridCommands();
 std::span<const CommandRow> SpellingCommands();
 std::span<const CommandRow> ShardCommands();
-std::span<const CommandRow> DefinitionSyncCommands();
 
 // FT.PROFILE index AGGREGATE. `arguments` start with the query string.
 void ProfileAggregate(CommandContext& ctx, std::string_view index, Arguments arguments);

@@ -2,7 +2,9 @@
 #include <algorithm>
 
 #include "server/commands/data.h"
-#include "server/search/cluster/fan_out.h"
+#include "server/execution/server_state.h"
+#include "server/search/cluster/definitions.h"
+#include "server/search/cluster/shards.h"
 #include "server/search/commands/commands.h"
 #include "server/search/indexes/catalog.h"
 #include "server/search/indexes/deletion.h"
@@ -24,7 +26,7 @@ void Store(CommandContext& ctx, Schema schema, bool scan) {
     return ctx.reply.Error(error);
   ++ctx.services.stats.dirty;
   ctx.PropagateAlways();
-  FinishDefinitionChange(ctx, name);
+  ShareIndex(ctx, name);
 }
 
 // An index serves everybody who uses its keys, so only a user who may write all of them can change it.
@@ -59,9 +61,9 @@ void FtAlter(CommandContext& ctx) {
   const bool scan = !args.Check("SKIPINITIALSCAN");
   if (!args.Check("SCHEMA") || !args.Check("ADD")) return ctx.reply.Error("ALTER must be followed by SCHEMA ADD");
   Schema schema = live->schema();
-  const std::string error = AddFields(ctx.argv.subspan(args.index()), schema);
-  if (error.starts_with("Duplicate field")) return ReplyAlreadyDone(ctx, kIfDone, error);
-  if (!error.empty()) return ctx.reply.Error(error);
+  const Error error = AddFields(ctx.argv.subspan(args.index()), schema);
+  if (error.code() == ErrorCode::kExists) return ReplyAlreadyDone(ctx, kIfDone, error.text());
+  if (error) return ctx.reply.Error(error.text());
   Store(ctx, std::move(schema), scan);
 }
 
@@ -78,12 +80,15 @@ void DropIndex(CommandContext& ctx, IfDone if_done, bool deletes_documents) {
   Catalog& catalog = CatalogOf(ctx.services);
   const auto live = catalog.Find(ctx.argv[1]);
   if (live == nullptr) return ReplyAlreadyDone(ctx, if_done, kUnknownIndex);
-  if (!MayChange(ctx, live->schema()) || (deletes_documents && !DeleteAllDocuments(ctx, live))) return;
+  if (!MayChange(ctx, live->schema())) return;
+  if (deletes_documents && MayBlock(ctx) && !ctx.services.server_state.is_replica() && SpansShards(ctx.services))
+    return DropWithDocumentsEverywhere(ctx, live);
+  if (deletes_documents && !DeleteAllDocuments(ctx, live)) return;
   const std::string name = live->schema().name;
   catalog.Drop(name);
   ++ctx.services.stats.dirty;
   ctx.Propagate({"FT.DROPINDEX", name});
-  FinishDefinitionChange(ctx, name, deletes_documents ? DropDocuments::kYes : DropDocuments::kNo);
+  ShareIndex(ctx, name, deletes_documents ? DropDocuments::kYes : DropDocuments::kNo);
 }
 
 // Some clients send an empty argument in place of none.

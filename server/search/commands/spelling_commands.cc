@@ -191,14 +191,12 @@ void ChangeDictionary(CommandContext& ctx, bool present) {
   std::vector<std::string> changed;
   for (const std::string_view word : ctx.argv.subspan(2)) {
     const std::string entry = Dictionaries::EntryFor(ctx.argv[1], word);
-    if (StateOf(ctx.services).dictionaries.Set(entry, present)) changed.push_back(Definitions::kWordKind + entry);
+    if (StateOf(ctx.services).dictionaries.Set(entry, present)) changed.push_back(entry);
   }
-  const auto count = static_cast<int64_t>(changed.size());
-  if (count == 0) return ctx.reply.Integer(0);
+  if (changed.empty()) return ctx.reply.Integer(0);
   ctx.services.stats.dirty += changed.size();
   ctx.PropagateAlways();
-  ShareChange(ctx, std::move(changed), DropDocuments::kNo,
-              [count](protocol::ReplyWriter& reply) { reply.Integer(count); });
+  ShareWords(ctx, std::move(changed));
 }
 
 void AddWords(CommandContext& ctx) { ChangeDictionary(ctx, true); }

@@ -139,12 +139,7 @@ bool ReadFieldOption(ArgReader& args, Field& field) {
   return true;
 }
 
-void ReadField(ArgReader& args, Schema& schema) {
-  Field field;
-  field.name = field.path = args.Next();
-  if (args.Check("AS", 1)) field.name = args.Next();
-  if (!args.HasNext()) return args.Fail("Field `" + field.name + "` does not have a type");
-  if (schema.Find(field.name) != nullptr) return args.Fail("Duplicate field in schema - " + field.name);
+void ReadTypeAndAdd(ArgReader& args, Field field, Schema& schema) {
   if (schema.fields.size() == kFieldsMax) return args.Fail("Schema is limited to 1024 fields");
   const std::string type = protocol::UpperAscii(args.Next());
   if (type == "GEOSHAPE") return args.Fail("GEOSHAPE fields are not supported");
@@ -164,6 +159,16 @@ void ReadField(ArgReader& args, Schema& schema) {
   if (field.no_index && field.index_missing)
     args.Fail("Field `" + field.name + "` cannot be defined with both `NOINDEX` and `INDEXMISSING`");
   if (args.ok()) schema.fields.push_back(std::move(field));
+}
+
+Error ReadField(ArgReader& args, Schema& schema) {
+  Field field;
+  field.name = field.path = args.Next();
+  if (args.Check("AS", 1)) field.name = args.Next();
+  if (!args.HasNext()) return "Field `" + field.name + "` does not have a type";
+  if (schema.Find(field.name) != nullptr) return {ErrorCode::kExists, "Duplicate field in schema - " + field.name};
+  ReadTypeAndAdd(args, std::move(field), schema);
+  return args.error();
 }
 
 void ReadSchemaOption(ArgReader& args, Schema& schema) {
@@ -299,7 +304,7 @@ std::string ParseSchema(Arguments arguments, Schema& schema) {
   ArgReader args(arguments, 0);
   if (std::string error = ReadSchemaOptions(args, schema); !error.empty()) return error;
   if (!args.Check("SCHEMA")) return "No schema found";
-  return AddFields(arguments.subspan(args.index()), schema);
+  return AddFields(arguments.subspan(args.index()), schema).text();
 }
 
 std::vector<std::string> CreateArguments(const Schema& schema) {
@@ -309,11 +314,12 @@ std::vector<std::string> CreateArguments(const Schema& schema) {
   return words;
 }
 
-std::string AddFields(Arguments arguments, Schema& schema) {
+Error AddFields(Arguments arguments, Schema& schema) {
   if (arguments.empty()) return "Fields arguments are missing";
   ArgReader args(arguments, 0);
-  while (args.HasNext()) ReadField(args, schema);
-  return args.error();
+  while (args.HasNext())
+    if (Error error = ReadField(args, schema)) return error;
+  return {};
 }
 
 std::string EncodeSchema(const Schema& schema) {
@@ -341,7 +347,7 @@ std::string DecodeSchema(std::string_view encoded, Schema& schema) {
     if (words[0] == "index")
       args.Fail(ReadSchemaOptions(args, schema));
     else if (words[0] == "field")
-      ReadField(args, schema);
+      args.Fail(ReadField(args, schema).text());
     else if (words[0] == "alias")
       schema.aliases.emplace(words[1]);
     else if (words[0] == "synonym" && words.size() == 3)

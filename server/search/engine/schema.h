@@ -11,6 +11,8 @@
 #include <string_view>
 #include <vector>
 
+#include "protocol/error.h"
+
 namespace tessera::search {
 
 using Arguments = std::span<const std::string_view>;
@@ -74,7 +76,8 @@ std::string ParseSchema(Arguments arguments, Schema& schema);
 // The arguments from which ParseSchema makes this schema. They do not include aliases and synonyms.
 std::vector<std::string> CreateArguments(const Schema& schema);
 // `arguments` are those after SCHEMA. After an error, `schema` may have some of the fields.
-std::string AddFields(Arguments arguments, Schema& schema);
+// A name that the schema already has gives ErrorCode::kExists.
+Error AddFields(Arguments arguments, Schema& schema);
 
 // The whole definition, with aliases and synonyms, as files and other nodes receive it.
 std::string EncodeSchema(const Schema& schema);

@@ -13,6 +13,13 @@
 namespace tessera::search {
 namespace {
 
+// Stands for a deletion at the gates: a write that may concern any key.
+constexpr CommandRow kWriteToAnyKey = {.name = "ft.dropindex", .flags = kWrite};
+
+bool MustWait(const CommandContext& ctx) {
+  return ctx.services.dispatcher.IsHeldBack(ctx.session, kWriteToAnyKey, ctx.argv);
+}
+
 // Owned by the blocked session, so that a client that leaves cancels it.
 struct RepeatedCall : std::enable_shared_from_this<RepeatedCall> {
   RepeatedCall(CommandContext& ctx, Argv given, std::shared_ptr<LiveIndex> index)
@@ -35,7 +42,7 @@ struct RepeatedCall : std::enable_shared_from_this<RepeatedCall> {
     const std::vector<std::string_view> argv(arguments.begin(), arguments.end());
     const Now now = LoopOf(services).now();
     services.dispatcher.CatchUp(now.mono_us);
-    if (services.dispatcher.IsHeldBack(session, row, argv)) {
+    if (services.dispatcher.IsHeldBack(session, kWriteToAnyKey, argv)) {
       timer = LoopOf(services).After(kPausedPollMs, [this] { Schedule(); });
       return;
     }
@@ -73,11 +80,18 @@ bool IsDeleting(const CommandContext& ctx, const LiveIndex& live) {
   return live.deletion.last_slice_ms != 0 && ctx.now.mono_ms() - live.deletion.last_slice_ms < kAbandonedAfterMs;
 }
 
+Error DeletionRefusal(CommandContext& ctx, const LiveIndex& live) {
+  if (ctx.session.kind != SessionKind::kNormal || (live.index.size() == 0 && !live.backfilling)) return {};
+  if (!MayBlock(ctx) && MustWait(ctx)) return {ErrorCode::kTryAgain, "TRYAGAIN Keys are being migrated"};
+  return ctx.services.dispatcher.gates().WriteRefusal();
+}
+
 bool DeleteDocuments(CommandContext& ctx, LiveIndex& live) {
   ctx.PropagateNothing();
   LiveIndex::Deletion& deletion = live.deletion;
   if (!IsDeleting(ctx, live)) deletion = {};
   deletion.last_slice_ms = ctx.now.mono_ms();
+  if (MayBlock(ctx) && MustWait(ctx)) return false;
   const Pause pause = [&ctx, end_us = MonotonicUs() + kSliceUs] { return MayBlock(ctx) && MonotonicUs() >= end_us; };
   while (!StateOf(ctx.services).catalog.BringUpToDate(live)) {
     // A scan that waits for memory gets that of the documents which it has found.
@@ -90,6 +104,8 @@ bool DeleteDocuments(CommandContext& ctx, LiveIndex& live) {
   }
   if (!DeleteIndexed(ctx, live, pause)) return false;
   for (const std::string& key : live.index.Keys()) DeleteDocument(ctx, key);  // written meanwhile
+  // In a cluster, more documents may arrive before the index is dropped. The next call deletes those in slices too.
+  deletion.end = 0;
   return true;
 }
 

@@ -1,17 +1,22 @@
 // Deletes this node's documents of an index, for FT.DROPINDEX DD.
 //
 // The documents go first, in slices, and the index last. So no new index of the same name can lose documents, and an
-// interrupted command can be repeated. Each slice is a new call of the command, which passes all the checks of a write.
+// interrupted command can be repeated. Each slice is a new call of the command, which passes the checks of a write
+// again.
 #pragma once
 
 #include <memory>
 
+#include "protocol/error.h"
 #include "server/execution/context.h"
 #include "server/search/indexes/live_index.h"
 
 namespace tessera::search {
 
-// Deletes for one slice, or to the end if the client cannot be blocked. Returns true when no document is left.
+// For a command without the flag kWrite: why this node may not delete the documents now.
+Error DeletionRefusal(CommandContext& ctx, const LiveIndex& live);
+// Deletes for one slice, or to the end if the client cannot be blocked. Returns true when no document is left. It
+// deletes nothing while writes have to wait for a migration.
 bool DeleteDocuments(CommandContext& ctx, LiveIndex& live);
 // Whether a deletion has had a slice just now.
 bool IsDeleting(const CommandContext& ctx, const LiveIndex& live);

@@ -1,9 +1,7 @@
 #include "server/search/queries/local_query.h"
 
-#include "protocol/ascii.h"
 #include "protocol/glob.h"
 #include "server/acl/request.h"
-#include "server/acl/selector.h"
 #include "server/acl/users.h"
 #include "server/commands/specs.h"
 #include "server/search/indexes/catalog.h"
@@ -145,24 +143,8 @@ std::function<bool(std::string_view key)> PermittedKeys(const CommandContext& ct
   };
 }
 
-std::vector<std::string> PermittedPatterns(const CommandContext& ctx, KeyUse use) {
-  if (ctx.session.user->unlimited()) return {"*"};
-  acl::Request request;
-  request.Begin(ctx.services.users.command_numbers().Of(ctx.row), ctx.row, ctx.argv, 0);
-  std::vector<std::string> patterns;
-  for (const acl::Selector& selector : ctx.session.user->selectors()) {
-    if (!selector.Judge(request).allowed()) continue;
-    const std::string rules = selector.KeysText();  // a pattern has no blanks
-    for (const std::string_view rule : protocol::SplitWords(rules, " ")) {
-      if (rule.starts_with('~') || rule.starts_with(use == KeyUse::kRead ? "%R~" : "%W~"))
-        patterns.emplace_back(rule.substr(rule.find('~') + 1));
-    }
-  }
-  return patterns;
-}
-
 bool CheckWholeIndex(CommandContext& ctx, const Schema& schema, KeyUse use) {
-  const std::vector<std::string> patterns = PermittedPatterns(ctx, use);
+  const std::vector<std::string> patterns = shards::PermittedPatterns(ctx, use);
   const auto is_covered = [&](const std::string& prefix) {
     // A pattern that ends with * matches every continuation of a text that it matches, unless that * is escaped.
     return std::ranges::any_of(patterns, [&](std::string_view pattern) {

@@ -11,6 +11,7 @@
 #include "server/execution/context.h"
 #include "server/search/engine/query_run.h"
 #include "server/search/queries/index_task.h"
+#include "server/shards/key_patterns.h"
 
 namespace tessera::search {
 
@@ -37,13 +38,11 @@ std::vector<std::string> ReadFieldNames(protocol::ArgReader& args, std::string_v
 // LANGUAGE, SCORER, BM25STD_TANH_FACTOR, EXPANDER, PAYLOAD, INFIELDS or INKEYS. Errors go to `args`.
 bool ReadQueryArgument(protocol::ArgReader& args, QueryRequest& request);
 
+using shards::KeyUse;
 // Accepts the keys that the client's user may use with its current command. Empty if the user is unrestricted.
-enum class KeyUse : uint8_t { kRead, kDelete };
 std::function<bool(std::string_view key)> PermittedKeys(const CommandContext& ctx, KeyUse use = KeyUse::kRead);
 
-// The user's key patterns for the running command, for nodes that may not know the user.
-std::vector<std::string> PermittedPatterns(const CommandContext& ctx, KeyUse use);
-// Replies with an error and returns false unless they allow every key that the index can have.
+// Replies with an error and returns false unless the user's key patterns allow every key that the index can have.
 bool CheckWholeIndex(CommandContext& ctx, const Schema& schema, KeyUse use);
 
 // A query without expired keys, keys of hidden slots and keys that the user may not read. It sees the index as it is at

@@ -263,7 +263,8 @@ def test_reset_node_drops_nothing(options):
     other.call(*CREATE)
     other.call("FT.DROPINDEX", "i")
     other.call("CLUSTER", "RESET")
-    eventually(lambda: other.call("FT._VERSIONS", "", 0) == b"OK", 30, "the node has forgotten the index")
+    # The digest of no records agrees, and the node replies with an empty horizon.
+    eventually(lambda: other.call("FT._VERSIONS", "", 0) == bytes(8), 30, "the node has forgotten the index")
     other.call("CLUSTER", "MEET", cluster.source.host, cluster.source.port)
     eventually(lambda: other.call("FT._LIST") == [b"i"], 60, "the node gets the cluster's index")
 

@@ -1,0 +1,38 @@
+#include "server/shards/part.h"
+
+#include <algorithm>
+
+#include "cluster/base/slot.h"
+#include "cluster/core.h"
+#include "protocol/args.h"
+#include "protocol/glob.h"
+#include "server/shards/shards.h"
+
+namespace tessera::shards {
+
+Error ShardPart::Begin(const Shards& shards, const std::optional<Envelope>& envelope) {
+  if (!shards.in_cluster()) return "ERR This instance has cluster support disabled";
+  if (!envelope) return std::string(protocol::kSyntaxError);
+  if (shards.core().ComparesWithReplicas())
+    return {ErrorCode::kUnavailable, "LOADING This node has restarted, and a replica may have more data"};
+  state_ = std::make_shared<State>(State{*envelope, {shards.core(), envelope->scope}});
+  if (!state_->part.IsValid()) return {ErrorCode::kTryAgain, std::string(kSlotsMovedError)};
+  return {};
+}
+
+bool ShardPart::Includes(std::string_view key) const {
+  const auto allows = [key](const std::string& glob) { return glob == "*" || protocol::GlobMatch(glob, key); };
+  return slots()[cluster::SlotOf(key)] && std::ranges::any_of(state_->envelope.patterns, allows);
+}
+
+bool ShardPart::BeginReply(protocol::ReplyWriter& reply, size_t results) const {
+  if (!state_->part.IsValid()) {
+    reply.Error(kSlotsMovedError);
+    return false;
+  }
+  reply.Array(static_cast<int64_t>(kClaimElements + results));
+  WriteClaim(reply, state_->part.claim());
+  return true;
+}
+
+}  // namespace tessera::shards

@@ -1,0 +1,205 @@
+#include "server/shards/query.h"
+
+#include <algorithm>
+#include <optional>
+#include <utility>
+
+#include "cluster/core.h"
+#include "server/base/clock.h"
+#include "server/clients/blocking.h"
+#include "server/execution/slice_scheduler.h"
+#include "server/shards/key_patterns.h"
+#include "server/shards/part.h"
+#include "server/shards/wire.h"
+
+namespace tessera::shards {
+namespace {
+
+namespace coverage = cluster::coverage;
+
+// How long a query starts again and again while slots or definitions are changing.
+constexpr int64_t kSettleMs = 5000;
+constexpr int kSlicedAttempts = 2, kRetryDelayMsMax = 50;
+constexpr int64_t kMergeSliceUs = 1000;
+
+class Query final : public Call {
+ public:
+  Query(Shards& shards, ShardTask task, std::vector<std::string> patterns, std::shared_ptr<Merge> merge,
+        std::function<void(Outcome)> done)
+      : shards_(shards),
+        core_(shards.core()),
+        task_(std::move(task)),
+        patterns_(std::move(patterns)),
+        merge_(std::move(merge)),
+        done_(std::move(done)) {
+    After(0, &Query::AskOwners);  // nothing may wake the client while its handler runs
+  }
+
+ private:
+  void After(int64_t delay_ms, void (Query::*step)()) {
+    timer_ = shards_.loop().After(delay_ms, [this, step] { (this->*step)(); });
+  }
+
+  Command CommandFor(const coverage::Scope& scope) const {
+    Command command = task_.name;
+    Envelope{scope, patterns_, attempts_ > kSlicedAttempts}.AppendTo(command);
+    command.insert(command.end(), task_.arguments.begin(), task_.arguments.end());
+    return command;
+  }
+
+  Request RequestTo(const cluster::NodeId& node, std::vector<Command> commands) const {
+    return {node, std::move(commands), task_.db, task_.timeout_ms, task_.budget};
+  }
+
+  void AskOwners() {
+    ++attempts_;
+    outcome_ = {};
+    unsettled_ = {};
+    held_.emplace(*task_.budget);
+    if (Error error = merge_->Begin(task_)) return End(std::move(error));
+    if (!core_.ok() && !task_.allow_partial) return End({ErrorCode::kUnavailable, "CLUSTERDOWN The cluster is down"});
+    attempt_.emplace(core_);
+    std::vector<Command> commands = {task_.older_form};
+    if (!uses_older_form_)
+      commands = {CommandFor({coverage::Scope::Kind::kStable}), CommandFor({coverage::Scope::Kind::kMigrating})};
+    std::vector<Request> requests;
+    for (const cluster::NodeId& owner : attempt_->owners()) requests.push_back(RequestTo(owner, commands));
+    call_ = shards_.Send(std::move(requests), [this](std::vector<Response> responses) { OnOwners(responses); });
+  }
+
+  void OnOwners(std::vector<Response>& responses) {
+    const auto refuses = [this](const Response& response) {
+      return response.error && response.error.code() == ErrorCode::kOther && response.node != core_.self();
+    };
+    if (!uses_older_form_ && !task_.older_form.empty() && std::ranges::any_of(responses, refuses)) {
+      uses_older_form_ = true;
+      return AskOwners();
+    }
+    for (Response& response : responses) Take(response, /*of_owner=*/true);
+    if (!attempt_->IsExact()) NoteSlotsMoved();
+    std::vector<Request> requests;
+    for (const auto& [target, scope] : attempt_->imports()) {
+      if (core_.Find(target.view()) == nullptr) NoteSlotsMoved();
+      requests.push_back(RequestTo(target, {CommandFor(scope)}));
+    }
+    if (outcome_.error || unsettled_ || requests.empty()) return Conclude();
+    call_ = shards_.Send(std::move(requests), [this](std::vector<Response> of_targets) {
+      for (Response& response : of_targets) Take(response, /*of_owner=*/false);
+      Conclude();
+    });
+  }
+
+  void Take(Response& response, bool of_owner) {
+    if (response.error) return NoteError(response.node, std::move(response.error));
+    for (size_t i = 0; i < response.replies.size(); ++i) {
+      const std::span<protocol::Reply> elements = response.replies[i].elements;
+      const std::optional<coverage::Claim> claim = ClaimOf(elements);
+      if (!claim || !merge_->Add(elements.subspan(uses_older_form_ ? 1 : kClaimElements), !of_owner || i > 0))
+        return NoteError(response.node, shards_.Unavailable(response.node, "its reply is not valid"));
+      if (of_owner) attempt_->Add(*claim);
+    }
+  }
+
+  std::optional<coverage::Claim> ClaimOf(std::span<const protocol::Reply> elements) const {
+    if (!uses_older_form_) return ParseClaim(elements);
+    if (elements.empty()) return std::nullopt;
+    return coverage::Claim{.slots = DecodeSlots(elements[0].text)};
+  }
+
+  void NoteError(const cluster::NodeId& id, Error error) {
+    if (error.code() == ErrorCode::kTryAgain) {
+      merge_->OnNotReady(id);
+      unsettled_ = std::move(error);
+    } else if (error.code() == ErrorCode::kUnavailable && task_.allow_partial) {
+      if (const cluster::NodeView* node = core_.Find(id.view())) attempt_->Excuse(node->slots);
+      outcome_.missing = std::move(error);
+    } else if (!outcome_.error) {
+      outcome_.error = std::move(error);
+    }
+  }
+
+  void NoteSlotsMoved() {
+    if (!unsettled_) unsettled_ = {ErrorCode::kTryAgain, std::string(kSlotsMovedError)};
+  }
+
+  void Conclude() {
+    if (outcome_.error || task_.budget->exceeded()) return End(outcome_.error);
+    if (!unsettled_) return FinishMerge();
+    // The time counts from here, because the first attempt of a long task may take more than all of it.
+    const int64_t now_ms = shards_.loop().now().mono_ms();
+    if (!give_up_ms_) give_up_ms_ = now_ms + kSettleMs;
+    if (now_ms >= *give_up_ms_) return End(unsettled_);
+    After(std::min(attempts_, kRetryDelayMsMax), &Query::AskOwners);
+  }
+
+  void FinishMerge() {
+    const int64_t end_us = MonotonicUs() + kMergeSliceUs;
+    while (merge_->FinishSome())
+      if (MonotonicUs() >= end_us) return After(0, &Query::FinishMerge);
+    End({});
+  }
+
+  // May destroy this object.
+  void End(Error error) {
+    outcome_.error = task_.budget->exceeded() ? Error(std::string(task_.budget->error())) : std::move(error);
+    std::exchange(done_, nullptr)(std::move(outcome_));
+  }
+
+  Shards& shards_;
+  const cluster::Core& core_;
+  ShardTask task_;
+  const std::vector<std::string> patterns_;
+  const std::shared_ptr<Merge> merge_;
+  std::function<void(Outcome)> done_;
+  int attempts_ = 0;
+  bool uses_older_form_ = false;
+  std::optional<int64_t> give_up_ms_;
+
+  // ---- of the current attempt
+  std::optional<coverage::Attempt> attempt_;
+  std::optional<ByteBudget::Scope> held_;
+  Outcome outcome_;
+  Error unsettled_;  // why the attempt must be repeated
+  std::unique_ptr<Call> call_;
+  std::unique_ptr<EventLoop::Timer> timer_;
+};
+
+Error WhyNotNow(const CommandContext& ctx) {
+  if (MayBlock(ctx)) return {};
+  if (ctx.services.shards.core().ComparesWithReplicas())
+    return {ErrorCode::kTryAgain, "TRYAGAIN This node has restarted, and a replica may have more data"};
+  return {ErrorCode::kCannotBlock, "ERR A query that needs other shards cannot run inside MULTI or a script"};
+}
+
+}  // namespace
+
+std::unique_ptr<Call> StartQuery(const CommandContext& ctx, ShardTask task, std::shared_ptr<Merge> merge,
+                                 std::function<void(Outcome)> done) {
+  std::vector<std::string> patterns = {"*"};
+  if (!task.all_keys) patterns = PermittedPatterns(ctx, KeyUse::kRead, task.db);
+  return std::make_unique<Query>(ctx.services.shards, std::move(task), std::move(patterns), std::move(merge),
+                                 std::move(done));
+}
+
+void AskShards(CommandContext& ctx, ShardTask task, std::shared_ptr<Merge> merge,
+               std::function<void(protocol::ReplyWriter&, const Outcome&)> reply) {
+  if (Error error = WhyNotNow(ctx)) return reply(ctx.reply, {.error = std::move(error)});
+  struct Wait {
+    std::unique_ptr<Call> query;
+    Outcome outcome = {.error = "Timeout limit was reached"};  // after CLIENT UNBLOCK
+  };
+  // The blocked client owns the query, which therefore ends when the client leaves.
+  const auto wait = std::make_shared<Wait>();
+  Blocking& blocking = ctx.services.blocking;
+  blocking.Block(ctx.session, BlockKind::kExternal, 0,
+                 [wait, reply = std::move(reply)](Session& session, WakeReason reason) {
+                   if (!ReplyIfForced(session, reason)) reply(session.reply, wait->outcome);
+                 });
+  wait->query = StartQuery(ctx, std::move(task), std::move(merge),
+                           [&blocking, &session = ctx.session, &result = wait->outcome](Outcome outcome) {
+                             result = std::move(outcome);
+                             blocking.Wake(session, WakeReason::kReady);
+                           });
+}
+
+}  // namespace tessera::shards
