@@ -13,6 +13,8 @@ SERIES = [f"{{resident {number}}}" for number in range(12)]
 # Each query, and the keys in its reply.
 QUERIES = {
     ("FT.SEARCH", "residents", "@kind:{resident}", "NOCONTENT", "LIMIT", 0, 1000, "TIMEOUT", 0): lambda reply: reply[1:],
+    ("TS.QUERYINDEX", "kind=resident"): lambda reply: reply,
+    ("TS.MGET", "FILTER", "kind=resident"): lambda reply: [series[0] for series in reply],
 }
 
 

@@ -1,18 +1,17 @@
-// Runs a LabelQuery on this node and, in a cluster, on the primary of every other shard.
+// Runs a LabelQuery on this node or, in a cluster, on every shard (server/shards/query.h).
 //
-// A shard answers TS._SHARD with the slots that it serves and its series:
-//   [slot bitmap, [key, [name, value ...], packed times, packed values] ...]
-// The query fails unless the bitmaps cover all assigned slots, so a failover or migration cannot hide series silently.
+//   TS._SHARD PART ENVELOPE command arguments...  ->  [CLAIM, series...]
+//   TS._SHARD command arguments...                ->  [slot bitmap, series...]
+//
+// A series is [key, [name, value ...], packed times, packed values]. Older nodes know only the second form.
 #include <algorithm>
 #include <cstring>
 #include <memory>
 #include <utility>
 
 #include "server/acl/users.h"
-#include "server/clients/blocking.h"
-#include "server/cluster/cluster_shell.h"
-#include "server/cluster/peer_request.h"
-#include "server/execution/execution_unit.h"
+#include "server/shards/part.h"
+#include "server/shards/query.h"
 #include "server/types/time_series/label_index.h"
 #include "server/types/time_series/label_query.h"
 #include "server/values/types.h"
@@ -20,7 +19,7 @@
 namespace tessera::time_series {
 namespace {
 
-constexpr size_t kSlotBitmapBytes = store::kSlotCount / 8;
+constexpr std::string_view kPartForm = "PART";
 constexpr CommandRow kReader = {.name = "ts.mget", .arity = 2, .flags = kReadOnly, .keys = kReadsKey};
 
 // For the parsed query, where each value of a list becomes a string. Returns false after an error reply.
@@ -31,14 +30,13 @@ bool HoldArguments(CommandContext& ctx, RequestBudget& budget) {
   return budget.Check(ctx.reply);
 }
 
-// Returns false after an error reply.
-bool FindOnThisNode(CommandContext& ctx, const LabelQuery& query, Found& found, RequestBudget& budget) {
-  if (ctx.services.cluster != nullptr && ctx.services.cluster->core().ComparesWithReplicas()) {
-    ctx.reply.Error("TRYAGAIN TSDB: this node has restarted, and a replica may have more data");
-    return false;
-  }
+// `part` is optional. Returns false after an error reply.
+bool FindOnThisNode(CommandContext& ctx, const LabelQuery& query, const shards::ShardPart* part, Found& found,
+                    RequestBudget& budget) {
+  if (part != nullptr && part->empty()) return true;
   uint64_t values = 0;
   for (std::string& key : ctx.services.types.StateOf<LabelIndex>(kType).Find(ctx.session.db, query.matchers)) {
+    if (part != nullptr && !part->Includes(key)) continue;
     const Series* series = PeekSeries(ctx, key);
     if (series == nullptr) continue;
     Rows rows = query.reads_samples() ? QuerySeries(ctx, key, *series, query.range, budget) : Rows();
@@ -69,21 +67,6 @@ bool ApplyKeyPatterns(Session& session, size_t command, protocol::ReplyWriter& r
   return false;
 }
 
-// Of the slots whose owner passes the test.
-template <typename Test>
-std::string SlotBitmap(const cluster::Core& core, Test test) {
-  std::string bitmap(kSlotBitmapBytes, '\0');
-  for (uint32_t slot = 0; slot < store::kSlotCount; ++slot)
-    if (const cluster::NodeView* owner = core.OwnerOf(static_cast<cluster::Slot>(slot));
-        owner != nullptr && test(*owner))
-      bitmap[slot / 8] = static_cast<char>(bitmap[slot / 8] | 1 << (slot % 8));
-  return bitmap;
-}
-
-bool IsOwnShard(const cluster::Core& core, const cluster::NodeView& primary) {
-  return primary.id == (core.me().is(cluster::kReplica) ? core.me().primary : core.me().id);
-}
-
 template <typename T>
 std::string_view Packed(const std::vector<T>& numbers) {
   return {reinterpret_cast<const char*>(numbers.data()), numbers.size() * sizeof(T)};
@@ -96,62 +79,86 @@ std::vector<T> Unpacked(std::string_view bytes) {
   return numbers;
 }
 
-// A query that waits for the other shards.
-struct Gathering {
-  // Returns why the shard's answer is of no use, or nothing.
-  std::string Take(const PeerClient::Result& result) {
-    if (!result.ok()) return result.failure;
-    const protocol::Reply& reply = result.replies.front();
-    for (const std::string_view limit : {kOverBudget, kTooManyBuckets})
-      if (reply.IsError() && reply.text == limit) budget->Fail(limit);
-    if (reply.IsError()) return reply.text;
-    if (reply.elements.empty() || reply.elements[0].text.size() != kSlotBitmapBytes) return "its reply is malformed";
-    for (size_t i = 0; i < kSlotBitmapBytes; ++i)
-      missing[i] = static_cast<char>(missing[i] & ~reply.elements[0].text[i]);
-    for (const protocol::Reply& entry : std::span(reply.elements).subspan(1)) {
-      if (entry.elements.size() != 4) return "its reply is malformed";
-      FoundSeries series = {.rows = {std::max<size_t>(1, query.range.aggregators.size()),
-                                     Unpacked<int64_t>(entry.elements[2].text),
-                                     Unpacked<double>(entry.elements[3].text)}};
-      if (series.rows.values.size() != series.rows.size() * series.rows.width) return "its reply is malformed";
-      const std::vector<protocol::Reply>& labels = entry.elements[1].elements;
-      for (size_t i = 0; i + 1 < labels.size(); i += 2) series.labels.emplace_back(labels[i].text, labels[i + 1].text);
-      const size_t row_bytes = entry.elements[2].text.size() + entry.elements[3].text.size();
-      if (!budget->Take(query.BytesOf(entry.elements[0].text, series.labels) + row_bytes)) break;
-      found.emplace(entry.elements[0].text, std::move(series));
+void WriteSeries(protocol::ReplyWriter& reply, const Found& found) {
+  for (const auto& [key, series] : found) {
+    reply.Array(4);
+    reply.Bulk(key);
+    reply.Array(static_cast<int64_t>(2 * series.labels.size()));
+    for (const auto& [name, value] : series.labels) {
+      reply.Bulk(name);
+      reply.Bulk(value);
     }
+    reply.Bulk(Packed(series.rows.times));
+    reply.Bulk(Packed(series.rows.values));
+  }
+}
+
+// Clients of time series expect these forms.
+std::string TextOf(const Error& error) {
+  if (error.code() == ErrorCode::kOther) return error.text();
+  if (error.code() == ErrorCode::kCannotBlock)
+    return "ERR TSDB: a query over several shards cannot run inside MULTI or a script";
+  return "TRYAGAIN TSDB: a shard did not answer the query: " + std::string(shards::ReasonOf(error));
+}
+
+class SeriesMerge final : public shards::Merge {
+ public:
+  SeriesMerge(const CommandContext& ctx, LabelQuery query, std::shared_ptr<RequestBudget> budget)
+      : session_(ctx.session),
+        command_(ctx.services.users.NumberOf(ctx.row)),
+        query_(std::move(query)),
+        budget_(std::move(budget)) {}
+
+  Error Begin(shards::ShardTask& /*task*/) override {
+    found_.clear();
     return {};
   }
 
-  void Answer(Session& session) {
-    if (!budget->Check(session.reply)) return;
-    if (failure.empty() && missing.find_first_not_of('\0') != std::string::npos) failure = "its slots have just moved";
-    if (!failure.empty()) return session.reply.Error("TRYAGAIN TSDB: a shard did not answer the query: " + failure);
-    if (ApplyKeyPatterns(session, command, session.reply, query, found)) query.Reply(session.reply, found, *budget);
+  // A series that two nodes report is kept once, by its key.
+  bool Add(std::span<protocol::Reply> results, bool /*moving*/) override {
+    for (const protocol::Reply& entry : results) {
+      if (entry.elements.size() != 4) return false;
+      FoundSeries series = {.rows = {std::max<size_t>(1, query_.range.aggregators.size()),
+                                     Unpacked<int64_t>(entry.elements[2].text),
+                                     Unpacked<double>(entry.elements[3].text)}};
+      if (series.rows.values.size() != series.rows.size() * series.rows.width) return false;
+      const std::vector<protocol::Reply>& labels = entry.elements[1].elements;
+      for (size_t i = 0; i + 1 < labels.size(); i += 2) series.labels.emplace_back(labels[i].text, labels[i + 1].text);
+      const size_t row_bytes = entry.elements[2].text.size() + entry.elements[3].text.size();
+      if (!budget_->Take(query_.BytesOf(entry.elements[0].text, series.labels) + row_bytes)) break;
+      found_.emplace(entry.elements[0].text, std::move(series));
+    }
+    return true;
   }
 
-  size_t command;
-  LabelQuery query;
-  Found found;
-  std::shared_ptr<RequestBudget> budget;
-  std::string missing;  // a bitmap of the slots that no shard has answered for
-  std::string failure = "the wait was interrupted";
-  std::unique_ptr<PeerCall> call;
+  void Reply(protocol::ReplyWriter& reply, const shards::Outcome& outcome) {
+    if (outcome.error) return reply.Error(TextOf(outcome.error));
+    if (ApplyKeyPatterns(session_, command_, reply, query_, found_)) query_.Reply(reply, found_, *budget_);
+  }
+
+ private:
+  Session& session_;
+  const size_t command_;
+  const LabelQuery query_;
+  const std::shared_ptr<RequestBudget> budget_;
+  Found found_;
 };
 
-std::vector<PeerClient::Request> RequestsToOtherShards(const CommandContext& ctx) {
+void QueryAllShards(CommandContext& ctx, LabelQuery query, const std::shared_ptr<RequestBudget>& budget) {
   constexpr int64_t kTimeoutMs = 10'000;
-  if (ctx.services.cluster == nullptr) return {};
-  const cluster::Core& core = ctx.services.cluster->core();
-  PeerClient::Command command = {"TS._SHARD", std::string(ctx.row.name)};
-  command.insert(command.end(), ctx.argv.begin() + 1, ctx.argv.end());
-  std::vector<PeerClient::Command> setup;
-  if (ctx.session.db != 0) setup.push_back({"SELECT", std::to_string(ctx.session.db)});
-  std::vector<PeerClient::Request> requests;
-  for (const auto& [id, node] : core.nodes())
-    if (node.slot_count > 0 && !IsOwnShard(core, node))
-      requests.push_back({ClientPortOf(node.endpoint, ctx.config), {command}, setup, kTimeoutMs});
-  return requests;
+  shards::ShardTask task = {.name = {"TS._SHARD", std::string(kPartForm)},
+                            .arguments = {ctx.argv.begin(), ctx.argv.end()},
+                            .db = ctx.session.db,
+                            .timeout_ms = kTimeoutMs,
+                            .all_keys = true,  // see ApplyKeyPatterns
+                            .budget = budget};
+  task.arguments[0] = ctx.row.name;
+  task.older_form = task.arguments;
+  task.older_form.insert(task.older_form.begin(), "TS._SHARD");
+  const auto merge = std::make_shared<SeriesMerge>(ctx, std::move(query), budget);
+  shards::AskShards(ctx, std::move(task), merge, [merge](protocol::ReplyWriter& reply, const shards::Outcome& outcome) {
+    merge->Reply(reply, outcome);
+  });
 }
 
 }  // namespace
@@ -162,62 +169,38 @@ void QueryByLabel(CommandContext& ctx) {
   protocol::ArgReader args(ctx.argv);
   LabelQuery query = LabelQuery::Parse(ctx.row.name, args);
   if (!args.ok()) return ctx.reply.Error(args.error());
-  std::vector<PeerClient::Request> requests = RequestsToOtherShards(ctx);
-  if (!requests.empty() && (ctx.session.kind != SessionKind::kNormal || ctx.services.unit.nested()))
-    return ctx.reply.Error("ERR TSDB: a query over several shards cannot run inside MULTI or a script");
+  if (!ctx.services.shards.HasAllKeys()) return QueryAllShards(ctx, std::move(query), budget);
   Found found;
-  if (!FindOnThisNode(ctx, query, found, *budget)) return;
-  if (requests.empty()) {
-    if (ApplyKeyPatterns(ctx.session, ctx.services.users.NumberOf(ctx.row), ctx.reply, query, found))
-      query.Reply(ctx.reply, found, *budget);
-    return;
-  }
-
-  const cluster::Core& core = ctx.services.cluster->core();
-  for (PeerClient::Request& request : requests) request.budget = budget;
-  const auto is_elsewhere = [&](const cluster::NodeView& owner) { return !IsOwnShard(core, owner); };
-  const auto state = std::make_shared<Gathering>(Gathering{ctx.services.users.NumberOf(ctx.row), std::move(query),
-                                                           std::move(found), budget, SlotBitmap(core, is_elsewhere)});
-  Blocking& blocking = ctx.services.blocking;
-  // The blocked client owns the state, so the requests end if it leaves.
-  blocking.Block(ctx.session, BlockKind::kExternal, 0, [state](Session& session, WakeReason reason) {
-    if (!ReplyIfForced(session, reason)) state->Answer(session);
-  });
-  state->call = ctx.services.peers.CallAll(
-      std::move(requests),
-      [&blocking, &session = ctx.session, &gathering = *state](const std::vector<PeerClient::Result>& results) {
-        gathering.failure.clear();
-        for (const PeerClient::Result& result : results)
-          if (gathering.failure.empty()) gathering.failure = gathering.Take(result);
-        blocking.Wake(session, WakeReason::kReady);
-      });
+  if (FindOnThisNode(ctx, query, nullptr, found, *budget) &&
+      ApplyKeyPatterns(ctx.session, ctx.services.users.NumberOf(ctx.row), ctx.reply, query, found))
+    query.Reply(ctx.reply, found, *budget);
 }
 
 void QueryShard(CommandContext& ctx) {
-  if (ctx.services.cluster == nullptr) return ctx.reply.Error("ERR This instance has cluster support disabled");
+  const bool older = ctx.argv[1] != kPartForm;
+  const size_t command = older ? 1 : 2 + shards::Envelope::kArguments;
+  if (command >= ctx.argv.size()) return ctx.reply.Error(kSyntaxError);
+  shards::ShardPart part;
+  if (const Error error =
+          part.Begin(ctx.services.shards, older ? shards::Envelope() : shards::Envelope::Parse(ctx.argv.subspan(2))))
+    return ctx.reply.Error(error.text());
   RequestBudget budget(ctx);
   if (!HoldArguments(ctx, budget)) return;
-  protocol::ArgReader args(ctx.argv, 2);
-  const LabelQuery query = LabelQuery::Parse(ctx.argv[1], args);
+  protocol::ArgReader args(ctx.argv, command + 1);
+  const LabelQuery query = LabelQuery::Parse(ctx.argv[command], args);
   if (!args.ok()) return ctx.reply.Error(args.error());
+  // An older source claims its migrating slots, and relies on the target to report the series that it has imported.
   Found found;
-  if (!FindOnThisNode(ctx, query, found, budget) ||
+  if (!FindOnThisNode(ctx, query, older ? nullptr : &part, found, budget) ||
       !ApplyKeyPatterns(ctx.session, ctx.services.users.NumberOf(ctx.row), ctx.reply, query, found))
     return;
-  const cluster::Core& core = ctx.services.cluster->core();
-  ctx.reply.Array(static_cast<int64_t>(1 + found.size()));
-  ctx.reply.Bulk(SlotBitmap(core, [&](const cluster::NodeView& owner) { return IsOwnShard(core, owner); }));
-  for (const auto& [key, series] : found) {
-    ctx.reply.Array(4);
-    ctx.reply.Bulk(key);
-    ctx.reply.Array(static_cast<int64_t>(2 * series.labels.size()));
-    for (const auto& [name, value] : series.labels) {
-      ctx.reply.Bulk(name);
-      ctx.reply.Bulk(value);
-    }
-    ctx.reply.Bulk(Packed(series.rows.times));
-    ctx.reply.Bulk(Packed(series.rows.values));
+  if (older) {
+    ctx.reply.Array(static_cast<int64_t>(1 + found.size()));
+    ctx.reply.Bulk(shards::EncodeSlots(part.slots()));
+  } else if (!part.BeginReply(ctx.reply, found.size())) {
+    return;
   }
+  WriteSeries(ctx.reply, found);
 }
 
 }  // namespace tessera::time_series
