@@ -1,4 +1,18 @@
-# Events to decisions: slots, gossip, failure detection, elections. Knows no clock, socket, file or keyspace.
-file(GLOB_RECURSE sources CONFIGURE_DEPENDS *.cc)
-add_library(tessera_cluster ${sources})
-target_link_libraries(tessera_cluster PUBLIC fmt::fmt)
+# Turns events into decisions: slots, gossip, failure detection, elections. It uses no clock, socket, file or keyspace.
+# Each folder is a library, and may use only those before it. With shared libraries (preset asan) the linker enforces that.
+set(below fmt::fmt)
+foreach(part IN ITEMS base bus membership voting copies slots sync failover group core shape)
+  file(GLOB sources CONFIGURE_DEPENDS ${part}/*.cc)
+  add_library(cluster_${part} ${sources})
+  target_link_libraries(cluster_${part} PUBLIC ${below})
+  set_target_properties(cluster_${part} PROPERTIES DEFINE_SYMBOL "")  # it would differ from the precompiled header's
+  if(part STREQUAL base)
+    target_precompile_headers(cluster_base PRIVATE <fmt/format.h> <algorithm> <bitset> <functional> <map> <memory> <optional> <random>
+                              <set> <span> <string> <variant> <vector>)
+  else()
+    target_precompile_headers(cluster_${part} REUSE_FROM cluster_base)
+  endif()
+  list(PREPEND below cluster_${part})
+endforeach()
+add_library(tessera_cluster INTERFACE)
+target_link_libraries(tessera_cluster INTERFACE ${below})

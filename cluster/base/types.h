@@ -21,8 +21,14 @@ using ReplicationOffset = int64_t;
 // clock, which jumps. Milliseconds.
 using Millis = int64_t;
 
+using LinkId = uint64_t;  // given by the core for outbound links, by the shell (high bit set) for inbound ones
+inline constexpr LinkId kInboundLinkBit = 1ull << 63;
+
 // Where the bus listens, counted from the port of clients, unless told otherwise.
 inline constexpr int kBusPortOffset = 10000;
+
+inline size_t FirstSlot(const SlotSet& set) { return set._Find_first(); }
+inline size_t NextSlot(const SlotSet& set, size_t slot) { return set._Find_next(slot); }
 
 // 40 lower-case hex digits; names a node or a shard for life. All zero bytes = none.
 class NodeId {

@@ -1,4 +1,4 @@
-// The list of voters, and how the nodes agree on the next one. Values only.
+// The list of voters, and what the nodes exchange to agree on the next one. Values only.
 //
 // By default the primaries that serve slots vote. Failover groups and `cluster-voters all` list their voters by node
 // ID. A list is replaced in two steps, so that any two majorities always share a voter:
@@ -6,12 +6,8 @@
 //   version n      old
 //   version n + 1  old and new: everything needs a majority of both. One round of Paxos decides this version.
 //   version n + 2  new. Any node takes this step once no lease can rest on the old list alone (electorate.h).
-//
-// Paxos needs no messages of its own here. Each node attaches its whole AgreementState to its pings and pongs, so
-// messages may be lost, repeated or reordered.
 #pragma once
 
-#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -57,31 +53,6 @@ struct AgreementState {
 
   std::string Text() const;  // one word
   static std::optional<AgreementState> Parse(std::string_view text);
-};
-
-// Single-decree Paxos. The caller starts a new instance for each version, and decides which nodes form a quorum.
-class Agreement {
- public:
-  Agreement() = default;
-  explicit Agreement(const AgreementState& saved);
-
-  const AgreementState& state() const { return own_; }
-  bool proposing() const { return own_.ballot.round != 0; }
-
-  // Starts the first phase with a ballot above all that this node has seen.
-  void Prepare(const NodeId& self);
-  // Starts the second phase, once a quorum has promised. A value that may have been decided replaces `wanted`.
-  void Propose(const Voters& wanted);
-  void Withdraw();
-  // Returns true if this node has promised or accepted something new.
-  bool OnPeerState(const NodeId& peer, const AgreementState& state);
-
-  // Whether `node` has answered the current phase of this node's ballot.
-  bool Supports(const NodeId& node) const;
-
- private:
-  AgreementState own_;
-  std::map<NodeId, AgreementState> peers_;
 };
 
 }  // namespace tessera::cluster

@@ -15,7 +15,6 @@
 #include "cluster/base/voters.h"
 #include "cluster/bus/in_sync_records.h"
 #include "cluster/bus/secret.h"
-#include "cluster/voting/lease_grants.h"
 
 namespace tessera::cluster {
 
@@ -89,7 +88,16 @@ struct GossipEntry {
   bool volume_lost = false;  // only from a sender with abilities
 };
 
-// See electorate.h and exclusive_lease.h. Everything but `voters` refers to the header's voters_version.
+// Travels in a ping. The voter grants it by sending it back.
+struct LeaseRequest {
+  uint64_t term = 0;       // random; drawn each time the sender becomes a primary
+  Millis until_ms = 0;     // by the sender's clock
+  Millis duration_ms = 0;  // for the voter's clock; a little longer, because clocks drift
+};
+
+inline constexpr Millis kLeaseMsMax = Millis{1} << 40;
+
+// See voting/electorate.h and voting/lease.h. Everything but `voters` refers to the header's voters_version.
 struct VoterReport {
   std::optional<Voters> voters;  // if the receiver's are older
   AgreementState agreement;

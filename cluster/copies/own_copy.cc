@@ -1,73 +1,85 @@
-// This node's copy of the data (copy.h): how the core learns its state, and reports it to the other nodes of the shard.
-#include "cluster/core/core_impl.h"
+#include "cluster/copies/own_copy.h"
 
 namespace tessera::cluster {
 
-Copy Core::Impl::OwnCopy() const {
-  Copy own = {.state = copy.state(),
+Copy OwnCopy::Current() const {
+  const ReplicationStatus& replication = view_.replication;
+  Copy own = {.state = state(),
               .disk_fails = replication.disk_fails,
               .offset = replication.data_offset,
               .leftover = replication.leftover};
-  if (loading) {
+  if (view_.loading) {
     own.state = CopyState::kStarting;
   } else if (replication.dataset != Dataset::kWhole) {
     own.state = replication.dataset == Dataset::kLoading ? CopyState::kLoading : CopyState::kForeign;
-  } else if (restart) {
+  } else if (view_.restart) {
     own.state = CopyState::kRestored;
-    own.offset = restart->files.offset.value_or(0);
+    own.offset = view_.restart->offset.value_or(0);
   }
   return own;
 }
 
-void Core::Impl::OnNewShard() {
-  copy.OnNewShard();
+void OwnCopy::OnNewShard() {
+  const ReplicationStatus& replication = view_.replication;
+  tracker_.OnNewShard();
   // A group has only one shard, and a member that was configured as a replica counts as a copy of it.
-  const bool clean = options.in_group()
+  const bool clean = view_.options.in_group()
                          ? replication.keys != Keys::kOwn
-                         : IsPrimary(*me) && replication.keys == Keys::kNone && replication.data_offset == 0;
-  joined_clean = clean && !loading && replication.dataset == Dataset::kWhole;
+                         : IsPrimary(view_.me()) && replication.keys == Keys::kNone && replication.data_offset == 0;
+  joined_clean_ = clean && !view_.loading && replication.dataset == Dataset::kWhole;
 }
 
-void Core::Impl::OnFilesLoaded(const SlotsWithKeys& event) {
-  // The node synchronised, and stopped before nodes.conf recorded that.
-  if (IsReplica(*me) && copy.state() == CopyState::kForeign && joined_clean && event.offset.value_or(0) > 0) {
-    copy = CopyTracker(CopyState::kBehind);
-    copy.OnNewPrimary(now);
-    WantSave();
+Decisions OwnCopy::OnFilesLoaded(std::optional<ReplicationOffset> offset) {
+  if (!IsReplica(view_.me())) return {};
+  if (state() == CopyState::kForeign && joined_clean_ && offset.value_or(0) > 0) {
+    // The node synchronised, and stopped before nodes.conf recorded that.
+    tracker_ = CopyTracker(CopyState::kBehind);
+    OnNewPrimary();
+  } else if (!tracker_.OnFilesLoaded(offset)) {
+    return {};
   }
-  if (IsReplica(*me) && copy.OnFilesLoaded(event.offset)) WantSave();
-  if (ServesSlots(*me) || (IsPrimary(*me) && in_sync.ShardImports()))
-    restart = Restart{.files = {.offset = in_sync.OffsetAtRestart(event.offset), .has_keys = event.slots.any()},
-                      .loaded_ms = now};
+  return {decide::Save::kSoon};
 }
 
-void Core::Impl::TrackCopy() {
-  const NodeView* primary = IsReplica(*me) ? PrimaryOf(*me) : nullptr;
-  if (primary == nullptr || !IsPrimary(*primary) || replication.dataset != Dataset::kWhole) return;
-  if (!replication.primary.empty() && replication.primary != primary->id) return;  // the shell has not followed yet
-  if (copy.OnProgress({.link_up = replication.primary_link_up,
-                       .last_io_ms = replication.primary_last_io_ms,
-                       .resumed = replication.resumed,
-                       .offset = replication.offset,
-                       .data_offset = replication.data_offset}))
-    WantSave();
+Decisions OwnCopy::OnReplicationStatus() {
+  const ReplicationStatus& replication = view_.replication;
+  const NodeView* followed = primary();
+  if (followed == nullptr || !IsPrimary(*followed) || replication.dataset != Dataset::kWhole) return {};
+  if (!replication.primary.empty() && replication.primary != followed->id) return {};  // the shell has not followed yet
+  if (!tracker_.OnProgress({.link_up = replication.primary_link_up,
+                            .last_io_ms = replication.primary_last_io_ms,
+                            .resumed = replication.resumed,
+                            .offset = replication.offset,
+                            .data_offset = replication.data_offset}))
+    return {};
+  return {decide::Save::kSoon};
 }
 
-void Core::Impl::RequestPrimaryOffset() {
-  const NodeView* primary = IsReplica(*me) ? PrimaryOf(*me) : nullptr;
-  if (primary != nullptr && copy.NeedsPrimaryOffset() && primary->outbound_connected && primary->ping_sent_ms == 0)
-    SendPing(primary->outbound, MessageType::kPing);
+Decisions OwnCopy::RequestPrimaryOffset() const {
+  if (!tracker_.NeedsPrimaryOffset() || primary() == nullptr) return {};
+  return {decide::Ping{primary()}};
 }
 
 // In a large cluster, pings between two particular nodes are too rare for this.
-void Core::Impl::ReportCopyIfChanged() {
-  const Copy own = OwnCopy();
-  const Copy before = std::exchange(me->copy, own);
-  if (!IsReplica(*me) || (own.state == before.state && own.disk_fails == before.disk_fails)) return;
-  for (const NodeView* node : AllNodes())
-    if (node != me && node->copy.state != CopyState::kUnknown && node->outbound_connected &&
-        (node->id == me->primary || node->primary == me->primary))
-      SendPing(node->outbound, MessageType::kPong);
+Decisions OwnCopy::ReportChange(const Copy& before) const {
+  const NodeView& me = view_.me();
+  if (!IsReplica(me) || (me.copy.state == before.state && me.copy.disk_fails == before.disk_fails)) return {};
+  Decisions out;
+  for (const NodeView* node : view_.nodes.all())
+    if (node != &me && node->copy.state != CopyState::kUnknown && (node->id == me.primary || node->primary == me.primary))
+      out.Add(decide::Pong{node});
+  return out;
+}
+
+void OwnCopy::AppendVariables(std::string& text) const {
+  if (!IsReplica(view_.me())) return;
+  if (const std::string saved = tracker_.SavedText(); !saved.empty()) text += " copy " + saved;
+  if (state() == CopyState::kForeign && joined_clean_) text += " joinedClean 1";
+}
+
+bool OwnCopy::ParseVariable(std::string_view name, std::string_view value) {
+  if (name == "joinedClean") joined_clean_ = value == "1";
+  return name != "copy" || tracker_.Parse(value);
 }
 
 }  // namespace tessera::cluster

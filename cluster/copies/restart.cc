@@ -1,14 +1,7 @@
 #include "cluster/copies/restart.h"
 
-#include <algorithm>
-
-#include "cluster/core/core_impl.h"
-
 namespace tessera::cluster {
 namespace {
-
-constexpr Millis kRetryMsMin = 1000, kRetryMsMax = 5000;
-constexpr ReplicationOffset kOffsetsSkipped = ReplicationOffset{1} << 40;  // more than any restart loses
 
 bool HasMore(const Copy& copy, const LoadedFiles& files) {
   const bool of_this_shard = copy.state == CopyState::kRestored || copy.state == CopyState::kBehind;
@@ -47,38 +40,5 @@ CopyComparison CompareWithReplicas(const NodeView& primary, const LoadedFiles& f
   }
   return result;
 }
-
-bool Core::Impl::CheckRestart(bool about_to_serve) {
-  if (loading && replication.dataset == Dataset::kLoading) return false;  // nothing to compare yet
-  if (!restart) return true;
-  if (!ServesSlots(*me) && (!IsPrimary(*me) || !in_sync.ShardImports())) {
-    restart.reset();
-    return true;
-  }
-  CopyComparison comparison = CompareWithReplicas(*me, restart->files, nodes);
-  in_sync.CompareWithMembers(restart->files, comparison);
-  if (comparison.answer_expected || late_slots.AwaitsSuccessor()) return false;
-  if (comparison.will_follow && now - restart->loaded_ms <= options.node_timeout_ms) return false;
-  if (comparison.longer == nullptr) {
-    if (options.in_group() && (restart->files.blank() || replication.leftover) && group.AwaitsCopy()) return false;
-    // The answers of replicas that cannot take over still decide whether the histories part.
-    if (!about_to_serve && (!comparison.all_answered || comparison.histories_part)) return false;
-    if (comparison.histories_part) Emit(SkipOffsets{kOffsetsSkipped});
-    restart.reset();
-    return true;
-  }
-  const NodeView& replica = *comparison.longer;
-  if (now < restart->next_request_ms || now > Lease() || !replica.outbound_connected) return false;
-  restart->next_request_ms = now + std::clamp(options.node_timeout_ms, kRetryMsMin, kRetryMsMax);
-  Say(Severity::kWarning,
-      "This node restarted with less data than its replica {} has (offset {} against {}): asking the replica to take "
-      "over",
-      NodeName(replica), restart->files.offset.value_or(0), replica.copy.offset);
-  in_sync.BeforeAskingToTakeOver(replica);
-  SendMessage(replica.outbound, MakeMessage(MessageType::kMfStart));
-  return false;
-}
-
-bool Core::ComparesWithReplicas() const { return impl_->restart.has_value(); }
 
 }  // namespace tessera::cluster

@@ -15,18 +15,10 @@
 #pragma once
 
 #include <map>
-#include <optional>
 
-#include "cluster/core.h"
+#include "cluster/membership/view.h"
 
 namespace tessera::cluster {
-
-struct LoadedFiles {
-  std::optional<ReplicationOffset> offset;  // none if the files do not say: then no replica takes over
-  bool has_keys = false;
-
-  bool blank() const { return !has_keys && offset == 0; }
-};
 
 struct CopyComparison {
   const NodeView* longer = nullptr;  // the replica that should take over

@@ -43,9 +43,7 @@ constexpr Millis kAskAgainMs = 100;
 constexpr Millis kAskAgainMaxMs = 5000;
 constexpr int kFailedProofsMax = 7;
 constexpr size_t kProbesMax = 64;
-constexpr size_t kFormerMax = 8;
 constexpr Millis kRenoteMs = 10000;
-constexpr std::string_view kFileMark = "tessera-cluster-secret 1";
 
 // Who proves it to whom, the two ends of the connection between them, and the address the prover announces, if any.
 struct Statement {
@@ -59,95 +57,19 @@ struct Statement {
   }
 };
 
-// Of the other lines of the secret's file, at the end of its first.
-std::string ChecksumOf(const Secret& secret, std::string_view lines) {
-  std::string text = " checksum ";
-  for (const char byte : AuthenticationCode(secret, lines)) text += fmt::format("{:02x}", static_cast<uint8_t>(byte));
-  return text;
-}
-
 bool SamePlace(const Endpoint& a, const Endpoint& b) { return a.ip == b.ip && a.bus_port == b.bus_port; }
 
 }  // namespace
 
 // ---- the secret ----
 
-void Core::Impl::DrawSecret() {
-  secret.created_ms = UnixTime(now);
-  for (uint8_t& byte : secret.key) byte = static_cast<uint8_t>(rng());
-  former.clear();
-  holders.clear();
-  up_to_date.clear();
-  offered.clear();
-}
+std::string Core::SecretText() const { return impl_->keyring.Text(); }
 
-void Core::Impl::LeaveSecret(ResetMode mode) {
-  const std::optional<Secret> kept = holders.empty() ? SecretBeforeReset() : secret;
-  DrawSecret();
-  if (mode == ResetMode::kHard || !kept) return;
-  secret.created_ms = std::max(secret.created_ms, kept->created_ms + 1);
-  former.push_back(*kept);
-}
-
-// Every other former secret gave way to an older one.
-std::optional<Secret> Core::Impl::SecretBeforeReset() const {
-  if (former.empty() || !(former.back() < secret)) return std::nullopt;
-  return former.back();
-}
-
-std::string Core::SecretText() const {
-  const Impl& d = *impl_;
-  std::string text = fmt::format("secret {}\n", d.secret.Text());
-  for (const Secret& secret : d.former) text += fmt::format("former {}\n", secret.Text());
-  for (const NodeId& id : d.holders) text += fmt::format("holder {}\n", id.view());
-  return fmt::format("{}{}\n{}", kFileMark, ChecksumOf(d.secret, text), text);
-}
-
-bool Core::LoadSecret(std::string_view text) {
-  std::optional<Secret> secret;
-  std::vector<Secret> former;
-  std::set<NodeId> holders;
-  // Files of older versions have no checksum.
-  if (!text.starts_with(kFileMark)) return false;
-  text.remove_prefix(kFileMark.size());
-  const std::string_view checksum = text.substr(0, text.find('\n'));
-  if (checksum.size() == text.size()) return false;
-  text.remove_prefix(checksum.size() + 1);
-  const std::string_view covered = text;
-  while (!text.empty()) {
-    const size_t end = text.find('\n');
-    if (end == text.npos) return false;  // cut short
-    const std::string_view line = text.substr(0, end);
-    text.remove_prefix(end + 1);
-    const std::string_view value = line.size() > 7 ? line.substr(7) : std::string_view();
-    if (line.starts_with("holder ")) {
-      if (!NodeId::IsValid(value)) return false;
-      holders.insert(NodeId(value));
-    } else if (line.starts_with("secret ") || line.starts_with("former ")) {
-      const auto parsed = Secret::Parse(value);
-      if (!parsed) return false;
-      if (line.starts_with("secret "))
-        secret = parsed;
-      else
-        former.push_back(*parsed);
-    } else {
-      return false;
-    }
-  }
-  if (!secret || (!checksum.empty() && checksum != ChecksumOf(*secret, covered))) return false;
-  impl_->secret = *secret;
-  impl_->former = std::move(former);
-  impl_->holders = std::move(holders);
-  return true;
-}
+bool Core::LoadSecret(std::string_view text) { return impl_->keyring.Parse(text); }
 
 void Core::Impl::AdoptSecret(const Secret& other, const NodeView& from) {
   Say(Severity::kVerbose, "Node {} has an older cluster secret: adopting it", NodeName(from));
-  if (SecretBeforeReset()) former.pop_back();
-  former.insert(former.begin(), secret);
-  if (former.size() > kFormerMax) former.resize(kFormerMax);
-  secret = other;
-  up_to_date.clear();
+  keyring.Adopt(other);
   for (auto& [id, link] : links) link.extra_pings = 0;  // what did not fit may now
   unproven_links = true;
   AskForProofs();
@@ -159,20 +81,20 @@ void Core::Impl::AdoptSecret(const Secret& other, const NodeView& from) {
 void Core::Impl::AddProof(Link& link, const NodeView* peer, Extensions& x) {
   if (!(link.abilities & kProvesItself)) return;
   const bool established = !link.inbound && !link.probe && peer && !InHandshake(*peer);
-  if (!link.proven || (established && !up_to_date.contains(peer->id))) {
+  if (!link.proven || (established && !keyring.IsUpToDate(peer->id))) {
     if (link.nonce.empty())
       for (size_t i = 0; i < kNonceBytes; ++i) link.nonce.push_back(static_cast<char>(rng()));
     x.challenge = link.nonce;
   }
   if (!link.owed.empty()) {
     const std::string& ip = options.announced.ip;
-    const uint16_t bus_port = me->endpoint.bus_port;
-    const Statement statement{me->id, link.owed_to, link.local_ip, link.peer_ip, ip, bus_port};
-    const Secret key = link.proofs_sent++ % 2 == 0 ? SecretBeforeReset().value_or(secret) : secret;
+    const uint16_t bus_port = me().endpoint.bus_port;
+    const Statement statement{me().id, link.owed_to, link.local_ip, link.peer_ip, ip, bus_port};
+    const Secret key = link.proofs_sent++ % 2 == 0 ? keyring.SecretBeforeReset().value_or(keyring.secret()) : keyring.secret();
     x.proof = Extensions::Proof{AuthenticationCode(key, statement.Text(link.owed)), ip, bus_port};
     link.owed.clear();
   }
-  if (established && !up_to_date.contains(peer->id) && (link.proven || !SharesSecret(*peer))) x.secret = secret;
+  if (established && !keyring.IsUpToDate(peer->id) && (link.proven || !SharesSecret(*peer))) x.secret = keyring.secret();
 }
 
 void Core::Impl::LearnProof(Received& r, const Extensions& x) {
@@ -186,29 +108,29 @@ void Core::Impl::LearnProof(Received& r, const Extensions& x) {
     link.owed_to = h.sender;
   }
   NodeView* node = r.known;
-  if (!node || node == me) return;
+  if (!node || node == &me()) return;
   const bool at_home = !link.inbound && !link.probe && link.node == node;
   if (at_home && !(h.abilities & kProvesItself)) node->proven = false;  // a Redis has taken over its place
-  if (x.secret && *x.secret != secret) offered[node->id] = *x.secret;
+  if (x.secret) keyring.OnOffer(node->id, *x.secret);
   if (!x.proof || link.nonce.empty()) return;
 
-  const Statement statement{node->id, me->id, link.peer_ip, link.local_ip, x.proof->ip, x.proof->bus_port};
+  const Statement statement{node->id, me().id, link.peer_ip, link.local_ip, x.proof->ip, x.proof->bus_port};
   const std::string text = statement.Text(link.nonce);
   auto fits = [&](const Secret& s) { return AuthenticationCode(s, text) == x.proof->code; };
-  bool current = fits(secret);
-  bool known = current || std::any_of(former.begin(), former.end(), fits);
-  if (const std::optional<Secret> old = SecretBeforeReset(); old && known && at_home) {
+  bool current = fits(keyring.secret());
+  bool known = current || std::ranges::any_of(keyring.former(), fits);
+  if (const std::optional<Secret> old = keyring.SecretBeforeReset(); old && known && at_home) {
     if (fits(*old)) {
       AdoptSecret(*old, *node);
     } else {
-      former.pop_back();
+      keyring.DropSecretBeforeReset();
       Emit(SaveSecret{});
     }
     current = true;
   }
   if (!known && at_home) {
-    if (auto it = offered.find(node->id); it != offered.end() && it->second < secret && fits(it->second)) {
-      AdoptSecret(it->second, *node);
+    if (const std::optional<Secret> offer = keyring.OlderOfferOf(node->id); offer && fits(*offer)) {
+      AdoptSecret(*offer, *node);
       known = current = true;
     }
   }
@@ -216,23 +138,23 @@ void Core::Impl::LearnProof(Received& r, const Extensions& x) {
     ++link.failed_proofs;
     if (at_home && link.failed_proofs > kFailedProofsMax) {  // its secret is lost: to be told anew
       node->proven = false;
-      up_to_date.erase(node->id);
-      if (holders.erase(node->id)) Emit(SaveSecret{});
+      keyring.SetUpToDate(node->id, false);
+      if (keyring.RemoveHolder(node->id)) Emit(SaveSecret{});
     }
     return;
   }
   link.nonce.clear();  // not before: with another for each ping, the answers to two under way would never fit
   link.proven = true;
   link.proven_at = Endpoint{.ip = x.proof->ip.empty() ? link.peer_ip : x.proof->ip, .bus_port = x.proof->bus_port};
-  if (current) up_to_date.insert(node->id);
+  if (current) keyring.SetUpToDate(node->id, true);
   // Its own calls may come from anywhere, and then prove nothing.
   if (!x.proof->ip.empty() && x.proof->ip != link.peer_ip) return;
   node->proven = true;
-  if (holders.insert(node->id).second) Emit(SaveSecret{.soon = false});
+  if (keyring.AddHolder(node->id)) Emit(SaveSecret{.soon = false});
 }
 
 bool Core::Impl::ProofsExchanged(const Link& link) const {
-  return link.owed.empty() && link.proven && up_to_date.contains(link.node->id);
+  return link.owed.empty() && link.proven && keyring.IsUpToDate(link.node->id);
 }
 
 // A link we dialled, on which something is to be proven by either side.
@@ -320,7 +242,7 @@ void Core::Impl::Claim(NodeView* node, const Endpoint& place) {
 }
 
 void Core::Impl::SettleClaims() {
-  for (NodeView* each : AllNodes()) {
+  for (NodeView* each : nodes.all()) {
     NodeView& node = *each;
     if (node.claim_ms == 0 || !node.claim) continue;
     const Endpoint place = *node.claim;
@@ -362,7 +284,7 @@ void Core::Impl::NoticeNewcomerInPlaceOf(NodeView* node, const Received& r) {
 
 // False = no need: one is under way, or nobody could be there.
 bool Core::Impl::Probe(NodeView* node, const Endpoint& target, bool by_name) {
-  if (!by_name && (target.ip.empty() || target.bus_port == 0 || SamePlace(target, me->endpoint))) return false;
+  if (!by_name && (target.ip.empty() || target.bus_port == 0 || SamePlace(target, me().endpoint))) return false;
   size_t probes = 0;
   for (const auto& [id, link] : links) {
     if (!link.probe || now - link.created_ms > kProbeTimeoutMs) continue;
@@ -391,10 +313,10 @@ void Core::Impl::ReceiveOnProbe(Received& r) {
     dialled.ip = link.target.ip;
     dialled.bus_port = link.target.bus_port;
     CloseLinkById(r.link_id);
-    return group.OnProbeAnswered(name, r.header, dialled);
+    return Apply(group.OnProbeAnswered(name, r.header.sender, dialled));
   }
   if (link.by_name && link.node != nullptr) NoticeNewcomerInPlaceOf(link.node, r);
-  if (!node || node == me) return CloseLinkById(r.link_id);
+  if (!node || node == &me()) return CloseLinkById(r.link_id);
   Endpoint place = EndpointFrom(r);
   place.ip = r.event.peer_ip;
   place.bus_port = link.target.bus_port;
@@ -424,7 +346,7 @@ void Core::Impl::ReceiveOnProbe(Received& r) {
     return;
   }
   // A replica tells its primary's epoch.
-  const NodeView* speaks_for = r.header.primary.empty() ? node : Lookup(r.header.primary);
+  const NodeView* speaks_for = r.header.primary.empty() ? node : nodes.Find(r.header.primary);
   if (!link.proven && speaks_for && r.header.config_epoch < speaks_for->config_epoch)
     return refuse("its config epoch is outdated");
   if (node->outbound_connected) {
@@ -468,9 +390,9 @@ void Core::Impl::TickAddresses() {
   AskForProofs();
 
   bool missing = false, lately = false;
-  for (NodeView* each : AllNodes()) {
+  for (NodeView* each : nodes.all()) {
     NodeView& node = *each;
-    if (&node == me || InHandshake(node)) continue;
+    if (&node == &me() || InHandshake(node)) continue;
     if (node.outbound_connected) {
       node.lost_since_ms = 0;
       continue;
@@ -483,7 +405,7 @@ void Core::Impl::TickAddresses() {
     if (node.endpoint.hostname.empty() || now < node.next_probe_ms) continue;
     node.next_probe_ms = now + (lost_ms < kLongMissingMs ? kSearchPeriodMs : kSlowSearchPeriodMs);
     Endpoint target = node.endpoint;
-    if (target.bus_port == 0) target.bus_port = me->endpoint.bus_port;
+    if (target.bus_port == 0) target.bus_port = me().endpoint.bus_port;
     Probe(&node, target, true);
   }
   if (!missing || !options.has_seeds || now < next_seeds_ms) return;
@@ -493,7 +415,7 @@ void Core::Impl::TickAddresses() {
 
 void Core::Impl::OnSeeds(const SeedsResolved& seeds) {
   for (const Endpoint& address : seeds.addresses) {
-    const bool linked = std::any_of(nodes.begin(), nodes.end(), [&](const auto& entry) {
+    const bool linked = std::ranges::any_of(nodes.by_id(), [&](const auto& entry) {
       const NodeView& node = entry.second;
       return node.outbound_connected && address.bus_port == node.endpoint.bus_port &&
              (address.ip == node.endpoint.ip || address.ip == node.other_ip);
@@ -505,8 +427,8 @@ void Core::Impl::OnSeeds(const SeedsResolved& seeds) {
 void Core::Impl::OnOwnAddress(const OwnAddress& event) {
   if (!options.announced.ip.empty() || event.ip.empty()) return;
   own_address_guessed = event.guessed;
-  if (event.ip == me->endpoint.ip) return;
-  me->endpoint.ip = event.ip;
+  if (event.ip == me().endpoint.ip) return;
+  me().endpoint.ip = event.ip;
   map_changed = true;
   WantSave();
   Say(Severity::kNotice, "This node's address is now {}", event.ip);

@@ -4,16 +4,15 @@
 #include "cluster/core/core_impl.h"
 
 namespace tessera::cluster {
-namespace {
-
-constexpr int kInsistTimeouts = 2;
-
-}  // namespace
 
 void Core::Impl::LearnClaims(NodeView* claimant, Epoch epoch, const SlotSet& claimed) {
-  if (claimant == me) return;
-  NodeView* ours = IsPrimary(*me) ? me : PrimaryOf(*me);  // whose slots this node holds the data of
-  if (ours != nullptr && ours != claimant && (claimed & ours->slots).any() && !in_sync.LearnShardOf(*claimant)) return;
+  if (claimant == &me()) return;
+  NodeView* ours = IsPrimary(me()) ? &me() : nodes.PrimaryOf(me());  // whose slots this node holds the data of
+  if (ours != nullptr && ours != claimant && (claimed & ours->slots).any()) {
+    const std::optional<NodeId> shard = in_sync.ShardOf(*claimant);
+    if (!shard) return;
+    if (*shard != claimant->shard_id) SetShard(claimant, *shard);
+  }
   size_t taken_from_ours = 0;
   SlotSet lost, insisted_on;
   const NodeView* replaced = nullptr;  // by the claimant, in a failover
@@ -23,11 +22,11 @@ void Core::Impl::LearnClaims(NodeView* claimant, Epoch epoch, const SlotSet& cla
   const SlotSet news = claimed & ~claimant->slots;
   for (size_t s = FirstSlot(news); s < kSlotCount; s = NextSlot(news, s)) {
     const Slot slot = static_cast<Slot>(s);
-    NodeView* current = owner[slot];
+    const NodeView* current = owner[slot];
     // Being moved here by an operator: only SETSLOT says whose it is in the end. If the source fails over, the
     // import continues from its successor. Otherwise this node would see the slot on a failed node, and be down. If the
     // source has released the slot to a third node, the import continues from that one (see late_slots.h).
-    if (const NodeView* giver = importing_from[slot]; giver && ours == me) {
+    if (const NodeView* giver = importing_from[slot]; giver && ours == &me()) {
       const bool released = current == nullptr || unclaimed.test(slot);
       const bool succeeds = current != nullptr && claimant->shard_id == giver->shard_id &&
                             current->shard_id == giver->shard_id && epoch > current->config_epoch;
@@ -42,15 +41,15 @@ void Core::Impl::LearnClaims(NodeView* claimant, Epoch epoch, const SlotSet& cla
       if (current != compared) by_term = in_sync.CompareClaims(*claimant, *(compared = current));
       if (std::is_lt(by_term) || (std::is_eq(by_term) && current->config_epoch >= epoch)) continue;
     }
-    if (current == me && (MovedHereFrom(slot, *claimant) || in_sync.transfers().Defends(slot, *claimant))) {
+    if (current == &me() && (recent_imports.Defends(slot, *claimant) || in_sync.transfers().Defends(slot, *claimant))) {
       insisted_on.set(slot);
-      moved_here.erase(slot);
+      recent_imports.Remove(slot);
       continue;
     }
-    if (current == me) {
+    if (current == &me()) {
       lost.set(slot);
       migrating_to[slot] == claimant ? WantDurableSaveOfMovedSlot() : WantDurableSave();
-      if (!in_sync.state().on || claimant->shard_id != me->shard_id) migrating_to.Close(slot);  // see BecomeReplicaOf
+      if (!in_sync.state().on || claimant->shard_id != me().shard_id) migrating_to.Close(slot);  // see BecomeReplicaOf
     }
     if (current && current == ours) ++taken_from_ours;
     if (current && current->shard_id == claimant->shard_id) {
@@ -66,7 +65,7 @@ void Core::Impl::LearnClaims(NodeView* claimant, Epoch epoch, const SlotSet& cla
   }
   if (replaced) PassMarksOn(replaced, claimant);
   // With synchronous replication, this node first has to learn from the voters whether it was replaced.
-  const auto may_insist = [this] { return !in_sync.state().on || (in_sync.state().may_commit && !MayBeReplaced()); };
+  const auto may_insist = [this] { return !in_sync.state().on || (in_sync.state().may_commit && !lease.MayBeReplaced()); };
   if (insisted_on.any() && may_insist() && BumpConfigEpoch()) {
     Say(Severity::kNotice, "{} claims {} slots that were moved here; raising the config epoch to keep them",
         NodeName(*claimant), insisted_on.count());
@@ -81,21 +80,21 @@ void Core::Impl::LearnClaims(NodeView* claimant, Epoch epoch, const SlotSet& cla
   if (follows_claimant) emptied |= ours->slots;
   if (follows_claimant || (taken_from_ours && ours->slot_count == 0)) {
     // After a failover the last slot may be one that had gone to another shard before. This node stays in its own.
-    NodeView* heir = follows_claimant ? claimant : SuccessorOf(*ours);
+    NodeView* heir = follows_claimant ? claimant : nodes.Edit(nodes.SuccessorOf(*ours));
     if (!heir && (options.allow_replica_migration || claimed.count() == taken_from_ours)) heir = claimant;
     if (heir) {
       Say(Severity::kNotice, "Configuration change detected: {} took the last slot of {}. Becoming {}",
-          NodeName(*claimant), ours == me ? "this node" : "our primary",
+          NodeName(*claimant), ours == &me() ? "this node" : "our primary",
           heir == claimant ? "its replica" : "a replica of its successor " + NodeName(*heir));
       BecomeReplicaOf(heir);
-      if (ours == me) BroadcastPong(PongTo::kEverybody);  // the successor waits for it before it votes
-      if (ours == me) TellSuccessor(*heir);
+      if (ours == &me()) BroadcastPong(PongTo::kEverybody);  // the successor waits for it before it votes
+      if (ours == &me()) TellSuccessor(*heir);
       return;
     }
   }
   LeaveSubReplication();
   emptied |= lost;
-  if (lost.any() && IsPrimary(*me)) {
+  if (lost.any() && IsPrimary(me())) {
     Say(Severity::kWarning, "Lost {} slots to {}; dropping their keys{}", lost.count(), NodeName(*claimant),
         loading ? " once all are loaded" : "");
     if (loading)
@@ -105,47 +104,14 @@ void Core::Impl::LearnClaims(NodeView* claimant, Epoch epoch, const SlotSet& cla
   }
 }
 
-// The node of the same shard that has replaced `primary`, or null.
-NodeView* Core::Impl::SuccessorOf(const NodeView& primary) {
-  NodeView* successor = nullptr;
-  for (NodeView* node : AllNodes())
-    if (node != me && ServesSlots(*node) && node->shard_id == primary.shard_id &&
-        node->config_epoch > (successor ? *successor : primary).config_epoch)
-      successor = node;
-  return successor;
-}
-
-// Between the SETSLOT NODE of an operator here and the one at the giver, the giver (or a replica of it, elected
-// meanwhile) may come by a greater config epoch. Its claim would win, with none of the keys. Once for each move, and
-// never against this node's own shard, which a giver without slots joins: who claims from there has been made its
-// successor.
-bool Core::Impl::MovedHereFrom(Slot slot, const NodeView& claimant) {
-  auto found = moved_here.find(slot);
-  if (found == moved_here.end() || MayBeReplaced() || claimant.shard_id == me->shard_id) return false;
-  const Moved& moved = found->second;
-  if (now - moved.at_ms > options.node_timeout_ms * kInsistTimeouts) return false;
-  const NodeView* giver = Lookup(moved.giver);
-  return claimant.id == moved.giver || (giver != nullptr && giver->shard_id == claimant.shard_id);
-}
-
-void Core::Impl::ForgetMovesKnownTo(const NodeView& node, const SlotSet& claimed) {
-  std::erase_if(moved_here, [&](const auto& entry) {
-    const auto& [slot, moved] = entry;
-    if (owner[slot] != me || now - moved.at_ms > options.node_timeout_ms * kInsistTimeouts) return true;
-    if (IsReplica(node)) return node.id == moved.giver;
-    const NodeView* giver = Lookup(moved.giver);
-    return !claimed.test(slot) && (node.id == moved.giver || (giver != nullptr && giver->shard_id == node.shard_id));
-  });
-}
-
 // The primary of this replica became a replica itself and nothing else says whom to follow.
 void Core::Impl::LeaveSubReplication() {
-  if (!IsReplica(*me)) return;
-  NodeView* primary = PrimaryOf(*me);
+  if (!IsReplica(me())) return;
+  NodeView* primary = nodes.PrimaryOf(me());
   if (!primary || !IsReplica(*primary)) return;
-  NodeView* above = PrimaryOf(*primary);
+  NodeView* above = nodes.PrimaryOf(*primary);
   // Replicas of each other, after a careless TAKEOVER: an operator has to say who is right.
-  if (!above || above == me || above == primary) return;
+  if (!above || above == &me() || above == primary) return;
   Say(Severity::kNotice, "Our primary {} is a replica now. Following its primary {}", NodeName(*primary),
       NodeName(*above));
   BecomeReplicaOf(above);
@@ -153,10 +119,10 @@ void Core::Impl::LeaveSubReplication() {
 
 // A replica speaks for its primary: it may have to hear of that too, or nobody will vote for it.
 void Core::Impl::CorrectStaleClaims(const Received& r) {
-  std::set<NodeView*> told;
+  std::set<const NodeView*> told;
   const SlotSet claimed = r.header.slots & ~r.sender->slots;
   for (size_t slot = FirstSlot(claimed); slot < kSlotCount; slot = NextSlot(claimed, slot)) {
-    NodeView* current = owner[slot];
+    const NodeView* current = owner[slot];
     if (!current || current->config_epoch <= r.header.config_epoch) continue;
     if (!told.insert(current).second) continue;
     Say(Severity::kVerbose, "Node {} claims slots with an old configuration; sending it an update about {}",
@@ -165,47 +131,23 @@ void Core::Impl::CorrectStaleClaims(const Received& r) {
   }
 }
 
-void Core::Impl::ResolveEpochCollision(NodeView* other) {
-  if (!IsPrimary(*me) || !IsPrimary(*other) || other->config_epoch != me->config_epoch) return;
-  if (options.in_group() && me->slot_count == 0) return;  // only the primary's epoch matters
-  // In a group, a claim with a greater epoch replaces this node, even if only a message's header has shown it so far.
-  const auto replaces = [this](const NodeView* node) {
-    return node->claims_slots && node->config_epoch > me->config_epoch;
-  };
-  if (options.in_group() && std::ranges::any_of(AllNodes(), replaces)) return;
-  if (other->id < me->id) return;  // the smaller id moves on
-  if (!gifts.empty()) return;      // it has promised to keep its epoch
-  if (manual.end_ms) return;       // a replica that may have won by now
-  // It has voted for a replica of its own, which may have won.
-  if (me->voted_at_ms != 0 && now - me->voted_at_ms <= options.node_timeout_ms * kInsistTimeouts) return;
-  // Its successor was forgotten here, by a user's order, and has the slots all the same.
-  if (superseded_ms != 0 && now - superseded_ms <= options.node_timeout_ms * kInsistTimeouts) return;
-  // With an epoch greater than its successor's it would take back what it lost: a majority has to answer what was asked
-  // after the collision was seen, and would tell of a successor then. (A successor by TAKEOVER heeds no lease.) Who
-  // joined a moment ago has none.
-  if (collision.with != other->id || collision.epoch != me->config_epoch)
-    collision = {other->id, me->config_epoch, now};
-  if (me->slot_count > 0 && !JoinedRecently() &&
-      (MayBeReplaced() || Lease() <= collision.seen_ms + options.node_timeout_ms))
-    return;
-  // A node that joins with slots may not have met their real owner yet, and would take them with the new epoch.
-  const auto not_met = [this](const NodeView* node) {
-    return node != me && node->data_received_ms == 0 && !node->is(kReplica | kPfail | kFail);
-  };
-  if (me->slot_count > 0 && std::ranges::any_of(AllNodes(), not_met)) return;
-  me->config_epoch = ++current_epoch;
+void Core::Impl::ResolveEpochCollision(const NodeView& other) {
+  // This node has promised to keep its epoch, or a replica may have replaced it by now.
+  if (migrations.has_released() || manual.under_way() || voter.MayHaveElectedOwnReplica()) return;
+  if (!collision.ShouldRaiseEpoch(other, joining.IsRecent())) return;
+  me().config_epoch = ++current_epoch;
   WantDurableSave();
-  Say(Severity::kNotice, "configEpoch collision with node {}; this node's is now {}", NodeName(*other),
-      me->config_epoch);
+  Say(Severity::kNotice, "configEpoch collision with node {}; this node's is now {}", NodeName(other),
+      me().config_epoch);
 }
 
 void Core::Impl::OnUpdate(const Received& r, const UpdateBody& body) {
-  NodeView* node = Lookup(body.node);
-  if (!node && body.config_epoch > me->config_epoch && (body.slots & me->slots).any()) superseded_ms = now;
-  if (node) late_slots.OnUpdate(*node, body);
-  if (!node || node == me || InHandshake(*node) || node->config_epoch >= body.config_epoch) return;
+  NodeView* node = nodes.Find(body.node);
+  if (!node && body.config_epoch > me().config_epoch && (body.slots & me().slots).any()) collision.OnUnknownSuccessor();
+  if (node) Apply(late_slots.OnUpdate(*node, body));
+  if (!node || node == &me() || InHandshake(*node) || node->config_epoch >= body.config_epoch) return;
   // Whoever took over from its primary did so with a greater epoch.
-  const NodeView* primary = IsReplica(*node) ? PrimaryOf(*node) : nullptr;
+  const NodeView* primary = IsReplica(*node) ? nodes.PrimaryOf(*node) : nullptr;
   if (primary && primary->config_epoch >= body.config_epoch) return;
   Say(Severity::kVerbose, "UPDATE from {} about {}: config epoch {}, {} slots", NodeName(*r.sender), NodeName(*node),
       body.config_epoch, body.slots.count());
@@ -219,16 +161,16 @@ void Core::Impl::OnSlotsWithKeys(const SlotsWithKeys& event) {
   const SlotSet& slots = event.slots;
   const SlotSet lost = std::exchange(lost_while_loading, {});
   loading = false;
-  if (IsReplica(*me)) return;  // replication decides what a replica holds
+  if (IsReplica(me())) return;  // replication decides what a replica holds
   if (options.in_group()) return;  // its keys have no slots
   if (event.promoted) CloseOutdatedMarks();
   SlotSet claimed, foreign, dropped;
   const SlotSet offered = in_sync.transfers().Offered();  // their source still has the keys
   for (size_t s = FirstSlot(slots); s < kSlotCount; s = NextSlot(slots, s)) {
     const Slot slot = static_cast<Slot>(s);
-    if (owner[slot] == me || importing_from[slot] || in_sync.state().arriving.test(slot)) continue;
+    if (owner[slot] == &me() || importing_from[slot] || in_sync.state().arriving.test(slot)) continue;
     if (!owner[slot] && !event.promoted) {
-      AssignSlot(slot, me);
+      AssignSlot(slot, &me());
       claimed.set(slot);
     } else if (lost.test(slot) || emptied.test(slot) || offered.test(slot)) {
       dropped.set(slot);

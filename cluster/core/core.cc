@@ -20,8 +20,8 @@ Overloaded(Ts...) -> Overloaded<Ts...>;  // Clang before 17 does not deduce this
 }  // namespace
 
 Core::Impl::Impl(Options new_options, uint64_t seed, Millis start)
-    : options(std::move(new_options)), rng(seed), lease(*this, seed), now(start) {
-  DrawSecret();
+    : ClusterView{.now = start, .options = std::move(new_options)}, rng(seed), lease(*this, grantor, seed) {
+  keyring.Draw(rng, UnixTime(now));
 }
 
 void Core::Impl::BeginTurn(Millis turn_now, Effects& effects) {
@@ -31,26 +31,41 @@ void Core::Impl::BeginTurn(Millis turn_now, Effects& effects) {
   turn_begin = effects.size();
 }
 
-void Core::Impl::EndTurn() {
+void Core::Impl::AdvanceParts() {
   // Each round may ask for another (a manual failover is scheduled, then requested); three are the longest chain.
   for (int round = 0; round < 3 && (manual_check_wanted || failover_check_wanted); ++round) {
     manual_check_wanted = failover_check_wanted = false;
-    CheckManualFailover();
-    HandleFailover();
+    Apply(manual.CheckOffset());
+    Apply(election.Advance());
   }
-  electorate.OnEndOfTurn();
-  if (options.in_group()) group.TakeRole();
-  late_slots.OnEndOfTurn();
-  lease.OnEndOfTurn();
-  if (leaving.state == HandOverState::kUnderWay) CheckHandOver();
+  Apply(electorate.AdvanceAgreement());
+  if (voters().next) Apply(electorate.EndChangeIfSettled(in_sync.IsRecorded()));
+  if (options.in_group()) {
+    me().member = group.OwnReport();
+    Apply(group.TakeRole());
+  }
+  Apply(late_slots.CheckSuccessor({.slots_changed = map_changed,
+                                   .synchronous = in_sync.state().on,
+                                   .successor_will_claim = in_sync.transfers().SuccessorWillClaim()}));
+  Apply(lease.TrackRole());
+  Apply(lease.EndTransitions());
+  Apply(grantor.AnswerRequests([this](const NodeView& node) { return electorate.ReportsTo(node); }));
+  Apply(hand_over.Advance());
   CheckRestart(/*about_to_serve=*/false);
   if (state_check_wanted) UpdateState();
-  if (doubt_check_wanted) CheckDoubt();
-  if (joining_since_ms) CheckJoining();
-  if (!gifts.empty() || claim.since_ms != 0) CheckSlotMigration();
+  if (doubt_check_wanted) Apply(lease.CheckDoubt());
+  if (joining.active() && (joining.IsOverdue() || KnownToAll())) {
+    joining.End();
+    BroadcastPong(PongTo::kEverybody);
+  }
+  if (migrations.has_released() || migrations.claiming()) Apply(migrations.Advance(in_sync.HasRival()));
   ReconcileReplication();
-  ReportCopyIfChanged();
-  in_sync.Update();
+  Apply(copy.ReportChange(std::exchange(me().copy, copy.Current())));
+  UpdateInSync();
+}
+
+void Core::Impl::EndTurn() {
+  AdvanceParts();
   // No message of this turn or a later one may tell an epoch that a crash could take back.
   if (std::exchange(saved_epoch, current_epoch) != current_epoch) WantSaveBeforeActing();
   const auto acts = [](const Effect& effect) { return !std::holds_alternative<Note>(effect); };
@@ -66,8 +81,8 @@ void Core::Impl::EndTurn() {
   if (std::exchange(left_primary, false)) before_all(EmptyDataset{});
   if (promoted) before_all(StopFollowing{});
   if (map_changed) Emit(SlotMapChanged{});
-  CLUSTER_INVARIANT(IsPrimary(*me) != IsReplica(*me));
-  CLUSTER_INVARIANT(!IsPrimary(*me) || !following);
+  CLUSTER_INVARIANT(IsPrimary(me()) != IsReplica(me()));
+  CLUSTER_INVARIANT(!IsPrimary(me()) || !following);
   // A vote must be on disk before the message that carries it leaves.
   CLUSTER_INVARIANT(!voted || (save_wanted && sync_wanted));
   save_wanted = sync_wanted = slot_sync_wanted = false;
@@ -77,7 +92,7 @@ void Core::Impl::EndTurn() {
 
 Core::Core(Options options, uint64_t seed, Millis now) : impl_(std::make_unique<Impl>(std::move(options), seed, now)) {
   Impl& d = *impl_;
-  d.me = d.AddNode(d.RandomId(), kMyself | kPrimary);
+  d.nodes.SetMe(*d.AddNode(RandomNodeId(d.rng), kMyself | kPrimary));
   d.ApplyOptions();
   d.save_wanted = d.state_check_wanted = d.map_changed = false;
 }
@@ -92,9 +107,9 @@ std::unique_ptr<Core> Core::Load(Options options, uint64_t seed, Millis now, std
     return nullptr;
   }
   impl->ApplyOptions();
-  impl->in_sync.OnLoaded();
+  impl->Apply(impl->in_sync.OnLoaded());
   impl->saved_epoch = impl->current_epoch;
-  impl->known_before = true;
+  impl->joining.set_known_before(true);
   impl->save_wanted = impl->state_check_wanted = impl->map_changed = false;
   core->impl_ = std::move(impl);
   return core;
@@ -111,7 +126,8 @@ Effects Core::Handle(Millis now, const Event& event) {
                  [&](const Tick& e) {
                    d.wall_ahead_ms = e.wall_ahead_ms;
                    d.OnTick();
-                   d.in_sync.OnTick();
+                   d.Apply(d.in_sync.CheckRecords());
+ d.Apply(d.in_sync.RequestReplies());
                    if (d.sync_owed) d.WantDurableSave();
                  },
                  [&](const LinkOpened& e) { d.OnLinkOpened(e.link); },
@@ -119,21 +135,26 @@ Effects Core::Handle(Millis now, const Event& event) {
                  [&](const LinkAccepted& e) { d.OnLinkAccepted(e.link); },
                  [&](const LinkOutdated& e) { d.RenewLink(e.link); },
                  [&](const MessageReceived& e) { d.Receive(e); },
-                 [&](const ReplicationStatus& e) { d.OnReplicationStatus(e); },
+                 [&](const ReplicationStatus& e) { d.replication = e;
+ d.me().offset = e.offset;
+ d.Apply(d.copy.OnReplicationStatus());
+ d.Apply(d.manual.OnReplicationStatus()); },
                  [&](const SlotsWithKeys& e) {
                    if (!e.promoted) d.OnFilesLoaded(e);
                    d.OnSlotsWithKeys(e);
                  },
-                 [&](const TakeOverRefused& e) { d.OnTakeOverRefused(e); },
+                 [&](const TakeOverRefused& e) { d.Apply(d.hand_over.OnRefused(e)); },
                  [&](const Confirmations& e) { d.in_sync.OnConfirmations(e); },
                  [&](const OwnAddress& e) { d.OnOwnAddress(e); },
-                 [&](const SeedsResolved& e) { d.options.in_group() ? d.group.OnResolved(e) : d.OnSeeds(e); },
+                 [&](const SeedsResolved& e) { d.options.in_group() ? d.Apply(d.group.OnResolved(e)) : d.OnSeeds(e); },
              },
              event);
   return effects;
 }
 
-Millis Core::lease_until_ms() const { return impl_->lease_until_ms; }
+Millis Core::lease_until_ms() const { return impl_->lease.until_ms(); }
+
+bool Core::in_doubt() const { return impl_->lease.InDoubt(); }
 
 void Core::CheckLease(Millis now, Effects& effects) {
   Impl::Turn turn(*impl_, now, effects);
@@ -143,10 +164,10 @@ void Core::CheckLease(Millis now, Effects& effects) {
 void Core::SetOptions(Millis now, Options options, Effects& effects) {
   Impl::Turn turn(*impl_, now, effects);
   const bool was_announced = !impl_->options.announced.ip.empty();
-  if (was_announced && options.announced.ip.empty()) impl_->me->endpoint.ip.clear();  // to be learned anew
+  if (was_announced && options.announced.ip.empty()) impl_->me().endpoint.ip.clear();  // to be learned anew
   impl_->options = std::move(options);
   impl_->ApplyOptions();
-  impl_->group.OnOptionsChanged();
+  impl_->Apply(impl_->group.OnOptionsChanged());
   impl_->state_check_wanted = true;
 }
 
@@ -160,10 +181,9 @@ bool Core::IsOfKnownNode(LinkId link) const {
 Millis Core::NextTick() const {
   const Impl& d = *impl_;
   Millis next = d.last_tick_ms + 100;
-  if (IsReplica(*d.me) && !d.election.requested && d.election.at_ms > d.last_tick_ms)
-    next = std::min(next, d.election.at_ms);
+  if (IsReplica(d.me()) && d.election.due_ms() > d.last_tick_ms) next = std::min(next, d.election.due_ms());
   // Who has been silent for too long is suspected at that very moment: for so long writes stand still already.
-  for (const NodeView* node : d.AllNodes()) {
+  for (const NodeView* node : d.nodes.all()) {
     if (node->ping_sent_ms == 0 || node->is(kMyself | kHandshake | kPfail | kFail)) continue;
     const Millis moment = std::max(node->ping_sent_ms, node->data_received_ms) + d.options.node_timeout_ms + 1;
     if (moment > d.last_tick_ms) next = std::min(next, moment);
@@ -178,18 +198,18 @@ void Core::BroadcastPublish(Millis now, bool sharded, std::string_view channel, 
   Message m = d.MakeMessage(sharded ? MessageType::kPublishShard : MessageType::kPublish);
   m.body = PublishBody{std::string(channel), std::string(message)};
   std::string bytes = Encode(m);
-  for (auto& [id, node] : d.nodes) {
+  for (const auto& [id, node] : d.nodes.by_id()) {
     if (node.is(kMyself | kHandshake) || !node.outbound_connected) continue;
-    if (sharded && node.shard_id != d.me->shard_id) continue;
+    if (sharded && node.shard_id != d.me().shard_id) continue;
     ++d.sent[static_cast<size_t>(m.header.type)];
     d.Emit(Send{node.outbound, bytes});
   }
 }
 
-const NodeId& Core::self() const { return impl_->me->id; }
-const NodeView& Core::me() const { return *impl_->me; }
-const NodeView* Core::Find(std::string_view id) const { return impl_->LookupText(id); }
-const std::map<NodeId, NodeView>& Core::nodes() const { return impl_->nodes; }
+const NodeId& Core::self() const { return impl_->me().id; }
+const NodeView& Core::me() const { return impl_->me(); }
+const NodeView* Core::Find(std::string_view id) const { return impl_->nodes.FindByText(id); }
+const std::map<NodeId, NodeView>& Core::nodes() const { return impl_->nodes.by_id(); }
 bool Core::ok() const { return impl_->state_ok; }
 const NodeView* Core::OwnerOf(Slot slot) const { return impl_->owner[slot]; }
 const NodeView* Core::MigratingTo(Slot slot) const { return impl_->migrating_to[slot]; }
@@ -199,19 +219,20 @@ SlotSet Core::Migrating() const {
   return slots;
 }
 const NodeView* Core::ImportingFrom(Slot slot) const { return impl_->importing_from[slot]; }
-HandOverState Core::hand_over() const { return impl_->leaving.state; }
-bool Core::ManualFailoverInProgress() const { return impl_->manual.end_ms != 0; }
+HandOverState Core::hand_over() const { return impl_->hand_over.state(); }
+bool Core::ManualFailoverInProgress() const { return impl_->manual.under_way(); }
+bool Core::ComparesWithReplicas() const { return impl_->restart.has_value(); }
 const InSyncState& Core::in_sync() const { return impl_->in_sync.state(); }
 const NodeView* Core::NodeWithoutInSync() const { return impl_->in_sync.UnableNode(); }
 Epoch Core::current_epoch() const { return impl_->current_epoch; }
-const Voters& Core::voters() const { return impl_->electorate.voters(); }
+const Voters& Core::voters() const { return impl_->voters(); }
 std::string_view Core::MemberName(const NodeId& id) const { return impl_->group.NameOf(id); }
 const std::string& Core::GroupWaitsFor() const { return impl_->group.waiting_for(); }
 Millis Core::UnixTime(Millis instant) const { return impl_->UnixTime(instant); }
 std::string Core::StateText() const { return impl_->StateText(); }
 
 int Core::FailureReports(Millis now, std::string_view id, Error* error) const {
-  NodeView* node = impl_->LookupText(id);
+  NodeView* node = impl_->nodes.FindByText(id);
   if (!node) {
     if (error) *error = fmt::format("ERR Unknown node {}", id);
     return 0;
@@ -222,17 +243,17 @@ int Core::FailureReports(Millis now, std::string_view id, Error* error) const {
 InfoFigures Core::Figures() const {
   const Impl& d = *impl_;
   InfoFigures figures;
-  for (const auto& [id, node] : d.nodes)
+  for (const auto& [id, node] : d.nodes.by_id())
     (Failed(node)      ? figures.slots_fail
      : Suspected(node) ? figures.slots_pfail
                        : figures.slots_ok) += static_cast<size_t>(node.slot_count);
-  const NodeView* primary = impl_->PrimaryOf(*d.me);
+  const NodeView* primary = impl_->nodes.PrimaryOf(d.me());
   figures.ok = d.state_ok;
   figures.slots_assigned = d.assigned.count();
   figures.known_nodes = d.nodes.size();
-  figures.size = static_cast<size_t>(d.size);
+  figures.size = static_cast<size_t>(d.cluster_state.size());
   figures.current_epoch = d.current_epoch;
-  figures.my_epoch = primary ? primary->config_epoch : d.me->config_epoch;
+  figures.my_epoch = primary ? primary->config_epoch : d.me().config_epoch;
   const Tally reachable = d.quorum().Count(IsReachable);
   figures.voters = reachable.voters;
   figures.reachable_voters = reachable.agreeing;

@@ -1,8 +1,11 @@
-// The inside of cluster::Core, private to cluster/*.cc. One state, split by subject over the files named below.
+// The inside of cluster::Core. Only the files of this folder include it.
 //
-// A call from outside is a Turn: it fixes `now`, collects effects, and at its end runs what the handlers asked for
-// later (elections, cluster state, saving). The SaveState of a turn stands before every other effect of that turn but
-// StopFollowing, so whatever a message relies on is durable before it leaves.
+// The core is the only writer of the ClusterView, and owns the links. It passes each event to the parts, which see the
+// view as const, and applies their decisions (apply.cc).
+//
+// Each call from outside is a Turn. A turn fixes `now`, collects effects, and at its end runs the checks that were
+// requested. Its SaveState precedes all its other effects except StopFollowing and EmptyDataset, so everything that a
+// message relies on is durable before the message is sent.
 #pragma once
 
 #include <array>
@@ -13,100 +16,63 @@
 #include <fmt/core.h>
 
 #include "cluster/base/invariant.h"
+#include "cluster/bus/keyring.h"
 #include "cluster/bus/message.h"
-#include "cluster/copies/restart.h"
+#include "cluster/copies/own_copy.h"
 #include "cluster/core.h"
 #include "cluster/failover/disk_failover.h"
+#include "cluster/failover/election.h"
+#include "cluster/failover/hand_over.h"
+#include "cluster/failover/manual_failover.h"
+#include "cluster/failover/replica_migration.h"
+#include "cluster/failover/voter.h"
 #include "cluster/group/group.h"
-#include "cluster/membership/quorum.h"
+#include "cluster/membership/decisions.h"
+#include "cluster/membership/joining.h"
+#include "cluster/membership/view.h"
+#include "cluster/slots/epoch_collision.h"
 #include "cluster/slots/late_slots.h"
+#include "cluster/slots/recent_imports.h"
+#include "cluster/slots/slot_migrations.h"
 #include "cluster/sync/in_sync.h"
+#include "cluster/voting/cluster_state.h"
 #include "cluster/voting/electorate.h"
-#include "cluster/voting/exclusive_lease.h"
+#include "cluster/voting/grantor.h"
+#include "cluster/voting/lease.h"
 
 namespace tessera::cluster {
 
-inline bool IsPrimary(const NodeView& n) { return n.is(kPrimary); }
-inline bool IsReplica(const NodeView& n) { return n.is(kReplica); }
-inline bool Failed(const NodeView& n) { return n.is(kFail); }
-inline bool Suspected(const NodeView& n) { return n.is(kPfail); }
-inline bool InHandshake(const NodeView& n) { return n.is(kHandshake); }
-
-// The role of `flags` as somebody else sent them: one at most.
+// The role in the flags that another node has sent: at most one.
 inline uint16_t RoleIn(uint16_t flags) { return flags & kReplica ? kReplica : flags & kPrimary; }
 
-inline size_t FirstSlot(const SlotSet& set) { return set._Find_first(); }
-inline size_t NextSlot(const SlotSet& set, size_t slot) { return set._Find_next(slot); }
+std::string FlagsText(uint16_t flags);  // "myself,master", as in CLUSTER NODES
 
-inline constexpr Millis kForgetMs = 60000;  // how long CLUSTER FORGET keeps a node out, here as in Redis
-
-std::string FlagsText(uint16_t flags);       // "myself,master", as in CLUSTER NODES (nodes_conf.cc)
-std::string NodeName(const NodeView& node);  // for notes: id, and the human name or address an operator knows
-
-// Slots on their way from or to this node, and the other node of each. Mostly there is none.
-class OpenSlots {
- public:
-  NodeView* operator[](size_t slot) const {  // null: not on its way
-    const auto found = others_.find(slot);
-    return found != others_.end() ? found->second : nullptr;
-  }
-  void Open(size_t slot, NodeView* other) { others_[slot] = other; }
-  void Close(size_t slot) { others_.erase(slot); }
-  void CloseThoseOf(const NodeView* node) {
-    std::erase_if(others_, [node](const auto& open) { return open.second == node; });
-  }
-  void CloseAll() { others_.clear(); }
-  const std::map<size_t, NodeView*>& all() const { return others_; }
-
- private:
-  std::map<size_t, NodeView*> others_;
-};
-
-struct Core::Impl {
+struct Core::Impl : ClusterView {
   Impl(Options options, uint64_t seed, Millis now);
 
-  // ---- state ----
-  Options options;
+  // ---- the parts
   std::mt19937_64 rng;
-  std::map<NodeId, NodeView> nodes;      // addresses of values are stable, also over a rename
-  mutable std::vector<NodeView*> index;  // see AllNodes; empty = rebuild
-  NodeView* me = nullptr;
-  Epoch current_epoch = 0;
-  Epoch last_vote_epoch = 0;
-  Epoch saved_epoch = 0;  // the current epoch as it was when a save was last asked for
+  Keyring keyring;
+  Joining joining{*this};
+  Grantor grantor{*this};
+  Lease lease;
+  ClusterState cluster_state{*this, lease};
+  Electorate electorate{*this, lease, grantor, rng};
+  OwnCopy copy{*this};
+  SlotMigrations migrations{*this, lease};
+  RecentImports recent_imports{*this, lease};
+  EpochCollision collision{*this, lease};
+  LateSlots late_slots{*this, lease, migrations};
+  InSync in_sync{*this, lease, migrations, rng};
+  ManualFailover manual{*this, in_sync};
+  Election election{*this, copy, in_sync, manual, rng};
+  Voter voter{*this, lease, copy, in_sync, election, rng};
+  cluster::HandOver hand_over{*this, in_sync, voter, manual};
+  DiskFailover disk_failover;
+  ReplicaMigration replica_migration{*this, in_sync};
+  Group group{*this, electorate, in_sync};
 
-  std::array<NodeView*, kSlotCount> owner{};
-  OpenSlots migrating_to, importing_from;
-  SlotSet assigned;
-  // Slots that went away from this node or its primary. Their keys are dropped at a start and at a promotion.
-  SlotSet emptied;
-  // Slots whose owner stopped claiming them while nobody else does: still routed to it, but anybody may claim them.
-  SlotSet unclaimed;
-
-  // What an operator moved here a moment ago, and from whom, until that one is heard to know it. Not saved.
-  struct Moved {
-    NodeId giver;
-    Millis at_ms;
-  };
-  std::map<Slot, Moved> moved_here;
-
-  // Slots given to another node that is to claim them. Not saved.
-  struct Gift {
-    NodeId taker;
-    SlotSet slots;
-    Millis given_ms;
-    Millis answered_ms = 0;  // a majority, after the taker's time was up
-  };
-  std::vector<Gift> gifts;
-  // Slots taken from their giver, until it and a majority have heard of it.
-  struct NewClaim {
-    NodeId giver;
-    SlotSet slots;
-    Millis since_ms = 0;  // 0: none
-  };
-  NewClaim claim;
-  LateSlots late_slots{*this};
-
+  // ---- links and messages
   struct Link {
     NodeView* node = nullptr;  // inbound: once the sender is known
     LinkId successor_of = 0;   // until it is open
@@ -132,141 +98,33 @@ struct Core::Impl {
   };
   std::map<LinkId, Link> links;
   LinkId next_link = 1;
-  std::map<NodeId, Millis> forgotten;  // CLUSTER FORGET: not to be learned from gossip until then
-  std::map<NodeId, Millis> met;        // when a handshake with it was completed, in this process
-
-  Secret secret;
-  std::vector<Secret> former;        // believed as well, never handed out
-  std::set<NodeId> holders;          // have proven it once: believed under a new address only with a proof
-  std::set<NodeId> up_to_date;       // proved with `secret` itself in this life
-  std::map<NodeId, Secret> offered;  // by nodes that have another one
-  Millis next_seeds_ms = 0;
-  // Whether `links` has to be looked through at all, which it is ten times a second.
+  // Whether `links` has to be searched at the next tick.
   bool unproven_links = true, probing = true;
-
-  Electorate electorate{*this};
-  ExclusiveLease lease;
-  Group group{*this};
-
-  bool state_ok = false;
-  int size = 1;  // primaries that serve slots as of the last UpdateState, for CLUSTER INFO
-  Millis first_state_check_ms = 0;
-  Millis minority_since_ms = 0;
-  struct Collision {
-    NodeId with;
-    Epoch epoch;
-    Millis seen_ms;
-  } collision{};             // the last one that was seen, and when at first
-  Millis superseded_ms = 0;  // when this node was last told of a newer owner of its slots whom it does not know
-  Millis lease_until_ms = 0;
-  Millis doubt_until_ms = 0;         // at least; 0 = none
-  Millis wall_ahead_ms = 0;          // see Tick
+  std::map<NodeId, Millis> met;      // when this process completed a handshake with the node
   bool own_address_guessed = false;  // see OwnAddress
-  Millis joining_since_ms = 0;       // 0 = it is not
-  Millis joined_ms = 0;              // when it began to join; 0 = it never did, or may have been replaced before
-  bool known_before = false;         // others may know it, with slots, and have replaced it since
-  Millis last_tick_ms = 0;
-  Millis next_random_ping_ms = 0;
-  std::array<uint64_t, kMessageTypeCount> sent{};
-  std::array<uint64_t, kMessageTypeCount> received{};
+  Millis wall_ahead_ms = 0;          // see Tick
+  Millis last_tick_ms = 0, next_random_ping_ms = 0, next_seeds_ms = 0;
+  std::array<uint64_t, kMessageTypeCount> sent{}, received{};
   uint64_t links_over_buffer_limit = 0;
 
-  // Until the data is loaded: slots that were lost meanwhile, whose keys may be loaded still.
-  bool loading = true;
-  SlotSet lost_while_loading;
-
-  ReplicationStatus replication;
-  // Whom the shell was last told to follow; none as primary.
-  std::optional<FollowPrimary> following;
-  CopyTracker copy;
-  // While the copy is foreign: this node brought no other shard's data, so any data in its files is this shard's.
-  bool joined_clean = false;
-  struct Restart {
-    LoadedFiles files;
-    Millis loaded_ms = 0;
-    Millis next_request_ms = 0;
-  };
-  std::optional<Restart> restart;  // see restart.h
-
-  InSync in_sync{*this};
-
-  struct Election {
-    Millis at_ms = 0;  // when the votes are (or were) asked for; 0 = never scheduled
-    Millis begun_ms = 0, asked_ms = 0;
-    bool prompt = false;  // no voter needs the long delay
-    bool requested = false;
-    int needed = 0;  // votes
-    int rank = 0;
-    Epoch epoch = 0;
-    std::set<NodeId> voters;
-    int collisions = 0;          // with rivals that are voters
-    Millis yields_until_ms = 0;  // to such rivals
-  };
-  Election election;
-  // The living primary that this one replaced, and until when that one may vote for their shard still.
-  NodeId predecessor;
-  Millis predecessor_votes_until_ms = 0;
-  bool predecessor_overruled = false;  // by a TAKEOVER that it has not acknowledged
-  enum class CannotFailOver {
-    kNone,
-    kLoading,
-    kDataLost,
-    kForeignData,
-    kDataAge,
-    kBehind,
-    kDiskFails,
-    kBetterCopy,
-    kNotInSync,
-    kWaitingDelay,
-    kExpired,
-    kWaitingVotes
-  };
-  CannotFailOver cannot_fail_over = CannotFailOver::kNone;
-  Millis cannot_fail_over_noted_ms = 0;
-
-  struct ManualFailover {
-    Millis end_ms = 0;  // 0 = none under way
-    // On the primary.
-    NodeView* replica = nullptr;
-    bool writes_paused = false;  // the shell confirmed: offsets announced from now on are final
-    // On the replica.
-    bool can_start = false;
-    std::optional<ReplicationOffset> primary_offset;
-    bool primary_restarted = false;  // it has asked for this failover, because it has less data (restart.h)
-  };
-  ManualFailover manual;
-
-  struct HandOver {
-    HandOverState state = HandOverState::kNone;
-    Millis begin_ms = 0, end_ms = 0;
-    std::vector<NodeId> untried;  // the best one last
-    NodeId asked;
-    Millis asked_ms = 0;
-    bool began = false;        // the one asked answered with its MFSTART
-    bool writes_held = false;  // a pause that outlives a replica's failed attempt
-    bool speaks = false;       // although it has handed over
-  };
-  HandOver leaving;
-  DiskFailover disk_failover;
+  // ---- what the shell has been told, or will be
+  // Slots that have left this node or its primary. Their keys are dropped at a start and at a promotion.
+  SlotSet emptied;
+  SlotSet lost_while_loading;              // their keys are dropped once all keys are loaded
+  std::optional<FollowPrimary> following;  // none on a primary
+  Epoch saved_epoch = 0;                   // the current epoch when a save was last requested
+  Millis restarted_ms = 0, next_restart_request_ms = 0;
 
   Millis UnixTime(Millis instant) const { return instant == 0 ? 0 : instant + wall_ahead_ms; }
 
-  // ---- the turn ----
-  Millis now = 0;
+  // ---- core.cc: the turn
   Effects* out = nullptr;
   size_t turn_begin = 0;
-  bool save_wanted = false;
-  bool sync_wanted = false;
-  bool slot_sync_wanted = false;
+  bool save_wanted = false, sync_wanted = false, slot_sync_wanted = false;
   bool sync_owed = false;  // outlasts the turn
-  bool state_check_wanted = false;
-  bool doubt_check_wanted = false;
-  bool failover_check_wanted = false;
-  bool manual_check_wanted = false;
-  bool map_changed = false;
-  bool promoted = false;
-  bool voted = false;
-  bool left_primary = false;
+  bool state_check_wanted = false, doubt_check_wanted = false;
+  bool failover_check_wanted = false, manual_check_wanted = false;
+  bool map_changed = false, promoted = false, voted = false, left_primary = false;
 
   class Turn {
    public:
@@ -278,37 +136,45 @@ struct Core::Impl {
     Impl& impl_;
   };
   void BeginTurn(Millis now, Effects& effects);
+  void AdvanceParts();
   void EndTurn();
   void WantSave() { save_wanted = true; }
   void WantDurableSave() { save_wanted = sync_wanted = true; }
   void WantDurableSaveOfMovedSlot() { save_wanted = slot_sync_wanted = true; }
-  // For news about others; the next tick saves it at the latest. Until this node acts again, losing it is the same as
-  // never having heard it. Those who only watch a reshard so need not write to their disks at each slot.
+  // For news about other nodes. Until this node acts again, losing them is the same as never having received them. A
+  // node that only watches a reshard therefore need not write to its disk for each slot.
   void WantSaveBeforeActing() { sync_owed = true; }
-  template <typename E>
-  void Emit(E effect) {
-    out->push_back(std::move(effect));
-  }
+  void Emit(Effect effect) { out->push_back(std::move(effect)); }
   template <typename... Args>
   void Say(Severity severity, fmt::format_string<Args...> format, Args&&... args) {
     Emit(Note{severity, fmt::format(format, std::forward<Args>(args)...)});
   }
 
-  // ---- node_table.cc: nodes, roles, slots, links ----
-  NodeId RandomId();
-  NodeView* Lookup(const NodeId& id);
-  NodeView* LookupText(std::string_view id);
-  NodeView* PrimaryOf(const NodeView& node) { return node.primary.empty() ? nullptr : Lookup(node.primary); }
-  // `nodes` in order. What runs ten times a second goes through this: it need not wait for one node's memory to find
-  // the next one. Not to be held while nodes come or go.
-  const std::vector<NodeView*>& AllNodes() const;
-  Quorum quorum() const { return Quorum(AllNodes(), electorate.voters()); }
+  // ---- apply.cc: the decisions of the parts, and the steps that involve several parts
+  struct Applier;
+  void Apply(const Decisions& decisions);
+  void AdoptVoters(const Voters& voters);
+  void UpdateState();
+  void UpdateInSync();
+  void CheckLease();
+
+  // ---- failover.cc: this node becomes a primary, or stops being one
+  Error StartManualFailover(FailoverMode mode, bool primary_restarted = false);
+  void OnManualFailoverRequest(const NodeView& sender, const Header& header);
+  Error StartGroupFailover(const NodeId& to);
+  void TakeOverPrimary();
+  void FoundGroup();
+  void TellSuccessor(const NodeView& successor);
+  void CheckDisk();
+  void OnFilesLoaded(const SlotsWithKeys& event);
+  bool CheckRestart(bool about_to_serve);  // false: this primary must not serve yet
+
+  // ---- nodes.cc: nodes, roles, slots, links
   NodeView* RandomNode();
   NodeView* AddNode(const NodeId& id, uint16_t flags);
   void RemoveNode(NodeView* node);
   void RenameNode(NodeView* node, const NodeId& id);
   void Forget(NodeView* node, Millis until);
-  bool IsForgotten(const NodeId& id);
   void SetPrimary(NodeView* node, NodeView* primary);  // only the pointer and what hangs on it
   void BecomeKnownPrimary(NodeView* node);             // another node, or this one
   void BecomeKnownReplica(NodeView* node, NodeView* primary);
@@ -318,7 +184,6 @@ struct Core::Impl {
   void AssignSlot(Slot slot, NodeView* node);
   void UnassignSlot(Slot slot);
   int UnassignSlotsOf(NodeView* node);
-  bool HasOpenSlots() const;  // migrating and importing marks
   void CloseOpenSlots();
   Epoch MaxEpoch() const;
   bool BumpConfigEpoch();  // without consensus; false = already the greatest
@@ -337,29 +202,24 @@ struct Core::Impl {
   void OnLinkClosed(const LinkClosed& event);
   void AttachInbound(LinkId id, Link& link, NodeView* node);
 
-  // ---- gossip.cc: what is sent, and what is learned of third nodes ----
-  uint16_t OwnAbilities() const;
+  // ---- gossip.cc: what is sent, and what is learned of third nodes
   Message MakeMessage(MessageType type);
   void SendMessage(LinkId link, const Message& message);
+  void SendEvenIfSilent(LinkId link, const Message& message);
   void Broadcast(const Message& message);
   // `about` are told of in any case, others by chance.
   void SendPing(LinkId link, MessageType type, const std::vector<const NodeView*>& about = {});
   enum class PongTo { kEverybody, kSiblings };
   void BroadcastPong(PongTo whom, const std::vector<const NodeView*>& about = {});
-  void SendUpdate(NodeView* to, NodeView* about);
+  void SendUpdate(const NodeView* to, const NodeView* about);
   void LearnGossip(const Header& header, const GossipBody& body, NodeView* sender);
   void LearnExtensions(const Extensions& extensions, NodeView* sender);
   void StartHandshake(std::string_view ip, uint16_t port, uint16_t bus_port);  // an operator's
   bool HandshakeInProgress(std::string_view ip, uint16_t port, uint16_t bus_port);
-
-  // ---- joining.cc ----
-  void StartJoining();  // if this node knows nobody
-  void CheckJoining();
+  void StartJoining();
   bool KnownToAll() const;
-  bool JoinedRecently() const;
-  std::vector<const NodeView*> Everybody() const;
 
-  // ---- receive.cc: one message ----
+  // ---- receive.cc: one message
   struct Received {
     LinkId link_id;
     Link* link;
@@ -378,15 +238,12 @@ struct Core::Impl {
   Endpoint EndpointFrom(const Received& r) const;
   void LearnRole(Received& r);
 
-  // ---- addresses.cc ----
-  void DrawSecret();
-  void LeaveSecret(ResetMode mode);
-  std::optional<Secret> SecretBeforeReset() const;
+  // ---- addresses.cc
   void AddProof(Link& link, const NodeView* peer, Extensions& x);
   void LearnProof(Received& r, const Extensions& x);
   void AdoptSecret(const Secret& other, const NodeView& from);
   bool Trusts(const Received& r) const;
-  bool SharesSecret(const NodeView& node) const { return holders.contains(node.id); }
+  bool SharesSecret(const NodeView& node) const { return keyring.IsHolder(node.id); }
   bool ProofsExchanged(const Link& link) const;
   bool HasToProve(const Link& link) const;
   bool TimeToAsk(const Link& link) const;
@@ -403,7 +260,7 @@ struct Core::Impl {
   void OnSeeds(const SeedsResolved& seeds);
   void OnOwnAddress(const OwnAddress& event);
 
-  // ---- failure_detector.cc ----
+  // ---- failure_detector.cc
   void OnTick();
   void TickLinks();
   void PingOldestOfFew();
@@ -418,98 +275,21 @@ struct Core::Impl {
   void DeclareFailed(const NodeView& node);
   void BecomeFailed(NodeView* node);
   void ClearFailureIfAllowed(NodeView* node);
-  Millis Lease() const;
-  bool MayBeReplaced() const;  // without its knowledge: no majority spoke to it, or not long enough
-  void KeepLease();
-  void CheckLease();
-  void CheckDoubt();
-  Millis RejoinDelay() const;
-  void UpdateState();
 
-  // ---- config_update.cc ----
-  void LearnClaims(NodeView* owner_claiming, Epoch epoch, const SlotSet& claimed);
-  bool MovedHereFrom(Slot slot, const NodeView& claimant);
-  void ForgetMovesKnownTo(const NodeView& node, const SlotSet& claimed);
+  // ---- config_update.cc
+  void LearnClaims(NodeView* claimant, Epoch epoch, const SlotSet& claimed);
   void LeaveSubReplication();
   void CorrectStaleClaims(const Received& r);
-  void ResolveEpochCollision(NodeView* other);
+  void ResolveEpochCollision(const NodeView& other);
   void OnUpdate(const Received& r, const UpdateBody& body);
-  NodeView* SuccessorOf(const NodeView& primary);
   void OnSlotsWithKeys(const SlotsWithKeys& event);
 
-  // ---- slot_marks.cc ----
+  // ---- slot_marks.cc
   void WantSaveOfMarks();
-  void PassMarksOn(const NodeView* replaced, NodeView* successor);
+  void PassMarksOn(const NodeView* replaced, const NodeView* successor);
   void CloseOutdatedMarks();
 
-  // ---- slot_migration.cc ----
-  Millis TakeWithinMs() const;
-  void ClaimAnew(Epoch step);
-  void PingVoters(Millis since_ms);
-  bool MajorityAnsweredSince(Millis instant) const;
-  bool SourceKnowsClaim();
-  void CheckClaim();
-  void CheckGifts();
-  void CheckSlotMigration();
-
-  // ---- election.cc ----
-  void HandleFailover();
-  CannotFailOver ReasonNotToStand(const NodeView& primary);
-  Millis ElectionTimeout() const;
-  bool ElectionIsOpen();  // the votes that were requested can still win
-  int RankAmongSiblings();
-  bool SiblingsHaveSpoken() const;
-  void NoticeRival(const Received& r);
-  Millis DataAge() const;
-  void NoteCannotFailOver(CannotFailOver reason);
-  void VoteIfAllowed(const Received& r);
-  bool PredecessorMayVote();
-  void CountVote(const Received& r);
-  void TakeOverPrimary();
-
-  // ---- own_copy.cc, restart.cc ----
-  Copy OwnCopy() const;
-  void OnNewShard();
-  void OnFilesLoaded(const SlotsWithKeys& event);
-  void TrackCopy();
-  void RequestPrimaryOffset();
-  void ReportCopyIfChanged();
-  // For a replica whose primary has restarted: it has not begun to synchronise again.
-  bool HasCopyFromBeforeRestart() const {
-    return !replication.primary_link_up && replication.dataset == Dataset::kWhole;
-  }
-  bool CheckRestart(bool about_to_serve);  // false: this primary must not serve yet
-
-  // ---- manual_failover.cc ----
-  Error StartManualFailover(FailoverMode mode);
-  void OnManualFailoverStart(const Received& r);
-  void OnReplicationStatus(const ReplicationStatus& status);
-  void LearnPausedOffset(const Received& r);
-  void CheckManualFailover();
-  bool MayReplaceByHand() const;
-  void CheckManualFailoverTimeout();
-  void ResetManualFailover();
-
-  // ---- hand_over.cc ----
-  Error StartHandOver(Millis limit_ms, std::vector<ReplicaProgress> online);
-  void AskNextToTakeOver();
-  void TellSuccessor(const NodeView& successor);
-  void CheckHandOver();
-  void CheckDisk();  // disk_failover.cc
-  // Its slots are with another and it is about to leave: from then on it says nothing. Listed voters
-  // need to hear that it has stepped down, or its lease would block the successor.
-  bool HandedOver() const {
-    if (electorate.voters().listed()) return false;
-    return leaving.state == HandOverState::kDone || (leaving.state == HandOverState::kUnderWay && IsReplica(*me));
-  }
-  void EndHandOver(HandOverState state);
-  void OnAskedToTakeOver(const Received& r);
-  void OnTakeOverRefused(const TakeOverRefused& event);
-
-  // ---- replica_migration.cc ----
-  void MigrateToOrphanIfBest();
-
-  // ---- admin.cc, slot_admin.cc ----
+  // ---- admin.cc, slot_admin.cc
   Error Replicate(std::string_view id, bool dataset_empty);
   void ReplicateNobody();
   void LeavePrimary();
@@ -517,7 +297,7 @@ struct Core::Impl {
   Error Reset(ResetMode mode, bool dataset_empty);
   Error SetSlotNode(Slot slot, std::string_view id, size_t keys_in_slot);
 
-  // ---- nodes_conf.cc ----
+  // ---- nodes_conf.cc
   void AppendNodeLine(std::string& text, const NodeView& node, std::optional<Audience> who) const;
   std::string StateText() const;
   std::string ParseState(std::string_view text);  // empty = fine, else line and reason

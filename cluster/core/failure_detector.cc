@@ -1,22 +1,11 @@
 // The pulse: links are dialled, nodes are pinged, silence becomes suspicion (PFAIL), and the suspicion of a majority
-// becomes a fact (FAIL). From that follows whether this cluster may serve (cluster_state).
+// becomes a fact (FAIL).
 //
 // Who waits for a node's answer longer than usual says so in its gossip, and whoever hears it asks that node as well.
 // So all begin to wait soon after it fell silent, although each asks it rarely while it is well.
 //
 // Reports of PFAIL come from primaries, by gossip, and stay valid for twice the node timeout. A node whose sockets were
 // closed has died, and a majority makes it FAIL at once. One that is only silent may be slow, and gets a short grace.
-//
-// A primary serves only while it holds a lease: a majority of the primaries answered pings that left less than a node
-// timeout ago. Each of them heard from us then, so none can suspect us before the lease ends, and no majority for our
-// FAIL and for a successor can meet before: an acknowledged write never falls into a time with two primaries. (Redis
-// goes by its own suspicions, which may come half a timeout later, and serves on after a pause until it hears of its
-// successor.) Replicas keep theirs as well, so that whoever is elected serves at once.
-//
-// The clock may have stood still with the process, as that of a virtual machine does while it is paused. The lease
-// seems to hold then, and answers from before renew it. But before a majority condemns a node it has hung up on it
-// (CheckNode), and that waits in the sockets. So a primary that a majority hung up on is in doubt: its writes wait
-// until a majority has answered what was asked since, and then for as long as it takes to hear of a successor.
 #include <algorithm>
 #include <vector>
 
@@ -29,14 +18,6 @@ constexpr Millis kRandomPingPeriodMs = 1000;
 constexpr int kRandomPingCandidates = 5;
 constexpr int kFailUndoTimeouts = 2;
 constexpr Millis kHandshakeTimeoutMsMin = 1000;
-constexpr Millis kWritableDelayMs = 2000;
-constexpr Millis kRejoinDelayMsMin = 500;
-constexpr Millis kRejoinDelayMsMax = 5000;
-// Who comes back from a minority hears first whether it was replaced.
-constexpr Millis kHearAfterMinorityMs = 500;
-// See KeepLease.
-constexpr int kLeaseRenewalsMin = 2, kLeaseRenewalsMax = 4;
-constexpr int kAskedAtFullPace = 8;
 // The grace is this part of the node timeout, but not longer than the second figure.
 constexpr int kGrace = 2;
 constexpr Millis kGraceMsMax = 500;
@@ -53,7 +34,7 @@ void Core::Impl::OnTick() {
     next_random_ping_ms = now + kRandomPingPeriodMs;
     PingOldestOfFew();
   }
-  for (NodeView* node : AllNodes()) {
+  for (NodeView* node : nodes.all()) {
     if (node->is(kMyself | kHandshake)) continue;
     // Another node answers at its address, and it has not called from a new one: silent like one nobody can dial. It
     // would count as reachable for ever otherwise, and never be replaced.
@@ -61,27 +42,31 @@ void Core::Impl::OnTick() {
     CheckNode(node);
     IntroduceSelf(node);
   }
-  if (options.in_group()) group.OnTick();
-  electorate.OnTick();
-  late_slots.OnTick();
-  KeepLease();
+  if (options.in_group()) {
+    Apply(group.OnTick());
+    Apply(electorate.OnTick(group.WantedVoters()));
+  } else {
+    Apply(electorate.OnTick(joining.active() ? std::nullopt : electorate.WantedInCluster()));
+  }
+  Apply(late_slots.OnTick());
+  Apply(lease.Renew(collision.AnswersNeededSinceMs()));
   // Before it suspects the others: see BecomeFailedIfMajorityAgrees.
-  if (IsReplica(*me) && now > lease_until_ms) minority_since_ms = now;
+  if (IsReplica(me()) && now > lease.until_ms()) lease.set_minority_ms(now);
 
-  CheckManualFailoverTimeout();
+  Apply(manual.OnTick());
   CheckDisk();
-  if (IsReplica(*me)) {
+  if (IsReplica(me())) {
     LeaveSubReplication();
-    RequestPrimaryOffset();
+    Apply(copy.RequestPrimaryOffset());
     failover_check_wanted = true;
-    MigrateToOrphanIfBest();
+    Apply(replica_migration.OnTick());
   }
   if (!state_ok) state_check_wanted = true;
 }
 
 void Core::Impl::TickLinks() {
   std::vector<NodeView*> timed_out;
-  for (NodeView* node : AllNodes()) {
+  for (NodeView* node : nodes.all()) {
     if (node->is(kMyself | kNoAddress)) continue;
     if (InHandshake(*node) && now - node->created_ms > HandshakeTimeout())
       timed_out.push_back(node);
@@ -147,7 +132,7 @@ void Core::Impl::CheckNode(NodeView* node) {
       node->ping_sent_ms = now;  // dialling takes long; from here on it counts as silence
     return;
   }
-  if (manual.end_ms && manual.replica == node && node->outbound_connected) {
+  if (manual.replica() == node && node->outbound_connected) {
     SendPing(node->outbound, MessageType::kPing);  // carries the paused offset
     return;
   }
@@ -159,7 +144,7 @@ void Core::Impl::CheckNode(NodeView* node) {
   state_check_wanted = true;
   Say(Severity::kVerbose, "Node {} has not answered for {} ms: possibly failing; waiting for other primaries' reports",
       NodeName(*node), std::min(ping_delay, data_delay));
-  if (!Votes(*me)) return;
+  if (!Votes(me())) return;
   BecomeFailedIfMajorityAgrees(node);
   if (!Failed(*node)) TellSuspicion(*node);
 }
@@ -170,16 +155,16 @@ void Core::Impl::CheckNode(NodeView* node) {
 // the primaries that come next in the order of ids.
 void Core::Impl::TellSuspicion(const NodeView& suspect) {
   constexpr int kCollectors = 3;
-  const auto begin = nodes.upper_bound(suspect.id);
+  const auto begin = nodes.by_id().upper_bound(suspect.id);
   auto next = begin;
   for (int told = 0; told < kCollectors;) {
-    if (next == nodes.end()) next = nodes.begin();
-    if (next == nodes.end() || next->second.id == suspect.id) return;
+    if (next == nodes.by_id().end()) next = nodes.by_id().begin();
+    if (next == nodes.by_id().end() || next->second.id == suspect.id) return;
     const NodeView& node = next->second;
     ++next;
     if (!Votes(node) || node.is(kPfail | kFail)) continue;
     ++told;  // this node may be one of them
-    if (&node != me && node.outbound_connected) SendPing(node.outbound, MessageType::kPong);
+    if (&node != &me() && node.outbound_connected) SendPing(node.outbound, MessageType::kPong);
   }
 }
 
@@ -194,13 +179,13 @@ void Core::Impl::BecomeFailedIfMajorityAgrees(NodeView* node) {
   // Back from a minority: our suspicions and the reports of others are about the partition. When it heals they may add
   // up to a majority before the suspected get a word in, and the failover would lose what a healthy primary had
   // acknowledged.
-  if (now - minority_since_ms < RejoinDelay()) return;
+  if (now - lease.minority_ms() < RejoinDelayMs(options)) return;
   node->failure_reports.Expire(now, options.node_timeout_ms);
   const Tally tally =
-      quorum().Count([&](const NodeView& voter) { return &voter == me || node->failure_reports.Has(voter.id); });
+      quorum().Count([&](const NodeView& other) { return &other == &me() || node->failure_reports.Has(other.id); });
   if (!tally.reached()) return;
   Say(Severity::kNotice, "Marking node {} as failing: {} {} agree, {} are a majority", NodeName(*node), tally.agreeing,
-      electorate.noun(), tally.needed());
+      rule().noun, tally.needed());
   BecomeFailed(node);
   DeclareFailed(*node);
 }
@@ -215,7 +200,7 @@ void Core::Impl::BecomeFailed(NodeView* node) {
   node->flags = static_cast<uint16_t>((node->flags & ~kPfail) | kFail);
   node->fail_since_ms = now;
   state_check_wanted = map_changed = true;
-  if (node->id == me->primary) failover_check_wanted = true;
+  if (node->id == me().primary) failover_check_wanted = true;
   WantSave();
 }
 
@@ -232,146 +217,6 @@ void Core::Impl::ClearFailureIfAllowed(NodeView* node) {
   state_check_wanted = map_changed = true;
   WantSave();
   Say(Severity::kNotice, "Node {} is reachable again, and {}: clearing its FAIL state", NodeName(*node), why);
-}
-
-// ---- cluster_state ----
-
-// The end of the time granted by the majority that answered last.
-Millis Core::Impl::Lease() const {
-  if (quorum().empty()) return lease.earlier_answers_until_ms();
-  const auto answered = [this](const NodeView& voter) {
-    return &voter == me ? now : voter.is(kFail | kPfail) ? 0 : voter.answered_ms;
-  };
-  return std::max(quorum().MajorityValue(answered) + options.node_timeout_ms, lease.earlier_answers_until_ms());
-}
-
-bool Core::Impl::MayBeReplaced() const {
-  return now > Lease() || doubt_until_ms != 0 || now - minority_since_ms < kHearAfterMinorityMs;
-}
-
-// The lease lives by the youngest answers of a majority, so no more primaries are asked than that takes; every ping
-// that goes out anyway counts. Those whose answers are oldest are asked first, which goes round all of them.
-//
-// A few answers are renewed four times in a node timeout, so that a network may fail for three quarters of it before
-// writes are refused. With many primaries that would be most of what the bus costs, and it is twice.
-void Core::Impl::KeepLease() {
-  lease_until_ms = std::min(Lease(), lease.until_ms());
-  if (state_ok && now > lease_until_ms) state_check_wanted = true;
-  doubt_check_wanted = true;
-
-  const Millis timeout = options.node_timeout_ms;
-  std::vector<NodeView*> others;
-  for (NodeView* node : AllNodes())
-    if (Votes(*node) && node != me) others.push_back(node);
-  const int needed = quorum().majority() - (Votes(*me) ? 1 : 0);
-  const Millis period = std::clamp(timeout * needed / (kLeaseRenewalsMax * kAskedAtFullPace),
-                                   timeout / kLeaseRenewalsMax, timeout / kLeaseRenewalsMin);
-  // Of two epochs that collide one waits for answers to what was asked since.
-  const bool collides = collision.epoch == me->config_epoch && now - collision.seen_ms < timeout;
-  const Millis since = std::max(now - period, collides ? collision.seen_ms + 1 : 0);
-  const Millis answered = lease_until_ms - timeout;
-  const bool unsettled = doubt_until_ms != 0 || lease.pending() || lease.earlier_answers_until_ms() != 0;
-  if (answered >= since && !unsettled) return;
-
-  std::vector<NodeView*> may_ask;
-  int missing = needed;
-  for (NodeView* node : others) {
-    if (std::max(lease.RenewedMs(*node), node->ping_sent_ms) >= since && node->hung_up_ms == 0 &&
-        !node->is(kFail | kPfail))
-      --missing;  // it has answered, or is about to
-    else if (node->outbound_connected && !node->ping_sent_ms)
-      may_ask.push_back(node);
-  }
-  // Some do not answer: then whoever can is asked, while there is time.
-  const bool urgent = unsettled || electorate.voters().next || now - answered > period + timeout / 8;
-  const size_t count = urgent ? may_ask.size() : std::min(static_cast<size_t>(std::max(missing, 0)), may_ask.size());
-  if (count < may_ask.size())
-    std::nth_element(
-        may_ask.begin(), may_ask.begin() + static_cast<ptrdiff_t>(count), may_ask.end(),
-        [this](const NodeView* a, const NodeView* b) { return lease.RenewedMs(*a) < lease.RenewedMs(*b); });
-  for (size_t i = 0; i < count; ++i) SendPing(may_ask[i]->outbound, MessageType::kPing);
-}
-
-void Core::Impl::CheckLease() {
-  if (!state_ok || !IsPrimary(*me) || now <= lease_until_ms) return;
-  lease_until_ms = std::min(Lease(), lease.until_ms());
-  if (now > lease_until_ms) UpdateState();
-}
-
-bool Core::in_doubt() const {
-  const Impl& d = *impl_;
-  const bool leased = d.now <= d.lease_until_ms && d.now - d.minority_since_ms >= kHearAfterMinorityMs;
-  return ServesSlots(*d.me) && (!leased || d.doubt_until_ms != 0 || d.lease.pending());
-}
-
-void Core::Impl::CheckDoubt() {
-  const bool was = doubt_until_ms != 0;
-  const Tally hung_up = quorum().Count([](const NodeView& voter) { return voter.hung_up_ms != 0; });
-  if (!state_ok || !IsPrimary(*me)) {
-    doubt_until_ms = 0;
-  } else if (hung_up.reached()) {
-    doubt_until_ms = now + kHearAfterMinorityMs;
-    Emit(PauseWrites{doubt_until_ms});
-    if (!was)
-      Say(Severity::kNotice, "{} {} closed their links to this node: writes wait until they have answered",
-          hung_up.agreeing, electorate.noun());
-  } else if (now >= doubt_until_ms) {
-    doubt_until_ms = 0;
-  }
-}
-
-Millis Core::Impl::RejoinDelay() const {
-  return std::clamp(options.node_timeout_ms, kRejoinDelayMsMin, kRejoinDelayMsMax);
-}
-
-void Core::Impl::UpdateState() {
-  state_check_wanted = false;
-  lease.TrackRole();
-  if (!first_state_check_ms) first_state_check_ms = now;
-  // Listed voters grant no lease to a primary that was replaced, so it need not wait long for news of a successor.
-  const bool exclusive = !electorate.voters().counts_primaries();
-  // A primary fresh from a restart may have been replaced: let the others say so before it accepts writes.
-  if (IsPrimary(*me) && !state_ok && !exclusive && !JoinedRecently() && now - first_state_check_ms < kWritableDelayMs)
-    return;
-
-  bool covered = assigned.all();
-  size = 0;
-  for (const auto& [id, node] : nodes) {
-    if (node.slot_count > 0 && Failed(node)) covered = false;
-    if (ServesSlots(node)) ++size;
-  }
-  const Tally reachable = quorum().Count([this](const NodeView& voter) {
-    const bool answers = !IsPrimary(*me) || &voter == me || now - voter.answered_ms <= options.node_timeout_ms;
-    return answers && !voter.is(kFail | kPfail);
-  });
-  lease_until_ms = std::min(Lease(), lease.until_ms());
-  const bool majority = reachable.reached() || now <= lease.earlier_answers_until_ms();
-  const bool granted = now <= lease.until_ms();
-  if (!majority) minority_since_ms = JoinedRecently() ? 0 : now;  // which was not cut off from anybody
-  const bool new_ok = majority && granted && (covered || !options.require_full_coverage);
-  if (new_ok == state_ok) return;
-  // Back from a minority: a configuration update may be on its way.
-  if (new_ok && IsPrimary(*me) && now - minority_since_ms < (exclusive ? kHearAfterMinorityMs : RejoinDelay())) return;
-  if (new_ok && IsPrimary(*me) && !CheckRestart(/*about_to_serve=*/true)) return;
-  CLUSTER_INVARIANT(!new_ok || !IsPrimary(*me) || now <= lease_until_ms);
-  state_ok = new_ok;
-  map_changed = true;
-  if (new_ok)
-    Say(Severity::kNotice, "Cluster state changed: ok");
-  else if (!majority)
-    Say(Severity::kWarning, "Cluster state changed: fail ({} of {} {} reachable, no majority)", reachable.agreeing,
-        reachable.voters, electorate.noun());
-  else if (!granted)
-    Say(Severity::kWarning, "Cluster state changed: fail (no majority of the voters grants this node the lease)");
-  else
-    Say(
-        Severity::kWarning, "Cluster state changed: fail ({} slots unassigned or owned by a failed node)",
-        kSlotCount - static_cast<int>(assigned.count()) + [&] {
-          int failed = 0;
-          for (const auto& [id, node] : nodes)
-            if (Failed(node)) failed += node.slot_count;
-          return failed;
-        }());
 }
 
 }  // namespace tessera::cluster

@@ -7,52 +7,50 @@ namespace tessera::cluster {
 
 // ---- sending ----
 
-uint16_t Core::Impl::OwnAbilities() const {
-  return static_cast<uint16_t>(kOwnAbilities | (joining_since_ms ? kJoining : 0) |
-                               (options.tls_cluster ? kBusIsTls : 0) | (options.all_vote ? kWantsAllVoters : 0) |
-                               (options.group.witness ? kWitness : 0) | (options.abstains ? kAbstains : 0));
-}
-
 Message Core::Impl::MakeMessage(MessageType type) {
   Message m;
   Header& h = m.header;
   h.type = type;
   // A replica speaks for its primary: slots and config epoch are the primary's, the replica flag says so.
-  NodeView* primary = PrimaryOf(*me);
-  const NodeView& speaker = IsReplica(*me) && primary ? *primary : *me;
-  h.sender = me->id;
+  NodeView* primary = nodes.PrimaryOf(me());
+  const NodeView& speaker = IsReplica(me()) && primary ? *primary : me();
+  h.sender = me().id;
   h.current_epoch = current_epoch;
   h.config_epoch = speaker.config_epoch;
-  h.copy = OwnCopy();
+  h.copy = copy.Current();
   // Other servers rank replicas by this alone, and an offset from another shard's history must not count there.
   h.offset = h.copy.state == CopyState::kForeign ? 0 : replication.offset;
   h.slots = speaker.slots;
-  h.primary = me->primary;
+  h.primary = me().primary;
   h.ip = options.announced.ip;
-  h.port = options.tls_cluster ? me->endpoint.tls_port : me->endpoint.port;
-  h.pport = options.tls_cluster ? me->endpoint.port : me->endpoint.tls_port;
-  h.bus_port = me->endpoint.bus_port;
-  h.flags = me->flags;
+  h.port = options.tls_cluster ? me().endpoint.tls_port : me().endpoint.port;
+  h.pport = options.tls_cluster ? me().endpoint.port : me().endpoint.tls_port;
+  h.bus_port = me().endpoint.bus_port;
+  h.flags = me().flags;
   h.cluster_ok = state_ok;
-  h.abilities = OwnAbilities();
-  h.voters_version = electorate.voters().version;
-  h.paused = IsPrimary(*me) && manual.end_ms && manual.writes_paused;
+  h.abilities = static_cast<uint16_t>(AbilitiesOf(me()) | (joining.active() ? kJoining : 0));
+  h.voters_version = voters().version;
+  h.paused = IsPrimary(me()) && manual.offset_is_final();
   m.body = EmptyBody{};
   voted |= type == MessageType::kFailoverAuthAck || type == MessageType::kFailoverAuthRequest;
   return m;
 }
 
 void Core::Impl::SendMessage(LinkId link, const Message& message) {
+  if (!hand_over.IsSilent()) SendEvenIfSilent(link, message);
+}
+
+void Core::Impl::SendEvenIfSilent(LinkId link, const Message& message) {
   auto it = links.find(link);
-  if ((HandedOver() && !leaving.speaks) || it == links.end() || !it->second.open) return;
+  if (it == links.end() || !it->second.open) return;
   ++sent[static_cast<size_t>(message.header.type)];
   Emit(Send{link, Encode(message)});
 }
 
 void Core::Impl::Broadcast(const Message& message) {
-  if (HandedOver()) return;
+  if (hand_over.IsSilent()) return;
   std::string bytes;
-  for (auto& [id, node] : nodes) {
+  for (const auto& [id, node] : nodes.by_id()) {
     if (node.is(kMyself | kHandshake) || !node.outbound_connected) continue;
     if (bytes.empty()) bytes = Encode(message);
     ++sent[static_cast<size_t>(message.header.type)];
@@ -83,7 +81,7 @@ void Core::Impl::SendPing(LinkId link_id, MessageType type, const std::vector<co
                     static_cast<uint16_t>(node.flags & ~kMeet), node.volume_lost});
   };
   for (const NodeView* node : about)
-    if (node != me && node != peer && !node->is(kHandshake | kNoAddress | kPfail) && told.insert(node).second)
+    if (node != &me() && node != peer && !node->is(kHandshake | kNoAddress | kPfail) && told.insert(node).second)
       tell(*node);
   // A tenth of the cluster: with two exchanges per node and node timeout, a majority's failure reports then meet
   // within the reports' validity.
@@ -91,7 +89,7 @@ void Core::Impl::SendPing(LinkId link_id, MessageType type, const std::vector<co
   const int wanted = std::min(std::max(3, static_cast<int>(nodes.size()) / 10), fresh);
   for (int attempts = wanted * 3; attempts > 0 && fresh > 0 && static_cast<int>(told.size()) < wanted; --attempts) {
     NodeView* node = RandomNode();
-    if (node == me || node == peer || Suspected(*node)) continue;
+    if (node == &me() || node == peer || Suspected(*node)) continue;
     if (node->is(kHandshake | kNoAddress) || (!node->outbound && node->slot_count == 0)) {
       --fresh;
       continue;
@@ -102,7 +100,7 @@ void Core::Impl::SendPing(LinkId link_id, MessageType type, const std::vector<co
   }
   // Suspicions always travel: each is a vote for FAIL. So does what may become one.
   // A failed primary without an address travels too, or a replica that missed the FAIL message would never replace it.
-  for (const NodeView* node : AllNodes()) {
+  for (const NodeView* node : nodes.all()) {
     const bool late = IsLate(*node) && !node->is(kNoAddress | kFail);
     const bool vanished = Failed(*node) && (node->volume_lost || (ServesSlots(*node) && node->is(kNoAddress)));
     if ((Suspected(*node) || late || vanished) && !InHandshake(*node) && !told.contains(node)) tell(*node);
@@ -111,17 +109,20 @@ void Core::Impl::SendPing(LinkId link_id, MessageType type, const std::vector<co
   if (peer && !probe && peer->is(kExtensionsSupported)) {
     Extensions& x = body.extensions;
     x.in_sync = in_sync.ReportFor(*peer);
-    if (!me->endpoint.hostname.empty()) x.hostname = me->endpoint.hostname;
+    if (!me().endpoint.hostname.empty()) x.hostname = me().endpoint.hostname;
     if (!peer->knows_only_hostnames) {
-      if (!me->human_nodename.empty()) x.human_nodename = me->human_nodename;
+      if (!me().human_nodename.empty()) x.human_nodename = me().human_nodename;
       for (const auto& [id, until] : forgotten)
         if (until > now) x.forgotten.push_back({id, static_cast<uint64_t>((until - now + 999) / 1000)});
-      x.shard_id = me->shard_id;
-      x.client = me->endpoint.client;
+      x.shard_id = me().shard_id;
+      x.client = me().endpoint.client;
     }
-    x.voters = electorate.ReportFor(*peer);
-    if (x.voters) lease.AddTo(*x.voters, *peer, type);
-    if (options.in_group()) x.member = me->member;
+    if (electorate.ReportsTo(*peer)) {
+      x.voters = electorate.ReportFor(*peer, in_sync.IsRecorded());
+      if (type == MessageType::kPing) x.voters->request = lease.Request();
+      Apply(grantor.AddGrant(*peer, *x.voters));
+    }
+    if (options.in_group()) x.member = me().member;
   }
   AddProof(it->second, peer, body.extensions);
   m.body = std::move(body);
@@ -129,18 +130,18 @@ void Core::Impl::SendPing(LinkId link_id, MessageType type, const std::vector<co
 }
 
 void Core::Impl::BroadcastPong(PongTo whom, const std::vector<const NodeView*>& about) {
-  for (auto& [id, node] : nodes) {
+  for (const auto& [id, node] : nodes.by_id()) {
     if (node.is(kMyself | kHandshake) || !node.outbound_connected) continue;
     if (whom == PongTo::kSiblings) {
       bool sibling =
-          IsReplica(node) && !node.primary.empty() && (node.primary == me->id || node.primary == me->primary);
+          IsReplica(node) && !node.primary.empty() && (node.primary == me().id || node.primary == me().primary);
       if (!sibling) continue;
     }
     SendPing(node.outbound, MessageType::kPong, about);
   }
 }
 
-void Core::Impl::SendUpdate(NodeView* to, NodeView* about) {
+void Core::Impl::SendUpdate(const NodeView* to, const NodeView* about) {
   if (!to->outbound_connected) return;
   Message m = MakeMessage(MessageType::kUpdate);
   m.body = UpdateBody{about->config_epoch, about->id, about->slots & ~unclaimed};
@@ -150,7 +151,7 @@ void Core::Impl::SendUpdate(NodeView* to, NodeView* about) {
 // ---- handshakes ----
 
 bool Core::Impl::HandshakeInProgress(std::string_view ip, uint16_t port, uint16_t bus_port) {
-  return std::any_of(nodes.begin(), nodes.end(), [&](const auto& entry) {
+  return std::ranges::any_of(nodes.by_id(), [&](const auto& entry) {
     const NodeView& n = entry.second;
     return InHandshake(n) && n.endpoint.ip == ip && MainPort(n.endpoint) == port && n.endpoint.bus_port == bus_port;
   });
@@ -159,12 +160,33 @@ bool Core::Impl::HandshakeInProgress(std::string_view ip, uint16_t port, uint16_
 void Core::Impl::StartHandshake(std::string_view ip, uint16_t port, uint16_t bus_port) {
   if (HandshakeInProgress(ip, port, bus_port)) return;
   StartJoining();
-  NodeView* node = AddNode(RandomId(), kHandshake | kMeet);
+  NodeView* node = AddNode(RandomNodeId(rng), kHandshake | kMeet);
   node->ordered = true;
   node->endpoint.ip = ip;
   (options.tls_cluster ? node->endpoint.tls_port : node->endpoint.port) = port;
   node->endpoint.bus_port = bus_port;
   OpenLinkTo(node);
+}
+
+void Core::Impl::StartJoining() {
+  // Alone and without slots it belonged to no majority, but it was not cut off from one either.
+  if (joining.Start()) lease.set_minority_ms(0);
+}
+
+// Links lead both ways, and what either side says on them is believed.
+bool Core::Impl::KnownToAll() const {
+  return std::ranges::all_of(nodes.by_id(), [&](const auto& entry) {
+    const NodeView& node = entry.second;
+    if (&node == &me() || node.is(kNoAddress | kPfail | kFail)) return true;
+    if (InHandshake(node) || !node.outbound_connected || !node.inbound || !node.answered_ms) return false;
+    const Link& link = links.at(node.outbound);
+    return !(link.abilities & kProvesItself) || ProofsExchanged(link);
+  });
+}
+
+bool Core::Acquainted() const {
+  const auto joins = [](const NodeView* node) { return (node->abilities & kJoining) != 0; };
+  return !impl_->joining.active() && impl_->KnownToAll() && std::ranges::none_of(impl_->nodes.all(), joins);
 }
 
 // ---- learning ----
@@ -176,8 +198,8 @@ void Core::Impl::LearnGossip(const Header& header, const GossipBody& body, NodeV
     const uint16_t port = tls_first ? g.pport : g.port;
     const uint16_t tls_port = tls_first ? g.port : g.pport;
     const bool failing = g.flags & (kFail | kPfail);
-    NodeView* node = Lookup(g.id);
-    if (node == me) continue;
+    NodeView* node = nodes.Find(g.id);
+    if (node == &me()) continue;
     if (!node) {
       // Only somebody known may introduce nodes, or two clusters would merge by an address used twice.
       if (!sender || (g.flags & (kNoAddress | kHandshake)) || IsForgotten(g.id) || g.ip.empty()) continue;
@@ -190,7 +212,7 @@ void Core::Impl::LearnGossip(const Header& header, const GossipBody& body, NodeV
       node->endpoint.port = port;
       node->endpoint.tls_port = tls_port;
       node->endpoint.bus_port = g.bus_port;
-      if (joining_since_ms) node->flags |= kMeet;
+      if (joining.active()) node->flags |= kMeet;
       OpenLinkTo(node);
       Say(Severity::kVerbose, "Node {} was introduced by {}; connecting to it", NodeName(*node), NodeName(*sender));
       WantSave();
@@ -243,14 +265,14 @@ void Core::Impl::LearnExtensions(const Extensions& extensions, NodeView* sender)
     WantSave();
   }
   // A primary of an older version knows no shards, and each of its replicas has drawn an id for it.
-  if (NodeView* primary = PrimaryOf(*sender)) {
+  if (NodeView* primary = nodes.PrimaryOf(*sender)) {
     SetShard(sender, primary->shard_id);
   } else if (extensions.shard_id && !extensions.shard_id->empty()) {
     SetShard(sender, *extensions.shard_id);
   }
   for (const Extensions::Forgotten& f : extensions.forgotten) {
-    NodeView* node = Lookup(f.id);
-    if (!node || node == me || node == sender || node->id == me->primary) continue;
+    NodeView* node = nodes.Find(f.id);
+    if (!node || node == &me() || node == sender || node->id == me().primary) continue;
     // A forgotten node joins again by itself, while the news of its removal is still spreading.
     if (options.has_shape && (node->slot_count > 0 || !node->is(kPfail | kFail))) continue;
     // An operator has invited it again since. (The rest of its time is told in whole seconds, rounded up.)

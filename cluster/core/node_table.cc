@@ -13,112 +13,62 @@ bool IsNumericAddress(std::string_view text) {
   return inet_pton(AF_INET, z.c_str(), buffer) == 1 || inet_pton(AF_INET6, z.c_str(), buffer) == 1;
 }
 
-std::string NodeName(const NodeView& node) {
-  if (!node.human_nodename.empty()) return fmt::format("{} ({})", node.id.view(), node.human_nodename);
-  if (node.endpoint.ip.empty()) return node.id.str();
-  return fmt::format("{} ({}:{})", node.id.view(), node.endpoint.ip,
-                     node.endpoint.port ? node.endpoint.port : node.endpoint.tls_port);
-}
-
 // ---- nodes ----
 
-NodeId Core::Impl::RandomId() {
-  char text[NodeId::kLength];
-  for (size_t i = 0; i < NodeId::kLength; i += 8) {
-    uint64_t r = rng();
-    for (size_t j = 0; j < 8; ++j, r >>= 4) text[i + j] = "0123456789abcdef"[r & 15];
-  }
-  return NodeId({text, sizeof text});
-}
-
-NodeView* Core::Impl::Lookup(const NodeId& id) {
-  auto it = nodes.find(id);
-  return it == nodes.end() ? nullptr : &it->second;
-}
-
-NodeView* Core::Impl::LookupText(std::string_view id) { return NodeId::IsValid(id) ? Lookup(NodeId(id)) : nullptr; }
-
-const std::vector<NodeView*>& Core::Impl::AllNodes() const {
-  if (index.empty())
-    for (auto& [id, node] : const_cast<std::map<NodeId, NodeView>&>(nodes)) index.push_back(&node);
-  return index;
-}
-
 NodeView* Core::Impl::RandomNode() {
-  const auto& all = AllNodes();
+  const auto all = nodes.all();
   return all[rng() % all.size()];
 }
 
 NodeView* Core::Impl::AddNode(const NodeId& id, uint16_t flags) {
-  auto [it, inserted] = nodes.try_emplace(id);
-  CLUSTER_INVARIANT(inserted);
-  NodeView& node = it->second;
-  node.id = id;
-  node.shard_id = RandomId();
+  NodeView& node = nodes.Add(id);
+  node.shard_id = RandomNodeId(rng);
   node.flags = flags;
   node.created_ms = now;
-  MarkVoter(node, electorate.voters());
   if (flags & kFail) node.fail_since_ms = now;
-  index.clear();
   map_changed = true;
   return &node;
 }
 
 void Core::Impl::RemoveNode(NodeView* node) {
-  CLUSTER_INVARIANT(node != me);
+  CLUSTER_INVARIANT(node != &me());
   met.erase(node->id);
   migrating_to.CloseThoseOf(node);
   importing_from.CloseThoseOf(node);
   UnassignSlotsOf(node);
-  if (manual.replica == node) ResetManualFailover();
+  if (manual.replica() == node) Apply(hand_over.EndManualFailover());
   SetPrimary(node, nullptr);
-  for (auto& [id, other] : nodes) {
-    other.failure_reports.Remove(node->id);
-    if (other.primary == node->id) other.primary = NodeId();
-  }
   if (node->outbound) CloseLinkById(node->outbound);
   if (node->inbound) CloseLinkById(node->inbound);
   for (auto& [id, link] : links)
     if (link.node == node) link.node = nullptr;  // a probe: whoever answers is told apart then
-  if (holders.erase(node->id)) Emit(SaveSecret{});
-  up_to_date.erase(node->id);
-  offered.erase(node->id);
-  nodes.erase(NodeId(node->id));
-  index.clear();
+  if (keyring.Forget(node->id)) Emit(SaveSecret{});
+  lease.OnNodeRemoved(node->id);
+  voter.OnNodeRemoved(node->id);
+  nodes.Remove(*node);
   map_changed = true;
 }
 
 void Core::Impl::RenameNode(NodeView* node, const NodeId& id) {
-  for (auto& [name, other] : nodes)
-    if (other.primary == node->id) other.primary = id;
-  auto handle = nodes.extract(node->id);
-  handle.key() = id;
-  handle.mapped().id = id;
-  MarkVoter(handle.mapped(), electorate.voters());
-  nodes.insert(std::move(handle));
-  index.clear();
+  nodes.Rename(*node, id);
   map_changed = true;
 }
 
 void Core::Impl::Forget(NodeView* node, Millis until) {
+  std::erase_if(forgotten, [&](const auto& entry) { return entry.second < now; });
   forgotten[node->id] = until;
   RemoveNode(node);
   state_check_wanted = true;
   WantSave();
 }
 
-bool Core::Impl::IsForgotten(const NodeId& id) {
-  std::erase_if(forgotten, [&](const auto& entry) { return entry.second < now; });
-  return forgotten.contains(id);
-}
-
 // ---- roles ----
 
 void Core::Impl::SetPrimary(NodeView* node, NodeView* primary) {
-  if (NodeView* old = PrimaryOf(*node); old && old != primary) {
+  if (NodeView* old = nodes.PrimaryOf(*node); old && old != primary) {
     node->primary = NodeId();
     // A primary that lost its last replica this way was left on purpose: it does not ask for another.
-    bool has_replicas = std::any_of(nodes.begin(), nodes.end(), [&](auto& e) { return e.second.primary == old->id; });
+    bool has_replicas = std::ranges::any_of(nodes.by_id(), [&](auto& e) { return e.second.primary == old->id; });
     if (!has_replicas) old->flags &= ~kMigrateTo;
   }
   node->primary = primary ? primary->id : NodeId();
@@ -139,7 +89,7 @@ void Core::Impl::BecomeKnownPrimary(NodeView* node) {
   if (!node->primary.empty()) {
     SetPrimary(node, nullptr);
     // Promoted from the ranks of replicas, so it deserves one itself.
-    if (node != me) node->flags |= kMigrateTo;
+    if (node != &me()) node->flags |= kMigrateTo;
   }
   node->flags = static_cast<uint16_t>((node->flags & ~kReplica) | kPrimary);
   state_check_wanted = map_changed = true;
@@ -163,32 +113,32 @@ void Core::Impl::BecomeKnownReplica(NodeView* node, NodeView* primary) {
 }
 
 void Core::Impl::BecomeReplicaOf(NodeView* primary) {
-  CLUSTER_INVARIANT(primary != me);
-  if (me->shard_id != primary->shard_id) {
+  CLUSTER_INVARIANT(primary != &me());
+  if (me().shard_id != primary->shard_id) {
     CloseOpenSlots();
-    OnNewShard();
+    copy.OnNewShard();
   }
-  if (IsPrimary(*me)) {
-    me->flags = static_cast<uint16_t>((me->flags & ~(kPrimary | kMigrateTo)) | kReplica);
-    UnassignSlotsOf(me);
+  if (IsPrimary(me())) {
+    me().flags = static_cast<uint16_t>((me().flags & ~(kPrimary | kMigrateTo)) | kReplica);
+    UnassignSlotsOf(&me());
     // With synchronous replication, this copy may have to take over again before it has its successor's marks.
     if (!in_sync.state().on) CloseOpenSlots();
   }
-  if (me->primary != primary->id) copy.OnNewPrimary(now);
-  predecessor_overruled = false;
-  SetPrimary(me, primary);
-  SetShard(me, primary->shard_id);
+  if (me().primary != primary->id) copy.OnNewPrimary();
+  voter.OnDemoted();
+  SetPrimary(&me(), primary);
+  SetShard(&me(), primary->shard_id);
   // Votes gathered for the old primary's slots must not win the new one's.
-  election = Election{};
+  election.Cancel();
   ReconcileReplication();
-  RequestPrimaryOffset();
-  ResetManualFailover();
+  Apply(copy.RequestPrimaryOffset());
+  Apply(hand_over.EndManualFailover());
   state_check_wanted = map_changed = true;
   WantDurableSave();
 }
 
 void Core::Impl::ReconcileReplication() {
-  if (IsPrimary(*me)) {
+  if (IsPrimary(me())) {
     copy.OnPromoted();
     if (following) {
       following.reset();
@@ -197,7 +147,7 @@ void Core::Impl::ReconcileReplication() {
     }
     return;
   }
-  NodeView* primary = PrimaryOf(*me);
+  NodeView* primary = nodes.PrimaryOf(me());
   if (!primary || primary->endpoint.ip.empty() || primary->is(kNoAddress | kHandshake)) return;
   const Endpoint& e = primary->endpoint;
   if (following && following->id == primary->id && following->endpoint.ip == e.ip &&
@@ -213,9 +163,9 @@ void Core::Impl::SetShard(NodeView* node, const NodeId& shard) {
     map_changed = true;
     WantSave();
   }
-  if (node != me && me->primary == node->id && me->shard_id != shard) {
-    me->shard_id = shard;  // a replica lives in its primary's shard
-    if (IsReplica(*node)) OnNewShard();  // the primary has joined another shard
+  if (node != &me() && me().primary == node->id && me().shard_id != shard) {
+    me().shard_id = shard;  // a replica lives in its primary's shard
+    if (IsReplica(*node)) copy.OnNewShard();  // the primary has joined another shard
     WantSave();
   }
 }
@@ -225,12 +175,12 @@ void Core::Impl::SetShard(NodeView* node, const NodeId& shard) {
 void Core::Impl::AssignSlot(Slot slot, NodeView* node) {
   // The lease rests on voters that cannot have reported this node as failing. What a new voter answered earlier says
   // nothing about the voter that it replaces.
-  if (const NodeView* old = owner[slot]; old != nullptr && old != me && node->slot_count == 0 && node->votes_with_slots)
+  if (const NodeView* old = owner[slot]; old != nullptr && !old->is(kMyself) && node->slot_count == 0 && node->votes_with_slots)
     node->answered_ms = std::min(node->answered_ms, old->answered_ms);
   UnassignSlot(slot);
   owner[slot] = node;
-  const bool to_our_primary = me != nullptr && node->id == me->primary;
-  if (node == me || to_our_primary) emptied.reset(slot);
+  const bool to_our_primary = nodes.has_me() && node->id == me().primary;
+  if (node->is(kMyself) || to_our_primary) emptied.reset(slot);
   if (to_our_primary) importing_from.Close(slot);
   assigned.set(slot);
   node->slots.set(slot);
@@ -240,7 +190,7 @@ void Core::Impl::AssignSlot(Slot slot, NodeView* node) {
 void Core::Impl::UnassignSlot(Slot slot) {
   map_changed = true;
   unclaimed.reset(slot);
-  NodeView* old = owner[slot];
+  NodeView* old = nodes.Edit(owner[slot]);
   if (!old) return;
   owner[slot] = nullptr;
   CLUSTER_INVARIANT(old->slot_count > 0 && old->slots.test(slot));
@@ -256,8 +206,6 @@ int Core::Impl::UnassignSlotsOf(NodeView* node) {
   return static_cast<int>(slots.count());
 }
 
-bool Core::Impl::HasOpenSlots() const { return !migrating_to.all().empty() || !importing_from.all().empty(); }
-
 void Core::Impl::CloseOpenSlots() {
   migrating_to.CloseAll();
   importing_from.CloseAll();
@@ -268,32 +216,32 @@ void Core::Impl::CloseOpenSlots() {
 
 Epoch Core::Impl::MaxEpoch() const {
   Epoch max = current_epoch;
-  for (const auto& [id, node] : nodes) max = std::max(max, node.config_epoch);
+  for (const auto& [id, node] : nodes.by_id()) max = std::max(max, node.config_epoch);
   return max;
 }
 
 bool Core::Impl::BumpConfigEpoch() {
-  if (me->config_epoch != 0 && me->config_epoch == MaxEpoch()) return false;
-  if (!gifts.empty()) return false;  // promised, see slot_migration.cc
-  me->config_epoch = ++current_epoch;
+  if (me().config_epoch != 0 && me().config_epoch == MaxEpoch()) return false;
+  if (migrations.has_released()) return false;
+  me().config_epoch = ++current_epoch;
   WantDurableSave();
-  Say(Severity::kNotice, "New configEpoch set to {}", me->config_epoch);
+  Say(Severity::kNotice, "New configEpoch set to {}", me().config_epoch);
   return true;
 }
 
 void Core::Impl::ApplyOptions() {
-  const NodeView before = *me;
+  const NodeView before = me();
   const Endpoint& announced = options.announced;
-  if (!announced.ip.empty()) me->endpoint.ip = announced.ip;
-  me->endpoint.port = announced.port;
-  me->endpoint.tls_port = announced.tls_port;
-  me->endpoint.bus_port = announced.bus_port;
-  me->endpoint.hostname = announced.hostname;
-  me->endpoint.client = announced.client;
-  me->human_nodename = options.human_nodename;
+  if (!announced.ip.empty()) me().endpoint.ip = announced.ip;
+  me().endpoint.port = announced.port;
+  me().endpoint.tls_port = announced.tls_port;
+  me().endpoint.bus_port = announced.bus_port;
+  me().endpoint.hostname = announced.hostname;
+  me().endpoint.client = announced.client;
+  me().human_nodename = options.human_nodename;
   const bool no_failover = options.replica_no_failover || options.group.witness;
-  me->flags = static_cast<uint16_t>((me->flags & ~kNoFailover) | (no_failover ? kNoFailover : 0));
-  if (!(before.endpoint == me->endpoint) || before.flags != me->flags || before.human_nodename != me->human_nodename) {
+  me().flags = static_cast<uint16_t>((me().flags & ~kNoFailover) | (no_failover ? kNoFailover : 0));
+  if (!(before.endpoint == me().endpoint) || before.flags != me().flags || before.human_nodename != me().human_nodename) {
     map_changed = true;
     WantSave();
   }
@@ -381,7 +329,7 @@ void Core::Impl::OnLinkOpened(LinkId id) {
   // and never answers would look alive for ever.
   Millis owed_since = node->ping_sent_ms;
   // Whom an operator has removed meanwhile must not come back by a late MEET.
-  const bool greets = node->is(kMeet) && (InHandshake(*node) || joining_since_ms);
+  const bool greets = node->is(kMeet) && (InHandshake(*node) || joining.active());
   SendPing(id, greets ? MessageType::kMeet : MessageType::kPing);
   if (owed_since) node->ping_sent_ms = owed_since;
   node->flags &= ~kMeet;

@@ -152,14 +152,14 @@ void Core::Impl::AppendNodeLine(std::string& text, const NodeView& node, std::op
   }
   // The file has no nodes in handshake, whose names are passing ones, and so must not refer to them.
   auto named = [&](const NodeView* other) { return other && !(for_file && InHandshake(*other)); };
-  auto primary = nodes.find(node.primary);
-  const bool has_primary = primary != nodes.end() && named(&primary->second);
+  const NodeView* primary = nodes.PrimaryOf(node);
+  const bool has_primary = named(primary);
   fmt::format_to(put, " {} {} {} {} {} {}", FlagsText(node.flags), has_primary ? node.primary.view() : "-",
                  UnixTime(node.ping_sent_ms), UnixTime(node.pong_received_ms),
-                 has_primary ? primary->second.config_epoch : node.config_epoch,
-                 node.outbound_connected || &node == me ? "connected" : "disconnected");
+                 has_primary ? primary->config_epoch : node.config_epoch,
+                 node.outbound_connected || &node == &me() ? "connected" : "disconnected");
   AppendSlotRanges(text, node.slots);
-  if (&node != me) return;
+  if (&node != &me()) return;
   std::set<size_t> open;  // in order, whichever way they go
   for (const OpenSlots* slots : {&migrating_to, &importing_from})
     for (const auto& [slot, other] : slots->all()) open.insert(slot);
@@ -177,7 +177,7 @@ std::string Core::NodeLine(const NodeView& node, Audience who) const {
 
 std::string Core::NodesText(Millis, Audience who) const {
   std::string text;
-  for (const auto& [id, node] : impl_->nodes) {
+  for (const auto& [id, node] : impl_->nodes.by_id()) {
     impl_->AppendNodeLine(text, node, who);
     text += '\n';
   }
@@ -186,23 +186,23 @@ std::string Core::NodesText(Millis, Audience who) const {
 
 std::string Core::Impl::StateText() const {
   std::string text;
-  for (const auto& [id, node] : nodes) {
+  for (const auto& [id, node] : nodes.by_id()) {
     if (InHandshake(node)) continue;
     AppendNodeLine(text, node, std::nullopt);
     text += '\n';
   }
-  fmt::format_to(std::back_inserter(text), "vars currentEpoch {} lastVoteEpoch {}", current_epoch, last_vote_epoch);
+  fmt::format_to(std::back_inserter(text), "vars currentEpoch {} lastVoteEpoch {}", current_epoch, voter.last_vote_epoch());
   // Others skip what they do not know.
   in_sync.AppendVariables(text);
   if (emptied.any()) text += " emptied " + RangesText(emptied);
   if (unclaimed.any()) text += " unclaimed " + RangesText(unclaimed);
-  if (const std::string saved = copy.SavedText(); IsReplica(*me) && !saved.empty()) text += " copy " + saved;
-  if (IsReplica(*me) && copy.state() == CopyState::kForeign && joined_clean) text += " joinedClean 1";
-  if (predecessor_overruled && nodes.contains(predecessor)) text += " overruled " + predecessor.str();
-  for (const auto& [id, node] : nodes)
+  copy.AppendVariables(text);
+  voter.AppendVariables(text);
+  for (const auto& [id, node] : nodes.by_id())
     if (node.volume_lost) text += " volumeLost " + id.str();
+  if (voters().version != 0) text += " voters " + voters().Text();
   electorate.AppendVariables(text);
-  lease.AppendVariables(text);
+  grantor.AppendVariables(text);
   group.AppendVariables(text);
   text += '\n';
   return text;
@@ -218,6 +218,7 @@ std::string Core::Impl::ParseState(std::string_view text) {
   std::vector<OpenSlot> open_slots;
   std::vector<std::pair<int, NodeView*>> replicas;  // line, node: primaries may stand further down
   std::map<NodeId, int> with_shard;
+  Epoch last_vote_epoch = 0;
   bool has_vars = false;
   int line_number = 0;
   auto fault = [&](int line, std::string_view reason) { return fmt::format("line {}: {}", line, reason); };
@@ -241,18 +242,16 @@ std::string Core::Impl::ParseState(std::string_view text) {
           return fault(line_number, "emptied is not a list of slot ranges");
         if (fields[i] == "unclaimed" && !ParseRanges(fields[i + 1], unclaimed))
           return fault(line_number, "unclaimed is not a list of slot ranges");
-        if (fields[i] == "copy" && !copy.Parse(fields[i + 1]))
+        if (!copy.ParseVariable(fields[i], fields[i + 1]))
           return fault(line_number, "copy is not foreign, behind or an offset");
-        if (fields[i] == "joinedClean") joined_clean = fields[i + 1] == "1";
-        if (!electorate.ParseVariable(fields[i], fields[i + 1]) || !lease.ParseVariable(fields[i], fields[i + 1]) ||
-            !group.ParseVariable(fields[i], fields[i + 1]))
+        const std::optional<Voters> listed = fields[i] == "voters" ? Voters::Parse(fields[i + 1]) : voters();
+        if (!listed || !electorate.ParseVariable(fields[i], fields[i + 1]) ||
+            !grantor.ParseVariable(fields[i], fields[i + 1]) || !group.ParseVariable(fields[i], fields[i + 1]))
           return fault(line_number, fmt::format("the value of {} is malformed", fields[i]));
-        if (NodeView* node = LookupText(fields[i + 1]); node != nullptr && fields[i] == "volumeLost") {
+        if (fields[i] == "voters") nodes.SetVoters(*listed);
+        voter.ParseVariable(fields[i], fields[i + 1]);
+        if (NodeView* node = nodes.FindByText(fields[i + 1]); node != nullptr && fields[i] == "volumeLost")
           node->volume_lost = true;
-        } else if (node != nullptr && fields[i] == "overruled") {
-          predecessor = node->id;
-          predecessor_overruled = true;
-        }
       }
       has_vars = true;
       continue;
@@ -260,7 +259,7 @@ std::string Core::Impl::ParseState(std::string_view text) {
     if (fields.size() < 8) return fault(line_number, "a node needs at least eight fields");
     if (!NodeId::IsValid(fields[0])) return fault(line_number, "the node id is not 40 hexadecimal digits");
     const NodeId id(fields[0]);
-    if (Lookup(id)) return fault(line_number, "this node is also on an earlier line");
+    if (nodes.Find(id)) return fault(line_number, "this node is also on an earlier line");
     NodeView* node = AddNode(id, 0);
     node->called = true;
     const NodeId random_shard = node->shard_id;
@@ -277,10 +276,10 @@ std::string Core::Impl::ParseState(std::string_view text) {
       }
     }
     if (node->is(kMyself)) {
-      if (me) return fault(line_number, "a second node is flagged myself");
+      if (nodes.has_me()) return fault(line_number, "a second node is flagged myself");
       if (!IsPrimary(*node) && !IsReplica(*node))
         return fault(line_number, "this node is flagged neither master nor slave");
-      me = node;
+      nodes.SetMe(*node);
     }
     if (IsPrimary(*node) && IsReplica(*node)) return fault(line_number, "the node is flagged master and slave");
     if (Failed(*node)) node->fail_since_ms = 0;  // of another life: the first pong clears it
@@ -322,14 +321,14 @@ std::string Core::Impl::ParseState(std::string_view text) {
       }
     }
   }
-  if (!me) return fault(line_number, "no node is flagged myself");
+  if (!nodes.has_me()) return fault(line_number, "no node is flagged myself");
   if (!has_vars) return fault(line_number, "the vars line is missing: the file is not complete");
   for (auto [line, node] : replicas) {
-    NodeView* primary = PrimaryOf(*node);
+    NodeView* primary = nodes.PrimaryOf(*node);
     if (!primary) return fault(line, "the primary is not in this file");
     primary->flags |= kMigrateTo;
     // Its line has its primary's epoch. Should it be a primary now, its own may be smaller.
-    if (node != me) node->config_epoch = 0;
+    if (node != &me()) node->config_epoch = 0;
     // A replica lives in its primary's shard; files before 7.2 know no shards.
     if (!with_shard.contains(primary->id) && with_shard.contains(node->id)) {
       primary->shard_id = node->shard_id;
@@ -338,13 +337,13 @@ std::string Core::Impl::ParseState(std::string_view text) {
     node->shard_id = primary->shard_id;
   }
   for (const OpenSlot& open : open_slots) {
-    NodeView* other = Lookup(open.other);
+    NodeView* other = nodes.Find(open.other);
     if (!other) return fault(open.line, fmt::format("the other node of open slot {} is not in this file", open.slot));
     (open.migrating ? migrating_to : importing_from).Open(open.slot, other);
   }
   current_epoch = std::max(current_epoch, MaxEpoch());
-  for (NodeView* node : AllNodes()) MarkVoter(*node, electorate.voters());
-  return group.CheckLoadedState();
+  voter.set_last_vote_epoch(last_vote_epoch);
+  return group.CheckLoadedState().text();
 }
 
 }  // namespace tessera::cluster

@@ -18,12 +18,12 @@ void Core::Impl::Receive(const MessageReceived& event) {
   ++received[static_cast<size_t>(h.type)];
   if (h.sender.empty()) return;
 
-  NodeView* known = Lookup(h.sender);
+  NodeView* known = nodes.Find(h.sender);
   if (known && InHandshake(*known)) known = nullptr;
   Received r{event.link, &link->second, message, h, event, known, known};
   if (const auto* body = std::get_if<GossipBody>(&message.body)) LearnProof(r, body->extensions);
   if (r.link->probe) return ReceiveOnProbe(r);
-  if (r.sender && r.sender != me) {
+  if (r.sender && r.sender != &me()) {
     if (!Trusts(r)) r.sender = nullptr;
     if (r.link->inbound && std::holds_alternative<GossipBody>(message.body)) OnClaim(r);
     // Settling a claim may have closed links.
@@ -35,8 +35,8 @@ void Core::Impl::Receive(const MessageReceived& event) {
   const bool gossip = std::holds_alternative<GossipBody>(message.body);
   NodeView* peer = r.link->node;
   if (!gossip && !r.link->inbound && peer && peer->id != h.sender) return;
-  if (r.sender == me && !gossip) return;
-  if (r.sender && r.sender != me) LearnHeader(r);
+  if (r.sender == &me() && !gossip) return;
+  if (r.sender && r.sender != &me()) LearnHeader(r);
 
   if (gossip) return ReceiveGossipMessage(r);
   if (!r.sender) {
@@ -46,8 +46,8 @@ void Core::Impl::Receive(const MessageReceived& event) {
   }
   switch (h.type) {
     case MessageType::kFail: {
-      NodeView* failing = Lookup(std::get<FailBody>(message.body).node);
-      if (!failing || failing == me || Failed(*failing)) return;
+      NodeView* failing = nodes.Find(std::get<FailBody>(message.body).node);
+      if (!failing || failing == &me() || Failed(*failing)) return;
       Say(Severity::kNotice, "FAIL message received from {} about {}", NodeName(*r.sender), NodeName(*failing));
       BecomeFailed(failing);
       return;
@@ -59,12 +59,12 @@ void Core::Impl::Receive(const MessageReceived& event) {
       return;
     }
     case MessageType::kFailoverAuthRequest:
-      return VoteIfAllowed(r);
+      Apply(election.OnRival(*r.sender, h.current_epoch));
+      return Apply(voter.OnRequest(*r.sender, h));
     case MessageType::kFailoverAuthAck:
-      return CountVote(r);
+      return Apply(election.OnVote(*r.sender, h.current_epoch));
     case MessageType::kMfStart:
-      if (options.in_group() && h.force_ack) return group.OnFailoverRequested();
-      return OnManualFailoverStart(r);
+      return OnManualFailoverRequest(*r.sender, h);
     case MessageType::kUpdate:
       return OnUpdate(r, std::get<UpdateBody>(message.body));
     default:
@@ -77,7 +77,7 @@ void Core::Impl::LearnHeader(Received& r) {
   NodeView* sender = r.sender;
   const Header& h = r.header;
   AttachInbound(r.link_id, *r.link, sender);
-  if (election.at_ms != 0 && sender->primary == me->primary) failover_check_wanted = true;  // it tells its offset
+  if (election.scheduled() && sender->primary == me().primary) failover_check_wanted = true;  // it tells its offset
   if (h.extensions) sender->flags |= kExtensionsSupported;
   sender->abilities = h.abilities;
   sender->data_received_ms = now;
@@ -92,36 +92,36 @@ void Core::Impl::LearnHeader(Received& r) {
   sender->copy = h.copy;
   sender->voters_version = h.voters_version;
   sender->claims_slots = h.primary.empty() && h.slots.any();
-  lease.OnHeader(h);
+  Apply(grantor.OnHeader(h));
+  const auto* body = std::get_if<GossipBody>(&r.message.body);
   // Before this message renews any lease: the voters may have changed.
-  if (const auto* body = std::get_if<GossipBody>(&r.message.body); body != nullptr && body->extensions.voters) {
-    electorate.OnReport(*sender, *body->extensions.voters);
-    lease.OnReport(*sender, body->extensions);
+  if (body != nullptr && body->extensions.voters) {
+    const VoterReport& report = *body->extensions.voters;
+    if (report.voters && report.voters->version > voters().version) AdoptVoters(*report.voters);
+    Apply(electorate.OnReport(*sender, report));
+    if (report.request && body->extensions.shard_id)
+      grantor.OnRequest(*sender, *body->extensions.shard_id, *report.request);
+    if (report.grant) Apply(lease.OnGrant(*sender, *report.grant));
   }
   if (std::exchange(sender->volume_lost, false)) WantSave();
-  if (sender->id == predecessor && (now < predecessor_votes_until_ms || predecessor_overruled) &&
-      (h.slots.none() || !h.primary.empty())) {
-    // It knows that it is replaced. Until then it may have given this shard's vote, in any epoch up to its own.
-    predecessor_votes_until_ms = 0;
-    predecessor_overruled = false;
-    last_vote_epoch = std::max(last_vote_epoch, h.current_epoch);
-    WantSaveBeforeActing();
+  Apply(voter.OnHeader(h));
+  Apply(manual.OnHeader(h));
+  if (body != nullptr && body->extensions.in_sync) {
+    Apply(in_sync.OnReport(*sender, h.current_epoch, *body->extensions.in_sync, election.Candidacy()));
+    failover_check_wanted |= election.requested();
   }
-  LearnPausedOffset(r);
-  if (const auto* body = std::get_if<GossipBody>(&r.message.body); body != nullptr && body->extensions.in_sync)
-    in_sync.OnReport(*sender, h.current_epoch, *body->extensions.in_sync);
 }
 
 void Core::Impl::LearnOwnAddress(const Received& r) {
-  const bool unknown = me->endpoint.ip.empty() || (own_address_guessed && r.sender);
+  const bool unknown = me().endpoint.ip.empty() || (own_address_guessed && r.sender);
   if (!options.announced.ip.empty() || (!unknown && r.header.type != MessageType::kMeet)) return;
   if (r.event.local_ip.empty()) return;
   own_address_guessed = false;
-  if (r.event.local_ip == me->endpoint.ip) return;
-  me->endpoint.ip = r.event.local_ip;
+  if (r.event.local_ip == me().endpoint.ip) return;
+  me().endpoint.ip = r.event.local_ip;
   map_changed = true;
   WantSave();
-  Say(Severity::kNotice, "This node's address is now {}: {} reached it there", me->endpoint.ip, r.event.peer_ip);
+  Say(Severity::kNotice, "This node's address is now {}: {} reached it there", me().endpoint.ip, r.event.peer_ip);
 }
 
 Endpoint Core::Impl::EndpointFrom(const Received& r) const {
@@ -144,19 +144,19 @@ bool Core::Impl::CompleteHandshake(Received& r) {
       Endpoint place = peer->endpoint;
       const bool ordered = peer->ordered;
       RemoveNode(peer);
-      if (node == me) return false;
+      if (node == &me()) return false;
       Say(Severity::kVerbose, "Handshake: node {} is known already", NodeName(*node));
       if (!ordered) {
         if (place.ip != node->endpoint.ip || place.bus_port != node->endpoint.bus_port) Probe(node, place, false);
         return false;
       }
       // An operator says where it is: whatever it could prove before does not count against it.
-      if (holders.erase(node->id)) Emit(SaveSecret{});
+      if (keyring.RemoveHolder(node->id)) Emit(SaveSecret{});
       node->proven = false;
       MoveTo(node, place);
       return false;
     }
-    if (Lookup(r.header.sender)) return false;  // a temporary name of ours; never happens by chance
+    if (nodes.Find(r.header.sender)) return false;  // a temporary name of ours; never happens by chance
     RenameNode(peer, r.header.sender);
     forgotten.erase(peer->id);
     met[peer->id] = now;
@@ -183,7 +183,7 @@ bool Core::Impl::CompleteHandshake(Received& r) {
     peer->gone |= options.in_group();  // its process has ended, so it needs no grace
     map_changed = true;
     WantSave();
-    if (r.known && r.known != me && !r.known->outbound_connected) Probe(r.known, place, false);
+    if (r.known && r.known != &me() && !r.known->outbound_connected) Probe(r.known, place, false);
     return false;
   }
   return true;
@@ -199,7 +199,7 @@ void Core::Impl::ReceiveGossipMessage(Received& r) {
     if (!r.known && h.type == MessageType::kMeet && !options.ignores_meet &&
         !HandshakeInProgress(from.ip, MainPort(from), from.bus_port)) {
       StartJoining();
-      NodeView* node = AddNode(RandomId(), kHandshake);
+      NodeView* node = AddNode(RandomNodeId(rng), kHandshake);
       node->endpoint = from;
       OpenLinkTo(node);
       Say(Severity::kVerbose, "Node {} at {}:{} asks to meet; connecting to it", h.sender.view(), node->endpoint.ip,
@@ -209,13 +209,13 @@ void Core::Impl::ReceiveGossipMessage(Received& r) {
     }
     // Who tells of nobody knows nobody.
     const bool alone = body.entries.empty() && (r.sender || h.type == MessageType::kMeet);
-    SendPing(r.link_id, MessageType::kPong, alone ? Everybody() : std::vector<const NodeView*>());
+    SendPing(r.link_id, MessageType::kPong, alone ? std::vector<const NodeView*>(nodes.all().begin(), nodes.all().end()) : std::vector<const NodeView*>());
   }
   if (r.known && !r.sender && r.link->inbound) return;  // somebody who says to be it
   if (!CompleteHandshake(r)) return;
 
   NodeView* peer = r.link->node;
-  if (r.sender && r.sender != me && ((r.sender->flags ^ h.flags) & kNoFailover) != 0) {
+  if (r.sender && r.sender != &me() && ((r.sender->flags ^ h.flags) & kNoFailover) != 0) {
     r.sender->flags ^= kNoFailover;
     WantSave();
   }
@@ -223,9 +223,9 @@ void Core::Impl::ReceiveGossipMessage(Received& r) {
     peer->pong_received_ms = now;
     // Who does not believe that it is this node, and says so by leaving out its shard, may elect a successor.
     const bool believes =
-        (h.abilities == 0 || body.extensions.shard_id) && h.voters_version <= electorate.voters().version;
+        (h.abilities == 0 || body.extensions.shard_id) && h.voters_version <= voters().version;
     if (peer->ping_sent_ms && believes) peer->answered_ms = peer->ping_sent_ms;
-    if (peer->id == me->primary && h.copy.state != CopyState::kStarting)
+    if (peer->id == me().primary && h.copy.state != CopyState::kStarting)
       copy.OnPrimaryOffset(peer->ping_sent_ms, h.offset);
     if (peer->answered_ms >= peer->hung_up_ms) peer->hung_up_ms = 0;
     peer->claim_answered_ms = now;
@@ -251,18 +251,18 @@ void Core::Impl::ReceiveGossipMessage(Received& r) {
       ClearFailureIfAllowed(peer);
     }
   }
-  if (!r.sender || r.sender == me) return;
+  if (!r.sender || r.sender == &me()) return;
 
   LearnRole(r);
-  NodeView* claimant = IsPrimary(*r.sender) ? r.sender : PrimaryOf(*r.sender);
-  if (!moved_here.empty()) ForgetMovesKnownTo(*r.sender, h.slots);
+  NodeView* claimant = IsPrimary(*r.sender) ? r.sender : nodes.PrimaryOf(*r.sender);
+  recent_imports.OnSlotsReported(*r.sender, h.slots);
   in_sync.transfers().OnSlotsReported(*r.sender, h.slots);
   const bool news = claimant && claimant->slots != h.slots;
   if (news && claimant == r.sender) LearnClaims(r.sender, h.config_epoch, h.slots);
-  late_slots.OnClaims(*r.sender);
+  Apply(late_slots.OnClaims(*r.sender));
   if (news || (claimant && h.config_epoch < claimant->config_epoch)) CorrectStaleClaims(r);
   LearnGossip(h, body, r.sender);
-  ResolveEpochCollision(r.sender);
+  ResolveEpochCollision(*r.sender);
   LearnExtensions(body.extensions, r.sender);
   LeaveSubReplication();
 }
@@ -274,7 +274,7 @@ void Core::Impl::LearnRole(Received& r) {
     BecomeKnownPrimary(sender);
     return;
   }
-  NodeView* primary = Lookup(h.primary);
+  NodeView* primary = nodes.Find(h.primary);
   if (primary == sender) return;
   // Each peer has two links, so a message from before its promotion can arrive after its claim. Ignore the old role.
   if (now - sender->promoted_ms <= options.node_timeout_ms && ServesSlots(*sender) &&
@@ -286,7 +286,7 @@ void Core::Impl::LearnRole(Received& r) {
     // A failover inside the shard: what the old primary held and now claims for the new one goes over at once, so
     // that there is no moment with slots of nobody until the new primary speaks for itself.
     const SlotSet moved = sender->slots & h.slots;
-    const bool same_shard = primary && primary != me && !primary->is(kHandshake) &&
+    const bool same_shard = primary && primary != &me() && !primary->is(kHandshake) &&
                             (primary->primary == sender->id || primary->shard_id == sender->shard_id);
     const bool newer = primary && (h.config_epoch > primary->config_epoch ||
                                    (IsPrimary(*primary) && h.config_epoch == primary->config_epoch));

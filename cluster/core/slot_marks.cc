@@ -15,9 +15,9 @@ MarksBySlot Core::Marks() const {
 
 bool Core::CopyPrimaryMark(Millis now, Slot slot, const SlotMark& mark, Effects& effects) {
   Impl& d = *impl_;
-  if (!IsReplica(*d.me)) return true;
+  if (!IsReplica(d.me())) return true;
   Impl::Turn turn(d, now, effects);
-  NodeView* const node = d.Lookup(mark.node);
+  NodeView* const node = d.nodes.Find(mark.node);
   const NodeView* const was_to = d.migrating_to[slot];
   const NodeView* const was_from = d.importing_from[slot];
   d.migrating_to.Close(slot);
@@ -34,7 +34,7 @@ bool Core::CopyPrimaryMark(Millis now, Slot slot, const SlotMark& mark, Effects&
 
 void Core::SetKeysStale(Millis now, const SlotSet& slots, bool stale, Effects& effects) {
   Impl& d = *impl_;
-  const NodeView* const primary = d.PrimaryOf(*d.me);
+  const NodeView* const primary = d.nodes.PrimaryOf(d.me());
   if (primary == nullptr) return;
   const SlotSet emptied = stale ? d.emptied | (slots & ~primary->slots) : d.emptied & ~slots;
   if (emptied == d.emptied) return;
@@ -48,8 +48,8 @@ void Core::Impl::WantSaveOfMarks() {
   in_sync.state().on || in_sync.state().confirms ? WantDurableSaveOfMovedSlot() : WantSave();
 }
 
-void Core::Impl::PassMarksOn(const NodeView* replaced, NodeView* successor) {
-  if (successor == me) return;
+void Core::Impl::PassMarksOn(const NodeView* replaced, const NodeView* successor) {
+  if (successor == &me()) return;
   for (OpenSlots* marks : {&migrating_to, &importing_from})
     for (const auto& [slot, other] : marks->all()) {
       if (other != replaced) continue;
@@ -61,12 +61,12 @@ void Core::Impl::PassMarksOn(const NodeView* replaced, NodeView* successor) {
 
 // The replication stream may have been behind the bus, so some marks are of moves that have ended.
 void Core::Impl::CloseOutdatedMarks() {
-  if (me->slot_count == 0 && !in_sync.ShardImports()) return CloseOpenSlots();  // it has left its shard
+  if (me().slot_count == 0 && !in_sync.ShardImports()) return CloseOpenSlots();  // it has left its shard
   const OpenSlots migrating = migrating_to, importing = importing_from;
   for (const auto& [slot, to] : migrating.all())
-    if (owner[slot] != me) migrating_to.Close(slot);
+    if (owner[slot] != &me()) migrating_to.Close(slot);
   for (const auto& [slot, from] : importing.all())
-    if (owner[slot] == me) importing_from.Close(slot);
+    if (owner[slot] == &me()) importing_from.Close(slot);
 }
 
 }  // namespace tessera::cluster

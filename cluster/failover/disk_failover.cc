@@ -3,11 +3,11 @@
 #include <algorithm>
 #include <utility>
 
-#include "cluster/core/core_impl.h"
+#include "cluster/bus/message.h"
 
 namespace tessera::cluster {
 
-void DiskFailover::Observe(Millis now, Millis node_timeout_ms, const NodeView& me, std::span<NodeView* const> nodes) {
+void DiskFailover::Observe(Millis now, Millis node_timeout_ms, const NodeView& me, NodeSpan nodes) {
   std::erase_if(distrusted_until_ms_, [now](const auto& entry) { return entry.second <= now; });
   for (const NodeView* node : nodes)
     if (node->copy.disk_fails) distrusted_until_ms_[node->id] = now + kDistrustTimeouts * node_timeout_ms;
@@ -26,7 +26,7 @@ bool DiskFailover::IsEligible(const NodeView& node, const NodeView& me) const {
 }
 
 const NodeView* DiskFailover::NextSuccessor(Millis now, Millis node_timeout_ms, const NodeView& me,
-                                            std::span<NodeView* const> nodes) {
+                                            NodeSpan nodes) {
   if (next_request_ms_ == 0 || now < next_request_ms_) return nullptr;
   const auto rank = [this](const NodeView* node) { return std::pair(!asked_.contains(node->id), node->copy.offset); };
   const NodeView* best = nullptr;
@@ -37,16 +37,6 @@ const NodeView* DiskFailover::NextSuccessor(Millis now, Millis node_timeout_ms, 
   asked_.insert(best->id);
   next_request_ms_ = now + node_timeout_ms;
   return best;
-}
-
-void Core::Impl::CheckDisk() {
-  disk_failover.Observe(now, options.node_timeout_ms, *me, AllNodes());
-  // Without a majority no replica can be elected, and the attempt would only make clients wait.
-  if (restart || manual.end_ms != 0 || leaving.state == HandOverState::kUnderWay || now > lease_until_ms) return;
-  const NodeView* replica = disk_failover.NextSuccessor(now, options.node_timeout_ms, *me, AllNodes());
-  if (replica == nullptr) return;
-  Say(Severity::kWarning, "This node's disk keeps failing: asking replica {} to take over", NodeName(*replica));
-  SendMessage(replica->outbound, MakeMessage(MessageType::kMfStart));
 }
 
 }  // namespace tessera::cluster

@@ -1,5 +1,5 @@
 // A primary whose disk fails refuses writes, but it still responds on the bus, so no node suspects it. After one node
-// timeout it therefore asks a replica to take over by a manual failover (manual_failover.cc), and stays as a replica.
+// timeout it therefore asks a replica to take over by a manual failover (manual_failover.h), and stays as a replica.
 //
 // A replica whose own disk has failed recently is not asked. A failing disk can look healthy for a while, for example
 // when nothing is written to it. Without this rule the role would circle through a shard whose disks all fail.
@@ -9,9 +9,8 @@
 
 #include <map>
 #include <set>
-#include <span>
 
-#include "cluster/core.h"
+#include "cluster/membership/quorum.h"
 
 namespace tessera::cluster {
 
@@ -21,10 +20,10 @@ class DiskFailover {
   static constexpr int kDistrustTimeouts = 10;
 
   // Call on every tick, in any role. `nodes` includes `me`.
-  void Observe(Millis now, Millis node_timeout_ms, const NodeView& me, std::span<NodeView* const> nodes);
+  void Observe(Millis now, Millis node_timeout_ms, const NodeView& me, NodeSpan nodes);
   // The replica to ask now, or null. A replica that does not take over is followed by the next best one.
   const NodeView* NextSuccessor(Millis now, Millis node_timeout_ms, const NodeView& me,
-                                std::span<NodeView* const> nodes);
+                                NodeSpan nodes);
 
  private:
   bool IsEligible(const NodeView& node, const NodeView& me) const;

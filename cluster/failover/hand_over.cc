@@ -1,165 +1,121 @@
-// A primary that is told to leave hands its slots over first, by the manual failover that an operator would ask for.
-//
-// 1. It asks its most advanced synchronised replica to take over: by an MFSTART of its own where the replica is known
-// to understand that, else as a client (AskToTakeOver), which any Redis obeys. 2. The replica answers with its MFSTART,
-// and all goes on as in manual_failover.cc: writes pause, the replica reaches the final offset, is elected, and tells
-// everybody; the writes that waited are redirected. 3. A replica that refuses, falls silent or is lost is passed over.
-// Without a majority of primaries there is no election: the hand-over then fails at once rather than late.
-// Who has handed over falls silent: it tells nobody but its successor that it became a replica, and once it is gone the
-// others show it as what it was, a primary that failed, as they do in Valkey and after any other failover.
-#include <algorithm>
+#include "cluster/failover/hand_over.h"
 
-#include "cluster/core/core_impl.h"
+#include <algorithm>
+#include <utility>
 
 namespace tessera::cluster {
 namespace {
 
-constexpr Millis kAnswerTimeoutMs = 1000;    // from the request to the replica's MFSTART
-constexpr Millis kElectionTimeoutMs = 3000;  // from there to its election
+// Both count from the request.
+constexpr Millis kReplicaAnswersMs = 1000, kReplicaElectedMs = 3000;
 
 }  // namespace
 
-Core::Error Core::HandOver(Millis now, Millis limit_ms, std::vector<ReplicaProgress> online, Effects& effects) {
-  Impl::Turn turn(*impl_, now, effects);
-  return impl_->StartHandOver(limit_ms, std::move(online));
+// Voters that grant leases must learn that this node has stepped down, or its lease would block the successor.
+bool HandOver::IsSilent() const {
+  return (state_ == HandOverState::kDone || (under_way() && IsReplica(view_.me()))) && !view_.rule().grants_leases;
 }
 
-Core::Error Core::StartGroupFailover(Millis now, const NodeId& to, Effects& effects) {
-  Impl::Turn turn(*impl_, now, effects);
-  return impl_->group.StartFailover(to);
+const NodeView* HandOver::ConnectedReplica(const NodeId& id) const {
+  const NodeView* node = view_.nodes.Find(id);
+  return node != nullptr && node->primary == view_.me().id && node->outbound_connected ? node : nullptr;
 }
 
-void Core::CancelHandOver(Millis now, Effects& effects) {
-  Impl::Turn turn(*impl_, now, effects);
-  impl_->EndHandOver(HandOverState::kNone);
-}
-
-Core::Error Core::Impl::StartHandOver(Millis limit_ms, std::vector<ReplicaProgress> online) {
-  if (!IsPrimary(*me) || me->slot_count == 0) return "ERR this node serves no slots";
-  // Only this node knows which of their keys are elsewhere.
-  if (HasOpenSlots() || !gifts.empty()) return "ERR slots are being moved from or to this node";
-  std::erase_if(online, [&](const ReplicaProgress& replica) {
-    const NodeView* node = Lookup(replica.id);
-    return !node || node->primary != me->id || !node->outbound_connected || node->is(kPfail | kFail | kNoFailover) ||
-           node->copy.disk_fails || in_sync.MembershipOf(*node) == InSync::Membership::kOutside;
-  });
-  if (online.empty()) return "ERR no replica is synchronised and healthy";
-  std::sort(online.begin(), online.end(),
-            [](const ReplicaProgress& a, const ReplicaProgress& b) { return a.offset < b.offset; });
-  leaving = HandOver{.state = HandOverState::kUnderWay, .begin_ms = now, .end_ms = now + limit_ms};
-  for (const ReplicaProgress& replica : online) leaving.untried.push_back(replica.id);
-  AskNextToTakeOver();
-  return "";
-}
-
-void Core::Impl::AskNextToTakeOver() {
-  leaving.began = false;
-  while (!leaving.untried.empty()) {
-    leaving.asked = leaving.untried.back();
-    leaving.asked_ms = now;
-    leaving.untried.pop_back();
-    const NodeView* replica = Lookup(leaving.asked);
-    if (!replica || replica->primary != me->id || !replica->outbound_connected) continue;
-    Say(Severity::kNotice, "Asking replica {} to take over this node's {} slots", NodeName(*replica), me->slot_count);
-    if (replica->abilities & kTakesOverWhenAsked)
-      SendMessage(replica->outbound, MakeMessage(MessageType::kMfStart));
-    else
-      Emit(AskToTakeOver{replica->id, replica->endpoint});
-    return;
+std::vector<NodeId> HandOver::Candidates(std::vector<ReplicaProgress> online) const {
+  std::ranges::stable_sort(online, {}, &ReplicaProgress::offset);
+  std::vector<NodeId> candidates;
+  for (const ReplicaProgress& progress : online) {
+    const NodeView* node = ConnectedReplica(progress.id);
+    if (node != nullptr && !node->is(kPfail | kFail | kNoFailover) && !node->copy.disk_fails &&
+        in_sync_.MembershipOf(*node) != InSync::Membership::kOutside)
+      candidates.push_back(node->id);
   }
-  EndHandOver(HandOverState::kFailed);
+  return candidates;
 }
 
-void Core::Impl::CheckHandOver() {
-  if (!IsPrimary(*me) || me->slot_count == 0) {
-    Say(Severity::kNotice, "The slots are handed over, after {} ms", now - leaving.begin_ms);
-    return EndHandOver(HandOverState::kDone);
+Decisions HandOver::Start(std::vector<NodeId> candidates, Millis limit_ms) {
+  state_ = HandOverState::kUnderWay;
+  begin_ms_ = view_.now;
+  end_ms_ = view_.now + limit_ms;
+  untried_ = std::move(candidates);
+  holds_writes_ = false;
+  return AskNext();
+}
+
+Decisions HandOver::AskNext() {
+  began_ = false;
+  while (!untried_.empty()) {
+    asked_ = untried_.back();
+    asked_ms_ = view_.now;
+    untried_.pop_back();
+    const NodeView* replica = ConnectedReplica(asked_);
+    if (replica == nullptr) continue;
+    const Note note =
+        Notice("Asking replica {} to take over this node's {} slots", NodeName(*replica), view_.me().slot_count);
+    if ((replica->abilities & kTakesOverWhenAsked) != 0) return {note, decide::RequestManualFailover{replica}};
+    return {note, AskToTakeOver{replica->id, replica->endpoint}};
   }
-  const auto reachable = [this](const NodeView& voter) {
-    return &voter == me || (voter.outbound_connected && !Failed(voter));
+  return End(HandOverState::kFailed);
+}
+
+Decisions HandOver::Advance() {
+  if (!under_way()) return {};
+  const Millis now = view_.now;
+  const auto end = [this](Note note, HandOverState state) {
+    Decisions out = {std::move(note)};
+    out.Append(End(state));
+    return out;
   };
-  const bool majority = quorum().Count(reachable).reached();
-  if (!majority || now >= leaving.end_ms) {
-    Say(Severity::kWarning, "The slots are not handed over: {}",
-        majority ? "no replica took over in time" : "no majority of primaries is there to elect a replica");
-    return EndHandOver(HandOverState::kFailed);
-  }
-  const NodeView* replica = Lookup(leaving.asked);
+  if (!ServesSlots(view_.me()))
+    return end(Notice("The slots are handed over, after {} ms", now - begin_ms_), HandOverState::kDone);
+  const auto reachable = [this](const NodeView& voter) {
+    return &voter == &view_.me() || (voter.outbound_connected && !Failed(voter));
+  };
+  if (const bool majority = view_.quorum().Count(reachable).reached(); !majority || now >= end_ms_)
+    return end(Warning("The slots are not handed over: {}", majority ? "no replica took over in time"
+                                                                     : "no majority of primaries is there to elect a replica"),
+               HandOverState::kFailed);
+
   const char* why = nullptr;
-  if (!replica || replica->primary != me->id || !replica->outbound_connected) {
+  const NodeView* replica = view_.nodes.Find(asked_);
+  if (ConnectedReplica(asked_) == nullptr) {
     why = "is gone";
-  } else if (manual.replica == replica) {
-    leaving.began = true;
-    if (now - leaving.asked_ms > kElectionTimeoutMs) why = "does not get elected";
-  } else if (leaving.began) {
+  } else if (manual_.replica() == replica) {
+    began_ = true;
+    if (now - asked_ms_ > kReplicaElectedMs) why = "does not get elected";
+  } else if (began_) {
     why = "gave up";
-  } else if (now - leaving.asked_ms > kAnswerTimeoutMs) {
+  } else if (now - asked_ms_ > kReplicaAnswersMs) {
     why = "does not respond";
   }
-  if (!why) return;
   // With this node's vote a slow replica may have won already. A second winner would lose what the first acknowledges.
-  if (electorate.voters().listed() && me->voted_for == leaving.asked && me->voted_at_ms >= leaving.asked_ms) return;
-  Say(Severity::kWarning, "Replica {} {}: it does not take over", leaving.asked.view(), why);
-  if (manual.replica == replica) ResetManualFailover();
-  AskNextToTakeOver();
+  if (why == nullptr || (view_.rule().awaits_slow_winner && voter_.HasVotedForOwnReplica(asked_, asked_ms_))) return {};
+  Decisions out = {Warning("Replica {} {}: it does not take over", asked_.view(), why)};
+  if (manual_.replica() == replica) out.Append(EndManualFailover());
+  out.Append(AskNext());
+  return out;
 }
 
-void Core::Impl::EndHandOver(HandOverState state) {
-  const bool was_under_way = leaving.state == HandOverState::kUnderWay;
-  leaving.state = state;
-  if (was_under_way && manual.replica && IsPrimary(*me)) {
-    ResetManualFailover();
-  } else if (leaving.writes_held) {
-    Emit(ResumeWrites{});
-  }
-  leaving.writes_held = false;
+Decisions HandOver::OnRefused(const TakeOverRefused& event) {
+  if (!under_way() || asked_ != event.id) return {};
+  Decisions out = {Warning("Replica {} does not take over: {}", event.id.view(), event.reason)};
+  out.Append(AskNext());
+  return out;
 }
 
-// Silent as it is: until the successor knows that this node knows, it gives no votes, and the next primary that leaves
-// might find no majority. It speaks as the primary it was: as that it shall be seen to fail, by the successor too.
-void Core::Impl::TellSuccessor(const NodeView& successor) {
-  if (!HandedOver() || !successor.outbound_connected) return;
-  Message m = MakeMessage(MessageType::kPong);
-  m.header.flags = static_cast<uint16_t>((m.header.flags & ~kReplica) | kPrimary);
-  m.header.primary = {};
-  m.header.config_epoch = me->config_epoch;
-  m.header.slots.reset();
-  m.body = GossipBody{};
-  leaving.speaks = true;
-  SendMessage(successor.outbound, m);
-  leaving.speaks = false;
+Decisions HandOver::End(HandOverState state) {
+  const bool was_under_way = std::exchange(state_, state) == HandOverState::kUnderWay;
+  const bool held_writes = std::exchange(holds_writes_, false);
+  if (was_under_way && manual_.replica() != nullptr && IsPrimary(view_.me())) return EndManualFailover();
+  if (!held_writes) return {};
+  return {ResumeWrites{}};
 }
 
-void Core::Impl::OnTakeOverRefused(const TakeOverRefused& event) {
-  if (leaving.state != HandOverState::kUnderWay || leaving.asked != event.id) return;
-  Say(Severity::kWarning, "Replica {} does not take over: {}", event.id.view(), event.reason);
-  AskNextToTakeOver();
-}
-
-void Core::Impl::OnAskedToTakeOver(const Received& r) {
-  const bool restarted = r.header.copy.state == CopyState::kRestored;  // see restart.h
-  const char* refusal = nullptr;
-  if (options.replica_no_failover) {
-    refusal = "cluster-replica-no-failover is set";
-  } else if (restarted) {
-    if (!HasCopyFromBeforeRestart() || replication.data_offset <= r.header.copy.offset) refusal = "it has no more data";
-  } else if (!replication.primary_link_up) {
-    refusal = "it is not synchronised";
-  } else if (replication.disk_fails) {
-    refusal = "its disk fails";
-  }
-  if (refusal != nullptr) {
-    Say(Severity::kNotice, "Primary {} asks this node to take over; it cannot: {}", NodeName(*r.sender), refusal);
-    return;
-  }
-  if (restarted) {
-    Say(Severity::kWarning, "Primary {} restarted with less data than this node has", NodeName(*r.sender));
-    manual.primary_restarted = StartManualFailover(FailoverMode::kForce).empty();
-    return;
-  }
-  Say(Severity::kNotice, "Primary {} {} and asks this node to take over", NodeName(*r.sender),
-      r.header.copy.disk_fails ? "has a failing disk" : "is about to leave");
-  StartManualFailover(FailoverMode::kPlain);
+// A write between the attempts of two replicas would be lost if the first one had won after all.
+Decisions HandOver::EndManualFailover() {
+  const bool hold = under_way() && manual_.replica() != nullptr && IsPrimary(view_.me());
+  holds_writes_ |= hold;
+  return manual_.End(hold);
 }
 
 }  // namespace tessera::cluster

@@ -10,7 +10,7 @@ void MarkVoter(NodeView& node, const Voters& voters) {
   node.votes_with_slots = voters.counts_primaries();
 }
 
-bool VotersVoteAgain(std::span<NodeView* const> nodes) {
+bool VotersVoteAgain(NodeSpan nodes) {
   return std::ranges::all_of(nodes, [](const NodeView* node) {
     return !Votes(*node) || node->is(kMyself | kPfail | kFail) || (node->abilities & kVotesAgain) != 0;
   });

@@ -10,9 +10,11 @@
 #include <vector>
 
 #include "cluster/base/voters.h"
-#include "cluster/core.h"
+#include "cluster/membership/node.h"
 
 namespace tessera::cluster {
+
+using NodeSpan = std::span<const NodeView* const>;
 
 inline bool ServesSlots(const NodeView& node) { return node.is(kPrimary) && node.slot_count > 0; }
 inline bool Votes(const NodeView& node) {
@@ -33,7 +35,7 @@ struct Tally {
 // table counts as one that never agrees.
 class Quorum {
  public:
-  Quorum(std::span<NodeView* const> nodes, const Voters& voters) : nodes_(nodes), voters_(voters) {}
+  Quorum(NodeSpan nodes, const Voters& voters) : nodes_(nodes), voters_(voters) {}
 
   // Counts the voters for which `agrees(node)` is true. During a change, returns the worse of the two counts.
   template <typename Predicate>
@@ -92,12 +94,12 @@ class Quorum {
     return values[last_needed];
   }
 
-  std::span<NodeView* const> nodes_;
+  NodeSpan nodes_;
   const Voters& voters_;
 };
 
 // Whether every voter that is still reachable can vote twice for one shard, in different epochs.
-bool VotersVoteAgain(std::span<NodeView* const> nodes);
+bool VotersVoteAgain(NodeSpan nodes);
 
 // This node, or one that is connected, has answered and is not suspected.
 inline bool IsReachable(const NodeView& node) {

@@ -20,6 +20,11 @@ uint64_t DigestOfName(std::string_view name) {
 
 bool HasDuties(const NodeView& node) { return node.slot_count > 0 || node.is(kReplica); }
 
+// The next round tries again.
+void LogRefusal(const Error& error, Effects& effects) {
+  if (error) effects.emplace_back(Note{Severity::kVerbose, "The declared shape must wait: " + error.text()});
+}
+
 }  // namespace
 
 bool Agent::IsMember(const NodeId& id) const {
@@ -74,7 +79,7 @@ void Agent::Admit(const Local& local, const std::vector<Answer>& answers, Effect
   }
   // The proof covers the address in the report, and not the one that was dialled.
   for (const Report* candidate : candidates)
-    core_.Meet(local.now, candidate->address.ip, candidate->address.port, candidate->bus_port, effects);
+    LogRefusal(core_.Meet(local.now, candidate->address.ip, candidate->address.port, candidate->bus_port, effects), effects);
   hurried_ |= !meeting;
 }
 
@@ -85,10 +90,10 @@ void Agent::ForgetReplaced(const Local& local, Effects& effects) {
   const auto& nodes = core_.nodes();
   for (const auto& [id, node] : nodes) {
     if (node.slot_count > 0 || !IsReplaced(node)) continue;
-    if (core_.me().primary == id && !local.loading) core_.ReplicateNobody(local.now, effects);
+    if (core_.me().primary == id && !local.loading) LogRefusal(core_.ReplicateNobody(local.now, effects), effects);
     const auto follows = [&lost = id](const auto& entry) { return entry.second.primary == lost; };
     if (std::ranges::any_of(nodes, follows)) continue;
-    if (core_.Forget(local.now, id.str(), effects).empty()) core_.Announce(local.now, effects);
+    if (!core_.Forget(local.now, id.str(), effects)) core_.Announce(local.now, effects);
     return;
   }
 }
@@ -111,7 +116,7 @@ void Agent::ForgetLostReplica(const Local& local, Effects& effects) {
   for (const auto& [id, node] : core_.nodes()) {
     if (node.shard_id != core_.me().shard_id || node.slot_count > 0 || AnnouncedName(node).empty() || !IsLost(node))
       continue;
-    if (core_.Forget(local.now, id.str(), effects).empty()) core_.Announce(local.now, effects);
+    if (!core_.Forget(local.now, id.str(), effects)) core_.Announce(local.now, effects);
     return;
   }
 }
@@ -134,7 +139,7 @@ void Agent::GiveUpLostShard(const Local& local, Effects& effects) {
     const auto may_return = [this](const auto& entry) { return IsDown(entry.second) && !IsLost(entry.second); };
     if (best_copy == &core_.me() && figures.reachable_voters <= figures.voters / 2 &&
         std::ranges::none_of(nodes, may_return)) {
-      core_.Failover(local.now, FailoverMode::kTakeover, effects);
+      LogRefusal(core_.Failover(local.now, FailoverMode::kTakeover, effects), effects);
       return;
     }
     if (awaits_replica || best_copy != nullptr || local.loading) continue;
@@ -142,8 +147,8 @@ void Agent::GiveUpLostShard(const Local& local, Effects& effects) {
         "Giving up the {} slots of node {} with their data, because a new node has replaced it and no copy "
         "is left (cluster-replace-lost-shards)",
         node.slot_count, id.view());
-    if (core_.me().primary == id) core_.ReplicateNobody(local.now, effects);
-    if (core_.Forget(local.now, id.str(), effects).empty()) effects.emplace_back(Note{Severity::kWarning, warning});
+    if (core_.me().primary == id) LogRefusal(core_.ReplicateNobody(local.now, effects), effects);
+    if (!core_.Forget(local.now, id.str(), effects)) effects.emplace_back(Note{Severity::kWarning, warning});
     return;
   }
 }
@@ -159,7 +164,7 @@ void Agent::ReleaseUnclaimedSlots(const Local& local, Effects& effects) {
     if (!member.report || !member.report->busy.empty()) return;
     claimed += member.report->slots;
   }
-  if (claimed < kSlotCount) core_.DelSlots(local.now, unclaimed, effects);
+  if (claimed < kSlotCount) LogRefusal(core_.DelSlots(local.now, unclaimed, effects), effects);
 }
 
 void Agent::RememberNames() {

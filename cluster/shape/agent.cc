@@ -297,12 +297,12 @@ Agent::Outcome Agent::TakeStep(const Local& local, const Request& request, Effec
   Outcome outcome;
   switch (step.kind) {
     case Kind::kReplicate:
-      return {core_.Replicate(now, step.other.view(), !local.has_keys, effects)};
+      return {core_.Replicate(now, step.other.view(), !local.has_keys, effects).text()};
     case Kind::kRelease:
-      return {core_.ReplicateNobody(now, effects)};
+      return {core_.ReplicateNobody(now, effects).text()};
     case Kind::kFailOver:
       next_failover_ms_ = now + (kFailoverRetryMs << std::min(failovers_tried_++, kFailoverRetryDoublings));
-      return {core_.Failover(now, FailoverMode::kPlain, effects)};
+      return {core_.Failover(now, FailoverMode::kPlain, effects).text()};
     case Kind::kMigrate:
       if (other == nullptr || other == &core_.me() || !other->is(kPrimary)) return {"ERR the target is not a primary"};
       outcome.exports = PickSlots(core_.me().slots, step.slots, other->slots);
@@ -315,14 +315,14 @@ Agent::Outcome Agent::TakeStep(const Local& local, const Request& request, Effec
       if (!core_.me().is(kPrimary)) return {"ERR the node is not a primary"};
       SlotSet owned;
       for (const auto& [id, node] : core_.nodes()) owned |= node.slots;
-      outcome.error = core_.AddSlots(now, PickSlots(~owned, step.slots, {}), effects);
+      outcome.error = core_.AddSlots(now, PickSlots(~owned, step.slots, {}), effects).text();
       // A former owner that was forgotten may return, and its claim must lose against this one.
-      if (std::string unused; outcome.error.empty()) core_.BumpEpoch(now, unused, effects);
+      if (std::string unused; outcome.error.empty()) outcome.error = core_.BumpEpoch(now, unused, effects).text();
       break;
     }
     case Kind::kForget:
       if (other != nullptr && (other->slot_count > 0 || !IsDown(*other))) return {"ERR the node is still needed"};
-      outcome.error = core_.Forget(now, step.other.view(), effects);
+      outcome.error = core_.Forget(now, step.other.view(), effects).text();
       break;
     default:
       return {"ERR unknown step"};

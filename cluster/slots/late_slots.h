@@ -6,39 +6,49 @@
 //   - The old primary restarts with no more data than its successor had at the election. The successor takes the slot.
 //   - The old primary returns with more data. It keeps the slot, and becomes a shard of its own. The successor keeps
 //     its copies and its mark, so that `redis-cli --cluster fix` can merge the keys.
-//
-// Private to cluster/.
 #pragma once
 
 #include "cluster/bus/message.h"
-#include "cluster/core.h"
+#include "cluster/membership/decisions.h"
+#include "cluster/membership/view.h"
+#include "cluster/slots/slot_migrations.h"
+#include "cluster/voting/lease.h"
 
 namespace tessera::cluster {
 
 class LateSlots {
  public:
-  explicit LateSlots(Core::Impl& core) : d_(core) {}
+  LateSlots(const ClusterView& view, const Lease& lease, const SlotMigrations& migrations)
+      : view_(view), lease_(lease), migrations_(migrations) {}
 
   // ---- on any node
-  void OnTick();
+  Decisions OnTick();
 
   // ---- on the successor
   void OnPromoted(const NodeView& old_primary);
   // Called after the claims in a message of `sender` were learned.
-  void OnClaims(const NodeView& sender);
-  void OnUpdate(const NodeView& about, const UpdateBody& update);
+  Decisions OnClaims(const NodeView& sender) const;
+  Decisions OnUpdate(const NodeView& about, const UpdateBody& update) const;
 
   // ---- on the old primary
-  void OnEndOfTurn();
+  struct Circumstances {
+    bool slots_changed;         // during this event
+    bool synchronous;           // this shard replicates synchronously
+    bool successor_will_claim;  // it has accepted some of this node's slots
+  };
+  // After each event.
+  Decisions CheckSuccessor(const Circumstances& circumstances);
   // After a restart: the successor may still take the slots, so they must not be served yet.
   bool AwaitsSuccessor() const;
 
  private:
   bool IsDead(const NodeView& node) const;
   // Takes those of the slots that this node is importing, unless they have a newer owner.
-  void Take(const NodeView& old_primary, Epoch epoch, const SlotSet& slots);
+  Decisions Take(const NodeView& old_primary, Epoch epoch, const SlotSet& slots) const;
 
-  Core::Impl& d_;
+  const ClusterView& view_;
+  const Lease& lease_;
+  const SlotMigrations& migrations_;
   NodeId predecessor_;
   ReplicationOffset promoted_at_ = 0;
   NodeId successor_;

@@ -1,9 +1,10 @@
 #include "cluster/sync/in_sync.h"
 
 #include <algorithm>
+#include <tuple>
+#include <utility>
 
 #include "cluster/base/text.h"
-#include "cluster/core/core_impl.h"
 
 namespace tessera::cluster {
 namespace {
@@ -17,27 +18,21 @@ bool KnowsInSyncSets(const NodeView& node) { return (node.abilities & kKeepsInSy
 
 }  // namespace
 
-const InSyncRecord* InSync::own() const { return records_.Find(d_.me->id); }
+const InSyncRecord* InSync::own() const { return records_.Find(view_.me().id); }
 
 const NodeView* InSync::UnableNode() const {
-  for (const NodeView* node : d_.AllNodes()) {
-    const bool concerned = Votes(*node) || node->id == d_.me->primary || node->primary == d_.me->id ||
-                           (IsReplica(*d_.me) && node->primary == d_.me->primary);
-    if (concerned && node != d_.me && node->data_received_ms != 0 && !KnowsInSyncSets(*node)) return node;
+  for (const NodeView* node : view_.nodes.all()) {
+    const bool concerned = Votes(*node) || node->id == view_.me().primary || node->primary == view_.me().id ||
+                           (IsReplica(view_.me()) && node->primary == view_.me().primary);
+    if (concerned && node != &view_.me() && node->data_received_ms != 0 && !KnowsInSyncSets(*node)) return node;
   }
   return nullptr;
 }
 
 // ---- this node's record ----
 
-// A candidacy that is no longer published must not win.
-bool InSync::Stands() {
-  if (d_.election.requested && !d_.ElectionIsOpen()) d_.election.requested = false;
-  return d_.election.requested;
-}
-
-InSyncRecord InSync::WantedRecord() {
-  const NodeView& me = *d_.me;
+InSyncRecord InSync::WantedRecord(Candidacy candidacy, Decisions& out) {
+  const NodeView& me = view_.me();
   const InSyncRecord before = own() != nullptr ? *own() : InSyncRecord();
   InSyncRecord record = {.node = me.id, .version = before.version, .incarnation = before.incarnation};
   record.shard = me.shard_id;
@@ -50,14 +45,14 @@ InSyncRecord InSync::WantedRecord() {
     transfers_.Reset({});
     const InSyncRecord* primary = records_.Find(me.primary);
     record.on = primary != nullptr && primary->on;
-    if (Stands()) {
+    if (candidacy) {
       record.role = RecordRole::kCandidate;
-      record.term = d_.election.epoch;
+      record.term = *candidacy;
     }
     return record;
   }
   record.role = RecordRole::kPrimary;
-  record.on = d_.options.in_sync.target != 0 && (!d_.options.in_group() || ServesSlots(me));
+  record.on = view_.options.in_sync.target != 0 && (!view_.options.in_group() || ServesSlots(me));
   const bool goes_on = before.is_primary() && before.on == record.on;
   record.term = goes_on ? before.term : me.config_epoch;
   if (!goes_on) {
@@ -70,22 +65,22 @@ InSyncRecord InSync::WantedRecord() {
   if (predecessor != nullptr && predecessor->shard == record.shard) transfers_.Reset(predecessor->transfers);
   if (before.is_primary() && before.shard != record.shard) transfers_.OnShardLeft();
   const InSyncRecord& replaced = predecessor != nullptr ? *predecessor : before;
-  if (replaced.on && replaced.shard == record.shard && d_.options.in_sync.target == 0)
-    d_.Say(Severity::kWarning,
-           "This primary has target-sync-replicas 0, and gives up the promise of synchronous replication");
+  if (replaced.on && replaced.shard == record.shard && view_.options.in_sync.target == 0)
+    out.Add(Warning("This primary has target-sync-replicas 0, and gives up the promise of synchronous replication"));
   record.members = set_.Published();
   if (record.members.empty()) AddInherited(record.members);
-  record.transfers = transfers_.Advance(/*may_decline=*/!record.on || term_recorded_);
+  out.Append(transfers_.Advance(/*may_decline=*/!record.on || term_recorded_));
+  record.transfers = transfers_.to_publish();
   return record;
 }
 
 void InSync::Inherit(const NodeId& predecessor) {
   inherited_.clear();
   const InSyncRecord* record = records_.Find(predecessor);
-  if (record == nullptr || !record->on || record->shard != d_.me->shard_id) return;
+  if (record == nullptr || !record->on || record->shard != view_.me().shard_id) return;
   inherited_.push_back(predecessor);
   for (const auto& [id, incarnation] : record->members)
-    if (id != d_.me->id) inherited_.push_back(id);
+    if (id != view_.me().id) inherited_.push_back(id);
 }
 
 // If this primary fails before its first write, its successor must know the inherited copies.
@@ -93,49 +88,56 @@ void InSync::AddInherited(InSyncMembers& members) const {
   for (const NodeId& id : inherited_) members.emplace(id, kLeavingMember);
 }
 
-void InSync::Publish(InSyncRecord record) {
+void InSync::Publish(InSyncRecord record, Decisions& out) {
   ++record.version;
   records_.Store(record);
   set_recorded_ = false;
-  d_.WantDurableSave();
-  d_.BroadcastPong(Core::Impl::PongTo::kEverybody);
+  out.Add(decide::Save::kDurably);
+  out.Add(decide::PongToAll{});
 }
 
-void InSync::Update() {
-  if (records_.empty() && d_.options.in_sync.target == 0) return;
-  if (InSyncRecord wanted = WantedRecord(); own() == nullptr || wanted != *own()) Publish(std::move(wanted));
-  if (own()->is_primary() && AwaitsVoters() && IsRecorded()) ActOnRecordedSet();
-  if (transfers_.AwaitsVoters() && !d_.loading && !HasRival() && IsRecorded()) transfers_.OnRecorded();
-  RefreshState();
-  if (!d_.loading && !d_.restart && std::exchange(restarted_at_, std::nullopt)) d_.WantDurableSave();
+Decisions InSync::Advance(Candidacy candidacy) {
+  Decisions out;
+  if (InSyncRecord wanted = WantedRecord(candidacy, out); own() == nullptr || wanted != *own())
+    Publish(std::move(wanted), out);
+  if (own()->is_primary() && AwaitsVoters() && IsRecorded()) ActOnRecordedSet(out);
+  if (transfers_.AwaitsVoters() && !view_.loading && !HasRival() && IsRecorded()) out.Append(transfers_.OnRecorded());
+  return out;
+}
+
+Decisions InSync::RefreshState() {
+  DeriveState();
+  Decisions out;
+  if (!view_.loading && !view_.restart && std::exchange(restarted_at_, std::nullopt)) out.Add(decide::Save::kDurably);
   // From the first write on, the predecessor's copy belongs to another history.
   if (state_.may_write && !inherited_.empty()) {
     inherited_.clear();
-    d_.WantDurableSave();
+    out.Add(decide::Save::kDurably);
   }
+  return out;
 }
 
 // Nodes usually learn of a successor when it claims their slots.
-void InSync::FollowSuccessorWithoutSlots() {
-  const NodeView* primary = IsPrimary(*d_.me) ? d_.me : d_.PrimaryOf(*d_.me);
-  if (primary == nullptr || primary->slot_count != 0 || d_.options.in_group()) return;
+void InSync::FollowSuccessorWithoutSlots(Decisions& out) const {
+  const NodeView* primary = IsPrimary(view_.me()) ? &view_.me() : view_.nodes.PrimaryOf(view_.me());
+  if (primary == nullptr || primary->slot_count != 0 || view_.options.in_group()) return;
   const InSyncRecord* record = records_.Find(primary->id);
   if (record == nullptr || !record->on || !record->is_primary()) return;
   const InSyncRecord* latest = records_.PrimaryOf(record->shard);
-  NodeView* successor = latest->Outranks(*record) ? d_.Lookup(latest->node) : nullptr;
-  if (successor == nullptr || successor == d_.me || !IsPrimary(*successor)) return;
-  d_.Say(Severity::kNotice, "{} has replaced {}. Becoming its replica", NodeName(*successor), NodeName(*primary));
-  d_.BecomeReplicaOf(successor);
-  d_.BroadcastPong(Core::Impl::PongTo::kEverybody);
+  const NodeView* successor = latest->Outranks(*record) ? view_.nodes.Find(latest->node) : nullptr;
+  if (successor == nullptr || successor == &view_.me() || !IsPrimary(*successor)) return;
+  out.Add(Notice("{} has replaced {}. Becoming its replica", NodeName(*successor), NodeName(*primary)));
+  out.Add(decide::Follow{successor});
+  out.Add(decide::PongToAll{});
 }
 
 void InSync::OnConfirmations(const Confirmations& confirmations) {
-  const Millis elapsed_ms = std::min(d_.now - std::exchange(confirmations_ms_, d_.now), kConfirmationGapMsMax);
+  const Millis elapsed_ms = std::min(view_.now - std::exchange(confirmations_ms_, view_.now), kConfirmationGapMsMax);
   // A primary that is cut off keeps its set, so that its replicas stay electable.
-  if (!state_.on || d_.loading || d_.restart || (!d_.quorum().empty() && d_.now > d_.Lease())) return;
-  set_.Update(elapsed_ms, d_.options.node_timeout_ms, d_.options.in_sync, confirmations, [this](const NodeId& id) {
-    const NodeView* node = d_.Lookup(id);
-    return node != nullptr && node->primary == d_.me->id;
+  if (!state_.on || view_.loading || view_.restart || (!view_.quorum().empty() && !lease_.MajorityAnswers())) return;
+  set_.Update(elapsed_ms, view_.options.node_timeout_ms, view_.options.in_sync, confirmations, [this](const NodeId& id) {
+    const NodeView* node = view_.nodes.Find(id);
+    return node != nullptr && node->primary == view_.me().id;
   });
 }
 
@@ -143,9 +145,9 @@ void InSync::OnConfirmations(const Confirmations& confirmations) {
 
 // Replies from different epochs do not add up: a voter may have been replaced in between.
 bool InSync::HasStored(const NodeView& node) const {
-  if (&node == d_.me) return true;
+  if (&node == &view_.me()) return true;
   const auto peer = peers_.find(node.id);
-  return peer != peers_.end() && peer->second.version == own()->version && peer->second.epoch == d_.current_epoch;
+  return peer != peers_.end() && peer->second.version == own()->version && peer->second.epoch == view_.current_epoch;
 }
 
 // The vote of a primary passes to its successor, which must then have the record too.
@@ -154,14 +156,14 @@ bool InSync::CountsAsVoter(const NodeView& voter) const {
   const InSyncRecord* seat = records_.Find(voter.id);
   if (!ServesSlots(voter) || seat == nullptr || !seat->is_primary() || seat->shard == own()->shard) return true;
   return std::ranges::all_of(records_.all(), [&](const auto& entry) {
-    const NodeView* heir = entry.second.Outranks(*seat) ? d_.Lookup(entry.first) : nullptr;
+    const NodeView* heir = entry.second.Outranks(*seat) ? view_.nodes.Find(entry.first) : nullptr;
     return heir == nullptr || HasStored(*heir);
   });
 }
 
 bool InSync::IsRecorded() const {
-  if (own() == nullptr || !own()->on || d_.quorum().empty()) return true;
-  return d_.quorum().Count([this](const NodeView& voter) { return CountsAsVoter(voter); }).reached();
+  if (own() == nullptr || !own()->on || view_.quorum().empty()) return true;
+  return view_.quorum().Count([this](const NodeView& voter) { return CountsAsVoter(voter); }).reached();
 }
 
 bool InSync::AwaitsVoters() const {
@@ -178,8 +180,8 @@ bool InSync::HasRival() const {
          std::ranges::any_of(records_.all(), [this](const auto& entry) { return entry.second.Outranks(*own()); });
 }
 
-void InSync::ActOnRecordedSet() {
-  if (d_.loading || d_.restart) return;
+void InSync::ActOnRecordedSet(Decisions& out) {
+  if (view_.loading || view_.restart) return;
   const std::vector<NodeId> recorded = set_.Recorded(), leaving = set_.Leaving();
   set_.OnRecorded([this](const NodeId& id) { return IsRival(id); });
   std::optional<NodeId> rival;
@@ -190,93 +192,95 @@ void InSync::ActOnRecordedSet() {
   ReportObstacle(rival ? fmt::format("node {} stood for election and may have won. If it is gone for good, remove it "
                                      "with CLUSTER FORGET",
                                      rival->view())
-                       : "");
+                       : "", out);
   if (set_.Recorded() == recorded) return;
   std::string names;
   for (const NodeId& id : set_.Recorded()) names += " " + id.str();
-  d_.Say(Severity::kNotice, "The voters have recorded the in-sync replicas:{}", names.empty() ? " none" : names);
+  out.Add(Notice("The voters have recorded the in-sync replicas:{}", names.empty() ? " none" : names));
 }
 
-void InSync::ReportObstacle(const std::string& obstacle) {
+void InSync::ReportObstacle(const std::string& obstacle, Decisions& out) {
   if (std::exchange(obstacle_, obstacle) != obstacle && !obstacle.empty())
-    d_.Say(Severity::kWarning, "Synchronous writes cannot be committed: {}", obstacle);
+    out.Add(Warning("Synchronous writes cannot be committed: {}", obstacle));
 }
 
-void InSync::RefreshState() {
+void InSync::DeriveState() {
   const InSyncRecord& record = *own();
   state_.on = record.on && record.is_primary();
   state_.may_commit = state_.on && term_recorded_ && records_.SuccessorOf(record) == nullptr;
   state_.unsupported = !unsupported_.empty();
   state_.delays_commits = transfers_.delays_commits();
   state_.arriving = transfers_.Arriving();
-  state_.may_write = state_.may_commit && !state_.unsupported && set_.HasResponsive(d_.options.in_sync.min);
+  state_.may_write = state_.may_commit && !state_.unsupported && set_.HasResponsive(view_.options.in_sync.min);
   state_.required = set_.Required();
   state_.members = set_.Recorded();
   state_.confirms = record.on && !record.is_primary();
-  state_.electable = state_.confirms && MembershipOf(*d_.me) == Membership::kMember;
+  state_.electable = state_.confirms && MembershipOf(view_.me()) == Membership::kMember;
   state_.incarnation = record.incarnation;
 }
 
 // The configuration file cannot be refused at the start, because the other nodes have not answered yet.
-void InSync::CheckSupport() {
-  const NodeView* node = d_.options.in_sync.target != 0 ? UnableNode() : nullptr;
+void InSync::CheckSupport(Decisions& out) {
+  const NodeView* node = view_.options.in_sync.target != 0 ? UnableNode() : nullptr;
   const NodeId id = node != nullptr ? node->id : NodeId();
   if (std::exchange(unsupported_, id) == id || node == nullptr) return;
-  d_.Say(Severity::kWarning,
-         "Node {} does not support synchronous replication. {} until that node is upgraded or removed, or "
+  out.Add(Warning("Node {} does not support synchronous replication. {} until that node is upgraded or removed, or "
          "target-sync-replicas is 0",
-         NodeName(*node), IsPrimary(*d_.me) ? "Writes are refused" : "This shard cannot use it");
+         NodeName(*node), IsPrimary(view_.me()) ? "Writes are refused" : "This shard cannot use it"));
 }
 
 // A group forgets nodes by itself. The record of its latest primary must still stop the earlier ones.
 bool InSync::Keeps(const InSyncRecord& record) const {
-  return d_.Lookup(record.node) != nullptr ||
-         (d_.options.in_group() && record.on && record.is_primary() && records_.SuccessorOf(record) == nullptr);
+  return view_.nodes.Find(record.node) != nullptr ||
+         (view_.options.in_group() && record.on && record.is_primary() && records_.SuccessorOf(record) == nullptr);
 }
 
-void InSync::DropRecordsOfForgottenNodes() {
+void InSync::DropRecordsOfForgottenNodes(Decisions& out) {
   std::vector<NodeId> forgotten;
   for (const auto& [id, record] : records_.all())
     if (!Keeps(record)) forgotten.push_back(id);
   for (const NodeId& id : forgotten) {
     const bool has_copy = std::ranges::count(state_.required, id) + std::ranges::count(inherited_, id) != 0;
-    if (state_.on && (d_.restart ? has_copy : IsRival(id)))
-      d_.Say(
-          Severity::kWarning,
-          "Going on without node {} gives up the promise of synchronous replication: acknowledged writes may be lost",
-          id.view());
+    if (state_.on && (view_.restart ? has_copy : IsRival(id)))
+      out.Add(Warning("Going on without node {} gives up the promise of synchronous replication: acknowledged writes may be lost",
+          id.view()));
     records_.Erase(id);
     peers_.erase(id);
-    d_.WantSave();
+    out.Add(decide::Save::kSoon);
   }
 }
 
 // The successor's replicas may have writes that this node lacks. Without a primary, the group picks the best copy.
-void InSync::GiveWayToLostSuccessor() {
-  const InSyncRecord* successor = own() != nullptr && ServesSlots(*d_.me) ? records_.SuccessorOf(*own()) : nullptr;
-  if (successor == nullptr || d_.Lookup(successor->node) != nullptr) return;
-  d_.Say(Severity::kWarning, "Node {} has replaced this primary, and is no member any more. Giving up the primary role",
-         successor->node.view());
-  d_.UnassignSlotsOf(d_.me);
+void InSync::GiveWayToLostSuccessor(Decisions& out) {
+  const InSyncRecord* successor = own() != nullptr && ServesSlots(view_.me()) ? records_.SuccessorOf(*own()) : nullptr;
+  if (successor == nullptr || view_.nodes.Find(successor->node) != nullptr) return;
+  out.Add(Warning("Node {} has replaced this primary, and is no member any more. Giving up the primary role",
+         successor->node.view()));
+  out.Add(decide::GiveUpSlots{});
   ++state_.reign;
-  d_.state_check_wanted = true;
-  d_.WantDurableSave();
+  out.Add(decide::Recheck::kState);
+  out.Add(decide::Save::kDurably);
 }
 
-void InSync::OnTick() {
-  CheckSupport();
-  if (records_.empty()) return;
-  DropRecordsOfForgottenNodes();
-  FollowSuccessorWithoutSlots();
-  GiveWayToLostSuccessor();
-  transfers_.OnTick();
-  if (!AwaitsVoters() && !transfers_.AwaitsVoters() && !(state_.on && d_.electorate.voters().next)) return;
-  for (const NodeView* node : d_.AllNodes()) {
+Decisions InSync::CheckRecords() {
+  Decisions out;
+  CheckSupport(out);
+  DropRecordsOfForgottenNodes(out);
+  FollowSuccessorWithoutSlots(out);
+  GiveWayToLostSuccessor(out);
+  return out;
+}
+
+Decisions InSync::RequestReplies() {
+  if (records_.empty()) return {};
+  Decisions out = transfers_.OnTick();
+  if (!AwaitsVoters() && !transfers_.AwaitsVoters() && !(state_.on && view_.voters().next)) return out;
+  for (const NodeView* node : view_.nodes.all()) {
     const InSyncRecord* record = records_.Find(node->id);
     const bool needed = Votes(*node) || (record != nullptr && record->role != RecordRole::kReplica);
-    if (needed && !HasStored(*node) && KnowsInSyncSets(*node) && node->outbound_connected && node->ping_sent_ms == 0)
-      d_.SendPing(node->outbound, MessageType::kPing);
+    if (needed && !HasStored(*node) && KnowsInSyncSets(*node)) out.Add(decide::Ping{node});
   }
+  return out;
 }
 
 // ---- the bus ----
@@ -287,40 +291,41 @@ std::optional<InSyncReport> InSync::ReportFor(const NodeView& peer) const {
   InSyncReport report = {.digest = records_.digest()};
   report.complete = known == peers_.end() || known->second.digest != report.digest;
   for (const auto& [id, record] : records_.all())
-    if (report.complete || id == d_.me->id) report.records.push_back(record);
+    if (report.complete || id == view_.me().id) report.records.push_back(record);
   return report;
 }
 
-void InSync::OnReport(const NodeView& sender, Epoch epoch, const InSyncReport& report) {
+Decisions InSync::OnReport(const NodeView& sender, Epoch epoch, const InSyncReport& report, Candidacy candidacy) {
+  Decisions out;
   Peer& peer = peers_[sender.id];
   peer.digest = report.digest;
   uint64_t own_version = 0;
   bool sender_waits = false, hides_successor = false;
   for (const InSyncRecord& record : report.records) {
     if (record.node == sender.id) peer.incarnation = record.incarnation;
-    if (record.node == d_.me->id) {
+    if (record.node == view_.me().id) {
       own_version = record.version;
     } else if (!Keeps(record)) {
       hides_successor |= own() != nullptr && own()->is_primary() && record.is_primary() && record.Outranks(*own());
     } else if (records_.Store(record)) {
-      d_.WantDurableSave();
+      out.Add(decide::Save::kDurably);
       sender_waits |= record.node == sender.id && record.on && record.role != RecordRole::kReplica;
     }
   }
   if (own_version > (own() != nullptr ? own()->version : 0)) {
     // nodes.conf is older than what this node once published: it was restored, or written by an older version.
-    InSyncRecord record = WantedRecord();
+    InSyncRecord record = WantedRecord(candidacy, out);
     record.version = own_version;
     record.incarnation = own_version + 1;
-    Publish(std::move(record));
+    Publish(std::move(record), out);
   } else if (hides_successor) {
     peer.version = 0;  // the reply counts again once this node knows that successor, or the sender has forgotten it
   } else if (own() != nullptr && (report.digest == records_.digest() || report.complete)) {
     peer.version = report.digest == records_.digest() ? own()->version : own_version;
     peer.epoch = epoch;
   }
-  d_.failover_check_wanted |= d_.election.requested;
-  if (sender_waits && sender.outbound_connected) d_.SendPing(sender.outbound, MessageType::kPong);
+  if (sender_waits) out.Add(decide::Pong{&sender});
+  return out;
 }
 
 // ---- elections, claims and restarts ----
@@ -337,31 +342,32 @@ InSync::Membership InSync::MembershipOf(const NodeView& replica) const {
   return record != nullptr && record->incarnation == member->second ? Membership::kMember : Membership::kRestarted;
 }
 
-bool InSync::MayWin() const {
-  const Membership membership = MembershipOf(*d_.me);
+bool InSync::MayWin(Epoch epoch, bool primary_restarted) const {
+  const Membership membership = MembershipOf(view_.me());
   if (membership == Membership::kNotNeeded) return true;
-  if (membership == Membership::kRestarted && d_.manual.primary_restarted) return false;
+  if (membership == Membership::kRestarted && primary_restarted) return false;
   return membership != Membership::kOutside && own() != nullptr && own()->on && own()->role == RecordRole::kCandidate &&
-         own()->term == d_.election.epoch && IsRecorded();
+         own()->term == epoch && IsRecorded();
 }
 
-void InSync::OnElected() { state_.has_all_writes = MembershipOf(*d_.me) == Membership::kMember; }
+void InSync::OnElected() { state_.has_all_writes = MembershipOf(view_.me()) == Membership::kMember; }
 
 bool InSync::ShardImports() const {
-  const InSyncRecord* primary = records_.Find(IsPrimary(*d_.me) ? d_.me->id : d_.me->primary);
+  const InSyncRecord* primary = records_.Find(IsPrimary(view_.me()) ? view_.me().id : view_.me().primary);
   return primary != nullptr && primary->on &&
-         (!d_.importing_from.all().empty() || AcceptedSlots(*primary).any() || transfers_.Offered().any());
+         (!view_.importing_from.all().empty() || AcceptedSlots(*primary).any() || transfers_.Offered().any());
 }
 
-void InSync::WarnIfNotInSync() {
-  const Membership membership = MembershipOf(*d_.me);
+Decisions InSync::WarnIfNotInSync() const {
+  Decisions out;
+  const Membership membership = MembershipOf(view_.me());
   // A group that is founded again may have no record of its former primary.
   const bool unknown =
-      d_.options.in_sync.target != 0 && d_.current_epoch != 0 && records_.Find(d_.me->primary) == nullptr;
-  if ((d_.options.in_group() && unknown) || membership == Membership::kOutside || membership == Membership::kRestarted)
-    d_.Say(Severity::kWarning,
-           "No in-sync copy is known to be intact. This promotion gives up the promise of synchronous replication: "
-           "acknowledged writes may be lost");
+      view_.options.in_sync.target != 0 && view_.current_epoch != 0 && records_.Find(view_.me().primary) == nullptr;
+  if ((view_.options.in_group() && unknown) || membership == Membership::kOutside || membership == Membership::kRestarted)
+    out.Add(Warning("No in-sync copy is known to be intact. This promotion gives up the promise of synchronous replication: "
+           "acknowledged writes may be lost"));
+  return out;
 }
 
 bool InSync::IsListed(const NodeView& node) const {
@@ -374,10 +380,10 @@ bool InSync::IsNeededForWrites(const NodeView& replica) const {
   const InSyncRecord* primary = records_.Find(replica.primary);
   if (primary == nullptr || !primary->on || !primary->members.contains(replica.id)) return false;
   const auto others = std::ranges::count_if(primary->members, [&](const auto& member) {
-    const NodeView* node = d_.Lookup(member.first);
+    const NodeView* node = view_.nodes.Find(member.first);
     return node != nullptr && node != &replica && !node->is(kPfail | kFail) && member.second != kLeavingMember;
   });
-  return others < d_.options.in_sync.min;
+  return others < view_.options.in_sync.min;
 }
 
 bool InSync::Leads(const NodeView& node) const {
@@ -396,12 +402,12 @@ bool InSync::IsOutdated(const NodeView& node) const {
 
 // A node's first message names no shard. A replica that follows a primary of an unknown shard marks its own copy as
 // foreign, and that copy then no longer counts as in sync.
-bool InSync::LearnShardOf(NodeView& claimant) {
-  const bool is_new = d_.now - claimant.created_ms <= d_.options.node_timeout_ms;
-  if (!is_new || !(state_.on || state_.confirms)) return true;
+std::optional<NodeId> InSync::ShardOf(const NodeView& claimant) const {
+  const bool is_new = view_.now - claimant.created_ms <= view_.options.node_timeout_ms;
+  if (!is_new || !(state_.on || state_.confirms) || claimant.shard_id == view_.me().shard_id) return claimant.shard_id;
   const InSyncRecord* record = records_.Find(claimant.id);
-  if (record != nullptr && record->shard == d_.me->shard_id) d_.SetShard(&claimant, record->shard);
-  return record != nullptr || claimant.shard_id == d_.me->shard_id;
+  if (record == nullptr) return std::nullopt;
+  return record->shard == view_.me().shard_id ? record->shard : claimant.shard_id;
 }
 
 // A replaced primary can come by a greater config epoch, for example by importing a slot just before it was cut off.
@@ -415,7 +421,7 @@ std::strong_ordering InSync::CompareClaims(const NodeView& claimant, const NodeV
 // A successor inherits all slots that came from synchronous shards. Those from other shards may be unknown to it.
 bool InSync::HasReplacedWholly(const NodeView& claimant, const NodeView& primary) const {
   return std::is_gt(CompareClaims(claimant, primary)) &&
-         std::ranges::all_of(d_.AllNodes(), [this](const NodeView* node) {
+         std::ranges::all_of(view_.nodes.all(), [this](const NodeView* node) {
            const InSyncRecord* record = records_.Find(node->id);
            return !ServesSlots(*node) || (record != nullptr && record->on);
          });
@@ -423,33 +429,33 @@ bool InSync::HasReplacedWholly(const NodeView& claimant, const NodeView& primary
 
 // A primary deletes the keys of other shards' slots while it compares. After another restart, those deletions must not
 // make up for writes that it has lost.
-std::optional<ReplicationOffset> InSync::OffsetAtRestart(std::optional<ReplicationOffset> loaded) {
-  if (!loaded || own() == nullptr || !own()->on || d_.options.in_group()) return loaded;
-  restarted_at_ = std::min(*loaded, restarted_at_.value_or(*loaded));
-  d_.WantDurableSave();
-  return restarted_at_;
+Decisions InSync::OnRestart(LoadedFiles& files) {
+  if (!files.offset || own() == nullptr || !own()->on || view_.options.in_group()) return {};
+  files.offset = restarted_at_ = std::min(*files.offset, restarted_at_.value_or(*files.offset));
+  return {decide::Save::kDurably};
 }
 
 // A member that has not restarted has every committed write. Otherwise the longest of all copies is the best guess.
-void InSync::CompareWithMembers(const LoadedFiles& files, CopyComparison& comparison) {
-  DropRecordsOfForgottenNodes();  // it warns only while the comparison lasts
-  comparison.answer_expected |= d_.options.in_group() && IsOutdated(*d_.me);
+Decisions InSync::CompareWithMembers(const LoadedFiles& files, CopyComparison& comparison) {
+  Decisions out;
+  DropRecordsOfForgottenNodes(out);  // it warns only while the comparison lasts
+  comparison.answer_expected |= view_.options.in_group() && IsOutdated(view_.me());
   std::vector<NodeId> required = set_.Required();
   required.insert(required.end(), inherited_.begin(), inherited_.end());
-  if (d_.options.in_sync.target == 0 || required.empty()) return;
+  if (view_.options.in_sync.target == 0 || required.empty()) return out;
   const NodeView *best = nullptr, *missing = nullptr;
   const auto worth = [this](const NodeView& node) {
     const bool has_all = MembershipOf(node) == Membership::kMember && node.copy.state == CopyState::kCurrent;
     return std::tuple(has_all, has_all && !node.is(kNoFailover), node.copy.offset);
   };
   for (const NodeId& id : required) {
-    const NodeView* node = d_.Lookup(id);
+    const NodeView* node = view_.nodes.Find(id);
     if (node == nullptr) continue;
     const CopyState state = node->copy.state;
-    const bool will_follow = node->shard_id == d_.me->shard_id && node->primary != d_.me->id;
+    const bool will_follow = node->shard_id == view_.me().shard_id && node->primary != view_.me().id;
     if (node->data_received_ms == 0 || will_follow || state == CopyState::kStarting || state == CopyState::kLoading) {
       missing = node;
-    } else if (node->primary == d_.me->id && state != CopyState::kForeign &&
+    } else if (node->primary == view_.me().id && state != CopyState::kForeign &&
                (best == nullptr || worth(*node) > worth(*best))) {
       best = node;
     }
@@ -466,17 +472,16 @@ void InSync::CompareWithMembers(const LoadedFiles& files, CopyComparison& compar
     ReportObstacle(
         fmt::format("this node has restarted, and its in-sync replica {} may have more data. If that "
                     "replica is gone for good, remove it with CLUSTER FORGET",
-                    NodeName(*awaited)));
+                    NodeName(*awaited)), out);
+  return out;
 }
 
 // The request may arrive after this primary has resumed writes. The replica must not win without those writes.
 void InSync::BeforeAskingToTakeOver(const NodeView& replica) {
-  if (!state_.on) return;
   InSyncMembers members = set_.Published();
   members[replica.id] = peers_[replica.id].incarnation;
   AddInherited(members);
   set_ = InSyncSet(members);
-  Update();
 }
 
 // ---- nodes.conf ----
@@ -487,8 +492,10 @@ void InSync::AppendVariables(std::string& text) const {
   if (restarted_at_) text += fmt::format(" inSyncRestartedAt {}", *restarted_at_);
 }
 
-void InSync::OnLoaded() {
-  if (own() != nullptr) RefreshState();
+Decisions InSync::OnLoaded() {
+  if (own() == nullptr) return {};
+  DeriveState();
+  return {decide::Save::kBeforeActing};
 }
 
 bool InSync::ParseVariable(std::string_view name, std::string_view value) {
@@ -504,13 +511,12 @@ bool InSync::ParseVariable(std::string_view name, std::string_view value) {
   } else if (name == "inSync") {
     std::optional<InSyncRecord> record = InSyncRecord::Parse(value);
     if (!record) return false;
-    if (d_.me != nullptr && record->node == d_.me->id) {
+    if (view_.nodes.has_me() && record->node == view_.me().id) {
       // The new incarnation must be in the first message. The first turn that sends anything saves it.
       record->incarnation = ++record->version;
       if (!record->is_primary()) record->role = RecordRole::kReplica;
       if (!record->is_primary()) record->term = 0;
-      d_.WantSaveBeforeActing();
-      followed_ = d_.me->primary;
+      followed_ = view_.me().primary;
       set_ = InSyncSet(record->members);
       transfers_.Reset(record->transfers);
     }

@@ -1,7 +1,7 @@
-// Synchronous replication in the core: which replicas a write waits for, and which of them may be elected. Private to
-// cluster/. tests/model/in_sync.pml is a model of the rules.
+// Synchronous replication: which replicas a write waits for, and which of them may be elected.
+// tests/model/in_sync.pml is a model of the rules.
 //
-// A record (in_sync_records.h) is "recorded" when a majority of the voters has stored it, and each of them has replied
+// A record (bus/in_sync_records.h) is "recorded" when a majority of the voters has stored it, and each of them has replied
 // with all the records that it has. Of any two nodes that get a record recorded, one therefore sees the other's.
 //
 //   1. A primary commits nothing until its term is recorded, and nothing once it knows of a successor.
@@ -27,28 +27,41 @@
 
 #include "cluster/bus/in_sync_records.h"
 #include "cluster/copies/restart.h"
-#include "cluster/core.h"
+#include "cluster/membership/decisions.h"
+#include "cluster/membership/view.h"
 #include "cluster/sync/in_sync_set.h"
 #include "cluster/sync/slot_transfers.h"
+#include "cluster/voting/lease.h"
 
 namespace tessera::cluster {
 
 class InSync {
  public:
-  explicit InSync(Core::Impl& core) : d_(core) {}
+  // The epoch in which this replica has requested votes that can still win.
+  using Candidacy = std::optional<Epoch>;
 
+  InSync(const ClusterView& view, const Lease& lease, const SlotMigrations& migrations, std::mt19937_64& random)
+      : view_(view), lease_(lease), transfers_(view, records_, state_, migrations, random) {}
+
+  // False in a cluster that has never used synchronous replication.
+  bool in_use() const { return !records_.empty() || view_.options.in_sync.target != 0; }
   const InSyncState& state() const { return state_; }
   SlotTransfers& transfers() { return transfers_; }
+  const SlotTransfers& transfers() const { return transfers_; }
   // A node of this shard or a voter that does not know these rules, or null.
   const NodeView* UnableNode() const;
 
-  void OnTick();
+  // At each tick, in this order.
+  Decisions CheckRecords();
+  Decisions RequestReplies();
   void OnConfirmations(const Confirmations& confirmations);
-  // Publishes this node's record if it has changed, and acts on what is recorded.
-  void Update();
+  // After each event while in_use(), in this order. Advance publishes this node's record if it has changed, and acts on
+  // what is recorded.
+  Decisions Advance(Candidacy candidacy);
+  Decisions RefreshState();
 
   std::optional<InSyncReport> ReportFor(const NodeView& peer) const;
-  void OnReport(const NodeView& sender, Epoch epoch, const InSyncReport& report);
+  Decisions OnReport(const NodeView& sender, Epoch epoch, const InSyncReport& report, Candidacy candidacy);
 
   // ---- elections
   enum class Membership : uint8_t {
@@ -58,8 +71,8 @@ class InSync {
     kOutside,
   };
   Membership MembershipOf(const NodeView& replica) const;
-  // Whether this node, which has the votes, may take over now.
-  bool MayWin() const;
+  // Whether this node, which has the votes of `epoch`, may take over now.
+  bool MayWin(Epoch epoch, bool primary_restarted) const;
   // This node is about to take over by the rules, from a primary that has not lost data.
   void OnElected();
   // Whether the voters have this node's record. A change of the voters waits for it.
@@ -70,7 +83,7 @@ class InSync {
   // slots yet.
   bool ShardImports() const;
   // Logs a warning if this node, which is about to become the primary without an operator, may lack committed writes.
-  void WarnIfNotInSync();
+  Decisions WarnIfNotInSync() const;
   // Whether the node is in the record of its shard's latest primary. The longest of these copies is the best one.
   bool IsListed(const NodeView& node) const;
   // Whether the replica's shard would refuse writes without it.
@@ -80,22 +93,23 @@ class InSync {
   // Whether the node is, or follows, a primary that has been replaced.
   bool IsOutdated(const NodeView& node) const;
 
-  // False if the claim has to wait for the claimant's record.
-  bool LearnShardOf(NodeView& claimant);
+  // The shard of a node that claims slots of this one. None if the claim has to wait for the claimant's record.
+  std::optional<NodeId> ShardOf(const NodeView& claimant) const;
   // Orders two claims to one slot. Equal: the config epochs decide.
   std::strong_ordering CompareClaims(const NodeView& claimant, const NodeView& owner) const;
   // Whether `claimant` has replaced `primary`, and the slots that it does not claim have left the shard.
   bool HasReplacedWholly(const NodeView& claimant, const NodeView& primary) const;
-  // The offset by which a restarted primary compares itself, if its files end at `loaded`.
-  std::optional<ReplicationOffset> OffsetAtRestart(std::optional<ReplicationOffset> loaded);
-  void CompareWithMembers(const LoadedFiles& files, CopyComparison& comparison);
+  // Sets the offset by which a restarted primary compares itself.
+  Decisions OnRestart(LoadedFiles& files);
+  Decisions CompareWithMembers(const LoadedFiles& files, CopyComparison& comparison);
+  // While state().on. The new record must be published before the request is sent.
   void BeforeAskingToTakeOver(const NodeView& replica);
 
   // nodes.conf
   void AppendVariables(std::string& text) const;
   bool ParseVariable(std::string_view name, std::string_view value);
   // The shell reads state() before the first event, for example to keep the keys of accepted slots.
-  void OnLoaded();
+  Decisions OnLoaded();
 
  private:
   struct Peer {
@@ -107,32 +121,32 @@ class InSync {
   };
 
   const InSyncRecord* own() const;
-  bool Stands();
-  InSyncRecord WantedRecord();
+  InSyncRecord WantedRecord(Candidacy candidacy, Decisions& out);
   void Inherit(const NodeId& predecessor);
   void AddInherited(InSyncMembers& members) const;
-  void Publish(InSyncRecord record);
+  void Publish(InSyncRecord record, Decisions& out);
   bool HasStored(const NodeView& node) const;
   bool CountsAsVoter(const NodeView& voter) const;
   bool IsRival(const NodeId& id) const;
   bool AwaitsVoters() const;
-  void ActOnRecordedSet();
-  void FollowSuccessorWithoutSlots();
-  void CheckSupport();
+  void ActOnRecordedSet(Decisions& out);
+  void FollowSuccessorWithoutSlots(Decisions& out) const;
+  void CheckSupport(Decisions& out);
   bool Keeps(const InSyncRecord& record) const;
-  void DropRecordsOfForgottenNodes();
-  void GiveWayToLostSuccessor();
-  void RefreshState();
-  void ReportObstacle(const std::string& obstacle);
+  void DropRecordsOfForgottenNodes(Decisions& out);
+  void GiveWayToLostSuccessor(Decisions& out);
+  void DeriveState();
+  void ReportObstacle(const std::string& obstacle, Decisions& out);
 
-  Core::Impl& d_;
+  const ClusterView& view_;
+  const Lease& lease_;
   InSyncRecords records_;
-  SlotTransfers transfers_{d_, records_};
+  InSyncState state_;
+  SlotTransfers transfers_;
   std::map<NodeId, Peer> peers_;
   InSyncSet set_;
   std::vector<NodeId> inherited_;                  // see rule 4
   std::optional<ReplicationOffset> restarted_at_;  // until the comparison has ended
-  InSyncState state_;
   NodeId followed_;             // by this incarnation
   bool term_recorded_ = false;  // since the promotion or the restart
   bool set_recorded_ = false;   // the present version, and every change in it has taken effect

@@ -12,26 +12,12 @@
 #include <map>
 #include <vector>
 
+#include "cluster/base/events.h"
+#include "cluster/base/options.h"
 #include "cluster/base/types.h"
 #include "cluster/bus/in_sync_records.h"
 
 namespace tessera::cluster {
-
-struct InSyncOptions {
-  int target = 0;  // target-sync-replicas: 0 off, -1 all
-  int min = 1;     // min-sync-replicas
-};
-
-// An event for the core, at each tick of a primary.
-struct Confirmations {
-  struct Replica {
-    NodeId id;
-    uint64_t incarnation = 0;
-    ReplicationOffset offset = 0;
-  };
-  ReplicationOffset offset = 0;   // the primary's own
-  std::vector<Replica> replicas;  // connected and eligible
-};
 
 // The core's decisions, for the data path.
 struct InSyncState {

@@ -1,8 +1,9 @@
 #include "cluster/sync/slot_transfers.h"
 
 #include <algorithm>
+#include <utility>
 
-#include "cluster/core/core_impl.h"
+#include "cluster/bus/message.h"
 
 namespace tessera::cluster {
 namespace {
@@ -25,7 +26,7 @@ SlotSet SlotTransfers::Own(Step step) const { return SlotsAtStep(own_, step); }
 std::vector<SlotTransfers::Foreign> SlotTransfers::ForeignTransfers(Step step) const {
   std::vector<Foreign> found;
   for (const auto& [id, record] : records_.all()) {
-    if (record.transfers.empty() || record.shard == d_.me->shard_id || records_.PrimaryOf(record.shard) != &record)
+    if (record.transfers.empty() || record.shard == view_.me().shard_id || records_.PrimaryOf(record.shard) != &record)
       continue;
     for (const SlotTransfer& transfer : record.transfers)
       if (transfer.step == step) found.push_back({&record, &transfer});
@@ -34,7 +35,7 @@ std::vector<SlotTransfers::Foreign> SlotTransfers::ForeignTransfers(Step step) c
 }
 
 bool SlotTransfers::AreUsed() const {
-  return d_.in_sync.state().on && std::ranges::none_of(d_.AllNodes(), [](const NodeView* node) {
+  return state_.on && std::ranges::none_of(view_.nodes.all(), [](const NodeView* node) {
            return (node->abilities & (kKeepsInSyncRecords | kReadsSlotTransfers)) == kKeepsInSyncRecords;
          });
 }
@@ -46,9 +47,9 @@ bool SlotTransfers::AreUsedWith(const NodeView& other) const {
 
 // ---- the source ----
 
-void SlotTransfers::Offer(const SlotSet& slots, const NodeView& target) {
-  d_.Say(Severity::kNotice, "Offering {} slots to {}", slots.count(), NodeName(target));
-  own_.push_back({Step::kOffered, d_.rng() | 1, records_.Find(target.id)->shard, slots});
+Decisions SlotTransfers::Offer(const SlotSet& slots, const NodeView& target) {
+  own_.push_back({Step::kOffered, random_() | 1, records_.Find(target.id)->shard, slots});
+  return {Notice("Offering {} slots to {}", slots.count(), NodeName(target))};
 }
 
 std::optional<bool> SlotTransfers::IsOfferRecorded(const SlotSet& slots, const NodeView& target) const {
@@ -67,13 +68,13 @@ bool SlotTransfers::IsDeclined(const SlotTransfer& offer) const {
          std::ranges::none_of(records_.all(), [&](const auto& entry) { return entry.second.shard == offer.shard; });
 }
 
-void SlotTransfers::EndOffers() {
+void SlotTransfers::EndOffers(Decisions& out) {
   for (SlotTransfer& transfer : own_) {
     if (transfer.step != Step::kOffered) continue;
-    transfer.slots &= d_.me->slots;
+    transfer.slots &= view_.me().slots;
     if (transfer.slots.any() && IsDeclined(transfer)) {
-      d_.Say(Severity::kWarning, "Shard {} did not take the {} slots it was offered: they stay here",
-             transfer.shard.view(), transfer.slots.count());
+      out.Add(Warning("Shard {} did not take the {} slots it was offered: they stay here",
+             transfer.shard.view(), transfer.slots.count()));
       transfer.slots.reset();
     }
     if (transfer.slots.any()) continue;
@@ -83,22 +84,22 @@ void SlotTransfers::EndOffers() {
 }
 
 // A successor of a key-by-key source may have replicated the end of the move, and not have received the target's claim.
-void SlotTransfers::RefreshHeld() {
+void SlotTransfers::RefreshHeld(Decisions& out) {
   SlotSet held;
   for (const Foreign& other : ForeignTransfers(Step::kAccepted)) held |= other.transfer->slots;
-  if (held.any()) held &= d_.me->slots & ~claimed_;
-  for (const auto& [slot, target] : d_.migrating_to.all()) held.reset(slot);
+  if (held.any()) held &= view_.me().slots & ~claimed_;
+  for (const auto& [slot, target] : view_.migrating_to.all()) held.reset(slot);
   if (!own_.empty()) held |= Own(Step::kOffered);
   if (held == held_) return;
   held_ = held;
-  d_.map_changed = true;
+  out.Add(decide::Recheck::kRouting);
 }
 
 // ---- the target ----
 
 std::vector<SlotTransfers::Foreign> SlotTransfers::OffersToThisShard() const {
   std::vector<Foreign> offers = ForeignTransfers(Step::kOffered);
-  std::erase_if(offers, [this](const Foreign& offer) { return offer.transfer->shard != d_.me->shard_id; });
+  std::erase_if(offers, [this](const Foreign& offer) { return offer.transfer->shard != view_.me().shard_id; });
   return offers;
 }
 
@@ -130,17 +131,17 @@ void SlotTransfers::Accept(const SlotSet& slots, const NodeView& source) {
   own_.push_back({Step::kAccepted, 0, source.shard_id, slots});
 }
 
-SlotSet SlotTransfers::Arriving() const { return own_.empty() ? SlotSet() : Own(Step::kAccepted) & ~d_.me->slots; }
+SlotSet SlotTransfers::Arriving() const { return own_.empty() ? SlotSet() : Own(Step::kAccepted) & ~view_.me().slots; }
 
 // No rule depends on this timeout. It only decides how long a slow grant is waited for.
 void SlotTransfers::DeclineExpiredOffers(bool may_decline) {
   const std::map<uint64_t, Millis> seen_before = std::exchange(offer_seen_ms_, {});
   for (const auto& [record, offer] : OffersToThisShard()) {
     const auto seen = seen_before.find(offer->offer);
-    const Millis seen_ms = offer_seen_ms_[offer->offer] = seen != seen_before.end() ? seen->second : d_.now;
-    if (!may_decline || d_.now - seen_ms < 2 * d_.TakeWithinMs() || HasDeclined(offer->offer)) continue;
+    const Millis seen_ms = offer_seen_ms_[offer->offer] = seen != seen_before.end() ? seen->second : view_.now;
+    if (!may_decline || view_.now - seen_ms < 2 * ClaimWithinMs(view_.options) || HasDeclined(offer->offer)) continue;
     // If the slots have moved, the source only has to receive their owner's claim.
-    const NodeView* owner = offer->slots.any() ? d_.owner[FirstSlot(offer->slots)] : nullptr;
+    const NodeView* owner = offer->slots.any() ? view_.owner[FirstSlot(offer->slots)] : nullptr;
     if ((offer->slots & Own(Step::kAccepted)).none() && owner != nullptr && owner->id == record->node)
       own_.push_back({Step::kDeclined, offer->offer, record->shard, offer->slots});
   }
@@ -150,32 +151,29 @@ void SlotTransfers::DeclineExpiredOffers(bool may_decline) {
 }
 
 bool SlotTransfers::Defends(Slot slot, const NodeView& claimant) const {
-  if (!claimed_.test(slot) || claimant.shard_id == d_.me->shard_id) return false;
+  if (!claimed_.test(slot) || claimant.shard_id == view_.me().shard_id) return false;
   if (const auto known = known_to_.find(claimant.id); known != known_to_.end() && known->second.test(slot))
     return false;
-  if (const NodeView* target = d_.migrating_to[slot]; target != nullptr && target->shard_id == claimant.shard_id)
+  if (const NodeView* target = view_.migrating_to[slot]; target != nullptr && target->shard_id == claimant.shard_id)
     return false;
   // A successor of this node has passed the slot on.
   const auto took_it_from_here = [&](const SlotTransfer& transfer) {
-    return transfer.step == Step::kAccepted && transfer.shard == d_.me->shard_id && transfer.slots.test(slot);
+    return transfer.step == Step::kAccepted && transfer.shard == view_.me().shard_id && transfer.slots.test(slot);
   };
   if (const InSyncRecord* record = records_.Find(claimant.id);
       record != nullptr && std::ranges::any_of(record->transfers, took_it_from_here))
     return false;
-  const auto is_given = [&](const Core::Impl::Gift& gift) {
-    return gift.taker == claimant.id && gift.slots.test(slot);
-  };
   const auto is_offered = [&](const SlotTransfer& transfer) {
     return transfer.step == Step::kOffered && transfer.shard == claimant.shard_id && transfer.slots.test(slot);
   };
-  return std::ranges::none_of(d_.gifts, is_given) && std::ranges::none_of(own_, is_offered);
+  return !migrations_.IsReleasedTo(slot, claimant.id) && std::ranges::none_of(own_, is_offered);
 }
 
 void SlotTransfers::OnSlotsReported(const NodeView& sender, const SlotSet& slots) {
   if (claimed_.none()) return;
   SlotSet& known = known_to_[sender.id];
-  if (sender.shard_id == d_.me->shard_id)
-    known = sender.primary == d_.me->id ? claimed_ & slots : SlotSet();
+  if (sender.shard_id == view_.me().shard_id)
+    known = sender.primary == view_.me().id ? claimed_ & slots : SlotSet();
   else if (IsReplica(sender))
     known = claimed_ & ~slots;
   else
@@ -185,8 +183,8 @@ void SlotTransfers::OnSlotsReported(const NodeView& sender, const SlotSet& slots
 // The claimed slots of which `node` has not reported the new owner yet.
 SlotSet SlotTransfers::UnknownTo(const NodeView& node) const {
   SlotSet slots;
-  if (&node == d_.me) return slots;
-  if (node.shard_id == d_.me->shard_id) slots = claimed_;
+  if (&node == &view_.me()) return slots;
+  if (node.shard_id == view_.me().shard_id) slots = claimed_;
   for (const SlotTransfer& transfer : own_)
     if (transfer.step == Step::kAccepted && transfer.shard == node.shard_id) slots |= transfer.slots & claimed_;
   if (const auto known = known_to_.find(node.id); known != known_to_.end()) slots &= ~known->second;
@@ -195,21 +193,21 @@ SlotSet SlotTransfers::UnknownTo(const NodeView& node) const {
 
 void SlotTransfers::EndAcceptances() {
   // A successor must not claim slots that have moved on.
-  SlotSet ended = (claimed_ & ~d_.me->slots) | Own(Step::kOffered);
+  SlotSet ended = (claimed_ & ~view_.me().slots) | Own(Step::kOffered);
   const SlotSet accepted = Own(Step::kAccepted);
-  for (const auto& [slot, target] : d_.migrating_to.all()) {
+  for (const auto& [slot, target] : view_.migrating_to.all()) {
     ended.set(slot);
     delays_commits_ |= accepted.test(slot) || unrecorded_.test(slot);
   }
-  for (const Core::Impl::Gift& gift : d_.gifts) ended |= gift.slots;
-  claimed_ = (claimed_ | accepted) & d_.me->slots;
+  ended |= migrations_.Released();
+  claimed_ = (claimed_ | accepted) & view_.me().slots;
   for (SlotTransfer& transfer : own_)
     if (transfer.step == Step::kAccepted) transfer.slots &= ~ended;
 }
 
 bool SlotTransfers::SuccessorWillClaim() const {
-  const InSyncRecord* latest = records_.PrimaryOf(d_.me->shard_id);
-  return latest != nullptr && latest->node != d_.me->id && (AcceptedSlots(*latest) & d_.me->slots).any();
+  const InSyncRecord* latest = records_.PrimaryOf(view_.me().shard_id);
+  return latest != nullptr && latest->node != view_.me().id && (AcceptedSlots(*latest) & view_.me().slots).any();
 }
 
 // ---- this node's record ----
@@ -231,72 +229,73 @@ void SlotTransfers::OnShardLeft() {
   claimed_.reset();
 }
 
-const std::vector<SlotTransfer>& SlotTransfers::Advance(bool may_decline) {
+Decisions SlotTransfers::Advance(bool may_decline) {
+  Decisions out;
   if (!own_.empty() || unrecorded_.any()) {
     EndAcceptances();
-    EndOffers();
+    EndOffers(out);
     std::erase_if(own_, [](const SlotTransfer& transfer) { return transfer.slots.none(); });
   }
   DeclineExpiredOffers(may_decline);
-  RefreshHeld();
-  return own_;
+  RefreshHeld(out);
+  return out;
 }
 
 bool SlotTransfers::AwaitsVoters() const {
   return delays_commits_ || unrecorded_.any() || std::ranges::any_of(own_, [this](const SlotTransfer& transfer) {
            if (transfer.step == Step::kOffered) return !recorded_offers_.contains(transfer.offer);
-           return transfer.step == Step::kAccepted && (transfer.slots & ~d_.me->slots).any();
+           return transfer.step == Step::kAccepted && (transfer.slots & ~view_.me().slots).any();
          });
 }
 
-void SlotTransfers::OnRecorded() {
+Decisions SlotTransfers::OnRecorded() {
   delays_commits_ = false;
   unrecorded_.reset();
   for (const SlotTransfer& transfer : own_)
     if (transfer.step == Step::kOffered) recorded_offers_.insert(transfer.offer);
   const SlotSet slots = Arriving();
-  if (slots.none() || !d_.gifts.empty()) return;  // with gifts it has promised to keep its epoch
-  for (size_t slot = FirstSlot(slots); slot < kSlotCount; slot = NextSlot(slots, slot)) {
-    d_.importing_from.Close(slot);
-    d_.AssignSlot(static_cast<Slot>(slot), d_.me);
-  }
+  if (slots.none() || migrations_.has_released()) return {};
   claimed_ |= slots;
-  d_.Say(Severity::kNotice, "The voters have recorded that this shard takes {} slots. Claiming them", slots.count());
-  d_.ClaimAnew(1);
-  d_.UpdateState();
+  return {decide::Take(slots),
+          Notice("The voters have recorded that this shard takes {} slots. Claiming them", slots.count()),
+          decide::RaiseConfigEpoch{1}, decide::UpdateStateNow{}};
 }
 
-void SlotTransfers::OnTick() {
-  if (!IsPrimary(*d_.me)) return;
+Decisions SlotTransfers::OnTick() {
+  if (!IsPrimary(view_.me())) return {};
+  Decisions out;
   // A successor without slots sends no claim, so the marks are updated from its record.
-  for (const OpenSlots migrating = d_.migrating_to; const auto& [slot, target] : migrating.all()) {
+  for (const auto& [slot, target] : view_.migrating_to.all()) {
     const InSyncRecord* record = target->slot_count == 0 ? records_.Find(target->id) : nullptr;
     const InSyncRecord* next = record != nullptr && record->is_primary() ? records_.SuccessorOf(*record) : nullptr;
-    if (NodeView* successor = next != nullptr ? d_.Lookup(next->node) : nullptr) d_.PassMarksOn(target, successor);
+    if (const NodeView* successor = next != nullptr ? view_.nodes.Find(next->node) : nullptr)
+      out.Add(decide::PassMarksOn{target, successor});
   }
   for (const SlotTransfer& transfer : own_) {
     const InSyncRecord* record = transfer.step == Step::kOffered ? records_.PrimaryOf(transfer.shard) : nullptr;
-    const NodeView* target = record != nullptr ? d_.Lookup(record->node) : nullptr;
+    const NodeView* target = record != nullptr ? view_.nodes.Find(record->node) : nullptr;
     if (target == nullptr || !Failed(*target) || !warned_offers_.insert(transfer.offer).second) continue;
-    d_.Say(Severity::kWarning,
-           "{} slots are not served until {} returns or is replaced, because it may have taken them. If its whole "
+    out.Add(Warning("{} slots are not served until {} returns or is replaced, because it may have taken them. If its whole "
            "shard is gone for good, remove the shard's nodes with CLUSTER FORGET",
-           transfer.slots.count(), NodeName(*target));
+           transfer.slots.count(), NodeName(*target)));
   }
-  if (claimed_.none()) return known_to_.clear();
+  if (claimed_.none()) {
+    known_to_.clear();
+    return out;
+  }
   SlotSet unknown = Offered();
-  for (const NodeView* node : d_.AllNodes()) {
+  for (const NodeView* node : view_.nodes.all()) {
     const SlotSet slots = UnknownTo(*node);
     unknown |= slots;
-    if (slots.any() && node->outbound_connected && node->ping_sent_ms == 0)
-      d_.SendPing(node->outbound, MessageType::kPing);
+    if (slots.any()) out.Add(decide::Ping{node});
   }
   // Slots that are moving on have left the record, and are defended until they are gone.
   const SlotSet settled = claimed_ & Own(Step::kAccepted) & ~unknown;
   for (SlotTransfer& transfer : own_)
     if (transfer.step == Step::kAccepted) transfer.slots &= ~settled;
-  claimed_ &= d_.me->slots & ~settled;
+  claimed_ &= view_.me().slots & ~settled;
   unrecorded_ |= settled;
+  return out;
 }
 
 }  // namespace tessera::cluster

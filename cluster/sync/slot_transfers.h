@@ -1,5 +1,4 @@
-// How slots move to a shard that replicates synchronously. Private to cluster/. tests/model/slot_transfer.pml is a
-// model of the rules.
+// How slots move to a shard that replicates synchronously. tests/model/slot_transfer.pml is a model of the rules.
 //
 // A claim on the bus is not enough there: the source drops its keys when it receives one, and the successor of
 // either node may never have received it. So each step is first written into the primary's record (in_sync.h). It takes
@@ -16,11 +15,15 @@
 
 #include <map>
 #include <optional>
+#include <random>
 #include <set>
 #include <vector>
 
 #include "cluster/bus/in_sync_records.h"
-#include "cluster/core.h"
+#include "cluster/membership/decisions.h"
+#include "cluster/membership/view.h"
+#include "cluster/slots/slot_migrations.h"
+#include "cluster/sync/in_sync_set.h"
 
 namespace tessera::cluster {
 
@@ -28,7 +31,9 @@ SlotSet AcceptedSlots(const InSyncRecord& record);
 
 class SlotTransfers {
  public:
-  SlotTransfers(Core::Impl& core, const InSyncRecords& records) : d_(core), records_(records) {}
+  SlotTransfers(const ClusterView& view, const InSyncRecords& records, const InSyncState& state,
+                const SlotMigrations& migrations, std::mt19937_64& random)
+      : view_(view), records_(records), state_(state), migrations_(migrations), random_(random) {}
 
   // Whether this shard replicates synchronously, and all nodes that store records can read transfers.
   bool AreUsed() const;
@@ -36,7 +41,7 @@ class SlotTransfers {
   bool AreUsedWith(const NodeView& other) const;
 
   // ---- on the source
-  void Offer(const SlotSet& slots, const NodeView& target);
+  Decisions Offer(const SlotSet& slots, const NodeView& target);
   // None if there is no such offer.
   std::optional<bool> IsOfferRecorded(const SlotSet& slots, const NodeView& target) const;
   // This node's slots that it must not serve, because another shard has them or may take them.
@@ -58,13 +63,14 @@ class SlotTransfers {
   // Continues with the transfers of a predecessor, or of this node before its restart.
   void Reset(const std::vector<SlotTransfer>& transfers);
   void OnShardLeft();
-  // Reacts to the other shards' records, and returns the transfers to publish.
-  const std::vector<SlotTransfer>& Advance(bool may_decline);
+  // Reacts to the other shards' records.
+  Decisions Advance(bool may_decline);
+  const std::vector<SlotTransfer>& to_publish() const { return own_; }
   bool AwaitsVoters() const;
   // A successor could still claim a slot that has begun to move on, so none of its keys may leave.
   bool delays_commits() const { return delays_commits_; }
-  void OnRecorded();
-  void OnTick();
+  Decisions OnRecorded();
+  Decisions OnTick();
 
  private:
   using Step = SlotTransfer::Step;
@@ -79,14 +85,17 @@ class SlotTransfers {
   SlotSet Own(Step step) const;
   bool HasDeclined(uint64_t offer) const;
   bool IsDeclined(const SlotTransfer& offer) const;
-  void EndOffers();
+  void EndOffers(Decisions& out);
   void EndAcceptances();
   void DeclineExpiredOffers(bool may_decline);
-  void RefreshHeld();
+  void RefreshHeld(Decisions& out);
   SlotSet UnknownTo(const NodeView& node) const;
 
-  Core::Impl& d_;
+  const ClusterView& view_;
   const InSyncRecords& records_;
+  const InSyncState& state_;
+  const SlotMigrations& migrations_;
+  std::mt19937_64& random_;
   std::vector<SlotTransfer> own_;
   std::set<uint64_t> recorded_offers_;
   std::map<uint64_t, Millis> offer_seen_ms_;

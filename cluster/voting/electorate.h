@@ -1,5 +1,5 @@
-// Keeps the list of voters (voters.h) up to date: works out which list is wanted, runs the agreement on it, and ends a
-// change. Private to cluster/.
+// Keeps the list of voters (base/voters.h) up to date: works out which list is wanted, runs the agreement on it, and ends a
+// change. The list itself is in the node table, and changes by decide::AdoptVoters.
 //
 // A primary that learns of a change keeps the lease it had, and "confirms" the change once it has a lease from both
 // lists. A voter is "settled" once every primary that may hold its grant has confirmed, or after a node timeout. When a
@@ -11,12 +11,16 @@
 
 #include <map>
 #include <optional>
+#include <random>
 #include <string>
 #include <string_view>
 
-#include "cluster/base/voters.h"
 #include "cluster/bus/message.h"
-#include "cluster/core.h"
+#include "cluster/membership/decisions.h"
+#include "cluster/membership/view.h"
+#include "cluster/voting/agreement.h"
+#include "cluster/voting/grantor.h"
+#include "cluster/voting/lease.h"
 
 namespace tessera::cluster {
 
@@ -27,53 +31,64 @@ struct VoterChange {
   VoterList unanimous = {};
 };
 
+// An argument `recorded` says whether the voters have this node's record of synchronous replication. A change waits
+// for that too.
 class Electorate {
  public:
-  explicit Electorate(Core::Impl& core) : d_(core) {}
+  Electorate(const ClusterView& view, const Lease& lease, const Grantor& grantor, std::mt19937_64& random)
+      : view_(view), lease_(lease), grantor_(grantor), random_(random) {}
 
-  const Voters& voters() const { return voters_; }
-  Millis adopted_ms() const { return adopted_ms_; }
-  // For log lines.
-  const char* noun() const { return voters_.listed() ? "voters" : "primaries"; }
+  // When this node adopted the present list, or began to run.
+  Millis adopted_ms() const { return adopted_ms_ != 0 ? adopted_ms_ : view_.now; }
 
-  void OnTick();
-  void OnEndOfTurn();
-  void OnReport(NodeView& sender, const VoterReport& report);
-  // Nothing if the peer would not understand it, or if voters were never listed nor are about to be.
-  std::optional<VoterReport> ReportFor(const NodeView& peer) const;
-
-  // A change to `list` by majority. Nothing if it is the current list, or if no majority of it is reachable.
+  // The list that `cluster-voters` asks for, if it is not the present one.
+  std::optional<VoterChange> WantedInCluster() const;
+  // A change to `list` by majority. Nothing if it is the present list, or if no majority of it is reachable.
   std::optional<VoterChange> ChangeTo(VoterList list) const;
   // For a list that no majority of the old voters decides. It jumps by a random amount, so that of two such lists one
   // wins when their nodes meet.
   uint64_t ForcedVersion() const;
-  // An operator's order: the reachable nodes become the voters, without any agreement.
-  void ForceReachable();
+  bool IsForced(const Voters& next) const;
+  // An operator's order: the reachable nodes become the voters, without any agreement. `names`: see Voters.
+  Decisions ForceReachable(uint64_t names) const;
+
+  Decisions OnTick(std::optional<VoterChange> wanted);
+  // After each event.
+  Decisions AdvanceAgreement();
+  Decisions EndChangeIfSettled(bool recorded) const;
+  // After the core has changed the list.
+  Decisions OnAdopted();
   void Reset();
+
+  // False if the peer would not understand a report, or if voters were never listed nor are about to be.
+  bool ReportsTo(const NodeView& peer) const;
+  VoterReport ReportFor(const NodeView& peer, bool recorded) const;
+  // The core has already adopted a newer list in the report.
+  Decisions OnReport(const NodeView& sender, const VoterReport& report);
 
   // nodes.conf
   void AppendVariables(std::string& text) const;
   bool ParseVariable(std::string_view name, std::string_view value);
 
  private:
-  void Adopt(const Voters& voters);
-  std::optional<VoterChange> WantedInCluster();
-  void StartAgreement();
-  void AdvanceAgreement();
-  bool IsSettled() const;
-  bool HasConfirmed(const NodeView& node) const;
-  int Rank() const;
-  void PingAll();
-
-  Core::Impl& d_;
-  Voters voters_;
-  Millis adopted_ms_ = 0;
-  Agreement agreement_;
-  std::optional<VoterChange> wanted_;
-  Millis next_ballot_ms_ = 0;  // 0: no change is wanted
   struct Progress {
     bool confirmed = false, settled = false;
   };
+
+  Decisions StartAgreement();
+  Progress OwnProgress(bool recorded) const;
+  Progress ProgressOf(const NodeView& node) const;
+  int Rank() const;
+  Decisions PingAll() const;
+
+  const ClusterView& view_;
+  const Lease& lease_;
+  const Grantor& grantor_;
+  std::mt19937_64& random_;
+  Millis adopted_ms_ = 0;  // 0 before the first tick
+  Agreement agreement_;
+  std::optional<VoterChange> wanted_;
+  Millis next_ballot_ms_ = 0;            // 0: no change is wanted
   std::map<NodeId, Progress> progress_;  // of the current change
 };
 

@@ -6,6 +6,7 @@
 
 #include "cluster/base/invariant.h"
 #include "cluster/base/text.h"
+#include "cluster/bus/message.h"
 
 namespace tessera::cluster {
 

@@ -11,13 +11,6 @@
 
 namespace tessera::cluster {
 
-// Travels in a ping. The voter grants it by sending it back.
-struct LeaseRequest {
-  uint64_t term = 0;       // random; drawn each time the sender becomes a primary
-  Millis until_ms = 0;     // by the sender's clock
-  Millis duration_ms = 0;  // for the voter's clock; a little longer, because clocks drift
-};
-
 class LeaseGrants {
  public:
   bool IsFreeFor(Millis now, const NodeId& shard, const NodeId& holder) const;
@@ -39,7 +32,5 @@ class LeaseGrants {
   };
   std::map<NodeId, Entry> by_shard_;
 };
-
-inline constexpr Millis kLeaseMsMax = Millis{1} << 40;
 
 }  // namespace tessera::cluster

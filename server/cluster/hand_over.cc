@@ -25,10 +25,10 @@ Error ClusterShell::HandOver(int64_t limit_ms, std::function<void(bool)> ended) 
   if (any_online && online.empty())
     for (const auto& [id, node] : core_->nodes())
       if (node.primary == core_->self()) online.push_back({id, node.offset});
-  std::string error = Run([&](cluster::Core& core, int64_t now_ms, cluster::Effects& effects) {
+  Error error = Run([&](cluster::Core& core, int64_t now_ms, cluster::Effects& effects) {
     return core.HandOver(now_ms, limit_ms, std::move(online), effects);
   });
-  if (!error.empty()) return error;
+  if (error) return error;
   hand_over_ended_ = std::move(ended);
   NoticeEndOfHandOver();  // it may be over already
   return {};

@@ -177,10 +177,10 @@ TEST(SetSlot, MovesASlotWithANewEpochEverybodyHearsOf) {
 TEST(SetSlot, StableClearsBothMarks) {
   Bench b(SixNodes('a'));
   Effects e;
-  b.core->SetSlotMigrating(b.now, 5, IdText('b'), e);
-  b.core->SetSlotImporting(b.now, 6000, IdText('b'), e);
-  b.core->SetSlotStable(b.now, 5, e);
-  b.core->SetSlotStable(b.now, 6000, e);
+  EXPECT_EQ(b.core->SetSlotMigrating(b.now, 5, IdText('b'), e), "");
+  EXPECT_EQ(b.core->SetSlotImporting(b.now, 6000, IdText('b'), e), "");
+  EXPECT_EQ(b.core->SetSlotStable(b.now, 5, e), "");
+  EXPECT_EQ(b.core->SetSlotStable(b.now, 6000, e), "");
   EXPECT_FALSE(b.core->MigratingTo(5));
   EXPECT_FALSE(b.core->ImportingFrom(6000));
 }
@@ -201,7 +201,7 @@ TEST(SetSlot, GivingTheLastSlotAwayMakesAReplicaUnlessForbidden) {
 
 TEST(FailureReports, NeedsAKnownNode) {
   Bench b(SixNodes('a'));
-  std::string error;
+  Error error;
   EXPECT_EQ(b.core->FailureReports(b.now, kNobody, &error), 0);
   EXPECT_EQ(error, "ERR Unknown node " + kNobody);
 }

@@ -14,6 +14,10 @@
 #include "cluster/core.h"
 #include "fmt/core.h"
 
+namespace tessera {
+inline void PrintTo(const Error& error, std::ostream* out) { *out << '"' << error.text() << '"'; }
+}  // namespace tessera
+
 namespace tessera::cluster {
 
 // Ids "aaaa…", "bbbb…": one letter or digit names a node.

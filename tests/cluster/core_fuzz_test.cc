@@ -128,39 +128,39 @@ class Liar {
     const Slot slot = static_cast<Slot>(rng_() % kSlotCount);
     switch (rng_() % 12) {
       case 0:
-        core.Meet(b_.now, "10.0.0.99", 7000, 17000, e);
+        static_cast<void>(core.Meet(b_.now, "10.0.0.99", 7000, 17000, e));
         break;
       case 1:
-        core.Forget(b_.now, id, e);
+        static_cast<void>(core.Forget(b_.now, id, e));
         break;
       case 2:
-        core.AddSlots(b_.now, AnySlots(), e);
+        static_cast<void>(core.AddSlots(b_.now, AnySlots(), e));
         break;
       case 3:
-        core.DelSlots(b_.now, Slots(slot, slot), e);
+        static_cast<void>(core.DelSlots(b_.now, Slots(slot, slot), e));
         break;
       case 4:
-        core.SetSlotMigrating(b_.now, slot, id, e);
+        static_cast<void>(core.SetSlotMigrating(b_.now, slot, id, e));
         break;
       case 5:
-        core.SetSlotImporting(b_.now, slot, id, e);
+        static_cast<void>(core.SetSlotImporting(b_.now, slot, id, e));
         break;
       case 6:
-        core.SetSlotNode(b_.now, slot, id, rng_() % 2, e);
+        static_cast<void>(core.SetSlotNode(b_.now, slot, id, rng_() % 2, e));
         break;
       case 7:
-        core.Replicate(b_.now, id, true, e);
+        static_cast<void>(core.Replicate(b_.now, id, true, e));
         break;
       case 8:
-        core.Failover(b_.now, static_cast<FailoverMode>(rng_() % 3), e);
+        static_cast<void>(core.Failover(b_.now, static_cast<FailoverMode>(rng_() % 3), e));
         break;
       case 9: {
         std::string reply;
-        core.BumpEpoch(b_.now, reply, e);
+        static_cast<void>(core.BumpEpoch(b_.now, reply, e));
         break;
       }
       case 10:
-        core.SetSlotStable(b_.now, slot, e);
+        static_cast<void>(core.SetSlotStable(b_.now, slot, e));
         break;
       default:
         if (rng_() % 20 == 0) core.Reset(b_.now, rng_() % 2 ? ResetMode::kHard : ResetMode::kSoft, true, e);

@@ -23,7 +23,7 @@ struct Leaving : Bench {
   }
   Effects Leave(std::vector<ReplicaProgress> online = {{Id('d'), 500}, {Id('7'), 400}}) {
     Effects effects;
-    error = core->HandOver(now, kLimit, std::move(online), effects);
+    error = core->HandOver(now, kLimit, std::move(online), effects).text();
     return effects;
   }
   Effects TookOver(char name) {

@@ -164,7 +164,7 @@ TEST(NodesConf, RefusesWithLineAndReason) {
 TEST(NodesConf, SurvivesDamageAnywhere) {
   Bench b(SixNodes('a'));
   Effects effects;
-  b.core->SetSlotMigrating(b.now, 1, kB, effects);
+  EXPECT_EQ(b.core->SetSlotMigrating(b.now, 1, kB, effects), "");
   const std::string good = b.core->StateText();
   std::mt19937_64 rng(7);
   int refused = 0;

@@ -19,26 +19,26 @@ class SlotMigrationTest : public testing::Test {
     moved_.set(7);
   }
   template <typename Command>
-  std::string Do(size_t node, Command command) {
+  Error Do(size_t node, Command command) {
     Effects effects;
-    std::string error = command(net_.core(node), effects);
+    const Error error = command(net_.core(node), effects);
     writes_resumed_ = false;
     for (const Effect& effect : effects) writes_resumed_ |= std::holds_alternative<ResumeWrites>(effect);
     net_.CarryOut(node, std::move(effects));
     return error;
   }
-  std::string Give(const SlotSet& slots) {
+  Error Give(const SlotSet& slots) {
     return Do(0, [&](Core& core, Effects& effects) {
       return core.GiveSlots(net_.now, slots, net_.core(1).self().view(), effects);
     });
   }
-  std::string Take(Millis asked_ms) {
+  Error Take(Millis asked_ms) {
     const Core::Grant grant{asked_ms, net_.now};
     const auto take = [&](Core& core, Effects& effects) {
       return core.TakeSlots(net_.now, moved_, net_.core(0).self().view(), grant, effects);
     };
-    const std::string error = Do(1, take);
-    if (error != Core::kNotYet) return error;
+    const Error error = Do(1, take);
+    if (error.code() != ErrorCode::kTryAgain) return error;
     ++net_.now;  // it has received the source's claim meanwhile
     return Do(1, take);
   }
@@ -84,7 +84,7 @@ TEST_F(SlotMigrationTest, WhatNobodyTookIsServedAgainWithAGreaterEpoch) {
   net_.Run(2200);
   EXPECT_TRUE(net_.core(0).InTransit().none());
   ExpectOwner(0);
-  // Greater than that of a claim that the target may have saved but never sent.
+  // Greater than that of a claim the taker may have on disk, and nobody heard.
   EXPECT_EQ(net_.core(0).me().config_epoch, before + 2);
 }
 

@@ -1,4 +1,4 @@
-#include "cluster/base/voters.h"
+#include "cluster/voting/agreement.h"
 
 #include <gtest/gtest.h>
 

@@ -91,7 +91,7 @@ int main(int argc, char** argv) {
   fmt::print("sim: seeds {} to {}\n", seed, seed + seeds - 1);
   std::map<std::string, uint64_t> counters;
   tessera::cluster::Millis heal_max = 0, lived = 0;
-  uint64_t done = 0;
+  uint64_t done = 0, traces = 0;
   auto elapsed = [] { return static_cast<double>(std::clock()) / CLOCKS_PER_SEC; };
   for (uint64_t s = seed; s < seed + seeds; ++s) {
     if (seconds > 0 && elapsed() > static_cast<double>(seconds)) break;
@@ -101,6 +101,7 @@ int main(int argc, char** argv) {
     heal_max = std::max(heal_max, r.heal_ms);
     for (auto& [what, count] : r.counters)
       counters[what] = what.ends_with("(most)") ? std::max(counters[what], count) : counters[what] + count;
+    traces = traces * 0x100000001b3 ^ r.trace_hash;
     if (seeds == 1) fmt::print("seed {}: {}; trace {:016x}; healed in {} ms\n", s, r.shape, r.trace_hash, r.heal_ms);
     if (r.violation.empty()) continue;
     ++failed;
@@ -112,6 +113,7 @@ int main(int argc, char** argv) {
   for (auto& [what, count] : counters) fmt::print("{:>12}  {}\n", count, what);
   fmt::print("{} lives, {} s of virtual time in {:.1f} s of CPU; slowest healing {} ms; {} failed\n", done,
              lived / 1000, elapsed(), heal_max, failed);
+  fmt::print("all traces: {:016x}\n", traces);
   int missing = 0;
   if (require_branches && done < kLivesForBranches)
     fmt::print("too few lives to say which branches they never reach\n");

@@ -117,7 +117,7 @@ void World::GiveSlots(const std::shared_ptr<SlotMigration>& job) {
     error = Admin(job->source, [&](Core& c, Millis at, Effects& e) {
       return c.GiveSlots(at, job->slots, job->target_id.view(), e);
     });
-  if (error == Core::kNotYet) return After(job, &World::GiveSlots);
+  if (error == kNotYet) return After(job, &World::GiveSlots);
   if (!error.empty()) {
     Trace(job->source, "gives nothing: " + error);
     return EndMigration(job, "atomic slot migrations given up");
@@ -135,7 +135,7 @@ void World::TakeSlots(const std::shared_ptr<SlotMigration>& job) {
     return c.TakeSlots(at, job->slots, job->source_id.view(), {job->asked_ms, job->granted_ms}, e);
   });
   dies_after_save_ = -1;
-  if (error == Core::kNotYet && IsAlive(job->target)) {
+  if (error == kNotYet && IsAlive(job->target)) {
     scheduler_.After((job->slots & core(job->target).in_sync().arriving).any() ? 20 : 1, [this, job] {
       if (!violated()) TakeSlots(job);
     });

@@ -212,7 +212,7 @@ class World : private Hosts {
   std::string Admin(int node, F f) {
     if (!Serves(node) || servers_[node].dataset == cluster::Dataset::kLoading) return "unreachable or loading";
     Effects effects;
-    std::string error = f(*servers_[node].core, LocalTime(node), effects);
+    const std::string error = Error(f(*servers_[node].core, LocalTime(node), effects)).text();
     Trace(node, "admin " + (error.empty() ? "done" : error));
     operator_acts_ = true;
     AfterStep(node, effects);
@@ -220,6 +220,7 @@ class World : private Hosts {
     CarryOut(node, std::move(effects));
     return error.empty() && servers_[node].disk.silenced ? kNotOnDiskYet : error;
   }
+  static constexpr char kNotYet[] = "TRYAGAIN";              // from the steps of an atomic migration
   static constexpr char kNotOnDiskYet[] = "not on disk yet";  // the order is obeyed all the same
   std::string Meet(int node, int other);
   // A MEET at `node`, and when that is answered, as the server does it, at once what the operator does next.

@@ -337,12 +337,12 @@ void SlotExports::Grant(Job& job) {
   job.grant_wanted =
       target < services_.cluster->core().self() && services_.cluster->imports().RequestsSlotsFrom(target);
   if (job.grant_wanted) return;
-  const std::string error = services_.cluster->Run([&](cluster::Core& core, int64_t now_ms, cluster::Effects& effects) {
+  const Error error = services_.cluster->Run([&](cluster::Core& core, int64_t now_ms, cluster::Effects& effects) {
     return core.GiveSlots(now_ms, job.record->slots, job.record->target.view(), effects);
   });
-  job.grant_wanted = error == cluster::Core::kNotYet;
+  job.grant_wanted = error.code() == ErrorCode::kTryAgain;
   if (job.grant_wanted || job.ended()) return;
-  if (!error.empty()) return End(job, State::kFailed, error);
+  if (error) return End(job, State::kFailed, error.text());
   Change(job, State::kGranted);
   HoldAnew();
   SendAfterChanges(job, job.link != nullptr ? "FAILOVER-GRANTED" : "STREAM-EOF");

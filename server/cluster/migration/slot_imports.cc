@@ -341,11 +341,11 @@ void SlotImports::RequestSlots(Job& job) {
 void SlotImports::Take(Job& job) {
   const SlotMigration& record = *job.record;
   if (job.granted_ms == 0) job.granted_ms = loop_.now().mono_ms();
-  const std::string error = services_.cluster->Run([&](cluster::Core& core, int64_t now_ms, cluster::Effects& effects) {
+  const Error error = services_.cluster->Run([&](cluster::Core& core, int64_t now_ms, cluster::Effects& effects) {
     return core.TakeSlots(now_ms, record.slots, record.source.view(), {job.asked_ms, job.granted_ms}, effects);
   });
-  if (error == cluster::Core::kNotYet) return RetryLater(job, &SlotImports::Take);
-  End(job, error.empty() ? State::kSucceeded : State::kFailed, error);
+  if (error.code() == ErrorCode::kTryAgain) return RetryLater(job, &SlotImports::Take);
+  End(job, error ? State::kFailed : State::kSucceeded, error.text());
 }
 
 void SlotImports::Fail(const Session& session, std::string_view why) {

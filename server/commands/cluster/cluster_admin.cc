@@ -23,12 +23,12 @@ using protocol::ParseInt64;
 
 constexpr int kMaxPort = 65535;
 
-// `command(core, now_ms, effects)` returns an error text, or nothing when all is well.
+// `command(core, now_ms, effects)` returns an Error.
 template <typename Command>
-std::string Run(ClusterShell& shell, Command command) {
-  const std::string error = shell.Run(command);
+Error Run(ClusterShell& shell, Command command) {
+  Error error = shell.Run(command);
   // Whoever moves a slot must not let go of it at its source before the target's disk knows.
-  if (error.empty() && shell.silenced())
+  if (!error && shell.silenced())
     return "ERR The change is not on disk yet: nodes.conf cannot be written. Retrying every second";
   return error;
 }
@@ -37,8 +37,8 @@ template <typename Command>
 void RunAndReply(CommandContext& ctx, ClusterShell& shell, Command command) {
   // Keys that go away with it are propagated one by one; replicas and the AOF have no use for the command.
   ctx.PropagateNothing();
-  const std::string error = Run(shell, command);
-  if (!error.empty()) return ctx.reply.Error(error);
+  const Error error = Run(shell, command);
+  if (error) return ctx.reply.Error(error.text());
   ctx.reply.Ok();
 }
 
@@ -129,11 +129,11 @@ void Meet(CommandContext& ctx, ClusterShell& shell) {
   if (!fits(*port) || (bus_port && !fits(*bus_port)))
     return ctx.reply.Error(fmt::format("ERR Invalid node address specified: {}:{}", ctx.argv[2], ctx.argv[3]));
   ctx.PropagateNothing();
-  const std::string error = Run(shell, [&](Core& core, int64_t now_ms, Effects& effects) {
+  const Error error = Run(shell, [&](Core& core, int64_t now_ms, Effects& effects) {
     return core.Meet(now_ms, ctx.argv[2], static_cast<int>(*port),
                      static_cast<int>(bus_port.value_or(*port + cluster::kBusPortOffset)), effects);
   });
-  if (!error.empty()) return ctx.reply.Error(error);
+  if (error) return ctx.reply.Error(error.text());
   if (ctx.services.unit.nested()) return ctx.reply.Ok();
   shell.AnswerWhenAcquainted(ctx.session);
 }
@@ -197,9 +197,9 @@ void SetConfigEpoch(CommandContext& ctx, ClusterShell& shell) {
 
 void BumpEpoch(CommandContext& ctx, ClusterShell& shell) {
   std::string reply;
-  const std::string error =
+  const Error error =
       Run(shell, [&](Core& core, int64_t now_ms, Effects& effects) { return core.BumpEpoch(now_ms, reply, effects); });
-  if (!error.empty()) return ctx.reply.Error(error);
+  if (error) return ctx.reply.Error(error.text());
   ctx.reply.SimpleString(reply);
 }
 
@@ -239,10 +239,10 @@ bool ReadSetSlotTimeout(CommandContext& ctx, Argv& argv) {
 
 void SetSlotNode(CommandContext& ctx, ClusterShell& shell, cluster::Slot slot, std::string_view id) {
   ctx.PropagateNothing();
-  const std::string error = Run(shell, [&](Core& core, int64_t now_ms, Effects& effects) {
+  const Error error = Run(shell, [&](Core& core, int64_t now_ms, Effects& effects) {
     return core.SetSlotNode(now_ms, slot, id, ctx.keyspace.CountInSlot(slot), effects);
   });
-  if (!error.empty()) return ctx.reply.Error(error);
+  if (error) return ctx.reply.Error(error.text());
   if (!shell.core().in_sync().arriving.test(slot) || ctx.services.unit.nested()) return ctx.reply.Ok();
   shell.sync().ReplyWhenClaimed(ctx.session, slot);
 }

@@ -249,9 +249,9 @@ void GetKeysInSlot(CommandContext& ctx, ClusterShell&) {
 }
 
 void CountFailureReports(CommandContext& ctx, ClusterShell& shell) {
-  std::string error;
+  Error error;
   const int reports = shell.core().FailureReports(ctx.now.mono_ms(), ctx.argv[2], &error);
-  if (!error.empty()) return ctx.reply.Error(error);
+  if (error) return ctx.reply.Error(error.text());
   ctx.reply.Integer(reports);
 }
 

@@ -17,7 +17,11 @@ def test_a_heartbeat_does_not_enter_a_large_value(options):
     # The target stops reading while heartbeats are due, so the source waits in the middle of a command each time.
     shards.target.call("CLIENT", "PAUSE", 1200, "WRITE")
     shards.begin_move()
-    while last_migration(shards.source)["state"] not in (b"success", b"failed"):
+    while (migration := last_migration(shards.source))["state"] != b"success":
+        if migration["state"] == b"failed":
+            # A pause that falls into the change of owner makes the target miss its deadline.
+            equal(migration["message"], b"The target did not take the slots")
+            shards.begin_move()
         time.sleep(1.23)
         shards.target.call("CLIENT", "PAUSE", 1200, "WRITE")
     equal(ended_migration(shards.source), ("success", ""))

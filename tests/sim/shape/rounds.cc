@@ -204,7 +204,7 @@ std::string Fleet::TakeStep(int node, const shape::Request& request) {
 
 void Fleet::GiveSlots(const std::shared_ptr<Migration>& job) {
   Host &source = hosts[job->source], &target = hosts[job->target];
-  std::string error = "broken off";
+  Error error = "broken off";
   if (source.run == job->source_run && target.run == job->target_run && Connected(job->source, job->target) &&
       target.core->me().is(cluster::kPrimary) && (job->offered || AcceptsImport(*target.core))) {
     // The keys are there before the source offers the slots.
@@ -214,10 +214,10 @@ void Fleet::GiveSlots(const std::shared_ptr<Migration>& job) {
       error = core.GiveSlots(now(), job->slots, target.volume.id.view(), effects);
     });
   }
-  if (error == cluster::Core::kNotYet && now() < job->deadline_ms)
+  if (error.code() == ErrorCode::kTryAgain && now() < job->deadline_ms)
     return scheduler_.After(10, [this, job] { GiveSlots(job); });
   if (source.run == job->source_run) --source.migrations;
-  if (!error.empty()) {
+  if (error) {
     if (target.run == job->target_run) EndImport(*job);
     return;
   }
@@ -227,13 +227,13 @@ void Fleet::GiveSlots(const std::shared_ptr<Migration>& job) {
 }
 
 void Fleet::TakeSlots(const std::shared_ptr<Migration>& job) {
-  std::string error;
+  Error error;
   Operate(job->target, [&](cluster::Core& core, cluster::Effects& effects) {
     error = core.TakeSlots(now(), job->slots, hosts[job->source].volume.id.view(), job->grant, effects);
   });
-  if (error == cluster::Core::kNotYet) return Later(job->target, 5, [this, job] { TakeSlots(job); });
+  if (error.code() == ErrorCode::kTryAgain) return Later(job->target, 5, [this, job] { TakeSlots(job); });
   EndImport(*job);
-  if (!error.empty()) return;
+  if (error) return;
   slots_moved += job->slots.count();
   MaybeDie(job->target);
 }

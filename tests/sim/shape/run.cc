@@ -252,7 +252,7 @@ class ShapeRun {
     }
     if (Runs(kIntruder))
       fleet_.Operate(kIntruder, [this](cluster::Core& core, cluster::Effects& effects) {
-        core.Meet(fleet_.now(), host(0).ip, kFleetPort, kFleetBusPort, effects);
+        static_cast<void>(core.Meet(fleet_.now(), host(0).ip, kFleetPort, kFleetBusPort, effects));
       });
   }
 
@@ -292,7 +292,7 @@ class ShapeRun {
     const auto take_over = [&](int node) {
       ++fleet_.counters["operator: TAKEOVER"];
       fleet_.Operate(node,
-                     [&](auto& core, auto& effects) { core.Failover(now, cluster::FailoverMode::kTakeover, effects); });
+                     [&](auto& core, auto& effects) { static_cast<void>(core.Failover(now, cluster::FailoverMode::kTakeover, effects)); });
     };
     for (int node = 0; node < size_; ++node) {
       if (!Runs(node) || host(node).core->me().primary != lost || slots.none() ||
@@ -312,8 +312,8 @@ class ShapeRun {
     for (int node = 0; node < size_; ++node) {
       if (!Runs(node)) continue;
       fleet_.Operate(node, [&](cluster::Core& core, cluster::Effects& effects) {
-        if (core.me().primary == lost) core.ReplicateNobody(now, effects);
-        core.Forget(now, lost.view(), effects);
+        if (core.me().primary == lost) static_cast<void>(core.ReplicateNobody(now, effects));
+        static_cast<void>(core.Forget(now, lost.view(), effects));
       });
     }
   }

@@ -1,0 +1,49 @@
+// This node's copy of its shard's data (base/copy.h). The class follows the state of replication, and reports changes
+// to the other nodes of the shard.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "cluster/copies/copy_tracker.h"
+#include "cluster/membership/decisions.h"
+#include "cluster/membership/view.h"
+
+namespace tessera::cluster {
+
+class OwnCopy {
+ public:
+  explicit OwnCopy(const ClusterView& view) : view_(view) {}
+
+  // As the bus reports it.
+  Copy Current() const;
+  // The state of the last complete dataset, even while another one is being loaded.
+  CopyState state() const { return tracker_.state(); }
+
+  void OnPromoted() { tracker_.OnPromoted(); }
+  void OnNewPrimary() { tracker_.OnNewPrimary(view_.now); }
+  void OnNewShard();
+  // `offset`: where the files end, if they say.
+  Decisions OnFilesLoaded(std::optional<ReplicationOffset> offset);
+  Decisions OnReplicationStatus();
+  // A replica needs its primary's offset to know when it has caught up.
+  Decisions RequestPrimaryOffset() const;
+  void OnPrimaryOffset(Millis asked_ms, ReplicationOffset offset) { tracker_.OnPrimaryOffset(asked_ms, offset); }
+  // After the core has stored Current() in this node's entry.
+  Decisions ReportChange(const Copy& before) const;
+
+  // nodes.conf
+  void AppendVariables(std::string& text) const;
+  bool ParseVariable(std::string_view name, std::string_view value);
+
+ private:
+  const NodeView* primary() const { return IsReplica(view_.me()) ? view_.nodes.PrimaryOf(view_.me()) : nullptr; }
+
+  const ClusterView& view_;
+  CopyTracker tracker_;
+  // While the copy is foreign: this node brought no other shard's data, so any data in its files is this shard's.
+  bool joined_clean_ = false;
+};
+
+}  // namespace tessera::cluster

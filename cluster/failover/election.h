@@ -1,0 +1,102 @@
+// A replica as a candidate: when it stands for election, and when it has won. voter.h is the other side.
+//
+// A replica stands only if it has caught up with its primary (base/copy.h), its data is recent, and its disk works.
+// Otherwise it waits for a better copy, such as the primary's files, until no such copy can exist.
+//
+// The replica with the most data stands as soon as it knows its siblings' offsets. Each of the others stands a second
+// after the one before it. A candidate requests votes in a new epoch, and takes over with a majority.
+//
+// If replicas of two shards request votes in the same epoch, both may fail. So when one learns of the other, both ask
+// again, one after the other. Redis relies on a random delay of half a second or more instead. That delay is also used
+// here if a Redis node votes, because it gives no second vote for a long time.
+#pragma once
+
+#include <optional>
+#include <random>
+#include <set>
+
+#include "cluster/copies/own_copy.h"
+#include "cluster/failover/manual_failover.h"
+#include "cluster/membership/decisions.h"
+#include "cluster/membership/view.h"
+#include "cluster/sync/in_sync.h"
+
+namespace tessera::cluster {
+
+class Election {
+ public:
+  Election(const ClusterView& view, const OwnCopy& copy, const InSync& in_sync, const ManualFailover& manual,
+           std::mt19937_64& random)
+      : view_(view), copy_(copy), in_sync_(in_sync), manual_(manual), random_(random) {}
+
+  // Takes the next step: schedules an election, requests the votes, or takes over.
+  Decisions Advance();
+  void Cancel() { attempt_ = {}; }
+
+  bool scheduled() const { return attempt_.at_ms != 0; }
+  bool requested() const { return attempt_.requested; }
+  // When the votes are to be requested. 0 if that is not planned, or has happened.
+  Millis due_ms() const { return attempt_.requested ? 0 : attempt_.at_ms; }
+  // Whether this replica's data allows it to replace `primary` without an operator.
+  bool MayStand(const NodeView& primary) const { return ReasonNotToStand(primary) == Obstacle::kNone; }
+  InSync::Candidacy Candidacy() const;
+  // A candidacy that is no longer published must not win.
+  void WithdrawUnlessOpen() { attempt_.requested = Candidacy().has_value(); }
+
+  Decisions OnVote(const NodeView& voter, Epoch epoch);
+  // Another replica has requested votes.
+  Decisions OnRival(const NodeView& rival, Epoch epoch);
+  // This node has voted for `candidate`. A sibling gets time to win.
+  void OnVotedFor(const NodeView& candidate);
+
+ private:
+  enum class Obstacle : uint8_t {
+    kNone,
+    kLoading,
+    kDataLost,
+    kForeignData,
+    kDataAge,
+    kBehind,
+    kDiskFails,
+    kBetterCopy,
+    kNotInSync,
+    kWaitingDelay,
+    kExpired,
+    kWaitingVotes
+  };
+  struct Attempt {
+    Millis at_ms = 0;  // when the votes are, or were, to be requested
+    Millis begun_ms = 0, requested_ms = 0;
+    bool prompt = false;  // no voter needs the long delay
+    bool requested = false;
+    int needed = 0;  // votes
+    int rank = 0;
+    Epoch epoch = 0;
+    std::set<NodeId> votes;
+    int collisions = 0;          // with rivals that are voters
+    Millis yields_until_ms = 0;  // to such rivals
+  };
+
+  Obstacle ReasonNotToStand(const NodeView& primary) const;
+  int Rank() const;
+  bool SiblingsHaveReported() const;
+  Millis DataAgeMs() const;
+  Millis TimeoutMs() const;
+  Decisions Schedule(const NodeView& primary, bool manual);
+  Decisions Reschedule();
+  Decisions RequestVotes(const NodeView& primary, bool manual);
+  Decisions CountVotes(bool manual);
+  Decisions Report(Obstacle obstacle);
+  Note Describe(Obstacle obstacle) const;
+
+  const ClusterView& view_;
+  const OwnCopy& copy_;
+  const InSync& in_sync_;
+  const ManualFailover& manual_;
+  std::mt19937_64& random_;
+  Attempt attempt_;
+  Obstacle reported_ = Obstacle::kNone;
+  Millis reported_ms_ = 0;
+};
+
+}  // namespace tessera::cluster

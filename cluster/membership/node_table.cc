@@ -1,0 +1,71 @@
+#include "cluster/membership/node_table.h"
+
+#include "cluster/base/invariant.h"
+
+namespace tessera::cluster {
+
+NodeId RandomNodeId(std::mt19937_64& random) {
+  char text[NodeId::kLength];
+  for (size_t i = 0; i < NodeId::kLength; i += 8) {
+    uint64_t r = random();
+    for (size_t j = 0; j < 8; ++j, r >>= 4) text[i + j] = "0123456789abcdef"[r & 15];
+  }
+  return NodeId({text, sizeof text});
+}
+
+const NodeView* NodeTable::Find(const NodeId& id) const {
+  const auto found = nodes_.find(id);
+  return found == nodes_.end() ? nullptr : &found->second;
+}
+
+const NodeView* NodeTable::SuccessorOf(const NodeView& primary) const {
+  const NodeView* successor = nullptr;
+  for (const NodeView* node : index_)
+    if (node != me_ && ServesSlots(*node) && node->shard_id == primary.shard_id &&
+        node->config_epoch > (successor != nullptr ? *successor : primary).config_epoch)
+      successor = node;
+  return successor;
+}
+
+NodeView& NodeTable::Add(const NodeId& id) {
+  const auto [entry, inserted] = nodes_.try_emplace(id);
+  CLUSTER_INVARIANT(inserted);
+  NodeView& node = entry->second;
+  node.id = id;
+  MarkVoter(node, voters_);
+  RebuildIndex();
+  return node;
+}
+
+void NodeTable::Remove(const NodeView& node) {
+  CLUSTER_INVARIANT(&node != me_);
+  const NodeId id = node.id;
+  for (NodeView* other : index_) {
+    other->failure_reports.Remove(id);
+    if (other->primary == id) other->primary = {};
+  }
+  nodes_.erase(id);
+  RebuildIndex();
+}
+
+void NodeTable::Rename(const NodeView& node, const NodeId& id) {
+  for (NodeView* other : index_)
+    if (other->primary == node.id) other->primary = id;
+  auto handle = nodes_.extract(node.id);
+  handle.key() = handle.mapped().id = id;
+  MarkVoter(handle.mapped(), voters_);
+  nodes_.insert(std::move(handle));
+  RebuildIndex();
+}
+
+void NodeTable::SetVoters(const Voters& voters) {
+  voters_ = voters;
+  for (NodeView* node : index_) MarkVoter(*node, voters_);
+}
+
+void NodeTable::RebuildIndex() {
+  index_.clear();
+  for (auto& [id, node] : nodes_) index_.push_back(&node);
+}
+
+}  // namespace tessera::cluster

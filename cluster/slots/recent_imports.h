@@ -1,0 +1,38 @@
+// The slots that CLUSTER SETSLOT NODE has just given to this node, until their source is known to agree.
+//
+// Before the source gets its own SETSLOT, it or a replica that replaces it may reach a greater config epoch. Its claim
+// would then win, with none of the keys. This node defends each slot once against such a claim. Nothing is saved.
+#pragma once
+
+#include <map>
+
+#include "cluster/membership/view.h"
+#include "cluster/voting/lease.h"
+
+namespace tessera::cluster {
+
+class RecentImports {
+ public:
+  RecentImports(const ClusterView& view, const Lease& lease) : view_(view), lease_(lease) {}
+
+  void Add(Slot slot, const NodeId& source) { imports_[slot] = {source, view_.now}; }
+  void Remove(Slot slot) { imports_.erase(slot); }
+  bool Defends(Slot slot, const NodeView& claimant) const;
+  // A node's own slots, or its primary's.
+  void OnSlotsReported(const NodeView& sender, const SlotSet& slots);
+
+ private:
+  struct Import {
+    NodeId source;
+    Millis at_ms;
+  };
+
+  bool HasExpired(const Import& import) const;
+  bool IsOfSource(const NodeView& node, const Import& import) const;
+
+  const ClusterView& view_;
+  const Lease& lease_;
+  std::map<Slot, Import> imports_;
+};
+
+}  // namespace tessera::cluster
