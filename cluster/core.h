@@ -9,8 +9,8 @@
 // durable before any effect behind it is carried out (a vote or an epoch is on disk before a message relies on it).
 //
 // What a shell does, in short:
-//   start    Construct (or Load), write StateText() durably, give ReplicationStatus, then Tick. The first Ticks open
-//            the links and, for a replica, emit FollowPrimary. A new node has no address until a MEET tells it.
+//   start    See start.h. The first Ticks open the links and, for a replica, emit FollowPrimary. A new node has no
+//            address until a MEET tells it.
 //   running  ReplicationStatus then Tick at least every 100 ms and whenever NextTick() is reached. Never call the core
 //            from within the carrying out of an effect.
 //   links    OpenLink is answered later by LinkOpened or LinkClosed. The core sends only on open links. CloseLink is
@@ -170,7 +170,7 @@ class Core {
   const Voters& voters() const;
   std::string_view MemberName(const NodeId& id) const;  // in a group; empty if the node is no member
   const std::string& GroupWaitsFor() const;             // why this member has no role yet; empty if it has one
-  Millis UnixTime(Millis instant) const;  // of an instant in a NodeView; 0 stays 0
+  Millis UnixTime(Millis instant) const;                // of an instant in a NodeView; 0 stays 0
 
   struct Impl;  // core/core_impl.h
 

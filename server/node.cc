@@ -131,7 +131,7 @@ void Node::Shell::EndIteration() {
   CountIteration();
 }
 
-// cluster/lease.cc explains why replies wait for this.
+// cluster/write_lease.h explains why replies wait for this.
 void Node::Shell::PollBusBeforeReplies() {
   // The AOF comes first, or a kill in between would leave a replica with more data and cost a failover.
   durability.WriteLogEarly();

@@ -47,13 +47,13 @@ struct Header {
   uint16_t port = 0;
   uint16_t pport = 0;  // the plain-text port when `port` is TLS
   uint16_t bus_port = 0;
-  uint16_t flags = 0;       // NodeFlag bits
-  bool cluster_ok = false;  // the sender's view of cluster_state
-  bool paused = false;      // mflags bit 0: primary paused for a manual failover
-  bool force_ack = false;   // mflags bit 1: vote even if the primary is up
-  bool extensions = false;  // mflags bit 2: an extension section follows
-  uint16_t abilities = 0;   // Ability bits; 0 = a node of another make
-  Copy copy;                // only with abilities
+  uint16_t flags = 0;           // NodeFlag bits
+  bool cluster_ok = false;      // the sender's view of cluster_state
+  bool paused = false;          // mflags bit 0: primary paused for a manual failover
+  bool force_ack = false;       // mflags bit 1: vote even if the primary is up
+  bool extensions = false;      // mflags bit 2: an extension section follows
+  uint16_t abilities = 0;       // Ability bits; 0 = a node of another make
+  Copy copy;                    // only with abilities
   uint64_t voters_version = 0;  // likewise
 };
 
@@ -62,9 +62,9 @@ struct Header {
 enum Ability : uint16_t {
   kTakesOverWhenAsked = 1,     // an MFSTART from its primary asks a replica to begin a manual failover
   kProvesItself = 2,           // understands the challenge, proof and secret extensions (addresses.cc)
-  kJoining = 4,                // a state rather: it is still getting to know the others (joining.cc)
+  kJoining = 4,                // a state rather: it is still getting to know the others (joining.h)
   kBusIsTls = 8,               // likewise: of the two ports it tells of each node, the first is the one for TLS
-  kVotesAgain = 16,            // for whom it has voted, in a later epoch (election.cc)
+  kVotesAgain = 16,            // for whom it has voted, in a later epoch (voter.h)
   kListsVoters = 32,           // understands VoterReport
   kWantsAllVoters = 64,        // a state: it has `cluster-voters all`
   kWitness = 128,              // a state: it has `failover-witness yes`
@@ -114,7 +114,7 @@ struct Extensions {
   };
   std::vector<Forgotten> forgotten;
   std::optional<NodeId> shard_id;
-  ClientEndpoint client;  // empty and 0 are not sent
+  ClientEndpoint client;                       // empty and 0 are not sent
   std::optional<std::string> internal_secret;  // of Redis 8; heard, never said
   // Between Tessera nodes only.
   std::optional<InSyncReport> in_sync;

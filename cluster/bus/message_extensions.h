@@ -1,4 +1,4 @@
-// The extensions behind the gossip of a ping, pong or meet. Private to cluster/message*.cc.
+// The extensions behind the gossip of a ping, pong or meet. Private to message*.cc.
 #pragma once
 
 #include "cluster/bus/message.h"

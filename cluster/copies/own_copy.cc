@@ -66,7 +66,8 @@ Decisions OwnCopy::ReportChange(const Copy& before) const {
   if (!IsReplica(me) || (me.copy.state == before.state && me.copy.disk_fails == before.disk_fails)) return {};
   Decisions out;
   for (const NodeView* node : view_.nodes.all())
-    if (node != &me && node->copy.state != CopyState::kUnknown && (node->id == me.primary || node->primary == me.primary))
+    if (node != &me && node->copy.state != CopyState::kUnknown &&
+        (node->id == me.primary || node->primary == me.primary))
       out.Add(decide::Pong{node});
   return out;
 }

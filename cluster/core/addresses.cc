@@ -90,11 +90,13 @@ void Core::Impl::AddProof(Link& link, const NodeView* peer, Extensions& x) {
     const std::string& ip = options.announced.ip;
     const uint16_t bus_port = me().endpoint.bus_port;
     const Statement statement{me().id, link.owed_to, link.local_ip, link.peer_ip, ip, bus_port};
-    const Secret key = link.proofs_sent++ % 2 == 0 ? keyring.SecretBeforeReset().value_or(keyring.secret()) : keyring.secret();
+    const Secret key =
+        link.proofs_sent++ % 2 == 0 ? keyring.SecretBeforeReset().value_or(keyring.secret()) : keyring.secret();
     x.proof = Extensions::Proof{AuthenticationCode(key, statement.Text(link.owed)), ip, bus_port};
     link.owed.clear();
   }
-  if (established && !keyring.IsUpToDate(peer->id) && (link.proven || !SharesSecret(*peer))) x.secret = keyring.secret();
+  if (established && !keyring.IsUpToDate(peer->id) && (link.proven || !SharesSecret(*peer)))
+    x.secret = keyring.secret();
 }
 
 void Core::Impl::LearnProof(Received& r, const Extensions& x) {

@@ -80,7 +80,8 @@ Error Core::Failover(Millis now, FailoverMode mode, Effects& effects) {
   Impl::Turn turn(*impl_, now, effects);
   const InSyncState& state = impl_->in_sync.state();
   // On a primary, TAKEOVER replaces the voters, who may have recorded a successor.
-  const bool replaces_voters = state.on && impl_->rule().takeover_replaces_voters && !impl_->quorum().Count(IsReachable).reached();
+  const bool replaces_voters =
+      state.on && impl_->rule().takeover_replaces_voters && !impl_->quorum().Count(IsReachable).reached();
   if (mode == FailoverMode::kTakeover ? state.confirms || replaces_voters
                                       : mode == FailoverMode::kForce && state.confirms && !state.electable)
     impl_->Say(Severity::kWarning,

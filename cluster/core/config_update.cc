@@ -65,7 +65,9 @@ void Core::Impl::LearnClaims(NodeView* claimant, Epoch epoch, const SlotSet& cla
   }
   if (replaced) PassMarksOn(replaced, claimant);
   // With synchronous replication, this node first has to learn from the voters whether it was replaced.
-  const auto may_insist = [this] { return !in_sync.state().on || (in_sync.state().may_commit && !lease.MayBeReplaced()); };
+  const auto may_insist = [this] {
+    return !in_sync.state().on || (in_sync.state().may_commit && !lease.MayBeReplaced());
+  };
   if (insisted_on.any() && may_insist() && BumpConfigEpoch()) {
     Say(Severity::kNotice, "{} claims {} slots that were moved here; raising the config epoch to keep them",
         NodeName(*claimant), insisted_on.count());
@@ -161,7 +163,7 @@ void Core::Impl::OnSlotsWithKeys(const SlotsWithKeys& event) {
   const SlotSet& slots = event.slots;
   const SlotSet lost = std::exchange(lost_while_loading, {});
   loading = false;
-  if (IsReplica(me())) return;  // replication decides what a replica holds
+  if (IsReplica(me())) return;     // replication decides what a replica holds
   if (options.in_group()) return;  // its keys have no slots
   if (event.promoted) CloseOutdatedMarks();
   SlotSet claimed, foreign, dropped;

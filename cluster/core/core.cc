@@ -127,7 +127,7 @@ Effects Core::Handle(Millis now, const Event& event) {
                    d.wall_ahead_ms = e.wall_ahead_ms;
                    d.OnTick();
                    d.Apply(d.in_sync.CheckRecords());
- d.Apply(d.in_sync.RequestReplies());
+                   d.Apply(d.in_sync.RequestReplies());
                    if (d.sync_owed) d.WantDurableSave();
                  },
                  [&](const LinkOpened& e) { d.OnLinkOpened(e.link); },
@@ -135,10 +135,12 @@ Effects Core::Handle(Millis now, const Event& event) {
                  [&](const LinkAccepted& e) { d.OnLinkAccepted(e.link); },
                  [&](const LinkOutdated& e) { d.RenewLink(e.link); },
                  [&](const MessageReceived& e) { d.Receive(e); },
-                 [&](const ReplicationStatus& e) { d.replication = e;
- d.me().offset = e.offset;
- d.Apply(d.copy.OnReplicationStatus());
- d.Apply(d.manual.OnReplicationStatus()); },
+                 [&](const ReplicationStatus& e) {
+                   d.replication = e;
+                   d.me().offset = e.offset;
+                   d.Apply(d.copy.OnReplicationStatus());
+                   d.Apply(d.manual.OnReplicationStatus());
+                 },
                  [&](const SlotsWithKeys& e) {
                    if (!e.promoted) d.OnFilesLoaded(e);
                    d.OnSlotsWithKeys(e);

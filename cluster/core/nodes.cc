@@ -164,7 +164,7 @@ void Core::Impl::SetShard(NodeView* node, const NodeId& shard) {
     WantSave();
   }
   if (node != &me() && me().primary == node->id && me().shard_id != shard) {
-    me().shard_id = shard;  // a replica lives in its primary's shard
+    me().shard_id = shard;                    // a replica lives in its primary's shard
     if (IsReplica(*node)) copy.OnNewShard();  // the primary has joined another shard
     WantSave();
   }
@@ -175,7 +175,8 @@ void Core::Impl::SetShard(NodeView* node, const NodeId& shard) {
 void Core::Impl::AssignSlot(Slot slot, NodeView* node) {
   // The lease rests on voters that cannot have reported this node as failing. What a new voter answered earlier says
   // nothing about the voter that it replaces.
-  if (const NodeView* old = owner[slot]; old != nullptr && !old->is(kMyself) && node->slot_count == 0 && node->votes_with_slots)
+  if (const NodeView* old = owner[slot];
+      old != nullptr && !old->is(kMyself) && node->slot_count == 0 && node->votes_with_slots)
     node->answered_ms = std::min(node->answered_ms, old->answered_ms);
   UnassignSlot(slot);
   owner[slot] = node;
@@ -241,7 +242,8 @@ void Core::Impl::ApplyOptions() {
   me().human_nodename = options.human_nodename;
   const bool no_failover = options.replica_no_failover || options.group.witness;
   me().flags = static_cast<uint16_t>((me().flags & ~kNoFailover) | (no_failover ? kNoFailover : 0));
-  if (!(before.endpoint == me().endpoint) || before.flags != me().flags || before.human_nodename != me().human_nodename) {
+  if (!(before.endpoint == me().endpoint) || before.flags != me().flags ||
+      before.human_nodename != me().human_nodename) {
     map_changed = true;
     WantSave();
   }

@@ -191,7 +191,8 @@ std::string Core::Impl::StateText() const {
     AppendNodeLine(text, node, std::nullopt);
     text += '\n';
   }
-  fmt::format_to(std::back_inserter(text), "vars currentEpoch {} lastVoteEpoch {}", current_epoch, voter.last_vote_epoch());
+  fmt::format_to(std::back_inserter(text), "vars currentEpoch {} lastVoteEpoch {}", current_epoch,
+                 voter.last_vote_epoch());
   // Others skip what they do not know.
   in_sync.AppendVariables(text);
   if (emptied.any()) text += " emptied " + RangesText(emptied);

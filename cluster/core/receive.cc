@@ -209,7 +209,9 @@ void Core::Impl::ReceiveGossipMessage(Received& r) {
     }
     // Who tells of nobody knows nobody.
     const bool alone = body.entries.empty() && (r.sender || h.type == MessageType::kMeet);
-    SendPing(r.link_id, MessageType::kPong, alone ? std::vector<const NodeView*>(nodes.all().begin(), nodes.all().end()) : std::vector<const NodeView*>());
+    SendPing(
+        r.link_id, MessageType::kPong,
+        alone ? std::vector<const NodeView*>(nodes.all().begin(), nodes.all().end()) : std::vector<const NodeView*>());
   }
   if (r.known && !r.sender && r.link->inbound) return;  // somebody who says to be it
   if (!CompleteHandshake(r)) return;
@@ -222,8 +224,7 @@ void Core::Impl::ReceiveGossipMessage(Received& r) {
   if (!r.link->inbound && h.type == MessageType::kPong) {
     peer->pong_received_ms = now;
     // Who does not believe that it is this node, and says so by leaving out its shard, may elect a successor.
-    const bool believes =
-        (h.abilities == 0 || body.extensions.shard_id) && h.voters_version <= voters().version;
+    const bool believes = (h.abilities == 0 || body.extensions.shard_id) && h.voters_version <= voters().version;
     if (peer->ping_sent_ms && believes) peer->answered_ms = peer->ping_sent_ms;
     if (peer->id == me().primary && h.copy.state != CopyState::kStarting)
       copy.OnPrimaryOffset(peer->ping_sent_ms, h.offset);

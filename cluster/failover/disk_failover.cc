@@ -25,8 +25,7 @@ bool DiskFailover::IsEligible(const NodeView& node, const NodeView& me) const {
          !distrusted_until_ms_.contains(node.id);
 }
 
-const NodeView* DiskFailover::NextSuccessor(Millis now, Millis node_timeout_ms, const NodeView& me,
-                                            NodeSpan nodes) {
+const NodeView* DiskFailover::NextSuccessor(Millis now, Millis node_timeout_ms, const NodeView& me, NodeSpan nodes) {
   if (next_request_ms_ == 0 || now < next_request_ms_) return nullptr;
   const auto rank = [this](const NodeView* node) { return std::pair(!asked_.contains(node->id), node->copy.offset); };
   const NodeView* best = nullptr;

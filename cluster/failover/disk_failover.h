@@ -22,8 +22,7 @@ class DiskFailover {
   // Call on every tick, in any role. `nodes` includes `me`.
   void Observe(Millis now, Millis node_timeout_ms, const NodeView& me, NodeSpan nodes);
   // The replica to ask now, or null. A replica that does not take over is followed by the next best one.
-  const NodeView* NextSuccessor(Millis now, Millis node_timeout_ms, const NodeView& me,
-                                NodeSpan nodes);
+  const NodeView* NextSuccessor(Millis now, Millis node_timeout_ms, const NodeView& me, NodeSpan nodes);
 
  private:
   bool IsEligible(const NodeView& node, const NodeView& me) const;

@@ -209,7 +209,8 @@ Decisions Election::RequestVotes(const NodeView& primary, bool manual) {
   attempt_.needed = view_.quorum().majority();
   attempt_.epoch = view_.current_epoch + 1;
   Decisions out = {
-      Notice("Asking the {} for their votes in epoch {}; {} needed", view_.rule().noun, attempt_.epoch, attempt_.needed),
+      Notice("Asking the {} for their votes in epoch {}; {} needed", view_.rule().noun, attempt_.epoch,
+             attempt_.needed),
       // After so short a delay, some voters may not know of the failure yet.
       decide::RequestVotes{.epoch = attempt_.epoch, .manual = manual, .failed = attempt_.prompt ? &primary : nullptr}};
   out.Append(OnVote(view_.me(), attempt_.epoch));

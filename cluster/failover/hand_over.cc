@@ -72,9 +72,10 @@ Decisions HandOver::Advance() {
     return &voter == &view_.me() || (voter.outbound_connected && !Failed(voter));
   };
   if (const bool majority = view_.quorum().Count(reachable).reached(); !majority || now >= end_ms_)
-    return end(Warning("The slots are not handed over: {}", majority ? "no replica took over in time"
-                                                                     : "no majority of primaries is there to elect a replica"),
-               HandOverState::kFailed);
+    return end(
+        Warning("The slots are not handed over: {}",
+                majority ? "no replica took over in time" : "no majority of primaries is there to elect a replica"),
+        HandOverState::kFailed);
 
   const char* why = nullptr;
   const NodeView* replica = view_.nodes.Find(asked_);

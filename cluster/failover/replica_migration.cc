@@ -42,7 +42,8 @@ Decisions ReplicaMigration::OnTick() {
   const auto& [id, since_ms] = *orphaned_since_ms_.begin();
   if (view_.now - since_ms <= kMigrationDelayMs) return {};
   const NodeView* target = view_.nodes.Find(id);
-  return {Notice("Migrating to primary {}, which has no working replica left", NodeName(*target)), decide::Follow{target}};
+  return {Notice("Migrating to primary {}, which has no working replica left", NodeName(*target)),
+          decide::Follow{target}};
 }
 
 }  // namespace tessera::cluster

@@ -1,6 +1,6 @@
-// A replica of a primary with replicas to spare moves to a primary that has lost its last one. All replicas decide alike,
-// without any messages: of the primaries with the most working replicas, the replica with the smallest ID moves. A
-// replica stays if its shard would refuse writes without it.
+// A replica of a primary with replicas to spare moves to a primary that has lost its last one. All replicas decide
+// alike, without any messages: of the primaries with the most working replicas, the replica with the smallest ID moves.
+// A replica stays if its shard would refuse writes without it.
 #pragma once
 
 #include <map>

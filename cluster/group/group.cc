@@ -110,7 +110,9 @@ Decisions Group::OnOptionsChanged() {
 
 Decisions Group::OnTick() {
   Decisions out;
-  const Millis period = FirstMissing() == nullptr ? kResolveCompleteMs : formed() ? kResolveMissingMs : kResolveFormingMs;
+  const Millis period = FirstMissing() == nullptr ? kResolveCompleteMs
+                        : formed()                ? kResolveMissingMs
+                                                  : kResolveFormingMs;
   if (view_.now >= next_resolve_ms_ || next_resolve_ms_ - view_.now > period) {
     next_resolve_ms_ = view_.now + period;
     out.Add(AskSeeds{});
@@ -152,7 +154,8 @@ std::optional<VoterChange> Group::WantedWithoutMajority() const {
   const VoterChange change = {{electorate_.ForcedVersion(), list, std::nullopt, list_digest_}, list};
   if (!formed()) return change;
   // Any lease from the old voters must have ended.
-  if (view_.now - std::max(electorate_.adopted_ms(), remapped_ms_) <= view_.options.node_timeout_ms) return std::nullopt;
+  if (view_.now - std::max(electorate_.adopted_ms(), remapped_ms_) <= view_.options.node_timeout_ms)
+    return std::nullopt;
   // The old voters that may still run must be too few to have a primary of their own. None runs if new nodes answer
   // under the very names that the voters stood for.
   const auto accounted_for = [&](const NodeView& voter) {
@@ -205,8 +208,8 @@ Decisions Group::Wait(std::string reason) {
   if (waiting_for_ == logged_reason_ && view_.now - waiting_logged_ms_ < kWaitingLogPeriodMs) return {};
   logged_reason_ = waiting_for_;
   waiting_logged_ms_ = view_.now;
-  return {Warning("This node {} yet: {}", ServesSlots(view_.me()) ? "does not serve" : "has no role in its failover group",
-                  waiting_for_)};
+  return {Warning("This node {} yet: {}",
+                  ServesSlots(view_.me()) ? "does not serve" : "has no role in its failover group", waiting_for_)};
 }
 
 Decisions Group::TakeRole() {
@@ -216,7 +219,8 @@ Decisions Group::TakeRole() {
                       (view_.unclaimed.test(0) && in_sync_.IsOutdated(*primary));
   if (!vacant || vacant_since_ms_ == 0) vacant_since_ms_ = vacant ? view_.now : 0;
   if (primary == &view_.me() && view_.restart) return {};  // see WaitForCopyOf
-  if (primary == &view_.me() || (primary != nullptr && (view_.options.group.witness || primary->id == view_.me().primary)))
+  if (primary == &view_.me() ||
+      (primary != nullptr && (view_.options.group.witness || primary->id == view_.me().primary)))
     waiting_for_.clear();
   else if (primary != nullptr && IsReachable(*primary))
     return Follow(*primary);
@@ -238,10 +242,10 @@ std::string Group::MemberWithUnknownCopy() const {
 }
 
 Decisions Group::WaitForCopyOf(std::string_view member) {
-  return Wait(fmt::format(
-      "it restarted without data, and member {} may have some. Start that member, or remove it from "
-      "failover-group-members",
-      member));
+  return Wait(
+      fmt::format("it restarted without data, and member {} may have some. Start that member, or remove it from "
+                  "failover-group-members",
+                  member));
 }
 
 Decisions Group::Follow(const NodeView& primary) {
@@ -292,7 +296,8 @@ Decisions Group::FoundIfBest() {
       if (may_found) out.Add(decide::MarkAllUnclaimed{});
       return out;
     }
-    if (&node != &view_.me() && in_sync_.Leads(node)) return Wait(fmt::format("member {} has become the primary", name));
+    if (&node != &view_.me() && in_sync_.Leads(node))
+      return Wait(fmt::format("member {} has become the primary", name));
     if ((view_.AbilitiesOf(node) & kWitness) != 0) continue;
     with_own_keys += node.member.keys == Keys::kOwn ? 1 : 0;
     if (best == nullptr || worth(node) > worth(*best)) best = &node;
@@ -349,7 +354,8 @@ Decisions Group::RequestFailover(const NodeId& to) {
   requested_in_ = primary->config_epoch;
   requested_until_ms_ = view_.now + kFailoverBeginsMs;
   if (primary != &view_.me()) return {decide::RequestManualFailover{.to = primary, .force_ack = true}};
-  return {decide::RequestManualFailover{view_.nodes.Find(std::ranges::max(successors, {}, &ReplicaProgress::offset).id)}};
+  return {
+      decide::RequestManualFailover{view_.nodes.Find(std::ranges::max(successors, {}, &ReplicaProgress::offset).id)}};
 }
 
 // ---- nodes.conf ----

@@ -122,12 +122,12 @@ struct PassMarksOn {
 };
 
 // The first six alternatives are effects and events, which the core passes on.
-using Decision = std::variant<Note, PauseWrites, ResumeWrites, AskToTakeOver, AskSeeds, OwnAddress, Save, Recheck, Ping,
-                              Pong, PongToAll, PongToSiblings, Update, RequestManualFailover, RequestVotes, GiveVote,
-                              ProbeMember, Meet, MarkVolumeLost, RemoveNode, AdoptVoters, SkipEpochs, RaiseConfigEpoch,
-                              Follow, TakeOver, FoundGroup, LeaveShard, CancelElection, BeginManualFailover,
-                              EndManualFailover, EndLeasePause, UpdateStateNow, TakeSlots, GiveUpSlots, MarkAllUnclaimed,
-                              PassMarksOn>;
+using Decision =
+    std::variant<Note, PauseWrites, ResumeWrites, AskToTakeOver, AskSeeds, OwnAddress, Save, Recheck, Ping, Pong,
+                 PongToAll, PongToSiblings, Update, RequestManualFailover, RequestVotes, GiveVote, ProbeMember, Meet,
+                 MarkVolumeLost, RemoveNode, AdoptVoters, SkipEpochs, RaiseConfigEpoch, Follow, TakeOver, FoundGroup,
+                 LeaveShard, CancelElection, BeginManualFailover, EndManualFailover, EndLeasePause, UpdateStateNow,
+                 TakeSlots, GiveUpSlots, MarkAllUnclaimed, PassMarksOn>;
 
 TakeSlots Take(const SlotSet& slots);
 

@@ -17,7 +17,7 @@ struct NodeView {
   uint16_t abilities = 0;  // Ability bits, as last told
   int slot_count = 0;
   bool in_voter_list = false, in_next_voter_list = false, votes_with_slots = true;  // see Votes()
-  LinkId outbound = 0;  // 0 = none
+  LinkId outbound = 0;                                                              // 0 = none
   bool outbound_connected = false;
   // By a link of its own: it knows this node. Nodes of nodes.conf count as if they had, for who was removed from the
   // cluster while this process was down is not to come back by itself.
@@ -46,7 +46,7 @@ struct NodeView {
   bool volume_lost = false;  // a new, empty node answers in its place
   Millis fail_since_ms = 0;
   Millis promoted_ms = 0;  // when this node learned that it has become a primary
-  SlotSet slots;     // only for primaries
+  SlotSet slots;           // only for primaries
   LinkId inbound = 0;
   Millis inbound_created_ms = 0;
   std::string internal_secret;        // by which nodes of Redis 8 know each other as clients; empty: of another make

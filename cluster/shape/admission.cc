@@ -79,7 +79,8 @@ void Agent::Admit(const Local& local, const std::vector<Answer>& answers, Effect
   }
   // The proof covers the address in the report, and not the one that was dialled.
   for (const Report* candidate : candidates)
-    LogRefusal(core_.Meet(local.now, candidate->address.ip, candidate->address.port, candidate->bus_port, effects), effects);
+    LogRefusal(core_.Meet(local.now, candidate->address.ip, candidate->address.port, candidate->bus_port, effects),
+               effects);
   hurried_ |= !meeting;
 }
 

@@ -1,6 +1,6 @@
 // Two primaries must not keep the same config epoch, so the one with the smaller ID raises its own. That is dangerous
-// for a primary that was replaced without knowing it: with an epoch above its successor's, it would take the slots back.
-// This class decides when it is safe.
+// for a primary that was replaced without knowing it: with an epoch above its successor's, it would take the slots
+// back. This class decides when it is safe.
 #pragma once
 
 #include "cluster/membership/view.h"

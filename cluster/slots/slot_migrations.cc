@@ -59,7 +59,8 @@ bool SlotMigrations::HasExpired(Releasing& release, Decisions& out) const {
 // All releases end together, because each of them promises to keep the epoch.
 Decisions SlotMigrations::CheckReleases() {
   const NodeView& me = view_.me();
-  std::erase_if(releases_, [&](const Releasing& release) { return !IsPrimary(me) || (release.slots & me.slots).none(); });
+  std::erase_if(releases_,
+                [&](const Releasing& release) { return !IsPrimary(me) || (release.slots & me.slots).none(); });
   Decisions out;
   const auto has_expired = [&](Releasing& release) { return HasExpired(release, out); };
   if (releases_.empty() || !std::ranges::all_of(releases_, has_expired)) return out;

@@ -1,4 +1,5 @@
-// The change of owner at the end of an atomic slot migration. The target has the keys, and the source holds back writes.
+// The change of owner at the end of an atomic slot migration. The target has the keys, and the source holds back
+// writes.
 //
 //   1. The target asks for the slots, and the source releases them. The source serves them no more, and promises to
 //      keep its config epoch.

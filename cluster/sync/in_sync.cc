@@ -135,10 +135,11 @@ void InSync::OnConfirmations(const Confirmations& confirmations) {
   const Millis elapsed_ms = std::min(view_.now - std::exchange(confirmations_ms_, view_.now), kConfirmationGapMsMax);
   // A primary that is cut off keeps its set, so that its replicas stay electable.
   if (!state_.on || view_.loading || view_.restart || (!view_.quorum().empty() && !lease_.MajorityAnswers())) return;
-  set_.Update(elapsed_ms, view_.options.node_timeout_ms, view_.options.in_sync, confirmations, [this](const NodeId& id) {
-    const NodeView* node = view_.nodes.Find(id);
-    return node != nullptr && node->primary == view_.me().id;
-  });
+  set_.Update(elapsed_ms, view_.options.node_timeout_ms, view_.options.in_sync, confirmations,
+              [this](const NodeId& id) {
+                const NodeView* node = view_.nodes.Find(id);
+                return node != nullptr && node->primary == view_.me().id;
+              });
 }
 
 // ---- recording ----
@@ -192,7 +193,8 @@ void InSync::ActOnRecordedSet(Decisions& out) {
   ReportObstacle(rival ? fmt::format("node {} stood for election and may have won. If it is gone for good, remove it "
                                      "with CLUSTER FORGET",
                                      rival->view())
-                       : "", out);
+                       : "",
+                 out);
   if (set_.Recorded() == recorded) return;
   std::string names;
   for (const NodeId& id : set_.Recorded()) names += " " + id.str();
@@ -224,9 +226,10 @@ void InSync::CheckSupport(Decisions& out) {
   const NodeView* node = view_.options.in_sync.target != 0 ? UnableNode() : nullptr;
   const NodeId id = node != nullptr ? node->id : NodeId();
   if (std::exchange(unsupported_, id) == id || node == nullptr) return;
-  out.Add(Warning("Node {} does not support synchronous replication. {} until that node is upgraded or removed, or "
-         "target-sync-replicas is 0",
-         NodeName(*node), IsPrimary(view_.me()) ? "Writes are refused" : "This shard cannot use it"));
+  out.Add(
+      Warning("Node {} does not support synchronous replication. {} until that node is upgraded or removed, or "
+              "target-sync-replicas is 0",
+              NodeName(*node), IsPrimary(view_.me()) ? "Writes are refused" : "This shard cannot use it"));
 }
 
 // A group forgets nodes by itself. The record of its latest primary must still stop the earlier ones.
@@ -242,7 +245,8 @@ void InSync::DropRecordsOfForgottenNodes(Decisions& out) {
   for (const NodeId& id : forgotten) {
     const bool has_copy = std::ranges::count(state_.required, id) + std::ranges::count(inherited_, id) != 0;
     if (state_.on && (view_.restart ? has_copy : IsRival(id)))
-      out.Add(Warning("Going on without node {} gives up the promise of synchronous replication: acknowledged writes may be lost",
+      out.Add(Warning(
+          "Going on without node {} gives up the promise of synchronous replication: acknowledged writes may be lost",
           id.view()));
     records_.Erase(id);
     peers_.erase(id);
@@ -255,7 +259,7 @@ void InSync::GiveWayToLostSuccessor(Decisions& out) {
   const InSyncRecord* successor = own() != nullptr && ServesSlots(view_.me()) ? records_.SuccessorOf(*own()) : nullptr;
   if (successor == nullptr || view_.nodes.Find(successor->node) != nullptr) return;
   out.Add(Warning("Node {} has replaced this primary, and is no member any more. Giving up the primary role",
-         successor->node.view()));
+                  successor->node.view()));
   out.Add(decide::GiveUpSlots{});
   ++state_.reign;
   out.Add(decide::Recheck::kState);
@@ -364,9 +368,11 @@ Decisions InSync::WarnIfNotInSync() const {
   // A group that is founded again may have no record of its former primary.
   const bool unknown =
       view_.options.in_sync.target != 0 && view_.current_epoch != 0 && records_.Find(view_.me().primary) == nullptr;
-  if ((view_.options.in_group() && unknown) || membership == Membership::kOutside || membership == Membership::kRestarted)
-    out.Add(Warning("No in-sync copy is known to be intact. This promotion gives up the promise of synchronous replication: "
-           "acknowledged writes may be lost"));
+  if ((view_.options.in_group() && unknown) || membership == Membership::kOutside ||
+      membership == Membership::kRestarted)
+    out.Add(Warning(
+        "No in-sync copy is known to be intact. This promotion gives up the promise of synchronous replication: "
+        "acknowledged writes may be lost"));
   return out;
 }
 
@@ -469,10 +475,10 @@ Decisions InSync::CompareWithMembers(const LoadedFiles& files, CopyComparison& c
   comparison.answer_expected |= missing != nullptr;
   const NodeView* awaited = missing != nullptr ? missing : comparison.longer;
   if (awaited != nullptr && awaited->is(kPfail | kFail))
-    ReportObstacle(
-        fmt::format("this node has restarted, and its in-sync replica {} may have more data. If that "
-                    "replica is gone for good, remove it with CLUSTER FORGET",
-                    NodeName(*awaited)), out);
+    ReportObstacle(fmt::format("this node has restarted, and its in-sync replica {} may have more data. If that "
+                               "replica is gone for good, remove it with CLUSTER FORGET",
+                               NodeName(*awaited)),
+                   out);
   return out;
 }
 

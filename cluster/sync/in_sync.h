@@ -1,8 +1,9 @@
 // Synchronous replication: which replicas a write waits for, and which of them may be elected.
 // tests/model/in_sync.pml is a model of the rules.
 //
-// A record (bus/in_sync_records.h) is "recorded" when a majority of the voters has stored it, and each of them has replied
-// with all the records that it has. Of any two nodes that get a record recorded, one therefore sees the other's.
+// A record (bus/in_sync_records.h) is "recorded" when a majority of the voters has stored it, and each of them has
+// replied with all the records that it has. Of any two nodes that get a record recorded, one therefore sees the
+// other's.
 //
 //   1. A primary commits nothing until its term is recorded, and nothing once it knows of a successor.
 //   2. It stops waiting for a replica only when a set without that replica is recorded. It goes on waiting if it then
@@ -147,9 +148,9 @@ class InSync {
   InSyncSet set_;
   std::vector<NodeId> inherited_;                  // see rule 4
   std::optional<ReplicationOffset> restarted_at_;  // until the comparison has ended
-  NodeId followed_;             // by this incarnation
-  bool term_recorded_ = false;  // since the promotion or the restart
-  bool set_recorded_ = false;   // the present version, and every change in it has taken effect
+  NodeId followed_;                                // by this incarnation
+  bool term_recorded_ = false;                     // since the promotion or the restart
+  bool set_recorded_ = false;                      // the present version, and every change in it has taken effect
   Millis confirmations_ms_ = 0;
   std::string obstacle_;  // as last logged
   NodeId unsupported_;    // UnableNode() at the last tick, while the option is on

@@ -73,8 +73,8 @@ void SlotTransfers::EndOffers(Decisions& out) {
     if (transfer.step != Step::kOffered) continue;
     transfer.slots &= view_.me().slots;
     if (transfer.slots.any() && IsDeclined(transfer)) {
-      out.Add(Warning("Shard {} did not take the {} slots it was offered: they stay here",
-             transfer.shard.view(), transfer.slots.count()));
+      out.Add(Warning("Shard {} did not take the {} slots it was offered: they stay here", transfer.shard.view(),
+                      transfer.slots.count()));
       transfer.slots.reset();
     }
     if (transfer.slots.any()) continue;
@@ -275,9 +275,10 @@ Decisions SlotTransfers::OnTick() {
     const InSyncRecord* record = transfer.step == Step::kOffered ? records_.PrimaryOf(transfer.shard) : nullptr;
     const NodeView* target = record != nullptr ? view_.nodes.Find(record->node) : nullptr;
     if (target == nullptr || !Failed(*target) || !warned_offers_.insert(transfer.offer).second) continue;
-    out.Add(Warning("{} slots are not served until {} returns or is replaced, because it may have taken them. If its whole "
-           "shard is gone for good, remove the shard's nodes with CLUSTER FORGET",
-           transfer.slots.count(), NodeName(*target)));
+    out.Add(
+        Warning("{} slots are not served until {} returns or is replaced, because it may have taken them. If its whole "
+                "shard is gone for good, remove the shard's nodes with CLUSTER FORGET",
+                transfer.slots.count(), NodeName(*target)));
   }
   if (claimed_.none()) {
     known_to_.clear();

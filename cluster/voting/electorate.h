@@ -1,5 +1,5 @@
-// Keeps the list of voters (base/voters.h) up to date: works out which list is wanted, runs the agreement on it, and ends a
-// change. The list itself is in the node table, and changes by decide::AdoptVoters.
+// Keeps the list of voters (base/voters.h) up to date: works out which list is wanted, runs the agreement on it, and
+// ends a change. The list itself is in the node table, and changes by decide::AdoptVoters.
 //
 // A primary that learns of a change keeps the lease it had, and "confirms" the change once it has a lease from both
 // lists. A voter is "settled" once every primary that may hold its grant has confirmed, or after a node timeout. When a

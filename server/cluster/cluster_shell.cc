@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "cluster/start.h"
 #include "server/clients/blocking.h"
 #include "server/clients/clients.h"
 #include "server/cluster/shape/shape_shell.h"
@@ -28,20 +29,23 @@ constexpr int64_t kMeetingMaxUs = 1'000'000;
 ClusterShell::ClusterShell(EventLoop& loop, persistence::FileSystem& files, Services& services,
                            ReplicationStream& stream)
     : loop_(loop),
-      files_(files),
       services_(services),
+      files_(loop, files, services.config.cluster_config_file),
       bus_(
           loop.urgent(), services.config, services.tls, [this](const cluster::Event& event) { OnBusEvent(event); },
           [this](cluster::LinkId link) { return core_->IsOfKnownNode(link); }),
-      resolver_(loop),
+      discovery_(loop, services.config, [this](const cluster::Event& event) { Tell(event); }),
+      effects_(
+          loop, files_.saver(), [this] { return AmidScript(); },
+          [this](const cluster::Effect& effect) { CarryOutOne(effect); }, [this] { RefreshRouting(); }),
+      lease_(services.barrier),
       exports_(loop, services, stream, migrations_),
       imports_(loop, services, migrations_),
       marks_(services, stream),
       group_(loop, services, *this),
       sync_(loop, services, stream),
-      shape_(std::make_unique<ShapeShell>(loop, files, services)),
-      saver_(loop, disk_, files, services.config.cluster_config_file, [this] { return core_->StateText(); }),
-      disk_(loop) {
+      router_(services, sync_.stale_copies(), effects_),
+      shape_(std::make_unique<ShapeShell>(loop, files, services)) {
   stream.OnNewBeginning([this] {
     if (!has_slots()) return;
     imports_.PropagateAgain();
@@ -51,22 +55,17 @@ ClusterShell::ClusterShell(EventLoop& loop, persistence::FileSystem& files, Serv
 
 ClusterShell::~ClusterShell() = default;
 
-void ClusterShell::Finish() {
-  if (secret_later_ != nullptr) SaveSecret();
-  saver_.Finish();
-}
-
 void ClusterShell::DatasetLoaded() {
-  if (has_slots() && !core_->me().is(cluster::kReplica)) imports_.DropLeftovers();
-  // The replicas may lack the end of what was loaded, so none of it counts as committed yet.
-  if (services_.commits.on()) services_.commits.ChangeAll();
-  ready_ = true;
-  if (has_slots())
-    marks_.Start();
-  else
-    TellReplicationStatus();  // the group chooses its first primary by who holds keys
-  Tell(cluster::SlotsWithKeys{.slots = SlotsWithKeys(), .offset = services_.durability.loaded_offset()});
-  Tick();
+  const auto report_keys = [this] {
+    // The replicas may lack the end of what was loaded, so none of it counts as committed yet.
+    if (services_.commits.on()) services_.commits.ChangeAll();
+    if (has_slots()) marks_.Start();
+    Tell(cluster::SlotsWithKeys{.slots = SlotsWithKeys(), .offset = services_.durability.loaded_offset()});
+  };
+  cluster::FinishStart(*core_, {.drop_imports = [this] { imports_.DropLeftovers(); },
+                                .report_replication = [this] { TellReplicationStatus(); },
+                                .report_keys = report_keys,
+                                .tick = [this] { Tick(); }});
   // Whose primary cannot be found yet belongs to no history: what happens here meanwhile is not the primary's.
   if (core_->me().is(cluster::kReplica) && !services_.replication.is_replica()) services_.replication.ForgetPast();
   loop_.urgent().Every(kTickMs, [this] { Tick(); });
@@ -100,9 +99,9 @@ void ClusterShell::Tick() {
     early_tick_ = loop_.urgent().After(std::max<int64_t>(wait_ms, 1), [this] { Tick(); });
   if (has_slots() && std::exchange(routing_changed_, false))
     services_.blocked_keys.EndWhere([this](const Session& session, const CommandRow& row, std::string_view key) {
-      return RouteWaiting(session, row, key);
+      return ReplyFor(*core_, router_.RouteOfWaiting(session, row, key), session).text();
     });
-  silenced_ ? CarryOutQueued() : saver_.Cron();
+  silenced() ? effects_.Run() : files_.saver().Cron();
   if (!has_slots()) return group_.NotifyIfChanged();
   exports_.Cron();
   imports_.Cron();
@@ -160,11 +159,18 @@ void ClusterShell::TellReplicationStatus() {
 
 void ClusterShell::Tell(const cluster::Event& event) {
   // Messages that come while the dataset is loaded are answered too: a loading node is alive.
-  const bool reigned = AmidScript() && Reigns();
+  const bool reigned = AmidScript() && ServesAsPrimary(*core_);
   CarryOut(core_->Handle(loop_.now().mono_ms(), event));
   // The script's client must not hear that it was done before this is settled.
-  if (reigned && !Reigns()) HoldWriteReplies();
+  if (reigned && !ServesAsPrimary(*core_)) lease_.HoldWriteReplies();
   NoticeEndOfHandOver();
+}
+
+void ClusterShell::CheckLease() {
+  cluster::Effects effects;
+  core_->CheckLease(loop_.now().mono_ms(), effects);
+  lease_.Renew(*core_);
+  CarryOut(std::move(effects));
 }
 
 void ClusterShell::BroadcastPublish(bool sharded, std::string_view channel, std::string_view message) {
@@ -175,14 +181,14 @@ void ClusterShell::BroadcastPublish(bool sharded, std::string_view channel, std:
 }
 
 Error ClusterShell::SaveNow() {
-  const persistence::Status status = saver_.Save();
-  if (status.ok() && silenced_) CarryOutQueued();  // what had to wait need not any longer
+  const persistence::Status status = files_.saver().Save();
+  if (status.ok() && silenced()) effects_.Run();  // what had to wait need not any longer
   return status.ok() ? Error() : fmt::format("ERR error saving the cluster node config: {}", status.reason());
 }
 
 void ClusterShell::DirectoryReplaced() {
   static_cast<void>(SaveNow());  // the log tells
-  SaveSecret();
+  files_.SaveSecret();
   if (has_slots()) shape_->DirectoryReplaced();
 }
 

@@ -1,20 +1,10 @@
-// The cluster core's shell: bus sockets, nodes.conf, timers; carries out the core's effects and tells it events.
-// The data plane asks it one question per command: serve here, or where instead. Loop thread.
-//
-// A nodes.conf that cannot be written never ends the process (nodes_saver.h). If what it should hold
-// must be durable before a message leaves, the bus falls silent meanwhile, but not the data plane: the node would
-// rather look dead to its peers than promise what it may forget.
-//
-// While a script runs the bus is served on (EventLoop::urgent). What would change the dataset, the role or the slots
-// under the script waits until it has ended.
+// Joins the cluster core with the server. It feeds the core with ticks, bus events and the state of replication, and
+// passes the core's effects to the components that it owns. Loop thread.
 #pragma once
 
-#include <array>
 #include <cstdint>
-#include <deque>
 #include <functional>
 #include <memory>
-#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -25,19 +15,21 @@
 #include "protocol/error.h"
 #include "server/clients/session.h"
 #include "server/cluster/bus/bus.h"
+#include "server/cluster/bus/discovery.h"
+#include "server/cluster/effect_queue.h"
 #include "server/cluster/failover_group.h"
-#include "server/cluster/files/nodes_saver.h"
+#include "server/cluster/files/cluster_files.h"
 #include "server/cluster/migration/slot_exports.h"
 #include "server/cluster/migration/slot_imports.h"
 #include "server/cluster/migration/slot_marks.h"
 #include "server/cluster/migration/slot_migration.h"
 #include "server/cluster/peer_request.h"
+#include "server/cluster/routing/redirection.h"
+#include "server/cluster/routing/router.h"
 #include "server/cluster/sync_replication.h"
+#include "server/cluster/write_lease.h"
 #include "server/execution/services.h"
-#include "server/net/disk_thread.h"
 #include "server/net/event_loop.h"
-#include "server/net/resolver.h"
-#include "server/rows/command_table.h"
 
 namespace tessera {
 
@@ -52,9 +44,9 @@ class ClusterShell {
   Error Start();
   // After loading: claims slots that hold keys though nobody owns them, as Redis does; then takes part in the cluster.
   void DatasetLoaded();
-  // Something was written since, so the bus is to be heard before clients are answered (lease.cc).
-  bool MustPollBusBeforeReplies() const;
-  void OnBusPolled();
+  // See write_lease.h.
+  bool MustPollBusBeforeReplies() const { return lease_.MustPollBusBeforeReplies(*core_); }
+  void OnBusPolled() { lease_.OnBusPolled(*core_, AmidScript()); }
   // End of a turn: while a manual failover waits for an offset, the core hears of it at once.
   void EndOfTurn();
   // A primary that has no slots and imports none. It holds no keys, so it needs no replicas to accept a write.
@@ -74,24 +66,17 @@ class ClusterShell {
   // CONFIG SET of a cluster-* option or of what is announced.
   void OptionsChanged();
 
-  // Empty = serve here; otherwise the whole error reply: MOVED, ASK, TRYAGAIN, CROSSSLOT, CLUSTERDOWN. EXEC is judged
-  // by the commands queued in the session.
-  std::string Route(Session& session, const CommandRow& row, std::span<const std::string_view> argv);
-  // The same for a client that waits for a key, which may have gone elsewhere meanwhile.
-  std::string RouteWaiting(const Session& session, const CommandRow& row, std::string_view key) const;
-  // "host" as clients are told it: address, host name or nothing, by cluster-preferred-endpoint-type.
-  std::string PreferredHost(const cluster::NodeView& node, cluster::Audience who) const;
-  // The node that clients are told to be there, if it has other addresses for its peers; null: none. redis-cli names
-  // the target of a MIGRATE like that, which need not lead anywhere from here.
-  const cluster::NodeView* FindByClientAddress(std::string_view host, uint16_t port) const;
+  Route RouteOf(Session& session, const CommandRow& row, std::span<const std::string_view> argv) {
+    if (!NeedsRouting(session, row)) return {};
+    CheckLeaseIfDue();
+    return router_.RouteOf(session, row, argv);
+  }
   // By which a node of Redis 8 shows that it is one.
   bool IsInternalSecret(std::string_view text) const;
-  // By the way the client is connected.
-  static cluster::Audience AudienceOf(const Session& session);
 
   // Call before serving a client.
   void CheckLeaseIfDue() {
-    if (loop_.now().mono_ms() > lease_until_ms_) CheckLease();
+    if (lease_.IsDue(loop_.now().mono_ms())) CheckLease();
   }
 
   FailoverGroup& group() { return group_; }  // only meaningful if Config::in_group()
@@ -123,12 +108,10 @@ class ClusterShell {
     cluster::Effects effects;
     command(*core_, loop_.now().mono_ms(), effects);
     sync_.FollowCore(*core_);
-    if (effects.empty()) return;
-    if (queued_.empty()) loop_.Post([this] { CarryOutQueued(); });
-    queued_.insert(queued_.end(), effects.begin(), effects.end());
+    effects_.Post(effects);
   }
   // What was decided last could not be made durable: the node says nothing on the bus until it is.
-  bool silenced() const { return silenced_; }
+  bool silenced() const { return effects_.silenced(); }
   // To all nodes, or to those of this shard.
   void BroadcastPublish(bool sharded, std::string_view channel, std::string_view message);
   // CLUSTER SAVECONFIG; empty = saved.
@@ -138,7 +121,7 @@ class ClusterShell {
   // The files of the cluster are gone with their directory.
   void DirectoryReplaced();
   // Before the process ends: what was still to be written is.
-  void Finish();
+  void Finish() { files_.Finish(); }
   // For the DEBUG command.
   ClusterBus& links() { return bus_; }
   size_t send_buffer_bytes(cluster::LinkId link) const;
@@ -151,86 +134,45 @@ class ClusterShell {
   void Tell(const cluster::Event& event);
   void OnBusEvent(const cluster::Event& event);
   void NoticeEndOfHandOver();
-  // finding.cc
-  std::string SecretPath() const;
-  void LoadSecret();
-  void SaveSecret();
-  void SaveSecretLater();
-  void FindOwnAddress();
-  void AskSeeds();
+  [[gnu::noinline]] void CheckLease();
   // effects.cc
   void CarryOut(cluster::Effects effects);
   void CarryOutCommand(cluster::Effects effects);
-  void CarryOutQueued();
+  void CarryOutOne(const cluster::Effect& effect);
   bool AmidScript() const;
-  void WaitForScript(cluster::Effect effect);
-  bool CarryOutOne(const cluster::Effect& effect);
-  bool CarryOutSilenced(const cluster::Effect& effect);
   void Follow(const cluster::NodeId& id, const cluster::Endpoint& endpoint);
-  bool SaveDurably(bool slot_moved);
   // slot_contents.cc
   void DropKeys(const cluster::SlotSet& slots);
   void DropShardChannels();
   void RefreshRouting();
   // startup.cc
-  Error Lock();
   cluster::Options CoreOptions() const;
-  // lease.cc
-  void CheckLease();
-  void RenewLease();
-  void HoldWriteReplies();
-  bool Reigns() const;  // as the core sees it now
-  // Adds the keys of a command to the query; empty or the error.
-  struct Query;
-  std::string AddKeys(Query& query, const CommandRow& row, std::span<const std::string_view> argv);
-  void SelectIn(Query& query, std::string_view index) const;
-  std::string Judge(const Query& query, const Session& session);
-  // "MOVED 12706 host:port" or "ASK ..."
-  std::string Redirection(std::string_view how, cluster::Slot slot, const cluster::NodeView& to,
-                          const Session& session) const;
 
   EventLoop& loop_;
-  persistence::FileSystem& files_;
   Services& services_;
-  ClusterBus bus_;
   int64_t bus_port_ = 0;
   cluster::NodeId followed_;  // whom replication was last told to follow
-  std::unique_ptr<cluster::Core> core_;
-  std::unique_ptr<EventLoop::Timer> early_tick_;
-  std::unique_ptr<EventLoop::Timer> secret_later_;
-  std::unique_ptr<persistence::FileLock> lock_;
-  std::deque<cluster::Effect> queued_;
-  std::vector<cluster::Effect> after_script_;
-  bool carrying_out_ = false;
-  bool ready_ = false;     // the dataset is loaded
-  bool silenced_ = false;  // a save that must be durable stands in front of the queue
-  // Later than this the core is asked before a client is served (cluster::Core::lease_until_ms); never for a replica.
-  int64_t lease_until_ms_ = 0;
-  // Up to here what was written had gone to the replicas when the bus said nothing against it.
-  uint64_t certain_position_ = 0;
-  bool unanswered_ = false;  // what was written since waits for the end of a doubt
-  Resolver resolver_;
-  std::set<std::string> seeds_asked_;
   int64_t told_offset_ = -1;
+  bool routing_changed_ = false;   // since clients that wait for keys were last looked at
+  std::vector<uint64_t> meeting_;  // clients that AnswerWhenAcquainted is for; some may have left
   std::function<void(bool)> hand_over_ended_;
   std::unique_ptr<PeerCall> take_over_request_;
-  std::vector<uint64_t> meeting_;  // clients that AnswerWhenAcquainted is for; some may have left
-  bool routing_changed_ = false;   // since clients that wait for keys were last looked at
-  // Slots that are ours, settled, in a cluster that is ok: the data plane's fast answer.
-  cluster::SlotSet serve_;
-  std::vector<KeyPosition> key_scratch_;
+  std::unique_ptr<EventLoop::Timer> early_tick_;
+
+  std::unique_ptr<cluster::Core> core_;
+  ClusterFiles files_;
+  ClusterBus bus_;
+  Discovery discovery_;
+  EffectQueue effects_;
+  WriteLease lease_;
   SlotMigrationLog migrations_;
   SlotExports exports_;
   SlotImports imports_;
   SlotMarks marks_;
   FailoverGroup group_;
   SyncReplication sync_;
+  Router router_;
   std::unique_ptr<ShapeShell> shape_;
-  NodesSaver saver_;
-  DiskThread disk_;  // last: its job ends before the rest goes
 };
-
-// A former member of a failover group must not start as a second primary by mistake. Empty if it was none.
-Error RefuseToLeaveGroup(persistence::FileSystem& files, const config::Config& config);
 
 }  // namespace tessera

@@ -141,9 +141,10 @@ bool FailoverGroup::MayServe() {
 }
 
 // Sentinel clients look for the new primary when they receive READONLY.
-[[gnu::noinline]] std::string FailoverGroup::WriteRefusal() {
+[[gnu::noinline]] Error FailoverGroup::WriteRefusal() {
   if (services_.config.target_sync_replicas != 0 && core().OwnerOf(0) == nullptr && serves_writes())
-    return "CLUSTERDOWN The failover group has not formed yet, so writes cannot be replicated synchronously";
+    return {ErrorCode::kNotServedHere,
+            "CLUSTERDOWN The failover group has not formed yet, so writes cannot be replicated synchronously"};
   return MayServe() ? std::string() : "READONLY You can't write against a read only replica. " + WhyNotServing();
 }
 

@@ -63,7 +63,7 @@ class FailoverGroup {
   Error TakeOver();
 
   // The error reply for a node that is neither a serving primary nor following one. Empty if the request may run.
-  std::string WriteRefusal();
+  Error WriteRefusal();
   std::string ReadRefusal();
   // False on a node whose empty dataset would replace a replica's.
   bool accepts_replicas() const;

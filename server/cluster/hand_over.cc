@@ -1,4 +1,5 @@
-// The shell's side of a hand-over (cluster/failover/hand_over.cc): finds the synchronised replicas, and reports the outcome.
+// The shell's side of a hand-over (cluster/failover/hand_over.h): finds the synchronised replicas, and reports the
+// outcome.
 #include <utility>
 
 #include "server/cluster/cluster_shell.h"
@@ -8,7 +9,7 @@
 namespace tessera {
 
 Error ClusterShell::HandOver(int64_t limit_ms, std::function<void(bool)> ended) {
-  // Replicas that are synchronised, and what they have, found among the nodes by the address they are known by.
+  // The synchronised replicas are matched with the nodes by their addresses.
   std::vector<cluster::ReplicaProgress> online;
   bool any_online = false;
   for (const Session* session : services_.replication.replicas().all()) {
@@ -21,7 +22,7 @@ Error ClusterShell::HandOver(int64_t limit_ms, std::function<void(bool)> ended) 
           node.endpoint.ip == address)
         online.push_back({id, session->replica->acknowledged});
   }
-  // Behind an address translation: then by what they say of themselves on the bus.
+  // Behind an address translation no address matches, so the offsets from the bus are used.
   if (any_online && online.empty())
     for (const auto& [id, node] : core_->nodes())
       if (node.primary == core_->self()) online.push_back({id, node.offset});

@@ -43,7 +43,7 @@ void ClusterShell::DropKeys(const cluster::SlotSet& slots) {
 }
 
 // A replica serves the shard channels of its primary. After a failover the slots stay within the shard, and so do the
-// listeners of all its nodes.
+// subscribers of all its nodes.
 void ClusterShell::DropShardChannels() {
   if (!has_slots() || services_.pubsub.size(PubSub::Kind::kShardChannel) == 0) return;
   const cluster::NodeView& me = core_->me();
@@ -54,11 +54,11 @@ void ClusterShell::DropShardChannels() {
 }
 
 void ClusterShell::RefreshRouting() {
-  if (AmidScript()) return WaitForScript(cluster::SlotMapChanged{});
+  if (AmidScript()) return effects_.AddAfterScript(cluster::SlotMapChanged{});
   routing_changed_ = true;
-  RenewLease();
+  lease_.Renew(*core_);
   if (!has_slots()) return group_.NotifyIfChanged();
-  serve_ = core_->ok() ? core_->me().slots & ~core_->Migrating() : cluster::SlotSet();
+  router_.Refresh(*core_);
   const cluster::NodeView& me = core_->me();
   const auto primary = core_->nodes().find(me.is(cluster::kReplica) ? me.primary : me.id);
   if (primary != core_->nodes().end()) services_.key_usage.ResetSlotsExcept(primary->first, primary->second.slots);

@@ -1,16 +1,11 @@
 // Starts the shell: translates the options for the core, locks and loads nodes.conf, and opens the bus port.
 #include <fmt/core.h>
-#include <cerrno>
-#include <utility>
 
-#include "persistence/files/atomic_file.h"
-#include "server/base/random.h"
+#include "cluster/start.h"
 #include "server/cluster/bus/node_address.h"
 #include "server/cluster/cluster_shell.h"
-#include "server/cluster/files/nodes_file.h"
 #include "server/cluster/shape/shape_shell.h"
 #include "server/config/config.h"
-#include "server/records/log.h"
 
 namespace tessera {
 
@@ -59,7 +54,6 @@ cluster::Options ClusterShell::CoreOptions() const {
 
 Error ClusterShell::Start() {
   const config::Config& config = services_.config;
-  const std::string& path = config.cluster_config_file;
   const int64_t main_port = config.tls_cluster ? config.tls_port : config.port;
   if (main_port == 0 && config.cluster_port == 0)
     return fmt::format("The cluster bus has no port: set {}, or cluster-port",
@@ -69,67 +63,14 @@ Error ClusterShell::Start() {
     return fmt::format(
         "Port {} is too high for cluster mode: the bus port is {} higher. Choose a port below {} or set cluster-port",
         main_port, cluster::kBusPortOffset, 65536 - cluster::kBusPortOffset);
-  lock_.reset();  // of an earlier attempt
-  if (Error error = Lock()) return error;
-  auto text = saver_.Read();
-  if (!text.ok() && text.status().code() != ENOENT)
-    return fmt::format("Cannot read the cluster configuration: {}. Starting without it would make this a new node",
-                       text.status().text());
-  const int64_t now_ms = loop_.now().mono_ms();
-  if (!text.ok() || text->empty()) {
-    if (text.ok()) log::Warning("The cluster configuration file {} is empty: starting as a new node", path);
-    core_ = std::make_unique<cluster::Core>(CoreOptions(), RandomSeed(), now_ms);
-    log::Notice("No cluster configuration found, I'm {}", core_->self().view());
-  } else {
-    std::string error = CheckNodesChecksum(*text);
-    core_.reset();
-    if (error.empty()) core_ = cluster::Core::Load(CoreOptions(), RandomSeed(), now_ms, *text, &error);
-    if (core_ == nullptr)
-      return fmt::format(
-          "Unrecoverable error: corrupted cluster config file {}: {}. Restore it from a copy, or remove it "
-          "to start as a new node",
-          path, error);
-    log::Notice("Node configuration loaded, I'm {}", core_->self().view());
-  }
+  if (Error error = files_.Open(CoreOptions(), core_)) return error;
   if (Error error = bus_.Listen(config.bind, static_cast<uint16_t>(bus_port_), static_cast<int>(config.tcp_backlog)))
     return error;
-  LoadSecret();
-  static_cast<void>(saver_.Save());  // the log tells
+  files_.LoadSecret();
+  static_cast<void>(files_.saver().Save());  // a failure is logged
   RefreshRouting();
-  FindOwnAddress();
+  discovery_.CheckOwnAddress(cluster::AddressToCheck(*core_));
   return has_slots() ? shape_->Start(*core_) : Error();
-}
-
-Error RefuseToLeaveGroup(persistence::FileSystem& files, const config::Config& config) {
-  const auto text = persistence::ReadFile(files, config.cluster_config_file);
-  const size_t vars = text.ok() ? text->rfind("\nvars ") : std::string::npos;
-  if (vars == std::string::npos || text->find(" group ", vars) == std::string::npos) return {};
-  return fmt::format(
-      "This node is a member of a failover group according to {0}, but failover-group is not set. Set it, or remove "
-      "{0} to run as a standalone server",
-      config.cluster_config_file);
-}
-
-Error ClusterShell::Lock() {
-  const std::string& path = services_.config.cluster_config_file;
-  // A file of its own: nodes.conf is replaced by renaming, and a lock stays with the old inode.
-  auto lock = files_.Lock(path + ".lock");
-  if (lock.ok()) {
-    lock_ = std::move(*lock);
-    return {};
-  }
-  const int code = lock.status().code();
-  if (code == EWOULDBLOCK)
-    return fmt::format(
-        "Sorry, the cluster configuration file {} is already used by a different node: make sure that "
-        "different nodes use different cluster configuration files",
-        path);
-  if (code != ENOSPC && code != EROFS && code != EDQUOT)
-    return fmt::format("Cannot lock the cluster configuration: {}", lock.status().text());
-  log::Warning(
-      "Cannot lock the cluster configuration: {}. Continuing without the lock: make sure that no other node uses {}",
-      lock.status().text(), path);
-  return {};
 }
 
 }  // namespace tessera

@@ -9,6 +9,7 @@
 
 #include "protocol/error.h"
 #include "server/clients/session.h"
+#include "server/execution/route.h"
 #include "server/rows/command.h"
 
 namespace tessera {
@@ -29,14 +30,14 @@ class Gatekeeper {
   // The reply of the first gate that refuses. The cluster's replies have the code kNotServedHere or kKeyIsMoving.
   virtual Error Refusal(Session& session, const CommandRow& row, Argv argv) = 0;
 
-  // Why nothing may be written now: the disk, the replicas, or that this is one. Empty = it may.
-  virtual std::string WriteRefusal() const = 0;
+  // Why nothing may be written now: the disk, the replicas, or that this is one.
+  virtual Error WriteRefusal() const = 0;
   // A replica that has lost its primary, and is not to answer then.
   virtual bool IsStale() const = 0;
   // No memory is left, and none can be made free.
   virtual bool IsFull() = 0;
-  // Where in the cluster this is to be sent instead, or why it cannot be served at all. Empty = it is served here.
-  virtual std::string Redirection(Session& session, const CommandRow& row, Argv argv) = 0;
+  // Only in a cluster.
+  virtual Route RouteOf(Session& session, const CommandRow& row, Argv argv) = 0;
 
   // Whether CLIENT PAUSE or another pause holds this client's command back.
   virtual bool IsPaused(const Session& session, const CommandRow& row, Argv argv, int64_t now_ms) const = 0;

@@ -30,7 +30,7 @@ class ReplyBarrier {
  public:
   enum Condition : uint8_t {
     kDisk,      // appendfsync always: the AOF is synced (durability/aof_feed.h)
-    kLease,     // this node was still the primary after its replicas were sent the change (cluster/lease.cc)
+    kLease,     // this node was still the primary after its replicas were sent the change (write_lease.h)
     kReplicas,  // synchronous replication: the change is committed (commit_tracker.h)
     kConditionCount,
   };

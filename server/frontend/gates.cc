@@ -58,15 +58,6 @@ size_t BufferedBytesOf(const Session& session, std::span<const std::string_view>
 // A read, or a script or transaction that may contain one.
 bool MayReadData(const CommandRow& row) { return row.has(kReadOnly) || row.find_flags != nullptr; }
 
-// Routing and the checks of a write return the text of their reply.
-[[gnu::noinline]] Error WithClusterCode(std::string reply) {
-  const std::string_view prefix = std::string_view(reply).substr(0, reply.find(' '));
-  if (prefix == "ASK" || prefix == "TRYAGAIN") return {ErrorCode::kKeyIsMoving, std::move(reply)};
-  if (prefix == "MOVED" || prefix == "CROSSSLOT" || prefix == "CLUSTERDOWN")
-    return {ErrorCode::kNotServedHere, std::move(reply)};
-  return reply;
-}
-
 }  // namespace
 
 [[gnu::flatten]] Gates::Verdict Gates::Judge(Session& session, const CommandRow& row, Argv argv, int64_t now_us,
@@ -82,7 +73,7 @@ bool MayReadData(const CommandRow& row) { return row.has(kReadOnly) || row.find_
 // Repeats the checks of Judge that depend on a read's keys. The others cannot change during a read run.
 [[gnu::flatten]] bool Gates::PassesAgain(Session& session, const CommandRow& row, Argv argv) {
   return !IsUnderWay(session, row, argv) && services_.permissions.Allows(session, row, argv) &&
-         Redirection(session, row, argv).empty();
+         !Redirection(session, row, argv);
 }
 
 Error Gates::Refusal(Session& session, const CommandRow& row, std::span<const std::string_view> argv) {
@@ -92,8 +83,7 @@ Error Gates::Refusal(Session& session, const CommandRow& row, std::span<const st
   const auto context = session.transaction.open ? Permissions::Context::kTransaction : Permissions::Context::kNone;
   if (std::string refusal = services_.permissions.Refusal(session, row, argv, session.db, context); !refusal.empty())
     return refusal;
-  if (std::string redirection = Redirection(session, row, argv); !redirection.empty())
-    return WithClusterCode(std::move(redirection));
+  if (Error redirection = Redirection(session, row, argv)) return redirection;
   if (services_.scripts.running().busy() && !row.has(kAllowBusy))
     return std::string(services_.scripts.running().BusyText());
   const uint64_t flags = FlagsOf(services_, row, argv);
@@ -116,8 +106,7 @@ Error Gates::Refusal(Session& session, const CommandRow& row, std::span<const st
       ((flags & kDenyOom) != 0 || queued(kDenyOom) || (session.transaction.open && !row.has(kTransactionControl))))
     return std::string(kOutOfMemoryRefusal);
   if (session.kind == SessionKind::kNormal && (writes || row.has(kNeedsDisk))) {
-    if (std::string refusal = writes ? WriteRefusal() : services_.durability.WriteRefusal(); !refusal.empty())
-      return WithClusterCode(std::move(refusal));
+    if (Error refusal = writes ? WriteRefusal() : Error(services_.durability.WriteRefusal())) return refusal;
   }
   if (static_cast<size_t>(config.proto_max_bulk_len) > store::kPackedStringBytesMax && HasOverlongElement(row, argv))
     return "ERR Elements of more than 2 GiB cannot be stored";
@@ -135,13 +124,13 @@ Error Gates::Refusal(Session& session, const CommandRow& row, std::span<const st
   return {};
 }
 
-std::string Gates::WriteRefusal() const {
+Error Gates::WriteRefusal() const {
   if (std::string disk = services_.durability.WriteRefusal(); !disk.empty()) return disk;
   if (services_.group != nullptr)
-    if (std::string refusal = services_.group->WriteRefusal(); !refusal.empty()) return refusal;
+    if (Error refusal = services_.group->WriteRefusal()) return refusal;
   if (services_.commits.on())
     if (const std::string_view refusal = services_.bus->SyncWriteRefusal(); !refusal.empty())
-      return std::string(refusal);
+      return {ErrorCode::kNotServedHere, std::string(refusal)};
   const Replication& replication = services_.replication;
   if (!replication.is_replica() && !replication.EnoughReplicasToWrite() &&
       (services_.cluster == nullptr || !services_.cluster->IsSpare()))
@@ -165,9 +154,16 @@ bool Gates::IsFullFor(size_t request_bytes) {
   return services_.eviction.limit() != 0 && services_.eviction.MakeRoom(request_bytes) == Eviction::Result::kFull;
 }
 
-std::string Gates::Redirection(Session& session, const CommandRow& row, Argv argv) {
+Route Gates::RouteOf(Session& session, const CommandRow& row, Argv argv) {
+  return session.kind == SessionKind::kNormal ? services_.cluster->RouteOf(session, row, argv) : Route();
+}
+
+Error Gates::Redirection(Session& session, const CommandRow& row, Argv argv) {
   if (session.kind != SessionKind::kNormal) return {};
-  if (services_.cluster != nullptr) return services_.cluster->Route(session, row, argv);
+  if (services_.cluster != nullptr) {
+    const Route route = services_.cluster->RouteOf(session, row, argv);
+    return route.is_local() ? Error() : ReplyFor(services_.cluster->core(), route, session);
+  }
   if (services_.group != nullptr && MayReadData(row))
     if (std::string refusal = services_.group->ReadRefusal(); !refusal.empty()) return refusal;
   const Replication& replication = services_.replication;
@@ -191,7 +187,7 @@ std::string Gates::ImportRefusal(Session& source, const CommandRow& row, Argv ar
   if (refusal.empty())
     refusal = services_.permissions.Refusal(source, row, argv, source.db, Permissions::Context::kNone);
   if (!refusal.empty()) return refusal;
-  return full ? std::string(kOutOfMemoryRefusal) : WriteRefusal();
+  return full ? std::string(kOutOfMemoryRefusal) : WriteRefusal().text();
 }
 
 void Gates::EndImport(Session& session, std::string_view why) { services_.cluster->imports().Fail(session, why); }

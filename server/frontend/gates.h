@@ -22,10 +22,10 @@ class Gates final : public Gatekeeper {
   Verdict Judge(Session& session, const CommandRow& row, Argv argv, int64_t now_us, Error& refusal) override;
   bool PassesAgain(Session& session, const CommandRow& row, Argv argv) override;
   Error Refusal(Session& session, const CommandRow& row, Argv argv) override;
-  std::string WriteRefusal() const override;
+  Error WriteRefusal() const override;
   bool IsStale() const override;
   bool IsFull() override;
-  std::string Redirection(Session& session, const CommandRow& row, Argv argv) override;
+  Route RouteOf(Session& session, const CommandRow& row, Argv argv) override;
   bool IsPaused(const Session& session, const CommandRow& row, Argv argv, int64_t now_ms) const override;
   bool ImportWaits(int64_t now_ms) override;
   std::string ImportRefusal(Session& source, const CommandRow& row, Argv argv) override;
@@ -33,6 +33,8 @@ class Gates final : public Gatekeeper {
   bool IsUnderWay(const Session& session, const CommandRow& row, Argv argv) const override;
 
  private:
+  // The reply if another node must serve the request: in a cluster, in a group, or after CLIENT CAPA REDIRECT.
+  Error Redirection(Session& session, const CommandRow& row, Argv argv);
   // Buffered input is not counted as used memory, except for the `request_bytes` of a command that may store them.
   bool IsFullFor(size_t request_bytes);
 

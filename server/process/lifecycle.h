@@ -1,7 +1,7 @@
 // How the process ends: SIGTERM, SIGINT and SHUTDOWN all become one request. Loop thread.
 //
 //   keys        that MIGRATE is moving arrive first, and no more are sent
-//   hand over   in cluster mode, if asked: a primary's slots go to a replica first (cluster/failover/hand_over.cc); its clients
+//   hand over   in cluster mode, if asked: a primary's slots go to a replica first (hand_over.h); its clients
 //               are redirected for a moment longer
 //   wait        otherwise: writes are held back until the replicas have everything, those included that are still being
 //               synchronised, at most shutdown-timeout less what a save needs; then a

@@ -160,7 +160,7 @@ std::string RunningScript::Refusal(const CommandRow& row, std::span<const std::s
   // A script that has already written is allowed to finish.
   if (!wrote_ && row.has(kWrite)) {
     if (caller_->kind == SessionKind::kNormal)
-      if (std::string refusal = gates.WriteRefusal(); !refusal.empty()) return refusal;
+      if (const Error refusal = gates.WriteRefusal()) return refusal.text();
     if (was_full_ && row.has(kDenyOom) && (flags_ & scripting::kAllowOom) == 0) return std::string(kOutOfMemoryRefusal);
   }
   return services_.in_cluster() && caller_->kind == SessionKind::kNormal ? RoutingRefusal(row, argv) : std::string();
@@ -168,12 +168,12 @@ std::string RunningScript::Refusal(const CommandRow& row, std::span<const std::s
 
 std::string RunningScript::RoutingRefusal(const CommandRow& row, std::span<const std::string_view> argv) {
   if (row.keys.empty()) return {};
-  const std::string redirection = services_.dispatcher.gates().Redirection(session_, row, argv);
-  if (redirection.starts_with("CLUSTERDOWN The cluster is down and only"))
+  const Route route = services_.dispatcher.gates().RouteOf(session_, row, argv);
+  if (route.kind == Route::Kind::kOnlyReads)
     return "ERR Script attempted to execute a write command while the cluster is down and readonly";
-  if (redirection.starts_with("CLUSTERDOWN The cluster"))
+  if (route.kind == Route::Kind::kClusterDown)
     return "ERR Script attempted to execute a command while the cluster is down";
-  if (!redirection.empty()) return "ERR Script attempted to access a non local key in a cluster node";
+  if (!route.is_local()) return "ERR Script attempted to access a non local key in a cluster node";
   // Scripts without flags may use any key of this node, as they always could.
   if ((flags_ & (scripting::kCompatible | scripting::kAllowCrossSlotKeys)) != 0) return {};
   std::vector<KeyPosition> keys;

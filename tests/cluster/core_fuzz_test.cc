@@ -163,7 +163,8 @@ class Liar {
         static_cast<void>(core.SetSlotStable(b_.now, slot, e));
         break;
       default:
-        if (rng_() % 20 == 0) core.Reset(b_.now, rng_() % 2 ? ResetMode::kHard : ResetMode::kSoft, true, e);
+        if (rng_() % 20 == 0)
+          static_cast<void>(core.Reset(b_.now, rng_() % 2 ? ResetMode::kHard : ResetMode::kSoft, true, e));
     }
     b_.CarryOut(std::move(e));
   }

@@ -63,14 +63,14 @@ TEST_F(SlotMigrationTest, AllLearnTheNewOwner) {
 TEST_F(SlotMigrationTest, WhoGivesKeepsItsEpochUntilTheSlotsAreTaken) {
   std::string reply;
   const auto bump = [&](Core& core, Effects& effects) { return core.BumpEpoch(net_.now, reply, effects); };
-  Do(0, bump);
+  ASSERT_EQ(Do(0, bump), "");
   ASSERT_EQ(Give(moved_), "");
-  Do(2, bump);
-  Do(0, bump);
+  ASSERT_EQ(Do(2, bump), "");
+  ASSERT_EQ(Do(0, bump), "");
   EXPECT_TRUE(reply.starts_with("STILL")) << reply;
   ASSERT_EQ(Take(net_.now), "");
   ExpectOwner(1);
-  Do(0, bump);
+  ASSERT_EQ(Do(0, bump), "");
   EXPECT_TRUE(reply.starts_with("BUMPED")) << reply;
   net_.Run(5000);
   ExpectOwner(1);

@@ -9,7 +9,7 @@ struct Noted {
 };
 
 constexpr Noted kNotes[] = {
-    // votes and elections (cluster/failover/election.cc)
+    // votes and elections (election.cc, voter.cc)
     {"is in epoch", "votes denied: epoch of the past"},
     {"has not reached a majority", "votes denied: no lease"},
     {"may have voted for their shard", "votes denied: its predecessor may vote"},
@@ -41,7 +41,7 @@ constexpr Noted kNotes[] = {
     {"claims slots with an old configuration", "stale claims corrected"},
     {"configEpoch collision", "epoch collisions"},
     {"UPDATE from", "updates received"},
-    // atomic slot migrations (slot_migration.cc)
+    // atomic slot migrations (slot_migrations.cc)
     {"did not take the", "given slots taken back"},
     {"that other nodes own; marked as importing", "starts with keys in foreign slots"},
     {"The last slot was given", "primaries that gave away their last slot"},

@@ -27,7 +27,7 @@ enum class Kind { kCluster, kAllVoters, kGroup, kDeclared, kSync, kBlips, kAny }
 tessera::sim::LifeResult RunOne(Kind kind, uint64_t seed, bool trace, uint32_t troubles) {
   using tessera::sim::Shape;
   // The short kinds come more often.
-  constexpr Kind kKinds[] = {Kind::kCluster, Kind::kDeclared, Kind::kSync,     Kind::kAllVoters,
+  constexpr Kind kKinds[] = {Kind::kCluster, Kind::kDeclared, Kind::kSync,    Kind::kAllVoters,
                              Kind::kGroup,   Kind::kSync,     Kind::kDeclared};
   switch (kind == Kind::kAny ? kKinds[seed % std::size(kKinds)] : kind) {
     case Kind::kAllVoters:

@@ -148,7 +148,7 @@ void World::TakeSlots(const std::shared_ptr<SlotMigration>& job) {
 
 // Keys of slots whose migration to this node, or to its primary, never ended. The source has them.
 void World::DropLeftovers(int node) {
-  const SlotSet leftovers = servers_[node].importing & ~core(node).me().slots & ~core(node).in_sync().arriving;
+  const SlotSet leftovers = servers_[node].importing & ~cluster::KeptSlots(core(node));
   if (leftovers.none()) return;
   Count("nodes that dropped what a broken off migration left");
   ForEachSlot(leftovers, [&](Slot slot) { Append(node, LogEntry::Op::kDropSlot, slot, 0); });

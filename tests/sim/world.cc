@@ -168,14 +168,8 @@ void World::Restart(int node, Moving moving) {
   s.last_io_ms = 0;
   s.log_synced = s.log.size();
   RebuildData(node);
-  std::string error;
-  uint64_t seed = random_.Next();
-  if (s.disk.durable.empty()) {
-    s.core = std::make_unique<Core>(OptionsOf(node), seed, LocalTime(node));
-  } else {
-    s.core = Core::Load(OptionsOf(node), seed, LocalTime(node), s.disk.durable, &error);
-    if (!s.core) return Violate(fmt::format("n{} cannot load its nodes.conf: {}\n{}", node, error, s.disk.durable));
-  }
+  if (const Error error = cluster::OpenCore(OptionsOf(node), random_.Next(), LocalTime(node), s.disk.durable, s.core))
+    return Violate(fmt::format("n{} cannot load its nodes.conf: {}\n{}", node, error.text(), s.disk.durable));
   if (!s.secret.empty() && !s.core->LoadSecret(s.secret)) return Violate("a secret that was saved cannot be loaded");
   s.secret = s.core->SecretText();
   Trace(node, "starts as " + s.core->self().str());
@@ -184,7 +178,8 @@ void World::Restart(int node, Moving moving) {
   checker_.Started(node);
   history_.Started(node);
   checker_.RestartWaiting();
-  Deliver(node, {cluster::OwnAddress{s.ip}});
+  if (const std::string old = cluster::AddressToCheck(*s.core); !old.empty() && old != s.ip)
+    Deliver(node, {cluster::OwnAddress{s.ip}});
   if (!s.core) return;
   s.starting = true;
   if (s.log.empty() || random_.Chance(0.5))
@@ -201,8 +196,19 @@ void World::DatasetLoaded(int node, uint32_t life) {
   if (Busy(node)) return scheduler_.At(s.busy_until_ms + 1, [this, node, life] { DatasetLoaded(node, life); });
   s.starting = false;
   const ReplicationOffset loaded = s.offset();
-  if (core(node).me().is(cluster::kPrimary)) DropLeftovers(node);
-  Deliver(node, {ReplicationStatusOf(node), cluster::SlotsWithKeys{.slots = SlotsWithKeys(s), .offset = loaded}});
+  // The core gets these events together, before the node can wait for its disk or lose power.
+  std::vector<cluster::Event> events;
+  const auto report_keys = [&] {
+    events.emplace_back(cluster::SlotsWithKeys{.slots = SlotsWithKeys(s), .offset = loaded});
+    Deliver(node, events);
+  };
+  const auto tick = [&] {
+    if (s.life == life && !Busy(node)) HandleTick(node);
+  };
+  cluster::FinishStart(core(node), {.drop_imports = [&] { DropLeftovers(node); },
+                                    .report_replication = [&] { events.emplace_back(ReplicationStatusOf(node)); },
+                                    .report_keys = report_keys,
+                                    .tick = tick});
   if (s.life == life && s.core) StartTimers(node);
 }
 
@@ -325,7 +331,7 @@ void World::HandleTick(int node) {
 
 // ---- events in, effects out ----
 
-void World::Deliver(int node, std::initializer_list<cluster::Event> events) {
+void World::Deliver(int node, const std::vector<cluster::Event>& events) {
   Server& s = servers_[node];
   if (!s.core || Busy(node) || violated()) return;
   Mix(static_cast<uint64_t>(now()) * 64 + static_cast<uint64_t>(node));

@@ -6,7 +6,6 @@
 #include <array>
 #include <deque>
 #include <functional>
-#include <initializer_list>
 #include <map>
 #include <memory>
 #include <set>
@@ -14,6 +13,7 @@
 #include <vector>
 
 #include "cluster/core.h"
+#include "cluster/start.h"
 #include "tests/sim/checker.h"
 #include "tests/sim/history.h"
 #include "tests/sim/network.h"
@@ -220,7 +220,7 @@ class World : private Hosts {
     CarryOut(node, std::move(effects));
     return error.empty() && servers_[node].disk.silenced ? kNotOnDiskYet : error;
   }
-  static constexpr char kNotYet[] = "TRYAGAIN";              // from the steps of an atomic migration
+  static constexpr char kNotYet[] = "TRYAGAIN";               // from the steps of an atomic migration
   static constexpr char kNotOnDiskYet[] = "not on disk yet";  // the order is obeyed all the same
   std::string Meet(int node, int other);
   // A MEET at `node`, and when that is answered, as the server does it, at once what the operator does next.
@@ -238,8 +238,8 @@ class World : private Hosts {
   void MigrateAtomically(const SlotSet& slots, int source, int target);
   // With synchronous replication: whether a primary has committed its whole log.
   std::function<bool(int node)> is_committed;
-  std::function<void(int node)> after_step;  // after each call of a core, before its effects
-  std::function<void(int node)> before_loss;  // before a node crashes or loses its files
+  std::function<void(int node)> after_step;         // after each call of a core, before its effects
+  std::function<void(int node)> before_loss;        // before a node crashes or loses its files
   std::function<void(int node)> after_replication;  // after a replica may have applied some of the stream
   bool ReshardRunning() const { return reshards_running_ > 0; }
   void SettleOpenSlots();  // SETSLOT STABLE wherever a slot is still migrating or importing
@@ -308,7 +308,7 @@ class World : private Hosts {
   void StartTimers(int node);
   void TickLoop(int node, uint32_t life);
   void HandleTick(int node);
-  void Deliver(int node, std::initializer_list<cluster::Event> events);
+  void Deliver(int node, const std::vector<cluster::Event>& events);
   void AfterStep(int node, const Effects& effects);
   // effects
   void CarryOut(int node, Effects effects);

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "cluster/start.h"
 #include "server/base/random.h"
 #include "server/clients/clients.h"
 #include "server/cluster/cluster_shell.h"
@@ -92,14 +93,9 @@ void SlotImports::Drop(const cluster::SlotSet& slots, const cluster::NodeId& own
   PropagateStart(*dropping_.back().job);
 }
 
-cluster::SlotSet SlotImports::KeptSlots() const {
-  const cluster::Core& core = services_.cluster->core();
-  return core.me().slots | core.in_sync().arriving;
-}
-
 // Keep the slots that this node has come to own by any means.
 void SlotImports::DropForeign(const std::shared_ptr<SlotMigration>& job) {
-  const cluster::SlotSet mine = KeptSlots();
+  const cluster::SlotSet mine = cluster::KeptSlots(services_.cluster->core());
   Hide(job->slots & mine, false);
   dropping_.push_back({std::make_shared<SlotMigration>(*job)});
   dropping_.back().job->slots &= ~mine;
@@ -110,7 +106,7 @@ bool SlotImports::IsDropping(const cluster::SlotSet& slots) const {
 }
 
 void SlotImports::DropLeftovers() {
-  const cluster::SlotSet mine = KeptSlots();
+  const cluster::SlotSet mine = cluster::KeptSlots(services_.cluster->core());
   for (const auto& job : std::exchange(replicated_, {})) {
     if ((job->slots & ~mine).none()) {
       // The migration succeeded, and only the report of that was lost.

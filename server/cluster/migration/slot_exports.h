@@ -9,7 +9,7 @@
 //   when little is unsent, clients' writes to the slots wait
 //   the rest, PAUSED                      ──>
 //                                         <──  REQUEST-FAILOVER
-//   FAILOVER-GRANTED                      ──>   takes the slots (cluster/slots/slot_migration.cc) and hangs up
+//   FAILOVER-GRANTED                      ──>   takes the slots (cluster/slots/slot_migrations.h) and hangs up
 //
 // Both ends send ACK every second, but never in the middle of a command.
 //

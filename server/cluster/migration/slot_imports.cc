@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "cluster/base/slot.h"
+#include "cluster/start.h"
 #include "protocol/args.h"
 #include "protocol/request_writer.h"
 #include "server/base/random.h"
@@ -356,7 +357,7 @@ void SlotImports::End(Job& job, State state, std::string_view why) {
   if (job.ended()) return;
   SlotMigration& record = *job.record;
   // With synchronous replication the slots are taken in two steps, and the first cannot be undone.
-  if (job.granted_ms != 0 && (record.slots & ~KeptSlots()).none()) {
+  if (job.granted_ms != 0 && (record.slots & ~cluster::KeptSlots(services_.cluster->core())).none()) {
     state = State::kSucceeded;
     why = {};
   }

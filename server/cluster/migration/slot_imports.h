@@ -117,8 +117,8 @@ class SlotImports final : public store::ChangeObserver {
   void WakeSources();  // whose slots are empty now
   bool IsDropping(const cluster::SlotSet& slots) const;
   void Observe();
-  void Forget();                       // jobs that have ended
-  cluster::SlotSet KeptSlots() const;  // this node owns them, or its shard has decided to take them
+  void Forget();  // jobs that have ended
+
   void DropForeign(const std::shared_ptr<SlotMigration>& job);
   bool DropSome();
   void DropSomeOf(uint16_t slot, uint64_t& cursor);

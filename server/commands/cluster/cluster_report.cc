@@ -51,12 +51,12 @@ std::map<cluster::NodeId, std::vector<const NodeView*>> UsefulReplicas(CommandCo
 // CLUSTER SLOTS: preferred endpoint, port, id, and what else is known of the address.
 void WriteSlotsNode(CommandContext& ctx, ClusterShell& shell, const NodeView& node) {
   const int type = shell.core().options().preferred_endpoint_type;
-  const cluster::Audience who = ClusterShell::AudienceOf(ctx.session);
+  const cluster::Audience who = AudienceOf(ctx.session);
   ctx.reply.Array(4);
   if (type == kUnknownEndpoint) {
     ctx.reply.Null();
   } else {
-    ctx.reply.Bulk(shell.PreferredHost(node, who));
+    ctx.reply.Bulk(PreferredHost(shell.core(), node, who));
   }
   ctx.reply.Integer(cluster::PortFor(node.endpoint, who));
   ctx.reply.Bulk(node.id.view());
@@ -84,7 +84,7 @@ void WriteSlotsRange(CommandContext& ctx, ClusterShell& shell, const NodeView& o
 
 void WriteShardsNode(CommandContext& ctx, ClusterShell& shell, const NodeView& node) {
   const bool replica = node.is(cluster::kReplica);
-  const cluster::Audience who = ClusterShell::AudienceOf(ctx.session);
+  const cluster::Audience who = AudienceOf(ctx.session);
   const int64_t offset = OffsetOf(ctx, shell.core(), node);
   int64_t fields = 0;
   const auto map = ctx.reply.Defer();
@@ -102,7 +102,7 @@ void WriteShardsNode(CommandContext& ctx, ClusterShell& shell, const NodeView& n
   if (node.endpoint.port != 0) number("port", cluster::PlainPortFor(node.endpoint));
   if (node.endpoint.tls_port != 0) number("tls-port", cluster::TlsPortFor(node.endpoint));
   text("ip", cluster::IpFor(node.endpoint, who));
-  text("endpoint", shell.PreferredHost(node, who));
+  text("endpoint", PreferredHost(shell.core(), node, who));
   if (!node.endpoint.hostname.empty()) text("hostname", node.endpoint.hostname);
   text("role", replica ? "replica" : "master");
   number("replication-offset", offset);
@@ -155,7 +155,7 @@ void WriteLink(CommandContext& ctx, ClusterShell& shell, const Link& link) {
 }  // namespace
 
 void Nodes(CommandContext& ctx, ClusterShell& shell) {
-  ctx.reply.Verbatim("txt", shell.core().NodesText(ctx.now.mono_ms(), ClusterShell::AudienceOf(ctx.session)));
+  ctx.reply.Verbatim("txt", shell.core().NodesText(ctx.now.mono_ms(), AudienceOf(ctx.session)));
 }
 
 void Info(CommandContext& ctx, ClusterShell& shell) { ctx.reply.Verbatim("txt", shell.core().InfoText()); }
@@ -222,8 +222,7 @@ void Replicas(CommandContext& ctx, ClusterShell& shell) {
   if (node->is(cluster::kReplica)) return ctx.reply.Error("ERR The specified node is not a master");
   const auto replicas = ReplicasOf(core, *node);
   ctx.reply.Array(static_cast<int64_t>(replicas.size()));
-  for (const NodeView* replica : replicas)
-    ctx.reply.Bulk(core.NodeLine(*replica, ClusterShell::AudienceOf(ctx.session)));
+  for (const NodeView* replica : replicas) ctx.reply.Bulk(core.NodeLine(*replica, AudienceOf(ctx.session)));
 }
 
 void KeySlot(CommandContext& ctx, ClusterShell&) { ctx.reply.Integer(cluster::SlotOf(ctx.argv[2])); }

@@ -63,7 +63,7 @@ void MigrateCommand(CommandContext& ctx) {
   if (!port || *port <= 0 || *port > 65535) return ctx.reply.Error("IOERR error or timeout connecting to the client");
   request.port = static_cast<uint16_t>(*port);
   ClusterShell* shell = ctx.services.cluster;
-  if (const auto* node = shell == nullptr ? nullptr : shell->FindByClientAddress(request.host, request.port)) {
+  if (const auto* node = shell == nullptr ? nullptr : FindByClientAddress(shell->core(), request.host, request.port)) {
     request.host = node->endpoint.ip;
     request.port = node->endpoint.port;
   }

@@ -78,20 +78,20 @@ void Fleet::Start(int node, bool new_address) {
   host.exists = host.powered = true;
   ++host.run;
   Volume& volume = host.volume;
-  std::string error;
-  host.core = volume.nodes_conf.empty()
-                  ? std::make_unique<cluster::Core>(OptionsOf(node), random_.Next(), now())
-                  : cluster::Core::Load(OptionsOf(node), random_.Next(), now(), volume.nodes_conf, &error);
-  if (host.core == nullptr) return Violate("nodes.conf cannot be loaded: " + error);
+  if (const Error error = cluster::OpenCore(OptionsOf(node), random_.Next(), now(), volume.nodes_conf, host.core))
+    return Violate("nodes.conf cannot be loaded: " + error.text());
   if (!volume.secret.empty()) host.core->LoadSecret(volume.secret);
   volume.id = host.core->self();
   Trace(node, fmt::format("starts as {} at {}", volume.id.view(), host.ip));
   host.agent.emplace(*host.core, volume.saved, host.configured, now());
-  if (!host.core->me().endpoint.ip.empty()) Deliver(node, cluster::OwnAddress{host.ip});
-  if (host.core->me().is(cluster::kPrimary)) volume.data &= KeptSlots(*host.core);  // leftovers of imports
-  ReportReplication(node);
-  Deliver(node, cluster::SlotsWithKeys{.slots = volume.data, .offset = volume.offset});
-  Later(node, random_.Below(kFleetTickMs), [this, node] { Tick(node); });
+  if (const std::string old = cluster::AddressToCheck(*host.core); !old.empty() && old != host.ip)
+    Deliver(node, cluster::OwnAddress{host.ip});
+  cluster::FinishStart(
+      *host.core,
+      {.drop_imports = [&] { volume.data &= KeptSlots(*host.core); },
+       .report_replication = [&] { ReportReplication(node); },
+       .report_keys = [&] { Deliver(node, cluster::SlotsWithKeys{.slots = volume.data, .offset = volume.offset}); },
+       .tick = [&] { Tick(node); }});
   FollowAgent(node);
   network_.Pump(node);
 }

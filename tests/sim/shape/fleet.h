@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "cluster/shape/agent.h"
+#include "cluster/start.h"
 #include "tests/sim/network.h"
 #include "tests/sim/scheduler.h"
 
@@ -155,8 +156,6 @@ class Fleet : private Hosts {
   int addresses_given_ = 0;
   uint64_t functions_loaded_ = 0;
 };
-
-inline SlotSet KeptSlots(const cluster::Core& core) { return core.me().slots | core.in_sync().arriving; }
 
 inline constexpr Millis kFleetRequestTimeoutMs = 2000;
 inline constexpr uint16_t kFleetPort = 6379, kFleetBusPort = 16379;

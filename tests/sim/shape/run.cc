@@ -291,8 +291,9 @@ class ShapeRun {
     const Millis now = fleet_.now();
     const auto take_over = [&](int node) {
       ++fleet_.counters["operator: TAKEOVER"];
-      fleet_.Operate(node,
-                     [&](auto& core, auto& effects) { static_cast<void>(core.Failover(now, cluster::FailoverMode::kTakeover, effects)); });
+      fleet_.Operate(node, [&](auto& core, auto& effects) {
+        static_cast<void>(core.Failover(now, cluster::FailoverMode::kTakeover, effects));
+      });
     };
     for (int node = 0; node < size_; ++node) {
       if (!Runs(node) || host(node).core->me().primary != lost || slots.none() ||

@@ -1,0 +1,35 @@
+// Where a request belongs in a cluster. server/cluster/routing/router.h decides it, and redirection.h beside it turns
+// it into a reply.
+#pragma once
+
+#include <cstdint>
+
+namespace tessera {
+
+namespace cluster {
+struct NodeView;
+}
+
+struct Route {
+  enum class Kind : uint8_t {
+    kServe,
+    // Another node serves it.
+    kMoved,
+    kAsk,
+    // No node can serve it as it is, or at the moment.
+    kCrossSlot,
+    kSlotUnassigned,
+    kClusterDown,
+    kOnlyReads,     // the cluster is down
+    kKeysAreSplit,  // between the source and the target of a migration
+    kStaleCopies,   // see server/cluster/migration/stale_copies.h
+  };
+
+  Kind kind = Kind::kServe;
+  uint16_t slot = 0;
+  const cluster::NodeView* to = nullptr;  // for kMoved and kAsk; valid until the next event of the cluster
+
+  bool is_local() const { return kind == Kind::kServe; }
+};
+
+}  // namespace tessera
