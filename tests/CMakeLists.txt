@@ -28,6 +28,7 @@ endfunction()
 
 tessera_test(protocol LIBS tessera_protocol)
 tessera_test(cluster LIBS tessera_cluster HEADERS <gtest/gtest.h>)
+tessera_test(cluster_parts LIBS cluster_group HEADERS "${CMAKE_CURRENT_SOURCE_DIR}/cluster_parts/fixture.h")  # without the core
 tessera_test(persistence LIBS tessera_persistence tessera_protocol ${LZ4_LIBRARY} ${ZSTD_LIBRARY} HEADERS <gtest/gtest.h>)
 tessera_test(store LIBS server_store HEADERS <gtest/gtest.h> "${PROJECT_SOURCE_DIR}/server/store/keyspace.h")
 tessera_test(config LIBS server_config)
