@@ -36,3 +36,8 @@ def test_a_part_of_the_cluster_includes_only_lower_parts():
 def test_only_the_core_sees_its_private_state():
     outside = [path for folder in ("cluster", "server", "tests", "bench") for path in sources(folder) if not path.startswith("cluster/core")]
     assert [path for path in outside if re.search(r'"cluster/core/|Core::Impl', read(path))] == []
+
+
+def test_types_and_search_call_no_other_node_themselves():
+    paths = sources("server/types") + sources("server/search")
+    assert [path for path in paths if re.search(r"PeerClient|PeerCall|\.peers\b|net/peer_|peer_request", read(path))] == []
