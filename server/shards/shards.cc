@@ -106,6 +106,10 @@ bool Shards::HasAllKeys() const {
   return cluster::coverage::HasAllKeys(core(), in_sync);
 }
 
+bool Shards::AwaitsFirstCopy() const {
+  return replication_.is_replica() && !replication_.primary_link_up() && local_.keyspace.size() == 0;
+}
+
 const cluster::Core& Shards::core() const { return cluster_->core(); }
 
 Shards::Primaries Shards::OtherPrimaries() const {

@@ -67,6 +67,8 @@ class Shards {
   bool in_cluster() const { return cluster_ != nullptr; }
   // Whether a query can be answered from this node's keys alone. Always true outside a cluster.
   bool HasAllKeys() const;
+  // A replica that is not in sync and has no keys at all. Outside a cluster it has no other node to ask.
+  bool AwaitsFirstCopy() const;
 
   // ---- only in a cluster
   const cluster::Core& core() const;

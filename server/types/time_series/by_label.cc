@@ -170,6 +170,8 @@ void QueryByLabel(CommandContext& ctx) {
   LabelQuery query = LabelQuery::Parse(ctx.row.name, args);
   if (!args.ok()) return ctx.reply.Error(args.error());
   if (!ctx.services.shards.HasAllKeys()) return QueryAllShards(ctx, std::move(query), budget);
+  if (ctx.services.shards.AwaitsFirstCopy())
+    return ctx.reply.Error("TRYAGAIN TSDB: this replica has not received its primary's data yet");
   Found found;
   if (FindOnThisNode(ctx, query, nullptr, found, *budget) &&
       ApplyKeyPatterns(ctx.session, ctx.services.users.NumberOf(ctx.row), ctx.reply, query, found))

@@ -12,6 +12,7 @@ from support.background import Background
 from support.cluster import Cluster, node_id, nodes_seen_by
 from support.cluster_client import ClusterClient
 from support.group import Group
+from support.process import Server
 from support.resp import Error
 from support.scenario import contains, equal
 from support.shards import SLOT, Shards, cut_replication, ended_migration, owner_seen_by, restore_replication
@@ -176,6 +177,18 @@ def test_a_replica_that_is_not_in_sync_is_no_shard(options):
     primary.call("HSET", "doc", "n", 1)
     equal(replica.call("TS.QUERYINDEX", "all=yes"), [b"series"])
     equal(replica.call("FT.SEARCH", "i", "*", "NOCONTENT"), [1, b"doc"])
+
+
+def test_a_replica_outside_a_cluster_needs_a_copy(options):
+    primary = Server(options.server, repl_diskless_sync_delay=0).start()
+    primary.call("TS.CREATE", "series", "LABELS", "all", "yes")
+    replica = Server(options.server, masterauth="wrong").start()
+    replica.call("REPLICAOF", primary.host, primary.port)
+    equal(ask(replica, "TS.QUERYINDEX", "all=yes")[:8], b"TRYAGAIN")
+    restore_replication(replica)
+    eventually(lambda: replica.info("replication")["master_link_status"] == "up", 60, "the replica has a copy")
+    cut_replication(replica)
+    equal(replica.call("TS.QUERYINDEX", "all=yes"), [b"series"])
 
 
 def test_series_are_found_at_each_step_of_a_migration(options):
