@@ -19,13 +19,13 @@ struct OpenLink {
   std::string ip;
   uint16_t bus_port;
   std::string hostname;
-  bool by_name = false;  // resolve `hostname` and dial what it says now; `ip` is where the node used to be
+  bool by_name = false;  // connect to the present address of `hostname`; `ip` is the node's old address
 };
 // Nodes are missing: resolve the configured seeds (without blocking) and give SeedsResolved.
 struct AskSeeds {};
-// Write SecretText() beside nodes.conf, for the owner's eyes only.
+// Write SecretText() beside nodes.conf, readable only by its owner.
 struct SaveSecret {
-  bool soon = true;  // else within seconds: only who else has the secret has changed
+  bool soon = true;  // otherwise within seconds, because only the list of holders has changed
 };
 struct CloseLink {
   LinkId link;
@@ -36,11 +36,11 @@ struct SaveState {
   // The sync is needed only because a slot moved by hand. Thousands of these may follow each other.
   bool slot_moved = false;
 };
-// Ownership lost: the data is no longer ours.
+// The slots have another owner now.
 struct DropKeysInSlots {
   SlotSet slots;
 };
-// Become (or re-point as) a replica of it.
+// Replicate from this node, instead of any other.
 struct FollowPrimary {
   NodeId id;
   Endpoint endpoint;
@@ -56,18 +56,17 @@ struct EmptyDataset {};
 struct SkipOffsets {
   ReplicationOffset distance;
 };
-// Manual failover, or a doubt: clients' writes wait. The latest `until_ms` counts.
+// Clients' writes wait, for a manual failover or for the lease. The latest `until_ms` counts.
 struct PauseWrites {
   Millis until_ms;
 };
 struct ResumeWrites {};
-// A replica of another make knows no request for it on the bus: send it CLUSTER FAILOVER as a client would. Only a
-// refusal is reported back; a replica that does it is heard on the bus.
+// Send CLUSTER FAILOVER to a Redis or Valkey replica, which takes no such request on the bus. Report only a refusal.
 struct AskToTakeOver {
   NodeId id;
   Endpoint endpoint;
 };
-// Heard from the bus: deliver to local clients.
+// Deliver a message from the bus to this node's subscribers.
 struct Publish {
   bool sharded;
   std::string channel;

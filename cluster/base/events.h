@@ -27,7 +27,7 @@ struct LinkClosed {
 struct LinkAccepted {
   LinkId link;
 };
-// An outbound link that is of the wrong kind by now: a new one is to take its place.
+// An outbound link no longer fits the options, and must be replaced.
 struct LinkOutdated {
   LinkId link;
 };
@@ -39,17 +39,16 @@ struct MessageReceived {
 };
 enum class Dataset : uint8_t {
   kWhole,
-  kLoading,  // from disk, or in place of another: a full synchronisation's
-  kLost,     // the latter was given up halfway: nothing is left
+  kLoading,  // from disk, or by a full synchronisation
+  kLost,     // a full synchronisation failed halfway, and left nothing
 };
-// What the shell knows of replication, given before each Tick and each message: votes that come while a full
-// synchronisation replaces the data must not win with it. After PauseWrites was carried out the next one also says:
-// writes are paused and this offset is final (the core waits for it in a manual failover).
+// The state of replication. It precedes each Tick and each message, so that no vote elects a replica whose data is just
+// being replaced. The first one after PauseWrites also confirms that the offset is final.
 struct ReplicationStatus {
   ReplicationOffset offset = 0;   // this node's own: as primary produced, as replica processed
   bool primary_link_up = false;   // as replica: synchronised and connected
-  Millis primary_last_io_ms = 0;  // when the last byte was heard from a primary while the link was up; 0 never
-  NodeId primary;                 // of the last FollowPrimary carried out: whom the link leads to; none = not told
+  Millis primary_last_io_ms = 0;  // when data last came from a primary while the link was up; 0: never
+  NodeId primary;                 // of the last FollowPrimary that was carried out, if any
   Dataset dataset = Dataset::kWhole;
   ReplicationOffset data_offset = 0;  // see Copy::offset
   bool resumed = false;               // as replica: this primary has sent no full synchronisation, only its backlog
@@ -62,18 +61,18 @@ struct TakeOverRefused {
   NodeId id;
   std::string reason;
 };
-// At start, once the data is loaded: every slot that holds keys here. Slots nobody owns are claimed; what was lost to
-// others meanwhile is dropped; other slots of others are marked importing, for an operator to settle.
-// Given again after BecomePrimary, with `promoted` set. Then no slot is claimed.
+// The slots that hold keys, once the files are loaded. The core claims those without an owner, and drops the keys of
+// those that it has lost. It marks the rest as importing, for an operator to settle. The event is repeated after
+// BecomePrimary, with `promoted` set. No slot is claimed then.
 struct SlotsWithKeys {
   SlotSet slots;
   bool promoted = false;
   std::optional<ReplicationOffset> offset;  // where the files end in the replication stream; none if they do not say
 };
-// What this machine says this node's own address is now; used unless one is announced.
+// This machine's present address. It is used unless one is announced.
 struct OwnAddress {
   std::string ip;
-  bool guessed = false;  // one of several: where another node reaches this one first is the right one
+  bool guessed = false;  // one of several; the first connection from a known node corrects it
 };
 // The answer to AskSeeds: where nodes of this cluster might be found (ip and bus_port count).
 struct SeedsResolved {

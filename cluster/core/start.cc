@@ -17,7 +17,7 @@ std::string AddressToCheck(const Core& core) {
 
 void FinishStart(const Core& core, const StartSteps& steps) {
   if (core.options().in_group())
-    steps.report_replication();  // a group chooses its first primary by who holds keys
+    steps.report_replication();  // a group chooses its first primary by the keys that the members hold
   else if (IsPrimary(core.me()))
     steps.drop_imports();
   steps.report_keys();

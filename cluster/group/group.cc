@@ -65,9 +65,9 @@ Decisions Group::Map(const std::string& name, const NodeId& id) {
   return out;
 }
 
-// A node closes its link from a peer when that peer speaks on another. A probe or a handshake would therefore break the
+// A node closes its link from a peer when that peer sends on another. A probe or a handshake would therefore break the
 // ordinary link to the same address, and on a slow network each break would lead to the next probe. That link shows
-// who answers there just as well.
+// just as well which node answers there.
 bool Group::IsDialled(const Endpoint& address) const {
   return std::ranges::any_of(view_.nodes.all(), [&](const NodeView* node) {
     return node != &view_.me() && node->endpoint.ip == address.ip && node->endpoint.bus_port == address.bus_port;

@@ -1,7 +1,8 @@
 // A failover group: one shard that owns all slots, and whose nodes come from a list of member names instead of from an
 // operator's commands.
 //
-//   1. Each node resolves the names and asks who answers there. That maps names to node IDs, its own included.
+//   1. Each node resolves the names and finds out which node answers there. That maps names to node IDs, its own
+//   included.
 //   2. The nodes that the names lead to become the voters. The first list needs every member, and later ones a
 //      majority. A member that has lost its nodes.conf is a new node, and replaces the old one in the list.
 //   3. If all members are present and none is the primary, the one with the best data takes the slots. From then on,

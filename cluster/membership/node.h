@@ -10,55 +10,55 @@
 
 namespace tessera::cluster {
 
-// What this node knows of one node (itself included).
+// Instants are 0 if the event has not happened.
 struct NodeView {
-  // ---- read of every node ten times a second, and so beside each other
+  // ---- these are read of every node at each tick, so they lie together
   uint16_t flags = 0;
-  uint16_t abilities = 0;  // Ability bits, as last told
+  uint16_t abilities = 0;  // Ability bits, as last reported
   int slot_count = 0;
   bool in_voter_list = false, in_next_voter_list = false, votes_with_slots = true;  // see Votes()
-  LinkId outbound = 0;                                                              // 0 = none
+  LinkId outbound = 0;                                                              // 0: none
   bool outbound_connected = false;
-  // By a link of its own: it knows this node. Nodes of nodes.conf count as if they had, for who was removed from the
-  // cluster while this process was down is not to come back by itself.
+  // The node has connected to this one, so it knows it. Nodes from nodes.conf count as if they had. Otherwise a node
+  // that was removed while it was down would introduce itself again.
   bool called = false;
-  // ping_sent_ms: 0 = no ping is waiting for its pong.
+  // ping_sent_ms is 0 unless a ping awaits its answer.
   Millis created_ms = 0, ping_sent_ms = 0, pong_received_ms = 0, data_received_ms = 0, outbound_created_ms = 0;
-  // When the last ping that it answered had left: before that plus the node timeout it cannot take us for failing.
+  // When the last ping that it answered was sent. It cannot suspect this node until a node timeout later.
   Millis answered_ms = 0;
-  Millis hung_up_ms = 0;     // when it ended its link to us; 0 = has answered since
-  bool gone = false;         // our link to it was ended or refused; no word and no new link since
-  Millis introduced_ms = 0;  // when it was last told of this node for lack of a call
-  Millis lost_since_ms = 0;  // without a link of ours; 0 = connected
-  Millis claim_ms = 0;       // when it was last said to be elsewhere, see `claim`
+  Millis hung_up_ms = 0;     // when it closed its link to this node; 0 once it has answered again
+  bool gone = false;         // the link to it was closed or refused, with no message or new link since
+  Millis introduced_ms = 0;  // when it last got a MEET because it had not connected
+  Millis lost_since_ms = 0;  // since when there is no link to it
+  Millis claim_ms = 0;       // when `claim` was set
 
   NodeId id;
   NodeId shard_id;
   std::string human_nodename;
   Endpoint endpoint;
-  NodeId primary;  // when a replica
+  NodeId primary;  // of a replica
   Epoch config_epoch = 0;
   ReplicationOffset offset = 0;
   Copy copy;
   uint64_t voters_version = 0;
-  bool claims_slots = false;  // in its last message, whether or not they are its own here
+  bool claims_slots = false;  // in its last message, whether or not it owns them in this table
   MemberReport member;
   bool volume_lost = false;  // a new, empty node answers in its place
   Millis fail_since_ms = 0;
   Millis promoted_ms = 0;  // when this node learned that it has become a primary
-  SlotSet slots;           // only for primaries
+  SlotSet slots;           // of a primary
   LinkId inbound = 0;
   Millis inbound_created_ms = 0;
-  std::string internal_secret;        // by which nodes of Redis 8 know each other as clients; empty: of another make
-  bool knows_only_hostnames = false;  // of extensions: Redis 7.0 logs every other one
+  std::string internal_secret;        // with which a node of Redis 8 logs in at another; otherwise empty
+  bool knows_only_hostnames = false;  // Redis 7.0 logs every other extension
   FailureReports failure_reports;
-  // ---- how sure we are of its address (addresses.cc)
-  bool proven = false;            // knew the cluster's secret since this process runs
-  bool ordered = false;           // in handshake because an operator said MEET here
-  std::string other_ip;           // calls from there too, and answers there
-  Millis claim_answered_ms = 0;   // a pong from where we know it, since the claim below
-  Millis next_probe_ms = 0;       // by name
-  std::optional<Endpoint> claim;  // it is said to be there now; settled a moment later, should the old place not answer
+  // ---- its address (core/addresses.cc)
+  bool proven = false;            // it has proven the cluster's secret to this process
+  bool ordered = false;           // the handshake was started by CLUSTER MEET on this node
+  std::string other_ip;           // a second address, from which it connects and at which it answers
+  Millis claim_answered_ms = 0;   // a pong from its known address, since `claim` was set
+  Millis next_probe_ms = 0;       // by host name
+  std::optional<Endpoint> claim;  // a reported new address; it is accepted unless the old one answers
   Millis refusal_noted_ms = 0;
   bool is(uint16_t flag) const { return flags & flag; }
 };

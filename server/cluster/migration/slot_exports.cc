@@ -332,7 +332,7 @@ void SlotExports::AcknowledgeIfDue(Job& job) {
 void SlotExports::Grant(Job& job) {
   if (job.record->state != State::kPaused)
     return End(job, State::kFailed, "The target requested the slots at an unexpected stage");
-  // Two nodes that exchange slots: who gives cannot take at the same time, so one of them gives first.
+  // A node cannot give and take slots at the same time. Of two that exchange slots, one gives first.
   const cluster::NodeId& target = job.record->target;
   job.grant_wanted =
       target < services_.cluster->core().self() && services_.cluster->imports().RequestsSlotsFrom(target);

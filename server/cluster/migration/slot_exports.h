@@ -16,7 +16,7 @@
 // A Tessera target also gets CHECKSUM (migration_checksum.h) before PAUSED and FAILOVER-GRANTED. If it gives up, it
 // sends FAIL and the reason before it hangs up.
 //
-// Targets of Redis 8.4 and later call themselves, and get the same on two connections: redis_slot_source.h says how.
+// Targets of Redis 8.4 and later connect to the source, and get the same on two connections (redis_slot_source.h).
 //
 // The snapshot needs no fork, and its target may be slow: changes are kept until it is through, up to the limit for
 // replicas' buffers. Until the grant a broken connection leaves everything as it was. Owned by ClusterShell; loop
@@ -47,8 +47,8 @@ class SlotExports final : public CommandListener {
   SlotExports(EventLoop& loop, Services& services, ReplicationStream& stream, SlotMigrationLog& log);
   ~SlotExports() override;
 
-  // The slots are served here, no migration concerns them, and the target is a primary. `asker`: the name of the client
-  // who wants it. A target that asks by itself is called as it calls the migration, so that both know it by one id.
+  // The slots are served here, no migration concerns them, and the target is a primary. `requester` is the name of the
+  // client. A target that requests the slots itself sends the migration's ID as its name, so that both use one ID.
   void Begin(const cluster::SlotSet& slots, const cluster::NodeView& target, std::string_view requester);
   // For a target that calls by itself. Its second connection is for the snapshot; empty = done, otherwise the error
   // reply.

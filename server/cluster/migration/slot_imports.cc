@@ -328,8 +328,8 @@ void SlotImports::RequestPause(Job& job) {
   job.redis != nullptr ? job.redis->SnapshotArrived() : Say(job, "REQUEST-PAUSE");
 }
 
-// What the source's replicas had confirmed to a client is to be with ours as well. With appendfsync always the reply
-// gate lets the question go when the log is synced.
+// This node's replicas must have every write that the source's replicas had confirmed. With appendfsync always, the
+// reply barrier also holds the request until the AOF is synced.
 void SlotImports::RequestSlots(Job& job) {
   if (!ReplicasConfirmed(job, job.confirm_since_ms + kElectableMayTakeMs, &SlotImports::RequestSlots)) return;
   if (!services_.replication.replicas().AllAcknowledge(job.confirm_offset) &&
