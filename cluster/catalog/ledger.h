@@ -61,8 +61,8 @@ class Ledger {
 
   // For a change that a client makes on this node. It is higher than every version that the node has seen.
   Version NextVersion(Millis unix_ms, const NodeId& self) const;
-  // Notes a version that another node has reported.
-  void Observe(Version version) { highest_ = std::max(highest_, version); }
+  // Notes a version that another node has reported. One that no clock can have produced must not affect other entries.
+  void Observe(Version version) { highest_ = version < Version{1} << 62 ? std::max(highest_, version) : highest_; }
   // Whether a change from another node replaces what this node has. The horizon stands for a missing record.
   bool IsNewer(std::string_view name, Version version) const;
   void Put(std::string_view name, const Record& record);

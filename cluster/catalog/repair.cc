@@ -8,7 +8,7 @@ namespace {
 
 constexpr Millis kRoutineMs = 1000, kRetryMs = 1000;
 // While the peer has yet to catch up, or to send what this node lacks.
-constexpr Millis kRecheckMs = 300;
+constexpr Millis kRecheckMs = 300, kReplicaRecheckMs = 3000;
 
 }  // namespace
 
@@ -29,6 +29,7 @@ std::vector<NodeId> Repair::Tick(Millis now, Membership membership) {
   peers_ = std::move(known);
   // A node that was emptied and reset must not remove entries in the next cluster that it joins.
   if (peers_.empty()) ledger_.ForgetHistory();
+  in_use_ = !peers_.empty() && in_use();
   if (is_primary() && ledger_.has_removals()) ForgetIfAllAgree();
   PickRoutineComparison(now);
 
@@ -45,7 +46,7 @@ std::vector<NodeId> Repair::Tick(Millis now, Membership membership) {
 }
 
 Repair::Actions Repair::OnReport(Millis now, const NodeId& id, const Report& report) {
-  Pause(id, report.agrees ? now : now + kRecheckMs);
+  Pause(id, report.agrees ? now : now + (is_primary() ? kRecheckMs : kReplicaRecheckMs));
   const auto found = peers_.find(id);
   if (found == peers_.end()) return {};
   Peer& peer = found->second;
@@ -74,9 +75,13 @@ void Repair::CompareSoon(const NodeId& peer) {
   if (const auto found = peers_.find(peer); found != peers_.end()) found->second.agreed_digest.reset();
 }
 
-// A cluster that shares nothing sends no requests.
+void Repair::OnAsked(const NodeId& peer, bool agrees) {
+  in_use_ = true;
+  if (!agrees) CompareSoon(peer);
+}
+
 bool Repair::ComparesWith(const Membership::Node& node) const {
-  if (!node.reachable || ledger_.records().empty()) return false;
+  if (!node.reachable || !in_use_) return false;
   if (!is_primary()) return node.id == membership_.primary && ledger_.has_removals();
   return node.is_primary || ledger_.has_removals();
 }

@@ -63,6 +63,10 @@ class Repair {
   Actions OnReport(Millis now, const NodeId& peer, const Report& report);
   void OnSent(Millis now, const NodeId& peer);
   void OnFailure(Millis now, const NodeId& peer);
+  // A peer has sent its digest.
+  void OnAsked(const NodeId& peer, bool agrees);
+  // False in a cluster that has never shared anything. Such a cluster sends no requests.
+  bool in_use() const { return in_use_ || !ledger_.records().empty() || ledger_.horizon().version != kNoVersion; }
   // There is a sign that the peer's records differ.
   void CompareSoon(const NodeId& peer);
 
@@ -88,6 +92,7 @@ class Repair {
   Millis next_routine_ms_ = 0;
   size_t routines_ = 0;
   bool tried_all_ = false;
+  bool in_use_ = false;  // it stays set without records, because the node may still lack the horizon
 };
 
 }  // namespace tessera::cluster::catalog

@@ -76,7 +76,10 @@ void EffectQueue::Run() {
       queued_.push_front(std::move(effect));
       break;
     }
-    in_script&& ScriptCouldNotice(effect) ? AddAfterScript(std::move(effect)) : carry_out_(effect);
+    if (in_script && ScriptCouldNotice(effect))
+      AddAfterScript(std::move(effect));
+    else
+      carry_out_(effect);
   }
   running_ = false;
 }

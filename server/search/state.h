@@ -1,12 +1,16 @@
 // All that search keeps per node.
 #pragma once
 
+#include <list>
+#include <memory>
+
 #include "server/memory/query_memory.h"
 #include "server/search/aggregation/cursors.h"
 #include "server/search/cluster/definitions.h"
 #include "server/search/cluster/flushes.h"
 #include "server/search/indexes/catalog.h"
 #include "server/search/indexes/dictionaries.h"
+#include "server/shards/shards.h"
 #include "server/values/type_descriptor.h"
 
 namespace tessera {
@@ -32,6 +36,7 @@ struct State : TypeState {
   SharedIndexes shared_indexes;
   SharedWords shared_words;
   Flushes flushes;
+  std::list<std::unique_ptr<shards::Call>> deletions;  // FT.DROPINDEX DD in a cluster
 };
 
 State& StateOf(const Services& services);

@@ -55,14 +55,21 @@ cluster::catalog::Membership MembershipOf(const cluster::Core& core) {
 
 void SharedCatalog::OnVersions(CommandContext& ctx) {
   const uint64_t own = ledger().digest();
-  const Report report = cluster::catalog::ReportOn(ledger_, protocol::ParseUint64(ctx.argv[2]).value_or(~own));
-  if (!report.agrees && cluster::NodeId::IsValid(ctx.argv[1])) CompareSoon(cluster::NodeId(ctx.argv[1]));
+  const uint64_t digest = protocol::ParseUint64(ctx.argv[2]).value_or(~own);
+  if (cluster::NodeId::IsValid(ctx.argv[1])) {
+    repair_.OnAsked(cluster::NodeId(ctx.argv[1]), digest == own);
+    // No node repairs a replica, so its list of versions would be sent for nothing.
+    if (digest != own && node_.state.is_replica())
+      return ctx.reply.Error("TRYAGAIN This replica has other definitions");
+  }
+  const Report report = cluster::catalog::ReportOn(ledger_, digest);
   WriteReport(ctx.reply, report);
 }
 
 void SharedCatalog::Tick() {
   if (node_.state.is_loading()) return;
-  if (ledger().records().empty() && horizon_.items().empty()) return;
+  Refresh();
+  if (!repair_.in_use()) return;
   std::erase_if(cascades_until_ms_, [this](const auto& cascade) { return cascade.second <= now_ms(); });
   for (const cluster::NodeId& peer : repair_.Tick(now_ms(), MembershipOf(node_.shards.core()))) Compare(peer);
   Save();

@@ -1,4 +1,4 @@
-// The only way for a command to reach other nodes of its cluster. query.h builds queries over all shards on it, and
+// The only way to query other shards, or to share state with them. query.h builds queries over all shards on it, and
 // shared_catalog.h the state that all nodes share.
 //
 // A request names a node by its id. Another node gets it on its client port, from this node's `masteruser`. This node

@@ -46,24 +46,20 @@ void SharedCatalog::Register(SharedKind& kind) {
 }
 
 void SharedCatalog::Share(CommandContext& ctx, std::vector<std::string> entries, bool cascades, Reply reply) {
-  const bool in_group = node_.config.in_group();
-  if (in_group ? node_.state.is_replica() || node_.state.is_loading() : !keeps_versions())
-    return reply(ctx.reply, true);
-  if (!in_group) {
-    const Version version = NextVersion();
-    for (const std::string& entry : entries) {
-      Record(entry, version, /*own=*/true);
-      if (cascades) cascades_until_ms_[entry] = now_ms() + kCascadeWithinMs;
-    }
-    // The command may have changed other entries too, as FT.ALIASUPDATE does. Those changes go first.
-    const std::vector<std::string> others = Refresh();
-    entries.insert(entries.begin(), others.begin(), others.end());
+  if (!keeps_versions()) return reply(ctx.reply, true);
+  const Version version = NextVersion();
+  for (const std::string& entry : entries) {
+    Record(entry, version, /*own=*/true);
+    if (cascades) cascades_until_ms_[entry] = now_ms() + kCascadeWithinMs;
   }
+  // The command may have changed other entries too, as FT.ALIASUPDATE does. Those changes go first.
+  const std::vector<std::string> also_changed = Refresh();
+  entries.insert(entries.begin(), also_changed.begin(), also_changed.end());
   const std::vector<Change> changes = ChangesOf(entries);
   if (ctx.propagation == CommandContext::Propagation::kForced) ctx.PropagateIn(ctx.session.db, ctx.argv);
   PropagateAll(ctx, ApplyCommands(changes));
   // MULTI and scripts cannot wait. Their changes spread in the background.
-  if (in_group || changes.empty() || node_.unit.nested()) return reply(ctx.reply, true);
+  if (changes.empty() || node_.unit.nested()) return reply(ctx.reply, true);
   const Shards::Primaries others = node_.shards.OtherPrimaries();
   if (others.reachable.empty()) return reply(ctx.reply, !others.shard_is_missing);
 
@@ -78,24 +74,25 @@ void SharedCatalog::Share(CommandContext& ctx, std::vector<std::string> entries,
     reply(session.reply, wait->complete);
   });
   wait->call =
-      SendToPrimaries(changes, /*to_self=*/false,
+      SendToPrimaries(changes, /*to_self=*/false, /*awaits_deletions=*/true,
                       [&blocking, &session = ctx.session, &result = wait->complete](const Error&, bool complete) {
                         result = complete;
                         blocking.Wake(session, WakeReason::kReady);
                       });
 }
 
-std::unique_ptr<Call> SharedCatalog::Broadcast(const std::vector<Change>& changes, Done done) {
+std::unique_ptr<Call> SharedCatalog::Broadcast(const std::vector<Change>& changes, Done done, bool awaits_deletions) {
   // This node gets the changes as a command too, so that they wait for a pause and are propagated.
-  return SendToPrimaries(changes, /*to_self=*/true, std::move(done));
+  return SendToPrimaries(changes, /*to_self=*/true, awaits_deletions, std::move(done));
 }
 
-std::unique_ptr<Call> SharedCatalog::SendToPrimaries(const std::vector<Change>& changes, bool to_self, Done done) {
+std::unique_ptr<Call> SharedCatalog::SendToPrimaries(const std::vector<Change>& changes, bool to_self,
+                                                     bool awaits_deletions, Done done) {
   Shards::Primaries primaries = node_.shards.OtherPrimaries();
   const cluster::Core& core = node_.shards.core();
   if (to_self) primaries.reachable.push_back(core.self());
   Request request = {.commands = ApplyCommands(changes)};
-  if (std::ranges::any_of(changes, &Change::cascades)) request.timeout_ms = kCascadeTimeoutMs;
+  if (awaits_deletions && std::ranges::any_of(changes, &Change::cascades)) request.timeout_ms = kCascadeTimeoutMs;
   std::vector<Request> requests;
   for (const cluster::NodeId& node : primaries.reachable)
     if (!changes.empty()) requests.emplace_back(request).node = node;
@@ -213,11 +210,10 @@ std::vector<Change> SharedCatalog::ChangesOf(const std::vector<std::string>& ent
   for (const std::string& entry : entries) {
     SharedKind* kind = KindOf(entry);
     const cluster::catalog::Record* record = ledger_.Find(entry);
-    const bool versioned = node_.shards.in_cluster();
-    if (kind == nullptr || (versioned && record == nullptr)) continue;
+    if (kind == nullptr || record == nullptr) continue;
     const auto cascade = cascades_until_ms_.find(entry);
     changes.push_back({.entry = entry,
-                       .version = versioned ? record->version : kNoVersion,
+                       .version = record->version,
                        .body = kind->Encode(std::string_view(entry).substr(1)),
                        .cascades = cascade != cascades_until_ms_.end() && now_ms() < cascade->second});
   }

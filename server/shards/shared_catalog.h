@@ -1,8 +1,8 @@
 // Keeps the entries of every registered SharedKind equal on all nodes. The rules are in cluster/catalog/.
 //
 // In a cluster, a command sends its change to all primaries before it replies, and a background repair reaches the
-// nodes that missed it. A failover group has only one writer, so its entries need no versions. Replicas get entries
-// from the replication stream in both.
+// nodes that missed it. Replicas get entries from the replication stream. A failover group has only one writer, so the
+// commands themselves are replicated there, and entries need no versions.
 //
 //   FT._APPLY entry version body DD|KEEP ...   the receiver takes the entries that are newer than its own
 //   FT._VERSIONS node-id digest                -> the horizon if the digests agree, or else every entry and its version
@@ -62,9 +62,10 @@ class SharedCatalog {
   void Share(CommandContext& ctx, std::vector<std::string> entries, bool cascades, Reply reply);
 
   // For a change that is made outside a handler. Sends it to all primaries, this node included. `done` gets this node's
-  // error, if any. Only in a cluster.
+  // error, if any. With `awaits_deletions`, a node gets two minutes for a change that cascades. Only in a cluster.
   using Done = std::function<void(const Error& error, bool complete)>;
-  [[nodiscard]] std::unique_ptr<Call> Broadcast(const std::vector<Change>& changes, Done done);
+  [[nodiscard]] std::unique_ptr<Call> Broadcast(const std::vector<Change>& changes, Done done,
+                                                bool awaits_deletions = true);
   cluster::catalog::Version NextVersion();
 
   // Changes that remove all entries of the kinds with these letters. They replace only the present versions, so an
@@ -102,7 +103,8 @@ class SharedCatalog {
   std::vector<Change> ChangesOf(const std::vector<std::string>& entries);
   std::vector<std::string> Refresh();
   std::vector<std::string> UnrecordedChanges(SharedKind& kind) const;
-  std::unique_ptr<Call> SendToPrimaries(const std::vector<Change>& changes, bool to_self, Done done);
+  std::unique_ptr<Call> SendToPrimaries(const std::vector<Change>& changes, bool to_self, bool awaits_deletions,
+                                        Done done);
   void Load();
   void Save();
   static std::vector<Command> ApplyCommands(const std::vector<Change>& changes);

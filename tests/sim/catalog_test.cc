@@ -227,8 +227,8 @@ class CatalogWorld {
     const auto report = std::make_shared<catalog::Report>();
     const auto answer = [this, n, peer, report, digest = node(n).ledger.digest()] {
       *report = catalog::ReportOn(node(peer).ledger, digest);
-      if (!report->agrees) node(peer).repair->CompareSoon(node(n).id);
-      return true;
+      node(peer).repair->OnAsked(node(n).id, report->agrees);
+      return report->agrees || node(peer).primary < 0;
     };
     Deliver(n, peer, answer, [this, n, peer, report](bool ok) {
       ok ? OnReport(n, peer, *report) : node(n).repair->OnFailure(scheduler_.now(), node(peer).id);
@@ -298,10 +298,28 @@ TEST(SharedCatalog, ARemovalIsKeptWhileAReplicaLacksIt) {
   world.node(2).lags = false;
   world.Run(5000);
   EXPECT_EQ(world.Violation(), "");
+}
 
-  const int requests = world.requests();
+TEST(SharedCatalog, AClusterThatHasSharedNothingSendsNoRequests) {
+  CatalogWorld world(1, /*primaries=*/2, /*replicas=*/1);
   world.Run(20'000);
-  EXPECT_EQ(world.requests(), requests) << "nodes without entries have nothing to compare";
+  EXPECT_EQ(world.requests(), 0);
+}
+
+TEST(SharedCatalog, ANodeWithoutEntriesGetsTheHorizonAgain) {
+  for (const bool loses_files : {false, true}) {
+    CatalogWorld world(1, /*primaries=*/2, /*replicas=*/0);
+    world.Change(0, "a", /*removes=*/false);
+    world.Run(2000);
+    for (const int n : {0, 1}) world.node(n).files = n == 0 && loses_files ? CatalogFiles() : world.node(n).Save();
+    world.Change(0, "a", /*removes=*/true);
+    for (const int n : {0, 1}) {
+      world.Run(5000);
+      world.Restart(n);
+    }
+    world.Run(5000);
+    for (const int n : {0, 1}) EXPECT_EQ(world.node(n).ledger.Find("a"), nullptr) << loses_files;
+  }
 }
 
 TEST(SharedCatalog, OldFilesDoNotReviveAForgottenEntryButANewNodeKeepsItsOwn) {

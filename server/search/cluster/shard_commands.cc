@@ -74,7 +74,7 @@ void FtShard(CommandContext& ctx) {
 // Each slice is a new call with a new part. So the reply claims the slots that were here when no document was left.
 void DeleteShard(CommandContext& ctx, const ShardCall& call) {
   if (const Error refusal = DeletionRefusal(ctx, *call.index)) return ctx.reply.Error(refusal.text());
-  DeleteDocuments(ctx, *call.index) ? call.done(ctx.reply, {}) : CallAgainSoon(ctx, ctx.argv, nullptr);
+  DeleteDocuments(ctx, *call.index) ? call.done(ctx.reply, {}) : CallAgainSoon(ctx, ctx.argv, call.index);
 }
 
 // Returns false if the change has to wait for another slice of a deletion.

@@ -96,46 +96,64 @@ class RowMerge final : public IndexMerge {
   bool timed_out_ = false;
 };
 
-// FT.DROPINDEX DD. Owned by the blocked session, so that a client that leaves cancels it.
-class ClusterDeletion {
+// The client's permissions were checked for one index, so no attempt may use a later one of the same name.
+class DeletionMerge final : public IndexMerge {
  public:
-  ClusterDeletion(const CommandContext& ctx, std::shared_ptr<LiveIndex> live)
-      : shared_(ctx.services.shared), blocking_(ctx.services.blocking), session_(ctx.session), live_(std::move(live)) {
-    const auto merge =
-        std::make_shared<IndexMerge>(ctx.services, "FT._APPLY", std::string(kDeleteTask), live_->schema().name);
-    call_ = shards::StartQuery(ctx, {.arguments = {""}, .timeout_ms = kDeletionTimeoutMs, .allow_partial = true}, merge,
-                               [this](const shards::Outcome& outcome) { DropIndex(outcome); });
+  DeletionMerge(const Services& services, std::shared_ptr<LiveIndex> live)
+      : IndexMerge(services, "FT._APPLY", std::string(kDeleteTask), live->schema().name), live_(std::move(live)) {}
+
+  Error Begin(shards::ShardTask& task) override {
+    if (live_->dropped) return std::string(kDroppedError);
+    if (Error error = IndexMerge::Begin(task)) return error;
+    if (first_command_.empty()) first_command_ = task.name;
+    if (task.name == first_command_) return {};
+    return {ErrorCode::kTryAgain, "TRYAGAIN The index has changed while its documents were being deleted"};
   }
 
-  void Reply(protocol::ReplyWriter& reply) const {
-    error_ ? reply.Error(error_.text()) : ReplyToDeletion(reply, complete_);
+ private:
+  const std::shared_ptr<LiveIndex> live_;
+  shards::Command first_command_;
+};
+
+// FT.DROPINDEX DD. It goes on if its client leaves, or the index would stay without its documents.
+class ClusterDeletion final : public shards::Call {
+ public:
+  using Done = std::function<void(Error error, bool complete)>;
+
+  ClusterDeletion(const CommandContext& ctx, std::shared_ptr<LiveIndex> live, Done done)
+      : state_(StateOf(ctx.services)), shared_(ctx.services.shared), live_(std::move(live)), done_(std::move(done)) {
+    call_ = shards::StartQuery(ctx, {.arguments = {""}, .timeout_ms = kDeletionTimeoutMs, .allow_partial = true},
+                               std::make_shared<DeletionMerge>(ctx.services, live_),
+                               [this](const shards::Outcome& outcome) { DropIndex(outcome); });
   }
 
  private:
   void DropIndex(const shards::Outcome& outcome) {
-    if (live_->dropped) return End(std::string(kDroppedError));
+    if (live_->dropped) return End(std::string(kDroppedError), false);
     // An older node refuses the task, and deletes its documents with the index.
-    if (outcome.error && outcome.error.code() != ErrorCode::kOther) return End(outcome.error);
+    if (outcome.error && outcome.error.code() != ErrorCode::kOther) return End(outcome.error, false);
+    const bool missed = bool{outcome.missing};
     const shards::Change removal = {
         .entry = kIndexLetter + live_->schema().name, .version = shared_.NextVersion(), .cascades = true};
-    call_ = shared_.Broadcast({removal}, [this, missed = bool{outcome.missing}](const Error& error, bool complete) {
-      complete_ = complete && !missed;
-      End(live_->dropped ? Error() : error);
-    });
+    // A shard that has not answered is not waited for as long a second time.
+    call_ = shared_.Broadcast(
+        {removal},
+        [this, missed](const Error& error, bool complete) {
+          End(live_->dropped ? Error() : error, complete && !missed);
+        },
+        /*awaits_deletions=*/!missed);
   }
 
   // Destroys this object.
-  void End(Error error) {
-    error_ = std::move(error);
-    blocking_.Wake(session_, WakeReason::kReady);
+  void End(Error error, bool complete) {
+    done_(std::move(error), complete);
+    state_.deletions.remove_if([this](const auto& deletion) { return deletion.get() == this; });
   }
 
+  State& state_;
   shards::SharedCatalog& shared_;
-  Blocking& blocking_;
-  Session& session_;
   const std::shared_ptr<LiveIndex> live_;
-  Error error_ = std::string(kTimeoutError);  // after CLIENT UNBLOCK
-  bool complete_ = false;
+  const Done done_;
   std::unique_ptr<shards::Call> call_;
 };
 
@@ -167,10 +185,25 @@ void AskShards(CommandContext& ctx, const LiveIndex& index, ShardQuery query) {
 }
 
 void DropWithDocumentsEverywhere(CommandContext& ctx, std::shared_ptr<LiveIndex> index) {
-  const auto deletion = std::make_shared<ClusterDeletion>(ctx, std::move(index));
-  ctx.services.blocking.Block(ctx.session, BlockKind::kExternal, 0, [deletion](Session& session, WakeReason reason) {
-    if (!ReplyIfForced(session, reason)) deletion->Reply(session.reply);
+  struct Wait {
+    Session* session;
+    Error error = std::string(kTimeoutError);  // after CLIENT UNBLOCK
+    bool complete = false;
+  };
+  const auto wait = std::make_shared<Wait>(Wait{&ctx.session});
+  Blocking& blocking = ctx.services.blocking;
+  blocking.Block(ctx.session, BlockKind::kExternal, 0, [wait](Session& session, WakeReason reason) {
+    if (ReplyIfForced(session, reason)) return;
+    wait->error ? session.reply.Error(wait->error.text()) : ReplyToDeletion(session.reply, wait->complete);
   });
+  const auto done = [&blocking, weak = std::weak_ptr(wait)](Error error, bool complete) {
+    const std::shared_ptr<Wait> waiting = weak.lock();
+    if (waiting == nullptr) return;
+    waiting->error = std::move(error);
+    waiting->complete = complete;
+    blocking.Wake(*waiting->session, WakeReason::kReady);
+  };
+  StateOf(ctx.services).deletions.push_back(std::make_unique<ClusterDeletion>(ctx, std::move(index), done));
 }
 
 }  // namespace tessera::search

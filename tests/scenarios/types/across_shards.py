@@ -1,5 +1,5 @@
 """Commands that need all shards give the complete answer or an error, whatever the slots and the nodes do.
-Long form: --moves 100."""
+FT.INFO is left out, because it reports the shards that answer."""
 
 import glob
 import itertools
@@ -37,6 +37,7 @@ QUERIES = [
     ("FT.SEARCH i tea NOCONTENT SORTBY n LIMIT 0 100".split(), same),
     (["FT.SEARCH", "i", "*=>[KNN 20 @v $v AS d]", "NOCONTENT", "SORTBY", "d", "LIMIT", 0, 100, *VECTOR], same),
     ("FT.AGGREGATE i * GROUPBY 0 REDUCE SUM 1 @n AS sum REDUCE COUNT 0 AS count".split(), same),
+    ("FT.AGGREGATE i * LOAD 1 @n SORTBY 1 @n MAX 100 WITHCURSOR COUNT 1000".split(), lambda reply: reply[0][1:]),
     ("FT.PROFILE i SEARCH QUERY * NOCONTENT SORTBY n LIMIT 0 100".split(), lambda reply: reply[0]),
     (["FT.HYBRID", "i", "SEARCH", "@n:[3 3]", "VSIM", "@v", "$v", "KNN", 2, "K", 20, "LIMIT", 0, 100, *VECTOR], lambda reply: reply[:4]),
     ("FT.TAGVALS i tag".split(), same),
@@ -112,7 +113,7 @@ def test_every_query_is_complete_or_fails(options):
     cluster = Shards(options.server, node_timeout_ms=60_000, search_timeout=0, appendonly="no", save="")
     fill(cluster)
     expected = [essence(cluster.source.call(*query)) for query, essence in QUERIES]
-    equal((expected[0][0], len(expected[7])), (COUNT, COUNT))
+    equal((expected[0][0], len(expected[8])), (COUNT, COUNT))
     spare = cluster.add_server(options.server)
     spare.call("CLUSTER", "MEET", cluster.source.host, cluster.source.port)
     replica = cluster.add_replica(cluster.third)
@@ -269,6 +270,37 @@ def test_dropindex_follows_a_document_to_a_shard_that_has_answered(options):
     equal([server.call("DBSIZE") for server in cluster.servers], [0] * 3)
 
 
+def test_dropindex_spares_a_new_index_of_the_same_name(options):
+    cluster = Shards(options.server, node_timeout_ms=60_000)
+    cluster.third.call(*"FT.CREATE i PREFIX 1 old SCHEMA n NUMERIC".split())
+    cluster.source.call("HSET", "new{b}", "n", 1)
+    # Paused clients resume in order, so the index is replaced just after the deletion has begun.
+    cluster.third.call("CLIENT", "PAUSE", 60_000, "WRITE")
+    dropping, replacing = cluster.third.client(), cluster.third.client()
+    dropping.send("FT.DROPINDEX", "i", "DD")
+    eventually(lambda: cluster.third.info("clients")["blocked_clients"] == "1", 10, "the deletion waits")
+    replacing.send("EVAL", "redis.call('FT.DROPINDEX', 'i') redis.call('FT.CREATE', 'i', 'PREFIX', 1, 'new', 'SCHEMA', 'n', 'NUMERIC')", 0)
+    eventually(lambda: cluster.third.info("clients")["blocked_clients"] == "2", 10, "the script waits")
+    cluster.third.call("CLIENT", "UNPAUSE")
+    equal(replacing.read(), None)
+    assert isinstance(dropping.read(), Error)
+    eventually(lambda: ask(cluster.third, "FT.SEARCH", "i", "*", "NOCONTENT") == [1, b"new{b}"], 30, "the new index has its document")
+
+
+def test_dropindex_goes_on_without_its_client(options):
+    cluster = Shards(options.server, node_timeout_ms=60_000)
+    cluster.third.call(*"FT.CREATE i SCHEMA n NUMERIC".split())
+    cluster.source.call("HSET", "{b}doc", "n", 1)
+    cluster.source.stop()
+    dropping = cluster.third.client()
+    client_id = dropping("CLIENT", "ID")
+    dropping.send("FT.DROPINDEX", "i", "DD")
+    eventually(lambda: calls_of("ft._apply", cluster.target) > 1, 10, "the deletion has begun")
+    cluster.third.call("CLIENT", "KILL", "ID", client_id)
+    cluster.source.cont()
+    eventually(lambda: all((server.call("FT._LIST"), server.call("DBSIZE")) == ([], 0) for server in cluster.servers), 30, "the index is gone")
+
+
 def records(server):
     """The entries that the node has a version for. The reply also has the horizon, under a name that begins with NUL."""
     return [name for name in server.call("FT._VERSIONS", "", "no digest")[::2] if not name.startswith(b"\0")]
@@ -333,7 +365,7 @@ def test_definitions_in_a_failover_group(options):
         for command in ("FT.CREATE i SCHEMA n NUMERIC", "FT.CREATE gone SCHEMA n NUMERIC", "FT.DROPINDEX gone", "FT.DICTADD words a"):
             old.call(*command.split())
         equal(old.client().pipeline([("HSET", "doc", "n", 1), ("WAIT", 2, 30_000)]), [1, 2])
-        equal([calls_of("ft._apply", replica) for replica in group.replicas()], [4, 4])
+        equal([calls_of("ft._apply", replica) for replica in group.replicas()], [0, 0], "the commands suffice")
         old.kill()
         new = group.primary()
         equal((new.call("FT._LIST"), new.call("FT.DICTDUMP", "words"), records(new)), ([b"i"], [b"a"], []))
