@@ -156,7 +156,7 @@ void Core::Impl::OnUpdate(const Received& r, const UpdateBody& body) {
   BecomeKnownPrimary(node);
   node->config_epoch = body.config_epoch;
   WantDurableSave();
-  LearnClaims(node, body.config_epoch, body.slots);
+  LearnClaims(node, body.config_epoch, body.slots & ~recent_imports.AwaitingClaimOf(*node));
 }
 
 void Core::Impl::OnSlotsWithKeys(const SlotsWithKeys& event) {

@@ -7,8 +7,13 @@ constexpr int kDefenceTimeouts = 2;
 
 }  // namespace
 
+bool RecentImports::IsOld(Millis instant) const {
+  return view_.now - instant > view_.options.node_timeout_ms * kDefenceTimeouts;
+}
+
+// While this node is cut off, the source has no chance to agree.
 bool RecentImports::HasExpired(const Import& import) const {
-  return view_.now - import.at_ms > view_.options.node_timeout_ms * kDefenceTimeouts;
+  return IsOld(import.at_ms) && IsOld(lease_.minority_ms());
 }
 
 bool RecentImports::IsOfSource(const NodeView& node, const Import& import) const {
@@ -20,7 +25,15 @@ bool RecentImports::IsOfSource(const NodeView& node, const Import& import) const
 bool RecentImports::Defends(Slot slot, const NodeView& claimant) const {
   const auto found = imports_.find(slot);
   return found != imports_.end() && !lease_.MayBeReplaced() && claimant.shard_id != view_.me().shard_id &&
-         !HasExpired(found->second) && IsOfSource(claimant, found->second);
+         !IsOld(found->second.at_ms) && IsOfSource(claimant, found->second);
+}
+
+SlotSet RecentImports::AwaitingClaimOf(const NodeView& claimant) const {
+  SlotSet slots;
+  if (claimant.shard_id == view_.me().shard_id) return slots;
+  for (const auto& [slot, import] : imports_)
+    slots[slot] = claimant.id == import.source && !HasExpired(import) && !Defends(slot, claimant);
+  return slots & view_.me().slots;
 }
 
 void RecentImports::OnSlotsReported(const NodeView& sender, const SlotSet& slots) {

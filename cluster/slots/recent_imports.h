@@ -2,6 +2,9 @@
 //
 // Before the source gets its own SETSLOT, it or a replica that replaces it may reach a greater config epoch. Its claim
 // would then win, with none of the keys. This node defends each slot once against such a claim. Nothing is saved.
+//
+// The source may also have given the slot up while a third node did not notice. An UPDATE from that node must not take
+// the slot away, or no node would own it.
 #pragma once
 
 #include <map>
@@ -18,6 +21,8 @@ class RecentImports {
   void Add(Slot slot, const NodeId& source) { imports_[slot] = {source, view_.now}; }
   void Remove(Slot slot) { imports_.erase(slot); }
   bool Defends(Slot slot, const NodeView& claimant) const;
+  // The slots for which an UPDATE about `claimant` is ignored. Only its own claim can take them.
+  SlotSet AwaitingClaimOf(const NodeView& claimant) const;
   // A node's own slots, or its primary's.
   void OnSlotsReported(const NodeView& sender, const SlotSet& slots);
 
@@ -27,6 +32,7 @@ class RecentImports {
     Millis at_ms;
   };
 
+  bool IsOld(Millis instant) const;
   bool HasExpired(const Import& import) const;
   bool IsOfSource(const NodeView& node, const Import& import) const;
 

@@ -47,6 +47,19 @@ TEST_F(SlotsPart, AnImportIsDefendedUntilItsSourceAgrees) {
   EXPECT_FALSE(imports.Defends(0, Node('b')));
 }
 
+TEST_F(SlotsPart, AfterAPartitionOnlyTheSourceItselfCanTakeAnImportBack) {
+  RecentImports imports(view, lease);
+  imports.Add(0, IdOf('b'));
+  Pass(10 * kTimeout);
+  lease.set_minority_ms(view.now);
+  imports.OnSlotsReported(Node('c'), {});
+  EXPECT_FALSE(imports.Defends(0, Node('b')));
+  EXPECT_TRUE(imports.AwaitingClaimOf(Node('b')).test(0));
+  EXPECT_TRUE(imports.AwaitingClaimOf(Node('c')).none());
+  Pass(3 * kTimeout);
+  EXPECT_TRUE(imports.AwaitingClaimOf(Node('b')).none());
+}
+
 TEST_F(SlotsPart, ACollisionWaitsForAnswersToNewerPings) {
   EpochCollision collision(view, lease);
   Node('b').config_epoch = 5;

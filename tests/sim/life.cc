@@ -418,6 +418,9 @@ class Life {
     const int owner = OwnerOtherThan(n);
     if (owner < 0) return;
     const NodeId id = world_.core(n).self();
+    // A replica refuses to forget its primary, and would follow the old ID for ever.
+    for (int i = 0; i < world_.size(); ++i)
+      if (world_.IsAlive(i) && world_.core(i).me().primary == id) return;
     if (!Obeyed(world_.Reset(n, cluster::ResetMode::kHard))) return;
     for (int i = 0; i < world_.size(); ++i)
       if (i != n) world_.Forget(i, id);
