@@ -79,16 +79,26 @@ TEST(Group, AForcedFailoverWaitsForTheOldLease) {
   EXPECT_EQ(world->violation(), "");
 }
 
-// The disk of the new member fails, so its nodes.conf never records that it has synchronised.
-TEST(Group, AnEmptyPrimaryGivesWayToAMemberThatCrashedJustAfterJoining) {
-  const auto world = StartGroup(1, 3, 1, 1000);
+// Replaces member 1 by a new node, whose disk fails when it begins to follow. Returns null if it was no voter by then,
+// because it could not save that later.
+std::unique_ptr<World> GroupWithANewMemberOnAFullDisk(uint64_t seed) {
+  auto world = StartGroup(seed, 3, 1, 1000);
   world->Crash(1, World::Death::kProcess);
   world->history().LosesData(1);
   world->LoseVolume(1);
   world->Restart(1);
-  world->after_step = [&](int n) {
-    if (n == 1 && world->server(1).following) world->SetDisk(1, true, false, 0);
+  world->after_step = [&self = *world](int n) {
+    if (n == 1 && self.server(1).following) self.SetDisk(1, true, false, 0);
   };
+  world->Run(1000);
+  return world->server(1).disk.silenced ? nullptr : std::move(world);
+}
+
+// The nodes.conf of the new member never records that it has synchronised.
+TEST(Group, AnEmptyPrimaryGivesWayToAMemberThatCrashedJustAfterJoining) {
+  std::unique_ptr<World> world;
+  for (uint64_t seed = 1; seed <= 50 && world == nullptr; ++seed) world = GroupWithANewMemberOnAFullDisk(seed);
+  ASSERT_NE(world, nullptr);
   ASSERT_TRUE(world->RunUntil(10000, [&] { return world->server(1).link_up && world->Converged(); }));
   world->after_step = nullptr;
   const ReplicationOffset held = world->server(1).offset();

@@ -1,4 +1,4 @@
-// A primary takes a slot by key-by-key migration and fails before its replica learns of it (cluster/slots/late_slots.h).
+// A primary takes a slot by key-by-key migration and fails before its replica learns of it (late_slots.h).
 #include "tests/sim/scenario.h"
 
 namespace tessera::sim {
