@@ -16,6 +16,8 @@ namespace {
 // What a shard gets on top of the query's timeout, for the network and its other clients.
 constexpr int64_t kShardSlackMs = 5000;
 constexpr int64_t kDeletionTimeoutMs = 120'000;
+// A deletion outlives its client, and holds a connection to each shard.
+constexpr size_t kDeletionsMax = 256;
 
 // For a task on one index, which every shard must have with the same definition.
 class IndexMerge : public shards::Merge {
@@ -185,6 +187,8 @@ void AskShards(CommandContext& ctx, const LiveIndex& index, ShardQuery query) {
 }
 
 void DropWithDocumentsEverywhere(CommandContext& ctx, std::shared_ptr<LiveIndex> index) {
+  if (StateOf(ctx.services).deletions.size() >= kDeletionsMax)
+    return ctx.reply.Error("TRYAGAIN Too many indexes are being dropped with their documents");
   struct Wait {
     Session* session;
     Error error = std::string(kTimeoutError);  // after CLIENT UNBLOCK

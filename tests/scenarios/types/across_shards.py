@@ -301,6 +301,21 @@ def test_dropindex_goes_on_without_its_client(options):
     eventually(lambda: all((server.call("FT._LIST"), server.call("DBSIZE")) == ([], 0) for server in cluster.servers), 30, "the index is gone")
 
 
+def test_deletions_without_clients_are_limited(options):
+    cluster = Shards(options.server, node_timeout_ms=60_000)
+    cluster.third.call(*"FT.CREATE i SCHEMA n NUMERIC".split())
+    cluster.source.call("CLIENT", "PAUSE", 60_000, "WRITE")
+    for _ in range(256):
+        with cluster.third.client() as client:
+            client.send("FT.DROPINDEX", "i", "DD")
+    eventually(lambda: calls_of("ft.dropindex", cluster.third) == 256, 30, "all deletions have begun")
+    contains(ask(cluster.third, "FT.DROPINDEX", "i", "DD"), b"TRYAGAIN Too many")
+    cluster.source.call("CLIENT", "UNPAUSE")
+    eventually(lambda: cluster.third.call("FT._LIST") == [], 30, "the index is gone")
+    cluster.third.call(*"FT.CREATE j SCHEMA n NUMERIC".split())
+    eventually(lambda: ask(cluster.third, "FT.DROPINDEX", "j", "DD") == b"OK", 30, "deletions are accepted again")
+
+
 def records(server):
     """The entries that the node has a version for. The reply also has the horizon, under a name that begins with NUL."""
     return [name for name in server.call("FT._VERSIONS", "", "no digest")[::2] if not name.startswith(b"\0")]
@@ -323,6 +338,7 @@ def test_dropped_indexes_are_forgotten_when_all_nodes_know(options):
     replica.call("CONFIG", "RESETSTAT")
     eventually(lambda: calls_of("ft._versions", replica) > 10, 60, "the primaries ask the replica")
     equal([len(records(server)) for server in (first, second, third)], [302] * 3, "the replica could bring an index back")
+    contains(ask(replica, "FT._VERSIONS", node_id(first), "no digest"), b"TRYAGAIN", "a replica sends no list to other nodes")
     restore_replication(replica)
     eventually(lambda: all(records(server) == [b"ikept"] for server in cluster.servers), 60, "all nodes forget")
 
