@@ -84,7 +84,7 @@ struct Core::Impl : ClusterView {
     bool by_name = false;
     Endpoint target = {};
     std::string member = {};  // the group member whose name leads there
-    // Who is at the other end: abilities as told on this link, the question put there and the one to be answered.
+    // The peer's abilities as reported on this link, the challenge sent to it, and the one to be answered.
     uint16_t abilities = 0;
     std::string nonce = {}, owed = {};
     NodeId owed_to = {};
@@ -175,11 +175,11 @@ struct Core::Impl : ClusterView {
   void RemoveNode(NodeView* node);
   void RenameNode(NodeView* node, const NodeId& id);
   void Forget(NodeView* node, Millis until);
-  void SetPrimary(NodeView* node, NodeView* primary);  // only the pointer and what hangs on it
+  void SetPrimary(NodeView* node, NodeView* primary);  // only the reference, and kMigrateTo
   void BecomeKnownPrimary(NodeView* node);             // another node, or this one
   void BecomeKnownReplica(NodeView* node, NodeView* primary);
   void BecomeReplicaOf(NodeView* primary);  // this node
-  void ReconcileReplication();              // tells the shell whom to follow, or that nobody
+  void ReconcileReplication();              // emits FollowPrimary or BecomePrimary if needed
   void SetShard(NodeView* node, const NodeId& shard);
   void AssignSlot(Slot slot, NodeView* node);
   void UnassignSlot(Slot slot);
@@ -188,7 +188,7 @@ struct Core::Impl : ClusterView {
   Epoch MaxEpoch() const;
   bool BumpConfigEpoch();  // without consensus; false = already the greatest
   void ApplyOptions();     // what this node announces
-  // Of a message's two ports for a node. Nodes of another make are all of one kind with this one.
+  // Which of a node's two ports in a message is for TLS. Redis and Valkey nodes are assumed to be set up like this one.
   static bool TlsComesFirst(const Header& header, const Options& options) {
     return header.abilities != 0 ? (header.abilities & kBusIsTls) != 0 : options.tls_cluster;
   }
@@ -207,7 +207,7 @@ struct Core::Impl : ClusterView {
   void SendMessage(LinkId link, const Message& message);
   void SendEvenIfSilent(LinkId link, const Message& message);
   void Broadcast(const Message& message);
-  // `about` are told of in any case, others by chance.
+  // The gossip includes the nodes in `about`, and some random ones.
   void SendPing(LinkId link, MessageType type, const std::vector<const NodeView*>& about = {});
   enum class PongTo { kEverybody, kSiblings };
   void BroadcastPong(PongTo whom, const std::vector<const NodeView*>& about = {});
@@ -226,12 +226,12 @@ struct Core::Impl : ClusterView {
     const Message& message;
     const Header& header;
     const MessageReceived& event;
-    NodeView* sender;  // null = unknown, still in handshake under this id, or not believed to be it
-    NodeView* known;   // the node of that id, believed or not
+    NodeView* sender;  // null if the ID is unknown, in handshake, or not trusted on this link
+    NodeView* known;   // the node with that ID, trusted or not
   };
   void Receive(const MessageReceived& event);
   void ReceiveGossipMessage(Received& r);
-  bool CompleteHandshake(Received& r);  // false = the message is done with
+  bool CompleteHandshake(Received& r);  // false: ignore the rest of the message
   void LearnHeader(Received& r);
   void LearnOwnAddress(const Received& r);
   void MoveTo(NodeView* node, Endpoint to);
@@ -265,8 +265,8 @@ struct Core::Impl : ClusterView {
   void TickLinks();
   void PingOldestOfFew();
   void CheckNode(NodeView* node);
-  bool IsLate(const NodeView& node) const;  // with its answer
-  void AskWhoIsLate(NodeView* node);        // as somebody else says
+  bool IsLate(const NodeView& node) const;  // with its pong
+  void AskWhoIsLate(NodeView* node);        // another node has reported it as late
   void IntroduceSelf(NodeView* node);
   Millis HandshakeTimeout() const;
   bool HasGrace(const NodeView& node) const;

@@ -1,8 +1,8 @@
 // The pulse: links are dialled, nodes are pinged, silence becomes suspicion (PFAIL), and the suspicion of a majority
 // becomes a fact (FAIL).
 //
-// Who waits for a node's answer longer than usual says so in its gossip, and whoever hears it asks that node as well.
-// So all begin to wait soon after it fell silent, although each asks it rarely while it is well.
+// A node reports an overdue pong in its gossip, and each receiver then pings the late node too. So all nodes start
+// their timeouts soon after a failure, although they ping a healthy node rarely.
 //
 // Reports of PFAIL come from primaries, by gossip, and stay valid for twice the node timeout. A node whose sockets were
 // closed has died, and a majority makes it FAIL at once. One that is only silent may be slow, and gets a short grace.
@@ -151,8 +151,8 @@ void Core::Impl::CheckNode(NodeView* node) {
 
 // ---- reports and FAIL ----
 
-// All who suspect a node tell the same few at once, so that one of them hears of a majority without waiting for gossip:
-// the primaries that come next in the order of ids.
+// Every voter sends its suspicion to the same few voters: those after the suspect in the order of IDs. One of them
+// then sees a majority without waiting for gossip.
 void Core::Impl::TellSuspicion(const NodeView& suspect) {
   constexpr int kCollectors = 3;
   const auto begin = nodes.by_id().upper_bound(suspect.id);

@@ -340,6 +340,14 @@ TEST(SharedCatalog, OldFilesDoNotReviveAForgottenEntryButANewNodeKeepsItsOwn) {
   EXPECT_NE(world.node(1).ledger.Find("b"), nullptr);
 }
 
+TEST(SharedCatalog, AnImpossibleVersionDoesNotAffectOtherEntries) {
+  catalog::Ledger ledger(HashOfItem);
+  const cluster::NodeId self(std::string(40, 'a'));
+  const Version before = ledger.NextVersion(1000, self);
+  ledger.Put("a", {.version = INT64_MAX, .hash = 1});
+  EXPECT_EQ(ledger.NextVersion(1000, self), before);
+}
+
 TEST(SharedCatalog, NothingIsForgottenWhileANodeKnowsNoHorizons) {
   const cluster::NodeId self(std::string(40, 'a')), peer(std::string(40, 'b'));
   for (const bool older : {true, false}) {
