@@ -44,11 +44,15 @@ def restore_replication(replica):
 
 
 class Shards(Cluster):
-    """Three primaries without replicas. `source` owns SLOT."""
+    """Three primaries without replicas. `source` owns SLOT.
 
-    def __init__(self, binary, source=None, target=None, **options):
+    The node timeout is the server's default, because a busy machine can stall a node for seconds. A test that waits for
+    a failure to be detected passes a shorter one.
+    """
+
+    def __init__(self, binary, source=None, target=None, node_timeout_ms=15_000, **options):
         options = {"repl_diskless_sync_delay": 0, "repl_ping_replica_period": 1, "cluster_replica_validity_factor": 100, **options}
-        super().__init__([source or binary, target or binary, binary], 3, **options)
+        super().__init__([source or binary, target or binary, binary], 3, node_timeout_ms, **options)
         self.binary = binary
         self.source, self.target, self.third = self.servers
         for index, server in enumerate(self.servers):

@@ -174,7 +174,7 @@ def test_listeners_that_do_not_read_are_given_up(options):
 
 
 def test_shard_channels_in_transactions(options):
-    primary, replica, target = Cluster(options.server, 3, appendonly="no").servers
+    primary, replica, target = Cluster(options.server, 3, node_timeout_ms=15_000, appendonly="no").servers
     primary.call("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
     for server in (replica, target):
         server.call("CLUSTER", "MEET", primary.host, primary.port)

@@ -223,7 +223,7 @@ def test_taken_and_renewed_before_the_target_answers(options):
 
 def test_marks_of_slots_outlive_the_process(options):
     """Keys have left the source, and only the mark tells clients where they are: it must not be behind its acknowledgement."""
-    cluster = Cluster(options.server, nodes=2)
+    cluster = Cluster(options.server, nodes=2, node_timeout_ms=15_000)
     cluster.start()
     for server, slots in zip(cluster.servers, ((0, 8191), (8192, 16383))):
         server.call("CLUSTER", "ADDSLOTSRANGE", *slots)

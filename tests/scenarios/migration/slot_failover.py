@@ -13,7 +13,7 @@ from support.wait import TimedOut, eventually
 
 
 def check_promoted_replica_drops_moved_keys(options, keys, restart):
-    shards = Shards(options.server)
+    shards = Shards(options.server, node_timeout_ms=2000)
     replica = shards.add_replica(shards.source)
     shards.source.call("EVAL", f"for i = 1, {keys} do redis.call('SET', '{{b}}' .. i, i) end", 1, "b")
     shards.source.call("SET", "f", "stays")
@@ -45,7 +45,7 @@ def test_a_replica_remembers_over_a_restart_which_slots_have_moved(options):
 
 
 def test_a_source_that_died_after_the_hand_over_returns_to_its_own_shard(options):
-    shards = Shards(options.server)
+    shards = Shards(options.server, node_timeout_ms=2000)
     source, replica = shards.source, shards.add_replica(shards.source)
     source.call("CLUSTER", "SAVECONFIG")
     shutil.copy(source.path("nodes.conf"), source.path("before"))
@@ -84,7 +84,7 @@ def check_move_carries_on(shards):
 
 
 def test_a_move_carries_on_after_failovers_of_source_and_target(options):
-    shards = Shards(options.server)
+    shards = Shards(options.server, node_timeout_ms=2000)
     of_source, of_target = shards.add_replica(shards.source), shards.add_replica(shards.target)
     half_move(shards)
     shards.wait_until_replicas_have_all()
@@ -113,7 +113,7 @@ def test_a_move_carries_on_after_manual_failovers_to_and_fro(options):
 
 
 def test_redis_cli_finishes_a_move_after_a_failover(options):
-    shards = Shards(options.server)
+    shards = Shards(options.server, node_timeout_ms=2000)
     replica, _ = shards.add_replica(shards.source), shards.add_replica(shards.target)
     half_move(shards)
     shards.wait_until_replicas_have_all()
@@ -127,7 +127,7 @@ def test_redis_cli_finishes_a_move_after_a_failover(options):
 
 
 def test_replicas_know_open_slots_after_a_full_sync_and_a_restart(options):
-    shards = Shards(options.server, appendonly="no")
+    shards = Shards(options.server, node_timeout_ms=2000, appendonly="no")
     of_source, of_target = shards.add_replica(shards.source), shards.add_replica(shards.target)
     of_source.kill()
     os.remove(of_source.path("dump.rdb"))
@@ -183,7 +183,7 @@ def test_replicas_that_know_no_open_slots_get_no_errors(options):
 
 def test_an_import_of_a_primary_that_sends_no_marks_is_not_dropped(options):
     """The slot comes back to a shard that had given it away."""
-    shards = Shards(options.server, source=options.reference)
+    shards = Shards(options.server, node_timeout_ms=2000, source=options.reference)
     replica = shards.add_replica(shards.source)
     shards.open_slot()
     shards.close_slot()
@@ -198,7 +198,7 @@ def test_an_import_of_a_primary_that_sends_no_marks_is_not_dropped(options):
 @pytest.mark.extended
 def test_valkey_and_tessera_replicas_carry_on_for_each_other(options):
     valkey = program_from("TESSERA_VALKEY")
-    shards = Shards(options.server, source=valkey)
+    shards = Shards(options.server, node_timeout_ms=2000, source=valkey)
     of_source, of_target = shards.add_replica(shards.source), shards.add_replica(shards.target, valkey)
     half_move(shards)
     eventually(lambda: marks(of_source), 10, "the replica has the mark from the stream")
@@ -214,7 +214,7 @@ def test_valkey_and_tessera_replicas_carry_on_for_each_other(options):
 @pytest.mark.extended
 def test_a_promoted_replica_drops_what_its_redis_primary_had_half_imported(options):
     redis = program_from("TESSERA_REDIS_8")
-    shards = Shards(options.server, source=redis, target=redis)
+    shards = Shards(options.server, node_timeout_ms=2000, source=redis, target=redis)
     replica = shards.add_replica(shards.target)
     shards.source.call("EVAL", "for i = 1, 2000 do redis.call('SET', '{b}' .. i, string.rep('v', 1000)) end", 1, "b")
     shards.source.call("CONFIG", "SET", "rdb-key-save-delay", 10_000)

@@ -62,7 +62,7 @@ def has_begun(source):
 
 
 def check_copies_of_import(options, source, databases=1, redis=False):
-    shards = Shards(options.server, source=source, **({"cluster_databases": databases} if databases > 1 else {}))
+    shards = Shards(options.server, node_timeout_ms=2000, source=source, **({"cluster_databases": databases} if databases > 1 else {}))
     replica = shards.add_replica(shards.target)
     with shards.source.client() as client:
         client.ok("FUNCTION", "LOAD", LIBRARY)
@@ -236,7 +236,7 @@ def test_an_import_does_not_become_part_of_a_busy_script(options):
 
 
 def test_the_source_keeps_the_slot_while_an_electable_replica_lacks_it(options):
-    shards = Shards(options.server)
+    shards = Shards(options.server, node_timeout_ms=2000)
     replica = shards.add_replica(shards.target)
     shards.source.call("SET", "{b}k", "v")
     cut_replication(replica)
@@ -258,7 +258,7 @@ def test_the_source_keeps_the_slot_while_an_electable_replica_lacks_it(options):
 @pytest.mark.extended
 def test_other_sources_keep_the_slot_too(options):
     for source in newer_servers():
-        shards = Shards(options.server, source=source)
+        shards = Shards(options.server, node_timeout_ms=2000, source=source)
         cut_replication(shards.add_replica(shards.target))
         shards.source.call("SET", "{b}k", "v")
         shards.target.call("CLUSTER", "MIGRATION", "IMPORT", SLOT, SLOT)
@@ -299,7 +299,7 @@ def test_a_full_target_fails_the_import_instead_of_evicting_its_keys(options):
 
 
 def test_a_failed_replica_is_waited_for_but_not_one_that_never_stands(options):
-    shards = Shards(options.server)
+    shards = Shards(options.server, node_timeout_ms=2000)
     replica = shards.add_replica(shards.target)
     id = node_id(replica)
     shards.source.call("SET", "{b}k", "v")

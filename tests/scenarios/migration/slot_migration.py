@@ -38,7 +38,7 @@ def move(source, target, *ranges):
 
 
 def test_all_keys_move_and_replicas_have_them(options):
-    cluster = Cluster(options.server, 6, appendonly="yes", enable_debug_command="yes")
+    cluster = Cluster(options.server, 6, node_timeout_ms=15_000, appendonly="yes", enable_debug_command="yes")
     cluster.create(replicas=1)
     source, target = source_and_target(cluster)
     with source.client() as client:
@@ -65,7 +65,7 @@ def test_all_keys_move_and_replicas_have_them(options):
 
 
 def test_writes_go_on_while_slots_go_to_and_fro(options):
-    cluster = Cluster(options.server, 6, appendonly="yes")
+    cluster = Cluster(options.server, 6, node_timeout_ms=15_000, appendonly="yes")
     cluster.create(replicas=1)
     writer = Writer([server.port for server in cluster.servers])
     writer.start()
@@ -114,7 +114,7 @@ def test_whoever_dies_no_write_is_lost_and_no_slot_open(options):
 @pytest.mark.extended
 def test_slots_that_come_back_at_once_wait_until_their_old_keys_are_dropped(options):
     """These are dropped a few at a time all the same."""
-    cluster = Cluster(options.server, 3)
+    cluster = Cluster(options.server, 3, node_timeout_ms=15_000)
     cluster.create(replicas=0)
     source, target = source_and_target(cluster)
     with source.client() as client, target.client() as other:
@@ -129,7 +129,7 @@ def test_slots_that_come_back_at_once_wait_until_their_old_keys_are_dropped(opti
 
 
 def test_scripts_and_transactions_do_not_wait_for_old_keys(options):
-    cluster = Cluster(options.server, 3)
+    cluster = Cluster(options.server, 3, node_timeout_ms=15_000)
     cluster.create(replicas=0)
     source, target = source_and_target(cluster)
     # A replica that reads nothing keeps the source from dropping the keys.
@@ -165,7 +165,7 @@ def test_slots_move_while_clients_keep_both_ends_busy(options):
 
 def test_half_moved_keys_are_nobodys(options):
     """Neither counted nor found at the target, and dropped when the migration is cancelled."""
-    cluster = Cluster(options.server, 3, appendonly="yes")
+    cluster = Cluster(options.server, 3, node_timeout_ms=15_000, appendonly="yes")
     cluster.create(replicas=0)
     source, target = source_and_target(cluster)
     with source.client() as client, target.client() as other:
@@ -305,7 +305,7 @@ def test_the_makers_words_are_refused_as_they_refuse_them(options):
 def test_slots_go_to_real_servers_and_back_under_load(options):
     for variable in ("TESSERA_VALKEY", "TESSERA_REDIS_8"):
         binary = program_from(variable)
-        cluster = Cluster([options.server, binary, options.server], 3)
+        cluster = Cluster([options.server, binary, options.server], 3, node_timeout_ms=15_000)
         cluster.create(replicas=0)
         writer = Writer([server.port for server in cluster.servers], keys=200)
         writer.start()
@@ -325,7 +325,7 @@ def test_slots_go_to_real_servers_and_back_under_load(options):
 
 @pytest.mark.extended
 def test_valkey_cli_rebalances_with_it(options):
-    cluster = Cluster(options.server, 3)
+    cluster = Cluster(options.server, 3, node_timeout_ms=15_000)
     cluster.create(replicas=0)
     cli = os.path.join(os.path.dirname(program_from("TESSERA_VALKEY")), "valkey-cli")
     source, target = source_and_target(cluster)

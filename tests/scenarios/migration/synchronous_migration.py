@@ -16,7 +16,7 @@ DROP_NONE, DROP_ALL, DROP_UPDATES = -1, -2, 7
 
 
 def start(options, **more):
-    settings = {"target_sync_replicas": -1, "min_sync_replicas": 0, "cluster_allow_replica_migration": "no"}
+    settings = {"node_timeout_ms": 2000, "target_sync_replicas": -1, "min_sync_replicas": 0, "cluster_allow_replica_migration": "no"}
     return Shards(options.server, enable_debug_command="yes", **{**settings, **more})
 
 

@@ -78,7 +78,7 @@ def wait_for_page(port, *parts):
 
 
 def zoned_cluster(options):
-    cluster = Shards(options.server, appendonly="no")
+    cluster = Shards(options.server, node_timeout_ms=2000, appendonly="no")
     replicas = [cluster.add_replica(cluster.source), cluster.add_replica(cluster.target)]
     for server, zone in zip(cluster.servers, ("eu-1a", "eu-1b", MARKUP, "eu-1a", "eu-1c")):
         server.call("CONFIG", "SET", "availability-zone", zone)

@@ -452,7 +452,7 @@ def test_a_replica_outside_the_set_needs_force(options):
 
 
 def test_forgetting_the_awaited_replica_gives_up_the_promise(options):
-    cluster = Shards(options.server, target_sync_replicas=-1, min_sync_replicas=0)
+    cluster = Shards(options.server, node_timeout_ms=2000, target_sync_replicas=-1, min_sync_replicas=0)
     primary = cluster.source
     replica = cluster.add_replica(primary)
     wait_for_in_sync(primary, [replica])

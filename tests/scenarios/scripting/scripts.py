@@ -158,7 +158,7 @@ def test_files(options):
 
 
 def test_new_node_of_a_cluster(options):
-    cluster = Cluster(options.server, nodes=3)
+    cluster = Cluster(options.server, nodes=3, node_timeout_ms=15_000)
     cluster.create(replicas=0)
     for server in cluster.servers:
         server.call("FUNCTION", "LOAD", LIBRARY)

@@ -427,7 +427,7 @@ def test_a_function_that_does_not_load_costs_no_keys(options):
 
 
 def test_through_a_primary_that_was_replaced(options):
-    cluster = Shards(options.server, appendonly="no", enable_debug_command="yes")
+    cluster = Shards(options.server, node_timeout_ms=2000, appendonly="no", enable_debug_command="yes")
     old, successor = cluster.source, cluster.add_replica(cluster.source)
     old.call("DEBUG", "DROP-CLUSTER-PACKET-FILTER", -2)
     eventually(lambda: "fail?" in nodes_seen_by(old)[node_id(successor)].flags, 60, "the old primary is cut off")

@@ -193,7 +193,7 @@ def test_a_replica_outside_a_cluster_needs_a_copy(options):
 
 
 def test_series_are_found_at_each_step_of_a_migration(options):
-    cluster = Shards(options.server, node_timeout_ms=15000, cluster_databases=2)
+    cluster = Shards(options.server, cluster_databases=2)
     keys = [f"{{b}}{n}".encode() for n in range(6)]
     cluster.source.client().pipeline([("SELECT", 1), *[("TS.ADD", key, 1, 1, "LABELS", "all", "yes") for key in keys]])
 
@@ -241,7 +241,7 @@ class Mover(Background):
 
 @pytest.mark.parametrize("atomically", [False, True])
 def test_dropindex_deletes_all_documents_while_slots_move(options, atomically):
-    cluster = Shards(options.server, node_timeout_ms=15000, search_timeout=0, appendonly="no")
+    cluster = Shards(options.server, search_timeout=0, appendonly="no")
     for asked in cluster.servers:
         asked.call(*"FT.CREATE i SCHEMA n NUMERIC".split())
         cluster.source.client().pipeline([("HSET", f"{{b}}{n}", "n", n) for n in range(options.documents)])
@@ -253,7 +253,7 @@ def test_dropindex_deletes_all_documents_while_slots_move(options, atomically):
 
 
 def test_dropindex_follows_a_document_to_a_shard_that_has_answered(options):
-    cluster = Shards(options.server, node_timeout_ms=15000)
+    cluster = Shards(options.server)
     cluster.third.call(*"FT.CREATE i SCHEMA n NUMERIC".split())
     cluster.source.call("HSET", "{b}doc", "n", 1)
     cluster.open_slot()
@@ -360,7 +360,7 @@ def test_dropped_indexes_are_forgotten_when_all_nodes_know(options):
 
 
 def test_a_node_that_refuses_writes_takes_definitions(options):
-    cluster = Shards(options.server, node_timeout_ms=15000)
+    cluster = Shards(options.server)
     cluster.source.call("HSET", "{b}doc", "n", 1)
     cluster.source.call("CONFIG", "SET", "min-replicas-to-write", 1)
     contains(ask(cluster.source, "HSET", "{b}doc", "n", 2), b"NOREPLICAS")

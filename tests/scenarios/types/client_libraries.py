@@ -23,7 +23,7 @@ HERE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "client_librarie
 
 def run_programs(options, command, folder):
     programs = sorted(name for name in os.listdir(folder) if options.type in (None, os.path.splitext(name)[0]))
-    for shape, servers in (("single", [Server(options.server).start()]), ("cluster", Shards(options.server, node_timeout_ms=15000).servers)):
+    for shape, servers in (("single", [Server(options.server).start()]), ("cluster", Shards(options.server).servers)):
         for program in programs:
             for protocol in (2, 3):
                 for server in servers:

@@ -161,7 +161,7 @@ def test_a_replica_without_the_type_cannot_follow(options):
 
 
 def test_both_kinds_of_slot_migration(options):
-    shards = Shards(options.server, node_timeout_ms=15000, **DEBUG)
+    shards = Shards(options.server, **DEBUG)
     replica = shards.add_replica(shards.target)
     fill(options, shards.source)
     twin = Server(options.server, **DEBUG).start()

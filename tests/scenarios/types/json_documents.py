@@ -266,7 +266,7 @@ def test_a_write_copies_little_of_a_large_document(options):
 def test_a_document_above_8_megabytes_moves_and_is_rewritten(options):
     text = compact(records(12_000)).encode()
     assert len(text) > 9_000_000
-    shards = Shards(options.server, node_timeout_ms=15000, appendonly="yes", aof_use_rdb_preamble="no", auto_aof_rewrite_percentage=0, **DEBUG)
+    shards = Shards(options.server, appendonly="yes", aof_use_rdb_preamble="no", auto_aof_rewrite_percentage=0, **DEBUG)
     source, target, replica = shards.source, shards.target, shards.add_replica(shards.target)
 
     def check_document(server):

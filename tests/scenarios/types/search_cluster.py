@@ -66,7 +66,7 @@ def definitions(server):
 
 
 def test_answers_like_one_server(options):
-    cluster, single = Shards(options.server, node_timeout_ms=15000), Server(options.server).start().client()
+    cluster, single = Shards(options.server), Server(options.server).start().client()
     replica = cluster.add_replica(cluster.source)
     cluster.third.call(*CREATE)
     single.ok(*CREATE)
@@ -117,7 +117,7 @@ def test_answers_like_one_server(options):
 
 
 def test_definitions_reach_every_node(options):
-    cluster = Shards(options.server, appendonly="yes", cluster_require_full_coverage="no")
+    cluster = Shards(options.server, node_timeout_ms=2000, appendonly="yes", cluster_require_full_coverage="no")
     first, second, third = cluster.servers
     first.call(*CREATE)
     second.call(*"FT.CREATE old SCHEMA text TEXT".split())
@@ -159,7 +159,7 @@ def test_definitions_reach_every_node(options):
 
 
 def test_definitions_go_with_the_last_flush(options):
-    cluster = Shards(options.server, node_timeout_ms=15000, search_timeout=0)
+    cluster = Shards(options.server, search_timeout=0)
     primaries = first, second, third = list(cluster.servers)
     replica = cluster.add_replica(first)
     route, defined = Router(cluster.servers), ([b"i"], [b"a"])
@@ -206,7 +206,7 @@ def test_definitions_go_with_the_last_flush(options):
 
 
 def test_many_documents_on_other_shards(options):
-    cluster = Shards(options.server, node_timeout_ms=15000, search_timeout=0, appendonly="no")
+    cluster = Shards(options.server, search_timeout=0, appendonly="no")
     cluster.third.call(*"FT.CREATE i SCHEMA n NUMERIC".split())
     cluster.source.client().pipeline([("HSET", f"{{b}}{n}", "n", n) for n in range(10_000)])
     cluster.move()
@@ -347,7 +347,7 @@ def check_random_query(rng, client, documents):
 
 @pytest.mark.long_form(3, moves=300)
 def test_random_queries_while_slots_move(options):
-    cluster, rng, tags, documents = Shards(options.server, node_timeout_ms=15000, search_timeout=0), random.Random(4), ["a", "b", "c"], {}
+    cluster, rng, tags, documents = Shards(options.server, search_timeout=0), random.Random(4), ["a", "b", "c"], {}
     cluster.source.call(*CREATE)
     route = Router(cluster.servers)
 

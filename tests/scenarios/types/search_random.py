@@ -43,7 +43,7 @@ def test_across_migrations(options):
     chance, documents = random.Random(options.seed), {}
     moving = [f"{{b}}{i}" for i in range(40)]
     others = [key for key in (f"doc:{i}" for i in range(60)) if key_slot(key) != SLOT]
-    shards = Shards(options.server, node_timeout_ms=15000)
+    shards = Shards(options.server)
     clients = {server.address: server.client() for server in shards.servers}
     shards.source.call(*create_command("index", "HASH"))
 

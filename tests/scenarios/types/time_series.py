@@ -143,7 +143,7 @@ def test_the_index_of_labels_follows_the_keys(options):
 
 
 def test_queries_by_label_cover_the_cluster(options):
-    shards = Shards(options.server, node_timeout_ms=15000)
+    shards = Shards(options.server)
     writer = ClusterClient([server.port for server in shards.servers])
     for number in range(30):
         writer("TS.ADD", f"s{number}", 5, number, "LABELS", "all", "yes", "odd", number % 2)
