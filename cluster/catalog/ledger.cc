@@ -65,6 +65,7 @@ void Ledger::Put(std::string_view name, const Record& record) {
 void Ledger::Discard(std::string_view name) {
   Erase(name);
   horizon_ = {};
+  current_ = false;
 }
 
 void Ledger::Forget(const std::vector<std::string>& removals, const Horizon& horizon) {
@@ -77,6 +78,7 @@ void Ledger::ForgetHistory() {
   for (auto next = records_.begin(); has_removals();)
     if (const auto record = next++; record->second.removed()) Erase(record->first);
   horizon_ = {};
+  current_ = false;
 }
 
 std::string Ledger::EncodeRecord(std::string_view name) const {

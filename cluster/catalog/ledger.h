@@ -58,6 +58,9 @@ class Ledger {
   uint64_t digest() const { return digest_; }
   bool has_removals() const { return removals_ != 0; }
   const Horizon& horizon() const { return horizon_; }
+  // The ledger has agreed with all primaries, and has lost nothing since. So it holds no entry that was removed.
+  bool is_current() const { return current_; }
+  void MarkCurrent() { current_ = true; }
 
   // For a change that a client makes on this node. It is higher than every version that the node has seen.
   Version NextVersion(Millis unix_ms, const NodeId& self) const;
@@ -94,6 +97,7 @@ class Ledger {
   Horizon horizon_;
   uint64_t digest_ = 0;
   size_t removals_ = 0;
+  bool current_ = false;
   Version highest_ = kNoVersion;
   std::set<std::string> changed_;
 };

@@ -54,6 +54,7 @@ Repair::Actions Repair::OnReport(Millis now, const NodeId& id, const Report& rep
   if (report.agrees) {
     peer.agreed_digest = peer.asked_digest;
     if (report.horizon && peer.asked_digest == ledger_.digest()) ledger_.Forget({}, *report.horizon);
+    if (is_primary() && AgreesWithAllPrimaries()) ledger_.MarkCurrent();
     return {};
   }
   peer.agreed_digest.reset();
@@ -84,6 +85,12 @@ bool Repair::ComparesWith(const Membership::Node& node) const {
   if (!node.reachable || !in_use_) return false;
   if (!is_primary()) return node.id == membership_.primary && ledger_.has_removals();
   return node.is_primary || ledger_.has_removals();
+}
+
+bool Repair::AgreesWithAllPrimaries() {
+  return std::ranges::all_of(membership_.others, [this](const Membership::Node& node) {
+    return !node.is_primary || peers_[node.id].agreed_digest == ledger_.digest();
+  });
 }
 
 void Repair::ForgetIfAllAgree() {
@@ -133,8 +140,9 @@ Repair::Actions Repair::Reconcile(const Report& report) {
     } else if (record.removed()) {
       forgotten.push_back(name);
     } else {
-      // An own entry is new even below the horizon, where a slow clock can put it.
-      (was_member && !record.own ? actions.discard : actions.renew).push_back(name);
+      // A slow clock can put a new entry below the horizon.
+      const bool is_new = !was_member || record.own || ledger_.is_current();
+      (is_new ? actions.renew : actions.discard).push_back(name);
     }
   }
   const auto lacks = [this](const auto& theirs) { return ledger_.IsNewer(theirs.first, theirs.second); };

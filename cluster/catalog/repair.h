@@ -9,9 +9,9 @@
 // that knows no horizons, therefore keeps the whole cluster from forgetting.
 //
 // A node may restart from files that are older than a forgotten removal. It then finds its entry below a peer's
-// horizon and missing there, and discards it. A node that was no member of the horizon keeps such an entry, and gives
-// it a new version. Otherwise the members would refuse or discard it. So the entry depends on that node until the new
-// version has spread.
+// horizon and missing there, and discards it. A node with a slow clock can put a new entry there too. Three kinds of
+// nodes know that the entry is new, and give it a higher version: its author, a node that was no member of the horizon,
+// and a node whose ledger is current.
 //
 // No clocks or sockets. The owner sends the requests, and passes in their results. Not thread-safe.
 #pragma once
@@ -80,6 +80,7 @@ class Repair {
 
   bool is_primary() const { return membership_.primary.empty(); }
   bool ComparesWith(const Membership::Node& node) const;
+  bool AgreesWithAllPrimaries();
   void ForgetIfAllAgree();
   void PickRoutineComparison(Millis now);
   bool HasTriedAllPrimaries();

@@ -340,6 +340,22 @@ TEST(SharedCatalog, OldFilesDoNotReviveAForgottenEntryButANewNodeKeepsItsOwn) {
   EXPECT_NE(world.node(1).ledger.Find("b"), nullptr);
 }
 
+TEST(SharedCatalog, ANodeThatHasLostNothingKeepsANewEntryBelowTheHorizon) {
+  const cluster::NodeId self(std::string(40, 'a')), peer(std::string(40, 'b'));
+  const catalog::Membership membership = {.self = self, .others = {{peer, true, true}}};
+  for (const bool has_agreed : {true, false}) {
+    catalog::Ledger ledger(HashOfItem);
+    catalog::Repair repair(ledger);
+    ledger.Put("removed", {.version = 9});
+    repair.Tick(0, membership);
+    if (has_agreed) repair.OnReport(1, peer, {.agrees = true, .horizon = catalog::Horizon()});
+    ledger.Put("from a slow clock", {.version = 5, .hash = 1});
+    const auto actions = repair.OnReport(2, peer, {.horizon = catalog::Horizon{9, {self, peer}}});
+    EXPECT_EQ(actions.renew.size(), has_agreed ? 1u : 0u);
+    EXPECT_EQ(actions.discard.size(), has_agreed ? 0u : 1u);
+  }
+}
+
 TEST(SharedCatalog, AnImpossibleVersionDoesNotAffectOtherEntries) {
   catalog::Ledger ledger(HashOfItem);
   const cluster::NodeId self(std::string(40, 'a'));
