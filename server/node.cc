@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <boost/asio/io_context.hpp>
 #include <cerrno>
 #include <climits>
 #include <csignal>
@@ -321,28 +322,19 @@ void Node::Shell::WatchSignals() {
   std::signal(SIGPIPE, SIG_IGN);
   std::signal(SIGHUP, SIG_IGN);
   std::signal(SIGXFSZ, SIG_IGN);  // a file that may not grow is a write that fails, as on a full disk
-  signals = std::make_unique<boost::asio::signal_set>(loop.urgent().io(), SIGTERM, SIGINT);
-  struct Waiter {
-    static void Wait(Shell& parts) {
-      parts.signals->async_wait([&parts](const boost::system::error_code& error, int signal) {
-        if (error) return;
-        // A second signal while the first is still being obeyed means it.
-        const bool again = parts.lifecycle.signalled();
-        log::Warning("Received {}, {}",
-                     signal == SIGTERM ? "SIGTERM scheduling shutdown..." : "SIGINT scheduling shutdown...",
-                     again ? "for the second time: not waiting any longer" : "finishing the work in progress");
-        if (again && signal == SIGINT) std::_Exit(1);
-        auto options =
-            ShutdownOptionsOf(signal == SIGTERM ? parts.config.shutdown_on_sigterm : parts.config.shutdown_on_sigint,
-                              parts.bus != nullptr);
-        options.now |= again;
-        options.failover &= !again;
-        parts.lifecycle.OnSignal(options);
-        Wait(parts);
-      });
-    }
-  };
-  Waiter::Wait(*this);
+  signals = std::make_unique<StopSignals>(loop.urgent(), [this](int signal) {
+    // A second signal while the first is still being obeyed means it.
+    const bool again = lifecycle.signalled();
+    log::Warning("Received {}, {}",
+                 signal == SIGTERM ? "SIGTERM scheduling shutdown..." : "SIGINT scheduling shutdown...",
+                 again ? "for the second time: not waiting any longer" : "finishing the work in progress");
+    if (again && signal == SIGINT) std::_Exit(1);
+    auto options =
+        ShutdownOptionsOf(signal == SIGTERM ? config.shutdown_on_sigterm : config.shutdown_on_sigint, bus != nullptr);
+    options.now |= again;
+    options.failover &= !again;
+    lifecycle.OnSignal(options);
+  });
 }
 
 int Node::Run(const StartHooks& hooks) {

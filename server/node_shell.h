@@ -1,13 +1,13 @@
 // What node.cc and node_options.cc share: the parts of a server with its clients' sockets and signals.
 #pragma once
 
-#include <boost/asio/signal_set.hpp>
 #include <memory>
 #include <string>
 
 #include "server/frontend/frontend.h"
 #include "server/memory/oom_score.h"
 #include "server/metrics/monitoring.h"
+#include "server/net/stop_signals.h"
 #include "server/node.h"
 #include "server/parts.h"
 
@@ -19,7 +19,7 @@ struct Node::Shell : Parts {
   Monitoring monitoring;
   Frontend frontend;
   OomScore oom_score;
-  std::unique_ptr<boost::asio::signal_set> signals;
+  std::unique_ptr<StopSignals> signals;
 
   void WireLoop();
   void StartTimers();

@@ -1,167 +1,166 @@
 #include "server/metrics/http_server.h"
 
-#include <sys/socket.h>
-#include <unistd.h>
+#include <fmt/format.h>
 
-#include <boost/asio/ip/tcp.hpp>
-#include <boost/beast/core/flat_buffer.hpp>
-#include <boost/beast/core/tcp_stream.hpp>
-#include <boost/beast/http.hpp>
+// Only Beast's parser is used. Its streams take longer to compile than the rest of this library.
+#include <boost/beast/http/parser.hpp>
+#include <boost/beast/http/string_body.hpp>
 #include <list>
 #include <optional>
 
 #include "server/net/event_loop.h"
 #include "server/net/tcp_acceptor.h"
+#include "server/net/tcp_link.h"
 
 namespace tessera {
 namespace {
 
-namespace asio = boost::asio;
-namespace beast = boost::beast;
 namespace http = boost::beast::http;
-using asio::ip::tcp;
 
 class Connection;
-using Connections = std::list<std::weak_ptr<Connection>>;  // oldest first
+using Connections = std::list<std::shared_ptr<Connection>>;  // oldest first
 
 struct Shared {
+  EventLoop& loop;
   HttpServer::Handler handler;
   HttpServer::Limits limits;
   Connections connections;
 };
 
-bool IsIpv6(int fd) {
-  sockaddr_storage address{};
-  socklen_t length = sizeof address;
-  return getsockname(fd, reinterpret_cast<sockaddr*>(&address), &length) == 0 && address.ss_family == AF_INET6;
-}
-
-// Lives as long as one of its operations is under way; `shared` may die before it.
+// Handles one request at a time. `shared` owns it until it is closed.
 class Connection : public std::enable_shared_from_this<Connection> {
  public:
-  Connection(tcp::socket socket, std::shared_ptr<Shared> shared)
-      : stream_(std::move(socket)), shared_(std::move(shared)) {}
-  ~Connection() { Leave(); }
+  explicit Connection(Shared& shared) : shared_(shared) {}
 
-  void Start(Connections::iterator place) {
-    place_ = place;
-    listed_ = true;
-    Read();
+  void Start(int fd) {
+    TcpLink::Events events = {.received = [this](std::string_view bytes) { OnReceived(bytes); },
+                              .closed = [this](const std::string&) { Close(); },
+                              .drained = [this] { OnDrained(); }};
+    link_ = TcpLink::Adopt(shared_.loop, fd, std::make_shared<PlainStream>(fd), std::move(events));
+    AwaitRequest();
   }
-  // Ends its operation, and with that its life, in a later turn.
+
   void Close() {
-    Leave();
-    stream_.close();
+    if (std::exchange(closed_, true)) return;
+    timer_.reset();
+    link_->Close();
+    shared_.connections.remove(shared_from_this());
   }
 
  private:
-  void Leave() {
-    if (listed_) shared_->connections.erase(place_);
-    listed_ = false;
+  struct Form {
+    unsigned version = 11;
+    bool keep_alive = false, head = false;
+  };
+
+  void CloseAfter(int delay_ms) {
+    timer_ = shared_.loop.After(delay_ms, [this] { Close(); });
   }
 
-  void Read() {
+  void AwaitRequest() {
     parser_.emplace();
-    parser_->header_limit(shared_->limits.header_bytes);
-    parser_->body_limit(shared_->limits.header_bytes);
-    stream_.expires_after(std::chrono::milliseconds(shared_->limits.request_ms));
-    http::async_read(stream_, buffer_, *parser_,
-                     [self = shared_from_this()](const beast::error_code& error, size_t) { self->OnRead(error); });
+    parser_->eager(true);
+    parser_->header_limit(shared_.limits.header_bytes);
+    parser_->body_limit(shared_.limits.header_bytes);
+    CloseAfter(shared_.limits.request_ms);
+    link_->PauseReading(false);
+    OnReceived({});
   }
 
-  void OnRead(const beast::error_code& error) {
-    if (!error) return Answer(parser_->get());
-    // Ends and deadlines of the connection need no answer; what is no HTTP gets one, as far as it can be sent.
-    if (error.category() != http::make_error_code(http::error::end_of_stream).category() ||
-        error == http::error::end_of_stream || error == http::error::partial_message)
-      return;
-    const int status = error == http::error::body_limit                                              ? 413
-                       : error == http::error::header_limit || error == http::error::buffer_overflow ? 431
-                                                                                                     : 400;
-    Send({.status = status, .body = status == 400 ? "bad request\n" : "request too large\n"}, 11, false, false);
+  void OnReceived(std::string_view bytes) {
+    const auto self = shared_from_this();
+    input_ += bytes;
+    if (!parser_) return;
+    boost::beast::error_code error;
+    while (!input_.empty() && !error && !parser_->is_done())
+      input_.erase(0, parser_->put(boost::asio::const_buffer(input_.data(), input_.size()), error));
+    if (error == http::error::need_more && input_.size() > 2 * size_t{shared_.limits.header_bytes})
+      error = http::error::buffer_overflow;
+    if (error == http::error::need_more || (!error && !parser_->is_done())) return;
+
+    const http::request<http::string_body> request = parser_->release();
+    parser_.reset();
+    timer_.reset();
+    link_->PauseReading(true);
+    if (!error) return Answer(request);
+    const bool long_header = error == http::error::header_limit || error == http::error::buffer_overflow;
+    const int status = error == http::error::body_limit ? 413 : long_header ? 431 : 400;
+    Send({.status = status, .body = status == 400 ? "bad request\n" : "request too large\n"}, Form());
   }
 
   void Answer(const http::request<http::string_body>& request) {
-    const bool head = request.method() == http::verb::head;
-    if (!head && request.method() != http::verb::get)
-      return Send({.status = 405, .body = "only GET and HEAD\n"}, request.version(), false, false);
+    const Form form = {request.version(), request.keep_alive(), request.method() == http::verb::head};
+    if (!form.head && request.method() != http::verb::get)
+      return Send({.status = 405, .body = "only GET and HEAD\n"}, {.version = form.version});
     const std::string_view target(request.target().data(), request.target().size());
-    HttpServer::Response response = shared_->handler(target.substr(0, target.find('?')));
-    const auto respond = [self = shared_from_this(), version = request.version(), keep_alive = request.keep_alive(),
-                          head](HttpServer::Response ready) {
-      if (self->listed_) self->Send(std::move(ready), version, keep_alive, head);
+    const HttpServer::Response response = shared_.handler(target.substr(0, target.find('?')));
+    if (!response.later) return Send(response, form);
+
+    const auto answered = std::make_shared<bool>(false);
+    const auto close_unless_answered = [self = shared_from_this(), answered](void*) {
+      if (!*answered) self->Close();
     };
-    response.later ? response.later(respond) : respond(std::move(response));
+    const std::shared_ptr<void> guard(nullptr, close_unless_answered);
+    response.later([this, guard, answered, form](const HttpServer::Response& ready) {
+      if (!std::exchange(*answered, true) && !closed_) Send(ready, form);
+    });
   }
 
-  void Send(HttpServer::Response answer, unsigned version, bool keep_alive, bool head) {
-    response_.emplace();
-    response_->version(version);
-    response_->result(static_cast<unsigned>(answer.status));
-    response_->set(http::field::server, "tessera");
-    response_->set(http::field::content_type, answer.content_type);
-    response_->set(http::field::cache_control, "no-store");
-    if (answer.status == 405) response_->set(http::field::allow, "GET, HEAD");
-    response_->keep_alive(keep_alive);
-    const size_t length = answer.body.size();
-    if (!head) response_->body() = std::move(answer.body);
-    response_->content_length(length);
-    stream_.expires_after(std::chrono::milliseconds(shared_->limits.reply_ms));
-    http::async_write(stream_, *response_,
-                      [self = shared_from_this(), keep_alive](const beast::error_code& error, size_t) {
-                        if (!error && keep_alive) return self->Read();
-                        beast::error_code ignored;
-                        self->stream_.socket().shutdown(tcp::socket::shutdown_send, ignored);
-                      });
+  void Send(const HttpServer::Response& response, const Form& form) {
+    const auto reason = http::obsolete_reason(http::int_to_status(static_cast<unsigned>(response.status)));
+    std::string text = fmt::format(
+        "HTTP/1.{} {} {}\r\nServer: tessera\r\nContent-Type: {}\r\nCache-Control: no-store\r\n", form.version % 10,
+        response.status, std::string_view(reason.data(), reason.size()), response.content_type);
+    if (response.status == 405) text += "Allow: GET, HEAD\r\n";
+    if (form.keep_alive != (form.version == 11))
+      text += form.keep_alive ? "Connection: keep-alive\r\n" : "Connection: close\r\n";
+    text += fmt::format("Content-Length: {}\r\n\r\n", response.body.size());
+    if (!form.head) text += response.body;
+    sending_ = form;
+    CloseAfter(shared_.limits.reply_ms);
+    link_->Send(text);
   }
 
-  beast::tcp_stream stream_;
-  std::shared_ptr<Shared> shared_;
-  beast::flat_buffer buffer_{16 << 10};
-  std::optional<http::request_parser<http::string_body>> parser_;
-  std::optional<http::response<http::string_body>> response_;
-  Connections::iterator place_;
-  bool listed_ = false;
+  void OnDrained() {
+    if (!sending_) return;
+    const bool keep_alive = std::exchange(sending_, std::nullopt)->keep_alive;
+    if (!keep_alive) link_->FinishSending();
+    // The next request waits for another iteration, so that a pipeline does not hold up the loop.
+    timer_ = shared_.loop.After(0, [this, keep_alive] { keep_alive ? AwaitRequest() : Close(); });
+  }
+
+  Shared& shared_;
+  std::shared_ptr<TcpLink> link_;
+  std::unique_ptr<EventLoop::Timer> timer_;
+  std::string input_;
+  std::optional<http::request_parser<http::string_body>> parser_;  // none while a request is being answered
+  std::optional<Form> sending_;
+  bool closed_ = false;
 };
 
 }  // namespace
 
 struct HttpServer::Impl {
   void Accept(int fd) {
-    boost::system::error_code error;
-    tcp::socket socket(loop.io());
-    socket.assign(IsIpv6(fd) ? tcp::v6() : tcp::v4(), fd, error);
-    if (error) {
-      close(fd);
-      return;
-    }
-    auto& connections = shared->connections;
-    while (open() >= shared->limits.connections)
-      if (auto oldest = connections.front().lock()) oldest->Close();
-    auto connection = std::make_shared<Connection>(std::move(socket), shared);
-    connection->Start(connections.insert(connections.end(), connection));
+    if (open() >= shared.limits.connections) shared.connections.front()->Close();
+    shared.connections.emplace_back(std::make_shared<Connection>(shared))->Start(fd);
   }
 
-  size_t open() const { return shared->connections.size(); }
+  size_t open() const { return shared.connections.size(); }
 
   void CloseAll() {
-    while (!shared->connections.empty())
-      if (auto connection = shared->connections.front().lock()) connection->Close();
+    while (!shared.connections.empty()) shared.connections.front()->Close();
   }
 
-  EventLoop& loop;
-  std::shared_ptr<Shared> shared;
+  Shared shared;
   std::vector<std::unique_ptr<TcpAcceptor>> acceptors = {};
   std::vector<std::string> listening = {};
 };
 
 HttpServer::HttpServer(EventLoop& loop, Handler handler, Limits limits)
-    : impl_(new Impl{loop, std::make_shared<Shared>(Shared{std::move(handler), limits, {}})}) {}
+    : impl_(new Impl{{loop, std::move(handler), limits, {}}}) {}
 
-HttpServer::~HttpServer() {
-  impl_->CloseAll();
-  impl_->shared->handler = [](std::string_view) { return Response{.status = 503}; };
-}
+HttpServer::~HttpServer() { impl_->CloseAll(); }
 
 Error HttpServer::Listen(const std::vector<std::string>& bind, uint16_t port, int backlog) {
   impl_->acceptors.clear();
@@ -169,7 +168,7 @@ Error HttpServer::Listen(const std::vector<std::string>& bind, uint16_t port, in
   impl_->CloseAll();
   if (port == 0) return {};
   Error error = TcpAcceptor::Listen(
-      impl_->loop, bind, port, backlog,
+      impl_->shared.loop, bind, port, backlog,
       [impl = impl_.get()](int fd, const std::string&, uint16_t) { impl->Accept(fd); }, impl_->acceptors);
   if (error) {
     impl_->acceptors.clear();
