@@ -66,4 +66,5 @@ share_precompiled_headers("${lower_libraries}" ${standard_headers})
 share_precompiled_headers("${upper_libraries}" ${standard_headers} commands/data.h commands/specs.h commands/table.h)
 
 add_executable(tessera-server main.cc)
+target_precompile_headers(tessera-server REUSE_FROM server_commands)
 target_link_libraries(tessera-server PRIVATE server_tools ${TESSERA_ALLOCATOR_LIBRARY})

@@ -38,7 +38,7 @@ bool IsList(lua_State* lua, int table) {
   return true;
 }
 
-std::string ValueText(lua_State* lua, int index, int depth) {
+std::string NestedText(lua_State* lua, int index, int depth) {
   switch (const int type = lua_type(lua, index)) {
     case LUA_TNIL:
       return "nil";
@@ -59,8 +59,8 @@ std::string ValueText(lua_State* lua, int index, int depth) {
           return text + " ...}";
         }
         if (text.size() > 1) text += "; ";
-        if (!is_list) text += "[" + ValueText(lua, -2, depth + 1) + "]=";
-        text += ValueText(lua, -1, depth + 1);
+        if (!is_list) text += "[" + NestedText(lua, -2, depth + 1) + "]=";
+        text += NestedText(lua, -1, depth + 1);
       }
       return text + "}";
     }
@@ -135,7 +135,7 @@ std::string ReplyText(lua_State* lua, int index, int version, int depth) {
 
 }  // namespace
 
-std::string ValueText(lua_State* lua, int index) { return ValueText(lua, index, 0); }
+std::string ValueText(lua_State* lua, int index) { return NestedText(lua, index, 0); }
 std::string ReplyText(lua_State* lua, int index, int version) { return ReplyText(lua, index, version, 0); }
 
 }  // namespace tessera::scripting::TESSERA_LUA_ENGINE

@@ -40,7 +40,7 @@ size_t BytesOf(std::span<const std::string_view> values) {
 }
 
 // An error's text ends at the first NUL, as in Redis.
-std::string_view TextOnTop(lua_State* lua) {
+std::string_view ErrorTextOnTop(lua_State* lua) {
   const char* const text = lua_tostring(lua, -1);
   return text == nullptr ? "unknown error" : text;
 }
@@ -265,7 +265,7 @@ Function Interpreter::Compile(std::string_view code, std::string* error) {
     }
     function = Keep(lua_);
   } else {
-    *error = TextOnTop(lua_);
+    *error = ErrorTextOnTop(lua_);
     lua_pop(lua_, 1);
   }
   if (budget_.HasMuchGarbage()) CollectGarbage();
@@ -328,10 +328,10 @@ int Interpreter::DescribeError(lua_State* lua) {
 
 std::string Interpreter::ErrorOnTop() {
   // An error in the handler itself, for want of memory or room on the stack, is a text.
-  if (!lua_istable(lua_, -1)) return "ERR " + std::string(TextOnTop(lua_));
+  if (!lua_istable(lua_, -1)) return "ERR " + std::string(ErrorTextOnTop(lua_));
   lua_pushliteral(lua_, "err");
   lua_rawget(lua_, -2);
-  std::string text = lua_isstring(lua_, -1) != 0 ? std::string(TextOnTop(lua_)) : "ERR unknown error";
+  std::string text = lua_isstring(lua_, -1) != 0 ? std::string(ErrorTextOnTop(lua_)) : "ERR unknown error";
   lua_pop(lua_, 1);
   return text;
 }
@@ -341,7 +341,7 @@ void Interpreter::ReplyWithError(std::string_view name, protocol::ReplyWriter& r
     if (!lua_istable(lua_, -1)) return std::string();
     lua_pushstring(lua_, field);
     lua_rawget(lua_, -2);
-    std::string text = lua_isstring(lua_, -1) != 0 ? std::string(TextOnTop(lua_)) : std::string();
+    std::string text = lua_isstring(lua_, -1) != 0 ? std::string(ErrorTextOnTop(lua_)) : std::string();
     lua_pop(lua_, 1);
     return text;
   };

@@ -150,7 +150,7 @@ void AppendFloat(ScratchBuffer& out, Float value, bool big_endian) {
   out.Append({bytes, sizeof value});
 }
 
-int Pack(lua_State* lua) {
+int PackStruct(lua_State* lua) {
   Format format(lua, luaL_checkstring(lua, 1));
   ScratchBuffer out(lua);
   int argument = 2;
@@ -212,7 +212,7 @@ lua_Number FloatOf(const char* from, bool big_endian) {
   return static_cast<lua_Number>(value);
 }
 
-int Unpack(lua_State* lua) {
+int UnpackStruct(lua_State* lua) {
   const char* const text = luaL_checkstring(lua, 1);
   Format format(lua, text);
   size_t length = 0;
@@ -286,7 +286,7 @@ int Size(lua_State* lua) {
 }  // namespace
 
 int OpenStruct(lua_State* lua) {
-  constexpr luaL_Reg kFunctions[] = {{"pack", Pack}, {"unpack", Unpack}, {"size", Size}};
+  constexpr luaL_Reg kFunctions[] = {{"pack", PackStruct}, {"unpack", UnpackStruct}, {"size", Size}};
   lua_newtable(lua);
   SetFunctions(lua, kFunctions);
   return 1;

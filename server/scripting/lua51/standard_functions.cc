@@ -11,7 +11,7 @@ namespace tessera::scripting::lua51 {
 namespace {
 
 // In Lua's own function, the number of results overflows.
-int Unpack(lua_State* lua) {
+int UnpackTable(lua_State* lua) {
   luaL_checktype(lua, 1, LUA_TTABLE);
   const int64_t first = luaL_optint(lua, 2, 1);
   const int64_t last = lua_isnoneornil(lua, 3) ? static_cast<int>(lua_objlen(lua, 1)) : luaL_checkint(lua, 3);
@@ -57,7 +57,7 @@ void Set(lua_State* lua, const char* library, const char* name, lua_CFunction fu
 }  // namespace
 
 void SetStandardFunctions(lua_State* lua) {
-  lua_register(lua, "unpack", Unpack);
+  lua_register(lua, "unpack", UnpackTable);
   Set(lua, LUA_STRLIBNAME, "rep", Repeat);
   Set(lua, LUA_COLIBNAME, "isyieldable", IsYieldable);
 }

@@ -9,7 +9,7 @@
 namespace tessera::scripting::luajit {
 namespace {
 
-struct Token {
+struct Lexeme {
   std::string_view text;  // empty at the end
   size_t begin = 0;
   size_t end() const { return begin + text.size(); }
@@ -20,7 +20,7 @@ class Lexer {
  public:
   explicit Lexer(std::string_view code) : code_(code) {}
 
-  Token Next() {
+  Lexeme Next() {
     SkipBlanks();
     const size_t begin = at_;
     if (at_ == code_.size()) return {{}, begin};
@@ -152,7 +152,7 @@ class Rewriter {
   }
 
   std::string_view code_;
-  std::vector<Token> tokens_;
+  std::vector<Lexeme> tokens_;
   std::vector<std::string_view> blocks_, outer_;  // within the return under way, and around it
   int functions_ = 0, brackets_ = 0;
   std::vector<int> calls_;  // that are returned: how many brackets are open around each
