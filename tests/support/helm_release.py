@@ -85,12 +85,12 @@ class Release:
     def helm(self, verb, *arguments, **options):
         return run(["helm", verb, self.name, *arguments, "-n", self.namespace], **{"timeout_s": 1000, **options})
 
-    def start_upgrade(self, *flags, **changes):
+    def start_upgrade(self, *flags, chart=CHART, **changes):
         values = merged(self.values, changes)
         if self.installed:
-            notes = self.helm("upgrade", CHART, "--reset-then-reuse-values", *flags, "-f", "-", input=json.dumps(changes))
+            notes = self.helm("upgrade", chart, "--reset-then-reuse-values", *flags, "-f", "-", input=json.dumps(changes))
         else:
-            notes = self.helm("install", CHART, *flags, "-f", "-", input=json.dumps(values))
+            notes = self.helm("install", chart, *flags, "-f", "-", input=json.dumps(values))
         self.values, self.installed = values, True
         return notes
 
@@ -128,6 +128,10 @@ class Release:
 
     def pod_ids(self):
         return {name: pod["metadata"]["uid"] for name, pod in self.pods().items()}
+
+    def containers(self):
+        """Differs after a pod was replaced or its container has restarted."""
+        return {name: (pod["metadata"]["uid"], pod["status"]["containerStatuses"][0]["restartCount"]) for name, pod in self.pods().items()}
 
     def nodes(self):
         """A connection to each pod, by its name."""

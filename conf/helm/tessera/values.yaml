@@ -29,6 +29,7 @@ imagePullSecrets: []  # such as [{name: registry}]
 global:
   imageRegistry: ""
 
+# Running pods apply changed passwords, permissions and users within about two minutes. Naming another Secret restarts them.
 auth:
   enabled: true
   # Without this and without existingSecret, a password is generated once and kept.
@@ -64,7 +65,8 @@ sentinel:
   enabled: true
   masterSet: mymaster  # It cannot be changed later.
 
-# Lines for the server's configuration file, such as "maxmemory-policy allkeys-lru".
+# Lines for the server's configuration file, such as "maxmemory-policy allkeys-lru". Running pods apply the options that CONFIG SET
+# can change. A change to another option restarts them.
 extraConfig: ""
 
 persistence:
@@ -181,7 +183,7 @@ drainTimeoutSeconds: 3600
 # A server that has not exited this long after SIGTERM is killed.
 stopTimeoutSeconds: 120
 
-# The chart refuses upgrades that would lose data or get stuck, and says why. Set this to go ahead anyway, and reset it afterwards.
+# The chart refuses upgrades that would lose data, get stuck or have an invalid option, and says why. Set this to go ahead anyway, and reset it afterwards.
 skipUpgradeChecks: false
 
 nameOverride: ""
@@ -191,7 +193,7 @@ commonLabels: {}
 # For the servers' pods.
 podLabels: {}
 podAnnotations: {}
-# For the pods of backups, restores and `helm test`.
+# For the pods of backups, restores, the check before an upgrade, and `helm test`.
 jobLabels: {}
 jobAnnotations: {}
 extraEnv: []

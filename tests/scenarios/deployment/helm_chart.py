@@ -12,13 +12,17 @@ import shutil
 import signal
 import subprocess
 import textwrap
+import time
 
 import pytest
 
+from support.certificates import Authority
 from support.helm_release import CHART, merged
 from support.kubernetes_api import api_with
-from support.process import run, temporary_directory
-from support.scenario import contains, equal
+from support.ports import free_port
+from support.process import Server, at_end, run, temporary_directory
+from support.resp import Client, ReplyError
+from support.scenario import ROOT, contains, equal
 from support.wait import eventually
 
 HELM = os.environ.get("TESSERA_HELM") or shutil.which("helm")
@@ -53,7 +57,7 @@ def helm(*arguments, values, **options):
 def render(values, *flags):
     """The text of each object, by (kind, name)."""
     texts = helm("template", "tessera", "--namespace", "space", *flags, values=values).split("\n---\n")
-    return {re.search(r"^kind: (\w+)\nmetadata:\n  name: (\S+)", text, re.M).groups(): text for text in texts if "\nkind: " in text}
+    return {re.search(r"^kind: (\w+)\nmetadata:\n  name: (\S+?)(?:-[0-9a-f]{8})?$", text, re.M).groups(): text for text in texts if "\nkind: " in text}
 
 
 def labels_in(text):
@@ -64,7 +68,7 @@ def test_each_architecture_lints_and_has_its_objects(options):
     common = {
         "ConfigMap tessera", "ConfigMap tessera-dashboard", "CronJob tessera-backup", "CronJob tessera-restore", "NetworkPolicy tessera",
         "Pod tessera-test", "PrometheusRule tessera", "Secret tessera", "Secret tessera-nodes", "Service tessera", "Service tessera-nodes",
-        "ServiceMonitor tessera", "StatefulSet tessera",
+        "ServiceMonitor tessera", "StatefulSet tessera", "ConfigMap tessera-check", "Job tessera-check",
     }  # fmt: skip
     services = {
         "standalone": [],
@@ -87,14 +91,35 @@ def test_each_architecture_lints_and_has_its_objects(options):
             assert labels_in(policy) and labels_in(policy) <= labels_in(pod)
 
 
-def test_scaling_restarts_no_pod_but_other_changes_do(options):
+def test_only_changes_that_a_pod_cannot_apply_restart_it(options):
     def pod(**changes):
-        values = merged({"architecture": "cluster", "auth": {"password": "one", "nodesExistingSecret": "nodes"}}, changes)
+        values = merged({"architecture": "cluster", "auth": {"password": "one", "nodesExistingSecret": "nodes", "usersExistingSecret": "users"}}, changes)
         return render(values)["StatefulSet", "tessera"].partition("\n  template:")[2]
 
     before = pod()
     equal(pod(cluster={"shards": 5, "replicasPerShard": 2}), before)
-    assert before not in (pod(auth={"password": "two"}), pod(extraConfig="hz 20"))
+    equal(pod(auth={**COMMON["auth"], "password": "two", "previousPassword": "one", "permissions": "+ping"}), before)
+    equal(pod(extraConfig="# comment\n\n HZ 20\nuser more on", nodeTimeoutMilliseconds=9000, **SYNCHRONOUS), before)
+    for line in (" Databases 4", "tls-protocols TLSv1.3", "include /more/*.conf", 'rename-command KEYS ""'):
+        assert pod(extraConfig=line) != before, line
+    assert pod(auth={"enabled": False}) != before
+    without_acl = 'rename-command ACL ""\n'
+    changes = ({}, {"auth": {"password": "two"}}, {"auth": {"permissions": "+ping"}}, {"extraConfig": without_acl + "hz 20"})
+    equal(len({pod(**{"extraConfig": without_acl, **change}) for change in changes}), len(changes))
+
+
+def test_pods_can_apply_every_option_that_does_not_restart_them(options):
+    """A failure for a new option means that tessera.restartOptions lacks it."""
+    server = Server(options.server).start()
+    with open(os.path.join(ROOT, "docs/reference/options.md")) as file:
+        text = file.read()
+    names = {*re.findall(r"^\| `([-\w]+)` \|", text, re.M), *re.findall(r"Alias: `(.*?)`", text), *(row[1].decode() for row in server.call("CONFIG", "INFO", "*"))}
+    with open(f"{CHART}/templates/_configuration.tpl") as file:
+        restart = "|".join(re.findall(r'^\{\{- \$\w+ := "(.*\|.*)" -\}\}$', file.read(), re.M))
+    values = {name: server.call("CONFIG", "GET", name) for name in names if not re.fullmatch(restart, name)}
+    assert len(values) > 200
+    replies = {name: server.call("CONFIG", "SET", *pair) for name, pair in values.items() if pair}
+    equal({name: reply for name, reply in replies.items() if reply != b"OK"}, {})
 
 
 def test_bad_values_are_refused_with_the_reason(options):
@@ -140,7 +165,7 @@ def test_values_for_particular_platforms(options):
     objects = render(merged(cluster, changes))
     equal({name for _, name in objects if "external" in name}, {f"tessera-external-{n}" for n in range(10)})
     contains(objects["CronJob", "tessera-backup"], 'timeZone: "Europe/Dublin"')
-    for pod in (("CronJob", "tessera-backup"), ("CronJob", "tessera-restore"), ("Pod", "tessera-test")):
+    for pod in (("CronJob", "tessera-backup"), ("CronJob", "tessera-restore"), ("Job", "tessera-check"), ("Pod", "tessera-test")):
         contains(objects[pod], "mesh: none")
         contains(objects[pod], " a: b")
 
@@ -164,43 +189,82 @@ def test_an_installation_needs_a_pod_for_each_claim_with_data(options):
     contains(install(3, ten, recorded="6"), 'pods: "6"')
 
 
-def launch_pod(command, values, variables):
-    """Runs the rendered start script in a temporary directory, with `command` in place of the server."""
-    root = temporary_directory()
-    text = render(values)["ConfigMap", "tessera"].replace("/etc/tessera", root).replace("/run/tessera/", f"{root}/run-").replace("/data", root)
-    text = text.replace("exec tessera-server", f"exec {command}").replace("follow_shape &", "true")
-    for name, content in re.findall(r"^  (\S+): \|-?\n((?:    .*\n| *\n)*)", text + "\n", re.M):
-        with open(os.path.join(root, name), "w") as file:
-            file.write(textwrap.dedent(content))
-    pod = {"RELEASE": "tessera", "DOMAIN": "space.svc", "POD_NAME": "tessera-1", "MACHINE": "machine", "ZONE": "", "NODE_SECRET": "nodes"}
-    pod["DEFAULT_PERMISSIONS"] = "~* &* +@all"
-    environment = {"PATH": os.environ["PATH"], "ARCHITECTURE": values.get("architecture", "standalone"), **pod, **variables}
-    pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
-    return subprocess.Popen(["bash", f"{root}/start.sh"], env=environment, text=True, start_new_session=True, **pipes)
+class Pod:
+    """Runs the rendered scripts in a temporary directory, with `command` in place of the server."""
+
+    def __init__(self, server, command="tessera-server", **variables):
+        self.root, self.command, self.port = temporary_directory(), command, free_port()
+        for directory in ("bin", "data", "run"):
+            os.mkdir(f"{self.root}/{directory}")
+        os.symlink(os.path.abspath(server), f"{self.root}/bin/tessera-server")
+        self.write("bin/redis-cli", f'#!/bin/sh\nexec {shutil.which("redis-cli")} -p {self.port} "$@"\n')
+        os.chmod(f"{self.root}/bin/redis-cli", 0o755)
+        pod = {"RELEASE": "tessera", "DOMAIN": "space.svc", "POD_NAME": "tessera-1", "MACHINE": "machine", "ZONE": "", "NODE_SECRET": "nodes"}
+        self.environment = {"PATH": f"{self.root}/bin:{os.environ['PATH']}", "TESSERA_PORT": str(self.port), **pod, **variables}
+
+    def write(self, name, content):
+        path = os.path.join(self.root, name)
+        os.makedirs(os.path.dirname(path), exist_ok=True)
+        with open(f"{self.root}/new", "w") as file:
+            file.write(content)
+        os.replace(f"{self.root}/new", path)
+
+    def mount(self, values, passwords=None):
+        """Does the kubelet's part. `passwords` has the files of the Secrets."""
+        self.environment["ARCHITECTURE"] = values.get("architecture", "standalone")
+        text = render(values)["ConfigMap", "tessera"]
+        text = re.sub(r"/(etc|run)/tessera|/(data)", lambda found: f"{self.root}/{found[1] or found[2]}", text)
+        text = text.replace("exec tessera-server", f"exec {self.command}").replace("follow_shape &", "true").replace("metrics-port 9121", "bind 127.0.0.1")
+        for name, content in {"default/password": "secret", **(passwords or {})}.items():
+            self.write(f"etc-secrets/{name}", content)
+        # The kubelet replaces all files at once. In this order, users-secret comes before the files that it guards.
+        for name, content in sorted(re.findall(r"^  (\S+): \|-?\n((?:    .*\n| *\n)*)", text + "\n", re.M), reverse=True):
+            self.write(f"etc/{name}", textwrap.dedent(content))
+        return self
+
+    def launch(self, script="start.sh"):
+        with open(f"{self.root}/log", "w") as log:
+            process = subprocess.Popen(["bash", f"{self.root}/etc/{script}"], env=self.environment, start_new_session=True, stdout=log, stderr=log)
+
+        def kill():
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(process.pid, signal.SIGKILL)
+            process.wait()
+
+        at_end(kill)
+        return process
+
+    def log(self):
+        with open(f"{self.root}/log") as file:
+            return file.read()
+
+    def output(self, script="start.sh"):
+        failed = self.launch(script).wait(120)
+        return ("failed: " if failed else "") + self.log().rstrip("\n")
+
+    def login(self, *login, tls=None):
+        client = Client(self.port, tls=tls)
+        client.ok("AUTH", *login)
+        return client
 
 
-def output_of_pod(command, values, variables):
-    pod = launch_pod(command, values, variables)
-    output, errors = pod.communicate(timeout=120)
-    return output.rstrip("\n") if pod.returncode == 0 else f"failed: {errors}"
-
-
-def start_pod(server, values, variables, option):
+def start_pod(server, values, variables, option, passwords=None):
     """The server prints one option instead of starting."""
-    return output_of_pod(f"{server} --print-option {option}", values, variables)
+    passwords = {"chart/user-reader": "one", "users/other": "two", **(passwords or {})}
+    return Pod(server, f"tessera-server --print-option {option}", **variables).mount(values, passwords).output()
 
 
 def test_the_server_accepts_the_configuration(options):
-    passwords = {"REDISCLI_AUTH": ODD_PASSWORD, "PREVIOUS_SECRET": "old", "ACL_USER_0": "reader ~* +@read", "ACL_SECRET_0": "one"}
+    passwords = {"default/password": ODD_PASSWORD, "default/previous-password": "old"}
     outside = {"EXTERNAL_ADDRESSES": "", "MACHINE_ADDRESS": "127.0.0.1", "FIRST_NODE_PORT": "30000"}
-    equal(start_pod(options.server, EVERYTHING["standalone"], passwords, "requirepass"), ODD_PASSWORD)
+    equal(start_pod(options.server, EVERYTHING["standalone"], {}, "requirepass", passwords), ODD_PASSWORD)
     members = " ".join(f"tessera-{n}.tessera-nodes.space.svc:6379" for n in range(3))
-    equal(start_pod(options.server, EVERYTHING["replication"], passwords, "failover-group-members"), members)
+    equal(start_pod(options.server, EVERYTHING["replication"], {}, "failover-group-members", passwords), members)
     equal(start_pod(options.server, EVERYTHING["cluster"], outside, "cluster-announce-client-port"), "30001")
     for has_volumes, replaces in ((True, "no"), (False, "yes")):
         values = {"architecture": "cluster", "persistence": {"enabled": has_volumes}}
         equal(start_pod(options.server, values, {}, "cluster-replace-lost-shards"), replaces)
-    contains(start_pod(options.server, {}, {"REDISCLI_AUTH": ""}, "port"), "failed: chart: the password of the default user is empty")
+    contains(start_pod(options.server, {}, {}, "port", {"default/password": ""}), "failed: chart: the password of the default user is empty")
 
 
 def test_pods_announce_their_addresses(options):
@@ -212,24 +276,98 @@ def test_pods_announce_their_addresses(options):
 
 
 def test_passwords_work_with_and_without_their_line_break(options):
-    secrets = {"REDISCLI_AUTH": "new\n", "PREVIOUS_SECRET": "old\r\n", "ACL_USER_0": "reader +@read", "ACL_SECRET_0": "one\n"}
-    users = {line.split()[1]: set(re.findall(r"#(\w+)", line)) for line in output_of_pod("grep ^user", {}, secrets).splitlines()}
+    secrets = {"default/password": "new\n", "default/previous-password": "old\r\n", "users/key": "one\n"}
+    auth = {"usersExistingSecret": "users", "aclUsers": {"reader": {"permissions": "+@read", "passwordKey": "key"}}}
+    lines = Pod(options.server, "grep ^user").mount({"auth": auth}, secrets).output().splitlines()
+    users = {line.split()[1]: set(re.findall(r"#(\w+)", line)) for line in lines}
     for user, passwords in {"default": ("new", "new\n", "old", "old\r\n"), "reader": ("one", "one\n"), "tessera-node": ("nodes",)}.items():
         equal(users[user], {hashlib.sha256(password.encode()).hexdigest() for password in passwords}, user)
 
 
+def users_with(**permissions):
+    return {"usersExistingSecret": "users", "aclUsers": {name: {"permissions": rules} for name, rules in permissions.items()}}
+
+
+def test_a_running_pod_gets_the_users_and_options_of_a_new_one(options):
+    authority = Authority()
+    certificate, key = authority.issue("tessera")
+    certificates, tls = temporary_directory(), authority.client((certificate, key))
+    for name, path in {"tls.crt": certificate, "tls.key": key, "ca.crt": authority.certificate}.items():
+        shutil.copy(path, f"{certificates}/{name}")
+
+    def start(*files):
+        pod = Pod(options.server, TESSERA_CERTIFICATES=certificates, SENTINEL_NEEDS_AUTH="yes", USERS_SECRET="users").mount(*files)
+        pod.launch()
+        return pod, eventually(lambda: pod.login("tessera-node", "nodes", tls=tls), 60, "the server starts")
+
+    def state(node):
+        reply = node("CONFIG", "GET", "*")
+        return node("ACL", "LIST"), {name: value for name, value in zip(reply[::2], reply[1::2]) if name not in (b"dir", b"port", b"tls-port")}
+
+    # With so little memory, the server refuses writes and MULTI.
+    lines = "maxmemory 1\nhz 20\nsave 900 1\nsave 60 5\nclient-output-buffer-limit pubsub 1mb 1mb 1\nlua-time-limit 9\nuser inline on >pass +ping"
+    old = {"auth": users_with(gone="+ping", changed="+ping", keyless="+ping"), "extraConfig": lines}
+    pod, node = start(old, {"users/gone": "one", "users/changed": "two", "users/keyless": "three"})
+    removed = pod.login("gone", "one", tls=tls)
+
+    lines = 'notify-keyspace-events "Ex"\nacl-pubsub-default allchannels\nUSER "more" on ">a b" (+get ~a*)\nbusy-reply-threshold 7'
+    auth = {**users_with(changed="~a:*\n+get", added="+@read", keyless="+ping nopass"), "permissions": "~* +@all -flushall"}
+    passwords = {"default/password": ODD_PASSWORD, "default/previous-password": "secret", "users/changed": "four", "users/added": "five\n", "users/keyless": ""}
+    new = ({"auth": auth, "extraConfig": lines}, passwords)
+    wanted = state(start(*new)[1])
+    pod.mount(*new)
+    # The previous password works throughout.
+    eventually(lambda: pod.login("secret", tls=tls) and state(node) == wanted, 60, "the pod applies the change", ignore=())
+    pod.login(ODD_PASSWORD, tls=tls)
+    with pytest.raises(OSError):
+        removed("PING")
+    with pytest.raises(ReplyError):
+        pod.login("keyless", "three", tls=tls)
+
+    # A change that is invalid in part is applied as far as possible, and taking it back undoes that.
+    pod.mount({"auth": users_with(brief="+ping", bad=">hidden +bogus"), "extraConfig": "hz hidden"}, {**passwords, "users/brief": "six", "users/bad": "seven"})
+    eventually(lambda: "cannot apply the user bad" in pod.log(), 60, "the pod logs the refusal")
+    equal(sorted(node("ACL", "USERS")), [b"brief", b"default", b"tessera-node"])
+    pod.mount(*new)
+    eventually(lambda: state(node) == wanted, 60, "the pod takes the change back")
+    assert "hidden" not in pod.log()
+
+    # The pod does not mount this Secret, so it keeps its users until it is replaced.
+    pod.mount({"auth": {"usersExistingSecret": "other", "aclUsers": {"added": {"permissions": "+@read", "passwordKey": "moved"}}}}, passwords)
+    time.sleep(3)
+    equal(state(node), wanted)
+
+
+def test_the_hook_refuses_invalid_users_and_options_without_printing_them(options):
+    def check(values):
+        return Pod(options.server).mount(values).output("check.sh")
+
+    for values in EVERYTHING.values():
+        lines = 'include /more/file.conf\nlogfile /more/log\nlua-replicate-commands yes\nrename-command KEYS ""\ndatabases 4\ncluster-announce-human-nodename a'
+        contains(check({**values, "extraConfig": lines}), "are valid")
+    for values, reason in [
+        ({"extraConfig": "maxmemory hidden"}, "invalid line for maxmemory"),
+        ({"extraConfig": "databases hidden"}, "invalid line for databases"),
+        ({"extraConfig": "no-such-option hidden"}, "invalid line for no-such-option"),
+        ({"extraConfig": 'user a on ">hidden'}, "Unbalanced quotes"),
+        ({"extraConfig": "user a on hidden"}, "cannot apply the user a"),
+        ({"auth": {"permissions": "(>hidden"}}, "cannot apply the user default"),
+        ({"auth": users_with(reader=">hidden +bogus")}, "Unknown command"),
+    ]:
+        output = check(values)
+        contains(output, reason)
+        assert output.startswith("failed: ") and "hidden" not in output, output
+
+
 def test_a_server_that_ignores_sigterm_is_killed(options):
     def exit_code(handler):
-        pod = launch_pod(f"""bash -c 'trap "{handler}" TERM; echo ready; while sleep 0.1; do :; done'""", {}, {"STOP_TIMEOUT": "2"})
-        try:
-            equal(pod.stdout.readline(), "ready\n")
-            with open(f"/proc/{pod.pid}/status") as status:
-                eventually(lambda: status.seek(0) or int(re.search(r"SigCgt:\s*(\w+)", status.read())[1], 16) >> (signal.SIGTERM - 1) & 1, 10)
-            pod.terminate()
-            return pod.wait(20)
-        finally:
-            with contextlib.suppress(ProcessLookupError):
-                os.killpg(pod.pid, signal.SIGKILL)
+        pod = Pod(options.server, f"""bash -c 'trap "{handler}" TERM; echo ready; while sleep 0.1; do :; done'""", STOP_TIMEOUT="2").mount({})
+        process = pod.launch()
+        eventually(lambda: pod.log() == "ready\n", 30)
+        with open(f"/proc/{process.pid}/status") as status:
+            eventually(lambda: status.seek(0) or int(re.search(r"SigCgt:\s*(\w+)", status.read())[1], 16) >> (signal.SIGTERM - 1) & 1, 10)
+        process.terminate()
+        return process.wait(20)
 
     equal((exit_code("exit 0"), exit_code("exit 3"), exit_code(":")), (0, 3, 128 + signal.SIGKILL))
 

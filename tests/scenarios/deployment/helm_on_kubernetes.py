@@ -22,6 +22,7 @@ from support.wait import eventually
 
 SETTINGS = {
     "image": None,  # an image of Docker or podman to use, instead of one made of the server's build
+    "earlier_chart": None,  # the directory of an older chart, from which the test of users and options upgrades first
 }
 
 ODD_PASSWORD = "a \"b\" 'c' \\d $(e) #f ü"
@@ -57,6 +58,21 @@ def accepts(release, *login):
         return bool(release.service(login=login))
     except ReplyError:
         return False
+
+
+def wait_for_logins(release, wanted):
+    """`wanted` maps logins to whether every pod accepts them. The kubelet takes a minute or two to update a pod's files."""
+
+    def accepted(pod, login):
+        try:
+            return bool(release.connect(pod["status"]["podIP"], login=login))
+        except ReplyError:
+            return False
+
+    def applied():
+        return all(accepted(pod, login) == expected for pod in release.pods().values() for login, expected in wanted.items())
+
+    eventually(applied, 240, f"the pods have the logins {wanted}", interval_s=3)
 
 
 def upgrade_everything(release, writer):
@@ -209,8 +225,8 @@ def test_standalone_without_a_volume(options):
         release.wait_until_ready()
         release.helm("test")
         release.upgrade(service={"annotations": {"restarts": "nothing"}})
-        contains(release.refusal(extraConfig="hz 20"), "their data would be lost")
-        release.upgrade(extraConfig="hz 20", skipUpgradeChecks=True)
+        contains(release.refusal(extraConfig="databases 4"), "their data would be lost")
+        release.upgrade(extraConfig="databases 4", skipUpgradeChecks=True)
 
 
 def define_monitoring_kinds():
@@ -282,7 +298,7 @@ def test_replication_synchronous(options):
             check_group(release, 3)
             equal(release.pod_ids(), pods, "scaling restarts no pod")
             writer.check("scaled in to 3, the primary among those that left")
-            release.upgrade(replicaCount=4, auth={"previousPassword": ""})
+            release.upgrade(replicaCount=4, auth={"previousPassword": ""}, extraConfig="tcp-backlog 512")
             check_group(release, 4)
             assert not accepts(release, old_password)
             writer.check("scaled out onto an old volume, during a rollout")
@@ -317,8 +333,50 @@ def test_replication_with_tls_and_a_secret(options):
             release.apply("Secret", "own", stringData={"secret": "second"})
             release.upgrade(auth={"nodesExistingSecret": "copy"})
             release.password = "second"
-            assert not accepts(release, "first")
+            wait_for_logins(release, {("first",): False, ("second",): True})
             writer.check("changed the Secret, without volumes")
+
+
+@pytest.mark.parametrize("architecture", ["replication", "cluster"])
+def test_users_and_options_change_without_a_restart(options, architecture):
+    def values_of(*names):
+        return {tuple(node("CONFIG", "GET", name)[1].decode() for name in names) for node in release.nodes().values()}
+
+    with Release("live") as release:
+        release.apply("Secret", "users", stringData={"kept": "one"})
+        users = {"kept": {"permissions": "+ping"}, "gone": {"permissions": "+ping", "password": "two"}}
+        auth = {"aclUsers": users, "usersExistingSecret": "users"}
+        values = {"architecture": architecture, "cluster": {"replicasPerShard": 0}, "auth": auth, "extraConfig": "hz 20"}
+        if options.earlier_chart:
+            release.upgrade(chart=options.earlier_chart, **values)
+        release.upgrade(**values)
+        old = release.password = release.stored_password()
+        containers = release.containers()
+
+        refusal = release.refusal(auth={"aclUsers": {"kept": {"permissions": ">hidden +bogus"}}})
+        contains(refusal, "cannot apply the user kept")
+        assert "hidden" not in refusal and "bogus" not in release.get("configmap", "tessera")["data"]["users"]
+        contains(release.refusal(auth={"aclUsers": {"kept": {"passwordKey": "missing"}}}), "would be disabled")
+
+        with Writer(release) as writer:
+            release.apply("Secret", "users", stringData={"kept": "three", "added": "four"})
+            auth = {"password": ODD_PASSWORD, "previousPassword": old, "aclUsers": {"gone": None, "added": {"permissions": "+ping"}}}
+            release.upgrade(auth=auth, extraConfig="maxmemory 50mb", nodeTimeoutMilliseconds=9000)
+            logins = {(old,): True, (ODD_PASSWORD,): True, ("kept", "one"): False, ("kept", "three"): True, ("gone", "two"): False, ("added", "four"): True}
+            wait_for_logins(release, logins)
+            equal(values_of("hz", "maxmemory", "cluster-node-timeout"), {("10", str(50 << 20), "9000")})
+            equal(release.kubectl("exec", "tessera-0", "--", "redis-cli", "config", "get", "hz").split(), ["hz", "10"])
+            release.helm("test")
+            equal((release.containers(), writer.errors), (containers, []))
+            writer.check("changed users and options")
+
+            release.lose_pods(["tessera-2"])
+            wait_for_logins(release, logins)
+            containers = release.containers()
+            release.helm("rollback", "2" if options.earlier_chart else "1")
+            wait_for_logins(release, {(old,): True, (ODD_PASSWORD,): False, ("gone", "two"): True, ("added", "four"): False})
+            equal((values_of("hz", "maxmemory"), release.containers()), ({("20", "75%")}, containers))
+            writer.check("rolled back")
 
 
 def check_cluster(release, shards, replicas):
@@ -340,7 +398,7 @@ def reshape(release, writer, shards, replicas):
 def scale_in_during_a_rollout(release, writer):
     """From four shards to three. The pods that leave have restarted, and a remaining one is about to."""
     pods = release.pod_ids()
-    release.start_upgrade(extraConfig="slowlog-max-len 78")
+    release.start_upgrade(extraConfig="tcp-backlog 512")
     eventually(lambda: "deletionTimestamp" in release.get("pod", "tessera-5")["metadata"], 300, "the rollout reaches tessera-5", 1, (AssertionError,))
     release.start_upgrade(cluster={"shards": 3})
     release.wait_until_replaced({name: pods[name] for name in sorted(pods)[:6]})

@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2034
-# Shared by start.sh and stop.sh. A shape is written SHARDSxCOPIES: 3x2 is three primaries with one replica each, and 1x3 is
+# Shared by the other scripts. A shape is written SHARDSxCOPIES: 3x2 is three primaries with one replica each, and 1x3 is
 # a failover group of three.
 
 ordinal=${POD_NAME##*-}

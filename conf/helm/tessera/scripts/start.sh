@@ -1,70 +1,43 @@
 #!/bin/bash
 # The container's command. Completes the configuration with the passwords and this pod's names, and runs the server.
-# shellcheck disable=SC2154 # common.sh sets these variables
+# shellcheck disable=SC2154 # common.sh and configure.sh set these variables
 set -eu
 umask 0077
 . /etc/tessera/common.sh
-
-# A password may contain any character.
-quoted() { printf '"%s"' "$(printf %s "$1" | od -An -v -tx1 | tr -d '\n' | sed 's/ /\\x/g')"; }
-hashed() { printf '#%s' "$(printf %s "$1" | sha256sum | cut -d ' ' -f 1)"; }
-# A Secret that was made from a file may end with a line break. Clients may send the password with or without it.
-hashes() {
-  local typed=${1#$'\xef\xbb\xbf'}
-  while [[ $typed == *[$'\r\n'] ]]; do typed=${typed%?}; done
-  hashed "$1"
-  [ "$typed" = "$1" ] || [ -z "$typed" ] || printf ' %s' "$(hashed "$typed")"
-}
-require() { [ -n "$1" ] || { log "the password of $2 is empty in its Secret" >&2; exit 1; }; }
-
-print_users() {
-  # The nodes have their own password, so that old and new pods accept each other while the clients' password changes.
-  require "$NODE_SECRET" "the nodes"
-  echo "user $node_user on $(hashes "$NODE_SECRET") ~* &* +@all"
-  echo "masteruser $node_user"
-  echo "masterauth $(quoted "$NODE_SECRET")"
-  if [ -v REDISCLI_AUTH ]; then
-    require "$REDISCLI_AUTH" "the default user"
-    echo "requirepass $(quoted "$REDISCLI_AUTH")"
-    echo "user default on $(hashes "$REDISCLI_AUTH") ${PREVIOUS_SECRET:+$(hashes "$PREVIOUS_SECRET")} $DEFAULT_PERMISSIONS"
-    [ -z "${SENTINEL_NEEDS_AUTH:-}" ] || echo "sentinel-password $(quoted "$REDISCLI_AUTH")"
-  else
-    echo "user default on nopass $DEFAULT_PERMISSIONS"
-  fi
-  local n user secret permissions
-  for ((n = 0; ; n++)); do
-    user=ACL_USER_$n secret=ACL_SECRET_$n
-    [ -v $user ] || break
-    read -r user permissions <<<"${!user}"
-    require "${!secret}" "the user $user"
-    echo "user $user on $(hashes "${!secret}") $permissions"
-  done
-}
-
-print_cluster_options() {
-  echo "cluster-shards ${shape%x*}"
-  echo "cluster-replicas-per-shard $((${shape#*x} - 1))"
-  echo "cluster-join-secret $(quoted "$NODE_SECRET")"
-  echo "availability-host $MACHINE"
-  [ -v EXTERNAL_ADDRESSES ] || return 0
-  local addresses address family=ipv4 port=6379
-  read -r -a addresses <<<"$EXTERNAL_ADDRESSES"
-  address=${addresses[ordinal]:-$MACHINE_ADDRESS}
-  [[ $address != *:* ]] || family=ipv6
-  [ ! -v FIRST_NODE_PORT ] || port=$((FIRST_NODE_PORT + ordinal))
-  echo "cluster-announce-client-$family $address"
-  echo "cluster-announce-client-${TESSERA_CERTIFICATES:+tls-}port $port"
-}
+. /etc/tessera/configure.sh
 
 # Scaling restarts no pod. The kubelet updates the file, and this passes the change on.
 follow_shape() {
-  local sent='' logged='' refusal
+  local sent='' logged='' shape refusal
   while sleep 2; do
     read -r shape </etc/tessera/shape || continue
     [ "$shape" != "$sent" ] || continue
     if refusal=$(send_shape "$shape"); then sent=$shape; fi
     [ -z "$refusal" ] || [ "$refusal" = "$logged" ] || log "$refusal"
     logged=$refusal
+  done
+}
+
+fingerprint() { sha256sum /etc/tessera/{tessera.conf,users,run-time-options} "$secrets"/*/{*,.[!.]*} 2>/dev/null || true; }
+
+# A changed user or run-time option restarts no pod either. Takes the fingerprint of the files with which the server has started.
+follow_configuration() {
+  local applied=$1 logged='' wanted report
+  while sleep 2; do
+    wanted=$(fingerprint)
+    [ "$wanted" != "$applied" ] || continue
+    # Another Secret's name means that this pod will be replaced. Until then, it must not disable the users whose passwords it lacks.
+    [ "$(cat /etc/tessera/users-secret)" = "${USERS_SECRET:-none}" ] || continue
+    if report=$(write_configuration /run/tessera/new 2>&1 && apply_configuration /run/tessera/new); then
+      [ -z "$report" ] || echo "$report"
+      log "applied the changed users and options"
+      applied=$wanted logged=''
+    else
+      [ "$report" = "$logged" ] || echo "$report"
+      # A part may have been applied, so even a return to the old files is a change.
+      applied='' logged=$report
+      sleep 5
+    fi
   done
 }
 
@@ -75,18 +48,11 @@ if [ -e $drained ]; then
   rm $drained
 fi
 
-read -r shape </etc/tessera/shape
-{
-  [ -z "$ZONE" ] || echo "availability-zone $ZONE"
-  # Behind the proxy of a service mesh, the other nodes cannot see where a connection comes from.
-  [ "$ARCHITECTURE" = standalone ] || [ -z "${POD_IP:-}" ] || printf '%s-announce-ip %s\n' cluster "$POD_IP" replica "$POD_IP"
-  echo "include /etc/tessera/tessera.conf"
-  print_users
-  [ "$ARCHITECTURE" = standalone ] || echo "cluster-announce-hostname $(host_of "$ordinal")"
-  [ "$ARCHITECTURE" != replication ] || echo "failover-group-members $(members_in "$shape")"
-  [ "$ARCHITECTURE" != cluster ] || print_cluster_options
-} >/run/tessera/tessera.conf
+rm -f /run/tessera/known-{users,options}
+files=$(fingerprint)
+write_configuration /run/tessera || exit 1
 
+[ -v CHANGES_RESTART ] || follow_configuration "$files" &
 [ "$ARCHITECTURE" = standalone ] || follow_shape &
 (exec tessera-server /run/tessera/tessera.conf) &
 server=$!

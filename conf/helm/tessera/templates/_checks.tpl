@@ -140,6 +140,15 @@ tessera/pod: {{ include "tessera.pod" . | fromYaml | toJson | sha256sum }}
 {{- if and $changed.pod (not .Values.persistence.enabled) (has "1" (list (get $old "tessera/copies") (get $new "tessera/copies"))) -}}
 {{- fail (printf "This upgrade restarts pods that have neither a volume nor a replica, so their data would be lost. %s" $anyway) -}}
 {{- end -}}
+{{- range $user, $entry := .Values.auth.aclUsers -}}
+{{- $key := $entry.passwordKey | default $user -}}
+{{- $secret := $.Values.auth.usersExistingSecret -}}
+{{- if not $entry.password -}}
+{{- if not (include "tessera.stored" (list $ $secret $key)) -}}
+{{- fail (printf "The user %s would be disabled, because the Secret %s has no password under the key %s. %s" $user $secret $key $anyway) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
 {{- /* The nodes' password is unknown while its Secret does not exist. */ -}}
 {{- $password := and $changed.nodes (get $old "tessera/nodes") (get $new "tessera/nodes") -}}
 {{- if and (or $changed.tls $password) (ne .Values.architecture "standalone") -}}

@@ -1,4 +1,4 @@
-{{/* The part of the configuration that all pods share. scripts/start.sh adds the rest. */}}
+{{/* The part of the configuration that all pods share. scripts/configure.sh adds the rest. */}}
 {{- define "tessera.configuration" -}}
 {{- $sync := .Values.synchronousReplication -}}
 dir /data
@@ -45,9 +45,69 @@ min-sync-replicas {{ int $sync.minReplicas }}
 {{- end }}
 {{- end -}}
 
-{{/* The files whose change restarts the pods. */}}
+{{/* Matches the options and directives whose change restarts the pods. A test compares it with the server's own flags. */}}
+{{- define "tessera.restartOptions" -}}
+{{- $directives := "include|loadmodule|rename-command" -}}
+{{- $listeners := "tls-.*|(metrics-)?bind|((metrics|sentinel|primary|replica|cluster)-)?port|unixsocket.*|tcp-backlog|socket-mark-id|(repl-)?mptcp|rdma-.*" -}}
+{{- $files := "dir|dbfilename|append(file|dir)name|aclfile|logfile|pidfile|rdbchecksum|syslog-.*" -}}
+{{- $nodes := "replicaof|slaveof|failover-(group.*|witness)|cluster-(enabled|config-file|databases|seeds|join-secret-file|slot-stats-enabled)" -}}
+{{- $process := "daemonize|supervised|databases|redis-version|enable-.*|lua-enable-.*|.*cpulist|always-show-logo|disable-thp|set-proc-title|hash-seed|io-threads-do-reads|forkless-infrastructure-enabled" -}}
+{{- $obsolete := "events-per-io-thread|gopher-enabled|list-max-ziplist-(entries|value)|lua-replicate-commands" -}}
+^({{ list $directives $listeners $files $nodes $process $obsolete | join "|" }})$
+{{- end -}}
+
+{{/* Splits the configuration into the lines that need a restart and the names of the other options, as YAML. */}}
+{{- define "tessera.splitConfiguration" -}}
+{{- $pattern := include "tessera.restartOptions" . -}}
+{{- $restart := list -}}
+{{- $runTime := list -}}
+{{- range include "tessera.configuration" . | splitList "\n" -}}
+{{- $name := regexFind `\S+` . | lower -}}
+{{- if or (not $name) (hasPrefix "#" $name) (eq $name "user") -}}
+{{- else if or (regexMatch $pattern $name) (regexMatch `[^-\w]` $name) -}}
+{{- $restart = append $restart (trim .) -}}
+{{- else -}}
+{{- $runTime = append $runTime $name -}}
+{{- end -}}
+{{- end -}}
+{{- dict "restart" $restart "runTime" (uniq $runTime) | toYaml -}}
+{{- end -}}
+
+{{/* The pods need these commands to apply a change. If one is renamed, every change restarts them instead. */}}
+{{- define "tessera.changesRestart" -}}
+{{- if regexMatch `(?im)^\s*rename-command\s+["']?(acl|echo)["']?\s` .Values.extraConfig }}yes{{ end -}}
+{{- end -}}
+
+{{/* A line for each user: its name, the file with its password, and its rules. */}}
+{{- define "tessera.users" -}}
+{{- $auth := .Values.auth -}}
+default {{ ternary "default/password" "nopass" $auth.enabled }} {{ regexReplaceAll `[\r\n]` $auth.permissions " " | trim }}
+{{- range $name, $user := $auth.aclUsers }}
+{{- $file := empty $user.password | ternary (print "users/" ($user.passwordKey | default $name)) (print "chart/user-" $name) }}
+{{ $name }} {{ $file }} {{ regexReplaceAll `[\r\n]` $user.permissions " " | trim }}
+{{- end }}
+{{- end -}}
+
+{{/* The contents of the ConfigMap. */}}
 {{- define "tessera.files" -}}
+shape: |
+  {{ include "tessera.shape" . }}
 tessera.conf: |
   {{- include "tessera.configuration" . | nindent 2 }}
+run-time-options: |
+  {{- (include "tessera.splitConfiguration" . | fromYaml).runTime | join "\n" | nindent 2 }}
+users: |
+  {{- include "tessera.users" . | nindent 2 }}
+users-secret: |
+  {{ .Values.auth.usersExistingSecret | default "none" }}
 {{ (.Files.Glob "scripts/*").AsConfig }}
+{{- end -}}
+
+{{/* Changes with the parts of the files that a running pod cannot apply. */}}
+{{- define "tessera.filesChecksum" -}}
+{{- $all := list (include "tessera.splitConfiguration" . | fromYaml).restart (.Files.Glob "scripts/*").AsConfig -}}
+{{- if include "tessera.changesRestart" . -}}
+{{- $all = concat $all (list (include "tessera.configuration" .) (include "tessera.users" .)) -}}
+{{- end -}}
+{{- toJson $all | sha256sum -}}
 {{- end -}}

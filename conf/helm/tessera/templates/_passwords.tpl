@@ -47,8 +47,24 @@
 {{- toYaml $data -}}
 {{- end -}}
 
-{{/* Changes with any password, so that the pods restart. The nodes' password is part of it to keep the others from being guessed. */}}
-{{- define "tessera.passwordChecksum" -}}
+{{/* The sources of each directory in /etc/tessera-secrets. Those for users have no list of keys, so a new user restarts no pod. */}}
+{{- define "tessera.passwordVolumes" -}}
+chart:
+  - secret: {name: {{ include "tessera.fullname" . | quote }}, optional: true}
+{{- if .Values.auth.enabled }}
+{{- $secret := include "tessera.passwordSecret" . | quote }}
+default:
+  - secret: {name: {{ $secret }}, items: [{key: {{ include "tessera.passwordKey" . | quote }}, path: password}]}
+  - secret: {name: {{ $secret }}, items: [{key: previous-password, path: previous-password}], optional: true}
+{{- end }}
+{{- with .Values.auth.usersExistingSecret }}
+users:
+  - secret: {name: {{ quote . }}, optional: true}
+{{- end }}
+{{- end -}}
+
+{{/* For a checksum. The nodes' password is part of it to keep the others from being guessed. */}}
+{{- define "tessera.allPasswords" -}}
 {{- $auth := .Values.auth -}}
 {{- $all := list (include "tessera.ownPasswords" .) (include "tessera.nodesPassword" .) -}}
 {{- if and $auth.enabled $auth.existingSecret -}}
@@ -61,7 +77,7 @@
 {{- $all = include "tessera.stored" (list $ $auth.usersExistingSecret ($user.passwordKey | default $name)) | append $all -}}
 {{- end -}}
 {{- end -}}
-{{- toJson $all | sha256sum -}}
+{{- toJson $all -}}
 {{- end -}}
 
 {{- define "tessera.passwordVariable" -}}

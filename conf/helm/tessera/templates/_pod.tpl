@@ -1,14 +1,15 @@
-{{/* The template of the servers' pods. It does not depend on the shape, so scaling restarts no pod. */}}
+{{/* The template of the servers' pods. It does not depend on the shape, the users or the run-time options, so those restart no pod. */}}
 {{- define "tessera.pod" -}}
 {{- $name := include "tessera.fullname" . -}}
 {{- $alone := eq .Values.architecture "standalone" -}}
 {{- $stop := .Values.stopTimeoutSeconds | default 120 | int -}}
 {{- $selector := include "tessera.serverLabels" . | fromYaml -}}
+{{- $passwords := include "tessera.passwordVolumes" . | fromYaml -}}
 metadata:
   labels: {{- merge dict $selector .Values.podLabels .Values.commonLabels | toYaml | nindent 4 }}
   annotations:
-    checksum/files: {{ include "tessera.files" . | sha256sum }}
-    checksum/passwords: {{ include "tessera.passwordChecksum" . }}
+    checksum/files: {{ include "tessera.filesChecksum" . }}
+    checksum/passwords: {{ include (include "tessera.changesRestart" . | empty | ternary "tessera.nodesPassword" "tessera.allPasswords") . | sha256sum }}
     {{- with .Values.podAnnotations }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
@@ -58,6 +59,10 @@ spec:
         - {name: data, mountPath: /data}
         - {name: configuration, mountPath: /etc/tessera, readOnly: true}
         - {name: run, mountPath: /run/tessera}
+        {{- range $directory, $_ := $passwords }}
+        - {name: passwords-{{ $directory }}, mountPath: /etc/tessera-secrets/{{ $directory }}, readOnly: true}
+        {{- end }}
+        - {name: client-tools, mountPath: /usr/local/sbin, readOnly: true}
         {{- include "tessera.certificateMount" . | nindent 8 }}
         {{- with .Values.extraVolumeMounts }}
         {{- toYaml . | nindent 8 }}
@@ -65,6 +70,17 @@ spec:
   volumes:
     - {name: configuration, configMap: {name: {{ $name }}}}
     - {name: run, emptyDir: {medium: Memory}}
+    {{- range $directory, $sources := $passwords }}
+    - {name: passwords-{{ $directory }}, projected: {sources: {{ toJson $sources }}}}
+    {{- end }}
+    - name: client-tools
+      configMap:
+        name: {{ $name }}
+        defaultMode: 365  # r-xr-xr-x
+        items:
+          {{- range list "redis-cli" "valkey-cli" "tessera-cluster" "tessera-health" }}
+          - {key: client.sh, path: {{ . }}}
+          {{- end }}
     {{- if not .Values.persistence.enabled }}
     - {name: data, emptyDir: {}}
     {{- else if .Values.persistence.existingClaim }}
@@ -88,26 +104,14 @@ spec:
 - {name: MACHINE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
 - {name: ZONE, valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}}
 - {name: NODE_SECRET, valueFrom: {secretKeyRef: {name: {{ include "tessera.nodesSecret" . | quote }}, key: password}}}
-- {name: DEFAULT_PERMISSIONS, value: {{ $auth.permissions | replace "\n" " " | replace "$" "$$" | quote }}}
-{{- if $auth.enabled }}
-{{ include "tessera.passwordVariable" . }}
-- name: PREVIOUS_SECRET
-  valueFrom:
-    secretKeyRef: {name: {{ include "tessera.passwordSecret" . | quote }}, key: previous-password, optional: true}
-{{- if and $auth.sentinel (include "tessera.hasSentinel" .) }}
+{{- if and $auth.enabled $auth.sentinel (include "tessera.hasSentinel" .) }}
 - {name: SENTINEL_NEEDS_AUTH, value: "yes"}
 {{- end }}
+{{- with $auth.usersExistingSecret }}
+- {name: USERS_SECRET, value: {{ quote . }}}
 {{- end }}
-{{- range $n, $name := keys $auth.aclUsers | sortAlpha }}
-{{- $user := get $auth.aclUsers $name }}
-- {name: ACL_USER_{{ $n }}, value: {{ printf "%s %s" $name $user.permissions | replace "\n" " " | replace "$" "$$" | quote }}}
-- name: ACL_SECRET_{{ $n }}
-  valueFrom:
-    {{- if $user.password }}
-    secretKeyRef: {name: {{ include "tessera.fullname" $ }}, key: user-{{ $name }}}
-    {{- else }}
-    secretKeyRef: {name: {{ quote $auth.usersExistingSecret }}, key: {{ $user.passwordKey | default $name | quote }}}
-    {{- end }}
+{{- if include "tessera.changesRestart" . }}
+- {name: CHANGES_RESTART, value: "yes"}
 {{- end }}
 {{- if .Values.tls.enabled }}
 - {name: TESSERA_CERTIFICATES, value: /certificates}

@@ -2,6 +2,4 @@ apiVersion: v1
 kind: ConfigMap
 metadata: {{- include "tessera.metadata" (list . "") | nindent 2 }}
 data:
-  shape: |
-    {{ include "tessera.shape" . }}
   {{- include "tessera.files" . | nindent 2 }}

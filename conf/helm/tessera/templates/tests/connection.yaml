@@ -23,10 +23,10 @@ spec:
           # Clients use the password without the line break that its Secret may have.
           [ ! -v REDISCLI_AUTH ] || REDISCLI_AUTH=$(printf %s "$REDISCLI_AUTH" | sed 's/\r$//')
           call() { timeout 20 redis-cli{{ include "tessera.tlsArguments" . }} "$@"; }
-          # After a restart, DNS may return a pod's old address for another 30 seconds.
+          # After a restart, DNS may return a pod's old address for another 30 seconds. A new password takes up to two minutes.
           expect() { # NAME PATTERN COMMAND...
             until reply=$("${@:3}" 2>&1); [[ $reply == $2 ]]; do
-              ((SECONDS < 60)) || { echo "$1: expected $2, got $reply"; exit 1; }
+              ((SECONDS < 150)) || { echo "$1: expected $2, got $reply"; exit 1; }
               sleep 2
             done
             echo "$1: ok"
