@@ -105,6 +105,42 @@ tests:
         exp_alerts:
           - exp_labels: {job: tessera, instance: a, severity: critical}
             exp_annotations: {summary: "a refuses writes, because too few replicas are in sync."}
+  - name: TesseraNodesHaveOtherUsers
+    interval: 1m
+    input_series:
+      - {series: 'redis_nodes_with_other_users{job="tessera",instance="a"}', values: 1 1 0 1x10}
+      - {series: 'redis_nodes_with_other_users{job="tessera",instance="b"}', values: 2 2 0 2x10}
+    alert_rule_test:
+      - {alertname: TesseraNodesHaveOtherUsers, eval_time: 12m}
+      - alertname: TesseraNodesHaveOtherUsers
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: {job: tessera, severity: warning}
+            exp_annotations: {summary: The nodes do not all have the same users.}
+  - name: TesseraNodesHaveOtherFunctions
+    interval: 1m
+    input_series:
+      - {series: 'redis_nodes_with_other_functions{job="tessera",instance="a"}', values: 1 1 0 1x10}
+      - {series: 'redis_nodes_with_other_functions{job="tessera",instance="b"}', values: 2 2 0 2x10}
+    alert_rule_test:
+      - {alertname: TesseraNodesHaveOtherFunctions, eval_time: 12m}
+      - alertname: TesseraNodesHaveOtherFunctions
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: {job: tessera, severity: warning}
+            exp_annotations: {summary: The nodes do not all have the same functions.}
+  - name: TesseraNodesHaveOtherOptions
+    interval: 1m
+    input_series:
+      - {series: 'redis_nodes_with_other_options{job="tessera",instance="a"}', values: 1 1 0 1x10}
+      - {series: 'redis_nodes_with_other_options{job="tessera",instance="b"}', values: 2 2 0 2x10}
+    alert_rule_test:
+      - {alertname: TesseraNodesHaveOtherOptions, eval_time: 12m}
+      - alertname: TesseraNodesHaveOtherOptions
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: {job: tessera, severity: warning}
+            exp_annotations: {summary: The nodes do not all have the same options.}
   - name: TesseraCannotSave
     interval: 1m
     input_series:

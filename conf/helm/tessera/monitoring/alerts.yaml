@@ -51,6 +51,24 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} refuses writes, because too few replicas are in sync."
+      - alert: TesseraNodesHaveOtherUsers
+        expr: max by (namespace, job) (redis_nodes_with_other_users{job="tessera"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The nodes do not all have the same users.
+      - alert: TesseraNodesHaveOtherFunctions
+        expr: max by (namespace, job) (redis_nodes_with_other_functions{job="tessera"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The nodes do not all have the same functions.
+      - alert: TesseraNodesHaveOtherOptions
+        expr: max by (namespace, job) (redis_nodes_with_other_options{job="tessera"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The nodes do not all have the same options.
       - alert: TesseraCannotSave
         expr: redis_aof_last_write_status{job="tessera"} * redis_aof_last_bgrewrite_status{job="tessera"} * redis_rdb_last_bgsave_status{job="tessera"} == 0
         for: 1m
