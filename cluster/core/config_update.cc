@@ -145,7 +145,9 @@ void Core::Impl::ResolveEpochCollision(const NodeView& other) {
 
 void Core::Impl::OnUpdate(const Received& r, const UpdateBody& body) {
   NodeView* node = nodes.Find(body.node);
-  if (!node && body.config_epoch > me().config_epoch && (body.slots & me().slots).any()) collision.OnUnknownSuccessor();
+  // The header has raised the sender's own epoch already, so only its next ping brings its slots.
+  if ((!node || node == r.sender) && body.config_epoch > me().config_epoch && (body.slots & me().slots).any())
+    collision.OnUnknownSuccessor();
   if (node) Apply(late_slots.OnUpdate(*node, body));
   if (!node || node == &me() || InHandshake(*node) || node->config_epoch >= body.config_epoch) return;
   // Whoever took over from its primary did so with a greater epoch.

@@ -21,8 +21,14 @@ Voter::Vote Voter::LastVoteToReplace(const NodeView& primary) const {
 }
 
 bool Voter::MayHaveElectedOwnReplica() const {
-  const Millis at_ms = LastVoteToReplace(view_.me()).at_ms;
-  return at_ms != 0 && view_.now - at_ms <= view_.options.node_timeout_ms * kWinnerKnownTimeouts;
+  const NodeView& me = view_.me();
+  // The candidate may have asked to replace an earlier primary of this shard.
+  return std::ranges::any_of(votes_, [&](const auto& entry) {
+    const auto& [replaced, vote] = entry;
+    const NodeView* primary = view_.nodes.Find(replaced);
+    return primary != nullptr && primary->shard_id == me.shard_id && vote.candidate != me.id &&
+           view_.now - vote.at_ms <= view_.options.node_timeout_ms * kWinnerKnownTimeouts;
+  });
 }
 
 bool Voter::HasVotedForOwnReplica(const NodeId& replica, Millis since_ms) const {

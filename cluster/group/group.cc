@@ -288,7 +288,9 @@ Decisions Group::FoundIfBest() {
       out.Append(Wait(fmt::format("member {} does not answer", name)));
       return out;
     }
-    if (node.copy.state == CopyState::kStarting || node.copy.state == CopyState::kLoading)
+    // This node's own entry is as old as the last tick, and a former member may have sent it a snapshot since.
+    const bool loads_now = &node == &view_.me() && view_.replication.dataset == Dataset::kLoading;
+    if (loads_now || node.copy.state == CopyState::kStarting || node.copy.state == CopyState::kLoading)
       return Wait(fmt::format("member {} is loading its data", name));
     if (&node != &view_.me() && node.claims_slots) {
       Decisions out = Wait(fmt::format("member {} claims to be the primary", name));

@@ -402,6 +402,19 @@ TEST(ConfigEpoch, CollisionIsNotSettledBeforeASuccessorCouldBeHeardOf) {
   EXPECT_EQ(b.core->OwnerOf(0)->id, Id('e'));
 }
 
+TEST(ConfigEpoch, CollisionIsNotSettledAfterASuccessorHasSentAnUpdateAboutItself) {
+  Bench b(SixNodes('a'));
+  b.Settle();
+  b.Deliver(Claim(b, 'f', 1, SlotSet()));
+  b.Run(1000);
+  Message update = Claim(b, 'b', 12, Slots(0, 10922));
+  update.header.type = MessageType::kUpdate;
+  update.body = UpdateBody{12, Id('b'), Slots(0, 10922)};
+  b.Deliver(update);
+  b.Deliver(Claim(b, 'f', 1, SlotSet()));
+  EXPECT_EQ(b.core->me().config_epoch, 1u);
+}
+
 TEST(ConfigEpoch, CollisionIsTheOthersBusinessWhenItsIdIsSmaller) {
   Bench b({{'c', "master", '-', 3, "0-100"}, {'a', "master", '-', 1, "200-300"}});
   b.Settle();

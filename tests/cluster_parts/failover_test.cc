@@ -27,6 +27,16 @@ TEST_F(ReplicaPart, WinsWithAMajorityOfTheVotesOfItsEpoch) {
   EXPECT_EQ(AllOf<decide::TakeOver>(election.Advance()).at(0).epoch, 11);
 }
 
+TEST_F(ReplicaPart, PassesOnTheFailureOfItsPrimaryOnlyWhileThatDoesNotRespond) {
+  Node('b').flags |= kFail;
+  static_cast<void>(election.Advance());
+  EXPECT_EQ(AllOf<decide::RequestVotes>(election.Advance()).at(0).failed, nullptr);
+  Node('b').ping_sent_ms = view.now;
+  election.Cancel();
+  static_cast<void>(election.Advance());
+  EXPECT_EQ(AllOf<decide::RequestVotes>(election.Advance()).at(0).failed, &Node('b'));
+}
+
 TEST_F(ReplicaPart, StandsAfterASiblingWithMoreDataAndNotWithForeignData) {
   Node('b').flags |= kFail;
   AddReplica('e', 'b').copy.offset = 1;

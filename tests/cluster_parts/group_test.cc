@@ -29,6 +29,13 @@ TEST_F(GroupPart, OnlyTheMemberWithKeysFoundsTheGroup) {
   EXPECT_EQ(group.waiting_for(), "");
 }
 
+TEST_F(GroupPart, IsNotFoundedByAMemberThatHasJustBegunToLoad) {
+  Node('a').member.keys = Keys::kOwn;
+  view.replication.dataset = Dataset::kLoading;
+  EXPECT_FALSE(Decides<decide::FoundGroup>(group.TakeRole()));
+  EXPECT_EQ(group.waiting_for(), "member a is loading its data");
+}
+
 TEST_F(GroupPart, IsNotFoundedWhileAMemberIsMissingOrTwoHaveKeys) {
   Node('c').outbound_connected = false;
   EXPECT_FALSE(Decides<decide::FoundGroup>(group.TakeRole()));
