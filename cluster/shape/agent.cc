@@ -204,8 +204,10 @@ Report Agent::OwnReport(const Local& local) const {
   report.declaration = declaration();
   report.time_ms = local.now;
   report.coordinator = Coordinator();
+  report.assigned_slots = 0;
   for (const auto& [id, node] : core_.nodes()) {
     if (node.is(kHandshake)) continue;
+    report.assigned_slots += node.slot_count;
     if (IsDown(node)) {
       report.unreachable.push_back(id);
     } else {

@@ -70,6 +70,7 @@ void VisitFields(MaybeConst<Report> auto& report, auto& visit) {
   visit("out-of-memory", report.out_of_memory);
   visit("functions", report.functions);
   visit("indexes", report.indexes);
+  visit("assigned-slots", report.assigned_slots);
   visit("returned", report.returned);
 }
 

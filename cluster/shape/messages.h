@@ -109,6 +109,7 @@ struct Report {
   bool in_sync = false;                 // as a replica, it is in its primary's in-sync set
   bool out_of_memory = false;           // its last import did not fit into its maxmemory
   uint64_t functions = 0, indexes = 0;  // digests; 0 if there are none
+  int assigned_slots = -1;              // the slots whose owners it knows; -1 if it does not say
   std::vector<NodeId> returned;         // idle members whose names it has seen on nodes with duties
 
   bool idle() const { return !replica && slots == 0; }

@@ -43,7 +43,10 @@ std::optional<Plan> PrepareForSlots(const Member& node, const Member& owner) {
   return std::nullopt;
 }
 
-Plan Claim(const Layout& layout, const Shard& to, int count) {
+Plan Claim(const Layout& layout, const Shard& to, int count, int unowned) {
+  // The node takes the first slots that have no owner in its own view.
+  if (const int known = to.primary->report->assigned_slots; known >= 0 && known < kSlotCount - unowned)
+    return {State::kWorking, fmt::format("waiting for {} to learn which slots are assigned", to.primary->label)};
   const Shard& largest = *std::ranges::max_element(layout.shards, {}, &Shard::slots);
   if (largest.slots() > 0)
     if (std::optional<Plan> preparation = PrepareForSlots(*to.primary, *largest.primary)) return *preparation;
@@ -98,7 +101,7 @@ std::optional<Plan> NextMove(const Observation& observation, const Shape& shape,
   for (size_t needy = 0; needy < shards.size(); ++needy) {
     const int lack = -surpluses[needy];
     if (lack <= 0) continue;
-    if (unowned > 0) return Claim(layout, shards[needy], std::min(unowned, lack));
+    if (unowned > 0) return Claim(layout, shards[needy], std::min(unowned, lack), unowned);
     const Shard& from = dissolves ? layout.dissolved.front() : shards[rich];
     Plan plan = Migrate(from, shards[needy], std::min(dissolves ? from.slots() : surpluses[rich], lack), shape);
     if (plan.state != State::kWaiting) return plan;

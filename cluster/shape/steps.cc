@@ -5,6 +5,7 @@
 #include <fmt/core.h>
 
 #include <algorithm>
+#include <functional>
 #include <optional>
 #include <tuple>
 
@@ -307,9 +308,14 @@ class Rules {
         return Plan{State::kWaiting,
                     fmt::format("without {}, its shard would have too few nodes to accept writes", label)};
       const auto is_refused = [&](const Member* member) { return !FailoverRefusal(shard, *member).empty(); };
-      if (PrimaryLeaves(shard) && std::ranges::all_of(shard.staying, is_refused))
+      // With synchronous replication, only a member of the in-sync set can take over.
+      Members candidates = shard.staying;
+      const auto is_in_sync = [](const Member* member) { return member->report->in_sync; };
+      if (primary.durability.synchronous() && std::ranges::any_of(candidates, is_in_sync))
+        std::erase_if(candidates, std::not_fn(is_in_sync));
+      if (PrimaryLeaves(shard) && std::ranges::all_of(candidates, is_refused))
         return Plan{State::kWaiting, fmt::format("no replica may take over from {}: {}", label,
-                                                 FailoverRefusal(shard, *shard.staying.front()))};
+                                                 FailoverRefusal(shard, *candidates.front()))};
       return Plan{State::kWorking, fmt::format("waiting for a replica that can take over from {}", label)};
     }
     return {};
