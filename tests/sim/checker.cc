@@ -151,6 +151,7 @@ void Checker::AfterStep(int node) {
     RoleChanged(node, p);
   } else if (primary && me.config_epoch != p.config_epoch) {
     world_.Count("config epochs raised without election");
+    p.took_over |= world_.OperatorActs();  // BUMPEPOCH can make a replaced primary the equal of its successor
   }
   p.config_epoch = me.config_epoch;
 }

@@ -56,7 +56,7 @@ class Checker {
     bool forced_role = false;
     uint64_t voters_version = 0;
     cluster::Millis default_rule_ms = 0;  // when it last counted by the default rule
-    bool took_over = false;               // it became a primary without an election
+    bool took_over = false;               // an operator has made it a primary, or has raised its epoch
     cluster::Epoch durable_current = 0, durable_vote = 0;
     cluster::Millis cut_since_ms = -1;
     std::vector<cluster::NodeId> electorate;  // at its last tick

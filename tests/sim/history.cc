@@ -141,6 +141,7 @@ History::Claims History::ClaimsOf(int node) const {
 void History::Started(int node) {
   Claims& was = before(node);
   was = ClaimsOf(node);
+  was.restarts = true;  // the core notes that only in its first step, which may also end the start
   const Server& s = world_.server(node);
   for (int i = 0; i < static_cast<int>(world_.tracked_slots().size()); ++i) {
     // It may have taken slots and died before its disk knew, or before anybody heard of it.
@@ -252,8 +253,11 @@ void History::Claim(int node, const Claims& was, const Claims& is, How how) {
     // A TAKEOVER does not wait for the end of the lease, under which the replaced primary may settle a collision.
     const bool leased =
         reign.how == How::kTakeover && world_.now() - reign.since_ms < world_.config().options.node_timeout_ms;
+    // A node cannot learn of a TAKEOVER by a replica that it was told to forget.
+    const bool unknown = reign.how == How::kTakeover && reign.node >= 0 &&
+                         world_.core(node).Find(before_[static_cast<size_t>(reign.node)].id.view()) == nullptr;
     // The taker of a slot insists on it against its giver: that is no collision.
-    if (replaced && how == How::kCollision && resharding_until_ms_[i] <= world_.now() && !leased &&
+    if (replaced && how == How::kCollision && resharding_until_ms_[i] <= world_.now() && !leased && !unknown &&
         !IsForgotten(node, reign.node) && !IsUntold(reign))
       world_.Violate(fmt::format(
           "n{}, replaced by n{} with config epoch {}, takes slot {} back: an epoch collision "

@@ -185,7 +185,9 @@ class Life {
   int OwnerOtherThan(int node) {
     for (int tries = 0; tries < 10; ++tries) {
       int n = AnyNode();
-      if (n != node && world_.Running(n) && world_.core(n).me().slot_count > 0) return n;
+      // A silenced node may own its slots only in memory, and the others do not list it as their owner.
+      if (n != node && world_.Running(n) && world_.core(n).me().slot_count > 0 && !world_.server(n).disk.silenced)
+        return n;
     }
     return -1;
   }
@@ -476,6 +478,18 @@ class Life {
     return false;
   }
 
+  // A node that restarts from an older nodes.conf can bring back the old ID of a node that was reset.
+  void ForgetVanishedNodes() {
+    if (!(troubles_ & (kForgets | kGrowths))) return;
+    for (int n = 0; n < world_.size(); ++n) {
+      if (!world_.Running(n)) continue;
+      std::vector<NodeId> vanished;
+      for (const auto& [id, node] : world_.core(n).nodes())
+        if (node.is(cluster::kNoAddress) && world_.IndexOf(id) < 0) vanished.push_back(id);
+      for (const NodeId& id : vanished) world_.Forget(n, id);
+    }
+  }
+
   void Recover() {
     world_.RunUntil(1000000, [&] { return !world_.ReshardRunning(); });  // all slots of a node take minutes
     ++voter_changes_;
@@ -495,6 +509,7 @@ class Life {
       if (troubles_ & (kForgets | kGrowths)) Invite();
       if (round > 0) ReintroduceTheLost();
       if (round == 3) ForceLostVoters();
+      if (round == 4) ForgetVanishedNodes();
       agreed = world_.RunUntil(limit / 5, [&] { return world_.Converged(&why); });
     }
     // Nodes that restart right after a FORGET keep the unknown voter for a minute: it could be a new one.

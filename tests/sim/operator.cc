@@ -101,6 +101,7 @@ std::string World::Reset(int node, cluster::ResetMode mode) {
 }
 
 struct World::Dance {
+  int retries_left = 500;  // after TRYAGAIN
   std::vector<Slot> slots;
   size_t next = 0;
   int step = 0;
@@ -193,6 +194,11 @@ void World::DanceStep(std::shared_ptr<Dance> d) {
         error = "the target lost the slot";
         break;
       }
+      // As the guide says: a target that is cut off may lose the slot to an old message, and then no node owns it.
+      if (const NodeView* target = core(d->source).Find(d->target_id.view()); order == 1 && target && Failed(*target)) {
+        error = "the source sees the target as failed";
+        break;
+      }
       if (!Serves(node) || !core(node).me().is(cluster::kPrimary)) {
         if (order < 2) error = "no longer a primary";
         break;
@@ -203,7 +209,11 @@ void World::DanceStep(std::shared_ptr<Dance> d) {
       std::string refused = Admin(
           node, [&](Core& c, Millis at, Effects& e) { return c.SetSlotNode(at, slot, d->target_id.view(), keys, e); });
       dies_after_save_ = -1;
-      if (order < 2) error = refused;
+      if (refused.starts_with("TRYAGAIN") && d->retries_left-- > 0) {
+        --d->step;
+      } else if (order < 2) {
+        error = refused;
+      }
       break;
     }
   }

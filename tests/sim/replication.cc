@@ -94,6 +94,7 @@ void World::StopSynchronising(Server& s) {
 void World::Follow(int node, const cluster::FollowPrimary& whom) {
   Server& s = servers_[node];
   Trace(node, "follows " + whom.id.str() + " at " + whom.endpoint.ip);
+  s.demotions += s.following ? 0 : 1;
   const bool another = !s.following || s.primary != whom.id;
   if (another || !(s.primary_endpoint == whom.endpoint)) {
     s.link_up = false;

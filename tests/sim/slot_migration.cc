@@ -11,6 +11,7 @@ struct World::SlotMigration {
   SlotSet slots;
   int source, target;
   uint32_t source_incarnation, target_incarnation;
+  uint32_t demotions;  // of both together; the server ends a migration when it becomes a replica
   NodeId source_id, target_id;
   Millis asked_ms = 0, granted_ms = 0;  // the target's clock
   int patience = 20;                    // questions whether the target's replicas have all of it
@@ -22,13 +23,15 @@ void World::MigrateAtomically(const SlotSet& slots, int source, int target) {
   bool open = false;
   ForEachSlot(slots, [&](Slot slot) { open |= core(source).MigratingTo(slot) || core(target).ImportingFrom(slot); });
   if (open) return;
-  auto job = std::make_shared<SlotMigration>(SlotMigration{.slots = slots,
-                                                           .source = source,
-                                                           .target = target,
-                                                           .source_incarnation = servers_[source].life,
-                                                           .target_incarnation = servers_[target].life,
-                                                           .source_id = core(source).self(),
-                                                           .target_id = core(target).self()});
+  auto job = std::make_shared<SlotMigration>(
+      SlotMigration{.slots = slots,
+                    .source = source,
+                    .target = target,
+                    .source_incarnation = servers_[source].life,
+                    .target_incarnation = servers_[target].life,
+                    .demotions = servers_[source].demotions + servers_[target].demotions,
+                    .source_id = core(source).self(),
+                    .target_id = core(target).self()});
   ++reshards_running_;
   resharding_ = {source, target};
   Count("atomic slot migrations");
@@ -48,7 +51,10 @@ void World::After(const std::shared_ptr<SlotMigration>& job,
                   void (World::*step)(const std::shared_ptr<SlotMigration>&)) {
   const Millis wait = random_.Chance(0.1) ? random_.Below(config_.options.node_timeout_ms) : 1 + random_.Below(20);
   scheduler_.After(wait, [this, job, step] {
-    if (!violated()) (this->*step)(job);
+    if (violated()) return;
+    if (servers_[job->source].demotions + servers_[job->target].demotions != job->demotions)
+      return EndMigration(job, "atomic slot migrations given up");
+    (this->*step)(job);
   });
 }
 

@@ -31,6 +31,8 @@ void SyncRun::Check(int n, Slot slot, Part& part, const char* when) {
 // A new primary commits the uncommitted end of its predecessor's log. The predecessor's other members need not have it.
 void SyncRun::MakeVisible(int primary, const LogEntry& entry, Part& part) {
   part.visible.insert(entry.value);
+  // The primary may die before the next step would track the copies of the slot's first value.
+  if (part.in_sync.empty()) Track(primary, entry.slot, part, /*is_new=*/true, /*just_recorded=*/false);
   const cluster::InSyncState& state = world_.core(primary).in_sync();
   if (state.may_write) return;
   for (const int n : part.in_sync)
@@ -49,7 +51,8 @@ void SyncRun::Track(int n, Slot slot, Part& part, bool is_new, bool just_recorde
   if (core.in_sync().may_write) part.in_sync.clear();
   part.in_sync.insert(n);
   for (const NodeId& id : core.in_sync().members)
-    if (const auto known = index_of_.find(id); known != index_of_.end()) part.in_sync.insert(known->second);
+    if (const auto known = index_of_.find(id); known != index_of_.end() && id_of_[known->second] == id)
+      part.in_sync.insert(known->second);
 }
 
 void SyncRun::TrackInSyncCopies(int n, bool just_recorded) {
@@ -144,6 +147,11 @@ void SyncRun::DiscountWhatIsStored(int n) {
 void SyncRun::NoticeLosses() {
   bool any_ended = false;
   for (int n = 0; n < world_.size(); ++n) {
+    // A node that has lost its volume is a new node, and its copy does not count until a primary admits it.
+    if (world_.IsAlive(n) && id_of_[n] != world_.core(n).self())
+      for (auto& [slot, history] : slots_)
+        for (Part* part : {&history.owned, &history.imported})
+          if (part->in_sync.size() > 1) part->in_sync.erase(n);
     if (world_.IsAlive(n)) index_of_[id_of_[n] = world_.core(n).self()] = n;
     const auto is_back = [&](const auto& lost) { return Has(n, lost.first.first, lost.first.second); };
     if (world_.Serves(n) && std::ranges::any_of(lost_[n], is_back)) DiscountWhatIsStored(n);

@@ -104,6 +104,7 @@ struct Server {
   // the process
   std::unique_ptr<Core> core;
   uint32_t life = 0;
+  uint32_t demotions = 0;
   Millis clock_offset_ms = 0;  // its own clock runs forward from what the wall clock said at its start
   bool paused = false;
   Millis stands_still_since_ms = 0;  // its clocks as well; 0 = they go on

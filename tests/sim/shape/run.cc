@@ -15,6 +15,7 @@ namespace {
 constexpr int kHostsMax = 10;
 constexpr int kIntruder = kHostsMax;  // has another join secret
 constexpr Millis kConvergenceMs = 150'000;
+constexpr Millis kFailoverBackOffMs = 45'000;
 
 class ShapeRun {
  public:
@@ -110,9 +111,12 @@ class ShapeRun {
     const bool any_writes = std::ranges::any_of(fleet_.hosts, [](const Host& each) {
       return each.core != nullptr && each.core->me().slot_count > 0 && each.core->in_sync().may_write;
     });
+    // Neither can a shard whose memory is full.
+    const bool any_limited =
+        std::ranges::any_of(fleet_.hosts, [](const Host& each) { return each.capacity_slots != 0; });
     const bool lacks_eligible =
         in_sync_.target != 0 &&
-        (eligible < eligible_wanted ? waits_for("") : !any_writes && waits_for("sync-eligible"));
+        (eligible < eligible_wanted ? waits_for("") : (!any_writes || any_limited) && waits_for("sync-eligible"));
     if (lowers_min) in_sync_.min = shape_.replicas;
     if (!lacks_memory && !lacks_sync && !lowers_min && !lacks_eligible) return;
     ++fleet_.counters["operator: changes of options"];
@@ -335,6 +339,8 @@ class ShapeRun {
       fleet_.Violate(text);
     }
     if (!fleet_.violation.empty()) return;
+    // After a failover that failed, the plan is done until it tries again.
+    fleet_.RunUntil(kFailoverBackOffMs, [&] { return converged() && FlawOfPlacement(fleet_).empty(); });
     if (const std::string flaw = FlawOfPlacement(fleet_); !flaw.empty()) fleet_.Violate(flaw);
     if (Runs(kIntruder) && host(0).core->Find(host(kIntruder).volume.id.view()) != nullptr)
       fleet_.Violate("a node without the secret has joined");
