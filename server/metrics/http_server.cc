@@ -63,8 +63,10 @@ class Connection : public std::enable_shared_from_this<Connection> {
     parser_->header_limit(shared_.limits.header_bytes);
     parser_->body_limit(shared_.limits.header_bytes);
     CloseAfter(shared_.limits.request_ms);
-    link_->PauseReading(false);
+    const auto self = shared_from_this();
     OnReceived({});
+    // Reading goes on only when the input has no further request, which limits its size.
+    if (parser_) link_->PauseReading(false);
   }
 
   void OnReceived(std::string_view bytes) {

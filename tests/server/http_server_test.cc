@@ -193,5 +193,15 @@ TEST_F(HttpServerTest, SurvivesRandomRequests) {
   EXPECT_TRUE(client.Ends("fine"));
 }
 
+TEST_F(HttpServerTest, APipelineIsAnsweredAfterTheClientHasFinishedSending) {
+  Start();
+  HttpClient client(loop, port);
+  for (int i = 0; i < 3; ++i) client.Send("GET /ok HTTP/1.1\r\n\r\n");
+  client.link->FinishSending();
+  EXPECT_TRUE(client.Closes());
+  EXPECT_EQ(asked.size(), 3u);
+  EXPECT_TRUE(client.text.ends_with("fine"));
+}
+
 }  // namespace
 }  // namespace tessera
