@@ -1,7 +1,7 @@
 # Turns events into decisions: slots, gossip, failure detection, elections. It uses no clock, socket, file or keyspace.
 # Each folder is a library, and may use only those before it. With shared libraries (preset asan) the linker enforces that.
 set(below fmt::fmt)
-foreach(part IN ITEMS base bus membership voting copies slots sync failover group catalog core coverage shape)
+foreach(part IN ITEMS base bus membership voting copies slots sync failover group catalog core coverage settings shape)
   file(GLOB sources CONFIGURE_DEPENDS ${part}/*.cc)
   add_library(cluster_${part} ${sources})
   target_link_libraries(cluster_${part} PUBLIC ${below})

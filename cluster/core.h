@@ -78,6 +78,8 @@ class Core {
   // The secret's file. What cannot be read is refused (false) and the secret the core drew for itself stays.
   bool LoadSecret(std::string_view text);
   std::string SecretText() const;
+  // A digest of `text` that only the holders of the secret can compute.
+  uint64_t SecretDigest(std::string_view text) const;
 
   Effects Handle(Millis now, const Event& event);
   // Until when a primary in state ok may serve without asking again; the shell calls CheckLease before it serves a
@@ -133,6 +135,8 @@ class Core {
   Error BumpEpoch(Millis now, std::string& reply, Effects& effects);
   // Sends this node's slots, role and forgotten nodes to all others now, ahead of the next pings.
   void Announce(Millis now, Effects& effects);
+  // Pings and pongs carry it from now on.
+  void SetSettingsReport(const SettingsReport& report);
   // To every node (plain), or to the nodes of this shard (sharded).
   void BroadcastPublish(Millis now, bool sharded, std::string_view channel, std::string_view message, Effects& effects);
 

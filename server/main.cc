@@ -24,6 +24,7 @@
 #include "persistence/files/posix_file_system.h"
 #include "server/acl/users.h"
 #include "server/all_types.h"
+#include "server/cluster/settings/settings_shell.h"
 #include "server/config/config_file.h"
 #include "server/config/environment.h"
 #include "server/config/option.h"
@@ -243,6 +244,7 @@ int main(int argc, char** argv) {
 
   tessera::persistence::PosixFileSystem files;
   tessera::RemoveLeftImages(files, ".");
+  tessera::TakeSharedAppendOnly(files, options.mutable_config());
   const bool aof_after_loading = config.appendonly && environment.Decided("appendonly") && PrepareForAof(files, config);
   if (aof_after_loading) options.mutable_config().appendonly = false;
   const bool first_start = access(config.cluster_config_file.c_str(), F_OK) != 0;

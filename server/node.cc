@@ -5,7 +5,6 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <boost/asio/io_context.hpp>
 #include <cerrno>
 #include <climits>
 #include <csignal>
@@ -18,6 +17,7 @@
 #include "persistence/files/posix_file_system.h"
 #include "server/base/random.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/settings/settings_shell.h"
 #include "server/config/options.h"
 #include "server/config/special_options.h"
 #include "server/memory/huge_pages.h"
@@ -137,7 +137,7 @@ void Node::Shell::PollBusBeforeReplies() {
   // The AOF comes first, or a kill in between would leave a replica with more data and cost a failover.
   durability.WriteLogEarly();
   frontend.FlushReplicas();
-  loop.urgent().io().poll();
+  loop.urgent().RunReady();
   bus->OnBusPolled();
 }
 
@@ -385,6 +385,7 @@ int Node::Run(const StartHooks& hooks) {
       log::Warning("{}. Exiting.", error.text());
       return 1;
     }
+    p.bus->settings().ApplyBeforeLoading();
   } else if (const Error error = RefuseToLeaveGroup(*files_, p.config)) {
     log::Warning("{}. Exiting.", error.text());
     return 1;

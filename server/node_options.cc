@@ -74,7 +74,7 @@ void Node::Shell::WireTlsOptions(config::Options& options) {
   // Each handshake reads these two.
   options.Subscribe({"tls-port", "tls-auth-clients"},
                     [this, tls_result](const Config&, const Config&) { return tls_result(tls.Prepare()); });
-  options.Subscribe(
+  options.SubscribeReversible(
       {"tls-replication", "tls-cluster", "tls-cluster-mixed", "tls-cert-file", "tls-key-file", "tls-key-file-pass",
        "tls-client-cert-file", "tls-client-key-file", "tls-client-key-file-pass", "tls-ca-cert-file", "tls-ca-cert-dir",
        "tls-dh-params-file", "tls-protocols", "tls-ciphers", "tls-ciphersuites", "tls-prefer-server-ciphers",
@@ -131,13 +131,13 @@ void Node::Shell::WireProcessOptions(config::Options& options) {
   };
   report_crashes(config, config);
   options.Subscribe({"crash-log-enabled"}, report_crashes);
-  options.Subscribe({"maxclients"}, [](const Config& now, const Config&) {
+  options.SubscribeReversible({"maxclients"}, [](const Config& now, const Config&) {
     const int64_t possible = ReserveFiles(now.maxclients, now.has_bus());
     if (possible >= now.maxclients) return std::string();
     return fmt::format("The operating system is not able to handle the specified number of clients, try with {}",
                        possible);
   });
-  options.Subscribe({"oom-score-adj", "oom-score-adj-values"}, [this](const Config& now, const Config&) {
+  options.SubscribeReversible({"oom-score-adj", "oom-score-adj-values"}, [this](const Config& now, const Config&) {
     return oom_score.Adjust(now, replication.is_replica())
                ? std::string()
                : std::string("Failed to set current oom_score_adj. Check server logs.");
@@ -153,7 +153,7 @@ void Node::Shell::WireStatisticsOptions(config::Options& options) {
                       slowlog.Trim(Kind::kLargeReply, now.commandlog_large_reply_max_len);
                       return std::string();
                     });
-  options.Subscribe({"cluster-slot-stats-enabled"}, [this](const Config& now, const Config&) {
+  options.SubscribeReversible({"cluster-slot-stats-enabled"}, [this](const Config& now, const Config&) {
     // "yes" is Valkey's too, where it means the others.
     const uint8_t wanted = now.cluster_slot_stats_enabled;
     constexpr uint8_t kAll = config::kSlotTime | config::kSlotTraffic | config::kSlotMemory;

@@ -105,6 +105,26 @@ struct MemberReport {
   bool operator==(const MemberReport&) const = default;
 };
 
+// Identifies a state of the shared settings (settings/agent.h). Of two with one origin, the higher is the newer.
+struct SettingsStamp {
+  uint64_t origin = 0;   // the ID of the first change, which tells clusters apart; 0 before it
+  uint64_t era = 0;      // counts the changes that were decided without a majority of the keepers
+  uint64_t version = 0;  // counts all changes
+  uint64_t change = 0;   // the ID of the last one
+  auto operator<=>(const SettingsStamp&) const = default;
+};
+
+// What a node reports about its users, functions and options. It holds no secret.
+struct SettingsReport {
+  SettingsStamp stamp;
+  bool pending = false;  // it has accepted a change, and does not know the outcome
+  // Digests. That of the passwords is made with the cluster's secret, and `key` identifies that secret.
+  uint64_t users = 0, passwords = 0, key = 0, functions = 0, options = 0;
+
+  bool in_use() const { return pending || stamp.version != 0; }
+  bool operator==(const SettingsReport&) const = default;
+};
+
 // Node flags with the bus protocol's bit values (Redis Cluster bus, flags field).
 enum NodeFlag : uint16_t {
   kPrimary = 1,

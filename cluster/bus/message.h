@@ -70,6 +70,8 @@ enum Ability : uint16_t {
   kWitness = 128,              // a state: it has `failover-witness yes`
   kKeepsInSyncRecords = 512,   // in_sync.h
   kReadsSlotTransfers = 1024,  // slot_transfers.h
+  kSharesSettings = 2048,      // understands SettingsReport and CLUSTER SYNCSHARED
+  kHasSettings = 4096,         // a state: see SettingsReport::in_use
   kAbstains = 8192,            // a state: see Options::abstains
 };
 inline constexpr uint16_t kOwnAbilities =
@@ -128,6 +130,7 @@ struct Extensions {
   std::optional<Secret> secret;
   std::optional<VoterReport> voters;
   std::optional<MemberReport> member;
+  std::optional<SettingsReport> settings;
 };
 
 struct GossipBody {

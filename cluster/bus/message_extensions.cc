@@ -19,6 +19,7 @@
 //                             request, grant := term u64 (0 = none), until u64, duration u64
 //                             text := the agreement's state [ SP the voters ], see voters.h
 //      type 0x7405 member     list digest u64, Sentinel port u16, primary port u16, keys u8, unused 3
+//      type 0x7406 settings   the fields of SettingsReport, each u64
 //      type 0x7410 in-sync    digest u64, complete u64, zero-terminated records (in_sync_records.cc) with spaces
 //      between
 #include "cluster/bus/message_extensions.h"
@@ -46,6 +47,7 @@ enum ExtensionType : uint16_t {
   kSecret = 0x7403,
   kVoterReport = 0x7404,
   kMemberReport = 0x7405,
+  kSettingsReport = 0x7406,
   kInSyncReport = 0x7410,
 };
 
@@ -109,6 +111,19 @@ void WriteMemberReport(FieldWriter& w, const MemberReport& report) {
   w.U16(report.primary_port);
   w.U8(static_cast<uint8_t>(report.keys));
   w.Zeros(3);
+}
+
+void WriteSettingsReport(FieldWriter& w, const SettingsReport& r) {
+  const uint64_t fields[] = {r.stamp.origin, r.stamp.era, r.stamp.version, r.stamp.change, r.pending,
+                             r.users,        r.passwords, r.key,           r.functions,    r.options};
+  w.U32(kExtensionHeaderSize + sizeof fields);
+  w.U16(kSettingsReport);
+  w.U16(0);
+  for (const uint64_t field : fields) w.U64(field);
+}
+
+SettingsReport ReadSettingsReport(FieldReader& r) {
+  return {{r.U64(), r.U64(), r.U64(), r.U64()}, r.U64() != 0, r.U64(), r.U64(), r.U64(), r.U64(), r.U64()};
 }
 
 bool IsAddress(int family, const std::string& text) {
@@ -179,6 +194,7 @@ void WriteExtensions(FieldWriter& w, const Extensions& e) {
   }
   if (e.voters) WriteVoterReport(w, *e.voters);
   if (e.member) WriteMemberReport(w, *e.member);
+  if (e.settings) WriteSettingsReport(w, *e.settings);
   if (e.secret) {
     w.U32(kExtensionHeaderSize + 8 + sizeof e.secret->key);
     w.U16(kSecret);
@@ -192,7 +208,7 @@ size_t CountExtensions(const Extensions& e) {
   return (e.in_sync ? 1 : 0) + (e.hostname ? 1 : 0) + (e.human_nodename ? 1 : 0) + e.forgotten.size() +
          (e.shard_id ? 1 : 0) + !e.client.ipv4.empty() + !e.client.ipv6.empty() + (e.client.port != 0) +
          (e.client.tls_port != 0) + (e.challenge ? 1 : 0) + (e.proof ? 1 : 0) + (e.secret ? 1 : 0) +
-         (e.voters ? 1 : 0) + (e.member ? 1 : 0);
+         (e.voters ? 1 : 0) + (e.member ? 1 : 0) + (e.settings ? 1 : 0);
 }
 
 void ReadExtension(FieldReader& message, Extensions& e) {
@@ -264,6 +280,9 @@ void ReadExtension(FieldReader& message, Extensions& e) {
       break;
     case kMemberReport:
       e.member = MemberReport{payload.U64(), payload.U16(), payload.U16(), static_cast<Keys>(payload.U8())};
+      break;
+    case kSettingsReport:
+      e.settings = ReadSettingsReport(payload);
       break;
     default:
       break;  // of a newer version: skipped

@@ -65,6 +65,14 @@ bool SamePlace(const Endpoint& a, const Endpoint& b) { return a.ip == b.ip && a.
 
 std::string Core::SecretText() const { return impl_->keyring.Text(); }
 
+uint64_t Core::SecretDigest(std::string_view text) const {
+  // The prefix keeps a digest from serving as a proof.
+  const std::string code = AuthenticationCode(impl_->keyring.secret(), "digest " + std::string(text));
+  uint64_t digest = 0;
+  std::memcpy(&digest, code.data(), sizeof digest);
+  return digest;
+}
+
 bool Core::LoadSecret(std::string_view text) { return impl_->keyring.Parse(text); }
 
 void Core::Impl::AdoptSecret(const Secret& other, const NodeView& from) {

@@ -151,6 +151,8 @@ Error Core::BumpEpoch(Millis now, std::string& reply, Effects& effects) {
   return {};
 }
 
+void Core::SetSettingsReport(const SettingsReport& report) { impl_->me().settings = report; }
+
 void Core::Announce(Millis now, Effects& effects) {
   Impl::Turn turn(*impl_, now, effects);
   impl_->BroadcastPong(Impl::PongTo::kEverybody);

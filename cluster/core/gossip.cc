@@ -123,6 +123,7 @@ void Core::Impl::SendPing(LinkId link_id, MessageType type, const std::vector<co
       Apply(grantor.AddGrant(*peer, *x.voters));
     }
     if (options.in_group()) x.member = me().member;
+    if ((peer->abilities & kSharesSettings) != 0) x.settings = me().settings;
   }
   AddProof(it->second, peer, body.extensions);
   m.body = std::move(body);
@@ -253,6 +254,7 @@ void Core::Impl::LearnExtensions(const Extensions& extensions, NodeView* sender)
   if (extensions.hostname) sender->knows_only_hostnames = !extensions.shard_id && sender->abilities == 0;
   if (extensions.internal_secret) sender->internal_secret = *extensions.internal_secret;
   if (extensions.member && std::exchange(sender->member, *extensions.member) != *extensions.member) map_changed = true;
+  if (extensions.settings) sender->settings = extensions.settings;
   // What a sender does not say it does not have.
   std::string hostname = extensions.hostname.value_or("");
   std::string human_nodename = extensions.human_nodename.value_or("");

@@ -43,6 +43,7 @@ struct NodeView {
   uint64_t voters_version = 0;
   bool claims_slots = false;  // in its last message, whether or not it owns them in this table
   MemberReport member;
+  std::optional<SettingsReport> settings;
   bool volume_lost = false;  // a new, empty node answers in its place
   Millis fail_since_ms = 0;
   Millis promoted_ms = 0;  // when this node learned that it has become a primary

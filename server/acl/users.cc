@@ -48,13 +48,17 @@ std::shared_ptr<const User> Users::Find(std::string_view name) const {
   return found == by_name_.end() ? nullptr : found->second;
 }
 
-std::string Users::Change(std::string_view name, Rules rules) {
+std::string Users::Derive(std::string_view name, const User* base, Rules rules, std::optional<User>& result) const {
   if (const std::string_view error = RefuseName(name); !error.empty()) return std::string(error);
-  const auto found = by_name_.find(name);
-  User changed = found != by_name_.end() ? *found->second : User(std::string(name), commands_, all_channels_);
-  changed.SetChannelDefault(all_channels_);
-  std::string error = ApplyAll(changed, rules, "ACL SETUSER modifier");
-  if (error.empty()) Put(std::move(changed));
+  User& user = result.emplace(base != nullptr ? *base : User(std::string(name), commands_, all_channels_));
+  user.SetChannelDefault(all_channels_);
+  return ApplyAll(user, rules, "ACL SETUSER modifier");
+}
+
+std::string Users::Change(std::string_view name, Rules rules) {
+  std::optional<User> changed;
+  std::string error = Derive(name, Find(name).get(), rules, changed);
+  if (error.empty()) Put(std::move(*changed));
   return error;
 }
 
@@ -68,6 +72,7 @@ std::string Users::Define(std::string_view name, Rules rules) {
 
 // Sessions keep the user that they have, with its new rights.
 void Users::Put(User user) {
+  ++changes_;
   std::shared_ptr<User>& place = by_name_[user.name()];
   if (place == nullptr) {
     place = std::make_shared<User>(std::move(user));
@@ -81,6 +86,7 @@ bool Users::Delete(std::string_view name) {
   if (found == by_name_.end()) return false;
   (void)found->second->Apply("reset");
   by_name_.erase(found);
+  ++changes_;
   return true;
 }
 
@@ -90,7 +96,8 @@ std::string Users::Text() const {
   return text;
 }
 
-std::string Users::Replace(std::string_view text, std::string_view source, const std::string& password) {
+std::string Users::Replace(std::string_view text, std::string_view source, const std::string& password,
+                           const Stays& stays) {
   std::map<std::string, User, std::less<>> users;
   std::vector<std::string> errors;
   std::string_view line_text;
@@ -123,9 +130,10 @@ std::string Users::Replace(std::string_view text, std::string_view source, const
   users.emplace(kDefault, DefaultWith(password));
   std::vector<std::string> gone;
   for (const auto& [name, user] : by_name_)
-    if (!users.contains(name)) gone.push_back(name);
+    if (!users.contains(name) && !(stays && stays(name))) gone.push_back(name);
   for (const std::string& name : gone) Delete(name);
-  for (auto& [name, user] : users) Put(std::move(user));
+  for (auto& [name, user] : users)
+    if (!(stays && stays(name))) Put(std::move(user));
   return {};
 }
 

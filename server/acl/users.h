@@ -37,6 +37,8 @@ class Users {
 
   // Applies all rules, and creates the user if necessary. After an error nothing has changed.
   std::string Change(std::string_view name, Rules rules);
+  // What the rules make of `base`, or of a new user if that is null. Changes nothing. The error is that of Change.
+  std::string Derive(std::string_view name, const User* base, Rules rules, std::optional<User>& result) const;
   // Replaces the user with the one that a line of a configuration file defines.
   std::string Define(std::string_view name, Rules rules);
   // False: there is none. The default user must stay.
@@ -49,7 +51,12 @@ class Users {
   std::string Text() const;
   // Replaces all users with those of such a text, in which lines may be empty or comments. An error names `source` and
   // the line, and changes nothing. If the text lacks the default user, that has all permissions and `password`.
-  std::string Replace(std::string_view text, std::string_view source, const std::string& password);
+  // The users that `stays` accepts are neither replaced, added nor deleted.
+  using Stays = std::function<bool(std::string_view name)>;
+  std::string Replace(std::string_view text, std::string_view source, const std::string& password,
+                      const Stays& stays = nullptr);
+  // Grows with every change, except those of the default user's password.
+  uint64_t changes() const { return changes_; }
 
   // Whether this user may run this command. Called only for users with restrictions.
   Verdict Judge(const User& user, const CommandRow& row, Request::Argv argv, int db) {
@@ -71,6 +78,7 @@ class Users {
   const CommandNumbers commands_;
   bool all_channels_ = false;
   ByName by_name_;
+  uint64_t changes_ = 0;
   std::shared_ptr<User> default_;
   Request request_;
 };

@@ -9,6 +9,7 @@
 #include "cluster/start.h"
 #include "server/clients/blocking.h"
 #include "server/clients/clients.h"
+#include "server/cluster/settings/settings_shell.h"
 #include "server/cluster/shape/shape_shell.h"
 #include "server/config/config.h"
 #include "server/durability/durability.h"
@@ -45,7 +46,8 @@ ClusterShell::ClusterShell(EventLoop& loop, persistence::FileSystem& files, Serv
       group_(loop, services, *this),
       sync_(loop, services, stream),
       router_(services, sync_.stale_copies(), effects_),
-      shape_(std::make_unique<ShapeShell>(loop, files, services)) {
+      shape_(std::make_unique<ShapeShell>(loop, files, services)),
+      settings_(std::make_unique<SettingsShell>(loop, files, services, *this)) {
   stream.OnNewBeginning([this] {
     if (!has_slots()) return;
     imports_.PropagateAgain();
@@ -69,6 +71,7 @@ void ClusterShell::DatasetLoaded() {
   // Whose primary cannot be found yet belongs to no history: what happens here meanwhile is not the primary's.
   if (core_->me().is(cluster::kReplica) && !services_.replication.is_replica()) services_.replication.ForgetPast();
   loop_.urgent().Every(kTickMs, [this] { Tick(); });
+  settings_->DatasetLoaded();
   if (has_slots()) shape_->DatasetLoaded();
 }
 
@@ -189,6 +192,7 @@ Error ClusterShell::SaveNow() {
 void ClusterShell::DirectoryReplaced() {
   static_cast<void>(SaveNow());  // the log tells
   files_.SaveSecret();
+  settings_->DirectoryReplaced();
   if (has_slots()) shape_->DirectoryReplaced();
 }
 

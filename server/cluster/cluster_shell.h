@@ -33,6 +33,7 @@
 
 namespace tessera {
 
+class SettingsShell;
 class ShapeShell;
 
 class ClusterShell {
@@ -81,6 +82,10 @@ class ClusterShell {
 
   FailoverGroup& group() { return group_; }  // only meaningful if Config::in_group()
   ShapeShell& shape() { return *shape_; }
+  SettingsShell& settings() { return *settings_; }
+  // While it is set, the node refuses the commands for data: its users may be outdated.
+  bool catching_up() const { return catching_up_; }
+  void set_catching_up(bool catching_up) { catching_up_ = catching_up; }
   const cluster::Core& core() const { return *core_; }
   // Atomic slot migrations, from here and to here.
   SlotExports& exports() { return exports_; }
@@ -153,6 +158,7 @@ class ClusterShell {
   int64_t bus_port_ = 0;
   cluster::NodeId followed_;  // whom replication was last told to follow
   int64_t told_offset_ = -1;
+  bool catching_up_ = false;
   bool routing_changed_ = false;   // since clients that wait for keys were last looked at
   std::vector<uint64_t> meeting_;  // clients that AnswerWhenAcquainted is for; some may have left
   std::function<void(bool)> hand_over_ended_;
@@ -173,6 +179,7 @@ class ClusterShell {
   SyncReplication sync_;
   Router router_;
   std::unique_ptr<ShapeShell> shape_;
+  std::unique_ptr<SettingsShell> settings_;
 };
 
 }  // namespace tessera

@@ -4,6 +4,7 @@
 #include "cluster/start.h"
 #include "server/cluster/bus/node_address.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/settings/settings_shell.h"
 #include "server/cluster/shape/shape_shell.h"
 #include "server/config/config.h"
 
@@ -70,6 +71,7 @@ Error ClusterShell::Start() {
   static_cast<void>(files_.saver().Save());  // a failure is logged
   RefreshRouting();
   discovery_.CheckOwnAddress(cluster::AddressToCheck(*core_));
+  if (Error error = settings_->Start()) return error;
   return has_slots() ? shape_->Start(*core_) : Error();
 }
 

@@ -24,7 +24,7 @@ enum class Kind : uint8_t {
   kSpecial,  // has functions of its own
 };
 
-enum OptionFlag : uint8_t {
+enum OptionFlag : uint16_t {
   kImmutable = 1 << 0,     // not by CONFIG SET
   kProtected = 1 << 1,     // by CONFIG SET only when enable-protected-configs says so
   kHidden = 1 << 2,        // CONFIG GET shows it only when asked by its whole name
@@ -33,6 +33,8 @@ enum OptionFlag : uint8_t {
   kMultiWord = 1 << 5,     // has any number of words, which may also come as one argument with spaces between
   kEmptyIsUnset = 1 << 6,  // an empty string means that the option is not set at all
   kListedIfSet = 1 << 7,   // a pattern of CONFIG GET matches it only when it differs from its default
+  kNodeLocal = 1 << 8,     // it belongs to one node, so CLUSTER APPLY refuses it
+  kUniform = 1 << 9,       // it should be the same on all nodes of a cluster or a group
 };
 
 struct Choice {
@@ -59,7 +61,7 @@ struct Option {
   std::string_view name;
   std::string_view alias;  // an older name, or empty
   Kind kind;
-  uint8_t flags;
+  uint16_t flags;
   std::string_view initial;  // the default as text
   int64_t min = 0;
   uint64_t max = 0;
@@ -89,6 +91,12 @@ struct Option {
     Option described = *this;
     described.description = text;
     return described;
+  }
+
+  constexpr Option With(OptionFlag flag) const {
+    Option flagged = *this;
+    flagged.flags |= flag;
+    return flagged;
   }
 
   bool InEffect() const {

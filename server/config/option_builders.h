@@ -35,7 +35,7 @@ constexpr void BindNumber(Option& row) {
 
 template <auto Member>
 constexpr Option Bool(std::string_view name, std::string_view initial, int flags = 0, std::string_view alias = {}) {
-  Option row{name, alias, Kind::kBool, static_cast<uint8_t>(flags), initial};
+  Option row{name, alias, Kind::kBool, static_cast<uint16_t>(flags), initial};
   BindNumber<Member>(row);
   return row;
 }
@@ -43,7 +43,7 @@ constexpr Option Bool(std::string_view name, std::string_view initial, int flags
 template <auto Member>
 constexpr Option Number(Kind kind, std::string_view name, std::string_view initial, int64_t min, uint64_t max,
                         int flags = 0, std::string_view alias = {}) {
-  Option row{name, alias, kind, static_cast<uint8_t>(flags), initial};
+  Option row{name, alias, kind, static_cast<uint16_t>(flags), initial};
   row.min = min;
   row.max = max;
   BindNumber<Member>(row);
@@ -76,7 +76,7 @@ constexpr Option Clamped(Option row, int64_t min, int64_t max) {
 
 template <auto Member>
 constexpr Option Enum(std::string_view name, std::string_view initial, std::span<const Choice> choices, int flags = 0) {
-  Option row{name, {}, Kind::kEnum, static_cast<uint8_t>(flags), initial};
+  Option row{name, {}, Kind::kEnum, static_cast<uint16_t>(flags), initial};
   row.choices = choices;
   BindNumber<Member>(row);
   return row;
@@ -95,7 +95,7 @@ constexpr Option FlagSet(std::string_view name, std::string_view initial, std::s
 template <auto Member>
 constexpr Option String(std::string_view name, std::string_view initial, int flags = 0, std::string_view alias = {},
                         std::string_view (*refuse)(std::string_view) = nullptr) {
-  Option row{name, alias, Kind::kString, static_cast<uint8_t>(flags), initial};
+  Option row{name, alias, Kind::kString, static_cast<uint16_t>(flags), initial};
   row.refuse = refuse;
   row.read_as_text = std::is_same_v<decltype(Member), const ReadAsText>;
   if constexpr (kIsMember<Member>) {
@@ -107,7 +107,7 @@ constexpr Option String(std::string_view name, std::string_view initial, int fla
 
 constexpr Option Special(std::string_view name, std::string_view initial, const SpecialKind& special, int flags = 0,
                          std::string_view alias = {}) {
-  Option row{name, alias, Kind::kSpecial, static_cast<uint8_t>(flags), initial};
+  Option row{name, alias, Kind::kSpecial, static_cast<uint16_t>(flags), initial};
   row.special = &special;
   return row;
 }

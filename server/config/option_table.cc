@@ -82,11 +82,14 @@ constexpr Choice kTimestampChoices[] = {{"legacy", 0}, {"iso8601", 1}, {"millise
 constexpr Choice kRdbVersionCheckChoices[] = {{"strict", 0}, {"relaxed", 1}};
 
 constexpr Option kOptions[] = {
-    Heading("Network",
-            Int<&Config::port>("port", "6379", 0, 65535).Described("TCP port for clients. 0 disables plain TCP.")),
+    Heading("Network", Int<&Config::port>("port", "6379", 0, 65535)
+                           .With(kNodeLocal)
+                           .Described("TCP port for clients. 0 disables plain TCP.")),
     Special("bind", "* -::*", kBindOption, kMultiWord)
+        .With(kNodeLocal)
         .Described("Addresses to listen on. A leading '-' marks an address that may be unavailable."),
     String<&Config::bind_source_addr>("bind-source-addr", "", kEmptyIsUnset)
+        .With(kNodeLocal)
         .Described("Local address for connections to the primary and to other nodes."),
     String<&Config::unixsocket>("unixsocket", "", kImmutable | kEmptyIsUnset)
         .Described("Path of a Unix socket to listen on."),
@@ -103,14 +106,17 @@ constexpr Option kOptions[] = {
     Int<kNotYet>("socket-mark-id", "0", 0, UINT_MAX, kImmutable)
         .Described("In Redis, a firewall mark for the listening socket."),
     Int<&Config::metrics_port>("metrics-port", "0", 0, 65535)
+        .With(kNodeLocal)
         .Described("HTTP port for /metrics, /healthz and /readyz. 0 disables it."),
     Special("metrics-bind", "", kMetricsBindOption, kMultiWord)
+        .With(kNodeLocal)
         .Described("Addresses for metrics-port. If not set, those of bind are used."),
     Bool<&Config::protected_mode>("protected-mode", "yes")
         .Described("Accept only local clients while the default user has no password."),
     String<&Config::requirepass>("requirepass", "", kSensitive | kEmptyIsUnset)
         .Described("Password of the default user."),
     Memory<&Config::proto_max_bulk_len>("proto-max-bulk-len", "512mb", 1 << 20, kLongMax)
+        .With(kUniform)
         .Described("Maximum size of one argument of a request."),
     Memory<&Config::client_query_buffer_limit>("client-query-buffer-limit", "1gb", 1 << 20, kLongMax)
         .Described("Disconnect a client whose unprocessed input exceeds this size."),
@@ -140,6 +146,7 @@ constexpr Option kOptions[] = {
     String<&Config::logfile>("logfile", "", kImmutable)
         .Described("File to log to. If not set, the log goes to standard output."),
     Special("dir", ".", kDirOption, kProtected | kDenyLoading)
+        .With(kNodeLocal)
         .Described("Working directory, which holds the RDB file, the AOF and nodes.conf."),
     Int<&Config::databases>("databases", "16", 1, kIntMax, kImmutable)
         .Described("Number of databases outside cluster mode."),
@@ -149,12 +156,15 @@ constexpr Option kOptions[] = {
     String<&Config::redis_version>("redis-version", "7.2.4", kImmutable, {}, RefuseVersion)
         .Described("Redis version reported by INFO, HELLO and scripts."),
     String<&Config::availability_zone>("availability-zone", "", kEmptyIsUnset)
+        .With(kNodeLocal)
         .Described("Name of this server's zone, reported in INFO and HELLO for clients that prefer nearby nodes. A "
                    "cluster with a declared shape spreads the copies of a shard over zones."),
     String<&Config::availability_host>("availability-host", "", kEmptyIsUnset | kListedIfSet)
+        .With(kNodeLocal)
         .Described("Name of the machine, for spreading the copies of a shard. By default, servers that share a kernel "
                    "are on one host."),
     Bool<&Config::import_mode>("import-mode", "no")
+        .With(kNodeLocal)
         .Described("Suspend active expiry and eviction while a tool imports data (see CLIENT IMPORT-SOURCE)."),
     String<kNotYet>("proc-title-template", "{title} {listen-addr} {server-mode}", 0, {}, RefuseProcTitleTemplate)
         .Described("In Redis, the format of the process title."),
@@ -209,6 +219,7 @@ constexpr Option kOptions[] = {
                                        .Described("Memory limit: bytes, a percentage of the container's or machine's "
                                                   "memory, or auto for 70%. 0 means no limit.")),
     Enum<&Config::maxmemory_policy>("maxmemory-policy", "noeviction", kMaxmemoryPolicyChoices)
+        .With(kUniform)
         .Described("Which keys to evict at maxmemory. With noeviction, commands that need memory fail instead."),
     Memory<&Config::query_memory_limit>("query-memory-limit", "0", 0, kLongMax / 4)
         .Described(
@@ -235,6 +246,7 @@ constexpr Option kOptions[] = {
     Bool<&Config::lazyfree_lazy_user_flush>("lazyfree-lazy-user-flush", "no")
         .Described("Make FLUSHALL and FLUSHDB reply before the memory is freed, as with ASYNC."),
     Special("notify-keyspace-events", "", kNotifyKeyspaceEventsOption)
+        .With(kUniform)
         .Described("Letters that select the keyspace events to publish, such as KEA. If not set, none are published."),
     Enum<kAlwaysSo>("sanitize-dump-payload", "no", kSanitizeChoices)
         .Described("RESTORE payloads are always validated in depth."),
@@ -325,6 +337,7 @@ constexpr Option kOptions[] = {
     Int<&Config::busy_reply_threshold>("busy-reply-threshold", "5000", 0, kLongMax, 0, "lua-time-limit")
         .Described("Milliseconds that a script may run before other clients receive BUSY. With 0, they keep waiting."),
     Enum<&Config::lua_engine>("lua-engine", "lua", kLuaEngineChoices)
+        .With(kUniform)
         .Described("The interpreter for scripts and functions. lua is Lua 5.1, as in Redis; code that only LuaJIT "
                    "compiles still runs in LuaJIT. luajit runs everything in LuaJIT."),
     Bool<kNotYet>("lua-enable-deprecated-api", "no", kImmutable | kHidden)
@@ -334,6 +347,7 @@ constexpr Option kOptions[] = {
                              .Described("Pairs of seconds and changes. A snapshot is saved when both numbers of any "
                                         "pair are reached. An empty value disables automatic snapshots.")),
     String<&Config::dbfilename>("dbfilename", "dump.rdb", kProtected, {}, RefuseDbFilename)
+        .With(kNodeLocal)
         .Described("Name of the RDB file in dir."),
     WithSynonyms(Bool<&Config::rdbcompression>("rdbcompression", "yes"), kCompressionSynonyms)
         .Described("Compress strings in RDB files with LZF. Valkey's values lzf, lz4 and zstd mean yes."),
@@ -392,15 +406,19 @@ constexpr Option kOptions[] = {
     Bool<kAlwaysSo>("replica-lazy-flush", "no", 0, "slave-lazy-flush")
         .Described("A replica always frees its old data in the background."),
     Bool<&Config::replica_announced>("replica-announced", "yes")
+        .With(kNodeLocal)
         .Described("Reported in INFO for Sentinel: whether clients should be told about this replica."),
     Bool<kAlwaysSo>("replica-ignore-disk-write-errors", "no")
         .Described("A replica always keeps applying writes when its disk fails."),
     Int<&Config::replica_priority>("replica-priority", "100", 0, kIntMax, 0, "slave-priority")
+        .With(kNodeLocal)
         .Described("Reported in INFO for Sentinel, which prefers lower values and never promotes 0. Cluster elections "
                    "ignore it."),
     String<&Config::replica_announce_ip>("replica-announce-ip", "", kEmptyIsUnset, "slave-announce-ip")
+        .With(kNodeLocal)
         .Described("Address that this replica reports to its primary."),
     Int<&Config::replica_announce_port>("replica-announce-port", "0", 0, 65535, 0, "slave-announce-port")
+        .With(kNodeLocal)
         .Described("Port that this replica reports to its primary. 0 means the listening port."),
     Bool<&Config::repl_diskless_sync>("repl-diskless-sync", "yes")
         .Described("Send snapshots to replicas directly, without writing an RDB file first."),
@@ -428,13 +446,16 @@ constexpr Option kOptions[] = {
     Int<&Config::min_replicas_max_lag>("min-replicas-max-lag", "10", 0, kIntMax, 0, "min-slaves-max-lag")
         .Described("Seconds within which a replica must have responded to count for min-replicas-to-write."),
     Int<&Config::target_sync_replicas>("target-sync-replicas", "0", -1, kIntMax)
+        .With(kUniform)
         .Described("How many replicas confirm each write before it is acknowledged: -1 all, 0 none (asynchronous "
                    "replication). For clusters and failover groups."),
     Int<&Config::min_sync_replicas>("min-sync-replicas", "1", 0, kIntMax)
+        .With(kUniform)
         .Described(
             "With target-sync-replicas, refuse writes while fewer replicas are in sync. 0 lets the primary go on "
             "alone."),
     Bool<&Config::sync_eligible>("sync-eligible", "yes")
+        .With(kNodeLocal)
         .Described("Whether this replica may join the in-sync set. Writes never wait for a replica that may not, and "
                    "it is not elected."),
     Enum<kNotYet>("propagation-error-behavior", "ignore", kPropagationErrorChoices)
@@ -446,6 +467,7 @@ constexpr Option kOptions[] = {
     String<&Config::cluster_config_file>("cluster-config-file", "nodes.conf", kImmutable)
         .Described("File in which the node stores its ID and its view of the cluster."),
     Int<&Config::cluster_node_timeout>("cluster-node-timeout", "15000", 0, kLongMax)
+        .With(kUniform)
         .Described("Milliseconds without a response after which a node is suspected to have failed. Also the length of "
                    "a primary's lease."),
     Int<&Config::cluster_ping_interval>("cluster-ping-interval", "0", 0, kLongMax, kHidden)
@@ -454,6 +476,7 @@ constexpr Option kOptions[] = {
         .Described("Milliseconds that a script that has written may run before the node lets a replica take over. 0 "
                    "means no limit."),
     Int<&Config::cluster_databases>("cluster-databases", "1", 1, kClusterDatabasesMax, kImmutable)
+        .With(kUniform)
         .Described("Number of databases in cluster mode."),
     Int<&Config::cluster_port>("cluster-port", "0", 0, 65535, kImmutable)
         .Described("Port of the cluster bus. 0 means the client port + 10000."),
@@ -467,8 +490,10 @@ constexpr Option kOptions[] = {
     Bool<&Config::cluster_allow_replica_migration>("cluster-allow-replica-migration", "yes")
         .Described("Let this replica move by itself to a primary that has lost all its replicas."),
     Bool<&Config::cluster_require_full_coverage>("cluster-require-full-coverage", "yes")
+        .With(kUniform)
         .Described("Refuse commands for all slots while any slot is not served."),
     Bool<&Config::cluster_replica_no_failover>("cluster-replica-no-failover", "no", 0, "cluster-slave-no-failover")
+        .With(kNodeLocal)
         .Described("Never let this replica take over automatically. CLUSTER FAILOVER still works."),
     Bool<&Config::cluster_allow_reads_when_down>("cluster-allow-reads-when-down", "no")
         .Described("Serve reads for this node's slots while the cluster is down."),
@@ -488,35 +513,47 @@ constexpr Option kOptions[] = {
     Int<&Config::cluster_slot_migration_log_max_len>("cluster-slot-migration-log-max-len", "1000", 0, kLongMax)
         .Described("Number of finished slot migrations that are kept for status commands."),
     String<&Config::cluster_announce_ip>("cluster-announce-ip", "", kEmptyIsUnset, {}, RefuseAnnouncedIp)
+        .With(kNodeLocal)
         .Described("Address that other nodes use to reach this node. If not set, it is detected."),
     String<&Config::cluster_announce_hostname>("cluster-announce-hostname", "", kEmptyIsUnset, {}, RefuseHostname)
+        .With(kNodeLocal)
         .Described(
             "Host name of this node. Other nodes resolve it when they lose contact, and clients can receive it."),
     String<&Config::cluster_announce_human_nodename>("cluster-announce-human-nodename", "", kEmptyIsUnset, {},
                                                      RefuseHumanNodename)
+        .With(kNodeLocal)
         .Described("Readable name that this node announces to the other nodes."),
     Int<&Config::cluster_announce_port>("cluster-announce-port", "0", 0, 65535)
+        .With(kNodeLocal)
         .Described("Client port announced to other nodes. 0 means port."),
     Int<&Config::cluster_announce_tls_port>("cluster-announce-tls-port", "0", 0, 65535)
+        .With(kNodeLocal)
         .Described("TLS port announced to other nodes. 0 means tls-port."),
     Int<&Config::cluster_announce_bus_port>("cluster-announce-bus-port", "0", 0, 65535)
+        .With(kNodeLocal)
         .Described("Bus port announced to other nodes. 0 means the actual bus port."),
     String<&Config::cluster_announce_client_ipv4>("cluster-announce-client-ipv4", "", kEmptyIsUnset, {}, RefuseIpv4)
+        .With(kNodeLocal)
         .Described("Address of this node for IPv4 clients, if it differs from the one that nodes use."),
     String<&Config::cluster_announce_client_ipv6>("cluster-announce-client-ipv6", "", kEmptyIsUnset, {}, RefuseIpv6)
+        .With(kNodeLocal)
         .Described("Address of this node for IPv6 clients, if it differs from the one that nodes use."),
     Int<&Config::cluster_announce_client_port>("cluster-announce-client-port", "0", 0, 65535)
+        .With(kNodeLocal)
         .Described("Port of this node for clients. 0 means the one that nodes use."),
     Int<&Config::cluster_announce_client_tls_port>("cluster-announce-client-tls-port", "0", 0, 65535)
+        .With(kNodeLocal)
         .Described("TLS port of this node for clients. 0 means the one that nodes use."),
     String<&Config::cluster_seeds>("cluster-seeds", "", kMultiWord | kEmptyIsUnset, {}, RefuseSeeds)
         .Described(
             "Hosts, each as host[:port[@bus-port]], at which to look for known nodes whose address has changed. With "
             "cluster-shards, a new node also finds its cluster there."),
     Int<&Config::cluster_shards>("cluster-shards", "0", 0, 1000)
+        .With(kNodeLocal)
         .Described("Number of shards that the cluster forms and keeps by itself. A change spreads to all nodes. 0 "
                    "leaves the cluster to the operator."),
     Int<&Config::cluster_replicas_per_shard>("cluster-replicas-per-shard", "1", 0, 100)
+        .With(kNodeLocal)
         .Described("With cluster-shards, the number of replicas of each primary. A change spreads to all nodes."),
     String<&Config::cluster_join_secret>("cluster-join-secret", "", kSensitive | kEmptyIsUnset)
         .Described("With cluster-shards, admit only nodes that prove that they know this text."),
@@ -528,26 +565,32 @@ constexpr Option kOptions[] = {
     Enum<&Config::cluster_preferred_endpoint_type>("cluster-preferred-endpoint-type", "ip", kEndpointChoices)
         .Described("Kind of address in redirections and in CLUSTER SLOTS."),
     Enum<&Config::cluster_voters>("cluster-voters", "primaries", kVoterChoices)
+        .With(kUniform)
         .Described("Nodes that vote in elections. 'all' takes effect once every node has it, and needs at least three "
                    "nodes, all of them Tessera."),
 
     Heading("Failover group",
             String<&Config::failover_group>("failover-group", "", kEmptyIsUnset | kDenyLoading, {}, RefuseGroupName)
+                .With(kNodeLocal)
                 .Described("Name of the failover group that this node belongs to. It can be set on a running server, "
                            "but not changed.")),
     String<&Config::failover_group_members>("failover-group-members", "", kMultiWord | kEmptyIsUnset, {}, RefuseMembers)
+        .With(kNodeLocal)
         .Described("All members of the failover group, this node included, each as host[:port[@bus-port]]. Several "
                    "lines of one file add up."),
     Bool<&Config::failover_witness>("failover-witness", "no", kImmutable)
         .Described("Vote in the failover group without holding data."),
     Int<&Config::sentinel_port>("sentinel-port", "0", 0, 65535)
+        .With(kNodeLocal)
         .Described("Port on which this member of a failover group answers as a Sentinel. 0 disables it."),
     String<&Config::sentinel_password>("sentinel-password", "", kSensitive | kEmptyIsUnset)
         .Described("Password of sentinel-port."),
     Bool<kReadAsText>("sentinel-acl-users", "no").Described("Let ACL users log in on sentinel-port too."),
     Int<&Config::primary_port>("primary-port", "0", 0, 65535)
+        .With(kNodeLocal)
         .Described("Port that leads to the failover group's current primary from every member. 0 disables it."),
     Int<&Config::replica_port>("replica-port", "0", 0, 65535)
+        .With(kNodeLocal)
         .Described("Port that leads to a replica of the failover group from every member. 0 disables it."),
 
     Heading("Access control",
@@ -557,17 +600,23 @@ constexpr Option kOptions[] = {
     Int<&Config::acllog_max_len>("acllog-max-len", "128", 0, kLongMax)
         .Described("Number of entries that ACL LOG keeps."),
     Enum<&Config::acl_pubsub_default>("acl-pubsub-default", "resetchannels", kAclPubsubChoices)
+        .With(kUniform)
         .Described("Whether a new user may use all pub/sub channels or none."),
 
-    Heading("TLS", Int<&Config::tls_port>("tls-port", "0", 0, 65535).Described("TLS port for clients. 0 disables it.")),
+    Heading("TLS", Int<&Config::tls_port>("tls-port", "0", 0, 65535)
+                       .With(kNodeLocal)
+                       .Described("TLS port for clients. 0 disables it.")),
     Int<&Config::tls_session_cache_size>("tls-session-cache-size", "20480", 0, kIntMax)
         .Described("Number of TLS sessions cached for resumption. 0 means no limit."),
     Int<&Config::tls_session_cache_timeout>("tls-session-cache-timeout", "300", 0, kIntMax)
         .Described("Seconds for which a TLS session can be resumed."),
-    Bool<&Config::tls_cluster>("tls-cluster", "no").Described("Use TLS on the cluster bus."),
+    Bool<&Config::tls_cluster>("tls-cluster", "no").With(kNodeLocal).Described("Use TLS on the cluster bus."),
     Bool<&Config::tls_cluster_mixed>("tls-cluster-mixed", "no")
+        .With(kNodeLocal)
         .Described("Accept both plain and TLS connections on the cluster bus, while a cluster switches to TLS."),
-    Bool<&Config::tls_replication>("tls-replication", "no").Described("Use TLS to connect to the primary."),
+    Bool<&Config::tls_replication>("tls-replication", "no")
+        .With(kNodeLocal)
+        .Described("Use TLS to connect to the primary."),
     Enum<&Config::tls_auth_clients>("tls-auth-clients", "yes", kTlsAuthChoices)
         .Described("Whether clients must present a certificate. Cluster nodes always must."),
     Enum<&Config::tls_auth_clients_user>("tls-auth-clients-user", "off", kCertifiedUserChoices)
@@ -578,22 +627,31 @@ constexpr Option kOptions[] = {
         .Described("Choose the cipher by the server's order of preference instead of the client's."),
     Bool<&Config::tls_session_caching>("tls-session-caching", "yes").Described("Let clients resume TLS sessions."),
     String<&Config::tls_cert_file>("tls-cert-file", "", kEmptyIsUnset)
+        .With(kNodeLocal)
         .Described("PEM file with the server's certificate."),
     String<&Config::tls_key_file>("tls-key-file", "", kEmptyIsUnset)
+        .With(kNodeLocal)
         .Described("PEM file with the server's private key."),
     String<&Config::tls_key_file_pass>("tls-key-file-pass", "", kEmptyIsUnset | kSensitive)
+        .With(kNodeLocal)
         .Described("Passphrase of tls-key-file."),
     String<&Config::tls_client_cert_file>("tls-client-cert-file", "", kEmptyIsUnset)
+        .With(kNodeLocal)
         .Described("Certificate for outgoing connections. If not set, tls-cert-file is used."),
     String<&Config::tls_client_key_file>("tls-client-key-file", "", kEmptyIsUnset)
+        .With(kNodeLocal)
         .Described("Private key of tls-client-cert-file."),
     String<&Config::tls_client_key_file_pass>("tls-client-key-file-pass", "", kEmptyIsUnset | kSensitive)
+        .With(kNodeLocal)
         .Described("Passphrase of tls-client-key-file."),
     String<&Config::tls_dh_params_file>("tls-dh-params-file", "", kEmptyIsUnset)
+        .With(kNodeLocal)
         .Described("PEM file with Diffie-Hellman parameters."),
     String<&Config::tls_ca_cert_file>("tls-ca-cert-file", "", kEmptyIsUnset)
+        .With(kNodeLocal)
         .Described("PEM file with the trusted certificate authorities."),
     String<&Config::tls_ca_cert_dir>("tls-ca-cert-dir", "", kEmptyIsUnset)
+        .With(kNodeLocal)
         .Described("Directory with the trusted certificate authorities."),
     String<&Config::tls_protocols>("tls-protocols", "", kEmptyIsUnset)
         .Described("Allowed TLS versions, such as TLSv1.3. If not set, 1.2 and 1.3 are allowed."),
@@ -685,10 +743,13 @@ constexpr Option kOptions[] = {
     Enum<kNotYet>("rdb-version-check", "strict", kRdbVersionCheckChoices, kListedIfSet)
         .Described("In Valkey, whether to try loading RDB files of unknown versions."),
     String<kNotYet>("rdma-bind", "", kMultiWord | kEmptyIsUnset | kListedIfSet)
+        .With(kNodeLocal)
         .Described("In Valkey, the addresses for RDMA clients."),
     Int<kNotYet>("rdma-completion-vector", "-1", -1, kIntMax, kImmutable | kListedIfSet)
         .Described("In Valkey, tunes RDMA connections."),
-    Int<kNotYet>("rdma-port", "0", 0, 65535, kListedIfSet).Described("In Valkey, the port for RDMA clients."),
+    Int<kNotYet>("rdma-port", "0", 0, 65535, kListedIfSet)
+        .With(kNodeLocal)
+        .Described("In Valkey, the port for RDMA clients."),
     Int<kNotYet>("rdma-rx-size", "1048576", 0, kIntMax, kImmutable | kListedIfSet)
         .Described("In Valkey, the size of the RDMA receive buffer."),
     Bool<kNotYet>("repl-mptcp", "no", kImmutable | kListedIfSet).Described("In Valkey, replicates over Multipath TCP."),

@@ -32,6 +32,11 @@ void Options::Subscribe(std::initializer_list<std::string_view> names, Apply app
   subscriptions_.push_back(std::move(subscription));
 }
 
+void Options::SubscribeReversible(std::initializer_list<std::string_view> names, Apply apply) {
+  Subscribe(names, std::move(apply));
+  subscriptions_.back().reversible = true;
+}
+
 Options::Pairs Options::Get(std::span<const std::string_view> globs) const {
   Pairs pairs;
   const auto known = [&pairs](std::string_view name) {
@@ -96,26 +101,31 @@ std::string Options::Set(std::span<const std::string_view> pairs, const Caller& 
       changed.push_back(target.option->name);
   }
 
+  const auto concerned = [this, &changed, &caller](size_t index) {
+    const auto& names = subscriptions_[index].names;
+    if (caller.trial && !subscriptions_[index].reversible) return changed.end();
+    return std::find_first_of(changed.begin(), changed.end(), names.begin(), names.end());
+  };
+  // The values go back first, then everyone who has acted on the new ones is told.
+  const auto undo = [&](size_t subscribers) {
+    std::swap(config_, before);
+    for (size_t j = 0; j < subscribers; ++j) {
+      if (concerned(j) != changed.end()) subscriptions_[j].apply(config_, before);
+    }
+  };
   for (size_t i = 0; i < subscriptions_.size(); ++i) {
-    const auto concerned = [this, &changed](size_t index) {
-      const auto& names = subscriptions_[index].names;
-      return std::find_first_of(changed.begin(), changed.end(), names.begin(), names.end());
-    };
     const auto culprit = concerned(i);
     if (culprit == changed.end()) continue;
     const std::string reason = subscriptions_[i].apply(config_, before);
     if (reason.empty()) continue;
-    // The values go back first, then everyone who has acted on the new ones is told.
     const std::string_view name = *culprit;
-    std::swap(config_, before);
-    for (size_t j = 0; j <= i; ++j) {
-      if (concerned(j) != changed.end()) subscriptions_[j].apply(config_, before);
-    }
+    undo(i + 1);
     for (const Named& target : targets) {
       if (target.option->name == name) return SetFailed(target.name(), reason);
     }
     return SetFailed(name, reason);
   }
+  if (caller.trial) undo(subscriptions_.size());
   return {};
 }
 

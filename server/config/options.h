@@ -42,6 +42,8 @@ class Options {
   using Apply = std::function<std::string(const Config& now, const Config& before)>;
   // Called once per CONFIG SET that changed any of these options (primary names), in order of subscription.
   void Subscribe(std::initializer_list<std::string_view> names, Apply apply);
+  // The same for a subscriber that may refuse, and whose work a second call undoes. A trial calls it too.
+  void SubscribeReversible(std::initializer_list<std::string_view> names, Apply apply);
 
   using Pairs = std::vector<std::pair<std::string, std::string>>;
   // CONFIG GET: name and value of every option that matches any of the globs, each once.
@@ -50,6 +52,7 @@ class Options {
   struct Caller {
     bool local = false;    // connected by Unix socket or loopback
     bool loading = false;  // the data set is being loaded
+    bool trial = false;    // the old values come back in any case
   };
   // CONFIG SET with name, value, name, value ...: all or nothing. Returns the error reply with its code, or an empty
   // string.
@@ -84,6 +87,7 @@ class Options {
   struct Subscription {
     std::vector<std::string> names;
     Apply apply;
+    bool reversible = false;
   };
 
   std::span<const Option> definitions_;

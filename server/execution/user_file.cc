@@ -41,11 +41,11 @@ UserFile::UserFile(config::Options& options, persistence::FileSystem& files, acl
   });
 }
 
-std::string UserFile::Load() {
+std::string UserFile::Load(const std::function<bool(std::string_view name)>& stays) {
   const std::string& path = options_.config().aclfile;
   const auto text = persistence::ReadFile(files_, path);
   if (!text.ok()) return fmt::format("Error loading ACLs, opening file '{}': {}", path, text.status().reason());
-  std::string error = users_.Replace(*text, path, options_.config().requirepass);
+  std::string error = users_.Replace(*text, path, options_.config().requirepass, stays);
   if (error.empty()) WarnIfPasswordIsOverridden(options_.config(), users_);
   return error;
 }

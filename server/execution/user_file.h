@@ -2,7 +2,9 @@
 // thread.
 #pragma once
 
+#include <functional>
 #include <string>
+#include <string_view>
 
 namespace tessera {
 
@@ -22,7 +24,8 @@ class UserFile {
   UserFile(config::Options& options, persistence::FileSystem& files, acl::Users& users);
 
   // Both return an error text, or nothing when all went well. Otherwise all is as it was.
-  std::string Load();
+  // `stays`: see acl::Users::Replace.
+  std::string Load(const std::function<bool(std::string_view name)>& stays = nullptr);
   std::string Save() const;
   // Before the configuration is written: puts the users into it that have to be there.
   void UpdateConfiguration();

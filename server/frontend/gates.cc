@@ -58,6 +58,16 @@ size_t BufferedBytesOf(const Session& session, std::span<const std::string_view>
 // A read, or a script or transaction that may contain one.
 bool MayReadData(const CommandRow& row) { return row.has(kReadOnly) || row.find_flags != nullptr; }
 
+// The node's users may be outdated, so it serves no data. Operators must be able to repair the cluster meanwhile, and
+// scripts that start one node after the other wait for PING.
+[[gnu::noinline]] bool WorksWhileCatchingUp(const CommandTable& commands, const CommandRow& row) {
+  constexpr std::string_view kAllowed[] = {"command", "config", "failover", "info", "role", "shutdown"};
+  if (row.group == Group::kCluster || row.group == Group::kConnection)
+    return !row.has(kReadOnly | kWrite | kShowsAnyKey);
+  const CommandRow* parent = commands.ParentOf(row);
+  return std::ranges::count(kAllowed, (parent != nullptr ? *parent : row).name) != 0;
+}
+
 }  // namespace
 
 [[gnu::flatten]] Gates::Verdict Gates::Judge(Session& session, const CommandRow& row, Argv argv, int64_t now_us,
@@ -119,6 +129,9 @@ Error Gates::Refusal(Session& session, const CommandRow& row, std::span<const st
     return "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.";
   if ((services_.durability.loading() || services_.replication.loading()) && lacks(kLoading))
     return "LOADING Redis is loading the dataset in memory";
+  if (services_.bus != nullptr && services_.bus->catching_up() && session.kind == SessionKind::kNormal &&
+      !WorksWhileCatchingUp(services_.commands, row))
+    return "LOADING This node is catching up with the shared settings";
   if ((session.kind == SessionKind::kReplica || session.monitoring) && row.has(kWrite | kReadOnly | kMayReplicate))
     return "ERR Replica can't interact with the keyspace";
   return {};

@@ -2,6 +2,7 @@
 #include "server/metrics/metrics_rows.h"
 
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/settings/settings_shell.h"
 #include "server/cluster/shape/shape_shell.h"
 #include "server/execution/commit_tracker.h"
 
@@ -171,12 +172,42 @@ Value PlanState(Source s) {
   return Status{state == cluster::shape::State::kDone, "done", NameOf(state)};
 }
 
+template <int Differences::Counts::*Member>
+Value NodesThatDiffer(Source s) {
+  return s.services.bus == nullptr ? Value(kAbsent) : Int(Differences::Count(s.services.bus->core()).*Member);
+}
+
+Value SharedVersion(Source s) {
+  return s.services.bus == nullptr ? Value(kAbsent) : Uint(s.services.bus->settings().state().stamp.version);
+}
+
+Value UniformOptions(Source s) {
+  return s.services.bus == nullptr ? Value(kAbsent) : s.services.bus->settings().differences().UniformOptions();
+}
+
 constexpr MetricRow kCluster[] = {
     {"cluster_enabled",
      kGauge,
      [](Source s) { return Flag(s.services.in_cluster()); },
      {"cluster_enabled", "1 in cluster mode."}},
     {"cluster_plan_state", kText, PlanState, {"cluster_plan_done", "1 if the cluster has its declared shape."}},
+    {"shared_settings_version",
+     kGauge,
+     SharedVersion,
+     {"shared_settings_version", "Version of the settings that CLUSTER APPLY has shared; 0: none."}},
+    {"nodes_with_other_users",
+     kGauge,
+     NodesThatDiffer<&Differences::Counts::users>,
+     {"nodes_with_other_users", "Reachable nodes whose ACL users differ from this node's."}},
+    {"nodes_with_other_functions",
+     kGauge,
+     NodesThatDiffer<&Differences::Counts::functions>,
+     {"nodes_with_other_functions", "Reachable nodes whose functions differ from this node's."}},
+    {"nodes_with_other_options",
+     kGauge,
+     NodesThatDiffer<&Differences::Counts::options>,
+     {"nodes_with_other_options", "Reachable nodes that differ from this node in an option that should be equal."}},
+    {"uniform_options", kText, UniformOptions},
 };
 
 template <auto Member>

@@ -4,6 +4,7 @@
 
 #include "server/base/one_line.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/settings/settings_shell.h"
 #include "server/cluster/shape/shape_shell.h"
 #include "server/config/config.h"
 #include "server/durability/durability.h"
@@ -30,7 +31,8 @@ std::string NotReadyReason(const Services& services) {
   // A crash after a failover would lose what the shard has: the start would load what the files held before.
   if (services.replication.is_replica() && services.config.appendonly && services.durability.SyncedStreamOffset() < 0)
     return "the append-only file has no complete base yet";
-  if (services.group != nullptr) return services.group->NotReadyReason();
+  if (services.group != nullptr)
+    if (std::string reason = services.group->NotReadyReason(); !reason.empty()) return reason;
   if (services.cluster != nullptr) {
     if (std::string reason = services.cluster->shape().agent().NotReadyReason(); !reason.empty())
       return OneLine(reason);
@@ -39,7 +41,7 @@ std::string NotReadyReason(const Services& services) {
       return fmt::format("the cluster is down: {} slots assigned, {} of them served", cluster.slots_assigned,
                          cluster.slots_ok);
   }
-  return {};
+  return services.bus != nullptr ? services.bus->settings().NotReadyReason() : std::string();
 }
 
 Monitoring::Monitoring(EventLoop& loop, const Services& services)

@@ -116,6 +116,8 @@ std::unique_ptr<Reactor::Timer> Reactor::After(int64_t delay_ms, std::function<v
   return std::make_unique<OnceTimer>(*io_, delay_ms, std::move(task));
 }
 
+void Reactor::RunReady() { io_->poll(); }
+
 void Reactor::Poll() {
   int handled = 0;
   while (!loop_.stopped() && handled < kReadyPerTurn && io_->poll_one() != 0) ++handled;

@@ -50,6 +50,8 @@ class Reactor {
     virtual ~Timer() = default;
   };
   [[nodiscard]] std::unique_ptr<Timer> After(int64_t delay_ms, std::function<void()> task);
+  // Runs the handlers of all sockets and timers that are ready.
+  void RunReady();
   boost::asio::io_context& io() { return *io_; }
   EventLoop& loop() { return loop_; }
 

@@ -45,8 +45,8 @@ class PeerClient::Exchange final : public PeerCall {
       });
     }
     const PeerAddress& peer = request_.peer;
-    pool_key_ = fmt::format("{} {} {} {}{}", peer.port, peer.tls, peer.host, client.LoginCommand(),
-                            EncodeCommands(request_.setup));
+    login_ = request_.login.value_or(client.LoginCommand());
+    pool_key_ = fmt::format("{} {} {} {}{}", peer.port, peer.tls, peer.host, login_, EncodeCommands(request_.setup));
     if (request_.pooled) connection_ = client.pool_.Take(pool_key_, Events());
     may_be_stale_ = connection_ != nullptr;
     may_be_stale_ ? SendCommands() : Open();
@@ -78,8 +78,8 @@ class PeerClient::Exchange final : public PeerCall {
 
   void Open() {
     connection_ = client_.Connect(request_.peer, {.timeout_ms = request_.connect_timeout_ms}, Events());
-    if (const std::string login = client_.LoginCommand(); !login.empty()) {
-      connection_->Send(login);
+    if (!login_.empty()) {
+      connection_->Send(login_);
       // The peer may need no password. If it does, it refuses the commands, and the next request logs in again.
       connection_->Await(1, [this](const protocol::Reply& reply) {
         if (!reply.IsError() || !reply.text.starts_with("WRONGPASS")) return;
@@ -118,6 +118,7 @@ class PeerClient::Exchange final : public PeerCall {
   PeerClient& client_;
   Request request_;
   std::function<void(Result)> done_;
+  std::string login_;
   std::string pool_key_;  // everything that determines the state of the connection
   std::unique_ptr<PeerConnection> connection_;
   bool may_be_stale_ = false;  // the connection came from the pool
@@ -181,12 +182,17 @@ std::unique_ptr<PeerConnection> PeerClient::Connect(const PeerAddress& peer, Con
 }
 
 std::string PeerClient::LoginCommand() const {
+  const Command login = LoginOf(config_);
+  return login.empty() ? std::string() : EncodeCommands({login});
+}
+
+PeerClient::Command PeerClient::LoginOf(const config::Config& config) {
   // The members of a failover group have the same options, and each may become a replica.
-  if (config_.masterauth.empty() && config_.in_group() && !config_.requirepass.empty())
-    return EncodeCommands({{"AUTH", config_.requirepass}});
-  if (config_.masterauth.empty()) return {};
-  if (config_.masteruser.empty()) return EncodeCommands({{"AUTH", config_.masterauth}});
-  return EncodeCommands({{"AUTH", config_.masteruser, config_.masterauth}});
+  if (config.masterauth.empty() && config.in_group() && !config.requirepass.empty())
+    return {"AUTH", config.requirepass};
+  if (config.masterauth.empty()) return {};
+  if (config.masteruser.empty()) return {"AUTH", config.masterauth};
+  return {"AUTH", config.masteruser, config.masterauth};
 }
 
 }  // namespace tessera

@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -51,6 +52,8 @@ class PeerClient {
     bool pooled = true;
     // Optional. The commands and the replies count against it while the call lasts, and it can fail the call.
     std::shared_ptr<ByteBudget> budget = nullptr;
+    // In place of LoginCommand().
+    std::optional<std::string> login = {};
   };
   struct Result {
     std::vector<protocol::Reply> replies;  // one per command, error replies included; empty after a failure
@@ -76,6 +79,8 @@ class PeerClient {
                                           PeerConnection::Events events);
   // AUTH with masteruser and masterauth, encoded. Empty if there is no password.
   std::string LoginCommand() const;
+  // The same for any configuration, and not encoded.
+  static Command LoginOf(const config::Config& config);
 
   size_t idle_connections() const { return pool_.size(); }
 

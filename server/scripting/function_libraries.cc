@@ -213,6 +213,7 @@ std::string FunctionLibraries::Add(const std::vector<std::string>& codes, Presen
       return refuse(fmt::format("ERR Library {} already exists", name));
   }
   if (const std::string error = FindNameConflict(added, present.flush); !error.empty()) return refuse(error);
+  if (present.trial) return refuse({});
   while (present.flush && !libraries_.empty()) Remove(libraries_.begin());
   for (size_t i = 0; i < codes.size(); ++i) Install(std::move(added.at(names[i])), codes[i]);
   return {};
@@ -228,6 +229,14 @@ std::string FunctionLibraries::WithPlainName(std::string_view code) {
   std::string error;
   const std::string name = NameOf(code, &error);
   return name.empty() ? std::string(code) : fmt::format("#!lua name={}{}", name, code.substr(code.find('\n')));
+}
+
+std::string FunctionLibraries::NameIn(std::string_view code, std::string* error) { return NameOf(code, error); }
+
+const std::string* FunctionLibraries::CodeOf(std::string_view name) {
+  Follow();
+  const auto found = libraries_.find(name);
+  return found == libraries_.end() ? nullptr : &*found->second.code;
 }
 
 bool FunctionLibraries::Delete(std::string_view name) {

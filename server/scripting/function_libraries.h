@@ -39,6 +39,7 @@ class FunctionLibraries {
   struct Present {
     bool flush = false;    // go before
     bool replace = false;  // give way to one of the same name
+    bool trial = false;    // only validate: no library changes
   };
   // kKeep: a library that does not compile here is added without functions, because another server has accepted it.
   enum class Unusable : uint8_t { kRefuse, kKeep };
@@ -52,6 +53,11 @@ class FunctionLibraries {
   // The code with its first line as everybody reads it, "#!lua name=library": not every server that gets it knows
   // quotes, tabs and capitals there.
   static std::string WithPlainName(std::string_view code);
+
+  // The name in "#!lua name=library". Empty if `error` says what is wrong with the line.
+  static std::string NameIn(std::string_view code, std::string* error);
+  // Null if there is no such library. Compiles nothing.
+  const std::string* CodeOf(std::string_view name);
 
   // FCALL and FCALL_RO.
   void Call(CommandContext& ctx, bool read_only);

@@ -20,12 +20,6 @@ namespace {
 // As many scripts of EVAL stay compiled; programs that make up a new text for each call would fill the memory.
 constexpr size_t kRecentMax = 500;
 
-std::string DigestOf(std::string_view code) {
-  char digest[SHA1_DIGEST_STRING_LENGTH];
-  SHA1Data(reinterpret_cast<const uint8_t*>(code.data()), code.size(), digest);
-  return digest;
-}
-
 // Separates a script's flags from its code. Returns an error, or an empty text.
 std::string ReadFlags(std::string_view* code, uint32_t* flags) {
   *flags = scripting::kCompatible;
@@ -129,6 +123,19 @@ void Scripts::Forget(Cache::iterator script) {
   code_bytes_ -= script->second.code.size();
   if (script->second.by_eval) recent_.erase(script->second.place);
   scripts_.erase(script);
+}
+
+std::string Scripts::DigestOf(std::string_view code) {
+  char digest[SHA1_DIGEST_STRING_LENGTH];
+  SHA1Data(reinterpret_cast<const uint8_t*>(code.data()), code.size(), digest);
+  return digest;
+}
+
+std::string Scripts::Check(std::string_view code) {
+  Script script{};
+  std::string error = Compile(code, script);
+  script.function.Release();
+  return error;
 }
 
 std::string Scripts::Load(std::string_view code, std::string* error) {

@@ -28,6 +28,9 @@ class Scripts {
 
   // SCRIPT LOAD: the digest, or empty and why not.
   std::string Load(std::string_view code, std::string* error);
+  // The error that Load would report. Changes nothing.
+  std::string Check(std::string_view code);
+  static std::string DigestOf(std::string_view code);
   bool Has(std::string_view digest) const;
   const std::string* CodeOf(std::string_view digest) const;  // null: not in the cache
   void Flush();

@@ -67,6 +67,9 @@ class Assessment {
     for (const auto& [reason, count] : refusals_)
       Warn(fmt::format("No metrics from {}: {}", Counted(count, "node"), reason));
     AddConfigWarnings();
+    AddDifference("users", &NodeReport::other_users);
+    AddDifference("functions", &NodeReport::other_functions);
+    AddDifference(DifferingOptions(), &NodeReport::other_options);
     Conclude();
     return std::move(overview_);
   }
@@ -169,6 +172,35 @@ class Assessment {
     for (const auto& [warning, members] : nodes)
       Warn(fmt::format("Configuration of {}: {}",
                        members.size() == 1 ? NameOf(*members[0]) : Counted(members.size(), "node"), warning));
+  }
+
+  // The nodes that differ from the most others are the odd ones, unless that is true of all.
+  void AddDifference(const std::string& subject, int64_t NodeReport::*count) {
+    int64_t most = 0;
+    Members odd, differing;
+    for (const Member& member : survey_.members) {
+      if (member.report.*count > 0) differing.push_back(&member);
+      most = std::max(most, member.report.*count);
+    }
+    if (most == 0) return;
+    std::ranges::copy_if(differing, std::back_inserter(odd),
+                         [&](const Member* one) { return one->report.*count == most; });
+    if (odd.size() == differing.size()) return Warn("The nodes differ in their " + subject);
+    std::string names;
+    for (const Member* member : odd) names += (names.empty() ? "" : ", ") + NameOf(*member);
+    Warn(fmt::format("The nodes differ in their {}: see {}", subject, names));
+  }
+
+  std::string DifferingOptions() const {
+    std::map<std::string, std::set<std::string>> values;
+    for (const Member& member : survey_.members)
+      for (const std::string& option :
+           member.role == Role::kWitness ? std::vector<std::string>() : member.report.uniform_options)
+        values[option.substr(0, option.find('='))].insert(option);
+    std::string names;
+    for (const auto& [name, seen] : values)
+      if (seen.size() > 1) names += (names.empty() ? "" : ", ") + name;
+    return names.empty() ? "shared options" : names;
   }
 
   void AddRows(ShardRows shard, const Member* primary, Members others) {

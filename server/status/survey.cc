@@ -34,6 +34,11 @@ NodeReport ReportIn(const Fields& info) {
   report.clients = info.Number("connected_clients");
   report.voters = info.Number("failover_group_voters");
   report.reachable_voters = info.Number("failover_group_reachable_voters");
+  report.other_users = info.Number("nodes_with_other_users");
+  report.other_functions = info.Number("nodes_with_other_functions");
+  report.other_options = info.Number("nodes_with_other_options");
+  const std::string options = info.Text("uniform_options");
+  for (const std::string_view option : cluster::Split(options, ',', true)) report.uniform_options.emplace_back(option);
   const std::string warnings = info.Text("config_warnings");
   for (const std::string_view warning : cluster::Split(warnings, ';', true))
     report.config_warnings.emplace_back(warning.substr(warning.starts_with(' ') ? 1 : 0));

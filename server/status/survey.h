@@ -34,6 +34,9 @@ struct NodeReport {
   bool cluster_is_down = false;
   int64_t voters = 0, reachable_voters = 0;  // 0 if the voters are the primaries with slots
   std::vector<std::string> config_warnings = {};
+  // How many nodes differ from this one.
+  int64_t other_users = 0, other_functions = 0, other_options = 0;
+  std::vector<std::string> uniform_options = {};  // "name=value"
   int64_t offset = 0, memory = 0, memory_limit = 0, keys = 0, requests_per_s = 0, clients = 0;
   // The other node by slot.
   std::map<int, std::string> migrating = {}, importing = {};

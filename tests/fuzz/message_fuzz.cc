@@ -22,6 +22,7 @@ std::vector<std::string> FuzzCorpus() {
   gossip.extensions.human_nodename = "name";
   gossip.extensions.forgotten.push_back({id, 60});
   gossip.extensions.shard_id = id;
+  gossip.extensions.settings = SettingsReport{.stamp = {1, 2, 3}, .pending = true, .users = 4};
   return {of(MessageType::kPing, gossip),
           of(MessageType::kFail, FailBody{id}),
           of(MessageType::kPublish, PublishBody{"channel", "message"}),

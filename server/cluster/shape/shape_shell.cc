@@ -14,6 +14,7 @@
 #include "server/cluster/bus/node_address.h"
 #include "server/cluster/bus/proof.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/settings/settings_shell.h"
 #include "server/config/options.h"
 #include "server/config/text_file.h"
 #include "server/durability/durability.h"
@@ -155,7 +156,9 @@ shape::Local ShapeShell::Describe() const {
   // After a failover, a crash would lose what the append-only file lacks.
   local.link_up = services_.replication.primary_link_up() && !local.loading &&
                   !(config.appendonly && services_.durability.SyncedStreamOffset() < 0);
-  local.busy = services_.server_state.is_shutting_down() ? "is shutting down" : DescribeMigrations();
+  local.busy = services_.server_state.is_shutting_down()  ? "is shutting down"
+               : services_.cluster->settings().IsBehind() ? "is catching up with the shared settings"
+                                                          : DescribeMigrations();
   return local;
 }
 

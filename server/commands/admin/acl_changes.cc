@@ -1,16 +1,13 @@
 // ACL SETUSER, DELUSER, LOAD and SAVE: users change, and clients go whose user is gone or may not listen any more.
 #include <fmt/core.h>
 
-#include <memory>
-#include <unordered_set>
-#include <vector>
-
 #include "server/acl/users.h"
-#include "server/clients/clients.h"
-#include "server/clients/pubsub.h"
+#include "server/cluster/cluster_shell.h"
+#include "server/cluster/settings/settings_shell.h"
 #include "server/commands/admin/acl.h"
 #include "server/config/config.h"
 #include "server/execution/context.h"
+#include "server/execution/outdated_clients.h"
 #include "server/execution/user_file.h"
 #include "server/records/log.h"
 
@@ -23,31 +20,8 @@ constexpr std::string_view kNoFile =
     "users "
     "in the Redis configuration.";
 
-bool MayListenOn(const PubSub& pubsub, const Session& session) {
-  using Kind = PubSub::Kind;
-  if (!session.subscribed.any()) return true;
-  for (const Kind kind : {Kind::kChannel, Kind::kPattern, Kind::kShardChannel})
-    for (const std::string& name : pubsub.NamesOf(session, kind))
-      if (!session.user->AllowsChannel(name, kind == Kind::kPattern)) return false;
-  return true;
-}
-
-// The clients of these users, which have changed or are deleted.
-void EndOutdatedClients(CommandContext& ctx, const std::unordered_set<std::shared_ptr<const acl::User>>& changed) {
-  std::vector<Session*> outdated;
-  for (const auto& [id, session] : ctx.services.clients.all()) {
-    if (!changed.contains(session->user)) continue;
-    const bool deleted = ctx.services.users.Find(session->user->name()) != session->user;
-    if (deleted || !MayListenOn(ctx.services.pubsub, *session)) outdated.push_back(session);
-  }
-  for (Session* session : outdated) {
-    if (session->link == nullptr) continue;
-    if (session == &ctx.session) {
-      session->link->CloseAfterReply();
-    } else {
-      session->link->CloseNow("its user was deleted or lost access to a channel");
-    }
-  }
+void EndOutdatedClients(CommandContext& ctx, const ChangedUsers& changed) {
+  EndOutdatedClients(ctx.services.clients, ctx.services.users, ctx.services.pubsub, changed, &ctx.session);
 }
 
 }  // namespace
@@ -66,7 +40,7 @@ void AclDeluser(CommandContext& ctx) {
   const Argv names = ctx.argv.subspan(2);
   for (const std::string_view name : names)
     if (name == users.default_user()->name()) return ctx.reply.Error("ERR The 'default' user cannot be removed");
-  std::unordered_set<std::shared_ptr<const acl::User>> deleted;
+  ChangedUsers deleted;
   for (const std::string_view name : names) {
     const auto user = users.Find(name);
     if (user != nullptr && users.Delete(name)) deleted.insert(user);
@@ -77,12 +51,15 @@ void AclDeluser(CommandContext& ctx) {
 
 void AclLoad(CommandContext& ctx) {
   if (ctx.config.aclfile.empty()) return ctx.reply.Error(kNoFile);
-  std::unordered_set<std::shared_ptr<const acl::User>> before;
+  ChangedUsers before;
   for (const auto& [name, user] : ctx.services.users.all()) before.insert(user);
-  const std::string error = ctx.services.user_file.Load();
+  SettingsShell* const shared = ctx.services.bus != nullptr ? &ctx.services.bus->settings() : nullptr;
+  const std::string error =
+      ctx.services.user_file.Load([shared](std::string_view name) { return shared && shared->SharesUser(name); });
   if (!error.empty())
     return ctx.reply.Error(fmt::format(
         "ERR {}. WARNING: ACL errors detected, no change to the previously active ACL rules was performed", error));
+  if (shared != nullptr) shared->OnUsersLoaded();
   EndOutdatedClients(ctx, before);
   ctx.reply.Ok();
 }

@@ -26,10 +26,18 @@ void InCluster(CommandContext& ctx) {
   handler(ctx, *ctx.services.cluster);
 }
 
-// The replicas of a failover group use it to check that they have reached their primary.
-void NodeIdOnBus(CommandContext& ctx) {
+// Also in a failover group.
+template <void (*handler)(CommandContext&, ClusterShell&)>
+void OnBus(CommandContext& ctx) {
   if (ctx.services.bus == nullptr) return ctx.reply.Error(kDisabled);
-  on::MyId(ctx, *ctx.services.bus);
+  handler(ctx, *ctx.services.bus);
+}
+
+// The arguments may be passwords, whatever the reply is.
+template <void (*handler)(CommandContext&)>
+void WithSecrets(CommandContext& ctx) {
+  for (size_t i = 2; i < ctx.argv.size(); ++i) ctx.HideArgument(i);
+  handler(ctx);
 }
 
 void Help(CommandContext& ctx, ClusterShell&) { ReplyWithHelp(ctx); }
@@ -77,6 +85,18 @@ constexpr uint64_t kAdministers = kAdmin | kNoAsyncLoading | kStale;
 // that has just given its last slot away and is loading its new primary's RDB.
 constexpr uint64_t kTells = kLoading | kStale;
 
+constexpr uint64_t kShares = kAdmin | kNoScript | kNoMulti | kTells;
+
+constexpr ArgSpec kApplyArgs[] = {
+    {.name = "command"}, {.name = "subcommand"}, {.name = "arg", .flags = kOptional | kMultiple}};
+constexpr ArgSpec kSharedArgs[] = {
+    {.name = "withsecrets", .type = ArgType::kPureToken, .flags = kOptional, .token = "WITHSECRETS"}};
+constexpr ArgSpec kSharedKinds[] = {{.name = "user", .type = ArgType::kPureToken, .token = "USER"},
+                                    {.name = "option", .type = ArgType::kPureToken, .token = "OPTION"},
+                                    {.name = "function", .type = ArgType::kPureToken, .token = "FUNCTION"},
+                                    {.name = "script", .type = ArgType::kPureToken, .token = "SCRIPT"}};
+constexpr ArgSpec kUnshareArgs[] = {{.name = "kind", .type = ArgType::kOneOf, .children = kSharedKinds},
+                                    {.name = "name"}};
 constexpr ArgSpec kNodeId[] = {{.name = "node-id"}};
 constexpr ArgSpec kSlotArg[] = {{.name = "slot", .type = ArgType::kInteger}};
 constexpr ArgSpec kSlotsArg[] = {{.name = "slot", .type = ArgType::kInteger, .flags = kMultiple}};
@@ -207,6 +227,8 @@ constexpr CommandRow kSubcommands[] = {
                "Assigns unowned slots to this node.", kSlotsArg),
     Subcommand("addslotsrange", -4, kAdministers, InCluster<on::AddSlotsRange>, "7.0.0", kPerSlot,
                "Assigns ranges of unowned slots to this node.", kRangesArg),
+    Subcommand("apply", -4, kShares, WithSecrets<OnBus<on::ApplyEverywhere>>, "7.2.0", kPerNode,
+               "Changes users, options, functions or scripts on all nodes, permanently.", kApplyArgs),
     Subcommand("bumpepoch", 2, kAdministers, InCluster<on::BumpEpoch>, "3.0.0", "O(1)",
                "Gives this node a config epoch above all others.", {}, kNondeterministic),
     Subcommand("count-failure-reports", 3, kAdmin | kTells, InCluster<on::CountFailureReports>, "3.0.0",
@@ -251,7 +273,8 @@ constexpr CommandRow kSubcommands[] = {
                               "Starts an atomic migration of slots from this node to others.", kMigrateSlotsArgs)),
     OfAllDatabases(Subcommand("migration", -4, kAdministers, InCluster<on::Migration>, "8.4.0", kPerSlot,
                               "Starts, shows or cancels atomic migrations of slots to this node.", kMigrationArgs)),
-    Subcommand("myid", 2, kTells, NodeIdOnBus, "3.0.0", "O(1)", "Returns this node's ID."),
+    // The replicas of a failover group use it to check that they have reached their primary.
+    Subcommand("myid", 2, kTells, OnBus<on::MyId>, "3.0.0", "O(1)", "Returns this node's ID."),
     Subcommand("myshardid", 2, kTells, InCluster<on::MyShardId>, "7.2.0", "O(1)",
                "Returns the ID of the shard this node belongs to.", {}, kNondeterministic),
     Subcommand("nodes", 2, kTells, InCluster<on::Nodes>, "3.0.0", kPerNode, "Lists all known nodes, one per line.", {},
@@ -274,6 +297,8 @@ constexpr CommandRow kSubcommands[] = {
                "Marks a slot as migrating, importing or stable, or assigns it to a node.", kSetSlotArgs),
     Subcommand("shards", 2, kTells, InCluster<on::Shards>, "7.0.0", kPerNode,
                "Lists the shards: their slots and their nodes.", {}, kNondeterministic),
+    Subcommand("shared", -2, kShares, OnBus<on::Shared>, "7.2.0", kPerNode,
+               "Lists what CLUSTER APPLY has shared, with the nodes that lack it.", kSharedArgs, kNondeterministic),
     Deprecated(Subcommand("slaves", 3, kAdmin | kTells, InCluster<on::Replicas>, "3.0.0", kPerNode,
                           "Lists the replicas of a primary, one per line.", kNodeId, kNondeterministic),
                "5.0.0", "`CLUSTER REPLICAS`"),
@@ -287,9 +312,14 @@ constexpr CommandRow kSubcommands[] = {
     OfAllDatabases(Subcommand("syncplan", -3, kAdmin | kNoScript | kNoMulti | kTells, InCluster<on::SyncPlan>, "7.2.0",
                               kPerNode, "Exchanges reports and steps for the declared shape between nodes (internal).",
                               {}, kNondeterministic)),
+    Subcommand("syncshared", -3, kShares | kWhilePaused, WithSecrets<OnBus<on::SyncShared>>, "7.2.0",
+               "O(N) in the size of the settings.", "Exchanges the shared settings between nodes (internal).", {},
+               kNondeterministic),
     OfAllDatabases(Subcommand("syncslots", -3, kAdministers | kInStream | kSystemCommand, InCluster<on::SyncSlots>,
                               "8.4.0", "Depends on the arguments.",
                               "Coordinates an atomic slot migration between nodes (internal).")),
+    Subcommand("unshare", 4, kShares, OnBus<on::Unshare>, "7.2.0", kPerNode,
+               "Stops sharing a user, an option, a library or a script.", kUnshareArgs),
 };
 
 constexpr CommandRow kClusterTable[] = {

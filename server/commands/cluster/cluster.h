@@ -1,7 +1,7 @@
 // CLUSTER's handlers: those that change the cluster (cluster_admin.cc), those that tell of it
 // (cluster_report.cc), those about the keys in slots (cluster_slots.cc, cluster_scan.cc), and those that move slots
-// whole (cluster_migration.cc). Those for a declared shape are in cluster_shape.cc. The rows in cluster.cc call them
-// through a guard that refuses while cluster mode is off.
+// whole (cluster_migration.cc). Those for a declared shape are in cluster_shape.cc, and those for shared settings in
+// cluster_apply.cc. The rows in cluster.cc call them through a guard that refuses while cluster mode is off.
 #pragma once
 
 namespace tessera {
@@ -35,6 +35,13 @@ void SyncSlots(CommandContext& ctx, ClusterShell& shell);
 void Drain(CommandContext& ctx, ClusterShell& shell);
 void Plan(CommandContext& ctx, ClusterShell& shell);
 void SyncPlan(CommandContext& ctx, ClusterShell& shell);
+
+void ApplyEverywhere(CommandContext& ctx, ClusterShell& shell);  // CLUSTER APPLY
+void Shared(CommandContext& ctx, ClusterShell& shell);
+void Unshare(CommandContext& ctx, ClusterShell& shell);
+void SyncShared(CommandContext& ctx, ClusterShell& shell);
+// Returns true if it has replied.
+bool RefuseSlotsIfBehind(CommandContext& ctx, ClusterShell& shell);
 
 void FlushSlot(CommandContext& ctx, ClusterShell& shell);
 void SlotStats(CommandContext& ctx, ClusterShell& shell);

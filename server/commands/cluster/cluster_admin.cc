@@ -7,6 +7,7 @@
 
 #include "cluster/core.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/settings/settings_shell.h"
 #include "server/cluster/shape/shape_shell.h"
 #include "server/commands/cluster/cluster.h"
 #include "server/commands/data.h"
@@ -80,6 +81,7 @@ class SlotCollector {
 };
 
 void Apply(CommandContext& ctx, ClusterShell& shell, Change change, const cluster::SlotSet& slots) {
+  if (change == Change::kAdd && RefuseSlotsIfBehind(ctx, shell)) return;
   RunAndReply(ctx, shell, [&](Core& core, int64_t now_ms, Effects& effects) {
     return change == Change::kAdd ? core.AddSlots(now_ms, slots, effects) : core.DelSlots(now_ms, slots, effects);
   });
@@ -183,7 +185,9 @@ void Reset(CommandContext& ctx, ClusterShell& shell) {
   RunAndReply(ctx, shell, [&](Core& core, int64_t now_ms, Effects& effects) {
     return core.Reset(now_ms, mode, DatasetEmpty(ctx), effects);
   });
-  if (shell.core().nodes().size() == 1 && shell.core().me().slot_count == 0) shell.shape().OnReset();
+  if (shell.core().nodes().size() != 1 || shell.core().me().slot_count != 0) return;
+  shell.shape().OnReset();
+  shell.settings().OnReset();
 }
 
 void SetConfigEpoch(CommandContext& ctx, ClusterShell& shell) {
@@ -266,6 +270,7 @@ void SetSlot(CommandContext& ctx, ClusterShell& shell) {
   const std::string_view action = argv[3];
   const std::string_view id = argv.size() == 5 ? argv[4] : std::string_view();
   const bool with_node = argv.size() == 5;
+  if (with_node && EqualsIgnoreCase(action, "importing") && RefuseSlotsIfBehind(ctx, shell)) return;
   if (with_node && EqualsIgnoreCase(action, "migrating"))
     return RunAndReply(ctx, shell, [&](Core& core, int64_t now_ms, Effects& effects) {
       return core.SetSlotMigrating(now_ms, *slot, id, effects);

@@ -364,6 +364,7 @@ void SyncSlots(CommandContext& ctx, ClusterShell& shell) {
   // Neither a script nor a transaction can wait for its answer, or turn into a stream of keys.
   if (session.link == nullptr || ctx.services.unit.nested())
     return ctx.reply.Error("ERR A slot import needs a dedicated connection");
+  if (RefuseSlotsIfBehind(ctx, shell)) return;
   shell.imports().Establish(session, std::move(*job));
 }
 

@@ -149,7 +149,9 @@ void Flush(CommandContext& ctx) {
 }
 
 void Delete(CommandContext& ctx) {
-  if (!ctx.services.scripts.functions().Delete(ctx.argv[2])) return ctx.reply.Error("ERR Library not found");
+  // A replica applies CLUSTER APPLY by itself, so it may have deleted the library already.
+  if (!ctx.services.scripts.functions().Delete(ctx.argv[2]) && !IsTold(ctx))
+    return ctx.reply.Error("ERR Library not found");
   ctx.PropagateAlways();
   CountChange(ctx);
   ctx.reply.Ok();

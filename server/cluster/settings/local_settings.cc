@@ -1,0 +1,281 @@
+#include "server/cluster/settings/local_settings.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "server/base/clock.h"
+#include "server/base/one_line.h"
+#include "server/clients/clients.h"
+#include "server/cluster/cluster_shell.h"
+#include "server/config/options.h"
+#include "server/execution/execution_unit.h"
+#include "server/execution/permissions.h"
+#include "server/execution/server_state.h"
+#include "server/records/log.h"
+#include "server/records/stats.h"
+#include "server/rows/command_table.h"
+#include "server/scripting/scripts.h"
+#include "server/store/keyspace.h"
+
+namespace tessera {
+namespace {
+
+using shared::IsOfKind;
+using shared::OwnName;
+
+constexpr std::string_view kDefaultUser = "default";
+
+bool IsFunctionEntry(std::string_view entry) {
+  return IsOfKind(entry, shared::kFunction) || entry == shared::kFunctionFlush;
+}
+
+// For the log.
+std::string DescribeEntry(std::string_view entry) {
+  const auto* kind = std::ranges::find(shared::kKindNames, entry[0], &shared::KindName::kind);
+  return fmt::format("{} {}", kind == std::end(shared::kKindNames) ? "entry" : kind->name, OneLine(OwnName(entry)));
+}
+
+}  // namespace
+
+LocalSettings::Role LocalSettings::role() const {
+  if (starting_ || services_.server_state.is_loading()) return Role::kLoading;
+  return IsReplica(services_.bus->core().me()) || services_.server_state.is_replica() ? Role::kReplica : Role::kPrimary;
+}
+
+// A node that may have been replaced must not add to its replication stream, or its copy would look like the newest.
+// During a failover, the offset must stay as it is.
+bool LocalSettings::MayPropagate() const {
+  const cluster::Core& core = services_.bus->core();
+  return role() == Role::kPrimary && !services_.server_state.is_idle_member() && core.ok() &&
+         !core.ComparesWithReplicas() && !core.ManualFailoverInProgress() &&
+         !services_.clients.writes_paused(MonotonicUs() / 1000);
+}
+
+Error LocalSettings::Check(const shared::State& state, const shared::Change& change) {
+  std::vector<std::string_view> options;
+  std::vector<std::string> libraries;
+  for (const auto& [entry, body] : change.bodies) {
+    if (!body) continue;
+    std::string error;
+    std::optional<acl::User> user;
+    if (IsOfKind(entry, shared::kUser)) error = shared::ParseUser(services_.users, OwnName(entry), *body, user);
+    if (!error.empty()) return "ERR " + error;
+    if (IsOfKind(entry, shared::kScript)) error = services_.scripts.Check(*body);
+    if (!error.empty()) return error;
+    if (IsOfKind(entry, shared::kOption)) options.insert(options.end(), {OwnName(entry), *body});
+    if (IsOfKind(entry, shared::kFunction) && !body->empty()) libraries.push_back(*body);
+  }
+  if (!options.empty())
+    if (Error error = services_.options.Set(options, {.trial = true})) return error;
+  if (!libraries.empty() && role() != Role::kLoading) {
+    const bool flush = change.bodies.contains(shared::kFunctionFlush);
+    if (Error error = services_.scripts.functions().Add(libraries, {.flush = flush, .replace = true, .trial = true}))
+      return error;
+  }
+  if (services_.bus->core().nodes().size() == 1) return {};
+  if (!MayLogIn(change) && MayLogIn({}))
+    return "ERR after this change the nodes could not log in to each other. See masteruser, masterauth and "
+           "protected-mode";
+  // A node that is behind gets the state and a change in one request.
+  const auto limit = static_cast<size_t>(ConfigAfter(change).client_query_buffer_limit);
+  const bool adds = std::ranges::any_of(change.bodies, [](const auto& entry) { return entry.second.has_value(); });
+  if (adds && 3 * state.BytesAfter(change) > limit)
+    return "ERR client-query-buffer-limit must be three times the size of the shared settings";
+  return {};
+}
+
+config::Config LocalSettings::ConfigAfter(const shared::Change& change) const {
+  config::Config config = services_.config;
+  for (const auto& [entry, body] : change.bodies) {
+    const config::Option* option = IsOfKind(entry, shared::kOption) ? services_.options.Find(OwnName(entry)) : nullptr;
+    std::string ignored;
+    if (option != nullptr && body) config::SetOptionFromText(config, *option, *body, ignored);
+  }
+  return config;
+}
+
+// The other nodes will have the same users as this one, so its own users show whether it could still log in there.
+bool LocalSettings::MayLogIn(const shared::Change& change) const {
+  const config::Config config = ConfigAfter(change);
+  const auto find_user = [&](std::string_view name) {
+    std::optional<acl::User> user;
+    const auto set = change.bodies.find(shared::EntryName(shared::kUser, name));
+    if (set != change.bodies.end() && set->second) {
+      shared::ParseUser(services_.users, name, set->second.value_or(""), user);
+    } else if (const auto present = services_.users.Find(name)) {
+      user.emplace(*present);
+      if (name == kDefaultUser && change.bodies.contains("orequirepass")) user->SetOnlyPassword(config.requirepass);
+    }
+    return user;
+  };
+  const std::optional<acl::User> default_user = find_user(kDefaultUser);
+  const std::string& own_ip = services_.bus->core().me().endpoint.ip;
+  const bool is_local = own_ip.starts_with("127.") || own_ip == "::1";
+  if (!default_user || (config.protected_mode && default_user->has_no_password() && !is_local)) return false;
+
+  const PeerClient::Command login = PeerClient::LoginOf(config);
+  const std::optional<acl::User> named = find_user(login.size() == 3 ? std::string_view(login[1]) : kDefaultUser);
+  const bool is_accepted = !login.empty() && named && named->MayEnter(login.back());
+  if (!is_accepted && !default_user->enters_freely()) return false;
+  const acl::User& user = is_accepted ? *named : *default_user;
+  const auto may_run = [&](std::initializer_list<std::string_view> command) {
+    const CommandRow* row = services_.commands.FindInLog(command).row;
+    return row != nullptr && services_.permissions.Explanation(user, *row, command, 0).empty();
+  };
+  return may_run({"CLUSTER", "SYNCSHARED", "-"}) && may_run({"ACL", "SETUSER", "-"});
+}
+
+bool LocalSettings::MustWait(std::string_view entry) const {
+  if (role() != Role::kLoading) return false;
+  const config::Option* option = IsOfKind(entry, shared::kOption) ? services_.options.Find(OwnName(entry)) : nullptr;
+  return IsFunctionEntry(entry) || (option != nullptr && (option->flags & config::kDenyLoading) != 0);
+}
+
+bool LocalSettings::HasNewWork() const { return role() != applied_as_ || (!unpropagated_.empty() && MayPropagate()); }
+
+Error LocalSettings::Apply(cluster::settings::Agent& agent, bool is_late, ChangedUsers& changed) {
+  const shared::Entries& entries = agent.state().entries;
+  const bool has_new_role = std::exchange(applied_as_, role()) != role();
+  if (applied_as_ != Role::kPrimary) unpropagated_.clear();
+  std::erase_if(applied_, [&](const auto& applied) {
+    return !entries.contains(applied.first) || (has_new_role && IsOfKind(applied.first, shared::kFunction));
+  });
+
+  Error first_failure;
+  for (const auto& [name, entry] : entries) {
+    const auto known = applied_.find(name);
+    if ((known != applied_.end() && known->second == entry) || MustWait(name)) continue;
+    const bool concerns_user = IsOfKind(name, shared::kUser) || name == "orequirepass";
+    if ((concerns_user || starting_) && !IsInEffect(name, entry.body)) {
+      const auto user = services_.users.Find(IsOfKind(name, shared::kUser) ? OwnName(name) : kDefaultUser);
+      if (concerns_user && user != nullptr) changed.insert(user);
+      if (starting_ && (IsOfKind(name, shared::kOption) || (concerns_user && user != nullptr)))
+        log::Notice("The shared {} overrides this node's configuration", DescribeEntry(name));
+    }
+    const Error error = ApplyEntry(agent, is_late || has_new_role, name, entry.body);
+    if (!error) {
+      applied_[name] = entry;
+      logged_failures_.erase(name);
+      continue;
+    }
+    // The error of a rule may quote a password's hash.
+    if (std::exchange(logged_failures_[name], error.text()) != error.text())
+      log::Warning("Cannot apply the shared {}: {}", DescribeEntry(name),
+                   IsOfKind(name, shared::kUser) ? "this version rejects its rules" : OneLine(error.text()));
+    if (!first_failure) first_failure = error;
+  }
+  if (!unpropagated_.empty() && MayPropagate()) PropagateFunctions();
+  return first_failure;
+}
+
+Error LocalSettings::ApplyEntry(cluster::settings::Agent& agent, bool is_late, const std::string& entry,
+                                const std::string& body) {
+  const auto last = agent.saved().last_applied.find(entry);
+  const bool is_new = last == agent.saved().last_applied.end() || last->second != body;
+  if (IsOfKind(entry, shared::kUser)) return ApplyUser(OwnName(entry), body);
+  if (IsOfKind(entry, shared::kOption)) {
+    if (Error error = ApplyOption(OwnName(entry), body)) return error;
+    if (entry == shared::kAppendOnly && is_new) agent.ChangeSaved().last_applied[entry] = body;
+  } else if (IsOfKind(entry, shared::kScript)) {
+    std::string error;
+    services_.scripts.Load(body, &error);
+    return error;
+  } else if (entry == shared::kScriptFlush) {
+    services_.scripts.Flush();
+  } else if (IsOfKind(entry, shared::kFunction) || (entry == shared::kFunctionFlush && is_new)) {
+    if (entry == shared::kFunctionFlush) agent.ChangeSaved().last_applied[entry] = body;
+    // A replica may already have what its primary has loaded after this entry.
+    const bool skips = applied_as_ == Role::kReplica || (entry == shared::kFunctionFlush && skips_missed_flush_);
+    if (!is_late || !skips) ApplyToFunctions(entry, body);
+  }
+  return {};
+}
+
+Error LocalSettings::ApplyUser(std::string_view name, const std::string& body) {
+  acl::Users& users = services_.users;
+  if (body.empty()) {
+    if (name != kDefaultUser) users.Delete(name);
+    return {};
+  }
+  const std::string error = users.Define(name, protocol::SplitWords(body, " "));
+  if (error.empty()) return {};
+  // The user's old password must not go on working.
+  constexpr std::string_view kOff[] = {"off"};
+  users.Change(name, kOff);
+  return "ERR " + error;
+}
+
+Error LocalSettings::ApplyOption(std::string_view name, const std::string& value) {
+  const std::string_view pair[] = {name, value};
+  if (Error error = services_.options.Set(pair, {})) return error;
+  // A file may have given the default user another password, although the option has this value.
+  if (name == "requirepass") services_.users.default_user()->SetOnlyPassword(value);
+  return {};
+}
+
+void LocalSettings::ApplyToFunctions(const std::string& entry, const std::string& body) {
+  FunctionLibraries& functions = services_.scripts.functions();
+  if (entry == shared::kFunctionFlush) {
+    services_.keyspace.functions().Clear();
+  } else if (body.empty()) {
+    functions.Delete(OwnName(entry));
+  } else if (!IsInEffect(entry, body)) {
+    functions.Take({body}, /*flush=*/false);
+  }
+  if (applied_as_ == Role::kPrimary) unpropagated_.insert(entry);
+}
+
+// Sends the libraries as they are now, because a client may have changed them since.
+void LocalSettings::PropagateFunctions() {
+  const auto send = [this](std::initializer_list<std::string_view> command) { services_.unit.Propagate(0, command); };
+  const std::set<std::string> entries = std::exchange(unpropagated_, {});
+  services_.unit.Begin();
+  if (entries.contains(std::string(shared::kFunctionFlush))) {
+    send({"FUNCTION", "FLUSH"});
+    for (const std::string& code : services_.keyspace.functions().items()) send({"FUNCTION", "LOAD", "REPLACE", code});
+  } else {
+    for (const std::string& entry : entries) {
+      const std::string* code = services_.scripts.functions().CodeOf(OwnName(entry));
+      code != nullptr ? send({"FUNCTION", "LOAD", "REPLACE", *code}) : send({"FUNCTION", "DELETE", OwnName(entry)});
+    }
+  }
+  ++services_.stats.dirty;
+  services_.unit.End();
+}
+
+void LocalSettings::OnUsersLoaded(const shared::Entries& entries) {
+  const std::string* password = shared::BodyOf(entries, shared::kOption, "requirepass");
+  if (password != nullptr && shared::BodyOf(entries, shared::kUser, kDefaultUser) == nullptr)
+    services_.users.default_user()->SetOnlyPassword(*password);
+}
+
+bool LocalSettings::IsInEffect(std::string_view entry, const std::string& body) {
+  const std::string_view name = OwnName(entry);
+  if (IsOfKind(entry, shared::kUser)) {
+    const auto user = services_.users.Find(name);
+    return (user == nullptr ? std::string() : user->Text()) == body;
+  }
+  if (IsOfKind(entry, shared::kOption)) {
+    const config::Option* option = services_.options.Find(name);
+    config::Config wanted = services_.config;
+    std::string error;
+    return option != nullptr && config::SetOptionFromText(wanted, *option, body, error) &&
+           config::OptionText(wanted, *option) == config::OptionText(services_.config, *option);
+  }
+  if (IsOfKind(entry, shared::kFunction)) {
+    if (role() == Role::kLoading) return false;
+    const std::string* code = services_.scripts.functions().CodeOf(name);
+    return (code == nullptr ? std::string_view() : *code) == body;
+  }
+  return !IsOfKind(entry, shared::kScript) || services_.scripts.Has(name);
+}
+
+std::vector<std::string> LocalSettings::Lacking(const shared::Entries& entries) {
+  std::vector<std::string> lacking;
+  for (const auto& [name, entry] : entries)
+    if (!IsInEffect(name, entry.body)) lacking.push_back(name);
+  return lacking;
+}
+
+}  // namespace tessera

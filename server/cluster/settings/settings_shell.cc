@@ -1,0 +1,295 @@
+#include "server/cluster/settings/settings_shell.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <utility>
+
+#include "persistence/files/atomic_file.h"
+#include "server/base/one_line.h"
+#include "server/base/random.h"
+#include "server/clients/clients.h"
+#include "server/cluster/cluster_shell.h"
+#include "server/config/options.h"
+#include "server/records/log.h"
+
+namespace tessera {
+namespace {
+
+namespace settings = cluster::settings;
+
+constexpr int kSettingsTickMs = 100;
+constexpr int64_t kSettingsRequestTimeoutMs = 5000, kApplyRetryMs = 5000, kAnnounceDigestsMs = 1000;
+constexpr int64_t kAnswerExpectedMs = 500;
+// Every node is behind for a moment during a change, and must stay ready.
+constexpr int64_t kBehindToleratedMs = 3000;
+// Below the least proto-max-bulk-len.
+constexpr size_t kPieceBytes = 512 << 10;
+constexpr size_t kFormerLoginsMax = 8;
+
+std::string SharedPathOf(const config::Config& config) { return config.cluster_config_file + ".shared"; }
+
+bool IsLoginRefused(std::string_view text) {
+  return text.starts_with("AUTH failed") || text.starts_with("NOAUTH") || text.starts_with("NOPERM");
+}
+
+}  // namespace
+
+void TakeSharedAppendOnly(persistence::FileSystem& files, config::Config& config) {
+  if (!config.has_bus()) return;
+  const auto bytes = persistence::ReadFile(files, SharedPathOf(config));
+  settings::Saved saved;
+  if (!bytes.ok() || !Decode(*bytes, saved) || !saved.state.entries.contains(shared::kAppendOnly)) return;
+  // The files fit the value that the node had last. A newer one is applied after they are loaded.
+  if (const auto last = saved.last_applied.find(shared::kAppendOnly); last != saved.last_applied.end())
+    config.appendonly = last->second == "yes";
+}
+
+SettingsShell::SettingsShell(EventLoop& loop, persistence::FileSystem& files, Services& services, ClusterShell& shell)
+    : loop_(loop),
+      files_(files),
+      services_(services),
+      shell_(shell),
+      local_(services),
+      differences_(services.users, services.options, services.keyspace) {}
+
+Error SettingsShell::Start() {
+  const std::string path = SharedPathOf(services_.config);
+  settings::Saved saved;
+  if (const auto bytes = persistence::ReadFile(files_, path); bytes.ok()) {
+    if (!Decode(*bytes, saved))
+      return fmt::format("{} is damaged. Remove it: this node then gets the shared settings from the others", path);
+  } else if (bytes.status().code() != ENOENT) {
+    return fmt::format("Cannot read the shared settings: {}", bytes.status().text());
+  }
+  was_member_ = shell_.core().nodes().size() > 1;
+  if (was_member_ && saved.state.stamp.version == 0) local_.SkipMissedFlush();
+  agent_.emplace(static_cast<settings::Host&>(*this), std::move(saved), RandomSeed());
+  Report();
+  // A server joins a group inside CONFIG SET, where no subscriber can be added.
+  loop_.Post([this] {
+    services_.options.Subscribe({"appendonly"}, [this](const config::Config&, const config::Config&) {
+      NoteAppendOnly();
+      return std::string();
+    });
+  });
+  loop_.Every(kSettingsTickMs, [this] { Tick(); });
+  return {};
+}
+
+void SettingsShell::ApplyBeforeLoading() {
+  static_cast<void>(Apply(state()));  // it logs the failures
+  Tick();
+}
+
+void SettingsShell::DatasetLoaded() {
+  local_.EndStart();
+  static_cast<void>(Apply(state()));
+}
+
+void SettingsShell::Tick() {
+  const int64_t now_ms = loop_.now().mono_ms();
+  const bool was_caught_up = agent_->caught_up();
+  if (!state().entries.empty() && (local_.HasNewWork() || (retry_ms_ != 0 && now_ms >= retry_ms_)))
+    static_cast<void>(Apply(state()));
+  agent_->Tick(now_ms);
+  const bool is_behind = IsBehind();
+  behind_since_ms_ = !is_behind ? 0 : behind_since_ms_ != 0 ? behind_since_ms_ : now_ms;
+  const bool lags = is_behind && now_ms - behind_since_ms_ > kBehindToleratedMs;
+  // An old password must not give access to the data in the meantime.
+  shell_.set_catching_up(lags || (!agent_->caught_up() && (state().stamp.version != 0 || is_behind)));
+  if (agent_->caught_up() && !was_caught_up && state().stamp.version != 0)
+    log::Notice("This node has the current shared settings (version {})", state().stamp.version);
+  Report();
+}
+
+// CONFIG SET on this node alone may have overridden the shared value.
+void SettingsShell::NoteAppendOnly() {
+  const std::string_view value = services_.config.appendonly ? "yes" : "no";
+  const auto last = agent_->saved().last_applied.find(shared::kAppendOnly);
+  if (last == agent_->saved().last_applied.end() || last->second == value) return;
+  agent_->ChangeSaved().last_applied[last->first] = value;
+  static_cast<void>(Save(agent_->saved()));  // the next tick tries again
+}
+
+void SettingsShell::Report() {
+  cluster::SettingsReport report = {.stamp = state().stamp, .pending = agent_->pending()};
+  differences_.Describe(shell_.core(), state().entries, report);
+  const int64_t now_ms = loop_.now().mono_ms();
+  const bool is_urgent = report.stamp != announced_.stamp || report.pending != announced_.pending;
+  const bool is_first = !shell_.core().me().settings;
+  if (!is_first && (report == announced_ || (!is_urgent && now_ms - announced_ms_ < kAnnounceDigestsMs))) return;
+  announced_ = report;
+  announced_ms_ = now_ms;
+  shell_.RunDeferred([&](cluster::Core& core, int64_t, cluster::Effects& effects) {
+    core.SetSettingsReport(report);
+    if (!is_first) core.Announce(now_ms, effects);
+  });
+}
+
+bool SettingsShell::SharesUser(std::string_view name) const {
+  return shared::BodyOf(state().entries, shared::kUser, name) != nullptr;
+}
+
+std::string SettingsShell::NotReadyReason() const {
+  if (shell_.catching_up())
+    return agent_->IsForeign() ? "it has the shared settings of another cluster. Reset it"
+                               : "catching up with the shared settings";
+  return agent_->HasCaughtUp() ? "" : "waiting for a majority to confirm the shared settings";
+}
+
+void SettingsShell::OnReset() {
+  agent_->Reset();
+  was_member_ = false;
+  Tick();
+}
+
+void SettingsShell::DirectoryReplaced() {
+  if (agent_->saved() != settings::Saved()) agent_->ChangeSaved();
+}
+
+// ---- commands ----
+
+void SettingsShell::Propose(settings::Agent::Build build, settings::Agent::Done done) {
+  loop_.Post([this, build = std::move(build), done = std::move(done)] {
+    agent_->Tick(loop_.now().mono_ms());
+    agent_->Propose(build, done);
+  });
+}
+
+void SettingsShell::FindLacking(std::function<void(const Lacking&)> done) {
+  const settings::Members members = CurrentMembers();
+  std::vector<Request> requests;
+  for (const settings::Member& member : members.others)
+    if (member.reachable && !member.unsupported && !state().entries.empty())
+      requests.push_back({.kind = Request::Kind::kInspect, .receiver = member.id});
+  Send(std::move(requests), [this, members, done = std::move(done)](const std::vector<Answer>& answers) {
+    Lacking lacking;
+    for (const std::string& entry : local_.Lacking(state().entries)) lacking[entry].push_back(NameOf(members.self));
+    for (const settings::Member& member : members.others) {
+      // For a node that does not answer, its last report on the bus counts.
+      settings::Response known = {.stamp = member.stamp};
+      if (const auto answer = std::ranges::find(answers, member.id, &Answer::node); answer != answers.end())
+        known = answer->response.value_or(known);
+      for (const auto& [name, entry] : state().entries)
+        if (entry.version > known.stamp.version || known.stamp.era < state().stamp.era ||
+            std::ranges::binary_search(known.lacking, name))
+          lacking[name].push_back(NameOf(member.id));
+    }
+    done(lacking);
+  });
+}
+
+Error SettingsShell::Serve(std::string_view request_bytes, const Session& caller, std::string& response_bytes) {
+  Request request;
+  if (!Decode(request_bytes, request)) return "ERR malformed request";
+  if (request.receiver != shell_.core().self()) return "WRONGNODE The request is for another node";
+  caller_ = &caller;
+  settings::Response response = agent_->Serve(request);
+  caller_ = nullptr;
+  if (request.kind == Request::Kind::kInspect) response.lacking = local_.Lacking(state().entries);
+  response_bytes = Encode(response);
+  Report();
+  return {};
+}
+
+// ---- the agent's host ----
+
+settings::Members SettingsShell::CurrentMembers() { return settings::Members::Of(shell_.core()); }
+
+std::string SettingsShell::NameOf(const cluster::NodeId& id) {
+  const cluster::NodeView* node = shell_.core().Find(id.view());
+  if (node == nullptr || node->endpoint.ip.empty()) return id.str();
+  const cluster::Endpoint& endpoint = node->endpoint;
+  return fmt::format("{}:{}", endpoint.ip, endpoint.port != 0 ? endpoint.port : endpoint.tls_port);
+}
+
+Error SettingsShell::Save(const settings::Saved& saved) {
+  const persistence::Status status = persistence::ReplaceFile(files_, SharedPathOf(services_.config), Encode(saved),
+                                                              persistence::OpenMode::kCreateSecret);
+  if (!std::exchange(save_fails_, !status.ok()) && !status.ok())
+    log::Warning("Cannot save the shared settings: {}. Retrying", status.text());
+  return status.ok() ? Error() : fmt::format("ERR cannot save the shared settings: {}", status.reason());
+}
+
+Error SettingsShell::Check(const shared::State& state, const shared::Change& change) {
+  return local_.Check(state, change);
+}
+
+Error SettingsShell::Apply(const shared::State& /*state*/) {
+  const std::string old_login = services_.peers.LoginCommand();
+  ChangedUsers changed;
+  const bool is_late = !agent_->caught_up() || shell_.catching_up();
+  Error error = local_.Apply(*agent_, is_late, changed);
+  retry_ms_ = error ? loop_.now().mono_ms() + kApplyRetryMs : 0;
+  EndOutdatedClients(services_.clients, services_.users, services_.pubsub, changed, caller_);
+  // These clients may have logged in with a password that was revoked before. A new node has never had that password.
+  std::vector<Session*> doubtful;
+  for (const auto& [id, session] : services_.clients.all())
+    if (is_late && (was_member_ || agent_->caught_up()) && changed.contains(session->user) &&
+        session->kind == SessionKind::kNormal && session != caller_ && session->link != nullptr)
+      doubtful.push_back(session);
+  for (Session* session : doubtful) session->link->CloseNow("its user has changed while this node was out of reach");
+
+  // A node that has missed a change of the nodes' password accepts only an earlier one.
+  const std::vector<std::string>& known = agent_->saved().former_logins;
+  if (!old_login.empty() && old_login != services_.peers.LoginCommand() && std::ranges::count(known, old_login) == 0) {
+    std::vector<std::string>& logins = agent_->ChangeSaved().former_logins;
+    logins.insert(logins.begin(), old_login);
+    // The oldest one stays, because a new node is likely to have it in its configuration.
+    if (logins.size() > kFormerLoginsMax) logins.erase(logins.end() - 2);
+  }
+  return error;
+}
+
+void SettingsShell::Send(std::vector<Request> requests, std::function<void(std::vector<Answer>)> done) {
+  if (requests.empty()) return loop_.Post([done = std::move(done)] { done({}); });
+  std::vector<std::string> logins = agent_->saved().former_logins;
+  logins.insert(logins.begin(), services_.peers.LoginCommand());
+  const auto answers = std::make_shared<std::vector<Answer>>();
+  const auto collect = [this, answers, count = requests.size(), done = std::move(done)](Answer answer) {
+    answers->push_back(std::move(answer));
+    if (answers->size() < count) return;
+    done(std::move(*answers));
+    Report();
+  };
+  for (const Request& request : requests) SendOne(request, logins, collect);
+}
+
+// Tries the logins one after the other.
+void SettingsShell::SendOne(const Request& request, std::vector<std::string> logins, std::function<void(Answer)> done) {
+  const cluster::NodeView* node = shell_.core().Find(request.receiver.view());
+  if (node == nullptr || node->endpoint.ip.empty())
+    return loop_.Post([done = std::move(done), id = request.receiver] { done({id}); });
+  PeerClient::Command command = {"CLUSTER", "SYNCSHARED"};
+  const std::string bytes = Encode(request);
+  for (size_t at = 0; at < bytes.size(); at += kPieceBytes) command.push_back(bytes.substr(at, kPieceBytes));
+  PeerClient::Request call = {.peer = ClientPortOf(node->endpoint, services_.config),
+                              .commands = {std::move(command)},
+                              .timeout_ms = kSettingsRequestTimeoutMs,
+                              .login = logins.front()};
+  logins.erase(logins.begin());
+  const auto place = calls_.emplace(calls_.end());
+  *place = services_.peers.Call(std::move(call), [this, place, request, logins, done,
+                                                  sent_ms = loop_.now().mono_ms()](const PeerClient::Result& result) {
+    const std::unique_ptr<PeerCall> ended = std::move(*place);
+    calls_.erase(place);
+    const bool is_error = result.ok() && result.replies.back().IsError();
+    const std::string& text = result.ok() ? result.replies.back().text : result.failure;
+    if ((is_error || !result.ok()) && IsLoginRefused(text)) {
+      if (!logins.empty()) return SendOne(request, logins, done);
+      return done({request.receiver, std::nullopt, OneLine(text) + " (see masteruser and masterauth)"});
+    }
+    Answer answer = {request.receiver};
+    const cluster::NodeView* peer = shell_.core().Find(request.receiver.view());
+    if (!result.ok() && peer != nullptr && peer->data_received_ms > sent_ms + kAnswerExpectedMs)
+      answer.refusal = "ERR it responds on the bus, but not on its client port: " + OneLine(text);
+    if (is_error && !text.starts_with("WRONGNODE")) answer.refusal = OneLine(text);
+    if (result.ok() && !is_error && !Decode(text, answer.response.emplace()))
+      answer = {request.receiver, std::nullopt, "ERR its response is malformed"};
+    done(std::move(answer));
+  });
+}
+
+}  // namespace tessera

@@ -1,0 +1,98 @@
+// Runs this node's agent for the settings that CLUSTER APPLY shares (cluster/settings/agent.h): its timer, its private
+// file, and its requests. They hold secrets, so they go to the client port and never over the bus:
+//
+//   CLUSTER SYNCSHARED piece ...  ->  the response; the pieces together are the request
+//
+// Until the first change it sends no request and writes no file. Owned by ClusterShell; loop thread.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <list>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "cluster/settings/agent.h"
+#include "persistence/files/file_system.h"
+#include "protocol/error.h"
+#include "server/cluster/settings/differences.h"
+#include "server/cluster/settings/local_settings.h"
+#include "server/execution/services.h"
+#include "server/net/event_loop.h"
+#include "server/net/peer_client.h"
+
+namespace tessera {
+
+class ClusterShell;
+
+// The option appendonly decides which files a start loads, so its shared value is needed before the server is built.
+void TakeSharedAppendOnly(persistence::FileSystem& files, config::Config& config);
+
+class SettingsShell final : private cluster::settings::Host {
+ public:
+  SettingsShell(EventLoop& loop, persistence::FileSystem& files, Services& services, ClusterShell& shell);
+
+  // Reads the file. An error stops the start.
+  Error Start();
+  // Applies the users and options. Call it before the loop runs.
+  void ApplyBeforeLoading();
+  void DatasetLoaded();
+
+  const shared::State& state() const { return agent_->state(); }
+  const Differences& differences() const { return differences_; }
+  bool SharesUser(std::string_view name) const;
+  // A reachable node has newer settings, so this one must not get slots.
+  bool IsBehind() const { return agent_->IsBehind(); }
+  std::string NotReadyReason() const;  // empty if ready
+
+  // `done` is called from the loop, never within this call.
+  void Propose(cluster::settings::Agent::Build build, cluster::settings::Agent::Done done);
+  // `done` gets the addresses of the nodes that lack each entry, by its name.
+  using Lacking = std::map<std::string, std::vector<std::string>, std::less<>>;
+  void FindLacking(std::function<void(const Lacking&)> done);
+  Error Serve(std::string_view request, const Session& caller, std::string& response);
+
+  void OnUsersLoaded() { local_.OnUsersLoaded(state().entries); }
+  // The node has left its cluster.
+  void OnReset();
+  // Writes the file again, because it is gone with its directory.
+  void DirectoryReplaced();
+
+ private:
+  using Request = cluster::settings::Request;
+  using Answer = cluster::settings::Answer;
+
+  // The agent's host.
+  cluster::settings::Members CurrentMembers() override;
+  std::string NameOf(const cluster::NodeId& id) override;
+  Error Save(const cluster::settings::Saved& saved) override;
+  Error Check(const shared::State& state, const shared::Change& change) override;
+  Error Apply(const shared::State& state) override;
+  void Send(std::vector<Request> requests, std::function<void(std::vector<Answer>)> done) override;
+
+  void SendOne(const Request& request, std::vector<std::string> logins, std::function<void(Answer)> done);
+  void Tick();
+  void NoteAppendOnly();
+  void Report();
+
+  EventLoop& loop_;
+  persistence::FileSystem& files_;
+  Services& services_;
+  ClusterShell& shell_;
+  LocalSettings local_;
+  Differences differences_;
+  std::optional<cluster::settings::Agent> agent_;
+  std::list<std::unique_ptr<PeerCall>> calls_;
+  const Session* caller_ = nullptr;  // while Serve runs
+  bool was_member_ = false;          // at its start
+  bool save_fails_ = false;
+  int64_t retry_ms_ = 0;  // 0 unless an entry could not be applied
+  int64_t behind_since_ms_ = 0, announced_ms_ = 0;
+  cluster::SettingsReport announced_;
+};
+
+}  // namespace tessera

@@ -1,0 +1,191 @@
+// CLUSTER subcommands for the settings that all nodes share (docs/guides/shared-settings.md).
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <memory>
+
+#include "server/clients/blocking.h"
+#include "server/clients/clients.h"
+#include "server/cluster/cluster_shell.h"
+#include "server/cluster/settings/settings_shell.h"
+#include "server/commands/cluster/cluster.h"
+#include "server/commands/cluster/shared_changes.h"
+#include "server/commands/data.h"
+#include "server/commands/help.h"
+#include "server/config/options.h"
+#include "server/execution/permissions.h"
+#include "server/execution/server_state.h"
+#include "server/rows/command_table.h"
+
+namespace tessera::cluster_commands {
+namespace {
+
+using WriteReply = std::function<void(protocol::ReplyWriter&)>;
+
+// Blocks the client. The returned function wakes it with a reply, unless it has gone or was unblocked.
+std::function<void(WriteReply)> ReplyLater(CommandContext& ctx) {
+  const auto pending = std::make_shared<WriteReply>();
+  ctx.services.blocking.Block(ctx.session, BlockKind::kExternal, 0, [pending](Session& session, WakeReason) {
+    if (*pending) return (*pending)(session.reply);
+    session.reply.Error("UNBLOCKED The client was unblocked. A change may still take effect");
+  });
+  return [&services = ctx.services, id = ctx.session.id, weak = std::weak_ptr(pending)](WriteReply write) {
+    const auto waiting = weak.lock();
+    Session* session = services.clients.Find(id);
+    if (waiting == nullptr || session == nullptr) return;
+    *waiting = std::move(write);
+    services.blocking.Wake(*session, WakeReason::kReady);
+  };
+}
+
+// A client may need the permission for a command that rename-command has disabled.
+const CommandRow& RowOf(const Services& services, Argv command) { return *services.commands.FindInLog(command).row; }
+
+// Replies and returns false unless the client may run the command.
+bool RequirePermission(CommandContext& ctx, const std::vector<std::string_view>& command) {
+  const std::string refusal = ctx.services.permissions.Refusal(ctx.session, RowOf(ctx.services, command), command,
+                                                               ctx.session.db, Permissions::Context::kNone);
+  if (!refusal.empty()) ctx.reply.Error(refusal);
+  return refusal.empty();
+}
+
+// The client needs the permission for `command`. `build` gets that command, and fills in the reply for a success.
+using BuildWithReply = std::function<Error(Argv command, const shared::State&, shared::Change&, protocol::Reply&)>;
+void ProposeAndReply(CommandContext& ctx, ClusterShell& shell, const std::vector<std::string_view>& command,
+                     BuildWithReply build) {
+  using Type = protocol::Reply::Type;
+  if (!RequirePermission(ctx, command)) return;
+  const auto reply = std::make_shared<protocol::Reply>();
+  shell.settings().Propose(
+      [&services = ctx.services, id = ctx.session.id, reply, build = std::move(build),
+       arguments = std::vector<std::string>(command.begin(), command.end())](const shared::State& state,
+                                                                             shared::Change& change) -> Error {
+        // This node may have learned only now that the client's user was deleted or restricted.
+        const std::vector<std::string_view> argv(arguments.begin(), arguments.end());
+        const Session* client = services.clients.Find(id);
+        if (client == nullptr || !services.permissions.Allows(*client, RowOf(services, argv), argv))
+          return "NOPERM The user has lost the permission for this change";
+        *reply = {.type = Type::kSimple};
+        return build(argv, state, change, *reply);
+      },
+      [reply, wake = ReplyLater(ctx)](const Error& error) {
+        wake([&](protocol::ReplyWriter& out) {
+          if (error) return out.Error(error.text());
+          if (reply->type == Type::kInteger) return out.Integer(reply->integer);
+          reply->type == Type::kBulk ? out.Bulk(reply->text) : out.Ok();
+        });
+      });
+}
+
+void ReplyWithValue(protocol::ReplyWriter& reply, shared::Kind kind, std::string_view name, const std::string& body,
+                    bool with_secrets) {
+  if (kind == shared::kOption)
+    return reply.Bulk(with_secrets || !config::Options::IsSensitive(name) ? body : kBlottedOut);
+  if (kind != shared::kUser || !with_secrets || body.empty()) return reply.Null();
+  reply.Bulk(body);
+}
+
+void ReplyWithEntries(protocol::ReplyWriter& reply, const shared::Entries& entries,
+                      const SettingsShell::Lacking& lacking, bool with_secrets) {
+  const auto at = reply.Defer();
+  int64_t count = 0;
+  for (const auto& [name, entry] : entries) {
+    const auto* kind = std::ranges::find(shared::kKindNames, name[0], &shared::KindName::kind);
+    if (kind == std::end(shared::kKindNames)) continue;
+    ++count;
+    reply.Map(6);
+    reply.Bulk("kind");
+    reply.Bulk(kind->name);
+    reply.Bulk("name");
+    reply.Bulk(shared::OwnName(name));
+    reply.Bulk("value");
+    ReplyWithValue(reply, kind->kind, shared::OwnName(name), entry.body, with_secrets);
+    reply.Bulk("deleted");
+    reply.Integer(entry.body.empty() && (kind->kind == shared::kUser || kind->kind == shared::kFunction) ? 1 : 0);
+    reply.Bulk("version");
+    reply.Integer(static_cast<int64_t>(entry.version));
+    reply.Bulk("lacking");
+    const auto nodes = lacking.find(name);
+    reply.Array(nodes == lacking.end() ? 0 : std::ssize(nodes->second));
+    if (nodes != lacking.end())
+      for (const std::string& node : nodes->second) reply.Bulk(node);
+  }
+  reply.EndArray(at, count);
+}
+
+}  // namespace
+
+void ApplyEverywhere(CommandContext& ctx, ClusterShell& shell) {
+  const CommandTable& commands = ctx.services.commands;
+  const Argv inner = ctx.argv.subspan(2);
+  const CommandTable::Result found = commands.Find(inner);
+  const shared::Builder build =
+      found.found == CommandTable::Found::kYes ? shared::FindBuilder(commands.FullName(*found.row)) : nullptr;
+  if (build == nullptr)
+    return ctx.reply.Error(
+        "ERR CLUSTER APPLY takes ACL SETUSER|DELUSER, CONFIG SET, FUNCTION LOAD|DELETE|RESTORE|FLUSH or SCRIPT "
+        "LOAD|FLUSH");
+  const int64_t arity = found.row->arity;
+  if (arity > 0 ? std::ssize(inner) != arity : std::ssize(inner) < -arity)
+    return ctx.reply.Error(commands.ArityError(*found.row));
+  ProposeAndReply(ctx, shell, {inner.begin(), inner.end()},
+                  [&services = ctx.services, build, writes = found.row->has(kWrite)](
+                      Argv argv, const shared::State& state, shared::Change& change, protocol::Reply& reply) -> Error {
+                    if (writes && services.server_state.is_loading())
+                      return "LOADING Redis is loading the dataset in memory";
+                    return build({services, argv, state, change, reply});
+                  });
+}
+
+void Shared(CommandContext& ctx, ClusterShell& shell) {
+  const bool with_secrets = ctx.argv.size() == 3 && protocol::EqualsIgnoreCase(ctx.argv[2], "WITHSECRETS");
+  if (ctx.argv.size() != 2 && !with_secrets) return RefuseSubcommandSyntax(ctx);
+  if (!RequirePermission(ctx, {"CONFIG", "GET", "*"}) || (with_secrets && !RequirePermission(ctx, {"ACL", "LIST"})))
+    return;
+  shell.settings().FindLacking([&shell, with_secrets, wake = ReplyLater(ctx)](const SettingsShell::Lacking& lacking) {
+    wake([&](protocol::ReplyWriter& out) {
+      ReplyWithEntries(out, shell.settings().state().entries, lacking, with_secrets);
+    });
+  });
+}
+
+void Unshare(CommandContext& ctx, ClusterShell& shell) {
+  const auto* kind = std::ranges::find_if(shared::kKindNames, [&](const shared::KindName& one) {
+    return protocol::EqualsIgnoreCase(one.name, ctx.argv[2]);
+  });
+  if (kind == std::end(shared::kKindNames)) return ctx.reply.Error(kSyntaxError);
+  std::string_view name = ctx.argv[3];
+  using Words = std::vector<std::string_view>;
+  const Words command = kind->kind == shared::kUser     ? Words{"ACL", "SETUSER", name}
+                        : kind->kind == shared::kOption ? Words{"CONFIG", "SET", name, ""}
+                        : kind->kind == shared::kScript ? Words{"SCRIPT", "FLUSH"}
+                                                        : Words{"FUNCTION", "DELETE", name};
+  if (const config::Option* option = ctx.services.options.Find(name);
+      option != nullptr && kind->kind == shared::kOption)
+    name = option->name;
+  ProposeAndReply(ctx, shell, command,
+                  [entry = shared::EntryName(kind->kind, name)](Argv, const shared::State& state,
+                                                                shared::Change& change, protocol::Reply& reply) {
+                    reply = {.type = protocol::Reply::Type::kInteger, .integer = state.entries.contains(entry) ? 1 : 0};
+                    if (reply.integer != 0) change.bodies[entry] = std::nullopt;
+                    return Error();
+                  });
+}
+
+void SyncShared(CommandContext& ctx, ClusterShell& shell) {
+  // The request can create any user, and +cluster alone must not allow that.
+  if (!RequirePermission(ctx, {"ACL", "SETUSER", "-"})) return;
+  ctx.PropagateNothing();
+  std::string request, response;
+  for (const std::string_view piece : ctx.argv.subspan(2)) request += piece;
+  const Error error = shell.settings().Serve(request, ctx.session, response);
+  error ? ctx.reply.Error(error.text()) : ctx.reply.Bulk(response);
+}
+
+bool RefuseSlotsIfBehind(CommandContext& ctx, ClusterShell& shell) {
+  if (!shell.settings().IsBehind()) return false;
+  ctx.reply.Error("TRYAGAIN This node gets no slots while it is catching up with the shared settings");
+  return true;
+}
+
+}  // namespace tessera::cluster_commands

@@ -1,0 +1,192 @@
+#include "server/commands/cluster/shared_changes.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "persistence/rdb/dump.h"
+#include "protocol/args.h"
+#include "server/config/options.h"
+#include "server/scripting/scripts.h"
+
+namespace tessera::shared {
+namespace {
+
+using protocol::EqualsIgnoreCase;
+using ReplyType = protocol::Reply::Type;
+
+void Put(const Draft& draft, Kind kind, std::string_view name, std::string body) {
+  draft.change.bodies[EntryName(kind, name)] = std::move(body);
+}
+
+// The shared user, or else this node's.
+std::optional<acl::User> CurrentUser(const Draft& draft, std::string_view name) {
+  std::optional<acl::User> user;
+  if (const std::string* body = BodyOf(draft.state.entries, kUser, name)) {
+    if (!ParseUser(draft.services.users, name, *body, user).empty()) user.reset();
+  } else if (const auto local = draft.services.users.Find(name)) {
+    user.emplace(*local);
+  }
+  return user;
+}
+
+Error SetUser(const Draft& draft) {
+  const acl::Users& users = draft.services.users;
+  const std::string_view name = draft.argv[2];
+  const std::optional<acl::User> base = CurrentUser(draft, name);
+  std::optional<acl::User> user, read_back;
+  if (const std::string error = users.Derive(name, base ? &*base : nullptr, draft.argv.subspan(3), user);
+      !error.empty())
+    return "ERR " + error;
+  const std::string rules = user ? user->Text() : "";
+  if (!ParseUser(users, name, rules, read_back).empty() || !read_back || read_back->Text() != rules)
+    return "ERR these rules cannot be shared, because ACL LIST cannot show them without ambiguity";
+  Put(draft, kUser, name, rules);
+  return {};
+}
+
+// A user that this node does not know gets an entry too, because another node may have it.
+Error DeleteUsers(const Draft& draft) {
+  draft.reply = {.type = ReplyType::kInteger};
+  for (const std::string_view name : draft.argv.subspan(2)) {
+    if (name == "default") return "ERR The 'default' user cannot be removed";
+    if (CurrentUser(draft, name) && !draft.change.bodies.contains(EntryName(kUser, name))) ++draft.reply.integer;
+    Put(draft, kUser, name, {});
+  }
+  return {};
+}
+
+Error SetOptions(const Draft& draft) {
+  config::Options& options = draft.services.options;
+  const auto pairs = draft.argv.subspan(2);
+  for (size_t i = 0; i < pairs.size(); i += 2) {
+    const config::Option* option = options.Find(pairs[i]);
+    if (option == nullptr || (option->flags & (config::kNodeLocal | config::kImmutable | config::kProtected)) == 0)
+      continue;
+    if (option->name == "cluster-shards" || option->name == "cluster-replicas-per-shard")
+      return fmt::format("ERR the option '{}' spreads by itself. Use CONFIG SET without CLUSTER APPLY", option->name);
+    return fmt::format("ERR the option '{}' belongs to one node, and cannot be shared", option->name);
+  }
+  if (Error error = options.Set(pairs, {.trial = true})) return error;
+
+  for (size_t i = 0; i < pairs.size(); i += 2) {
+    const config::Option& option = *options.Find(pairs[i]);
+    std::string value(pairs[i + 1]), ignored;
+    // A share of the memory must stay one. Other values are made complete, because some set only a part of an option.
+    if (!value.ends_with('%')) {
+      config::Config config = options.config();
+      if (const std::string* before = BodyOf(draft.state.entries, kOption, option.name))
+        config::SetOptionFromText(config, option, *before, ignored);
+      config::SetOptionFromText(config, option, value, ignored);
+      value = config::OptionText(config, option);
+    }
+    // Otherwise the entry of the default user would bring the old password back.
+    if (option.name == "requirepass" && BodyOf(draft.state.entries, kUser, "default") != nullptr) {
+      if (std::optional<acl::User> user = CurrentUser(draft, "default")) {
+        user->SetOnlyPassword(value);
+        Put(draft, kUser, "default", user->Text());
+      }
+    }
+    Put(draft, kOption, option.name, std::move(value));
+  }
+  return {};
+}
+
+bool HasLibrary(const Draft& draft, std::string_view name) {
+  const std::string* code = BodyOf(draft.state.entries, kFunction, name);
+  return code != nullptr ? !code->empty() : draft.services.scripts.functions().CodeOf(name) != nullptr;
+}
+
+Error PutLibrary(const Draft& draft, std::string_view code, bool replace) {
+  std::string error;
+  const std::string name = FunctionLibraries::NameIn(code, &error);
+  if (name.empty()) return error;
+  const auto added = draft.change.bodies.find(EntryName(kFunction, name));
+  const bool is_twice = added != draft.change.bodies.end() && !added->second.value_or("").empty();
+  if (is_twice || (!replace && HasLibrary(draft, name))) return fmt::format("ERR Library '{}' already exists", name);
+  Put(draft, kFunction, name, FunctionLibraries::WithPlainName(code));
+  return {};
+}
+
+Error LoadLibrary(const Draft& draft) {
+  const auto flags = draft.argv.subspan(2, draft.argv.size() - 3);
+  for (const std::string_view flag : flags)
+    if (!EqualsIgnoreCase(flag, "REPLACE")) return fmt::format("ERR Unknown option given: {}", flag);
+  if (Error error = PutLibrary(draft, draft.argv.back(), !flags.empty())) return error;
+  draft.reply = {.type = ReplyType::kBulk, .text = std::string(OwnName(draft.change.bodies.begin()->first))};
+  return {};
+}
+
+Error DeleteLibrary(const Draft& draft) {
+  const std::string_view name = draft.argv[2];
+  if (!HasLibrary(draft, name) && draft.services.scripts.functions().CodeOf(name) == nullptr)
+    return "ERR Library not found";
+  Put(draft, kFunction, name, {});
+  return {};
+}
+
+// A node flushes only once. The entries keep the known libraries from coming back with an older file.
+void DeleteAllLibraries(const Draft& draft) {
+  draft.change.bodies[std::string(kFunctionFlush)] = std::to_string(draft.change.id);
+  for (const auto& [name, entry] : draft.state.entries)
+    if (IsOfKind(name, kFunction)) draft.change.bodies[name] = "";
+  for (const auto& [name, library] : draft.services.scripts.functions().all()) Put(draft, kFunction, name, {});
+}
+
+bool HasValidFlushMode(const Draft& draft) {
+  return draft.argv.size() == 2 || (draft.argv.size() == 3 && (EqualsIgnoreCase(draft.argv[2], "SYNC") ||
+                                                               EqualsIgnoreCase(draft.argv[2], "ASYNC")));
+}
+
+Error FlushLibraries(const Draft& draft) {
+  if (!HasValidFlushMode(draft)) return "ERR FUNCTION FLUSH only supports SYNC|ASYNC option";
+  DeleteAllLibraries(draft);
+  return {};
+}
+
+Error RestoreLibraries(const Draft& draft) {
+  const std::string_view policy = draft.argv.size() > 3 ? draft.argv[3] : "APPEND";
+  const bool flush = EqualsIgnoreCase(policy, "FLUSH"), append = EqualsIgnoreCase(policy, "APPEND");
+  if (draft.argv.size() > 4 || !(flush || append || EqualsIgnoreCase(policy, "REPLACE")))
+    return "ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.";
+  std::vector<std::string> libraries;
+  const persistence::DumpRead read = persistence::ReadFunctionsDump(draft.argv[2], &libraries);
+  if (read == persistence::DumpRead::kBadFooter) return "ERR DUMP payload version or checksum are wrong";
+  if (read != persistence::DumpRead::kOk) return "ERR failed loading functions from the payload";
+  if (flush) DeleteAllLibraries(draft);
+  for (const std::string& code : libraries)
+    if (Error error = PutLibrary(draft, code, !append)) return error;
+  return {};
+}
+
+Error LoadScript(const Draft& draft) {
+  draft.reply = {.type = ReplyType::kBulk, .text = Scripts::DigestOf(draft.argv[2])};
+  Put(draft, kScript, draft.reply.text, std::string(draft.argv[2]));
+  return {};
+}
+
+Error FlushSharedScripts(const Draft& draft) {
+  if (!HasValidFlushMode(draft)) return "ERR SCRIPT FLUSH only support SYNC|ASYNC option";
+  draft.change.bodies[std::string(kScriptFlush)] = std::to_string(draft.change.id);
+  for (const auto& [name, entry] : draft.state.entries)
+    if (IsOfKind(name, kScript)) draft.change.bodies[name] = std::nullopt;
+  return {};
+}
+
+struct SharedCommand {
+  std::string_view name;
+  Builder build;
+};
+constexpr SharedCommand kSharedCommands[] = {
+    {"acl|setuser", SetUser},           {"acl|deluser", DeleteUsers},       {"config|set", SetOptions},
+    {"function|load", LoadLibrary},     {"function|delete", DeleteLibrary}, {"function|restore", RestoreLibraries},
+    {"function|flush", FlushLibraries}, {"script|load", LoadScript},        {"script|flush", FlushSharedScripts}};
+
+}  // namespace
+
+Builder FindBuilder(std::string_view command) {
+  const auto* found = std::ranges::find(kSharedCommands, command, &SharedCommand::name);
+  return found == std::end(kSharedCommands) ? nullptr : found->build;
+}
+
+}  // namespace tessera::shared

@@ -1,0 +1,477 @@
+// The promise of CLUSTER APPLY on virtual time. Each node runs the real settings::Agent, with a file, a clock that
+// drifts, and a node table of its own. The voters change as failovers and reshards change them: without any agreement.
+//
+// Every change appends its number to one entry, so a node's state shows its whole history.
+#include <fmt/format.h>
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <deque>
+#include <memory>
+#include <set>
+
+#include "cluster/settings/agent.h"
+#include "tests/sim/scheduler.h"
+
+namespace tessera::sim {
+namespace {
+
+namespace settings = cluster::settings;
+using cluster::NodeId;
+
+constexpr Millis kSettingsTimeoutMs = 1000;
+
+class SettingsWorld {
+ public:
+  struct Node final : settings::Host {
+    struct Peer {
+      Millis heard_ms = 0;  // 0: not since the start
+      settings::Stamp stamp;
+      bool pending = false;
+    };
+
+    Node(SettingsWorld& world, int number) : world(world), number(number) {}
+    settings::Members CurrentMembers() override { return world.MembersSeenBy(*this); }
+    std::string NameOf(const NodeId& node) override { return node.str(); }
+    Error Save(const settings::Saved& saved) override {
+      if (disk_full) return "ERR the disk is full";
+      file = saved;
+      return {};
+    }
+    Error Check(const settings::State& /*state*/, const settings::Change& change) override {
+      return change.bodies.contains(fmt::format("invalid on {}", number)) ? "ERR invalid" : "";
+    }
+    Error Apply(const settings::State& state) override {
+      world.OnApplied(*this, state);
+      return {};
+    }
+    void Send(std::vector<settings::Request> requests,
+              std::function<void(std::vector<settings::Answer>)> done) override {
+      world.Send(*this, std::move(requests), std::move(done));
+    }
+    bool Has(int change) const { return history.find(fmt::format("<{}>", change)) != std::string::npos; }
+
+    SettingsWorld& world;
+    const int number;
+    NodeId id;
+    std::unique_ptr<settings::Agent> agent;  // null while it is down
+    settings::Saved file;
+    std::string history;
+    std::map<int, Peer> peers;
+    cluster::VoterList voters;
+    uint64_t voters_epoch = 0;
+    int side = 0, incarnation = 0;
+    bool disk_full = false, gone = false, was_ready = false;
+    Millis started_ms = 0, clock_ms = 0;
+    std::vector<int> owed;  // the changes that were acknowledged before its start
+  };
+
+  SettingsWorld(uint64_t seed, int nodes, int voters) : random_(seed) {
+    for (int n = 0; n < nodes; ++n) Add();
+    cluster::VoterList list;
+    for (int n = 0; n < voters; ++n) list.push_back(node(n).id);
+    std::ranges::sort(list);
+    for (Node& one : nodes_) {
+      one.voters = list;
+      for (const Node& other : nodes_)
+        if (&other != &one) one.peers[other.number];
+      Start(one);
+    }
+  }
+
+  Node& node(int n) { return nodes_[static_cast<size_t>(n)]; }
+  Random& random() { return random_; }
+  const std::string& violation() const { return violation_; }
+  std::map<std::string, int>& counts() { return counts_; }
+
+  void Run(Millis duration) {
+    const Millis end = scheduler_.now() + duration;
+    while (scheduler_.HasTaskBefore(end)) scheduler_.RunOne();
+    scheduler_.AdvanceTo(end);
+  }
+
+  // `invalid_on` is a node that refuses the change, or -1.
+  std::shared_ptr<std::optional<Error>> Apply(Node& at, int invalid_on = -1) {
+    const int change = ++changes_;
+    const auto build = [change, invalid_on](const settings::State& state, settings::Change& out) {
+      out.bodies["history"] = HistoryOf(state) + fmt::format("<{}>", change);
+      if (invalid_on >= 0) out.bodies[fmt::format("invalid on {}", invalid_on)] = "x";
+      return Error();
+    };
+    auto result = std::make_shared<std::optional<Error>>();
+    at.agent->Propose(build, [this, &at, change, result, faults = faults_, calm = IsCalm()](const Error& error) {
+      *result = error;
+      ++counts_[error ? error.text().substr(0, error.text().find(' ')) : "OK"];
+      if (!error) return OnAcknowledged(at, change, calm && faults == faults_);
+      if (!error.text().starts_with("UNCOMMITTED") && !error.text().starts_with("ERR the change is decided"))
+        refused_.push_back(change);
+    });
+    return result;
+  }
+
+  void Start(Node& self) {
+    if (self.agent || self.gone) return;
+    ++self.incarnation;
+    for (auto& [number, peer] : self.peers) peer = {};
+    self.started_ms = scheduler_.now();
+    self.clock_ms = random_.Between(1, 1'000'000);
+    self.was_ready = false;
+    self.owed = acknowledged_;
+    self.history = HistoryOf(self.file.state);
+    self.agent = std::make_unique<settings::Agent>(self, self.file, random_.Next());
+    Tick(self, self.incarnation);
+  }
+
+  void Kill(Node& self) {
+    NoteFault();
+    self.agent.reset();
+    ++self.incarnation;
+  }
+
+  // As a failover does. The new voter and a majority of the old ones must reach each other.
+  bool ReplaceVoter(Node& by, const NodeId& old) {
+    const auto supports = [&](const NodeId& id) { return Reach(by, ById(id)) && ById(id).voters_epoch == epoch_; };
+    if (by.voters_epoch != epoch_ || !settings::IsMajority(by.voters, supports)) return false;
+    if (std::ranges::count(by.voters, by.id) != 0) return false;
+    NoteFault();
+    std::erase(by.voters, old);
+    by.voters.insert(std::ranges::upper_bound(by.voters, by.id), by.id);
+    by.voters_epoch = ++epoch_;
+    return true;
+  }
+
+  // The node never returns. The others forget it at different times.
+  void LoseVolume(Node& self) {
+    Kill(self);
+    self.gone = true;
+    // A change is excused if no remaining node has it on disk, even as a pending one.
+    std::erase_if(acknowledged_, [this](int change) {
+      const bool kept =
+          std::ranges::any_of(nodes_, [change](const Node& n) { return !n.gone && IsIn(n.file, change); });
+      counts_["lost with all its copies"] += kept ? 0 : 1;
+      return !kept;
+    });
+    for (Node& other : nodes_)
+      scheduler_.After(random_.Between(2000, 6000), [&other, &self] { other.peers.erase(self.number); });
+  }
+
+  void Join(Node& at) {
+    NoteFault();
+    Node& added = Add();
+    added.side = at.side;
+    added.peers[at.number];
+    at.peers[added.number];
+    Start(added);
+  }
+
+  void RandomEvent() {
+    Node& self = node(static_cast<int>(random_.Below(std::ssize(nodes_))));
+    const int64_t event = random_.Below(40);
+    if (self.gone) return;
+    if (event < 16 && self.agent) {
+      Apply(self, random_.Chance(0.1) ? static_cast<int>(random_.Below(std::ssize(nodes_))) : -1);
+    } else if (event >= 16 && event < 21) {
+      Kill(self);
+      scheduler_.After(random_.Below(6000), [this, &self] { Start(self); });
+    } else if (event >= 21 && event < 25) {
+      NoteFault();
+      const bool splits = random_.Chance(0.5);
+      for (Node& one : nodes_) one.side = splits && random_.Chance(0.4) ? 1 : 0;
+    } else if (event >= 25 && event < 33 && self.agent && !self.voters.empty()) {
+      // A reshard adds a voter.
+      const bool adds = self.voters.size() < 5 && random_.Chance(0.1);
+      counts_["changes of the voters"] += ReplaceVoter(
+          self, adds ? NodeId() : self.voters[static_cast<size_t>(random_.Below(std::ssize(self.voters)))]);
+    } else if (event == 33 && Remaining() > 3 && nodes_.size() < 10) {
+      LoseVolume(self);
+    } else if (event == 34 && self.agent && nodes_.size() < 10) {
+      Join(self);
+    } else if (event == 35) {
+      NoteFault();
+      self.disk_full = true;
+      scheduler_.After(random_.Below(3000), [this, &self] { NoteFault(), self.disk_full = false; });
+    } else if (event == 36) {
+      NoteFault();
+      loss_ = random_.Chance(0.5) ? 0 : 0.2;
+    } else if (event == 37 && random_.Chance(0.2)) {
+      for (Node& one : nodes_) {
+        Kill(one);
+        scheduler_.After(random_.Below(2000), [this, &one] { Start(one); });
+      }
+    }
+  }
+
+  // Ends all faults. An operator introduces all nodes, and gives the votes of lost nodes to others.
+  void HealAndCheck() {
+    loss_ = 0;
+    NoteFault();
+    cluster::VoterList voters;
+    for (Node& one : nodes_) {
+      one.side = 0;
+      for (const Node& other : nodes_)
+        if (!other.gone && &other != &one) one.peers[other.number];
+      if (!one.gone && voters.size() < 3) voters.push_back(one.id);
+    }
+    std::ranges::sort(voters);
+    Node& first = ById(voters.front());
+    first.voters = voters;
+    first.voters_epoch = ++epoch_;
+    Run(20'000);
+    const auto last = Apply(first);
+    Run(5000);
+    if (*last != Error()) Violate("no change works after the faults: " + last->value_or(Error("no reply")).text());
+    for (const Node& one : nodes_) {
+      if (one.gone) continue;
+      if (!one.was_ready || one.history != first.history) Violate(fmt::format("node {} has not caught up", one.number));
+    }
+    for (const int change : acknowledged_)
+      if (!first.Has(change)) Violate(fmt::format("change {} is lost", change));
+    for (const int change : refused_)
+      if (ever_applied_.contains(change)) Violate(fmt::format("change {} was refused, but has been applied", change));
+    counts_["new eras"] += static_cast<int>(first.agent->state().stamp.era);
+  }
+
+ private:
+  static std::string HistoryOf(const settings::State& state) {
+    const auto found = state.entries.find("history");
+    return found == state.entries.end() ? "" : found->second.body;
+  }
+
+  static bool IsIn(settings::Saved file, int change) {
+    if (file.vote.accepted) file.state.Apply(*file.vote.accepted);
+    return HistoryOf(file.state).find(fmt::format("<{}>", change)) != std::string::npos;
+  }
+
+  Node& Add() {
+    Node& added = nodes_.emplace_back(*this, static_cast<int>(nodes_.size()));
+    added.id = NodeId(fmt::format("{:016x}{:024x}", random_.Next(), added.number));
+    return added;
+  }
+  Node& ById(const NodeId& id) { return node(std::stoi(id.str().substr(NodeId::kLength - 2), nullptr, 16)); }
+  int64_t Remaining() const { return std::ranges::count(nodes_, false, &Node::gone); }
+  static bool Reach(const Node& a, const Node& b) { return a.agent && b.agent && a.side == b.side; }
+  void NoteFault() {
+    ++faults_;
+    last_fault_ms_ = scheduler_.now();
+  }
+  bool IsCalm() const { return loss_ == 0 && scheduler_.now() - last_fault_ms_ > 2 * kSettingsTimeoutMs; }
+  void Violate(const std::string& text) {
+    if (violation_.empty()) violation_ = fmt::format("at {} ms: {}", scheduler_.now(), text);
+  }
+
+  settings::Members MembersSeenBy(const Node& self) {
+    settings::Members members = {.self = self.id, .others = {}, .voters = self.voters};
+    members.others.reserve(self.peers.size());
+    for (const auto& [number, peer] : self.peers)
+      members.others.push_back(
+          {.id = node(number).id,
+           .reachable = scheduler_.now() - std::max(peer.heard_ms, self.started_ms) < kSettingsTimeoutMs,
+           .has_reported = peer.heard_ms != 0,
+           .stamp = peer.stamp,
+           .pending = peer.pending});
+    return members;
+  }
+
+  void OnApplied(Node& self, const settings::State& state) {
+    const std::string history = HistoryOf(state);
+    for (const int change : acknowledged_)
+      if (self.Has(change) && history.find(fmt::format("<{}>", change)) == std::string::npos)
+        Violate(fmt::format("node {} has undone change {}", self.number, change));
+    self.history = history;
+    std::set<int> changes;
+    for (size_t at = 0; (at = history.find('<', at)) != std::string::npos;)
+      if (!changes.insert(std::stoi(history.substr(++at, 6))).second) Violate("a change is applied twice: " + history);
+    ever_applied_.merge(changes);
+  }
+
+  void OnAcknowledged(const Node& at, int change, bool calm) {
+    for (const int earlier : acknowledged_) {
+      // Two acknowledgements may arrive in the other order, so either history may be the longer one.
+      const auto has_both = [&](const Node& n) { return n.Has(earlier) && n.Has(change); };
+      if (std::ranges::none_of(nodes_, has_both))
+        Violate(fmt::format("changes {} and {} are in different histories", earlier, change));
+    }
+    acknowledged_.push_back(change);
+    const auto has_stored = [&](const NodeId& id) { return IsIn(ById(id).file, change); };
+    if (calm && !settings::IsMajority(at.voters, has_stored))
+      Violate(fmt::format("change {} is acknowledged without a majority", change));
+    for (const Node& other : nodes_)
+      if (calm && Reach(at, other) && other.started_ms < scheduler_.now() - 2 * kSettingsTimeoutMs &&
+          at.peers.contains(other.number) && !other.Has(change))
+        Violate(fmt::format("node {} lacks change {} after the reply", other.number, change));
+  }
+
+  void Tick(Node& self, int incarnation) {
+    if (self.incarnation != incarnation) return;
+    for (auto& [number, peer] : self.peers) {
+      Node& other = node(number);
+      const bool is_due = peer.heard_ms != 0 && scheduler_.now() - peer.heard_ms > kSettingsTimeoutMs / 2;
+      if (!Reach(self, other) || (random_.Chance(0.3) && !is_due)) continue;
+      peer = {scheduler_.now() + 1, other.agent->state().stamp, other.agent->pending()};
+      if (other.voters_epoch > self.voters_epoch || self.voters.empty()) {
+        self.voters = other.voters;
+        self.voters_epoch = other.voters_epoch;
+      }
+      for (const auto& [known, state] : other.peers)
+        if (known != self.number && !node(known).gone) self.peers[known];
+      other.peers[self.number];
+    }
+    self.clock_ms += random_.Between(50, 200);
+    self.agent->Tick(self.clock_ms);
+    if (self.agent->caught_up() && !std::exchange(self.was_ready, true)) CheckReady(self);
+    scheduler_.After(100, [this, &self, incarnation] { Tick(self, incarnation); });
+  }
+
+  void CheckReady(const Node& self) {
+    const settings::Members members = MembersSeenBy(self);
+    const auto is_up = [&](const NodeId& id) {
+      return id == self.id || (members.Find(id) && members.Find(id)->has_reported && members.Find(id)->reachable);
+    };
+    const bool excused = !members.IsQuorum(self.agent->state(), is_up);
+    for (const int change : self.owed) {
+      if (self.Has(change) || std::ranges::count(acknowledged_, change) == 0) continue;
+      ++counts_["ready without most keepers, and behind"];
+      if (!excused) Violate(fmt::format("node {} is ready without change {}", self.number, change));
+    }
+  }
+
+  Millis Delay() { return 1 + random_.Below(random_.Chance(0.03) ? 2 * kSettingsTimeoutMs * (loss_ > 0) + 1 : 10); }
+
+  void Send(Node& from, std::vector<settings::Request> requests,
+            std::function<void(std::vector<settings::Answer>)> done) {
+    struct Batch {
+      std::vector<settings::Answer> answers;
+      std::function<void(std::vector<settings::Answer>)> done;
+      size_t missing;
+    };
+    const auto batch = std::make_shared<Batch>(Batch{{}, std::move(done), requests.size()});
+    const auto finish = [&from, batch, incarnation = from.incarnation] {
+      if (batch->done && from.incarnation == incarnation) std::exchange(batch->done, nullptr)(batch->answers);
+    };
+    scheduler_.After(requests.empty() ? 0 : kSettingsTimeoutMs, finish);
+    for (settings::Request& request : requests) {
+      const size_t index = batch->answers.size();
+      batch->answers.push_back({request.receiver});
+      scheduler_.After(Delay(), [this, &from, request = std::move(request), batch, index, finish] {
+        Node& to = ById(request.receiver);
+        if (from.side != to.side || random_.Chance(loss_)) return;
+        std::optional<settings::Response> response;
+        if (to.agent) response = to.agent->Serve(request);
+        scheduler_.After(Delay(), [this, &from, &to, response, batch, index, finish] {
+          if (from.side != to.side || random_.Chance(loss_)) return;
+          batch->answers[index].response = response;
+          if (--batch->missing == 0) finish();
+        });
+      });
+    }
+  }
+
+  Random random_;
+  Scheduler scheduler_;
+  std::deque<Node> nodes_;
+  double loss_ = 0;
+  uint64_t epoch_ = 0, faults_ = 0;
+  Millis last_fault_ms_ = 0;
+  int changes_ = 0;
+  std::vector<int> acknowledged_, refused_;
+  std::set<int> ever_applied_;
+  std::map<std::string, int> counts_;
+  std::string violation_;
+};
+
+TEST(SharedSettings, KeepThePromiseUnderFaults) {
+  const char* const wanted = std::getenv("TESSERA_SETTINGS_SEEDS");
+  const uint64_t seeds = wanted != nullptr ? std::stoull(wanted) : 100;
+  std::map<std::string, int> counts;
+  for (uint64_t seed = 1; seed <= seeds; ++seed) {
+    const int nodes = 3 + static_cast<int>(seed % 4);
+    SettingsWorld world(seed, nodes, seed % 5 == 0 ? nodes : 3);
+    for (int event = 0; event < 80; ++event) {
+      world.Run(world.random().Below(world.random().Chance(0.1) ? 5000 : world.random().Chance(0.5) ? 400 : 20));
+      world.RandomEvent();
+    }
+    world.HealAndCheck();
+    EXPECT_EQ(world.violation(), "") << "seed " << seed;
+    for (const auto& [what, count] : world.counts()) counts[what] += count;
+  }
+  for (const char* what : {"OK", "CLUSTERDOWN", "UNCOMMITTED", "ERR", "changes of the voters", "new eras"})
+    EXPECT_GT(counts[what], 0) << what;
+  if (wanted != nullptr)
+    for (const auto& [what, count] : counts) fmt::print("{:>8}  {}\n", count, what);
+}
+
+TEST(SharedSettings, AMajorityOfNewVotersCannotUndoAChangeThatItHasMissed) {
+  SettingsWorld world(1, /*nodes=*/5, /*voters=*/3);
+  world.Run(1000);
+  world.Apply(world.node(0));
+  world.Run(2000);
+  for (const int n : {2, 3, 4}) world.node(n).side = 1;
+  const auto revocation = world.Apply(world.node(0));
+  world.Run(3000);
+  ASSERT_EQ(*revocation, Error());
+
+  world.Kill(world.node(0));
+  world.node(1).side = 1;
+  ASSERT_TRUE(world.ReplaceVoter(world.node(3), world.node(0).id));
+  world.Kill(world.node(1));
+  world.Run(3000);
+  const auto later = world.Apply(world.node(3));
+  world.Run(3000);
+  EXPECT_TRUE(later->value_or(Error()).text().starts_with("CLUSTERDOWN"));
+  for (const int n : {0, 1}) world.Start(world.node(n));
+  world.HealAndCheck();
+  EXPECT_EQ(world.violation(), "");
+}
+
+TEST(SharedSettings, AChangeThatOneNodeRefusesAppliesNowhere) {
+  SettingsWorld world(1, /*nodes=*/4, /*voters=*/3);
+  world.Run(1000);
+  const auto result = world.Apply(world.node(0), /*invalid_on=*/3);
+  world.Run(5000);
+  EXPECT_EQ(*result, Error("ERR node " + world.node(3).id.str() + " refuses: ERR invalid"));
+  for (int n = 0; n < 4; ++n) EXPECT_EQ(world.node(n).history, "");
+}
+
+TEST(SharedSettings, ANodeOfAnotherClusterReplacesNothing) {
+  SettingsWorld world(1, /*nodes=*/4, /*voters=*/3);
+  SettingsWorld::Node& visitor = world.node(3);
+  world.Kill(visitor);
+  for (uint64_t id = 1; id <= 9; ++id) visitor.file.state.Apply({.id = ~id, .keepers = {visitor.id}, .bodies = {}});
+  world.Run(2000);
+  world.Apply(world.node(0));
+  world.Run(2000);
+  world.Start(visitor);
+  world.Run(10'000);
+  for (int n = 0; n < 3; ++n) EXPECT_EQ(world.node(n).history, "<1>");
+  EXPECT_TRUE(visitor.agent->IsForeign());
+  EXPECT_FALSE(visitor.agent->caught_up());
+  visitor.agent->Reset();
+  world.HealAndCheck();
+  EXPECT_EQ(world.violation(), "");
+}
+
+TEST(SharedSettings, FilesAndMessagesAreReadBackUnlessTheyAreDamaged) {
+  const NodeId id(std::string(NodeId::kLength, 'a'));
+  const settings::Change change = {
+      .id = 7, .forced = true, .keepers = {id}, .bodies = {{"a", "b"}, {"c", std::nullopt}}};
+  settings::Saved saved = {
+      .state = {}, .vote = {{2, id}, {1, id}, change}, .former_logins = {"x", ""}, .last_applied = {{"F", "7"}}};
+  saved.state.Apply(change);
+  const auto check = [](const auto& value) {
+    std::remove_cvref_t<decltype(value)> read;
+    const std::string bytes = Encode(value);
+    ASSERT_TRUE(Decode(bytes, read));
+    EXPECT_EQ(read, value);
+    for (size_t i = 0; i < bytes.size(); ++i) {
+      std::string damaged = bytes;
+      damaged[i] ^= 1;
+      EXPECT_FALSE(Decode(damaged, read) || Decode(bytes.substr(0, i), read)) << i;
+    }
+  };
+  check(saved);
+  check(settings::Request{settings::Request::Kind::kAccept, id, saved.state.stamp, {3, id}, change, saved.state});
+  check(settings::Response{saved.state.stamp, saved.vote, 5, saved.state, "ERR no", {"a"}});
+}
+
+}  // namespace
+}  // namespace tessera::sim
