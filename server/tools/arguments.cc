@@ -64,6 +64,8 @@ bool* FindFlag(std::string_view name, Arguments& arguments) {
   if (name == "--insecure") return &arguments.connection.insecure;
   if (name == "--overwrite") return &arguments.overwrite;
   if (name == "--force") return &arguments.force;
+  if (name == "--with-settings") return &arguments.with_settings;
+  if (name == "--without-settings") return &arguments.without_settings;
   return name == "--check" ? &arguments.only_check : nullptr;
 }
 
@@ -74,6 +76,8 @@ Error CheckCombination(Tool tool, const Arguments& arguments) {
   if (tool != Tool::kBackup && arguments.keep != 0) return "--keep is an option of backup";
   if (tool != Tool::kRestore && (arguments.overwrite || arguments.only_check || arguments.force))
     return "--overwrite, --check and --force are options of restore";
+  if (tool != Tool::kBackup && arguments.with_settings) return "--with-settings is an option of backup";
+  if (tool != Tool::kRestore && arguments.without_settings) return "--without-settings is an option of restore";
   if (arguments.address.port == 0 && !arguments.only_check) return "name any node with --address HOST:PORT";
   if (!connection.user.empty() && connection.password.empty())
     return "--user needs a password, in REDISCLI_AUTH or --password-file";

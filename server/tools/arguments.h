@@ -28,6 +28,7 @@ struct Arguments {
   ConnectionOptions connection;
   int keep = 0;  // 0: the directory is the backup itself
   bool overwrite = false, only_check = false, force = false;
+  bool with_settings = false, without_settings = false;
 };
 
 // Also reads the password from its file or from REDISCLI_AUTH.

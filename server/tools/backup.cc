@@ -7,11 +7,13 @@
 #include <unordered_set>
 
 #include "cluster/base/slot.h"
+#include "persistence/files/file_system.h"
 #include "server/base/one_line.h"
 #include "server/status/units.h"
 #include "server/tools/backup_directory.h"
 #include "server/tools/download.h"
 #include "server/tools/progress.h"
+#include "server/tools/shared_settings.h"
 
 namespace tessera::tools {
 namespace {
@@ -29,6 +31,11 @@ class Backup {
 
   Error Run() {
     if (Error error = directory_.Open(progress_)) return error;
+    WrittenFile settings = {.path = persistence::JoinPath(directory_.path(), kSettingsFile)};
+    if (arguments_.with_settings) {
+      Connection node(connector_, arguments_.address);
+      if (Error error = BackUpSettings(node, settings)) return error;
+    }
     for (Deadline deadline(connector_.options.timeout_s); wanted_.any();) {
       const SlotSet wanted_before = wanted_;
       if (Error error = RunRound()) return error;
@@ -41,6 +48,7 @@ class Backup {
       progress_.Update(fmt::format("Waiting for {}: {}", slots, obstacle_));
       PauseBeforeRetry();
     }
+    if (arguments_.with_settings) files_.push_back(settings);
     if (Error error = directory_.Commit(files_, OneLine(source_))) return error;
     return Conclude();
   }

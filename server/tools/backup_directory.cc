@@ -55,7 +55,8 @@ std::vector<std::string> BackupsIn(const std::string& series) {
 
 // Matches the files that a backup writes, but not files derived from them, such as compressed copies.
 bool IsOwnFile(std::string_view name) {
-  return (IsShardFile(name) && (name.ends_with(".rdb") || name.ends_with(".rdb.filtered"))) || name == "MANIFEST.tmp";
+  return (IsShardFile(name) && (name.ends_with(".rdb") || name.ends_with(".rdb.filtered"))) || name == "MANIFEST.tmp" ||
+         name == kSettingsFile || name == std::string(kSettingsFile) + ".tmp";
 }
 
 // A link leads to a backup that the user has moved elsewhere.
@@ -137,7 +138,7 @@ Error ReadManifest(const std::string& directory, std::vector<WrittenFile>& files
     if (line.starts_with('#')) continue;
     // `sha256sum --binary` puts an asterisk before the name.
     const std::string_view name = line.substr(std::min(line.size(), line.find_first_not_of(" \t*", kDigits)));
-    if (!IsShardFile(name) || name.find('/') != name.npos)
+    if ((!IsShardFile(name) && name != kSettingsFile) || name.find('/') != name.npos)
       return fmt::format("{} is damaged: {} is not a checksum and the name of a shard's file", path,
                          protocol::Quoted(line.substr(0, 2 * kDigits)));
     files.push_back({.path = JoinPath(directory, name), .sha256 = std::string(line.substr(0, kDigits))});

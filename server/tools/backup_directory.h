@@ -22,6 +22,9 @@
 
 namespace tessera::tools {
 
+// See shared_settings.h.
+inline constexpr std::string_view kSettingsFile = "tessera-settings";
+
 bool IsCompleteBackup(const std::string& directory);
 bool IsInterrupted(const std::string& directory);
 // From its MANIFEST, or else from the beginning of its name. Empty if neither has it. Later times sort higher.

@@ -15,6 +15,7 @@
 #include "server/tools/overlaps.h"
 #include "server/tools/rdb_file.h"
 #include "server/tools/rehearsal.h"
+#include "server/tools/shared_settings.h"
 #include "server/tools/split_rules.h"
 #include "server/tools/target_checks.h"
 #include "server/values/value_builder.h"
@@ -32,6 +33,8 @@ class Restore {
     for (const Source& source : sources_)
       if (const persistence::Status status = files_.emplace_back(source.path).Open(); !status.ok())
         return status.text();
+    if (!arguments_.without_settings && !sources_.front().is_named)
+      if (Error error = settings_.Read(sources_.front().backup)) return error;
     // Report a wrong address or password before the long check of the files.
     if (!arguments_.only_check)
       if (Error error = Connect()) return error;
@@ -41,6 +44,9 @@ class Restore {
     if (const Error error = CheckTarget()) return error.text() + "\nThe target is unchanged.";
     if (const Error error = Write())
       return error.text() + "\nThe restore is incomplete. Remove the cause, then repeat it with --overwrite.";
+    // They come last, because they may take permissions away from this tool's user.
+    if (!settings_.empty())
+      if (Error error = settings_.Restore(target_, progress_)) return error;
     const bool is_whole = target_.has_right_definitions() && definitions_.unreadable().empty();
     return is_whole ? "" : "the keys are restored, but not the functions or indexes named above";
   }
@@ -155,6 +161,8 @@ class Restore {
   // The target may change while the files are read, so each long step is followed by a new connection.
   Error CheckTarget() {
     if (Error error = Connect()) return error;
+    if (!settings_.empty())
+      if (Error error = BackedUpSettings::CheckTarget(target_)) return error;
     TargetChecks checks(target_, contents_, definitions_);
     const bool probes_keys = !checks.MayRestoreAnyKey();
     const bool measures_indexes = deletes_data_ && definitions_.indexes() > 0 && checks.HasMemoryLimit();
@@ -264,6 +272,7 @@ class Restore {
   Contents contents_;
   Definitions definitions_{options_.config()};
   SplitRules split_rules_;
+  BackedUpSettings settings_;
   std::optional<Rehearsal> rehearsal_;
   Findings findings_;
   std::vector<std::string> risks_;  // why the restore is likely to fail after it has begun

@@ -44,6 +44,7 @@ Error ListBackup(const std::string& directory, Listing& listing) {
   const std::vector<std::string> names = NamesIn(directory);
   for (const WrittenFile& file : files) {
     const std::string listed = FileNameOf(file.path);
+    if (listed == kSettingsFile) continue;
     // The names are sorted, so a file comes before its compressed copy.
     const auto name = std::ranges::find(names, listed, UncompressedName);
     if (name != names.end())
