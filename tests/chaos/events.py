@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from support.slots import key_slot
 
-from . import bulk, faults, reshaping
+from . import bulk, faults, reshaping, shared
 from .migration import AtomicMove, KeyMove
 from .node import wait_for
 from .workload import TAGS
@@ -305,6 +305,7 @@ EVENTS = {
     "crash-of-all": Event(crash_of_all),
     "crash-of-all-with-lost-volume": Event(crash_of_all_with_lost_volume, elections=True, declared="without"),
     "lost-aof": Event(_at("any_primary", faults.lose_aof), elections=True),
+    "shared-settings-while-down": Event(shared.change_while_a_node_is_down, elections=True),
     "freeze": Event(_at("any_node", faults.freeze)),
     "lost-volume": Event(_at("any_node", faults.lose_volume)),
     "rewrite": Event(_at("any_node", faults.rewrite_aof)),

@@ -16,6 +16,7 @@ from .history import Judge
 from .node import PATIENCE_S, wait_for
 from .residents import Residents
 from .search import create_index, disagreements
+from .shared import SharedSettings
 from .workload import TAGS
 
 # Keys of a slot that has left are dropped in the background.
@@ -48,6 +49,7 @@ class Invariants:
         self._deleted = set()
         self._needs_index = True
         self.residents = Residents(deployment)
+        self.shared = SharedSettings(deployment)
         self._index_findings = {}
         self.judged_writes = self.excused_writes = 0
 
@@ -62,6 +64,9 @@ class Invariants:
             findings["data that no client changes is not as it was"] = self._in_the_end(self.residents.findings)
             findings["a query over all shards was incomplete"] = self._workload.take_incomplete_queries()
             self._workload.residents_exist = True
+        findings["a shared setting is outdated"] = self._in_the_end(
+            lambda: [text for node in self._deployment.nodes for text in self.shared.findings(node)]
+        )
         if self._setup.cluster:
             findings["a slot is open"] = self._in_the_end(self._open_slots)
             findings["a node keeps keys of a slot that it does not own"] = self._in_the_end(self._foreign_keys)
@@ -81,6 +86,8 @@ class Invariants:
             raise Violation(findings)
         self._previous = data
         self._delete(keys)
+        if self.shared.is_possible:
+            self.shared.change()
 
     def read_all(self):
         """What the primaries hold, as `read_contents` gives it."""

@@ -22,7 +22,7 @@ RUNS = {
     "declared": "--seed 1 --shape declared --set shards=3 replicas=1 spares=2 min_sync_replicas=1"
     " --events change-of-shape lost-replica-in-shrink drain backup-and-restore",
     "standalone": "--seed 2 --shape standalone",
-    "group": "--seed 3 --shape group --events primary-dies lost-aof rolling-restart isolate-primary",
+    "group": "--seed 3 --shape group --events primary-dies lost-aof rolling-restart isolate-primary shared-settings-while-down",
     "redis": "--seed 10 --shape cluster --peer redis",
     "valkey": "--seed 10 --shape cluster --peer valkey",
 }
