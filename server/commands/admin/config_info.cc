@@ -20,8 +20,7 @@ using config::Option;
 
 constexpr std::pair<config::OptionFlag, std::string_view> kFlagNames[] = {
     {config::kImmutable, "immutable"}, {config::kSensitive, "sensitive"}, {config::kMultiWord, "multi-arg"},
-    {config::kHidden, "hidden"},       {config::kProtected, "protected"}, {config::kDenyLoading, "deny-loading"},
-    {config::kNodeLocal, "node"}};
+    {config::kHidden, "hidden"},       {config::kProtected, "protected"}, {config::kDenyLoading, "deny-loading"}};
 
 std::string_view TypeOf(const Option& option) {
   switch (option.kind) {
