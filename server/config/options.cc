@@ -106,7 +106,7 @@ std::string Options::Set(std::span<const std::string_view> pairs, const Caller& 
     if (caller.trial && !subscriptions_[index].reversible) return changed.end();
     return std::find_first_of(changed.begin(), changed.end(), names.begin(), names.end());
   };
-  // The values go back first, then everyone who has acted on the new ones is told.
+  // Restores the old values, then calls the subscribers that have already applied the new ones.
   const auto undo = [&](size_t subscribers) {
     std::swap(config_, before);
     for (size_t j = 0; j < subscribers; ++j) {
