@@ -432,6 +432,13 @@ TEST(SharedSettings, AChangeThatOneNodeRefusesAppliesNowhere) {
   for (int n = 0; n < 4; ++n) EXPECT_EQ(world.node(n).history, "");
 }
 
+TEST(SharedSettings, OnlyALimitedNumberOfChangesMayWait) {
+  SettingsWorld world(1, /*nodes=*/3, /*voters=*/3);
+  world.Run(1000);
+  for (int i = 0; i < 1024; ++i) ASSERT_FALSE(world.Apply(world.node(0))->has_value()) << i;
+  EXPECT_EQ(*world.Apply(world.node(0)), Error("TRYAGAIN Too many changes are waiting on this node"));
+}
+
 TEST(SharedSettings, ANodeOfAnotherClusterReplacesNothing) {
   SettingsWorld world(1, /*nodes=*/4, /*voters=*/3);
   SettingsWorld::Node& visitor = world.node(3);
