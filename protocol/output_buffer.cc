@@ -59,6 +59,27 @@ void OutputBuffer::AppendKept(std::string_view bytes, const Keeper& keeper) {
   AddTail(chunk);
 }
 
+std::string OutputBuffer::TakeAll() {
+  std::string bytes;
+  bytes.reserve(size_);
+  for (iovec piece = {}; Peek(&piece, 1) == 1; Consume(piece.iov_len))
+    bytes.append(static_cast<const char*>(piece.iov_base), piece.iov_len);
+  return bytes;
+}
+
+void OutputBuffer::Splice(OutputBuffer& other) {
+  if (other.size_ < 4 * kChunkBytes) return Append(other.TakeAll());
+  other.SyncTail();
+  AddTail(std::exchange(other.head_, nullptr));
+  tail_ = std::exchange(other.tail_, nullptr);
+  AimAtTail();
+  other.AimAtTail();
+  size_ += std::exchange(other.size_, 0);
+  allocated_ += std::exchange(other.allocated_, 0);
+  owned_.Set(owned_.bytes() + other.owned_.bytes());
+  other.owned_.Set(0);
+}
+
 void OutputBuffer::AddTail(Chunk* chunk) {
   SyncTail();
   if (tail_ == nullptr) {

@@ -9,6 +9,7 @@
 
 #include <cstddef>
 #include <cstring>
+#include <string>
 #include <string_view>
 #include <utility>
 
@@ -93,6 +94,9 @@ class OutputBuffer {
   // Drops the oldest n bytes, n <= size().
   void Consume(size_t n);
   void Clear() { Consume(size_); }
+  std::string TakeAll();
+  // Appends the bytes of `other` and leaves it empty. O(1), unless they are few enough to be copied.
+  void Splice(OutputBuffer& other);
 
   // The present end of the queue.
   Mark End();

@@ -1,6 +1,8 @@
 #include "protocol/reply_writer.h"
 
 #include <algorithm>
+#include <cstdlib>
+#include <utility>
 
 namespace tessera::protocol {
 
@@ -87,6 +89,47 @@ void ReplyWriter::Verbatim(std::string_view format, std::string_view text) {
   out_->Append(":");
   out_->Append(text);
   out_->Append("\r\n");
+}
+
+namespace {
+
+// The bytes come from a ReplyWriter, so nothing is checked.
+void PassToSink(std::string_view bytes, ReplySink& sink) {
+  const auto take = [&bytes](size_t length) { return std::exchange(bytes, bytes.substr(length + 2)).substr(0, length); };
+  while (!bytes.empty()) {
+    const char type = bytes[0];
+    const std::string_view line = take(bytes.find('\r')).substr(1);
+    const int64_t number = ParseInt64(line).value_or(-1);
+    if (type == '+') {
+      sink.SimpleString(line);
+    } else if (type == '-') {
+      sink.Error(line);
+    } else if (type == ':') {
+      sink.Integer(number);
+    } else if (type == ',') {
+      sink.Double(std::strtod(line.data(), nullptr));
+    } else if (type == '(') {
+      sink.BigNumber(line);
+    } else if (type == '#') {
+      sink.Bool(line == "t");
+    } else if (number < 0) {
+      sink.Null();
+    } else if (type == '$' || type == '=') {
+      const std::string_view text = take(static_cast<size_t>(number));
+      type == '$' ? sink.Bulk(text) : sink.Verbatim(text.substr(0, 3), text.substr(4));
+    } else {
+      sink.Begin(static_cast<Aggregate>(std::string_view("*%~>|").find(type)), number);
+    }
+  }
+}
+
+}  // namespace
+
+void ReplyWriter::Splice(ReplyWriter& other) {
+  sink_ != nullptr ? PassToSink(other.out_->TakeAll(), *sink_) : out_->Splice(*other.out_);
+  if (other.error_count_ == 0) return;
+  error_count_ += std::exchange(other.error_count_, 0);
+  error_code_length_ = static_cast<uint8_t>(other.last_error_code().copy(error_code_, sizeof error_code_));
 }
 
 }  // namespace tessera::protocol

@@ -113,6 +113,9 @@ class ReplyWriter {
   Deferred Here() { return sink_ == nullptr ? out_->End() : Deferred(); }
   void Discard(const Deferred& since) { sink_ == nullptr ? out_->Truncate(since) : sink_->Restart(); }
 
+  // Takes over all that `other` has written to its buffer, in the same protocol version.
+  void Splice(ReplyWriter& other);
+
   // How many errors were written so far, and the first word of the latest ("ERR", "WRONGTYPE"), at most 31 characters.
   uint64_t error_count() const { return error_count_; }
   std::string_view last_error_code() const { return {error_code_, error_code_length_}; }

@@ -137,7 +137,11 @@ ReplyParser::Status ReplyParser::Parse(std::string_view buffer, size_t& consumed
     }
     // A value is complete; it may complete the aggregates it is in.
     while (!open_.empty()) {
-      open_.back().reply.elements.push_back(std::move(value));
+      // Moving many elements takes long, so a long array grows in few steps. Its announced length is not trusted.
+      std::vector<Reply>& elements = open_.back().reply.elements;
+      if (elements.size() == elements.capacity() && elements.size() >= 8192)
+        elements.reserve(elements.size() + std::min(32 * elements.size(), static_cast<size_t>(open_.back().missing)));
+      elements.push_back(std::move(value));
       if (--open_.back().missing > 0) break;
       value = std::move(open_.back().reply);
       open_.pop_back();

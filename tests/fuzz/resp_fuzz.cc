@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstdlib>
 
+#include "protocol/raw_reply.h"
 #include "protocol/resp_parser.h"
 #include "protocol/resp_reply.h"
 #include "tests/fuzz/fuzz.h"
@@ -106,6 +107,20 @@ Replies ReadReplies(std::string_view bytes, size_t piece) {
   }
 }
 
+// The end of a reply does not depend on how its bytes arrive, and its elements lie within it.
+void CheckRawReply(std::string_view bytes) {
+  const size_t length = ReplyScanner().Scan(bytes);
+  ReplyScanner scanner;
+  size_t in_pieces = ReplyScanner::kIncomplete;
+  for (size_t arrived = 0; arrived <= bytes.size() && in_pieces == ReplyScanner::kIncomplete; ++arrived)
+    in_pieces = scanner.Scan(bytes.substr(0, arrived));
+  if (in_pieces != length) std::abort();
+  if (length == ReplyScanner::kIncomplete || length == ReplyScanner::kInvalid) return;
+  if (length > bytes.size() || RawText(bytes.substr(0, length)).size() >= length) std::abort();
+  for (const std::string_view element : RawElements(bytes.substr(0, length)))
+    if (element.size() >= length || (RawInteger(element) != 0 && !RawText(element).empty())) std::abort();
+}
+
 }  // namespace
 
 std::vector<std::string> FuzzCorpus() {
@@ -127,6 +142,7 @@ std::vector<std::string> FuzzCorpus() {
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const std::string_view bytes(reinterpret_cast<const char*>(data), size);
   CheckRequests(bytes);
+  CheckRawReply(bytes);
   const Replies whole = ReadReplies(bytes, size + 1);
   if (!(ReadReplies(bytes, 1) == whole) || !(ReadReplies(bytes, 2 + size % 13) == whole)) std::abort();
   for (const Reply& reply : whole.replies) (void)reply.DebugText();
