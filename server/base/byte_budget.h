@@ -86,11 +86,21 @@ class ByteBudget {
     const size_t held_;
   };
 
+  // Between these two calls the budget does not use its pool, so another thread may use the budget. It keeps the limit
+  // that it has at the first call. Both calls are for the pool's thread.
+  void Detach();
+  void Attach();
+
  private:
+  size_t PoolShare() const;
   // Raises `granted_` in steps, so that the limit is rarely computed.
   bool Grant(size_t bytes);
 
-  Pool* const pool_ = nullptr;
+  Pool* pool_ = nullptr;
+  struct Detached {
+    Pool* pool = nullptr;
+    size_t share = 0, held = 0;
+  } detached_;
   size_t extra_ = 0;  // on top of the pool's limit
   size_t held_ = 0, granted_ = pool_ != nullptr ? kGuaranteedBytes : extra_;
   std::string_view error_;

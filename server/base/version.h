@@ -10,7 +10,7 @@
 
 namespace tessera {
 
-inline constexpr std::string_view kRedisVersion = "7.2.4";
+inline constexpr std::string_view kRedisVersion = "7.4.0";
 inline constexpr std::string_view kTesseraVersion = TESSERA_VERSION;
 
 // "7.2.4" as 0x070204.
@@ -26,6 +26,10 @@ inline std::optional<int> VersionNumber(std::string_view text) {
     number = number << 8 | part;
   }
   return text.empty() ? std::optional(number) : std::nullopt;
+}
+
+inline bool IsVersionAtLeast(std::string_view text, int major, int minor) {
+  return VersionNumber(text).value_or(0) >= (major << 16 | minor << 8);
 }
 
 }  // namespace tessera

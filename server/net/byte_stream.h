@@ -6,6 +6,7 @@
 #include <sys/uio.h>
 
 #include <cstddef>
+#include <memory>
 #include <span>
 #include <string>
 
@@ -34,6 +35,12 @@ class ByteStream {
   virtual bool encrypted() const { return false; }
   // The names in the peer's certificate that may be user names (tls-auth-clients-user), in the certificate's order.
   virtual std::span<const std::string> certified_names() const { return {}; }
+};
+
+// A connected socket that passes to a new owner.
+struct OpenSocket {
+  int fd;
+  std::shared_ptr<ByteStream> stream;
 };
 
 class PlainStream final : public ByteStream {

@@ -246,8 +246,9 @@ void EventLoop::HearNext() {
 void EventLoop::HearInGroups() {
   several_.clear();
   for (const epoll_event& event : ready_) {
-    const bool sends = IsOfLivingClient(event) && (event.events & EPOLLIN) != 0;
-    several_.push_back(sends ? static_cast<SocketWatcher*>(event.data.ptr) : nullptr);
+    auto* const watcher = static_cast<SocketWatcher*>(event.data.ptr);
+    const bool sends = IsOfLivingClient(event) && (event.events & EPOLLIN) != 0 && watcher->is_client();
+    several_.push_back(sends ? watcher : nullptr);
   }
   while (next_ < ready_.size() && !stopped_) {
     if (next_ >= told_ && next_ + 1 < ready_.size() && before_hearing_)

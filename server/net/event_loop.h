@@ -104,9 +104,10 @@ class EventLoop : public Reactor {
    public:
     // After an error or a hang-up the socket is both.
     virtual void OnReady(bool readable, bool writable) = 0;
+    bool is_client() const { return is_client_; }  // only these are passed to BeforeHearing
 
    protected:
-    SocketWatcher(EventLoop& loop, int fd) : loop_(loop), fd_(fd) {}
+    SocketWatcher(EventLoop& loop, int fd, bool is_client = true) : loop_(loop), fd_(fd), is_client_(is_client) {}
     ~SocketWatcher() { Want(false, false); }
     int fd() const { return fd_; }
     // The socket stays open for as long as anything is wanted. False when the system has no room for it.
@@ -115,6 +116,7 @@ class EventLoop : public Reactor {
    private:
     EventLoop& loop_;
     int fd_;
+    bool is_client_;
     uint32_t events_ = 0;  // as epoll knows them
   };
 

@@ -64,6 +64,8 @@ class PeerClient::Exchange final : public PeerCall {
                 },
             .parsing =
                 [this](std::string_view bytes) {
+                  constexpr size_t kLongReplyBytes = 2 << 20;
+                  if (connection_ != nullptr) connection_->ReadInPieces(budget_bytes_ > kLongReplyBytes);
                   if (request_.budget != nullptr && !Hold(ParsedBytes(bytes))) FailForBudget();
                 }};
   }

@@ -45,6 +45,8 @@ class PeerConnection {
   // Hands the connection to a new owner. No reply may be awaited.
   void Reassign(Events events);
   void Close();  // without a callback
+  // Gives the socket to the caller, who then destroys the connection. Nothing may be unsent or unread.
+  OpenSocket Release() { return link_->Release(); }
 
   bool was_established() const { return was_established_; }
   bool stalled() const { return stalled_; }            // the stall timeout closed it

@@ -293,6 +293,13 @@ void TcpLink::Close() {
   impl_->Die({});
 }
 
+OpenSocket TcpLink::Release() {
+  OpenSocket socket = {impl_->fd.release(), std::move(impl_->stream)};
+  impl_->connected = false;
+  Close();
+  return socket;
+}
+
 void TcpLink::PauseReading(bool paused) {
   impl_->paused = paused;
   if (!paused) impl_->WaitReadable();

@@ -47,6 +47,8 @@ class TcpLink : public std::enable_shared_from_this<TcpLink> {
   void FinishSending();
   // No more callbacks; what is pending is dropped.
   void Close();
+  // Like Close, but the socket stays open and belongs to the caller. The link must be connected.
+  OpenSocket Release();
   bool open() const;
   // While true nothing is read, so that a receiver can push back.
   void PauseReading(bool paused);
