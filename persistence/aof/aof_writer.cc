@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cassert>
 #include <charconv>
+#include <utility>
 
 #include "protocol/request_writer.h"
 
@@ -109,6 +110,13 @@ void AofCommandWriter::BeginSet(const EntryHeader& header, uint64_t count) {
 void AofCommandWriter::Item(std::string_view value) {
   OpenBatch(item_command_, 1);
   AppendWord(value, out_);
+}
+
+void AofCommandWriter::ExpiringItem(std::string_view member, int64_t expiry_ms) {
+  Item(member);
+  if (expiry_ms != kNoExpiry)
+    AppendCommand({"SPEXPIREAT", key_, NumberText(expiry_ms), "MEMBERS", "1", member}, &field_expiries_);
+  if (batch_left_ == 0) out_->append(std::exchange(field_expiries_, {}));
 }
 
 void AofCommandWriter::BeginHash(const EntryHeader& header, uint64_t count, bool) { Begin(header, count); }

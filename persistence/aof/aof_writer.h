@@ -24,6 +24,7 @@ class AofCommandWriter final : public SnapshotVisitor {
   void BeginList(const EntryHeader& header, uint64_t count) override;
   void BeginSet(const EntryHeader& header, uint64_t count) override;
   void Item(std::string_view value) override;
+  void ExpiringItem(std::string_view member, int64_t expiry_ms) override;
   void BeginHash(const EntryHeader& header, uint64_t count, bool some_expire) override;
   void Pair(std::string_view field, std::string_view value, int64_t expiry_ms) override;
   void BeginSortedSet(const EntryHeader& header, uint64_t count) override;

@@ -37,6 +37,9 @@ std::string_view RdbTypeName(uint8_t type) {
       return "list";
     case 2:
       return "set";
+    case kRdbTypeSetListpackExpiry:
+    case kRdbTypeSetExpiry:
+      return "set with member expiries";
     case 3:
       return "sorted set with text scores";
     case 4:
@@ -99,9 +102,6 @@ UnsupportedRdbType DescribeUnsupportedType(uint8_t type) {
   switch (type) {
     case 33:
       return {"a Roaring bitmap", "copy its bits to a string with bitmap-default-roaring off, or delete it"};
-    case 34:
-    case 35:
-      return {"a set with member expiries", "copy its members to a set without expiries, or delete it"};
     case 36:
       return {"a GCRA rate limiter", "delete it"};
     case kRdbTypeOfValkey | 23:

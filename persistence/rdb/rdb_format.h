@@ -29,6 +29,7 @@
 //   22 as 24 without min-expiry, ttl is the unix time in ms
 //   25 hash, field expiry  min-expiry:int64le listpack-blob of (field, value, unix time in ms or 0)
 //   23 as 25 without min-expiry
+//   34, 35 set, member expiry: as 25 and 24, without the values
 //   22 of Valkey           count:length (field:string value:string expiry:int64le)*     unix ms, -1 = never
 //
 // Source: the files that Redis 2.x to 8.8 and Valkey 7.2 to 9.1 write, and the documents of Redis 8.12 and Valkey 9.2.
@@ -43,13 +44,14 @@ namespace tessera::persistence {
 
 inline constexpr std::string_view kRdbMagic = "REDIS";
 inline constexpr std::string_view kRdbMagicValkey = "VALKEY";
-inline constexpr size_t kRdbHeaderBytes = 9;           // of either
-inline constexpr int kRdbVersionWritten = 10;          // Redis 7.0; 7.2 and 7.4 read it too, but for ...
-inline constexpr int kRdbVersionWithFieldExpiry = 12;  // ... hashes with field expiries: Redis 7.4,
-inline constexpr int kRdbVersionWithProducers = 13;    // ... streams that remember producers: Redis 8.6,
-inline constexpr int kRdbVersionWithArrays = 14;       // ... and arrays: Redis 8.8
-inline constexpr int kRdbVersionWithTemplates = 15;    // Redis 8.10; never written here
-inline constexpr int kRdbVersionValkey = 80;           // Valkey 9.0 and 9.1; before them it wrote what Redis 7.2 does
+inline constexpr size_t kRdbHeaderBytes = 9;            // of either
+inline constexpr int kRdbVersionWritten = 10;           // Redis 7.0; 7.2 and 7.4 read it too, but for ...
+inline constexpr int kRdbVersionWithFieldExpiry = 12;   // ... hashes with field expiries: Redis 7.4,
+inline constexpr int kRdbVersionWithProducers = 13;     // ... streams that remember producers: Redis 8.6,
+inline constexpr int kRdbVersionWithArrays = 14;        // ... and arrays: Redis 8.8
+inline constexpr int kRdbVersionWithTemplates = 15;     // Redis 8.10; never written here
+inline constexpr int kRdbVersionWithMemberExpiry = 17;  // Redis 8.12; written only if a set has an expiring member
+inline constexpr int kRdbVersionValkey = 80;            // Valkey 9.0 and 9.1; before them it wrote what Redis 7.2 does
 inline constexpr int kRdbVersionWithChecksum = 5;
 
 // Since they parted, Redis and Valkey give numbers of their own to what is new: one number may mean two things.
@@ -112,6 +114,8 @@ enum RdbType : uint8_t {
   kRdbTypeHashTemplateListpack = 30,
   kRdbTypeHashNamesStrings = 31,
   kRdbTypeHashTemplateStrings = 32,
+  kRdbTypeSetListpackExpiry = 34,
+  kRdbTypeSetExpiry = 35,
   kRdbTypeOfValkey = 0x80,  // added to the numbers that mean something else there
   kRdbTypeHashExpiryValkey = kRdbTypeOfValkey | 22,
 };

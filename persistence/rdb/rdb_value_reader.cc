@@ -40,6 +40,7 @@ std::optional<PackedFormat> BlobFormat(uint8_t type) {
     case kRdbTypeHashListpack:
     case kRdbTypeZsetListpack:
     case kRdbTypeSetListpack:
+    case kRdbTypeSetListpackExpiry:
     case kRdbTypeHashListpackExpiry:
     case kRdbTypeHashListpackExpiryPreGa:
       return PackedFormat::kListpack;
@@ -81,6 +82,7 @@ std::optional<double> ParseScore(std::string_view text) {
 
 bool RdbValueReader::Knows(uint8_t type) {
   if (type == kRdbTypeHashExpiryValkey || TemplateHashReader::Reads(type)) return true;
+  if (type == kRdbTypeSetExpiry || type == kRdbTypeSetListpackExpiry) return true;
   return type <= kRdbTypeArray && type != kRdbTypeModulePreGa && type != kRdbTypeModule && type != 8;
 }
 
@@ -111,6 +113,9 @@ RdbValueReader::Shape RdbValueReader::ShapeOf(uint8_t type) {
     case kRdbTypeSetIntset:
     case kRdbTypeSetListpack:
       return Shape::kSet;
+    case kRdbTypeSetExpiry:
+    case kRdbTypeSetListpackExpiry:
+      return Shape::kSetWithExpiry;
     case kRdbTypeHash:
     case kRdbTypeHashZipmap:
     case kRdbTypeHashZiplist:
@@ -128,7 +133,7 @@ RdbValueReader::Shape RdbValueReader::ShapeOf(uint8_t type) {
 
 uint64_t RdbValueReader::ElementsPerPart(Shape shape) {
   if (shape == Shape::kHashWithExpiry) return 3;
-  return shape == Shape::kHash || shape == Shape::kSortedSet ? 2 : 1;
+  return shape == Shape::kList || shape == Shape::kSet ? 1 : 2;
 }
 
 RdbStep RdbValueReader::Fail(size_t position, std::string reason) {
@@ -169,7 +174,7 @@ RdbStep RdbValueReader::ReadStart(RdbCursor& cursor, SnapshotVisitor& visitor) {
     return RdbStep::kDone;
   }
   const size_t base_position = cursor.position();
-  if (type_ == kRdbTypeHashExpiry || type_ == kRdbTypeHashListpackExpiry) {
+  if (type_ == kRdbTypeHashExpiry || type_ == kRdbTypeHashListpackExpiry || ShapeOf(type_) == Shape::kSetWithExpiry) {
     if (RdbGot got = cursor.LittleEndian(8, &expiry_base_ms_); got != RdbGot::kOk) return Stopped(cursor, got);
     if (expiry_base_ms_ > static_cast<uint64_t>(kFieldExpiryMaxMs) + 1) {
       return Fail(base_position, "the earliest expiry of its fields is not a time");
@@ -194,6 +199,8 @@ void RdbValueReader::Begin(Shape shape, uint64_t count, SnapshotVisitor& visitor
       return visitor.BeginList(header_, count);
     case Shape::kSet:
       return visitor.BeginSet(header_, count);
+    case Shape::kSetWithExpiry:
+      return visitor.BeginExpiringSet(header_, count);
     case Shape::kHash:
     case Shape::kHashWithExpiry:
       return visitor.BeginHash(header_, count, shape == Shape::kHashWithExpiry);
@@ -231,9 +238,9 @@ RdbGot RdbValueReader::ReadElement(RdbCursor& cursor, SnapshotVisitor& visitor) 
   uint64_t expiry = 0;
   double score = 0;
   const size_t begin = cursor.position();
-  if (shape == Shape::kHashWithExpiry && type_ != kRdbTypeHashExpiryValkey) {
+  if ((shape == Shape::kHashWithExpiry && type_ != kRdbTypeHashExpiryValkey) || shape == Shape::kSetWithExpiry) {
     if (RdbGot got = cursor.Length(&expiry); got != RdbGot::kOk) return stopped(got);
-    const uint64_t base = expiry != 0 && type_ == kRdbTypeHashExpiry ? expiry_base_ms_ : 1;
+    const uint64_t base = expiry != 0 && type_ != kRdbTypeHashExpiryPreGa ? expiry_base_ms_ : 1;
     constexpr uint64_t kMax = kFieldExpiryMaxMs;
     if (expiry > kMax || expiry + base > kMax + 1) return bad(begin, "a field's expiry is not a time");
     expiry = expiry + base - 1;
@@ -265,6 +272,9 @@ RdbGot RdbValueReader::ReadElement(RdbCursor& cursor, SnapshotVisitor& visitor) 
     case Shape::kList:
     case Shape::kSet:
       visitor.Item(text);
+      break;
+    case Shape::kSetWithExpiry:
+      visitor.ExpiringItem(text, expiry == 0 ? kNoExpiry : static_cast<int64_t>(expiry));
       break;
     case Shape::kHash:
     case Shape::kHashWithExpiry:
@@ -377,6 +387,7 @@ std::string_view RdbValueReader::CheckBlob(PackedFormat format, Shape shape, std
     if (reader.count() % stride != 0) continue;
     if (shape == Shape::kSortedSet && !Score(element)) return "a score is not a number";
     if (shape == Shape::kHashWithExpiry && !IsFieldExpiry(element)) return "a field's expiry is not a time";
+    if (shape == Shape::kSetWithExpiry && !IsFieldExpiry(element)) return "a member's expiry is not a time";
   }
   if (reader.reason() == PackedReader::kNotAscending && visitor.Tolerate(Flaw::kStructure, reader.reason())) {
     reader.AllowAnyOrder();
@@ -431,6 +442,10 @@ void RdbValueReader::HandOut(PackedFormat format, Shape shape, std::string_view 
       case Shape::kList:
       case Shape::kSet:
         visitor.Item(element.ToText(text));
+        break;
+      case Shape::kSetWithExpiry:
+        reader.Next(&second);
+        visitor.ExpiringItem(element.ToText(text), second.number == 0 ? kNoExpiry : second.number);
         break;
       case Shape::kHash:
         reader.Next(&second);

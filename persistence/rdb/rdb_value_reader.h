@@ -42,7 +42,7 @@ class RdbValueReader {
 
  private:
   enum class Phase : uint8_t { kStart, kElements, kNodes };  // kStart: also a value that is read in one step
-  enum class Shape : uint8_t { kList, kSet, kHash, kHashWithExpiry, kSortedSet };
+  enum class Shape : uint8_t { kList, kSet, kSetWithExpiry, kHash, kHashWithExpiry, kSortedSet };
 
   static Shape ShapeOf(uint8_t type);
   static uint64_t ElementsPerPart(Shape shape);  // of a packed value

@@ -26,6 +26,9 @@ std::string_view GrammarOf(uint8_t type) {
       return "(lss)";
     case kRdbTypeHashExpiry:
       return "8(lss)";
+    case kRdbTypeSetExpiry:
+      return "8(ls)";
+    case kRdbTypeSetListpackExpiry:
     case kRdbTypeHashListpackExpiry:
       return "8s";
     case kRdbTypeStream1:

@@ -141,6 +141,21 @@ void RdbValueWriter::Item(std::string_view value) {
   AppendString(value);
 }
 
+void RdbValueWriter::BeginExpiringSet(const EntryHeader& header, uint64_t count) {
+  Record record(this);
+  Begin(header, kRdbTypeSetExpiry, count);
+  version_ = kRdbVersionWithMemberExpiry;
+  AppendLittleEndian(kFieldExpiryBaseMs, 8);
+  AppendLength(count);
+}
+
+void RdbValueWriter::ExpiringItem(std::string_view member, int64_t expiry_ms) {
+  Record record(this);
+  CountPart();
+  AppendLength(expiry_ms == kNoExpiry ? 0 : static_cast<uint64_t>(std::max<int64_t>(expiry_ms, 1)));
+  AppendString(member);
+}
+
 void RdbValueWriter::BeginHash(const EntryHeader& header, uint64_t count, bool some_expire) {
   Record record(this);
   some_expire_ = some_expire && field_expiry_ != FieldExpiryWords::kNone;

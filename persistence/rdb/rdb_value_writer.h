@@ -28,6 +28,8 @@ class RdbValueWriter : public SnapshotVisitor {
   void BeginList(const EntryHeader& header, uint64_t count) final;
   void BeginSet(const EntryHeader& header, uint64_t count) final;
   void Item(std::string_view value) final;
+  void BeginExpiringSet(const EntryHeader& header, uint64_t count) final;
+  void ExpiringItem(std::string_view member, int64_t expiry_ms) final;
   void BeginHash(const EntryHeader& header, uint64_t count, bool some_expire) final;
   void Pair(std::string_view field, std::string_view value, int64_t expiry_ms) final;
   void BeginSortedSet(const EntryHeader& header, uint64_t count) final;

@@ -17,7 +17,8 @@ void RdbWriter::Header(const RdbInfo& info) {
     if (words == FieldExpiryWords::kValkey) {
       fmt::format_to(std::back_inserter(out()), "{}{:03}", kRdbMagicValkey, kRdbVersionValkey);
     } else {
-      const int version = info.has_arrays                     ? kRdbVersionWithArrays
+      const int version = info.members_expire                 ? kRdbVersionWithMemberExpiry
+                          : info.has_arrays                   ? kRdbVersionWithArrays
                           : info.has_producers && producers() ? kRdbVersionWithProducers
                           : words == FieldExpiryWords::kRedis ? kRdbVersionWithFieldExpiry
                                                               : kRdbVersionWritten;

@@ -31,7 +31,7 @@ struct RdbInfo {
   uint64_t used_memory = 0;
   bool aof_base = false;
   // The writer does not know yet what will come.
-  bool fields_expire = false, has_producers = false, has_arrays = false;
+  bool fields_expire = false, has_producers = false, has_arrays = false, members_expire = false;
   // Where the data stands in the replication stream; written together when replication_id is set.
   std::string_view replication_id;
   int64_t replication_offset = 0;

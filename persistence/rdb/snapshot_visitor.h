@@ -120,6 +120,9 @@ class SnapshotVisitor {
   virtual void BeginList(const EntryHeader& header, uint64_t count) = 0;  // count × Item, head first
   virtual void BeginSet(const EntryHeader& header, uint64_t count) = 0;   // count × Item, any order
   virtual void Item(std::string_view value) = 0;
+  // A set of which some members may expire: count × ExpiringItem. By default it is visited as a plain set.
+  virtual void BeginExpiringSet(const EntryHeader& header, uint64_t count) { BeginSet(header, count); }
+  virtual void ExpiringItem(std::string_view member, int64_t /*expiry_ms*/) { Item(member); }
 
   // count × Pair, any order. `some_expire`: whether any field has an expiry of its own.
   virtual void BeginHash(const EntryHeader& header, uint64_t count, bool some_expire) = 0;

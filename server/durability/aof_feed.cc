@@ -13,7 +13,7 @@
 namespace tessera {
 namespace {
 
-constexpr int64_t kRetryMs = 1000;
+constexpr int64_t kAofRetryMs = 1000;
 constexpr int64_t kEverySecondMs = 1000;
 constexpr int64_t kSlowSyncMs = 2000;
 // The longest that an idle loop blocks in WaitForBatch. The cluster bus and the replicas must not depend on the disk.
@@ -93,7 +93,7 @@ bool AofFeed::Write(int64_t now_ms) {
   if (log_ == nullptr) return true;
   if (buffer_.empty()) return true;
   appended_ = log_base_ + log_->appended_offset() + buffer_.size();
-  if (!last_write_ok() && now_ms - last_try_ms_ < kRetryMs) return false;
+  if (!last_write_ok() && now_ms - last_try_ms_ < kAofRetryMs) return false;
   last_try_ms_ = now_ms;
   const persistence::Status status = log_->Append(buffer_);
   if (!status.ok()) {
@@ -217,7 +217,7 @@ void AofFeed::MadeWhole(const persistence::AofSyncPoint& rewritten_up_to) {
 Error AofFeed::WriteAndSync() {
   if (log_ == nullptr) return {};
   last_try_ms_ = 0;
-  if (!Write(kRetryMs)) return last_error();
+  if (!Write(kAofRetryMs)) return last_error();
   return SyncNow() ? Error() : last_error();
 }
 

@@ -8,7 +8,7 @@ namespace tessera {
 namespace {
 
 // A slice is short, for clients wait for its end. Many clients make it longer: loading keeps most of the time.
-constexpr SliceBudget kLoadBudget = {.min_us = 200, .max_us = 5000, .own_share = 4, .others_share = 1};
+constexpr SliceBudget kLoadBudget = {.min_us = 50, .max_us = 5000, .own_share = 4, .others_share = 1};
 constexpr uint32_t kRecordsPerClockReading = 16;
 
 }  // namespace

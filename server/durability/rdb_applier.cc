@@ -90,6 +90,7 @@ void RdbApplier::ApplyAux(const LoadedRecord& record, int64_t now_ms) {
   if (name == "repl-offset") loaded_.replication_offset = number;
   if (name == "repl-stream-db") loaded_.stream_database = static_cast<int>(number);
   if (name == "cluster-slot-states") loaded_.slot_marks = record.value;
+  if (name == kDerivedDataAux && keyspace_.derived_data() != nullptr) keyspace_.derived_data()->Load(record.value);
   if (name.starts_with(kSectionAuxPrefix)) keyspace_.section(name.substr(kSectionAuxPrefix.size())).Add(record.value);
 }
 
@@ -124,6 +125,7 @@ Error RdbApplier::ApplyEntry(LoadedRecord& record, int64_t now_ms) {
   if (present_ == PresentKeys::kRefuse && db.size() == keys_before) return "the key occurs twice";
   if (record.entry.idle_seconds) db.SetIdleSeconds(record.key, *record.entry.idle_seconds);
   if (record.entry.frequency) db.SetFrequency(record.key, *record.entry.frequency);
+  keyspace_.EndCommand();
   ++loaded_.keys_loaded;
   return {};
 }

@@ -21,6 +21,7 @@ SnapshotJob::Options RdbOptions(const config::Config& config, const store::Keysp
                   .fields_expire = keyspace.HasElementExpiries(),
                   .has_producers = keyspace.Has(store::kStreamProducers),
                   .has_arrays = keyspace.Has(store::kArrays),
+                  .members_expire = keyspace.Has(store::kMemberExpiry),
                   .replication_id = server_state.known_as(),
                   .replication_offset = stream.offset(),
                   .replication_database = std::max(0, stream.selected_db()),

@@ -49,6 +49,7 @@ SnapshotJob::SnapshotJob(store::Keyspace& keyspace, const Options& options, Sink
           rdb_.FunctionLibrary(item);
       }
     }
+    if (keyspace.derived_data() != nullptr && !options.slot_filter) derived_chunks_ = keyspace.derived_data()->Save();
   }
   snapshot_ = std::make_unique<store::Snapshot>(keyspace, *this, options.slot_filter);
 }
@@ -75,14 +76,18 @@ std::unique_ptr<ValueWalk> SnapshotJob::Walk(const store::Object& value, const p
 
 // Values are told one after the other: while a large one is under way, whatever a change hands out waits behind it.
 bool SnapshotJob::OnEntry(int db, uint16_t, store::EntryRef entry) {
+  const store::ExpansionScope scope(keyspace_);
   persistence::EntryHeader header{.key = entry.key(), .expiry_ms = entry.expiry_ms()};
   if (keyspace_.access_policy() == store::AccessPolicy::kLfu) header.frequency = keyspace_.Frequency(entry);
   if (idle_times_) header.idle_seconds = keyspace_.IdleSeconds(entry);
-  const store::Object* object = entry.object();
-  const bool large = (object != nullptr ? object->MemoryBytes() : entry.string_length()) > kValueBytesAtOnce;
-  if (walk_ == nullptr && waiting_.empty() && !large) {
+  const size_t bytes = store::CompressedValues::OriginalBytesOf(entry);
+  const bool large = bytes > kValueBytesAtOnce;
+  // While the consumer stalls, changes must not fill its buffer with expanded values.
+  if (entry.is_compressed()) expanded_bytes_ += bytes;
+  const bool stays_compressed = expanded_bytes_ > store::kHeldExpansionBytesMax;
+  if (walk_ == nullptr && waiting_.empty() && !large && !stays_compressed) {
     SelectDatabase(db);
-    if (object == nullptr)
+    if (const store::Object* object = entry.object(); object == nullptr)
       TellEntry(entry, header, *writer_);
     else
       (void)Walk(*object, header)->Step(*writer_, SIZE_MAX);
@@ -91,7 +96,10 @@ bool SnapshotJob::OnEntry(int db, uint16_t, store::EntryRef entry) {
   }
   Waiting& waiting = waiting_.emplace_back(Waiting{db, std::string(entry.key()), header, {}, nullptr, nullptr});
   waiting.header.key = waiting.key;
-  if (object != nullptr) {
+  if (entry.is_compressed()) {
+    waiting.compressed = std::make_unique<store::CompressedCopy>(entry);
+    waiting_bytes_ += waiting.compressed->bytes();
+  } else if (const store::Object* object = entry.object()) {
     waiting.value = object->Clone();
     waiting.value_bytes = object->MemoryBytes();
   } else if ((waiting.held = keyspace_.Hold(entry)) == nullptr) {
@@ -106,9 +114,23 @@ bool SnapshotJob::OnEntry(int db, uint16_t, store::EntryRef entry) {
   return false;
 }
 
+void SnapshotJob::Expand(Waiting& waiting) {
+  const std::unique_ptr<store::CompressedCopy> copy = std::move(waiting.compressed);
+  waiting_bytes_ -= copy->bytes();
+  if (copy->is_string()) {
+    waiting.text = copy->ExpandString();
+    waiting_bytes_ += waiting.text.size();
+  } else {
+    waiting.value = copy->ExpandObject();
+    waiting.value_bytes = waiting.value->MemoryBytes();
+    waiting_values_bytes_ += waiting.value_bytes;
+  }
+}
+
 bool SnapshotJob::StepWaiting() {
   if (waiting_.empty()) return false;
   Waiting& next = waiting_.front();
+  if (next.compressed != nullptr) Expand(next);
   if (next.value == nullptr) {
     SelectDatabase(next.db);
     const std::string_view text =
@@ -135,6 +157,14 @@ bool SnapshotJob::StepWaiting() {
   waiting_bytes_ -= sizeof next + next.key.size() + next.text.size();
   waiting_values_bytes_ -= next.value_bytes;
   waiting_.pop_front();
+  if (buffer_.size() >= kChunkBytes) HandOver();
+  return true;
+}
+
+bool SnapshotJob::StepDerivedData() {
+  const std::string chunk = derived_chunks_ ? derived_chunks_() : std::string();
+  if (chunk.empty()) return false;
+  rdb_.Aux(kDerivedDataAux, chunk);
   if (buffer_.size() >= kChunkBytes) HandOver();
   return true;
 }
@@ -182,8 +212,10 @@ bool SnapshotJob::Step() {
       if (!buffer_.empty()) HandOver();
       return false;
     }
+    expanded_bytes_ = 0;
     const uint64_t keys_before = keys_done();
-    const bool more = StepWaiting() || snapshot_->Step(pace_.on() ? 1 : kEntriesPerStep) || !waiting_.empty();
+    const bool more =
+        StepWaiting() || snapshot_->Step(pace_.on() ? 1 : kEntriesPerStep) || !waiting_.empty() || StepDerivedData();
     pace_.Count(keys_done() - keys_before);
     if (!more && pace_.WaitUs(MonotonicUs()) == 0) {
       Finish();

@@ -13,6 +13,7 @@
 #include "persistence/rdb/rdb_writer.h"
 #include "persistence/result.h"
 #include "server/durability/key_pace.h"
+#include "server/store/compressed_values.h"
 #include "server/store/keyspace.h"
 #include "server/store/snapshot.h"
 #include "server/values/value_walk.h"
@@ -22,6 +23,8 @@ namespace tessera {
 // Each item of a section other than the functions is an aux field with this prefix and the section's name. Other
 // servers skip such fields.
 inline constexpr std::string_view kSectionAuxPrefix = "tessera-section-";
+// Each chunk of store::DerivedData is an aux field with this name, after the last key.
+inline constexpr std::string_view kDerivedDataAux = "tessera-derived";
 
 class SnapshotJob final : public store::SnapshotVisitor {
  public:
@@ -77,11 +80,14 @@ class SnapshotJob final : public store::SnapshotVisitor {
     const store::HeapString* held;         // a long string itself
     std::unique_ptr<store::Object> value;  // shares what it can with the keyspace's own
     size_t value_bytes = 0;                // of held or value
+    std::unique_ptr<store::CompressedCopy> compressed = {};  // becomes text or value when it is written
   };
+  void Expand(Waiting& waiting);
   void SelectDatabase(int db);
   std::unique_ptr<ValueWalk> Walk(const store::Object& value, const persistence::EntryHeader& header);
   // False when nothing waits (any more).
   bool StepWaiting();
+  bool StepDerivedData();
   void HandOver();
   void AddSum();
   void Finish();
@@ -100,11 +106,13 @@ class SnapshotJob final : public store::SnapshotVisitor {
   std::vector<bool> announced_;
   KeyPace pace_;
   size_t unconsumed_ = 0;
+  size_t expanded_bytes_ = 0;  // of the compressed values that have come since the walk last advanced
   bool complete_ = false, between_commands_ = true;
   int64_t interrupted_us_ = 0;  // when the last slice ran out of time; 0 = it ended otherwise
   size_t waiting_bytes_ = 0, waiting_values_bytes_ = 0, held_bytes_max_ = 0;
   std::deque<Waiting> waiting_;  // the first one is being told while walk_ is set
   std::unique_ptr<ValueWalk> walk_;
+  store::DerivedData::Chunks derived_chunks_;
   std::unique_ptr<store::Snapshot> snapshot_;
 };
 

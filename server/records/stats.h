@@ -66,6 +66,10 @@ struct Stats {
   uint64_t io_threaded_reads = 0, io_threaded_writes = 0;
   int64_t io_threads_used_us = 0;  // when there was last enough to do for them
   uint64_t eventloop_cycles = 0, eventloop_duration_us = 0, eventloop_commands_us = 0;
+  uint64_t proxy_forwarded = 0, proxy_retried = 0, proxy_timed_out = 0, proxy_unknown_outcomes = 0;  // requests
+  uint64_t proxy_unreachable_shards = 0;
+  uint64_t cross_slot_commands = 0, cross_shard_commands = 0, cross_slot_copied_bytes = 0;  // on their entry node
+  uint64_t cross_shard_recoveries = 0;
   uint64_t rdb_saves = 0, aof_rewrites = 0;  // that succeeded
   uint64_t dirty = 0;  // changes of keys since start; the save points and rdb_changes_since_last_save count from it
   size_t peak_memory = 0;

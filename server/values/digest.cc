@@ -8,6 +8,7 @@
 
 #include "persistence/rdb/dump.h"
 #include "persistence/rdb/null_visitor.h"
+#include "server/store/compressed_values.h"
 #include "server/store/hash.h"
 #include "server/store/hyperloglog.h"
 #include "server/values/value_walk.h"
@@ -84,6 +85,9 @@ class ValueDigest final : public persistence::NullVisitor {
   void BeginHash(const Header&, uint64_t, bool) override { Begin(kHashType); }
   void BeginStream(const Header&, const persistence::StreamInfo&) override { Begin(kStreamType); }
   void Item(std::string_view value) override { type_ == kListType ? digest_.Mix(value) : digest_.Join(value); }
+  void ExpiringItem(std::string_view member, int64_t expiry_ms) override {
+    expiry_ms == persistence::kNoExpiry ? Item(member) : JoinPair(member, {}, true);
+  }
   void Scored(std::string_view member, double score) override {
     char text[64];
     const int length = std::snprintf(text, sizeof text, "%.17g", score);
@@ -154,6 +158,7 @@ std::string DigestOfDataset(store::Keyspace& keyspace) {
     if (db.size() == 0) continue;
     all.MixNumber(static_cast<uint32_t>(i));
     db.ForEach([&](store::EntryRef entry) {
+      const store::ExpansionScope scope(keyspace);
       Digest digest;
       digest.Mix(entry.key());
       AddValue(entry, digest);

@@ -24,11 +24,12 @@ class SteppedWalk : public ValueWalk {
 class ItemWalk final : public SteppedWalk {
  public:
   ItemWalk(const ModuleValue& value, const persistence::EntryHeader& header)
-      : type_(value.descriptor()), header_(header), save_(value.SaveWithKey(header.key)) {}
+      : id_(persistence::ModuleId(value.descriptor().name, value.encoding_version())),
+        header_(header),
+        save_(value.SaveWithKey(header.key)) {}
 
   bool StepOnce(persistence::SnapshotVisitor& visitor) override {
-    if (!std::exchange(begun_, true))
-      visitor.BeginModuleValue(header_, persistence::ModuleId(type_.name, type_.version));
+    if (!std::exchange(begun_, true)) visitor.BeginModuleValue(header_, id_);
     if (payload_.empty()) more_ = save_(payload_);
     for (size_t bytes = 0; !payload_.empty() && bytes < persistence::kModulePieceBytes;)
       bytes += payload_.WriteNext(visitor);
@@ -38,7 +39,7 @@ class ItemWalk final : public SteppedWalk {
   }
 
  private:
-  const TypeDescriptor& type_;
+  const uint64_t id_;
   const persistence::EntryHeader header_;
   const ModuleValue::SaveSteps save_;
   ModulePayload payload_;

@@ -8,6 +8,7 @@
 #include <string>
 #include <string_view>
 
+#include "server/config/module_arguments.h"
 #include "server/config/option.h"
 #include "server/rows/command.h"
 #include "server/store/entry.h"
@@ -31,6 +32,8 @@ struct Module {
 class TypeState {
  public:
   virtual ~TypeState() = default;
+  // Why clients should not be sent to this node yet, or an empty string.
+  virtual std::string NotReadyReason() { return {}; }
 };
 
 // Takes the data that a module of Redis writes under `name` apart from keys.
@@ -55,10 +58,12 @@ struct TypeDescriptor {
   // the function may run on any thread.
   std::unique_ptr<ModuleValue> (*load)(ModulePayload& payload, int version) = nullptr;
   bool stays_when_empty = true;
-  store::Feature feature;  // that a replica needs
+  store::Feature feature;                         // that a replica needs
+  const store::Feature* later_feature = nullptr;  // that some values return from feature() instead
   std::string_view acl_category;
   std::span<const CommandRow> commands;
-  std::span<const config::Option> options;  // made with kReadAsText, see config/option_builders.h
+  std::span<const config::Option> options;            // made with kReadAsText, see config/option_builders.h
+  std::span<const config::ModuleArgument> arguments;  // their names in a `loadmodule` line
   // Optional. Called once, when all components exist.
   std::unique_ptr<TypeState> (*start)(Services& services) = nullptr;
   // Optional. Called after RENAME, for values that refer to each other by key.
@@ -78,6 +83,7 @@ using TypeList = std::span<const TypeDescriptor* const>;
 class ModuleValue : public store::Object {
  public:
   virtual const TypeDescriptor& descriptor() const = 0;
+  virtual int encoding_version() const { return descriptor().version; }
 
   // The returned function appends the next items and returns true while more follow. Each call should take well under
   // a millisecond. The value stays unchanged until the last call. Equal values must give equal items, because DEBUG
@@ -97,7 +103,7 @@ class ModuleValue : public store::Object {
   std::string_view type_name() const final { return descriptor().name; }
   std::string_view encoding() const final { return "raw"; }
   bool stays_when_empty() const final { return descriptor().stays_when_empty; }
-  const store::Feature* feature() const final { return &descriptor().feature; }
+  const store::Feature* feature() const override { return &descriptor().feature; }
 };
 
 }  // namespace tessera

@@ -22,6 +22,12 @@ std::vector<const Module*> ModulesOf(TypeList types) {
   return modules;
 }
 
+std::string Types::NotReadyReason() const {
+  for (const auto& [type, state] : states_)
+    if (std::string reason = state->NotReadyReason(); !reason.empty()) return reason;
+  return {};
+}
+
 void Types::Start(Services& services, EventLoop& loop) {
   loop_ = &loop;
   for (const TypeDescriptor* type : list_)

@@ -27,6 +27,7 @@ class Types {
   EventLoop& loop() const { return *loop_; }
   // The states use other components, so they have to end before those.
   void Stop() { states_.clear(); }
+  std::string NotReadyReason() const;
   template <typename State>
   State& StateOf(const TypeDescriptor& type) const {
     return static_cast<State&>(*states_.at(&type));

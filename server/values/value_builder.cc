@@ -94,6 +94,11 @@ void ValueBuilder::Item(std::string_view value) {
   As<store::List>().Push(store::List::Side::kTail, value);
 }
 
+void ValueBuilder::ExpiringItem(std::string_view member, int64_t expiry_ms) {
+  Item(member);
+  if (error().empty()) As<store::Set>().SetExpiry(member, expiry_ms, SetLimitsOf(config_));
+}
+
 void ValueBuilder::BeginSortedSet(const EntryHeader& header, uint64_t count) {
   auto set = std::make_unique<store::SortedSet>(seed_);
   if (count != persistence::kCountUnknown) set->Expect(count, 0, SortedSetLimitsOf(config_));

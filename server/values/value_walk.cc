@@ -80,12 +80,14 @@ class SetWalk final : public ValueWalk {
   SetWalk(const store::Set& set, const EntryHeader& header) : set_(set), header_(header), at_(set) {}
 
   bool Step(SnapshotVisitor& visitor, size_t parts) override {
-    if (!begun_) visitor.BeginSet(header_, set_.size());
+    const bool expires = set_.some_expire();
+    if (!begun_) expires ? visitor.BeginExpiringSet(header_, set_.size()) : visitor.BeginSet(header_, set_.size());
     begun_ = true;
     for (; at_.valid(); at_.Next()) {
       if (parts-- == 0) return true;
       store::IntScratch scratch;
-      visitor.Item(at_.value().Text(scratch));
+      const std::string_view member = at_.value().Text(scratch);
+      expires ? visitor.ExpiringItem(member, set_.ExpiryOf(member)) : visitor.Item(member);
     }
     visitor.EndValue();
     return false;

@@ -86,7 +86,7 @@ TEST(NewestFormats, KnownTypesAreReadUnderAnyNewerHeader) {
 TEST(NewestFormats, UnknownTypesAreRefusedWithKeyAndRemedy) {
   const std::string key = RdbText("the key") + RdbText("body");
   ExpectRefused(UnsummedFile("REDIS0017", '\x21' + key), "33 of key \"the key\": it holds a Roaring bitmap");
-  ExpectRefused(UnsummedFile("REDIS0017", '\x22' + key), "copy its members to a set without expiries");
+  ExpectRefused(UnsummedFile("REDIS0017", '\x24' + key), "a GCRA rate limiter");
   ExpectRefused(UnsummedFile("REDIS0018", '\x30' + key), "48 of key \"the key\": it holds a value of a newer type");
   ExpectRefused(UnsummedFile("VALKEY081", '\x17' + key), "23 of key \"the key\": it holds a path hash");
   ExpectRefused(UnsummedFile("VALKEY081", '\x1f' + key), "31 of key \"the key\": it holds a value of a newer type");
