@@ -32,6 +32,11 @@ void FieldExpiries::Relocate(Relocator& relocator) {
   relocator.MoveTree(by_time_);
 }
 
+void FieldExpiries::Flatten(std::string& out) const {
+  by_field_.Flatten(out);
+  by_time_.Flatten(out);
+}
+
 int64_t FieldExpiries::Of(PackedBytes field) const {
   const ElementTree::Cursor found = by_field_.Find(field);
   return found.valid() ? Unpack(SkipPacked(found.element())).integer : kNoExpiry;

@@ -1,10 +1,14 @@
-// When single fields of a hash expire: found by field, and in order of time. Few hashes have this beside them.
+// When single fields of a hash, or members of a set, expire: found by field, and in order of time.
 #pragma once
 
 #include <cstdint>
+#include <span>
+#include <string>
 #include <string_view>
+#include <vector>
 
 #include "server/store/element_tree.h"
+#include "server/store/entry.h"
 
 namespace tessera::store {
 
@@ -13,6 +17,8 @@ class FieldExpiries {
   explicit FieldExpiries(uint32_t seed);
   FieldExpiries Clone() const;
   void Relocate(Relocator& relocator);
+  void Flatten(std::string& out) const;
+  void Restore(std::string_view flat) { by_time_.Restore(by_field_.Restore(flat)); }
 
   uint64_t count() const { return by_field_.count(); }
   size_t MemoryBytes() const { return by_field_.MemoryBytes() + by_time_.MemoryBytes(); }
@@ -36,5 +42,23 @@ class FieldExpiries {
   ElementTree by_field_;  // field, time
   ElementTree by_time_;   // time, field
 };
+
+// Removes expired fields or members from the owner of `expiries`, and returns them: those in `wanted`, and up to `limit`
+// others, earliest first.
+template <typename Value>
+std::vector<std::string> EraseDueElements(Value& value, const FieldExpiries* expiries, int64_t now_ms, size_t limit,
+                                          std::span<const std::string_view> wanted) {
+  std::vector<std::string> erased;
+  for (const std::string_view name : wanted) {
+    const int64_t expiry_ms = value.ExpiryOf(name);
+    if (expiry_ms != kNoExpiry && expiry_ms < now_ms) (void)value.Erase(erased.emplace_back(name));
+  }
+  for (; limit > 0 && expiries != nullptr && expiries->count() > 0 && expiries->FirstMs() < now_ms; --limit) {
+    IntScratch scratch;
+    erased.emplace_back(Unpack(reinterpret_cast<const uint8_t*>(expiries->FirstField().data())).Text(scratch));
+    (void)value.Erase(erased.back());
+  }
+  return erased;
+}
 
 }  // namespace tessera::store

@@ -21,12 +21,22 @@ void Pack(const Unpacked& member, PackBuffer* packed) {
 
 }  // namespace
 
+Set::Set(Set&& other) noexcept : tree_(std::move(other.tree_)), form_(other.form_), has_expiries_(other.has_expiries_) {
+  if (has_expiries_) {
+    expiries_ = std::exchange(other.expiries_, nullptr);
+  } else {
+    new (&ints_) IntArray(std::move(other.ints_));
+  }
+}
+
+Set::~Set() { has_expiries_ ? delete expiries_ : ints_.~IntArray(); }
+
 std::string_view Set::encoding() const {
   switch (form_) {
     case Form::kIntset:
       return "intset";
     case Form::kListpack:
-      return "listpack";
+      return has_expiries_ ? "listpackex" : "listpack";
     case Form::kHashtable:
       return "hashtable";
   }
@@ -36,14 +46,23 @@ std::string_view Set::encoding() const {
 std::unique_ptr<Object> Set::Clone() const {
   auto copy = std::make_unique<Set>(0);
   copy->tree_ = tree_.Clone();
-  copy->ints_ = ints_.Clone();
+  if (has_expiries_) {
+    copy->AdoptExpiries(expiries_->Clone());
+  } else {
+    copy->ints_ = ints_.Clone();
+  }
   copy->form_ = form_;
   return copy;
 }
 
 Object* Set::Relocate(Relocator& relocator) {
   relocator.MoveTree(tree_);
-  ints_.Relocate(relocator);
+  if (has_expiries_) {
+    expiries_->Relocate(relocator);
+    expiries_ = relocator.MoveObject(expiries_);
+  } else {
+    ints_.Relocate(relocator);
+  }
   return relocator.MoveObject(this);
 }
 
@@ -131,7 +150,7 @@ void Set::Expect(uint64_t count, const SetLimits& limits) {
 }
 
 bool Set::LongestIntegerFits(const SetLimits& limits) const {
-  if (ints_.size() == 0) return true;
+  if (form_ != Form::kIntset || ints_.size() == 0) return true;
   return std::max(TextLength(ints_.At(0)), TextLength(ints_.At(ints_.size() - 1))) <= limits.listpack_value_bytes_max;
 }
 
@@ -179,6 +198,7 @@ bool Set::Erase(std::string_view member) {
   AppendPacked(member, &packed);
   const ElementTree::Cursor found = tree_.Find(packed);
   if (!found.valid()) return false;
+  if (has_expiries_) (void)expiries_->Clear(packed);
   tree_.Erase(found);
   return true;
 }
@@ -188,8 +208,37 @@ void Set::ChooseFormAnew(const SetLimits& limits) {
   if (form_ != Form::kIntset) fresh.Become(Form::kListpack);  // numbers go back to an intset only from one
   for (Walk walk(*this); walk.valid(); walk.Next()) fresh.AddNew(walk.value(), limits);
   tree_ = std::move(fresh.tree_);
-  ints_ = std::move(fresh.ints_);
+  if (!has_expiries_) ints_ = std::move(fresh.ints_);
   form_ = fresh.form_;
+}
+
+void Set::AdoptExpiries(FieldExpiries expiries) {
+  ints_.~IntArray();
+  expiries_ = new FieldExpiries(std::move(expiries));
+  has_expiries_ = true;
+}
+
+void Set::ForgetExpiries() {
+  if (has_expiries_) *expiries_ = FieldExpiries(tree_.seed());
+}
+
+int64_t Set::ExpiryOf(std::string_view member) const {
+  if (!has_expiries_) return kNoExpiry;
+  PackBuffer packed;
+  AppendPacked(member, &packed);
+  return expiries_->Of(packed);
+}
+
+bool Set::SetExpiry(std::string_view member, int64_t unix_ms, const SetLimits& limits) {
+  if (ExpiryOf(member) == unix_ms) return false;
+  if (form_ == Form::kIntset)
+    Become(size() <= limits.listpack_entries_max && LongestIntegerFits(limits) ? Form::kListpack : Form::kHashtable);
+  if (!has_expiries_) AdoptExpiries(FieldExpiries(tree_.seed()));
+  PackBuffer packed;
+  AppendPacked(member, &packed);
+  if (unix_ms == kNoExpiry) return expiries_->Clear(packed);
+  expiries_->Set(packed, unix_ms);
+  return true;
 }
 
 }  // namespace tessera::store

@@ -1,5 +1,6 @@
 // Sets, in one of three forms as in Redis 7.2: sorted numbers ("intset"), an element tree in order of insertion while
 // small ("listpack") or by hash ("hashtable"). A form is left for a larger one only.
+// Members may expire one by one (Redis 8.12). Such a set is no intset, so it keeps the times in place of the numbers.
 #pragma once
 
 #include <memory>
@@ -7,6 +8,7 @@
 #include <string_view>
 
 #include "server/store/element_tree.h"
+#include "server/store/field_expiries.h"
 #include "server/store/int_array.h"
 
 namespace tessera::store {
@@ -20,14 +22,21 @@ struct SetLimits {
 
 class Set final : public Object {
  public:
-  explicit Set(uint32_t seed) : tree_(ElementTree::Use::kSet, seed) {}
+  explicit Set(uint32_t seed) : tree_(ElementTree::Use::kSet, seed), ints_() {}
+  Set(Set&& other) noexcept;
+  ~Set() override;
 
   Type type() const override { return Type::kSet; }
   std::string_view encoding() const override;
   uint64_t size() const override { return form_ == Form::kIntset ? ints_.size() : tree_.count(); }
-  size_t MemoryBytes() const override { return sizeof(*this) + tree_.MemoryBytes() + ints_.MemoryBytes(); }
+  size_t MemoryBytes() const override {
+    return sizeof(*this) + tree_.MemoryBytes() +
+           (has_expiries_ ? sizeof(*expiries_) + expiries_->MemoryBytes() : ints_.MemoryBytes());
+  }
   void Prefetch(std::span<const std::string_view> elements) const override { tree_.Prefetch(elements); }
-  size_t FreeEffort() const override { return 1 + tree_.FreeEffort(); }
+  size_t FreeEffort() const override { return 1 + tree_.FreeEffort() + (has_expiries_ ? expiries_->FreeEffort() : 0); }
+  int64_t FirstElementExpiryMs() const override { return has_expiries_ ? expiries_->FirstMs() : kNoExpiry; }
+  const Feature* feature() const override { return some_expire() ? &kMemberExpiry : nullptr; }
   std::unique_ptr<Object> Clone() const override;
   Object* Relocate(Relocator& relocator) override;
 
@@ -79,7 +88,7 @@ class Set final : public Object {
   // SSCAN: visits members from `position` on and returns the next one, 0 at the end; small sets are visited whole.
   template <typename Visit>
   uint64_t Scan(uint64_t position, Visit visit) const {
-    if (form_ != Form::kIntset) {
+    if (!is_intset()) {
       return tree_.ScanLeaf(position, [&](const uint8_t* element) { visit(Unpack(element)); });
     }
     for (Walk walk(*this); walk.valid(); walk.Next()) visit(walk.value());
@@ -99,16 +108,35 @@ class Set final : public Object {
   // Takes the large form at once if `count` members to come ask for it.
   void Expect(uint64_t count, const SetLimits& limits);
 
+  // ---- expiry of single members, in Unix milliseconds
+  bool some_expire() const { return has_expiries_ && expiries_->count() > 0; }
+  bool HasDue(int64_t now_ms) const { return some_expire() && expiries_->FirstMs() < now_ms; }
+  uint64_t CountDue(int64_t now_ms) const { return has_expiries_ ? expiries_->CountBefore(now_ms) : 0; }
+  int64_t ExpiryOf(std::string_view member) const;
+  // The member must exist. kNoExpiry removes its expiry. Returns whether the expiry has changed.
+  bool SetExpiry(std::string_view member, int64_t unix_ms, const SetLimits& limits);
+  void ForgetExpiries();
+  std::vector<std::string> EraseDue(int64_t now_ms, size_t limit, std::span<const std::string_view> wanted = {}) {
+    return EraseDueElements(*this, has_expiries_ ? expiries_ : nullptr, now_ms, limit, wanted);
+  }
+
  private:
   enum class Form : uint8_t { kIntset, kListpack, kHashtable };
+  // GCC 12 cannot compare the bit-field inside a template.
+  bool is_intset() const { return form_ == Form::kIntset; }
 
   void Become(Form form);
+  void AdoptExpiries(FieldExpiries expiries);
   void AddPacked(const Unpacked& member, PackedBytes packed, const SetLimits& limits);
   bool LongestIntegerFits(const SetLimits& limits) const;
 
   [[no_unique_address]] ElementTree tree_;  // kListpack, kHashtable
-  Form form_ = Form::kIntset;               // in what the tree leaves of its last word
-  IntArray ints_;                           // kIntset
+  Form form_ : 2 = Form::kIntset;           // in what the tree leaves of its last word
+  bool has_expiries_ : 1 = false;
+  union {
+    IntArray ints_;            // empty unless kIntset
+    FieldExpiries* expiries_;  // owned, if has_expiries_
+  };
 };
 
 static_assert(sizeof(Set) == 32);

@@ -36,31 +36,8 @@ namespace {
 using store::EntryRef;
 using store::Hash;
 
-// What HEXPIRE answers for a field.
-enum FieldReply : int64_t { kNoField = -2, kConditionNotMet = 0, kExpirySet = 1, kFieldDeleted = 2 };
-constexpr int64_t kFieldWithoutExpiry = -1;
-
-// On what a field already has. Valkey takes XX together with one of the last two.
-struct Conditions {
-  bool nx = false, xx = false, gt = false, lt = false;
-
-  bool* Called(std::string_view word) {
-    using protocol::EqualsIgnoreCase;
-    return EqualsIgnoreCase(word, "NX")   ? &nx
-           : EqualsIgnoreCase(word, "XX") ? &xx
-           : EqualsIgnoreCase(word, "GT") ? &gt
-           : EqualsIgnoreCase(word, "LT") ? &lt
-                                          : nullptr;
-  }
-  int count() const { return nx + xx + gt + lt; }
-  bool Met(int64_t old_ms, int64_t new_ms) const {
-    const bool none = old_ms == store::kNoExpiry;
-    return !(nx && !none) && !((xx || gt) && none) && !(gt && new_ms <= old_ms) && !(lt && !none && new_ms >= old_ms);
-  }
-};
-
 // What follows the time, in any order. Replies and returns false on an error.
-bool ReadConditionsAndFields(CommandContext& ctx, Conditions& conditions, Argv& fields) {
+bool ReadConditionsAndFields(CommandContext& ctx, ExpiryConditions& conditions, Argv& fields) {
   constexpr FieldsAnywhere kFields = {.count_error = "ERR Parameter `numFields` should be greater than 0",
                                       .nothing_error = "ERR FIELDS requires at least numfields and one field argument"};
   for (size_t at = 3; at < ctx.argv.size(); ++at) {
@@ -79,7 +56,7 @@ bool ReadConditionsAndFields(CommandContext& ctx, Conditions& conditions, Argv& 
   return true;
 }
 
-bool ReadConditionsAndFieldsOfValkey(CommandContext& ctx, Conditions& conditions, Argv& fields) {
+bool ReadConditionsAndFieldsOfValkey(CommandContext& ctx, ExpiryConditions& conditions, Argv& fields) {
   return ReadValkeyArguments(ctx, 3, 1, fields, [&](size_t& at, size_t) {
     const std::string_view word = ctx.argv[at];
     bool* condition = conditions.Called(word);
@@ -104,7 +81,7 @@ void Expire(CommandContext& ctx, int64_t unit_ms, int64_t base_ms) {
   const std::string_view key = ctx.argv[1];
   EntryRef entry;
   int64_t expiry_ms;
-  Conditions conditions;
+  ExpiryConditions conditions;
   Argv fields;
   const auto check_key = [&] {
     entry = FindHashForWrite(ctx, key);
@@ -198,15 +175,11 @@ void HPersist(CommandContext& ctx) {
 
 // ---- command definitions
 
-constexpr ArgSpec kConditions[] = {{.name = "nx", .type = ArgType::kPureToken, .token = "NX"},
-                                   {.name = "xx", .type = ArgType::kPureToken, .token = "XX"},
-                                   {.name = "gt", .type = ArgType::kPureToken, .token = "GT"},
-                                   {.name = "lt", .type = ArgType::kPureToken, .token = "LT"}};
 constexpr ArgSpec kFieldList[] = {{.name = "numfields", .type = ArgType::kInteger},
                                   {.name = "field", .flags = kMultiple}};
 constexpr ArgSpec kExpiryKeyArg = {.name = "key", .type = ArgType::kKey, .key_spec = 0};
 constexpr ArgSpec kConditionArg = {
-    .name = "condition", .type = ArgType::kOneOf, .flags = kOptional, .children = kConditions};
+    .name = "condition", .type = ArgType::kOneOf, .flags = kOptional, .children = kExpiryConditions};
 constexpr ArgSpec kFieldsArg = {.name = "fields", .type = ArgType::kBlock, .token = "FIELDS", .children = kFieldList};
 constexpr ArgSpec kSecondsArgs[] = {
     kExpiryKeyArg, {.name = "seconds", .type = ArgType::kInteger}, kConditionArg, kFieldsArg};

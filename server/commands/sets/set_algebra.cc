@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "server/commands/edit.h"
+#include "server/commands/sets/live_members.h"
 #include "server/commands/specs.h"
 #include "server/commands/table.h"
 #include "server/store/hyperloglog.h"
@@ -22,12 +23,12 @@ using store::Set;
 
 // The sets under `keys`, null for missing ones. Replies and returns false when a key holds something else. Objects stay
 // where they are while other keys are looked at.
-bool CollectSets(CommandContext& ctx, Argv keys, std::vector<const Set*>& sets) {
+bool CollectSets(CommandContext& ctx, Argv keys, LiveSets& live, std::vector<const Set*>& sets) {
   sets.reserve(keys.size());
   for (std::string_view key : keys) {
     const EntryRef entry = ctx.Find(key);
     if (!CheckType(ctx, entry, store::Type::kSet)) return false;
-    sets.push_back(ValueOf<Set>(entry));
+    sets.push_back(live.Of(ctx, key, entry));
   }
   return true;
 }
@@ -121,8 +122,9 @@ void ReplySet(CommandContext& ctx, const Set& set) {
 using Operation = Result (*)(CommandContext&, const std::vector<const Set*>&);
 
 void Answer(CommandContext& ctx, Operation operation) {
+  LiveSets live;
   std::vector<const Set*> sets;
-  if (!CollectSets(ctx, ctx.argv.subspan(1), sets)) return;
+  if (!CollectSets(ctx, ctx.argv.subspan(1), live, sets)) return;
   if (sets.size() == 1) return sets[0] == nullptr ? ctx.reply.Set(0) : ReplySet(ctx, *sets[0]);
   Result result = operation(ctx, sets);
   ReplySet(ctx, *result);
@@ -130,8 +132,9 @@ void Answer(CommandContext& ctx, Operation operation) {
 }
 
 void StoreResult(CommandContext& ctx, Operation operation, std::string_view event) {
+  LiveSets live;
   std::vector<const Set*> sets;
-  if (!CollectSets(ctx, ctx.argv.subspan(2), sets)) return;
+  if (!CollectSets(ctx, ctx.argv.subspan(2), live, sets)) return;
   const std::string_view target = ctx.argv[1];
   Result result = operation(ctx, sets);
   const auto size = static_cast<int64_t>(result->size());
@@ -145,8 +148,9 @@ void StoreResult(CommandContext& ctx, Operation operation, std::string_view even
 }
 
 void SInter(CommandContext& ctx) {
+  LiveSets live;
   std::vector<const Set*> sets;
-  if (!CollectSets(ctx, ctx.argv.subspan(1), sets)) return;
+  if (!CollectSets(ctx, ctx.argv.subspan(1), live, sets)) return;
   const auto mark = ctx.reply.Defer();
   int64_t found = 0;
   Intersect(std::move(sets), [&](const store::Unpacked& member) {
@@ -170,6 +174,7 @@ void SDiffStore(CommandContext& ctx) { StoreResult(ctx, Subtract, "sdiffstore");
 constexpr size_t kSetsLookedUpMax = 8;
 
 struct CountQuery {
+  LiveSets live;
   std::vector<const Set*> sets;
   int64_t limit = std::numeric_limits<int64_t>::max();
   bool approximate = false;
@@ -195,7 +200,8 @@ std::optional<CountQuery> ReadCountQuery(CommandContext& ctx, bool takes_approx)
     }
   }
   if (!args.ok()) return ctx.reply.Error(args.error()), std::nullopt;
-  if (!CollectSets(ctx, ctx.argv.subspan(2, static_cast<size_t>(key_count)), query.sets)) return std::nullopt;
+  if (!CollectSets(ctx, ctx.argv.subspan(2, static_cast<size_t>(key_count)), query.live, query.sets))
+    return std::nullopt;
   return query;
 }
 

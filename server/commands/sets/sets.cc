@@ -5,6 +5,7 @@
 
 #include "server/commands/edit.h"
 #include "server/commands/element_scan.h"
+#include "server/commands/sets/live_members.h"
 #include "server/commands/specs.h"
 #include "server/commands/table.h"
 #include "server/store/set_object.h"
@@ -19,7 +20,7 @@ using store::Set;
 
 void SAdd(CommandContext& ctx) {
   const std::string_view key = ctx.argv[1];
-  const EntryRef entry = ctx.FindForWrite(key);
+  const EntryRef entry = FindSetForWrite(ctx, key, ctx.argv.subspan(2));
   if (!CheckType(ctx, entry, store::Type::kSet)) return;
   Edit<Set> set(ctx, key, entry);
   const store::SetLimits limits = SetLimitsOf(ctx.config);
@@ -38,7 +39,7 @@ void SAdd(CommandContext& ctx) {
 
 void SRem(CommandContext& ctx) {
   const std::string_view key = ctx.argv[1];
-  const EntryRef entry = ctx.FindForWrite(key);
+  const EntryRef entry = FindSetForWrite(ctx, key, ctx.argv.subspan(2));
   if (!CheckType(ctx, entry, store::Type::kSet)) return;
   if (!entry) return ctx.reply.Integer(0);
   Edit<Set> set(ctx, key, entry);
@@ -52,11 +53,12 @@ void SRem(CommandContext& ctx) {
 
 void SMove(CommandContext& ctx) {
   const std::string_view from = ctx.argv[1], to = ctx.argv[2], member = ctx.argv[3];
-  const EntryRef source = ctx.FindForWrite(from);
+  const EntryRef source = FindSetForWrite(ctx, from, {&member, 1});
   if (!source) return ctx.reply.Integer(0);
   const store::Type source_type = source.type();
   const bool held = source_type == store::Type::kSet && ValueOf<Set>(source)->Contains(member);
-  const EntryRef target = ctx.FindForWrite(to);
+  const int64_t expiry_ms = held ? ValueOf<Set>(source)->ExpiryOf(member) : store::kNoExpiry;
+  const EntryRef target = FindSetForWrite(ctx, to, {&member, 1});
   if (source_type != store::Type::kSet) return ctx.reply.Error(kWrongType);
   if (!CheckType(ctx, target, store::Type::kSet)) return;
   if (from == to || !held) return ctx.reply.Integer(held);
@@ -69,7 +71,8 @@ void SMove(CommandContext& ctx) {
   }
   Edit<Set> set(ctx, to, ctx.FindForWrite(to));
   const bool added = set->Add(member, SetLimitsOf(ctx.config));
-  if (!set.Commit(added)) return;
+  const bool expiry_changed = set->SetExpiry(member, expiry_ms, SetLimitsOf(ctx.config));
+  if (!set.Commit(added || expiry_changed)) return;
   if (added) ctx.Notify('s', "sadd", to);
   ctx.reply.Integer(1);
 }
@@ -80,7 +83,7 @@ void SIsMember(CommandContext& ctx) {
   const EntryRef entry = ctx.Find(ctx.argv[1]);
   if (!CheckType(ctx, entry, store::Type::kSet)) return;
   if (!entry && xx) return ctx.reply.Integer(-1);
-  ctx.reply.Integer(entry && ValueOf<Set>(entry)->Contains(ctx.argv[2]));
+  ctx.reply.Integer(HasLiveMember(ctx, ValueOf<Set>(entry), ctx.argv[2]));
 }
 
 void SMIsMember(CommandContext& ctx) {
@@ -88,20 +91,23 @@ void SMIsMember(CommandContext& ctx) {
   if (!CheckType(ctx, entry, store::Type::kSet)) return;
   const Argv members = ctx.argv.subspan(2);
   ctx.reply.Array(static_cast<int64_t>(members.size()));
-  for (std::string_view member : members) ctx.reply.Integer(entry && ValueOf<Set>(entry)->Contains(member));
+  for (std::string_view member : members) ctx.reply.Integer(HasLiveMember(ctx, ValueOf<Set>(entry), member));
 }
 
 void SCard(CommandContext& ctx) {
   const EntryRef entry = ctx.Find(ctx.argv[1]);
   if (!CheckType(ctx, entry, store::Type::kSet)) return;
-  ctx.reply.Integer(entry ? static_cast<int64_t>(entry.object()->size()) : 0);
+  const Set* set = ValueOf<Set>(entry);
+  ctx.reply.Integer(set != nullptr ? static_cast<int64_t>(set->size() - set->CountDue(ctx.keyspace.now_ms())) : 0);
 }
 
 void SMembers(CommandContext& ctx) {
   const EntryRef entry = ctx.Find(ctx.argv[1]);
   if (!CheckType(ctx, entry, store::Type::kSet)) return;
-  if (!entry) return ctx.reply.Set(0);
-  const Set& set = *ValueOf<Set>(entry);
+  LiveSets live;
+  const Set* found = live.Of(ctx, ctx.argv[1], entry);
+  if (found == nullptr) return ctx.reply.Set(0);
+  const Set& set = *found;
   ctx.reply.Set(static_cast<int64_t>(set.size()));
   IntScratch scratch;
   for (Set::Walk walk(set); walk.valid(); walk.Next()) ctx.reply.Bulk(walk.value().Text(scratch));
@@ -121,7 +127,7 @@ void SScan(CommandContext& ctx) {
       ++looked_at;
       IntScratch scratch;
       const std::string_view text = member.Text(scratch);
-      if (!scan.Matches(text)) return;
+      if (!scan.Matches(text) || IsDueMember(ctx, set, text)) return;
       ctx.reply.Bulk(text);
       ++found;
     });
@@ -130,7 +136,7 @@ void SScan(CommandContext& ctx) {
 
 void PopOne(CommandContext& ctx) {
   const std::string_view key = ctx.argv[1];
-  const EntryRef entry = ctx.FindForWrite(key);
+  const EntryRef entry = FindSetForWrite(ctx, key);
   if (!CheckType(ctx, entry, store::Type::kSet)) return;
   if (!entry) return ctx.reply.Null();
   Edit<Set> set(ctx, key, entry);
@@ -150,7 +156,7 @@ void SPop(CommandContext& ctx) {
   const std::string_view key = ctx.argv[1];
   const auto count = protocol::ParseInt64(ctx.argv[2]);
   if (!count || *count < 0) return ctx.reply.Error(kNotPositive);
-  const EntryRef entry = ctx.FindForWrite(key);
+  const EntryRef entry = FindSetForWrite(ctx, key);
   if (!CheckType(ctx, entry, store::Type::kSet)) return;
   if (!entry || *count == 0) return ctx.reply.Set(0);
 
@@ -199,8 +205,10 @@ void SRandMember(CommandContext& ctx) {
   }
   const EntryRef entry = ctx.Find(ctx.argv[1]);
   if (!CheckType(ctx, entry, store::Type::kSet)) return;
-  if (!entry) return one ? ctx.reply.Null() : ctx.reply.Array(0);
-  const Set& set = *ValueOf<Set>(entry);
+  LiveSets live;
+  const Set* found = live.Of(ctx, ctx.argv[1], entry);
+  if (found == nullptr) return one ? ctx.reply.Null() : ctx.reply.Array(0);
+  const Set& set = *found;
   const uint64_t size = set.size();
   IntScratch scratch;
   if (one) return ctx.reply.Bulk(set.At(ctx.keyspace.RandomBelow(size)).Text(scratch));
