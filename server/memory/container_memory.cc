@@ -1,6 +1,9 @@
 #include "server/memory/container_memory.h"
 
+#include <sched.h>
+
 #include <algorithm>
+#include <array>
 #include <charconv>
 #include <utility>
 #include <vector>
@@ -55,26 +58,26 @@ struct Hierarchy {
 };
 
 // "36 25 0:31 /root /point options - type source super-options"
-void AddMounts(std::string_view mountinfo, Hierarchy& v1, Hierarchy& v2) {
+void AddMounts(std::string_view mountinfo, std::string_view controller, Hierarchy& v1, Hierarchy& v2) {
   for (std::string_view line : protocol::SplitFields(mountinfo, '\n')) {
     const auto fields = protocol::SplitFields(line, ' ');
     const auto dash = std::find(fields.begin(), fields.end(), "-");
     if (fields.size() < 5 || fields.end() - dash < 4) continue;
     const Mount mount{Unescaped(fields[3]), Unescaped(fields[4])};
     if (dash[1] == "cgroup2") v2.mounts.push_back(mount);
-    if (dash[1] == "cgroup" && HasWord(dash[3], "memory")) v1.mounts.push_back(mount);
+    if (dash[1] == "cgroup" && HasWord(dash[3], controller)) v1.mounts.push_back(mount);
   }
 }
 
 // "4:memory:/path" and "0::/path"
-void FindPaths(std::string_view cgroup, Hierarchy& v1, Hierarchy& v2) {
+void FindPaths(std::string_view cgroup, std::string_view controller, Hierarchy& v1, Hierarchy& v2) {
   for (std::string_view line : protocol::SplitFields(cgroup, '\n')) {
     const size_t first = line.find(':');
     const size_t second = first == std::string_view::npos ? first : line.find(':', first + 1);
     if (second == std::string_view::npos) continue;
     const std::string_view controllers = line.substr(first + 1, second - first - 1);
     if (controllers.empty()) v2.path = line.substr(second + 1);
-    if (HasWord(controllers, "memory")) v1.path = line.substr(second + 1);
+    if (HasWord(controllers, controller)) v1.path = line.substr(second + 1);
   }
 }
 
@@ -122,21 +125,54 @@ void Search(const Hierarchy& hierarchy, const FileReader& read, ContainerMemory&
   }
 }
 
+std::array<Hierarchy, 2> FindHierarchies(const std::string& controller, const FileReader& read) {
+  Hierarchy v1{1, "/", {}}, v2{2, "/", {}};
+  FindPaths(read("/proc/self/cgroup").value_or(""), controller, v1, v2);
+  if (const auto mountinfo = read("/proc/self/mountinfo")) {
+    AddMounts(*mountinfo, controller, v1, v2);
+  } else {
+    v1.mounts.push_back({"/", "/sys/fs/cgroup/" + controller});
+    v2.mounts.push_back({"/", "/sys/fs/cgroup"});
+  }
+  return {v2, v1};
+}
+
+uint64_t CoresOfGroup(const std::string& group, int version, const FileReader& read) {
+  const auto text_of = [&](const char* file) { return read(group + file).value_or(""); };
+  const std::string text =
+      version == 2 ? text_of("/cpu.max") : text_of("/cpu.cfs_quota_us") + " " + text_of("/cpu.cfs_period_us");
+  const auto words = protocol::SplitFields(text, ' ');
+  if (words.size() != 2) return kNoLimit;
+  const uint64_t quota = Number(words[0]).value_or(0), period = Number(words[1]).value_or(0);
+  return quota == 0 || period == 0 ? kNoLimit : (quota + period - 1) / period;
+}
+
 }  // namespace
 
 ContainerMemory FindContainerMemory(const FileReader& read) {
-  Hierarchy v1{1, "/", {}}, v2{2, "/", {}};
-  FindPaths(read("/proc/self/cgroup").value_or(""), v1, v2);
-  if (const auto mountinfo = read("/proc/self/mountinfo")) {
-    AddMounts(*mountinfo, v1, v2);
-  } else {
-    v1.mounts.push_back({"/", "/sys/fs/cgroup/memory"});
-    v2.mounts.push_back({"/", "/sys/fs/cgroup"});
-  }
   ContainerMemory found;
-  Search(v2, read, found);
-  Search(v1, read, found);
+  for (const Hierarchy& hierarchy : FindHierarchies("memory", read)) Search(hierarchy, read, found);
   return found;
+}
+
+uint64_t FindContainerCores(const FileReader& read) {
+  uint64_t cores = kNoLimit;
+  for (const Hierarchy& hierarchy : FindHierarchies("cpu", read)) {
+    for (const Mount& mount : hierarchy.mounts) {
+      for (std::string below = Below(mount, hierarchy.path);; below.erase(below.rfind('/'))) {
+        cores = std::min(cores, CoresOfGroup(mount.point + below, hierarchy.version, read));
+        if (below.empty()) break;
+      }
+    }
+  }
+  return cores == kNoLimit ? 0 : cores;
+}
+
+uint64_t UsableCores() {
+  cpu_set_t allowed;
+  const uint64_t cores = sched_getaffinity(0, sizeof allowed, &allowed) == 0 ? CPU_COUNT(&allowed) : CPU_SETSIZE;
+  const uint64_t quota = FindContainerCores(config::ReadFile);
+  return quota == 0 ? cores : std::min(cores, quota);
 }
 
 ContainerMemory ReadContainerMemory() { return FindContainerMemory(config::ReadFile); }

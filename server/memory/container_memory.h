@@ -26,6 +26,11 @@ ContainerMemory FindContainerMemory(const FileReader& read);
 // The same from the files of this machine; costs some dozens of microseconds.
 ContainerMemory ReadContainerMemory();
 
+// The CPU quota of the same control groups in cores, rounded up. 0 if there is none.
+uint64_t FindContainerCores(const FileReader& read);
+// The cores that this process may run on, or its quota if that is less.
+uint64_t UsableCores();
+
 // What is there at most: the container's limit or the machine's memory, whichever is smaller.
 uint64_t UsableMemory(const ContainerMemory& container, uint64_t machine_bytes);
 

@@ -135,6 +135,15 @@ size_t SystemMemory() {
   return sysinfo(&info) == 0 ? static_cast<size_t>(info.totalram) * info.mem_unit : 0;
 }
 
+size_t AvailableSystemMemory() {
+  FILE* file = fopen("/proc/meminfo", "re");
+  if (file == nullptr) return 0;
+  size_t kib = 0;
+  const bool is_known = fscanf(file, "MemTotal: %*u kB MemFree: %*u kB MemAvailable: %zu", &kib) == 1;
+  fclose(file);
+  return is_known ? kib << 10 : 0;
+}
+
 void ReleaseUnusedMemory() {
   if (mallctl != nullptr) {
     mallctl("arena.4096.purge", nullptr, nullptr, nullptr, 0);

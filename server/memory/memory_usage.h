@@ -45,6 +45,8 @@ void AllocateFromArena(unsigned arena);
 std::string_view AllocatorName();
 // Memory of the machine in bytes; 0 when unknown.
 size_t SystemMemory();
+// The part of it that is free, or only a cache; 0 when unknown.
+size_t AvailableSystemMemory();
 // Gives unused pages back to the kernel as far as the allocator can (MEMORY PURGE).
 void ReleaseUnusedMemory();
 

@@ -4,10 +4,12 @@
 
 #include "server/processor/streaming_copy.h"
 #include "server/store/check.h"
+#include "server/store/compressed_values.h"
 #include "server/store/entry_block.h"
 #include "server/store/hash_object.h"
 #include "server/store/keyspace.h"
 #include "server/store/keyspace_tables.h"
+#include "server/store/set_object.h"
 #include "server/store/snapshot.h"
 
 namespace tessera::store {
@@ -28,12 +30,8 @@ int64_t ExpiryAfter(Expiry expiry, EntryRef old_entry) {
   return expiry.at_ms();
 }
 
-int64_t FirstElementExpiryMs(EntryRef entry) {
-  const Object* object = entry.object();
-  return object != nullptr ? object->FirstElementExpiryMs() : kNoExpiry;
-}
-
 const Feature* FeatureOf(EntryRef entry) {
+  if (const FlatForm* form = entry.compressed_form()) return form->feature;
   const Object* object = entry.object();
   return object != nullptr ? object->feature() : nullptr;
 }
@@ -110,7 +108,7 @@ EntryRef Database::Peek(const KeyRef& key) const { return Find(Resolve(key)); }
   if (IsPastExpiry(entry)) [[unlikely]] {
     switch (keyspace_.expiry_mode()) {
       case ExpiryMode::kDeleteExpired:
-        EraseFound(Resolve(key), entry, ChangeKind::kExpired);
+        if (!keyspace_.IsLocked(key.text())) EraseFound(Resolve(key), entry, ChangeKind::kExpired);
         return {};
       case ExpiryMode::kHideExpired:
         if (options.viewer == Viewer::kClient) return {};
@@ -119,8 +117,15 @@ EntryRef Database::Peek(const KeyRef& key) const { return Find(Resolve(key)); }
         break;
     }
   }
-  if (options.touch == Touch::kYes) TouchEntry(entry);
+  if (options.touch == Touch::kNo) return entry;
+  TouchEntry(entry);
+  if (keyspace_.compression_ != nullptr) [[unlikely]]
+    ReportUse(key, entry);
   return entry;
+}
+
+[[gnu::noinline]] void Database::ReportUse(const KeyRef& key, EntryRef entry) const {
+  keyspace_.compression_->OnUse(index_, Resolve(key).hash(), entry);
 }
 
 EntryRef Database::FindLive(const KeyRef& key) {
@@ -172,7 +177,7 @@ void Database::Expect(uint64_t keys) {
     else if (!value.bytes.empty())
       memcpy(heap->data(), value.bytes.data(), value.bytes.size());
     memset(heap->data() + value.bytes.size(), 0, value.zeros);
-    value = {.encoding = Encoding::kHeap, .modified = value.modified, .pointer = heap};
+    value = {.encoding = Encoding::kHeap, .modified = value.modified, .compressed = value.compressed, .pointer = heap};
   }
   if (!old_entry) {
     const EntryRef entry = StoreNew(key, value, expiry_ms, access_bits, kind);
@@ -197,8 +202,10 @@ void Database::Expect(uint64_t keys) {
     }
   }
   BeforeChange(key);
-  if (old_value.pointer != value.pointer) {
-    NoteElementExpiry(key, FirstElementExpiryMs(old_entry), kNoExpiry);
+  if (old_value.compressed) [[unlikely]]
+    CompressedValues::Count(old_entry, -1);
+  if (old_value.compressed ? kind != ChangeKind::kExpiry : old_value.pointer != value.pointer) {
+    NoteElementExpiry(key, CompressedValues::FirstElementExpiryMs(old_entry), kNoExpiry);
     NoteFeature(key, old_feature, nullptr);
   }
   if (in_place) {
@@ -212,6 +219,8 @@ void Database::Expect(uint64_t keys) {
     if (old_value.pointer != nullptr && old_value.pointer != value.pointer) FreeOwnedValue(context, old_block);
   }
   const EntryRef entry(block);
+  if (value.compressed) [[unlikely]]
+    CompressedValues::Count(entry, 1);
   TableOf(key).Replace(context, key.hash(), old_entry, entry, old_expiry_ms, expiry_ms);
   if (!in_place) RenewStamp();
   tables_->CountVolatile(key.slot(), int{has_expiry} - int{old_expiry_ms != kNoExpiry});
@@ -259,6 +268,8 @@ EntryRef Database::StoreNew(const KeyRef& key, const EntryValue& value, int64_t 
     if (entry_key.heap != nullptr) FreeHeapString(context, entry_key.heap);
     return {};
   }
+  if (value.compressed) [[unlikely]]
+    CompressedValues::Count(EntryRef(block), 1);
   tables_->CountKey(key.slot(), 1);
   if (has_expiry) tables_->CountVolatile(key.slot(), 1);
   AfterChange(key, kind);
@@ -272,7 +283,7 @@ EntryRef Database::StoreNew(const KeyRef& key, const EntryValue& value, int64_t 
   RenewStamp();
   tables_->CountKey(key.slot(), -1);
   if (entry.has_expiry()) tables_->CountVolatile(key.slot(), -1);
-  NoteElementExpiry(key, FirstElementExpiryMs(entry), kNoExpiry);
+  NoteElementExpiry(key, CompressedValues::FirstElementExpiryMs(entry), kNoExpiry);
   NoteFeature(key, FeatureOf(entry), nullptr);
   // The caller's text may be the entry's own, and the other way round it may be gone: the block is still here.
   const KeyRef name(entry.key(), key.hash(), key.slot());
@@ -283,6 +294,7 @@ EntryRef Database::StoreNew(const KeyRef& key, const EntryValue& value, int64_t 
   if (fate == ValueFate::kFree) {
     FreeEntry(context, entry);
   } else {
+    if (entry.is_compressed()) CompressedValues::Count(entry, -1);
     FreeEntryOnly(context, entry);
   }
 }
@@ -366,26 +378,30 @@ void Database::NoteFeature(const KeyRef& key, const Feature* before, const Featu
 bool Database::ExpireElements(const KeyRef& key, size_t limit, std::span<const std::string_view> wanted) {
   const EntryRef entry = Peek(key);
   if (!entry) return false;
-  const Object* found = entry.object();
-  if (found == nullptr || found->type() != Type::kHash) return true;
-  const int64_t first_ms = found->FirstElementExpiryMs();
+  const int64_t first_ms = CompressedValues::FirstElementExpiryMs(entry);
   if (first_ms == kNoExpiry || first_ms >= keyspace_.now_ms_) return true;
-  if (keyspace_.expiry_mode() != ExpiryMode::kDeleteExpired) return true;
+  if (keyspace_.expiry_mode() != ExpiryMode::kDeleteExpired || keyspace_.IsLocked(key.text())) return true;
   const Editing editing = BeginEdit(key);
-  auto* hash = static_cast<Hash*>(editing.object);
-  if (hash == nullptr) return false;  // the key itself had expired
-  const std::vector<std::string> fields = hash->EraseDue(keyspace_.now_ms_, limit, wanted);
+  Object* value = editing.object;
+  if (value == nullptr) return false;  // the key itself had expired
+  const std::vector<std::string> fields =
+      value->type() == Type::kSet ? static_cast<store::Set*>(value)->EraseDue(keyspace_.now_ms_, limit, wanted)
+                                  : static_cast<Hash*>(value)->EraseDue(keyspace_.now_ms_, limit, wanted);
   const KeyRef ready = Resolve(key);
   for (ChangeObserver* observer : keyspace_.observers_) {
-    observer->OnFieldsExpired(index_, ready.slot(), ready.text(), fields,
-                              hash->size() == 0 ? ChangeObserver::Left::kNothing : ChangeObserver::Left::kSome);
+    observer->OnFieldsExpired(index_, ready.slot(), ready.text(), value->type(), fields,
+                              value->size() == 0 ? ChangeObserver::Left::kNothing : ChangeObserver::Left::kSome);
   }
   return EndEdit(editing, Edited::kYes);
 }
 
 [[gnu::flatten]] Database::Editing Database::BeginEdit(const KeyRef& key) {
   const KeyRef ready = Resolve(key);
-  const EntryRef entry = FindLive(ready);
+  EntryRef entry = FindLive(ready);
+  if (entry && entry.compressed_form() != nullptr) [[unlikely]] {
+    keyspace_.compression_->OnExpandedForWrite(index_, ready.text());
+    entry = Expand(ready, entry);
+  }
   if (!entry || entry.encoding() != Encoding::kObject) return {};
   BeforeChange(ready);
   Object* object = entry.object();
@@ -414,7 +430,7 @@ std::optional<std::span<char>> Database::ResizeString(const KeyRef& key, size_t 
   const KeyRef ready = Resolve(key);
   StoreContext& context = this->context();
   const EntryRef entry = FindLive(ready);
-  if (entry && entry.encoding() == Encoding::kHeap) {
+  if (entry && entry.encoding() == Encoding::kHeap && !entry.is_compressed()) {
     BeforeChange(ready);
     EntryValue value = EntryValue::Of(entry.block());
     auto* string = static_cast<HeapString*>(value.pointer);
@@ -430,9 +446,10 @@ std::optional<std::span<char>> Database::ResizeString(const KeyRef& key, size_t 
     AfterChange(KeyRef(entry.key(), ready.hash(), ready.slot()), kind);
     return std::span<char>(string->data(), length);
   }
-  EntryValue value{.modified = true, .zeros = length};
+  EntryValue value{.modified = length <= kEmbstrLengthMax, .zeros = length};
   IntScratch scratch;
   if (entry) {
+    if (entry.is_compressed()) keyspace_.compression_->OnExpandedForWrite(index_, ready.text());
     value.bytes = entry.AsString(scratch);
     value.bytes = value.bytes.substr(0, std::min(value.bytes.size(), length));
     value.zeros = length - value.bytes.size();
@@ -489,7 +506,7 @@ bool Database::MoveEntry(const KeyRef& from, Database& target, const KeyRef& to)
                     replaced ? ChangeKind::kReplaced : ChangeKind::kCreated)) {
     return false;
   }
-  target.NoteElementExpiry(destination, kNoExpiry, FirstElementExpiryMs(entry));
+  target.NoteElementExpiry(destination, kNoExpiry, CompressedValues::FirstElementExpiryMs(entry));
   target.NoteFeature(destination, nullptr, FeatureOf(entry));
   EraseFound(source, entry, ChangeKind::kMovedAway, is_copy ? ValueFate::kFree : ValueFate::kKeep);
   return true;
@@ -513,11 +530,14 @@ bool Database::CopyEntry(const KeyRef& from, Database& target, const KeyRef& to)
   const bool is_copy = string != nullptr && replaced && EntryValue::Of(replaced.block()).pointer == string;
   const bool holds = string != nullptr && !is_copy && HoldHeapString(string);
   if (string != nullptr && !is_copy && !holds)
-    value = {.modified = value.modified, .bytes = {string->data(), string->size}};
+    value = {.modified = value.modified, .compressed = value.compressed, .bytes = {string->data(), string->size}};
   const bool stored(target.Store(destination, replaced, value, entry.expiry_ms(), InitialAccessBits(),
                                  replaced ? ChangeKind::kReplaced : ChangeKind::kCreated));
   if (!stored && holds) FreeHeapString(context(), string);
-  return stored;
+  if (!stored) return false;
+  target.NoteElementExpiry(destination, kNoExpiry, CompressedValues::FirstElementExpiryMs(entry));
+  target.NoteFeature(destination, nullptr, FeatureOf(entry));
+  return true;
 }
 
 // ---- access bits

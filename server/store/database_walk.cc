@@ -203,6 +203,10 @@ size_t Database::ExpireStep(size_t entry_budget, size_t& cost_budget, bool force
       }
       table.BeginExpirePass();
     }
+    if (keyspace_.IsLocked(static_cast<uint16_t>(pass.slot))) {
+      table.AbandonExpirePass();
+      continue;
+    }
     // At least one bucket, so that a position of 0 always means a table not begun.
     while (pass.position < kEndPosition && (pass.position == 0 || !budget_spent())) {
       due.clear();

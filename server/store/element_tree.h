@@ -179,6 +179,11 @@ class ElementTree {
   void CompressLeaf(uint64_t rank);
   void ExpandLeaf(uint64_t rank);
 
+  // ---- the tree as one string (element_tree_flat.cc); no leaf may be compressed
+  void Flatten(std::string& out) const;
+  // Returns the bytes that follow the tree.
+  std::string_view Restore(std::string_view flat);  // into an empty tree
+
   // Aborts when counts, bounds or sizes contradict each other; for tests.
   void CheckInvariants() const;
 

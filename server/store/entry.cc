@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "server/store/check.h"
+#include "server/store/compressed_values.h"
 #include "server/store/entry_block.h"
 #include "server/store/reclaimer.h"
 
@@ -100,11 +101,30 @@ std::string_view RenderInteger(int64_t value, IntScratch& scratch) {
   return {scratch.text, static_cast<size_t>(result.ptr - scratch.text)};
 }
 
-Type EntryRef::type() const { return encoding() == Encoding::kObject ? object()->type() : Type::kString; }
+const FlatForm* EntryRef::compressed_form() const {
+  if (!is_compressed()) [[likely]]
+    return nullptr;
+  return CompressedValues::Payload(*this).codec->form;
+}
+
+Type EntryRef::type() const {
+  if (encoding() == Encoding::kObject) return object()->type();
+  const FlatForm* form = compressed_form();
+  return form != nullptr ? form->type : Type::kString;
+}
+
+std::string_view EntryRef::type_name() const {
+  if (const FlatForm* form = compressed_form()) return form->type_name;
+  return object() != nullptr ? object()->type_name() : TypeName(Type::kString);
+}
+
+bool EntryRef::is_incompressible() const {
+  return (block_[0] & kModifiedBit) != 0 && (encoding() == Encoding::kObject || string_length() > kEmbstrLengthMax);
+}
 
 std::string_view EntryRef::encoding_name() const {
   const Encoding kind = encoding();
-  if (kind == Encoding::kObject) return object()->encoding();
+  if (object() != nullptr) return object()->encoding();
   if (IsInteger(kind)) return "int";
   if (kind == Encoding::kHeap || (block_[0] & kModifiedBit) != 0) return "raw";
   return string_length() <= kEmbstrLengthMax ? "embstr" : "raw";
@@ -121,6 +141,8 @@ int64_t EntryRef::expiry_ms() const {
 }
 
 std::string_view EntryRef::AsString(IntScratch& scratch) const {
+  if (is_compressed()) [[unlikely]]
+    return CompressedValues::ExpansionOf(*this).text;
   const uint8_t* value = PartsOf(block_).value;
   switch (encoding()) {
     case Encoding::kRaw:
@@ -140,11 +162,14 @@ std::string_view EntryRef::AsString(IntScratch& scratch) const {
 std::optional<int64_t> EntryRef::AsInteger() const {
   const Encoding kind = encoding();
   if (IsInteger(kind)) return ReadInteger(PartsOf(block_).value, kind);
+  if (is_compressed()) return ParseCanonicalInteger(CompressedValues::ExpansionOf(*this).text);
   if (kind != Encoding::kRaw) return std::nullopt;  // heap strings are longer than any number
   return ParseCanonicalInteger(ReadBytes(PartsOf(block_).value));
 }
 
 size_t EntryRef::string_length() const {
+  if (is_compressed()) [[unlikely]]
+    return CompressedValues::Payload(*this).original_bytes;
   const uint8_t* value = PartsOf(block_).value;
   if (encoding() == Encoding::kRaw) return ReadBytes(value).size();
   IntScratch scratch;
@@ -152,7 +177,8 @@ size_t EntryRef::string_length() const {
 }
 
 Object* EntryRef::object() const {
-  return encoding() == Encoding::kObject ? static_cast<Object*>(ReadPointer(PartsOf(block_).value)) : nullptr;
+  if (encoding() == Encoding::kObject) return static_cast<Object*>(ReadPointer(PartsOf(block_).value));
+  return compressed_form() != nullptr ? CompressedValues::ExpansionOf(*this).object : nullptr;
 }
 
 size_t EntryRef::MemoryBytes() const {
@@ -179,7 +205,9 @@ EntryValue EntryValue::Integer(int64_t value) {
 
 EntryValue EntryValue::Of(const uint8_t* block) {
   const EntryParts parts = PartsOf(block);
-  EntryValue value{.encoding = EntryRef(block).encoding(), .modified = (block[0] & EntryRef::kModifiedBit) != 0};
+  EntryValue value{.encoding = EntryRef(block).encoding(),
+                   .modified = (block[0] & EntryRef::kModifiedBit) != 0,
+                   .compressed = EntryRef(block).is_compressed()};
   switch (value.encoding) {
     case Encoding::kRaw:
       value.bytes = ReadBytes(parts.value);
@@ -224,7 +252,8 @@ void WriteEntry(uint8_t* out, const EntryKey& key, int64_t expiry_ms, uint32_t a
   const size_t expiry_bytes = ExpiryBytes(expiry_ms);
   out[0] = static_cast<uint8_t>(value.encoding) | (expiry_bytes > 0 ? EntryRef::kExpiryBit : 0) |
            (expiry_bytes == kLateExpiryBytes ? EntryRef::kLateExpiryBit : 0) |
-           (value.modified ? EntryRef::kModifiedBit : 0) | (key.heap != nullptr ? EntryRef::kLongKeyBit : 0);
+           (value.modified ? EntryRef::kModifiedBit : 0) | (key.heap != nullptr ? EntryRef::kLongKeyBit : 0) |
+           (value.compressed ? EntryRef::kCompressedBit : 0);
   StoreAccessBits(out, access_bits);
   const size_t key_bytes = key.EncodedBytes();
   uint8_t* p = WriteVarint(out + kKeyLengthOffset, key_bytes);
@@ -251,7 +280,7 @@ void WriteEntry(uint8_t* out, const EntryKey& key, int64_t expiry_ms, uint32_t a
 }
 
 bool IsOfSameShape(const uint8_t* block, const EntryValue& value) {
-  if (EntryRef(block).encoding() != value.encoding) return false;
+  if (EntryRef(block).encoding() != value.encoding || EntryRef(block).is_compressed()) return false;
   return IsInteger(value.encoding) || (value.encoding == Encoding::kRaw && value.zeros == 0 &&
                                        ReadBytes(PartsOf(block).value).size() == value.bytes.size());
 }
@@ -339,6 +368,8 @@ void FreeEntryOnly(StoreContext& context, EntryRef entry) {
 }
 
 void FreeEntry(StoreContext& context, EntryRef entry) {
+  if (entry.is_compressed()) [[unlikely]]
+    CompressedValues::Count(entry, -1);
   FreeOwnedValue(context, entry.block());
   FreeEntryOnly(context, entry);
 }

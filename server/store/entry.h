@@ -1,7 +1,8 @@
 // One key with its value and expiry, packed into a single arena block.
 //
 // Layout, in this order and without padding:
-//   u8       kind: encoding (bits 0-2), has expiry (3), modified in place (4), long key (5), late expiry (6)
+//   u8       kind: encoding (bits 0-2), has expiry (3), modified in place (4), long key (5), late expiry (6),
+//            compressed (7, see compressed_values.h). Bit 4 of an object or a long string means "incompressible"
 //   u24 LE   access bits: LRU clock in seconds modulo 2^24, or LFU minutes (16 bits) and counter (8 bits)
 //   varint   key length
 //   u48 LE   expiry, unix milliseconds (only with the expiry bit); u64 after the year 10889, with the late bit too
@@ -19,6 +20,7 @@
 #include <memory>
 #include <optional>
 #include <span>
+#include <string>
 #include <string_view>
 
 #include "server/store/feature.h"
@@ -34,7 +36,17 @@ std::string_view TypeName(Type type);
 // So many keys, or elements of a value, are fetched ahead together.
 inline constexpr size_t kPrefetchMax = 16;
 
+class Object;
 class Relocator;
+
+// How the objects of one type become a string and back, so that they can be compressed.
+struct FlatForm {
+  Type type;
+  std::string_view type_name;
+  const Feature* feature;
+  void (*flatten)(const Object& object, std::string& out);
+  std::unique_ptr<Object> (*restore)(std::string_view flat);
+};
 
 // Base of every value that is not a string. The entry owns it and deletes it with the key. Changed in place between
 // Database::BeginEdit and EndEdit only.
@@ -64,6 +76,8 @@ class Object {
   virtual void Prefetch(std::span<const std::string_view> /*elements*/) const {}
   // Offers all blocks of the value to the relocator, this object last. Returns the object's new address.
   virtual Object* Relocate(Relocator& /*relocator*/) { return this; }
+  // Null if it cannot be compressed.
+  virtual const FlatForm* flat_form() const { return nullptr; }
 };
 
 // A string (or key) too long for the arena. Others beside its entry may hold it (a copy of the key, a snapshot): it is
@@ -99,7 +113,7 @@ class EntryRef {
   explicit operator bool() const { return block_ != nullptr; }
 
   Type type() const;
-  std::string_view type_name() const { return object() != nullptr ? object()->type_name() : TypeName(Type::kString); }
+  std::string_view type_name() const;
   // OBJECT ENCODING: int, embstr, raw, or the object's own name.
   std::string_view encoding_name() const;
   std::string_view key() const;
@@ -119,6 +133,11 @@ class EntryRef {
   // Null for strings.
   Object* object() const;
 
+  // AsString and object() then expand the value for the time of the command.
+  bool is_compressed() const { return (block_[0] & kCompressedBit) != 0; }
+  // Compression was tried in vain.
+  bool is_incompressible() const;
+
   // Raw LRU or LFU bits; Keyspace::IdleSeconds and Keyspace::Frequency interpret them.
   uint32_t access_bits() const { return block_[1] | block_[2] << 8 | block_[3] << 16; }
 
@@ -131,6 +150,8 @@ class EntryRef {
   static constexpr uint8_t kModifiedBit = 0x10;
   static constexpr uint8_t kLongKeyBit = 0x20;
   static constexpr uint8_t kLateExpiryBit = 0x40;
+  static constexpr uint8_t kCompressedBit = 0x80;
+  const FlatForm* compressed_form() const;  // null unless it is a compressed object
   Encoding encoding() const { return static_cast<Encoding>(block_[0] & kEncodingMask); }
   const uint8_t* block() const { return block_; }
 

@@ -82,7 +82,7 @@ inline bool KeyEquals(const uint8_t* block, std::string_view key) {
   const size_t size = key.size();
   if (parts.key_size != size) return false;
   // The library's memcmp costs a call, and waits for a cache line behind the end of a short key.
-  if (size < kWord || size > 4 * kWord) return memcmp(parts.key, key.data(), size) == 0;
+  if (size < kWord || size > 4 * kWord) return size == 0 || memcmp(parts.key, key.data(), size) == 0;
   const auto same = [&](size_t at) { return memcmp(parts.key + at, key.data() + at, kWord) == 0; };
   return same(size - kWord) && same(0) && (size <= 2 * kWord || (same(kWord) && same(size - 2 * kWord)));
 }
@@ -97,6 +97,7 @@ inline void StoreAccessBits(uint8_t* block, uint32_t bits) {
 struct EntryValue {
   Encoding encoding = Encoding::kRaw;
   bool modified = false;    // shown as "raw" whatever its length
+  bool compressed = false;  // kRaw, kHeap: the string is a payload of compressed_values.h
   std::string_view bytes;   // kRaw
   size_t zeros = 0;         // kRaw: appended after `bytes`
   bool room_ahead = false;  // kRaw: on the heap with room to grow

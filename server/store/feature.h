@@ -12,7 +12,7 @@ struct Feature {
   std::string_view servers;     // for messages: the servers that know it
   // A replica that does not know the feature can still follow, because its part of the data is left out.
   bool optional = false;
-  // In Redis 8 the feature comes from a module, which a given server may lack.
+  // A given Redis 8 may lack the feature, because it comes from a module or a late release.
   bool needs_redis_module = false;
 };
 
@@ -21,5 +21,13 @@ inline constexpr Feature kArrays = {
 // Added in the same release as arrays, so they share a capability.
 inline constexpr Feature kStreamProducers = {
     .capability = kArrays.capability, .name = "stream producers", .servers = "Redis 8.6 or Tessera", .optional = true};
+inline constexpr Feature kMemberExpiry = {.capability = "tessera-member-expiry",
+                                          .name = "expiring set members",
+                                          .servers = "Redis 8.12 or a newer Tessera",
+                                          .needs_redis_module = true};
+inline constexpr Feature kTransactionRecords = {.capability = "tessera-transactions",
+                                                .name = "transactions across slots",
+                                                .servers = "a newer Tessera",
+                                                .needs_redis_module = true};
 
 }  // namespace tessera::store

@@ -20,6 +20,24 @@ Object* Hash::Relocate(Relocator& relocator) {
   return relocator.MoveObject(this);
 }
 
+const FlatForm* Hash::flat_form() const {
+  static constexpr FlatForm kForm = {Type::kHash, "hash", nullptr,
+                                     [](const Object& object, std::string& out) {
+                                       const auto& hash = static_cast<const Hash&>(object);
+                                       hash.tree_.Flatten(out);
+                                       if (hash.expiries_ != nullptr) hash.expiries_->Flatten(out);
+                                     },
+                                     [](std::string_view flat) -> std::unique_ptr<Object> {
+                                       auto hash = std::make_unique<Hash>(0);
+                                       if (const std::string_view rest = hash->tree_.Restore(flat); !rest.empty()) {
+                                         hash->ExpectExpiries();
+                                         hash->expiries_->Restore(rest);
+                                       }
+                                       return hash;
+                                     }};
+  return &kForm;
+}
+
 ElementTree::Cursor Hash::Find(std::string_view field) const {
   PackBuffer packed;
   AppendPacked(field, &packed);
@@ -95,19 +113,7 @@ bool Hash::ClearExpiry(std::string_view field) {
 }
 
 std::vector<std::string> Hash::EraseDue(int64_t now_ms, size_t limit, std::span<const std::string_view> wanted) {
-  std::vector<std::string> fields;
-  for (std::string_view field : wanted) {
-    const int64_t expiry_ms = ExpiryOf(field);
-    if (expiry_ms == kNoExpiry || expiry_ms >= now_ms) continue;
-    (void)Erase(field);
-    fields.emplace_back(field);
-  }
-  for (; limit > 0 && expiries_ != nullptr && expiries_->count() > 0 && expiries_->FirstMs() < now_ms; --limit) {
-    IntScratch scratch;
-    fields.emplace_back(Unpack(reinterpret_cast<const uint8_t*>(expiries_->FirstField().data())).Text(scratch));
-    (void)Erase(fields.back());
-  }
-  return fields;
+  return EraseDueElements(*this, expiries_.get(), now_ms, limit, wanted);
 }
 
 }  // namespace tessera::store

@@ -40,6 +40,7 @@ class Hash final : public Object {
   int64_t FirstElementExpiryMs() const override { return expiries_ == nullptr ? kNoExpiry : expiries_->FirstMs(); }
   std::unique_ptr<Object> Clone() const override;
   Object* Relocate(Relocator& relocator) override;
+  const FlatForm* flat_form() const override;
 
   // Not valid() when missing. The element is the field; its value follows it (ValueOf).
   ElementTree::Cursor Find(std::string_view field) const;

@@ -4,9 +4,11 @@
 #include <cmath>
 
 #include "server/store/check.h"
+#include "server/store/compressed_values.h"
 #include "server/store/entry_block.h"
 #include "server/store/hash_object.h"
 #include "server/store/keyspace_tables.h"
+#include "server/store/set_object.h"
 #include "server/store/snapshot.h"
 
 namespace tessera::store {
@@ -86,7 +88,7 @@ void Keyspace::SetReclaimer(Reclaimer* reclaimer) { internals_->context.reclaime
 void Keyspace::Discard(std::unique_ptr<Object> object) { FreeObject(internals_->context, std::move(object)); }
 
 const HeapString* Keyspace::Hold(EntryRef entry) {
-  if (entry.encoding() != Encoding::kHeap) return nullptr;
+  if (entry.encoding() != Encoding::kHeap || entry.is_compressed()) return nullptr;
   auto* string = static_cast<HeapString*>(EntryValue::Of(entry.block()).pointer);
   return HoldHeapString(string) ? string : nullptr;
 }
@@ -164,6 +166,7 @@ ExpireResult Keyspace::ExpireStep(size_t entry_budget) {
 // The number of elements deleted, about. A large hash whose fields are all due is emptied in several steps.
 size_t Keyspace::ExpireElementsStep(size_t budget, bool* more_due) {
   constexpr size_t kElementsAtOnce = 100;
+  constexpr size_t kExpandedBytesPerElement = 256;  // they take about as long
   size_t deleted = 0;
   for (const auto& database : databases_) {
     auto& expiries = database->tables_->element_expiries;
@@ -176,7 +179,8 @@ size_t Keyspace::ExpireElementsStep(size_t budget, bool* more_due) {
       auto due = expiries.extract(expiries.begin());
       const int64_t due_ms = due.value().first;
       const auto& key = due.value().second;  // Clang before 16 cannot capture a structured binding
-      if (const auto& hidden = database->tables_->hidden; hidden.any() && hidden.contains(Prepare(key).slot())) {
+      if (const auto& hidden = database->tables_->hidden;
+          (hidden.any() && hidden.contains(Prepare(key).slot())) || IsLocked(key)) {
         constexpr int64_t kLookAgainMs = 1000;
         due.value().first = now_ms_ + kLookAgainMs;
         expiries.insert(std::move(due));
@@ -186,12 +190,15 @@ size_t Keyspace::ExpireElementsStep(size_t budget, bool* more_due) {
         const EntryRef entry = database->Peek(key);
         return entry && entry.object() != nullptr ? entry.object()->size() : 0;
       };
+      if (const EntryRef found = database->Peek(key); found && found.is_compressed())
+        deleted += CompressedValues::OriginalBytesOf(found) / kExpandedBytesPerElement;
       const uint64_t before = count();
       (void)database->ExpireElements(key, kElementsAtOnce);
       deleted += 1 + before - std::min(before, count());
       const EntryRef entry = database->Peek(key);
-      const bool more = entry && entry.object() != nullptr && entry.object()->FirstElementExpiryMs() == due_ms;
+      const bool more = entry && CompressedValues::FirstElementExpiryMs(entry) == due_ms;
       if (more) expiries.insert(std::move(due));
+      EndCommand();  // a full server compresses the hash again
     }
   }
   return deleted;
@@ -224,9 +231,9 @@ void Keyspace::ForgetElementExpiries() {
     while (!expiries.empty()) {
       const std::string key = std::move(expiries.extract(expiries.begin()).value().second);
       const Database::Editing editing = database->BeginEdit(key);
-      auto* hash = dynamic_cast<Hash*>(editing.object);
-      if (hash == nullptr) continue;
-      hash->ForgetExpiries();
+      if (editing.object == nullptr) continue;
+      if (auto* hash = dynamic_cast<Hash*>(editing.object)) hash->ForgetExpiries();
+      if (auto* set = dynamic_cast<store::Set*>(editing.object)) set->ForgetExpiries();
       database->EndEdit(editing, Database::Edited::kNo);
     }
   }

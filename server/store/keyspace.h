@@ -23,11 +23,13 @@
 #include <utility>
 #include <vector>
 
+#include "server/store/derived_data.h"
 #include "server/store/entry.h"
 #include "server/store/section.h"
 
 namespace tessera::store {
 
+class CompressedValues;
 class Keyspace;
 class Reclaimer;
 class Snapshot;
@@ -63,10 +65,10 @@ class ChangeObserver {
   virtual void OnTypeChanged(int /*db*/, std::string_view /*key*/) {}
   // The key was found past its expiry and has been deleted (lazily or by the cycle); propagate a DEL. OnChange follows.
   virtual void OnExpired(int /*db*/, uint16_t /*slot*/, std::string_view /*key*/) {}
-  // These fields of a hash were found past their expiry and have been deleted, maybe all it had; propagate an HDEL.
+  // These fields of a hash or members of a set have expired and were deleted, maybe all it had; propagate that.
   // OnChange follows.
   enum class Left : uint8_t { kNothing, kSome };
-  virtual void OnFieldsExpired(int /*db*/, uint16_t /*slot*/, std::string_view /*key*/,
+  virtual void OnFieldsExpired(int /*db*/, uint16_t /*slot*/, std::string_view /*key*/, Type /*type*/,
                                std::span<const std::string> /*fields*/, Left /*left*/) {}
   // Before all keys of `db` go away at once (keys can still be looked up). Called for empty databases too.
   virtual void OnFlush(int /*db*/) {}
@@ -74,6 +76,15 @@ class ChangeObserver {
   virtual void OnDropSlot(int /*db*/, uint16_t /*slot*/) {}
   // After two databases changed places.
   virtual void OnSwap(int /*first*/, int /*second*/) {}
+};
+
+// Decides which values are compressed (compressed_values.h). Only OnCommandEnd may change the keyspace.
+class CompressionListener {
+ public:
+  virtual ~CompressionListener() = default;
+  virtual void OnUse(int db, uint64_t hash, EntryRef entry) = 0;
+  virtual void OnExpandedForWrite(int db, std::string_view key) = 0;
+  virtual void OnCommandEnd() = 0;
 };
 
 // What happens to keys past their expiry.
@@ -226,6 +237,12 @@ class Database {
   void SetIdleSeconds(const KeyRef& key, uint64_t idle_seconds);
   void SetFrequency(const KeyRef& key, uint8_t counter);
 
+  // ---- compression: these change only the form of a value, and nothing if memory is short. `key` must be prepared.
+  void Compress(const KeyRef& key, EntryRef entry, std::string_view payload);
+  EntryRef Expand(const KeyRef& key, EntryRef entry);
+  // For an object, or a string of more than kEmbstrLengthMax bytes.
+  static void SetIncompressible(EntryRef entry, bool is_incompressible);
+
   // Everything goes away at once; memory is given back by Keyspace::FreeStep.
   void Flush();
   // So many keys will come: an empty database makes room for them at once, instead of growing again and again. 0: no
@@ -289,6 +306,8 @@ class Database {
                    ChangeKind kind);
   EntryRef StoreNew(const KeyRef& key, const EntryValue& value, int64_t expiry_ms, uint32_t access_bits,
                     ChangeKind kind);
+  EntryRef ChangeForm(const KeyRef& key, EntryRef entry, EntryValue value);
+  void ReportUse(const KeyRef& key, EntryRef entry) const;
   enum class ValueFate : uint8_t { kFree, kKeep };
   void EraseFound(const KeyRef& key, EntryRef entry, ChangeKind kind, ValueFate fate = ValueFate::kFree);
   size_t ExpireStep(size_t entry_budget, size_t& cost_budget, bool force, bool* more_due);
@@ -385,6 +404,10 @@ class Keyspace {
   // Asked whenever something is past its expiry: roles and pauses change in the midst of a turn. Without:
   // kDeleteExpired.
   void AskForExpiryMode(std::function<ExpiryMode()> source) { expiry_mode_source_ = std::move(source); }
+  // The keys of a locked slot are neither deleted when they expire, nor evicted. A transaction relies on them.
+  void AskForLockedSlots(std::function<bool(uint16_t slot)> is_locked) { is_locked_ = std::move(is_locked); }
+  bool IsLocked(uint16_t slot) const { return is_locked_ && is_locked_(slot); }
+  bool IsLocked(std::string_view key) const { return is_locked_ && is_locked_(options_.slot_of(key)); }
   // For a while, in place of what the source says; returns what was set before.
   std::optional<ExpiryMode> SetExpiryMode(std::optional<ExpiryMode> mode) { return std::exchange(expiry_mode_, mode); }
   ExpiryMode expiry_mode() const {
@@ -414,6 +437,16 @@ class Keyspace {
   const HeapString* Hold(EntryRef entry);
   void Release(const HeapString* string);
 
+  CompressedValues& StartCompression(CompressionListener& listener);
+  // No value is compressed any more, or the keyspace is about to be destroyed.
+  void EndCompression();
+  CompressedValues* compressed_values() const { return compressed_values_.get(); }  // null: none
+  // Call it after a command or a loaded key. Entries and objects may move then.
+  void EndCommand() {
+    if (compression_ != nullptr) [[unlikely]]
+      compression_->OnCommandEnd();
+  }
+
   // Observers are told in order of registration; not owned.
   void AddObserver(ChangeObserver* observer);
   void RemoveObserver(ChangeObserver* observer);
@@ -438,6 +471,9 @@ class Keyspace {
   Section& functions() { return functions_; }
   bool HasSectionItems() const;
   void ClearSections();
+  // Null if there is none.
+  DerivedData* derived_data() const { return derived_data_; }
+  void set_derived_data(DerivedData* data) { derived_data_ = data; }
 
   // Active expiry in all databases: bounded work per call (well below 1 ms with the default), resumed by the next one.
   // Only in kDeleteExpired mode. Each deletion passes the door.
@@ -455,6 +491,8 @@ class Keyspace {
   }
   // How many values with each feature were ever created. A higher count means that the stream has used the feature.
   const std::map<const Feature*, uint64_t>& features_created() const { return features_created_; }
+  // For a feature that only the stream has.
+  void CountUse(const Feature& feature) { ++features_created_[&feature]; }
 
   // Frees what Flush and DropSlot left behind, and gives empty pages back to the system; true when there is more to do
   // now (running snapshots may hold some back). A call takes some 100 us.
@@ -498,10 +536,12 @@ class Keyspace {
   KeyspaceOptions options_;
   uint64_t last_stamp_ = 0;  // of any database
   const KeyRef* prepared_ = nullptr;
+  CompressionListener* compression_ = nullptr;
   int64_t now_ms_ = 0;
   int64_t clock_ahead_ms_ = 0;  // of where it were if nobody had set it
   std::optional<ExpiryMode> expiry_mode_;
   std::function<ExpiryMode()> expiry_mode_source_;
+  std::function<bool(uint16_t slot)> is_locked_;
   bool active_expiry_ = true;
   AccessPolicy access_policy_ = AccessPolicy::kLru;
   int lfu_log_factor_ = 10;
@@ -512,7 +552,9 @@ class Keyspace {
   std::vector<ChangeObserver*> observers_;
   std::vector<Snapshot*> snapshots_;
   std::unique_ptr<Internals> internals_;
+  std::unique_ptr<CompressedValues> compressed_values_;
   std::vector<std::unique_ptr<Database>> databases_;
+  DerivedData* derived_data_ = nullptr;
   Sections sections_;
   Section& functions_ = section(kFunctionsSection);
   std::map<const Feature*, uint64_t> features_created_;

@@ -351,7 +351,7 @@ bool Table::FreeStep(StoreContext& context, uint64_t& progress, size_t& budget) 
     ForEachBit(bucket.Used(), [&](uint32_t place) {
       // A small object is freed here, piece by piece; a large one is only handed over.
       const EntryRef entry = EntryAt(context, bucket, place);
-      const Object* object = entry.object();
+      const Object* object = entry.is_compressed() ? nullptr : entry.object();
       size_t cost = 1;
       if (object != nullptr) cost += std::min(object->FreeEffort(), kReclaimEffortMin);
       FreeEntry(context, entry);

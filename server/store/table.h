@@ -82,6 +82,7 @@ class Table {
   // hints.
   uint64_t CollectDue(StoreContext& context, uint64_t position, bool force, std::vector<EntryRef>& due, size_t& cost);
   void BeginExpirePass() { earliest_due_ = kNeverDue; }
+  void AbandonExpirePass() { earliest_due_ = 0; }
 
   // A random entry; null only when the table is empty. Every occupied place has the same chance.
   EntryRef RandomEntry(StoreContext& context) const;

@@ -9,7 +9,7 @@
 namespace tessera::store {
 namespace {
 
-uint16_t SlotOf(std::string_view key) { return static_cast<uint16_t>(key[0]); }
+uint16_t FirstByteOf(std::string_view key) { return static_cast<uint16_t>(key[0]); }
 
 class HiddenSlotsTest : public testing::Test {
  protected:
@@ -31,7 +31,7 @@ class HiddenSlotsTest : public testing::Test {
     return slots;
   }
 
-  Keyspace keyspace_{{.databases = 1, .cluster = true, .hash_seed = 5, .slot_of = SlotOf}};
+  Keyspace keyspace_{{.databases = 1, .cluster = true, .hash_seed = 5, .slot_of = FirstByteOf}};
   Database& db_ = keyspace_.db(0);
 };
 

@@ -28,13 +28,14 @@ def test_memory_comes_back_after_deletions(options):
     for thin_out in (fragmenting.thin_out_strings, fragmenting.thin_out_hashes, fragmenting.thin_out_long_strings):
         server = Server(options.server, memory_compaction="no", **DEBUG).start()
         thin_out(server)
-        digest = server.call("DEBUG", "DIGEST")
+        client = server.client(timeout_s=300)  # the digest reads every value
+        digest = client.ok("DEBUG", "DIGEST")
         assert not is_compact(server), thin_out.__name__
         equal(blocks_moved(server), 0)
         contains(server.call("MEMORY", "DOCTOR").decode(), "memory-compaction yes")
         server.call("CONFIG", "SET", "activedefrag", "yes")
         wait_until_compact(server)
-        equal(server.call("DEBUG", "DIGEST"), digest)
+        equal(client.ok("DEBUG", "DIGEST"), digest)
         assert int(server.info("stats")["active_defrag_key_hits"]) > 0
         server.call("CONFIG", "RESETSTAT")
         eventually(lambda: server.info("memory")["active_defrag_running"] == "0", 120, "compaction ends")

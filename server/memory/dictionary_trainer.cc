@@ -1,0 +1,105 @@
+#include "server/memory/dictionary_trainer.h"
+
+#include <sys/resource.h>
+#include <unistd.h>
+#include <zdict.h>
+
+#include <algorithm>
+#include <csignal>
+#include <system_error>
+#include <utility>
+
+#include "server/store/dictionary.h"
+
+namespace tessera {
+namespace {
+
+constexpr size_t kDictionaryBytesMax = 110 << 10;
+constexpr size_t kBytesPerSampleMax = 16 << 10;
+// The first dictionary should come soon. The later ones are a few percent better.
+constexpr size_t kSampleBytesMin = 32 << 10, kFirstSampleBytes = 1 << 20, kSampleBytes = 4 << 20;
+constexpr size_t kTrainingTableBytes = 12 << 20;
+constexpr size_t kSkippedBytesMax = size_t{4} << 30;
+constexpr size_t kRecentBytes = 1 << 20;
+constexpr double kWorseFactor = 1.2, kBetterFactor = 0.96;
+constexpr int64_t kTrainEveryUs = 10'000'000;
+
+}  // namespace
+
+size_t DictionaryTrainer::SampleBytesWanted() const { return is_untrained() ? kFirstSampleBytes : kSampleBytes; }
+
+void DictionaryTrainer::OnValue(std::string_view plain, size_t compressed_bytes) {
+  recent_plain_ += plain.size();
+  recent_compressed_ += compressed_bytes;
+  if (recent_plain_ >= kRecentBytes) {
+    if (static_cast<double>(recent_compressed_) > kWorseFactor * expected_ratio_ * static_cast<double>(recent_plain_))
+      bytes_to_skip_ = 0;
+    recent_plain_ = recent_compressed_ = 0;
+  }
+  bytes_to_skip_ -= std::min(bytes_to_skip_, plain.size());
+  if (bytes_to_skip_ != 0 || plain.empty() || samples_.bytes.size() >= SampleBytesWanted()) return;
+  if (is_training() && !discards_result_) return;
+  samples_.bytes.reserve(SampleBytesWanted() + kBytesPerSampleMax);
+  samples_.bytes += plain.substr(0, kBytesPerSampleMax);
+  samples_.sizes.push_back(std::min(plain.size(), kBytesPerSampleMax));
+}
+
+void DictionaryTrainer::TrainIfDue(const std::string& current, bool is_complete, int64_t now_us) {
+  const size_t needed = !is_complete ? SampleBytesWanted() : is_untrained() ? kSampleBytesMin : kFirstSampleBytes;
+  if (is_training() || samples_.bytes.size() < needed || now_us < next_training_us_) return;
+  if (!is_untrained()) next_training_us_ = now_us + kTrainEveryUs;
+  try {
+    result_ = std::async(std::launch::async, Train, std::exchange(samples_, {}), current);
+  } catch (const std::system_error&) {
+    next_training_us_ = now_us + kTrainEveryUs;  // the process may start no more threads
+  }
+}
+
+DictionaryTrainer::Result DictionaryTrainer::Train(const Samples& samples, std::string current) {
+  constexpr int kNiceness = 5;
+  sigset_t signals;
+  sigfillset(&signals);
+  pthread_sigmask(SIG_BLOCK, &signals, nullptr);
+  setpriority(PRIO_PROCESS, static_cast<id_t>(gettid()), kNiceness);
+
+  const size_t trained = samples.sizes.size() * 7 / 8;
+  std::string content(std::min(kDictionaryBytesMax, samples.bytes.size() / 10), '\0');
+  const size_t bytes = ZDICT_trainFromBuffer(content.data(), content.size(), samples.bytes.data(), samples.sizes.data(),
+                                             static_cast<unsigned>(trained));
+  content.resize(ZDICT_isError(bytes) != 0 ? 0 : bytes);
+  const auto ratio_of = [&](std::string candidate) {
+    store::Dictionary dictionary(std::move(candidate));
+    std::string frames;
+    size_t plain = 0;
+    for (size_t i = samples.sizes.size(); i-- > trained;) {
+      plain += samples.sizes[i];
+      dictionary.AppendFrame({&samples.bytes[samples.bytes.size() - plain], samples.sizes[i]}, frames);
+    }
+    return static_cast<double>(frames.size()) / static_cast<double>(plain);
+  };
+  const double before = ratio_of(std::move(current)), after = ratio_of(content);
+  return after < kBetterFactor * before ? Result{std::move(content), after} : Result{std::nullopt, before};
+}
+
+std::optional<std::string> DictionaryTrainer::Poll(int64_t wait_us) {
+  if (!is_training() || result_.wait_for(std::chrono::microseconds(wait_us)) != std::future_status::ready)
+    return std::nullopt;
+  Result result = result_.get();
+  if (std::exchange(discards_result_, false)) return std::nullopt;
+  if (!is_untrained()) bytes_to_skip_ = last_skip_ = std::min(4 * (last_skip_ + kSampleBytes), kSkippedBytesMax);
+  expected_ratio_ = result.ratio;
+  recent_plain_ = recent_compressed_ = 0;
+  return std::move(result.dictionary);
+}
+
+void DictionaryTrainer::Reset() {
+  DictionaryTrainer before = std::exchange(*this, {});
+  result_ = std::move(before.result_);  // its destructor would wait for the thread
+  discards_result_ = is_training();
+}
+
+size_t DictionaryTrainer::memory_bytes() const {
+  return samples_.bytes.capacity() + (is_training() ? SampleBytesWanted() + kTrainingTableBytes : 0);
+}
+
+}  // namespace tessera

@@ -1,0 +1,145 @@
+// The compressed values of one keyspace. memory/compression.h decides which values are compressed.
+//
+// The entry of such a value has the compressed bit, and holds this payload as it would hold a string:
+//   pointer  to its Codec
+//   varint   the memory of the value before it was compressed
+//   varint   only for a hash: the first expiry of a field, plus 1
+//   bytes    a Zstandard frame of the string, or of the object's FlatForm
+//
+// Readers need not know: EntryRef gives them an expansion, which lasts until the end of the command or of an
+// ExpansionScope. Only a write puts the expanded value back into the entry. Loop thread.
+#pragma once
+
+#include <deque>
+#include <list>
+#include <map>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "server/store/dictionary.h"
+#include "server/store/keyspace.h"
+
+namespace tessera::store {
+
+class CompressedValues {
+ public:
+  struct Generation;
+  struct Codec {
+    CompressedValues* owner;
+    Generation* generation;
+    const FlatForm* form;  // null for strings
+  };
+  // The values of one dictionary.
+  struct Generation {
+    explicit Generation(std::string content) : dictionary(std::make_shared<Dictionary>(std::move(content))) {}
+    std::shared_ptr<Dictionary> dictionary;
+    std::map<const FlatForm*, Codec> codecs;
+    uint64_t values = 0;
+  };
+  struct Payload {
+    explicit Payload(EntryRef entry);
+    std::string_view bytes, frame;
+    const Codec* codec = nullptr;
+    size_t original_bytes = 0;
+    int64_t element_expiry_ms = kNoExpiry;
+  };
+  struct Expansion {
+    const uint8_t* block;
+    std::string payload, text = {};
+    Object* object = nullptr;
+    std::unique_ptr<Object> owned = {};  // unless a write has taken it
+  };
+
+  explicit CompressedValues(StoreContext& context) : context_(context) { SetDictionary({}); }
+  CompressedValues(const CompressedValues&) = delete;
+  ~CompressedValues() { DropExpansions(); }
+
+  // ---- dictionaries: the last one is for new values
+  const std::list<Generation>& generations() const { return generations_; }
+  void SetDictionary(std::string content);
+  void DropUnusedDictionaries();
+
+  // ---- figures, which include flushed keys until they are freed
+  uint64_t values() const { return values_; }
+  uint64_t original_bytes() const { return original_bytes_; }
+  uint64_t stored_bytes() const { return stored_bytes_; }
+  uint64_t expansions() const { return expansion_count_; }
+
+  // A value as one string, compressed or not.
+  struct Flat {
+    std::string text;
+    const FlatForm* form = nullptr;
+    size_t original_bytes = 0;
+    int64_t element_expiry_ms = kNoExpiry;
+  };
+  // Returns false for a value that cannot be compressed.
+  static bool Flatten(EntryRef entry, Flat& flat);
+  // The memory of a string or an object without its key, as if it were not compressed.
+  static size_t OriginalBytesOf(EntryRef entry);
+  // Object::FirstElementExpiryMs for any entry, without an expansion.
+  static int64_t FirstElementExpiryMs(EntryRef entry);
+  // Writes the payload for Database::Compress, and returns the size of its frame.
+  size_t Encode(const Flat& flat, std::string& payload);
+
+  // Nobody may refer to one any more.
+  void DropExpansions();
+
+  // ---- for the store
+  static Expansion& ExpansionOf(EntryRef entry);
+  // An entry with the compressed bit has come (1) or is about to go (-1).
+  static void Count(EntryRef entry, int change);
+  // The running command may still read this former entry of an expanded value.
+  void Retire(EntryRef entry) { retired_.push_back(entry); }
+
+ private:
+  friend class ExpansionScope;
+  void KeepExpansions(size_t count);
+
+  StoreContext& context_;
+  std::list<Generation> generations_;
+  uint64_t values_ = 0, original_bytes_ = 0, stored_bytes_ = 0, expansion_count_ = 0;
+  std::deque<Expansion> expansions_;
+  std::map<const uint8_t*, Expansion*> by_block_;
+  std::vector<EntryRef> retired_;
+};
+
+// A compressed value that can outlive its entry. It shares the dictionary, so another thread may use it only while the
+// loop waits.
+class CompressedCopy {
+ public:
+  explicit CompressedCopy(EntryRef entry);
+
+  size_t bytes() const { return frame_.size(); }
+  bool is_string() const { return form_ == nullptr; }
+  std::string ExpandString() const { return dictionary_->Expand(frame_); }
+  std::unique_ptr<Object> ExpandObject() const { return form_->restore(ExpandString()); }
+  // The object must have a FlatForm.
+  void Assign(const Object& object);
+
+ private:
+  std::shared_ptr<Dictionary> dictionary_;
+  const FlatForm* form_;
+  std::string frame_;
+};
+
+// A command with many keys may hold this much of expansions. It expands further values one at a time.
+inline constexpr size_t kHeldExpansionBytesMax = 1 << 20;
+
+// Frees the expansions that are made during its life. For work that reads many keys in one command.
+class ExpansionScope {
+ public:
+  explicit ExpansionScope(const Keyspace& keyspace)
+      : values_(keyspace.compressed_values()), count_(values_ != nullptr ? values_->expansions_.size() : 0) {}
+  ExpansionScope(const ExpansionScope&) = delete;
+  ~ExpansionScope() {
+    if (values_ != nullptr) values_->KeepExpansions(count_);
+  }
+
+ private:
+  CompressedValues* const values_;
+  const size_t count_;
+};
+
+}  // namespace tessera::store
