@@ -31,9 +31,13 @@ int Graph::LevelFor(uint64_t seed) const {
   return level;
 }
 
-void Graph::RestoreNode(const Point& point, int level) {
+void Graph::Append(const Point& point) {
   assert(point.size() == space_.point_bytes());
   point.copy(points_.Append(), space_.point_bytes());
+}
+
+void Graph::RestoreNode(const Point& point, int level) {
+  Append(point);
   if (options_) links_.AddNode(level);
 }
 
@@ -42,31 +46,55 @@ void Graph::FinishRestoring(Slot entry) {
   entry_ = entry;
   for (Slot slot = 0; slot < size(); ++slot)
     if (links_.Level(slot) > links_.Level(entry_)) entry_ = slot;
-  for (const Slot slot : isolated) {
-    if (!links_.Of(slot, 0).empty()) continue;
-    const Slot start = slot == entry_ ? (slot + 1) % size() : entry_;
-    if (start == slot) continue;
-    Walk walk(*this, points_[slot], false);
-    Attach(slot, 0, walk.Explore({Estimate(slot, start), start}, 0, {.ef = options_->ef_construction}));
-  }
+  for (const Slot slot : isolated) LinkIfIsolated(slot);
+}
+
+bool Graph::LinkIfIsolated(Slot slot) {
+  if (!links_.Of(slot, 0).empty() || linked() == 1) return false;
+  const Slot start = slot == entry_ ? (slot + 1) % linked() : entry_;
+  Walk walk(*this, points_[slot], false);
+  Attach(slot, 0, walk.Explore({Estimate(slot, start), start}, 0, {.ef = options_->ef_construction}));
+  return true;
+}
+
+void Graph::SetLinks(Links links, Slot entry) {
+  links_ = std::move(links);
+  entry_ = entry;
 }
 
 void Graph::Add(const Point& point, uint64_t seed, std::optional<uint32_t> ef_construction) {
-  const Slot slot = size();
-  const int level = options_ ? LevelFor(seed) : 0;
-  RestoreNode(point, level);
-  if (!options_ || slot == 0) return;
+  Append(point);
+  if (options_) LinkNext(seed, ef_construction);
+}
 
-  const int top = links_.Level(entry_);
-  const Search search{.ef = std::max(ef_construction.value_or(options_->ef_construction), options_->m)};
+void Graph::LinkNext(uint64_t seed, std::optional<uint32_t> ef_construction) {
+  assert(unlinked() > 0);
+  LinkNextTo(FindCandidates(linked(), LevelFor(seed), ConstructionWidth(ef_construction)));
+}
+
+size_t Graph::ConstructionWidth(std::optional<uint32_t> ef_construction) const {
+  return std::max(ef_construction.value_or(options_->ef_construction), options_->m);
+}
+
+Graph::Candidates Graph::FindCandidates(Slot slot, int level, size_t width) const {
+  Candidates candidates(static_cast<size_t>(level) + 1);
+  if (linked() == 0) return candidates;
   Walk walk(*this, points_[slot], false);
   Neighbour start = walk.DescendTo(level);
-  for (int layer = std::min(level, top); layer >= 0; --layer) {
-    const std::vector<Neighbour> candidates = walk.Explore(start, layer, search);
-    Attach(slot, layer, candidates);
-    start = candidates.front();
+  for (int layer = std::min(level, links_.Level(entry_)); layer >= 0; --layer) {
+    candidates[layer] = walk.Explore(start, layer, {.ef = width});
+    start = candidates[layer].front();
   }
-  if (level > top) entry_ = slot;
+  return candidates;
+}
+
+void Graph::LinkNextTo(const Candidates& candidates) {
+  const Slot slot = linked();
+  const int level = static_cast<int>(candidates.size()) - 1;
+  links_.AddNode(level);
+  for (int layer = level; layer >= 0; --layer)
+    if (!candidates[layer].empty()) Attach(slot, layer, candidates[layer]);
+  if (slot == 0 || level > links_.Level(entry_)) entry_ = slot;
 }
 
 // Whether a search reaches the candidate through one of the nearer nodes anyway. Without the test for three equal
@@ -129,26 +157,28 @@ bool Graph::TryConnect(Slot slot, const Neighbour& other, int layer) {
 }
 
 void Graph::Remove(Slot slot) {
-  assert(slot < size());
-  if (options_) {
-    if (slot == entry_) entry_ = NextEntry();
-    for (int layer = links_.Level(slot); layer >= 0; --layer) {
-      const auto linked = links_.Of(slot, layer);
-      const std::vector<Slot> orphans(linked.begin(), linked.end());
-      for (const Slot orphan : orphans) links_.Disconnect(slot, orphan, layer);
-      Reconnect(orphans, layer);
-    }
-    links_.RemoveNode(slot);
-    if (entry_ == size() - 1) entry_ = slot;
-  }
+  assert(slot < size() && (slot >= linked() || unlinked() == 0));
+  if (slot < linked()) Unlink(slot);
   points_.Remove(slot);
+}
+
+void Graph::Unlink(Slot slot) {
+  if (slot == entry_) entry_ = NextEntry();
+  for (int layer = links_.Level(slot); layer >= 0; --layer) {
+    const auto neighbours = links_.Of(slot, layer);
+    const std::vector<Slot> orphans(neighbours.begin(), neighbours.end());
+    for (const Slot orphan : orphans) links_.Disconnect(slot, orphan, layer);
+    Reconnect(orphans, layer);
+  }
+  links_.RemoveNode(slot);
+  if (entry_ == linked()) entry_ = slot;
 }
 
 Slot Graph::NextEntry() const {
   if (const auto peers = links_.Of(entry_, links_.Level(entry_)); !peers.empty()) return peers.front();
   // The entry was alone in its layer. This happens about log(n) times while n nodes are removed at random.
-  Slot best = entry_ == 0 ? size() - 1 : 0;
-  for (Slot slot = 0; slot < size(); ++slot)
+  Slot best = entry_ == 0 ? linked() - 1 : 0;
+  for (Slot slot = 0; slot < linked(); ++slot)
     if (slot != entry_ && links_.Level(slot) > links_.Level(best)) best = slot;
   return best;
 }

@@ -3,6 +3,9 @@
 //
 // Unlike in the paper, every link has its reverse, so a node can really be removed. Equal operations give equal graphs
 // on every processor. Copies are O(1), and a copy may be read and destroyed on another thread.
+//
+// Linking a node takes a thousand times as long as storing its vector, so it can be left for later. The linked nodes
+// have the first slots. A search compares each of the others, so it finds a vector as soon as that is stored.
 #pragma once
 
 #include <cstdint>
@@ -57,6 +60,7 @@ class Graph {
  public:
   static constexpr uint32_t kMaxM = 256;
   static constexpr int kMaxLevel = 16;
+  class Batch;
   class Walk;
 
   // Without options there are no links, and every search is exact.
@@ -64,6 +68,8 @@ class Graph {
 
   const Space& space() const { return space_; }
   Slot size() const { return points_.size(); }
+  Slot linked() const { return links_.size(); }
+  Slot unlinked() const { return options_ ? size() - linked() : 0; }  // that wait for links
   size_t MemoryBytes() const { return points_.MemoryBytes() + links_.MemoryBytes(); }
   // The view lasts until the next change.
   std::string_view PointAt(Slot slot) const { return {points_[slot], space_.point_bytes()}; }
@@ -75,8 +81,16 @@ class Graph {
 
   // Adds a node as slot size(). Its level follows from `seed`, which should differ between nodes.
   void Add(const Point& point, uint64_t seed, std::optional<uint32_t> ef_construction = {});
-  // Reconnects the node's neighbours with each other. The last node then moves to `slot`.
+  // The two halves of Add.
+  void Append(const Point& point);
+  void LinkNext(uint64_t seed, std::optional<uint32_t> ef_construction = {});
+  // Reconnects the node's neighbours with each other. The last node then moves to `slot`. If the node is linked, all
+  // must be.
   void Remove(Slot slot);
+  // Takes the links of a node away, and gives its number to the last linked node. The caller must then move the
+  // vectors accordingly: SwapPoints(slot, linked()).
+  void Unlink(Slot slot);
+  void SwapPoints(Slot a, Slot b) { points_.Swap(a, b); }
   Found Find(std::string_view point, const Search& search) const;
 
   // For loading a saved graph: add all nodes, restore their links, and finish. Invalid links are dropped, and
@@ -86,6 +100,14 @@ class Graph {
   void FinishRestoring(Slot entry);
 
  private:
+  friend class LinkReader;
+  using Candidates = std::vector<std::vector<Neighbour>>;  // for each layer of a new node, the nearest first
+
+  size_t ConstructionWidth(std::optional<uint32_t> ef_construction) const;
+  Candidates FindCandidates(Slot slot, int level, size_t width) const;
+  void LinkNextTo(const Candidates& candidates);
+  bool LinkIfIsolated(Slot slot);
+  void SetLinks(Links links, Slot entry);
   double Estimate(Slot a, Slot b) const { return space_.Estimate(points_[a], points_[b]); }
   int LevelFor(uint64_t seed) const;
   void Attach(Slot slot, int layer, std::span<const Neighbour> candidates);

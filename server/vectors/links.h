@@ -20,6 +20,7 @@ class Links {
   explicit Links(uint32_t m)
       : m_(m), bottom_(sizeof(List) + 2 * sizeof(Slot) * m), upper_(sizeof(List) + sizeof(Slot) * m) {}
 
+  Slot size() const { return bottom_.size(); }
   size_t MemoryBytes() const { return bottom_.MemoryBytes() + upper_.MemoryBytes(); }
   uint32_t Capacity(int layer) const { return layer == 0 ? 2 * m_ : m_; }
   // The highest layer that the node is in.

@@ -19,13 +19,15 @@ Lookup::Lookup(const Index& index, std::string_view query, Within within, const 
 Lookup::Lookup(const Index& index, std::string_view query, Search search, const QueryOptions& options)
     : graph_(index.graph_),
       labels_(index.labels_),
-      has_shared_labels_(index.had_shared_labels_),
+      has_shared_labels_(!index.further_slots_.empty()),
       point_(index.space().ToPoint(query)),
       search_(std::move(search)) {
   search_.exact = options.exact;
   search_.distances_between_polls = options.distances_between_pauses;
-  if (options.accepts)
-    search_.accepts = [this, accepts = options.accepts](Slot slot) { return accepts(labels_[slot]); };
+  if (!options.accepts && index.retired() == 0) return;
+  search_.accepts = [this, accepts = options.accepts](Slot slot) {
+    return labels_[slot] != Labels::kRetired && (!accepts || accepts(labels_[slot]));
+  };
 }
 
 bool Lookup::Step(const Pause& pause) {

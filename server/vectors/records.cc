@@ -1,5 +1,8 @@
 #include "server/vectors/records.h"
 
+#include <sys/mman.h>
+#include <unistd.h>
+
 #include <algorithm>
 #include <bit>
 #include <cassert>
@@ -7,6 +10,17 @@
 #include <new>
 
 namespace tessera::vectors {
+namespace {
+
+// One system call is cheaper than a page fault for every 4 KiB. An older kernel refuses it, which does no harm.
+void Prefault(char* data, size_t bytes) {
+  constexpr size_t kWorthwhileBytes = 64 << 10;
+  if (bytes < kWorthwhileBytes) return;
+  const size_t offset = reinterpret_cast<uintptr_t>(data) % static_cast<size_t>(getpagesize());
+  madvise(data - offset, offset + bytes, MADV_POPULATE_WRITE);
+}
+
+}  // namespace
 
 Records::Page::Page(size_t bytes)
     : header_(new (::operator new (kHeaderBytes + bytes, std::align_val_t{kHeaderBytes})) Header{{}, bytes}) {}
@@ -47,10 +61,17 @@ char* Records::Append() {
   const size_t full = size_t{per_page_} * record_bytes_;
   if (PageOf(size_) == pages.size()) {
     pages.emplace_back(size_ == 0 ? record_bytes_ : full);
+    Prefault(pages.back().data(), pages.back().size());
   } else if (const size_t used = OffsetOf(size_); used == pages.back().size()) {
     Reallocate(0, std::min(2 * used, full));
   }
   return static_cast<char*>(std::memset(Edit(size_++), 0, record_bytes_));
+}
+
+void Records::Swap(uint32_t a, uint32_t b) {
+  if (a == b) return;
+  char* first = Edit(a);
+  std::swap_ranges(first, first + record_bytes_, Edit(b));
 }
 
 void Records::Remove(uint32_t index) {

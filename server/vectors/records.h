@@ -25,6 +25,7 @@ class Records {
   char* Edit(uint32_t index);
   // The new record is all zero.
   char* Append();
+  void Swap(uint32_t a, uint32_t b);
   // Moves the last record to `index`.
   void Remove(uint32_t index);
 

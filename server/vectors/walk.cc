@@ -46,9 +46,11 @@ void PopHeap(std::vector<Neighbour>& heap, Above above) {
 Graph::Walk::Walk(const Graph& graph, const char* point, const Search& search)
     : graph_(graph),
       point_(point),
-      scans_(!graph.options_ || search.exact || graph.size() / 2 <= search.ef),
+      scans_(search.exact || graph.linked() / 2 <= search.ef),
       exact_(scans_ || !graph.space_.estimates() || std::isfinite(search.reach)) {
-  if (!scans_) BeginAt(DescendTo(0), 0, search);
+  if (scans_) return;
+  scanned_ = graph.linked();
+  BeginAt(DescendTo(0), 0, search);
 }
 
 Neighbour Graph::Walk::Measure(Slot slot) {
@@ -76,7 +78,7 @@ void Graph::Walk::BeginAt(Neighbour start, int layer, const Search& search) {
   full_ = false;
   layer_ = layer;
   expansions_ = 0;
-  visited_.assign(graph_.size() / 64 + 1, 0);
+  visited_.assign(graph_.linked() / 64 + 1, 0);
   visited_[start.slot / 64] = uint64_t{1} << start.slot % 64;
   pending_.reserve(2 * kept_.capacity());
   pending_.assign(1, start);

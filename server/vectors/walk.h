@@ -20,7 +20,7 @@ class Graph::Walk {
   std::vector<Neighbour> Explore(Neighbour start, int layer, const Search& search);
 
   // Returns false if `search.expired` has interrupted the query. It may then be continued, if the graph is unchanged.
-  bool Continue(const Search& search) { return scans_ ? Scan(search) : FollowLinks(search); }
+  bool Continue(const Search& search) { return (scans_ || FollowLinks(search)) && Scan(search); }
   // In no particular order.
   std::vector<Neighbour> TakeKept() { return std::move(kept_); }
   double ExactDistance(const Neighbour& node) const {

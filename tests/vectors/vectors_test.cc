@@ -3,9 +3,12 @@
 #include <map>
 #include <random>
 #include <set>
+#include <thread>
 
+#include "server/vectors/batch.h"
 #include "server/vectors/index.h"
 #include "server/vectors/lookup.h"
+#include "server/vectors/stored_links.h"
 
 namespace tessera::vectors {
 namespace {
@@ -18,6 +21,18 @@ std::string Draw(std::mt19937& random) {
   std::vector<double> numbers(kSpace.dimensions());
   for (double& number : numbers) number = static_cast<double>(centre() % 4000 + random() % 1000);
   return kSpace.FromNumbers(numbers);
+}
+
+void Add(Index& index, Label label, std::string_view vector) {
+  index.Append(label, vector, std::hash<std::string_view>()(vector));
+  index.Settle();
+}
+
+bool Remove(Index& index, Label label) {
+  index.Retire(label);
+  const bool had_vectors = index.retired() > 0;
+  index.Settle();
+  return had_vectors;
 }
 
 std::vector<Label> LabelsOf(const Matches& result) {
@@ -162,11 +177,11 @@ TEST(Graph, RestoringReplacesInvalidLinks) {
 TEST(Index, KeepsItsRecallWhenHalfTheVectorsAreReplaced) {
   Index index(kSpace, GraphOptions{8, 40});
   std::mt19937 random(8);
-  for (Label label = 0; label < 1500; ++label) index.Add(label, Draw(random));
+  for (Label label = 0; label < 1500; ++label) Add(index, label, Draw(random));
   EXPECT_GT(Recall(index, {.ef = 30}), 0.97);
   for (Label label = 0; label < 1500; label += 2) {
-    EXPECT_TRUE(index.Remove(label));
-    index.Add(label, Draw(random));
+    EXPECT_TRUE(Remove(index, label));
+    Add(index, label, Draw(random));
   }
   EXPECT_GT(Recall(index, {.ef = 30}), 0.97);
   EXPECT_GT(Recall(index, {.ef = 30, .accepts = [](Label label) { return label % 10 == 0; }}), 0.97);
@@ -187,7 +202,7 @@ TEST(Lookup, PausesOftenAndIgnoresLaterChanges) {
   for (const bool exact : {false, true}) {
     Index index(kSpace, GraphOptions{8, 20});
     std::mt19937 random(11);
-    for (Label label = 0; label < 600; ++label) index.Add(label % 500, Draw(random));
+    for (Label label = 0; label < 600; ++label) Add(index, label % 500, Draw(random));
     const std::string query = Draw(random);
     size_t offered = 0;
     const QueryOptions options{.exact = exact,
@@ -201,8 +216,8 @@ TEST(Lookup, PausesOftenAndIgnoresLaterChanges) {
 
     const auto change = [&] {
       EXPECT_LE(std::exchange(offered, 0), 20u + 2 * 8);
-      index.Remove(random() % 500);
-      index.Add(1000 + 2 * (random() % 500), query);
+      Remove(index, random() % 500);
+      Add(index, 1000 + 2 * (random() % 500), query);
     };
     offered = 0;
     EXPECT_GT(CountSteps(by_count, change), 20u);
@@ -229,8 +244,8 @@ TEST(Index, LongVectorsKeepTheirBytesAndExactDistances) {
   std::string vector;
   for (Label label = 0; label < 150; ++label) {
     for (double& number : numbers) number = static_cast<double>(random()) / 1e9 - 2;
-    index.Add(label, vector = space.FromNumbers(numbers));
-    ASSERT_EQ(index.VectorsOf(label), std::vector{vector});
+    Add(index, label, vector = space.FromNumbers(numbers));
+    ASSERT_EQ(space.ToVector(space.ToPoint(vector)), vector);
   }
   const Matches found = index.Nearest(vector, 5, {.ef = 40});
   EXPECT_EQ(found.at(0).label, 149u);
@@ -244,11 +259,11 @@ TEST(Index, FlatAgreesWithAModelWhenLabelsHaveSeveralVectors) {
   for (int step = 0; step < 600; ++step) {
     const Label label = random() % 30;
     if (random() % 5 == 0) {
-      ASSERT_EQ(index.Remove(label), model.erase(label) > 0);
+      ASSERT_EQ(Remove(index, label), model.erase(label) > 0);
     } else {
-      index.Add(label, model.emplace(label, Draw(random))->second);
+      Add(index, label, model.emplace(label, Draw(random))->second);
     }
-    ASSERT_EQ(index.VectorsOf(label).size(), model.count(label));
+    ASSERT_EQ(index.FingerprintsOf(label).size(), model.count(label));
 
     const std::string query = Draw(random);
     std::set<std::pair<double, Label>> all;
@@ -263,6 +278,70 @@ TEST(Index, FlatAgreesWithAModelWhenLabelsHaveSeveralVectors) {
     ASSERT_EQ(LabelsOf(index.Nearest(query, 7)), expected);
     ASSERT_EQ(LabelsOf(index.NearestAmong(query, 7, labels)), expected);
   }
+}
+
+// The vector and its fingerprint follow from the label.
+void Append(Index& index, Label label) {
+  std::mt19937 random(label);
+  index.Append(label, Draw(random), (label + 1) * 0x9e3779b97f4a7c15);
+}
+
+std::vector<std::string> StoredLinksOf(const Index& index) {
+  std::vector<std::string> chunks;
+  for (LinkWriter writer(index); !chunks.emplace_back(writer.NextChunk()).empty();) continue;
+  return chunks;
+}
+
+Index BuildInBatches(size_t threads) {
+  Index index(kSpace, GraphOptions{8, 40});
+  for (Label label = 0; label < 1000; ++label) Append(index, label);
+  while (index.unlinked() > 0) {
+    const auto batch = index.BeginBatch(std::min<size_t>(index.unlinked(), 128));
+    for (std::jthread& thread : std::vector<std::jthread>(threads))
+      thread = std::jthread([&batch] {
+        while (batch->Step()) continue;
+      });
+    EXPECT_TRUE(batch->done());
+    index.EndBatch(*batch);
+  }
+  return index;
+}
+
+TEST(Batch, GivesTheSameGoodGraphOnAnyNumberOfThreads) {
+  const Index index = BuildInBatches(3);
+  EXPECT_GT(Recall(index, {.ef = 30}), 0.97);
+  EXPECT_EQ(StoredLinksOf(index), StoredLinksOf(BuildInBatches(1)));
+}
+
+TEST(Index, QueriesSeeChangesBeforeTheGraphDoes) {
+  Index index = BuildInBatches(1);
+  for (Label label = 1000; label < 1200; ++label) Append(index, label);
+  for (Label label = 0; label < 1200; label += 3) index.Retire(label);
+  for (const bool frees : {false, true}) {
+    while (frees && index.retired() > 0) index.FreeOne();
+    for (Label label = 900; label < 1200; ++label) {
+      std::mt19937 random(label);
+      EXPECT_EQ(index.Nearest(Draw(random), 1, {.ef = 60}).at(0).label == label, label % 3 != 0) << label;
+    }
+  }
+  EXPECT_EQ(index.size(), 800u);
+}
+
+TEST(StoredLinks, FitTheVectorsThatRemain) {
+  const std::vector<std::string> chunks = StoredLinksOf(BuildInBatches(1));
+  const auto restore = [](Label first, Label end, std::span<const std::string> stored) {
+    Index index(kSpace, GraphOptions{8, 40});
+    for (Label label = end; label-- > first;) Append(index, label);
+    LinkReader(index, stored).Run().RunToEnd();
+    EXPECT_GT(Recall(index, {.ef = 30}), 0.97);
+    return index.unlinked();
+  };
+  EXPECT_EQ(restore(0, 1000, chunks), 0u);
+  EXPECT_EQ(restore(200, 1050, chunks), 50u);
+  EXPECT_EQ(restore(700, 1000, chunks), 300u);
+  std::vector<std::string> damaged = chunks;
+  damaged.front().pop_back();
+  EXPECT_EQ(restore(0, 1000, damaged), 1000u);
 }
 
 }  // namespace
