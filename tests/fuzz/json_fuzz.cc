@@ -73,6 +73,13 @@ void CheckTextAndPath(std::string_view input) {
     Require(path.has_value() == error.empty(), "an error for a refused path");
     if (path && document) CheckPath(*path, *document);
   }
+  std::string error;
+  const std::optional<Path> projection = Path::CompileProjection(path_text, error);
+  if (projection && projection->projects() && document) {
+    uint64_t work = 100'000;
+    ByteBudget memory(1 << 20);
+    projection->Project(document->view(), work, memory);
+  }
 }
 
 struct Tree {

@@ -41,7 +41,8 @@ constexpr ArgSpec kIndexArgs[] = {kKeyArg, kPathArg, kValueArg, IntegerArg("star
 constexpr ArgSpec kInsertArgs[] = {kKeyArg, kPathArg, IntegerArg("index"), kValues};
 constexpr ArgSpec kPopArgs[] = {kKeyArg, kOptionalPath, IntegerArg("index", kOptional)};
 constexpr ArgSpec kTrimArgs[] = {kKeyArg, kPathArg, IntegerArg("start"), IntegerArg("stop")};
-constexpr ArgSpec kDebugWords[] = {Token("memory", "MEMORY"), Token("help", "HELP")};
+constexpr ArgSpec kDebugWords[] = {Token("memory", "MEMORY"), Token("depth", "DEPTH"), Token("fields", "FIELDS"),
+                                   Token("help", "HELP")};
 constexpr ArgSpec kDebugArgs[] = {{.name = "subcommand", .type = ArgType::kOneOf, .children = kDebugWords},
                                   {.name = "key", .type = ArgType::kKey, .flags = kOptional, .key_spec = 0},
                                   kOptionalPath};
@@ -68,8 +69,9 @@ constexpr CommandRow kCommands[] = {
                "Keeps a range of the arrays at a path."),
     KeyCommand("json.clear", -2, kWrite, Clear, kLookArgs, "2.0.0", kBySize,
                "Empties the arrays and objects at a path, and sets the numbers to 0."),
-    WithKeys(kSecondArgument, KeyCommand("json.debug", -2, kReadOnly, Debug, kDebugArgs, "1.0.0", kPerMatch,
-                                         "Returns the memory usage of the values at a path.")),
+    WithKeys(kSecondArgument,
+             KeyCommand("json.debug", -2, kReadOnly, Debug, kDebugArgs, "1.0.0", kPerMatch,
+                        "Returns the memory usage, depth or number of fields of the values at a path.")),
     KeyCommand("json.del", -2, kWrite, Delete, kLookArgs, "1.0.0", kBySize, "Deletes the values at a path."),
     KeyCommand("json.forget", -2, kWrite, Delete, kLookArgs, "1.0.0", kBySize,
                "Deletes the values at a path, as JSON.DEL does."),

@@ -72,6 +72,12 @@ Document Document::OfEntries(bool is_object, Entries entries) {
   return Adopt(std::move(text));
 }
 
+Document Document::OfValues(std::span<const View> elements) {
+  std::vector<std::string_view> slots(elements.size());
+  std::ranges::transform(elements, slots.begin(), &View::slot);
+  return OfEntries(false, slots);
+}
+
 Container& Document::OwnContainer() {
   STORE_CHECK(view().container() != nullptr);
   if (LinkIn(slot_)->holders.shared()) *this = Adopt(LinkTo(new Container(*view().container())));
@@ -213,6 +219,13 @@ void Document::Add(std::string_view label, View value) {
   const std::string entry = std::string(label).append(value.slot());
   const std::string_view entries[] = {entry};
   AppendEntries(entries);
+}
+
+void Document::AddPath(std::span<const std::string> labels, View value) {
+  if (labels.empty() || !view().is_object()) return;
+  if (!view().Find(labels[0])) Add(labels[0], labels.size() == 1 ? value : View("{}"));
+  const uint32_t position = view().Find(labels[0])->position;
+  EditMembers({&position, 1}, [&](Document& member, size_t /*index*/) { member.AddPath(labels.subspan(1), value); });
 }
 
 void Document::AppendString(View suffix) {

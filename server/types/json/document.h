@@ -50,6 +50,7 @@ class Document {
   static Document OfDouble(double number);
   static Document OfQuoted(std::string_view quoted);
   static Document OfEntries(bool is_object, Entries entries);
+  static Document OfValues(std::span<const View> elements);
 
   bool empty() const { return slot_.empty(); }
   View view() const { return View(slot_); }
@@ -66,6 +67,8 @@ class Document {
   void Erase(size_t index, size_t count);
   // For an object that lacks the name.
   void Add(std::string_view label, View value);
+  // Adds the objects that are missing along these labels, and `value` under the last one. Existing values stay.
+  void AddPath(std::span<const std::string> labels, View value);
   // For strings.
   void AppendString(View suffix);
   // RFC 7396.

@@ -22,6 +22,14 @@ class Path {
   // On failure, `error` is the text of the error reply.
   static std::optional<Path> Compile(std::string_view text, std::string& error, Spelling spelling = Spelling::kStrict);
 
+  // Also accepts an expression such as `$.a + 1` or `$.a.keys()`.
+  static std::optional<Path> CompileProjection(std::string_view text, std::string& error);
+
+  // If so, call Project when Select has found nothing. Only `$.a~` can be both: a member's name may end with a tilde.
+  bool projects() const { return !projection_.empty(); }
+  // An array of the expression's values. Empty if `work` or `memory` is used up.
+  Document Project(View root, uint64_t& work, ByteBudget& memory) const;
+
   bool legacy() const { return legacy_; }
   bool is_root() const { return query_.segments.empty(); }
   // Only names and indexes, so at most one value matches.
@@ -31,7 +39,9 @@ class Path {
   bool has_patterns() const { return has_patterns_; }
   // The longest start of a valid path that has only names and indexes, as a JSONPath. Every match lies within its
   // value.
-  static std::string StemOf(std::string_view text);
+  static std::string StemOf(std::string_view text, size_t steps_max = SIZE_MAX);
+  // The text bytes of the value at that stem, or of the first value on the way to it that has at most `small_bytes`.
+  uint64_t BytesCovered(View root, uint64_t small_bytes) const;
 
   // Appends the matches in Redis's order, and reduces `work` (see PathBudget). Returns false if that or `memory` is
   // used up. `locations` may be null.
@@ -41,9 +51,16 @@ class Path {
   std::string_view last_label() const { return query_.segments.back().selectors[0].label; }
   std::optional<View> SelectParent(View root, Locations& location) const;
 
+  // The labels of the names that the path ends with. Only the first of them may follow `..`.
+  std::vector<std::string> TrailingLabels() const;
+  bool has_only_names() const { return singular() && TrailingLabels().size() == query_.segments.size(); }
+  // The paths to the values that those labels start from.
+  std::vector<Path> BeforeTrailingLabels() const;
+
  private:
   Query query_;
-  bool legacy_ = false, has_patterns_ = false;
+  std::vector<Expression> projection_;  // at most one
+  bool selects_ = true, legacy_ = false, has_patterns_ = false;
 };
 
 }  // namespace tessera::json

@@ -50,6 +50,11 @@ class Evaluator {
     --recursion_;
   }
 
+  Document Project(const Expression& expression) {
+    Push(expression, root_);
+    return TakeList(0);
+  }
+
   uint64_t budget() const { return work_.budget(); }
 
  private:
@@ -150,7 +155,14 @@ class Evaluator {
     return std::ranges::all_of(call.operands, [&](const Expression& operand) {
       const size_t base = values_.size();
       Push(operand, current);
-      if (function.takes == Function::Takes::kAllValues) return work_.Spend(1);
+      if (function.takes == Function::Takes::kListEach) {
+        const View list = computed_.emplace_back(TakeList(base)).view();
+        values_.push_back(list);
+      }
+      // The names or elements in a list are copies.
+      for (size_t i = base; function.gives_list && i < values_.size(); ++i)
+        if (work_.Spend(ReadingCost(values_[i]))) Hold(values_[i].text_bytes());
+      if (function.takes >= Function::Takes::kAllValues) return work_.Spend(1);
       return values_.size() == base + 1 && work_.Spend(1 + ReadingCost(values_.back()));
     });
   }
@@ -168,10 +180,23 @@ class Evaluator {
       if (PushArguments(expression, current) && Hold(StringBytes(Arguments(values_).subspan(base))))
         result = expression.function->compute(Arguments(values_).subspan(base));
       PopTo(base);
-      if (!result.empty()) values_.push_back(computed_.emplace_back(std::move(result)).view());
+      if (result.empty()) return;
+      const View value = computed_.emplace_back(std::move(result)).view();
+      if (!expression.function->gives_list) return values_.push_back(value);
+      for (Members member = value.members(); !member.done() && Hold(sizeof(View)); ++member)
+        values_.push_back(member->value);
     } else {
       values_.emplace_back(Test(expression, current) ? "true" : "false");
     }
+  }
+
+  // Moves the values from `base` on into an array. Empty if the work or the memory is used up.
+  Document TakeList(size_t base) {
+    const Arguments elements = Arguments(values_).subspan(base);
+    for (const View element : elements) Hold(element.slot().size());
+    Document list = work_.Spend(1) ? Document::OfValues(elements) : Document();
+    PopTo(base);
+    return list;
   }
 
   void PopTo(size_t size) { values_.erase(values_.begin() + static_cast<ptrdiff_t>(size), values_.end()); }
@@ -188,12 +213,51 @@ class Evaluator {
 
 bool Path::Select(View root, std::vector<View>& matches, Locations* locations, uint64_t& work,
                   ByteBudget& memory) const {
+  if (!selects_) return true;
   Evaluator evaluator(root, work, memory);
   Evaluator::Output out{matches, locations};
   if (locations != nullptr) out.steps.reserve(query_.segments.size());
   evaluator.Walk(query_.segments, root, out);
   work = evaluator.budget();
   return work > 0;
+}
+
+uint64_t Path::BytesCovered(View root, uint64_t small_bytes) const {
+  View value = root;
+  for (const Segment& segment : query_.segments) {
+    if (projects() || !segment.singular() || value.text_bytes() <= small_bytes) break;
+    const std::optional<Member> member = value.has_members() ? SelectOne(segment.selectors[0], value) : std::nullopt;
+    if (!member) return 0;
+    value = member->value;
+  }
+  return value.text_bytes();
+}
+
+Document Path::Project(View root, uint64_t& work, ByteBudget& memory) const {
+  Evaluator evaluator(root, work, memory);
+  Document list = evaluator.Project(projection_[0]);
+  work = evaluator.budget();
+  return list;
+}
+
+std::vector<std::string> Path::TrailingLabels() const {
+  std::vector<std::string> labels;
+  for (auto segment = query_.segments.rbegin(); segment != query_.segments.rend(); ++segment) {
+    if (segment->selectors.size() != 1 || segment->selectors[0].type != Selector::Type::kName) break;
+    labels.push_back(segment->selectors[0].label);
+    if (segment->descends) break;
+  }
+  std::ranges::reverse(labels);
+  return labels;
+}
+
+std::vector<Path> Path::BeforeTrailingLabels() const {
+  const size_t kept = query_.segments.size() - TrailingLabels().size();
+  if (kept == query_.segments.size()) return {};
+  std::vector<Path> paths(query_.segments[kept].descends ? 2 : 1, *this);
+  for (Path& path : paths) path.query_.segments.resize(kept);
+  if (paths.size() == 2) paths[1].query_.segments.push_back({.descends = true, .selectors = {Selector()}});
+  return paths;
 }
 
 std::optional<View> Path::SelectParent(View root, Locations& location) const {

@@ -169,6 +169,30 @@ Document ElementAt(View array, double index) {
   return index >= 0 && index < size ? Document(array.At(static_cast<size_t>(index))->value) : Document();
 }
 
+Document NamesOf(Arguments values) {
+  std::vector<Document> names;
+  for (const View value : values)
+    if (value.is_object())
+      for (const Member& member : value.members())
+        names.push_back(Document::OfQuoted(member.label.substr(0, member.label.size() - 1)));
+  Document list = Document::OfValues({});
+  list.Append(names);
+  return list;
+}
+
+// The first operand is one array, or else its values are the list. Each other operand becomes one element.
+Document Appended(Arguments lists) {
+  if (lists.size() < 2) return {};
+  const auto one_or_all = [](View list) { return list.size() == 1 ? list.At(0)->value : list; };
+  Document result(one_or_all(lists[0]).is_array() ? one_or_all(lists[0]) : lists[0]);
+  for (const View list : lists.subspan(1)) {
+    if (list.size() == 0) return {};
+    const Document element(one_or_all(list));
+    result.Append({&element, 1});
+  }
+  return result;
+}
+
 using Samples = const std::vector<double>&;
 
 double SumOf(Samples numbers) { return std::accumulate(numbers.begin(), numbers.end(), 0.0); }
@@ -233,6 +257,8 @@ constexpr Function kFunctions[] = {
      [](Arguments values) { return Document::OfInteger(values.size()); }},
     {"value", Form::kNamed, Takes::kAllValues, 1, nullptr,
      [](Arguments values) { return values.size() == 1 ? Document(values[0]) : Document(); }},
+    {.name = "keys", .takes = Takes::kAllValues, .compute = NamesOf, .gives_list = true},
+    {.name = "append", .takes = Takes::kListEach, .operands = 0, .compute = Appended, .gives_list = true},
     Computation("length", Length),
     Computation("concat", Concatenate, 0),
     Computation("abs", Absolute),

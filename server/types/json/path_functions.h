@@ -44,6 +44,7 @@ struct Function {
     kAnyPair,        // the test passes if it does for any pair of values
     kAnyPairOrNone,  // the same, and it also passes if an operand has no value
     kAllValues,      // of the only operand
+    kListEach,       // each operand arrives as an array of its values
   };
   std::string_view name;
   Form form = Form::kNamed;
@@ -53,6 +54,7 @@ struct Function {
   bool (*test)(Arguments arguments, Work& work) = nullptr;
   Document (*compute)(Arguments arguments) = nullptr;
   bool takes_pattern = false;  // a regular expression
+  bool gives_list = false;     // the elements of the result are the values of the call
 };
 
 // An operator precedes those that are a prefix of it.

@@ -31,6 +31,15 @@ class PathParser {
     if (at_ < text_.size()) Fail("'.', '..', '['");
     return query;
   }
+  Expression ParseProjection() {
+    nesting_ = 1;
+    projects_ = true;
+    Expression expression = ParseArithmetic(Function::Form::kSum);
+    SkipSpace();
+    if (at_ < text_.size()) Fail("<an operator>");
+    return expression;
+  }
+  size_t stem_steps_max = SIZE_MAX;
   std::string& error() { return error_; }
   bool has_patterns() const { return has_patterns_; }
   size_t stem_bytes() const { return stem_bytes_; }
@@ -88,7 +97,7 @@ class PathParser {
         if (error_.empty()) at_ = before_space;
         return query;
       }
-      if (query.segments.empty()) query.segments.reserve(4);
+      if (query.segments.empty()) query.segments.reserve(nesting_ == 0 ? 8 : 4);
       Segment& segment = query.segments.emplace_back();
       segment.descends = Take("..");
       if (!segment.descends) Take(".");
@@ -99,9 +108,12 @@ class PathParser {
       } else if (Take("*")) {
         segment.selectors.emplace_back();
       } else {
-        segment.selectors.push_back({.type = Selector::Type::kName, .label = LabelOf(ParseBareName())});
+        segment.selectors = std::vector<Selector>(1);
+        segment.selectors[0].type = Selector::Type::kName;
+        segment.selectors[0].label = LabelOf(ParseBareName());
       }
-      if (nesting_ == 0 && stem_bytes_ == before_space && segment.singular()) stem_bytes_ = at_;
+      if (nesting_ == 0 && stem_bytes_ == before_space && segment.singular() && query.segments.size() <= stem_steps_max)
+        stem_bytes_ = at_;
     }
   }
 
@@ -118,6 +130,7 @@ class PathParser {
       while (at_ > begin && IsSpace(text_[at_ - 1])) --at_;
     } else {
       while (IsNameByte(Peek())) ++at_;
+      if (projects_ && text_[at_ - 1] == '~') --at_;
     }
     const std::string_view name = text_.substr(begin, at_ - begin);
     if (name.empty()) Fail("<string>, '*'");
@@ -297,7 +310,11 @@ class PathParser {
       receiver.push_back(std::move(operand));
       operand = function != nullptr ? ParseArguments(function, std::move(receiver)) : Expression();
     }
-    return operand;
+    if (!Take("~")) return operand;
+    Expression names{.type = Expression::Type::kCall,
+                     .function = &*std::ranges::find(Functions(), "keys", &Function::name)};
+    names.operands.push_back(std::move(operand));
+    return names;
   }
 
   // Takes the opening parenthesis too.
@@ -318,8 +335,9 @@ class PathParser {
     }
     for (const Expression& operand : operands) {
       const bool is_query = operand.type == Expression::Type::kQuery;
-      if (strict_ &&
-          (function->takes == Function::Takes::kAllValues ? !is_query : is_query && !operand.query.singular()))
+      const bool is_list = is_query || (operand.function != nullptr && operand.function->gives_list);
+      if (strict_ && !projects_ && !function->gives_list &&
+          (function->takes == Function::Takes::kAllValues ? !is_list : is_query && !operand.query.singular()))
         Fail("<an argument of the function's type>");
     }
     return {.type = Expression::Type::kCall, .function = function, .operands = std::move(operands)};
@@ -387,7 +405,7 @@ class PathParser {
   const std::string_view text_;
   const bool strict_, of_valkey_;
   size_t at_ = 0, nesting_ = 0, stem_bytes_ = 1;
-  bool has_patterns_ = false;
+  bool has_patterns_ = false, projects_ = false;
   std::string error_;
 };
 
@@ -399,9 +417,10 @@ std::string Rooted(std::string_view legacy) { return std::string(legacy.starts_w
 
 }  // namespace
 
-std::string Path::StemOf(std::string_view text) {
+std::string Path::StemOf(std::string_view text, size_t steps_max) {
   const std::string rooted = IsLegacy(text) ? Rooted(text) : std::string(text);
   PathParser parser(rooted, Spelling::kStrict);
+  parser.stem_steps_max = steps_max;
   parser.Parse();
   return rooted.substr(0, parser.error().empty() ? parser.stem_bytes() : 1);
 }
@@ -425,6 +444,20 @@ std::optional<Path> Path::Compile(std::string_view text, std::string& error, Spe
   if (parser.error().empty()) return path;
   error = std::move(parser.error());
   return std::nullopt;
+}
+
+std::optional<Path> Path::CompileProjection(std::string_view text, std::string& error) {
+  std::optional<Path> path = Compile(text, error);
+  const bool looks_legacy = text.starts_with("-$.") || text.starts_with("+$.") || text == "$~";
+  if (path && !looks_legacy && (path->legacy_ || !text.ends_with('~'))) return path;
+  if (text.find('$') == std::string_view::npos || text.size() > kPathBytesMax || !IsUtf8(text)) return path;
+  PathParser parser(text, Spelling::kStrict);
+  Expression expression = parser.ParseProjection();
+  // A plain path is valid only by the stricter rules of Compile.
+  if (!parser.error().empty() || (expression.type != Expression::Type::kCall && !text.starts_with('('))) return path;
+  if (!path || looks_legacy) path.emplace().selects_ = false;
+  path->projection_.push_back(std::move(expression));
+  return path;
 }
 
 }  // namespace tessera::json

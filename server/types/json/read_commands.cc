@@ -1,14 +1,20 @@
 #include <algorithm>
+#include <map>
 #include <set>
 
+#include "server/store/compressed_values.h"
 #include "server/types/handlers.h"
+#include "server/types/item_steps.h"
 #include "server/types/json/commands.h"
 #include "server/types/json/printer.h"
 #include "server/types/json/request.h"
 #include "server/types/json/text.h"
+#include "server/types/long_read.h"
 
 namespace tessera::json {
 namespace {
+
+using Writer = protocol::ReplyWriter;
 
 constexpr std::string_view kReplyTooLarge = "ERR the reply would be larger than 512 MiB";
 
@@ -19,17 +25,17 @@ uint64_t TextBytesOf(std::span<const View> values) {
 }
 
 // A path may select the same value many times. The whole document can always be read.
-bool CheckReplySize(CommandContext& ctx, View root, uint64_t bytes) {
+bool CheckReplySize(Writer& reply, View root, uint64_t bytes) {
   if (bytes <= std::max<uint64_t>(kTextBytesMax, root.text_bytes() + 1)) return true;
-  ctx.reply.Error(kReplyTooLarge);
+  reply.Error(kReplyTooLarge);
   return false;
 }
 
 // The same for a reply that is built from these bytes.
-bool ReserveReply(CommandContext& ctx, View root, uint64_t bytes, RequestBudget& memory) {
-  if (!CheckReplySize(ctx, root, bytes)) return false;
+bool ReserveReply(Writer& reply, View root, uint64_t bytes, RequestBudget& memory) {
+  if (!CheckReplySize(reply, root, bytes)) return false;
   memory.Take(bytes);
-  return memory.Check(ctx.reply);
+  return memory.Check(reply);
 }
 
 uint64_t NameBytesOf(std::span<const View> values) {
@@ -52,9 +58,17 @@ void AppendMatches(std::span<const View> values, bool legacy, std::string& out) 
 }
 
 struct GetOptions {
+  // Lets the options outlive the request.
+  void CopyArguments() {
+    for (std::string_view* text : {&layout.indent, &layout.newline, &layout.space}) *text = copies.emplace_back(*text);
+    for (std::string_view& path : paths) path = copies.emplace_back(path);
+  }
+
+  std::list<std::string> copies;
   Layout layout;
   Expansion expansion = Expansion::kNone;
   std::vector<std::string_view> paths;
+  std::optional<Path> first_path;  // the others are compiled one at a time, which bounds their memory
 };
 
 bool ReadGetOptions(CommandContext& ctx, GetOptions& options) {
@@ -81,31 +95,134 @@ bool ReadGetOptions(CommandContext& ctx, GetOptions& options) {
   return true;
 }
 
-void ReplyWithText(CommandContext& ctx, std::string_view text, const Layout& layout) {
-  if (layout.compact()) return ctx.reply.Bulk(text);
+bool ReadsLargeValue(View root, const GetOptions& options) {
+  if (root.text_bytes() <= kLargeReadBytes) return false;
+  return CoversLargeValue(root, *options.first_path) ||
+         std::any_of(options.paths.begin() + 1, options.paths.end(), [root](std::string_view text) {
+           std::string error;
+           const std::optional<Path> path = Path::CompileProjection(text, error);
+           return path && CoversLargeValue(root, *path);
+         });
+}
+
+void ReplyWithText(Writer& reply, std::string_view text, const Layout& layout, RequestBudget& memory) {
+  if (layout.compact()) return reply.Bulk(text);
   const double bytes = BytesWithLayout(text, layout);
-  if (bytes > kTextBytesMax) return ctx.reply.Error(kReplyTooLarge);
-  RequestBudget memory(ctx);
+  if (bytes > kTextBytesMax) return reply.Error(kReplyTooLarge);
   memory.Allow(text.size());
   memory.Take(static_cast<size_t>(bytes));
-  if (!memory.Check(ctx.reply)) return;
+  if (!memory.Check(reply)) return;
   std::string spaced;
   spaced.reserve(static_cast<size_t>(bytes));
   AppendWithLayout(text, layout, spaced);
-  ctx.reply.Bulk(spaced);
+  reply.Bulk(spaced);
+}
+
+void ReplyToGet(Writer& reply, View root, const GetOptions& options, Matches& matches, uint64_t budget) {
+  matches.memory.Allow(root.text_bytes());
+  std::vector<size_t> ends;  // of each path's matches
+  bool legacy = options.expansion == Expansion::kNone;
+  for (const std::string_view text : options.paths) {
+    std::string error;
+    const std::optional<Path> later_path = ends.empty() ? std::nullopt : Path::CompileProjection(text, error);
+    const std::optional<Path>& path = ends.empty() ? options.first_path : later_path;
+    if (!path) return reply.Error(error);
+    if (!FindMatches(reply, *path, root, matches, budget)) return;
+    legacy = legacy && path->legacy();
+    ends.push_back(matches.values.size());
+  }
+  const auto matches_of = [&](size_t path) {
+    const size_t begin = path == 0 ? 0 : ends[path - 1];
+    return std::span<const View>(matches.values).subspan(begin, ends[path] - begin);
+  };
+  uint64_t bytes = 0;
+  for (size_t path = 0; path < ends.size(); ++path) {
+    if (legacy && matches_of(path).empty()) return reply.Error(kMissingPath);
+    bytes += TextBytesOf(legacy ? matches_of(path).first(1) : matches_of(path));
+  }
+  if (!ReserveReply(reply, root, bytes, matches.memory)) return;
+  if (options.expansion != Expansion::kNone) {
+    reply.Array(static_cast<int64_t>(ends.size()));
+    for (size_t path = 0; path < ends.size(); ++path) {
+      reply.Array(static_cast<int64_t>(matches_of(path).size()));
+      for (const View value : matches_of(path)) ReplyExpanded(reply, value, options.expansion);
+    }
+    return;
+  }
+  std::string text;
+  text.reserve(bytes + 1);
+  if (ends.size() == 1) {
+    AppendMatches(matches.values, legacy, text);
+  } else {
+    std::set<std::string_view> seen;
+    for (size_t path = 0; path < ends.size(); ++path) {
+      if (!seen.insert(options.paths[path]).second) continue;
+      text.append(path == 0 ? "{" : ",").append(LabelOf(options.paths[path]));
+      AppendMatches(matches_of(path), legacy, text);
+    }
+    text += '}';
+  }
+  ReplyWithText(reply, text, options.layout, matches.memory);
+}
+
+// `read` owns its document and its arguments.
+template <typename Read>
+void ReadLargeValue(CommandContext& ctx, Read read) {
+  const auto matches = std::make_shared<Matches>(ctx);
+  RunLongRead(ctx, {matches, &matches->memory},
+              [owned = std::make_shared<Read>(std::move(read)), found = matches.get()](Writer& reply) {
+                (*owned)(reply, *found);
+              });
 }
 
 // For one key of JSON.MGET.
-void ReplyWithMatches(CommandContext& ctx, const Path& path, View root, Matches& matches) {
+void ReplyWithMatches(Writer& reply, const Path& path, View root, Matches& matches) {
   matches.values.clear();
-  uint64_t work = BudgetFor(ctx, root);
-  if (const ByteBudget::Scope scope(matches.memory); !FindMatches(ctx, path, root, matches, work)) return;
-  if (path.legacy() && matches.values.empty()) return ctx.reply.Null();
+  matches.computed.clear();
+  uint64_t work = PathBudget(root.text_bytes());
+  if (const ByteBudget::Scope scope(matches.memory); !FindMatches(reply, path, root, matches, work)) return;
+  if (path.legacy() && matches.values.empty()) return reply.Null();
   const std::span<const View> values = std::span(matches.values).first(path.legacy() ? 1 : matches.values.size());
-  if (!ReserveReply(ctx, root, TextBytesOf(values), matches.memory)) return;
+  if (!ReserveReply(reply, root, TextBytesOf(values), matches.memory)) return;
   std::string text;
   AppendMatches(values, path.legacy(), text);
-  ctx.reply.Bulk(text);
+  reply.Bulk(text);
+}
+
+// One key of JSON.MGET. Both members are null if it has no document.
+struct DocumentSource {
+  const Value* value = nullptr;
+  store::EntryRef compressed = {};  // expanded only while its reply is written
+
+  const void* identity() const { return compressed ? static_cast<const void*>(compressed.block()) : value; }
+  Document Open() const {
+    if (!compressed) return value->Open();
+    return static_cast<const Value&>(*store::CompressedCopy(compressed).ExpandObject()).Open();
+  }
+};
+
+void ReplyToGetMany(Writer& reply, std::span<const DocumentSource> values, const Path& path, Matches& matches) {
+  std::set<const void*> large;  // each may be read once as a whole
+  uint64_t large_bytes = 0;
+  const Writer::Deferred start = reply.Here();
+  reply.Array(std::ssize(values));
+  for (const DocumentSource& source : values) {
+    if (source.identity() == nullptr) {
+      reply.Null();
+      continue;
+    }
+    const Document document = source.Open();
+    const View root = document.view();
+    if (root.text_bytes() > kInlineBytesMax && large.insert(source.identity()).second) {
+      matches.memory.Allow(root.text_bytes());
+      large_bytes += root.text_bytes();
+    }
+    ReplyWithMatches(reply, path, root, matches);
+    if (matches.work > ManyKeysBudget(large_bytes)) matches.memory.Fail(kTooManySteps);
+    if (!matches.memory.exceeded()) continue;
+    reply.Discard(start);
+    return reply.Error(matches.memory.error());
+  }
 }
 
 struct Inspection {
@@ -119,25 +236,41 @@ struct Inspection {
 
 // Describes each match, or the first one of a legacy path.
 template <typename Describe>
+void DescribeMatches(Writer& reply, const Document& document, const Path& path, const Inspection& how,
+                     const Describe& describe, Matches& matches) {
+  if (!document.empty()) {
+    matches.memory.Allow(document.view().text_bytes());
+    uint64_t budget = PathBudget(document.view().text_bytes());
+    if (!FindMatches(reply, path, document.view(), matches, budget)) return;
+  }
+  const auto refuse = [&](std::string_view error) { error.empty() ? reply.Null() : reply.Error(error); };
+  const auto fits = [&](View value) { return !how.kind || value.kind() == *how.kind; };
+  if (how.nested) reply.Array(1);
+  if (document.empty()) return refuse(path.legacy() ? how.legacy_missing_key : how.missing_key);
+  if (path.legacy()) {
+    if (matches.values.empty()) return refuse(how.legacy_missing_path);
+    return fits(matches.values[0]) ? describe(reply, matches.values[0]) : refuse(how.legacy_wrong_kind);
+  }
+  if (how.reads_members && !CheckReplySize(reply, document.view(), TextBytesOf(matches.values))) return;
+  if (how.reply_bytes != nullptr &&
+      !ReserveReply(reply, document.view(), how.reply_bytes(matches.values), matches.memory))
+    return;
+  reply.Array(static_cast<int64_t>(matches.values.size()));
+  for (const View value : matches.values) fits(value) ? describe(reply, value) : reply.Null();
+}
+
+template <typename Describe>
 void Inspect(CommandContext& ctx, const Inspection& how, const Describe& describe) {
   const std::optional<Document> document = OpenKey(ctx, ctx.Find(ctx.argv[1]));
-  const std::optional<Path> path = document ? ReadPath(ctx, PathArgument(ctx)) : std::nullopt;
+  std::optional<Path> path =
+      document ? (ctx.row.handler == Resp ? ReadProjection : ReadPath)(ctx, PathArgument(ctx)) : std::nullopt;
+  if (!path) return;
+  if (!document->empty() && (how.reads_members || !path->singular()) && CoversLargeValue(document->view(), *path))
+    return ReadLargeValue(ctx, [document, path = std::move(*path), how, describe](Writer& reply, Matches& matches) {
+      DescribeMatches(reply, *document, path, how, describe, matches);
+    });
   Matches matches(ctx);
-  if (!path || (!document->empty() && !FindMatches(ctx, *path, document->view(), matches))) return;
-  const auto refuse = [&](std::string_view error) { error.empty() ? ctx.reply.Null() : ctx.reply.Error(error); };
-  const auto fits = [&](View value) { return !how.kind || value.kind() == *how.kind; };
-  if (how.nested) ctx.reply.Array(1);
-  if (document->empty()) return refuse(path->legacy() ? how.legacy_missing_key : how.missing_key);
-  if (path->legacy()) {
-    if (matches.values.empty()) return refuse(how.legacy_missing_path);
-    return fits(matches.values[0]) ? describe(matches.values[0]) : refuse(how.legacy_wrong_kind);
-  }
-  if (how.reads_members && !CheckReplySize(ctx, document->view(), TextBytesOf(matches.values))) return;
-  if (how.reply_bytes != nullptr &&
-      !ReserveReply(ctx, document->view(), how.reply_bytes(matches.values), matches.memory))
-    return;
-  ctx.reply.Array(static_cast<int64_t>(matches.values.size()));
-  for (const View value : matches.values) fits(value) ? describe(value) : ctx.reply.Null();
+  DescribeMatches(ctx.reply, *document, *path, how, describe, matches);
 }
 
 void ReplyAsResp(protocol::ReplyWriter& reply, View value) {
@@ -163,6 +296,41 @@ int64_t IndexOf(View array, View wanted, int64_t start, int64_t stop) {
 
 int64_t MemoryOf(View value) { return static_cast<int64_t>(value.slot().size() + TotalsOf(value.slot()).memory_bytes); }
 
+struct Descendants {
+  int64_t count = 0, depth = 0;
+};
+
+Descendants DescendantsOf(View value) {
+  Descendants all;
+  if (!value.has_members()) return all;
+  for (const Member& member : value.members()) {
+    const Descendants below = DescendantsOf(member.value);
+    all = {all.count + below.count + 1, std::max(all.depth, below.depth + 1)};
+  }
+  return all;
+}
+
+enum class Measure : uint8_t { kMemory, kDepth, kFields };
+
+int64_t MeasureOf(View value, Measure measure) {
+  if (measure == Measure::kMemory) return MemoryOf(value);
+  if (measure == Measure::kDepth) return DescendantsOf(value).depth;
+  return value.has_members() ? DescendantsOf(value).count : 1;
+}
+
+void ReplyWithMeasures(Writer& reply, View root, const Path& path, Measure measure, Matches& matches) {
+  matches.memory.Allow(root.text_bytes());
+  uint64_t budget = PathBudget(root.text_bytes());
+  if (!FindMatches(reply, path, root, matches, budget)) return;
+  const std::vector<View>& values = matches.values;
+  // Matches can overlap, so the work can exceed the size of the document.
+  if (measure != Measure::kMemory && values.size() > 1 && TextBytesOf(values) > kStepsMax)
+    return reply.Error(kTooManySteps);
+  if (path.legacy()) return values.empty() ? reply.Error(kMissingPath) : reply.Integer(MeasureOf(values[0], measure));
+  reply.Array(std::ssize(values));
+  for (const View value : values) reply.Integer(MeasureOf(value, measure));
+}
+
 }  // namespace
 
 void Get(CommandContext& ctx) {
@@ -172,97 +340,79 @@ void Get(CommandContext& ctx) {
   if (!document) return;
   if (document->empty()) return ctx.reply.Null();
   const View root = document->view();
-  if (options.paths.size() <= 1 && options.expansion == Expansion::kNone && root.container() == nullptr) {
+  if (options.paths.size() <= 1 && options.expansion == Expansion::kNone && options.layout.compact() &&
+      root.container() == nullptr) {
     // The most frequent request: a small document as a whole.
-    if (options.paths.empty() || options.paths[0] == ".") return ReplyWithText(ctx, root.stored_text(), options.layout);
+    if (options.paths.empty() || options.paths[0] == ".") return ctx.reply.Bulk(root.stored_text());
     if (options.paths[0] == "$") {
       std::string text;
       text.reserve(root.stored_text().size() + 2);
       AppendMatches({&root, 1}, false, text);
-      return ReplyWithText(ctx, text, options.layout);
+      return ctx.reply.Bulk(text);
     }
   }
   if (options.paths.empty()) options.paths.emplace_back(".");
 
-  Matches matches(ctx);
-  matches.memory.Allow(root.text_bytes());
-  std::vector<size_t> ends;  // of each path's matches
-  bool legacy = options.expansion == Expansion::kNone;
-  uint64_t budget = BudgetFor(ctx, root);
-  for (const std::string_view text : options.paths) {
-    const std::optional<Path> path = ReadPath(ctx, text);
-    if (!path || !FindMatches(ctx, *path, root, matches, budget)) return;
-    legacy = legacy && path->legacy();
-    ends.push_back(matches.values.size());
+  options.first_path = ReadProjection(ctx, options.paths[0]);
+  if (!options.first_path) return;
+  const uint64_t budget = BudgetFor(ctx, root);
+  if (!ReadsLargeValue(root, options)) {
+    Matches matches(ctx);
+    return ReplyToGet(ctx.reply, root, options, matches, budget);
   }
-  const auto matches_of = [&](size_t path) {
-    const size_t begin = path == 0 ? 0 : ends[path - 1];
-    return std::span<const View>(matches.values).subspan(begin, ends[path] - begin);
-  };
-  uint64_t bytes = 0;
-  for (size_t path = 0; path < ends.size(); ++path) {
-    if (legacy && matches_of(path).empty()) return ctx.reply.Error(kMissingPath);
-    bytes += TextBytesOf(legacy ? matches_of(path).first(1) : matches_of(path));
-  }
-  if (!ReserveReply(ctx, root, bytes, matches.memory)) return;
-  if (options.expansion != Expansion::kNone) {
-    ctx.reply.Array(static_cast<int64_t>(ends.size()));
-    for (size_t path = 0; path < ends.size(); ++path) {
-      ctx.reply.Array(static_cast<int64_t>(matches_of(path).size()));
-      for (const View value : matches_of(path)) ReplyExpanded(ctx.reply, value, options.expansion);
-    }
-    return;
-  }
-  std::string text;
-  text.reserve(bytes + 1);
-  if (ends.size() == 1) {
-    AppendMatches(matches.values, legacy, text);
-  } else {
-    std::set<std::string_view> seen;
-    for (size_t path = 0; path < ends.size(); ++path) {
-      if (!seen.insert(options.paths[path]).second) continue;
-      text.append(path == 0 ? "{" : ",").append(LabelOf(options.paths[path]));
-      AppendMatches(matches_of(path), legacy, text);
-    }
-    text += '}';
-  }
-  ReplyWithText(ctx, text, options.layout);
+  options.CopyArguments();
+  ReadLargeValue(ctx, [document, options = std::move(options), budget](Writer& reply, Matches& matches) {
+    ReplyToGet(reply, document->view(), options, matches, budget);
+  });
 }
 
 // As in Redis, a key that has no answer gives null, whatever the reason.
 void GetMany(CommandContext& ctx) {
   const Argv keys = ctx.argv.subspan(1, ctx.argv.size() - 2);
   std::string error;
-  const std::optional<Path> path = Path::Compile(ctx.argv.back(), error);
-  Matches matches(ctx);
-  std::set<const Value*> large;  // each may be read once as a whole
-  uint64_t large_bytes = 0;
-  const protocol::ReplyWriter::Deferred start = ctx.reply.Here();
-  ctx.reply.Array(static_cast<int64_t>(keys.size()));
-  for (const std::string_view key : keys) {
-    const Value* value = ValueIf<Value>(ctx.Find(key));
-    if (value == nullptr || !path) {
-      ctx.reply.Null();
-      continue;
+  std::optional<Path> compiled = Path::CompileProjection(ctx.argv.back(), error);
+  std::vector<DocumentSource> values(keys.size());
+  std::vector<size_t> still_compressed;
+  std::set<std::string_view> expanded;
+  uint64_t bytes = 0, expanded_bytes = 0;
+  ItemSteps steps(ctx);
+  for (size_t i = 0; i < keys.size(); ++i) {
+    steps.Count();
+    const store::EntryRef entry = ctx.Find(keys[i]);
+    if (!compiled || !entry) continue;
+    if (entry.is_compressed() && entry.type_name() == kType.name && !expanded.contains(keys[i])) {
+      expanded_bytes += store::CompressedValues::OriginalBytesOf(entry);
+      if (expanded_bytes > store::kHeldExpansionBytesMax) {
+        still_compressed.push_back(i);
+        continue;
+      }
+      expanded.insert(keys[i]);
     }
-    const Document document = value->Open();
-    const View root = document.view();
-    if (root.text_bytes() > kInlineBytesMax && large.insert(value).second) {
-      matches.memory.Allow(root.text_bytes());
-      large_bytes += root.text_bytes();
-    }
-    ReplyWithMatches(ctx, *path, root, matches);
-    if (matches.work > ManyKeysBudget(large_bytes)) matches.memory.Fail(kTooManySteps);
-    if (!matches.memory.exceeded()) continue;
-    ctx.reply.Discard(start);
-    return ctx.reply.Error(matches.memory.error());
+    const Value* value = values[i].value = ValueIf<Value>(entry);
+    if (value == nullptr || bytes > kLargeReadBytes) continue;
+    // A path that only selects one small part of a large document is quick.
+    const size_t size = value->MemoryBytes();
+    bytes += size > kLargeReadBytes ? compiled->BytesCovered(value->Open().view(), 0) : size;
   }
+  // A lookup can delete an expired key, so the entries are taken after the last one.
+  for (const size_t i : still_compressed) values[i].compressed = ctx.db().Peek(keys[i]);
+  Path path = std::move(compiled).value_or(Path());
+  Matches matches(ctx);
+  if (bytes <= kLargeReadBytes && still_compressed.empty()) return ReplyToGetMany(ctx.reply, values, path, matches);
+  constexpr size_t kCopiesMax = 10'000;  // a small document shares nothing with its copy
+  if (values.size() > kCopiesMax || !still_compressed.empty() || !MayReadOnWorker(ctx))
+    return RunReadAside(ctx, matches.memory, [&](Writer& reply) { ReplyToGetMany(reply, values, path, matches); });
+  std::map<const Value*, Value> copies;
+  for (DocumentSource& source : values)
+    if (source.value != nullptr) source.value = &copies.try_emplace(source.value, source.Open()).first->second;
+  ReadLargeValue(ctx, [copies = std::move(copies), values = std::move(values), path = std::move(path)](
+                          Writer& reply, Matches& found) { ReplyToGetMany(reply, values, path, found); });
 }
 
 void TypeOf(CommandContext& ctx) {
-  constexpr std::string_view kNames[] = {"null", "boolean", "integer", "number", "string", "array", "object"};
+  static constexpr std::string_view kNames[] = {"null", "boolean", "integer", "number", "string", "array", "object"};
   Inspect(ctx, {.nested = ctx.reply.version() == 3},
-          [&](View value) { ctx.reply.Bulk(kNames[static_cast<size_t>(value.kind())]); });
+          [](Writer& reply, View value) { reply.Bulk(kNames[static_cast<size_t>(value.kind())]); });
 }
 
 void StringLength(CommandContext& ctx) {
@@ -271,7 +421,7 @@ void StringLength(CommandContext& ctx) {
            .missing_key = kMissingKey,
            .legacy_missing_path = kMissingPath,
            .legacy_wrong_kind = kExpectedString},
-          [&](View value) { ctx.reply.Integer(static_cast<int64_t>(value.string_bytes())); });
+          [](Writer& reply, View value) { reply.Integer(static_cast<int64_t>(value.string_bytes())); });
 }
 
 void ArrayLength(CommandContext& ctx) {
@@ -280,7 +430,7 @@ void ArrayLength(CommandContext& ctx) {
            .missing_key = kMissingKey,
            .legacy_missing_path = kMissingPath,
            .legacy_wrong_kind = kNotAnArray},
-          [&](View value) { ctx.reply.Integer(static_cast<int64_t>(value.size())); });
+          [](Writer& reply, View value) { reply.Integer(static_cast<int64_t>(value.size())); });
 }
 
 void ArrayIndex(CommandContext& ctx) {
@@ -298,7 +448,7 @@ void ArrayIndex(CommandContext& ctx) {
            .legacy_missing_key = kMissingPath,
            .legacy_missing_path = kMissingPath,
            .legacy_wrong_kind = "WRONGTYPE wrong type of path value - expected array"},
-          [&](View array) { ctx.reply.Integer(IndexOf(array, wanted->value.view(), start, stop)); });
+          [=](Writer& reply, View array) { reply.Integer(IndexOf(array, wanted->value.view(), start, stop)); });
 }
 
 void ObjectLength(CommandContext& ctx) {
@@ -306,7 +456,7 @@ void ObjectLength(CommandContext& ctx) {
           {.kind = Kind::kObject,
            .missing_key = kNotAnObject,
            .legacy_wrong_kind = "WRONGTYPE wrong type of path value - expected object"},
-          [&](View value) { ctx.reply.Integer(static_cast<int64_t>(value.size())); });
+          [](Writer& reply, View value) { reply.Integer(static_cast<int64_t>(value.size())); });
 }
 
 void ObjectKeys(CommandContext& ctx) {
@@ -316,15 +466,15 @@ void ObjectKeys(CommandContext& ctx) {
            .reply_bytes = NameBytesOf,
            .missing_key = kMissingKey,
            .legacy_wrong_kind = kNotAnObject},
-          [&](View object) {
-            ctx.reply.Array(static_cast<int64_t>(object.size()));
-            for (const Member& member : object.members()) ctx.reply.Bulk(member.name());
+          [](Writer& reply, View object) {
+            reply.Array(static_cast<int64_t>(object.size()));
+            for (const Member& member : object.members()) reply.Bulk(member.name());
           });
 }
 
 void Resp(CommandContext& ctx) {
   Inspect(ctx, {.reads_members = true, .reply_bytes = TextBytesOf, .legacy_missing_path = kMissingPath},
-          [&](View value) { ReplyAsResp(ctx.reply, value); });
+          [](Writer& reply, View value) { ReplyAsResp(reply, value); });
 }
 
 void Debug(CommandContext& ctx) {
@@ -333,21 +483,24 @@ void Debug(CommandContext& ctx) {
     ctx.reply.Bulk("MEMORY <key> [path] - reports memory usage");
     return ctx.reply.Bulk("HELP                - this message");
   }
-  if (!protocol::EqualsIgnoreCase(ctx.argv[1], "MEMORY"))
-    return ctx.reply.Error("ERR unknown subcommand - try `JSON.DEBUG HELP`");
+  const auto is = [&](std::string_view name) { return protocol::EqualsIgnoreCase(ctx.argv[1], name); };
+  const bool memory = is("MEMORY"), depth = is("DEPTH");
+  if (!memory && !depth && !is("FIELDS")) return ctx.reply.Error("ERR unknown subcommand - try `JSON.DEBUG HELP`");
   if (ctx.argv.size() < 3) return RefuseArity(ctx);
   const std::optional<Document> document = OpenKey(ctx, ctx.Find(ctx.argv[2]));
-  const std::optional<Path> path = document ? ReadPath(ctx, PathArgument(ctx, 3)) : std::nullopt;
+  std::optional<Path> path = document ? ReadPath(ctx, PathArgument(ctx, 3)) : std::nullopt;
+  if (!path) return;
+  if (document->empty() && !path->legacy()) return ctx.reply.Array(0);
+  if (document->empty()) return memory ? ctx.reply.Integer(0) : ctx.reply.Null();
+  const Measure measure = memory ? Measure::kMemory : depth ? Measure::kDepth : Measure::kFields;
+  // Counting overlapping matches can take long in a small document too.
+  const bool is_large = CoversLargeValue(document->view(), *path);
+  if (path->singular() ? is_large && !memory : is_large || !memory)
+    return ReadLargeValue(ctx, [document, path = std::move(*path), measure](Writer& reply, Matches& matches) {
+      ReplyWithMeasures(reply, document->view(), path, measure, matches);
+    });
   Matches matches(ctx);
-  if (!path || (!document->empty() && !FindMatches(ctx, *path, document->view(), matches))) return;
-  if (!path->legacy()) {
-    ctx.reply.Array(static_cast<int64_t>(matches.values.size()));
-    for (const View value : matches.values) ctx.reply.Integer(MemoryOf(value));
-  } else if (!matches.values.empty()) {
-    ctx.reply.Integer(MemoryOf(matches.values[0]));
-  } else {
-    document->empty() ? ctx.reply.Integer(0) : ctx.reply.Error(kMissingPath);
-  }
+  ReplyWithMeasures(ctx.reply, document->view(), *path, measure, matches);
 }
 
 }  // namespace tessera::json

@@ -1,6 +1,9 @@
 #include "server/types/json/request.h"
 
+#include "server/execution/slice_scheduler.h"
+#include "server/memory/memory_meter.h"
 #include "server/types/handlers.h"
+#include "server/types/long_read.h"
 #include "server/values/types.h"
 
 namespace tessera::json {
@@ -8,7 +11,41 @@ namespace {
 
 size_t DepthLimit(const CommandContext& ctx) { return IsReplay(ctx.session) ? kForeignDepthMax : kDepthMax; }
 
+// Atomic work on more text than this must keep the cluster bus served.
+constexpr uint64_t kAsideBytes = 4 << 20;
+
+// One value or none.
+std::vector<View> ValuesAtStem(View root, std::string_view stem) {
+  std::string error;
+  std::vector<View> values;
+  uint64_t work = UINT64_MAX;
+  ByteBudget memory;
+  if (const std::optional<Path> path = Path::Compile(stem, error)) path->Select(root, values, nullptr, work, memory);
+  return values;
+}
+
+bool SelectMatches(const Path& path, View root, Matches& matches, Locations* locations, uint64_t& budget) {
+  const uint64_t before = budget;
+  const size_t earlier = matches.values.size();
+  bool found = path.Select(root, matches.values, locations, budget, matches.memory);
+  if (found && path.projects() && matches.values.size() == earlier) {
+    const Document& list = matches.computed.emplace_back(path.Project(root, budget, matches.memory));
+    found = !list.empty();
+    if (found)
+      for (const Member& member : list.view().members()) matches.values.push_back(member.value);
+  }
+  matches.work += before - budget;
+  return found;
+}
+
+bool RefusePath(protocol::ReplyWriter& reply, const Matches& matches) {
+  reply.Error(matches.memory.exceeded() ? matches.memory.error() : kPathTooExpensive);
+  return false;
+}
+
 }  // namespace
+
+bool CreatesPaths(const CommandContext& ctx) { return ctx.services.types.StateOf<State>(kType).creates_paths; }
 
 bool FollowsValkey(const CommandContext& ctx) { return IsReplay(ctx.session) && ctx.session.of_valkey; }
 
@@ -23,6 +60,16 @@ std::optional<Path> ReadPath(CommandContext& ctx, std::string_view text) {
   std::string error;
   const Path::Spelling replayed = FollowsValkey(ctx) ? Path::Spelling::kValkey : Path::Spelling::kLenient;
   std::optional<Path> path = Path::Compile(text, error, IsReplay(ctx.session) ? replayed : Path::Spelling::kStrict);
+  if (path) return path;
+  const bool projects = Path::CompileProjection(text, error).has_value();
+  ctx.reply.Error(projects ? "ERR computed/projection expressions are only supported by JSON.GET/JSON.MGET/JSON.RESP"
+                           : error);
+  return std::nullopt;
+}
+
+std::optional<Path> ReadProjection(CommandContext& ctx, std::string_view text) {
+  std::string error;
+  std::optional<Path> path = Path::CompileProjection(text, error);
   if (!path) ctx.reply.Error(error);
   return path;
 }
@@ -37,24 +84,38 @@ std::optional<Input> ReadJson(CommandContext& ctx, std::string_view text, std::s
     if (!budget.Check(ctx.reply)) return std::nullopt;
   }
   Parser& parser = ctx.services.types.StateOf<State>(kType).parser;
-  if (std::optional<Document> value = parser.Parse(text, DepthLimit(ctx), float_type))
-    return Input{std::move(*value), parser.depth()};
+  std::optional<Document> value;
+  const auto parse = [&] { value = parser.Parse(text, DepthLimit(ctx), float_type); };
+  if (text.size() > kAsideBytes) {
+    ctx.services.scheduler.RunAside(parse);
+    ctx.services.memory.Measure();  // another thread has allocated the value
+  } else {
+    parse();
+  }
+  if (value) return Input{std::move(*value), parser.depth()};
   ctx.reply.Error(std::string(error_prefix) + parser.error());
   return std::nullopt;
 }
 
 uint64_t BudgetFor(const CommandContext& ctx, View root) {
-  return IsReplay(ctx.session) ? UINT64_MAX : PathBudget(root.text_bytes());
+  return IsDecided(ctx) ? UINT64_MAX : PathBudget(root.text_bytes());
 }
 
 bool FindMatches(CommandContext& ctx, const Path& path, View root, Matches& matches, uint64_t& budget) {
-  const uint64_t before = budget;
-  const bool found =
-      path.Select(root, matches.values, ctx.row.can_write() ? &matches.locations : nullptr, budget, matches.memory);
-  matches.work += before - budget;
-  if (found) return true;
-  ctx.reply.Error(matches.memory.exceeded() ? matches.memory.error() : kPathTooExpensive);
-  return false;
+  bool found = false;
+  const auto select = [&] {
+    found = SelectMatches(path, root, matches, ctx.row.can_write() ? &matches.locations : nullptr, budget);
+  };
+  root.text_bytes() > kAsideBytes && !path.singular() ? RunAsideWithBudget(ctx, matches.memory, select) : select();
+  return found || RefusePath(ctx.reply, matches);
+}
+
+bool FindMatches(protocol::ReplyWriter& reply, const Path& path, View root, Matches& matches, uint64_t& budget) {
+  return SelectMatches(path, root, matches, nullptr, budget) || RefusePath(reply, matches);
+}
+
+bool CoversLargeValue(View root, const Path& path) {
+  return path.BytesCovered(root, kLargeReadBytes) > kLargeReadBytes;
 }
 
 bool FindMatches(CommandContext& ctx, const Path& path, View root, Matches& matches) {
@@ -71,7 +132,7 @@ bool CheckGrowth(CommandContext& ctx, View root, const Locations& locations, Gro
   for (size_t i = 0; growth.depth > 0 && i < locations.size(); ++i)
     if (locations[i].size() + growth.depth > DepthLimit(ctx)) return refuse("ERR recursion limit exceeded");
   const uint64_t bytes = locations.size() * growth.text_bytes;
-  if (bytes == 0 || IsReplay(ctx.session)) return true;
+  if (bytes == 0 || IsDecided(ctx)) return true;
   if (root.text_bytes() + bytes > kTextBytesMax) return refuse("ERR the document would be larger than 512 MiB");
   // With one location, the request itself was as large as the growth.
   return locations.size() == 1 || growth.earlier_bytes + bytes <= AllocatableBytes(ctx) || refuse(kOutOfMemory);
@@ -86,15 +147,11 @@ void ChangeKey(CommandContext& ctx, std::string_view key, Document& document, co
     ctx.Notify('d', ctx.row.name == "json.forget" ? "json.del" : ctx.row.name, key);
 }
 
-void PropagateResult(CommandContext& ctx, std::string_view key, const Document& document, std::string_view path_text) {
-  if (IsReplay(ctx.session)) return;
-  const std::string stem = Path::StemOf(path_text);
-  std::string error;
-  std::vector<View> values;
-  uint64_t work = UINT64_MAX;
-  ByteBudget memory;
-  if (const std::optional<Path> path = Path::Compile(stem, error))
-    path->Select(document.view(), values, nullptr, work, memory);
+void PropagateResult(CommandContext& ctx, std::string_view key, const Document& document, std::string_view path_text,
+                     size_t steps_max) {
+  if (IsDecided(ctx)) return;
+  const std::string stem = Path::StemOf(path_text, steps_max);
+  const std::vector<View> values = ValuesAtStem(document.view(), stem);
   const bool whole = values.empty();
   ctx.Propagate({"JSON.SET", key, whole ? "$" : std::string_view(stem), (whole ? document.view() : values[0]).Text()});
 }

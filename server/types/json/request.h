@@ -1,6 +1,7 @@
 // The steps that the JSON commands share. A function that returns false or nothing has replied with an error.
 #pragma once
 
+#include <list>
 #include <optional>
 #include <string_view>
 #include <vector>
@@ -23,7 +24,11 @@ inline constexpr std::string_view kBadInteger = "Couldn't parse as integer";
 
 struct State final : TypeState {
   Parser parser;
+  bool creates_paths = false;
 };
+
+// See missing_paths.h.
+bool CreatesPaths(const CommandContext& ctx);
 
 // Whether a Valkey primary has sent the command. Some commands have another effect there than in Redis.
 bool FollowsValkey(const CommandContext& ctx);
@@ -32,6 +37,7 @@ bool FollowsValkey(const CommandContext& ctx);
 std::optional<Document> OpenKey(CommandContext& ctx, store::EntryRef entry);
 
 std::optional<Path> ReadPath(CommandContext& ctx, std::string_view text);
+std::optional<Path> ReadProjection(CommandContext& ctx, std::string_view text);
 // The legacy root if the command has no such argument.
 inline std::string_view PathArgument(const CommandContext& ctx, size_t index = 2) {
   return index < ctx.argv.size() ? ctx.argv[index] : ".";
@@ -50,13 +56,21 @@ struct Matches {
 
   RequestBudget memory;  // for the matches and the reply
   std::vector<View> values;
-  Locations locations;  // only for a command that writes
-  uint64_t work = 0;    // of all searches so far
+  std::list<Document> computed;  // holds the values of projections
+  Locations locations;           // only for a command that writes
+  uint64_t work = 0;             // of all searches so far
 };
 // The work that the command's paths may cause in this document.
 uint64_t BudgetFor(const CommandContext& ctx, View root);
 bool FindMatches(CommandContext& ctx, const Path& path, View root, Matches& matches, uint64_t& budget);
 bool FindMatches(CommandContext& ctx, const Path& path, View root, Matches& matches);
+
+// For a command that only reads. Any thread.
+bool FindMatches(protocol::ReplyWriter& reply, const Path& path, View root, Matches& matches, uint64_t& budget);
+
+// Reading more than this takes milliseconds.
+inline constexpr uint64_t kLargeReadBytes = 512 << 10;
+bool CoversLargeValue(View root, const Path& path);
 
 // Checks the limits for a command that adds so many levels and bytes at each of these locations.
 struct Growth {
@@ -72,7 +86,8 @@ void ChangeKey(CommandContext& ctx, std::string_view key, Document& document, co
 
 // Propagates the value that contains all matches of the path, in place of the command. For a change that depends on the
 // version of a library, which may differ on a replica or after an upgrade.
-void PropagateResult(CommandContext& ctx, std::string_view key, const Document& document, std::string_view path_text);
+void PropagateResult(CommandContext& ctx, std::string_view key, const Document& document, std::string_view path_text,
+                     size_t steps_max = SIZE_MAX);
 
 // The option FORMAT of JSON.GET and JSON.ARRPOP: how many levels of a value become RESP3 aggregates.
 enum class Expansion : uint8_t { kNone, kOneLevel, kAll };

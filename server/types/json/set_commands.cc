@@ -1,8 +1,12 @@
 #include <algorithm>
 #include <map>
 
+#include "server/memory/memory_meter.h"
+#include "server/store/compressed_values.h"
 #include "server/types/handlers.h"
+#include "server/types/item_steps.h"
 #include "server/types/json/commands.h"
+#include "server/types/json/missing_paths.h"
 #include "server/types/json/request.h"
 
 namespace tessera::json {
@@ -11,6 +15,12 @@ namespace {
 enum class Condition : uint8_t { kAlways, kIfMissing, kIfPresent };
 enum class Existing : uint8_t { kReplace, kMerge };
 
+void MergeInto(const CommandContext& ctx, Document& target, View patch) {
+  if (!patch.is_object() || patch.text_bytes() <= kLargeReadBytes) return target.Merge(patch);
+  ctx.services.scheduler.RunAside([&] { target.Merge(patch); });
+  ctx.services.memory.Measure();  // another thread has allocated the members
+}
+
 // A write that has passed all checks. It stays valid as long as its document is unchanged.
 struct Assignment {
   Document value;
@@ -18,19 +28,28 @@ struct Assignment {
   Locations locations;    // none if the command has no effect
   std::string new_label;  // if set, the value becomes a new member of the object at the location
 
-  bool by_pattern = false;  // see Path::has_patterns
+  MissingPaths missing;          // its starts are the last of the locations
+  bool depends_on_node = false;  // so the result is propagated, not the command
   uint64_t added_bytes = 0, work = 0;
 
-  void ApplyTo(Document& document) const {
-    const auto assign = [this](Document& target, size_t /*index*/) {
+  void ApplyTo(const CommandContext& ctx, Document& document) const {
+    ItemSteps steps(ctx);
+    const size_t weight = 1 + value.view().text_bytes() / 64;
+    const auto assign = [&](Document& target, size_t index) {
+      steps.Count(weight);
+      if (index >= locations.size() - missing.starts.size()) {
+        if (target.empty()) target = Document::OfEntries(true, {});
+        return target.AddPath(missing.labels, value.view());
+      }
       if (!new_label.empty())
         target.Add(new_label, value.view());
       else if (existing == Existing::kMerge && !target.empty())
-        target.Merge(value.view());
+        MergeInto(ctx, target, value.view());
       else
         target = value;
     };
-    document.Edit(locations, Document::Overlaps::kSkip, assign);
+    const bool keeps_inner = existing == Existing::kMerge || !missing.empty();
+    document.Edit(locations, keeps_inner ? Document::Overlaps::kChange : Document::Overlaps::kSkip, assign);
   }
 };
 
@@ -45,10 +64,18 @@ std::optional<Assignment> PlanAssignment(CommandContext& ctx, const Document& do
   if (!path) return std::nullopt;
   Growth growth{input.depth, input.value.view().text_bytes()};
   Assignment plan{std::move(input.value), existing};
-  plan.by_pattern = path->has_patterns();
+  plan.depends_on_node = path->has_patterns();
+  if (CreatesPaths(ctx) && condition != Condition::kIfPresent && (!document.empty() || path->has_only_names())) {
+    std::optional<MissingPaths> missing =
+        FindMissingPaths(ctx, *path, document.empty() ? View("{}") : document.view(), growth);
+    if (!missing) return std::nullopt;
+    plan.missing = std::move(*missing);
+    plan.depends_on_node |= !plan.missing.empty();
+  }
   if (document.empty()) {
     if (condition == Condition::kIfPresent) return plan;
-    if (!path->is_root()) return refuse("ERR new objects must be created at the root");
+    plan.missing.steps_max = 0;
+    if (!path->is_root() && plan.missing.empty()) return refuse("ERR new objects must be created at the root");
     plan.locations.Add({});
     return CheckGrowth(ctx, View(""), plan.locations, growth) ? std::optional(std::move(plan)) : std::nullopt;
   }
@@ -59,9 +86,13 @@ std::optional<Assignment> PlanAssignment(CommandContext& ctx, const Document& do
   plan.work = matches.work;
   if (!matches.values.empty() && condition != Condition::kIfMissing) {
     plan.locations = std::move(matches.locations);
+    // Older nodes do not merge into a match that lies within another.
+    for (size_t i = 1; existing == Existing::kMerge && i < plan.locations.size(); ++i)
+      plan.depends_on_node |= plan.locations[i].size() != plan.locations[0].size();
     if (matches.values.size() == 1 && existing == Existing::kReplace)
       growth.text_bytes -= std::min<uint64_t>(growth.text_bytes, matches.values[0].text_bytes());
-  } else if (condition != Condition::kIfPresent) {
+  } else if (condition != Condition::kIfPresent && plan.missing.empty()) {
+    if (!path->singular() && CreatesPaths(ctx)) return plan;
     if (!path->singular()) return refuse("Err wrong static path");
     if (!matches.values.empty()) return plan;
     if (path->last_label().empty()) return refuse("ERR array index out of range");
@@ -72,6 +103,7 @@ std::optional<Assignment> PlanAssignment(CommandContext& ctx, const Document& do
     plan.new_label = path->last_label();
     growth = {growth.depth + 1, growth.text_bytes + plan.new_label.size() + 1};
   }
+  for (size_t i = 0; i < plan.missing.starts.size(); ++i) plan.locations.Add(plan.missing.starts[i]);
   growth.earlier_bytes = earlier_bytes;
   plan.added_bytes = plan.locations.size() * growth.text_bytes;
   return CheckGrowth(ctx, root, plan.locations, growth) ? std::optional(std::move(plan)) : std::nullopt;
@@ -79,7 +111,7 @@ std::optional<Assignment> PlanAssignment(CommandContext& ctx, const Document& do
 
 bool Assign(CommandContext& ctx, std::string_view key, bool exists, Document& document, const Assignment& plan) {
   const auto apply = [&] {
-    plan.ApplyTo(document);
+    plan.ApplyTo(ctx, document);
     return true;
   };
   if (exists) {
@@ -124,7 +156,7 @@ void SetOrMerge(CommandContext& ctx, Existing existing) {
   if (!plan) return;
   if (plan->locations.size() == 0) return ctx.reply.Null();
   if (!Assign(ctx, key, !document->empty(), *document, *plan)) return;
-  if (plan->by_pattern) PropagateResult(ctx, key, *document, ctx.argv[2]);
+  if (plan->depends_on_node) PropagateResult(ctx, key, *document, ctx.argv[2], plan->missing.steps_max);
   ctx.reply.Ok();
 }
 
@@ -151,6 +183,30 @@ std::string_view ClearedText(View value, bool as_valkey) {
   return value.is_array() ? "[]" : "{}";
 }
 
+// One key of JSON.MSET.
+struct Staged {
+  std::string_view key;
+  bool exists = false;
+  Document document;
+  std::optional<Assignment> last;
+  std::unique_ptr<store::CompressedCopy> compressed;  // if set, it holds the document between uses
+
+  void Expand(ItemSteps& steps) {
+    if (compressed == nullptr) return;
+    if (document.empty()) document = static_cast<const Value&>(*compressed->ExpandObject()).Open();
+    steps.Count(document.view().text_bytes() / 64);
+  }
+  void ApplyLast(const CommandContext& ctx, ItemSteps& steps) {
+    last->ApplyTo(ctx, document);
+    // CheckGrowth has counted most of a document that has become this large.
+    if (document.view().text_bytes() > kLargeReadBytes) compressed.reset();
+    if (compressed == nullptr) return;
+    compressed->Assign(Value(document));
+    document = {};
+    Expand(steps);  // the next plan must see the layout that later expansions have
+  }
+};
+
 }  // namespace
 
 void Set(CommandContext& ctx) { SetOrMerge(ctx, Existing::kReplace); }
@@ -160,42 +216,47 @@ void Merge(CommandContext& ctx) { SetOrMerge(ctx, Existing::kMerge); }
 // No key changes until all triples have passed. Only a key that is named again needs a private copy for that.
 void SetMany(CommandContext& ctx) {
   if (ctx.argv.size() % 3 != 1) return RefuseArity(ctx);
-  struct Staged {
-    std::string_view key;
-    bool exists = false;
-    Document document;
-    std::optional<Assignment> last;
-  };
   std::vector<Staged> staged;
   std::map<std::string_view, size_t> index_of;
-  bool by_pattern = false;
+  bool depends_on_node = false;
   uint64_t added_bytes = 0, work = 0, stored_bytes = 0;
+  ItemSteps steps(ctx);
   for (size_t i = 1; i < ctx.argv.size(); i += 3) {
+    steps.Count();
     const auto [index, is_new] = index_of.try_emplace(ctx.argv[i], staged.size());
     if (is_new) {
-      std::optional<Document> document = OpenKey(ctx, ctx.FindForWrite(ctx.argv[i]));
+      const store::ExpansionScope scope(ctx.keyspace);
+      const store::EntryRef entry = ctx.FindForWrite(ctx.argv[i]);
+      std::optional<Document> document = OpenKey(ctx, entry);
       if (!document) return;
       if (!document->empty()) stored_bytes += document->view().text_bytes();
       staged.push_back({ctx.argv[i], !document->empty(), std::move(*document)});
+      if (entry && entry.is_compressed() && stored_bytes > store::kHeldExpansionBytesMax)
+        staged.back().compressed = std::make_unique<store::CompressedCopy>(entry);
     }
     Staged& one = staged[index->second];
+    one.Expand(steps);
     const bool has_changed = one.last.has_value();
-    if (has_changed) one.last->ApplyTo(one.document);
+    if (has_changed) one.ApplyLast(ctx, steps);
     std::optional<Input> input = ReadJson(ctx, ctx.argv[i + 2]);
     if (!input) return;
     one.last = PlanAssignment(ctx, one.document, ctx.argv[i + 1], std::move(*input), Condition::kAlways,
                               Existing::kReplace, added_bytes);
     if (!one.last) return;
-    by_pattern |= one.last->by_pattern;
+    depends_on_node |= one.last->depends_on_node;
     added_bytes += one.last->added_bytes;
     work += one.last->work;
     if (work > ManyKeysBudget(stored_bytes) && !IsReplay(ctx.session)) return ctx.reply.Error(kTooManySteps);
     if (!has_changed && one.last->locations.size() == 0) one.last.reset();
+    if (one.compressed != nullptr) one.document = {};
   }
   for (Staged& one : staged) {
     if (!one.last) continue;
+    one.Expand(steps);
     if (!Assign(ctx, one.key, one.exists, one.document, *one.last)) return;
-    if (by_pattern) PropagateResult(ctx, one.key, one.document, "$");
+    if (depends_on_node) PropagateResult(ctx, one.key, one.document, "$");
+    one.document = {};
+    ctx.keyspace.EndCommand();  // a full server compresses the document again
   }
   ctx.reply.Ok();
 }
@@ -213,7 +274,9 @@ void Delete(CommandContext& ctx) {
   if (!deletes_key) {
     deleted = 0;
     ChangeKey(ctx, key, document, [&] {
+      ItemSteps steps(ctx);
       document.Edit(matches.locations, Document::Overlaps::kSkip, [&](Document& value, size_t /*index*/) {
+        steps.Count();
         value = {};
         ++deleted;
       });
@@ -242,7 +305,9 @@ void Clear(CommandContext& ctx) {
   if (document.empty()) return ctx.reply.Error(kMissingKey);
   int64_t cleared = 0;
   ChangeKey(ctx, ctx.argv[1], document, [&] {
+    ItemSteps steps(ctx);
     document.Edit(matches.locations, Document::Overlaps::kSkip, [&](Document& value, size_t /*index*/) {
+      steps.Count();
       const std::string_view text = ClearedText(value.view(), FollowsValkey(ctx));
       if (text.empty()) return;
       value = Document(View(text));

@@ -101,7 +101,7 @@ std::string Quoted(std::string_view bytes) {
   return quoted;
 }
 
-std::string LabelOf(std::string_view name) {
+[[gnu::flatten]] std::string LabelOf(std::string_view name) {
   std::string label(QuotedSize(name) + 1, ':');
   WriteQuoted(name, label.data());
   return label;

@@ -2,6 +2,7 @@
 
 #include "server/types/json/commands.h"
 #include "server/types/json/load.h"
+#include "server/types/json/missing_paths.h"
 #include "server/types/json/request.h"
 
 namespace tessera::json {
@@ -24,7 +25,12 @@ const TypeDescriptor kType = {
                 .needs_redis_module = true},
     .acl_category = "json",
     .commands = Commands(),
-    .start = [](Services& /*services*/) -> std::unique_ptr<TypeState> { return std::make_unique<State>(); },
+    .options = {&kCreatePathsOption, 1},
+    .start = [](Services& services) -> std::unique_ptr<TypeState> {
+      auto state = std::make_unique<State>();
+      state->creates_paths = config::OptionText(services.config, kCreatePathsOption) == "yes";
+      return state;
+    },
 };
 
 }  // namespace tessera::json

@@ -1,8 +1,10 @@
 #include <algorithm>
 
 #include "server/types/handlers.h"
+#include "server/types/item_steps.h"
 #include "server/types/json/arithmetic.h"
 #include "server/types/json/commands.h"
+#include "server/types/json/missing_paths.h"
 #include "server/types/json/request.h"
 
 namespace tessera::json {
@@ -14,6 +16,7 @@ struct Update {
   Growth growth;
   bool may_fail = false;
   bool uses_library = false;  // so the result may differ on another node
+  std::string_view initial;   // the value that a missing path starts with, if the command may create one
 };
 
 struct Outcome {
@@ -39,6 +42,16 @@ std::optional<Results> Run(CommandContext& ctx, const Update& update, const Chan
   const std::optional<Path> path = document ? ReadPath(ctx, update.path) : std::nullopt;
   if (!path) return std::nullopt;
   if (document->empty()) return refuse(kMissingKey);
+  Document before;
+  std::optional<MissingPaths> missing = MissingPaths();
+  if (!update.initial.empty() && CreatesPaths(ctx))
+    missing = FindMissingPaths(ctx, *path, document->view(), update.growth);
+  if (!missing) return std::nullopt;
+  if (!missing->empty()) {
+    before = *document;
+    document->Edit(missing->starts, Document::Overlaps::kChange,
+                   [&](Document& start, size_t /*index*/) { start.AddPath(missing->labels, View(update.initial)); });
+  }
   Matches matches(ctx);
   if (!FindMatches(ctx, *path, document->view(), matches)) return std::nullopt;
 
@@ -56,7 +69,9 @@ std::optional<Results> Run(CommandContext& ctx, const Update& update, const Chan
 
   std::string_view error;
   bool changed = false;
+  ItemSteps steps(ctx);
   const auto change_match = [&](Document& value, size_t index) {
+    steps.Count();
     if (!error.empty()) return;
     Outcome outcome = change(value);
     error = outcome.error;
@@ -64,15 +79,15 @@ std::optional<Results> Run(CommandContext& ctx, const Update& update, const Chan
     results.of_matches[match_of[index]] = std::move(outcome.result);
   };
   const auto change_document = [&] {
-    Document before = update.may_fail && match_of.size() > 1 ? *document : Document();
+    if (before.empty() && update.may_fail && match_of.size() > 1) before = *document;
     document->Edit(locations, Document::Overlaps::kChange, std::cref(change_match));
     if (!error.empty() && !before.empty()) *document = std::move(before);
     return changed && error.empty();
   };
   ChangeKey(ctx, ctx.argv[1], *document, std::cref(change_document));
   if (!error.empty()) return refuse(error);
-  if (changed && (update.uses_library || path->has_patterns()))
-    PropagateResult(ctx, ctx.argv[1], *document, update.path);
+  if (changed && (update.uses_library || path->has_patterns() || !missing->empty()))
+    PropagateResult(ctx, ctx.argv[1], *document, update.path, missing->steps_max);
   return results;
 }
 
@@ -104,7 +119,8 @@ void ChangeNumbers(CommandContext& ctx, Operation operation) {
   const Update update = {.path = ctx.argv[2],
                          .applies = [](View value) { return value.is_number(); },
                          .may_fail = true,
-                         .uses_library = operation == Operation::kPower};
+                         .uses_library = operation == Operation::kPower,
+                         .initial = operation == Operation::kAdd ? "0" : ""};
   std::optional<Results> results = Run(ctx, update, [&](Document& number) -> Outcome {
     if (!operand.is_number()) return {.error = "bad input number"};
     Document result = Calculate(operation, number.view(), operand);
@@ -130,7 +146,10 @@ void ChangeNumbers(CommandContext& ctx, Operation operation) {
 // Without an index, the values are appended.
 void AddElements(CommandContext& ctx, std::optional<int64_t> index, Argv texts) {
   std::vector<Document> values;
-  Update update = {.path = ctx.argv[2], .applies = IsArray, .may_fail = index.has_value()};
+  Update update = {.path = ctx.argv[2],
+                   .applies = IsArray,
+                   .may_fail = index.has_value(),
+                   .initial = index.value_or(0) == 0 ? "[]" : ""};
   for (const std::string_view text : texts) {
     std::optional<Input> input = ReadJson(ctx, text);
     if (!input) return;
@@ -181,7 +200,8 @@ void StringAppend(CommandContext& ctx) {
   const View suffix = input->value.view();
   const Update update = {.path = ctx.argv.size() == 4 ? ctx.argv[2] : ".",
                          .applies = [](View value) { return value.kind() == Kind::kString; },
-                         .growth = {.text_bytes = suffix.text_bytes()}};
+                         .growth = {.text_bytes = suffix.text_bytes()},
+                         .initial = R"("")"};
   const auto append = [&](Document& string) -> Outcome {
     if (suffix.kind() != Kind::kString) return {.error = kExpectedString};
     string.AppendString(suffix);

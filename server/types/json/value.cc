@@ -6,6 +6,7 @@
 
 #include "persistence/rdb/module_io.h"
 #include "server/store/relocator.h"
+#include "server/types/json/parser.h"
 #include "server/types/json/printer.h"
 
 namespace tessera::json {
@@ -77,6 +78,17 @@ store::Object* Value::Relocate(store::Relocator& relocator) {
     if (tail_ != nullptr) tail_ = relocator.MoveBlock(tail_);
   }
   return relocator.MoveObject(this);
+}
+
+const store::FlatForm* Value::flat_form() const {
+  static const store::FlatForm kForm = {
+      store::Type::kModule, kType.name, &kType.feature,
+      [](const Object& value, std::string& out) { static_cast<const Value&>(value).Open().view().AppendText(out); },
+      [](std::string_view text) -> std::unique_ptr<Object> {
+        if (text.size() <= kInlineBytesMax) return std::make_unique<Value>(Document::Adopt(std::string(text)));
+        return std::make_unique<Value>(Parser().Parse(text, kForeignDepthMax).value());
+      }};
+  return &kForm;
 }
 
 // Version 3 is one string of JSON text.

@@ -27,6 +27,7 @@ class Value final : public ModuleValue {
   size_t FreeEffort() const override { return node() != nullptr ? TotalsOf(*node()).blocks : 1; }
   std::unique_ptr<Object> Clone() const override { return std::make_unique<Value>(Open()); }
   Object* Relocate(store::Relocator& relocator) override;
+  const store::FlatForm* flat_form() const override;
   SaveSteps Save() const override;
 
  private:

@@ -295,3 +295,15 @@ def test_a_document_above_8_megabytes_moves_and_is_rewritten(options):
     with alone.start().client(timeout_s=120) as client:
         assert client.ok("JSON.GET", "{b}d") == text
         equal(client("PEXPIRETIME", "{b}d"), 2**42)
+
+
+def test_large_write_reaches_a_replica_in_pieces(options):
+    primary = Server(options.server, repl_diskless_sync_delay=0, appendonly="yes").start()
+    replica = Server(options.server).start()
+    replica.call("REPLICAOF", primary.host, primary.port)
+    client = primary.client(timeout_s=120)
+    equal(client.pipeline([("SET", "before", 1), ("WAIT", 1, 0)]), [b"OK", 1])
+    text = b'"' + b"".join(b"%01000d" % n for n in range(9000)) + b'"'
+    equal(client.pipeline([("JSON.SET", "d", "$", text), ("SET", "after", 1), ("WAIT", 1, 0)]), [b"OK", b"OK", 1])
+    assert replica.client(timeout_s=120).pipeline([("JSON.GET", "d"), ("GET", "after")]) == [text, b"1"]
+    equal(primary.info("stats")["sync_full"], "1")
