@@ -12,6 +12,8 @@ constexpr std::string_view kAggregatorNames[] = {"min",   "max",   "sum",   "avg
                                                  "first", "last",  "range", "std.p",    "std.s",
                                                  "var.p", "var.s", "twa",   "countnan", "countall"};
 
+constexpr double kSumScale = 0x1p-64;
+
 double Elapsed(int64_t from, int64_t to) { return static_cast<double>(to - from); }
 
 double AreaBetween(Sample a, Sample b) { return (a.value + b.value) * Elapsed(a.time, b.time) / 2; }
@@ -37,7 +39,14 @@ double TimeWeightedAverage(const Accumulator& samples, Interval covered, const N
 double Variance(const Accumulator& samples, double lost_degrees) {
   const auto count = static_cast<double>(samples.count);
   if (samples.count == 1) return 0;
-  return std::max(samples.sum_of_squares - samples.sum * samples.sum / count, 0.0) / (count - lost_degrees);
+  return std::max(count * samples.squared_distances - samples.distances * samples.distances, 0.0) /
+         (count * (count - lost_degrees));
+}
+
+double Average(const Accumulator& samples) {
+  const auto count = static_cast<double>(samples.count);
+  if (std::isfinite(samples.sum) || !std::isfinite(samples.scaled_sum)) return samples.sum / count;
+  return std::clamp(samples.scaled_sum / count / kSumScale, samples.min, samples.max);
 }
 
 }  // namespace
@@ -62,7 +71,7 @@ void Accumulator::Add(Sample sample) {
   }
   if (count++ == 0) {
     first = last = sample;
-    min = max = sample.value;
+    origin = min = max = sample.value;
   } else if (sample.time >= last.time) {
     area += AreaBetween(last, sample);
     last = sample;
@@ -72,8 +81,19 @@ void Accumulator::Add(Sample sample) {
   }
   sum += sample.value;
   sum_of_squares += sample.value * sample.value;
+  const double distance = sample.value - origin;
+  distances += distance;
+  squared_distances += distance * distance;
+  scaled_sum += sample.value * kSumScale;
   min = std::min(min, sample.value);
   max = std::max(max, sample.value);
+}
+
+void Accumulator::UsePlainSums() {
+  origin = 0;
+  distances = sum;
+  squared_distances = sum_of_squares;
+  scaled_sum = sum * kSumScale;
 }
 
 bool Accumulator::HasResult(Aggregator aggregator) const {
@@ -91,7 +111,7 @@ double Accumulator::Result(Aggregator aggregator, Interval covered, const Neighb
     case Aggregator::kSum:
       return sum;
     case Aggregator::kAverage:
-      return or_nan(sum / static_cast<double>(count));
+      return or_nan(Average(*this));
     case Aggregator::kCount:
       return static_cast<double>(count);
     case Aggregator::kFirst:

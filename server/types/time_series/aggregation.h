@@ -52,6 +52,8 @@ struct Neighbours {
 struct Accumulator {
   // The samples must come in order of time, forwards or backwards.
   void Add(Sample sample);
+  // For an accumulator of which only the fields of Redis's payload are known: the other sums follow from those.
+  void UsePlainSums();
   // Whether the aggregator has seen anything.
   bool HasResult(Aggregator aggregator) const;
   // `covered` is the part of the bucket that the time-weighted average spans, from its start to its end.
@@ -59,6 +61,9 @@ struct Accumulator {
 
   uint64_t count = 0, nan_count = 0;
   double sum = 0, sum_of_squares = 0;
+  // Of the distances from the first value added. The plain sums lose the variance of large values that are close.
+  double origin = 0, distances = 0, squared_distances = 0;
+  double scaled_sum = 0;  // stays finite when `sum` overflows
   double min = std::numeric_limits<double>::max(), max = std::numeric_limits<double>::lowest();
   Sample first = {}, last = {};
   double area = 0;  // below the line from `first` to `last`

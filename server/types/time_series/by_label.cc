@@ -9,18 +9,21 @@
 #include <memory>
 #include <utility>
 
-#include "server/acl/users.h"
-#include "server/shards/part.h"
+#include "server/clients/clients.h"
+#include "server/execution/commit_tracker.h"
+#include "server/execution/server_state.h"
+#include "server/execution/slice_scheduler.h"
+#include "server/execution/staged_reply.h"
 #include "server/shards/query.h"
-#include "server/types/time_series/label_index.h"
-#include "server/types/time_series/label_query.h"
-#include "server/values/types.h"
+#include "server/store/background_free.h"
+#include "server/types/long_read.h"
+#include "server/types/time_series/selection.h"
 
 namespace tessera::time_series {
 namespace {
 
 constexpr std::string_view kPartForm = "PART";
-constexpr CommandRow kReader = {.name = "ts.mget", .arity = 2, .flags = kReadOnly, .keys = kReadsKey};
+constexpr std::string_view kNoCopyYet = "TRYAGAIN TSDB: this replica has not received its primary's data yet";
 
 // For the parsed query, where each value of a list becomes a string. Returns false after an error reply.
 bool HoldArguments(CommandContext& ctx, RequestBudget& budget) {
@@ -28,43 +31,6 @@ bool HoldArguments(CommandContext& ctx, RequestBudget& budget) {
     budget.Take(argument.size() +
                 (1 + static_cast<size_t>(std::ranges::count(argument, ','))) * 2 * sizeof(std::string));
   return budget.Check(ctx.reply);
-}
-
-// `part` is optional. Returns false after an error reply.
-bool FindOnThisNode(CommandContext& ctx, const LabelQuery& query, const shards::ShardPart* part, Found& found,
-                    RequestBudget& budget) {
-  if (part != nullptr && part->empty()) return true;
-  uint64_t values = 0;
-  for (std::string& key : ctx.services.types.StateOf<LabelIndex>(kType).Find(ctx.session.db, query.matchers)) {
-    if (part != nullptr && !part->Includes(key)) continue;
-    const Series* series = PeekSeries(ctx, key);
-    if (series == nullptr) continue;
-    Rows rows = query.reads_samples() ? QuerySeries(ctx, key, *series, query.range, budget) : Rows();
-    if (query.range.with_empty && (values += rows.values.size()) > kEmptyBucketsMax) budget.Fail(kTooManyBuckets);
-    if (!query.exclude_empty || rows.size() > 0) {
-      budget.Take(query.BytesOf(key, series->labels()));
-      found[std::move(key)] = {series->labels(), std::move(rows)};
-    }
-    if (!budget.Check(ctx.reply)) return false;
-  }
-  return true;
-}
-
-// As in Redis, samples need access to every key that matches. Lists of names leave the other keys out.
-// `command` is the ACL number of the client's command, which is judged as if it named each key.
-bool ApplyKeyPatterns(Session& session, size_t command, protocol::ReplyWriter& reply, const LabelQuery& query,
-                      Found& found) {
-  if (session.user->unlimited()) return true;
-  acl::Request request;
-  const size_t denied = std::erase_if(found, [&](const auto& entry) {
-    const std::string_view argv[] = {kReader.name, entry.first};
-    request.Begin(command, kReader, argv, session.db);
-    return !session.user->Judge(request).allowed();
-  });
-  if (denied == 0 || !query.reads_samples()) return true;
-  reply.Error(
-      "ERR TSDB: current user doesn't have read permission to one or more keys that match the specified filter");
-  return false;
 }
 
 template <typename T>
@@ -93,6 +59,83 @@ void WriteSeries(protocol::ReplyWriter& reply, const Found& found) {
   }
 }
 
+// The work of one node: it selects series in slices, and reads many of them on a worker.
+class LocalQuery final : public SlicedTask {
+ public:
+  enum class Form : uint8_t { kWhole, kPart, kOlderPart };
+
+  // An older source claims its migrating slots, and relies on the target to report the series that it has imported.
+  // That form therefore has all series of this node.
+  LocalQuery(const CommandContext& ctx, LabelQuery query, ByteBudget& budget, Form form, shards::ShardPart part)
+      : services_(ctx.services),
+        query_(std::move(query)),
+        budget_(budget),
+        form_(form),
+        part_(std::move(part)),
+        selection_(ctx, query_, form == Form::kPart ? &part_ : nullptr, budget),
+        staged_(ctx.reply.version()) {}
+
+  static void Run(CommandContext& ctx, LabelQuery query, const std::shared_ptr<RequestBudget>& budget,
+                  Form form = Form::kWhole, const shards::ShardPart& part = {}) {
+    ctx.services.commits.ShowOtherKey();
+    const auto task = std::make_shared<LocalQuery>(ctx, std::move(query), *budget, form, part);
+    const bool at_once = form == Form::kOlderPart || (form == Form::kPart && part.at_once());
+    if (at_once || !MayReadOnWorker(ctx)) return task->RunAtOnce(ctx);
+    ctx.services.scheduler.Run(ctx, LongCommand(task, {}, budget));
+  }
+
+  bool Step(const Pause& pause) override {
+    if (!collecting_.done()) {
+      if (std::exchange(has_begun_, true) && form_ == Form::kWhole) CheckHasAllKeys();
+      if (!collecting_.Run(pause) || selection_.is_large()) return false;
+    }
+    if (!series_count_) Read();
+    return true;
+  }
+  bool PrepareWorkerStep() override { return collecting_.done() && !series_count_; }
+  void StepOnWorker(const Pause& /*pause*/) override { Read(); }
+
+  void Reply(protocol::ReplyWriter& reply, bool /*timed_out*/) override {
+    if (form_ == Form::kPart && !part_.BeginReply(reply, *series_count_)) return;
+    if (form_ == Form::kOlderPart) {
+      reply.Array(static_cast<int64_t>(1 + *series_count_));
+      reply.Bulk(shards::EncodeSlots(part_.slots()));
+    }
+    reply.Splice(staged_.writer());
+  }
+
+ private:
+  void RunAtOnce(CommandContext& ctx) {
+    while (collecting_.Next()) services_.scheduler.KeepAlive();
+    selection_.is_large() ? RunAsideWithBudget(ctx, budget_, [this] { Read(); }) : Read();
+    budget_.exceeded() ? ctx.reply.Error(budget_.error()) : Reply(ctx.reply, /*timed_out=*/false);
+  }
+
+  void CheckHasAllKeys() {
+    if (services_.server_state.is_loading() || services_.shards.AwaitsFirstCopy()) budget_.Fail(kNoCopyYet);
+    if (!services_.shards.HasAllKeys()) budget_.Fail(shards::kSlotsMovedError);
+  }
+
+  void Read() {
+    const Found found = selection_.Read();
+    series_count_ = found.size();
+    if (budget_.exceeded()) return;
+    form_ == Form::kWhole ? query_.Reply(staged_.writer(), found, budget_).RunToEnd()
+                          : WriteSeries(staged_.writer(), found);
+  }
+
+  Services& services_;
+  const LabelQuery query_;
+  ByteBudget& budget_;
+  const Form form_;
+  const shards::ShardPart part_;
+  Selection selection_;
+  Resumable collecting_ = selection_.Collect();
+  bool has_begun_ = false;
+  std::optional<size_t> series_count_;  // after Read
+  StagedReply staged_;
+};
+
 // Clients of time series expect these forms.
 std::string TextOf(const Error& error) {
   if (error.code() == ErrorCode::kOther) return error.text();
@@ -104,44 +147,95 @@ std::string TextOf(const Error& error) {
 class SeriesMerge final : public shards::Merge {
  public:
   SeriesMerge(const CommandContext& ctx, LabelQuery query, std::shared_ptr<RequestBudget> budget)
-      : session_(ctx.session),
-        command_(ctx.services.users.NumberOf(ctx.row)),
+      : keyspace_(ctx.keyspace),
+        access_(ctx),
         query_(std::move(query)),
-        budget_(std::move(budget)) {}
+        budget_(std::move(budget)),
+        staged_(ctx.reply.version()) {
+    staged_.CountIn(ctx.services.clients.buffer_bytes());
+  }
+  ~SeriesMerge() override { DropAttempt(); }
 
   Error Begin(shards::ShardTask& /*task*/) override {
-    found_.clear();
+    DropAttempt();
     return {};
   }
 
-  // A series that two nodes report is kept once, by its key.
   bool Add(std::span<protocol::Reply> results, bool /*moving*/) override {
+    size_t bytes = 0;
     for (const protocol::Reply& entry : results) {
-      if (entry.elements.size() != 4) return false;
-      FoundSeries series = {.rows = {std::max<size_t>(1, query_.range.aggregators.size()),
-                                     Unpacked<int64_t>(entry.elements[2].text),
-                                     Unpacked<double>(entry.elements[3].text)}};
-      if (series.rows.values.size() != series.rows.size() * series.rows.width) return false;
-      const std::vector<protocol::Reply>& labels = entry.elements[1].elements;
-      for (size_t i = 0; i + 1 < labels.size(); i += 2) series.labels.emplace_back(labels[i].text, labels[i + 1].text);
-      const size_t row_bytes = entry.elements[2].text.size() + entry.elements[3].text.size();
-      if (!budget_->Take(query_.BytesOf(entry.elements[0].text, series.labels) + row_bytes)) break;
-      found_.emplace(entry.elements[0].text, std::move(series));
+      if (entry.elements.size() != kSeriesElements) return false;
+      bytes += BytesOf(entry);
     }
+    budget_->Take(bytes);
+    attempt_.parts.push_back(results);
+    attempt_.series += results.size();
+    attempt_.bytes += bytes;
     return true;
   }
+  void Keep(std::vector<shards::Response>& responses) override { attempt_.responses.push_back(std::move(responses)); }
+  void OnComplete(const Error& /*missing*/) override { finishing_ = Finish(); }
+  bool FinishSome() override { return !budget_->exceeded() && finishing_.Next(); }
 
   void Reply(protocol::ReplyWriter& reply, const shards::Outcome& outcome) {
-    if (outcome.error) return reply.Error(TextOf(outcome.error));
-    if (ApplyKeyPatterns(session_, command_, reply, query_, found_)) query_.Reply(reply, found_, *budget_);
+    outcome.error ? reply.Error(TextOf(outcome.error)) : reply.Splice(staged_.writer());
   }
 
  private:
-  Session& session_;
-  const size_t command_;
+  enum Element : uint8_t { kKey, kLabels, kTimes, kValues, kSeriesElements };
+  struct Attempt {
+    std::vector<std::vector<shards::Response>> responses;
+    std::vector<std::span<protocol::Reply>> parts;
+    size_t series = 0, bytes = 0;
+    Found found;
+  };
+
+  static size_t BytesOf(const protocol::Reply& entry) {
+    size_t bytes = 0;
+    for (const protocol::Reply& element : entry.elements)
+      bytes += (1 + element.elements.size()) * sizeof element + element.text.size();
+    return bytes;
+  }
+
+  void DropAttempt() {
+    finishing_ = {};
+    store::FreeInBackground(keyspace_, attempt_, attempt_.series, attempt_.bytes);
+    attempt_ = {};
+  }
+
+  Resumable Finish() {
+    for (const std::span<protocol::Reply> part : attempt_.parts) {
+      for (protocol::Reply& entry : part) {
+        Decode(entry);
+        co_yield {};
+      }
+    }
+    for (Resumable reply = query_.Reply(staged_.writer(), attempt_.found, *budget_); reply.Next();) co_yield {};
+  }
+
+  // Frees the entry. A series that two nodes report is kept once, by its key.
+  void Decode(protocol::Reply& entry) {
+    budget_->Return(BytesOf(entry));
+    const std::vector<protocol::Reply> elements = std::move(entry.elements);
+    const std::string &key = elements[kKey].text, &times = elements[kTimes].text, &values = elements[kValues].text;
+    if (!access_.Allows(key)) return query_.OnDeniedKey(*budget_);
+    const size_t width = std::max<size_t>(1, query_.range.aggregators.size());
+    FoundSeries series = {.rows = {width, Unpacked<int64_t>(times), Unpacked<double>(values)}};
+    if (series.rows.values.size() != series.rows.size() * width)
+      return budget_->Fail("TRYAGAIN TSDB: a shard's reply is not valid");
+    const std::vector<protocol::Reply>& labels = elements[kLabels].elements;
+    for (size_t i = 0; i + 1 < labels.size(); i += 2) series.labels.emplace_back(labels[i].text, labels[i + 1].text);
+    if (budget_->Take(query_.BytesOf(key, series.labels) + times.size() + values.size()))
+      attempt_.found.emplace(key, std::move(series));
+  }
+
+  store::Keyspace& keyspace_;
+  const KeyAccess access_;
   const LabelQuery query_;
   const std::shared_ptr<RequestBudget> budget_;
-  Found found_;
+  Attempt attempt_;
+  StagedReply staged_;
+  Resumable finishing_;
 };
 
 void QueryAllShards(CommandContext& ctx, LabelQuery query, const std::shared_ptr<RequestBudget>& budget) {
@@ -150,8 +244,9 @@ void QueryAllShards(CommandContext& ctx, LabelQuery query, const std::shared_ptr
                             .arguments = {ctx.argv.begin(), ctx.argv.end()},
                             .db = ctx.session.db,
                             .timeout_ms = kTimeoutMs,
-                            .all_keys = true,  // see ApplyKeyPatterns
-                            .budget = budget};
+                            .all_keys = true,  // see LabelQuery::OnDeniedKey
+                            .budget = budget,
+                            .isolated = true};
   task.arguments[0] = ctx.row.name;
   task.older_form = task.arguments;
   task.older_form.insert(task.older_form.begin(), "TS._SHARD");
@@ -170,12 +265,8 @@ void QueryByLabel(CommandContext& ctx) {
   LabelQuery query = LabelQuery::Parse(ctx.row.name, args);
   if (!args.ok()) return ctx.reply.Error(args.error());
   if (!ctx.services.shards.HasAllKeys()) return QueryAllShards(ctx, std::move(query), budget);
-  if (ctx.services.shards.AwaitsFirstCopy())
-    return ctx.reply.Error("TRYAGAIN TSDB: this replica has not received its primary's data yet");
-  Found found;
-  if (FindOnThisNode(ctx, query, nullptr, found, *budget) &&
-      ApplyKeyPatterns(ctx.session, ctx.services.users.NumberOf(ctx.row), ctx.reply, query, found))
-    query.Reply(ctx.reply, found, *budget);
+  if (ctx.services.shards.AwaitsFirstCopy()) return ctx.reply.Error(kNoCopyYet);
+  LocalQuery::Run(ctx, std::move(query), budget);
 }
 
 void QueryShard(CommandContext& ctx) {
@@ -186,23 +277,12 @@ void QueryShard(CommandContext& ctx) {
   if (const Error error =
           part.Begin(ctx.services.shards, older ? shards::Envelope() : shards::Envelope::Parse(ctx.argv.subspan(2))))
     return ctx.reply.Error(error.text());
-  RequestBudget budget(ctx);
-  if (!HoldArguments(ctx, budget)) return;
+  const auto budget = std::make_shared<RequestBudget>(ctx);
+  if (!HoldArguments(ctx, *budget)) return;
   protocol::ArgReader args(ctx.argv, command + 1);
-  const LabelQuery query = LabelQuery::Parse(ctx.argv[command], args);
+  LabelQuery query = LabelQuery::Parse(ctx.argv[command], args);
   if (!args.ok()) return ctx.reply.Error(args.error());
-  // An older source claims its migrating slots, and relies on the target to report the series that it has imported.
-  Found found;
-  if (!FindOnThisNode(ctx, query, older ? nullptr : &part, found, budget) ||
-      !ApplyKeyPatterns(ctx.session, ctx.services.users.NumberOf(ctx.row), ctx.reply, query, found))
-    return;
-  if (older) {
-    ctx.reply.Array(static_cast<int64_t>(1 + found.size()));
-    ctx.reply.Bulk(shards::EncodeSlots(part.slots()));
-  } else if (!part.BeginReply(ctx.reply, found.size())) {
-    return;
-  }
-  WriteSeries(ctx.reply, found);
+  LocalQuery::Run(ctx, std::move(query), budget, older ? LocalQuery::Form::kOlderPart : LocalQuery::Form::kPart, part);
 }
 
 }  // namespace tessera::time_series

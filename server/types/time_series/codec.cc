@@ -8,11 +8,14 @@
 //   u chunks, each plain: u first time, u count, u size, s pairs of time and value
 //          or compressed: u size, count, bits, first value, first time, last time, last interval, last value,
 //                         leading zeros, trailing zeros, s the samples after the first (bits.h)
+//
+// Versions 0 and 1 (RedisTimeSeries 1.0 and 1.2) count the chunk size in samples, have nothing between the options
+// (from version 1) and the labels, and end with: u samples, each: u time, d value
 #include <algorithm>
 #include <cmath>
 #include <utility>
 
-#include "server/types/chunks.h"
+#include "server/base/struct_bytes.h"
 #include "server/types/time_series/series.h"
 
 namespace tessera::time_series {
@@ -135,6 +138,14 @@ std::optional<Rule> LoadRule(ModulePayload& in, int version, size_t numbers_afte
   if (const int64_t start = TakeTime(in); start >= 0) rule.open_start = rule.buckets.StartOf(start);
   if (version >= 9) {
     LoadOpenBucket(in, in.TakeUnsigned() != 0, rule);
+  } else if (version < 6 && (rule.aggregator <= Aggregator::kMax || rule.aggregator == Aggregator::kRange)) {
+    for (int i = 0; i < 2; ++i) in.SkipNumber();
+    (void)in.TakeString();
+  } else if (version < 2) {
+    const int numbers = rule.aggregator >= Aggregator::kStdPopulation ? 3
+                        : rule.aggregator == Aggregator::kAverage     ? 2
+                                                                      : 1;
+    for (int i = 0; i < numbers; ++i) in.SkipNumber();
   } else {
     for (size_t ahead = in.NumbersBeforeNextString(); ahead > numbers_after; --ahead) in.SkipNumber();
   }
@@ -163,6 +174,14 @@ void SaveChunk(std::span<const Sample> samples, bool compressed, int64_t empty_b
   else
     AddAll(out, {Unsigned(first.time), samples.size(), bytes.size()});
   out.AddString(std::move(bytes));
+}
+
+// The oldest versions allowed a timestamp to repeat. The last value counts.
+bool LoadSample(ModulePayload& in, Samples& samples) {
+  const Sample sample = {TakeTime(in), in.TakeDouble()};
+  if (!in.ok() || sample.time < (samples.empty() ? 0 : samples.last().time)) return false;
+  samples.Put(sample);
+  return true;
 }
 
 bool LoadChunk(ModulePayload& in, Samples& samples) {
@@ -237,11 +256,14 @@ ModuleValue::SaveSteps Series::SaveWithKey(std::string_view key) const {
 std::unique_ptr<ModuleValue> Series::Load(ModulePayload& payload, int version) {
   (void)payload.TakeString();
   Settings settings = {.retention_ms = TakeTime(payload), .chunk_bytes = TakeTime(payload)};
-  auto series = std::make_unique<Series>((payload.TakeUnsigned() & kPlain) == 0);
-  for (int i = 0; i < 3; ++i) payload.SkipNumber();  // these follow from the samples
+  auto series = std::make_unique<Series>(version >= 1 && (payload.TakeUnsigned() & kPlain) == 0);
+  const bool has_chunks = version >= 2;
+  if (!has_chunks)
+    settings.chunk_bytes = std::clamp<int64_t>(settings.chunk_bytes, 0, kChunkBytesMax) * int64_t{sizeof(Sample)};
+  for (int i = 0; has_chunks && i < 3; ++i) payload.SkipNumber();  // these follow from the samples
   // 0 stood for the server's default.
   const uint64_t policy = std::max<uint64_t>(1, version >= 3 ? payload.TakeUnsigned() : 0);
-  if (payload.TakeUnsigned() != 0) series->source = payload.TakeString();
+  if (has_chunks && payload.TakeUnsigned() != 0) series->source = payload.TakeString();
   if (version >= 8) {
     settings.ignored_ms = TakeTime(payload);
     settings.ignored_difference = payload.TakeDouble();
@@ -264,7 +286,8 @@ std::unique_ptr<ModuleValue> Series::Load(ModulePayload& payload, int version) {
     series->rules.push_back(std::move(*rule));
   }
   for (uint64_t left = payload.TakeUnsigned(); left > 0; --left)
-    if (!LoadChunk(payload, series->samples_)) return nullptr;
+    if (!(has_chunks ? LoadChunk : LoadSample)(payload, series->samples_)) return nullptr;
+  if (!has_chunks && series->rules.empty()) series->source = "";
 
   // The states of older versions vary, so they were skipped.
   for (Rule& rule : series->rules)

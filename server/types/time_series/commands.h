@@ -6,6 +6,7 @@
 #include <string>
 #include <string_view>
 
+#include "server/config/option_builders.h"
 #include "server/types/handlers.h"
 #include "server/types/time_series/series.h"
 
@@ -17,6 +18,7 @@ inline constexpr size_t kLabelsMax = 4096, kRulesMax = 1024, kMatchersMax = 1024
 
 // ---- settings.cc
 std::span<const config::Option> Options();
+std::span<const config::ModuleArgument> ModuleArguments();
 // The arguments of TS.CREATE, which the commands that may create a series have too.
 struct GivenSettings {
   // Consumes one option, or one unknown argument: Redis ignores those.
@@ -28,11 +30,20 @@ struct GivenSettings {
   std::optional<bool> compressed;
   std::optional<DuplicatePolicy> policy, on_duplicate;
   std::optional<Labels> labels;
+  std::optional<std::string_view> timestamp;  // of TS.INCRBY
 };
-// Creates the key, and propagates that with all settings: a replica's options may differ. False after an error reply.
-bool CreateSeries(CommandContext& ctx, std::string_view key, const GivenSettings& given);
+// Creates the key, and propagates that with all settings: a replica's options may differ. False if memory is short.
+bool TryCreateSeries(CommandContext& ctx, std::string_view key, const GivenSettings& given);
 void Create(CommandContext& ctx);
 void Alter(CommandContext& ctx);
+
+// ---- compaction_policy.cc
+std::string_view RefuseCompactionPolicy(std::string_view text);
+inline constexpr config::Option kCompactionOption =
+    config::String<config::kReadAsText>("ts-compaction-policy", "", 0, {}, RefuseCompactionPolicy)
+        .Described("The rules of a series that TS.ADD, TS.INCRBY or TS.DECRBY creates, such as max:1M:1d;avg:1h:30d.");
+// Creates the series with the rules and destinations of that option. False after an error reply.
+bool CreateSeriesWithRules(CommandContext& ctx, std::string_view key, const GivenSettings& given);
 
 // ---- writing.cc
 void Add(CommandContext& ctx);
@@ -49,10 +60,14 @@ bool AreLinked(CommandContext& ctx, std::string_view source, std::string_view de
 // Whether the series names a source or a destination that may be on the other node of a key-by-key migration.
 // Commands that use the link must then fail, because a missing key would otherwise count as the end of its rule.
 bool HasLinkInTransit(CommandContext& ctx, std::string_view key, const Series& series);
+bool HasLinkInTransit(const Services& services, int db, std::string_view key, const Series& series);
 inline constexpr std::string_view kLinkInTransit =
     "TRYAGAIN TSDB: the slot is moving, and the other key of a compaction rule is not on this node";
 // For LATEST: the result so far of the bucket that this destination will get next.
 std::optional<Sample> PendingSample(CommandContext& ctx, std::string_view key, const Series& series);
+std::optional<Sample> PendingSample(const Series* source, std::string_view destination);  // `source` may be null
+// Links two series that exist.
+void AddRule(CommandContext& ctx, std::string_view source, const Rule& rule);
 void CreateRule(CommandContext& ctx);
 void DeleteRule(CommandContext& ctx);
 std::string_view RenameRefusal(CommandContext& ctx, std::string_view from);
@@ -85,6 +100,7 @@ class RangeArguments {
 // ---- reading.cc
 
 void ReplyWithValue(protocol::ReplyWriter& reply, double value);
+void ReplyWithRow(protocol::ReplyWriter& reply, int64_t time, std::span<const double> values);
 void ReplyWithRows(protocol::ReplyWriter& reply, const Rows& rows);
 // A null value is a label that the series lacks.
 void ReplyWithLabel(protocol::ReplyWriter& reply, std::string_view name, const std::string* value);
@@ -92,6 +108,9 @@ void BeginLabels(protocol::ReplyWriter& reply, size_t count);
 // A failure is in the budget.
 Rows QuerySeries(CommandContext& ctx, std::string_view key, const Series& series, const RangeQuery& query,
                  ByteBudget& budget);
+// The further sample that LATEST asks for, to pass to RunQuery. It may fail the budget.
+std::optional<Sample> LatestSample(CommandContext& ctx, std::string_view key, const Series& series,
+                                   const RangeQuery& query, ByteBudget& budget);
 void Get(CommandContext& ctx);
 void Range(CommandContext& ctx);
 void ReverseRange(CommandContext& ctx);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "server/store/background_free.h"
 #include "server/types/handlers.h"
 #include "server/types/time_series/series.h"
 
@@ -42,6 +43,13 @@ void LabelIndex::OnChange(int db, uint16_t /*slot*/, std::string_view key, store
   if (kind != kModified && kind != kInternal && kind != kForm && kind != kExpiry) Update(db, key);
 }
 
+void LabelIndex::OnFlush(int db) {
+  constexpr size_t kSeriesBytesMin = 200;
+  const size_t count = databases_[db].series.size();
+  store::FreeInBackground(keyspace_, databases_[db], count, count * kSeriesBytesMin);
+  databases_[db] = {};
+}
+
 void LabelIndex::OnDropSlot(int db, uint16_t slot) {
   Database& database = databases_[db];
   for (auto entry = database.series.lower_bound({slot, {}});
@@ -49,35 +57,57 @@ void LabelIndex::OnDropSlot(int db, uint16_t slot) {
     database.Erase(entry++);
 }
 
-std::vector<std::string> LabelIndex::Find(int db, std::span<const Matcher> matchers) const {
-  const auto found = databases_.find(db);
-  if (found == databases_.end()) return {};
-  const Database& database = found->second;
+const std::set<const LabelIndex::Database::Entry*>* LabelIndex::SeriesWith(int db,
+                                                                           const Labels::value_type& label) const {
+  const auto& by_label = databases_.at(db).by_label;
+  const auto found = by_label.find(label);
+  return found != by_label.end() ? &found->second : nullptr;
+}
 
-  // Only the series of the most selective matcher are looked at.
-  std::vector<const std::set<const Database::Entry*>*> best;
+const Matcher* LabelIndex::MostSelective(int db, std::span<const Matcher> matchers) const {
+  const Matcher* best = nullptr;
   size_t best_count = SIZE_MAX;
   for (const Matcher& matcher : matchers) {
     if (!matcher.selects()) continue;
-    decltype(best) sets;
     size_t count = 0;
     for (const std::string& value : matcher.values)
-      if (const auto set = database.by_label.find({matcher.name, value}); set != database.by_label.end())
-        count += sets.emplace_back(&set->second)->size();
-    if (count < best_count) std::tie(best, best_count) = std::pair(std::move(sets), count);
+      if (const auto* series = SeriesWith(db, {matcher.name, value})) count += series->size();
+    if (count < best_count) std::tie(best, best_count) = std::pair(&matcher, count);
   }
+  return best;
+}
 
-  std::vector<std::string> keys;
+// No iterator survives a pause, so each loop finds its place again.
+Resumable LabelIndex::Visit(int db, std::span<const Matcher> matchers, size_t series_per_step,
+                            std::function<void(const std::string& key)> visit) const {
+  if (!databases_.contains(db)) co_return;
+  Every every(series_per_step);
   const auto offer = [&](const Database::Entry& entry) {
     if (!keyspace_.hidden_slots().contains(entry.first.first) && MatchAll(matchers, entry.second))
-      keys.push_back(entry.first.second);
+      visit(entry.first.second);
   };
-  if (best_count == SIZE_MAX) std::ranges::for_each(database.series, offer);
-  for (const auto* set : best)
-    for (const Database::Entry* entry : *set) offer(*entry);
-  std::ranges::sort(keys);
-  keys.erase(std::unique(keys.begin(), keys.end()), keys.end());
-  return keys;
+  const Matcher* matcher = MostSelective(db, matchers);
+  if (matcher == nullptr) {
+    const std::map<Key, Labels>& all = databases_.at(db).series;
+    for (Key next;;) {
+      auto entry = all.lower_bound(next);
+      while (entry != all.end() && !every.IsDue()) offer(*entry++);
+      if (entry == all.end()) co_return;
+      next = entry->first;
+      co_yield {};
+    }
+  }
+  for (const std::string& value : matcher->values) {
+    const Labels::value_type label(matcher->name, value);
+    const Database::Entry* next = nullptr;
+    for (const auto* series = SeriesWith(db, label); series != nullptr; series = SeriesWith(db, label)) {
+      auto entry = series->lower_bound(next);
+      while (entry != series->end() && !every.IsDue()) offer(**entry++);
+      if (entry == series->end()) break;
+      next = *entry;
+      co_yield {};
+    }
+  }
 }
 
 }  // namespace tessera::time_series

@@ -9,6 +9,8 @@ namespace {
 using protocol::ArgReader;
 using Writer = protocol::ReplyWriter;
 
+constexpr size_t kItemsPerStep = 128;
+
 bool IsQueryKeyword(std::string_view argument) {
   constexpr std::string_view kKeywords[] = {"AGGREGATION", "ALIGN",           "COUNT",           "EXCLUDEEMPTY",
                                             "FILTER",      "FILTER_BY_TS",    "FILTER_BY_VALUE", "GROUPBY",
@@ -91,40 +93,55 @@ void ReplyWithChosenLabels(Writer& reply, const LabelQuery& query, const Labels&
   for (const std::string& name : query.selected_labels) ReplyWithLabel(reply, name, FindLabel(labels, name));
 }
 
-void ReplyWithNames(Writer& reply, const LabelQuery& query, const Found& found) {
+Resumable ReplyWithKeys(Writer& reply, const Found& found) {
+  reply.Set(std::ssize(found));
+  for (Every every(kItemsPerStep); const auto& entry : found) {
+    reply.Bulk(entry.first);
+    if (every.IsDue()) co_yield {};
+  }
+}
+
+Resumable ReplyWithNames(Writer& reply, const LabelQuery& query, const Found& found) {
+  Every every(kItemsPerStep);
   std::set<std::string_view> names;
-  for (const auto& [key, series] : found) {
-    if (query.kind == LabelQuery::Kind::kKeys) names.insert(key);
-    for (const auto& [name, value] : series.labels) {
+  for (const auto& entry : found) {
+    for (const auto& [name, value] : entry.second.labels) {
       if (query.kind == LabelQuery::Kind::kLabelNames) names.insert(name);
       if (query.kind == LabelQuery::Kind::kLabelValues && name == query.label) names.insert(value);
     }
+    if (every.IsDue()) co_yield {};
   }
-  reply.Set(static_cast<int64_t>(names.size()));
-  for (const std::string_view name : names) reply.Bulk(name);
+  reply.Set(std::ssize(names));
+  for (; !names.empty(); names.erase(names.begin())) {
+    reply.Bulk(*names.begin());
+    if (every.IsDue()) co_yield {};
+  }
 }
 
-void ReplyWithLastSamples(Writer& reply, const LabelQuery& query, const Found& found) {
+Resumable ReplyWithLastSamples(Writer& reply, const LabelQuery& query, const Found& found) {
   BeginEntries(reply, found.size());
-  for (const auto& [key, series] : found) {
+  for (Every every(kItemsPerStep); const auto& [key, series] : found) {
+    if (every.IsDue()) co_yield {};
     BeginEntry(reply, key, 2);
     ReplyWithChosenLabels(reply, query, series.labels);
-    reply.Array(series.rows.size() > 0 ? 2 : 0);
-    if (series.rows.size() == 0) continue;
-    reply.Integer(series.rows.times[0]);
-    ReplyWithValue(reply, series.rows.values[0]);
+    series.rows.size() > 0 ? ReplyWithRow(reply, series.rows.times[0], series.rows.at(0)) : reply.Array(0);
   }
 }
 
-void ReplyWithRanges(Writer& reply, const LabelQuery& query, const Found& found) {
+Resumable ReplyWithRanges(Writer& reply, const LabelQuery& query, const Found& found) {
   std::vector<std::string_view> aggregators;
   for (const Aggregator aggregator : query.range.aggregators) aggregators.push_back(NameOf(aggregator));
   BeginEntries(reply, found.size());
-  for (const auto& [key, series] : found) {
+  for (Every every(kItemsPerStep); const auto& [key, series] : found) {
+    if (every.IsDue()) co_yield {};
     BeginEntry(reply, key, 3);
     ReplyWithChosenLabels(reply, query, series.labels);
     if (reply.version() == 3) ReplyWithNamedList(reply, "aggregators", aggregators);
-    ReplyWithRows(reply, series.rows);
+    reply.Array(std::ssize(series.rows));
+    for (size_t row = 0; row < series.rows.size(); ++row) {
+      ReplyWithRow(reply, series.rows.times[row], series.rows.at(row));
+      if (every.IsDue()) co_yield {};
+    }
   }
 }
 
@@ -133,53 +150,62 @@ struct SeriesGroup {
   std::map<int64_t, Accumulator> by_time;
 };
 
-Rows Reduce(const SeriesGroup& group, Aggregator reducer, const RangeQuery& range) {
-  Rows rows;
-  for (const auto& [time, values] : group.by_time) {
-    rows.times.push_back(time);
-    rows.values.push_back(reducer == Aggregator::kSum && values.count == 0 ? kNan : values.Result(reducer));
+void BeginGroup(Writer& reply, const LabelQuery& query, Aggregator reducer, const std::string& value,
+                const SeriesGroup& group) {
+  BeginEntry(reply, query.label + "=" + value, 4);
+  Labels labels = {{query.label, value}};
+  if (reply.version() == 2) {
+    std::string sources;
+    for (const std::string_view key : group.keys) sources.append(sources.empty() ? "" : ",").append(key);
+    labels.insert(labels.end(), {{"__reducer__", std::string(NameOf(reducer))}, {"__source__", sources}});
   }
-  if (range.direction == Direction::kReverse) {
-    std::ranges::reverse(rows.times);
-    std::ranges::reverse(rows.values);
+  ReplyWithChosenLabels(reply, query, labels);
+  if (reply.version() == 3) {
+    ReplyWithNamedList(reply, "reducers", std::vector{NameOf(reducer)});
+    ReplyWithNamedList(reply, "sources", group.keys);
   }
-  rows.times.resize(std::min<uint64_t>(rows.size(), range.count));
-  return rows;
 }
 
-void ReplyWithGroups(Writer& reply, const LabelQuery& query, Aggregator reducer, const Found& found,
-                     ByteBudget& budget) {
+// It empties `by_time` as it goes, because freeing it at once would take long.
+Resumable ReplyWithReduced(Writer& reply, std::map<int64_t, Accumulator>& by_time, Aggregator reducer,
+                           const RangeQuery& range) {
+  reply.Array(static_cast<int64_t>(std::min<uint64_t>(by_time.size(), range.count)));
+  for (uint64_t row = 0; !by_time.empty(); ++row) {
+    if (row % kItemsPerStep == 0) co_yield {};
+    const auto next = range.direction == Direction::kReverse ? std::prev(by_time.end()) : by_time.begin();
+    const double value = reducer == Aggregator::kSum && next->second.count == 0 ? kNan : next->second.Result(reducer);
+    if (row < range.count) ReplyWithRow(reply, next->first, {&value, 1});
+    by_time.erase(next);
+  }
+}
+
+Resumable ReplyWithGroups(Writer& reply, const LabelQuery& query, Aggregator reducer, const Found& found,
+                          ByteBudget& budget) {
   constexpr size_t kTimeBytes = sizeof(Accumulator) + 40;  // with its node of the map
+  Every every(kItemsPerStep);
   std::map<std::string, SeriesGroup> groups;
   for (const auto& [key, series] : found) {
+    if (every.IsDue()) co_yield {};
     const std::string* value = FindLabel(series.labels, query.label);
     if (value == nullptr) continue;
     SeriesGroup& group = groups[*value];
     group.keys.push_back(key);
     for (size_t row = 0; row < series.rows.size(); ++row) {
+      if (every.IsDue()) co_yield {};
       const auto [time, added] = group.by_time.try_emplace(series.rows.times[row]);
-      if (added && !budget.Take(kTimeBytes)) return reply.Error(budget.error());
+      if (added && !budget.Take(kTimeBytes)) break;
       time->second.Add({0, series.rows.values[row]});
     }
     // RESP2 has the names of a group's keys as a label, which may be selected many times.
     if (!budget.Take(static_cast<size_t>(std::ranges::count(query.selected_labels, "__source__")), key.size()))
-      return reply.Error(budget.error());
+      co_return reply.Error(budget.error());
   }
   BeginEntries(reply, groups.size());
-  for (const auto& [value, group] : groups) {
-    BeginEntry(reply, query.label + "=" + value, 4);
-    Labels labels = {{query.label, value}};
-    if (reply.version() == 2) {
-      std::string sources;
-      for (const std::string_view key : group.keys) sources.append(sources.empty() ? "" : ",").append(key);
-      labels.insert(labels.end(), {{"__reducer__", std::string(NameOf(reducer))}, {"__source__", sources}});
-    }
-    ReplyWithChosenLabels(reply, query, labels);
-    if (reply.version() == 3) {
-      ReplyWithNamedList(reply, "reducers", std::vector{NameOf(reducer)});
-      ReplyWithNamedList(reply, "sources", group.keys);
-    }
-    ReplyWithRows(reply, Reduce(group, reducer, query.range));
+  for (auto group = groups.begin(); group != groups.end(); group = groups.erase(group)) {
+    BeginGroup(reply, query, reducer, group->first, group->second);
+    for (Resumable rows = ReplyWithReduced(reply, group->second.by_time, reducer, query.range); rows.Next();)
+      co_yield {};
+    if (every.IsDue()) co_yield {};
   }
 }
 
@@ -222,10 +248,17 @@ size_t LabelQuery::BytesOf(std::string_view key, const Labels& labels) const {
   return bytes;
 }
 
-void LabelQuery::Reply(Writer& reply, const Found& found, ByteBudget& budget) const {
+void LabelQuery::OnDeniedKey(ByteBudget& budget) const {
+  if (reads_samples())
+    budget.Fail(
+        "NOPERM TSDB: current user doesn't have read permission to one or more keys that match the specified filter");
+}
+
+Resumable LabelQuery::Reply(Writer& reply, const Found& found, ByteBudget& budget) const {
+  if (kind == Kind::kKeys) return ReplyWithKeys(reply, found);
   if (!reads_samples()) return ReplyWithNames(reply, *this, found);
   if (kind == Kind::kLastSamples) return ReplyWithLastSamples(reply, *this, found);
-  reducer ? ReplyWithGroups(reply, *this, *reducer, found, budget) : ReplyWithRanges(reply, *this, found);
+  return reducer ? ReplyWithGroups(reply, *this, *reducer, found, budget) : ReplyWithRanges(reply, *this, found);
 }
 
 }  // namespace tessera::time_series

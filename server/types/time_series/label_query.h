@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "server/base/resumable.h"
 #include "server/types/time_series/commands.h"
 
 namespace tessera::time_series {
@@ -23,9 +24,14 @@ struct LabelQuery {
   // `command` is the name in lower case. The error, if any, is in `args`.
   static LabelQuery Parse(std::string_view command, protocol::ArgReader& args);
   bool reads_samples() const { return kind >= Kind::kLastSamples; }
+  bool reads_labels() const {
+    return kind == Kind::kLabelNames || kind == Kind::kLabelValues || all_labels || !selected_labels.empty() || reducer;
+  }
   // The memory of one series among the results, without its rows, and of its part of the reply.
   size_t BytesOf(std::string_view key, const Labels& labels) const;
-  void Reply(protocol::ReplyWriter& reply, const Found& found, ByteBudget& budget) const;
+  // As in Redis, samples need access to every key that matches. Lists of names leave the other keys out.
+  void OnDeniedKey(ByteBudget& budget) const;
+  Resumable Reply(protocol::ReplyWriter& reply, const Found& found, ByteBudget& budget) const;
 
   Kind kind = Kind::kKeys;
   std::vector<Matcher> matchers;

@@ -90,13 +90,21 @@ class Query {
     return static_cast<int64_t>(static_cast<uint64_t>(start) + (reverse_ ? -distance : distance));
   }
 
-  // Buckets before the first sample of the series and after its last are not reported.
+  std::optional<int64_t> FirstTime(Direction direction) const {
+    std::optional<int64_t> time;
+    Scan({}, direction, [&](Sample sample) {
+      time = sample.time;
+      return false;
+    });
+    return time;
+  }
+
+  // Only the gaps between samples that pass the filters are filled. Those samples may lie outside the range.
   bool AddEmpty(std::vector<Bucket>& buckets) const {
-    const std::optional<Sample> stored_first = samples_.First({}, Direction::kForward),
-                                first = stored_first ? stored_first : latest_;
+    const std::optional<int64_t> first = FirstTime(Direction::kForward);
     if (!first) return true;
-    const int64_t from = std::max(query_.interval.from, first->time);
-    const int64_t to = std::min(query_.interval.to, latest_ ? latest_->time : samples_.last().time);
+    const int64_t from = std::max(query_.interval.from, *first);
+    const int64_t to = std::min(query_.interval.to, *FirstTime(Direction::kReverse));
     if (from > to) return true;
     const int64_t origin = query_.buckets.StartOf(reverse_ ? to : from);
     const auto index_of = [&](int64_t start) {
@@ -200,6 +208,15 @@ Rows RunQuery(const Samples& samples, const RangeQuery& query, ByteBudget& budge
   if (latest && !samples.empty() && latest->time <= samples.last().time) latest.reset();
   const Query run(samples, query, budget, latest);
   return query.aggregators.empty() ? run.Raw() : run.Aggregated();
+}
+
+uint64_t EstimateSteps(const Samples& samples, const RangeQuery& query) {
+  if (samples.empty()) return 0;
+  const uint64_t scanned = samples.EstimateCount(query.interval);
+  if (query.aggregators.empty()) return query.values || query.times ? scanned : std::min(scanned, query.count);
+  if (!query.with_empty) return scanned;
+  const int64_t span = std::max<int64_t>(0, std::min(query.interval.to, samples.last().time) - query.interval.from);
+  return scanned + std::min({static_cast<uint64_t>(span / query.buckets.duration), query.count, kEmptyBucketsMax});
 }
 
 std::optional<Sample> ValidSampleBefore(const Samples& samples, int64_t time) {

@@ -45,6 +45,10 @@ struct Rows {
 // exceeded.
 Rows RunQuery(const Samples& samples, const RangeQuery& query, ByteBudget& budget, std::optional<Sample> latest = {});
 
+// About how many samples and empty buckets the query visits. From kLongQuerySteps on, it takes milliseconds.
+uint64_t EstimateSteps(const Samples& samples, const RangeQuery& query);
+inline constexpr uint64_t kLongQuerySteps = 32768;
+
 // The nearest sample that is not NaN.
 std::optional<Sample> ValidSampleBefore(const Samples& samples, int64_t time);
 std::optional<Sample> ValidSampleAfter(const Samples& samples, int64_t time);

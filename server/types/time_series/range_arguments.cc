@@ -26,6 +26,7 @@ void RangeArguments::ReadAggregation() {
     for (size_t begin = 0; begin <= names.size();) {
       const size_t end = std::min(names.find(',', begin), names.size());
       const std::optional<Aggregator> aggregator = ParseAggregator(names.substr(begin, end - begin));
+      if (begin == end) return args_.Fail("ERR TSDB: Empty aggregation type in list");
       if (!aggregator) return args_.Fail("ERR TSDB: Unknown aggregation type");
       if (list.size() == kAggregatorsMax) return args_.Fail("ERR TSDB: Too many aggregation types");
       list.push_back(*aggregator);
@@ -41,6 +42,7 @@ bool RangeArguments::ReadNext() {
   if (args_.Check("LATEST")) {
     query_.latest = true;
   } else if (args_.Check("COUNT")) {
+    if (!args_.HasNext()) args_.Fail("ERR TSDB: COUNT argument is missing");
     const int64_t count = args_.NextInt("ERR TSDB: Couldn't parse COUNT");
     if (count <= 0) args_.Fail("ERR TSDB: Invalid COUNT value");
     query_.count = static_cast<uint64_t>(count);
@@ -50,6 +52,7 @@ bool RangeArguments::ReadNext() {
     if (times.empty()) args_.Fail("ERR TSDB: FILTER_BY_TS one or more arguments are missing");
     std::ranges::sort(times);
   } else if (args_.Check("FILTER_BY_VALUE")) {
+    if (args_.Remaining() < 2) args_.Fail("ERR TSDB: FILTER_BY_VALUE one or more arguments are missing");
     query_.values = {args_.NextDouble("ERR TSDB: Couldn't parse MIN"),
                      args_.NextDouble("ERR TSDB: Couldn't parse MAX")};
   } else if (args_.Check("ALIGN")) {

@@ -1,18 +1,40 @@
 // The commands that read series by key.
 #include <algorithm>
 #include <cctype>
+#include <charconv>
 #include <cmath>
 #include <set>
 #include <vector>
 
 #include "protocol/ascii.h"
 #include "server/execution/blocked_keys.h"
+#include "server/execution/slice_scheduler.h"
+#include "server/types/long_read.h"
 #include "server/types/time_series/commands.h"
 
 namespace tessera::time_series {
 namespace {
 
 using protocol::ReplyWriter;
+
+void ReadLongRange(CommandContext& ctx, const Series& series, const RangeQuery& query) {
+  const auto budget = std::make_shared<RequestBudget>(ctx);
+  const std::optional<Sample> latest = LatestSample(ctx, ctx.argv[1], series, query, *budget);
+  RunLongRead(ctx, budget, [samples = series.samples(), query, latest, memory = budget.get()](ReplyWriter& reply) {
+    const Rows rows = RunQuery(samples, query, *memory, latest);
+    if (memory->Check(reply)) ReplyWithRows(reply, rows);
+  });
+}
+
+void ReplyWithRange(CommandContext& ctx, const Series& series, const RangeQuery& query) {
+  // A client that is being woken cannot be blocked in another way.
+  if (EstimateSteps(series.samples(), query) >= kLongQuerySteps &&
+      !ctx.services.blocked_keys.IsTryingAgain(ctx.session))
+    return ReadLongRange(ctx, series, query);
+  RequestBudget budget(ctx);
+  const Rows rows = QuerySeries(ctx, ctx.argv[1], series, query, budget);
+  if (budget.Check(ctx.reply)) ReplyWithRows(ctx.reply, rows);
+}
 
 void RangeOfOneKey(CommandContext& ctx, Direction direction) {
   const Series* series = ValueOrError<Series>(ctx, ctx.Find(ctx.argv[1]), kNoSeries);
@@ -23,9 +45,7 @@ void RangeOfOneKey(CommandContext& ctx, Direction direction) {
     if (!range.ReadNext()) args.Skip();  // as Redis does
   const RangeQuery query = range.Finish();
   if (!args.ok()) return ctx.reply.Error(args.error());
-  RequestBudget budget(ctx);
-  const Rows rows = QuerySeries(ctx, ctx.argv[1], *series, query, budget);
-  if (budget.Check(ctx.reply)) ReplyWithRows(ctx.reply, rows);
+  ReplyWithRange(ctx, *series, query);
 }
 
 // One row for each time that any series has. A series without that time shows NaN.
@@ -67,10 +87,16 @@ void RangeOfSeveralKeys(CommandContext& ctx, Direction direction) {
   RangeArguments range(args, direction, keys);
   while (args.HasNext())
     if (!range.ReadNext()) args.SyntaxError();
-  RequestBudget budget(ctx);
-  std::vector<Rows> parts;
+  const auto shared_budget = std::make_shared<RequestBudget>(ctx);
+  RequestBudget& budget = *shared_budget;
+  struct Source {
+    Samples samples;
+    RangeQuery query;
+    std::optional<Sample> latest;
+  };
+  std::vector<Source> sources;
   std::set<const Series*> distinct;
-  uint64_t values = 0, scanned_again = 0;
+  uint64_t steps = 0, scanned_again = 0;
   for (size_t i = 0; i < keys; ++i) {
     const RangeQuery query = range.Finish(i);
     if (!args.ok()) return ctx.reply.Error(args.error());
@@ -80,12 +106,28 @@ void RangeOfSeveralKeys(CommandContext& ctx, Direction direction) {
     if (!distinct.insert(series).second &&
         (scanned_again += series->samples().chunks().size() * Chunk::kSamplesMax) > kStepsMax)
       budget.Fail(kTooManySteps);
-    budget.Take(sizeof(Rows) + (query.times ? query.times->size() * sizeof(int64_t) : 0));
-    const Rows& rows = parts.emplace_back(QuerySeries(ctx, ctx.argv[2 + i], *series, query, budget));
-    if (query.with_empty && (values += rows.values.size()) > kEmptyBucketsMax) budget.Fail(kTooManyBuckets);
+    budget.Take(sizeof(Source) + sizeof(Rows) + (query.times ? query.times->size() * sizeof(int64_t) : 0));
+    sources.push_back({series->samples(), query, LatestSample(ctx, ctx.argv[2 + i], *series, query, budget)});
+    steps += EstimateSteps(series->samples(), query);
     if (!budget.Check(ctx.reply)) return;
   }
-  ReplyWithJoined(ctx.reply, parts, range.Finish(), budget);
+  auto read = [sources = std::move(sources), query = range.Finish(), &budget](ReplyWriter& reply) {
+    std::vector<Rows> parts;
+    uint64_t values = 0;
+    for (const Source& source : sources) {
+      const Rows& rows = parts.emplace_back(RunQuery(source.samples, source.query, budget, source.latest));
+      if (query.with_empty && (values += rows.values.size()) > kEmptyBucketsMax) budget.Fail(kTooManyBuckets);
+      if (!budget.Check(reply)) return;
+    }
+    ReplyWithJoined(reply, parts, query, budget);
+  };
+  steps >= kLongQuerySteps ? RunLongRead(ctx, shared_budget, std::move(read)) : read(ctx.reply);
+}
+
+bool HasSamples(const Series* series, Interval interval, int64_t count) {
+  if (series != nullptr && count > 0)
+    series->samples().Scan(interval, Direction::kForward, [&count](Sample) { return --count > 0; });
+  return count == 0;
 }
 
 int64_t NextCursor(protocol::ArgReader& args, const Series* series) {
@@ -132,17 +174,31 @@ void ReplyWithChunk(ReplyWriter& reply, const Chunk& chunk) {
 
 void ReplyWithValue(ReplyWriter& reply, double value) {
   if (reply.version() == 3) return reply.Double(value);
-  char text[protocol::kMaxDoubleChars];
-  reply.SimpleString(std::isnan(value) ? "NaN" : std::string_view(text, protocol::WriteDouble(value, text)));
+  if (std::isnan(value)) return reply.SimpleString("NaN");
+  const bool plain = value == 0 || std::isinf(value) || (std::abs(value) >= 1e-6 && std::abs(value) < 1e19);
+  char text[40];
+  char* end =
+      std::to_chars(text, std::end(text), value, plain ? std::chars_format::fixed : std::chars_format::scientific).ptr;
+  if (!plain) {
+    // As in Redis: 1E300 and 1E-7.
+    char* const letter = std::find(text, end, 'e');
+    int exponent = 0;
+    std::from_chars(letter + (letter[1] == '+' ? 2 : 1), end, exponent);
+    *letter = 'E';
+    end = std::to_chars(letter + 1, std::end(text), exponent).ptr;
+  }
+  reply.SimpleString({text, end});
+}
+
+void ReplyWithRow(ReplyWriter& reply, int64_t time, std::span<const double> values) {
+  reply.Array(1 + std::ssize(values));
+  reply.Integer(time);
+  for (const double value : values) ReplyWithValue(reply, value);
 }
 
 void ReplyWithRows(ReplyWriter& reply, const Rows& rows) {
   reply.Array(static_cast<int64_t>(rows.size()));
-  for (size_t row = 0; row < rows.size(); ++row) {
-    reply.Array(static_cast<int64_t>(1 + rows.width));
-    reply.Integer(rows.times[row]);
-    for (const double value : rows.at(row)) ReplyWithValue(reply, value);
-  }
+  for (size_t row = 0; row < rows.size(); ++row) ReplyWithRow(reply, rows.times[row], rows.at(row));
 }
 
 void BeginLabels(ReplyWriter& reply, size_t count) {
@@ -155,10 +211,15 @@ void ReplyWithLabel(ReplyWriter& reply, std::string_view name, const std::string
   value != nullptr ? reply.Bulk(*value) : reply.Null();
 }
 
+std::optional<Sample> LatestSample(CommandContext& ctx, std::string_view key, const Series& series,
+                                   const RangeQuery& query, ByteBudget& budget) {
+  if (query.latest && series.source && HasLinkInTransit(ctx, key, series)) budget.Fail(kLinkInTransit);
+  return query.latest ? PendingSample(ctx, key, series) : std::nullopt;
+}
+
 Rows QuerySeries(CommandContext& ctx, std::string_view key, const Series& series, const RangeQuery& query,
                  ByteBudget& budget) {
-  if (query.latest && series.source && HasLinkInTransit(ctx, key, series)) budget.Fail(kLinkInTransit);
-  return RunQuery(series.samples(), query, budget, query.latest ? PendingSample(ctx, key, series) : std::nullopt);
+  return RunQuery(series.samples(), query, budget, LatestSample(ctx, key, series, query, budget));
 }
 
 void Get(CommandContext& ctx) {
@@ -212,12 +273,9 @@ void Read(CommandContext& ctx) {
   if (!args.ok()) return ctx.reply.Error(args.error());
 
   const RangeQuery query = {.interval = {.from = cursor}, .count = static_cast<uint64_t>(max_count)};
-  RequestBudget budget(ctx);
-  const Rows rows = series != nullptr ? RunQuery(series->samples(), query, budget) : Rows();
-  if (!budget.Check(ctx.reply)) return;
   const bool timed_out = deadline_us != 0 && MonotonicUs() >= deadline_us;
-  if (rows.size() >= static_cast<uint64_t>(min_count) || timed_out || (was_found && series == nullptr))
-    return ReplyWithRows(ctx.reply, rows);
+  if (HasSamples(series, query.interval, min_count) || timed_out || (was_found && series == nullptr))
+    return series != nullptr ? ReplyWithRange(ctx, *series, query) : ctx.reply.Array(0);
   const NumberText cursor_text(cursor), min_text(min_count), max_text(max_count), deadline_text(deadline_us);
   const std::string_view again[] = {ctx.argv[0], ctx.argv[1], cursor_text, "BLOCK",       "0",     min_text,
                                     "MAX_COUNT", max_text,    "_UNTIL",    deadline_text, "_FOUND"};

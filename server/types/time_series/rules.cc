@@ -4,6 +4,7 @@
 
 #include "server/cluster/cluster_shell.h"
 #include "server/execution/commit_tracker.h"
+#include "server/execution/trial.h"
 #include "server/types/time_series/commands.h"
 
 namespace tessera::time_series {
@@ -31,6 +32,7 @@ void RemoveRule(Series& series, std::string_view destination) {
 }  // namespace
 
 const Series* PeekSeries(CommandContext& ctx, std::string_view key) {
+  if (ctx.trial != nullptr) ctx.trial->OnOtherKey(ctx.session.db, key);
   ctx.services.commits.ShowOtherKey();
   const store::Viewer viewer = IsReplay(ctx.session) ? store::Viewer::kPrimary : store::Viewer::kClient;
   return ValueIf<Series>(ctx.db().Lookup(key, {store::Touch::kNo, viewer}));
@@ -38,27 +40,45 @@ const Series* PeekSeries(CommandContext& ctx, std::string_view key) {
 
 bool AreLinked(CommandContext& ctx, std::string_view source, std::string_view destination) {
   const Series* to = source != destination ? PeekSeries(ctx, destination) : nullptr;
-  if (to == nullptr || to->source != source) return false;
+  if (to == nullptr || (to->source != source && to->source != "")) return false;
   const Series* from = PeekSeries(ctx, source);
   return from != nullptr && from->FindRule(destination) != nullptr;
 }
 
 bool HasLinkInTransit(CommandContext& ctx, std::string_view key, const Series& series) {
-  if ((series.rules.empty() && !series.source) || ctx.services.cluster == nullptr || IsReplay(ctx.session))
-    return false;
-  const cluster::Core& core = ctx.services.cluster->core();
+  return !IsReplay(ctx.session) && HasLinkInTransit(ctx.services, ctx.session.db, key, series);
+}
+
+bool HasLinkInTransit(const Services& services, int db, std::string_view key, const Series& series) {
+  if ((series.rules.empty() && !series.source) || services.cluster == nullptr) return false;
+  const cluster::Core& core = services.cluster->core();
   const cluster::Slot slot = cluster::SlotOf(key);
   if (core.MigratingTo(slot) == nullptr && core.ImportingFrom(slot) == nullptr) return false;
   const auto is_away = [&](const std::string& other) {
-    return cluster::SlotOf(other) == slot && !ctx.db().Peek(other);
+    return cluster::SlotOf(other) == slot && !services.keyspace.db(db).Peek(other);
   };
-  return (series.source && is_away(*series.source)) || std::ranges::any_of(series.rules, is_away, &Rule::destination);
+  return (series.has_known_source() && is_away(*series.source)) ||
+         std::ranges::any_of(series.rules, is_away, &Rule::destination);
 }
 
 std::optional<Sample> PendingSample(CommandContext& ctx, std::string_view key, const Series& series) {
-  const Series* source = series.source ? PeekSeries(ctx, *series.source) : nullptr;
-  const Rule* rule = source != nullptr ? source->FindRule(key) : nullptr;
+  return series.source ? PendingSample(PeekSeries(ctx, *series.source), key) : std::nullopt;
+}
+
+std::optional<Sample> PendingSample(const Series* source, std::string_view destination) {
+  const Rule* rule = source != nullptr ? source->FindRule(destination) : nullptr;
   return rule != nullptr ? source->OpenResult(*rule) : std::nullopt;
+}
+
+void AddRule(CommandContext& ctx, std::string_view source, const Rule& rule) {
+  ChangeSeries(ctx, source, [&](Series& series) {
+    series.rules.push_back(rule);
+    series.source.reset();
+  });
+  ChangeSeries(ctx, rule.destination, [&](Series& series) {
+    series.rules.clear();
+    series.source = source;
+  });
 }
 
 void CreateRule(CommandContext& ctx) {
@@ -89,15 +109,9 @@ void CreateRule(CommandContext& ctx) {
   std::erase_if(rules, [&](const Rule& rule) { return !AreLinked(ctx, from, rule.destination); });
   if (rules.size() >= kRulesMax && !IsReplay(ctx.session))
     return ctx.reply.Error("ERR TSDB: a series can have at most 1024 rules");
-  rules.push_back({.destination = std::string(to), .aggregator = *aggregator, .buckets = buckets});
-  ChangeSeries(ctx, from, [&](Series& series) {
-    series.rules = std::move(rules);
-    series.source.reset();
-  });
-  ChangeSeries(ctx, to, [&](Series& series) {
-    series.rules.clear();
-    series.source = from;
-  });
+  if (rules.size() < source->rules.size())
+    ChangeSeries(ctx, from, [&](Series& series) { series.rules = std::move(rules); });
+  AddRule(ctx, from, {.destination = std::string(to), .aggregator = *aggregator, .buckets = buckets});
   ctx.Notify('d', "ts.createrule:src", from);
   ctx.Notify('d', "ts.createrule:dest", to);
   ctx.reply.Ok();
@@ -116,6 +130,8 @@ void DeleteRule(CommandContext& ctx) {
 
 std::string_view RenameRefusal(CommandContext& ctx, std::string_view from) {
   const Series* series = ValueIf<Series>(ctx.db().Peek(from));
+  if (ctx.trial != nullptr && series != nullptr && (!series->rules.empty() || series->source))
+    return "CROSSSLOT A time series with a compaction rule cannot be renamed by a command with keys of several slots";
   return series != nullptr && HasLinkInTransit(ctx, from, *series) ? kLinkInTransit : "";
 }
 

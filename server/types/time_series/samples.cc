@@ -17,6 +17,11 @@ size_t Samples::ChunkAt(int64_t time) const {
   return static_cast<size_t>(std::partition_point(chunks().begin(), chunks().end(), is_before) - chunks().begin());
 }
 
+uint64_t Samples::EstimateCount(Interval interval) const {
+  if (interval.from > interval.to) return 0;
+  return std::min(stored_, (ChunkAt(interval.to) - ChunkAt(interval.from) + 1) * (stored_ / chunks_->size()));
+}
+
 uint64_t Samples::Count() const {
   if (empty() || chunks().front()->first_time() >= hidden_before_) return stored_;
   const auto is_hidden = [this](const Sample& sample) { return sample.time < hidden_before_; };

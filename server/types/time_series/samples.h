@@ -32,6 +32,8 @@ class Samples {
   // There must be a sample.
   const Sample& last() const { return chunks_->back()->last(); }
   uint64_t Count() const;
+  // Counts whole chunks of the average size. There must be a sample.
+  uint64_t EstimateCount(Interval interval) const;
 
   // Calls `visit` for each sample in the interval, until it returns false.
   void Scan(Interval interval, Direction direction, const std::function<bool(Sample)>& visit) const;

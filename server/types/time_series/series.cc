@@ -75,13 +75,18 @@ void Series::ApplyRetention() {
   if (settings.retention_ms > 0 && !samples_.empty()) samples_.DropBefore(samples_.last().time - settings.retention_ms);
 }
 
+bool Series::IsInsignificant(Sample sample) const {
+  if (samples_.empty() || has_known_source()) return false;
+  const Sample& last = samples_.last();
+  return sample.time >= last.time && sample.time - settings.ignored_ms <= last.time &&
+         std::abs(sample.value - last.value) <= settings.ignored_difference;
+}
+
 Series::Added Series::Add(Sample sample, DuplicatePolicy policy, std::vector<Compaction>& compactions) {
   // Before the first sample, any time is new.
   const Sample last = samples_.empty() ? Sample{-1, kNan} : samples_.last();
   if (settings.retention_ms > 0 && last.time - sample.time > settings.retention_ms) return Added::kTooOld;
-  if (settings.policy == DuplicatePolicy::kLast && policy == DuplicatePolicy::kLast && !source &&
-      sample.time >= last.time && sample.time - settings.ignored_ms <= last.time &&
-      std::abs(sample.value - last.value) <= settings.ignored_difference)
+  if (settings.policy == DuplicatePolicy::kLast && policy == DuplicatePolicy::kLast && IsInsignificant(sample))
     return Added::kIgnored;
 
   const bool appends = sample.time > last.time;
@@ -158,8 +163,20 @@ Accumulator Series::OpenBucket(const Rule& rule) const {
   return from_samples ? Accumulate(rule.buckets, *rule.open_start) : rule.open;
 }
 
+// A payload has only the plain sums, and a node that loaded one must get the same result as its primary. So the precise
+// sums come from the samples, if the rule has seen just those that are retained.
+Accumulator Series::PreciseOpenBucket(const Rule& rule) const {
+  Accumulator open = OpenBucket(rule);
+  open.UsePlainSums();
+  const bool is_variance = rule.aggregator >= Aggregator::kStdPopulation && rule.aggregator <= Aggregator::kVarSample;
+  const bool overflowed = rule.aggregator == Aggregator::kAverage && !std::isfinite(open.sum);
+  if (!rule.open_start || !(is_variance || overflowed)) return open;
+  const Accumulator retained = Accumulate(rule.buckets, *rule.open_start);
+  return retained.count == open.count ? retained : open;
+}
+
 std::optional<Sample> Series::OpenResult(const Rule& rule, std::optional<Sample> next) const {
-  const Accumulator open = OpenBucket(rule);
+  const Accumulator open = PreciseOpenBucket(rule);
   if (!rule.open_start || !open.HasResult(rule.aggregator)) return std::nullopt;
   const Interval covered = {std::max<int64_t>(*rule.open_start, 0), rule.buckets.EndOf(*rule.open_start)};
   Neighbours neighbours;

@@ -75,6 +75,8 @@ class Series final : public TypedValue<Series, kType> {
   enum class Added : uint8_t { kYes, kIgnored, kTooOld, kBlocked, kMixesNan };
   // `policy` decides if the series has a sample with that time.
   Added Add(Sample sample, DuplicatePolicy policy, std::vector<Compaction>& compactions);
+  // Whether the sample is within the limits of IGNORE.
+  bool IsInsignificant(Sample sample) const;
   uint64_t Delete(Interval interval, std::vector<Compaction>& compactions);
   // In a destination.
   void Apply(const Compaction& compaction);
@@ -98,7 +100,10 @@ class Series final : public TypedValue<Series, kType> {
 
   Settings settings;
   std::vector<Rule> rules;
+  // Empty if it is unknown, because the oldest payloads lack it. The first rule that writes here then claims the
+  // series.
   std::optional<std::string> source;
+  bool has_known_source() const { return source && !source->empty(); }
 
  private:
   // For a sample that is not later than the last one.
@@ -109,6 +114,7 @@ class Series final : public TypedValue<Series, kType> {
   void Reopen(Rule& rule) const;
   Accumulator Accumulate(const Buckets& buckets, int64_t start) const;
   Accumulator OpenBucket(const Rule& rule) const;
+  Accumulator PreciseOpenBucket(const Rule& rule) const;
 
   Samples samples_;
   CopyOnWrite<Labels> labels_{Labels()};

@@ -38,8 +38,30 @@ constexpr config::Option kIgnoredTimeOption = config::Int<kReadAsText>("ts-ignor
 constexpr config::Option kIgnoredDifferenceOption =
     config::String<kReadAsText>("ts-ignore-max-val-diff", "0", 0, {}, RefuseDifference)
         .Described("The second value of IGNORE for a new series.");
-constexpr config::Option kOptions[] = {kRetentionOption, kPolicyOption,      kEncodingOption,
-                                       kChunkOption,     kIgnoredTimeOption, kIgnoredDifferenceOption};
+constexpr config::Option kThreadsOption =
+    config::Int<config::kNotYet>("ts-num-threads", "3", 1, INT32_MAX, config::kImmutable)
+        .Described("Redis's threads for queries over all shards.");
+constexpr config::Option kOptions[] = {kRetentionOption,
+                                       kPolicyOption,
+                                       kEncodingOption,
+                                       kChunkOption,
+                                       kIgnoredTimeOption,
+                                       kIgnoredDifferenceOption,
+                                       kCompactionOption,
+                                       kThreadsOption,
+                                       config::String<config::kNotYet>("ts-libmr-protocol", "INTERNAL")
+                                           .Described("Redis's protocol for queries over all shards."),
+                                       config::Bool<config::kNotYet>("ts-topology-events", "yes")
+                                           .Described("How Redis's module learns of changes of the cluster.")};
+constexpr config::ModuleArgument kModuleArguments[] = {{"RETENTION_POLICY", &kRetentionOption},
+                                                       {"DUPLICATE_POLICY", &kPolicyOption},
+                                                       {"ENCODING", &kEncodingOption},
+                                                       {"CHUNK_TYPE", &kEncodingOption},
+                                                       {"CHUNK_SIZE_BYTES", &kChunkOption},
+                                                       {"IGNORE_MAX_TIME_DIFF", &kIgnoredTimeOption},
+                                                       {"IGNORE_MAX_VAL_DIFF", &kIgnoredDifferenceOption},
+                                                       {"COMPACTION_POLICY", &kCompactionOption},
+                                                       {"NUM_THREADS", &kThreadsOption}};
 
 std::optional<DuplicatePolicy> ParsePolicy(std::string_view name) {
   for (size_t i = 0; i < std::size(kPolicyNames); ++i)
@@ -48,6 +70,7 @@ std::optional<DuplicatePolicy> ParsePolicy(std::string_view name) {
 }
 
 std::optional<DuplicatePolicy> NextPolicy(protocol::ArgReader& args) {
+  if (!args.HasNext()) args.Fail("ERR TSDB: Couldn't parse DUPLICATE_POLICY");
   const std::optional<DuplicatePolicy> policy = ParsePolicy(args.Next());
   if (!policy) args.Fail("ERR TSDB: Unknown DUPLICATE_POLICY");
   return policy;
@@ -63,12 +86,51 @@ Labels NextLabels(protocol::ArgReader& args) {
   constexpr std::string_view kBadLabels = "ERR TSDB: Couldn't parse LABELS";
   Labels labels;
   while (args.HasNext() && !EndsLabels(args.Peek())) {
+    if (args.Remaining() == 1 &&
+        (EqualsIgnoreCase(args.Peek(), "UNCOMPRESSED") || EqualsIgnoreCase(args.Peek(), "COMPRESSED")))
+      break;
     if (args.Remaining() < 2) args.Fail(kBadLabels);
     const std::string_view name = args.Next(), value = args.Next();
     if (name.empty() || value.empty() || value.find_first_of("(),") != std::string_view::npos) args.Fail(kBadLabels);
     labels.emplace_back(name, value);
   }
   return labels;
+}
+
+// Redis looks for each option among all arguments, so a label with an option's name sets that option too, unless it was
+// given before. A wrong value is an error only for a name in capitals: `retention 30d` is a plausible label.
+void ReadOptionsInLabels(const CommandContext& ctx, Argv labels, protocol::ArgReader& args, GivenSettings& given) {
+  for (size_t i = 0; i + 1 < labels.size(); i += 2) {
+    const auto read = [&]<typename T>(std::string_view name, std::optional<T> GivenSettings::*option) {
+      if (given.*option || !EqualsIgnoreCase(labels[i], name)) return;
+      protocol::ArgReader label(labels.subspan(i, 2), 0);
+      GivenSettings found;
+      found.ReadNext(ctx, label);
+      if (label.ok())
+        given.*option = found.*option;
+      else if (labels[i] == name)
+        args.Fail(label.error());
+    };
+    read("RETENTION", &GivenSettings::retention_ms);
+    read("CHUNK_SIZE", &GivenSettings::chunk_bytes);
+    read("ENCODING", &GivenSettings::compressed);
+    read("DUPLICATE_POLICY", &GivenSettings::policy);
+    read("ON_DUPLICATE", &GivenSettings::on_duplicate);
+    if (labels[i] == "TIMESTAMP") read("TIMESTAMP", &GivenSettings::timestamp);
+  }
+}
+
+// All options precede the labels, so every receiver reads them alike.
+void PropagateSettings(CommandContext& ctx, std::string_view name, std::string_view key, const Series& series) {
+  const Settings& settings = series.settings;
+  const NumberText retention(settings.retention_ms), chunk_bytes(settings.chunk_bytes), ignored_ms(settings.ignored_ms);
+  const std::string ignored_difference = protocol::DoubleText(settings.ignored_difference);
+  std::vector<std::string_view> command = {name, key, "RETENTION", retention, "CHUNK_SIZE", chunk_bytes};
+  command.insert(command.end(), {"ENCODING", series.samples().compressed() ? "COMPRESSED" : "UNCOMPRESSED"});
+  command.insert(command.end(), {"DUPLICATE_POLICY", NameOf(settings.policy)});
+  command.insert(command.end(), {"IGNORE", ignored_ms, ignored_difference, "LABELS"});
+  for (const auto& [label, value] : series.labels()) command.insert(command.end(), {label, value});
+  ctx.PropagateIn(ctx.session.db, command);
 }
 
 std::optional<GivenSettings> ReadSettings(CommandContext& ctx) {
@@ -83,6 +145,7 @@ std::optional<GivenSettings> ReadSettings(CommandContext& ctx) {
 }  // namespace
 
 std::span<const config::Option> Options() { return kOptions; }
+std::span<const config::ModuleArgument> ModuleArguments() { return kModuleArguments; }
 
 void GivenSettings::ReadNext(const CommandContext& ctx, protocol::ArgReader& args) {
   if (args.Check("RETENTION")) {
@@ -92,7 +155,7 @@ void GivenSettings::ReadNext(const CommandContext& ctx, protocol::ArgReader& arg
     if (bytes < kChunkBytesMin || bytes > kChunkBytesMax || bytes % 8 != 0)
       args.Fail("ERR TSDB: CHUNK_SIZE value must be a multiple of 8 in the range [48 .. 1048576]");
     chunk_bytes = bytes;
-  } else if (args.Check("ENCODING", 1)) {
+  } else if (args.Check("ENCODING", IsReplay(ctx.session) ? 1 : 0)) {
     compressed = args.Check("COMPRESSED");
     if (compressed == false && !args.Check("UNCOMPRESSED")) args.Fail("ERR TSDB: unknown ENCODING parameter");
   } else if (args.Check("UNCOMPRESSED")) {
@@ -107,8 +170,14 @@ void GivenSettings::ReadNext(const CommandContext& ctx, protocol::ArgReader& arg
     if (time < 0 || difference < 0) args.Fail("ERR TSDB: IGNORE arguments cannot be negative");
     ignored_ms = time;
     ignored_difference = difference;
+  } else if (args.Check("TIMESTAMP")) {
+    timestamp = args.HasNext() ? args.Next() : "";
   } else if (args.Check("LABELS")) {
+    const size_t first = args.index();
     labels = NextLabels(args);
+    // An older node logged TS.ALTER as it came, without applying such options. A retention would now delete samples.
+    if (args.ok() && !(IsReplay(ctx.session) && ctx.row.handler == Alter))
+      ReadOptionsInLabels(ctx, ctx.argv.subspan(first, 2 * labels->size()), args, *this);
     if (labels->size() > kLabelsMax && !IsReplay(ctx.session))
       args.Fail("ERR TSDB: a series can have at most 4096 labels");
   } else {
@@ -125,7 +194,7 @@ void GivenSettings::ApplyTo(Series& series) const {
   series.ApplyRetention();
 }
 
-bool CreateSeries(CommandContext& ctx, std::string_view key, const GivenSettings& given) {
+bool TryCreateSeries(CommandContext& ctx, std::string_view key, const GivenSettings& given) {
   const bool compressed = given.compressed.value_or(config::OptionText(ctx.config, kEncodingOption) == "compressed");
   auto series = std::make_unique<Series>(compressed);
   series->settings = {IntegerOption(ctx.config, kRetentionOption), IntegerOption(ctx.config, kChunkOption) / 8 * 8,
@@ -134,17 +203,8 @@ bool CreateSeries(CommandContext& ctx, std::string_view key, const GivenSettings
                       DoubleOption(ctx.config, kIgnoredDifferenceOption)};
   given.ApplyTo(*series);
   const Series& created = *series;
-  if (!CreateKey(ctx, key, std::move(series))) return false;
-
-  const Settings& settings = created.settings;
-  const NumberText retention(settings.retention_ms), chunk_bytes(settings.chunk_bytes), ignored_ms(settings.ignored_ms);
-  const std::string ignored_difference = protocol::DoubleText(settings.ignored_difference);
-  std::vector<std::string_view> command = {"TS.CREATE", key, "RETENTION", retention, "CHUNK_SIZE", chunk_bytes};
-  command.insert(command.end(), {"ENCODING", compressed ? "COMPRESSED" : "UNCOMPRESSED"});
-  command.insert(command.end(), {"DUPLICATE_POLICY", NameOf(settings.policy)});
-  command.insert(command.end(), {"IGNORE", ignored_ms, ignored_difference, "LABELS"});
-  for (const auto& [name, value] : created.labels()) command.insert(command.end(), {name, value});
-  ctx.PropagateIn(ctx.session.db, command);
+  if (!ctx.db().SetObject(key, std::move(series), store::Expiry::None())) return false;
+  PropagateSettings(ctx, "TS.CREATE", key, created);
   return true;
 }
 
@@ -152,7 +212,7 @@ void Create(CommandContext& ctx) {
   const std::optional<GivenSettings> given = ReadSettings(ctx);
   if (!given) return;
   if (ctx.FindForWrite(ctx.argv[1])) return ctx.reply.Error("ERR TSDB: key already exists");
-  if (!CreateSeries(ctx, ctx.argv[1], *given)) return;
+  if (!TryCreateSeries(ctx, ctx.argv[1], *given)) return ctx.reply.Error(kOutOfMemory);
   ctx.Notify('d', "ts.create", ctx.argv[1]);
   ctx.reply.Ok();
 }
@@ -164,7 +224,10 @@ void Alter(CommandContext& ctx) {
   Edit<Series> series(ctx, key);
   given->ApplyTo(*series);
   if (!series.Commit()) return;
-  if (given->labels) ctx.services.types.StateOf<LabelIndex>(kType).Update(ctx.session.db, key);
+  if (given->labels) {
+    ctx.services.types.StateOf<LabelIndex>(kType).Update(ctx.session.db, key);
+    PropagateSettings(ctx, "TS.ALTER", key, *series);
+  }
   ctx.Notify('d', "ts.alter", key);
   ctx.reply.Ok();
 }

@@ -147,13 +147,14 @@ const TypeDescriptor kType = {
     .name = "TSDB-TYPE",
     .module = {.name = "timeseries", .version = 80800, .files = kFiles},
     .version = 9,
-    .oldest_version = 2,
+    .oldest_version = 0,
     .newest_version = 9,
     .load = Series::Load,
     .feature = ModuleFeature("tessera-time-series", "time series"),
     .acl_category = "timeseries",
     .commands = kCommands,
     .options = Options(),
+    .arguments = ModuleArguments(),
     .start = [](Services& services) -> std::unique_ptr<TypeState> {
       return std::make_unique<LabelIndex>(services.keyspace);
     },

@@ -2,6 +2,7 @@
 #include <cmath>
 #include <vector>
 
+#include "server/types/item_steps.h"
 #include "server/types/time_series/commands.h"
 
 namespace tessera::time_series {
@@ -29,6 +30,7 @@ void WriteCompactions(CommandContext& ctx, std::string_view source, const std::v
   for (const Compaction& compaction : compactions) {
     if (!AreLinked(ctx, source, compaction.destination)) continue;
     Edit<Series> destination(ctx, compaction.destination);
+    if (!destination->has_known_source()) destination->source = source;
     destination->Apply(compaction);
     if (!destination.Commit()) continue;
     ctx.SignalKey(compaction.destination);
@@ -70,10 +72,10 @@ bool AddSample(CommandContext& ctx, std::string_view key, const Series& stored, 
       ctx.reply.Error("ERR TSDB: Timestamp is older than retention");
       return false;
     case Series::Added::kBlocked:
-      ctx.reply.Error("ERR TSDB: Error at upsert, update is not supported when DUPLICATE_POLICY is set to BLOCK mode");
-      return false;
     case Series::Added::kMixesNan:
-      ctx.reply.Error("ERR TSDB: Error at upsert, NaN and a number cannot be combined by MIN, MAX or SUM");
+      ctx.reply.Error(
+          "ERR TSDB: Error at upsert, update is not supported when DUPLICATE_POLICY is set to BLOCK mode, or either "
+          "current or new value is NaN and DUPLICATE_POLICY is MAX/MIN/SUM");
       return false;
     case Series::Added::kIgnored:
       ctx.reply.Integer(time);
@@ -91,7 +93,7 @@ bool AddSample(CommandContext& ctx, std::string_view key, const Series& stored, 
 // Null after an error reply.
 const Series* FindOrCreate(CommandContext& ctx, const GivenSettings& given) {
   const std::string_view key = ctx.argv[1];
-  if (!ctx.FindForWrite(key) && !CreateSeries(ctx, key, given)) return nullptr;
+  if (!ctx.FindForWrite(key) && !CreateSeriesWithRules(ctx, key, given)) return nullptr;
   const Series* series = ValueIf<Series>(ctx.FindForWrite(key));
   if (series != nullptr && !HasDestinationInTransit(ctx, key, series)) return series;
   ctx.reply.Error(series == nullptr ? kNotASeries : kLinkInTransit);
@@ -103,14 +105,12 @@ void Increment(CommandContext& ctx, double sign, std::string_view event) {
   protocol::ArgReader args(ctx.argv, 2);
   const double increment = args.NextDouble(kBadIncrement);
   if (!std::isfinite(increment)) args.Fail(kBadIncrement);
-  int64_t time = ctx.now.unix_ms;
   GivenSettings given;
-  while (args.HasNext()) {
-    if (args.Check("TIMESTAMP"))
-      time = NextSampleTime(ctx, args);
-    else
-      given.ReadNext(ctx, args);
-  }
+  while (args.HasNext()) given.ReadNext(ctx, args);
+  const std::string_view timestamp[] = {given.timestamp.value_or("*")};
+  protocol::ArgReader time_args(timestamp, 0);
+  const int64_t time = NextSampleTime(ctx, time_args);
+  if (!time_args.ok()) args.Fail(time_args.error());
   if (!args.ok()) return ctx.reply.Error(args.error());
   const Series* series = FindOrCreate(ctx, given);
   if (series == nullptr) return;
@@ -131,7 +131,11 @@ void Add(CommandContext& ctx) {
   while (args.HasNext()) given.ReadNext(ctx, args);
   if (!args.ok()) return ctx.reply.Error(args.error());
   const Series* series = FindOrCreate(ctx, given);
-  if (series == nullptr || !AddSample(ctx, ctx.argv[1], *series, sample, given.on_duplicate, "ts.add")) return;
+  if (series == nullptr) return;
+  // An older node stored and propagated such a sample.
+  if (given.on_duplicate == DuplicatePolicy::kLast && series->IsInsignificant(sample) && !IsReplay(ctx.session))
+    return ctx.reply.Integer(series->samples().last().time);
+  if (!AddSample(ctx, ctx.argv[1], *series, sample, given.on_duplicate, "ts.add")) return;
   if (given.on_duplicate)
     ctx.Propagate(
         {"TS.ADD", ctx.argv[1], NumberText(sample.time), ctx.argv[3], "ON_DUPLICATE", NameOf(*given.on_duplicate)});
@@ -148,7 +152,9 @@ void AddMany(CommandContext& ctx) {
   const NumberText now(ctx.now.unix_ms);
   std::vector<std::string_view> command = {"TS.MADD"};
   ctx.reply.Array(static_cast<int64_t>(ctx.argv.size() / 3));
+  ItemSteps steps(ctx);
   for (size_t at = 1; at < ctx.argv.size(); at += 3) {
+    steps.Count();
     const std::string_view key = ctx.argv[at], time = ctx.argv[at + 1];
     protocol::ArgReader args(ctx.argv, at + 1);
     const Sample sample = NextSample(ctx, args);
