@@ -4,6 +4,8 @@
 #include <array>
 #include <utility>
 
+#include "server/types/long_read.h"
+
 namespace tessera {
 
 Chunk ChunkedFilter::Next(int64_t cursor, uint64_t bytes_max) const {
@@ -17,6 +19,24 @@ Chunk ChunkedFilter::Next(int64_t cursor, uint64_t bytes_max) const {
     offset -= layer.size();
   }
   return {};
+}
+
+uint64_t ChunkedFilter::LayerBytes() const {
+  uint64_t bytes = 0;
+  for (const store::PagedBytes& layer : layers) bytes += layer.size();
+  return bytes;
+}
+
+void ReplyToScanDump(CommandContext& ctx, ChunkedFilter filter, int64_t cursor, DumpEnd end) {
+  constexpr uint64_t kChunkBytes = 16 << 20, kLargeBytes = 1 << 20;
+  const bool is_large = cursor > 0 && filter.LayerBytes() > static_cast<uint64_t>(cursor) + kLargeBytes;
+  auto read = [filter = std::move(filter), cursor, end](protocol::ReplyWriter& reply) {
+    const Chunk chunk = filter.header.empty() ? Chunk() : filter.Next(cursor, kChunkBytes);
+    reply.Array(2);
+    reply.Integer(chunk.cursor);
+    chunk.cursor == 0 && end == DumpEnd::kNull ? reply.Null() : reply.Bulk(chunk.bytes);
+  };
+  is_large ? RunLongRead(ctx, std::make_shared<ByteBudget>(), std::move(read)) : read(ctx.reply);
 }
 
 ChunkError WriteChunk(std::span<store::PagedBytes* const> layers, int64_t cursor, std::string_view bytes) {
@@ -35,9 +55,7 @@ ChunkError WriteChunk(std::span<store::PagedBytes* const> layers, int64_t cursor
 
 ModuleValue::CommandSteps SaveAsChunks(std::string_view command, std::string_view key, ChunkedFilter filter) {
   constexpr uint64_t kChunkBytes = 128 << 10;
-  uint64_t bytes = 0;
-  for (const store::PagedBytes& layer : filter.layers) bytes += layer.size();
-  if (bytes <= kChunkBytes) return nullptr;
+  if (filter.LayerBytes() <= kChunkBytes) return nullptr;
   return [command, key, filter = std::move(filter), cursor = int64_t{0}](const ModuleValue::Emit& emit) mutable {
     const Chunk chunk = filter.Next(cursor, kChunkBytes);
     cursor = chunk.cursor;

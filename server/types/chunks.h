@@ -3,7 +3,6 @@
 #pragma once
 
 #include <cstdint>
-#include <cstring>
 #include <span>
 #include <string>
 #include <string_view>
@@ -14,7 +13,7 @@
 
 namespace tessera {
 
-inline constexpr uint64_t kScanDumpChunkBytes = 16 << 20;
+struct CommandContext;
 
 struct Chunk {
   int64_t cursor = 0;  // 0 after the last chunk
@@ -25,10 +24,15 @@ struct Chunk {
 struct ChunkedFilter {
   // The chunk that follows `cursor`. Cursor 0 gives the header.
   Chunk Next(int64_t cursor, uint64_t bytes_max) const;
+  uint64_t LayerBytes() const;
 
-  std::string header;
+  std::string header;  // empty if there is nothing to dump
   std::vector<store::PagedBytes> layers;
 };
+
+// After the last chunk, a Bloom filter replies with an empty string and a cuckoo filter with null.
+enum class DumpEnd : uint8_t { kEmpty, kNull };
+void ReplyToScanDump(CommandContext& ctx, ChunkedFilter filter, int64_t cursor, DumpEnd end);
 
 enum class ChunkError : uint8_t { kNone, kBadCursor, kPastTheEnd, kTooLong };
 ChunkError WriteChunk(std::span<store::PagedBytes* const> layers, int64_t cursor, std::string_view bytes);
@@ -36,20 +40,5 @@ ChunkError WriteChunk(std::span<store::PagedBytes* const> layers, int64_t cursor
 // For ModuleValue::SaveAsCommands. With LOADCHUNK, the receiver of a large filter needs neither a second copy nor one
 // long step. Returns null for a small filter.
 ModuleValue::CommandSteps SaveAsChunks(std::string_view command, std::string_view key, ChunkedFilter filter);
-
-// Redis's headers are packed little-endian structs.
-template <typename T>
-void AppendStruct(const T& value, std::string& out) {
-  out.append(reinterpret_cast<const char*>(&value), sizeof value);
-}
-
-// `bytes` must be long enough.
-template <typename T>
-T TakeStruct(std::string_view& bytes) {
-  T value;
-  std::memcpy(&value, bytes.data(), sizeof value);
-  bytes.remove_prefix(sizeof value);
-  return value;
-}
 
 }  // namespace tessera

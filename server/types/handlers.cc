@@ -28,7 +28,7 @@ uint64_t AllocatableBytes(const CommandContext& ctx) {
   constexpr uint64_t kAlwaysAllowed = 64 << 10;
   const uint64_t maxmemory = ctx.services.eviction.limit();
   const uint64_t limit = maxmemory != 0 ? maxmemory : ctx.config.memory_limit;
-  if (IsReplay(ctx.session) || limit == 0) return UINT64_MAX;
+  if (IsDecided(ctx) || limit == 0) return UINT64_MAX;
   const bool evicts = maxmemory != 0 && ctx.config.maxmemory_policy != config::MaxmemoryPolicy::kNoEviction;
   uint64_t kept = evicts ? ctx.services.memory.startup_bytes() : ctx.services.memory.Estimate();
   if (maxmemory != 0 && !evicts) kept -= std::min<uint64_t>(kept, ctx.services.eviction.NotCounted());
@@ -39,7 +39,7 @@ RequestBudget::RequestBudget(const CommandContext& ctx) : ByteBudget(ctx.service
   // A pipeline pauses at this many unread bytes. A transaction cannot pause, so its further replies count.
   constexpr size_t kUnreadBytesFree = 32 << 20;
   const size_t unread = ctx.session.out.size();
-  if (IsReplay(ctx.session))
+  if (IsDecided(ctx))
     Allow(kUnlimited);
   else if (unread > kUnreadBytesFree && !ctx.row.can_write())
     Take(unread - kUnreadBytesFree);
@@ -51,7 +51,7 @@ bool RequestBudget::Check(protocol::ReplyWriter& reply) const {
 }
 
 bool CheckSteps(CommandContext& ctx, double steps) {
-  if (steps <= kStepsMax || IsReplay(ctx.session)) return true;
+  if (steps <= kStepsMax || IsDecided(ctx)) return true;
   ctx.reply.Error(kTooManySteps);
   return false;
 }

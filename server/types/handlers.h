@@ -18,6 +18,7 @@ namespace tessera {
 template <typename T>
 const T* ValueIf(store::EntryRef entry) {
   if (!entry || entry.type() != store::Type::kModule) return nullptr;
+  if (entry.is_compressed() && entry.type_name() != T::Descriptor().name) return nullptr;  // without an expansion
   const auto* value = static_cast<const ModuleValue*>(entry.object());
   return &value->descriptor() == &T::Descriptor() ? static_cast<const T*>(value) : nullptr;
 }

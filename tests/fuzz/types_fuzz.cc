@@ -67,6 +67,8 @@ class Pair final : private StreamSink {
     protocol::Reply reply = primary_.Execute(primary_.session, command);
     if (primary_.session.is_blocked()) {
       primary_.blocking.WakeExpired(std::numeric_limits<int64_t>::max());
+      // A long read continues in slices or on a worker.
+      if (primary_.session.is_blocked()) primary_.loop.RunUntil([this] { return !primary_.session.is_blocked(); });
       reply = primary_.TakeReply(primary_.session);
     }
     Require(!(reply.IsError() && reply.text.starts_with("not exactly one reply")), reply.text, command[0]);

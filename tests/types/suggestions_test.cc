@@ -15,7 +15,9 @@ TEST(Suggestions, CompleteByPrefixAndScore) {
   ASSERT_TRUE(loaded);
   const auto complete = [&](std::string_view prefix, bool fuzzy, size_t count) {
     std::string texts;
-    for (const Suggestion& one : loaded->Complete(prefix, fuzzy, count)) texts.append(one.text).append(" ");
+    std::vector<Suggestion> found;
+    loaded->Complete(prefix, fuzzy, count, found).RunToEnd();
+    for (const Suggestion& one : found) texts.append(one.text).append(" ");
     return texts;
   };
   EXPECT_EQ(complete("HEL", false, 9), "helps Hello ");

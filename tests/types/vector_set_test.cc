@@ -49,7 +49,7 @@ TEST(VectorSet, MembersKeepTheirVectorsThroughRemovalAndLoading) {
       const Slot slot = set.members.Find(name).value();
       const std::vector<float> stored = set.VectorAt(slot);
       for (size_t i = 0; i < 8; ++i) ASSERT_NEAR(stored[i], vector[i], kind == Quantisation::kNone ? 1e-6 : 1.0 / 127);
-      found += set.Find(vector, {.k = 1, .ef = 20}).at(0).slot == slot;
+      found += set.Find(vector, {.k = 1, .ef = 20}).neighbours.at(0).slot == slot;
     }
     EXPECT_GE(found, model.size() * 95 / 100);
   }

@@ -2,6 +2,8 @@
 
 #include <vector>
 
+#include "server/base/struct_bytes.h"
+
 namespace tessera::bloom {
 namespace {
 

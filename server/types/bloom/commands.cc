@@ -10,6 +10,8 @@
 #include "server/config/option_builders.h"
 #include "server/types/bloom/codec.h"
 #include "server/types/handlers.h"
+#include "server/types/item_lookups.h"
+#include "server/types/item_steps.h"
 
 namespace tessera::bloom {
 namespace {
@@ -37,6 +39,8 @@ constexpr config::Option kExpansionOption =
     config::Int<config::kReadAsText>("bf-expansion-factor", "2", 0, kExpansionMax)
         .Described("How much larger each new layer of a filter is. With 0, filters do not scale.");
 constexpr config::Option kOptions[] = {kErrorRateOption, kCapacityOption, kExpansionOption};
+constexpr config::ModuleArgument kModuleArguments[] = {{"ERROR_RATE", &kErrorRateOption},
+                                                       {"INITIAL_SIZE", &kCapacityOption}};
 
 // What a command says about a new filter. The options supply the rest.
 struct Parameters {
@@ -123,7 +127,9 @@ void AddItems(CommandContext& ctx, Argv items, Form form, const std::optional<Pa
   const auto array = form == Form::kArray ? std::optional(ctx.reply.Defer()) : std::nullopt;
   Edit<Value> value(ctx, key);
   size_t done = 0, added = 0;
+  ItemSteps steps(ctx);
   for (; done < items.size(); ++done) {
+    steps.Count();
     const Filter::Added result = value->filter.Add(items[done], bytes_max);
     if (result == Filter::Added::kFull || result == Filter::Added::kTooLarge) {
       ctx.reply.Error(result == Filter::Added::kFull ? "ERR non scaling filter is full"
@@ -175,17 +181,18 @@ void Insert(CommandContext& ctx) {
 }
 
 // As in Redis, a key of another type counts as an empty filter.
-void ReplyWithPresence(CommandContext& ctx) {
+void Exists(CommandContext& ctx) {
   const Value* value = ValueIf<Value>(ctx.Find(ctx.argv[1]));
-  for (const std::string_view item : ctx.argv.subspan(2))
-    ctx.reply.Bool(value != nullptr && value->filter.Contains(item));
+  ctx.reply.Bool(value != nullptr && value->filter.Contains(ctx.argv[2]));
 }
 
 void ExistsMany(CommandContext& ctx) {
-  const Value* value = ValueIf<Value>(ctx.db().Peek(ctx.argv[1]));
-  if (value != nullptr && !CheckItems(ctx, ctx.argv.size() - 2, value->filter)) return;
-  ctx.reply.Array(static_cast<int64_t>(ctx.argv.size() - 2));
-  ReplyWithPresence(ctx);
+  const Value* value = ValueIf<Value>(ctx.Find(ctx.argv[1]));
+  if (value == nullptr) return ReplyWithAllAbsent(ctx);
+  if (!CheckItems(ctx, ctx.argv.size() - 2, value->filter)) return;
+  ReplyForEachItem(ctx, value->filter, [](protocol::ReplyWriter& reply, const Filter& filter, std::string_view item) {
+    reply.Bool(filter.Contains(item));
+  });
 }
 
 void Card(CommandContext& ctx) {
@@ -245,10 +252,7 @@ void ScanDump(CommandContext& ctx) {
   if (filter == nullptr) return;
   const std::optional<int64_t> cursor = protocol::ParseInt64(ctx.argv[2]);
   if (!cursor) return ctx.reply.Error("Second argument must be numeric");
-  const Chunk chunk = ChunksOf(*filter).Next(*cursor, kScanDumpChunkBytes);
-  ctx.reply.Array(2);
-  ctx.reply.Integer(chunk.cursor);
-  ctx.reply.Bulk(chunk.bytes);
+  ReplyToScanDump(ctx, ChunksOf(*filter), *cursor, DumpEnd::kEmpty);
 }
 
 void LoadChunk(CommandContext& ctx) {
@@ -298,7 +302,7 @@ constexpr CommandRow kCommands[] = {
                "Adds an item to a Bloom filter, and creates the filter if needed."),
     KeyCommand("bf.card", 2, kReads, Card, kOneKey, "2.4.4", "O(1)", "Returns the number of items in a Bloom filter."),
     KeyCommand("bf.debug", 2, kReads, Debug, kOneKey, "1.0.0", "O(1)", "Describes the layers of a Bloom filter."),
-    KeyCommand("bf.exists", 3, kReads, ReplyWithPresence, kKeyAndItem, "1.0.0", kPerItem,
+    KeyCommand("bf.exists", 3, kReads, Exists, kKeyAndItem, "1.0.0", kPerItem,
                "Checks whether an item may be in a Bloom filter."),
     KeyCommand("bf.info", -2, kReads, Info, kInfoArgs, "1.0.0", "O(1)",
                "Returns the capacity and size of a Bloom filter."),
@@ -321,5 +325,6 @@ constexpr CommandRow kCommands[] = {
 std::span<const CommandRow> Commands() { return kCommands; }
 
 std::span<const config::Option> Options() { return kOptions; }
+std::span<const config::ModuleArgument> ModuleArguments() { return kModuleArguments; }
 
 }  // namespace tessera::bloom

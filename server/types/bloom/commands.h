@@ -3,6 +3,7 @@
 
 #include <span>
 
+#include "server/config/module_arguments.h"
 #include "server/config/option.h"
 #include "server/rows/command.h"
 
@@ -10,5 +11,6 @@ namespace tessera::bloom {
 
 std::span<const CommandRow> Commands();
 std::span<const config::Option> Options();
+std::span<const config::ModuleArgument> ModuleArguments();
 
 }  // namespace tessera::bloom

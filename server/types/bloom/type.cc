@@ -16,6 +16,7 @@ const TypeDescriptor kType = {
     .acl_category = "bloom",
     .commands = Commands(),
     .options = Options(),
+    .arguments = ModuleArguments(),
 };
 
 }  // namespace tessera::bloom

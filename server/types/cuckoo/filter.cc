@@ -6,6 +6,7 @@
 #include <optional>
 #include <utility>
 
+#include "server/base/struct_bytes.h"
 #include "server/store/check.h"
 #include "server/store/murmur.h"
 

@@ -12,6 +12,8 @@
 #include "server/types/bloom/type.h"
 #include "server/types/cuckoo/filter.h"
 #include "server/types/handlers.h"
+#include "server/types/item_lookups.h"
+#include "server/types/item_steps.h"
 
 namespace tessera::cuckoo {
 namespace {
@@ -35,15 +37,20 @@ constexpr config::Option kIterationsOption =
 constexpr config::Option kExpansionOption =
     Int<kReadAsText>("cf-expansion-factor", "1", 0, Filter::kExpansionMax)
         .Described("How much larger each layer of a new filter is than the one before. With 0, it does not grow.");
-constexpr config::Option kLayersOption = Int<kReadAsText>("cf-max-expansions", "32", 1, Filter::kLayersMax)
+constexpr config::Option kLayersOption = Int<kReadAsText>("cf-max-expansions", "32", 1, Filter::kLayersMax + 1)
                                              .Described("The most layers that a filter may have.");
 constexpr config::Option kOptions[] = {kCapacityOption, kBucketSizeOption, kIterationsOption, kExpansionOption,
                                        kLayersOption};
+constexpr config::ModuleArgument kModuleArguments[] = {{"CF_MAX_EXPANSIONS", &kLayersOption}};
 
 // What a command says about a new filter. The options supply the rest.
 struct Parameters {
   std::optional<int64_t> capacity, bucket_size, iterations, expansion;
 };
+
+bool IsCapacity(int64_t capacity, int64_t bucket_size) {
+  return capacity >= 2 * bucket_size && capacity <= kCapacityMax;
+}
 
 // Creates the key, and propagates that with all parameters: a replica's options may differ.
 bool CreateFilter(CommandContext& ctx, const Parameters& given) {
@@ -52,7 +59,7 @@ bool CreateFilter(CommandContext& ctx, const Parameters& given) {
       given.capacity.value_or(std::max(2 * bucket_size, IntegerOption(ctx.config, kCapacityOption)));
   const int64_t iterations = given.iterations.value_or(IntegerOption(ctx.config, kIterationsOption));
   const int64_t expansion = given.expansion.value_or(IntegerOption(ctx.config, kExpansionOption));
-  if (capacity < 2 * bucket_size || capacity > kCapacityMax) {
+  if (!IsCapacity(capacity, bucket_size)) {
     ctx.reply.Error(kBadCapacity);
     return false;
   }
@@ -119,12 +126,22 @@ std::vector<int> AddItems(CommandContext& ctx, Argv items, Duplicates duplicates
   if (items.size() > 1 && !CheckItems(ctx, items.size(), *ValueIf<Filter>(ctx.FindForWrite(key)), true)) return {};
   const uint64_t bytes_max = AllocatableBytes(ctx);
   const uint64_t layers_max =
-      IsReplay(ctx.session) ? Filter::kLayersMax : static_cast<uint64_t>(IntegerOption(ctx.config, kLayersOption));
+      IsReplay(ctx.session)
+          ? Filter::kLayersMax
+          : std::min(Filter::kLayersMax, static_cast<uint64_t>(IntegerOption(ctx.config, kLayersOption)));
+  // As in Redis, a filter that has grown to its limit takes no more items. Here it does again after a deletion.
+  if (const Filter* old = ValueIf<Filter>(ctx.db().Peek(key));
+      old->layer_count() >= std::max<uint64_t>(layers_max, 2) && old->deletes() == 0 && !IsReplay(ctx.session)) {
+    ctx.reply.Error("Maximum expansions reached");
+    return {};
+  }
   // A replica has no limits for its primary's commands, so it gets only the items that were added.
   std::vector<std::string_view> command = {"CF.INSERT", key, "NOCREATE", "ITEMS"};
   std::vector<int> results;
   Edit<Filter> filter(ctx, key);
+  ItemSteps steps(ctx);
   for (const std::string_view item : items) {
+    steps.Count();
     const bool skipped = duplicates == Duplicates::kSkip && filter->Count(item) > 0;
     results.push_back(skipped ? kPresent : filter->Add(item, layers_max, bytes_max) ? kAdded : kFull);
     if (results.back() == kAdded) command.push_back(item);
@@ -153,6 +170,9 @@ void Insert(CommandContext& ctx) {
     else
       args.Fail("Unknown argument received");
   }
+  if (parameters.capacity && !IsReplay(ctx.session) &&
+      !IsCapacity(*parameters.capacity, IntegerOption(ctx.config, kBucketSizeOption)))
+    args.Fail(kBadCapacity);
   if (!args.ok()) return ctx.reply.Error(args.error());
   if (!args.HasNext()) return RefuseArity(ctx);
   const std::vector<int> results =
@@ -164,16 +184,18 @@ void Insert(CommandContext& ctx) {
 }
 
 // As in Redis, a key of another type counts as an empty filter for lookups.
-void ReplyWithPresence(CommandContext& ctx) {
+void Exists(CommandContext& ctx) {
   const Filter* filter = ValueIf<Filter>(ctx.Find(ctx.argv[1]));
-  for (const std::string_view item : ctx.argv.subspan(2)) ctx.reply.Bool(filter != nullptr && filter->Count(item) > 0);
+  ctx.reply.Bool(filter != nullptr && filter->Count(ctx.argv[2]) > 0);
 }
 
 void ExistsMany(CommandContext& ctx) {
-  const Filter* filter = ValueIf<Filter>(ctx.db().Peek(ctx.argv[1]));
-  if (filter != nullptr && !CheckItems(ctx, ctx.argv.size() - 2, *filter, false)) return;
-  ctx.reply.Array(static_cast<int64_t>(ctx.argv.size() - 2));
-  ReplyWithPresence(ctx);
+  const Filter* found = ValueIf<Filter>(ctx.Find(ctx.argv[1]));
+  if (found == nullptr) return ReplyWithAllAbsent(ctx);
+  if (!CheckItems(ctx, ctx.argv.size() - 2, *found, false)) return;
+  ReplyForEachItem(ctx, *found, [](protocol::ReplyWriter& reply, const Filter& filter, std::string_view item) {
+    reply.Bool(filter.Count(item) > 0);
+  });
 }
 
 void Count(CommandContext& ctx) {
@@ -227,10 +249,7 @@ void ScanDump(CommandContext& ctx) {
   if (filter == nullptr) return;
   const int64_t cursor = protocol::ParseInt64(ctx.argv[2]).value_or(-1);
   if (cursor < 0) return ctx.reply.Error("Invalid position");
-  const Chunk chunk = filter->Chunks().Next(cursor, kScanDumpChunkBytes);
-  ctx.reply.Array(2);
-  ctx.reply.Integer(chunk.cursor);
-  chunk.cursor == 0 ? ctx.reply.Null() : ctx.reply.Bulk(chunk.bytes);
+  ReplyToScanDump(ctx, filter->size() == 0 ? ChunkedFilter() : filter->Chunks(), cursor, DumpEnd::kNull);
 }
 
 void LoadChunk(CommandContext& ctx) {
@@ -280,7 +299,7 @@ constexpr CommandRow kCommands[] = {
     KeyCommand("cf.debug", 2, kReads, Debug, kOneKey, "1.0.0", "O(1)", "Describes a cuckoo filter in one line."),
     KeyCommand("cf.del", 3, kWrite, Delete, kKeyAndItem, "1.0.0", kPerItem,
                "Deletes an item from a cuckoo filter once."),
-    KeyCommand("cf.exists", 3, kReads, ReplyWithPresence, kKeyAndItem, "1.0.0", kPerItem,
+    KeyCommand("cf.exists", 3, kReads, Exists, kKeyAndItem, "1.0.0", kPerItem,
                "Checks whether an item may be in a cuckoo filter."),
     KeyCommand("cf.info", 2, kReads, Info, kOneKey, "1.0.0", "O(1)",
                "Returns the size and parameters of a cuckoo filter."),
@@ -311,6 +330,7 @@ const TypeDescriptor kType = {
     .acl_category = "cuckoo",
     .commands = kCommands,
     .options = kOptions,
+    .arguments = kModuleArguments,
 };
 
 }  // namespace tessera::cuckoo

@@ -9,6 +9,7 @@
 
 #include "server/types/bloom/type.h"
 #include "server/types/handlers.h"
+#include "server/types/item_steps.h"
 #include "server/types/t_digest/distribution.h"
 
 namespace tessera::t_digest {
@@ -61,7 +62,11 @@ void Add(CommandContext& ctx) {
   if (before->weight() > Digest::kWeightMax - static_cast<double>(values.size())) args.Fail("overflow detected");
   if (!args.ok()) return Refuse(ctx, args.error());
   Edit<Digest> digest(ctx, ctx.argv[1]);
-  for (const double value : values) digest->Add({value, 1});
+  ItemSteps steps(ctx);
+  for (const double value : values) {
+    steps.Count();
+    digest->Add({value, 1});
+  }
   if (digest.Commit(values.size())) ctx.reply.Ok();
 }
 

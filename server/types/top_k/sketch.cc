@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/base/struct_bytes.h"
 #include "server/store/check.h"
 #include "server/store/murmur.h"
-#include "server/types/chunks.h"
 
 namespace tessera::top_k {
 namespace {

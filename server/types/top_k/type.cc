@@ -5,6 +5,8 @@
 
 #include "server/types/bloom/type.h"
 #include "server/types/handlers.h"
+#include "server/types/item_lookups.h"
+#include "server/types/item_steps.h"
 #include "server/types/top_k/sketch.h"
 
 namespace tessera::top_k {
@@ -66,7 +68,9 @@ void AddItems(CommandContext& ctx, bool with_increments) {
   if (!CheckSteps(ctx, CountingSteps(ctx, shape) + ListSteps(increments.size(), shape) + draws / kDrawsPerStep)) return;
   Edit<Sketch> sketch(ctx, ctx.argv[1]);
   ctx.reply.Array(static_cast<int64_t>(increments.size()));
+  ItemSteps steps(ctx);
   for (const auto& [item, increment] : increments) {
+    steps.Count();
     const std::optional<std::string> expelled = sketch->Add(item, static_cast<uint32_t>(increment));
     expelled ? ctx.reply.Bulk(*expelled) : ctx.reply.Null();
   }
@@ -82,15 +86,17 @@ const Sketch* FindSketch(CommandContext& ctx) { return ValueOrError<Sketch>(ctx,
 void Query(CommandContext& ctx) {
   const Sketch* sketch = FindSketch(ctx);
   if (sketch == nullptr || !CheckSteps(ctx, ListSteps(ctx.argv.size() - 2, sketch->shape()))) return;
-  ctx.reply.Array(static_cast<int64_t>(ctx.argv.size() - 2));
-  for (const std::string_view item : ctx.argv.subspan(2)) ctx.reply.Bool(sketch->IsTop(item));
+  ReplyForEachItem(ctx, *sketch, [](protocol::ReplyWriter& reply, const Sketch& value, std::string_view item) {
+    reply.Bool(value.IsTop(item));
+  });
 }
 
 void Count(CommandContext& ctx) {
   const Sketch* sketch = FindSketch(ctx);
   if (sketch == nullptr || !CheckSteps(ctx, CountingSteps(ctx, sketch->shape()))) return;
-  ctx.reply.Array(static_cast<int64_t>(ctx.argv.size() - 2));
-  for (const std::string_view item : ctx.argv.subspan(2)) ctx.reply.Integer(sketch->Count(item));
+  ReplyForEachItem(ctx, *sketch, [](protocol::ReplyWriter& reply, const Sketch& value, std::string_view item) {
+    reply.Integer(value.Count(item));
+  });
 }
 
 void List(CommandContext& ctx) {

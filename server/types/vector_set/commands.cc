@@ -4,12 +4,15 @@
 
 #include <algorithm>
 #include <optional>
+#include <random>
 #include <unordered_map>
 #include <utility>
 #include <vector>
 
+#include "server/base/slice.h"
 #include "server/store/murmur.h"
 #include "server/types/handlers.h"
+#include "server/types/long_read.h"
 #include "server/types/vector_set/codec.h"
 #include "server/types/vector_set/filter.h"
 
@@ -17,10 +20,13 @@ namespace tessera::vector_set {
 namespace {
 
 using protocol::ArgReader;
+using protocol::ReplyWriter;
 
 constexpr std::string_view kBadVector = "ERR invalid vector specification";
 constexpr std::string_view kQuantisationNames[] = {"f32", "int8", "bin"};
 constexpr int64_t kMaxEf = 1'000'000, kMaxDimensions = vectors::Space::kMaxDimensions;
+// A reply with more names takes milliseconds.
+constexpr int64_t kManyMembers = 8192;
 
 // The set of the command's key, and maybe one of its members.
 struct Lookup {
@@ -46,8 +52,8 @@ void RefuseArguments(CommandContext& ctx, std::string_view command) {
   ctx.reply.Error(fmt::format("ERR wrong number of arguments for '{}' command", command));
 }
 
-void ReplyWithAttributes(CommandContext& ctx, const Member& member) {
-  member.attributes ? ctx.reply.Bulk(*member.attributes) : ctx.reply.Null();
+void ReplyWithAttributes(ReplyWriter& reply, const Member& member) {
+  member.attributes ? reply.Bulk(*member.attributes) : reply.Null();
 }
 
 // Reads FP32 blob, or VALUES count value...
@@ -206,19 +212,32 @@ void ParseQueryOptions(ArgReader& args, QueryOptions& options, ByteBudget& budge
   }
 }
 
-void Similar(CommandContext& ctx) {
-  const Lookup found = FindSet(ctx);
-  if (found.refused) return;
-  if (found.set == nullptr) return ctx.reply.Array(0);
-  const VectorSet& set = *found.set;
-  ArgReader args(ctx.argv, 2);
+void ReplyWithNeighbours(ReplyWriter& reply, const VectorSet& set, std::span<const vectors::Neighbour> nearest,
+                         const QueryOptions& options) {
+  const int details = options.with_scores + options.with_attributes;
+  const bool as_map = details > 0 && reply.version() == 3;
+  as_map ? reply.Map(std::ssize(nearest)) : reply.Array(std::ssize(nearest) * (1 + details));
+  for (const vectors::Neighbour& node : nearest) {
+    reply.Bulk(set.members[node.slot].name);
+    if (as_map && details == 2) reply.Array(2);
+    if (options.with_scores) reply.Double(Similarity(node.distance));
+    if (options.with_attributes) ReplyWithAttributes(reply, set.members[node.slot]);
+  }
+}
+
+// Returns false, without a reply, if `give_up` has ended the search. It may be empty.
+bool TrySimilar(ReplyWriter& reply, const VectorSet& set, Argv argv, ByteBudget& budget, Pause give_up) {
+  ArgReader args(argv, 2);
   const std::vector<float> vector = NextQuery(args, set);
   QueryOptions options;
-  RequestBudget budget(ctx);
   ParseQueryOptions(args, options, budget);
-  if (!args.ok()) return ctx.reply.Error(args.error());
+  if (!args.ok()) {
+    reply.Error(args.error());
+    return true;
+  }
 
   vectors::Search& search = options.search;
+  search.expired = std::move(give_up);
   search.ef = std::max(search.ef, search.k);
   if (options.filter) {
     search.max_expansions = options.filter_ef.value_or(std::max(100 * search.k, search.ef));
@@ -227,18 +246,32 @@ void Similar(CommandContext& ctx) {
       return member.attributes && options.filter->Matches(*member.attributes);
     };
   }
-  const std::vector<vectors::Neighbour> nearest = set.Find(vector, search);
-  if (options.filter && options.filter->exhausted()) return ctx.reply.Error(kTooManySteps);
+  const vectors::Found found = set.Find(vector, search);
+  if (options.filter && options.filter->exhausted())
+    reply.Error(kTooManySteps);
+  else if (found.timed_out)
+    return false;
+  else
+    ReplyWithNeighbours(reply, set, found.neighbours, options);
+  return true;
+}
 
-  const int details = options.with_scores + options.with_attributes;
-  const bool as_map = details > 0 && ctx.reply.version() == 3;
-  as_map ? ctx.reply.Map(std::ssize(nearest)) : ctx.reply.Array(std::ssize(nearest) * (1 + details));
-  for (const vectors::Neighbour& node : nearest) {
-    ctx.reply.Bulk(set.members[node.slot].name);
-    if (as_map && details == 2) ctx.reply.Array(2);
-    if (options.with_scores) ctx.reply.Double(Similarity(node.distance));
-    if (options.with_attributes) ReplyWithAttributes(ctx, set.members[node.slot]);
-  }
+// The cost of a search depends on the data and the filter. One that turns out to be long starts again on a worker.
+void Similar(CommandContext& ctx) {
+  const Lookup found = FindSet(ctx);
+  if (found.refused) return;
+  if (found.set == nullptr) return ctx.reply.Array(0);
+  const Slice slice(MonotonicUs(), 2 * kSliceUs);
+  if (RequestBudget budget(ctx);
+      TrySimilar(ctx.reply, *found.set, ctx.argv, budget, [&slice] { return slice.IsOver(); }))
+    return;
+  const auto budget = std::make_shared<RequestBudget>(ctx);
+  std::vector<std::string> arguments(ctx.argv.begin(), ctx.argv.end());
+  RunLongRead(ctx, budget,
+              [set = *found.set, arguments = std::move(arguments), memory = budget.get()](ReplyWriter& reply) {
+                const std::vector<std::string_view> argv(arguments.begin(), arguments.end());
+                TrySimilar(reply, set, argv, *memory, nullptr);
+              });
 }
 
 void Remove(CommandContext& ctx) {
@@ -261,7 +294,7 @@ void SetAttributes(CommandContext& ctx) {
 
 void GetAttributes(CommandContext& ctx) {
   const Lookup found = FindMember(ctx);
-  if (!found.refused) found.slot ? ReplyWithAttributes(ctx, found.set->members[*found.slot]) : ctx.reply.Null();
+  if (!found.refused) found.slot ? ReplyWithAttributes(ctx.reply, found.set->members[*found.slot]) : ctx.reply.Null();
 }
 
 void IsMember(CommandContext& ctx) {
@@ -344,6 +377,36 @@ void Info(CommandContext& ctx) {
   }
 }
 
+// Returns a random number below its argument.
+using Draw = std::function<Slot(Slot)>;
+
+void ReplyWithAnyMembers(ReplyWriter& reply, const Members& members, int64_t count, const Draw& draw,
+                         ByteBudget& budget) {
+  constexpr size_t kFramingBytes = 16;
+  const ReplyWriter::Deferred start = reply.Here();
+  budget.Take(static_cast<size_t>(count), kFramingBytes);
+  reply.Array(count);
+  for (int64_t i = 0; i < count && !budget.exceeded(); ++i)
+    if (const std::string& name = members[draw(members.size())].name; budget.Take(name.size())) reply.Bulk(name);
+  if (!budget.exceeded()) return;
+  reply.Discard(start);
+  reply.Error(budget.error());
+}
+
+// With a negative count, members may repeat.
+void ReplyWithRandomMembers(ReplyWriter& reply, const Members& members, int64_t count, const Draw& draw,
+                            ByteBudget& budget) {
+  if (count < 0) return ReplyWithAnyMembers(reply, members, -count, draw, budget);
+  // The first steps of a Fisher-Yates shuffle. The map holds the positions that differ from the identity.
+  reply.Array(count);
+  std::unordered_map<Slot, Slot> swapped;
+  const auto at = [&swapped](Slot position) -> Slot& { return swapped.try_emplace(position, position).first->second; };
+  for (Slot i = 0; i < count; ++i) {
+    std::swap(at(i), at(i + draw(members.size() - i)));
+    reply.Bulk(members[at(i)].name);
+  }
+}
+
 void RandomMember(CommandContext& ctx) {
   if (ctx.argv.size() > 3) return RefuseArguments(ctx, "VRANDMEMBER");
   const bool single = ctx.argv.size() == 2;
@@ -356,31 +419,36 @@ void RandomMember(CommandContext& ctx) {
   if (found.set == nullptr) return single ? ctx.reply.Null() : ctx.reply.Array(0);
   const Members& members = found.set->members;
   const auto draw = [&ctx](Slot below) { return static_cast<Slot>(ctx.keyspace.RandomBelow(below)); };
-  if (*count < 0) {
-    constexpr size_t kFramingBytes = 16;
-    RequestBudget budget(ctx);
-    const protocol::ReplyWriter::Deferred start = ctx.reply.Here();
-    budget.Take(static_cast<size_t>(-*count), kFramingBytes);
-    ctx.reply.Array(-*count);
-    for (int64_t i = 0; i < -*count && !budget.exceeded() && !ctx.ReplyIsLost(i); ++i)
-      if (const std::string& name = members[draw(members.size())].name; budget.Take(name.size())) ctx.reply.Bulk(name);
-    if (!budget.exceeded()) return;
-    ctx.reply.Discard(start);
-    return ctx.reply.Error(budget.error());
-  }
-  // The first steps of a Fisher-Yates shuffle. The map holds the positions that differ from the identity.
-  const auto distinct = static_cast<Slot>(std::min<int64_t>(*count, members.size()));
-  if (!single) ctx.reply.Array(distinct);
-  std::unordered_map<Slot, Slot> swapped;
-  const auto at = [&swapped](Slot position) -> Slot& { return swapped.try_emplace(position, position).first->second; };
-  for (Slot i = 0; i < distinct; ++i) {
-    std::swap(at(i), at(i + draw(members.size() - i)));
-    ctx.reply.Bulk(members[at(i)].name);
-  }
+  if (single) return ctx.reply.Bulk(members[draw(members.size())].name);
+  const int64_t wanted = std::min<int64_t>(*count, members.size());
+  const auto budget = std::make_shared<RequestBudget>(ctx);
+  if (std::abs(wanted) <= kManyMembers) return ReplyWithRandomMembers(ctx.reply, members, wanted, draw, *budget);
+  RunLongRead(ctx, budget, [members, wanted, seed = draw(UINT32_MAX), memory = budget.get()](ReplyWriter& reply) {
+    std::mt19937_64 random(seed);
+    const auto own_draw = [&random](Slot below) { return static_cast<Slot>(random() % below); };
+    ReplyWithRandomMembers(reply, members, wanted, own_draw, *memory);
+  });
 }
 
 bool IsRangeLimit(std::string_view text) {
   return text == "-" || text == "+" || (text.size() > 1 && (text[0] == '[' || text[0] == '('));
+}
+
+std::vector<std::string_view> NamesBetween(const Members& members, std::string_view start, std::string_view end,
+                                           uint64_t most) {
+  std::vector<std::string_view> names;
+  members.VisitFrom(start.substr(1), [&](std::string_view name) {
+    if (names.size() == most || (end[0] == '[' && name > end.substr(1)) || (end[0] == '(' && name >= end.substr(1)))
+      return false;
+    if (start[0] != '(' || name != start.substr(1)) names.push_back(name);
+    return true;
+  });
+  return names;
+}
+
+void ReplyWithNames(ReplyWriter& reply, std::span<const std::string_view> names) {
+  reply.Array(std::ssize(names));
+  for (const std::string_view name : names) reply.Bulk(name);
 }
 
 void Range(CommandContext& ctx) {
@@ -395,18 +463,15 @@ void Range(CommandContext& ctx) {
   const Lookup found = FindSet(ctx);
   if (found.refused) return;
   if (found.set == nullptr) return ctx.reply.Array(0);
-  const auto array = ctx.reply.Defer();
-  int64_t count = 0;
-  found.set->members.VisitFrom(start.substr(1), [&](std::string_view name) {
-    if (count == *limit || (end[0] == '[' && name > end.substr(1)) || (end[0] == '(' && name >= end.substr(1)))
-      return false;
-    if (start[0] != '(' || name != start.substr(1)) {
-      ctx.reply.Bulk(name);
-      ++count;
-    }
-    return true;
-  });
-  ctx.reply.EndArray(array, count);
+  const Members& members = found.set->members;
+  const uint64_t most = *limit < 0 ? UINT64_MAX : static_cast<uint64_t>(*limit);
+  const std::vector<std::string_view> names =
+      NamesBetween(members, start, end, std::min<uint64_t>(most, kManyMembers + 1));
+  if (names.size() <= kManyMembers) return ReplyWithNames(ctx.reply, names);
+  RunLongRead(ctx, std::make_shared<ByteBudget>(),
+              [members, from = std::string(start), to = std::string(end), most](ReplyWriter& reply) {
+                ReplyWithNames(reply, NamesBetween(members, from, to, most));
+              });
 }
 
 constexpr ArgSpec Option(std::string_view name, std::string_view token, ArgType type = ArgType::kInteger) {

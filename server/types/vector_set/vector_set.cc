@@ -69,9 +69,9 @@ void VectorSet::Remove(Slot slot) {
   members.Remove(slot);
 }
 
-std::vector<vectors::Neighbour> VectorSet::Find(std::span<const float> vector, const vectors::Search& search) const {
+vectors::Found VectorSet::Find(std::span<const float> vector, const vectors::Search& search) const {
   Member query;
-  return graph.Find(Quantise(vector, query), search).neighbours;
+  return graph.Find(Quantise(vector, query), search);
 }
 
 std::vector<float> VectorSet::VectorAt(Slot slot) const {

@@ -33,7 +33,7 @@ struct VectorSet {
   // These take vectors of dimensions() numbers, after any projection.
   // Returns the member's slot. A member that exists gets the new vector and keeps its attributes.
   Slot Put(std::string_view name, std::span<const float> vector, uint32_t ef);
-  std::vector<vectors::Neighbour> Find(std::span<const float> vector, const vectors::Search& search) const;
+  vectors::Found Find(std::span<const float> vector, const vectors::Search& search) const;
   void Remove(Slot slot);
   // The vector as it was given, as far as the quantisation allows.
   std::vector<float> VectorAt(Slot slot) const;

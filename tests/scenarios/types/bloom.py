@@ -105,7 +105,7 @@ def test_options_and_limits_do_not_change_replicas(options):
 
 def test_libraries_find_the_module(options):
     server = Server(options.server, loadmodule=["/usr/local/lib/redis/modules/redisbloom.so", "ERROR_RATE", 0.1]).start()
-    contains(server.log(), "redisbloom.so ERROR_RATE 0.1: this module is built in")
+    contains(server.log(), "redisbloom.so: this module is built in")
     with server.client() as client:
         assert [b"name", b"bf", b"ver", 80800, b"path", b"", b"args", []] in client.ok("MODULE", "LIST")
         contains(client("INFO", "modules"), b"module:name=bf,ver=80800,")

@@ -131,7 +131,7 @@ def test_a_snapshot_ignores_later_changes(options):
 
 
 def test_replicas_hold_the_same_while_memory_is_compacted(options):
-    primary = Server(options.server, compaction_stress="yes", **DEBUG).start()
+    primary = Server(options.server, compaction_stress="yes", value_compression="yes", value_compression_stress="yes", **DEBUG).start()
     fill(options, primary)
     replica = Server(options.server, replicaof=[primary.host, primary.port], **DEBUG).start()
     for seed in range(3):

@@ -67,7 +67,7 @@ def test_count_min_replies(options):
         check(client, [
             ("CMS.INITBYPROB a 0.001 0.01", b"OK"), ("CMS.INFO a", [b"width", 2000, b"depth", 7, b"count", 0]),
             ("CMS.INITBYDIM b 2000 7", b"OK"), ("CMS.INITBYDIM b 1 1", b"CMS: key already exists"), ("CMS.INITBYDIM c 0 1", b"CMS: invalid width"),
-            ("CMS.INCRBY a x 5 y 2", [5, 2]), ("CMS.INCRBY b x 1", [1]), ("CMS.INCRBY a x 1 y -1", b"CMS: Number cannot be negative"),
+            ("CMS.INCRBY a x 5 y 2", [5, 2]), ("CMS.INCRBY b x 1", [1]), ("CMS.INCRBY a x 1 y z", b"CMS: Cannot parse number"),
             ("CMS.MERGE b 2 a b WEIGHTS 2 3", b"OK"), ("CMS.QUERY b x y z", [13, 4, 0]), ("CMS.MERGE b 1 a WEIGHTS -1", b"CMS: MERGE overflow"),
             ("CMS.MERGE b 2 a", b"CMS: wrong number of keys"), ("CMS.QUERY none x", b"CMS: key does not exist"),
             ("CMS.INCRBY a x 4294967295", [b"CMS: INCRBY overflow"]), ("COMMAND GETKEYS CMS.MERGE b 2 a c WEIGHTS 1 1", [b"b", b"a", b"c"]),
@@ -157,6 +157,6 @@ def test_t_digest_quantiles_err_within_the_size_of_a_centroid(options):
 
 def test_sizes_are_checked_against_maxmemory(options):
     with connect(options, maxmemory="20mb") as client:
-        for command in ("CF.RESERVE k 100000000", "CMS.INITBYDIM k 10000000 5", "CMS.INITBYPROB k 1e-300 0.1", "TOPK.RESERVE k 5 9999999 4 0.9"):
+        for command in ("CF.RESERVE k 100000000", "CMS.INITBYDIM k 10000000 5", "CMS.INITBYPROB k 1e-12 0.1", "TOPK.RESERVE k 5 9999999 4 0.9"):
             assert b"Insufficient memory" in client(*command.split()), command
         equal(client("DBSIZE"), 0)
