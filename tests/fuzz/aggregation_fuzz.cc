@@ -22,6 +22,8 @@ std::vector<std::string> FuzzCorpus() {
       "GROUPBY\n1\n@a\nREDUCE\nQUANTILE\n2\n@b\n0.5\nREDUCE\nSTDDEV\n1\nb\nREDUCE\nRANDOM_SAMPLE\n2\n@c\n2",
       "LOAD\n*\nGROUPBY\n0\nREDUCE\nFIRST_VALUE\n4\n@a\nBY\n@b\nDESC\nAS\nf\nREDUCE\nCOUNT\n0\nGROUPBY\n1\n@f",
       "LOAD\n*\nLIMIT\n0\n2\nSORTBY\n1\n@c\nAPPLY\nstartswith('ab', 'a') + strlen('abc') + to_number(@c)",
+      "GROUPBY\n0\nREDUCE\nCOLLECT\n11\nFIELDS\n1\n@a\nDISTINCT\nSORTBY\n2\n@b\nDESC\nLIMIT\n1\n2",
+      "LOAD\n*\nAPPLY\nmatched_terms(2)\nGROUPBY\n1\n@a\nREDUCE\nCOLLECT\n2\nFIELDS\n*\nAS\nr\nSORTBY\n1\n@r",
       aggregate::EncodeRow({Value::Number(1), Value::List({Value::String("a"), Value::Null()}), Value()}),
   };
 }

@@ -79,13 +79,16 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   Index index(MakeSchema());
   Query query{.options = {.dialect = data[0] % 4 + 1, .parameters = {{"q", "ab"}, {"k", "3"}, {"w", "red"}}}};
   query.options.scorer = static_cast<Scorer>(data[0] / 4 % 9);
+  query.options.explains_scores = query.options.lists_terms = size % 2 == 0;
+  if (size % 3 == 0) query.options.language = kChinese;
   if (!ParseQuery({reinterpret_cast<const char*>(data) + 1, size - 1}, index.schema(), query).empty()) return 0;
   tessera::ByteBudget budget;
   for (size_t i = 0; i < kDocuments; ++i) index.Put(std::to_string(i), DocumentNumber(i), budget);
   if (ExplainQuery(query, index).empty()) std::abort();
   const HighlightOptions highlight;
   const SummaryOptions summary{.words = 2};
-  Highlighter(query, index).Apply(kTexts[size % 5], index.schema().fields[0], &highlight, &summary);
+  std::string marked;
+  Highlighter(query, index).Apply(kTexts[size % 5], index.schema().fields[0], &highlight, &summary, marked).RunToEnd();
 
   std::multiset<std::string> expected, found;
   Planner planner(query, index);
@@ -110,7 +113,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
 std::vector<std::string> FuzzCorpus() {
   std::vector<std::string> corpus;
   for (const char* query :
-       {"*", "red fox | -far ~run", "@t|u:(fo* | *ed | *un*) \"fox runs\"", "%fix% | %%jhon%% | w'r?d*' | e\\-mail",
+       {"*", "北京大学的圖書館 图书*", "\"fo\"* @n:[0..inf] @g:{$w $k a\\b}", "red fox | -far ~run",
+        "@t|u:(fo* | *ed | *un*) \"fox runs\"", "%fix% | %%jhon%% | w'r?d*' | e\\-mail",
         "@g:{red | a b | bl* | \"x\" | $w | w'*e'}", "@n:[(1 +inf] -@n:[$k $k] @p:[1 2 500 km]",
         "@n>=3 @n!=5 | ismissing(@g) | @t:''", "(red far)=>{$slop:1; $inorder:true; $weight:2} jon=>{$phonetic:true}",
         "(@g:{red})=>[KNN $k @v $q EF_RUNTIME 5 AS d]", "*=>[KNN 2 @v $q]=>{$yield_distance_as:d}",

@@ -31,15 +31,15 @@ TEST(SortedBlocks, AgreeWithASet) {
 
 TEST(Dictionary, DropsATermWithItsLastDocument) {
   Dictionary dictionary;
-  const TermId term = dictionary.Add("red", 1);
-  dictionary.Add("red", 1);
-  dictionary.Add("red", 2);
+  const TermId term = dictionary.Add("red", TableHash("red"), 1);
+  dictionary.Add("red", TableHash("red"), 1);
+  dictionary.Add("red", TableHash("red"), 2);
   EXPECT_EQ(dictionary.records(), 2u);
   dictionary.Remove(term, 1);
   EXPECT_TRUE(dictionary.Find("red"));
   dictionary.Remove(term, 2);
   EXPECT_FALSE(dictionary.Find("red"));
-  EXPECT_EQ(dictionary.Add("blue", 3), term);
+  EXPECT_EQ(dictionary.Add("blue", TableHash("blue"), 3), term);
 }
 
 }  // namespace

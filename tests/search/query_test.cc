@@ -50,7 +50,7 @@ TEST_F(Queries, EachOperatorSelectsItsDocuments) {
 }
 
 TEST_F(Queries, ParserRefusesBadQueries) {
-  const std::string deep = std::string(200, '(') + "x" + std::string(200, ')');
+  const std::string deep = std::string(300, '(') + "x" + std::string(300, ')');
   for (const char* text :
        {"(red", "red)", "@z:red", "@n:{x}", "@n:[1 x]", "@p:[0 0 1 au]", "x=>{$y:1}", deep.c_str()}) {
     Query query{.options = {.dialect = 2}};
@@ -90,8 +90,11 @@ TEST_F(Queries, InvalidValueRemovesTheDocument) {
 TEST_F(Queries, HighlighterMarksStemsButNotNegatedWords) {
   const Query query = test_.Parse("run -fox");
   const HighlightOptions options;
-  EXPECT_EQ(Highlighter(query, test_.index).Apply("Fox, Runs!", test_.index.schema().fields[0], &options, nullptr),
-            "Fox, <b>Runs</b>!");
+  std::string marked;
+  Highlighter(query, test_.index)
+      .Apply("Fox, Runs!", test_.index.schema().fields[0], &options, nullptr, marked)
+      .RunToEnd();
+  EXPECT_EQ(marked, "Fox, <b>Runs</b>!");
 }
 
 // A document is a number from which its word, tag and numeric value follow.
@@ -149,6 +152,25 @@ TEST(Index, NearestVectorsRespectTheFilter) {
         {"*=>[KNN 3 @v $q]", "lmn"}, {"@n:[1 1]=>[KNN 3 @v $q]", "kmo"}, {"@v:[VECTOR_RANGE 4 $q]", "klmno"}};
     for (const auto& [text, keys] : cases) EXPECT_EQ(test.Keys(text), keys) << algorithm << text;
   }
+}
+
+TEST(Index, AddedSynonymsAreFoundWithoutDecoding) {
+  Schema schema = TestIndex("i SCHEMA t TEXT").index.schema();
+  schema.synonyms["tea"] = {"drink"};
+  const std::string before = EncodeSchema(schema);
+  EXPECT_TRUE(before.ends_with("21:7:synonym3:tea5:drink"));
+  schema.synonyms = {{"chai", {"drink"}}, {"tea", {"drink", "meal"}}};
+  const std::string after = EncodeSchema(schema);
+  const std::vector<Synonym> added = AddedSynonyms(before, after);
+  ASSERT_EQ(added.size(), 2u);
+  EXPECT_EQ(added[0].term, "chai");
+  EXPECT_EQ(added[1].group, "meal");
+  EXPECT_TRUE(AddedSynonyms(before, after + "9:").empty());
+  schema.aliases = {"other"};
+  EXPECT_TRUE(AddedSynonyms(before, EncodeSchema(schema)).empty());
+  schema.aliases.clear();
+  schema.synonyms.erase("tea");
+  EXPECT_TRUE(AddedSynonyms(before, EncodeSchema(schema)).empty());
 }
 
 TEST(Index, SchemaSurvivesEncoding) {

@@ -29,6 +29,13 @@ class TestIndex {
     return index.Put(key, Hash(fields), budget);
   }
 
+  PreparedDocument Prepare(std::string_view key, const Fields& fields) const {
+    ByteBudget budget;
+    PreparedDocument prepared = index.Begin(key);
+    prepared.Prepare(Hash(fields), budget).RunToEnd();
+    return prepared;
+  }
+
   // The parameter $q is the vector with the one element 'm'.
   Query Parse(std::string_view text, Scorer scorer = Scorer::kBm25Std) const {
     Query query{.options = {.dialect = 2, .parameters = {{"q", "m"}}, .scorer = scorer}};

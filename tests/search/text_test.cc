@@ -35,7 +35,8 @@ bool SlowMatch(std::u32string_view pattern, std::u32string_view text) {
 
 TEST(Text, TokenizerSplitsAndFolds) {
   EXPECT_EQ(Tokens(" Red,ÉCOSSE e\\-mail a_1\\", "english"), "red|écosse|e-mail|a_1|");
-  EXPECT_EQ(Tokens("中文，Ab", kChinese), "中|文|ab|");
+  EXPECT_EQ(Tokens("中文，Ab", kChinese), "中文|ab|");
+  EXPECT_EQ(Tokens("研究生命起源。我們去圖書館\xe4", kChinese), "研究|生命|起源|我们|去|图书馆|\xe4|");
   EXPECT_EQ(Tokens("A\xff \xc3", "english"), "a\xff|\xc3|");
 }
 

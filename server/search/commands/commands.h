@@ -5,6 +5,7 @@
 #include <string_view>
 
 #include "server/rows/command.h"
+#include "server/search/commands/syntax.h"
 #include "server/search/indexes/catalog.h"
 
 namespace tessera::search {
@@ -13,7 +14,8 @@ inline constexpr std::string_view kUnknownIndex = "Unknown index name";
 
 // The definition of a command without keys.
 constexpr CommandRow SearchCommand(std::string_view name, int arity, uint64_t flags, CommandHandler handler,
-                                   std::string_view summary, std::string_view complexity = "O(1)") {
+                                   std::span<const ArgSpec> arguments, std::string_view summary,
+                                   std::string_view complexity = "O(1)") {
   return {.name = name,
           .arity = arity,
           .flags = flags,
@@ -21,7 +23,8 @@ constexpr CommandRow SearchCommand(std::string_view name, int arity, uint64_t fl
           .group = Group::kModule,
           .since = "8.0.0",
           .complexity = complexity,
-          .summary = summary};
+          .summary = summary,
+          .args = arguments};
 }
 
 // Adds an ACL category that the command's flags do not imply.
@@ -42,5 +45,7 @@ std::span<const CommandRow> ShardCommands();
 
 // FT.PROFILE index AGGREGATE. `arguments` start with the query string.
 void ProfileAggregate(CommandContext& ctx, std::string_view index, Arguments arguments);
+// FT.PROFILE index HYBRID. `arguments` start with SEARCH.
+void ProfileHybrid(CommandContext& ctx, Arguments arguments);
 
 }  // namespace tessera::search

@@ -1,9 +1,11 @@
 // The commands that describe indexes.
 #include <algorithm>
 
+#include "server/config/options.h"
 #include "server/search/cluster/fan_out.h"
 #include "server/search/commands/commands.h"
 #include "server/search/indexes/catalog.h"
+#include "server/search/options.h"
 #include "server/search/queries/local_query.h"
 #include "server/search/state.h"
 
@@ -67,24 +69,35 @@ void ReplyDefinition(protocol::ReplyWriter& reply, const Schema& schema) {
   map.Key("indexes_all").SimpleString("false");
 }
 
-void ReplyAttribute(protocol::ReplyWriter& reply, const Field& field) {
+void AddVectorOptions(OpenMap& map, const VectorOptions& vector) {
+  constexpr uint32_t kTrainingThresholdByDefault = 10240;
+  map.Key("algorithm").SimpleString(vector.algorithm());
+  map.Key("data_type").SimpleString(vector.element_type);
+  map.Count("dim", vector.dimensions);
+  map.Key("distance_metric").SimpleString(vector.metric);
+  if (!vector.hnsw) return;
+  const bool vamana = vector.vamana_degree != 0, compressed = !vector.compression.empty();
+  map.Count(vamana ? "graph_max_degree" : "M", vamana ? vector.vamana_degree : vector.m);
+  map.Count(vamana ? "construction_window_size" : "ef_construction", vector.ef_construction);
+  if (vamana || compressed) map.Key("compression").SimpleString(compressed ? vector.compression : "NO_COMPRESSION");
+  if (compressed) map.Count("training_threshold", vector.training_threshold.value_or(kTrainingThresholdByDefault));
+  if (vector.compression.starts_with("LeanVec"))
+    map.Count("reduced_dim", vector.reduced_dimensions.value_or(vector.dimensions / 2));
+}
+
+void ReplyAttribute(protocol::ReplyWriter& reply, const Schema& schema, const Field& field) {
   OpenMap map(reply);
   map.Key("identifier").Bulk(field.path);
   map.Key("attribute").Bulk(field.name);
   map.Key("type").SimpleString(NameOf(field.type));
   if (field.type == FieldType::kText) map.Key("WEIGHT").Double(field.weight);
   if (field.type == FieldType::kTag) map.Key("SEPARATOR").Bulk({&field.separator, field.separator == 0 ? 0U : 1U});
-  if (field.type == FieldType::kVector) {
-    map.Key("algorithm").SimpleString(field.vector.hnsw ? "HNSW" : "FLAT");
-    map.Key("data_type").SimpleString(field.vector.element_type);
-    map.Count("dim", field.vector.dimensions);
-    map.Key("distance_metric").SimpleString(field.vector.metric);
-    if (field.vector.hnsw) map.Count("M", field.vector.m);
-    if (field.vector.hnsw) map.Count("ef_construction", field.vector.ef_construction);
-  }
+  if (field.type == FieldType::kVector) AddVectorOptions(map, field.vector);
+  if (field.type == FieldType::kGeoShape) map.Key("coord_system").SimpleString(field.spherical ? "SPHERICAL" : "FLAT");
+  const bool unfolded = field.sortable && (field.type == FieldType::kNumeric || !schema.SortsFolded(field));
   map.Flags(NamesOfSet({{field.case_sensitive, "CASESENSITIVE"},
                         {field.sortable, "SORTABLE"},
-                        {field.unnormalized || (field.sortable && field.type == FieldType::kNumeric), "UNF"},
+                        {field.unnormalized || unfolded, "UNF"},
                         {field.no_stem, "NOSTEM"},
                         {field.no_index, "NOINDEX"},
                         {field.suffix_trie, "WITHSUFFIXTRIE"},
@@ -122,16 +135,55 @@ void ReplyGarbageStatistics(protocol::ReplyWriter& reply) {
     map.Key(name).Double(0);
 }
 
-void ReplyCursorStatistics(protocol::ReplyWriter& reply, const Cursors& cursors, std::string_view index) {
+void ReplyCursorStatistics(protocol::ReplyWriter& reply, const Services& services, std::string_view index) {
+  const Cursors& cursors = StateOf(services).cursors;
   OpenMap map(reply);
   map.Count("global_idle", cursors.size());
   map.Count("global_total", cursors.size());
-  map.Count("index_capacity", Cursors::kPerIndexMax);
+  map.Count("index_capacity", CursorLimitsOf(services.options.config()).per_index);
   map.Count("index_total", cursors.CountFor(index));
 }
 
+void ReplyDialectStatistics(protocol::ReplyWriter& reply, const LiveIndex& live) {
+  OpenMap map(reply);
+  for (size_t i = 0; i < live.dialects_used.size(); ++i)
+    map.Count("dialect_" + std::to_string(i + 1), live.dialects_used[i] ? 1 : 0);
+}
+
+using KeyTest = std::function<bool(std::string_view)>;
+
+void AddFailures(OpenMap& map, const IndexingFailures& failures, const KeyTest& readable) {
+  // The key and the error could show what the user may not read.
+  const bool shown = !failures.last_error.empty() && (!readable || readable(failures.last_key));
+  map.Count("indexing failures", failures.count);
+  map.Key("last indexing error").Bulk(shown ? failures.last_error : "N/A");
+  map.Key("last indexing error key").Bulk(shown ? failures.last_key : "N/A");
+}
+
+void ReplyIndexErrors(protocol::ReplyWriter& reply, const LiveIndex& live, const IndexCounts& counts,
+                      const KeyTest& readable) {
+  OpenMap map(reply);
+  if (counts.scan_paused)
+    AddFailures(map, {counts.failures, std::string(kScanPausedError), "N/A"}, nullptr);
+  else
+    AddFailures(map, {counts.failures, live.failures.last_error, live.failures.last_key}, readable);
+  map.Key("background indexing status").Bulk(counts.scan_paused ? "OOM failure" : "OK");
+}
+
+void ReplyFieldStatistics(protocol::ReplyWriter& reply, const LiveIndex& live, const KeyTest& readable) {
+  reply.Array(std::ssize(live.schema().fields));
+  for (const Field& field : live.schema().fields) {
+    OpenMap map(reply);
+    map.Key("identifier").Bulk(field.path);
+    map.Key("attribute").Bulk(field.name);
+    OpenMap errors(map.Key("Index Errors"));
+    const auto found = live.failures_by_field.find(live.schema().IndexOf(field));
+    AddFailures(errors, found == live.failures_by_field.end() ? IndexingFailures() : found->second, readable);
+  }
+}
+
 void ReplyInfo(protocol::ReplyWriter& reply, const Services& services, LiveIndex* live, const IndexCounts& counts,
-               const std::function<bool(std::string_view)>& readable) {
+               const KeyTest& readable) {
   const Schema& schema = live->schema();
   OpenMap map(reply);
   map.Key("index_name").Bulk(schema.name);
@@ -142,7 +194,7 @@ void ReplyInfo(protocol::ReplyWriter& reply, const Services& services, LiveIndex
                                                      {schema.max_text_fields, "MAXTEXTFIELDS"}}));
   ReplyDefinition(map.Key("index_definition"), schema);
   map.Key("attributes").Array(std::ssize(schema.fields));
-  for (const Field& field : schema.fields) ReplyAttribute(reply, field);
+  for (const Field& field : schema.fields) ReplyAttribute(reply, schema, field);
   map.Count("num_docs", counts.documents);
   AddSizes(map, live->index);
   map.Count("hash_indexing_failures", counts.failures);
@@ -153,26 +205,23 @@ void ReplyInfo(protocol::ReplyWriter& reply, const Services& services, LiveIndex
   map.Count("number_of_uses", ++live->uses);
   map.Count("cleaning", 0);
   ReplyGarbageStatistics(map.Key("gc_stats"));
-  ReplyCursorStatistics(map.Key("cursor_stats"), StateOf(services).cursors, schema.name);
+  ReplyCursorStatistics(map.Key("cursor_stats"), services, schema.name);
   if (schema.stop_words) ReplyStrings(map.Key("stopwords_list"), *schema.stop_words);
-  // The key and the error could show what the user may not read.
-  const bool shows_error = live->failures > 0 && (!readable || readable(live->last_error_key));
-  OpenMap errors(map.Key("Index Errors"));
-  errors.Count("indexing failures", counts.failures);
-  const std::string_view last_error = shows_error ? std::string_view(live->last_error) : "N/A";
-  errors.Key("last indexing error").Bulk(counts.scan_paused ? kScanPausedError : last_error);
-  errors.Key("last indexing error key").Bulk(shows_error && !counts.scan_paused ? live->last_error_key : "N/A");
-  errors.Key("background indexing status").Bulk(counts.scan_paused ? "OOM failure" : "OK");
+  ReplyDialectStatistics(map.Key("dialect_stats"), *live);
+  ReplyIndexErrors(map.Key("Index Errors"), *live, counts, readable);
+  ReplyFieldStatistics(map.Key("field statistics"), *live, readable);
 }
 
 void FtInfo(CommandContext& ctx) {
   const auto live = CatalogOf(ctx.services).Find(ctx.argv[1]);
-  if (live == nullptr) return ctx.reply.Error(std::string(kUnknownIndex) + ": no such index");
+  if (live == nullptr)
+    return ctx.reply.Error(MissingIndexError(ctx.config, ctx.argv[1], "Unknown index name: no such index"));
   const auto reply = [live, &services = ctx.services, readable = PermittedKeys(ctx)](protocol::ReplyWriter& out,
                                                                                      const IndexCounts& counts) {
     ReplyInfo(out, services, live.get(), counts, readable);
   };
-  if (!FanOutInfo(ctx, *live, reply)) reply(ctx.reply, CountsOf(*live));
+  if (!FanOutInfo(ctx, *live, reply))
+    ReplyAfterEarlierWrites(ctx, live, [live, reply](protocol::ReplyWriter& out) { reply(out, CountsOf(*live)); });
 }
 
 void FtList(CommandContext& ctx) {
@@ -184,14 +233,14 @@ void FtList(CommandContext& ctx) {
 void FtAliasList(CommandContext& ctx) {
   const Indexes& indexes = CatalogOf(ctx.services).indexes();
   const auto found = indexes.find(ctx.argv[1]);
-  if (found == indexes.end()) return ctx.reply.Error(kUnknownIndex);
+  if (found == indexes.end()) return ctx.reply.Error(MissingIndexError(ctx.config, ctx.argv[1], kUnknownIndex));
   ctx.reply.Set(std::ssize(found->second->schema().aliases));
   for (const std::string& alias : found->second->schema().aliases) ctx.reply.Bulk(alias);
 }
 
 void FtSynDump(CommandContext& ctx) {
   const auto live = CatalogOf(ctx.services).Find(ctx.argv[1]);
-  if (live == nullptr) return ctx.reply.Error(kUnknownIndex);
+  if (live == nullptr) return ctx.reply.Error(MissingIndexError(ctx.config, ctx.argv[1], kUnknownIndex));
   ctx.reply.Map(std::ssize(live->schema().synonyms));
   for (const auto& [term, groups] : live->schema().synonyms) {
     ctx.reply.Bulk(term);
@@ -200,10 +249,11 @@ void FtSynDump(CommandContext& ctx) {
 }
 
 constexpr CommandRow kInfoCommands[] = {
-    SearchCommand("ft.info", 2, kReadOnly, FtInfo, "Returns the definition and the statistics of an index."),
-    InCategory(kAclAdmin, SearchCommand("ft._list", 1, kReadOnly, FtList, "Returns the names of all indexes.")),
-    SearchCommand("ft.aliaslist", 2, kReadOnly, FtAliasList, "Returns the aliases of an index."),
-    SearchCommand("ft.syndump", 2, kReadOnly, FtSynDump, "Returns the synonym groups of each term."),
+    SearchCommand("ft.info", 2, kReadOnly, FtInfo, syntax::kIndex,
+                  "Returns the definition and the statistics of an index."),
+    InCategory(kAclAdmin, SearchCommand("ft._list", 1, kReadOnly, FtList, {}, "Returns the names of all indexes.")),
+    SearchCommand("ft.aliaslist", 2, kReadOnly, FtAliasList, syntax::kIndex, "Returns the aliases of an index."),
+    SearchCommand("ft.syndump", 2, kReadOnly, FtSynDump, syntax::kIndex, "Returns the synonym groups of each term."),
 };
 
 }  // namespace

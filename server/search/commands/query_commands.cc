@@ -4,6 +4,8 @@
 #include "server/search/cluster/fan_out.h"
 #include "server/search/commands/commands.h"
 #include "server/search/engine/explain.h"
+#include "server/search/error_codes.h"
+#include "server/search/queries/reply_parts.h"
 #include "server/search/queries/search_request.h"
 
 namespace tessera::search {
@@ -15,7 +17,8 @@ void Search(CommandContext& ctx, Arguments from_query_on, bool profiled) {
   const int64_t start_us = profiled ? MonotonicUs() : 0;
   SearchRequest request;
   if (const std::string error = ParseSearch(from_query_on, live->schema(), ctx, request); !error.empty())
-    return ctx.reply.Error(error);
+    return ReplyError(ctx, error);
+  if (!CheckFormat(ctx.reply, request, live->schema())) return;
   if (profiled) request.profile = {start_us, MonotonicUs(), ExplainQuery(request.query, live->index)};
   if (!FanOutSearch(ctx, live, from_query_on, request))
     RunSearch(ctx, live, std::move(request), SearchScope::kWhole, ReplySearch);
@@ -25,10 +28,12 @@ void FtSearch(CommandContext& ctx) { Search(ctx, ctx.argv.subspan(2), false); }
 
 void FtProfile(CommandContext& ctx) {
   protocol::ArgReader args(ctx.argv, 2);
-  const bool aggregates = args.Check("AGGREGATE");
-  if (!aggregates && !args.Check("SEARCH")) return ctx.reply.Error("No `SEARCH` or `AGGREGATE` provided");
+  const bool aggregates = args.Check("AGGREGATE"), hybrid = !aggregates && args.Check("HYBRID");
+  if (!aggregates && !hybrid && !args.Check("SEARCH"))
+    return ctx.reply.Error("No `SEARCH`, `AGGREGATE`, or `HYBRID` provided");
   args.Check("LIMITED");
   if (!args.Check("QUERY", 1)) return ctx.reply.Error("The QUERY keyword is expected");
+  if (hybrid) return ProfileHybrid(ctx, ctx.argv.subspan(args.index()));
   if (aggregates) return ProfileAggregate(ctx, ctx.argv[1], ctx.argv.subspan(args.index()));
   Search(ctx, ctx.argv.subspan(args.index()), true);
 }
@@ -41,7 +46,7 @@ std::optional<std::string> Explanation(CommandContext& ctx) {
   const ByteBudget& budget = *request.query.options.budget;
   std::string text = error.empty() ? ExplainQuery(request.query, live->index) : "";
   if (error.empty() && !budget.exceeded()) return text;
-  ctx.reply.Error(error.empty() ? budget.error() : error);
+  ReplyError(ctx, error.empty() ? budget.error() : error);
   return std::nullopt;
 }
 
@@ -63,10 +68,13 @@ void FtExplainCli(CommandContext& ctx) {
 constexpr std::string_view kByCandidates = "O(N), where N is the number of documents that the rarest condition matches";
 
 constexpr CommandRow kQueryCommands[] = {
-    SearchCommand("ft.search", -3, kReadOnly, FtSearch, "Returns the documents that match a query.", kByCandidates),
-    SearchCommand("ft.profile", -5, kReadOnly, FtProfile, "Runs a query and reports its time.", kByCandidates),
-    SearchCommand("ft.explain", -3, kReadOnly, FtExplain, "Returns the parsed form of a query."),
-    SearchCommand("ft.explaincli", -3, kReadOnly, FtExplainCli, "Returns the parsed form of a query as lines."),
+    SearchCommand("ft.search", -3, kReadOnly, FtSearch, syntax::kSearch, "Returns the documents that match a query.",
+                  kByCandidates),
+    SearchCommand("ft.profile", -5, kReadOnly, FtProfile, syntax::kProfile, "Runs a query and reports its time.",
+                  kByCandidates),
+    SearchCommand("ft.explain", -3, kReadOnly, FtExplain, syntax::kExplain, "Returns the parsed form of a query."),
+    SearchCommand("ft.explaincli", -3, kReadOnly, FtExplainCli, syntax::kExplain,
+                  "Returns the parsed form of a query as lines."),
 };
 
 }  // namespace

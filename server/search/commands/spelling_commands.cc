@@ -7,6 +7,7 @@
 #include "server/search/cluster/shards.h"
 #include "server/search/commands/commands.h"
 #include "server/search/engine/text.h"
+#include "server/search/error_codes.h"
 #include "server/search/state.h"
 #include "server/types/handlers.h"
 
@@ -66,10 +67,16 @@ bool IsNear(const std::u32string& term, const std::u32string& word, int distance
   return difference <= static_cast<size_t>(distance) && EditDistance(term, word, distance) <= distance;
 }
 
+bool IsNearAnyTerm(const SpellingRequest& request, std::string_view word) {
+  const std::u32string letters = DecodeUtf8(word);
+  return std::ranges::any_of(request.letters,
+                             [&](const std::u32string& term) { return IsNear(term, letters, request.distance); });
+}
+
 // Finds the words of the index that are near any of the terms, each with the number of its documents.
-class NearWords final : public SlicedTask {
+class NearWords final : public TaskWithLongReply {
  public:
-  using Done = std::function<void(protocol::ReplyWriter&, const ShardResult&)>;
+  using Done = std::function<Resumable(protocol::ReplyWriter&, ShardResult&)>;
 
   NearWords(const Index& index, std::shared_ptr<const SpellingRequest> request, Done done)
       : index_(index), request_(std::move(request)), done_(std::move(done)) {}
@@ -77,16 +84,14 @@ class NearWords final : public SlicedTask {
   bool Step(const Pause& pause) override {
     result_.total = index_.size();
     return words_.Step(index_.dictionary(), Pacer(pause, 16), [this](std::string_view word, TermId id) {
-      const std::u32string letters = DecodeUtf8(word);
-      const auto near = [&](const std::u32string& term) { return IsNear(term, letters, request_->distance); };
-      if (word.empty() || std::ranges::none_of(request_->letters, near)) return true;
+      if (word.empty() || !IsNearAnyTerm(*request_, word)) return true;
       const auto documents = static_cast<double>(index_.CountCurrent(id));
       if (documents > 0 && request_->budget()->Take(kWordBytes + word.size()))
         result_.rows.push_back({std::string(word), {aggregate::Value::Number(documents)}});
       return true;
     });
   }
-  void Reply(protocol::ReplyWriter& reply, bool /*timed_out*/) override { done_(reply, result_); }
+  Resumable ReplyInSteps(protocol::ReplyWriter& reply, bool /*timed_out*/) override { return done_(reply, result_); }
 
  private:
   const Index& index_;
@@ -121,16 +126,33 @@ void ReplyCorrections(protocol::ReplyWriter& reply, std::string_view term, const
   }
 }
 
-void ReplySpelling(protocol::ReplyWriter& reply, const SpellingRequest& request, Dictionaries& dictionaries,
-                   const std::vector<ShardResult>& results) {
+Resumable AddNearWordsOf(const std::string& dictionary, Dictionaries& dictionaries, const SpellingRequest& request,
+                         std::map<std::string, double>& counts) {
+  constexpr size_t kWordsAtOnce = 64;
+  for (std::string from;;) {
+    const std::vector<std::string_view> words = dictionaries.Words(dictionary, from, kWordsAtOnce);
+    if (words.empty()) co_return;
+    for (const std::string_view word : words)
+      if (IsNearAnyTerm(request, word)) counts.emplace(word, 0);
+    from.assign(words.back()).push_back('\0');
+    co_yield {};
+  }
+}
+
+Resumable ReplySpelling(protocol::ReplyWriter& reply, const SpellingRequest& request, Dictionaries& dictionaries,
+                        std::span<const ShardResult> results) {
+  Every every(256);
   double documents = 0;
   std::map<std::string, double> counts;  // 0 for a word that is only in a dictionary
   for (const ShardResult& result : results) {
     documents += static_cast<double>(result.total);
-    for (const ShardRow& row : result.rows) counts[row.key] += row.values.empty() ? 0 : row.values[0].number;
+    for (const ShardRow& row : result.rows) {
+      counts[row.key] += row.values.empty() ? 0 : row.values[0].number;
+      if (every.IsDue()) co_yield {};
+    }
   }
   for (const std::string& dictionary : request.included)
-    for (const std::string_view word : dictionaries.Words(dictionary)) counts.emplace(word, 0);
+    for (Resumable words = AddNearWordsOf(dictionary, dictionaries, request, counts); words.Next();) co_yield {};
 
   const protocol::ReplyWriter::Deferred whole = reply.Here();
   if (reply.version() == 3) {
@@ -147,12 +169,15 @@ void ReplySpelling(protocol::ReplyWriter& reply, const SpellingRequest& request,
     const auto known = counts.find(term);
     if ((known != counts.end() && known->second > 0) || std::ranges::any_of(request.excluded, has_term)) continue;
     Corrections corrections;
-    for (const auto& [word, count] : counts)
+    for (const auto& [word, count] : counts) {
       if (IsNear(request.letters[i], DecodeUtf8(word), request.distance))
         corrections.emplace_back(word, count / std::max(1.0, documents));
+      if (every.IsDue()) co_yield {};
+    }
     if (!request.budget()->Take(corrections.size(), sizeof(Corrections::value_type) + term.size())) {
       reply.Discard(whole);
-      return reply.Error(request.budget()->error());
+      reply.Error(request.budget()->error());
+      co_return;
     }
     std::ranges::stable_sort(corrections, [](const auto& a, const auto& b) { return a.second > b.second; });
     ReplyCorrections(reply, term, corrections);
@@ -167,19 +192,21 @@ void CheckSpelling(CommandContext& ctx) {
   if (!CheckWholeIndex(ctx, index->schema(), KeyUse::kRead)) return;
   const auto request = std::make_shared<SpellingRequest>();
   if (const std::string error = ParseSpelling(ctx, ctx.argv.subspan(2), index->schema(), *request); !error.empty())
-    return ctx.reply.Error(error);
+    return ReplyError(ctx, error);
   Dictionaries& dictionaries = StateOf(ctx.services).dictionaries;
   for (const std::set<std::string>* names : {&request->included, &request->excluded})
     for (const std::string& name : *names)
-      if (dictionaries.Words(name).empty()) return ctx.reply.Error("Dict does not exist: " + name);
+      if (dictionaries.Words(name, {}, 1).empty()) return ctx.reply.Error("Dict does not exist: " + name);
   if (!SpansShards(ctx.services))
     return FindNearWords(ctx, index, request,
                          [request, &dictionaries](protocol::ReplyWriter& reply, const ShardResult& result) {
-                           ReplySpelling(reply, *request, dictionaries, {result});
+                           return ReplySpelling(reply, *request, dictionaries, std::span(&result, 1));
                          });
   ShardQuery query = ShardQueryFor("SPELLCHECK", ctx.argv.subspan(2), request->query);
-  query.reply = [request, &dictionaries](protocol::ReplyWriter& reply, std::vector<ShardResult>& results,
-                                         std::string_view) { ReplySpelling(reply, *request, dictionaries, results); };
+  query.reply_in_steps = [request, &dictionaries](protocol::ReplyWriter& reply, std::vector<ShardResult>& results,
+                                                  std::string_view) {
+    return ReplySpelling(reply, *request, dictionaries, results);
+  };
   AskShards(ctx, *index, std::move(query));
 }
 
@@ -203,10 +230,35 @@ void AddWords(CommandContext& ctx) { ChangeDictionary(ctx, true); }
 
 void DeleteWords(CommandContext& ctx) { ChangeDictionary(ctx, false); }
 
+// A word that is added or deleted meanwhile may or may not appear.
+class DictionaryDump final : public TaskWithLongReply {
+ public:
+  DictionaryDump(Dictionaries& dictionaries, std::string_view name) : dictionaries_(dictionaries), name_(name) {}
+
+  bool Step(const Pause& /*pause*/) override { return true; }
+  Resumable ReplyInSteps(protocol::ReplyWriter& reply, bool /*timed_out*/) override {
+    constexpr size_t kWordsAtOnce = 4096;
+    const protocol::ReplyWriter::Deferred start = reply.Defer();
+    int64_t count = 0;
+    for (std::string from;;) {
+      const std::vector<std::string_view> words = dictionaries_.Words(name_, from, kWordsAtOnce);
+      for (const std::string_view word : words) reply.Bulk(word);
+      count += std::ssize(words);
+      if (words.size() < kWordsAtOnce) break;
+      from.assign(words.back()).push_back('\0');
+      co_yield {};
+    }
+    reply.EndSet(start, count);
+  }
+
+ private:
+  Dictionaries& dictionaries_;
+  const std::string name_;
+};
+
 void DumpDictionary(CommandContext& ctx) {
-  const std::vector<std::string_view> words = StateOf(ctx.services).dictionaries.Words(ctx.argv[1]);
-  ctx.reply.Set(static_cast<int64_t>(words.size()));
-  for (const std::string_view word : words) ctx.reply.Bulk(word);
+  const auto dump = std::make_shared<DictionaryDump>(StateOf(ctx.services).dictionaries, ctx.argv[1]);
+  ctx.services.scheduler.Run(ctx, LongCommand(dump, {}, std::make_shared<ByteBudget>()));
 }
 
 }  // namespace
@@ -215,17 +267,21 @@ void SpellingShard(CommandContext& ctx, const ShardCall& call) {
   if (!CheckWholeIndex(ctx, call.index->schema(), KeyUse::kRead)) return;
   const auto request = std::make_shared<SpellingRequest>();
   if (const std::string error = ParseSpelling(ctx, call.arguments, call.index->schema(), *request); !error.empty())
-    return ctx.reply.Error(error);
+    return ReplyError(ctx, error);
   // The counts are those of the whole node, so only one of its replies has them.
-  call.moving ? call.done(ctx.reply, {}) : FindNearWords(ctx, call.index, request, call.done);
+  call.moving ? call.done(ctx.reply, {}) : FindNearWords(ctx, call.index, request, call.done_in_steps);
 }
 
 std::span<const CommandRow> SpellingCommands() {
   static constexpr CommandRow kCommands[] = {
-      SearchCommand("ft.dictadd", -3, kWrite | kDenyOom, AddWords, "Adds words to a dictionary."),
-      SearchCommand("ft.dictdel", -3, kWrite, DeleteWords, "Removes words from a dictionary."),
-      SearchCommand("ft.dictdump", 2, kReadOnly, DumpDictionary, "Returns the words of a dictionary."),
-      SearchCommand("ft.spellcheck", -3, kReadOnly, CheckSpelling, "Suggests corrections for the terms of a query."),
+      SearchCommand("ft.dictadd", -3, kWrite | kDenyOom, AddWords, syntax::kDictionaryWords,
+                    "Adds words to a dictionary."),
+      SearchCommand("ft.dictdel", -3, kWrite, DeleteWords, syntax::kDictionaryWords,
+                    "Removes words from a dictionary."),
+      SearchCommand("ft.dictdump", 2, kReadOnly, DumpDictionary, syntax::kDictionary,
+                    "Returns the words of a dictionary."),
+      SearchCommand("ft.spellcheck", -3, kReadOnly, CheckSpelling, syntax::kSpellCheck,
+                    "Suggests corrections for the terms of a query."),
   };
   return kCommands;
 }

@@ -4,34 +4,49 @@
 
 namespace tessera::search {
 
-std::optional<TermId> Dictionary::Find(std::string_view term) const {
-  const auto found = ids_.find(term);
-  return found == ids_.end() ? std::nullopt : std::optional(found->second);
+std::optional<TermId> Dictionary::Find(std::string_view term, uint32_t hash) const {
+  return ids_by_hash_.Find(hash, [&](TermId id) { return terms_[id].name == term; });
 }
 
 void Dictionary::ForEach(std::string_view prefix, std::string_view from,
                          const std::function<bool(std::string_view, TermId)>& visit) const {
   for (auto term = ids_.lower_bound(std::string(prefix).append(from));
        term != ids_.end() && term->first.starts_with(prefix); ++term)
-    if (!visit(std::string_view(term->first).substr(prefix.size()), term->second)) return;
+    if (!visit(term->first.substr(prefix.size()), term->second)) return;
 }
 
-TermId Dictionary::Add(std::string_view term, DocId document) {
-  auto found = ids_.lower_bound(term);
-  if (found == ids_.end() || found->first != term) {
+void Dictionary::Prefetch(std::span<const uint32_t> hashes) {
+  prefetched_.clear();
+  for (const uint32_t hash : hashes) ids_by_hash_.Prefetch(hash);
+  for (const uint32_t hash : hashes)
+    if (const auto id = ids_by_hash_.Find(hash, [](TermId) { return true; }))
+      __builtin_prefetch(prefetched_.emplace_back(&terms_[*id]));
+  for (const Term* term : prefetched_) term->documents.PrefetchLastBlock();
+  for (const Term* term : prefetched_) term->documents.PrefetchLastValue();
+}
+
+TermId Dictionary::Add(std::string_view term, uint32_t hash, DocId document) {
+  std::optional<TermId> id = Find(term, hash);
+  if (!id) {
     if (free_.empty()) {
       free_.push_back(static_cast<TermId>(terms_.size()));
       terms_.emplace_back();
     }
-    found = ids_.emplace_hint(found, term, free_.back());
+    id = free_.back();
     free_.pop_back();
-    terms_[found->second].name = found;
+    terms_[*id].name = std::string(term);
+    ids_.emplace(terms_[*id].name, *id);
+    ids_by_hash_.Insert(hash, *id);
   }
-  SortedBlocks<DocId>& documents = terms_[found->second].documents;
+  Add(*id, document);
+  return *id;
+}
+
+void Dictionary::Add(TermId term, DocId document) {
+  SortedBlocks<DocId>& documents = terms_[term].documents;
   records_ -= documents.size();
   documents.Insert(document);
   records_ += documents.size();
-  return found->second;
 }
 
 void Dictionary::Remove(TermId term, DocId document) {
@@ -41,12 +56,14 @@ void Dictionary::Remove(TermId term, DocId document) {
   --records_;
   if (!entry.documents.empty()) return;
   ids_.erase(entry.name);
+  ids_by_hash_.Erase(TableHash(entry.name), term);
+  std::string().swap(entry.name);
   entry = {};
   free_.push_back(term);
 }
 
 size_t Dictionary::MemoryBytes() const {
-  constexpr size_t kNodeAndBlockBytes = 112;
+  constexpr size_t kNodeAndBlockBytes = 120;
   return terms_.size() * sizeof(Term) + ids_.size() * kNodeAndBlockBytes + records_ * sizeof(DocId);
 }
 

@@ -6,12 +6,15 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
+#include "server/base/id_table.h"
 #include "server/base/slice.h"
+#include "server/search/engine/hashing.h"
 #include "server/search/engine/hit.h"
 #include "server/search/engine/sorted_blocks.h"
 
@@ -32,13 +35,17 @@ inline std::string MissingTerm(uint16_t field) { return FieldTerm('m', field); }
 
 class Dictionary {
  public:
-  std::optional<TermId> Find(std::string_view term) const;
+  std::optional<TermId> Find(std::string_view term) const { return Find(term, TableHash(term)); }
   const SortedBlocks<DocId>& Documents(TermId term) const { return terms_[term].documents; }
   // Visits the terms that start with `prefix` in order, from `prefix` + `from` on, until `visit` returns false.
   void ForEach(std::string_view prefix, std::string_view from,
                const std::function<bool(std::string_view rest, TermId)>& visit) const;
 
-  TermId Add(std::string_view term, DocId document);
+  // Adding a term mostly waits for memory. This loads what several terms need, all at the same time.
+  void Prefetch(std::span<const uint32_t> hashes);
+  // `hash` is TableHash(term).
+  TermId Add(std::string_view term, uint32_t hash, DocId document);
+  void Add(TermId term, DocId document);
   // A term disappears with its last document, and its id is used again.
   void Remove(TermId term, DocId document);
 
@@ -47,14 +54,18 @@ class Dictionary {
   size_t MemoryBytes() const;                  // an estimate
 
  private:
-  using Ids = std::map<std::string, TermId, std::less<>>;
   struct Term {
-    Ids::iterator name;
+    std::string name;
     SortedBlocks<DocId> documents;
   };
-  Ids ids_;
+  std::optional<TermId> Find(std::string_view term, uint32_t hash) const;
+
+  // Both have all terms. Indexing needs the speed of the second.
+  std::map<std::string_view, TermId> ids_;
+  IdTable ids_by_hash_;
   std::deque<Term> terms_;
   std::vector<TermId> free_;
+  std::vector<const Term*> prefetched_;  // reused
   size_t records_ = 0;
 };
 

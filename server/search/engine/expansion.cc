@@ -15,14 +15,14 @@ std::vector<Expansion> ExpandWord(const QueryNode& node, const QueryOptions& opt
     phonetic[field.text_ordinal] = !field.phonetic.empty();
   }
   if (stemmed.any()) {
-    const std::string_view stem =
-        index.stemmers().Stem(node.text, options.language.empty() ? schema.language : options.language);
+    const std::string_view stem = Stem(node.text, options.language.empty() ? schema.language : options.language);
     terms.push_back({StemTerm(stem), stemmed});
     if (stem != node.text) terms.push_back({WordTerm(stem), stemmed});
   }
   if (phonetic.any() && node.phonetic.value_or(true)) terms.push_back({PhoneticTerm(PhoneticKey(node.text)), phonetic});
   if (const auto groups = schema.synonyms.find(node.text); groups != schema.synonyms.end())
-    for (const std::string& group : groups->second) terms.push_back({SynonymTerm(group), node.text_fields});
+    for (const std::string& group : groups->second)
+      if (!index.Hides(node.text, group)) terms.push_back({SynonymTerm(group), node.text_fields});
   return terms;
 }
 
@@ -35,6 +35,10 @@ WordPattern::WordPattern(const QueryNode& node, const QueryOptions& options)
 std::string WordPattern::start() const {
   if (node_.kind == QueryNode::Kind::kWildcard) return node_.text.substr(0, node_.text.find_first_of("*?\\"));
   return node_.kind == QueryNode::Kind::kPrefix ? node_.text : "";
+}
+
+int WordPattern::EditsTo(std::string_view word) const {
+  return node_.edits == 0 ? 0 : EditDistance(letters_, DecodeUtf8(word), node_.edits);
 }
 
 bool WordPattern::Matches(std::string_view word) const {

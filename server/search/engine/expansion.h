@@ -29,6 +29,8 @@ class WordPattern {
   // Only words that start with this text can match.
   std::string start() const;
   bool Matches(std::string_view word) const;
+  // The edits of a word that matches a fuzzy term, and 0 for other patterns.
+  int EditsTo(std::string_view word) const;
 
  private:
   const QueryNode& node_;

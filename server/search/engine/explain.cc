@@ -21,7 +21,7 @@ class Explainer {
       Write(query_.root, 1);
       out_ += "} => {";
     }
-    return out_ + "K=" + std::to_string(query_.knn->count) + " nearest vectors" + VectorTail(*query_.knn) + "\n";
+    return out_ + "K=" + std::to_string(query_.knn->count) + " nearest vectors to" + VectorTail(*query_.knn) + "\n";
   }
 
  private:
@@ -30,7 +30,8 @@ class Explainer {
   std::string NameOfField(uint16_t field) const { return "@" + index_.schema().fields[field].name; }
 
   std::string VectorTail(const VectorClause& clause) const {
-    std::string text = " in vector index associated with field " + NameOfField(clause.field);
+    std::string text =
+        " `$" + clause.parameter + "` in vector index associated with field " + NameOfField(clause.field);
     if (clause.distance >= 0)
       text += ", yields distance as `" + query_.distance_names[static_cast<size_t>(clause.distance)] + "`";
     return text + "}";
@@ -102,8 +103,11 @@ class Explainer {
                std::to_string(circle.latitude) + " --> " + std::to_string(circle.radius) + " " + circle.unit + "}";
       case Kind::kMissing:
         return "ISMISSING{" + NameOfField(node.field).substr(1) + "}";
+      case Kind::kShape:
+        return "GEOSHAPE{" + NameOfField(node.field) + " " +
+               std::string(kShapeRelationNames[static_cast<size_t>(node.relation)]) + "}";
       case Kind::kVectorRange:
-        return "VECTOR {Vectors that are within " + protocol::DoubleText(node.vector.radius) + " distance radius" +
+        return "VECTOR {Vectors that are within " + protocol::DoubleText(node.vector.radius) + " distance radius from" +
                VectorTail(node.vector);
     }
     return {};
@@ -121,7 +125,7 @@ class Explainer {
     std::string attributes;
     if (node.weight != 1) attributes += " $weight: " + protocol::DoubleText(node.weight) + ";";
     if (node.slop >= 0) attributes += " $slop: " + std::to_string(node.slop) + ";";
-    if (node.in_order) attributes += " $inorder: true;";
+    if (node.in_order || node.slop >= 0) attributes += node.in_order ? " $inorder: true;" : " $inorder: false;";
     out_ += attributes.empty() ? "\n" : " => {" + attributes + " }\n";
   }
 

@@ -28,9 +28,9 @@ class Highlighter {
  public:
   // It refers to both arguments.
   Highlighter(const Query& query, const Index& index);
-  // `field` is a TEXT field. Either of the options may be null. The result is empty if the query's budget is exceeded.
-  std::string Apply(std::string_view text, const Field& field, const HighlightOptions* highlight,
-                    const SummaryOptions* summary) const;
+  // `field` is a TEXT field. Either of the options may be null. `out` is incomplete if the query's budget is exceeded.
+  Resumable Apply(std::string_view text, const Field& field, const HighlightOptions* highlight,
+                  const SummaryOptions* summary, std::string& out) const;
 
  private:
   void AddTerms(const QueryNode& node, const QueryOptions& options);
@@ -39,7 +39,7 @@ class Highlighter {
   const Index& index_;
   ByteBudget& budget_;
   std::string language_;
-  std::map<std::string, TextFields> terms_;
+  std::map<std::string, TextFields, std::less<>> terms_;
   std::vector<std::pair<WordPattern, TextFields>> patterns_;
 };
 

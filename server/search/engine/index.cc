@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cassert>
 
+#include "server/search/engine/hashing.h"
 #include "server/vectors/index.h"
 
 namespace tessera::search {
@@ -11,17 +12,33 @@ Index::Index(Schema schema) { Extend(std::move(schema)); }
 
 Index::~Index() = default;
 
-void Index::Extend(Schema schema) {
+void Index::Extend(Schema schema, bool hides_synonyms) {
   assert(schema.fields.size() >= fields_.size());
+  if (schema_ != nullptr && schema.synonyms != schema_->synonyms) {
+    ++synonyms_version_;
+    for (const auto& [word, groups] : schema.synonyms)
+      for (const std::string& group : groups) AddSynonym(word, group, hides_synonyms);
+  }
   schema_ = std::make_shared<Schema>(std::move(schema));
   while (fields_.size() < schema_->fields.size()) {
     const Field& field = schema_->fields[fields_.size()];
     FieldIndex& added = fields_.emplace_back();
+    if (field.type == FieldType::kText) text_weights_.push_back(static_cast<float>(field.weight));
     if (field.type != FieldType::kVector) continue;
     std::optional<vectors::GraphOptions> graph;
     if (field.vector.hnsw) graph = {.m = field.vector.m, .ef_construction = field.vector.ef_construction};
     added.vectors = std::make_unique<vectors::Index>(SpaceOf(field.vector), graph);
   }
+}
+
+bool Index::AddSynonym(const std::string& word, const std::string& group, bool hides_synonyms) {
+  if (schema_.use_count() > 1) schema_ = std::make_shared<Schema>(*schema_);
+  std::vector<std::string>& groups = schema_->synonyms[word];
+  if (std::ranges::count(groups, group) != 0) return false;
+  groups.push_back(group);
+  ++synonyms_version_;
+  if (hides_synonyms) hidden_synonyms_.emplace(word, group);
+  return true;
 }
 
 DocId Index::NewId() {
@@ -34,80 +51,6 @@ DocId Index::NewId() {
   return id;
 }
 
-std::string Index::Put(std::string_view key, const Document& document, ByteBudget& budget, int64_t stale_after_ms) {
-  FreeRetired();  // so that writes cannot retire documents faster than they are freed
-  Analysis analysis;
-  if (std::string error = Analyze(document, *schema_, stemmers_, budget, analysis); !error.empty()) {
-    Remove(key);
-    return error;
-  }
-  // If no query is running, the document keeps its id, and unchanged vectors keep their place in the graph.
-  const std::optional<DocId> old = Find(key);
-  const bool in_place = old && views_.empty();
-  if (old) Retire(*old);
-  if (in_place) {
-    assert(retired_.back() == *old);
-    retired_.pop_back();
-    ClearLists(*old);
-  }
-  const DocId id = in_place ? *old : NewId();
-  DocumentRecord& record = records_[id];
-  record = {.added = ++changes_,
-            .removed = UINT64_MAX,
-            .numbers = analysis.numbers,
-            .key = std::string(key),
-            .score = static_cast<float>(analysis.score),
-            .length = static_cast<float>(analysis.length)};
-  ++documents_put_;
-  ids_.emplace(record.key, id);
-  total_length_ += record.length;
-  AddTerms(id, analysis);
-  for (const IndexedNumber& number : record.numbers) fields_[number.field].numbers.Insert({number.value, id});
-  SetVectors(id, analysis.vectors);
-  if (!analysis.payload.empty()) payloads_[id] = std::move(analysis.payload);
-  SetStaleAfter(id, stale_after_ms);
-  return {};
-}
-
-void Index::AddTerms(DocId id, const Analysis& analysis) {
-  DocumentRecord& record = records_[id];
-  record.occurrences.reserve(analysis.tokens.size());
-  for (const Analysis::Token& token : analysis.tokens)
-    record.occurrences.push_back({dictionary_.Add(token.term, id), token.position, token.text_ordinal});
-  std::sort(record.occurrences.begin(), record.occurrences.end(), [](const Occurrence& a, const Occurrence& b) {
-    return a.term != b.term ? a.term < b.term : a.position < b.position;
-  });
-  occurrences_ += record.occurrences.size();
-  if (record.length == 0) return;
-
-  float weights[kTextFieldsMax] = {};
-  for (const Field& field : schema_->fields)
-    if (field.type == FieldType::kText) weights[field.text_ordinal] = static_cast<float>(field.weight);
-  float frequency = 0;
-  for (size_t i = 0; i < record.occurrences.size(); ++i) {
-    const Occurrence& occurrence = record.occurrences[i];
-    if (i > 0 && occurrence.term != record.occurrences[i - 1].term) frequency = 0;
-    if (occurrence.position != 0) frequency += weights[occurrence.text_ordinal];  // tags have no position
-    record.max_frequency = std::max(record.max_frequency, frequency);
-  }
-}
-
-void Index::SetVectors(DocId id, const std::vector<Analysis::Vector>& wanted) {
-  for (size_t field = 0; field < fields_.size(); ++field) {
-    vectors::Index* index = fields_[field].vectors.get();
-    if (index == nullptr) continue;
-    std::vector<std::string> present = index->VectorsOf(id);
-    std::vector<std::string_view> next;
-    for (const Analysis::Vector& vector : wanted)
-      if (vector.field == field) next.emplace_back(vector.bytes);
-    std::sort(present.begin(), present.end());
-    std::sort(next.begin(), next.end());
-    if (std::equal(present.begin(), present.end(), next.begin(), next.end())) continue;
-    index->Remove(id);
-    for (const std::string_view bytes : next) index->Add(id, bytes);
-  }
-}
-
 void Index::Remove(std::string_view key) {
   if (const std::optional<DocId> id = Find(key)) Retire(*id);
 }
@@ -115,30 +58,39 @@ void Index::Remove(std::string_view key) {
 void Index::Retire(DocId id) {
   DocumentRecord& record = records_[id];
   assert(record.current());
-  ids_.erase(record.key);
-  total_length_ = ids_.empty() ? 0 : total_length_ - record.length;
+  ids_.Erase(TableHash(record.key), id);
+  total_length_ = size() == 0 ? 0 : total_length_ - record.length;
   SetStaleAfter(id, kNeverStale);
   record.removed = ++changes_;
   retired_.push_back(id);
 }
 
-void Index::ClearLists(DocId id) {
-  const DocumentRecord& record = records_[id];
-  for (size_t i = 0; i < record.occurrences.size(); ++i)
-    if (i == 0 || record.occurrences[i].term != record.occurrences[i - 1].term)
-      dictionary_.Remove(record.occurrences[i].term, id);
-  occurrences_ -= record.occurrences.size();
-  for (const IndexedNumber& number : record.numbers) fields_[number.field].numbers.Erase({number.value, id});
-  payloads_.erase(id);
+bool Index::ClearSomeLists(DocId id) {
+  constexpr size_t kEntriesMax = 512;
+  DocumentRecord& record = records_[id];
+  for (size_t i = 0; i < kEntriesMax && !record.occurrences.empty(); ++i, --occurrences_) {
+    const TermId term = record.occurrences.back().term;
+    record.occurrences.pop_back();
+    if (record.occurrences.empty() || record.occurrences.back().term != term) dictionary_.Remove(term, id);
+  }
+  for (size_t i = 0; i < kEntriesMax && !record.numbers.empty(); ++i, record.numbers.pop_back())
+    fields_[record.numbers.back().field].numbers.Erase({record.numbers.back().value, id});
+  return record.occurrences.empty() && record.numbers.empty();
+}
+
+bool Index::CanFreeRetired() const {
+  return !retired_.empty() && (views_.empty() || records_[retired_.front()].removed <= *views_.begin());
 }
 
 bool Index::FreeRetired() {
-  if (retired_.empty() || (!views_.empty() && records_[retired_.front()].removed > *views_.begin())) return false;
+  if (!CanFreeRetired()) return false;
   const DocId id = retired_.front();
   assert(!records_[id].current());
+  if (!ClearSomeLists(id)) return true;
   retired_.pop_front();
-  ClearLists(id);
-  SetVectors(id, {});
+  payloads_.erase(id);
+  for (FieldIndex& field : fields_)
+    if (field.vectors != nullptr) field.vectors->Retire(id);
   std::string().swap(records_[id].key);
   records_[id] = {};
   free_ids_.push_back(id);
@@ -151,6 +103,7 @@ Index::View::~View() { index_.views_.erase(index_.views_.find(instant_)); }
 
 void Index::SetStaleAfter(DocId id, int64_t stale_after_ms) {
   const int64_t before = std::exchange(records_[id].stale_after_ms, stale_after_ms);
+  if (before == stale_after_ms) return;
   if (before != kNeverStale) stale_.Erase({before, id});
   if (stale_after_ms != kNeverStale) stale_.Insert({stale_after_ms, id});
 }
@@ -167,15 +120,26 @@ std::optional<std::string> Index::FirstStale(int64_t now_ms) const {
 }
 
 std::optional<DocId> Index::Find(std::string_view key) const {
-  const auto found = ids_.find(key);
-  return found == ids_.end() ? std::nullopt : std::optional(found->second);
+  return ids_.Find(TableHash(key), [&](DocId id) { return records_[id].key == key; });
 }
 
 std::vector<std::string> Index::Keys() const {
   std::vector<std::string> keys;
-  keys.reserve(ids_.size());
-  for (const auto& [key, id] : ids_) keys.emplace_back(key);
+  ids_.ForEach([&](DocId id) { keys.push_back(records_[id].key); });
   return keys;
+}
+
+uint64_t Index::LabelOf(DocId id) const {
+  while (records_[id].vectors_to != kNoDocument) id = records_[id].vectors_to;
+  return id;
+}
+
+DocId Index::DocumentOf(uint64_t label, uint64_t labelled, uint64_t viewed) const {
+  auto id = static_cast<DocId>(label);
+  // A record that is newer than the label belongs to another document, which the view does not see.
+  if (labelled == viewed || records_[id].added > labelled) return id;
+  while (records_[id].added > viewed && records_[id].vectors_from != kNoDocument) id = records_[id].vectors_from;
+  return id;
 }
 
 size_t Index::CountCurrent(TermId term, size_t enough) const {
@@ -191,7 +155,6 @@ std::string_view Index::PayloadOf(DocId id) const {
 }
 
 Index::Statistics Index::statistics() const {
-  constexpr size_t kKeyNodeBytes = 48;
   Statistics result{.last_sequence = documents_put_, .occurrences = occurrences_};
   for (const FieldIndex& field : fields_) {
     result.numbers += field.numbers.size();
@@ -200,7 +163,7 @@ Index::Statistics Index::statistics() const {
   result.list_bytes = dictionary_.MemoryBytes() + result.numbers * sizeof(std::pair<double, DocId>);
   result.occurrence_bytes = occurrences_ * sizeof(Occurrence);
   result.record_bytes = records_.size() * sizeof(DocumentRecord) + result.numbers * sizeof(IndexedNumber);
-  result.key_bytes = ids_.size() * kKeyNodeBytes;
+  result.key_bytes = size() == 0 ? 0 : ids_.MemoryBytes();
   return result;
 }
 

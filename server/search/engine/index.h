@@ -4,23 +4,27 @@
 // A query holds a View. A document that is replaced or removed is only retired: it stays as it was until the older
 // views have ended, so each query sees the index at one instant. FreeRetired then does the expensive part of the
 // removal.
+//
+// Several threads may call the const functions at once, while no thread changes the index. Views begin and end on the
+// thread that makes the changes.
 #pragma once
 
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <set>
 #include <string>
 #include <string_view>
-#include <unordered_map>
 #include <utility>
 #include <vector>
 
 #include "server/search/engine/analysis.h"
 #include "server/search/engine/dictionary.h"
 #include "server/search/engine/document.h"
+#include "server/search/engine/prepared_document.h"
 #include "server/search/engine/schema.h"
 #include "server/search/engine/sorted_blocks.h"
 #include "server/search/engine/text.h"
@@ -32,6 +36,7 @@ class Index;
 namespace tessera::search {
 
 inline constexpr int64_t kNeverStale = INT64_MAX;
+inline constexpr DocId kNoDocument = UINT32_MAX;
 
 struct Occurrence {
   TermId term;
@@ -42,11 +47,15 @@ struct Occurrence {
 struct DocumentRecord {
   // The record is current from `added` until before `removed`. Both count changes of the index. A free record has 0.
   uint64_t added = 0, removed = 0;
+  uint64_t sequence = 0;                // of the document's last write
   std::vector<Occurrence> occurrences;  // by term, then by position
   std::vector<IndexedNumber> numbers;
   std::string key;
   float score = 1, length = 0, max_frequency = 1;
+  // Unchanged vectors keep their place in the graph, and pass from one version of a document to the next.
+  DocId vectors_from = kNoDocument, vectors_to = kNoDocument;
   int64_t stale_after_ms = kNeverStale;
+  TermSources sources;
 
   bool current() const { return removed == UINT64_MAX; }
 };
@@ -61,17 +70,28 @@ class Index {
 
   const Schema& schema() const { return *schema_; }
   // For users that outlast the next call of Extend.
-  const std::shared_ptr<const Schema>& shared_schema() const { return schema_; }
-  // `schema` has the same fields, and may have more after them. Documents have to be put again to fill those.
-  void Extend(Schema schema);
+  std::shared_ptr<const Schema> shared_schema() const { return schema_; }
+  // `schema` has the same fields, and may have more after them. Documents have to be put again to fill those, and to
+  // get new synonyms. With `hides_synonyms`, queries ignore the new synonyms until ShowSynonyms is called.
+  void Extend(Schema schema, bool hides_synonyms = false);
+  // The same for one synonym, without a copy of the others. Returns false if the word is in the group already.
+  bool AddSynonym(const std::string& word, const std::string& group, bool hides_synonyms);
+  void ShowSynonyms() { hidden_synonyms_.clear(); }
+  bool Hides(const std::string& word, const std::string& group) const {
+    return hidden_synonyms_.contains({word, group});
+  }
 
-  // Adds or replaces a document. After an error, the index has no document with this key. `stale_after_ms` is when the
-  // key or one of its fields expires.
-  std::string Put(std::string_view key, const Document& document, ByteBudget& budget,
-                  int64_t stale_after_ms = kNeverStale);
+  // A document is added or replaced in three steps: Begin, PreparedDocument::Prepare and Store. No document may be
+  // stored or removed in between, or while Store pauses. Queries see the old version until Store ends. After an error,
+  // the index has no document with this key. `stale_after_ms` is when the key or one of its fields expires.
+  PreparedDocument Begin(std::string_view key) const;
+  Resumable Store(PreparedDocument& document, int64_t stale_after_ms);
+  // All three at once, and then the work on the graphs. Returns the error.
+  std::string Put(std::string_view key, const Document& document, ByteBudget& budget);
   void Remove(std::string_view key);
-  // Frees one retired document that no view sees. Returns false if there is none.
+  // Frees one retired document that no view sees, or a part of a large one. Returns false if there is none.
   bool FreeRetired();
+  bool CanFreeRetired() const;
   // Returns false if there is no such document.
   bool SetStaleAfter(std::string_view key, int64_t stale_after_ms);
   // The key of a document that has to be put again or removed by now.
@@ -89,6 +109,7 @@ class Index {
     View(const View&) = delete;
     ~View();
     bool Sees(const DocumentRecord& record) const { return record.added <= instant_ && instant_ < record.removed; }
+    uint64_t instant() const { return instant_; }
 
    private:
     Index& index_;
@@ -102,8 +123,13 @@ class Index {
   const Dictionary& dictionary() const { return dictionary_; }
   const Numbers& numbers(uint16_t field) const { return fields_[field].numbers; }
   const vectors::Index& vectors(uint16_t field) const { return *fields_[field].vectors; }
-  double average_length() const { return ids_.empty() ? 0 : total_length_ / static_cast<double>(ids_.size()); }
-  Stemmers& stemmers() const { return stemmers_; }
+  vectors::Index& vectors(uint16_t field) { return *fields_[field].vectors; }
+  uint64_t instant() const { return changes_; }
+  // The label of a document's vectors now.
+  uint64_t LabelOf(DocId id) const;
+  // The version at the instant `viewed` of the document whose vectors had this label at the later instant `labelled`.
+  DocId DocumentOf(uint64_t label, uint64_t labelled, uint64_t viewed) const;
+  double average_length() const { return size() == 0 ? 0 : total_length_ / static_cast<double>(ids_.size()); }
 
   // The sizes are estimates.
   struct Statistics {
@@ -121,19 +147,28 @@ class Index {
   };
 
   DocId NewId();
-  void AddTerms(DocId id, const Analysis& analysis);
-  void SetVectors(DocId id, const std::vector<Analysis::Vector>& wanted);
+  bool HasValues(DocId id, const PreparedDocument& document) const;
+  bool HasVectors(DocId id, size_t field, const Analysis& analysis) const;
+  // `id` is either `old` or a free record.
+  Resumable WriteTerms(DocId id, DocId old, PreparedDocument& document);
+  Resumable CopyKeptTerms(DocId id, DocId old, const PreparedDocument& document, std::vector<Occurrence>& out);
+  Resumable WriteValues(DocId id, const Analysis& analysis, bool with_vectors);
+  void HandOverVectors(DocId from, DocId to);
+  void Publish(DocId id, DocId old, PreparedDocument& document);
   void SetStaleAfter(DocId id, int64_t stale_after_ms);
   // Takes a document out of the current state. Views still see it.
   void Retire(DocId id);
-  void ClearLists(DocId id);
+  // Returns false if entries remain.
+  bool ClearSomeLists(DocId id);
 
-  std::shared_ptr<const Schema> schema_;
-  mutable Stemmers stemmers_;
+  std::shared_ptr<Schema> schema_;
+  std::vector<float> text_weights_;  // by Field::text_ordinal
+  uint64_t synonyms_version_ = 0;
+  std::set<std::pair<std::string, std::string>> hidden_synonyms_;
   std::deque<DocumentRecord> records_;
   std::vector<DocId> free_ids_;
-  std::unordered_map<std::string_view, DocId> ids_;  // of the current documents
-  std::unordered_map<DocId, std::string> payloads_;
+  IdTable ids_;  // of the current documents, by key
+  std::map<DocId, std::string> payloads_;
   Dictionary dictionary_;
   std::deque<FieldIndex> fields_;
   SortedBlocks<std::pair<int64_t, DocId>> stale_;

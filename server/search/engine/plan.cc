@@ -99,7 +99,7 @@ bool Plan::Matches(DocId id, const DocumentRecord& record) const {
                MetersBetween({circle.longitude, circle.latitude}, {number.longitude, number.value}) <= circle.meters;
       });
     case Kind::kNear:
-      return distances.contains(id);
+      return distances.Find(id).has_value();
     case Kind::kAnd:
       return std::all_of(children.begin(), children.end(), matches) &&
              ((slop < 0 && !in_order) || AreWordsClose(*this, id, record));
@@ -159,7 +159,7 @@ void Candidates::Add(DocId id) {
 void Candidates::Collect(const Plan& plan, const Index& index) {
   for (const PlanTerm& term : plan.terms)
     index.dictionary().Documents(term.id).ForEach(0, UINT32_MAX, [this](DocId id) { Add(id); });
-  for (const auto& [id, distance] : plan.distances) Add(id);
+  for (const auto& [id, distance] : plan.distances.entries()) Add(id);
   if (plan.kind == Plan::Kind::kNumeric || plan.kind == Plan::Kind::kGeo)
     index.numbers(plan.node->field).ForEach({plan.min, 0}, {plan.max, UINT32_MAX}, [this](const auto& entry) {
       Add(entry.second);

@@ -4,9 +4,9 @@
 
 #include <cstdint>
 #include <functional>
-#include <unordered_map>
 #include <vector>
 
+#include "server/search/engine/distance_table.h"
 #include "server/search/engine/index.h"
 #include "server/search/engine/query.h"
 
@@ -16,6 +16,7 @@ struct PlanTerm {
   TermId id = 0;
   TextFields fields;
   double rarity = 0, bm25_rarity = 0;  // two forms of the inverse document frequency
+  std::string text = {};               // only for HitDetails
 };
 
 struct Plan {
@@ -25,10 +26,10 @@ struct Plan {
   // The occurrences that are read in a document count against it. That limits time as well as the lists of positions.
   // The caller returns them after each document.
   ByteBudget* budget = nullptr;
-  size_t estimate = 0;                          // of the candidates
-  std::vector<PlanTerm> terms;                  // kWords and kTags: any of these, ordered by id
-  double min = 0, max = 0;                      // kNumeric, and the latitudes of kGeo; both included
-  std::unordered_map<DocId, double> distances;  // kNear: the documents within a vector range
+  size_t estimate = 0;          // of the candidates
+  std::vector<PlanTerm> terms;  // kWords and kTags: any of these, ordered by id
+  double min = 0, max = 0;      // kNumeric, and the latitudes of kGeo; both included
+  DistanceTable distances;      // kNear: the documents within a vector range
   int slop = -1;
   bool in_order = false;
   std::vector<Plan> children;

@@ -18,6 +18,7 @@ Plan::Kind PlanKindOf(QueryNode::Kind kind) {
       return Plan::Kind::kAll;
     case Kind::kTag:
     case Kind::kMissing:
+    case Kind::kShape:
       return Plan::Kind::kTags;
     case Kind::kNumeric:
       return Plan::Kind::kNumeric;
@@ -42,7 +43,7 @@ Plan::Kind PlanKindOf(QueryNode::Kind kind) {
 }  // namespace
 
 Planner::Planner(const Query& query, const Index& index)
-    : options_(query.options), index_(index), id_limit_(index.id_limit()) {
+    : options_(query.options), index_(index), id_limit_(index.id_limit()), instant_(index.instant()) {
   Outline(query.root, plan_);
 }
 
@@ -80,6 +81,7 @@ bool Planner::Bind(const QueryNode& node, Plan& plan, const Pause& pause) {
   using Kind = QueryNode::Kind;
   const Dictionary& dictionary = index_.dictionary();
   if (node.kind == Kind::kVectorRange) return BindVectorRange(node.vector, plan, pause);
+  if (node.kind == Kind::kShape) return BindShape(node, plan, pause);
   if (node.kind == Kind::kNumeric || node.kind == Kind::kGeo) {
     BindRange(node, plan);
   } else if (node.kind == Kind::kMissing) {
@@ -87,10 +89,11 @@ bool Planner::Bind(const QueryNode& node, Plan& plan, const Pause& pause) {
   } else if (node.kind != Kind::kTerm) {
     return BindPattern(node, plan, pause);
   } else if (plan.kind == Plan::Kind::kTags) {
-    AddTerm(dictionary.Find(TagTerm(plan.node->field, node.text)), node.text_fields, plan);
+    AddTerm(dictionary.Find(TagTerm(plan.node->field, node.text)), node.text_fields, plan, node.text);
   } else {
     for (const Expansion& word : ExpandWord(node, options_, index_))
-      AddTerm(dictionary.Find(word.term), word.fields, plan);
+      AddTerm(dictionary.Find(word.term), word.fields, plan,
+              std::string_view(word.term).substr(word.term.starts_with('w') ? 1 : 0));
   }
   return true;
 }
@@ -104,26 +107,60 @@ bool Planner::BindPattern(const QueryNode& node, Plan& plan, const Pause& pause)
   }
   const bool ended = scan_->terms.Step(index_.dictionary(), Pacer(pause, 64), [&](std::string_view word, TermId id) {
     if (!scan_->pattern.Matches(word)) return true;
-    AddTerm(id, node.text_fields, plan);
-    return index_.CountCurrent(id, 1) == 0 || ++scan_->found < options_.expansions_max;
+    const std::optional<bool> occurs = OccursIn(id, node.text_fields);
+    if (occurs == false) return true;
+    // Words of other fields and of removed documents do not count, and distant words do not displace closer ones.
+    if (occurs && index_.CountCurrent(id, 1) != 0) {
+      const auto edits = static_cast<size_t>(scan_->pattern.EditsTo(word));
+      if (scan_->found[edits] >= options_.expansions_max) {
+        *options_.expansions_cut = true;
+        return edits > 0;
+      }
+      for (size_t i = edits; i < scan_->found.size(); ++i) ++scan_->found[i];
+    }
+    AddTerm(id, node.text_fields, plan, word);
+    return true;
   });
   if (ended) scan_.reset();
   return ended;
 }
 
+std::optional<bool> Planner::OccursIn(TermId id, const TextFields& fields) const {
+  constexpr size_t kDocumentsMax = 32;
+  if (fields.all()) return true;
+  ByteBudget unlimited;
+  const Plan word = {.kind = Plan::Kind::kWords, .budget = &unlimited, .terms = {{id, fields}}};
+  bool found = false;
+  size_t seen = 0;
+  index_.dictionary().Documents(id).VisitFrom(0, [&](DocId document) {
+    found = word.Matches(document, index_.record(document));
+    return !found && ++seen < kDocumentsMax;
+  });
+  return seen < kDocumentsMax ? std::optional(found) : std::nullopt;
+}
+
+bool Planner::BindShape(const QueryNode& node, Plan& plan, const Pause& pause) {
+  if (!shapes_) shapes_.emplace(node.field, node.relation, *node.shape, *options_.budget);
+  const bool ended = shapes_->Step(index_.dictionary(), pause, [&](TermId id) { AddTerm(id, node.text_fields, plan); });
+  if (ended) shapes_.reset();
+  return ended;
+}
+
 bool Planner::BindVectorRange(const VectorClause& clause, Plan& plan, const Pause& pause) {
-  if (lookup_ == nullptr)
+  if (lookup_ == nullptr) {
+    lookup_instant_ = index_.instant();
     lookup_ = std::make_unique<vectors::Lookup>(
         index_.vectors(clause.field), clause.blob, vectors::Lookup::Within{clause.radius},
         vectors::QueryOptions{.ef = clause.ef_runtime, .epsilon = clause.epsilon});
+  }
   if (!lookup_->Step(pause)) return false;
   const vectors::Matches& matches = lookup_->matches();
   constexpr size_t kDistanceBytes = 48;
   if (plan.estimate == 0 && !options_.budget->Take(matches.size(), kDistanceBytes)) return false;
-  if (plan.estimate == 0) plan.distances.reserve(matches.size());
+  if (plan.estimate == 0) plan.distances.Reserve(matches.size());
   for (Pacer pacer(pause, 256); plan.estimate < matches.size();) {
     const vectors::Match& match = matches[plan.estimate++];
-    plan.distances.emplace(static_cast<DocId>(match.label), match.distance);
+    plan.distances.Add(index_.DocumentOf(match.label, lookup_instant_, instant_), match.distance);
     if (pacer.ShouldPause()) return false;
   }
   lookup_.reset();
@@ -147,11 +184,13 @@ void Planner::BindRange(const QueryNode& node, Plan& plan) const {
   plan.estimate = index_.numbers(node.field).Estimate({plan.min, 0}, {plan.max, UINT32_MAX});
 }
 
-void Planner::AddTerm(std::optional<TermId> id, const TextFields& fields, Plan& plan) const {
+void Planner::AddTerm(std::optional<TermId> id, const TextFields& fields, Plan& plan, std::string_view text) const {
   if (!id || !options_.budget->Take(2 * sizeof(PlanTerm))) return;
   const size_t count = index_.dictionary().Documents(*id).size();
   const auto with = static_cast<double>(count), all = std::max(static_cast<double>(index_.size()), with);
   plan.terms.push_back({*id, fields, std::logb(1 + (all + 1) / with), std::log(1 + (all - with + 0.5) / (with + 0.5))});
+  if ((options_.explains_scores || options_.lists_terms) && options_.budget->Take(text.size()))
+    plan.terms.back().text = text;
   plan.estimate += count;
 }
 

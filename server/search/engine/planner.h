@@ -5,9 +5,11 @@
 #include <optional>
 #include <vector>
 
+#include <array>
 #include "server/base/slice.h"
 #include "server/search/engine/expansion.h"
 #include "server/search/engine/plan.h"
+#include "server/search/engine/shape_terms.h"
 
 namespace tessera::vectors {
 class Lookup;
@@ -36,7 +38,7 @@ class Planner {
   struct PatternScan {
     WordPattern pattern;
     TermScan terms;
-    size_t found = 0;
+    std::array<size_t, kEditsMax + 1> found = {};  // the words with at most so many edits
   };
 
   void Outline(const QueryNode& node, Plan& plan);
@@ -44,19 +46,25 @@ class Planner {
   bool Bind(const QueryNode& node, Plan& plan, const Pause& pause);
   bool BindPattern(const QueryNode& node, Plan& plan, const Pause& pause);
   bool BindVectorRange(const VectorClause& clause, Plan& plan, const Pause& pause);
+  bool BindShape(const QueryNode& node, Plan& plan, const Pause& pause);
+  // Looks at the first documents of a term only, and returns nothing if they do not decide it.
+  std::optional<bool> OccursIn(TermId id, const TextFields& fields) const;
   void BindRange(const QueryNode& node, Plan& plan) const;
-  void AddTerm(std::optional<TermId> id, const TextFields& fields, Plan& plan) const;
+  void AddTerm(std::optional<TermId> id, const TextFields& fields, Plan& plan, std::string_view text = {}) const;
   void Complete(Plan& plan) const;
 
   const QueryOptions& options_;
   const Index& index_;
   const DocId id_limit_;
+  const uint64_t instant_;
   Plan plan_;
   std::vector<Leaf> leaves_;
   size_t bound_ = 0;  // of the leaves
   // For the leaf that is being bound.
   std::optional<PatternScan> scan_;
+  std::optional<ShapeScan> shapes_;
   std::unique_ptr<vectors::Lookup> lookup_;
+  uint64_t lookup_instant_ = 0;
 };
 
 }  // namespace tessera::search

@@ -10,13 +10,17 @@
 #include <string_view>
 #include <vector>
 
+#include <atomic>
 #include "server/base/byte_budget.h"
 #include "server/search/engine/schema.h"
+#include "server/search/engine/shape.h"
 
 namespace tessera::search {
 
 // A request keeps up to this many copies of its arguments and of its parsed query.
 inline constexpr size_t kRequestCopies = 3;
+
+inline constexpr int kEditsMax = 3;  // of a fuzzy term
 
 using TextFields = std::bitset<kTextFieldsMax>;  // by Field::text_ordinal
 
@@ -33,7 +37,7 @@ struct Circle {
 
 struct VectorClause {
   uint16_t field = 0;
-  std::string blob;
+  std::string blob, parameter;
   uint64_t count = 0;  // KNN
   double radius = 0;   // VECTOR_RANGE
   uint32_t ef_runtime = 0;
@@ -64,6 +68,7 @@ struct QueryNode {
     kNumeric,
     kGeo,
     kMissing,
+    kShape,
     kVectorRange,
   };
   Kind kind = Kind::kNothing;
@@ -79,6 +84,8 @@ struct QueryNode {
   bool in_order = false;
   NumberRange range;
   Circle circle;
+  ShapeRelation relation = ShapeRelation::kWithin;
+  std::shared_ptr<const Shape> shape;
   VectorClause vector;
   std::vector<QueryNode> children;
 };
@@ -95,6 +102,7 @@ enum class Scorer : uint8_t {
   kHamming
 };
 std::optional<Scorer> ScorerNamed(std::string_view name);
+std::string_view NameOf(Scorer scorer);
 
 struct QueryOptions {
   int dialect = 1;
@@ -107,6 +115,10 @@ struct QueryOptions {
   double tanh_factor = 4;
   std::string payload;  // for the HAMMING scorer
   size_t prefix_length_min = 2, expansions_max = 200;
+  bool scores_filters = true;                         // whether tags and numbers add to the score
+  bool explains_scores = false, lists_terms = false;  // see HitDetails
+  // A run sets it if a pattern has more words than `expansions_max`. Copies of the query share it.
+  std::shared_ptr<std::atomic<bool>> expansions_cut = std::make_shared<std::atomic<bool>>();
   // Of the whole request, from its arguments to its reply. Copies of the query share it.
   std::shared_ptr<ByteBudget> budget = std::make_shared<ByteBudget>();
 };

@@ -16,6 +16,7 @@
 
 #include "protocol/args.h"
 #include "protocol/number.h"
+#include "server/search/engine/chinese.h"
 #include "server/search/engine/geo.h"
 #include "server/search/engine/query.h"
 #include "server/search/engine/query_scanner.h"
@@ -37,7 +38,8 @@ QueryNode Wrap(NodeKind kind, QueryNode child) {
 // Adds a child, or its children if it is the same operation without attributes.
 void Adopt(QueryNode& parent, MaybeNode child) {
   if (!child) return;
-  if (child->kind != parent.kind || child->weight != 1 || child->slop >= 0 || child->in_order)
+  if (child->kind != parent.kind || child->weight != 1 || child->slop >= 0 || child->in_order ||
+      child->text_fields != parent.text_fields)
     return parent.children.push_back(std::move(*child));
   std::move(child->children.begin(), child->children.end(), std::back_inserter(parent.children));
 }
@@ -112,7 +114,7 @@ class QueryParser {
 
  private:
   // They bound the stack and the memory that a query takes.
-  static constexpr int kDepthMax = 128;
+  static constexpr int kDepthMax = 256;
   static constexpr size_t kNodesMax = 100'000, kDistancesMax = 256, kPatternBytesMax = 4096;
 
   bool AtFactor() {
@@ -140,7 +142,7 @@ class QueryParser {
   MaybeNode Expression() { return modern_ ? Union() : Intersection(); }
 
   MaybeNode Union() {
-    QueryNode node{.kind = NodeKind::kOr};
+    QueryNode node{.kind = NodeKind::kOr, .text_fields = scope_};
     do {
       Adopt(node, modern_ ? Intersection() : Factor());
     } while (TakeBar());
@@ -148,7 +150,7 @@ class QueryParser {
   }
 
   MaybeNode Intersection() {
-    QueryNode node{.kind = NodeKind::kAnd};
+    QueryNode node{.kind = NodeKind::kAnd, .text_fields = scope_};
     do {
       Adopt(node, modern_ ? Factor() : Union());
     } while (AtFactor());
@@ -179,7 +181,7 @@ class QueryParser {
   }
 
   MaybeNode AdjacentWords() {
-    QueryNode node{.kind = NodeKind::kAnd};
+    QueryNode node{.kind = NodeKind::kAnd, .text_fields = scope_};
     do {
       Adopt(node, Atom());
       CountNode();
@@ -189,7 +191,10 @@ class QueryParser {
   }
 
   QueryNode WordNode(NodeKind kind, std::string_view word, size_t offset) const {
-    return {.kind = kind, .text = FoldCase(word), .offset = offset, .text_fields = scope_};
+    return {.kind = kind,
+            .text = language_ == kChinese ? SimplifyChinese(FoldCase(word)) : FoldCase(word),
+            .offset = offset,
+            .text_fields = scope_};
   }
 
   bool IsStopWord(std::string_view word) const { return !query_.options.no_stop_words && schema_.IsStopWord(word); }
@@ -201,7 +206,6 @@ class QueryParser {
       in_.Expect(")");
       return node;
     }
-    if (in_.AtQuote()) return Phrase();
     if (in_.Peek() == '%') return Fuzzy();
     if (const auto pattern = WildcardPattern()) return CheckedPattern(WordNode(NodeKind::kWildcard, *pattern, start));
     if (modern_ && in_.TakeKeyword("ismissing")) {
@@ -210,6 +214,11 @@ class QueryParser {
       in_.Rewind(start);
     }
     const bool open_start = in_.Take("*");
+    if (in_.AtQuote()) {
+      const std::string_view text = in_.Quoted();
+      const NodeKind kind = AffixKind(open_start, in_.Take("*"));
+      return kind == NodeKind::kTerm ? Phrase(text, start) : CheckedPattern(WordNode(kind, Unescape(text), start));
+    }
     if (!in_.AtWord() && in_.Peek() != '$') {
       if (!open_start || !modern_ || in_field_) in_.FailHere();
       return QueryNode{.kind = NodeKind::kAll};
@@ -219,7 +228,7 @@ class QueryParser {
     if (node.kind != NodeKind::kTerm) return CheckedPattern(std::move(node));
     if (word.empty()) RequireEmptyText();
     if (language_ == kChinese && std::ranges::any_of(word, [](char c) { return (c & 0x80) != 0; }))
-      return PhraseOf(word, start);
+      return ChineseWords(word, start);
     return IsStopWord(node.text) ? std::nullopt : MaybeNode(std::move(node));
   }
 
@@ -247,33 +256,41 @@ class QueryParser {
   }
 
   void RequireEmptyText() {
-    RequireEmpty(std::any_of(schema_.fields.begin(), schema_.fields.end(), [this](const Field& field) {
+    RequireEmpty(!in_field_ || std::any_of(schema_.fields.begin(), schema_.fields.end(), [this](const Field& field) {
       return field.type == FieldType::kText && field.index_empty && scope_[field.text_ordinal];
     }));
   }
 
-  MaybeNode Phrase() {
-    const size_t start = in_.offset();
-    const std::string_view text = in_.Quoted();
+  MaybeNode Phrase(std::string_view text, size_t start) {
     if (text.empty()) {
       RequireEmptyText();
       return WordNode(NodeKind::kTerm, "", start);
     }
-    return PhraseOf(text, start + 1);
+    QueryNode phrase = PhraseOf(text, start + 1);
+    return modern_ && !phrase.children.empty() ? std::move(phrase) : Collapse(std::move(phrase));
   }
 
-  MaybeNode PhraseOf(std::string_view text, size_t start) {
-    QueryNode phrase{.kind = NodeKind::kPhrase};
+  // An ideograph that is left over between words must stand alone in the document too. Inside words it is too common.
+  MaybeNode ChineseWords(std::string_view text, size_t start) {
+    const auto ideographs = [](std::string_view word) { return std::ranges::count_if(DecodeUtf8(word), IsIdeograph); };
+    const bool several = ideographs(text) > 1;
+    QueryNode words = PhraseOf(text, start);
+    words.kind = NodeKind::kAnd;
+    for (QueryNode& word : words.children) word.verbatim = several && ideographs(word.text) == 1;
+    return Collapse(std::move(words));
+  }
+
+  QueryNode PhraseOf(std::string_view text, size_t start) {
+    QueryNode phrase{.kind = NodeKind::kPhrase, .text_fields = scope_};
     for (Tokenizer words(text, language_); in_.ok() && words.Next(); CountNode()) {
       if (IsStopWord(words.word())) continue;
       phrase.children.push_back(WordNode(NodeKind::kTerm, words.word(), start + words.begin()));
       phrase.children.back().verbatim = true;
     }
-    return Collapse(std::move(phrase));
+    return phrase;
   }
 
   MaybeNode Fuzzy() {
-    constexpr int kEditsMax = 3;
     int edits = 0;
     while (edits < kEditsMax && in_.Take("%")) ++edits;
     const size_t start = in_.offset();
@@ -346,7 +363,7 @@ class QueryParser {
       if (const Field* field = schema_.Find(name); field != nullptr && field->type == FieldType::kText)
         named.set(field->text_ordinal);
     scope_ &= named;
-    QueryNode node{.kind = NodeKind::kOr};
+    QueryNode node{.kind = NodeKind::kOr, .text_fields = scope_};
     do {
       Adopt(node, Factor());
     } while (!modern_ && TakeBarBeforeText());
@@ -369,7 +386,7 @@ class QueryParser {
     const bool above = !equal && in_.Take(">"), below = !equal && !above && in_.Take("<");
     if (!equal && !above && !below) in_.FailHere();
     const std::string excluded = equal || in_.Take("=") ? "" : "(";
-    const std::string value = excluded + in_.Value();
+    const std::string value = excluded + in_.Number();
     const std::string_view bounds[] = {below ? std::string_view("-inf") : value,
                                        above ? std::string_view("inf") : value};
     QueryNode node;
@@ -380,9 +397,12 @@ class QueryParser {
 
   MaybeNode Brackets(const std::string& name, size_t start) {
     if (modern_ && in_.TakeKeyword("VECTOR_RANGE")) return VectorRange(Resolve(name, start, FieldType::kVector));
+    for (size_t i = 0; modern_ && i < std::size(kShapeRelationNames); ++i)
+      if (in_.TakeKeyword(kShapeRelationNames[i]))
+        return ShapeCondition(static_cast<ShapeRelation>(i), Resolve(name, start, FieldType::kGeoShape));
     std::vector<std::string> values;
     for (in_.SkipSpaces(); in_.ok() && in_.Peek() != ']' && values.size() < 4; in_.SkipSpaces())
-      values.push_back(in_.Value());
+      values.push_back(values.size() < 3 ? in_.Number() : in_.Value());
     const bool single = modern_ && values.size() == 1 && !values[0].starts_with('(');
     if (!single && values.size() != 2 && values.size() != 4) in_.FailHere();
     in_.Expect("]");
@@ -391,6 +411,19 @@ class QueryParser {
     in_.Fail(ReadRange(std::vector<std::string_view>(values.begin(), values.end()), node));
     const FieldType type = values.size() == 4 ? FieldType::kGeo : FieldType::kNumeric;
     return OfField(std::move(node), Resolve(name, start, type));
+  }
+
+  MaybeNode ShapeCondition(ShapeRelation relation, const Field* field) {
+    in_.Expect("$");
+    const std::string text = in_.Parameter();
+    in_.Expect("]");
+    if (!in_.ok() || field == nullptr) return QueryNode();
+    const auto shape = std::make_shared<Shape>();
+    if (const std::string error = ParseShape(text, field->spherical, *shape); !error.empty())
+      in_.Fail("Error querying geoshape index: " + error);
+    shape_points_ += shape->points();
+    if (shape_points_ > kShapePointsMax) in_.Fail("The shapes of a query are limited to 10000 points");
+    return OfField({.kind = NodeKind::kShape, .relation = relation, .shape = shape}, field);
   }
 
   MaybeNode Tags(const Field* field) {
@@ -411,26 +444,34 @@ class QueryParser {
     in_.SkipSpaces();
     if (auto pattern = WildcardPattern()) return {.kind = NodeKind::kWildcard, .text = std::move(*pattern)};
     const bool open_start = in_.Take("*");
-    std::string text;
-    if (in_.AtQuote()) {
-      text = Unescape(in_.Quoted());
-    } else if (in_.Take("$")) {
-      text = in_.Parameter();
-    } else {
-      // Words are joined by one space.
-      for (; in_.ok() && !in_.AtEnd(); in_.SkipSpaces()) {
-        const std::string_view word = in_.Until(" \t\r\n*|{}");
-        if (word.empty()) break;
-        text.append(text.empty() ? "" : " ").append(Unescape(word));
-      }
-      if (text.empty()) in_.FailHere();
-    }
+    const bool apostrophes = !modern_ && in_.Peek() == '\'';  // dialect 1 skips them
+    std::string text = in_.AtQuote() ? Unescape(in_.Quoted()) : TagWords();
+    if (apostrophes && text.size() > 2 && text.ends_with('\'')) text = text.substr(1, text.size() - 2);
     return {.kind = AffixKind(open_start, in_.Take("*")), .text = std::move(text)};
+  }
+
+  // Words and parameters are joined by one space. Unlike in Redis, most punctuation needs no escape.
+  std::string TagWords() {
+    constexpr std::string_view kEnds = "*|{}";
+    const auto goes_on = [&] { return !in_.AtEnd() && kEnds.find(in_.Peek()) == std::string_view::npos; };
+    if (!goes_on()) in_.FailHere();
+    std::string text;
+    for (; goes_on(); in_.SkipSpaces()) {
+      if (!text.empty()) text += ' ';
+      if ((modern_ || text.empty()) && in_.Take("$")) {
+        text += Unescape(in_.Parameter());
+        continue;
+      }
+      while (goes_on() && !IsSpace(in_.Peek()) && (in_.AtWord() || !in_.Take("\\")))
+        text += in_.AtWord() ? in_.Word() : std::string(in_.Until(" \t\r\n\v\f*|{}\\"));
+    }
+    return text;
   }
 
   void VectorArgument(const Field* field, VectorClause& clause) {
     in_.Expect("$");
     clause.blob = in_.Parameter();
+    clause.parameter = in_.last_parameter();
     if (field == nullptr) return;
     clause.field = schema_.IndexOf(*field);
     clause.ef_runtime = field->vector.ef_runtime;
@@ -438,12 +479,16 @@ class QueryParser {
     if (clause.blob.size() != field->vector.bytes())
       in_.Fail("Error parsing vector similarity query: query vector blob size (" + std::to_string(clause.blob.size()) +
                ") does not match index's expected size (" + std::to_string(field->vector.bytes()) + ").");
+    else
+      clause.blob = Quantize(std::move(clause.blob), field->vector);
   }
 
   MaybeNode VectorRange(const Field* field) {
     QueryNode node{.kind = NodeKind::kVectorRange};
-    node.vector.radius = protocol::ParseDouble(in_.Value()).value_or(-1);
-    if (node.vector.radius < 0) in_.Fail("Error parsing vector similarity query: the radius must not be negative");
+    const std::string radius = in_.Number();
+    node.vector.radius = protocol::ParseDouble(radius).value_or(-1);
+    if (node.vector.radius < 0)
+      in_.Fail("Error parsing vector similarity query: negative radius (" + radius + ") given in a range query");
     VectorArgument(field, node.vector);
     in_.Expect("]");
     return OfField(std::move(node), field);
@@ -453,8 +498,9 @@ class QueryParser {
     in_.Expect("[");
     if (!in_.TakeKeyword("KNN")) in_.FailHere();
     QueryNode node{.kind = NodeKind::kVectorRange};
-    const auto count = protocol::ParseUint64(in_.Value());
-    if (!count || *count > INT64_MAX) in_.Fail("Error parsing vector similarity query: invalid K");
+    const std::string k = in_.Number();
+    const auto count = protocol::ParseUint64(k);
+    if (!count || *count > INT64_MAX) in_.Fail("Syntax error: Invalid numeric value (" + k + ") for K");
     node.vector.count = count.value_or(0);
     const Field* field = NamedField(FieldType::kVector);
     VectorArgument(field, node.vector);
@@ -483,7 +529,7 @@ class QueryParser {
     const double number = protocol::ParseDouble(value).value_or(0);
     bool valid = number > 0;
     if (name == "yield_distance_as") return YieldDistance(value, clause);
-    if (name == "ef_runtime") {
+    if (name == "ef_runtime" || name == "search_window_size") {
       clause.ef_runtime = static_cast<uint32_t>(std::clamp(number, 1.0, 1e9));
     } else if (name == "epsilon") {
       clause.epsilon = number;
@@ -493,7 +539,9 @@ class QueryParser {
       valid = policy == "adhoc_bf" || policy == "batches";
     } else if (name == "shard_k_ratio") {  // permits a shard to return fewer neighbours, which none does here
       valid = valid && number <= 1;
-    } else if (name != "batch_size") {  // a filter is applied during the graph search, so there are no batches
+    } else if (name == "use_search_history") {  // the graph search always remembers where it has been
+      valid = FoldCase(value) == "on" || FoldCase(value) == "off" || FoldCase(value) == "auto";
+    } else if (name != "batch_size" && name != "search_buffer_capacity") {  // it has no batches, and one buffer
       return in_.Fail("Error parsing vector similarity parameters: Invalid option " + name);
     }
     if (!valid) in_.Fail("Error parsing vector similarity parameters: Invalid value was given for " + name);
@@ -536,8 +584,10 @@ class QueryParser {
       node.in_order = yes;
     } else if (name == "phonetic") {
       SetPhonetic(node, yes);
-      if (yes && std::ranges::all_of(schema_.fields, &std::string::empty, &Field::phonetic))
-        in_.Fail("field does not support phonetics");
+      const auto is_phonetic = [&node](const Field& field) {
+        return !field.phonetic.empty() && node.text_fields[field.text_ordinal];
+      };
+      if (yes && std::ranges::none_of(schema_.fields, is_phonetic)) in_.Fail("field does not support phonetics");
     } else {
       return node.kind == NodeKind::kVectorRange ? VectorAttribute(name, value, node.vector)
                                                  : in_.Fail("Invalid attribute " + name);
@@ -553,7 +603,7 @@ class QueryParser {
   TextFields scope_ = TextFields().set();
   bool in_field_ = false;
   int depth_ = 0;
-  size_t nodes_ = 0;
+  size_t nodes_ = 0, shape_points_ = 0;
 };
 
 }  // namespace

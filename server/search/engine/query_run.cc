@@ -31,7 +31,7 @@ QueryRun::QueryRun(Index& index, const Query& query, Settings settings)
       view_(index),
       planner_(query, index),
       plan_(planner_.plan()),
-      scoring_(index, query.options) {
+      scoring_(index, query) {
   if (!query.options.in_keys) return;
   for (const std::string& key : *query.options.in_keys)
     if (const auto id = index.Find(key)) in_keys_.push_back(*id);
@@ -70,8 +70,9 @@ void QueryRun::Begin() {
   }
   const VectorClause& knn = *query_.knn;
   const vectors::QueryOptions options{.ef = knn.ef_runtime,
-                                      .accepts = [this](uint64_t id) { return Matches(static_cast<DocId>(id)); },
+                                      .accepts = [this](uint64_t label) { return Matches(DocumentOf(label)); },
                                       .distances_between_pauses = checks_between_pauses_};
+  lookup_instant_ = index_.instant();
   lookup_ = std::make_unique<vectors::Lookup>(index_.vectors(knn.field), knn.blob, vectors::Lookup::Nearest{knn.count},
                                               options);
 }
@@ -107,7 +108,7 @@ bool QueryRun::SearchVectorIndex(const Add& add, const Pause& pause) {
   } else {
     for (Pacer pacer(pause, kHitsBetweenPauses); emitted_ < matches.size();) {
       const vectors::Match& match = matches[emitted_++];
-      Emit(static_cast<DocId>(match.label), match.distance, add);
+      Emit(DocumentOf(match.label), match.distance, add);
       if (pacer.ShouldPause()) return false;
     }
   }
@@ -137,8 +138,10 @@ bool QueryRun::CheckCandidates(const Add& add, const Pause& pause) {
 void QueryRun::RankBatch() {
   if (batch_.empty()) return;
   const VectorClause& knn = *query_.knn;
+  lookup_instant_ = index_.instant();
+  for (uint64_t& id : batch_) id = index_.LabelOf(static_cast<DocId>(id));
   for (const vectors::Match& match : index_.vectors(knn.field).NearestAmong(knn.blob, knn.count, batch_)) {
-    const Neighbour neighbour(match.distance, static_cast<DocId>(match.label));
+    const Neighbour neighbour(match.distance, DocumentOf(match.label));
     if (nearest_.size() == knn.count) {
       if (*nearest_.rbegin() < neighbour) break;
       nearest_.erase(std::prev(nearest_.end()));
@@ -157,7 +160,7 @@ bool QueryRun::EmitHeldBack(const Add& add, const Pause& pause) {
   }
   while (released_ < held_.size()) {
     Hit hit = std::move(held_[released_++]);
-    if (highest_score_ > 0) hit.score /= highest_score_;
+    Normalize(hit, highest_score_);
     add(hit);
     if (pacer.ShouldPause()) return false;
   }
@@ -173,17 +176,19 @@ void QueryRun::Emit(DocId id, double knn_distance, const Add& add) {
   const DocumentRecord& record = index_.record(id);
   hit_.id = id;
   hit_.key = record.key;
-  hit_.sequence = record.added;
+  hit_.sequence = record.sequence;
   hit_.score = settings_.scores ? ScoreOf(id) : 0;
   if (!std::isfinite(hit_.score))
     hit_.score = hit_.score > 0 ? DBL_MAX : 0;  // after huge weights; hits must stay ordered
+  hit_.details = scoring_.DetailsOf(plan_, id, record);
   hit_.distances.assign(query_.distance_names.size(), NAN);
   if (query_.knn && query_.knn->distance >= 0) hit_.distances[static_cast<size_t>(query_.knn->distance)] = knn_distance;
   for (const Plan* range : yielding_)
-    if (const auto found = range->distances.find(id); found != range->distances.end())
-      hit_.distances[static_cast<size_t>(range->node->vector.distance)] = found->second;
+    if (const auto found = range->distances.Find(id))
+      hit_.distances[static_cast<size_t>(range->node->vector.distance)] = *found;
   if (!settings_.scores || query_.options.scorer != Scorer::kBm25StdNorm) return add(hit_);
   highest_score_ = std::max(highest_score_, hit_.score);
+  if (hit_.details != nullptr) query_.options.budget->Take(hit_.details->MemoryBytes());
   if (query_.options.budget->Take(2 * sizeof(Hit) + hit_.distances.size() * sizeof(double))) held_.push_back(hit_);
 }
 

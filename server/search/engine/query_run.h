@@ -42,6 +42,7 @@ class QueryRun {
 
   void Begin();
   bool Matches(DocId id) const;
+  DocId DocumentOf(uint64_t label) const { return index_.DocumentOf(label, lookup_instant_, view_.instant()); }
   Candidates FindCandidates() const;
   bool PrefersVectorIndex() const;
   // The phases after planning, in order. Each returns false after a pause, and true at once if it has nothing to do.
@@ -52,7 +53,7 @@ class QueryRun {
   double ScoreOf(DocId id) const;
   void Emit(DocId id, double knn_distance, const Add& add);
 
-  Index& index_;
+  const Index& index_;
   const Query& query_;
   const Settings settings_;
   const Index::View view_;
@@ -64,6 +65,7 @@ class QueryRun {
   size_t checks_between_pauses_ = 1;
   std::vector<const Plan*> yielding_;  // the vector ranges that yield their distance
   std::unique_ptr<vectors::Lookup> lookup_;
+  uint64_t lookup_instant_ = 0;
   size_t emitted_ = 0;  // of the lookup's matches
   std::optional<Candidates> candidates_;
   std::vector<uint64_t> batch_;  // matches of a KNN query's filter whose distance is not known yet

@@ -2,12 +2,17 @@
 
 #include <algorithm>
 
+#include <cctype>
 #include "protocol/args.h"
+#include "protocol/number.h"
 #include "server/search/engine/text.h"
 
 namespace tessera::search {
 
-bool QueryScanner::AtWord() const { return IsWordByte(Peek()) || (Peek() == '\\' && rest().size() > 1); }
+bool QueryScanner::AtWord() const {
+  if (Peek() != '\\') return IsWordByte(Peek());
+  return rest().size() > 1 && std::isalnum(static_cast<unsigned char>(rest()[1])) == 0;
+}
 
 bool QueryScanner::AtQuote() const {
   const char quote = Peek();
@@ -58,7 +63,7 @@ std::string QueryScanner::Word() {
 
 std::string QueryScanner::Parameter() {
   if (options_.dialect == 1 || !AtWord()) FailHere();
-  const std::string name = Word();
+  const std::string& name = last_parameter_ = Word();
   const auto found = options_.parameters.find(name);
   if (found == options_.parameters.end())
     Fail("No such parameter `" + name + "`");
@@ -67,7 +72,7 @@ std::string QueryScanner::Parameter() {
   return {};
 }
 
-std::string QueryScanner::WordOrParameter() { return Take("$") ? Parameter() : Word(); }
+std::string QueryScanner::WordOrParameter() { return Take("$") ? Unescape(Parameter()) : Word(); }
 
 std::string_view QueryScanner::Quoted() {
   const char quote = text_[offset_++];
@@ -99,6 +104,24 @@ std::string QueryScanner::Value() {
   return value;
 }
 
+std::string QueryScanner::Number() {
+  last_parameter_.clear();
+  SkipSpaces();
+  Take("..");
+  const size_t start = offset_;
+  std::string value = Value();
+  // Programs write [0..inf], because Redis skips the dots.
+  if (const size_t dots = value.find(".."); dots != std::string::npos && last_parameter_.empty()) {
+    value.resize(dots);
+    offset_ = std::min(offset_, text_.find("..", start));
+  }
+  if (!ok() || protocol::ParseDouble(std::string_view(value).substr(value.starts_with('(') ? 1 : 0))) return value;
+  offset_ = start;
+  last_parameter_.empty() ? FailHere()
+                          : Fail("Invalid numeric value (" + value + ") for parameter `" + last_parameter_ + "`");
+  return value;
+}
+
 bool QueryScanner::Hold(size_t bytes) {
   if (!options_.budget->Take(bytes, kRequestCopies)) Fail(std::string(options_.budget->error()));
   return ok();
@@ -124,7 +147,11 @@ void QueryScanner::FailHere(std::string_view problem) {
 
 std::string Unescape(std::string_view text) {
   std::string plain;
-  for (size_t i = 0; i < text.size(); ++i) plain += text[text[i] == '\\' && i + 1 < text.size() ? ++i : i];
+  for (size_t i = 0; i < text.size(); ++i) {
+    const char next = i + 1 < text.size() ? text[i + 1] : '\0';
+    const bool escapes = text[i] == '\\' && (IsSpace(next) || std::ispunct(static_cast<unsigned char>(next)) != 0);
+    plain += text[escapes ? ++i : i];
+  }
   return plain;
 }
 

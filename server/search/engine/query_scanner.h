@@ -32,14 +32,18 @@ class QueryScanner {
 
   // The results of these have no escapes left, and may be empty.
   std::string Word();
-  std::string Parameter();  // after the $
   std::string WordOrParameter();
+  // The value as it was given, for the name after a $.
+  std::string Parameter();
+  const std::string& last_parameter() const { return last_parameter_; }
   // The text between two quotes, with its escapes.
   std::string_view Quoted();
   // The text up to the first of `stops` that is not escaped, with its escapes.
   std::string_view Until(std::string_view stops);
   // An argument within brackets or braces. A parameter is replaced by its value, after any ( or sign.
   std::string Value();
+  // The same if it has to be a number, after an optional (.
+  std::string Number();
 
   // Takes memory for a part of the query from its budget. Returns false after any error.
   bool Hold(size_t bytes);
@@ -53,9 +57,10 @@ class QueryScanner {
   std::string_view text_;
   const QueryOptions& options_;
   size_t offset_ = 0;
-  std::string error_;
+  std::string error_, last_parameter_;
 };
 
+// Removes each backslash that precedes punctuation or a space.
 std::string Unescape(std::string_view text);
 
 }  // namespace tessera::search

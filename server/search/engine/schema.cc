@@ -1,11 +1,13 @@
 #include "server/search/engine/schema.h"
 
 #include <algorithm>
+#include <charconv>
+#include <utility>
 
 #include "protocol/args.h"
 #include "protocol/ascii.h"
 #include "protocol/number.h"
-#include "server/search/engine/analysis.h"
+#include "server/search/engine/counted.h"
 #include "server/search/engine/text.h"
 
 namespace tessera::search {
@@ -57,61 +59,6 @@ constexpr FieldFlag kFieldFlags[] = {{"NOSTEM", &Field::no_stem, BitOf(FieldType
                                      {"UNF", &Field::unnormalized, kScalarTypes},
                                      {"NOINDEX", &Field::no_index, kScalarTypes}};
 
-// The arguments after a count.
-std::vector<std::string> ReadCounted(ArgReader& args, std::string_view name) {
-  const std::string error = "Bad arguments for " + std::string(name) + ": expected a count and as many values";
-  const auto count = args.NextInt<uint32_t>(error);
-  if (count > args.Remaining()) args.Fail(error);
-  std::vector<std::string> values;
-  while (args.ok() && values.size() < count) values.emplace_back(args.Next());
-  return values;
-}
-
-std::string SetVectorAttribute(const std::string& name, std::string_view value, VectorOptions& options) {
-  const uint64_t number = protocol::ParseUint64(value).value_or(0);
-  const auto set_number = [number](uint32_t& target, uint64_t max) {
-    target = static_cast<uint32_t>(number);
-    return number >= 1 && number <= max;
-  };
-  const auto set_word = [value](std::string& target, std::initializer_list<std::string_view> choices) {
-    target = protocol::UpperAscii(value);
-    return std::find(choices.begin(), choices.end(), target) != choices.end();
-  };
-  bool valid = false;
-  if (name == "TYPE") {
-    valid = set_word(options.element_type, {"FLOAT32", "FLOAT64", "FLOAT16", "BFLOAT16", "INT8", "UINT8"});
-  } else if (name == "DISTANCE_METRIC") {
-    valid = set_word(options.metric, {"L2", "IP", "COSINE"});
-  } else if (name == "DIM") {
-    valid = set_number(options.dimensions, vectors::Space::kMaxDimensions);
-  } else if (name == "INITIAL_CAP" || name == "BLOCK_SIZE") {  // hints for an allocator that grows in other steps
-    valid = protocol::ParseUint64(value).has_value();
-  } else if (options.hnsw && name == "M") {
-    valid = set_number(options.m, 4096);
-  } else if (options.hnsw && name == "EF_CONSTRUCTION") {
-    valid = set_number(options.ef_construction, 1 << 20);
-  } else if (options.hnsw && name == "EF_RUNTIME") {
-    valid = set_number(options.ef_runtime, 1 << 20);
-  } else if (options.hnsw && name == "EPSILON") {
-    options.epsilon = protocol::ParseDouble(value).value_or(0);
-    valid = options.epsilon > 0;
-  }
-  if (valid) return {};
-  return std::string("Bad arguments for vector similarity ") + (options.hnsw ? "HNSW" : "FLAT") + " index " + name;
-}
-
-void ReadVectorOptions(ArgReader& args, VectorOptions& options) {
-  if (args.Check("SVS-VAMANA")) return args.Fail("The SVS-VAMANA algorithm is not supported: use HNSW or FLAT");
-  options.hnsw = args.Check("HNSW");
-  if (!options.hnsw && !args.Check("FLAT")) return args.Fail("Bad arguments for vector similarity algorithm");
-  const std::vector<std::string> words = ReadCounted(args, "vector similarity number of parameters");
-  if (words.size() % 2 != 0) return args.Fail("Bad number of arguments for vector similarity index");
-  for (size_t i = 0; i < words.size(); i += 2)
-    args.Fail(SetVectorAttribute(protocol::UpperAscii(words[i]), words[i + 1], options));
-  if (options.element_type.empty() || options.metric.empty() || options.dimensions == 0)
-    args.Fail("Missing mandatory parameter: a vector index needs TYPE, DIM and DISTANCE_METRIC");
-}
-
 bool ReadFieldOption(ArgReader& args, Field& field) {
   for (const FieldFlag& flag : kFieldFlags) {
     if ((flag.types & BitOf(field.type)) == 0 || !args.Check(flag.name)) continue;
@@ -123,11 +70,13 @@ bool ReadFieldOption(ArgReader& args, Field& field) {
     if (field.weight < 0 || field.weight > 1e9)
       args.Fail("Bad arguments for weight: Value is outside acceptable bounds");
   } else if (field.type == FieldType::kText && args.Check("PHONETIC")) {
+    if (!args.HasNext()) args.Fail("PHONETIC requires an argument");
     field.phonetic = args.Next();
     if (field.phonetic != "dm:en" && field.phonetic != "dm:fr" && field.phonetic != "dm:pt" &&
         field.phonetic != "dm:es")
       args.Fail("Matcher Format: <2 chars algorithm>:<2 chars language>. Supported: dm:en, dm:fr, dm:pt, dm:es");
   } else if (field.type == FieldType::kTag && args.Check("SEPARATOR")) {
+    if (!args.HasNext()) args.Fail("SEPARATOR requires an argument");
     const std::string_view separator = args.Next();
     if (separator.size() == 1)
       field.separator = separator[0];
@@ -142,12 +91,12 @@ bool ReadFieldOption(ArgReader& args, Field& field) {
 void ReadTypeAndAdd(ArgReader& args, Field field, Schema& schema) {
   if (schema.fields.size() == kFieldsMax) return args.Fail("Schema is limited to 1024 fields");
   const std::string type = protocol::UpperAscii(args.Next());
-  if (type == "GEOSHAPE") return args.Fail("GEOSHAPE fields are not supported");
-  while (field.type != FieldType::kVector && NameOf(field.type) != type)
+  while (field.type != FieldType::kGeoShape && NameOf(field.type) != type)
     field.type = static_cast<FieldType>(static_cast<int>(field.type) + 1);
   if (NameOf(field.type) != type) return args.Fail("Invalid field type for field `" + field.name + "`");
 
   if (field.type == FieldType::kVector) ReadVectorOptions(args, field.vector);
+  if (field.type == FieldType::kGeoShape) field.spherical = args.Check("SPHERICAL") || !args.Check("FLAT");
   if (field.type == FieldType::kTag && schema.on == DocumentType::kHash) field.separator = ',';
   if (field.type == FieldType::kText) {
     const auto count = static_cast<size_t>(std::ranges::count(schema.fields, FieldType::kText, &Field::type));
@@ -197,8 +146,8 @@ void ReadSchemaOption(ArgReader& args, Schema& schema) {
     if (!args.Check("ENABLE") && !args.Check("DISABLE"))
       args.Fail("Invalid argument for `INDEXALL`, use ENABLE/DISABLE");
   } else if (args.Check("TEMPORARY")) {
-    args.Fail("TEMPORARY indexes are not supported");
-  } else {
+    schema.idle_seconds_max = ReadCount(args, "TEMPORARY");
+  } else if (!args.Check("NOSCOREIDX") && !args.Check("ASYNC")) {  // Redis accepts these from its first version
     args.Fail("Unknown argument `" + std::string(args.Peek()) + "`");
   }
 }
@@ -211,14 +160,8 @@ void AppendFieldArguments(const Field& field, std::vector<std::string>& out) {
   if (field.type == FieldType::kText) add({"WEIGHT", protocol::DoubleText(field.weight)});
   if (!field.phonetic.empty()) add({"PHONETIC", field.phonetic});
   if (field.type == FieldType::kTag) add({"SEPARATOR", {&field.separator, 1}});
-  if (field.type == FieldType::kVector) {
-    const VectorOptions& vector = field.vector;
-    add({vector.hnsw ? "HNSW" : "FLAT", vector.hnsw ? "14" : "6", "TYPE", vector.element_type, "DIM",
-         std::to_string(vector.dimensions), "DISTANCE_METRIC", vector.metric});
-    if (vector.hnsw)
-      add({"M", std::to_string(vector.m), "EF_CONSTRUCTION", std::to_string(vector.ef_construction), "EF_RUNTIME",
-           std::to_string(vector.ef_runtime), "EPSILON", protocol::DoubleText(vector.epsilon)});
-  }
+  if (field.type == FieldType::kVector) AppendVectorArguments(field.vector, out);
+  if (field.type == FieldType::kGeoShape) add({field.spherical ? "SPHERICAL" : "FLAT"});
   for (const FieldFlag& flag : kFieldFlags)
     if (field.*flag.member && (flag.types & BitOf(field.type)) != 0) add({flag.name});
 }
@@ -236,6 +179,7 @@ std::vector<std::string> OptionArguments(const Schema& schema) {
     if (schema.*flag.member) out.emplace_back(flag.name);
   for (const SchemaText& text : kSchemaTexts)
     if (!(schema.*text.member).empty()) out.insert(out.end(), {std::string(text.name), schema.*text.member});
+  if (schema.idle_seconds_max) out.insert(out.end(), {"TEMPORARY", std::to_string(*schema.idle_seconds_max)});
   if (schema.stop_words) {
     out.insert(out.end(), {"STOPWORDS", std::to_string(schema.stop_words->size())});
     out.insert(out.end(), schema.stop_words->begin(), schema.stop_words->end());
@@ -245,26 +189,39 @@ std::vector<std::string> OptionArguments(const Schema& schema) {
 
 // An encoded definition is a sequence of lists, each written as "LENGTH:BYTES" of such strings. The first string of a
 // list is its kind. Each field has a list of its own, so that a field's name cannot be read as an option.
-void AppendSized(std::string_view text, std::string& out) {
-  out.append(std::to_string(text.size())).append(":").append(text);
+size_t SizedBytes(std::string_view text) {
+  size_t digits = 1;
+  for (size_t rest = text.size(); rest >= 10; rest /= 10) ++digits;
+  return digits + 1 + text.size();
 }
 
-void AppendList(std::string_view kind, const std::vector<std::string>& words, std::string& out) {
-  std::string list;
-  AppendSized(kind, list);
-  for (const std::string& word : words) AppendSized(word, list);
-  AppendSized(list, out);
+template <typename Words = std::initializer_list<std::string_view>>
+void AppendList(std::string_view kind, const Words& words, std::string& out) {
+  size_t bytes = SizedBytes(kind);
+  for (const std::string_view word : words) bytes += SizedBytes(word);
+  const std::string head = std::to_string(bytes) + ':';
+  out.resize(out.size() + head.size() + bytes);
+  char* const end = out.data() + out.size();
+  char* at = std::ranges::copy(head, end - bytes - head.size()).out;
+  const auto put = [&](std::string_view text) {
+    at = std::to_chars(at, end, text.size()).ptr;
+    *at++ = ':';
+    at += text.copy(at, text.size());
+  };
+  put(kind);
+  std::ranges::for_each(words, put);
+}
+
+std::optional<std::string_view> TakeSized(std::string_view& text) {
+  const size_t colon = text.find(':');
+  const auto size = protocol::ParseUint64(text.substr(0, colon));
+  if (colon == std::string_view::npos || !size || *size > text.size() - colon - 1) return std::nullopt;
+  return std::exchange(text, text.substr(colon + 1 + *size)).substr(colon + 1, *size);
 }
 
 bool SplitSized(std::string_view text, std::vector<std::string_view>& parts) {
-  while (!text.empty()) {
-    const size_t colon = text.find(':');
-    const auto size = protocol::ParseUint64(text.substr(0, colon));
-    if (colon == std::string_view::npos || !size || *size > text.size() - colon - 1) return false;
-    parts.push_back(text.substr(colon + 1, *size));
-    text.remove_prefix(colon + 1 + *size);
-  }
-  return !parts.empty();
+  while (const auto part = TakeSized(text)) parts.push_back(*part);
+  return text.empty() && !parts.empty();
 }
 
 std::string ReadSchemaOptions(ArgReader& args, Schema& schema) {
@@ -277,8 +234,6 @@ std::string ReadSchemaOptions(ArgReader& args, Schema& schema) {
 }
 
 }  // namespace
-
-size_t VectorOptions::bytes() const { return SpaceOf(*this).vector_bytes(); }
 
 const Field* Schema::Find(std::string_view field_name) const {
   for (const Field& field : fields)
@@ -296,7 +251,7 @@ bool Schema::IsStopWord(std::string_view word) const {
 }
 
 std::string_view NameOf(FieldType type) {
-  constexpr std::string_view kNames[] = {"TEXT", "TAG", "NUMERIC", "GEO", "VECTOR"};
+  constexpr std::string_view kNames[] = {"TEXT", "TAG", "NUMERIC", "GEO", "VECTOR", "GEOSHAPE"};
   return kNames[static_cast<size_t>(type)];
 }
 
@@ -336,6 +291,12 @@ std::string EncodeSchema(const Schema& schema) {
   return out;
 }
 
+std::string EncodeRemark(std::string_view name, std::string_view remark) {
+  std::string out;
+  AppendList("index", {name, "SCHEMA", remark}, out);
+  return out;
+}
+
 std::string DecodeSchema(std::string_view encoded, Schema& schema) {
   constexpr const char* kDamaged = "The index definition is damaged";
   std::vector<std::string_view> lists;
@@ -357,6 +318,25 @@ std::string DecodeSchema(std::string_view encoded, Schema& schema) {
     if (!args.ok()) return args.error();
   }
   return schema.prefixes.empty() || schema.fields.empty() ? kDamaged : "";
+}
+
+std::vector<Synonym> AddedSynonyms(std::string_view before, std::string_view after) {
+  if (before.empty()) return {};
+  std::vector<Synonym> added;
+  while (!after.empty()) {
+    const char* const start = after.data();
+    const std::optional<std::string_view> list = TakeSized(after);
+    if (!list) return {};
+    if (const std::string_view sized(start, after.data()); before.starts_with(sized)) {
+      before.remove_prefix(sized.size());
+      continue;
+    }
+    std::vector<std::string_view> words;
+    if (!SplitSized(*list, words) || words.size() != 3 || words[0] != "synonym") return {};
+    added.push_back({words[1], words[2]});
+  }
+  if (!before.empty()) return {};
+  return added;
 }
 
 bool Extends(const Schema& schema, const Schema& base) {

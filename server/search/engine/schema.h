@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "protocol/error.h"
+#include "server/search/engine/vector_options.h"
 
 namespace tessera::search {
 
@@ -20,20 +21,10 @@ using WordSet = std::set<std::string, std::less<>>;
 
 inline constexpr size_t kFieldsMax = 1024;
 inline constexpr size_t kTextFieldsMax = 128;
+inline constexpr size_t kFilterBytesMax = 64 << 10;
 
 enum class DocumentType : uint8_t { kHash, kJson };
-enum class FieldType : uint8_t { kText, kTag, kNumeric, kGeo, kVector };
-
-struct VectorOptions {
-  bool hnsw = false;
-  std::string element_type;  // in upper case, such as FLOAT32
-  std::string metric;        // L2, IP or COSINE
-  uint32_t dimensions = 0;
-  uint32_t m = 16, ef_construction = 200, ef_runtime = 10;
-  double epsilon = 0.01;
-
-  size_t bytes() const;  // of one vector
-};
+enum class FieldType : uint8_t { kText, kTag, kNumeric, kGeo, kVector, kGeoShape };
 
 struct Field {
   std::string path;  // a hash field or a JSONPath
@@ -45,7 +36,14 @@ struct Field {
   double weight = 1;
   char separator = 0;        // of tags; 0 if values are not split
   uint8_t text_ordinal = 0;  // position among the TEXT fields
+  bool spherical = true;     // the coordinates of a GEOSHAPE field
   VectorOptions vector;
+};
+
+// From the node's options. They are not part of the encoded definition.
+struct WordRules {
+  size_t stemmed_bytes_min = 4, phonetic_bytes_min = 3;
+  uint32_t gap_between_values = 100;  // keeps a phrase from spanning two elements of an array
 };
 
 struct Schema {
@@ -57,6 +55,8 @@ struct Schema {
   double score = 1;
   bool no_offsets = false, no_highlight = false, no_fields = false, no_frequencies = false, max_text_fields = false;
   bool skip_initial_scan = false;
+  std::optional<int64_t> idle_seconds_max;  // TEMPORARY
+  WordRules word_rules;
   std::optional<WordSet> stop_words;  // without a value, the default list applies
   std::vector<Field> fields;
   std::set<std::string> aliases;
@@ -67,6 +67,14 @@ struct Schema {
   uint16_t IndexOf(const Field& field) const { return static_cast<uint16_t>(&field - fields.data()); }
   bool Covers(std::string_view key) const;
   bool IsStopWord(std::string_view word) const;
+  // The language, the score and the payload are left out where a reply has all fields of a hash.
+  bool Hides(std::string_view path) const {
+    return !path.empty() && (path == language_field || path == score_field || path == payload_field);
+  }
+  // Whether the field is sorted without regard to case.
+  bool SortsFolded(const Field& field) const {
+    return on == DocumentType::kHash && field.sortable && !field.unnormalized && !field.case_sensitive;
+  }
 };
 
 std::string_view NameOf(FieldType type);
@@ -82,6 +90,14 @@ Error AddFields(Arguments arguments, Schema& schema);
 // The whole definition, with aliases and synonyms, as files and other nodes receive it.
 std::string EncodeSchema(const Schema& schema);
 std::string DecodeSchema(std::string_view encoded, Schema& schema);
+// A suffix for the encoded definition of the index `name`. DecodeSchema ignores it, also on older nodes.
+std::string EncodeRemark(std::string_view name, std::string_view remark);
+
+struct Synonym {
+  std::string_view term, group;
+};
+// Compares two encoded definitions, which is much quicker than decoding one. Empty if they differ in anything else.
+std::vector<Synonym> AddedSynonyms(std::string_view before, std::string_view after);
 
 // Whether `schema` differs from `base` only in aliases, synonyms and further fields.
 bool Extends(const Schema& schema, const Schema& base);

@@ -13,15 +13,20 @@ class SortedBlocks {
   size_t size() const { return size_; }
   bool empty() const { return size_ == 0; }
   const T& front() const { return blocks_.front().front(); }
+  // The two loads that an insertion at the end waits for, in their order. The set must not be empty.
+  [[gnu::always_inline]] void PrefetchLastBlock() const { __builtin_prefetch(&blocks_.back()); }
+  [[gnu::always_inline]] void PrefetchLastValue() const { __builtin_prefetch(&blocks_.back().back()); }
 
   void Insert(const T& value) {
     // Ascending values fill their blocks completely.
-    if (blocks_.empty() || (blocks_.back().size() == kBlockMax && blocks_.back().back() < value)) {
-      blocks_.emplace_back(1, value);
+    if (blocks_.empty() || blocks_.back().back() < value) {
+      if (blocks_.empty() || blocks_.back().size() == kBlockMax) blocks_.emplace_back();
+      blocks_.back().push_back(value);
       ++size_;
       return;
     }
-    const size_t number = std::min(BlockOf(value), blocks_.size() - 1);
+    if (!(value < blocks_.back().back())) return;
+    const size_t number = BlockOf(value);
     Block& block = blocks_[number];
     const auto place = std::lower_bound(block.begin(), block.end(), value);
     if (place != block.end() && !(value < *place)) return;

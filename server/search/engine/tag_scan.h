@@ -1,11 +1,11 @@
 // Lists the values of a TAG field, in steps. The index may change between the steps.
 #pragma once
 
+#include <deque>
 #include <functional>
 #include <string>
 #include <string_view>
 #include <utility>
-#include <vector>
 
 #include "server/base/byte_budget.h"
 #include "server/base/slice.h"
@@ -21,7 +21,7 @@ class TagScan {
 
   // Returns true when tags() is complete.
   bool Step(const Index& index, const Pause& pause);
-  std::vector<std::string>& tags() { return tags_; }
+  std::deque<std::string>& tags() { return tags_; }
 
  private:
   uint16_t field_;
@@ -30,7 +30,7 @@ class TagScan {
   // A tag may have many documents before the first that counts, so a step can end in the middle of them.
   std::string next_tag_;
   DocId next_document_ = 0;
-  std::vector<std::string> tags_;
+  std::deque<std::string> tags_;
 };
 
 }  // namespace tessera::search

@@ -1,6 +1,5 @@
 #include "server/search/engine/text.h"
 
-#include <libstemmer.h>
 #include <utf8proc.h>
 
 #include <algorithm>
@@ -9,6 +8,7 @@
 #include <vector>
 
 #include "protocol/ascii.h"
+#include "server/search/engine/chinese.h"
 
 namespace tessera::search {
 namespace {
@@ -29,8 +29,7 @@ ChineseSign FirstChineseSign(std::string_view text) {
   int32_t c = 0;
   const size_t bytes = text.empty() || static_cast<unsigned char>(text[0]) < 0x80 ? 0 : FirstCharacter(text, c);
   if (bytes == 0) return {};
-  if ((c >= 0x3400 && c <= 0x9fff) || (c >= 0xf900 && c <= 0xfaff) || (c >= 0x20000 && c <= 0x3ffff))
-    return {bytes, true};
+  if (IsIdeograph(static_cast<char32_t>(c))) return {bytes, true};
   const utf8proc_category_t category = utf8proc_category(c);
   const bool separates =
       category == UTF8PROC_CATEGORY_ZS || (category >= UTF8PROC_CATEGORY_PC && category <= UTF8PROC_CATEGORY_PO);
@@ -55,12 +54,36 @@ std::string FoldCase(std::string_view text) {
     if (length == 0) {
       folded += protocol::LowerAscii(c);
     } else {
-      uint8_t bytes[4];
-      folded.append(bytes, bytes + utf8proc_encode_char(utf8proc_tolower(character), bytes));
+      AppendCodePoint(static_cast<char32_t>(utf8proc_tolower(character)), folded);
     }
     text.remove_prefix(std::max<size_t>(length, 1));
   }
   return folded;
+}
+
+std::string FoldCaseFully(std::string_view text) {
+  std::string folded;
+  while (!text.empty()) {
+    int32_t character = 0, parts[4];
+    const size_t length = FirstCharacter(text, character);
+    const auto count = length == 0 ? 0 : utf8proc_decompose_char(character, parts, 4, UTF8PROC_CASEFOLD, nullptr);
+    for (int i = 0; i < count && i < 4; ++i) AppendCodePoint(static_cast<char32_t>(parts[i]), folded);
+    if (length == 0) folded += text.front();
+    text.remove_prefix(std::max<size_t>(length, 1));
+  }
+  return folded;
+}
+
+size_t FirstCodePoint(std::string_view text, char32_t& character) {
+  int32_t first = 0;
+  const size_t length = FirstCharacter(text, first);
+  character = static_cast<char32_t>(first);
+  return length;
+}
+
+void AppendCodePoint(char32_t character, std::string& out) {
+  uint8_t bytes[4];
+  out.append(bytes, bytes + utf8proc_encode_char(static_cast<int32_t>(character), bytes));
 }
 
 std::u32string DecodeUtf8(std::string_view text) {
@@ -136,11 +159,16 @@ bool Tokenizer::Next() {
     while (end_ < text_.size() && !IsWordByte(text_[end_]) && text_[end_] != '\\') ++end_;
     begin_ = end_;
     const ChineseSign sign = chinese_ ? FirstChineseSign(text_.substr(end_)) : ChineseSign();
-    if (sign.is_ideograph) word_ = text_.substr(end_, sign.bytes);
-    end_ += sign.bytes;
+    end_ += sign.is_ideograph ? FirstChineseWordBytes(text_.substr(end_)) : sign.bytes;
+    if (sign.is_ideograph) word_ = SimplifyChinese(text_.substr(begin_, end_ - begin_));
     if (sign.bytes == 0) ReadWord();
   }
-  word_ = FoldCase(word_);
+  bool is_ascii = true;
+  for (char& c : word_) {
+    c = protocol::LowerAscii(c);
+    is_ascii &= static_cast<unsigned char>(c) < 0x80;
+  }
+  if (!is_ascii) word_ = FoldCase(word_);
   return !word_.empty();
 }
 
@@ -152,26 +180,6 @@ bool IsKnownLanguage(std::string_view language) {
       "italian", "lithuanian", "nepali",  "norwegian", "porter",  "portuguese", "romanian",   "russian",
       "serbian", "spanish",    "swedish", "tamil",     "turkish", "yiddish"};
   return std::ranges::count(kLanguages, language) != 0;
-}
-
-Stemmers::~Stemmers() {
-  for (const auto& [language, stemmer] : by_language_) sb_stemmer_delete(stemmer);
-}
-
-std::string_view Stemmers::Stem(std::string_view word, const std::string& language) {
-  constexpr size_t kWordBytesMax = 256;
-  auto found = by_language_.find(language);
-  if (found == by_language_.end()) {
-    if (!IsKnownLanguage(language)) return word;
-    // A Chinese text may contain English words.
-    found = by_language_.emplace(language, sb_stemmer_new(language == kChinese ? "english" : language.c_str(), "UTF_8"))
-                .first;
-  }
-  if (found->second == nullptr || word.empty() || word.size() > kWordBytesMax) return word;
-  const sb_symbol* stem =
-      sb_stemmer_stem(found->second, reinterpret_cast<const sb_symbol*>(word.data()), static_cast<int>(word.size()));
-  if (stem == nullptr) return word;
-  return {reinterpret_cast<const char*>(stem), static_cast<size_t>(sb_stemmer_length(found->second))};
 }
 
 }  // namespace tessera::search

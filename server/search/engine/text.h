@@ -1,11 +1,8 @@
 // Words: splitting a text, folding case, stemming, and comparing words with patterns.
 #pragma once
 
-#include <map>
 #include <string>
 #include <string_view>
-
-struct sb_stemmer;
 
 namespace tessera::search {
 
@@ -19,6 +16,11 @@ std::string_view TrimSpaces(std::string_view text);
 
 // Lower case. Bytes that are not UTF-8 stay as they are.
 std::string FoldCase(std::string_view text);
+// Unicode's full case folding, which also turns ß into ss.
+std::string FoldCaseFully(std::string_view text);
+// Returns the length of the first character, or 0 if the text does not start with valid UTF-8.
+size_t FirstCodePoint(std::string_view text, char32_t& character);
+void AppendCodePoint(char32_t character, std::string& out);
 // A byte that is not UTF-8 becomes one character.
 std::u32string DecodeUtf8(std::string_view text);
 // The Levenshtein distance, or limit + 1 if it is greater than `limit`.
@@ -29,8 +31,7 @@ bool MatchesWildcard(std::u32string_view pattern, std::u32string_view text);
 inline constexpr std::string_view kChinese = "chinese";
 
 // Splits a text at spaces and punctuation. A backslash makes the next character part of the word.
-//
-// Chinese has no spaces. In that language each ideograph is a word, and a query looks for several as a phrase.
+// Chinese is split by a dictionary (chinese.h).
 class Tokenizer {
  public:
   Tokenizer(std::string_view text, std::string_view language) : text_(text), chinese_(language == kChinese) {}
@@ -52,16 +53,7 @@ class Tokenizer {
 // `language` is in lower case.
 bool IsKnownLanguage(std::string_view language);
 
-class Stemmers {
- public:
-  Stemmers() = default;
-  Stemmers(const Stemmers&) = delete;
-  ~Stemmers();
-  // The result is valid until the next call. It is `word` itself if the language is unknown.
-  std::string_view Stem(std::string_view word, const std::string& language);
-
- private:
-  std::map<std::string, sb_stemmer*> by_language_;
-};
+// The result is valid until this thread's next call. It is `word` itself if the language is unknown.
+std::string_view Stem(std::string_view word, const std::string& language);
 
 }  // namespace tessera::search

@@ -2,6 +2,7 @@
 #include <cmath>
 #include <utility>
 
+#include "server/execution/slice_scheduler.h"
 #include "server/search/suggestions/suggestion_set.h"
 #include "server/search/type.h"
 #include "server/types/handlers.h"
@@ -22,6 +23,8 @@ void AddSuggestion(CommandContext& ctx) {
       increment = true;
     else if (args.Check("PAYLOAD", 1))
       suggestion.payload = args.Next();
+    else if (args.Check("PAYLOAD"))
+      args.Fail("Invalid payload: Expected an argument, but none provided");
     else
       args.Fail("Unknown argument `" + std::string(args.Peek()) + "`");
   }
@@ -44,17 +47,37 @@ void AddSuggestion(CommandContext& ctx) {
   if (set.Commit()) ctx.reply.Integer(size);
 }
 
+// Works on a copy of the set.
+struct Completion final : SlicedTask {
+  bool Step(const Pause& pause) override { return search.Run(pause); }
+  void Reply(protocol::ReplyWriter& reply, bool /*timed_out*/) override {
+    reply.Array(std::ssize(found) * (1 + (scores ? 1 : 0) + (payloads ? 1 : 0)));
+    for (const Suggestion& suggestion : found) {
+      reply.Bulk(suggestion.text);
+      if (scores) reply.Double(suggestion.score);
+      if (payloads) suggestion.payload.empty() ? reply.Null() : reply.Bulk(suggestion.payload);
+    }
+  }
+
+  std::unique_ptr<store::Object> set;
+  std::string prefix;
+  bool scores = false, payloads = false;
+  std::vector<Suggestion> found;
+  Resumable search;
+};
+
 void GetSuggestions(CommandContext& ctx) {
   protocol::ArgReader args(ctx.argv, 3);
-  bool fuzzy = false, scores = false, payloads = false;
+  const auto task = std::make_shared<Completion>();
+  bool fuzzy = false;
   int64_t count = 5;
   while (args.HasNext()) {
     if (args.Check("FUZZY"))
       fuzzy = true;
     else if (args.Check("WITHSCORES"))
-      scores = true;
+      task->scores = true;
     else if (args.Check("WITHPAYLOADS"))
-      payloads = true;
+      task->payloads = true;
     else if (args.Check("MAX"))
       count = args.NextIntBetween(1, INT32_MAX, "MAX: Invalid value");
     else
@@ -66,13 +89,13 @@ void GetSuggestions(CommandContext& ctx) {
   const store::EntryRef entry = ctx.Find(ctx.argv[1]);
   if (!CheckType<SuggestionSet>(ctx, entry)) return;
   if (!entry) return ctx.reply.Array(0);
-  const auto found = ValueIf<SuggestionSet>(entry)->Complete(ctx.argv[2], fuzzy, static_cast<size_t>(count));
-  ctx.reply.Array(static_cast<int64_t>(found.size()) * (1 + (scores ? 1 : 0) + (payloads ? 1 : 0)));
-  for (const Suggestion& suggestion : found) {
-    ctx.reply.Bulk(suggestion.text);
-    if (scores) ctx.reply.Double(suggestion.score);
-    if (payloads) suggestion.payload.empty() ? ctx.reply.Null() : ctx.reply.Bulk(suggestion.payload);
-  }
+  task->set = entry.object()->Clone();
+  task->prefix = ctx.argv[2];
+  task->search = static_cast<const SuggestionSet&>(*task->set)
+                     .Complete(task->prefix, fuzzy, static_cast<size_t>(count), task->found);
+  // A client that caches the reply must not get it after its invalidation.
+  if (ctx.session.tracking != nullptr) task->search.RunToEnd();
+  ctx.services.scheduler.Run(ctx, LongCommand(task, {}, std::make_shared<ByteBudget>()));
 }
 
 void DeleteSuggestion(CommandContext& ctx) {

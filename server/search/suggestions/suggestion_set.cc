@@ -17,7 +17,7 @@ namespace {
 constexpr uint64_t kSuggestionsPerStep = 256;
 constexpr float kExactMatchScore = 2147483648.0F;
 
-std::string MemberStart(std::string_view text) { return FoldCase(text) + '\0' + std::string(text) + '\0'; }
+std::string MemberStart(std::string_view text) { return FoldCaseFully(text) + '\0' + std::string(text) + '\0'; }
 
 Suggestion SuggestionIn(std::string_view member) {
   Suggestion suggestion;
@@ -103,17 +103,20 @@ void SuggestionSet::Put(const Suggestion& suggestion) {
   members_->Set(member + suggestion.payload, 0, {});
 }
 
-std::vector<Suggestion> SuggestionSet::Complete(std::string_view prefix, bool fuzzy, size_t count) const {
-  const std::string folded = FoldCase(prefix);
+Resumable SuggestionSet::Complete(std::string_view prefix, bool fuzzy, size_t count,
+                                  std::vector<Suggestion>& best) const {
+  const std::string folded = FoldCaseFully(prefix);
   std::vector<std::string_view> characters;
   for (size_t at = 0; at < folded.size(); at += characters.back().size())
     characters.push_back(FirstCharacter(std::string_view(folded).substr(at)));
 
-  std::vector<Suggestion> best;  // a heap with the worst on top
+  Every every(kSuggestionsPerStep);
+  // Until the end, `best` is a heap with the worst on top.
   const auto better = [](const Suggestion& a, const Suggestion& b) {
     return a.score != b.score ? a.score > b.score : a.text < b.text;
   };
   for (auto at = members_->elements().At(fuzzy ? 0 : RankFrom(folded)); at.valid();) {
+    if (every.IsDue()) co_yield {};
     const std::string_view member = store::SortedSet::MemberOf(at.element()).text;
     const std::string_view text = member.substr(0, member.find('\0'));
     if (!fuzzy && !text.starts_with(folded)) break;
@@ -136,8 +139,7 @@ std::vector<Suggestion> SuggestionSet::Complete(std::string_view prefix, bool fu
     std::pop_heap(best.begin(), best.end(), better);
     best.pop_back();
   }
-  std::sort_heap(best.begin(), best.end(), better);
-  return best;
+  for (Resumable sort = SortInSteps(best, better); sort.Next();) co_yield {};
 }
 
 std::unique_ptr<store::Object> SuggestionSet::Clone() const {

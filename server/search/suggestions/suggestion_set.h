@@ -12,6 +12,7 @@
 #include <string_view>
 #include <vector>
 
+#include "server/base/resumable.h"
 #include "server/store/sorted_set_object.h"
 #include "server/values/type_descriptor.h"
 
@@ -35,7 +36,7 @@ class SuggestionSet final : public ModuleValue {
   bool Erase(std::string_view text);
   // The best `count` suggestions that begin with `prefix`, or with a text one edit away from it. Their scores are
   // lowered for distance and length, as in Redis.
-  std::vector<Suggestion> Complete(std::string_view prefix, bool fuzzy, size_t count) const;
+  Resumable Complete(std::string_view prefix, bool fuzzy, size_t count, std::vector<Suggestion>& best) const;
 
   static const TypeDescriptor& Descriptor() { return kSuggestionsType; }
   const TypeDescriptor& descriptor() const override { return kSuggestionsType; }

@@ -5,6 +5,7 @@
 #include <cmath>
 #include <utility>
 
+#include <fmt/format.h>
 #include "protocol/args.h"
 #include "protocol/number.h"
 #include "server/search/engine/aggregate/functions.h"
@@ -78,6 +79,7 @@ class Expression::Parser {
   Expression Combine(Operation operation, std::vector<Expression> operands) {
     Expression expression;
     expression.operation_ = operation;
+    expression.divides_by_zero_ = names_.divides_by_zero;
     for (const Expression& operand : operands) expression.height_ = std::max(expression.height_, operand.height_ + 1);
     if (expression.height_ > kDepthMax) return Fail("The expression is nested too deeply");
     expression.operands_ = std::move(operands);
@@ -135,9 +137,14 @@ class Expression::Parser {
     if (name.empty()) return SyntaxError();
     const std::optional<size_t> column = names_.column(name);
     if (!column) return Fail("Property `" + name + "` not loaded nor in pipeline");
-    Expression expression = Constant(Value::String(name));
+    return Column(name, *column);
+  }
+
+  Expression Column(std::string_view name, size_t column) const {
+    Expression expression = Constant(Value::String(std::string(name)));
+    expression.may_be_missing_ = names_.may_be_missing;
     expression.operation_ = Operation::kColumn;
-    expression.column_ = *column;
+    expression.column_ = column;
     return expression;
   }
 
@@ -173,6 +180,12 @@ class Expression::Parser {
     return SyntaxError();
   }
 
+  static std::string ArityOf(const Function& function) {
+    if (function.variadic) return fmt::format("at least {}", function.required);
+    if (function.required == function.types.size()) return std::to_string(function.required);
+    return fmt::format("between {} and {}", function.required, function.types.size());
+  }
+
   Expression ParseCall(const std::string& name, int depth) {
     const Function* function = FindFunction(name);
     if (function == nullptr) return Fail("Unknown function name '" + name + "'");
@@ -183,7 +196,12 @@ class Expression::Parser {
       if (!Take(')')) return SyntaxError();
     }
     if (arguments.size() < function->required || (arguments.size() > function->types.size() && !function->variadic))
-      return Fail("Invalid number of arguments for function '" + name + "'");
+      return Fail(
+          fmt::format("Function '{}' expects {} arguments, but got {}", name, ArityOf(*function), arguments.size()));
+    if (function->name == "matched_terms") {
+      const std::optional<size_t> column = names_.column(kTermsProperty);
+      arguments.push_back(column ? Column(kTermsProperty, *column) : Constant(Value::Null()));
+    }
     Operation operation = Operation::kCall;
     if (function->call == nullptr) operation = function->name == "case" ? Operation::kCase : Operation::kExists;
     Expression call = Combine(operation, std::move(arguments));
@@ -209,11 +227,12 @@ Value Expression::Evaluate(const Row& row, ByteBudget& budget, std::string& erro
     return error.empty();
   };
   const auto holds = [&](size_t operand) { return operands_[operand].Evaluate(row, budget, error).IsTrue(); };
+  const auto is_missing = [](const Value& value) { return value.is(Value::Kind::kMissing); };
   switch (operation_) {
     case Operation::kConstant:
       return hold(constant_.text.size()) ? constant_ : Value();
     case Operation::kColumn:
-      if (row[column_].is(Value::Kind::kMissing))
+      if (is_missing(row[column_]) && !may_be_missing_)
         error =
             "Could not find the value for a parameter name, consider using EXISTS if applicable for " + constant_.text;
       return hold(row[column_].text.size()) ? row[column_] : Value();
@@ -234,12 +253,13 @@ Value Expression::Evaluate(const Row& row, ByteBudget& budget, std::string& erro
       std::vector<Value> arguments;
       arguments.reserve(operands_.size());
       for (const Expression& operand : operands_) arguments.push_back(operand.Evaluate(row, budget, error));
+      if (std::ranges::any_of(arguments, is_missing)) return {};
       Value result = error.empty() ? CallFunction(*function_, arguments, error) : Value();
       return hold(result.MemoryBytes()) ? std::move(result) : Value();
     }
     default: {
       const Value a = operands_[0].Evaluate(row, budget, error), b = operands_[1].Evaluate(row, budget, error);
-      if (!error.empty()) return {};
+      if (!error.empty() || is_missing(a) || is_missing(b)) return {};
       return operation_ < Operation::kAdd ? Compare(a, b, error) : Calculate(a, b, error);
     }
   }
@@ -290,7 +310,7 @@ Value Expression::Calculate(const Value& a, const Value& b, std::string& error) 
     case Operation::kMultiply:
       return Value::Number(*x * *y);
     case Operation::kDivide:
-      return Value::Number(*y == 0 ? NAN : *x / *y);
+      return Value::Number(*y == 0 && !divides_by_zero_ ? NAN : *x / *y);
     case Operation::kRemainder:
       return Value::Number(std::fmod(*x, *y));
     default:

@@ -19,11 +19,18 @@ namespace tessera::search::aggregate {
 
 struct Function;
 
+// The column that matched_terms() reads.
+inline constexpr std::string_view kTermsProperty = "__matched_terms";
+
 class Expression {
  public:
   struct Names {
     std::function<std::optional<size_t>(std::string_view)> column;
     std::function<std::optional<std::string_view>(std::string_view)> parameter;
+    // A comparison with a missing value is then false, and no error.
+    bool may_be_missing = false;
+    // 5/0 is inf, as in Redis 8. Otherwise it is nan, as in Redis Stack.
+    bool divides_by_zero = false;
   };
 
   // Both set `error`, which must be empty, if they fail. The expression stays in the budget, and so does every value
@@ -61,6 +68,7 @@ class Expression {
 
   Operation operation_ = Operation::kConstant;
   int height_ = 0;
+  bool may_be_missing_ = false, divides_by_zero_ = false;
   Value constant_;  // for kColumn, the name
   size_t column_ = 0;
   const Function* function_ = nullptr;

@@ -113,6 +113,14 @@ Value ToNumber(Arguments in, std::string& error) {
   return Value::Number(number.value_or(0));
 }
 
+// The parser appends the terms to the optional limit.
+Value MatchedTerms(Arguments in, std::string& /*error*/) {
+  const Value& terms = in.back();
+  const double limit = NumberOrNan(in[0]);
+  if (terms.items == nullptr || !(limit >= 1 && limit < static_cast<double>(terms.items->size()))) return terms;
+  return Value::List({terms.items->begin(), terms.items->begin() + static_cast<ptrdiff_t>(limit)});
+}
+
 // ---- times, all in UTC
 
 bool ToCalendar(double seconds, std::tm& calendar) {
@@ -188,6 +196,7 @@ constexpr Function kFunctions[] = {
     {"contains", "ss", 2, Contains},
     {"format", "s", 1, Format, true},
     {"lower", "?", 1, [](Arguments in, std::string&) { return ShiftLetters(in[0], 'A', 'a'); }},
+    {"matched_terms", "?", 0, MatchedTerms},
     {"split", "sss", 1, Split},
     {"startswith", "ss", 2, [](Arguments in, std::string&) { return Count(in[0].text.starts_with(in[1].text)); }},
     {"strlen", "s", 1, [](Arguments in, std::string&) { return Count(in[0].text.size()); }},
@@ -224,8 +233,10 @@ Value CallFunction(const Function& function, std::span<const Value> arguments, s
   for (size_t i = 0; i < std::min(arguments.size(), function.types.size()); ++i) {
     const char type = function.types[i];
     if (type == '?' || arguments[i].is(type == 's' ? Value::Kind::kString : Value::Kind::kNumber)) continue;
-    error = "Invalid type for argument " + std::to_string(i) + " in function '" + std::string(function.name) +
-            "': expected a " + (type == 's' ? "string" : "number");
+    constexpr int kRedisTypes[] = {0, 4, 1, 3, 6, 10};  // by Value::Kind
+    error = "Invalid type (" + std::to_string(kRedisTypes[static_cast<size_t>(arguments[i].kind)]) + ") for argument " +
+            std::to_string(i) + " in function '" + std::string(function.name) + "': expected a " +
+            (type == 's' ? "string" : "number");
     return {};
   }
   return function.call(arguments, error);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <utility>
+#include "server/search/engine/aggregate/collect.h"
 
 namespace tessera::search::aggregate {
 
@@ -21,11 +22,13 @@ class Pipeline::Builder {
       else if (*column < source_.hidden)
         pipeline_.hidden_[*column] = false;
     }
+    if (steps_.load_all && source_.expands && !Find("$")) AddLoad({"$", "$"});  // only a column keeps Value::json
     for (size_t i = 0; i < steps_.list.size() && error_.empty(); ++i) pipeline_.stages_.push_back(StageOf(i));
     if (!pipeline_.grouped_) {
       if (steps_.load_all) pipeline_.all_fields_column_ = AddColumn("");
       pipeline_.width_ = pipeline_.columns_.size();
     }
+    if (source_.rows_max) pipeline_.stages_.push_back(LimitStage(0, *source_.rows_max));
     pipeline_.stages_.push_back(OutputStage());
   }
 
@@ -74,18 +77,43 @@ class Pipeline::Builder {
     return column.value_or(0);
   }
 
+  std::optional<size_t> TermsColumn() {
+    if (pipeline_.grouped_) return std::nullopt;
+    if (!pipeline_.terms_column_) {
+      pipeline_.terms_column_ = AddColumn(kTermsProperty);
+      pipeline_.hidden_.resize(pipeline_.columns_.size());
+      pipeline_.hidden_.back() = true;
+    }
+    return pipeline_.terms_column_;
+  }
+
+  std::vector<NamedColumn> VisibleColumns() {
+    if (steps_.load_all && !pipeline_.grouped_ && !pipeline_.all_fields_column_)
+      pipeline_.all_fields_column_ = AddColumn("");
+    std::vector<NamedColumn> columns;
+    for (size_t i = 0; i < pipeline_.columns_.size(); ++i)
+      if (i >= pipeline_.hidden_.size() || !pipeline_.hidden_[i]) columns.push_back({pipeline_.columns_[i], i});
+    for (const NamedColumn& column : columns) source_.budget->Take(sizeof column + column.name.size());
+    if (source_.budget->exceeded()) columns.clear();
+    return columns;
+  }
+
   Expression ExpressionOf(const Step& step) {
     // LOAD * gives a JSON document as the one property `$`, and Redis refuses expressions on the fields inside it.
     const bool only_loaded = steps_.load_all && source_.json;
     const auto column = [&](std::string_view name) {
+      if (name == kTermsProperty) return TermsColumn();
       return only_loaded && !Find(name) && !source_.is_sortable(name) ? std::nullopt : FindOrLoad(name);
     };
-    return Expression::Parse(step.expression, {.column = column, .parameter = source_.parameter}, *source_.budget,
-                             error_);
+    return Expression::Parse(
+        step.expression, {.column = column, .parameter = source_.parameter, .divides_by_zero = source_.divides_by_zero},
+        *source_.budget, error_);
   }
 
   std::unique_ptr<Stage> StageOf(size_t index) {
     const Step& step = steps_.list[index];
+    if (source_.rows_max && step.count > source_.rows_max)
+      error_ = "LIMIT exceeds maximum of " + std::to_string(*source_.rows_max);
     switch (step.kind) {
       case Step::Kind::kApply: {
         Expression expression = ExpressionOf(step);
@@ -131,7 +159,10 @@ class Pipeline::Builder {
     }
     for (const Step::Reduction& reduction : step.reductions) {
       const auto column = [this](std::string_view name) { return Require(name); };
-      reducers.push_back(ParseReducer(reduction.function, reduction.arguments, column, source_.seed, error_));
+      const auto all_columns = [this] { return VisibleColumns(); };
+      reducers.push_back(protocol::EqualsIgnoreCase(reduction.function, "COLLECT")
+                             ? ParseCollect(reduction.arguments, column, all_columns, error_)
+                             : ParseReducer(reduction.function, reduction.arguments, column, source_.seed, error_));
       if (std::find(names.begin(), names.end(), reduction.alias) != names.end() && error_.empty())
         error_ = "Property `" + reduction.alias + "` specified more than once";
       names.push_back(reduction.alias);
@@ -149,8 +180,9 @@ class Pipeline::Builder {
   std::string& error_;
 };
 
-Pipeline::Pipeline(const Steps& steps, const Source& source) {
+Pipeline::Pipeline(const Steps& steps, const Source& source) : expands_(source.expands) {
   progress_.budget = source.budget;
+  progress_.groups_max = source.groups_max;
   Builder(*this, steps, source).Build();
   for (const std::string& name : columns_) progress_.name_bytes += name.size();
   for (size_t i = 0; i < stages_.size(); ++i) {
@@ -176,10 +208,13 @@ void Pipeline::PopOutput() {
   progress_.output.pop_front();
 }
 
-void Pipeline::KeepOnlyOutput(std::shared_ptr<ByteBudget> budget) {
-  stages_.clear();
+std::vector<std::unique_ptr<Stage>> Pipeline::TakeStages() {
   inputs_ = std::vector<Input>();
   finished_stages_ = 0;
+  return std::move(stages_);
+}
+
+void Pipeline::UseBudget(std::shared_ptr<ByteBudget> budget) {
   progress_.Release(progress_.output_bytes);
   progress_.budget = std::move(budget);
   progress_.Hold(progress_.output_bytes + progress_.name_bytes + columns_.size() * sizeof(std::string));
@@ -189,7 +224,7 @@ std::vector<std::pair<std::string_view, const Value*>> Pipeline::FieldsOf(const 
   std::vector<std::pair<std::string_view, const Value*>> fields;
   for (size_t i = 0; i < row.size(); ++i) {
     if (row[i].is(Value::Kind::kMissing) || (i < hidden_.size() && hidden_[i])) continue;
-    if (i != all_fields_column_) {
+    if (grouped_ || i != all_fields_column_) {
       fields.emplace_back(columns_[i], &row[i]);
       continue;
     }

@@ -28,6 +28,10 @@ class Pipeline {
     std::function<bool(std::string_view)> in_schema, is_sortable;
     std::function<std::optional<std::string_view>(std::string_view)> parameter;
     bool json = false;
+    bool expands = false;          // FORMAT EXPAND
+    bool divides_by_zero = false;  // see Expression::Names
+    std::optional<uint64_t> rows_max;
+    uint64_t groups_max = 0;  // of each GROUPBY; 0: no limit
     uint64_t seed = 0;
     std::shared_ptr<ByteBudget> budget = std::make_shared<ByteBudget>();
   };
@@ -47,6 +51,9 @@ class Pipeline {
   const std::vector<Input>& inputs() const { return inputs_; }
   // With LOAD *, this column takes a list of all the document's names and values.
   std::optional<size_t> all_fields_column() const { return all_fields_column_; }
+  // With matched_terms(), this column takes HitDetails::terms.
+  std::optional<size_t> terms_column() const { return terms_column_; }
+  bool expands() const { return expands_; }
 
   void Push(Row row);
   // Does one row's worth of the work that follows the last Push. Returns false when the output is complete.
@@ -57,8 +64,11 @@ class Pipeline {
   const std::deque<Row>& output() const { return progress_.output; }
   size_t output_bytes() const { return progress_.output_bytes; }
   void PopOutput();
-  // For a cursor: frees everything but the output, which counts against this budget from now on.
-  void KeepOnlyOutput(std::shared_ptr<ByteBudget> budget);
+  // For a cursor: the output counts against this budget from now on.
+  void UseBudget(std::shared_ptr<ByteBudget> budget);
+  // For freeing them on another thread. No row may be pushed afterwards.
+  std::vector<std::unique_ptr<Stage>> TakeStages();
+  std::deque<Row> TakeOutput() { return std::move(progress_.output); }
   ByteBudget& budget() const { return *progress_.budget; }
   // How many rows there were before SORTBY and LIMIT cut them.
   uint64_t total() const { return progress_.output.size() + progress_.rows_cut; }
@@ -74,10 +84,10 @@ class Pipeline {
   size_t finished_stages_ = 0;
   size_t width_ = 0;
   std::vector<Input> inputs_;
-  std::optional<size_t> all_fields_column_;
+  std::optional<size_t> all_fields_column_, terms_column_;
   std::vector<std::string> columns_;
   std::vector<bool> hidden_;  // by column; may be shorter
-  bool grouped_ = false;
+  bool grouped_ = false, expands_ = false;
 };
 
 }  // namespace tessera::search::aggregate

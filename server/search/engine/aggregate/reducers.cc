@@ -2,11 +2,12 @@
 
 #include <algorithm>
 #include <cmath>
-#include <unordered_set>
 #include <utility>
 
 #include "protocol/args.h"
 #include "protocol/number.h"
+#include "server/base/id_table.h"
+#include "server/search/engine/hashing.h"
 
 namespace tessera::search::aggregate {
 namespace {
@@ -55,7 +56,7 @@ class Statistics final : public Accumulator {
   Value Finish() override {
     switch (result_) {
       case Result::kSum:
-        return Value::Number(sum_);
+        return Value::Number(count_ > 0 ? sum_ : NAN);
       case Result::kMin:
         return Value::Number(min_);
       case Result::kMax:
@@ -73,6 +74,27 @@ class Statistics final : public Accumulator {
   double count_ = 0, sum_ = 0, min_ = INFINITY, max_ = -INFINITY, mean_ = 0, squares_ = 0;
 };
 
+// Unlike std::unordered_set, it takes little time to grow or to free a million texts.
+class TextSet {
+ public:
+  size_t size() const { return ends_.size(); }
+  bool Insert(std::string_view text) {
+    const uint32_t hash = TableHash(text);
+    const auto equals = [&](uint32_t i) {
+      return std::string_view(bytes_.data(), ends_[i]).substr(i == 0 ? 0 : ends_[i - 1]) == text;
+    };
+    if (table_.Find(hash, equals)) return false;
+    table_.Insert(hash, static_cast<uint32_t>(size()));
+    ends_.push_back(bytes_.append(text).size());
+    return true;
+  }
+
+ private:
+  std::string bytes_;
+  std::vector<size_t> ends_;
+  IdTable table_;
+};
+
 class DistinctValues final : public Accumulator {
  public:
   enum class Result : uint8_t { kCount, kList };
@@ -84,7 +106,7 @@ class DistinctValues final : public Accumulator {
       if (value.absent()) continue;
       std::string identity;
       value.AppendIdentity(identity);
-      if (!seen_.insert(std::move(identity)).second) continue;
+      if (!seen_.Insert(identity)) continue;
       if (result_ == Result::kList) values_.push_back(value);
       bytes += (result_ == Result::kList ? 3 : 2) * value.MemoryBytes();
     }
@@ -99,7 +121,7 @@ class DistinctValues final : public Accumulator {
  private:
   size_t column_;
   Result result_;
-  std::unordered_set<std::string> seen_;
+  TextSet seen_;
   std::vector<Value> values_;
 };
 
@@ -208,7 +230,8 @@ Reducer ParseReducer(std::string_view name, std::span<const std::string> argumen
   };
   Reducer reducer;
   if (is("COUNT")) {
-    if (arguments.empty()) reducer = [] { return std::make_unique<RowCounter>(); };
+    if (!arguments.empty()) error = "Count accepts 0 values only";
+    reducer = [] { return std::make_unique<RowCounter>(); };
   } else if (is("SUM")) {
     reducer = statistic(Statistics::Result::kSum);
   } else if (is("MIN")) {

@@ -2,10 +2,11 @@
 
 #include <algorithm>
 #include <set>
-#include <unordered_map>
 #include <utility>
 
+#include "server/base/id_table.h"
 #include "server/base/reused_buffer.h"
+#include "server/search/engine/hashing.h"
 
 namespace tessera::search::aggregate {
 namespace {
@@ -91,6 +92,7 @@ class Grouper final : public Stage {
 
  private:
   struct Group {
+    std::string identity;
     Row row;
     std::vector<std::unique_ptr<Accumulator>> accumulators;
   };
@@ -106,11 +108,17 @@ class Grouper final : public Stage {
   Group& FindGroup() {
     identity_.clear();
     for (const Value& value : key_) value.AppendIdentity(identity_);
-    const auto [place, added] = places_.try_emplace(identity_, groups_.size());
-    if (!added) return groups_[place->second];
+    const uint32_t hash = TableHash(identity_);
+    if (const auto place = places_.Find(hash, [this](uint32_t i) { return groups_[i].identity == identity_; }))
+      return groups_[*place];
+    if (progress->groups_max != 0 && groups_.size() == progress->groups_max)
+      progress->error =
+          "Aggregate GROUPBY exceeded MAX_AGGREGATE_GROUPS limit of " + std::to_string(groups_.size()) + " groups";
+    places_.Insert(hash, static_cast<uint32_t>(groups_.size()));
     constexpr size_t kBytesPerObject = 128;
     progress->Hold(MemoryBytesOf(key_) + identity_.size() + (reducers_.size() + 2) * kBytesPerObject);
     Group& group = groups_.emplace_back();
+    group.identity = identity_;
     group.row = key_;
     for (const Reducer& reducer : reducers_) group.accumulators.push_back(reducer());
     return group;
@@ -118,8 +126,8 @@ class Grouper final : public Stage {
 
   std::vector<size_t> keys_;
   std::vector<Reducer> reducers_;
-  std::vector<Group> groups_;  // in the order of their first rows
-  std::unordered_map<std::string, size_t> places_;
+  std::deque<Group> groups_;  // in the order of their first rows
+  IdTable places_;
   size_t flushed_ = 0;
   Row key_;               // reused
   std::string identity_;  // reused
@@ -152,16 +160,7 @@ class Sorter final : public Stage {
 
  private:
   struct Before {
-    bool operator()(const Row& a, const Row& b) const {
-      for (const SortColumn& by : *order) {
-        const Value &x = a[by.column], &y = b[by.column];
-        const int sign = CompareForSorting(x, y);
-        if (sign == 0) continue;
-        // Absent values come last in both directions.
-        return by.descending && !x.absent() && !y.absent() ? sign > 0 : sign < 0;
-      }
-      return false;
-    }
+    bool operator()(const Row& a, const Row& b) const { return SortsBefore(a, b, *order); }
     const std::vector<SortColumn>* order;
   };
 

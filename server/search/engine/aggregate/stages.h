@@ -22,6 +22,7 @@ struct Progress {
 
   std::string error;
   std::shared_ptr<ByteBudget> budget;
+  uint64_t groups_max = 0;
   size_t name_bytes = 0;  // the reply repeats the names of the columns in each row
   size_t output_bytes = 0;
   uint64_t rows_cut = 0;  // by SORTBY and LIMIT, since the last GROUPBY
@@ -37,11 +38,6 @@ class Stage {
 
   Progress* progress = nullptr;
   Stage* next = nullptr;
-};
-
-struct SortColumn {
-  size_t column = 0;
-  bool descending = false;
 };
 
 std::unique_ptr<Stage> ApplyStage(Expression expression, size_t column);

@@ -6,6 +6,7 @@
 
 #include "protocol/ascii.h"
 #include "protocol/number.h"
+#include "server/search/engine/counted.h"
 
 namespace tessera::search::aggregate {
 namespace {
@@ -17,17 +18,8 @@ constexpr size_t kClauseWordsMax = 4096, kStepsMax = 256;
 
 std::string_view WithoutAtSign(std::string_view name) { return name.substr(name.starts_with('@') ? 1 : 0); }
 
-// Reads a count and that many arguments.
 std::vector<std::string_view> TakeCounted(ArgReader& args, std::string_view clause) {
-  const std::optional<uint64_t> count = protocol::ParseUint64(args.Peek());
-  if (!count || *count >= args.Remaining() || *count > kClauseWordsMax) {
-    args.Fail("Bad arguments for " + std::string(clause) + ": Expected a count and that many arguments");
-    return {};
-  }
-  args.Skip();
-  std::vector<std::string_view> words(*count);
-  for (std::string_view& word : words) word = args.Next();
-  return words;
+  return ReadCounted<std::string_view>(args, clause, kClauseWordsMax);
 }
 
 void ParseLoad(ArgReader& args, Steps& steps) {
@@ -77,20 +69,26 @@ void ParseGroup(ArgReader& args, Step& step) {
 
 void ParseSort(ArgReader& args, Step& step) {
   step.kind = Step::Kind::kSort;
-  for (const std::string_view word : TakeCounted(args, "SORTBY")) {
-    const bool descending = protocol::EqualsIgnoreCase(word, "DESC");
-    if (!descending && !protocol::EqualsIgnoreCase(word, "ASC"))
-      step.properties.push_back({std::string(WithoutAtSign(word))});
-    else if (step.properties.empty())
-      args.Fail("Bad arguments for SORTBY: ASC or DESC needs a property");
-    else
-      step.properties.back().descending = descending;
-  }
+  step.properties = ReadSortOrder(args);
   if (!args.Check("MAX")) return;
-  if (const uint64_t max = args.NextUint64("Bad arguments for MAX: Expected a number"); max > 0) step.count = max;
+  if (const uint64_t max = ReadCount(args, "MAX"); max > 0) step.count = max;
 }
 
 }  // namespace
+
+std::vector<Step::Property> ReadSortOrder(ArgReader& args) {
+  std::vector<Step::Property> order;
+  for (const std::string_view word : TakeCounted(args, "SORTBY")) {
+    const bool descending = protocol::EqualsIgnoreCase(word, "DESC");
+    if (!descending && !protocol::EqualsIgnoreCase(word, "ASC"))
+      order.push_back({std::string(WithoutAtSign(word))});
+    else if (order.empty())
+      args.Fail("Bad arguments for SORTBY: ASC or DESC needs a property");
+    else
+      order.back().descending = descending;
+  }
+  return order;
+}
 
 bool Steps::Has(Step::Kind kind) const {
   return std::any_of(list.begin(), list.end(), [kind](const Step& step) { return step.kind == kind; });
@@ -127,6 +125,7 @@ bool Steps::ParseNext(ArgReader& args) {
     step.kind = Step::Kind::kLimit;
     step.offset = static_cast<uint64_t>(args.NextIntBetween(0, INT64_MAX, kBadLimit));
     step.count = static_cast<uint64_t>(args.NextIntBetween(0, INT64_MAX, kBadLimit));
+    if (!list.empty() && list.back().kind == Step::Kind::kSort) list.back().count.reset();  // it replaces MAX
   } else {
     return false;
   }

@@ -30,6 +30,9 @@ struct Step {
   std::optional<uint64_t> count;  // of LIMIT, or the MAX of SORTBY
 };
 
+// Reads what follows SORTBY.
+std::vector<Step::Property> ReadSortOrder(protocol::ArgReader& args);
+
 struct Steps {
   struct Load {
     std::string source;  // a name in the schema, a hash field, a JSON path, or __key

@@ -37,7 +37,8 @@ bool DecodeValue(std::string_view& bytes, int depth, Value& value) {
     value.number = std::bit_cast<double>(head);
     return true;
   }
-  if (head > bytes.size() || depth > 8) return false;
+  constexpr int kDepthMax = 1100;  // the explanation of the deepest query
+  if (head > bytes.size() || depth > kDepthMax) return false;
   if (value.is(Value::Kind::kString)) {
     value.text = bytes.substr(0, head);
     bytes.remove_prefix(head);
@@ -52,9 +53,15 @@ bool DecodeValue(std::string_view& bytes, int depth, Value& value) {
 
 }  // namespace
 
+// The JSON texts follow in one further column, which older nodes ignore: a list of a missing value as its mark, and
+// then of an entry for each column.
 std::string EncodeRow(const Row& row) {
   std::string bytes;
   for (const Value& value : row) EncodeValue(value, bytes);
+  if (std::ranges::none_of(row, [](const Value& value) { return value.json != nullptr; })) return bytes;
+  Row texts(1);
+  for (const Value& value : row) texts.push_back(value.json != nullptr ? Value::String(*value.json) : Value());
+  EncodeValue(Value::List(std::move(texts)), bytes);
   return bytes;
 }
 
@@ -62,6 +69,14 @@ std::optional<Row> DecodeRow(std::string_view bytes) {
   Row row;
   while (!bytes.empty())
     if (!DecodeValue(bytes, 0, row.emplace_back())) return std::nullopt;
+  const auto texts = row.empty() ? nullptr : row.back().items;
+  if (texts == nullptr || texts->size() != row.size() || !texts->front().is(Value::Kind::kMissing)) return row;
+  const auto count = [&texts](Value::Kind kind) { return std::ranges::count(*texts, kind, &Value::kind); };
+  const auto strings = count(Value::Kind::kString);
+  if (strings == 0 || strings + count(Value::Kind::kMissing) != std::ssize(row)) return row;
+  row.pop_back();
+  for (size_t i = 0; i < row.size(); ++i)
+    if (const Value& text = (*texts)[i + 1]; !text.absent()) row[i].json = std::make_shared<std::string>(text.text);
   return row;
 }
 
@@ -92,9 +107,15 @@ Value Value::List(std::vector<Value> items) {
   return value;
 }
 
+Value Value::Map(std::vector<Value> names_and_values) {
+  Value value = List(std::move(names_and_values));
+  value.kind = Kind::kMap;
+  return value;
+}
+
 bool Value::IsTrue() const {
   if (is(Kind::kNumber)) return number != 0;
-  return is(Kind::kList) ? !items->empty() : !text.empty();
+  return items != nullptr ? !items->empty() : !text.empty();
 }
 
 std::optional<double> Value::ToNumber() const {
@@ -115,6 +136,7 @@ std::string Value::ToText() const {
 size_t Value::MemoryBytes() const {
   constexpr size_t kInlineText = 15, kListBytes = 48;
   size_t bytes = sizeof(Value) + (text.capacity() > kInlineText ? text.capacity() : 0);
+  if (json != nullptr) bytes += kListBytes + json->size();
   if (items == nullptr) return bytes;
   for (const Value& item : *items) bytes += item.MemoryBytes();
   return bytes + kListBytes + (items->capacity() - items->size()) * sizeof(Value);
@@ -128,7 +150,7 @@ void Value::AppendIdentity(std::string& out) const {
   } else if (is(Kind::kString)) {
     out += std::to_string(text.size()) + ':';
     out += text;
-  } else if (is(Kind::kList)) {
+  } else if (items != nullptr) {
     out += std::to_string(items->size()) + ':';
     for (const Value& item : *items) item.AppendIdentity(out);
   }
@@ -146,6 +168,15 @@ int CompareForSorting(const Value& a, const Value& b) {
   for (size_t i = 0; i < std::min(a.items->size(), b.items->size()); ++i)
     if (const int order = CompareForSorting((*a.items)[i], (*b.items)[i]); order != 0) return order;
   return static_cast<int>(a.items->size() > b.items->size()) - static_cast<int>(a.items->size() < b.items->size());
+}
+
+bool SortsBefore(const Row& a, const Row& b, const std::vector<SortColumn>& order) {
+  for (const SortColumn& by : order) {
+    const Value &x = a[by.column], &y = b[by.column];
+    if (const int sign = CompareForSorting(x, y); sign != 0)
+      return by.descending && !x.absent() && !y.absent() ? sign > 0 : sign < 0;
+  }
+  return false;
 }
 
 }  // namespace tessera::search::aggregate

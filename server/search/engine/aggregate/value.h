@@ -12,12 +12,13 @@ namespace tessera::search::aggregate {
 
 struct Value {
   // A missing value is a field that the document lacks. It is left out of replies, while null is sent.
-  enum class Kind : uint8_t { kMissing, kNull, kNumber, kString, kList };
+  enum class Kind : uint8_t { kMissing, kNull, kNumber, kString, kList, kMap };
 
   static Value Null();
   static Value Number(double number);
   static Value String(std::string text);
   static Value List(std::vector<Value> items);
+  static Value Map(std::vector<Value> names_and_values);
 
   bool is(Kind other) const { return kind == other; }
   bool absent() const { return is(Kind::kMissing) || is(Kind::kNull); }
@@ -35,6 +36,8 @@ struct Value {
   double number = 0;
   std::string text;
   std::shared_ptr<const std::vector<Value>> items;
+  // From dialect 3 on, a JSON field computes as its first value, and a reply shows this array of all its matches.
+  std::shared_ptr<const std::string> json;
 };
 
 using Row = std::vector<Value>;
@@ -45,5 +48,12 @@ std::optional<Row> DecodeRow(std::string_view bytes);
 
 // A total order for sorting: numbers, then strings, then lists, then absent values.
 int CompareForSorting(const Value& a, const Value& b);
+
+struct SortColumn {
+  size_t column = 0;
+  bool descending = false;
+};
+// Absent values come last in both directions.
+bool SortsBefore(const Row& a, const Row& b, const std::vector<SortColumn>& order);
 
 }  // namespace tessera::search::aggregate
