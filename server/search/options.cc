@@ -1,8 +1,11 @@
 #include "server/search/options.h"
 
+#include <array>
 #include "protocol/glob.h"
+#include "server/base/version.h"
 #include "server/config/option_builders.h"
 #include "server/config/options.h"
+#include "server/records/log.h"
 #include "server/search/commands/commands.h"
 #include "server/types/handlers.h"
 
@@ -11,10 +14,15 @@ namespace {
 
 using config::kReadAsText;
 
-constexpr config::Choice kTimeoutPolicies[] = {{"fail", 0}, {"return", 1}};
+constexpr config::Choice kTimeoutPolicies[] = {{"fail", 0}, {"return", 1}, {"return-strict", 2}};
+constexpr config::Choice kScorers[] = {{"BM25STD", 0}, {"BM25STD.NORM", 1}, {"BM25STD.TANH", 2},
+                                       {"BM25", 3},    {"TFIDF", 4},        {"TFIDF.DOCNORM", 5},
+                                       {"DISMAX", 6},  {"DOCSCORE", 7},     {"HAMMING", 8}};
+// Redis's highest limit of results, which stands for none.
+constexpr int64_t kUnlimitedResults = int64_t{1} << 31;
 
 constexpr config::Option kTimeoutOption =
-    config::Heading("Search", config::Int<kReadAsText>("search-timeout", "500", 0, INT32_MAX))
+    config::Heading("Search", config::Int<kReadAsText>("search-timeout", "500", 0, INT64_MAX))
         .Described("The time limit of a query in milliseconds, unless it gives TIMEOUT. 0 means no limit.");
 constexpr config::Option kOnTimeoutOption = config::Enum<kReadAsText>("search-on-timeout", "fail", kTimeoutPolicies)
                                                 .Described(
@@ -22,34 +30,163 @@ constexpr config::Option kOnTimeoutOption = config::Enum<kReadAsText>("search-on
                                                     "it has found. FT.HYBRID always returns them, with a warning.");
 constexpr config::Option kDialectOption = config::Int<kReadAsText>("search-default-dialect", "1", 1, 4)
                                               .Described("The dialect of a query that does not give DIALECT.");
-constexpr config::Option kPrefixOption = config::Int<kReadAsText>("search-min-prefix", "2", 1, INT32_MAX)
+constexpr config::Option kPrefixOption = config::Int<kReadAsText>("search-min-prefix", "2", 1, INT64_MAX)
                                              .Described("A shorter prefix, suffix or infix matches nothing.");
 constexpr config::Option kExpansionsOption =
-    config::Int<kReadAsText>("search-max-prefix-expansions", "200", 1, INT32_MAX)
+    config::Int<kReadAsText>("search-max-prefix-expansions", "200", 1, INT64_MAX)
         .Described("The most words or tags that one prefix, suffix, wildcard or fuzzy term stands for.");
-constexpr config::Option kResultsOption =
-    config::Int<kReadAsText>("search-max-search-results", "1000000", 0, INT64_MAX)
-        .Described("The highest sum of the offset and the count in the LIMIT of FT.SEARCH.");
+constexpr config::Option kResultsOption = config::Int<kReadAsText>("search-max-search-results", "1000000", 0, INT64_MAX)
+                                              .Described("How far the LIMIT of FT.SEARCH can reach into the results.");
+constexpr config::Option kWorkersOption =
+    config::Int<kReadAsText>("search-workers", "-1", -1, 8192)
+        .Described(
+            "The threads that build vector graphs, analyse large documents and run long queries. 0 means none. -1 "
+            "means one for each core that the process may use, up to 16.");
+constexpr config::Option kRowsOption =
+    config::Int<kReadAsText>("search-max-aggregate-results", "2147483648", 0, INT64_MAX)
+        .Described("The most rows that FT.AGGREGATE returns. The default means no limit.");
+constexpr config::Option kGroupsOption =
+    config::Int<kReadAsText>("search-max-aggregate-groups", "1000000", 0, INT64_MAX)
+        .Described("A GROUPBY with more groups fails. 0 means no limit.");
+constexpr config::Option kScorerOption = config::Enum<kReadAsText>("search-default-scorer", "BM25STD", kScorers)
+                                             .Described("The scorer of a query that does not give SCORER.");
+constexpr config::Option kTanhOption = config::Int<kReadAsText>("search-bm25std-tanh-factor", "4", 1, 10000)
+                                           .Described("The scorer BM25STD.TANH divides the score by this first.");
+constexpr config::Option kCursorIdleOption =
+    config::Int<kReadAsText>("search-cursor-max-idle", "300000", 1, INT64_MAX)
+        .Described("The default and the highest MAXIDLE of a cursor, in milliseconds.");
+constexpr config::Option kCursorsOption = config::Int<kReadAsText>("search-index-cursor-limit", "128", 0, INT64_MAX)
+                                              .Described("The most open cursors of one index on this node.");
+constexpr config::Option kStemOption =
+    config::Int<kReadAsText>("search-min-stem-len", "4", 2, UINT32_MAX)
+        .Described("Shorter words are indexed without their stem. An index reads it when it is defined or loaded.");
+constexpr config::Option kPhoneticOption =
+    config::Int<kReadAsText>("search-min-phonetic-term-len", "3", 1, INT64_MAX)
+        .Described("Shorter words are indexed without their sound. An index reads it when it is defined or loaded.");
+constexpr config::Option kGapOption =
+    config::Int<kReadAsText>("search-multi-text-slop", "100", 0, UINT32_MAX, config::kImmutable)
+        .Described("The distance in words between two texts of a JSON array.");
 
-constexpr config::Option kSearchOptions[] = {kTimeoutOption, kOnTimeoutOption,  kDialectOption,
-                                             kPrefixOption,  kExpansionsOption, kResultsOption};
+constexpr config::Choice kDigitsForBool[] = {{"1", 1}, {"0", 0}};
 
-struct OlderName {
-  std::string_view name;
-  const config::Option* option;
+// The default gives the type.
+constexpr config::Option Ignored(std::string_view name, std::string_view initial) {
+  using config::kNotYet;
+  config::Option option = config::String<kNotYet>(name, initial);
+  if (initial == "yes" || initial == "no")
+    option = config::WithSynonyms(config::Bool<kNotYet>(name, initial), kDigitsForBool);
+  if (!initial.empty() && initial[0] <= '9') option = config::Int<kNotYet>(name, initial, 0, INT64_MAX);
+  return option.Described("Concerns a part of Redis's search module that Tessera does not have.");
+}
+
+struct SearchOption {
+  config::Option option;
+  std::string_view older_name = {}, implied_value = {};  // for FT.CONFIG and loadmodule
 };
-constexpr OlderName kOlderNames[] = {{"TIMEOUT", &kTimeoutOption},          {"ON_TIMEOUT", &kOnTimeoutOption},
-                                     {"DEFAULT_DIALECT", &kDialectOption},  {"MINPREFIX", &kPrefixOption},
-                                     {"MAXEXPANSIONS", &kExpansionsOption}, {"MAXPREFIXEXPANSIONS", &kExpansionsOption},
-                                     {"MAXSEARCHRESULTS", &kResultsOption}};
+
+constexpr SearchOption kOptionTable[] = {
+    {kTimeoutOption, "TIMEOUT"},
+    {kOnTimeoutOption, "ON_TIMEOUT"},
+    {kDialectOption, "DEFAULT_DIALECT"},
+    {kPrefixOption, "MINPREFIX"},
+    {kExpansionsOption, "MAXPREFIXEXPANSIONS"},
+    {kResultsOption, "MAXSEARCHRESULTS"},
+    {kWorkersOption, "WORKERS"},
+    {kRowsOption, "MAXAGGREGATERESULTS"},
+    {kGroupsOption, "MAX_AGGREGATE_GROUPS"},
+    {kScorerOption, "DEFAULT_SCORER"},
+    {kTanhOption, "BM25STD_TANH_FACTOR"},
+    {kCursorIdleOption, "CURSOR_MAX_IDLE"},
+    {kCursorsOption, "INDEX_CURSOR_LIMIT"},
+    {kStemOption, "MINSTEMLEN"},
+    {kPhoneticOption, "MIN_PHONETIC_TERM_LEN"},
+    {kGapOption, "MULTI_TEXT_SLOP"},
+    {Ignored("search-_bg-index-mem-pct-thr", "100"), "_BG_INDEX_MEM_PCT_THR"},
+    {Ignored("search-_bg-index-oom-pause-time", "0"), "_BG_INDEX_OOM_PAUSE_TIME"},
+    {Ignored("search-_max-foreground-timeout-limit", "60000"), "_MAX_FOREGROUND_TIMEOUT_LIMIT"},
+    {Ignored("search-_max-trim-delay-ms", "5000"), "_MAX_TRIM_DELAY_MS"},
+    {Ignored("search-_min-trim-delay-ms", "2000"), "_MIN_TRIM_DELAY_MS"},
+    {Ignored("search-_numeric-ranges-parents", "0"), "_NUMERIC_RANGES_PARENTS"},
+    {Ignored("search-_trimming-state-check-delay-ms", "100"), "_TRIMMING_STATE_CHECK_DELAY_MS"},
+    {Ignored("search-bg-index-sleep-duration-us", "1"), "BG_INDEX_SLEEP_DURATION_US"},
+    {Ignored("search-bg-index-sleep-gap", "100"), "BG_INDEX_SLEEP_GAP"},
+    {Ignored("search-conn-per-shard", "0"), "CONN_PER_SHARD"},
+    {Ignored("search-connect-timeout", "10000"), "CONNECT_TIMEOUT"},
+    {Ignored("search-cursor-reply-threshold", "1"), "CURSOR_REPLY_THRESHOLD"},
+    {Ignored("search-disk-buffer-percentage", "20")},
+    {Ignored("search-disk-max-open-files", "1024")},
+    {Ignored("search-fork-gc-clean-threshold", "100"), "FORK_GC_CLEAN_THRESHOLD"},
+    {Ignored("search-fork-gc-retry-interval", "5"), "FORK_GC_RETRY_INTERVAL"},
+    {Ignored("search-fork-gc-run-interval", "30"), "FORK_GC_RUN_INTERVAL"},
+    {Ignored("search-fork-gc-sleep-before-exit", "0"), "FORKGC_SLEEP_BEFORE_EXIT"},
+    {Ignored("search-gc-scan-size", "100"), "GCSCANSIZE"},
+    {Ignored("search-indexer-yield-every-ops", "1000"), "INDEXER_YIELD_EVERY_OPS"},
+    {Ignored("search-io-threads", "1"), "SEARCH_IO_THREADS"},
+    {Ignored("search-max-doctablesize", "1000000"), "MAXDOCTABLESIZE"},
+    {Ignored("search-min-operation-workers", "4"), "MIN_OPERATION_WORKERS"},
+    {Ignored("search-threads", "20"), "SEARCH_THREADS"},
+    {Ignored("search-tiered-hnsw-buffer-limit", "1024"), "TIERED_HNSW_BUFFER_LIMIT"},
+    {Ignored("search-topology-validation-timeout", "30000"), "TOPOLOGY_VALIDATION_TIMEOUT"},
+    {Ignored("search-union-iterator-heap", "20"), "UNION_ITERATOR_HEAP"},
+    {Ignored("search-vss-max-resize", "0"), "VSS_MAX_RESIZE"},
+    {Ignored("search-workers-priority-bias-threshold", "1"), "WORKERS_PRIORITY_BIAS_THRESHOLD"},
+    {Ignored("search-_fallback-to-main-thread-when-block-client-unavailable", "yes")},
+    {Ignored("search-_free-resource-on-thread", "yes"), "_FREE_RESOURCE_ON_THREAD"},
+    {Ignored("search-_info-on-zero-indexes", "no")},
+    {Ignored("search-_numeric-compress", "no"), "_NUMERIC_COMPRESS"},
+    {Ignored("search-_print-profile-clock", "yes"), "_PRINT_PROFILE_CLOCK"},
+    {Ignored("search-_prioritize-intersect-union-children", "no"), "_PRIORITIZE_INTERSECT_UNION_CHILDREN"},
+    {Ignored("search-_simulate-in-flex", "no"), "_SIMULATE_IN_FLEX"},
+    {Ignored("search-disk-drop-read-cache", "no")},
+    {Ignored("search-disk-use-direct-reads", "no")},
+    {Ignored("search-enable-unstable-features", "no"), "ENABLE_UNSTABLE_FEATURES"},
+    {Ignored("search-monitor-expiration", "yes")},
+    {Ignored("search-no-gc", "no"), "NOGC", "yes"},
+    {Ignored("search-no-mem-pools", "no"), "NO_MEM_POOLS", "yes"},
+    {Ignored("search-partial-indexed-docs", "no"), "PARTIAL_INDEXED_DOCS"},
+    {Ignored("search-raw-docid-encoding", "no"), "RAW_DOCID_ENCODING"},
+    {Ignored("search-ext-load", ""), "EXTLOAD"},
+    {Ignored("search-friso-ini", ""), "FRISOINI"},
+    {Ignored("search-on-oom", "return"), "ON_OOM"},
+};
+
+// Those without an option are obsolete in Redis.
+constexpr config::ModuleArgument kFurtherNames[] = {{"MAXEXPANSIONS", &kExpansionsOption},
+                                                    {"SAFEMODE", nullptr, "yes"},
+                                                    {"CONCURRENT_WRITE_MODE", nullptr, "yes"},
+                                                    {"FORK_GC_CLEAN_NUMERIC_EMPTY_NODES", nullptr, "yes"},
+                                                    {"_FORK_GC_CLEAN_NUMERIC_EMPTY_NODES", nullptr},
+                                                    {"GC_POLICY", nullptr},
+                                                    {"MT_MODE", nullptr},
+                                                    {"WORKER_THREADS", nullptr},
+                                                    {"PRIVILEGED_THREADS_NUM", nullptr},
+                                                    {"INDEX_THREADS", nullptr},
+                                                    {"OSS_GLOBAL_PASSWORD", nullptr},
+                                                    {"PARTITIONS", nullptr},
+                                                    {"CLUSTER_TIMEOUT", nullptr}};
+
+constexpr auto kSearchOptions = [] {
+  std::array<config::Option, std::size(kOptionTable)> options = {};
+  for (size_t i = 0; i < options.size(); ++i) options[i] = kOptionTable[i].option;
+  return options;
+}();
+
+void ReplyOlderValue(CommandContext& ctx, const config::Option& option) {
+  const std::string text = config::OptionText(ctx.config, option);
+  if (option.kind == config::Kind::kBool) return ctx.reply.Bulk(text == "yes" ? "true" : "false");
+  const bool limits_results = option.name == kResultsOption.name || option.name == kRowsOption.name;
+  if (limits_results && IntegerOption(ctx.config, option) >= kUnlimitedResults) return ctx.reply.Bulk("unlimited");
+  text.empty() ? ctx.reply.Null() : ctx.reply.Bulk(text);
+}
 
 void ReplyOptions(CommandContext& ctx, bool with_help) {
-  std::vector<const OlderName*> found;
-  for (const OlderName& older : kOlderNames)
-    if (protocol::GlobMatch(ctx.argv[2], older.name, protocol::GlobCase::kInsensitive)) found.push_back(&older);
+  std::vector<const config::ModuleArgument*> found;
+  for (const config::ModuleArgument& older : ModuleArguments())
+    if (older.option != nullptr && protocol::GlobMatch(ctx.argv[2], older.name, protocol::GlobCase::kInsensitive))
+      found.push_back(&older);
   const bool as_map = ctx.reply.version() == 3;
   as_map ? ctx.reply.Map(std::ssize(found)) : ctx.reply.Array(std::ssize(found));
-  for (const OlderName* older : found) {
+  for (const config::ModuleArgument* older : found) {
     if (!as_map) ctx.reply.Array(with_help ? 5 : 2);
     ctx.reply.SimpleString(older->name);
     if (with_help) {
@@ -58,7 +195,7 @@ void ReplyOptions(CommandContext& ctx, bool with_help) {
       ctx.reply.SimpleString(older->option->description);
       ctx.reply.SimpleString("Value");
     }
-    ctx.reply.Bulk(config::OptionText(ctx.config, *older->option));
+    ReplyOlderValue(ctx, *older->option);
   }
 }
 
@@ -66,32 +203,84 @@ void FtConfig(CommandContext& ctx) {
   protocol::ArgReader args(ctx.argv);
   if (args.Check("GET")) return ReplyOptions(ctx, false);
   if (args.Check("HELP")) return ReplyOptions(ctx, true);
-  if (!args.Check("SET") || args.Remaining() != 2) return ctx.reply.Error("No such configuration action");
-  for (const OlderName& older : kOlderNames) {
+  if (!args.Check("SET")) return ctx.reply.Error("No such configuration action");
+  for (const config::ModuleArgument& older : ModuleArguments()) {
     if (!args.Check(older.name)) continue;
-    const std::string_view pair[] = {older.option->name, args.Next()};
-    const std::string error = ctx.services.options.Set(pair, {});
-    return error.empty() ? ctx.reply.Ok() : ctx.reply.Error(error);
+    const std::string_view value = args.HasNext() || older.implied_value.empty() ? args.Next() : older.implied_value;
+    args.ExpectEnd();
+    if (args.ok() && older.option != nullptr) {
+      if ((older.option->flags & config::kImmutable) != 0) return ctx.reply.Error("Not modifiable at runtime");
+      const std::string text = config::OptionValueOf(older, value);
+      const std::string_view pair[] = {older.option->name, text};
+      args.Fail(ctx.services.options.Set(pair, {}));
+    }
+    if (!args.ok()) return ctx.reply.Error(args.error());
+    if (older.option == nullptr || !older.option->InEffect())
+      log::Warning("The search option {} is accepted, but without effect", older.name);
+    return ctx.reply.Ok();
   }
   ctx.reply.Error("Invalid option " + std::string(args.Peek()));
 }
 
 constexpr CommandRow kConfigCommands[] = {
-    SearchCommand("ft.config", -3, kAdmin | kNoScript, FtConfig, "Gets or sets a search option by its older name."),
+    SearchCommand("ft.config", -3, kAdmin | kNoScript, FtConfig, syntax::kConfig,
+                  "Gets or sets a search option by its older name."),
 };
 
 }  // namespace
 
 Settings SettingsOf(const config::Config& config) {
-  return {.timeout_ms = IntegerOption(config, kTimeoutOption),
-          .partial_on_timeout = config::OptionText(config, kOnTimeoutOption) == "return",
+  return {.timeout_ms = std::min<int64_t>(IntegerOption(config, kTimeoutOption), INT32_MAX),
+          .partial_on_timeout = config::OptionText(config, kOnTimeoutOption) != "fail",
           .dialect = static_cast<int>(IntegerOption(config, kDialectOption)),
           .prefix_length_min = static_cast<size_t>(IntegerOption(config, kPrefixOption)),
-          .expansions_max = static_cast<size_t>(IntegerOption(config, kExpansionsOption))};
+          .expansions_max = static_cast<size_t>(IntegerOption(config, kExpansionsOption)),
+          .scorer = ScorerNamed(config::OptionText(config, kScorerOption)).value_or(Scorer::kBm25Std),
+          .tanh_factor = static_cast<double>(IntegerOption(config, kTanhOption))};
+}
+
+uint64_t AggregateGroupsMax(const config::Config& config) {
+  return static_cast<uint64_t>(IntegerOption(config, kGroupsOption));
+}
+
+std::optional<uint64_t> AggregateResultsMax(const config::Config& config) {
+  const int64_t rows = IntegerOption(config, kRowsOption);
+  return rows < kUnlimitedResults ? std::optional<uint64_t>(rows) : std::nullopt;
+}
+
+WordRules WordRulesOf(const config::Config& config) {
+  return {.stemmed_bytes_min = static_cast<size_t>(IntegerOption(config, kStemOption)),
+          .phonetic_bytes_min = static_cast<size_t>(IntegerOption(config, kPhoneticOption)),
+          .gap_between_values = static_cast<uint32_t>(IntegerOption(config, kGapOption))};
+}
+
+CursorLimits CursorLimitsOf(const config::Config& config) {
+  return {.idle_ms = std::min<int64_t>(IntegerOption(config, kCursorIdleOption), INT32_MAX),
+          .per_index = static_cast<size_t>(IntegerOption(config, kCursorsOption))};
+}
+
+bool ReportsVersion(const config::Config& config, int major, int minor) {
+  return IsVersionAtLeast(config.redis_version, major, minor);
+}
+
+size_t WorkerCount(const config::Config& config, size_t cores) {
+  constexpr size_t kAutomaticMax = 16;
+  const int64_t wanted = IntegerOption(config, kWorkersOption);
+  return wanted < 0 ? std::min(cores, kAutomaticMax) : static_cast<size_t>(wanted);
 }
 
 uint64_t SearchResultsMax(const config::Config& config) {
   return static_cast<uint64_t>(IntegerOption(config, kResultsOption));
+}
+
+std::span<const config::ModuleArgument> ModuleArguments() {
+  static const std::vector<config::ModuleArgument> kNames = [] {
+    std::vector<config::ModuleArgument> names(std::begin(kFurtherNames), std::end(kFurtherNames));
+    for (const SearchOption& entry : kOptionTable)
+      if (!entry.older_name.empty()) names.push_back({entry.older_name, &entry.option, entry.implied_value});
+    return names;
+  }();
+  return kNames;
 }
 
 std::span<const config::Option> Options() { return kSearchOptions; }

@@ -10,6 +10,7 @@
 #include "server/search/cluster/flushes.h"
 #include "server/search/indexes/catalog.h"
 #include "server/search/indexes/dictionaries.h"
+#include "server/search/indexes/temporary_indexes.h"
 #include "server/shards/shards.h"
 #include "server/values/type_descriptor.h"
 
@@ -26,9 +27,11 @@ struct State : TypeState {
       : catalog(services),
         cursors(LoopOf(services), services.queries),
         dictionaries(services.keyspace),
-        shared_indexes(catalog, services.keyspace.section(kIndexesSection)),
+        shared_indexes(catalog),
         shared_words(dictionaries),
-        flushes(services.keyspace, catalog, services.shards, services.shared) {}
+        flushes(services.keyspace, catalog, services.shards, services.shared),
+        temporaries(services, catalog) {}
+  std::string NotReadyReason() override { return catalog.NotReadyReason(); }
 
   Catalog catalog;
   Cursors cursors;
@@ -36,6 +39,7 @@ struct State : TypeState {
   SharedIndexes shared_indexes;
   SharedWords shared_words;
   Flushes flushes;
+  TemporaryIndexes temporaries;
   std::list<std::unique_ptr<shards::Call>> deletions;  // FT.DROPINDEX DD in a cluster
 };
 

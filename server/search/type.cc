@@ -5,6 +5,9 @@
 #include <vector>
 
 #include "server/execution/services.h"
+#include "server/execution/slice_scheduler.h"
+#include "server/memory/container_memory.h"
+#include "server/net/workers.h"
 #include "server/replication/field_expiry.h"
 #include "server/search/commands/commands.h"
 #include "server/search/indexes/redis_indexes.h"
@@ -38,6 +41,8 @@ std::span<const CommandRow> AllSearchCommands() {
 }
 
 std::unique_ptr<TypeState> StartSearch(Services& services) {
+  services.scheduler.workers().SetCount(
+      [&config = services.config, cores = UsableCores()] { return WorkerCount(config, cores); });
   auto state = std::make_unique<State>(services);
   services.shared.Register(state->shared_indexes);
   services.shared.Register(state->shared_words);
@@ -60,7 +65,9 @@ uint64_t IsScanning(const LiveIndex& live) { return live.backfilling ? 1 : 0; }
 uint64_t IsPaused(const LiveIndex& live) { return live.scan_paused ? 1 : 0; }
 uint64_t DocumentCount(const LiveIndex& live) { return live.index.size(); }
 uint64_t IndexBytes(const LiveIndex& live) { return live.index.statistics().total_bytes(); }
-uint64_t FailureCount(const LiveIndex& live) { return live.failures; }
+uint64_t FailureCount(const LiveIndex& live) { return live.failures.count; }
+uint64_t QueuedWrites(const LiveIndex& live) { return live.writes.size(); }
+uint64_t GraphBacklog(const LiveIndex& live) { return live.graph_backlog(); }
 
 constexpr TypeMetric kSearchMetrics[] = {
     {"search_number_of_indexes", "search_number_of_indexes", "Search indexes.", SumOfIndexes<One>},
@@ -74,6 +81,17 @@ constexpr TypeMetric kSearchMetrics[] = {
      "Times that a document could not be indexed, over the existing indexes.", SumOfIndexes<FailureCount>},
     {"search_OOM_indexing_failures_indexes_count", "search_oom_indexing_failures_indexes_count",
      "Indexes whose scan has paused at maxmemory.", SumOfIndexes<IsPaused>},
+    {"search_pending_writes", "search_pending_writes", "Changed keys that wait to be indexed.",
+     SumOfIndexes<QueuedWrites>},
+    {"search_pending_vectors", "search_pending_vectors", "Vectors that wait to be linked into a graph, or to be freed.",
+     SumOfIndexes<GraphBacklog>},
+    {"search_throttled_clients", "search_throttled_clients",
+     "Clients that are not read until an index has caught up with their writes.",
+     [](const Services& services) -> uint64_t { return StateOf(services).catalog.indexer().throttled_clients(); }},
+    {"search_workers", "search_workers", "Worker threads that may run at once.",
+     [](const Services& services) -> uint64_t { return services.scheduler.workers().count(); }},
+    {"search_worker_jobs", "search_worker_jobs", "Jobs given to worker threads since the start.",
+     [](const Services& services) -> uint64_t { return services.scheduler.workers().jobs_started(); }},
     {"search_global_total", "search_global_total", "Open cursors.",
      [](const Services& services) -> uint64_t { return StateOf(services).cursors.size(); }},
 };
@@ -90,6 +108,7 @@ const TypeDescriptor kType = {
     .acl_category = "search",
     .commands = AllSearchCommands(),
     .options = Options(),
+    .arguments = ModuleArguments(),
     .start = StartSearch,
     .flushing = BeginFlush,
     .metrics = kSearchMetrics,

@@ -1,16 +1,20 @@
-// FT.AGGREGATE and FT.CURSOR. In a cluster the shards send a row for each match, and the node that was asked runs the
-// steps.
+// FT.AGGREGATE. In a cluster the shards send a row for each match, and the node that was asked runs the
+// steps. For the later rows of a large cursor they send only the keys, and keep no state.
 #include <algorithm>
 #include <cmath>
 #include <utility>
 
+#include "protocol/ascii.h"
 #include "server/acl/user.h"
 #include "server/search/aggregation/rows.h"
 #include "server/search/cluster/shards.h"
 #include "server/search/commands/commands.h"
 #include "server/search/engine/explain.h"
+#include "server/search/error_codes.h"
+#include "server/search/queries/reply_parts.h"
 #include "server/search/queries/search_request.h"
 #include "server/search/state.h"
+#include "server/store/background_free.h"
 
 namespace tessera::search {
 namespace {
@@ -19,11 +23,16 @@ using aggregate::Pipeline;
 using aggregate::Row;
 using aggregate::Value;
 
+// As the last argument for a shard, this allows it to send keys in place of a cursor's later rows. Older nodes ignore
+// it, and send all rows.
+constexpr std::string_view kKeysSuffice = "WITHOUTCOUNT";
+
 // One FT.AGGREGATE command, from its arguments to its reply.
 class Aggregation : public HitConsumer {
  public:
   Aggregation(CommandContext& ctx, std::shared_ptr<LiveIndex> index)
-      : keyspace_(ctx.keyspace),
+      : config_(ctx.config),
+        keyspace_(ctx.keyspace),
         cursors_(StateOf(ctx.services).cursors),
         index_(std::move(index)),
         request_(DefaultQueryRequest(ctx)) {}
@@ -38,8 +47,12 @@ class Aggregation : public HitConsumer {
         request_.scores = true;
       } else if (args.Check("WITHCURSOR")) {
         cursor_ = CursorOptions{.index = index_->schema().name, .user = ctx.session.user->name()};
-        cursor_->Parse(args);
-      } else if (args.Check("WITHCOUNT") || args.Check("WITHOUTCOUNT")) {
+        cursor_->Parse(args, CursorLimitsOf(ctx.config));
+      } else if (args.Check("WITHCOUNT")) {
+        with_count_ = true;
+      } else if (args.Check("SUMMARIZE") || args.Check("HIGHLIGHT") || args.Check("RETURN")) {
+        args.Fail(protocol::UpperAscii(arguments[args.index() - 1]) + " is not supported on FT.AGGREGATE");
+      } else if (args.Check("WITHOUTCOUNT")) {
         // The total is always exact.
       } else if (!steps.ParseNext(args) && !ReadQueryArgument(args, request_)) {
         args.Fail("Unknown argument `" + std::string(args.Peek()) + "` at position " + std::to_string(args.index()));
@@ -50,25 +63,34 @@ class Aggregation : public HitConsumer {
       Pipeline::Source source = PipelineSource(index_->schema(), request_.query.options, ctx.now.mono_us);
       source.computed = request_.query.distance_names;
       if (request_.scores) source.computed.emplace_back("__score");
-      pipeline_ = std::make_shared<Pipeline>(steps, source);
+      source.expands = request_.expands;
+      source.groups_max = AggregateGroupsMax(config_);
+      source.divides_by_zero = ReportsVersion(ctx.config, 8, 0);
+      source.rows_max = AggregateResultsMax(ctx.config);
+      pipeline_ = NewPipeline(keyspace_, steps, source);
+      request_.query.options.lists_terms = pipeline_->terms_column().has_value();
       rows_needed_ = request_.query.knn ? UINT64_MAX : steps.RowsNeeded();
       args.Fail(pipeline_->error());
+      if (cursor_ && source.computed.empty()) AllowLaterRows(steps, arguments);
     }
-    if (!args.ok()) ctx.reply.Error(args.error());
+    if (!args.ok()) ReplyError(ctx, args.error());
     return args.ok();
   }
 
   const QueryRequest& request() const { return request_; }
   bool has_cursor() const { return cursor_.has_value(); }
+  bool computes_rows_later() const { return computes_rows_later_; }
   void Profile(int64_t start_us) { profile_ = {start_us, MonotonicUs(), ExplainQuery(request_.query, index_->index)}; }
 
   void Add(const Hit& hit) override {
     if (matches_++ >= rows_needed_ || !pipeline_->error().empty()) return;
+    if (computes_rows_later_ && HasFirstRows(cursor_->rows_ahead())) return TakeKey(hit.key);
     Row row(pipeline_->width());
     const size_t distances = request_.query.distance_names.size();
     for (size_t i = 0; i < std::min(distances, hit.distances.size()); ++i)
       if (!std::isnan(hit.distances[i])) row[i] = Value::Number(hit.distances[i]);
     if (request_.scores) row[distances] = Value::Number(hit.score);
+    if (const std::optional<size_t> column = pipeline_->terms_column()) row[*column] = hit.details->terms;
     {
       const ByteBudget::Scope scope(budget());  // the stage that keeps the row takes it again
       LoadRow(keyspace_, index_->schema(), *pipeline_, hit.key, request_.query.options.dialect, row);
@@ -77,7 +99,9 @@ class Aggregation : public HitConsumer {
   }
 
   bool FinishSome() override { return pipeline_->FinishSome(); }
-  void Finish(protocol::ReplyWriter& reply, bool timed_out) override { Reply(reply, timed_out ? kTimeoutError : ""); }
+  Resumable Finish(protocol::ReplyWriter& reply, bool timed_out) override {
+    return Reply(reply, timed_out ? kTimeoutError : "");
+  }
 
   // Feeds one row from the shards into the pipeline, or finishes one.
   bool MergeSome(std::vector<ShardResult>& results) {
@@ -87,23 +111,33 @@ class Aggregation : public HitConsumer {
       next_row_ = 0;
     }
     if (next_result_ == results.size()) return pipeline_->FinishSome();
-    Row& row = results[next_result_].rows[next_row_++].values;
+    auto& [key, row] = results[next_result_].rows[next_row_++];
     budget().Return(aggregate::MemoryBytesOf(row));
+    if (computes_rows_later_ && row.empty()) {
+      TakeKey(key);
+      return true;
+    }
     row.resize(pipeline_->width());
     Take({}, std::move(row));
     return pipeline_->error().empty();
   }
 
-  void Reply(protocol::ReplyWriter& reply, std::string_view warning) {
-    if (!pipeline_->error().empty()) return reply.Error(pipeline_->error());
-    if (cursor_) {
-      if (index_->dropped) return reply.Error(kDroppedError);
-      if (const int64_t id = cursors_.Open(reply, *cursor_, pipeline_)) cursors_.Read(reply, id, 0, warning);
-      return;
+  Resumable Reply(protocol::ReplyWriter& reply, std::string_view warning) {
+    warning = WarningOf(request_.query, warning);
+    const uint64_t total = pipeline_->total() + (matches_ - taken_);
+    if (!pipeline_->error().empty()) {
+      reply.Error(WithErrorCode(config_, pipeline_->error()));
+    } else if (!cursor_) {
+      if (profile_) BeginProfile(reply);
+      for (Resumable rows = ReplyRows(reply, *pipeline_, pipeline_->output().size(), total, warning); rows.Next();)
+        co_yield {};
+      if (profile_) EndProfile(reply, *profile_, request_.query, matches_, warning);
+    } else if (index_->dropped) {
+      reply.Error(kDroppedError);
+    } else if (const std::shared_ptr<Cursor> cursor = OpenCursor(reply, total)) {
+      const CursorUse use(cursor);
+      for (Resumable rows = cursors_.Read(reply, cursor, warning); rows.Next();) co_yield {};
     }
-    if (profile_) BeginProfile(reply);
-    ReplyRows(reply, *pipeline_, pipeline_->output().size(), pipeline_->total() + (matches_ - taken_), warning);
-    if (profile_) EndProfile(reply, *profile_, request_.query, matches_, warning);
   }
 
  protected:
@@ -113,14 +147,44 @@ class Aggregation : public HitConsumer {
     ++taken_;
     pipeline_->Push(std::move(row));
   }
+  virtual bool HasFirstRows(size_t count) const { return pipeline_->output().size() >= count; }
+  virtual void TakeKey(std::string_view key) {
+    if (!budget().Take(CursorRest::BytesOf(key))) return;
+    rest_.keys.emplace_back(key);
+    rest_.bytes += CursorRest::BytesOf(key);
+  }
 
+  const config::Config& config_;
   store::Keyspace& keyspace_;
   Cursors& cursors_;
   std::shared_ptr<LiveIndex> index_;
   QueryRequest request_;
   uint64_t matches_ = 0, rows_needed_ = UINT64_MAX;
+  bool computes_rows_later_ = false;
 
  private:
+  // A row can wait if it follows from its document alone.
+  void AllowLaterRows(const aggregate::Steps& steps, Arguments arguments) {
+    using Kind = aggregate::Step::Kind;
+    if (steps.Has(Kind::kSort) || steps.Has(Kind::kGroup) || pipeline_->terms_column() || pipeline_->width() == 0)
+      return;
+    if (steps.Has(Kind::kFilter) && with_count_) return;
+    computes_rows_later_ = true;
+    rest_.bytes = budget().held();
+    rest_.dialect = request_.query.options.dialect;
+    rest_.limit = {request_.timeout_ms, request_.partial};
+    rest_.some_shards = request_.some_shards;
+    rest_.arguments.assign(arguments.begin(), arguments.end());
+  }
+
+  std::shared_ptr<Cursor> OpenCursor(protocol::ReplyWriter& reply, uint64_t total) {
+    if (with_count_) cursor_->total = total;
+    // Each shard has sent enough matches for the whole LIMIT.
+    rest_.keys.resize(std::min<uint64_t>(rest_.keys.size(), rows_needed_ - std::min(rows_needed_, taken_)));
+    if (rest_.keys.empty()) rest_ = {};
+    return cursors_.Find(cursors_.Open(reply, *cursor_, pipeline_, std::move(rest_)), cursor_->index, cursor_->user);
+  }
+
   // Each shard has sent its own nearest neighbours, of which only the nearest overall count.
   void BeginMerge(std::vector<ShardResult>& results) {
     for (const ShardResult& result : results) matches_ += std::max<uint64_t>(result.total, result.rows.size());
@@ -141,9 +205,10 @@ class Aggregation : public HitConsumer {
 
   std::shared_ptr<Pipeline> pipeline_;
   std::optional<CursorOptions> cursor_;
+  CursorRest rest_;
   std::optional<SearchRequest::Profile> profile_;
   uint64_t taken_ = 0;
-  bool merging_ = false;
+  bool with_count_ = false, merging_ = false;
   size_t next_result_ = 0, next_row_ = 0;
 };
 
@@ -151,23 +216,34 @@ class Aggregation : public HitConsumer {
 class ShardAggregation final : public Aggregation {
  public:
   ShardAggregation(CommandContext& ctx, ShardCall call) : Aggregation(ctx, call.index), call_(std::move(call)) {}
+  ~ShardAggregation() override { store::FreeInBackground(keyspace_, result_, result_.rows.size(), budget().held()); }
 
   void Prepare() {
+    computes_rows_later_ &= call_.arguments.back() == kKeysSuffice;
     request_.key_filter = std::move(call_.key_filter);
     if (call_.moving) rows_needed_ = UINT64_MAX;
   }
 
   bool FinishSome() override { return false; }
-  void Finish(protocol::ReplyWriter& reply, bool timed_out) override {
+  Resumable Finish(protocol::ReplyWriter& reply, bool timed_out) override {
     result_.total = matches_;
     result_.timed_out = timed_out;
-    call_.done(reply, result_);
+    result_.expansions_cut = *request_.query.options.expansions_cut;
+    return call_.done_in_steps(reply, result_);
   }
 
  private:
   void Take(std::string_view key, Row row) override {
     if (budget().Take(aggregate::MemoryBytesOf(row) + sizeof(ShardRow) + (call_.moving ? key.size() : 0)))
       result_.rows.push_back({std::string(call_.moving ? key : ""), std::move(row)});
+  }
+  // A result of moderate size is sent whole, because a read inside MULTI or a script cannot wait for more rows.
+  bool HasFirstRows(size_t count) const override {
+    constexpr size_t kWholeRows = 10'000, kWholeBytes = 8 << 20;
+    return result_.rows.size() >= count && (result_.rows.size() >= kWholeRows || budget().held() >= kWholeBytes);
+  }
+  void TakeKey(std::string_view key) override {
+    if (budget().Take(sizeof(ShardRow) + key.size())) result_.rows.push_back({std::string(key), {}});
   }
 
   ShardCall call_;
@@ -178,39 +254,20 @@ void RunAggregation(CommandContext& ctx, std::string_view name, Arguments argume
   const std::shared_ptr<LiveIndex> index = IndexOrError(ctx, name);
   if (index == nullptr) return;
   const auto aggregation = std::make_shared<Aggregation>(ctx, index);
-  if (!aggregation->Parse(ctx, arguments)) return;
+  if (!aggregation->Parse(ctx, arguments) || !CheckFormat(ctx.reply, aggregation->request(), index->schema())) return;
   if (profile && aggregation->has_cursor()) return ctx.reply.Error("FT.PROFILE does not support cursor");
   if (profile) aggregation->Profile(ctx.now.mono_us);
   if (!SpansShards(ctx.services)) return RunQuery(ctx, index, aggregation->request(), aggregation);
 
   ShardQuery query = ShardQueryFor("AGGREGATE", arguments, aggregation->request());
+  if (aggregation->computes_rows_later()) query.arguments.emplace_back(kKeysSuffice);
   query.merge_some = [aggregation](std::vector<ShardResult>& results) { return aggregation->MergeSome(results); };
-  query.reply = [aggregation](protocol::ReplyWriter& reply, std::vector<ShardResult>&, std::string_view warning) {
-    aggregation->Reply(reply, warning);
-  };
+  query.reply_in_steps = [aggregation](protocol::ReplyWriter& reply, std::vector<ShardResult>&,
+                                       std::string_view warning) { return aggregation->Reply(reply, warning); };
   AskShards(ctx, *index, std::move(query));
 }
 
 void Aggregate(CommandContext& ctx) { RunAggregation(ctx, ctx.argv[1], ctx.argv.subspan(2), false); }
-
-void UseCursor(CommandContext& ctx) {
-  protocol::ArgReader args(ctx.argv);
-  const bool reads = args.Check("READ");
-  if (!reads && !args.Check("DEL")) args.Fail("Unknown subcommand");
-  const std::string_view name = args.Next();
-  const int64_t id = args.NextInt("Bad cursor ID");
-  const int64_t count = reads && args.Check("COUNT") ? args.NextIntBetween(0, INT32_MAX, "Bad value for COUNT") : 0;
-  args.ExpectEnd();
-  if (!args.ok()) return ctx.reply.Error(args.error());
-  const std::shared_ptr<LiveIndex> index = IndexOrError(ctx, name);
-  if (index == nullptr) return;
-  Cursors& cursors = StateOf(ctx.services).cursors;
-  if (!cursors.Has(id, index->schema().name, ctx.session.user->name()))
-    return ctx.reply.Error(reads ? "Cursor not found, id: " + std::to_string(id) : "Cursor does not exist");
-  if (reads) return cursors.Read(ctx.reply, id, static_cast<size_t>(count));
-  cursors.Close(id);
-  ctx.reply.Ok();
-}
 
 }  // namespace
 
@@ -227,8 +284,10 @@ void AggregateShard(CommandContext& ctx, const ShardCall& call) {
 
 std::span<const CommandRow> AggregateCommands() {
   static constexpr CommandRow kCommands[] = {
-      SearchCommand("ft.aggregate", -3, kReadOnly, Aggregate, "Groups, transforms and sorts the matches of a query."),
-      SearchCommand("ft.cursor", -4, kReadOnly, UseCursor, "Reads or deletes a cursor of an aggregation."),
+      SearchCommand("ft.aggregate", -3, kReadOnly, Aggregate, syntax::kAggregate,
+                    "Groups, transforms and sorts the matches of a query."),
+      SearchCommand("ft.cursor", -4, kReadOnly, FtCursor, syntax::kCursor,
+                    "Reads or deletes a cursor of an aggregation."),
   };
   return kCommands;
 }

@@ -6,10 +6,15 @@
 #include <utility>
 
 #include "server/acl/user.h"
+#include "server/search/aggregation/hybrid_explanation.h"
 #include "server/search/aggregation/hybrid_request.h"
 #include "server/search/aggregation/rows.h"
 #include "server/search/cluster/shards.h"
 #include "server/search/commands/commands.h"
+#include "server/search/engine/explain.h"
+#include "server/search/error_codes.h"
+#include "server/search/queries/reply_parts.h"
+#include "server/search/queries/search_request.h"
 #include "server/search/state.h"
 
 namespace tessera::search {
@@ -26,7 +31,8 @@ enum HybridColumn : uint8_t { kKeyColumn, kCombinedColumn, kTextColumn, kVectorC
 class HybridSearch final : public SlicedTask {
  public:
   HybridSearch(CommandContext& ctx, std::shared_ptr<LiveIndex> index)
-      : keyspace_(ctx.keyspace),
+      : config_(ctx.config),
+        keyspace_(ctx.keyspace),
         cursors_(StateOf(ctx.services).cursors),
         index_(std::move(index)),
         started_us_(ctx.now.mono_us) {}
@@ -41,11 +47,13 @@ class HybridSearch final : public SlicedTask {
       request_.cursor->index = index_->schema().name;
       request_.cursor->user = ctx.session.user->name();
     }
-    if (!error.empty()) ctx.reply.Error(error);
+    if (!error.empty()) ReplyError(ctx, error);
     return error.empty();
   }
 
   const QueryRequest& request() const { return request_.text; }
+  bool has_cursor() const { return request_.cursor.has_value(); }
+  void Profile() { profile_ = {started_us_, MonotonicUs(), ExplainQuery(request().query, index_->index)}; }
 
   // Finds this node's candidates. A shard passes them to `call.done`. Without that, this node also combines them.
   static void Run(CommandContext& ctx, const std::shared_ptr<HybridSearch>& self, ShardCall call) {
@@ -56,7 +64,8 @@ class HybridSearch final : public SlicedTask {
     self->vector_query_.emplace(ctx, *self->index_, request.vector);
     // The reply has a place for warnings in both protocols, so partial results do not go unnoticed.
     RunOnIndex(ctx, self->index_, {.timeout_ms = request.text.timeout_ms, .partial = true},
-               request.text.query.options.budget, self);
+               request.text.query.options.budget, self,
+               std::max(self->text_query_->FieldsNeeded(), self->vector_query_->FieldsNeeded()));
   }
 
   bool Step(const Pause& pause) override {
@@ -68,6 +77,15 @@ class HybridSearch final : public SlicedTask {
     for (Pacer pacer(pause, 16); LoadCandidate() || (!done_ && MergeSome(local_));)
       if (pacer.ShouldPause()) return false;
     return true;
+  }
+
+  bool PrepareWorkerStep() override {
+    const bool for_text = text_query_->PrepareWorkerStep();
+    return vector_query_->PrepareWorkerStep() || for_text;
+  }
+  void StepOnWorker(const Pause& pause) override {
+    text_query_->StepOnWorker(pause);
+    vector_query_->StepOnWorker(pause);
   }
 
   void Stop() override {
@@ -82,6 +100,7 @@ class HybridSearch final : public SlicedTask {
     // Without a call of Stop, the time ran out during the wait for the index.
     if (timed_out && !stopped_) warnings_.emplace_back(kTimeoutError);
     local_[0].timed_out = !warnings_.empty();
+    local_[0].expansions_cut = *request().query.options.expansions_cut;
     done_ ? done_(reply, local_[0]) : ReplyCombined(reply, "");
   }
 
@@ -96,14 +115,18 @@ class HybridSearch final : public SlicedTask {
     row[kKeyColumn] = Value::String(rows_[i].key);
     row[kCombinedColumn] = Value::Number(combined_[i]);
     for (size_t j = 0; j < named_scores_.size(); ++j) row[kNamedScoreColumns + j] = row[named_scores_[j]];
+    if (const std::optional<size_t> column = explanation_column_)
+      row[*column] = ExplainHybridScore(request_, combined_[i], ranks_[i].first, ranks_[i].second, row[*column]);
     pipeline_->Push(std::move(row));
     return true;
   }
 
   void ReplyCombined(protocol::ReplyWriter& reply, std::string_view warning) {
+    warning = WarningOf(request().query, warning);
     if (!warning.empty()) warnings_.emplace_back(warning);
     if (request_.cursor) return ReplyCursors(reply);
-    if (!pipeline_->error().empty()) return reply.Error(pipeline_->error());
+    if (!pipeline_->error().empty()) return reply.Error(WithErrorCode(config_, pipeline_->error()));
+    if (profile_) BeginProfile(reply);
     reply.Map(4);
     reply.SimpleString("total_results");
     reply.Integer(static_cast<int64_t>(pipeline_->total()));
@@ -113,18 +136,29 @@ class HybridSearch final : public SlicedTask {
     ReplyWarnings(reply);
     reply.SimpleString("execution_time");
     reply.Double(static_cast<double>(std::max<int64_t>(1, MonotonicUs() - started_us_)) / 1000);
+    if (profile_) EndProfile(reply, *profile_, request().query, by_text_.size(), warning);
   }
 
  private:
-  using Ranking = std::map<std::pair<double, uint64_t>, std::string>;  // the best key first
+  struct Candidate {
+    std::string key;
+    std::shared_ptr<const HitDetails> details;
+
+    size_t MemoryBytes() const {
+      constexpr size_t kFixedBytes = 256;  // in the ranking, and later in the lists of rows
+      return kFixedBytes + 3 * key.size() + (details != nullptr ? details->MemoryBytes() : 0);
+    }
+  };
+  using Ranking = std::map<std::pair<double, uint64_t>, Candidate>;  // the best first
 
   void Keep(Ranking& ranking, size_t size, double cost, const Hit& hit) {
-    constexpr size_t kCandidateBytes = 256;  // in the ranking, and later in the lists of rows
     const std::pair order(std::isnan(cost) ? INFINITY : cost, hit.sequence);
     if (ranking.size() == size && order >= ranking.rbegin()->first) return;
-    if (ranking.size() < size && !pipeline_->budget().Take(kCandidateBytes + 3 * hit.key.size())) return;
-    ranking.emplace(order, hit.key);
-    if (ranking.size() > size) ranking.erase(std::prev(ranking.end()));
+    Candidate candidate = {std::string(hit.key), hit.details};
+    if (!pipeline_->budget().Take(candidate.MemoryBytes())) return;
+    ranking.emplace(order, std::move(candidate));
+    if (ranking.size() > size)
+      pipeline_->budget().Return(ranking.extract(std::prev(ranking.end())).mapped().MemoryBytes());
   }
 
   // Moves one entry of the rankings to its row. Returns false when there are no more.
@@ -134,28 +168,39 @@ class HybridSearch final : public SlicedTask {
     if (ranking.empty()) return false;
     const auto entry = ranking.extract(ranking.begin());
     std::vector<ShardRow>& rows = local_[0].rows;
-    const auto [place, added] = row_of_key_.try_emplace(entry.mapped(), rows.size());
+    const auto [place, added] = row_of_key_.try_emplace(entry.mapped().key, rows.size());
     if (added) {
       pipeline_->budget().Take(pipeline_->width(), sizeof(Value));
-      rows.push_back({entry.mapped(), Row(pipeline_->width())});
-      LoadRow(keyspace_, index_->schema(), *pipeline_, entry.mapped(), request_.text.query.options.dialect,
+      rows.push_back({entry.mapped().key, Row(pipeline_->width())});
+      LoadRow(keyspace_, index_->schema(), *pipeline_, entry.mapped().key, request_.text.query.options.dialect,
               rows.back().values);
     }
     Row& row = rows[place->second].values;
     row[text ? kTextColumn : kVectorColumn] = Value::Number(text ? -entry.key().first : entry.key().first);
     row[kCombinedColumn] = Value::Number(static_cast<double>(entry.key().second));
+    const HitDetails* details = entry.mapped().details.get();
+    if (details != nullptr && explanation_column_) row[*explanation_column_] = details->explanation;
+    if (const std::optional<size_t> column = pipeline_->terms_column(); column && added)
+      row[*column] = details != nullptr ? details->terms : Value::Null();
     return true;
+  }
+
+  bool IsOlder(size_t a, size_t b) const {
+    return aggregate::CompareForSorting(rows_[a].values[kCombinedColumn], rows_[b].values[kCombinedColumn]) < 0;
   }
 
   void RankAll(std::vector<ShardResult>& results) {
     for (ShardResult& result : results) std::ranges::move(result.rows, std::back_inserter(rows_));
     for (ShardRow& row : rows_) row.values.resize(pipeline_->width());
     combined_.resize(rows_.size());
+    ranks_.resize(rows_.size());
     order_ = by_text_ = Rank(kTextColumn);
     by_vector_ = Rank(kVectorColumn);
     for (const size_t i : by_vector_)
       if (rows_[i].values[kTextColumn].absent()) order_.push_back(i);
-    std::ranges::stable_sort(order_, [this](size_t a, size_t b) { return combined_[a] > combined_[b]; });
+    std::ranges::stable_sort(order_, [this](size_t a, size_t b) {
+      return combined_[a] != combined_[b] ? combined_[a] > combined_[b] : IsOlder(a, b);
+    });
   }
 
   void BuildPipeline() {
@@ -171,6 +216,13 @@ class HybridSearch final : public SlicedTask {
     name(request_.text_score_name, kTextColumn);
     name(request_.vector_score_name, kVectorColumn);
     name(request_.combined_score_name, kCombinedColumn);
+    if (request_.text.query.options.explains_scores) {
+      explanation_column_ = source.computed.size();
+      source.computed.emplace_back("score");
+    }
+    source.expands = request_.text.expands;
+    source.groups_max = AggregateGroupsMax(config_);
+    source.divides_by_zero = true;  // only Redis 8 has this command
     if (steps.loads.empty() && !steps.load_all) {
       steps.loads.push_back({"__key", "__key"});
       if (request_.combined_score_name.empty()) steps.loads.push_back({"__score", "__score"});
@@ -178,6 +230,7 @@ class HybridSearch final : public SlicedTask {
     if (!steps.Has(aggregate::Step::Kind::kLimit))
       steps.list.push_back({.kind = aggregate::Step::Kind::kLimit, .count = 10});
     pipeline_ = std::make_unique<Pipeline>(steps, source);
+    request_.text.query.options.lists_terms = pipeline_->terms_column().has_value();
   }
 
   // From 0 to 1 for vectors of length 1, and the nearer the higher.
@@ -193,13 +246,14 @@ class HybridSearch final : public SlicedTask {
     std::ranges::stable_sort(order, [&](size_t a, size_t b) {
       const int sign = aggregate::CompareForSorting(rows_[a].values[column], rows_[b].values[column]);
       if (sign != 0) return text ? sign > 0 : sign < 0;
-      return aggregate::CompareForSorting(rows_[a].values[kCombinedColumn], rows_[b].values[kCombinedColumn]) < 0;
+      return IsOlder(a, b);
     });
     for (; order.size() > (text ? request_.window : request_.neighbours); order.pop_back())
       rows_[order.back()].values[column] = {};
     for (size_t rank = 0; rank < order.size(); ++rank) {
       double& score = rows_[order[rank]].values[column].number;
       if (!text) score = Similarity(score);
+      (text ? ranks_[order[rank]].first : ranks_[order[rank]].second) = {rank + 1, score};
       const double share = request_.linear ? score * (text ? request_.alpha : request_.beta)
                                            : 1 / (request_.constant + static_cast<double>(rank + 1));
       if (std::isfinite(share)) combined_[order[rank]] += share;
@@ -233,6 +287,7 @@ class HybridSearch final : public SlicedTask {
     ReplyWarnings(reply);
   }
 
+  const config::Config& config_;
   store::Keyspace& keyspace_;
   Cursors& cursors_;
   std::shared_ptr<LiveIndex> index_;
@@ -240,6 +295,8 @@ class HybridSearch final : public SlicedTask {
   HybridRequest request_;
   std::unique_ptr<Pipeline> pipeline_;
   std::vector<size_t> named_scores_;  // the column that each YIELD_SCORE_AS copies
+  std::optional<size_t> explanation_column_;
+  std::optional<SearchRequest::Profile> profile_;
   std::vector<std::string> warnings_;
 
   // This node's candidates.
@@ -254,17 +311,20 @@ class HybridSearch final : public SlicedTask {
   bool ranked_ = false;
   std::vector<ShardRow> rows_;
   std::vector<double> combined_;
-  std::vector<size_t> by_text_, by_vector_, order_;  // positions in rows_, the best first
+  std::vector<std::pair<RankedScore, RankedScore>> ranks_;  // by text and by vector
+  std::vector<size_t> by_text_, by_vector_, order_;         // positions in rows_, the best first
   size_t pushed_ = 0;
 };
 
-void Hybrid(CommandContext& ctx) {
+void RunHybrid(CommandContext& ctx, Arguments arguments, bool profile) {
   const std::shared_ptr<LiveIndex> index = IndexOrError(ctx, ctx.argv[1]);
   if (index == nullptr) return;
   const auto search = std::make_shared<HybridSearch>(ctx, index);
-  if (!search->Parse(ctx, ctx.argv.subspan(2))) return;
+  if (!search->Parse(ctx, arguments) || !CheckFormat(ctx.reply, search->request(), index->schema())) return;
+  if (profile && search->has_cursor()) return ctx.reply.Error("FT.PROFILE does not support cursor");
+  if (profile) search->Profile();
   if (!SpansShards(ctx.services)) return HybridSearch::Run(ctx, search, {});
-  ShardQuery query = ShardQueryFor("HYBRID", ctx.argv.subspan(2), search->request());
+  ShardQuery query = ShardQueryFor("HYBRID", arguments, search->request());
   query.merge_some = [search](std::vector<ShardResult>& results) { return search->MergeSome(results); };
   query.reply = [search](protocol::ReplyWriter& reply, std::vector<ShardResult>&, std::string_view warning) {
     search->ReplyCombined(reply, warning);
@@ -272,7 +332,11 @@ void Hybrid(CommandContext& ctx) {
   AskShards(ctx, *index, std::move(query));
 }
 
+void Hybrid(CommandContext& ctx) { RunHybrid(ctx, ctx.argv.subspan(2), false); }
+
 }  // namespace
+
+void ProfileHybrid(CommandContext& ctx, Arguments arguments) { RunHybrid(ctx, arguments, true); }
 
 void HybridShard(CommandContext& ctx, const ShardCall& call) {
   const auto search = std::make_shared<HybridSearch>(ctx, call.index);
@@ -281,7 +345,8 @@ void HybridShard(CommandContext& ctx, const ShardCall& call) {
 
 std::span<const CommandRow> HybridCommands() {
   static constexpr CommandRow kCommands[] = {
-      SearchCommand("ft.hybrid", -7, kReadOnly, Hybrid, "Combines the rankings of a text query and a vector query."),
+      SearchCommand("ft.hybrid", -7, kReadOnly, Hybrid, syntax::kHybrid,
+                    "Combines the rankings of a text query and a vector query."),
   };
   return kCommands;
 }

@@ -13,8 +13,8 @@ using protocol::ArgReader;
 
 class HybridParser {
  public:
-  HybridParser(Arguments arguments, const Schema& schema, HybridRequest& request)
-      : arguments_(arguments), args_(arguments, 0), schema_(schema), request_(request) {}
+  HybridParser(Arguments arguments, const Schema& schema, const config::Config& config, HybridRequest& request)
+      : arguments_(arguments), args_(arguments, 0), schema_(schema), config_(config), request_(request) {}
 
   std::string Parse() {
     ParseText();
@@ -24,7 +24,8 @@ class HybridParser {
     request_.text.query.options.dialect = std::max(2, request_.text.query.options.dialect);
     request_.vector = request_.text;
     request_.vector.scores = false;
-    request_.neighbours = radius_ ? request_.window : std::min(request_.neighbours, request_.window);
+    request_.vector.query.options.explains_scores = request_.text.query.options.scores_filters = false;
+    request_.neighbours = request_.radius ? request_.window : std::min(request_.neighbours, request_.window);
     if (std::string error = ParseQuery(text_, schema_, request_.text.query); !error.empty()) return error;
     if (request_.text.query.knn) return "Vector expressions are not allowed in FT.HYBRID SEARCH";
     return BuildVectorQuery();
@@ -57,6 +58,8 @@ class HybridParser {
   }
 
   void ParseText() {
+    if (protocol::ParseInt64(args_.Peek()) && !args_.Check("2"))
+      args_.Fail("FT.HYBRID currently supports only two subqueries");
     if (!args_.Check("SEARCH", 1)) args_.Fail("SEARCH keyword is required");
     text_ = args_.Next();
     while (args_.HasNext() && !args_.Check("VSIM", 2)) {
@@ -94,15 +97,15 @@ class HybridParser {
       else if (!range && args.Check("SHARD_K_RATIO"))
         TakeAmount(args, "SHARD_K_RATIO");  // permits shards to send fewer than K, which they never do
       else if (range && args.Check("RADIUS"))
-        radius_ = TakeAmount(args, "RADIUS");
+        request_.radius = TakeAmount(args, "RADIUS");
       else if (range && args.Check("EPSILON"))
-        attributes_ += fmt::format("$EPSILON: {:f}; ", TakeAmount(args, "EPSILON"));
+        attributes_ += fmt::format("$EPSILON: {:f}; ", request_.epsilon.emplace(TakeAmount(args, "EPSILON")));
       else if (args.Check("YIELD_SCORE_AS"))
         request_.vector_score_name = args.Next();
       else
         Unknown(args, range ? "RANGE" : "KNN");
     }
-    if (range && !radius_) args.Fail("Missing required argument RADIUS");
+    if (range && !request_.radius) args.Fail("Missing required argument RADIUS");
     args_.Fail(args.error());
   }
 
@@ -159,7 +162,9 @@ class HybridParser {
       ParseCombine();
     } else if (args_.Check("WITHCURSOR")) {
       request_.cursor = CursorOptions();
-      request_.cursor->Parse(args_);
+      request_.cursor->Parse(args_, CursorLimitsOf(config_));
+    } else if (args_.Check("EXPLAINSCORE")) {
+      request_.text.query.options.explains_scores = true;
     } else if (args_.Check("NOSORT")) {
       // Any order will do, and so does that of the scores.
     } else if (!request_.steps.ParseNext(args_) && !ReadQueryArgument(args_, request_.text)) {
@@ -189,8 +194,8 @@ class HybridParser {
       if (std::ispunct(static_cast<unsigned char>(c)) != 0 ? c != '_' : c == ' ') name += '\\';
       name += c;
     }
-    const std::string clause = radius_ ? fmt::format("@{}:[VECTOR_RANGE {} $__vector]", name, *radius_)
-                                       : fmt::format("*=>[KNN {} @{} $__vector]", request_.neighbours, name);
+    const std::string clause = request_.radius ? fmt::format("@{}:[VECTOR_RANGE {} $__vector]", name, *request_.radius)
+                                               : fmt::format("*=>[KNN {} @{} $__vector]", request_.neighbours, name);
     const std::string text = clause + "=>{" + attributes_ + "$YIELD_DISTANCE_AS: __distance}";
     if (std::string error = ParseQuery(text, schema_, query); !error.empty()) return error;
     if (query.knn) {
@@ -208,10 +213,10 @@ class HybridParser {
   Arguments arguments_;
   ArgReader args_;
   const Schema& schema_;
+  const config::Config& config_;
   HybridRequest& request_;
   std::string_view text_, field_, blob_;
   std::optional<std::string_view> filter_;
-  std::optional<double> radius_;
   std::string attributes_;
   VectorClause::Policy policy_ = VectorClause::Policy::kAutomatic;
 };
@@ -220,7 +225,7 @@ class HybridParser {
 
 std::string ParseHybrid(Arguments arguments, const Schema& schema, const CommandContext& ctx, HybridRequest& request) {
   request.text = DefaultQueryRequest(ctx);
-  return HybridParser(arguments, schema, request).Parse();
+  return HybridParser(arguments, schema, ctx.config, request).Parse();
 }
 
 }  // namespace tessera::search

@@ -5,6 +5,8 @@
 
 #include "server/search/engine/text.h"
 #include "server/search/indexes/documents.h"
+#include "server/search/queries/reply_parts.h"
+#include "server/store/background_free.h"
 
 namespace tessera::search {
 namespace {
@@ -14,10 +16,37 @@ using aggregate::Value;
 // Later dialects wrap JSON values in an array.
 constexpr int kScalarDialect = 2;
 
-Value LoadValue(const Document& document, const Schema& schema, const aggregate::Pipeline::Input& input, int dialect) {
+// From dialect 3 on. See Value::json.
+Value LoadMatches(const Document& document, const std::string& path, bool computes, bool plain_if_single) {
+  using Kind = FieldValue::Kind;
+  Value value = Value::Null();
+  if (const std::vector<FieldValue> matches = computes ? document.Values(path) : std::vector<FieldValue>();
+      !matches.empty()) {
+    const FieldValue& first = matches[0].elements.empty() ? matches[0] : matches[0].elements[0];
+    if (first.kind == Kind::kNumber)
+      value = Value::Number(first.number);
+    else if (first.kind == Kind::kString || first.kind == Kind::kBool)
+      value = Value::String(std::string(first.text));
+    else
+      value = Value::String(document.Load(path, kScalarDialect).value_or(""));
+    if (plain_if_single && matches.size() == 1 && matches[0].kind != Kind::kArray) return value;
+  }
+  std::optional<std::string> json = document.Load(path, kScalarDialect + 1);
+  if (!json) return {};
+  if (!computes) return Value::String(std::move(*json));
+  value.json = std::make_shared<std::string>(std::move(*json));
+  return value;
+}
+
+Value LoadValue(const Document& document, const Schema& schema, const aggregate::Pipeline::Input& input, int dialect,
+                bool expands) {
   const Field* field = schema.Find(input.source);
   const std::string& path = field == nullptr ? input.source : field->path;
-  std::optional<std::string> text = document.Load(path, input.in_step ? kScalarDialect : dialect);
+  // Without LOAD, Redis takes a sortable field from its sorting table.
+  const bool from_table = !input.in_load && field != nullptr && field->sortable;
+  if (schema.on == DocumentType::kJson && dialect > kScalarDialect)
+    return LoadMatches(document, path, input.in_step || expands, from_table && !expands);
+  std::optional<std::string> text = document.Load(path, kScalarDialect);
   if (!text) return {};
   bool numeric = field != nullptr && field->type == FieldType::kNumeric;
   if (field == nullptr && schema.on == DocumentType::kJson && input.in_step) {
@@ -26,18 +55,7 @@ Value LoadValue(const Document& document, const Schema& schema, const aggregate:
   }
   if (const std::optional<double> number = numeric ? protocol::ParseDouble(*text) : std::nullopt)
     return Value::Number(*number);
-  // Without LOAD, Redis takes a sortable field from its sorting table, which has it in lower case.
-  const bool folded = !input.in_load && field != nullptr && field->sortable && !field->unnormalized &&
-                      !field->case_sensitive && schema.on == DocumentType::kHash;
-  return Value::String(folded ? FoldCase(*text) : std::move(*text));
-}
-
-void ReplyValue(protocol::ReplyWriter& reply, const Value& value) {
-  if (value.absent()) return reply.Null();
-  if (value.is(Value::Kind::kString)) return reply.Bulk(value.text);
-  if (value.is(Value::Kind::kNumber)) return reply.Bulk(value.ToText());
-  reply.Array(static_cast<int64_t>(value.items->size()));
-  for (const Value& item : *value.items) ReplyValue(reply, item);
+  return Value::String(from_table && schema.SortsFolded(*field) ? FoldCase(*text) : std::move(*text));
 }
 
 }  // namespace
@@ -59,6 +77,18 @@ aggregate::Pipeline::Source PipelineSource(const Schema& schema, const QueryOpti
   return source;
 }
 
+std::shared_ptr<aggregate::Pipeline> NewPipeline(store::Keyspace& keyspace, const aggregate::Steps& steps,
+                                                 const aggregate::Pipeline::Source& source) {
+  const auto discard = [&keyspace](aggregate::Pipeline* ended) {
+    constexpr size_t kBytesPerRow = 256;
+    const std::unique_ptr<aggregate::Pipeline> pipeline(ended);
+    std::pair contents(pipeline->TakeStages(), pipeline->TakeOutput());
+    const size_t bytes = std::max(pipeline->budget().held(), pipeline->output_bytes());
+    store::FreeInBackground(keyspace, contents, bytes / kBytesPerRow, bytes);
+  };
+  return {new aggregate::Pipeline(steps, source), discard};
+}
+
 void LoadRow(store::Keyspace& keyspace, const Schema& schema, const aggregate::Pipeline& pipeline, std::string_view key,
              int dialect, aggregate::Row& row) {
   std::unique_ptr<Document> document;
@@ -70,7 +100,7 @@ void LoadRow(store::Keyspace& keyspace, const Schema& schema, const aggregate::P
     if (input.source == aggregate::kKeyProperty)
       row[input.column] = pipeline.budget().Take(key.size()) ? Value::String(std::string(key)) : Value();
     else if (open())
-      row[input.column] = LoadValue(*document, schema, input, dialect);
+      row[input.column] = LoadValue(*document, schema, input, dialect, pipeline.expands());
   }
   const std::optional<size_t> column = pipeline.all_fields_column();
   if (!column || !open()) return;
@@ -79,6 +109,7 @@ void LoadRow(store::Keyspace& keyspace, const Schema& schema, const aggregate::P
   std::vector<Value> all;
   all.reserve(2 * fields.size());
   for (auto& [name, text] : fields) {
+    if (schema.Hides(name)) continue;
     all.push_back(Value::String(std::move(name)));
     all.push_back(Value::String(std::move(text)));
   }
@@ -90,26 +121,27 @@ void ReplyRow(protocol::ReplyWriter& reply, const aggregate::Pipeline& pipeline,
   reply.Map(static_cast<int64_t>(fields.size()));
   for (const auto& [name, value] : fields) {
     reply.Bulk(name);
-    ReplyValue(reply, *value);
+    ReplyValue(reply, *value, pipeline.expands());
   }
 }
 
-void ReplyRows(protocol::ReplyWriter& reply, aggregate::Pipeline& pipeline, size_t count, uint64_t total,
-               std::string_view warning) {
+Resumable ReplyRows(protocol::ReplyWriter& reply, aggregate::Pipeline& pipeline, size_t count, uint64_t total,
+                    std::string_view warning) {
   const bool resp3 = reply.version() == 3;
   if (resp3) {
     reply.Map(5);
     reply.SimpleString("attributes");
     reply.Array(0);
     reply.SimpleString("format");
-    reply.SimpleString("STRING");
+    reply.SimpleString(pipeline.expands() ? "EXPAND" : "STRING");
     reply.SimpleString("results");
     reply.Array(static_cast<int64_t>(count));
   } else {
     reply.Array(static_cast<int64_t>(count) + 1);
     reply.Integer(static_cast<int64_t>(total));
   }
-  for (; count > 0; --count) {
+  for (Every every(16); count > 0; --count) {
+    if (every.IsDue()) co_yield {};
     if (resp3) {
       reply.Map(2);
       reply.SimpleString("extra_attributes");
@@ -121,7 +153,7 @@ void ReplyRows(protocol::ReplyWriter& reply, aggregate::Pipeline& pipeline, size
       reply.Array(0);
     }
   }
-  if (!resp3) return;
+  if (!resp3) co_return;
   reply.SimpleString("total_results");
   reply.Integer(static_cast<int64_t>(total));
   reply.SimpleString("warning");
@@ -138,6 +170,7 @@ std::string CompileIndexFilter(const Schema& schema, IndexFilter& filter) {
   };
   std::vector<Column> columns;
   aggregate::Expression::Names names;
+  names.may_be_missing = true;
   names.column = [&](std::string_view name) {
     const Field* field = schema.Find(name);
     columns.push_back(field == nullptr ? Column{std::string(name)}

@@ -6,6 +6,7 @@
 #include <string_view>
 
 #include "protocol/reply_writer.h"
+#include "server/base/resumable.h"
 #include "server/search/engine/aggregate/pipeline.h"
 #include "server/search/engine/document.h"
 #include "server/search/engine/query.h"
@@ -16,6 +17,10 @@ namespace tessera::search {
 // The result refers to `schema` and `options`.
 aggregate::Pipeline::Source PipelineSource(const Schema& schema, const QueryOptions& options, uint64_t seed);
 
+// A large pipeline is freed in the background.
+std::shared_ptr<aggregate::Pipeline> NewPipeline(store::Keyspace& keyspace, const aggregate::Steps& steps,
+                                                 const aggregate::Pipeline::Source& source);
+
 // Fills the columns that the pipeline takes from the document. `row` has the pipeline's width. The values stay in
 // the pipeline's budget.
 void LoadRow(store::Keyspace& keyspace, const Schema& schema, const aggregate::Pipeline& pipeline, std::string_view key,
@@ -25,8 +30,8 @@ void LoadRow(store::Keyspace& keyspace, const Schema& schema, const aggregate::P
 void ReplyRow(protocol::ReplyWriter& reply, const aggregate::Pipeline& pipeline, const aggregate::Row& row);
 
 // Takes the first `count` rows of the output, and sends them as FT.AGGREGATE does.
-void ReplyRows(protocol::ReplyWriter& reply, aggregate::Pipeline& pipeline, size_t count, uint64_t total,
-               std::string_view warning);
+Resumable ReplyRows(protocol::ReplyWriter& reply, aggregate::Pipeline& pipeline, size_t count, uint64_t total,
+                    std::string_view warning);
 
 // Compiles the FILTER of FT.CREATE. A document for which the expression fails is not indexed.
 using IndexFilter = std::function<bool(std::string_view key, const Document& document, ByteBudget& budget)>;

@@ -9,10 +9,41 @@
 namespace tessera::search {
 
 std::string SharedIndexes::Encode(std::string_view name) {
-  return Hash(name) == 0 ? "" : EncodeSchema(catalog_.indexes().find(name)->second->schema());
+  if (Hash(name) == 0) return "";
+  return std::string(Encoded(name)) + (name == unscanned_name_ ? unscanned_remark_ : "");
+}
+
+std::string_view SharedIndexes::Encoded(std::string_view name) {
+  if (Hash(name) == 0) return {};
+  if (name != encoded_name_) EncodeAndHash(*catalog_.Find(name));
+  return encoded_;
+}
+
+void SharedIndexes::EncodeAndHash(LiveIndex& live) {
+  encoded_ = EncodeSchema(live.schema());
+  encoded_name_ = live.schema().name;
+  live.definition_hash = shards::StableHash(encoded_);
+}
+
+bool SharedIndexes::TakeSkipScanRemark(std::string_view name, std::string_view& body) {
+  const std::string remark = SkipScanRemark(name);
+  if (!body.ends_with(remark)) return false;
+  body.remove_suffix(remark.size());
+  return true;
+}
+
+std::string SharedIndexes::SkipScanRemark(std::string_view name) {
+  return EncodeRemark(name, "SKIPINITIALSCAN " + std::to_string(Hash(name)));
+}
+
+void SharedIndexes::SkipScanOfNextChange(std::string_view name) {
+  unscanned_name_ = name;
+  unscanned_remark_ = name.empty() ? "" : SkipScanRemark(name);
 }
 
 Error SharedIndexes::Check(std::string_view name, std::string_view body) {
+  TakeSkipScanRemark(name, body);
+  if (!AddedSynonyms(Encoded(name), body).empty()) return {};
   Schema schema;
   if (Error error = DecodeSchema(body, schema)) return error;
   if (schema.name != name) return "ERR The definition is of another index";
@@ -20,37 +51,42 @@ Error SharedIndexes::Check(std::string_view name, std::string_view body) {
 }
 
 Error SharedIndexes::Apply(std::string_view name, std::string_view body) {
-  catalog_.Refresh();
-  const std::string present = Encode(name);
-  if (body == present) return {};
+  if (body == Encoded(name)) return {};
   if (body.empty()) {
     catalog_.Drop(name);
     return {};
   }
+  const bool scans_change = !TakeSkipScanRemark(name, body);
+  for (const auto& [term, group] : AddedSynonyms(Encoded(name), body))
+    catalog_.AddSynonyms(*catalog_.Find(name), std::string(group), {&term, 1}, scans_change);
+  if (body == Encoded(name)) return {};
   Schema schema;
   if (Error error = DecodeSchema(body, schema)) return error;
-  const bool scan = !present.empty() || !schema.skip_initial_scan;
+  const bool scan = Hash(name) == 0 ? !schema.skip_initial_scan : scans_change;
   return catalog_.Put(std::move(schema), scan);
 }
 
 std::vector<std::string> SharedIndexes::Names() {
+  catalog_.Refresh();
   std::vector<std::string> names;
-  for (const auto& [name, hash] : Hashes()) names.push_back(name);
+  for (const auto& [name, live] : catalog_.indexes()) names.push_back(name);
   return names;
 }
 
-uint64_t SharedIndexes::Hash(std::string_view name) {
-  const auto found = Hashes().find(name);
-  return found == hashes_.end() ? 0 : found->second;
+uint64_t SharedIndexes::generation() {
+  catalog_.Refresh();
+  return catalog_.generation();
 }
 
-const std::map<std::string, uint64_t, std::less<>>& SharedIndexes::Hashes() {
-  if (hashed_generation_ == generation()) return hashes_;
+std::vector<std::string> SharedIndexes::TakeChangedNames() { return catalog_.TakeChangedNames(); }
+
+uint64_t SharedIndexes::Hash(std::string_view name) {
   catalog_.Refresh();
-  hashes_.clear();
-  for (const auto& [name, live] : catalog_.indexes()) hashes_[name] = shards::StableHash(EncodeSchema(live->schema()));
-  hashed_generation_ = generation();
-  return hashes_;
+  const auto found = catalog_.indexes().find(name);
+  if (found == catalog_.indexes().end()) return 0;
+  LiveIndex& live = *found->second;
+  if (live.definition_hash == 0) EncodeAndHash(live);
+  return live.definition_hash;
 }
 
 Error SharedWords::Apply(std::string_view name, std::string_view body) {

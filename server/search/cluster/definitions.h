@@ -3,43 +3,50 @@
 #pragma once
 
 #include <cstdint>
-#include <functional>
-#include <map>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "server/execution/context.h"
 #include "server/shards/shared_kind.h"
-#include "server/store/section.h"
 
 namespace tessera::search {
 
 class Catalog;
 class Dictionaries;
+struct LiveIndex;
 
 inline constexpr char kIndexLetter = 'i', kWordLetter = 'w';
 
 class SharedIndexes final : public shards::SharedKind {
  public:
-  // `section` is where the catalog stores the definitions.
-  SharedIndexes(Catalog& catalog, const store::Section& section) : catalog_(catalog), section_(section) {}
+  explicit SharedIndexes(Catalog& catalog) : catalog_(catalog) {}
 
   char letter() const override { return kIndexLetter; }
   std::string Encode(std::string_view name) override;
   Error Check(std::string_view name, std::string_view body) override;
   Error Apply(std::string_view name, std::string_view body) override;
   std::vector<std::string> Names() override;
-  uint64_t generation() override { return section_.changes(); }
+  uint64_t generation() override;
+  std::vector<std::string> TakeChangedNames() override;
   uint64_t Hash(std::string_view name) override;
 
+  // SKIPINITIALSCAN: until this is called with an empty name, Encode marks the definition of `name`. A node that has
+  // the present definition applies the marked one without a scan.
+  void SkipScanOfNextChange(std::string_view name);
+
  private:
-  const std::map<std::string, uint64_t, std::less<>>& Hashes();
+  std::string SkipScanRemark(std::string_view name);
+  // Removes that remark from the end of `body`, and returns whether it was there.
+  bool TakeSkipScanRemark(std::string_view name, std::string_view& body);
+  // Without a remark. It lasts until the next call of any function.
+  std::string_view Encoded(std::string_view name);
+  void EncodeAndHash(LiveIndex& live);
 
   Catalog& catalog_;
-  const store::Section& section_;
-  std::map<std::string, uint64_t, std::less<>> hashes_;  // every query needs one
-  uint64_t hashed_generation_ = 0;
+  std::string unscanned_name_, unscanned_remark_;
+  // The definition that was encoded last. Each change needs it several times, and synonyms can make it large.
+  std::string encoded_name_, encoded_;
 };
 
 // The names are those of Dictionaries::EntryFor.

@@ -10,7 +10,8 @@ namespace {
 
 using aggregate::Value;
 
-// The values of a SearchRow on their way to another node. The names and values of its fields follow.
+// The values of a SearchRow on their way to another node. The names and values of its fields follow, and then any
+// explanation.
 enum SearchColumn : uint8_t { kScore, kKnnDistance, kSequence, kSortKind, kSortNumber, kSortText, kPayload, kFields };
 
 ShardRow ToShardRow(SearchRow row) {
@@ -21,10 +22,12 @@ ShardRow ToShardRow(SearchRow row) {
                            Value::Number(row.sort_key.number),
                            Value::String(std::move(row.sort_key.text)),
                            row.payload ? Value::String(std::move(*row.payload)) : Value()};
+  values.reserve(kFields + 2 * row.fields.size());
   for (auto& [name, text] : row.fields) {
     values.push_back(Value::String(std::move(name)));
     values.push_back(Value::String(std::move(text)));
   }
+  if (row.details != nullptr) values.push_back(row.details->explanation);
   return {std::move(row.key), std::move(values)};
 }
 
@@ -45,7 +48,37 @@ SearchRow ToSearchRow(ShardRow from) {
   if (!values[kPayload].absent()) row.payload = std::move(values[kPayload].text);
   for (size_t i = kFields; i + 1 < values.size(); i += 2)
     row.fields.emplace_back(std::move(values[i].text), std::move(values[i + 1].text));
+  if ((values.size() - kFields) % 2 != 0) row.details = std::make_shared<HitDetails>(HitDetails{values.back(), {}});
   return row;
+}
+
+Resumable ReplyMerged(protocol::ReplyWriter& reply, const SearchRequest& request, std::vector<ShardResult>& results,
+                      std::string_view warning) {
+  SearchResult whole;
+  whole.warning = warning;
+  for (ShardResult& result : results) {
+    whole.total += result.total;
+    for (Every every(16); ShardRow & row : result.rows) {
+      whole.rows.push_back(ToSearchRow(std::move(row)));
+      if (every.IsDue()) co_yield {};
+    }
+  }
+  for (Resumable merge = MergeSearchRows(request, whole); merge.Next();) co_yield {};
+  for (Resumable writing = ReplySearch(reply, request, whole); writing.Next();) co_yield {};
+}
+
+Resumable ReplyPart(protocol::ReplyWriter& reply, const ShardCall& call, const SearchRequest& request,
+                    SearchResult& part) {
+  ShardResult result;
+  result.total = part.total;
+  result.timed_out = part.timed_out;
+  result.expansions_cut = *request.query.options.expansions_cut;
+  result.rows.reserve(part.rows.size());
+  for (Every every(16); !part.rows.empty(); part.rows.pop_front()) {
+    result.rows.push_back(ToShardRow(std::move(part.rows.front())));
+    if (every.IsDue()) co_yield {};
+  }
+  for (Resumable writing = call.done_in_steps(reply, result); writing.Next();) co_yield {};
 }
 
 }  // namespace
@@ -54,17 +87,8 @@ bool FanOutSearch(CommandContext& ctx, const std::shared_ptr<LiveIndex>& index, 
                   const SearchRequest& request) {
   if (!SpansShards(ctx.services)) return false;
   ShardQuery query = ShardQueryFor("SEARCH", from_query_on, request);
-  query.reply = [request](protocol::ReplyWriter& reply, std::vector<ShardResult>& results, std::string_view warning) {
-    std::vector<SearchResult> parts;
-    for (ShardResult& result : results) {
-      SearchResult& part = parts.emplace_back();
-      part.total = result.total;
-      for (ShardRow& row : result.rows) part.rows.push_back(ToSearchRow(std::move(row)));
-    }
-    SearchResult whole = MergeSearchResults(request, std::move(parts));
-    whole.warning = warning;
-    ReplySearch(reply, request, whole);
-  };
+  query.reply_in_steps = [request](protocol::ReplyWriter& reply, std::vector<ShardResult>& results,
+                                   std::string_view warning) { return ReplyMerged(reply, request, results, warning); };
   AskShards(ctx, *index, std::move(query));
   return true;
 }
@@ -76,15 +100,13 @@ void SearchShard(CommandContext& ctx, const ShardCall& call) {
   request.key_filter = call.key_filter;
   if (call.moving) request.limit = UINT32_MAX;
   RunSearch(ctx, call.index, std::move(request), SearchScope::kPart,
-            [done = call.done](protocol::ReplyWriter& reply, const SearchRequest&, SearchResult part) {
-              ShardResult result = {.total = part.total, .timed_out = part.timed_out};
-              for (SearchRow& row : part.rows) result.rows.push_back(ToShardRow(std::move(row)));
-              done(reply, result);
+            [call](protocol::ReplyWriter& reply, const SearchRequest& ended, SearchResult& part) {
+              return ReplyPart(reply, call, ended, part);
             });
 }
 
 IndexCounts CountsOf(const LiveIndex& live) {
-  return {live.index.size(), live.failures, live.backfilling, live.scan_paused};
+  return {live.index.size(), live.failures.count, live.backfilling, live.scan_paused};
 }
 
 bool FanOutInfo(CommandContext& ctx, const LiveIndex& index,
@@ -110,10 +132,12 @@ bool FanOutInfo(CommandContext& ctx, const LiveIndex& index,
 
 void InfoShard(CommandContext& ctx, const ShardCall& call) {
   if (call.moving) return call.done(ctx.reply, {});
-  const IndexCounts counts = CountsOf(*call.index);
-  const aggregate::Row row = {Value::Number(static_cast<double>(counts.failures)), Value::Number(counts.backfilling),
-                              Value::Number(counts.scan_paused)};
-  call.done(ctx.reply, {.total = counts.documents, .rows = {{"", row}}});
+  ReplyAfterEarlierWrites(ctx, call.index, [live = call.index, done = call.done](protocol::ReplyWriter& reply) {
+    const IndexCounts counts = CountsOf(*live);
+    const aggregate::Row row = {Value::Number(static_cast<double>(counts.failures)), Value::Number(counts.backfilling),
+                                Value::Number(counts.scan_paused)};
+    done(reply, {.total = counts.documents, .rows = {{"", row}}});
+  });
 }
 
 }  // namespace tessera::search

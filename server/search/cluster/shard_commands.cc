@@ -4,6 +4,7 @@
 
 #include "server/execution/execution_unit.h"
 #include "server/search/cluster/shards.h"
+#include "server/search/cluster/synonyms.h"
 #include "server/search/commands/commands.h"
 #include "server/search/indexes/deletion.h"
 #include "server/search/state.h"
@@ -32,14 +33,16 @@ constexpr NamedTask kQueryTasks[] = {
     {"SPELLCHECK", SpellingShard}, {"TAGVALS", TagValuesShard},   {"INFO", InfoShard},
 };
 
-void WriteShardResult(protocol::ReplyWriter& reply, const shards::ShardPart& part, const ShardResult& result) {
-  if (!part.BeginReply(reply, kResultRows + 2 * result.rows.size())) return;
+Resumable WriteShardResult(protocol::ReplyWriter& reply, const shards::ShardPart& part, ShardResult result) {
+  if (!part.BeginReply(reply, kResultRows + 2 * result.rows.size() + (result.expansions_cut ? 1 : 0))) co_return;
   reply.Integer(static_cast<int64_t>(result.total));
   reply.Integer(result.timed_out ? 1 : 0);
-  for (const ShardRow& row : result.rows) {
-    reply.Bulk(row.key);
-    reply.Bulk(aggregate::EncodeRow(row.values));
+  for (Every every(16); ShardRow & row : result.rows) {
+    reply.Bulk(std::exchange(row.key, {}));
+    reply.Bulk(aggregate::EncodeRow(std::exchange(row.values, {})));
+    if (every.IsDue()) co_yield {};
   }
+  if (result.expansions_cut) reply.Integer(1);
 }
 
 void RunTask(CommandContext& ctx, const NamedTask& task) {
@@ -47,17 +50,22 @@ void RunTask(CommandContext& ctx, const NamedTask& task) {
   shards::ShardPart part;
   if (const Error error = part.Begin(ctx.services.shards, shards::Envelope::Parse(ctx.argv.subspan(kShardEnvelope))))
     return ctx.reply.Error(error.text());
-  if (part.empty()) return WriteShardResult(ctx.reply, part, {});
+  if (part.empty()) return WriteShardResult(ctx.reply, part, {}).RunToEnd();
 
   const std::string_view name = ctx.argv[kShardIndex];
   if (protocol::ParseUint64(ctx.argv[kShardDefinitionHash]) != StateOf(ctx.services).shared_indexes.Hash(name))
     return ctx.reply.Error("TRYAGAIN The index's definition has not reached every shard");
-  const ShardCall call = {.index = IndexOrError(ctx, name),
-                          .arguments = ctx.argv.subspan(kShardTaskArguments),
-                          .key_filter = [part](std::string_view key) { return part.Includes(key); },
-                          .moving = part.moving(),
-                          .done = [part](protocol::ReplyWriter& reply,
-                                         const ShardResult& result) { WriteShardResult(reply, part, result); }};
+  // FT.INFO does not keep a temporary index alive.
+  const std::shared_ptr<LiveIndex> unused = task.run == InfoShard ? CatalogOf(ctx.services).Find(name) : nullptr;
+  const ShardCall call = {
+      .index = unused != nullptr ? unused : IndexOrError(ctx, name),
+      .arguments = ctx.argv.subspan(kShardTaskArguments),
+      .key_filter = [part](std::string_view key) { return part.Includes(key); },
+      .moving = part.moving(),
+      .done = [part](protocol::ReplyWriter& reply,
+                     const ShardResult& result) { WriteShardResult(reply, part, result).RunToEnd(); },
+      .done_in_steps = [part](protocol::ReplyWriter& reply,
+                              ShardResult& result) { return WriteShardResult(reply, part, std::move(result)); }};
   if (call.index == nullptr) return;
 
   // While slots move all the time, a query in slices would never see them at rest. A nested command runs at once.
@@ -102,6 +110,7 @@ bool DeleteDocumentsFirst(CommandContext& ctx, const shards::Change& change, Err
 void FtApply(CommandContext& ctx) {
   if (!CheckWholeIndex(ctx, {.prefixes = {""}}, KeyUse::kDelete)) return;  // it can change any index
   if (ctx.argv[kShardTask] == kDeleteTask) return RunTask(ctx, {.run = DeleteShard, .may_run_at_once = false});
+  if (ctx.argv[kShardTask] == kSynonymsTask) return ApplySynonyms(ctx);
   ctx.services.shared.OnApply(ctx, [&ctx](const shards::Change& change, Error& failure) {
     if (DeleteDocumentsFirst(ctx, change, failure)) return true;
     CallAgainSoon(ctx, ctx.argv, nullptr);
@@ -112,6 +121,9 @@ void FtApply(CommandContext& ctx) {
 
 void FtVersions(CommandContext& ctx) {
   if (ctx.argv[2] == kIsFlushedQuestion) return ctx.reply.Integer(StateOf(ctx.services).flushes.IsFlushed() ? 1 : 0);
+  if (ctx.argv[2].starts_with(kIsIdleQuestion))
+    return ctx.reply.Integer(StateOf(ctx.services).temporaries.IsIdle(ctx.argv[2].substr(kIsIdleQuestion.size())) ? 1
+                                                                                                                  : 0);
   ctx.services.shared.OnVersions(ctx);
 }
 
@@ -120,12 +132,12 @@ void FtVersions(CommandContext& ctx) {
 std::span<const CommandRow> ShardCommands() {
   constexpr uint64_t kInternal = kAdmin | kNoScript | kSystemCommand;
   static constexpr CommandRow kCommands[] = {
-      SearchCommand("ft._shard", -(kShardTaskArguments + 1), kReadOnly | kInternal, FtShard,
+      SearchCommand("ft._shard", -(kShardTaskArguments + 1), kReadOnly | kInternal, FtShard, syntax::kShard,
                     "Runs a part of a query for another node of the cluster."),
       // It has no flag kWrite, because a node must take definitions also while it refuses writes to keys.
-      InCategory(kAclWrite, SearchCommand("ft._apply", -5, kMayReplicate | kInternal, FtApply,
+      InCategory(kAclWrite, SearchCommand("ft._apply", -5, kMayReplicate | kInternal, FtApply, syntax::kApply,
                                           "Takes definitions from another node of the cluster.")),
-      SearchCommand("ft._versions", 3, kReadOnly | kInternal, FtVersions,
+      SearchCommand("ft._versions", 3, kReadOnly | kInternal, FtVersions, syntax::kVersions,
                     "Compares definitions with another node of the cluster."),
   };
   return kCommands;

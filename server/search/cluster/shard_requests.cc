@@ -1,14 +1,18 @@
 // The asking side of shards.h.
 #include <algorithm>
-#include <unordered_set>
+#include <set>
 #include <utility>
 
 #include "server/clients/blocking.h"
+#include "server/clients/clients.h"
+#include "server/config/options.h"
+#include "server/execution/staged_reply.h"
 #include "server/search/cluster/shards.h"
 #include "server/search/engine/aggregate/stages.h"
 #include "server/search/state.h"
 #include "server/shards/query.h"
 #include "server/shards/shared_catalog.h"
+#include "server/store/background_free.h"
 
 namespace tessera::search {
 namespace {
@@ -25,13 +29,14 @@ class IndexMerge : public shards::Merge {
   IndexMerge(const Services& services, std::string_view command, std::string task, std::string index)
       : indexes_(StateOf(services).shared_indexes),
         shared_(services.shared),
+        config_(services.options.config()),
         command_(command),
         task_(std::move(task)),
         index_(std::move(index)) {}
 
   Error Begin(shards::ShardTask& task) override {
     const uint64_t hash = indexes_.Hash(index_);
-    if (hash == 0) return MissingIndexError(index_);
+    if (hash == 0) return MissingIndexError(config_, index_);
     task.name = {std::string(command_), task_, index_, std::to_string(hash)};
     return {};
   }
@@ -41,61 +46,110 @@ class IndexMerge : public shards::Merge {
  private:
   SharedIndexes& indexes_;
   shards::SharedCatalog& shared_;
+  const config::Config& config_;
   const std::string_view command_;
   const std::string task_, index_;
 };
 
 class RowMerge final : public IndexMerge {
  public:
-  RowMerge(const Services& services, std::string index, ShardQuery query)
-      : IndexMerge(services, "FT._SHARD", query.task, std::move(index)), query_(std::move(query)) {}
+  RowMerge(const CommandContext& ctx, std::string index, ShardQuery query)
+      : IndexMerge(ctx.services, "FT._SHARD", query.task, std::move(index)),
+        keyspace_(ctx.keyspace),
+        session_(ctx.session),
+        query_(std::move(query)),
+        staged_(ctx.reply.version()) {
+    staged_.CountIn(ctx.services.clients.buffer_bytes());
+  }
+  ~RowMerge() override { DropAttempt(); }
 
   Error Begin(shards::ShardTask& task) override {
-    results_.clear();
-    moving_.emplace();
-    moving_keys_.clear();
-    timed_out_ = false;
+    DropAttempt();
     return IndexMerge::Begin(task);
   }
 
   bool Add(std::span<protocol::Reply> results, bool moving) override {
     if (results.size() < kResultRows) return false;
-    ShardResult& result = moving ? *moving_ : results_.emplace_back();
-    result.total = static_cast<uint64_t>(results[kResultTotal].integer);
-    result.timed_out |= results[kResultTimedOut].integer != 0;
-    timed_out_ |= result.timed_out;
-    for (size_t i = kResultRows; i + 1 < results.size(); i += 2) {
-      std::string& key = results[i].text;
-      if (moving && !moving_keys_.insert(key).second) continue;
-      std::optional<aggregate::Row> values = aggregate::DecodeRow(results[i + 1].text);
-      if (!values) return false;
-      if (!query_.budget->Take(aggregate::MemoryBytesOf(*values) + sizeof(ShardRow) + key.size())) break;
-      result.rows.push_back({std::move(key), std::move(*values)});
-    }
+    attempt_.parts.push_back({results, moving});
+    attempt_.elements += results.size();
+    size_t bytes = results.size_bytes();
+    for (const protocol::Reply& element : results) bytes += element.text.size();
+    query_.budget->Take(bytes);
+    attempt_.bytes += bytes;
+    if (results[kResultTimedOut].integer != 0) attempt_.warning = kTimeoutError;
+    if ((results.size() - kResultRows) % 2 != 0 && query_.expansions_cut != nullptr) *query_.expansions_cut = true;
     return true;
   }
+  void Keep(std::vector<shards::Response>& responses) override { attempt_.responses.push_back(std::move(responses)); }
 
-  bool FinishSome() override {
-    if (moving_) {
-      moving_->total = moving_->rows.size();
-      results_.push_back(*std::exchange(moving_, std::nullopt));
-    }
-    return query_.merge_some != nullptr && query_.merge_some(results_);
+  void OnComplete(const Error& missing) override {
+    if (missing) attempt_.warning = shards::ReasonOf(missing);
+    finishing_ = Finish();
   }
+  bool FinishSome() override { return !query_.budget->exceeded() && finishing_.Next(); }
 
   void Reply(protocol::ReplyWriter& reply, const shards::Outcome& outcome) {
     if (outcome.error) return reply.Error(outcome.error.text());
-    std::string_view warning = timed_out_ ? kTimeoutError : "";
-    if (outcome.missing) warning = shards::ReasonOf(outcome.missing);
-    query_.reply(reply, results_, warning);
+    query_.reply ? query_.reply(reply, attempt_.results, attempt_.warning) : staged_.MoveTo(session_);
   }
 
  private:
+  struct Part {
+    std::span<protocol::Reply> elements;
+    bool moving = false;
+  };
+  struct Attempt {
+    std::vector<std::vector<shards::Response>> responses;
+    std::vector<Part> parts;
+    size_t elements = 0, bytes = 0;
+    std::string warning;
+    std::vector<ShardResult> results;  // the last is that of all moving slots
+    std::set<std::string> moving_keys;
+  };
+
+  void DropAttempt() {
+    finishing_ = {};
+    store::FreeInBackground(keyspace_, attempt_, attempt_.elements, attempt_.bytes);
+    attempt_ = {};
+  }
+
+  Resumable Finish() {
+    std::vector<ShardResult>& results = attempt_.results;
+    results.resize(static_cast<size_t>(std::ranges::count(attempt_.parts, false, &Part::moving)) + 1);
+    for (size_t stable = 0; const Part& part : attempt_.parts)
+      for (Resumable rows = Decode(part, part.moving ? results.back() : results[stable++]); rows.Next();) co_yield {};
+    results.back().total = results.back().rows.size();
+    co_yield {};  // the query ends here if its budget is exceeded
+    while (query_.merge_some && query_.merge_some(results)) co_yield {};
+    if (query_.reply) co_return;
+    for (Resumable reply = query_.reply_in_steps(staged_.writer(), results, attempt_.warning); reply.Next();)
+      co_yield {};
+  }
+
+  Resumable Decode(const Part& part, ShardResult& result) {
+    ByteBudget& budget = *query_.budget;
+    result.total = static_cast<uint64_t>(part.elements[kResultTotal].integer);
+    result.timed_out |= part.elements[kResultTimedOut].integer != 0;
+    result.rows.reserve(part.elements.size() / 2);
+    for (size_t i = kResultRows; i + 1 < part.elements.size(); i += 2) {
+      co_yield {};
+      std::string& key = part.elements[i].text;
+      if (part.moving && !attempt_.moving_keys.insert(key).second) continue;
+      const std::string encoded = std::move(part.elements[i + 1].text);
+      budget.Return(encoded.size());
+      std::optional<aggregate::Row> values = aggregate::DecodeRow(encoded);
+      if (!values) budget.Fail("CLUSTERDOWN A shard's reply is not valid");
+      if (values && budget.Take(aggregate::MemoryBytesOf(*values) + sizeof(ShardRow)))
+        result.rows.push_back({std::move(key), std::move(*values)});
+    }
+  }
+
+  store::Keyspace& keyspace_;
+  Session& session_;
   const ShardQuery query_;
-  std::vector<ShardResult> results_;
-  std::optional<ShardResult> moving_;  // of all moving slots, until it joins the others
-  std::unordered_set<std::string> moving_keys_;
-  bool timed_out_ = false;
+  Attempt attempt_;
+  StagedReply staged_;
+  Resumable finishing_;
 };
 
 // The client's permissions were checked for one index, so no attempt may use a later one of the same name.
@@ -166,7 +220,8 @@ ShardQuery ShardQueryFor(std::string_view task, Arguments arguments, const Query
                       .arguments = {arguments.begin(), arguments.end()},
                       .timeout_ms = request.timeout_ms,
                       .some_shards = request.some_shards,
-                      .budget = request.query.options.budget};
+                      .budget = request.query.options.budget,
+                      .expansions_cut = request.query.options.expansions_cut};
   query.arguments.insert(query.arguments.end(), {"DIALECT", std::to_string(request.query.options.dialect), "TIMEOUT",
                                                  std::to_string(request.timeout_ms)});
   return query;
@@ -179,8 +234,9 @@ void AskShards(CommandContext& ctx, const LiveIndex& index, ShardQuery query) {
       .arguments = std::move(query.arguments),
       .timeout_ms = query.timeout_ms == 0 ? 0 : std::min<int64_t>(query.timeout_ms, INT32_MAX) + kShardSlackMs,
       .allow_partial = query.some_shards,
-      .budget = query.budget};
-  const auto merge = std::make_shared<RowMerge>(ctx.services, index.schema().name, std::move(query));
+      .budget = query.budget,
+      .isolated = true};
+  const auto merge = std::make_shared<RowMerge>(ctx, index.schema().name, std::move(query));
   shards::AskShards(ctx, std::move(task), merge, [merge](protocol::ReplyWriter& reply, const shards::Outcome& outcome) {
     merge->Reply(reply, outcome);
   });

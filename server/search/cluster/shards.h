@@ -4,6 +4,7 @@
 //   FT._SHARD task index definition-hash ENVELOPE arguments...  ->  [CLAIM, total, timed out, key, encoded row, ...]
 //   FT._APPLY DELETE index definition-hash ENVELOPE ""          ->  [CLAIM, 0, 0]
 //
+// A last element after the rows means that a pattern had too many words. Older nodes ignore it.
 // server/shards/wire.h describes ENVELOPE and CLAIM. Loop thread.
 #pragma once
 
@@ -32,6 +33,7 @@ struct ShardResult {
   uint64_t total = 0;
   bool timed_out = false;
   std::vector<ShardRow> rows;
+  bool expansions_cut = false;
 };
 
 // ---- on the node that answers for a shard
@@ -44,6 +46,8 @@ struct ShardCall {
   bool moving = false;
   // The task calls this, now or later, or replies with an error.
   std::function<void(protocol::ReplyWriter& reply, const ShardResult& result)> done;
+  // The same for many rows. It frees them as it goes.
+  std::function<Resumable(protocol::ReplyWriter& reply, ShardResult& result)> done_in_steps;
 };
 
 void SearchShard(CommandContext& ctx, const ShardCall& call);
@@ -61,9 +65,13 @@ struct ShardQuery {
   int64_t timeout_ms = 0;    // for the task itself; 0: none
   bool some_shards = false;  // a missing shard gives a warning instead of an error
   std::shared_ptr<ByteBudget> budget = std::make_shared<ByteBudget>();  // for the replies and their rows
+  std::shared_ptr<std::atomic<bool>> expansions_cut;                    // optional; see QueryOptions
   // Optional. Called again and again, in slices of the event loop, until it returns false.
   std::function<bool(std::vector<ShardResult>& results)> merge_some;
   std::function<void(protocol::ReplyWriter& reply, std::vector<ShardResult>& results, std::string_view warning)> reply;
+  // In place of `reply`, for many rows.
+  std::function<Resumable(protocol::ReplyWriter& reply, std::vector<ShardResult>& results, std::string_view warning)>
+      reply_in_steps;
 };
 
 // With the limits of the request, and its dialect, whose default may differ between nodes.

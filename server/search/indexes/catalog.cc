@@ -1,34 +1,19 @@
 #include "server/search/indexes/catalog.h"
 
-#include "server/execution/eviction.h"
+#include "server/config/options.h"
 #include "server/execution/server_state.h"
 #include "server/execution/services.h"
-#include "server/memory/memory_meter.h"
 #include "server/net/event_loop.h"
 #include "server/records/log.h"
 #include "server/search/aggregation/rows.h"
 #include "server/search/indexes/dictionaries.h"
-#include "server/search/indexes/indexer.h"
 #include "server/search/indexes/json_document.h"
+#include "server/search/options.h"
 #include "server/search/state.h"
+#include "server/store/background_free.h"
 
 namespace tessera::search {
 namespace {
-
-// Lets the thread that frees large values free an index.
-class DroppedIndex final : public store::Object {
- public:
-  explicit DroppedIndex(LiveIndex* live) : live_(live) {}
-  store::Type type() const override { return store::Type::kModule; }
-  std::string_view encoding() const override { return "raw"; }
-  uint64_t size() const override { return live_->index.id_limit(); }
-  size_t MemoryBytes() const override { return live_->index.statistics().total_bytes(); }
-  std::unique_ptr<Object> Clone() const override { return nullptr; }
-  size_t FreeEffort() const override { return size(); }
-
- private:
-  std::unique_ptr<LiveIndex> live_;
-};
 
 std::string CheckPaths(const Schema& schema) {
   if (schema.on != DocumentType::kJson) return {};
@@ -44,115 +29,164 @@ Catalog::Catalog(Services& services)
     : services_(services),
       section_(services.keyspace.section(kIndexesSection)),
       dictionaries_(services.keyspace.section(kDictionariesSection)),
-      indexer_(std::make_unique<Indexer>(
-          services.keyspace, indexes_,
-          [this] { std::exchange(keeps_definitions_, false) ? EmptyAll(false) : DropAll(); },
-          [this] { EmptyAll(true); })) {
-  indexer_->Observe(true);
+      indexer_(
+          services, indexes_, [this] { OnFlush(); }, [this] { EmptyAll(true); }) {
+  constexpr int kCheckMs = 100;
+  indexer_.Observe(true);
+  services.keyspace.set_derived_data(&stored_graphs_);
+  LoopOf(services).Every(kCheckMs, [this] { indexer_.CheckAll(); });
   LoopOf(services).AtEndOfTurn([this] { EndIteration(); });
   LoopOf(services).AddBackgroundWork([this] {
-    if (indexes_.empty() && section_.changes() == section_changes_) return false;
-    const bool busy = Refresh();
-    for (const auto& [name, live] : indexes_)
-      if (live->backfilling && Scan(*live)) return true;
-    return busy;
+    if (indexer_.idle() && !stored_graphs_.has_loaded()) return false;
+    Refresh();
+    return indexer_.RunSlices();
   });
 }
 
-Catalog::~Catalog() = default;
-
-void Catalog::EndIteration() {
-  if (section_.changes() != section_changes_ || indexer_->has_noted_keys()) Refresh();
-  // While a file loads, a FLUSHALL may follow definitions that have not been read yet.
-  indexer_->Observe(has_definitions() || services_.server_state.is_loading());
+Catalog::~Catalog() {
+  services_.keyspace.set_derived_data(nullptr);
+  section_.Clear();  // it may refer to this object
 }
 
-bool Catalog::Refresh() {
+void Catalog::EndIteration() {
+  if (section_.changes() != section_changes_) Refresh();
+  if (indexer_.TakeNewWork()) LoopOf(services_).Post([] {});  // keeps the loop awake
+  // While a file loads, a FLUSHALL may follow definitions that have not been read yet.
+  indexer_.Observe(has_definitions() || services_.server_state.is_loading());
+}
+
+void Catalog::Refresh() {
   if (section_.changes() != section_changes_) ReadSection();
-  if (!dictionaries_.items().empty()) indexer_->Observe(true);
-  return indexer_->CatchUp();
+  if (!dictionaries_.items().empty()) indexer_.Observe(true);
+  if (stored_graphs_.has_loaded() && !services_.server_state.is_loading()) stored_graphs_.HandOut();
+}
+
+std::string Catalog::NotReadyReason() {
+  if (section_.changes() != section_changes_) return "reading the definitions of search indexes";
+  for (const auto& [name, live] : indexes_)
+    if (live->loaded) return "building the search indexes";
+  return {};
 }
 
 std::shared_ptr<LiveIndex> Catalog::Find(std::string_view name) const {
   if (const auto found = indexes_.find(name); found != indexes_.end()) return found->second;
-  for (const auto& [index_name, live] : indexes_)
-    if (live->schema().aliases.contains(std::string(name))) return live;
-  return nullptr;
+  const auto alias = aliases_.lower_bound({std::string(name), ""});
+  return alias != aliases_.end() && alias->first == name ? indexes_.at(alias->second) : nullptr;
 }
 
 std::string Catalog::Put(Schema schema, bool scan) {
   const std::string name = schema.name;
   if (std::string error = Install(std::move(schema), scan); !error.empty()) return error;
+  NoteChange(name);
   WriteSection();
-  if (LiveIndex& live = *indexes_.at(name); live.backfilling) {
-    // The indexes of a file are always built whole, as its keys are loaded whole.
-    if (live.scanned == 0 && !services_.server_state.is_loading()) live.scan_may_pause = true;
-    Scan(live);
-  }
+  LiveIndex& live = *indexes_.at(name);
+  LetScanPause(live);
+  if (live.backfilling && !services_.server_state.is_loading()) indexer_.KeepUp(live);
   return {};
 }
 
+void Catalog::AddSynonyms(LiveIndex& live, const std::string& group, std::span<const std::string_view> words,
+                          bool scan) {
+  BeginChange(live, scan);
+  bool added = false;
+  for (const std::string_view word : words) added |= live.index.AddSynonym(FoldCase(word), group, scan);
+  live.gate.Open();
+  if (added && scan) indexer_.StartScan(live, live.schema().fields.size());
+  LetScanPause(live);
+  NoteChange(live.schema().name);
+  WriteSection();
+}
+
+// The indexes of a file are always built whole, as its keys are loaded whole.
+void Catalog::LetScanPause(LiveIndex& live) {
+  if (live.backfilling && live.scanned == 0 && !live.loaded) live.scan_may_pause = true;
+}
+
+void Catalog::BeginChange(LiveIndex& live, bool scan) {
+  live.gate.CloseAndWait();
+  if (!scan) indexer_.ApplyWrites(live);  // under the old definition
+  live.gate.CloseAndWait();
+  live.definition_hash = 0;
+}
+
 void Catalog::Drop(std::string_view name) {
+  NoteChange(name);
   Remove(name);
   WriteSection();
 }
 
 bool Catalog::BringUpToDate(LiveIndex& live) {
   Refresh();
-  if (live.backfilling) Scan(live);
-  return indexer_->IsCurrent(live);
-}
-
-bool Catalog::Scan(LiveIndex& live) {
-  // A small index may always be built. A large one leaves some memory for writes.
-  constexpr int64_t kSmallScanBytes = 256 << 10;
-  const size_t reserve = std::max<size_t>(1 << 20, services_.eviction.limit() / 100);
-  live.scan_paused =
-      live.scan_may_pause && live.scan_bytes > kSmallScanBytes && !services_.eviction.HasRoomFor(reserve);
-  if (live.scan_paused) return false;
-  const auto before = static_cast<int64_t>(services_.memory.Estimate());
-  indexer_->Backfill(live);
-  live.scan_bytes += static_cast<int64_t>(services_.memory.Estimate()) - before;
-  return true;
+  indexer_.KeepUp(live);
+  return indexer_.ApplyWrites(live) == Work::kNone && !live.backfilling;
 }
 
 std::string Catalog::Install(Schema schema, bool scan) {
   if (std::string error = CheckPaths(schema); !error.empty()) return error;
+  schema.word_rules = WordRulesOf(services_.options.config());
   if (const auto found = indexes_.find(schema.name);
       found != indexes_.end() && Extends(schema, found->second->schema())) {
-    LiveIndex& live = *found->second;
-    if (scan && (schema.fields.size() != live.schema().fields.size() || schema.synonyms != live.schema().synonyms))
-      Indexer::StartBackfill(live);
-    live.index.Extend(std::move(schema));
+    Extend(*found->second, std::move(schema), scan);
     return {};
   }
-  decltype(LiveIndex::filter) filter;
+  LiveIndex::Filter filter;
   if (std::string error = CompileIndexFilter(schema, filter); !error.empty()) return error;
   Remove(schema.name);
   store::Keyspace& keyspace = services_.keyspace;
-  const std::shared_ptr<LiveIndex> live = NewIndex(std::move(schema));
-  live->filter = std::move(filter);
-  if (scan && keyspace.db(0).size() + keyspace.hidden_slots().any() > 0) Indexer::StartBackfill(*live);
-  indexes_[live->schema().name] = live;
-  indexer_->Observe(true);
+  const bool has_keys =
+      keyspace.db(0).size() > 0 || keyspace.hidden_slots().any() || services_.server_state.is_loading();
+  Add(std::move(schema), filter ? std::make_shared<LiveIndex::Filter>(std::move(filter)) : nullptr, scan && has_keys);
+  indexer_.Observe(true);
   return {};
 }
 
-std::shared_ptr<LiveIndex> Catalog::NewIndex(Schema schema) const {
-  return {new LiveIndex(std::move(schema)), [&keyspace = services_.keyspace](LiveIndex* live) {
-            keyspace.Discard(std::make_unique<DroppedIndex>(live));
-          }};
+void Catalog::Extend(LiveIndex& live, Schema schema, bool scan) {
+  const size_t fields = live.schema().fields.size();
+  BeginChange(live, scan);
+  if (scan && (schema.fields.size() != fields || schema.synonyms != live.schema().synonyms))
+    indexer_.StartScan(live, fields);
+  ListAliases(live.schema(), false);
+  ListAliases(schema, true);
+  live.index.Extend(std::move(schema), scan);
+  live.AddGraphs(fields);
+  live.gate.Open();
+}
+
+void Catalog::Add(Schema schema, std::shared_ptr<const LiveIndex::Filter> filter, bool scan) {
+  const auto discard = [&keyspace = services_.keyspace](LiveIndex* dropped) {
+    std::unique_ptr<LiveIndex> owned(dropped);
+    const Index& index = owned->index;
+    const size_t bytes = index.statistics().total_bytes();
+    const size_t elements = index.id_limit() + index.dictionary().size() + owned->writes.size();
+    keyspace.Discard(std::make_unique<store::Garbage<decltype(owned)>>(std::move(owned), elements, bytes));
+  };
+  const std::shared_ptr<LiveIndex> live(new LiveIndex(std::move(schema)), discard);
+  live->filter = std::move(filter);
+  indexes_[live->schema().name] = live;
+  ListAliases(live->schema(), true);
+  indexer_.Add(live);
+  if (scan) indexer_.StartScan(*live, 0);
+}
+
+void Catalog::ListAliases(const Schema& schema, bool listed) {
+  for (const std::string& alias : schema.aliases) {
+    if (listed)
+      aliases_.emplace(alias, schema.name);
+    else
+      aliases_.erase({alias, schema.name});
+  }
+}
+
+void Catalog::OnFlush() {
+  stored_graphs_.Clear();
+  std::exchange(keeps_definitions_, false) ? EmptyAll(services_.server_state.is_loading()) : DropAll();
 }
 
 // Each index is replaced, so that its documents are freed in the background.
 void Catalog::EmptyAll(bool scan) {
-  for (auto& [name, live] : indexes_) {
-    std::shared_ptr<LiveIndex> empty = NewIndex(live->schema());
-    empty->filter = live->filter;
-    if (scan) Indexer::StartBackfill(*empty);
-    StateOf(services_).cursors.CloseAllOf(name);
-    live->dropped = true;
-    live = std::move(empty);
+  for (const auto& [name, live] : Indexes(indexes_)) {
+    Remove(name);
+    Add(live->schema(), live->filter, scan);
   }
 }
 
@@ -161,10 +195,13 @@ void Catalog::Remove(std::string_view name) {
   if (found == indexes_.end()) return;
   StateOf(services_).cursors.CloseAllOf(name);
   found->second->dropped = true;
+  ListAliases(found->second->schema(), false);
+  indexer_.Remove(found->second);
   indexes_.erase(found);
 }
 
 void Catalog::DropAll() {
+  ++generation_;
   while (!indexes_.empty()) Remove(indexes_.begin()->first);
   unusable_.clear();
   dictionaries_.Clear();
@@ -172,6 +209,7 @@ void Catalog::DropAll() {
 }
 
 void Catalog::ReadSection() {
+  ++generation_;
   std::set<std::string> names;
   unusable_.clear();
   for (const std::string& item : section_.items()) {
@@ -181,6 +219,8 @@ void Catalog::ReadSection() {
     if (error.empty()) error = Install(std::move(schema), true);
     if (error.empty()) {
       names.insert(name);
+      LiveIndex& live = *indexes_.at(name);
+      live.loaded |= live.awaits_first_scan();
     } else {
       log::Warning("The search index '{}' cannot be used: {}", name, error);
       unusable_.push_back(item);
@@ -191,10 +231,25 @@ void Catalog::ReadSection() {
   section_changes_ = section_.changes();
 }
 
+void Catalog::NoteChange(std::string_view name) {
+  constexpr size_t kNamesMax = 64;  // only the primaries of a cluster take them
+  changed_names_.emplace(name);
+  if (changed_names_.size() <= kNamesMax) return;
+  changed_names_.clear();
+  ++generation_;
+}
+
+std::vector<std::string> Catalog::TakeChangedNames() {
+  const std::set<std::string> names = std::exchange(changed_names_, {});
+  return {names.begin(), names.end()};
+}
+
 void Catalog::WriteSection() {
-  section_.Clear();
-  for (const std::string& item : unusable_) section_.Add(item);
-  for (const auto& [name, live] : indexes_) section_.Add(EncodeSchema(live->schema()));
+  section_.Replace([this] {
+    std::list<std::string> items(unusable_.begin(), unusable_.end());
+    for (const auto& [name, live] : indexes_) items.push_back(EncodeSchema(live->schema()));
+    return items;
+  });
   section_changes_ = section_.changes();
 }
 

@@ -68,6 +68,7 @@ bool DeleteIndexed(CommandContext& ctx, LiveIndex& live, const Pause& pause) {
   for (Pacer pacer(pause, 64); deletion.next < deletion.end;) {
     if (const DocumentRecord& record = live.index.record(deletion.next++); record.current())
       DeleteDocument(ctx, std::string(record.key));
+    if (deletion.next % 1024 == 0) ctx.services.scheduler.KeepAlive();
     if (pacer.ShouldPause()) return false;
   }
   return true;
@@ -81,7 +82,8 @@ bool IsDeleting(const CommandContext& ctx, const LiveIndex& live) {
 }
 
 Error DeletionRefusal(CommandContext& ctx, const LiveIndex& live) {
-  if (ctx.session.kind != SessionKind::kNormal || (live.index.size() == 0 && !live.backfilling)) return {};
+  if (ctx.session.kind != SessionKind::kNormal || (live.index.size() + live.writes.size() == 0 && !live.backfilling))
+    return {};
   if (!MayBlock(ctx) && MustWait(ctx)) return {ErrorCode::kTryAgain, "TRYAGAIN Keys are being migrated"};
   return ctx.services.dispatcher.gates().WriteRefusal();
 }
@@ -101,6 +103,7 @@ bool DeleteDocuments(CommandContext& ctx, LiveIndex& live) {
     }
     if (live.backfilling) deletion.next = deletion.end = 0;
     if (MayBlock(ctx)) return false;
+    ctx.services.scheduler.KeepAlive();
   }
   if (!DeleteIndexed(ctx, live, pause)) return false;
   for (const std::string& key : live.index.Keys()) DeleteDocument(ctx, key);  // written meanwhile

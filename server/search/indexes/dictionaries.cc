@@ -43,11 +43,12 @@ bool Dictionaries::Set(std::string_view entry, bool present) {
   return true;
 }
 
-std::vector<std::string_view> Dictionaries::Words(std::string_view dictionary) {
+std::vector<std::string_view> Dictionaries::Words(std::string_view dictionary, std::string_view from, size_t most) {
   Refresh();
   const std::string start = EntryFor(dictionary, "");
   std::vector<std::string_view> words;
-  for (auto at = entries_.lower_bound(start); at != entries_.end() && at->first.starts_with(start); ++at)
+  for (auto at = entries_.lower_bound(EntryFor(dictionary, from));
+       words.size() < most && at != entries_.end() && at->first.starts_with(start); ++at)
     words.push_back(at->first.substr(start.size()));
   return words;
 }

@@ -24,7 +24,7 @@ class Dictionaries {
   bool Set(std::string_view entry, bool present);
   const Entries& entries();
   // In order. They are valid until the next change.
-  std::vector<std::string_view> Words(std::string_view dictionary);
+  std::vector<std::string_view> Words(std::string_view dictionary, std::string_view from = {}, size_t most = SIZE_MAX);
   // Counts how often a file, a primary or a flush has replaced all entries.
   uint64_t generation();
 

@@ -5,6 +5,7 @@
 
 #include "server/search/engine/index.h"
 #include "server/search/indexes/json_document.h"
+#include "server/store/compressed_values.h"
 #include "server/store/hash_object.h"
 
 namespace tessera::search {
@@ -12,8 +13,9 @@ namespace {
 
 class HashDocument final : public Document {
  public:
-  HashDocument(const store::Hash& hash, int64_t now_ms, ByteBudget& budget)
-      : hash_(hash),
+  HashDocument(const store::Hash& hash, int64_t now_ms, ByteBudget& budget, bool copy)
+      : copy_(copy ? hash.Clone() : nullptr),
+        hash_(copy ? static_cast<const store::Hash&>(*copy_) : hash),
         budget_(budget),
         now_ms_(now_ms),
         has_expired_fields_(hash.FirstElementExpiryMs() != store::kNoExpiry && hash.FirstElementExpiryMs() < now_ms) {}
@@ -52,6 +54,7 @@ class HashDocument final : public Document {
     return expiry_ms != store::kNoExpiry && expiry_ms < now_ms_;
   }
 
+  const std::unique_ptr<store::Object> copy_;
   const store::Hash& hash_;
   ByteBudget& budget_;
   const int64_t now_ms_;
@@ -63,9 +66,9 @@ class HashDocument final : public Document {
 
 int64_t StaleAfterMs(store::EntryRef entry, int64_t now_ms) {
   int64_t first_ms = entry.has_expiry() ? entry.expiry_ms() : kNeverStale;
-  if (entry.type() != store::Type::kHash) return first_ms;
+  if (entry.type() != store::Type::kHash || store::CompressedValues::FirstElementExpiryMs(entry) == store::kNoExpiry)
+    return first_ms;
   const auto& hash = static_cast<const store::Hash&>(*entry.object());
-  if (hash.FirstElementExpiryMs() == store::kNoExpiry) return first_ms;
   if (hash.FirstElementExpiryMs() >= now_ms) return std::min(first_ms, hash.FirstElementExpiryMs());
   for (auto field = hash.elements().Begin(); field.valid(); field.Next())
     if (const int64_t expiry_ms = hash.ExpiryOf(field.element()); expiry_ms >= now_ms)
@@ -74,13 +77,15 @@ int64_t StaleAfterMs(store::EntryRef entry, int64_t now_ms) {
 }
 
 std::unique_ptr<Document> OpenDocument(store::Keyspace& keyspace, std::string_view key, DocumentType type,
-                                       ByteBudget& budget) {
+                                       ByteBudget& budget, bool copy) {
   const store::EntryRef entry = keyspace.db(0).Peek(key);
   if (!entry || (entry.has_expiry() && entry.expiry_ms() < keyspace.now_ms())) return nullptr;
-  if (type == DocumentType::kJson) return JsonDocumentOf(entry, budget);
+  const store::ExpansionScope scope(keyspace);
+  copy |= entry.is_compressed();
+  if (type == DocumentType::kJson) return JsonDocumentOf(entry, budget);  // always a copy
   if (entry.type() != store::Type::kHash) return nullptr;
   auto document =
-      std::make_unique<HashDocument>(static_cast<const store::Hash&>(*entry.object()), keyspace.now_ms(), budget);
+      std::make_unique<HashDocument>(static_cast<const store::Hash&>(*entry.object()), keyspace.now_ms(), budget, copy);
   return document->empty() ? nullptr : std::move(document);
 }
 

@@ -2,6 +2,7 @@
 
 #include <forward_list>
 
+#include "server/search/engine/text.h"
 #include "server/types/handlers.h"
 #include "server/types/json/limits.h"
 #include "server/types/json/path.h"
@@ -9,6 +10,13 @@
 
 namespace tessera::search {
 namespace {
+
+// In a schema, Redis reads $rank as $.rank.
+std::optional<json::Path> CompileFieldPath(std::string_view text) {
+  std::string error;
+  if (text.size() < 2 || text[0] != '$' || !IsWordByte(text[1])) return json::Path::Compile(text, error);
+  return json::Path::Compile(std::string("$.").append(text.substr(1)), error);
+}
 
 class JsonDocument final : public Document {
  public:
@@ -53,9 +61,8 @@ class JsonDocument final : public Document {
 
   std::vector<json::View> Select(std::string_view text) const {
     if (budget_.exceeded()) return {};
-    std::string error;
     std::vector<json::View> matches;
-    const std::optional<json::Path> path = json::Path::Compile(text, error);
+    const std::optional<json::Path> path = CompileFieldPath(text);
     if (!path) return {};
     const ByteBudget::Scope scope(budget_);
     work_left_ -= std::min<uint64_t>(work_left_, text.size());
@@ -110,9 +117,6 @@ std::unique_ptr<Document> JsonDocumentOf(store::EntryRef entry, ByteBudget& budg
   return value == nullptr ? nullptr : std::make_unique<JsonDocument>(*value, budget);
 }
 
-bool IsValidJsonPath(std::string_view path) {
-  std::string error;
-  return json::Path::Compile(path, error).has_value();
-}
+bool IsValidJsonPath(std::string_view path) { return CompileFieldPath(path).has_value(); }
 
 }  // namespace tessera::search

@@ -1,9 +1,10 @@
-// The items, for encoding versions 23 to 27. u is a number, d a double, and s a string that may end with NUL.
+// The items, for encoding versions 17 to 27. u is a number, d a double, and s a string that may end with NUL.
 //
 //   data   = u:when u:count index*
 //   index  = s:name u:flags u:count field* rule [u:count s:stop-word*] [u:count synonym*] u:timeout u:count s:alias*
-//   field  = s:name u:has-path [s:path] u:type u:options u:sort-index (u:id d:weight | u:flags s:separator | vector |
-//   u) rule   = s:HASH|JSON u:count s:prefix* 4(u:present [s]) d:score u:language [u:index-all]
+//   field  = s:name [u:has-path [s:path]] u:type u:options u:sort-index detail
+//   detail = u:id d:weight | u:flags s:separator | vector | [u:spherical]
+//   rule   = s:HASH|JSON u:count s:prefix* 4(u:present [s]) d:score u:language [u:index-all]
 #include "server/search/indexes/redis_indexes.h"
 
 #include "server/records/log.h"
@@ -12,6 +13,12 @@
 
 namespace tessera::search {
 namespace {
+
+constexpr std::string_view kRedisLanguages[] = {
+    "english",    "arabic",  "basque",    "catalan",    "chinese",   "danish",  "dutch",      "finnish",
+    "french",     "german",  "greek",     "hindi",      "hungarian", "italian", "indonesian", "irish",
+    "lithuanian", "nepali",  "norwegian", "portuguese", "romanian",  "russian", "spanish",    "swedish",
+    "tamil",      "turkish", "armenian",  "serbian",    "yiddish"};
 
 std::string TakeText(ModulePayload& payload) {
   std::string text = payload.TakeString();
@@ -46,17 +53,13 @@ class RedisIndexReader {
       std::vector<std::string>& groups = schema.synonyms[Text()];
       groups = Texts();
     }
-    in_.TakeUnsigned();
-    if ((flags & kTemporary) != 0) Warn(schema, "is TEMPORARY in Redis, but it does not expire here");
+    const uint64_t timeout_ms = in_.TakeUnsigned();
+    if ((flags & kTemporary) != 0) schema.idle_seconds_max = timeout_ms / 1000;
     for (std::string& alias : Texts()) schema.aliases.insert(std::move(alias));
     return schema;
   }
 
  private:
-  static void Warn(const Schema& schema, std::string_view what) {
-    log::Warning("The search index '{}' {}", schema.name, what);
-  }
-
   std::string Text() { return TakeText(in_); }
   std::string OptionalText() { return in_.TakeUnsigned() != 0 ? Text() : ""; }
   std::vector<std::string> Texts() {
@@ -75,7 +78,7 @@ class RedisIndexReader {
     constexpr uint64_t kText = 1, kNumeric = 2, kGeo = 4, kTag = 8, kVector = 16, kShape = 32;
     Field field;
     field.name = Text();
-    field.path = OptionalText();
+    if (version_ >= 18) field.path = OptionalText();
     if (field.path.empty()) field.path = field.name;
     const uint64_t type = in_.TakeUnsigned(), options = in_.TakeUnsigned();
     in_.TakeUnsigned();
@@ -101,24 +104,28 @@ class RedisIndexReader {
       ReadVector(field.vector);
     } else {
       understood_ &= type == kShape;
-      in_.TakeUnsigned();
-      if (ok()) Warn(schema, "is loaded without its GEOSHAPE field '" + field.name + "'");
-      return;
+      field.type = FieldType::kGeoShape;
+      field.spherical = version_ >= 23 && in_.TakeUnsigned() != 0;
     }
     schema.fields.push_back(std::move(field));
   }
 
   void ReadVector(VectorOptions& vector) {
-    constexpr uint64_t kFlat = 0, kHnsw = 1, kTiered = 2;
-    in_.TakeUnsigned();  // bytes
-    const uint64_t algorithm = in_.TakeUnsigned();
-    vector.hnsw = algorithm == kTiered && in_.TakeUnsigned() == kHnsw;
+    constexpr uint64_t kFlat = 0, kHnsw = 1, kTiered = 2, kVamana = 3;
+    if (version_ >= 20) in_.TakeUnsigned();  // bytes
+    uint64_t algorithm = in_.TakeUnsigned();
+    uint32_t threshold = 0;
+    if (algorithm == kTiered) {
+      algorithm = in_.TakeUnsigned();
+      threshold = Small();
+    }
+    vector.hnsw = algorithm == kHnsw || algorithm == kVamana;
     understood_ &= vector.hnsw || algorithm == kFlat;
-    if (vector.hnsw) in_.TakeUnsigned();  // swap threshold
     vector.element_type = Choice({"FLOAT32", "FLOAT64", "BFLOAT16", "FLOAT16", "INT8", "UINT8"});
     vector.dimensions = Small();
     vector.metric = Choice({"L2", "IP", "COSINE"});
-    in_.TakeUnsigned();                      // several vectors per document
+    if (version_ >= 21) in_.TakeUnsigned();  // several vectors per document
+    if (algorithm == kVamana) return ReadVamana(threshold, vector);
     if (version_ <= 24) in_.TakeUnsigned();  // capacity
     if (!vector.hnsw) {
       if (version_ <= 24) in_.TakeUnsigned();  // block size
@@ -131,6 +138,20 @@ class RedisIndexReader {
     if (version_ >= 27) in_.TakeUnsigned();  // reranking
   }
 
+  // 0 stands for a default.
+  void ReadVamana(uint32_t training_threshold, VectorOptions& vector) {
+    const uint32_t method = Small(), bits = method & 0xff, residual_bits = method >> 8 & 0xff;
+    const bool reduces = method >> 16 != 0;
+    if (method != 0) vector.compression = std::string(reduces ? "LeanVec" : "LVQ") + (bits == 4 ? "4" : "8");
+    if (residual_bits != 0) vector.compression += "x" + std::to_string(residual_bits);
+    if (method != 0 && training_threshold != 0) vector.training_threshold = training_threshold;
+    vector.vamana_degree = Small();
+    vector.ef_construction = Small();
+    if (const uint32_t dimensions = Small(); reduces && dimensions != 0) vector.reduced_dimensions = dimensions;
+    if (const uint32_t window = Small(); window != 0) vector.ef_runtime = window;
+    if (const double epsilon = in_.TakeDouble(); epsilon > 0) vector.epsilon = epsilon;
+  }
+
   void ReadRule(Schema& schema) {
     schema.on = Text() == "JSON" ? DocumentType::kJson : DocumentType::kHash;
     schema.prefixes = Texts();
@@ -139,8 +160,10 @@ class RedisIndexReader {
     schema.score_field = OptionalText();
     schema.payload_field = OptionalText();
     schema.score = in_.TakeDouble();
-    if (in_.TakeUnsigned() != 0)
-      Warn(schema, "has a LANGUAGE other than English, but is loaded with English: create it again");
+    if (const uint64_t language = in_.TakeUnsigned(); language < std::size(kRedisLanguages))
+      schema.language = kRedisLanguages[language];
+    else
+      log::Warning("The search index '{}' has an unknown LANGUAGE, and is loaded with English", schema.name);
     if (version_ >= 24) in_.TakeUnsigned();
   }
 
@@ -153,7 +176,7 @@ class RedisIndexReader {
 
 std::string LoadRedisIndexes(ModulePayload& payload, int version, store::Keyspace& keyspace) {
   constexpr uint64_t kBeforeKeys = 1;
-  if (version < 23 || version > 27) return "its version " + std::to_string(version) + " is unknown";
+  if (version < 17 || version > 27) return "its version " + std::to_string(version) + " is unknown";
   if (payload.TakeUnsigned() != kBeforeKeys) return {};
   RedisIndexReader reader(payload, version);
   for (uint64_t left = payload.TakeUnsigned(); left > 0; --left) {

@@ -15,31 +15,34 @@
 
 namespace tessera::search {
 
-// Finds an index by name or alias. Replies "NAME: no such index" and returns null if there is none.
+// Finds an index by name or alias. Replies with an error and returns null if there is none.
 std::shared_ptr<LiveIndex> IndexOrError(CommandContext& ctx, std::string_view name);
-std::string MissingIndexError(std::string_view name);
+// The text depends on redis-version. Before 8.8 it is `older`, or "NAME: no such index".
+std::string MissingIndexError(const config::Config& config, std::string_view name, std::string_view older = {});
 
 struct QueryRequest : TimeLimit {
   Query query;
   bool some_shards = false;  // a shard that does not answer gives a warning instead of an error
   bool scores = true;        // false saves the time to compute Hit::score
-  // Optional: only keys for which this returns true can match. It applies before KNN selects.
+  bool dialect_given = false;
+  bool expands = false;   // FORMAT EXPAND
+  size_t sort_field = 0;  // its position in the schema
+  // Optional: only keys for which this returns true can match. It applies before KNN selects, on any thread.
   std::function<bool(std::string_view key)> key_filter;
 };
 
 // A request with the defaults from the search-* options, and with a budget that holds the command's arguments.
 QueryRequest DefaultQueryRequest(const CommandContext& ctx);
-// A count, and as many arguments.
-std::vector<std::string> ReadNames(protocol::ArgReader& args, std::string_view option);
-// The same for names of fields. They are searched linearly, so their number is limited.
+// A count, and as many names of fields. They are searched linearly, so their number is limited.
 inline constexpr size_t kFieldNamesMax = 4096;
 std::vector<std::string> ReadFieldNames(protocol::ArgReader& args, std::string_view option);
 // Consumes the next argument and its values if it is PARAMS, DIALECT, TIMEOUT, VERBATIM, NOSTOPWORDS, SLOP, INORDER,
-// LANGUAGE, SCORER, BM25STD_TANH_FACTOR, EXPANDER, PAYLOAD, INFIELDS or INKEYS. Errors go to `args`.
+// LANGUAGE, SCORER, BM25STD_TANH_FACTOR, EXPANDER, FORMAT, PAYLOAD, INFIELDS or INKEYS. Errors go to `args`.
 bool ReadQueryArgument(protocol::ArgReader& args, QueryRequest& request);
 
 using shards::KeyUse;
 // Accepts the keys that the client's user may use with its current command. Empty if the user is unrestricted.
+// Any thread may call it.
 std::function<bool(std::string_view key)> PermittedKeys(const CommandContext& ctx, KeyUse use = KeyUse::kRead);
 
 // Replies with an error and returns false unless the user's key patterns allow every key that the index can have.
@@ -56,14 +59,26 @@ class LocalQuery {
   bool Step(const QueryRun::Add& add, const Pause& pause);
   void Stop();
   bool ended() const { return ended_; }
+  // As in SlicedTask. A worker collects hits, and the next Step passes them on. It does nothing unless it was prepared.
+  bool PrepareWorkerStep();
+  void StepOnWorker(const Pause& pause);
+  // For RunOnIndex.
+  size_t FieldsNeeded() const;
 
  private:
+  enum class Place : uint8_t { kLoopAtFirst, kWorker, kLoop };
+
+  void Begin();
+
   const store::Keyspace& keyspace_;
-  Index& index_;
-  const QueryRequest request_;
+  LiveIndex& live_;
+  QueryRequest request_;
   const std::function<bool(std::string_view)> readable_;
   std::optional<QueryRun> run_;
-  bool ended_ = false;
+  Place place_ = Place::kLoopAtFirst;
+  bool prepared_ = false, run_ended_ = false, ended_ = false;
+  std::vector<Hit> collected_;
+  size_t passed_on_ = 0;  // of those
 };
 
 // Receives the results of a query, under the rules of a SlicedTask.
@@ -73,7 +88,7 @@ class HitConsumer {
   virtual void Add(const Hit& hit) = 0;
   // Does one row's worth of the work that follows the last hit. Returns false when there is no more.
   virtual bool FinishSome() { return false; }
-  virtual void Finish(protocol::ReplyWriter& reply, bool timed_out) = 0;
+  virtual Resumable Finish(protocol::ReplyWriter& reply, bool timed_out) = 0;
 };
 
 // Runs a LocalQuery in slices, and feeds its hits to `consumer`.

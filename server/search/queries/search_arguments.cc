@@ -1,6 +1,7 @@
 // The arguments of FT.SEARCH.
 #include <algorithm>
 
+#include "server/search/engine/counted.h"
 #include "server/search/options.h"
 #include "server/search/queries/search_request.h"
 
@@ -21,7 +22,7 @@ RangeFilter ReadRangeFilter(ArgReader& args, size_t values) {
 }
 
 void ReadReturn(ArgReader& args, SearchRequest& request) {
-  const std::vector<std::string> words = ReadNames(args, "RETURN");
+  const std::vector<std::string> words = ReadCounted(args, "RETURN");
   if (!request.returned) request.returned.emplace();
   for (size_t i = 0; i < words.size(); ++i) {
     const std::string& path = words[i];
@@ -62,6 +63,7 @@ void ReadHighlight(ArgReader& args, HighlightOptions& highlight) {
 
 void ReadSearchArgument(ArgReader& args, SearchRequest& request, std::vector<RangeFilter>& filters) {
   if (args.Check("LIMIT")) {
+    if (args.Remaining() < 2) args.Fail("LIMIT requires two arguments");
     request.offset = static_cast<uint64_t>(args.NextIntBetween(0, INT64_MAX, "LIMIT needs two numeric arguments"));
     request.limit = static_cast<uint64_t>(args.NextIntBetween(0, INT64_MAX, "LIMIT needs two numeric arguments"));
   } else if (args.Check("NOCONTENT")) {
@@ -76,6 +78,7 @@ void ReadSearchArgument(ArgReader& args, SearchRequest& request, std::vector<Ran
     ReadReturn(args, request);
   } else if (args.Check("SORTBY")) {
     if (request.sort_by) return args.Fail("Multiple SORTBY steps are not allowed");
+    if (!args.HasNext()) return args.Fail("Bad SORTBY arguments");
     const std::string_view name = args.Next();
     request.sort_by = name.substr(name.starts_with('@') ? 1 : 0);
     request.descending = !args.Check("ASC") && args.Check("DESC");
@@ -88,7 +91,7 @@ void ReadSearchArgument(ArgReader& args, SearchRequest& request, std::vector<Ran
   } else if (args.Check("HIGHLIGHT")) {
     ReadHighlight(args, request.highlight.emplace());
   } else if (args.Check("EXPLAINSCORE")) {
-    args.Fail("EXPLAINSCORE is not supported");
+    request.query.options.explains_scores = true;
   } else if (args.Check("WITHCOUNT") || args.Check("WITHOUTCOUNT")) {
     // WITHOUTCOUNT permits an inexact total. It is always exact here.
   } else if (!ReadQueryArgument(args, request)) {
@@ -115,10 +118,15 @@ std::string ParseSearch(Arguments arguments, const Schema& schema, const Command
   ArgReader args(arguments, 0);
   const std::string_view text = args.Next();
   std::vector<RangeFilter> filters;
+  const uint64_t most = SearchResultsMax(ctx.config);
+  request.limit = std::min(request.limit, most);
   while (args.HasNext()) ReadSearchArgument(args, request, filters);
   if (request.returned && request.returned->empty()) request.no_content = true;
-  if (const uint64_t most = SearchResultsMax(ctx.config); request.offset + request.limit > most)
-    args.Fail("LIMIT exceeds maximum of " + std::to_string(most));
+  if (request.limit > most) args.Fail("LIMIT exceeds maximum of " + std::to_string(most));
+  if (request.offset > most) args.Fail("OFFSET exceeds maximum of " + std::to_string(most));
+  request.limit = std::min(request.limit, most - request.offset);
+  if (request.query.options.explains_scores && !request.with_scores)
+    args.Fail("EXPLAINSCORE must be accompanied with WITHSCORES");
   if (args.ok()) args.Fail(ParseQuery(text, schema, request.query));
   for (const RangeFilter& filter : filters)
     if (args.ok()) args.Fail(AddRangeFilter(filter.field, filter.values, schema, request.query));

@@ -1,4 +1,5 @@
 // The replies of FT.SEARCH and FT.PROFILE.
+#include "server/search/queries/reply_parts.h"
 #include "server/search/queries/search_request.h"
 
 namespace tessera::search {
@@ -19,44 +20,51 @@ void ReplySearchRow(ReplyWriter& reply, const SearchRequest& request, const Sear
     return wanted;
   };
   if (part(true, "id")) reply.Bulk(row.key);
-  if (part(request.with_scores, "score")) reply.Double(row.score);
+  if (part(request.with_scores, "score")) {
+    if (row.details != nullptr) reply.Array(2);
+    reply.Double(row.score);
+    if (row.details != nullptr) ReplyValue(reply, row.details->explanation);
+  }
   if (part(request.with_payloads, "payload")) row.payload ? reply.Bulk(*row.payload) : reply.Null();
   if (part(request.with_sort_keys, "sortkey")) ReplySortKey(reply, row.sort_key);
   if (part(!request.no_content, "extra_attributes")) {
     reply.Map(std::ssize(row.fields));
     for (const auto& [name, value] : row.fields) {
       reply.Bulk(name);
-      reply.Bulk(value);
+      request.expands ? ReplyExpanded(reply, value) : reply.Bulk(value);
     }
   }
   if (part(reply.version() == 3, "values")) reply.Array(0);
 }
 
-std::string_view WarningOf(const SearchResult& result) { return result.timed_out ? kTimeoutError : result.warning; }
+std::string_view SearchWarning(const SearchRequest& request, const SearchResult& result) {
+  return WarningOf(request.query, result.timed_out ? kTimeoutError : result.warning);
+}
 
-void ReplySearchRows(ReplyWriter& reply, const SearchRequest& request, const SearchResult& result) {
+Resumable ReplySearchRows(ReplyWriter& reply, const SearchRequest& request, SearchResult& result) {
   const int64_t parts = 1 + request.with_scores + request.with_payloads + request.with_sort_keys + !request.no_content;
   if (reply.version() == 2) {
     reply.Array(1 + parts * std::ssize(result.rows));
     reply.Integer(static_cast<int64_t>(result.total));
-    for (const SearchRow& row : result.rows) ReplySearchRow(reply, request, row);
-    return;
+  } else {
+    reply.Map(5);
+    reply.SimpleString("attributes");
+    reply.Array(0);
+    reply.SimpleString("format");
+    reply.SimpleString(request.expands ? "EXPAND" : "STRING");
+    reply.SimpleString("results");
+    reply.Array(std::ssize(result.rows));
   }
-  reply.Map(5);
-  reply.SimpleString("attributes");
-  reply.Array(0);
-  reply.SimpleString("format");
-  reply.SimpleString("STRING");
-  reply.SimpleString("results");
-  reply.Array(std::ssize(result.rows));
-  for (const SearchRow& row : result.rows) {
-    reply.Map(parts + 1);
-    ReplySearchRow(reply, request, row);
+  for (Every every(16); !result.rows.empty(); result.rows.pop_front()) {
+    if (reply.version() == 3) reply.Map(parts + 1);
+    ReplySearchRow(reply, request, result.rows.front());
+    if (every.IsDue()) co_yield {};
   }
+  if (reply.version() == 2) co_return;
   reply.SimpleString("total_results");
   reply.Integer(static_cast<int64_t>(result.total));
   reply.SimpleString("warning");
-  const std::string_view warning = WarningOf(result);
+  const std::string_view warning = SearchWarning(request, result);
   reply.Array(warning.empty() ? 0 : 1);
   if (!warning.empty()) reply.Bulk(warning);
 }
@@ -84,6 +92,8 @@ std::string_view IteratorName(const Query& query) {
       return "NUMERIC";
     case Kind::kGeo:
       return "GEO";
+    case Kind::kShape:
+      return "GEO-SHAPE";
     case Kind::kMissing:
       return "MISSING";
     case Kind::kVectorRange:
@@ -95,10 +105,10 @@ std::string_view IteratorName(const Query& query) {
 
 }  // namespace
 
-void ReplySearch(ReplyWriter& reply, const SearchRequest& request, const SearchResult& result) {
+Resumable ReplySearch(ReplyWriter& reply, const SearchRequest& request, SearchResult& result) {
   if (request.profile) BeginProfile(reply);
-  ReplySearchRows(reply, request, result);
-  if (request.profile) EndProfile(reply, *request.profile, request.query, result.total, WarningOf(result));
+  for (Resumable rows = ReplySearchRows(reply, request, result); rows.Next();) co_yield {};
+  if (request.profile) EndProfile(reply, *request.profile, request.query, result.total, SearchWarning(request, result));
 }
 
 void BeginProfile(ReplyWriter& reply) {

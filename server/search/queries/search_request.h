@@ -1,6 +1,7 @@
 // FT.SEARCH in four steps: parse, run on this node, merge the results of several nodes, reply.
 #pragma once
 
+#include <deque>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -42,14 +43,15 @@ struct SearchRow {
   uint64_t sequence = 0;
   SortKey sort_key;
   std::optional<std::string> payload;
-  NamedValues fields;
+  NamedValues fields;  // with FORMAT EXPAND, the values are JSON
+  std::shared_ptr<const HitDetails> details;
 };
 
 struct SearchResult {
   uint64_t total = 0;
   bool timed_out = false;
-  std::string warning;          // about other shards
-  std::vector<SearchRow> rows;  // in the order of the reply
+  std::string warning;         // about other shards
+  std::deque<SearchRow> rows;  // in the order of the reply
 };
 
 // `arguments` start with the query string.
@@ -58,16 +60,17 @@ std::string ParseSearch(Arguments arguments, const Schema& schema, const Command
 // kWhole gives the rows that LIMIT selects. kPart gives what a merge needs: the first offset + limit rows, or all
 // neighbours of a KNN query.
 enum class SearchScope : uint8_t { kWhole, kPart };
-using SearchDone = std::function<void(protocol::ReplyWriter& reply, const SearchRequest& request, SearchResult result)>;
+using SearchDone =
+    std::function<Resumable(protocol::ReplyWriter& reply, const SearchRequest& request, SearchResult& result)>;
 // Calls `done` now or later, as RunQuery calls Finish.
 void RunSearch(CommandContext& ctx, const std::shared_ptr<LiveIndex>& index, SearchRequest request, SearchScope scope,
                SearchDone done);
 
-// Combines results of kPart into one of kWhole. A key that occurs in several parts is kept once.
-SearchResult MergeSearchResults(const SearchRequest& request, std::vector<SearchResult> parts);
+// Turns the joined results of kPart into one of kWhole. A key that occurs in several parts is kept once.
+Resumable MergeSearchRows(const SearchRequest& request, SearchResult& whole);
 
-// The reply of FT.SEARCH, or of FT.PROFILE if the request has a profile.
-void ReplySearch(protocol::ReplyWriter& reply, const SearchRequest& request, const SearchResult& result);
+// The reply of FT.SEARCH, or of FT.PROFILE if the request has a profile. It frees the rows as it goes.
+Resumable ReplySearch(protocol::ReplyWriter& reply, const SearchRequest& request, SearchResult& result);
 // The reply of FT.PROFILE: BeginProfile, then the results, then EndProfile.
 void BeginProfile(protocol::ReplyWriter& reply);
 void EndProfile(protocol::ReplyWriter& reply, const SearchRequest::Profile& profile, const Query& query,

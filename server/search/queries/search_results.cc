@@ -3,10 +3,12 @@
 
 #include <algorithm>
 #include <cmath>
-#include <unordered_set>
 
+#include "server/search/engine/aggregate/pipeline.h"
 #include "server/search/indexes/documents.h"
 #include "server/search/queries/search_request.h"
+#include "server/store/background_free.h"
+#include "server/types/json/text.h"
 
 namespace tessera::search {
 namespace {
@@ -26,9 +28,12 @@ bool ComesBefore(const SearchRequest& request, const SearchRow& a, const SearchR
   return a.key < b.key;
 }
 
-void ApplyLimit(const SearchRequest& request, std::vector<SearchRow>& rows) {
-  rows.erase(rows.begin(), rows.begin() + static_cast<ptrdiff_t>(std::min<uint64_t>(request.offset, rows.size())));
-  if (rows.size() > request.limit) rows.resize(request.limit);
+// Redis returns a NUMERIC field as a number with 12 digits. The text stays as it is if that would lose digits.
+std::string CanonicalNumber(std::string text) {
+  const std::optional<double> number = protocol::ParseDouble(text);
+  if (!number || std::abs(*number) >= 0x1p53) return text;
+  std::string canonical = aggregate::Value::Number(*number).ToText();
+  return protocol::ParseDouble(canonical) == number ? canonical : text;
 }
 
 class RowCollector {
@@ -46,6 +51,10 @@ class RowCollector {
         kept_max_(request.query.knn && scope == SearchScope::kPart ? UINT64_MAX
                   : request.limit == 0                             ? 0
                                                                    : request.offset + request.limit) {}
+  ~RowCollector() {
+    store::FreeInBackground(keyspace_, kept_, kept_.size(), kept_.size() * sizeof(Kept));
+    store::FreeInBackground(keyspace_, result_.rows, result_.rows.size(), budget_.held());
+  }
 
   void Add(const Hit& hit) {
     ++total_;
@@ -60,30 +69,36 @@ class RowCollector {
       kept_.pop_back();
     }
     kept.row.key = hit.key;
+    kept.row.details = hit.details;
     kept.distances = hit.distances;
     budget_.Take(BytesOf(kept));
     kept_.push_back(std::move(kept));
     std::push_heap(kept_.begin(), kept_.end(), Order{request_});
   }
 
-  // Loads one row, from the last to the first. Returns false when all are loaded.
-  bool LoadRow() {
-    if (kept_.size() <= (scope_ == SearchScope::kWhole ? request_.offset : 0)) return false;
-    loaded_.reserve(kept_.size());
-    if (!highlighter_ && (request_.highlight || request_.summary)) highlighter_.emplace(request_.query, live_->index);
-    std::pop_heap(kept_.begin(), kept_.end(), Order{request_});
-    // A key may have been deleted between the slices of a long query.
-    if (Load(kept_.back()))
-      loaded_.push_back(std::move(kept_.back().row));
-    else
-      --total_;
-    kept_.pop_back();
-    return true;
+  // From the last to the first.
+  Resumable LoadRows() {
+    if (request_.highlight || request_.summary) highlighter_.emplace(request_.query, live_->index);
+    for (; kept_.size() > (scope_ == SearchScope::kWhole ? request_.offset : 0); kept_.pop_back()) {
+      co_yield {};
+      std::pop_heap(kept_.begin(), kept_.end(), Order{request_});
+      // A key may have been deleted between the slices of a long query.
+      if (!Load(kept_.back())) {
+        --total_;
+        continue;
+      }
+      SearchRow& row = result_.rows.emplace_front(std::move(kept_.back().row));
+      for (; !undecorated_.empty() && !budget_.exceeded(); undecorated_.pop_back())
+        for (Resumable text = Decorate(*undecorated_.back().field, row.fields[undecorated_.back().position].second);
+             text.Next();)
+          co_yield {};
+    }
   }
 
-  SearchResult Finish(bool timed_out) {
-    std::reverse(loaded_.begin(), loaded_.end());
-    return {.total = total_, .timed_out = timed_out, .rows = std::move(loaded_)};
+  SearchResult& Finish(bool timed_out) {
+    result_.total = total_;
+    result_.timed_out = timed_out;
+    return result_;
   }
 
  private:
@@ -91,15 +106,19 @@ class RowCollector {
     SearchRow row;
     std::vector<double> distances;
   };
+  struct Undecorated {
+    const Field* field;
+    size_t position;  // in the row
+  };
   struct Order {
     const SearchRequest& request;
     bool operator()(const Kept& a, const Kept& b) const { return ComesBefore(request, a.row, b.row); }
   };
 
-  // The row has a place in `kept_`, which has spare capacity, and then in `loaded_`.
+  // The row has a place in `kept_`, whose blocks have spare capacity, and then in `result_`.
   static size_t BytesOf(const Kept& kept) {
     return sizeof(Kept) * 3 / 2 + sizeof(SearchRow) + kept.row.key.size() + kept.row.sort_key.text.size() +
-           kept.distances.size() * sizeof(double);
+           kept.distances.size() * sizeof(double) + (kept.row.details != nullptr ? kept.row.details->MemoryBytes() : 0);
   }
 
   std::optional<double> DistanceNamed(std::string_view name, const std::vector<double>& distances) const {
@@ -132,11 +151,11 @@ class RowCollector {
     if (values.empty()) return {};
     const FieldValue& value = values[0].elements.empty() ? values[0] : values[0].elements[0];
     if (value.kind != FieldValue::Kind::kString && value.kind != FieldValue::Kind::kBool) return {};
-    const bool folds = sort_field_->sortable && !sort_field_->unnormalized && !sort_field_->case_sensitive;
+    const bool folds = schema_.SortsFolded(*sort_field_);
     return {.kind = SortKey::Kind::kString, .text = folds ? FoldCase(value.text) : std::string(value.text)};
   }
 
-  bool Load(Kept& kept) const {
+  bool Load(Kept& kept) {
     SearchRow& row = kept.row;
     const auto document = OpenDocument(keyspace_, row.key, schema_.on, budget_);
     if (document == nullptr) return false;
@@ -151,20 +170,32 @@ class RowCollector {
     return true;
   }
 
-  void LoadField(const Document& document, Kept& kept, const std::string& source, const std::string& name) const {
+  void LoadField(const Document& document, Kept& kept, const std::string& source, const std::string& name) {
     NamedValues& fields = kept.row.fields;
     if (std::ranges::count(fields, name, &NamedValues::value_type::first) != 0) return;
     const auto add = [&](std::string value) {
       if (budget_.Take(2 * sizeof(NamedValues::value_type) + name.size())) fields.emplace_back(name, std::move(value));
     };
-    if (const auto distance = DistanceNamed(source, kept.distances)) return add(fmt::format("{:.12g}", *distance));
+    const auto add_text = [&](std::string text) { add(request_.expands ? json::Quoted(text) : std::move(text)); };
+    if (const auto distance = DistanceNamed(source, kept.distances))
+      return add(request_.expands ? protocol::DoubleText(*distance) : fmt::format("{:.12g}", *distance));
     const Field* field = schema_.Find(source);
-    if (field == nullptr && schema_.on == DocumentType::kJson && !source.starts_with('$')) return;
-    if (auto value = document.Load(field != nullptr ? field->path : source, request_.query.options.dialect))
-      add(Decorated(field, std::move(*value)));
+    const bool decorated = IsDecorated(field);
+    std::optional<std::string> value;
+    if (field != nullptr || schema_.on == DocumentType::kHash || source.starts_with('$'))
+      value = document.Load(field != nullptr ? field->path : source, decorated ? 1 : request_.query.options.dialect);
+    if (!value) {
+      if (source == aggregate::kKeyProperty && budget_.Take(kept.row.key.size())) add_text(kept.row.key);
+    } else if (decorated) {
+      undecorated_.push_back({field, fields.size()});
+      add(std::move(*value));
+    } else {
+      const bool numeric = field != nullptr && field->type == FieldType::kNumeric && request_.returned;
+      add(numeric ? CanonicalNumber(std::move(*value)) : std::move(*value));
+    }
   }
 
-  void LoadAllFields(const Document& document, Kept& kept) const {
+  void LoadAllFields(const Document& document, Kept& kept) {
     for (const std::string& name : request_.query.distance_names) LoadField(document, kept, name, name);
     if (sort_field_ != nullptr) LoadField(document, kept, sort_field_->name, sort_field_->name);
     NamedValues all;
@@ -174,25 +205,36 @@ class RowCollector {
     fields.reserve(fields.size() + all.size());
     for (auto& [name, value] : all) {
       if (std::ranges::count(fields.begin(), fields.begin() + first_ones, name, &NamedValues::value_type::first) != 0 ||
-          (!schema_.payload_field.empty() && name == schema_.payload_field))
+          schema_.Hides(name))
         continue;
       if (highlighter_)
-        if (const auto field = std::ranges::find(schema_.fields, name, &Field::path); field != schema_.fields.end())
-          value = Decorated(&*field, std::move(value));
+        if (const auto field = std::ranges::find(schema_.fields, name, &Field::path);
+            field != schema_.fields.end() && IsDecorated(&*field))
+          undecorated_.push_back({&*field, fields.size()});
       fields.emplace_back(std::move(name), std::move(value));
     }
   }
 
-  std::string Decorated(const Field* field, std::string value) const {
-    if (!highlighter_ || field == nullptr || field->type != FieldType::kText) return value;
-    const auto applies = [field](const auto& options) {
-      return options && (options->fields.empty() || std::ranges::count(options->fields, field->name) != 0) ? &*options
-                                                                                                           : nullptr;
-    };
-    std::string decorated = highlighter_->Apply(value, *field, applies(request_.highlight), applies(request_.summary));
+  template <typename Options>
+  static const Options* OptionsFor(const Field& field, const std::optional<Options>& options) {
+    return options && (options->fields.empty() || std::ranges::count(options->fields, field.name) != 0) ? &*options
+                                                                                                        : nullptr;
+  }
+
+  bool IsDecorated(const Field* field) const {
+    return field != nullptr && field->type == FieldType::kText &&
+           (OptionsFor(*field, request_.highlight) != nullptr || OptionsFor(*field, request_.summary) != nullptr);
+  }
+
+  Resumable Decorate(const Field& field, std::string& value) const {
+    std::string decorated;
+    Resumable marking = highlighter_->Apply(value, field, OptionsFor(field, request_.highlight),
+                                            OptionsFor(field, request_.summary), decorated);
+    while (marking.Next()) co_yield {};
+    if (request_.expands) decorated = json::Quoted(decorated);
     budget_.Return(value.size());
     budget_.Take(decorated.capacity());
-    return decorated;
+    value.swap(decorated);
   }
 
   store::Keyspace& keyspace_;
@@ -205,8 +247,9 @@ class RowCollector {
   const Field* const sort_field_;
   const uint64_t kept_max_;
   uint64_t total_ = 0;
-  std::vector<Kept> kept_;  // a heap, the last row first
-  std::vector<SearchRow> loaded_;
+  std::deque<Kept> kept_;  // a heap, the last row first
+  SearchResult result_;
+  std::vector<Undecorated> undecorated_;  // the texts of the current row for HIGHLIGHT and SUMMARIZE
   std::optional<Highlighter> highlighter_;
 };
 
@@ -217,14 +260,15 @@ class SearchConsumer final : public HitConsumer {
       : request_(std::move(request)), rows_(keyspace, std::move(live), request_, scope), done_(std::move(done)) {}
 
   void Add(const Hit& hit) override { rows_.Add(hit); }
-  bool FinishSome() override { return rows_.LoadRow(); }
-  void Finish(protocol::ReplyWriter& reply, bool timed_out) override {
-    done_(reply, request_, rows_.Finish(timed_out));
+  bool FinishSome() override { return loading_.Next(); }
+  Resumable Finish(protocol::ReplyWriter& reply, bool timed_out) override {
+    return done_(reply, request_, rows_.Finish(timed_out));
   }
 
  private:
   const SearchRequest request_;
   RowCollector rows_;
+  Resumable loading_ = rows_.LoadRows();
   const SearchDone done_;
 };
 
@@ -233,32 +277,41 @@ class SearchConsumer final : public HitConsumer {
 void RunSearch(CommandContext& ctx, const std::shared_ptr<LiveIndex>& index, SearchRequest request, SearchScope scope,
                SearchDone done) {
   QueryRequest query = static_cast<const QueryRequest&>(request);
+  if (const Field* field = request.sort_by ? index->schema().Find(*request.sort_by) : nullptr)
+    query.sort_field = index->schema().IndexOf(*field);
   auto consumer = std::make_shared<SearchConsumer>(ctx.keyspace, index, std::move(request), scope, std::move(done));
   RunQuery(ctx, index, std::move(query), std::move(consumer));
 }
 
-SearchResult MergeSearchResults(const SearchRequest& request, std::vector<SearchResult> parts) {
-  SearchResult whole;
-  std::unordered_set<std::string> keys;
-  for (SearchResult& part : parts) {
-    whole.total += part.total;
-    whole.timed_out |= part.timed_out;
-    for (SearchRow& row : part.rows) {
-      if (keys.insert(row.key).second)
-        whole.rows.push_back(std::move(row));
-      else
-        --whole.total;
-    }
+Resumable MergeSearchRows(const SearchRequest& request, SearchResult& whole) {
+  std::deque<SearchRow> rows = std::exchange(whole.rows, {});
+  Every every(64);
+  IdTable keys;
+  std::vector<uint32_t> order;
+  for (uint32_t i = 0; i < rows.size(); ++i) {
+    if (every.IsDue()) co_yield {};
+    const uint32_t hash = TableHash(rows[i].key);
+    if (keys.Find(hash, [&](uint32_t other) { return rows[other].key == rows[i].key; })) continue;
+    keys.Insert(hash, i);
+    order.push_back(i);
   }
+  whole.total -= rows.size() - order.size();
   if (request.query.knn) {
-    std::ranges::stable_sort(whole.rows, {}, &SearchRow::knn_distance);
-    if (whole.rows.size() > request.query.knn->count) whole.rows.resize(request.query.knn->count);
-    whole.total = whole.rows.size();
+    const auto nearer = [&](uint32_t a, uint32_t b) {
+      return std::pair(rows[a].knn_distance, a) < std::pair(rows[b].knn_distance, b);
+    };
+    for (Resumable sort = SortInSteps(order, nearer); sort.Next();) co_yield {};
+    whole.total = std::min<uint64_t>(order.size(), request.query.knn->count);
+    order.resize(whole.total);
   }
-  std::sort(whole.rows.begin(), whole.rows.end(),
-            [&request](const SearchRow& a, const SearchRow& b) { return ComesBefore(request, a, b); });
-  ApplyLimit(request, whole.rows);
-  return whole;
+  const auto earlier = [&](uint32_t a, uint32_t b) { return ComesBefore(request, rows[a], rows[b]); };
+  for (Resumable sort = SortInSteps(order, earlier); sort.Next();) co_yield {};
+  for (uint64_t i = request.offset; i < order.size() && whole.rows.size() < request.limit; ++i) {
+    whole.rows.push_back(std::move(rows[order[i]]));
+    if (every.IsDue()) co_yield {};
+  }
+  for (; !rows.empty(); rows.pop_back())
+    if (every.IsDue()) co_yield {};
 }
 
 }  // namespace tessera::search

@@ -56,7 +56,7 @@ def test_cursors_share_a_limit_and_end_with_their_index(options):
     replies = [open_cursor() for _ in range(12)]
     equal(client.ok("DBSIZE"), 2000)
     cursors = [reply[1] for reply in replies if not isinstance(reply, Error)]
-    assert 2 <= len(cursors) <= 3, len(cursors)
+    assert 4 <= len(cursors) <= 6, len(cursors)  # each has computed half of its rows
     refused(replies[-1], "cursors need too much memory")
     equal(client.ok("FT.SEARCH", "i", "*", "LIMIT", 0, 2000)[0], 2000, "cursors leave room for queries")
     client.ok("FT.CURSOR", "READ", "i", cursors[0], "COUNT", 1990)
@@ -146,7 +146,7 @@ def test_results_of_other_shards_count(options):
         cluster("TS.CREATE", f"series:{n}", "LABELS", "kind", "a", "note", "n" * 20_000)
     client = shards.source.client(timeout_s=120)
     leave_free(client, MB)
-    queries = [("FT.SEARCH", "i", "*", "LIMIT", 0, 300), ("FT.AGGREGATE", "i", "*", "LOAD", "*"), ("TS.MGET", "FILTER", "kind=a")]
+    queries = [("FT.SEARCH", "i", "*", "LIMIT", 0, 300), ("FT.AGGREGATE", "i", "*", "LOAD", "*"), ("TS.MGET", "WITHLABELS", "FILTER", "kind=a")]
     with shards.source.client() as other:
         for query, length in zip(queries, (601, 301, 300)):
             client.send_raw(encode(query) + encode(["CLIENT", "SETNAME", query[0]]))

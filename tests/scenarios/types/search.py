@@ -81,7 +81,7 @@ def test_chinese(options):
     put(client, "t", a="我喜欢编程，也喜欢Databases。", b="程序的编写")
     for query, expected in {"编程": "a", "编 程": "a b", "喜欢 database": "a", "欢databases": "a", "程编": "", "。": ""}.items():
         equal(sorted(found(client, query).split()), expected.split(), query)
-    equal(client.ok("FT.SEARCH", "idx", "编写", "HIGHLIGHT", "TAGS", "[", "]")[2][1].decode(), "程序的[编][写]")
+    equal(client.ok("FT.SEARCH", "idx", "编写", "HIGHLIGHT", "TAGS", "[", "]")[2][1].decode(), "程序的[编写]")
 
 
 def test_scores_and_highlights(options):
@@ -148,7 +148,7 @@ def test_bad_input(options):
     _, client = start(options, "SCHEMA t TEXT g TAG v VECTOR FLAT 6 TYPE INT8 DIM 2 DISTANCE_METRIC IP")
     for command, text in {
         "FT.CREATE idx SCHEMA t TEXT": "Index already exists", "FT.CREATE x SCHEMA t TEXT t TAG": "Duplicate field",
-        "FT.CREATE x SCHEMA s GEOSHAPE": "GEOSHAPE", "FT.CREATE x TEMPORARY 5 SCHEMA t TEXT": "TEMPORARY",
+        "FT.CREATE x TEMPORARY soon SCHEMA t TEXT": "TEMPORARY",
         "FT.CREATE x SCHEMA v VECTOR SVS-VAMANA 0": "SVS-VAMANA", "FT.CREATE x PREFIX 9 a SCHEMA": "PREFIX",
         "FT.CREATE x SCHEMA v VECTOR FLAT 2 DIM 2": "Missing mandatory", "FT.CREATE x ON JSON SCHEMA $[ TAG": "Invalid JSONPath",
         "FT.ALTER idx SCHEMA ADD u TEXT w NOTHING": "Invalid field type", "FT.DROPINDEX x": "Unknown index name",
@@ -156,9 +156,9 @@ def test_bad_input(options):
         "FT.SEARCH idx @t:{a} DIALECT 2": "Expected a TAG", "FT.SEARCH idx $p DIALECT 2": "No such parameter",
         "FT.SEARCH idx * SORTBY u": "not loaded", "FT.SEARCH idx * LIMIT 0 1000001": "LIMIT exceeds",
         "FT.SEARCH idx * EXPLAINSCORE": "EXPLAINSCORE", "FT.SEARCH idx " + "(" * 100_000: "nested too deeply",
-        "FT.CONFIG SET DEFAULT_DIALECT 5": "ERR", "FT.CONFIG SET GCSCANSIZE 5": "GCSCANSIZE", "FT.SEARCH idx * LANGUAGE klingon": "klingon",
-        "FT.SEARCH idx * FORMAT EXPAND": "FORMAT", "FT.AGGREGATE idx * GROUPBY 0 REDUCE COLLECT 0": "COLLECT",
-        "FT.CREATE x SCHEMA v VECTOR HNSW 2 COMPRESSION SQ8": "COMPRESSION", "FT.AGGREGATE idx * APPLY matched_terms() AS m": "matched_terms",
+        "FT.CONFIG SET DEFAULT_DIALECT 5": "ERR", "FT.CONFIG SET NOTHING 5": "NOTHING", "FT.SEARCH idx * LANGUAGE klingon": "klingon",
+        "FT.SEARCH idx * FORMAT EXPAND": "RESP3", "FT.AGGREGATE idx * GROUPBY 0 REDUCE COLLECT 0": "COLLECT",
+        "FT.CREATE x SCHEMA v VECTOR HNSW 2 COMPRESSION LVQ8": "COMPRESSION", "FT.AGGREGATE idx * APPLY matched_terms(1,2) AS m": "matched_terms",
     }.items():  # fmt: skip
         refused(client, command, text)
     refused(client, ("FT.SEARCH", "idx", "*=>[KNN 1 @v $q]", "PARAMS", 2, "q", "abc", "DIALECT", 2), "blob size (3)")

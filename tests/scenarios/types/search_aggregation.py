@@ -52,7 +52,7 @@ def test_expressions(options):
         equal(rows(apply(expression))[0][b"x"], expected, expression)
     for expression, error in [
         ("1 +", "Syntax error"), ("(1", "Syntax error"), ("'a", "Syntax error"), ("nope(1)", "Unknown function"), ("@z", "not loaded"),
-        ("abs(1, 2)", "number of arguments"), ("@name * 2", "Invalid numeric"), ("@name < 1", "converting"), ("strlen(1)", "Invalid type"),
+        ("abs(1, 2)", "expects 1 arguments, but got 2"), ("@name * 2", "Invalid numeric"), ("@name < 1", "converting"), ("strlen(1)", "Invalid type"),
         ("(" * 100_000, "too deeply"), ("1" + "+1" * 100_000, "too deeply"), ("!" * 100_000, "too deeply"),
     ]:  # fmt: skip
         refused(apply(expression), error)
@@ -98,7 +98,7 @@ def test_steps_and_replies(options):
         ("milk LOAD * APPLY upper(@extra) AS extra", [1, [b"extra", b"X,Y", b"name", b"milk"]]),
         ("milk LOAD 1 extra APPLY split(@extra) AS e GROUPBY 1 @e", [2, [b"e", b"x"], [b"e", b"y"]]),
         ("* GROUPBY 1 @kind REDUCE SUM 1 @n SORTBY 2 @kind DESC LIMIT 1 2",
-         [3, [b"kind", b"a", b"__generated_aliassumn", b"2"], [b"kind", None, b"__generated_aliassumn", b"0"]]),
+         [3, [b"kind", b"a", b"__generated_aliassumn", b"2"], [b"kind", None, b"__generated_aliassumn", b"nan"]]),
         ("* FILTER exists(@n)&&@n>2", [1, [b"n", b"3"]]), ("* LIMIT 0 0", [5]), ("nothing GROUPBY 0 REDUCE COUNT 0", [0]),
     ]:  # fmt: skip
         equal(client("FT.AGGREGATE", "i", *steps.split()), expected, steps)

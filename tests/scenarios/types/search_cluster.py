@@ -158,6 +158,77 @@ def test_definitions_reach_every_node(options):
     eventually(lambda: ask(replica, *"FT.SEARCH late * LIMIT 0 0".split()) == [60], 60, "the new primary answers")
 
 
+def test_synonyms_travel_without_the_definition(options):
+    cluster = Shards(options.server, appendonly="yes", search_timeout=0)
+    first, second, third = cluster.servers
+    replica = cluster.add_replica(second)
+    first.call(*CREATE)
+    first.call(*"FT.ALIASADD alias i".split())
+    first.call(*"FT.CREATE other PREFIX 1 other: SCHEMA n NUMERIC".split())
+    first.call("FT.SYNUPDATE", "i", "large", *(f"{n:0500}" for n in range(200)))  # 100 KB
+    fill(Router(cluster.servers))
+
+    def state(server):
+        return server.call("FT.SYNDUMP", "i"), server.call("FT._VERSIONS", "", 0)
+
+    def written():
+        return sum(int(server.info("replication")["master_repl_offset"]) for server in (first, second, third))
+
+    before = written()
+    for n in range(60):
+        cluster.servers[n % 3].call("FT.SYNUPDATE", "alias", n, "tea", f"chai{n}")
+    # The background repair may overtake an update now and then.
+    assert written() - before < 60 * 3 * 100_000 / 2
+    equal(first.call(*"FT.SEARCH i chai59 LIMIT 0 0".split()), [15])
+    cluster.wait_until_replicas_have_all()
+    equal([state(server) for server in cluster.servers], [state(first)] * 4)
+
+    # MULTI sends nothing, so the other nodes lack the version that the next update builds on.
+    first.client().pipeline([["MULTI"], "FT.SYNUPDATE i g milk".split(), ["EXEC"], "FT.SYNUPDATE i g latte".split()])
+    equal(state(third), state(first))
+    first.client().pipeline(["FT.SYNUPDATE i g cream".split(), "FT.ALIASUPDATE alias other".split()])
+    equal([third.call("FT.SEARCH", name, "*", "LIMIT", 0, 0) for name in ("i", "alias")], [[60], [0]])
+
+    refused(ask(third, *"FT._APPLY SYNONYMS x 1 i g a".split()), "syntax")
+    for server, index in ((third, "i"), (third, "none"), (replica, "i")):
+        refused(ask(server, "FT._APPLY", "SYNONYMS", 2**62, 5, index, "g", "a"), "another version")
+    first.call(*"FT.SYNUPDATE i g SKIPINITIALSCAN foam".split())
+    expected = state(first)
+    for server in cluster.servers:
+        server.kill()
+    equal(state(third.start()), expected, "the AOF has the terms and their version")
+
+
+@pytest.mark.extended
+def test_large_cursor_follows_its_documents(options):
+    cluster = Shards(options.server, search_timeout=0, appendonly="no")
+    replica = cluster.add_replica(cluster.target)
+    client = cluster.third.client(timeout_s=120)
+    client.ok(*"FT.CREATE i SCHEMA n NUMERIC".split())
+    cluster.source.client().pipeline([("HSET", f"{{b}}{n}", "n", n, "state", "old") for n in range(12_500)])
+    steps = ("WITHCOUNT", "FILTER @n%1000==0", "LIMIT 11000 5")
+    whole, filtered, limited = (client.ok(*f"FT.AGGREGATE i * LOAD 2 n state {step} WITHCURSOR".split()) for step in steps)
+    equal(whole[0][0], 12_500)
+
+    def read_all(reply):
+        rows = reply[0][1:]
+        while reply[1] != 0:
+            reply = client.ok("FT.CURSOR", "READ", "i", reply[1])
+            rows += reply[0][1:]
+        return sorted((int(row[1]), row[3]) for row in rows)
+
+    equal(len(read_all(limited)), 5)
+    refused(client.pipeline([["MULTI"], ["FT.CURSOR", "READ", "i", filtered[1]], ["EXEC"]])[-1][0], "inside MULTI")
+    equal(read_all(filtered), [(n, b"old") for n in range(0, 12_500, 1000)])
+
+    cluster.source.client().pipeline([("DEL", "{b}12498"), ("HSET", "{b}12499", "state", "new")])
+    cluster.move()
+    cluster.wait_until_replicas_have_all()
+    cluster.target.terminate()  # the replica takes over
+    eventually(lambda: owner_seen_by(cluster.third) == node_id(replica), 60, "the replica takes over")
+    equal(read_all(whole), [*((n, b"old") for n in range(12_498)), (12_499, b"new")])
+
+
 def test_definitions_go_with_the_last_flush(options):
     cluster = Shards(options.server, search_timeout=0)
     primaries = first, second, third = list(cluster.servers)
