@@ -186,6 +186,8 @@ struct Config {
   int64_t active_defrag_threshold_lower, active_defrag_threshold_upper;  // per cent of the used memory
   int64_t active_defrag_cycle_us;
   bool compaction_stress;
+  bool value_compression = false;
+  bool value_compression_stress = false;
   int64_t lfu_log_factor;
   int64_t lfu_decay_time;  // minutes
   bool lazyfree_lazy_eviction;
@@ -301,6 +303,12 @@ struct Config {
   std::string cluster_join_secret;
   std::string cluster_join_secret_file;
   bool cluster_replace_lost_shards;
+
+  // One address for the whole cluster
+  int64_t proxy_port = 0;
+  int64_t proxy_timeout_ms = 0;
+  int64_t proxy_max_transfer = 0;
+  bool proxy_atomic_multi_key = true;
 
   // Failover group
   std::string failover_group;

@@ -199,9 +199,20 @@ class Loader {
   }
 
   std::string LoadModule(Words words) {
-    if (!hooks_.is_built_in_module || !hooks_.is_built_in_module(words[0]))
-      return "modules are not supported by this version, except those whose data types are built in";
-    options_.NoteBuiltInModule(fmt::format("{}", fmt::join(words, " ")));
+    const auto known = hooks_.module_arguments ? hooks_.module_arguments(words[0]) : std::nullopt;
+    if (!known) return "modules are not supported by this version, except those whose data types are built in";
+    options_.NoteBuiltInModule(std::string(words[0]));
+    const ModuleSettings parsed = ParseModuleArguments(*known, words.subspan(1));
+    for (const std::string& warning : parsed.warnings) Warn(fmt::format("{}: {}", place_.source, warning));
+    for (const ModuleSettings::Setting& setting : parsed.settings) {
+      const Option& option = *options_.Find(setting.option->name);
+      // As in Redis, an option's own line wins, wherever it stands.
+      std::string reason = "the option is set too";
+      if (places_.contains(&option) || !SetOptionFromText(config_, option, setting.value, reason))
+        Warn(fmt::format("{}: the module argument for {} is ignored: {}", place_.source, option.name, reason));
+      else if (hooks_.applied)
+        hooks_.applied(place_.source, option.name);
+    }
     return {};
   }
 

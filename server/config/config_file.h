@@ -16,6 +16,7 @@
 #include <string_view>
 #include <vector>
 
+#include "server/config/module_arguments.h"
 #include "server/config/options.h"
 
 namespace tessera::config {
@@ -57,8 +58,8 @@ struct LoadHooks {
   std::function<std::string()> read_stdin;
   // Whether there is a command of this name; without it rename-command takes any name.
   std::function<bool(std::string_view)> is_command;
-  // Whether a `loadmodule` line with this path is accepted.
-  std::function<bool(std::string_view)> is_built_in_module;
+  // The arguments that a `loadmodule` line with this path takes. Nothing if the module is not built in.
+  std::function<std::optional<std::vector<ModuleArgument>>(std::string_view)> module_arguments;
   // Why a `user` line is refused, or nothing; asked when the rest of the configuration is known.
   std::function<std::string(const Config&, const UserLine&)> refuse_user;
   // Called for each line that was applied, with an option's primary name.

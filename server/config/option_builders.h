@@ -23,8 +23,8 @@ constexpr bool kIsMember = std::is_member_pointer_v<decltype(Member)>;
 
 template <auto Member>
 constexpr void BindNumber(Option& row) {
-  row.always_so = std::is_same_v<decltype(Member), const AlwaysSo>;
-  row.read_as_text = std::is_same_v<decltype(Member), const ReadAsText>;
+  row.always_so = std::is_same_v<std::remove_cv_t<decltype(Member)>, AlwaysSo>;
+  row.read_as_text = std::is_same_v<std::remove_cv_t<decltype(Member)>, ReadAsText>;
   if constexpr (kIsMember<Member>) {
     row.get_number = [](const Config& config) { return static_cast<int64_t>(config.*Member); };
     row.set_number = [](Config& config, int64_t value) {
@@ -97,7 +97,7 @@ constexpr Option String(std::string_view name, std::string_view initial, int fla
                         std::string_view (*refuse)(std::string_view) = nullptr) {
   Option row{name, alias, Kind::kString, static_cast<uint16_t>(flags), initial};
   row.refuse = refuse;
-  row.read_as_text = std::is_same_v<decltype(Member), const ReadAsText>;
+  row.read_as_text = std::is_same_v<std::remove_cv_t<decltype(Member)>, ReadAsText>;
   if constexpr (kIsMember<Member>) {
     row.get_text = [](const Config& config) -> const std::string& { return config.*Member; };
     row.set_text = [](Config& config, std::string_view value) { config.*Member = value; };

@@ -1,6 +1,7 @@
 #include <climits>
 
 #include "protocol/args.h"
+#include "server/base/version.h"
 #include "server/config/option.h"
 #include "server/config/option_builders.h"
 #include "server/config/special_options.h"
@@ -153,7 +154,7 @@ constexpr Option kOptions[] = {
     Bool<kAlwaysSo>("always-show-logo", "no", kImmutable).Described("The log never shows a logo."),
     Bool<kNotYet>("set-proc-title", "yes", kImmutable)
         .Described("In Redis, changes the process title. Tessera keeps the command line."),
-    String<&Config::redis_version>("redis-version", "7.2.4", kImmutable, {}, RefuseVersion)
+    String<&Config::redis_version>("redis-version", kRedisVersion, kImmutable, {}, RefuseVersion)
         .Described("Redis version reported by INFO, HELLO and scripts."),
     String<&Config::availability_zone>("availability-zone", "", kEmptyIsUnset)
         .With(kNodeLocal)
@@ -271,6 +272,10 @@ constexpr Option kOptions[] = {
         .Described("Large values are always compacted in steps."),
     Bool<&Config::compaction_stress>("compaction-stress", "no", kHidden)
         .Described("For tests: compact all the time, and move every block."),
+    Bool<&Config::value_compression>("value-compression", "no")
+        .Described("Compress strings, hashes and JSON documents that are not used often."),
+    Bool<&Config::value_compression_stress>("value-compression-stress", "no", kHidden)
+        .Described("For tests: with value-compression, compress even short and hot values after every write."),
     Int<&Config::tracking_table_max_keys>("tracking-table-max-keys", "1000000", 0, kLongMax)
         .Described(
             "Maximum number of keys tracked for client-side caching. Excess keys are invalidated. 0 means no limit."),
@@ -429,7 +434,8 @@ constexpr Option kOptions[] = {
                    "delay."),
     Enum<&Config::repl_diskless_load>("repl-diskless-load", "disabled", kReplDisklessLoadChoices, kDenyLoading)
         .Described("Where a replica holds the primary's snapshot until it is complete: in a file (disabled), in memory "
-                   "if it has no keys (on-empty-db), or always in memory (the other values)."),
+                   "if it has no keys (on-empty-db), or always in memory (the other values). With value-compression "
+                   "and maxmemory, it uses a file if dir is writable."),
     Bool<&Config::repl_disable_tcp_nodelay>("repl-disable-tcp-nodelay", "no")
         .Described("Let the kernel combine small packets to replicas, which saves bandwidth and adds delay."),
     Int<&Config::repl_ping_replica_period>("repl-ping-replica-period", "10", 1, kIntMax, 0, "repl-ping-slave-period")
@@ -568,6 +574,17 @@ constexpr Option kOptions[] = {
         .With(kUniform)
         .Described("Nodes that vote in elections. 'all' takes effect once every node has it, and needs at least three "
                    "nodes, all of them Tessera."),
+
+    Heading("One address for the whole cluster",
+            Int<&Config::proxy_port>("proxy-port", "0", 0, 65535)
+                .With(kNodeLocal)
+                .Described("Port on which the whole cluster looks like one standalone server. 0 disables it.")),
+    Int<&Config::proxy_timeout_ms>("proxy-timeout", "30000", 0, 3'600'000)
+        .Described("How long a request on proxy-port waits for a shard without a primary, in milliseconds."),
+    Memory<&Config::proxy_max_transfer>("proxy-max-transfer", "64mb", 1 << 10, 512 << 20)
+        .Described("Maximum size of the values that one command on proxy-port copies between slots."),
+    Bool<&Config::proxy_atomic_multi_key>("proxy-atomic-multi-key", "yes")
+        .Described("Whether MGET, MSET, DEL and the like are atomic across slots. Otherwise they take one round trip."),
 
     Heading("Failover group",
             String<&Config::failover_group>("failover-group", "", kEmptyIsUnset | kDenyLoading, {}, RefuseGroupName)

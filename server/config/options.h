@@ -20,6 +20,7 @@ struct DebugSwitches {
 
   bool skip_checksums = false;  // of RDB files and DUMP payloads
   bool pause_cron = false;
+  bool cross_slot_locks = true;
   bool resize_reply_buffers = true;
   int64_t reply_buffer_idle_ms = kReplyBufferIdleMs;  // after which a client's spare output buffer is given back
   int64_t aof_flush_sleep_us = 0;                     // before each write to the append-only file

@@ -44,7 +44,6 @@ std::string_view DynamicIps(Context c) {
 }
 std::string_view NoSentinel(Context) { return "Sentinel is not supported"; }
 std::string_view NoModules(Context) { return "modules are not supported"; }
-std::string_view BuiltIn(Context) { return "the module is built in and takes options in REDIS_ARGS"; }
 std::string_view NoDnsWait(Context) { return "host names are resolved again until the nodes respond"; }
 std::string_view NoEffect(Context) { return "it has no effect in this image"; }
 
@@ -118,6 +117,13 @@ void UseDataDirectory(Context c) { c.effects.data_directory = {c.name, c.value};
 void UseExtraFile(Context c) { c.effects.extra_files.push_back(c.value); }
 void UseArguments(Context c) { c.effects.arguments.push_back({c.name, c.value}); }
 void UseLastArguments(Context c) { c.effects.last_arguments.push_back({c.name, c.value}); }
+
+// Redis Stack appends the variable to the module's `loadmodule` line.
+void UseModuleArguments(Context c, std::string_view file) {
+  std::string line = fmt::format("loadmodule {}", file);
+  for (const std::string& word : SplitList(c.value)) line.append(" ").append(protocol::Quoted(word));
+  c.effects.options.push_back({c.name, std::move(line)});
+}
 
 // The operator of OT-Container-Kit.
 
@@ -222,10 +228,10 @@ constexpr Variable kVariables[] = {
 
     // redis-stack.
     {.name = "REDIS_ARGS", .apply = UseArguments, .flags = kHasFileForm},
-    {.name = "REDISEARCH_ARGS", .unless = BuiltIn},
-    {.name = "REDISJSON_ARGS", .unless = BuiltIn},
-    {.name = "REDISTIMESERIES_ARGS", .unless = BuiltIn},
-    {.name = "REDISBLOOM_ARGS", .unless = BuiltIn},
+    {.name = "REDISEARCH_ARGS", .apply = [](Context c) { UseModuleArguments(c, "redisearch.so"); }},
+    {.name = "REDISJSON_ARGS", .apply = [](Context c) { UseModuleArguments(c, "rejson.so"); }},
+    {.name = "REDISTIMESERIES_ARGS", .apply = [](Context c) { UseModuleArguments(c, "redistimeseries.so"); }},
+    {.name = "REDISBLOOM_ARGS", .apply = [](Context c) { UseModuleArguments(c, "redisbloom.so"); }},
     {.name = "REDISGRAPH_ARGS", .unless = NoModules},
     {.name = "REDISGEARS_ARGS", .unless = NoModules},
 

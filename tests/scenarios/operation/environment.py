@@ -201,7 +201,7 @@ def test_commands_are_disabled(options):
 
 def test_bad_and_ignored_variables_are_named(options):
     ignored = {
-        "REDISEARCH_ARGS": "x", "REDIS_SENTINEL_HOST": "x", "REDIS_MASTER_HOST": "x", "REDIS_AOF_ENABLED": "maybe",
+        "REDISGEARS_ARGS": "x", "REDIS_SENTINEL_HOST": "x", "REDIS_MASTER_HOST": "x", "REDIS_AOF_ENABLED": "maybe",
         "REDIS_PORT_NUMBER": "x", "REDIS_DATA_DIR": "./on/the/host", "REDIS_CLUSTER_CREATOR": "yes", "VALKEY_IO_THREADS": "2",
         "REDIS_REPLICATION_MODE": "standalone",
     }  # fmt: skip
@@ -304,3 +304,29 @@ def test_the_guide_lists_every_variable(options):
             text += guide.read()
     assert len(names) > 50
     equal([name for name in names if f"`{name.replace('*', 'REDIS')}`" not in text], [])
+
+
+def test_module_arguments_set_options(options):
+    variables = {
+        "REDISEARCH_ARGS": "MAXSEARCHRESULTS -1 TIMEOUT 7",
+        "REDISTIMESERIES_ARGS": "retention_policy 60000 OSS_GLOBAL_PASSWORD hunter2 DUPLICATE_POLICY LAST CHUNK_SIZE_BYTES 1",
+    }
+    file = file_with(
+        "bf-initial-size 5\nloadmodule /lib/rediscompat.so\n"
+        "loadmodule /lib/redisbloom.so INITIAL_SIZE 9 CF_MAX_EXPANSIONS 3 cf-bucket-size 4 ERROR_RATE\n"
+    )
+    server = start(options, variables, config_file=file)
+    expected = {
+        "search-timeout": b"7", "ts-retention-policy": b"60000", "ts-duplicate-policy": b"last", "ts-chunk-size-bytes": b"4096",
+        "bf-initial-size": b"5", "cf-max-expansions": b"3", "cf-bucket-size": b"4",
+    }  # fmt: skip
+    for _ in range(2):
+        equal({name: server.call("CONFIG", "GET", name)[1] for name in expected}, expected)
+        server.call("CONFIG", "REWRITE")
+        server.kill()
+        server.start()
+    server.call("FT.CREATE", "i", "SCHEMA", "t", "TEXT")
+    equal(server.call("FT.SEARCH", "i", "*", "LIMIT", 0, 2_000_000, "TIMEOUT", 0), [0])
+    for warning in ("OSS_GLOBAL_PASSWORD has no effect", "ts-chunk-size-bytes is ignored", "ERROR_RATE has no value"):
+        contains(server.log(), warning)
+    assert "hunter2" not in server.log()
