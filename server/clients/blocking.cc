@@ -11,6 +11,9 @@ void Blocking::Block(Session& session, BlockKind kind, int64_t deadline_us,
 }
 
 void Blocking::Wake(Session& session, WakeReason reason) {
+  // Its command waits on another node, which replies.
+  if (session.via_proxy_port && session.blocked.kind == BlockKind::kKeys)
+    return std::function(session.blocked.resume)(session, reason);
   if (!blocked_.contains(&session)) return;
   Answer(session, [resume = std::move(session.blocked.resume), reason](Session& waiting) { resume(waiting, reason); });
 }

@@ -31,6 +31,7 @@ void Clients::Pause(PauseReason reason, PauseScope scope, int64_t until_mono_ms)
   pause.scope = std::max(pause.scope, scope);
   pause.until_ms = std::max(pause.until_ms, until_mono_ms);
   any_pause_ = true;
+  maintenance_.SetFailingOver(paused_for(PauseReason::kFailover));
 }
 
 void Clients::Unpause(PauseReason reason) {
@@ -59,6 +60,7 @@ void Clients::ReleasePaused(int64_t mono_ms) {
     ended = true;
   }
   any_pause_ = std::any_of(std::begin(pauses_), std::end(pauses_), [](const PauseState& p) { return p.active; });
+  maintenance_.SetFailingOver(paused_for(PauseReason::kFailover));
   if (ended) ReleaseHeldBack();
 }
 

@@ -7,6 +7,7 @@
 #include <memory>
 #include <vector>
 
+#include "server/clients/maintenance.h"
 #include "server/clients/session.h"
 
 namespace tessera {
@@ -16,15 +17,19 @@ class Clients {
   uint64_t NextId() { return ++last_id_; }
   void Add(Session& session) {
     sessions_.emplace(session.id, &session);
+    forwarded_ += session.is_forwarded();
     session.out.CountIn(buffer_bytes_);
     session.input.CountIn(buffer_bytes_);
   }
-  void Remove(Session& session) { sessions_.erase(session.id); }
+  void Remove(Session& session) {
+    if (sessions_.erase(session.id) != 0) forwarded_ -= session.is_forwarded();
+    maintenance_.Unsubscribe(session);
+  }
   Session* Find(uint64_t id) const {
     auto it = sessions_.find(id);
     return it == sessions_.end() ? nullptr : it->second;
   }
-  size_t size() const { return sessions_.size(); }
+  size_t size() const { return sessions_.size() - forwarded_; }  // forwarded sessions are no connections
   // Over all of them. With thousands, counted anew ten times a second at most: some libraries ask for INFO whenever
   // they connect.
   struct Totals {
@@ -36,6 +41,8 @@ class Clients {
   const std::map<uint64_t, Session*>& all() const { return sessions_; }
   // The memory of unread replies and unexecuted requests, without the output for replicas. It causes no eviction.
   const protocol::ByteShare::Total& buffer_bytes() const { return buffer_bytes_; }
+
+  MaintenanceNotifications& maintenance() { return maintenance_; }
 
   // CLIENT PAUSE and the pause of a manual failover; the stricter and the later one win. Instants: monotonic ms.
   enum class PauseScope : uint8_t { kWrites, kAll };
@@ -63,8 +70,10 @@ class Clients {
   bool Paused(PauseScope scope, int64_t mono_ms) const;
 
   uint64_t last_id_ = 0;
+  size_t forwarded_ = 0;
   std::map<uint64_t, Session*> sessions_;
   const protocol::ByteShare::Total buffer_bytes_ = std::make_shared<size_t>(0);
+  MaintenanceNotifications maintenance_;
   Totals totals_;
   int64_t totals_ms_ = 0;
   PauseState pauses_[3];

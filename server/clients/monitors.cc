@@ -32,8 +32,9 @@ void Monitors::Show(const Session& by, std::span<const std::string_view> argv, S
     line += protocol::Quoted(secrets.contains(i) ? kBlottedOut : argv[i]);
   }
   line += "\r\n";
+  // On proxy-port, a command is shown once, and not again for each replica.
   for (Session* session : sessions_)
-    if (!session->muted()) session->Push(line);
+    if (!session->muted() && (by.kind == SessionKind::kNormal || !session->sees_one_server())) session->Push(line);
 }
 
 }  // namespace tessera

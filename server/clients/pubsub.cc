@@ -80,6 +80,7 @@ bool PubSub::Subscribe(Session& session, Kind kind, std::string_view name) {
   Topic& topic = it->second;
   mine.emplace(topic.name, Membership{&topic, topic.listeners.size()});
   topic.listeners.push_back(&session);
+  if (relay_ != nullptr) relay_->OnCountChanged(kind, topic.name, topic.listeners.size());
   ++CountOf(session, kind);
   session.subscribed.name_bytes += name.size();
   return true;
@@ -109,6 +110,7 @@ void PubSub::Leave(Session& session, Kind kind, const Membership& membership) {
     topic.listeners[membership.index] = last;
     memberships_[static_cast<int>(kind)].at(last).at(topic.name).index = membership.index;
   }
+  if (relay_ != nullptr) relay_->OnCountChanged(kind, topic.name, topic.listeners.size());
   if (topic.listeners.empty()) topics(kind).erase(topics(kind).find(topic.name));
 }
 
@@ -131,11 +133,13 @@ void PubSub::Forget(Session& session) {
   }
 }
 
-size_t PubSub::Deliver(const Topic& topic, std::string_view head, std::string_view channel, std::string_view message) {
+size_t PubSub::Deliver(const Topic& topic, std::string_view head, std::string_view channel, std::string_view message,
+                       Receivers receivers) {
   frame_.assign(head);
   AppendBulk(frame_, channel);
   AppendBulk(frame_, message);
   for (Session* session : topic.listeners) {
+    if (receivers == (session->via_proxy_port ? Receivers::kDirectClients : Receivers::kProxyClients)) continue;
     frame_[0] = session->reply.version() == 2 ? '*' : '>';  // all that differs between the versions
     session->Push(frame_);
   }
@@ -143,23 +147,35 @@ size_t PubSub::Deliver(const Topic& topic, std::string_view head, std::string_vi
   return topic.listeners.size();
 }
 
-size_t PubSub::Publish(std::string_view channel, std::string_view message) {
+size_t PubSub::Publish(std::string_view channel, std::string_view message, Receivers receivers) {
   size_t deliveries = 0;
   if (auto it = topics(Kind::kChannel).find(channel); it != topics(Kind::kChannel).end())
-    deliveries += Deliver(it->second, "*3\r\n$7\r\nmessage\r\n", channel, message);
+    deliveries += Deliver(it->second, "*3\r\n$7\r\nmessage\r\n", channel, message, receivers);
   for (const auto& [pattern, topic] : topics(Kind::kPattern)) {
     if (!protocol::GlobMatch(pattern, channel)) continue;
     std::string head = "*4\r\n$8\r\npmessage\r\n";
     AppendBulk(head, pattern);
-    deliveries += Deliver(topic, head, channel, message);
+    deliveries += Deliver(topic, head, channel, message, receivers);
   }
   return deliveries;
 }
 
-size_t PubSub::PublishShard(std::string_view channel, std::string_view message) {
+size_t PubSub::CountReceivers(Kind kind, std::string_view channel) const {
+  size_t receivers = ListenerCount(kind, channel);
+  for (const auto& [pattern, topic] : topics(Kind::kPattern))
+    if (kind == Kind::kChannel && protocol::GlobMatch(pattern, channel)) receivers += topic.listeners.size();
+  return receivers;
+}
+
+size_t PubSub::PublishShard(std::string_view channel, std::string_view message, Receivers receivers) {
   auto it = topics(Kind::kShardChannel).find(channel);
   if (it == topics(Kind::kShardChannel).end()) return 0;
-  return Deliver(it->second, "*3\r\n$8\r\nsmessage\r\n", channel, message);
+  return Deliver(it->second, "*3\r\n$8\r\nsmessage\r\n", channel, message, receivers);
+}
+
+void PubSub::PublishEvent(std::string_view channel, std::string_view message) {
+  Publish(channel, message, Receivers::kDirectClients);
+  if (relay_ != nullptr) relay_->Send(Kind::kChannel, channel, message);
 }
 
 void PubSub::DropShardChannels(const std::function<bool(uint16_t slot)>& served) {
@@ -169,6 +185,7 @@ void PubSub::DropShardChannels(const std::function<bool(uint16_t slot)>& served)
   for (const std::string& name : leaving) {
     const std::vector<Session*> listeners = topics(Kind::kShardChannel).at(name).listeners;
     for (Session* session : listeners) {
+      if (session->via_proxy_port) continue;
       Unsubscribe(*session, Kind::kShardChannel, name);
       std::string frame = session->reply.version() == 2 ? "*3\r\n" : ">3\r\n";
       AppendBulk(frame, "sunsubscribe");
@@ -189,14 +206,14 @@ void PubSub::NotifyOfFields(int db, std::string_view event, std::string_view key
     all += fmt::format("{}:{}", field.size(), field);
   }
   if ((wanted & config::kNotifySubkeyspace) != 0)
-    Publish(fmt::format("__subkeyspace@{}__:{}", db, key), fmt::format("{}|{}", event, all));
+    PublishEvent(fmt::format("__subkeyspace@{}__:{}", db, key), fmt::format("{}|{}", event, all));
   if ((wanted & config::kNotifySubkeyevent) != 0)
-    Publish(fmt::format("__subkeyevent@{}__:{}", db, event), fmt::format("{}:{}|{}", key.size(), key, all));
+    PublishEvent(fmt::format("__subkeyevent@{}__:{}", db, event), fmt::format("{}:{}|{}", key.size(), key, all));
   if ((wanted & config::kNotifySubkeyspaceItem) != 0)
     for (const std::string_view field : fields)
-      Publish(fmt::format("__subkeyspaceitem@{}__:{}\n{}", db, key, field), event);
+      PublishEvent(fmt::format("__subkeyspaceitem@{}__:{}\n{}", db, key, field), event);
   if ((wanted & config::kNotifySubkeyspaceEvent) != 0)
-    Publish(fmt::format("__subkeyspaceevent@{}__:{}|{}", db, event, key), all);
+    PublishEvent(fmt::format("__subkeyspaceevent@{}__:{}|{}", db, event, key), all);
 }
 
 [[gnu::noinline]] void PubSub::Notify(int db, char event_class, std::string_view event, std::string_view key,
@@ -207,11 +224,11 @@ void PubSub::NotifyOfFields(int db, std::string_view event, std::string_view key
   if ((wanted & config::kNotifyKeyspace) != 0) {
     channel = fmt::format("__keyspace@{}__:", db);
     channel += key;
-    Publish(channel, event);
+    PublishEvent(channel, event);
   }
   if ((wanted & config::kNotifyKeyevent) != 0) {
     channel = fmt::format("__keyevent@{}__:{}", db, event);
-    Publish(channel, key);
+    PublishEvent(channel, key);
   }
   if (!fields.empty() && (wanted & config::kNotifySubkeys) != 0) NotifyOfFields(db, event, key, fields);
 }

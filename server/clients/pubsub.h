@@ -30,8 +30,25 @@ class PubSub {
   enum class Kind : uint8_t { kChannel, kPattern, kShardChannel };
   static constexpr int kKinds = 3;
 
+  // Joins the subscribers of all nodes that have a proxy-port. Its clients get keyspace events and the messages of
+  // shard channels only through the relay, so that they get those of every shard once.
+  class Relay {
+   public:
+    virtual ~Relay() = default;
+    virtual void OnCountChanged(Kind kind, std::string_view name, size_t subscribers) = 0;
+    // A keyspace event, or a message to a shard channel, that originates on this node.
+    virtual void Send(Kind kind, std::string_view channel, std::string_view message) = 0;
+    // These describe the subscribers of the other nodes. Receivers include those of matching patterns.
+    virtual size_t CountSubscribers(Kind kind, std::string_view name) const = 0;
+    virtual size_t CountReceivers(Kind kind, std::string_view channel) const = 0;
+    virtual void ForEachName(Kind kind, const std::function<void(std::string_view name)>& visit) const = 0;
+  };
+  enum class Receivers : uint8_t { kAll, kDirectClients, kProxyClients };
+
   explicit PubSub(const config::Config& config) : config_(config) {}
   PubSub(const PubSub&) = delete;
+  void set_relay(Relay* relay) { relay_ = relay; }
+  Relay* relay() const { return relay_; }  // null: none
 
   // False when nothing changed. The session's counts follow.
   bool Subscribe(Session& session, Kind kind, std::string_view name);
@@ -42,8 +59,9 @@ class PubSub {
   void Forget(Session& session);
 
   // To the channel's listeners and those of matching patterns; returns how many deliveries that were.
-  size_t Publish(std::string_view channel, std::string_view message);
-  size_t PublishShard(std::string_view channel, std::string_view message);
+  size_t Publish(std::string_view channel, std::string_view message, Receivers receivers = Receivers::kAll);
+  size_t PublishShard(std::string_view channel, std::string_view message,
+                      Receivers receivers = Receivers::kDirectClients);
   // Shard channels of slots that are not `served` here any more lose their listeners, who are told.
   void DropShardChannels(const std::function<bool(uint16_t slot)>& served);
 
@@ -51,12 +69,13 @@ class PubSub {
   // `fields`: of a hash, that the event is about.
   void NotifyKeyspace(int db, char event_class, std::string_view event, std::string_view key,
                       std::span<const std::string_view> fields = {}) {
-    if (!topics_[0].empty() || !topics_[1].empty()) Notify(db, event_class, event, key, fields);
+    if (!topics_[0].empty() || !topics_[1].empty() || relay_ != nullptr) Notify(db, event_class, event, key, fields);
   }
 
   // How many channels or patterns have listeners.
   size_t size(Kind kind) const { return topics_[static_cast<int>(kind)].size(); }
   size_t ListenerCount(Kind kind, std::string_view name) const;
+  size_t CountReceivers(Kind kind, std::string_view channel) const;  // with those of matching patterns
   void ForEach(Kind kind, const std::function<void(std::string_view name)>& visit) const;
 
  private:
@@ -74,12 +93,15 @@ class PubSub {
   Topics& topics(Kind kind) { return topics_[static_cast<int>(kind)]; }
   const Topics& topics(Kind kind) const { return topics_[static_cast<int>(kind)]; }
   void Leave(Session& session, Kind kind, const Membership& membership);
-  size_t Deliver(const Topic& topic, std::string_view head, std::string_view channel, std::string_view message);
+  size_t Deliver(const Topic& topic, std::string_view head, std::string_view channel, std::string_view message,
+                 Receivers receivers);
+  void PublishEvent(std::string_view channel, std::string_view message);
   void Notify(int db, char event_class, std::string_view event, std::string_view key,
               std::span<const std::string_view> fields);
   void NotifyOfFields(int db, std::string_view event, std::string_view key, std::span<const std::string_view> fields);
 
   const config::Config& config_;
+  Relay* relay_ = nullptr;
   Topics topics_[kKinds];
   std::unordered_map<const Session*, Memberships> memberships_[kKinds];
   std::string frame_;  // reused

@@ -37,6 +37,8 @@ class SessionLink {
   virtual void CloseAfterReply() = 0;  // no more commands; flush what is there, then close
   virtual void CloseNow(std::string_view reason) = 0;
   virtual void Resume() = 0;  // unblocked or unpaused: go on with the pipeline
+  // While it is on, the client's socket is not read. Requests that have been read are still executed.
+  virtual void Throttle(bool /*on*/) {}
   // Beyond its limit: the connection ends with this turn, and whatever is added to session.out is in vain.
   virtual bool OutputFull() { return false; }
   // The last `bytes` of session.out are one reply. With synchronous replication it waits until the stream is committed
@@ -46,6 +48,8 @@ class SessionLink {
   virtual Figures figures() const = 0;
   // For a command that talks to the client by itself, as the script debugger does. Null without a client's socket.
   virtual ByteStream* stream() { return nullptr; }
+  // After this command's reply, the socket carries the requests that this node forwards (frontend/proxy/).
+  virtual void BecomeLinkFrom(std::string_view /*node_id*/) {}
 };
 
 // kSlotSource: another node that sends slots whole.
@@ -76,7 +80,8 @@ struct Transaction {
   size_t running = 0;  // the number of commands that EXEC is executing, for CLIENT LIST
 };
 
-enum class BlockKind : uint8_t { kNone, kWait, kWaitAof, kKeys, kPaused, kShutdown, kFreeing, kExternal };
+// kProxy: a client of proxy-port waits for other nodes before its next request starts.
+enum class BlockKind : uint8_t { kNone, kWait, kWaitAof, kKeys, kPaused, kShutdown, kFreeing, kExternal, kProxy };
 
 enum class WakeReason : uint8_t { kReady, kTimeout, kUnblockTimeout, kUnblockError, kRoleChange };
 // A command that finishes later. `resume` writes the reply into session.reply.
@@ -136,6 +141,7 @@ class Session {
   bool tls = false;
   bool via_primary_port = false;  // it is closed when this node no longer serves as its group's primary
   bool via_replica_port = false;  // it is closed when this node becomes the primary
+  bool via_proxy_port = false;    // it touches no keys itself, but forwards its requests to their owners
   bool inline_request = false;    // the current command came as a line of text, not as a RESP array
   bool close_asap = false;
   ReplyMode reply_mode = ReplyMode::kOn;
@@ -143,6 +149,11 @@ class Session {
   bool muted() const { return reply_mode == ReplyMode::kOff || reply_mode == ReplyMode::kSkip; }
   std::string name, lib_name, lib_version;
   std::string peer, local;  // "ip:port" or "/path:0"
+
+  // A forwarded session executes the requests of a client of some node's proxy-port. This is that client's id.
+  uint64_t forwarded_for = 0;
+  bool is_forwarded() const { return forwarded_for != 0; }
+  bool sees_one_server() const { return via_proxy_port || is_forwarded(); }
 
   Transaction transaction;
   Blocked blocked;

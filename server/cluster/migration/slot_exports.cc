@@ -13,13 +13,16 @@
 #include "server/clients/clients.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/migration/migration_checksum.h"
+#include "server/cluster/migration/migration_pushes.h"
 #include "server/cluster/migration/slot_imports.h"
 #include "server/cluster/peer_request.h"
+#include "server/cluster/transactions/transaction_shell.h"
 #include "server/config/config.h"
 #include "server/durability/snapshot_job.h"
 #include "server/net/event_loop.h"
 #include "server/net/peer_client.h"
 #include "server/records/log.h"
+#include "server/replication/copy/target_state.h"
 #include "server/replication/migrator.h"
 #include "server/store/keyspace.h"
 
@@ -305,7 +308,8 @@ bool SlotExports::Work(Job& job) {
   const auto lag_max = std::max(services_.config.cluster_slot_migration_handoff_max_lag_bytes,
                                 static_cast<uint64_t>(services_.config.slot_migration_max_failover_repl_bytes));
   // Keys that a MIGRATE has under way are deleted here when it ends, and that must not come later.
-  if (job.pause_wanted && unsent <= lag_max && !services_.migrator.busy()) {
+  if (job.pause_wanted && unsent <= lag_max && !services_.migrator.busy() &&
+      services_.cluster->transactions().Drain(job.record->id, job.record->slots)) {
     job.pause_wanted = false;
     job.pause_began_ms = loop_.now().mono_ms();
     Change(job, State::kPaused);
@@ -314,6 +318,9 @@ bool SlotExports::Work(Job& job) {
       Grant(job);
       return false;
     }
+    if (const copy::TargetState state(services_.keyspace); job.to_tessera && state.is_active())
+      protocol::AppendCommand({"COPY-RECORD", state.mode(), state.positions().Within(job.record->slots).Encode()},
+                              &job.changes);
     SendAfterChanges(job, "PAUSED");
   }
   if (!job.changes.empty() && job.record->state >= State::kStream) Send(job, std::exchange(job.changes, {}));
@@ -368,7 +375,12 @@ void SlotExports::SlotMapChanged() {
 void SlotExports::Change(Job& job, State state) {
   job.record->state = state;
   job.record->updated_ms = loop_.now().unix_ms;
-  if (state == State::kPaused) job.record->pause_began_ms = loop_.now().unix_ms;
+  if (state == State::kPaused) {
+    job.record->pause_began_ms = loop_.now().unix_ms;
+    PushMigrating(services_.clients.maintenance(), *job.record);
+  } else if (job.ended() && job.record->pause_began_ms != 0) {
+    PushMigrated(services_.clients.maintenance(), *job.record, services_.cluster->core());
+  }
 }
 
 void SlotExports::End(Job& job, State state, std::string_view why) {
@@ -387,7 +399,10 @@ void SlotExports::End(Job& job, State state, std::string_view why) {
     for (const uint64_t id : {job.session_id, job.snapshot_session_id})
       if (Session* session = services_.clients.Find(id)) session->link->CloseAfterReply();
   // The link may be in a call of its own.
-  loop_.Post([this] { Forget(); });
+  loop_.Post([this, id = job.record->id] {
+    services_.cluster->transactions().EndDrain(id);
+    Forget();
+  });
   HoldAnew();
 }
 

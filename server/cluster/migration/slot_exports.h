@@ -62,6 +62,7 @@ class SlotExports final : public CommandListener {
   bool HoldsBack(const Session& session, const CommandRow& row, std::span<const std::string_view> argv) {
     return holding_ && Concerns(session, row, argv);
   }
+  bool IsHandingOver(cluster::Slot slot) const { return written_later_[slot]; }
   // The memory of the data that waits for the targets. Eviction does not count it.
   size_t buffer_bytes() const;
   void SlotMapChanged();

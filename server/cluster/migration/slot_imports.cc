@@ -439,7 +439,7 @@ void SlotImports::Cron() {
     const Session* source = services_.clients.Find(job->session_id);
     if (source != nullptr && std::exchange(job->input_bytes, source->network_in) != source->network_in)
       job->heard_ms = now_ms;
-    if (now_ms - job->heard_ms > services_.config.repl_timeout * 1000) {
+    if (now_ms - job->heard_ms > services_.config.repl_timeout * 1000 && !services_.unit.under_way()) {
       End(*job, State::kFailed, "The source stopped responding");
     } else if (now_ms - job->acknowledged_ms > kImportAckEveryMs) {
       job->acknowledged_ms = now_ms;

@@ -13,6 +13,7 @@
 #include "server/config/config.h"
 #include "server/execution/commit_tracker.h"
 #include "server/records/log.h"
+#include "server/store/compressed_values.h"
 #include "server/store/keyspace.h"
 #include "server/values/digest.h"
 
@@ -146,6 +147,7 @@ void StaleCopies::SendForKeys(std::string_view command, OnKeyReply on_reply, Ste
 void StaleCopies::OnDump(const std::string& key, const protocol::Reply& reply) {
   const store::EntryRef entry = services_.keyspace.db(job_->db).Peek(key);
   if (reply.IsNull() || !entry) return;
+  const store::ExpansionScope scope(services_.keyspace);
   job_->uncompared |= reply.IsError();
   if (reply.IsError() || HasSameDigest(entry, reply.text))
     job_->keys.push_back(key);

@@ -50,6 +50,22 @@ void ClientSetinfo(CommandContext& ctx) {
   ctx.reply.Ok();
 }
 
+// The endpoint type concerns only the push MOVING, which is never sent.
+void ClientMaintNotifications(CommandContext& ctx) {
+  constexpr std::string_view kTypes[] = {"internal-ip", "internal-fqdn", "external-ip", "external-fqdn", "none"};
+  protocol::ArgReader args(ctx.argv, 3);
+  while (args.Check("moving-endpoint-type", 1))
+    if (std::ranges::none_of(kTypes, [&](std::string_view type) { return args.Check(type); })) args.SyntaxError();
+  args.ExpectEnd();
+  if (!args.ok()) return ctx.reply.Error(args.error());
+  if (auto on = OnOrOff(ctx)) {
+    MaintenanceNotifications& maintenance = ctx.services.clients.maintenance();
+    // proxy-port hides failovers and migrations.
+    *on && !ctx.session.via_proxy_port ? maintenance.Subscribe(ctx.session) : maintenance.Unsubscribe(ctx.session);
+    ctx.reply.Ok();
+  }
+}
+
 void ClientNoEvict(CommandContext& ctx) {
   if (auto on = OnOrOff(ctx)) {
     ctx.session.no_evict = *on;
@@ -109,7 +125,10 @@ void ClientPause(CommandContext& ctx) {
   int64_t until_ms;
   if (__builtin_add_overflow(ctx.now.mono_ms(), *timeout_ms, &until_ms))
     return ctx.reply.Error("ERR timeout is out of range");
-  ctx.services.clients.Pause(Clients::PauseReason::kClient, scope, until_ms);
+  Clients& clients = ctx.services.clients;
+  // An expired pause is removed only at the end of a loop iteration, and its scope must not pass to the new one.
+  if (!clients.writes_paused(ctx.now.mono_ms())) clients.Unpause(Clients::PauseReason::kClient);
+  clients.Pause(Clients::PauseReason::kClient, scope, until_ms);
   ctx.reply.Ok();
 }
 
@@ -131,6 +150,7 @@ void ClientUnblock(CommandContext& ctx) {
   const auto id = protocol::ParseInt64(ctx.argv[2]);
   if (!id) return ctx.reply.Error(kNotAnInteger);
   Session* target = ctx.services.clients.Find(static_cast<uint64_t>(*id));
+  if (target != nullptr && ctx.session.is_forwarded() && !target->via_proxy_port) target = nullptr;
   // Whoever is paused, or waits for the shutdown, is not in a command that could time out.
   const bool may_time_out =
       target != nullptr && (target->blocked.kind == BlockKind::kWait || target->blocked.kind == BlockKind::kWaitAof ||
@@ -144,6 +164,8 @@ constexpr ArgSpec kClientNoEvictEnabledArgs[] = {{.name = "on", .type = ArgType:
                                                  {.name = "off", .type = ArgType::kPureToken, .token = "OFF"}};
 constexpr ArgSpec kClientNoEvictArgs[] = {
     {.name = "enabled", .type = ArgType::kOneOf, .children = kClientNoEvictEnabledArgs}};
+constexpr ArgSpec kClientMaintArgs[] = {kClientNoEvictArgs[0],
+                                        {.name = "type", .flags = kOptional, .token = "MOVING-ENDPOINT-TYPE"}};
 constexpr ArgSpec kClientPauseModeArgs[] = {{.name = "write", .type = ArgType::kPureToken, .token = "WRITE"},
                                             {.name = "all", .type = ArgType::kPureToken, .token = "ALL"}};
 constexpr ArgSpec kClientPauseArgs[] = {
@@ -276,6 +298,16 @@ constexpr CommandRow kClientSubcommands[] = {
      .args = kClientListArgs,
      .tips = kNondeterministic,
      .history = kClientListHistory},
+    {.name = "maint_notifications",
+     .arity = -3,
+     .flags = kNoScript | kLoading | kStale,
+     .acl = kAclConnection,
+     .handler = ClientMaintNotifications,
+     .group = Group::kConnection,
+     .since = "8.0.0",
+     .complexity = "O(1)",
+     .summary = "Asks for push messages around planned failovers and slot migrations.",
+     .args = kClientMaintArgs},
     {.name = "no-evict",
      .arity = 3,
      .flags = kAdmin | kNoScript | kLoading | kStale,

@@ -23,6 +23,19 @@ bool AreIds(Argv words) {
   return std::ranges::all_of(words, [](std::string_view word) { return protocol::ParseInt64(word).has_value(); });
 }
 
+// A client of proxy-port sees the clients of that port on all nodes, and each node reports its own.
+bool IsVisible(const CommandContext& ctx, const Session& other) {
+  return ctx.session.is_forwarded() ? other.via_proxy_port : !other.is_forwarded();
+}
+
+bool IsCaller(const CommandContext& ctx, const Session& other) {
+  return &other == &ctx.session || other.id == ctx.session.forwarded_for;
+}
+
+bool IsSelected(const CommandContext& ctx, const ClientFilter& filter, const Session& other) {
+  return IsVisible(ctx, other) && filter.Matches(other, ctx.now.mono_us) && !(filter.skip_me && IsCaller(ctx, other));
+}
+
 }  // namespace
 
 void ClientInfo(CommandContext& ctx) {
@@ -37,7 +50,7 @@ void ClientList(CommandContext& ctx) {
   if (words.size() >= 2 && protocol::EqualsIgnoreCase(words[0], "ID") && AreIds(words.subspan(1))) {
     for (std::string_view id : words.subspan(1))
       if (const Session* session = ctx.services.clients.Find(static_cast<uint64_t>(*protocol::ParseInt64(id))))
-        shown.push_back(session);
+        if (IsVisible(ctx, *session)) shown.push_back(session);
   } else {
     ClientFilter filter;
     std::string error = ReadClientFilter(words, ctx.config.databases, ctx.services.users, filter);
@@ -45,8 +58,7 @@ void ClientList(CommandContext& ctx) {
       error = "ERR Invalid client ID";
     if (!error.empty()) return ctx.reply.Error(error);
     for (const auto& [id, session] : ctx.services.clients.all())
-      if (filter.Matches(*session, ctx.now.mono_us) && !(filter.skip_me && session == &ctx.session))
-        shown.push_back(session);
+      if (IsSelected(ctx, filter, *session)) shown.push_back(session);
   }
   std::string text;
   NoteArguments(ctx);
@@ -70,11 +82,10 @@ void ClientKill(CommandContext& ctx) {
   }
   std::vector<Session*> victims;
   for (const auto& [id, session] : ctx.services.clients.all())
-    if (filter.Matches(*session, ctx.now.mono_us) && !(filter.skip_me && session == &ctx.session))
-      victims.push_back(session);
+    if (IsSelected(ctx, filter, *session)) victims.push_back(session);
   for (Session* victim : victims) {
     if (victim->link == nullptr) continue;
-    if (victim == &ctx.session) {
+    if (IsCaller(ctx, *victim)) {
       victim->link->CloseAfterReply();
     } else {
       victim->close_asap = true;

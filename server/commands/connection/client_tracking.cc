@@ -11,6 +11,8 @@
 #include <vector>
 
 #include "server/clients/clients.h"
+#include "server/cluster/cluster_shell.h"
+#include "server/cluster/forwarding.h"
 #include "server/execution/tracking.h"
 
 namespace tessera {
@@ -26,6 +28,12 @@ struct Wanted {
   std::vector<std::string_view> prefixes;
 };
 
+// Behind a load balancer, the other connection of a client may lead to another node's proxy-port.
+bool MayExist(const CommandContext& ctx, uint64_t id) {
+  if (const Session* session = ctx.services.clients.Find(id)) return !session->is_forwarded();
+  return ctx.session.via_proxy_port && OtherNodeOfClient(ctx.services.cluster->core(), id) != nullptr;
+}
+
 bool ReadOptions(CommandContext& ctx, Wanted& wanted) {
   ArgReader args(ctx.argv, 3);
   while (args.HasNext()) {
@@ -37,7 +45,7 @@ bool ReadOptions(CommandContext& ctx, Wanted& wanted) {
       const auto id = args.NextInt<int64_t>();
       if (!args.ok()) break;
       wanted.tracking.redirect = static_cast<uint64_t>(id);
-      if (ctx.services.clients.Find(wanted.tracking.redirect) == nullptr)
+      if (!MayExist(ctx, wanted.tracking.redirect))
         args.Fail("ERR The client ID you want redirect to does not exist");
     } else if (args.Check("PREFIX", 1)) {
       wanted.prefixes.push_back(args.Next());

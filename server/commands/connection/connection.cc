@@ -6,6 +6,7 @@
 #include "server/acl/users.h"
 #include "server/base/version.h"
 #include "server/clients/client_info.h"
+#include "server/clients/clients.h"
 #include "server/clients/monitors.h"
 #include "server/clients/pubsub.h"
 #include "server/clients/watches.h"
@@ -88,9 +89,9 @@ void Hello(CommandContext& ctx) {
   ctx.reply.Bulk("id");
   ctx.reply.Integer(static_cast<int64_t>(ctx.session.id));
   ctx.reply.Bulk("mode");
-  ctx.reply.Bulk(ctx.services.in_cluster() ? "cluster" : "standalone");
+  ctx.reply.Bulk(ctx.services.in_cluster() && !ctx.session.via_proxy_port ? "cluster" : "standalone");
   ctx.reply.Bulk("role");
-  ctx.reply.Bulk(ctx.services.replication.shown_as_replica() ? "replica" : "master");
+  ctx.reply.Bulk(ctx.services.replication.shown_as_replica() && !ctx.session.via_proxy_port ? "replica" : "master");
   ctx.reply.Bulk("modules");
   ctx.reply.Array(0);
   if (zone.empty()) return;
@@ -128,6 +129,7 @@ void Reset(CommandContext& ctx) {
   session.transaction = {};
   session.db = 0;
   session.readonly = session.asking = session.no_evict = session.no_touch = session.import_source = false;
+  ctx.services.clients.maintenance().Unsubscribe(session);
   session.reply_mode = ReplyMode::kOn;
   session.name.clear();
   session.fieldsets.reset();
@@ -140,7 +142,7 @@ void Select(CommandContext& ctx) {
   ArgReader args(ctx.argv);
   const int64_t index = args.NextIntBetween(std::numeric_limits<int32_t>::min(), std::numeric_limits<int32_t>::max());
   if (!args.ok()) return ctx.reply.Error(args.error());
-  if (ctx.services.in_cluster() && ctx.keyspace.database_count() == 1 && index != 0)
+  if (ctx.services.in_cluster() && ctx.keyspace.database_count() == 1 && index != 0 && !ctx.session.sees_one_server())
     return ctx.reply.Error("ERR SELECT is not allowed in cluster mode");
   if (index < 0 || index >= ctx.keyspace.database_count()) return ctx.reply.Error(kDbOutOfRange);
   ctx.session.db = static_cast<int>(index);

@@ -78,21 +78,44 @@ void SSubscribe(CommandContext& ctx) {
 }
 void SUnsubscribe(CommandContext& ctx) { UnsubscribeFrom(ctx, Kind::kShardChannel, "sunsubscribe"); }
 
-// In a cluster the bus carries messages, otherwise the replication stream does. The reply counts listeners here only.
+// Null unless the client counts the subscribers of the other nodes too. A script counts as its client does.
+const PubSub::Relay* OtherNodes(const CommandContext& ctx) {
+  const Session* client = ctx.services.unit.client();
+  return client != nullptr && client->sees_one_server() ? ctx.services.pubsub.relay() : nullptr;
+}
+
+void ForEachName(const CommandContext& ctx, Kind kind, const std::function<void(std::string_view name)>& visit) {
+  const PubSub& pubsub = ctx.services.pubsub;
+  pubsub.ForEach(kind, visit);
+  std::set<std::string_view> seen;
+  if (const PubSub::Relay* others = OtherNodes(ctx))
+    others->ForEachName(kind, [&](std::string_view name) {
+      if (pubsub.ListenerCount(kind, name) == 0 && seen.insert(name).second) visit(name);
+    });
+}
+
+// In a cluster the bus carries messages, otherwise the replication stream does.
 void PublishTo(CommandContext& ctx, Kind kind) {
   const std::string_view channel = ctx.argv[1], message = ctx.argv[2];
   if (ctx.services.in_cluster() && channel.size() + message.size() > cluster::kPublishBytesMax)
     return ctx.reply.Error("ERR channel and message are too long for the cluster bus, whose limit is 1 GB");
   const bool sharded = kind == Kind::kShardChannel;
   PubSub& pubsub = ctx.services.pubsub;
+  const PubSub::Relay* others = OtherNodes(ctx);
+  const size_t heard_elsewhere = others != nullptr ? others->CountReceivers(kind, channel) : 0;
+  if (ctx.trial != nullptr) {
+    ctx.PropagateAlways();
+    return ctx.reply.Integer(static_cast<int64_t>(pubsub.CountReceivers(kind, channel) + heard_elsewhere));
+  }
   const size_t heard = sharded ? pubsub.PublishShard(channel, message) : pubsub.Publish(channel, message);
   if (sharded) ctx.services.key_usage.CountShardMessage(channel, message, heard);
   if (ctx.services.cluster == nullptr) {
     ctx.PropagateToReplicas();
   } else if (ctx.session.kind == SessionKind::kNormal) {
     ctx.services.cluster->BroadcastPublish(sharded, channel, message);
+    if (sharded && pubsub.relay() != nullptr) pubsub.relay()->Send(kind, channel, message);
   }
-  ctx.reply.Integer(static_cast<int64_t>(heard));
+  ctx.reply.Integer(static_cast<int64_t>(heard + heard_elsewhere));
 }
 
 void Publish(CommandContext& ctx) { PublishTo(ctx, Kind::kChannel); }
@@ -102,7 +125,7 @@ void ReplyNames(CommandContext& ctx, Kind kind) {
   if (ctx.argv.size() > 3) return RefuseSubcommandSyntax(ctx);
   const auto start = ctx.reply.Defer();
   int64_t count = 0;
-  ctx.services.pubsub.ForEach(kind, [&](std::string_view name) {
+  ForEachName(ctx, kind, [&](std::string_view name) {
     if (ctx.argv.size() == 3 && !protocol::GlobMatch(ctx.argv[2], name)) return;
     ctx.reply.Bulk(name);
     ++count;
@@ -111,10 +134,12 @@ void ReplyNames(CommandContext& ctx, Kind kind) {
 }
 
 void ReplyCounts(CommandContext& ctx, Kind kind) {
+  const PubSub::Relay* others = OtherNodes(ctx);
   ctx.reply.Array(static_cast<int64_t>(2 * (ctx.argv.size() - 2)));
   for (std::string_view name : ctx.argv.subspan(2)) {
     ctx.reply.Bulk(name);
-    ctx.reply.Integer(static_cast<int64_t>(ctx.services.pubsub.ListenerCount(kind, name)));
+    const size_t elsewhere = others != nullptr ? others->CountSubscribers(kind, name) : 0;
+    ctx.reply.Integer(static_cast<int64_t>(ctx.services.pubsub.ListenerCount(kind, name) + elsewhere));
   }
 }
 
@@ -123,7 +148,11 @@ void PubsubShardChannels(CommandContext& ctx) { ReplyNames(ctx, Kind::kShardChan
 void PubsubNumsub(CommandContext& ctx) { ReplyCounts(ctx, Kind::kChannel); }
 void PubsubShardNumsub(CommandContext& ctx) { ReplyCounts(ctx, Kind::kShardChannel); }
 void PubsubNumpat(CommandContext& ctx) {
-  ctx.reply.Integer(static_cast<int64_t>(ctx.services.pubsub.size(Kind::kPattern)));
+  if (OtherNodes(ctx) == nullptr)
+    return ctx.reply.Integer(static_cast<int64_t>(ctx.services.pubsub.size(Kind::kPattern)));
+  int64_t count = 0;
+  ForEachName(ctx, Kind::kPattern, [&count](std::string_view) { ++count; });
+  ctx.reply.Integer(count);
 }
 
 // A client that monitors already is not answered, as in Redis.
