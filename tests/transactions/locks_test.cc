@@ -1,0 +1,73 @@
+#include "cluster/transactions/locks.h"
+
+#include <gtest/gtest.h>
+
+#include <set>
+
+#include "tests/transactions/primary.h"
+
+namespace tessera::cluster::transactions {
+namespace {
+
+using Granted = std::vector<Locks::Request*>;
+
+TEST(Locks, OnlyCompatibleModesShareASlot) {
+  using enum Mode;
+  const std::set<std::set<Mode>> compatible = {{kRead},       {kPin},         {kPause},       {kDrain},
+                                               {kPin, kRead}, {kPin, kWrite}, {kPin, kPause}, {kPause, kDrain}};
+  Locks locks;
+  for (const Mode first : {kRead, kWrite, kPin, kPause, kDrain}) {
+    for (const Mode second : {kRead, kWrite, kPin, kPause, kDrain}) {
+      Locks::Request held = {{1, 2}, first}, same = {{2, 3}, second}, other = {{kSlotCount - 1}, second};
+      for (auto* request : {&held, &same, &other}) locks.Add(*request);
+      EXPECT_TRUE(held.is_held() && other.is_held());
+      EXPECT_EQ(same.is_held(), compatible.contains({first, second}));
+      EXPECT_EQ(locks.IsHeld(second, 3), same.is_held()) << "all slots or none";
+      for (auto* request : {&held, &same, &other}) locks.Remove(*request);
+      EXPECT_FALSE(locks.IsHeld(first) || locks.IsHeld(second));
+    }
+  }
+}
+
+TEST(Locks, ReadersDoNotOvertakeAWaitingWriter) {
+  Locks locks;
+  Locks::Request reader = {{1}}, writer = {{1, 2}, Mode::kWrite}, second = {{1}}, third = {{2}};
+  for (auto* request : {&reader, &writer, &second, &third}) locks.Add(*request);
+  EXPECT_TRUE(locks.IsWanted(Mode::kWrite, 2));
+  EXPECT_EQ(locks.Remove(reader), Granted{&writer});
+  EXPECT_EQ(locks.Remove(writer), (Granted{&second, &third}));
+}
+
+TEST(Locks, ACancelledRequestLetsLaterOnesPass) {
+  Locks locks;
+  Locks::Request reader = {{1}}, writer = {{1}, Mode::kWrite}, second = {{1}};
+  for (auto* request : {&reader, &writer, &second}) locks.Add(*request);
+  EXPECT_EQ(locks.Remove(writer), Granted{&second});
+  EXPECT_EQ(locks.Remove(writer), Granted{});
+  EXPECT_FALSE(locks.IsWanted(Mode::kWrite, 1));
+}
+
+TEST(Locks, ExpireUnlessTheyHaveARecord) {
+  sim::Scheduler scheduler;
+  sim::Random random(1);
+  Primary node(scheduler, random, {});
+  Participant& participant = node.participant;
+  participant.Lock("plain", {{1}, Mode::kWrite});
+  participant.Lock("prepared", {{2}, Mode::kWrite});
+  participant.Pin("prepared", 2);
+  ASSERT_TRUE(participant.Prepare("prepared", 9, ""));
+  for (const Millis now : {0, 99}) EXPECT_TRUE(participant.Tick(now, 100).empty() && participant.Knows("plain"));
+  EXPECT_EQ(participant.Tick(100, 100), (std::vector<Participant::Question>{{"prepared", 9, Verb::kResolve}}));
+  EXPECT_FALSE(participant.locks().IsHeld(Mode::kWrite, 1));
+  EXPECT_TRUE(participant.locks().IsHeld(Mode::kWrite, 2));
+}
+
+TEST(Records, KeepTheirStoredFormAndRefuseAShortOne) {
+  const std::string head("\0\0\1\2\0\1\0\1\0\3\0\4", 12);
+  EXPECT_EQ((Record{false, 258, {3}, {4}, "work"}.Encode()), head + "work");
+  EXPECT_EQ(Record::Decode(head + "work").value().Encode(), head + "work");
+  for (size_t size = 0; size < head.size(); ++size) EXPECT_FALSE(Record::Decode(head.substr(0, size)));
+}
+
+}  // namespace
+}  // namespace tessera::cluster::transactions
