@@ -75,6 +75,8 @@ Response Agent::Serve(const Request& request) {
     if (!unsaved) unsaved = SaveIfChanged();  // the host's fields
   }
   if (follows && request.kind == Kind::kPrepare && request.change) refusal = host_.Check(state(), *request.change);
+  // The next tick may come in the middle of this change, when every node looks as if it were behind.
+  if (request.base <= state().stamp) caught_up_ = HasCaughtUp();
 
   Response response = {.stamp = state().stamp,
                        .members = host_.CurrentMembers().Digest(),

@@ -13,8 +13,12 @@ namespace tessera::cluster::shape {
 namespace {
 
 constexpr Millis kHurriedPauseMs = 20, kWorkingPauseMs = 100, kFormingPauseMs = 300, kQuietPauseMs = 1000;
-// In a large cluster, each node sends about 50 requests a second at most while nothing happens.
+// In a large cluster, each node sends about 50 requests a second at most while the plan waits.
 constexpr Millis kPausePerNodeMs = 20;
+// While the plan is done, it sends one request in this time.
+constexpr Millis kRefreshPerNodeMs = 2000;
+// A node's sizes are news once they have changed by this fraction of its capacity. Buffers make them vary all the time.
+constexpr uint64_t kDataChangeDivisor = 32, kCapacityWithoutLimit = 512 << 20;
 constexpr Millis kStepValidMs = 5000;
 // A manual failover that fails pauses writes for seconds. The retry interval doubles with each attempt, up to a limit.
 constexpr Millis kFailoverRetryMs = 10'000;
@@ -266,6 +270,7 @@ void Agent::NoteCaller(Millis now, const Request& request, const std::string& pe
 Report Agent::Serve(const Local& local, const Request& request, const std::string& local_ip) {
   const bool known = IsMember(request.sender);
   if (known) Merge(request.declaration);
+  others_have_news_ |= known && !request.routine;
   if (request.sender == Coordinator()) OnReportToCoordinator(local.now);
   Report report = OwnReport(local);
   report.knows_requester = known;
@@ -340,9 +345,29 @@ bool Agent::NeedsSeeds() const {
          std::ranges::any_of(core_.nodes(), [](const auto& entry) { return IsDown(entry.second); });
 }
 
-std::vector<Address> Agent::BeginRound(Millis now, std::optional<Seeds> seeds) {
-  hurried_ = false;
+// Returns whether this node's report has changed.
+bool Agent::UpdateAnnounced(const Local& local) {
+  Report own = OwnReport(local);
+  own.time_ms = 0;
+  const uint64_t scale = own.capacity_bytes != 0 ? own.capacity_bytes : std::max(own.data_bytes, kCapacityWithoutLimit);
+  const bool has_same_kind_of_limit = (own.capacity_bytes == 0) == (announced_.capacity_bytes == 0);
+  for (const auto bytes : {&Report::data_bytes, &Report::capacity_bytes}) {
+    const uint64_t change = std::max(own.*bytes, announced_.*bytes) - std::min(own.*bytes, announced_.*bytes);
+    if (has_same_kind_of_limit && change < scale / kDataChangeDivisor) own.*bytes = announced_.*bytes;
+  }
+  return std::exchange(announced_, own) != own;
+}
+
+std::vector<Address> Agent::BeginRound(const Local& local, std::optional<Seeds> seeds) {
+  const Millis now = local.now;
+  // After a failed request, that node may have missed the news.
+  is_routine_ = !UpdateAnnounced(local) && !hurried_ && !draining_ && plan_.state == State::kDone &&
+                std::ranges::all_of(answers_, [](const auto& entry) { return entry.second.report.has_value(); });
+  keeps_reports_ = is_routine_ && !others_have_news_ && !seeds && callers_.empty() && now < refresh_ms_;
+  hurried_ = others_have_news_ = false;
   seeds_ = std::move(seeds);
+  if (keeps_reports_) return {};
+  refresh_ms_ = now + kRefreshPerNodeMs * static_cast<Millis>(core_.nodes().size());
   std::set<Address> targets;
   if (seeds_) targets.insert(seeds_->addresses.begin(), seeds_->addresses.end());
   std::erase_if(callers_, [now](const auto& entry) { return now - entry.second > kCallerKeptMs; });
@@ -353,7 +378,11 @@ std::vector<Address> Agent::BeginRound(Millis now, std::optional<Seeds> seeds) {
 }
 
 Request Agent::MakeRequest() const {
-  return {.sender = core_.self(), .address = AddressOf(core_.me()), .declaration = declaration(), .step = {}};
+  return {.sender = core_.self(),
+          .address = AddressOf(core_.me()),
+          .declaration = declaration(),
+          .step = {},
+          .routine = is_routine_};
 }
 
 // A member needs no proof at its own address. So the join secret can be introduced and changed one node at a time.
@@ -411,7 +440,7 @@ Observation Agent::Observe(const Local& local) const {
 }
 
 std::optional<Order> Agent::EndRound(const Local& local, const std::vector<Answer>& answers, Effects& effects) {
-  KeepReports(answers);
+  if (!keeps_reports_) KeepReports(answers);
   if (!active()) return std::nullopt;
   if (core_.me().is(kPrimary)) next_failover_ms_ = failovers_tried_ = 0;
   if (!IsElectable(local)) {

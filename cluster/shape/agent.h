@@ -6,6 +6,9 @@
 //   2. It meets the unknown nodes that belong in its cluster, and runs the planner.
 //   3. If it is the coordinator, it sends the planned step to the node that has to take it.
 //
+// While the plan is done and nothing changes, most rounds skip step 1 and keep the reports that they have. A node whose
+// own report changes requests the others' reports, and that makes them request its report too.
+//
 // The coordinator is the reachable node with the lowest ID. It plans a step only if all reachable nodes report the same
 // view and name it as the coordinator. A node takes a step only from its own coordinator, and only if the step is based
 // on the last report that it gave to a coordinator. Each report allows one step.
@@ -117,8 +120,8 @@ class Agent {
 
   // ---- rounds
   bool NeedsSeeds() const;
-  // Returns the addresses to which MakeRequest() must be sent. `seeds` may be missing unless NeedsSeeds().
-  std::vector<Address> BeginRound(Millis now, std::optional<Seeds> seeds);
+  // Returns the addresses to which MakeRequest() must then be sent. `seeds` may be missing unless NeedsSeeds().
+  std::vector<Address> BeginRound(const Local& local, std::optional<Seeds> seeds);
   Request MakeRequest() const;
   std::optional<Order> EndRound(const Local& local, const std::vector<Answer>& answers, Effects& effects);
   // `error` is empty if the step was taken.
@@ -132,6 +135,7 @@ class Agent {
   bool IsElectable(const Local& local) const;
   Report OwnReport(const Local& local) const;
   void OnReportToCoordinator(Millis now);
+  bool UpdateAnnounced(const Local& local);
   void Merge(const Declaration& other);
   void KeepReports(const std::vector<Answer>& answers);
   Observation Observe(const Local& local) const;
@@ -167,6 +171,11 @@ class Agent {
   Role own_role_ = Role::kJoining;
   std::string failure_;
   bool hurried_ = true;  // something has changed since the last round began
+
+  Report announced_;  // this node's own, when it last had news
+  bool others_have_news_ = false;
+  Millis refresh_ms_ = 0;                            // when reports are requested even without news
+  bool is_routine_ = false, keeps_reports_ = false;  // of the current round
 };
 
 inline const std::string& AnnouncedName(const NodeView& node) {

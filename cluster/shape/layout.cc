@@ -36,7 +36,7 @@ void PutStrangersLast(const Observation& observation, Members& all) {
     returned.insert(member->report->returned.begin(), member->report->returned.end());
     if (!member->report->idle()) names_in_use.insert(member->report->name);
   }
-  std::ranges::stable_partition(all, [&](const Member* member) {
+  std::stable_partition(all.begin(), all.end(), [&](const Member* member) {
     return !member->report->idle() || (returned.contains(member->id) && !names_in_use.contains(member->report->name));
   });
 }

@@ -79,6 +79,7 @@ void VisitFields(MaybeConst<Request> auto& request, auto& visit) {
   visit("ip", request.address.ip);
   visit("port", request.address.port);
   VisitFields(request.declaration, visit);
+  visit("routine", request.routine);
   visit("step", request.step.kind);
   visit("step-node", request.step.node);
   visit("step-other", request.step.other);

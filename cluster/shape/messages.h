@@ -143,6 +143,7 @@ struct Request {
   Address address;  // the IP address is empty if the sender does not know it
   Declaration declaration;
   Step step;
+  bool routine = false;  // the sender has no news, so its last report still holds
 
   bool operator==(const Request&) const = default;
 };

@@ -163,7 +163,7 @@ class Rules {
     std::ranges::stable_sort(owners, {}, &Shard::copies);
     Members idle = layout_.spares;
     idle.insert(idle.end(), layout_.unplaced.begin(), layout_.unplaced.end());
-    std::ranges::stable_partition(idle, IsEligible);
+    std::stable_partition(idle.begin(), idle.end(), IsEligible);
     if (idle.empty()) return {};
     for (const Shard* shard : owners)
       if (shard->copies() < copies_wanted || (!HasEnoughReplicas(*shard) && IsEligible(idle.front())))

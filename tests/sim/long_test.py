@@ -29,3 +29,9 @@ MODES = [
 def test_seeds(options, arguments):
     sim = os.path.join(ROOT, "build/release/tests/sim")
     subprocess.run([sim, *arguments, "--seed", str(options.seed), "--seeds", str(options.seeds), "--keep-going"], check=True)
+
+
+@pytest.mark.long_form(5, seeds=20_000)
+def test_transactions(options):
+    seeds = {"TESSERA_SEED": str(options.seed), "TESSERA_SEEDS": str(options.seeds)}
+    subprocess.run([os.path.join(ROOT, "build/release/tests/transactions_tests")], env={**os.environ, **seeds}, check=True)

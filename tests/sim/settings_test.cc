@@ -318,11 +318,12 @@ class SettingsWorld {
     }
     self.clock_ms += random_.Between(50, 200);
     self.agent->Tick(self.clock_ms);
-    if (self.agent->caught_up() && !std::exchange(self.was_ready, true)) CheckReady(self);
+    CheckIfNewlyReady(self);
     scheduler_.After(100, [this, &self, incarnation] { Tick(self, incarnation); });
   }
 
-  void CheckReady(const Node& self) {
+  void CheckIfNewlyReady(Node& self) {
+    if (!self.agent || !self.agent->caught_up() || std::exchange(self.was_ready, true)) return;
     const settings::Members members = MembersSeenBy(self);
     const auto is_up = [&](const NodeId& id) {
       return id == self.id || (members.Find(id) && members.Find(id)->has_reported && members.Find(id)->reachable);
@@ -357,6 +358,7 @@ class SettingsWorld {
         if (from.side != to.side || random_.Chance(loss_)) return;
         std::optional<settings::Response> response;
         if (to.agent) response = to.agent->Serve(request);
+        CheckIfNewlyReady(to);
         scheduler_.After(Delay(), [this, &from, &to, response, batch, index, finish] {
           if (from.side != to.side || random_.Chance(loss_)) return;
           batch->answers[index].response = response;
@@ -430,6 +432,16 @@ TEST(SharedSettings, AChangeThatOneNodeRefusesAppliesNowhere) {
   world.Run(5000);
   EXPECT_EQ(*result, Error("ERR node " + world.node(3).id.str() + " refuses: ERR invalid"));
   for (int n = 0; n < 4; ++n) EXPECT_EQ(world.node(n).history, "");
+}
+
+TEST(SharedSettings, ANodeThatTakesPartInAChangeBeforeItsNextTickHasCaughtUp) {
+  SettingsWorld world(1, /*nodes=*/3, /*voters=*/3);
+  world.Run(1000);
+  settings::Agent agent(world.node(0), {}, /*seed=*/1);
+  agent.Serve({.kind = settings::Request::Kind::kPrepare, .base = {.version = 1}, .ballot = {1, world.node(1).id}});
+  EXPECT_FALSE(agent.caught_up()) << "the proposer has a newer state";
+  agent.Serve({.kind = settings::Request::Kind::kPrepare, .ballot = {2, world.node(1).id}});
+  EXPECT_TRUE(agent.caught_up());
 }
 
 TEST(SharedSettings, OnlyALimitedNumberOfChangesMayWait) {

@@ -349,7 +349,7 @@ PeerClient::Request ShapeShell::RequestTo(const shape::Address& address, PeerCli
 
 void ShapeShell::RequestReports(std::optional<shape::Seeds> seeds) {
   timer_.reset();
-  const std::vector<shape::Address> targets = agent_->BeginRound(loop_.now().mono_ms(), std::move(seeds));
+  const std::vector<shape::Address> targets = agent_->BeginRound(Describe(), std::move(seeds));
   if (targets.empty()) return EndRound({});
   const std::string nonce = RandomId();
   const std::string text = ToText(agent_->MakeRequest());

@@ -76,10 +76,11 @@ void Fleet::StartRound(int node) {
     for (std::string& ip : ResolveSeeds()) seeds->addresses.push_back({std::move(ip), kFleetPort});
     if (seeds->addresses.empty()) seeds->problem = "the seed has no address";
   }
+  std::vector<shape::Address> targets = host.agent->BeginRound(Describe(node), std::move(seeds));
   const shape::Request request = host.agent->MakeRequest();
   std::vector<shape::Answer> answers;
   Millis duration = random_.Chance(0.01) ? random_.Below(kFleetRequestTimeoutMs) : 1 + random_.Below(10);
-  for (shape::Address& address : host.agent->BeginRound(now(), std::move(seeds))) {
+  for (shape::Address& address : targets) {
     const int peer = NodeAt(address.ip, address.port);
     shape::Answer& answer = answers.emplace_back();
     answer.address = std::move(address);
