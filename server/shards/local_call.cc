@@ -7,13 +7,13 @@
 
 #include "server/clients/blocking.h"
 #include "server/execution/dispatcher.h"
+#include "server/shards/next_iteration.h"
 #include "server/store/keyspace.h"
 
 namespace tessera::shards {
 namespace {
 
-std::vector<protocol::Reply> TakeReplies(protocol::OutputBuffer& out) {
-  std::vector<protocol::Reply> replies;
+Resumable TakeReplies(protocol::OutputBuffer& out, std::vector<protocol::Reply>& replies) {
   protocol::ReplyParser parser;
   protocol::Reply reply;
   std::string bytes;
@@ -25,8 +25,8 @@ std::vector<protocol::Reply> TakeReplies(protocol::OutputBuffer& out) {
       bytes.erase(0, consumed);
       if (complete) replies.push_back(std::exchange(reply, {}));
     }
+    co_yield {};
   }
-  return replies;
 }
 
 size_t MemoryBytesOf(const std::vector<protocol::Reply>& replies) {
@@ -70,7 +70,7 @@ void LocalCall::RunAfter(int64_t delay_ms) {
 void LocalCall::Run() {
   constexpr int64_t kHeldBackPollMs = 5;
   while (!session_.is_blocked()) {
-    if (started_ == commands_.size()) return Finish({});
+    if (started_ == commands_.size()) return ParseReplies();
     const std::vector<std::string_view> argv(commands_[started_].begin(), commands_[started_].end());
     const auto [found, row, parent] = node_.commands.FindInLog(argv);
     if (found != CommandTable::Found::kYes) return Finish("the command is disabled");
@@ -83,13 +83,19 @@ void LocalCall::Run() {
   }
 }
 
+void LocalCall::ParseReplies() {
+  if (parsing_.done()) parsing_ = TakeReplies(session_.out, replies_);
+  if (parsing_.Run([slice = Slice()] { return slice.IsOver(); })) return Finish({});
+  next_run_ = std::make_unique<NextIteration>(node_.loop, [this] { ParseReplies(); });
+}
+
 void LocalCall::Finish(const Error& failure) {
   next_run_.reset();
   deadline_.reset();
   node_.blocking.Forget(session_);
   const Done done = std::exchange(done_, nullptr);
   if (failure) return done(failure, {});
-  std::vector<protocol::Reply> replies = TakeReplies(session_.out);
+  std::vector<protocol::Reply> replies = std::move(replies_);
   HoldInAll(MemoryBytesOf(replies));
   if (budget_ != nullptr && budget_->exceeded()) return done(std::string(budget_->error()), {});
   done({}, std::move(replies));

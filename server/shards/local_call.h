@@ -11,6 +11,7 @@
 #include "protocol/error.h"
 #include "protocol/resp_reply.h"
 #include "server/base/byte_budget.h"
+#include "server/base/resumable.h"
 #include "server/clients/session.h"
 #include "server/net/event_loop.h"
 
@@ -47,6 +48,7 @@ class LocalCall final : private SessionLink {
  private:
   void RunAfter(int64_t delay_ms);
   void Run();
+  void ParseReplies();
   void Finish(const Error& failure);
   void HoldInAll(size_t bytes);
 
@@ -62,6 +64,8 @@ class LocalCall final : private SessionLink {
   const std::shared_ptr<ByteBudget> budget_;
   Done done_;
   Session session_{0};
+  std::vector<protocol::Reply> replies_;
+  Resumable parsing_;
   size_t started_ = 0;
   size_t held_bytes_ = 0;  // of the budget
   std::unique_ptr<EventLoop::Timer> next_run_, deadline_;

@@ -15,9 +15,14 @@ Error ShardPart::Begin(const Shards& shards, const std::optional<Envelope>& enve
   if (!envelope) return std::string(protocol::kSyntaxError);
   if (shards.core().ComparesWithReplicas())
     return {ErrorCode::kUnavailable, "LOADING This node has restarted, and a replica may have more data"};
-  state_ = std::make_shared<State>(State{*envelope, {shards.core(), envelope->scope}});
-  if (!state_->part.IsValid()) return {ErrorCode::kTryAgain, std::string(kSlotsMovedError)};
+  state_ = std::make_shared<State>(State{*envelope, {shards.core(), envelope->scope}, shards});
+  if (const std::string_view refusal = Refusal(); !refusal.empty()) return {ErrorCode::kTryAgain, std::string(refusal)};
   return {};
+}
+
+std::string_view ShardPart::Refusal() const {
+  if (!state_->part.IsValid()) return kSlotsMovedError;
+  return state_->envelope.unpaused && state_->shards.HasRecentTransactions() ? kTransactionsError : "";
 }
 
 bool ShardPart::Includes(std::string_view key) const {
@@ -26,8 +31,8 @@ bool ShardPart::Includes(std::string_view key) const {
 }
 
 bool ShardPart::BeginReply(protocol::ReplyWriter& reply, size_t results) const {
-  if (!state_->part.IsValid()) {
-    reply.Error(kSlotsMovedError);
+  if (const std::string_view refusal = Refusal(); !refusal.empty()) {
+    reply.Error(refusal);
     return false;
   }
   reply.Array(static_cast<int64_t>(kClaimElements + results));

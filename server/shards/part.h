@@ -40,10 +40,15 @@ class ShardPart {
   struct State {
     Envelope envelope;
     cluster::coverage::Part part;
+    const Shards& shards;
   };
+  // Empty while the part is of use to its query.
+  std::string_view Refusal() const;
+
   std::shared_ptr<const State> state_;
 };
 
 inline constexpr std::string_view kSlotsMovedError = "TRYAGAIN Slots moved during the query";
+inline constexpr std::string_view kTransactionsError = "TRYAGAIN The query could not pause transactions across shards";
 
 }  // namespace tessera::shards

@@ -7,9 +7,12 @@
 #include "cluster/core.h"
 #include "server/base/clock.h"
 #include "server/clients/blocking.h"
+#include "server/config/config.h"
 #include "server/execution/slice_scheduler.h"
 #include "server/shards/key_patterns.h"
+#include "server/shards/next_iteration.h"
 #include "server/shards/part.h"
+#include "server/shards/transaction_pause.h"
 #include "server/shards/wire.h"
 
 namespace tessera::shards {
@@ -40,15 +43,26 @@ class Query final : public Call {
     timer_ = shards_.loop().After(delay_ms, [this, step] { (this->*step)(); });
   }
 
-  Command CommandFor(const coverage::Scope& scope) const {
+  Command CommandFor(const coverage::Scope& scope, bool unpaused = false) const {
     Command command = task_.name;
-    Envelope{scope, patterns_, attempts_ > kSlicedAttempts}.AppendTo(command);
+    Envelope{scope, patterns_, attempts_ > kSlicedAttempts + (needs_pause_ ? 1 : 0), unpaused}.AppendTo(command);
     command.insert(command.end(), task_.arguments.begin(), task_.arguments.end());
     return command;
   }
 
   Request RequestTo(const cluster::NodeId& node, std::vector<Command> commands) const {
     return {node, std::move(commands), task_.db, task_.timeout_ms, task_.budget};
+  }
+
+  std::vector<Command> CommandsForOwner(const cluster::NodeId& owner) const {
+    if (uses_older_form_) return {task_.older_form};
+    const bool unpaused = task_.isolated && !(pause_ && pause_->Covers(owner));
+    return {CommandFor({coverage::Scope::Kind::kStable}, unpaused),
+            CommandFor({coverage::Scope::Kind::kMigrating}, unpaused)};
+  }
+
+  void PauseAndAskOwners() {
+    pause_.emplace(shards_, kSettleMs, [this] { AskOwners(); });
   }
 
   void AskOwners() {
@@ -59,11 +73,9 @@ class Query final : public Call {
     if (Error error = merge_->Begin(task_)) return End(std::move(error));
     if (!core_.ok() && !task_.allow_partial) return End({ErrorCode::kUnavailable, "CLUSTERDOWN The cluster is down"});
     attempt_.emplace(core_);
-    std::vector<Command> commands = {task_.older_form};
-    if (!uses_older_form_)
-      commands = {CommandFor({coverage::Scope::Kind::kStable}), CommandFor({coverage::Scope::Kind::kMigrating})};
     std::vector<Request> requests;
-    for (const cluster::NodeId& owner : attempt_->owners()) requests.push_back(RequestTo(owner, commands));
+    for (const cluster::NodeId& owner : attempt_->owners())
+      requests.push_back(RequestTo(owner, CommandsForOwner(owner)));
     call_ = shards_.Send(std::move(requests), [this](std::vector<Response> responses) { OnOwners(responses); });
   }
 
@@ -76,6 +88,7 @@ class Query final : public Call {
       return AskOwners();
     }
     for (Response& response : responses) Take(response, /*of_owner=*/true);
+    merge_->Keep(responses);
     if (!attempt_->IsExact()) NoteSlotsMoved();
     std::vector<Request> requests;
     for (const auto& [target, scope] : attempt_->imports()) {
@@ -85,6 +98,7 @@ class Query final : public Call {
     if (outcome_.error || unsettled_ || requests.empty()) return Conclude();
     call_ = shards_.Send(std::move(requests), [this](std::vector<Response> of_targets) {
       for (Response& response : of_targets) Take(response, /*of_owner=*/false);
+      merge_->Keep(of_targets);
       Conclude();
     });
   }
@@ -108,7 +122,10 @@ class Query final : public Call {
 
   void NoteError(const cluster::NodeId& id, Error error) {
     if (error.code() == ErrorCode::kTryAgain) {
-      merge_->OnNotReady(id);
+      if (error.text() == kTransactionsError)
+        needs_pause_ = true;
+      else
+        merge_->OnNotReady(id);
       unsettled_ = std::move(error);
     } else if (error.code() == ErrorCode::kUnavailable && task_.allow_partial) {
       if (const cluster::NodeView* node = core_.Find(id.view())) attempt_->Excuse(node->slots);
@@ -123,24 +140,32 @@ class Query final : public Call {
   }
 
   void Conclude() {
+    pause_.reset();
     if (outcome_.error || task_.budget->exceeded()) return End(outcome_.error);
-    if (!unsettled_) return FinishMerge();
+    if (!unsettled_) {
+      merge_->OnComplete(outcome_.missing);
+      return FinishMerge();
+    }
     // The time counts from here, because the first attempt of a long task may take more than all of it.
     const int64_t now_ms = shards_.loop().now().mono_ms();
     if (!give_up_ms_) give_up_ms_ = now_ms + kSettleMs;
     if (now_ms >= *give_up_ms_) return End(unsettled_);
-    After(std::min(attempts_, kRetryDelayMsMax), &Query::AskOwners);
+    After(std::min(attempts_, kRetryDelayMsMax), needs_pause_ ? &Query::PauseAndAskOwners : &Query::AskOwners);
   }
 
   void FinishMerge() {
     const int64_t end_us = MonotonicUs() + kMergeSliceUs;
-    while (merge_->FinishSome())
-      if (MonotonicUs() >= end_us) return After(0, &Query::FinishMerge);
+    while (merge_->FinishSome()) {
+      if (MonotonicUs() < end_us) continue;
+      timer_ = std::make_unique<NextIteration>(shards_.loop(), [this] { FinishMerge(); });
+      return;
+    }
     End({});
   }
 
   // May destroy this object.
   void End(Error error) {
+    pause_.reset();
     outcome_.error = task_.budget->exceeded() ? Error(std::string(task_.budget->error())) : std::move(error);
     std::exchange(done_, nullptr)(std::move(outcome_));
   }
@@ -152,11 +177,12 @@ class Query final : public Call {
   const std::shared_ptr<Merge> merge_;
   std::function<void(Outcome)> done_;
   int attempts_ = 0;
-  bool uses_older_form_ = false;
+  bool uses_older_form_ = false, needs_pause_ = false;
   std::optional<int64_t> give_up_ms_;
 
   // ---- of the current attempt
   std::optional<coverage::Attempt> attempt_;
+  std::optional<TransactionPause> pause_;
   std::optional<ByteBudget::Scope> held_;
   Outcome outcome_;
   Error unsettled_;  // why the attempt must be repeated
@@ -177,6 +203,7 @@ std::unique_ptr<Call> StartQuery(const CommandContext& ctx, ShardTask task, std:
                                  std::function<void(Outcome)> done) {
   std::vector<std::string> patterns = {"*"};
   if (!task.all_keys) patterns = PermittedPatterns(ctx, KeyUse::kRead, task.db);
+  task.isolated &= !task.allow_partial && ctx.config.proxy_atomic_multi_key;
   return std::make_unique<Query>(ctx.services.shards, std::move(task), std::move(patterns), std::move(merge),
                                  std::move(done));
 }

@@ -32,6 +32,9 @@ struct ShardTask {
   // Optional. If another node refuses the task, all shards get this command instead. It replies with a bitmap of slots
   // and then the results, and cannot cover migrating slots.
   Command older_form = {};
+  // It sees a transaction across shards wholly or not at all. If a shard reports such transactions, the query starts
+  // again and pauses them. Not with `allow_partial`, because a missing shard may keep one open.
+  bool isolated = false;
 };
 
 // Combines the results of the shards. It outlives the handler, so it owns all that it needs.
@@ -44,6 +47,10 @@ class Merge {
   // Takes the results of one part, and returns false if they are malformed. Parts that are `moving` may repeat each
   // other's keys.
   virtual bool Add(std::span<protocol::Reply> results, bool moving) = 0;
+  // Follows Add. A merge that reads the results only later keeps their responses.
+  virtual void Keep(std::vector<Response>& /*responses*/) {}
+  // All parts have been added. `missing` is as in Outcome.
+  virtual void OnComplete(const Error& /*missing*/) {}
   // This node has replied TRYAGAIN.
   virtual void OnNotReady(const cluster::NodeId& /*node*/) {}
   // Does a little of the work that follows the last part. Returns true if more remains.

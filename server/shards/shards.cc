@@ -8,6 +8,7 @@
 #include "cluster/coverage/coverage.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/peer_request.h"
+#include "server/cluster/transactions/transaction_shell.h"
 #include "server/net/peer_client.h"
 #include "server/replication/replication.h"
 
@@ -127,6 +128,18 @@ Shards::Primaries Shards::OtherPrimaries() const {
 std::unique_ptr<Call> Shards::Send(std::vector<Request> requests, std::function<void(std::vector<Response>)> done) {
   return std::make_unique<Batch>(*this, std::move(requests), std::move(done));
 }
+
+void Shards::SendDetached(std::vector<Request> requests, std::function<void(std::vector<Response>)> done) {
+  const auto call = detached_calls_.emplace(detached_calls_.end());
+  *call = Send(std::move(requests), [this, call, done = std::move(done)](std::vector<Response> responses) {
+    detached_calls_.erase(call);
+    if (done) done(std::move(responses));
+  });
+}
+
+std::string Shards::NewId() { return fmt::format("{}:{}", core().self().view(), ++last_id_); }
+
+bool Shards::HasRecentTransactions() const { return cluster_->transactions().HasRecentWrites(); }
 
 Error Shards::Unavailable(const cluster::NodeId& id, std::string_view reason) const {
   std::string name = id.str();

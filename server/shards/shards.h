@@ -7,6 +7,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <list>
 #include <memory>
 #include <string>
 #include <vector>
@@ -83,6 +84,12 @@ class Shards {
   // Runs the requests concurrently. `done` is called once, from the loop, with the responses in the same order.
   [[nodiscard]] std::unique_ptr<Call> Send(std::vector<Request> requests,
                                            std::function<void(std::vector<Response>)> done);
+  // The same, but it cannot be cancelled. `done` is optional.
+  void SendDetached(std::vector<Request> requests, std::function<void(std::vector<Response>)> done = nullptr);
+  // Unique among the running nodes.
+  std::string NewId();
+  // Whether another shard may show a transaction that this one does not, or the reverse.
+  bool HasRecentTransactions() const;
   // The error of a node that gave no usable answer.
   Error Unavailable(const cluster::NodeId& node, std::string_view reason) const;
 
@@ -94,6 +101,8 @@ class Shards {
   const config::Config& config_;
   const Replication& replication_;
   ClusterShell* const& cluster_;
+  std::list<std::unique_ptr<Call>> detached_calls_;
+  uint64_t last_id_ = 0;
 };
 
 // The text of an error without its first word, such as CLUSTERDOWN.

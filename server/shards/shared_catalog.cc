@@ -234,13 +234,11 @@ std::vector<Command> SharedCatalog::ApplyCommands(const std::vector<Change>& cha
 // Gives versions to the changes that no command has shared, and returns their entries. Such a change gets the next
 // higher version, so that it replaces only the version that this node had.
 std::vector<std::string> SharedCatalog::Refresh() {
-  Load();
+  HashAmended();
   if (!keeps_versions()) return {};
   std::vector<std::string> changed;
   for (auto& [letter, registered] : kinds_) {
-    const uint64_t generation = registered.kind->generation();
-    if (std::exchange(registered.generation, generation) == generation) continue;
-    for (std::string& entry : UnrecordedChanges(*registered.kind)) {
+    for (std::string& entry : UnrecordedChanges(registered)) {
       const cluster::catalog::Record* record = ledger_.Find(entry);
       // No command has removed a missing entry, so the node has lost it. The others send it again.
       if (registered.kind->Hash(std::string_view(entry).substr(1)) == 0)
@@ -254,10 +252,19 @@ std::vector<std::string> SharedCatalog::Refresh() {
   return changed;
 }
 
-std::vector<std::string> SharedCatalog::UnrecordedChanges(SharedKind& kind) const {
+std::vector<std::string> SharedCatalog::UnrecordedChanges(Registered& registered) const {
+  SharedKind& kind = *registered.kind;
   const cluster::catalog::Records& records = ledger_.records();
   const std::string letter(1, kind.letter());
   std::vector<std::string> entries;
+  const uint64_t generation = kind.generation();
+  if (std::exchange(registered.generation, generation) == generation) {
+    for (const std::string& name : kind.TakeChangedNames()) {
+      const cluster::catalog::Record* record = ledger_.Find(letter + name);
+      if (kind.Hash(name) != (record != nullptr ? record->hash : 0)) entries.push_back(letter + name);
+    }
+    return entries;
+  }
   for (auto at = records.lower_bound(letter); at != records.end() && at->first.starts_with(letter); ++at)
     if (at->second.hash != kind.Hash(std::string_view(at->first).substr(1))) entries.push_back(at->first);
   for (const std::string& name : kind.Names())
@@ -277,6 +284,8 @@ void SharedCatalog::Load() {
     else
       records_.Remove(place);
   }
+  for (const auto& [entry, record] : ledger_.records())
+    if (record.hash == kPendingHash) amended_.insert(entry);
   for (const std::string& item : horizon_.items()) ledger_.LoadHorizon(item);
   for (auto& [letter, registered] : kinds_) registered.generation.reset();
   section_changes_ = records_.changes() + horizon_.changes();

@@ -18,6 +18,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -79,6 +80,17 @@ class SharedCatalog {
   // There is a sign that the node has other entries.
   void CompareSoon(const cluster::NodeId& node) { repair_.CompareSoon(node); }
 
+  // ---- amendments: small changes of a large entry, which its kind applies and propagates in a form of its own
+
+  // The version of the entry's present contents. Nothing if a change has to go through Share.
+  std::optional<cluster::catalog::Version> AmendableVersion(std::string_view entry);
+  // The amended contents have this version. They are hashed later, once for many amendments.
+  void RecordAmendment(const std::string& entry, cluster::catalog::Version version, bool own);
+  // Sends `command` to the other primaries, and the whole entry to those that refuse it. Replies OK when Share would.
+  void SendAmendment(CommandContext& ctx, const std::string& entry, const Command& command);
+  // Call it before changing an entry that is not passed to Share. Only the hash reveals such a change.
+  void HashAmended();
+
   // ---- the handlers of the two commands
 
   // Called before a change is applied, to delete keys. Returns false if it has blocked the client or has replied.
@@ -93,6 +105,8 @@ class SharedCatalog {
     std::optional<uint64_t> generation;  // when its entries last agreed with the ledger
   };
 
+  static constexpr uint64_t kPendingHash = 2;  // StableHash is always odd
+
   // shared_catalog.cc
   const cluster::catalog::Ledger& ledger();  // up to date with the entries
   SharedKind* KindOf(std::string_view entry) const;
@@ -102,12 +116,14 @@ class SharedCatalog {
   void Record(std::string_view entry, cluster::catalog::Version version, bool own);
   std::vector<Change> ChangesOf(const std::vector<std::string>& entries);
   std::vector<std::string> Refresh();
-  std::vector<std::string> UnrecordedChanges(SharedKind& kind) const;
+  std::vector<std::string> UnrecordedChanges(Registered& registered) const;
   std::unique_ptr<Call> SendToPrimaries(const std::vector<Change>& changes, bool to_self, bool awaits_deletions,
                                         Done done);
   void Load();
   void Save();
   static std::vector<Command> ApplyCommands(const std::vector<Change>& changes);
+  // catalog_amendments.cc
+  std::vector<Request> WholeEntryForRefusals(const std::string& entry, const std::vector<Response>& responses);
   // catalog_repair.cc
   void Tick();
   void Compare(const cluster::NodeId& peer);
@@ -126,6 +142,7 @@ class SharedCatalog {
   std::map<std::string_view, store::Section::Place> places_;  // by entry; the keys point into the items
   uint64_t section_changes_ = 0;                              // when the ledger last agreed with both sections
   std::map<std::string, int64_t, std::less<>> cascades_until_ms_;
+  std::set<std::string> amended_;  // the entries whose records may have kPendingHash
   std::map<cluster::NodeId, std::unique_ptr<Call>> calls_;
 };
 

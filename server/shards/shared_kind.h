@@ -36,6 +36,8 @@ class SharedKind {
   // Must change when entries have changed in another way than by Apply, or by a command that calls Share. Loading a
   // file is such a way. The catalogue then compares all entries with its records.
   virtual uint64_t generation() = 0;
+  // Optional. Entries that may have changed since the previous call, without a new generation.
+  virtual std::vector<std::string> TakeChangedNames() { return {}; }
   // Identifies the contents of an entry. 0 if it does not exist.
   virtual uint64_t Hash(std::string_view name) {
     const std::string body = Encode(name);

@@ -12,7 +12,7 @@ namespace {
 using cluster::coverage::Scope;
 
 constexpr std::string_view kScopeNames[] = {"STABLE", "MIGRATING", "IMPORTING"};
-constexpr std::string_view kAtOnce = "AT-ONCE";
+constexpr std::string_view kAtOnce = "AT-ONCE", kUnpaused = "UNPAUSED";
 // An item of a list is this byte, then its length in eight little-endian bytes, then its text.
 constexpr char kItemMark = 3;
 
@@ -53,7 +53,7 @@ std::optional<Scope> DecodeImports(std::string_view bytes) {
 
 void Envelope::AppendTo(std::vector<std::string>& command) const {
   command.emplace_back(kScopeNames[static_cast<size_t>(scope.kind)]);
-  command.push_back(EncodeImports(scope));
+  command.push_back(unpaused ? std::string(kUnpaused) : EncodeImports(scope));
   command.push_back(EncodeList(patterns));
   command.emplace_back(at_once ? kAtOnce : "SLICED");
 }
@@ -66,7 +66,7 @@ std::optional<Envelope> Envelope::Parse(std::span<const std::string_view> argume
   const std::optional<Scope> scope = kind == Scope::Kind::kImporting ? DecodeImports(arguments[1]) : Scope{kind};
   auto patterns = DecodeList(arguments[2]);
   if (!scope || !patterns) return std::nullopt;
-  return Envelope{*scope, std::move(*patterns), arguments[3] == kAtOnce};
+  return Envelope{*scope, std::move(*patterns), arguments[3] == kAtOnce, arguments[1] == kUnpaused};
 }
 
 void WriteClaim(protocol::ReplyWriter& reply, const cluster::coverage::Claim& claim) {

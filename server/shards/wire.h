@@ -3,7 +3,7 @@
 //   name... scope imports patterns pace arguments...  ->  [slots, targets, results...]
 //
 //   scope      STABLE, MIGRATING or IMPORTING
-//   imports    for IMPORTING, a list of the slots, the source's id and its epoch
+//   imports    for IMPORTING, a list of the slots, the source's id and its epoch; otherwise empty or UNPAUSED
 //   patterns   a list of the key patterns that the client's user may read
 //   pace       SLICED or AT-ONCE
 //   slots      a bitmap, or empty for none
@@ -35,6 +35,8 @@ struct Envelope {
   cluster::coverage::Scope scope;
   std::vector<std::string> patterns = {"*"};
   bool at_once = false;
+  // The query must not see a part of a transaction, but has not paused them on this node. Older nodes ignore it.
+  bool unpaused = false;
 };
 
 // The number of elements that a claim takes at the front of a reply.

@@ -1,0 +1,17 @@
+// The gates for one shard's work in a transaction across slots: routing, permissions, WATCH, memory, the disk and the
+// replicas. Work that has passed them is not refused later.
+#pragma once
+
+#include <string_view>
+
+#include "cluster/transactions/locks.h"
+#include "protocol/error.h"
+#include "server/execution/context.h"
+
+namespace tessera::transactions {
+
+// `was_routed`: earlier work under the same lock has named all keys. `anchor` is set if the lock is for writing.
+Error Admit(CommandContext& ctx, const cluster::transactions::Locks::Request& lock, std::string_view work,
+            bool was_routed, cluster::Slot& anchor);
+
+}  // namespace tessera::transactions

@@ -1,0 +1,374 @@
+#include "server/cluster/transactions/transaction_shell.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "cluster/base/slot.h"
+#include "protocol/raw_reply.h"
+#include "server/clients/blocking.h"
+#include "server/clients/clients.h"
+#include "server/clients/pubsub.h"
+#include "server/cluster/cluster_shell.h"
+#include "server/config/config.h"
+#include "server/execution/commit_tracker.h"
+#include "server/execution/dispatcher.h"
+#include "server/execution/server_state.h"
+#include "server/execution/slice_scheduler.h"
+#include "server/records/log.h"
+
+namespace tessera::transactions {
+namespace {
+
+using cluster::transactions::Record;
+
+// Each item is the id, a blank and the record.
+constexpr std::string_view kRecordsSection = "transactions";
+// The owner of the locks that give waiting commands their turn.
+constexpr uint64_t kWaitingCommands = UINT64_MAX;
+constexpr int64_t kForgetAfterMs = 2, kTransactionCronMs = 100;
+constexpr size_t kQuestionsMax = 64;
+constexpr int64_t kWarnEveryMs = 10'000, kRecentMs = 60'000;
+
+}  // namespace
+
+std::vector<cluster::Slot> ListOf(const cluster::SlotSet& slots) {
+  std::vector<cluster::Slot> list;
+  for (size_t slot = slots._Find_first(); slot < slots.size(); slot = slots._Find_next(slot))
+    list.push_back(static_cast<cluster::Slot>(slot));
+  return list;
+}
+
+TransactionShell::TransactionShell(EventLoop& loop, Services& services)
+    : loop_(loop), services_(services), section_(services.keyspace.section(kRecordsSection)) {}
+
+void TransactionShell::Start() {
+  if (services_.config.proxy_port != 0) MarkUsed();
+  Refresh();
+}
+
+void TransactionShell::MarkUsed() {
+  if (std::exchange(is_used_, true)) return;
+  loop_.Every(kTransactionCronMs, [this] { Cron(); });
+  services_.keyspace.AskForLockedSlots(
+      [this](uint16_t slot) { return !is_running_ && participant_.locks().IsHeld(Mode::kWrite, slot); });
+}
+
+Participant& TransactionShell::participant() {
+  Refresh();
+  return participant_;
+}
+
+// ---- records
+
+void TransactionShell::Refresh() {
+  if (std::exchange(section_changes_, section_.changes()) == section_.changes()) return;
+  std::map<Id, std::optional<Record>> records;
+  for (const auto& [id, record] : participant_.records()) records[id] = std::nullopt;
+  for (const std::string_view item : section_.items()) {
+    MarkUsed();
+    const size_t blank = item.find(' ');
+    if (!(records[Id(item.substr(0, blank))] = Record::Decode(item.substr(blank + 1))))
+      log::Warning("Ignoring a damaged record of a transaction across shards");
+  }
+  for (auto& [id, record] : records) participant_.Restore(id, std::move(record));
+}
+
+void TransactionShell::OnRecordsChanged() {
+  recent_until_ms_ = loop_.now().mono_ms() + kRecentMs;
+  services_.keyspace.CountUse(store::kTransactionRecords);
+  section_.Replace([this] {
+    std::list<std::string> items;
+    for (const auto& [id, record] : participant_.records()) items.push_back(id + ' ' + record->Encode());
+    return items;
+  });
+  section_changes_ = section_.changes();
+}
+
+void TransactionShell::Propagate(Argv command) {
+  services_.unit.Propagate(session_->db, command);
+  OnRecordsChanged();
+}
+
+void TransactionShell::Save(const Id& id, const Record& record) {
+  const std::string bytes = record.Encode();
+  const std::string_view command[] = {"CLUSTER", "TXN", "SAVE", id, bytes};
+  Propagate(command);
+}
+
+void TransactionShell::Erase(const Id& id) {
+  const std::string_view command[] = {"CLUSTER", "TXN", "ERASE", id};
+  Propagate(command);
+}
+
+void TransactionShell::Replay(const Id& id, std::optional<Record> record) {
+  MarkUsed();
+  participant().Restore(id, std::move(record));
+  OnRecordsChanged();
+}
+
+void TransactionShell::DropRecords() {
+  section_.Clear();
+  Refresh();
+}
+
+// ---- work
+
+std::string TransactionShell::Apply(std::string_view work) { return Run(*session_, work).value_or(""); }
+
+std::optional<std::string> TransactionShell::Run(Session& session, std::string_view work) {
+  store::Keyspace& keyspace = services_.keyspace;
+  const int db_before = session.db;
+  const int64_t now_before = keyspace.now_ms();
+  // In this buffer, the limit of the session applies to the replies.
+  std::swap(session.out, other_output_);
+  protocol::ReplyWriter writer(&session.out, session.reply.version());
+  auto transfer_left = static_cast<size_t>(services_.config.proxy_max_transfer);
+  is_running_ = true;
+  const bool complete = ForEachItem(work, keyspace.database_count(), [&](Item item, int db, Argv argv) {
+    session.db = db;
+    if (item == Item::kSettings) {
+      keyspace.SetNow(protocol::ParseInt64(argv[0]).value_or(now_before));
+      writer.set_version(argv.back() == "3" ? 3 : 2);
+    } else if (item == Item::kEvent && argv.size() >= 3 && !argv[0].empty()) {
+      services_.pubsub.NotifyKeyspace(db, argv[0][0], argv[1], argv[2], argv.subspan(3));
+    } else if (item == Item::kFetch && session.last_command != nullptr) {
+      CommandContext ctx{*session.last_command, argv, session, writer, keyspace, {keyspace.now_ms(), 0}, services_};
+      std::string copy;
+      if (!AppendCopy(ctx, argv[0], Excerpt::Parse(argv), transfer_left, copy)) return false;
+      transfer_left -= std::min(copy.size(), transfer_left);
+      writer.Bulk(copy);
+    } else if (item == Item::kRun || item == Item::kEffect) {
+      RunCommand(session, writer, argv, item == Item::kEffect);
+    }
+    return true;
+  });
+  is_running_ = false;
+  session.db = db_before;
+  keyspace.SetNow(now_before);
+  std::string replies;
+  session.link->OutputFull() ? session.out.Clear() : protocol::MoveOutput(session.out, session.out.size(), replies);
+  std::swap(session.out, other_output_);
+  return complete ? std::optional(std::move(replies)) : std::nullopt;
+}
+
+// The gates were passed when the work was prepared. It must not be refused now.
+void TransactionShell::RunCommand(Session& session, protocol::ReplyWriter& writer, Argv argv, bool is_effect) {
+  const protocol::OutputBuffer::Mark before = session.out.End();
+  const bool was_full = session.link->OutputFull();
+  const uint64_t errors = writer.error_count();
+  if (const CommandRow* row = ExecutableRow(services_.commands.FindInLog(argv), argv.size())) {
+    services_.unit.set_repeats_effect(is_effect);
+    // A key or an element may be in its last millisecond, in which PEXPIREAT would delete it.
+    const int64_t now_ms = services_.keyspace.now_ms() - (is_effect && row->name.ends_with("pexpireat") ? 1 : 0);
+    services_.dispatcher.CallNested({session, session, writer}, *row, argv, now_ms);
+    services_.unit.set_repeats_effect(false);
+    services_.scheduler.KeepAlive();
+  } else {
+    writer.Error(UnknownCommandText(argv.first(1)));
+  }
+  if (is_effect || was_full) session.out.Truncate(before);
+  if (!is_effect) return;
+  if (writer.error_count() != errors)
+    log::Warning("An effect of a transaction across slots has failed with {}", writer.last_error_code());
+  if (const auto claim = argv.size() > 1 ? claims_.find(argv[1]) : claims_.end(); claim != claims_.end())
+    if (--claim->second.count == 0) claims_.erase(claim);
+}
+
+bool TransactionShell::ClaimElement(std::string_view key, uint64_t elements) {
+  const int64_t now_us = services_.dispatcher.last_us();
+  Claim& claim = claims_[std::string(key)];
+  if (now_us >= claim.until_us) claim.count = 0;
+  if (claim.count >= elements) return false;
+  claim = {claim.count + 1, now_us + kClaimUs};
+  return true;
+}
+
+// A client that waits for several slots has been woken, and needs a moment to take its element.
+bool TransactionShell::IsClaimed(const Session& session, const CommandRow& row, Argv argv) {
+  FindRoutedKeys(row, argv, keys_);
+  return std::ranges::any_of(keys_, [&](const KeyPosition& position) {
+    const auto claim = claims_.find(argv[static_cast<size_t>(position.index)]);
+    if (claim == claims_.end() || claim->second.until_us <= services_.dispatcher.last_us()) return false;
+    const store::EntryRef entry = services_.keyspace.db(session.db).Peek(claim->first);
+    return entry && entry.object() != nullptr && entry.object()->size() <= claim->second.count;
+  });
+}
+
+// ---- other commands
+
+std::optional<cluster::Slot> TransactionShell::LockedSlotOf(const CommandRow& row, Argv argv) {
+  const auto& locks = participant_.locks();
+  FindRoutedKeys(row, argv, keys_);
+  for (const KeyPosition& key : keys_) {
+    const cluster::Slot slot = services_.keyspace.Prepare(argv[static_cast<size_t>(key.index)]).slot();
+    if (locks.IsHeld(Mode::kWrite, slot) || (row.can_write() && locks.IsHeld(Mode::kRead, slot))) return slot;
+  }
+  return std::nullopt;
+}
+
+bool TransactionShell::NeedsLockedShard(const CommandRow& row) const {
+  // SCAN promises no snapshot. A script without keys may use any.
+  const bool uses_all_keys = row.keys.empty() ? row.has(kWrite) || (UsesAllKeys(row) && row.name != "scan")
+                                              : row.group == Group::kScripting && keys_.empty();
+  const auto& locks = participant_.locks();
+  return uses_all_keys && (locks.IsHeld(Mode::kWrite) || (row.can_write() && locks.IsHeld(Mode::kRead)));
+}
+
+bool TransactionShell::IsLocked(const CommandRow& row, Argv argv) {
+  return participant_.size() != 0 && !services_.server_state.is_replica() && !row.has(kPubsub) &&
+         (LockedSlotOf(row, argv) || NeedsLockedShard(row));
+}
+
+bool TransactionShell::HasRecentWrites() const {
+  return participant_.locks().IsHeld(Mode::kWrite) || loop_.now().mono_ms() < recent_until_ms_;
+}
+
+[[gnu::noinline]] bool TransactionShell::AwaitsLock(const Session& session, const CommandRow& row, Argv argv) {
+  if (session.kind != SessionKind::kNormal || session.via_proxy_port || !session.logged_in()) return false;
+  if (session.blocked.kind == BlockKind::kKeys && IsClaimed(session, row, argv)) return true;
+  if (session.transaction.open && !row.has(kEndsTransaction)) return false;
+  for (const QueuedCommand& command : session.transaction.commands)
+    if (AwaitsLock(own_.session, *command.row, std::vector<std::string_view>(command.argv.begin(), command.argv.end())))
+      return true;
+  // A prepared change must break the watch.
+  for (size_t i = 0; session.transaction.open && i < session.transaction.watched.size(); ++i)
+    if (const auto slot = cluster::SlotOf(session.transaction.watched[i].key);
+        participant_.locks().IsHeld(Mode::kWrite, slot))
+      return AwaitTurn(slot, Mode::kPause);
+  if (row.group == Group::kCluster && row.name == "setslot" && !services_.server_state.is_replica()) {
+    const auto slot = static_cast<cluster::Slot>(protocol::ParseUint64(argv[2]).value_or(0) % cluster::kSlotCount);
+    const auto is_held = [&](Mode mode) { return participant_.locks().IsHeld(mode, slot); };
+    return (is_held(Mode::kRead) || is_held(Mode::kWrite) || is_held(Mode::kPin)) && AwaitTurn(slot, Mode::kDrain);
+  }
+  return IsLocked(row, argv) && AwaitTurn(LockedSlotOf(row, argv), Mode::kPause);
+}
+
+bool TransactionShell::AwaitTurn(std::optional<cluster::Slot> slot, Mode mode) {
+  Id id = fmt::format("turn:{}:{}", static_cast<int>(mode), slot.value_or(cluster::kSlotCount));
+  if (participant_.Knows(id)) return true;
+  participant_.Lock(id, {slot ? std::vector{*slot} : ListOf(~cluster::SlotSet()), mode, kWaitingCommands});
+  turns_.push_back(std::move(id));
+  return true;
+}
+
+void TransactionShell::OnGranted(const cluster::transactions::Locks::Request& request) {
+  if (request.owner == kWaitingCommands) return loop_.Post([this] { GiveTurns(); });
+  Session* session = services_.clients.Find(request.owner);
+  if (session == nullptr) {
+    loop_.Post([] {});  // a migration goes on in the next loop iteration
+  } else if (session->blocked.kind == BlockKind::kProxy) {
+    session->blocked = {};
+    session->link->Resume();
+  } else if (request.mode == Mode::kPause) {
+    services_.blocking.Wake(*session, request.is_held() ? WakeReason::kReady : WakeReason::kRoleChange);
+  }
+}
+
+// The released clients run in the next loop iteration. The transactions go on in the one after it.
+void TransactionShell::GiveTurns() {
+  const auto waits = [this](const Id& id) { return participant_.Knows(id) && participant_.HeldLock(id) == nullptr; };
+  const auto first = std::partition(turns_.begin(), turns_.end(), waits);
+  if (first == turns_.end()) return;
+  const auto end_turns = [this, given = std::vector(first, turns_.end())] {
+    for (const Id& id : given)
+      if (std::ranges::count(turns_, id) == 0) participant_.Release(id);
+  };
+  turns_.erase(first, turns_.end());
+  services_.clients.ReleaseHeldBack();
+  loop_.Post([this, end_turns] { loop_.Post(end_turns); });
+}
+
+bool TransactionShell::Pause(const Session& session) {
+  MarkUsed();
+  const std::vector<cluster::Slot> slots = ListOf(~cluster::SlotSet());
+  const bool is_held = participant().Lock(fmt::format("pause:{}", session.id), {slots, Mode::kPause, session.id});
+  // A backup also needs the slots to stay where they are.
+  if (!session.is_forwarded()) participant_.Lock(fmt::format("pin:{}", session.id), {slots, Mode::kPin});
+  return is_held;
+}
+
+bool TransactionShell::EndPause(const Session& session) {
+  if (participant_.size() == 0) return false;
+  participant_.Release(fmt::format("pin:{}", session.id));
+  return participant_.Release(fmt::format("pause:{}", session.id));
+}
+
+bool TransactionShell::Drain(const Id& id, const cluster::SlotSet& slots) {
+  return participant().Knows(id) ? participant_.HeldLock(id) != nullptr
+                                 : participant_.Lock(id, {ListOf(slots), Mode::kDrain});
+}
+
+// ---- recovery
+
+std::string_view TransactionShell::Unavailability() const {
+  services_.cluster->CheckLeaseIfDue();
+  const cluster::Core& core = services_.cluster->core();
+  if (!ServesAsPrimary(core) || services_.server_state.is_replica() || services_.server_state.is_loading() ||
+      core.ComparesWithReplicas())
+    return "CLUSTERDOWN The node does not serve as a primary";
+  // min-sync-replicas refuses new transactions, but does not keep a prepared one locked.
+  if (services_.commits.on() && (!core.in_sync().may_commit || services_.commits.timed_out()))
+    return "CLUSTERDOWN The primary cannot commit";
+  return {};
+}
+
+bool TransactionShell::MayWrite() const {
+  return !services_.unit.under_way() && !services_.clients.writes_paused(loop_.now().mono_ms()) &&
+         Unavailability().empty();
+}
+
+void TransactionShell::ForgetSoon(Id id) {
+  to_forget_.push_back(std::move(id));
+  if (to_forget_.size() == 1) forget_timer_ = loop_.After(kForgetAfterMs, [this] { ForgetNow(); });
+}
+
+void TransactionShell::ForgetNow() {
+  const bool may_write = MayWrite();
+  for (const Id& id : std::exchange(to_forget_, {})) may_write ? participant().Forget(id) : participant().Abandon(id);
+}
+
+void TransactionShell::Cron() {
+  if (services_.unit.under_way() || services_.server_state.is_loading()) return;
+  Refresh();
+  std::erase_if(claims_, [this](const auto& claim) { return claim.second.until_us < loop_.now().mono_us; });
+  if (!MayWrite()) return;
+  const auto earlier = std::exchange(open_since_, {});
+  for (const auto& question :
+       participant_.Tick(loop_.now().mono_ms(), LockLeaseMs(services_.config.cluster_node_timeout))) {
+    // It waits as a reply would. Otherwise another shard could commit by a decision that a failover undoes.
+    const auto known = earlier.find(question);
+    const uint64_t position = open_since_[question] =
+        known != earlier.end() ? known->second : services_.barrier.position();
+    if (known == earlier.end() || services_.barrier.Required({position, position}) != 0) continue;
+    if (questions_.size() < kQuestionsMax && !questions_.contains(question)) Ask(question);
+  }
+}
+
+void TransactionShell::Ask(const Participant::Question& question) {
+  const cluster::NodeView* owner = services_.cluster->core().OwnerOf(question.anchor);
+  if (owner == nullptr || owner->is(cluster::kPfail | cluster::kFail)) return;
+  PeerClient::Request request = {
+      .peer = ClientPortOf(owner->endpoint, services_.config),
+      .commands = {{"CLUSTER", "TXN", std::string(kVerbNames[static_cast<size_t>(question.verb)]), question.id,
+                    std::to_string(question.anchor)}},
+      .timeout_ms = services_.config.cluster_node_timeout / 2 + 1};
+  questions_[question] = services_.peers.Call(std::move(request), [this, question](const PeerClient::Result& result) {
+    const auto call = questions_.extract(question);
+    if (!result.ok()) return;
+    const protocol::Reply& reply = result.replies[0];
+    if (reply.IsError() && loop_.now().mono_ms() - warned_ms_ > kWarnEveryMs) {
+      warned_ms_ = loop_.now().mono_ms();
+      log::Warning("A transaction across shards waits for the owner of slot {}: {}", question.anchor, reply.text);
+    }
+    if (reply.IsError() || !MayWrite()) return;
+    ++services_.stats.cross_shard_recoveries;
+    services_.dispatcher.CatchUp(loop_.now().mono_us);
+    services_.unit.Begin();
+    participant().OnAnswer(question, !reply.IsNull());
+    services_.unit.End();
+  });
+}
+
+}  // namespace tessera::transactions

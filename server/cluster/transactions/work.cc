@@ -1,0 +1,184 @@
+#include "server/cluster/transactions/work.h"
+
+#include <algorithm>
+#include <set>
+
+#include "persistence/rdb/dump.h"
+#include "protocol/raw_reply.h"
+#include "protocol/request_writer.h"
+#include "protocol/resp_parser.h"
+#include "server/rows/command_table.h"
+#include "server/store/compressed_values.h"
+#include "server/store/set_object.h"
+#include "server/store/stream_object.h"
+#include "server/values/value_walk.h"
+
+namespace tessera::transactions {
+namespace {
+
+using Texts = std::vector<std::string>;
+
+// The read command is not counted or shown.
+std::string ReplyTo(CommandContext& ctx, std::initializer_list<std::string_view> command) {
+  const Argv argv(command.begin(), command.size());
+  protocol::OutputBuffer out;
+  protocol::ReplyWriter writer(&out);
+  CommandContext inner{
+      *ctx.services.commands.FindInLog(argv).row, argv, ctx.session, writer, ctx.keyspace, ctx.now, ctx.services};
+  inner.row.handler(inner);
+  std::string reply;
+  protocol::MoveOutput(out, out.size(), reply);
+  return reply;
+}
+
+// The strings in the reply.
+Texts ReadWith(CommandContext& ctx, std::initializer_list<std::string_view> command) {
+  const std::string reply = ReplyTo(ctx, command);
+  Texts texts;
+  for (const std::string_view element : protocol::RawElements(reply))
+    if (!protocol::IsRawNull(element) && element != ":0\r\n") texts.emplace_back(protocol::RawText(element));
+  return texts;
+}
+
+void Extend(Texts& texts, Texts more) { std::ranges::move(more, std::back_inserter(texts)); }
+
+Texts ListExcerpt(CommandContext& ctx, std::string_view key, const Excerpt& excerpt, uint64_t size) {
+  if (excerpt.head + excerpt.tail >= size) return ReadWith(ctx, {"LRANGE", key, "0", "-1"});
+  Texts elements;
+  if (excerpt.head != 0) elements = ReadWith(ctx, {"LRANGE", key, "0", std::to_string(excerpt.head - 1)});
+  elements.emplace_back();  // stands for the middle
+  if (excerpt.tail != 0) Extend(elements, ReadWith(ctx, {"LRANGE", key, std::to_string(size - excerpt.tail), "-1"}));
+  return elements;
+}
+
+Texts SetExcerpt(CommandContext& ctx, std::string_view key, const Excerpt& excerpt) {
+  Texts members = ReadWith(ctx, {"SRANDMEMBER", key, std::to_string(excerpt.names.size() + 1)});
+  for (const std::string_view name : excerpt.names)
+    if (!ReadWith(ctx, {"SMISMEMBER", key, name}).empty()) members.emplace_back(name);
+  return members;
+}
+
+// Scores and members in turn.
+Texts SortedSetExcerpt(CommandContext& ctx, std::string_view key, const Excerpt& excerpt) {
+  const bool by_score = !excerpt.min.empty();
+  const uint64_t lowest = by_score ? 0 : excerpt.head + excerpt.names.size();
+  Texts pairs = ReadWith(ctx, {"ZRANGE", key, "0", std::to_string(lowest), "WITHSCORES"});
+  Extend(pairs,
+         ReadWith(ctx, {"ZREVRANGE", key, "0", std::to_string(excerpt.tail + excerpt.names.size()), "WITHSCORES"}));
+  if (by_score)
+    Extend(pairs, ReadWith(ctx, {"ZRANGEBYSCORE", key, excerpt.min, excerpt.max, "WITHSCORES", "LIMIT", "0",
+                                 std::to_string(excerpt.head)}));
+  for (const std::string_view name : excerpt.names)
+    for (const std::string& score : ReadWith(ctx, {"ZMSCORE", key, name})) Extend(pairs, {std::string(name), score});
+  std::ranges::reverse(pairs);
+  return pairs;
+}
+
+void AppendStreamExcerpt(const store::Stream& stream, int db, std::string_view key, const Excerpt& excerpt,
+                         std::string& out) {
+  AppendItem(out, Item::kEffect, db, {"XADD", key, "MAXLEN", "0", "0-1", "", ""});
+  AppendItem(out, Item::kEffect, db, {"XSETID", key, LastIdOf(&stream)});
+  for (const std::string_view group : std::set(excerpt.names.begin(), excerpt.names.end()))
+    if (stream.FindGroup(group) != nullptr) AppendItem(out, Item::kEffect, db, {"XGROUP", "CREATE", key, group, "$"});
+}
+
+}  // namespace
+
+std::string ExpiryOfMember(store::EntryRef set, std::string_view member) {
+  const int64_t time_ms = set ? static_cast<const store::Set*>(set.object())->ExpiryOf(member) : store::kNoExpiry;
+  return time_ms == store::kNoExpiry ? "" : std::to_string(time_ms);
+}
+
+std::string LastIdOf(const store::Object* value) {
+  if (value == nullptr || value->type() != store::Type::kStream) return {};
+  const store::StreamId id = static_cast<const store::Stream*>(value)->last_id();
+  return std::to_string(id.ms) + '-' + std::to_string(id.sequence);
+}
+
+void AppendItem(std::string& work, Item item, int db, Argv arguments) {
+  char head[1 + protocol::kMaxIntegerChars] = {static_cast<char>(item)};
+  protocol::AppendNumberLine('*', 1 + arguments.size(), &work);
+  protocol::AppendWord({head, 1 + protocol::WriteInt64(db, head + 1)}, &work);
+  for (const std::string_view argument : arguments) protocol::AppendWord(argument, &work);
+}
+
+bool ForEachItem(std::string_view work, int databases, const std::function<bool(Item, int db, Argv)>& visit) {
+  protocol::RequestParser parser({.max_bulk = INT64_MAX});
+  for (std::vector<std::string_view> words; work.starts_with('*');) {
+    const protocol::ParseResult result = parser.Parse(work, words);
+    if (result.status != protocol::ParseResult::Status::kCommand || words.size() < 2 || words[0].empty()) return false;
+    const int64_t db = protocol::ParseInt64(words[0].substr(1)).value_or(-1);
+    if (db < 0 || db >= databases ||
+        !visit(static_cast<Item>(words[0][0]), static_cast<int>(db), Argv(words).subspan(1)))
+      return false;
+    work.remove_prefix(result.consumed);
+  }
+  return work.empty();
+}
+
+void Excerpt::AppendTo(std::string& work, int db, std::string_view key) const {
+  if (whole) return AppendItem(work, Item::kFetch, db, {key});
+  const std::string head_text = std::to_string(head), tail_text = std::to_string(tail);
+  std::vector<std::string_view> words = {key, head_text, tail_text, min, max};
+  words.insert(words.end(), names.begin(), names.end());
+  AppendItem(work, Item::kFetch, db, words);
+}
+
+Excerpt Excerpt::Parse(Argv fetch) {
+  if (fetch.size() < 5) return {.whole = true};
+  const auto count = [](std::string_view text) {
+    return std::min<uint64_t>(protocol::ParseUint64(text).value_or(0), kCountMax);
+  };
+  return {false, count(fetch[1]), count(fetch[2]), {fetch.begin() + 5, fetch.end()}, fetch[3], fetch[4]};
+}
+
+bool AppendCopy(CommandContext& ctx, std::string_view key, const Excerpt& excerpt, size_t limit, std::string& out) {
+  const store::ExpansionScope scope(ctx.keyspace);
+  const int db = ctx.session.db;
+  const store::EntryRef entry = ctx.FindForWrite(key);
+  if (!entry) {
+    AppendItem(out, Item::kEffect, db, {"DEL", key});
+    return true;
+  }
+  const std::string expiry = entry.has_expiry() ? std::to_string(entry.expiry_ms()) : "";
+  const store::Type type = entry.type();
+  const uint64_t size = entry.object() != nullptr ? std::max<uint64_t>(entry.object()->size(), 1) : 1;
+  const bool by_score = type == store::Type::kZset && !excerpt.min.empty();
+  const uint64_t available =
+      by_score ? static_cast<uint64_t>(protocol::RawInteger(ReplyTo(ctx, {"ZCOUNT", key, excerpt.min, excerpt.max})))
+               : size;
+  const uint64_t wanted = std::min(excerpt.head + excerpt.tail, available);
+  const bool is_ordered = type == store::Type::kList || type == store::Type::kZset;
+  if (out.size() + (excerpt.whole ? entry.MemoryBytes() : is_ordered ? entry.MemoryBytes() / size * wanted : 0) > limit)
+    return false;
+  const auto add = [&](std::string_view command, const Texts& elements) {
+    if (elements.empty()) return;  // all members have expired
+    std::vector<std::string_view> words = {command, key};
+    words.insert(words.end(), elements.begin(), elements.end());
+    AppendItem(out, Item::kEffect, db, words);
+  };
+  if (excerpt.whole) {
+    std::string payload;
+    persistence::DumpWriter dump(&payload, false);
+    TellEntry(entry, {}, dump);
+    dump.Finish();
+    AppendItem(out, Item::kEffect, db, {"RESTORE", key, "0", payload, "REPLACE"});
+  } else if (type == store::Type::kList) {
+    add("RPUSH", ListExcerpt(ctx, key, excerpt, size));
+  } else if (type == store::Type::kSet) {
+    add("SADD", SetExcerpt(ctx, key, excerpt));
+    for (const std::string_view member : excerpt.names)
+      if (const std::string time = ExpiryOfMember(ctx.db().Peek(key), member); !time.empty())
+        add("SPEXPIREAT", {time, "MEMBERS", "1", std::string(member)});
+  } else if (type == store::Type::kZset) {
+    add("ZADD", SortedSetExcerpt(ctx, key, excerpt));
+  } else if (type == store::Type::kStream) {
+    AppendStreamExcerpt(static_cast<const store::Stream&>(*entry.object()), db, key, excerpt, out);
+  } else {
+    add("SET", {""});
+  }
+  if (!expiry.empty()) add("PEXPIREAT", {expiry});
+  return out.size() <= limit;
+}
+
+}  // namespace tessera::transactions

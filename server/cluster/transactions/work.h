@@ -1,0 +1,77 @@
+// One shard's part of a transaction across slots: a series of items, each a RESP array of its kind with its database,
+// and its arguments. Prepared work is stored in this form, so its meaning must not change.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <initializer_list>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "server/execution/context.h"
+
+namespace tessera::transactions {
+
+enum class Item : char {
+  kSettings = 's',  // the Unix time in milliseconds, and the RESP version, for the items that follow
+  kRun = 'r',       // a command of the client, for keys of one slot; it has a reply
+  kFetch = 'f',     // key excerpt...: the reply is a string of commands that create a copy of the key
+  kEffect = 'e',    // a command that repeats what has happened to a copy; it has neither a reply nor events
+  kEvent = 'n',     // class event key fields...: a keyspace event
+  // These only state conditions.
+  kPermit = 'p',   // a command that the client's user must be permitted
+  kKey = 'k',      // key: it must be on this node
+  kAsking = 'a',   // slot: its source has replied ASK
+  kWatched = 'w',  // the client's watched keys must be unchanged
+};
+
+void AppendItem(std::string& work, Item item, int db, Argv arguments);
+inline void AppendItem(std::string& work, Item item, int db, std::initializer_list<std::string_view> arguments) {
+  AppendItem(work, item, db, Argv(arguments.begin(), arguments.size()));
+}
+// Every item has at least one argument. Stops and returns false at a malformed one, or when `visit` returns false.
+bool ForEachItem(std::string_view work, int databases, const std::function<bool(Item, int db, Argv)>& visit);
+
+// The part of a value that a command needs. Without `whole`, a value of another type than list, set, sorted set or
+// stream is copied as an empty string. A copy becomes empty only if the value would.
+struct Excerpt {
+  static constexpr uint64_t kCountMax = UINT32_MAX;
+
+  bool whole = false;
+  uint64_t head = 0, tail = 0;               // elements at the ends of a list or a sorted set
+  std::vector<std::string_view> names = {};  // members, or groups of a stream; a stream's entries are left out
+  std::string_view min = {}, max = {};       // with these, `head` counts from this range of scores
+
+  void AppendTo(std::string& work, int db, std::string_view key) const;
+  static Excerpt Parse(Argv fetch);
+};
+
+// Appends effects that create the key of the selected database anew, or delete it. Returns false, possibly before the
+// work, if `out` would exceed `limit`.
+bool AppendCopy(CommandContext& ctx, std::string_view key, const Excerpt& excerpt, size_t limit, std::string& out);
+
+// A shard drops a lock after this time, or asks the decider.
+inline int64_t LockLeaseMs(int64_t node_timeout_ms) { return node_timeout_ms * 3 / 4; }
+
+// DBSIZE, FLUSHALL and the like.
+inline bool UsesAllKeys(const CommandRow& row) {
+  return row.keys.empty() && (row.acl & kAclKeyspace) != 0 && row.has(kReadOnly | kWrite);
+}
+
+// Empty if it has none.
+std::string ExpiryOfMember(store::EntryRef set, std::string_view member);
+// Empty unless the value is a stream.
+std::string LastIdOf(const store::Object* value);
+
+inline constexpr std::string_view kTooLarge =
+    "ERR The values that this command must copy between slots exceed proxy-max-transfer. Give its keys a common hash "
+    "tag";
+// A watched key has changed.
+inline constexpr std::string_view kWatchBroken = "WATCHED";
+// Indexed by cluster::transactions::Verb.
+inline constexpr std::string_view kVerbNames[] = {"READ",   "READLAST", "PREPARE", "DECIDE",
+                                                  "COMMIT", "RELEASE",  "RESOLVE"};
+
+}  // namespace tessera::transactions

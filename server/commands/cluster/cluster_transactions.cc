@@ -1,0 +1,176 @@
+// CLUSTER TXN: the steps of a transaction across slots (cluster/transactions/coordinator.h).
+//
+//   from a forwarded session, which has taken the lock:
+//     READ|READLAST|PREPARE|DECIDE id time anchors work  ->  [anchor, time, replies]
+//         `time` is 0 unless the work was computed from copies. `anchors` are those of the decider or of the others.
+//     RELEASE id                                         ->  1 or 0
+//     WAIT milliseconds type size (key last-id)...       ->  1 when a blocking command should try again
+//   from any node:
+//     COMMIT|RESOLVE id anchor                           ->  the replies, or null
+//   from a backup, or for a command on all keys:
+//     PAUSE                                              ->  OK when no transaction runs any more
+//     RESUME                                             ->  1 if the pause has lasted until now, or 0
+//   from a query over all shards, on any connection:
+//     PAUSE id                                           ->  1, or 0 while it waits for its turn
+//     RESUME id                                          ->  1 or 0, as above
+//   in the replication stream and the AOF:
+//     SAVE id record, ERASE id
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "cluster/base/slot.h"
+#include "server/clients/blocking.h"
+#include "server/cluster/cluster_shell.h"
+#include "server/cluster/transactions/admission.h"
+#include "server/cluster/transactions/transaction_shell.h"
+#include "server/commands/cluster/cluster.h"
+#include "server/commands/data.h"
+#include "server/execution/blocked_keys.h"
+
+namespace tessera::cluster_commands {
+namespace {
+
+using transactions::Id;
+using transactions::Participant;
+using transactions::TransactionShell;
+using transactions::Verb;
+
+uint64_t NumberArgument(const CommandContext& ctx, size_t index) {
+  return protocol::ParseUint64(ctx.argv[index]).value_or(0);
+}
+
+void RunStep(CommandContext& ctx, TransactionShell& shell, Verb verb) {
+  const Id id(ctx.argv[3]);
+  const bool is_computed = ctx.argv[4] != "0";
+  const auto* lock = shell.participant().HeldLock(id);
+  if (lock == nullptr) return ctx.reply.Error("CLUSTERDOWN The transaction has lost its locks");
+  cluster::Slot anchor = 0;
+  if (const Error error = transactions::Admit(ctx, *lock, ctx.argv[6], is_computed, anchor))
+    return ctx.reply.Error(error.text());
+  if (lock->mode == transactions::Mode::kWrite) anchor = shell.participant().Pin(id, anchor);
+
+  std::string work;
+  transactions::AppendItem(work, transactions::Item::kSettings, 0,
+                           {is_computed ? ctx.argv[4] : NumberText(ctx.now.unix_ms), NumberText(ctx.reply.version())});
+  work += ctx.argv[6];
+  std::vector<cluster::Slot> peers = cluster::transactions::DecodeSlots(ctx.argv[5]);
+  const auto replies = shell.For(ctx.session, [&](Participant& participant) -> std::optional<std::string> {
+    if (verb == Verb::kDecide) return participant.Decide(id, std::move(peers), work, is_computed);
+    if (verb != Verb::kPrepare) return shell.Run(ctx.session, work);
+    return peers.size() == 1 && participant.Prepare(id, peers[0], std::move(work)) ? std::optional("") : std::nullopt;
+  });
+  if (verb == Verb::kReadLast) shell.participant().Release(id);
+  if (!replies) return ctx.reply.Error(verb <= Verb::kReadLast ? transactions::kTooLarge : kSyntaxError);
+  ctx.reply.Array(3);
+  ctx.reply.Integer(anchor);
+  ctx.reply.Integer(ctx.now.unix_ms);
+  ctx.reply.Bulk(*replies);
+}
+
+void AnswerForAnchor(CommandContext& ctx, TransactionShell& shell, Verb verb) {
+  const cluster::Core& core = ctx.services.cluster->core();
+  const auto anchor = static_cast<cluster::Slot>(NumberArgument(ctx, 4) % cluster::kSlotCount);
+  if (core.OwnerOf(anchor) != &core.me()) return ctx.reply.Error("CLUSTERDOWN The node does not own that slot");
+  const Id id(ctx.argv[3]);
+  const auto replies = shell.For(ctx.session, [&](Participant& participant) {
+    return verb == Verb::kCommit ? participant.Commit(id, anchor, ctx.session.is_forwarded())
+                                 : participant.Resolve(id, anchor);
+  });
+  if (replies) return ctx.reply.Bulk(*replies);
+  // A primary that was replaced unnoticed would not know the transaction either. It cannot commit this change.
+  if (!shell.participant().HasRecord(id)) shell.Erase(id);
+  ctx.reply.Null();
+}
+
+void WaitForKeys(CommandContext& ctx, TransactionShell& shell) {
+  KeyWait wait = {.type = static_cast<store::Type>(NumberArgument(ctx, 4)),
+                  .size_min = std::max<uint64_t>(NumberArgument(ctx, 5), 1)};
+  if (!ReadTimeout(ctx, ctx.argv[3], TimeoutUnit::kMilliseconds, wait.deadline_us)) return;
+  wait.wakes_on_loss = wait.type == store::Type::kStream;
+  const cluster::Core& core = ctx.services.cluster->core();
+  std::vector<std::string_view> keys;
+  for (size_t i = 6; i + 1 < ctx.argv.size(); i += 2) {
+    const std::string_view key = keys.emplace_back(ctx.argv[i]);
+    if (const cluster::Slot slot = cluster::SlotOf(key); !core.me().slots[slot] && core.ImportingFrom(slot) == nullptr)
+      return ctx.reply.Integer(1);
+    const store::EntryRef entry = ctx.db().Lookup(key, {.touch = store::Touch::kNo});
+    if (wait.type == store::Type::kStream) {
+      if (transactions::LastIdOf(entry && entry.type() == wait.type ? entry.object() : nullptr) != ctx.argv[i + 1] ||
+          ctx.services.blocked_keys.IsTryingAgain(ctx.session))
+        return ctx.reply.Integer(1);
+    } else if (entry && entry.type() == wait.type && entry.object() != nullptr &&
+               entry.object()->size() >= wait.size_min) {
+      if (shell.ClaimElement(key, entry.object()->size())) return ctx.reply.Integer(1);
+      wait.retry_us = ctx.now.mono_us + TransactionShell::kClaimUs;
+    }
+  }
+  wait.keys = keys;
+  ctx.BlockOnKeys(wait);
+}
+
+void PauseTransactions(CommandContext& ctx, TransactionShell& shell) {
+  constexpr std::string_view kIsReplica = "CLUSTERDOWN The node is a replica";
+  if (ctx.services.cluster->core().me().is(cluster::kReplica)) return ctx.reply.Error(kIsReplica);
+  if (shell.Pause(ctx.session)) return ctx.reply.Ok();
+  ctx.services.blocking.Block(ctx.session, BlockKind::kExternal, 0, [kIsReplica](Session& session, WakeReason reason) {
+    reason == WakeReason::kReady ? session.reply.Ok() : session.reply.Error(kIsReplica);
+  });
+}
+
+void PauseForQuery(CommandContext& ctx, TransactionShell& shell) {
+  const Id id = fmt::format("query:{}", ctx.argv[3]);
+  if (ctx.argv[2] == "RESUME") return ctx.reply.Integer(shell.participant().Release(id));
+  shell.MarkUsed();
+  if (shell.participant().Knows(id)) return ctx.reply.Integer(shell.participant().HeldLock(id) != nullptr);
+  ctx.reply.Integer(
+      shell.participant().Lock(id, {transactions::ListOf(~cluster::SlotSet()), transactions::Mode::kPause}));
+}
+
+void ReplayRecord(CommandContext& ctx) {
+  const bool saves = ctx.argv[2] == "SAVE" && ctx.argv.size() == 5;
+  const auto record = saves ? cluster::transactions::Record::Decode(ctx.argv[4]) : std::nullopt;
+  if (!record && (ctx.argv[2] != "ERASE" || ctx.argv.size() != 4)) return ctx.reply.Error(kSyntaxError);
+  // A single server may follow a node of a cluster, or load its files.
+  if (ctx.services.cluster != nullptr) ctx.services.cluster->transactions().Replay(Id(ctx.argv[3]), record);
+  ctx.reply.Ok();
+}
+
+}  // namespace
+
+uint64_t FindTransactionFlags(const Services& services, Argv argv) {
+  if (services.cluster == nullptr || argv.size() < 4 || argv[2] == "WAIT" || argv[2] == "PAUSE" || argv[2] == "RESUME")
+    return kTransactionFlags & ~kMayReplicate;
+  // Reads go on while writes are paused.
+  const auto* lock = services.cluster->transactions().participant().HeldLock(Id(argv[3]));
+  const bool only_reads = lock != nullptr && (lock->mode == transactions::Mode::kRead || argv[2] == "RELEASE");
+  return only_reads ? kTransactionFlags & ~kMayReplicate : kTransactionFlags;
+}
+
+void TransactionStep(CommandContext& ctx) {
+  ctx.PropagateNothing();
+  if (ctx.session.kind == SessionKind::kPrimary || ctx.session.kind == SessionKind::kLoader) return ReplayRecord(ctx);
+  if (ctx.services.cluster == nullptr) return ctx.reply.Error("ERR This instance has cluster support disabled");
+  if (ctx.session.kind != SessionKind::kNormal) return ctx.reply.Error(kSyntaxError);
+  TransactionShell& shell = ctx.services.cluster->transactions();
+  const std::string_view name = ctx.argv[2];
+  const size_t count = ctx.argv.size();
+  const bool is_forwarded = ctx.session.is_forwarded();
+  if (name == "PAUSE" && count == 3) return PauseTransactions(ctx, shell);
+  if (name == "RESUME" && count == 3) return ctx.reply.Integer(shell.EndPause(ctx.session));
+  if ((name == "PAUSE" || name == "RESUME") && count == 4) return PauseForQuery(ctx, shell);
+
+  const auto verb = static_cast<Verb>(std::ranges::find(transactions::kVerbNames, name) - transactions::kVerbNames);
+  const bool releases = verb == Verb::kRelease && count == 4 && is_forwarded;
+  if (const std::string_view reason = shell.Unavailability(); !reason.empty()) {
+    if (releases) shell.participant().Abandon(Id(ctx.argv[3]));
+    return ctx.reply.Error(reason);
+  }
+  if (releases) return ctx.reply.Integer(shell.participant().Release(Id(ctx.argv[3])));
+  if (verb <= Verb::kDecide && count == 7 && is_forwarded) return RunStep(ctx, shell, verb);
+  if ((verb == Verb::kCommit || verb == Verb::kResolve) && count == 5) return AnswerForAnchor(ctx, shell, verb);
+  if (name == "WAIT" && count >= 8 && is_forwarded) return WaitForKeys(ctx, shell);
+  ctx.reply.Error(kSyntaxError);
+}
+
+}  // namespace tessera::cluster_commands

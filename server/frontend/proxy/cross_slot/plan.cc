@@ -1,0 +1,164 @@
+#include "server/frontend/proxy/cross_slot/plan.h"
+
+#include <algorithm>
+#include <set>
+
+#include "cluster/base/slot.h"
+#include "protocol/ascii.h"
+#include "server/frontend/proxy/cross_slot/cross_slot.h"
+#include "server/frontend/proxy/forwarding.h"
+
+namespace tessera::proxy::cross_slot {
+namespace {
+
+int DatabaseIn(std::string_view text, int databases, int otherwise) {
+  const int64_t db = protocol::ParseInt64(text).value_or(-1);
+  return db >= 0 && db < databases ? static_cast<int>(db) : otherwise;
+}
+
+// One piece for each stream, so that the replies keep their order.
+void SplitStreamRead(Command& command) {
+  std::vector<KeyPosition> keys;
+  FindRoutedKeys(*command.row, command.argv, keys);
+  command.merge = JoinAggregates;
+  for (const KeyPosition& key : keys) {
+    const auto at = static_cast<size_t>(key.index);
+    Words argv(command.argv.begin(), command.argv.begin() + keys[0].index);
+    argv.insert(argv.end(), {command.argv[at], command.argv[std::min(at + keys.size(), command.argv.size() - 1)]});
+    command.pieces.push_back({cluster::SlotOf(command.argv[at]), std::move(argv)});
+  }
+}
+
+// The arguments whose keys the command replaces without reading them.
+std::set<size_t> DestinationsOf(const Command& command) {
+  std::vector<KeyPosition> keys;
+  std::set<size_t> destinations;
+  if (command.slots.size() > 1 && command.row->group != Group::kModule) FindKeys(*command.row, command.argv, keys);
+  for (const KeyPosition& key : keys)
+    if ((key.flags & kKeyOW) != 0) destinations.insert(static_cast<size_t>(key.index));
+  return destinations;
+}
+
+// A script may use any key of its slots, and so may the rules of a time series.
+bool MayNeedOtherKeys(const Command& command) {
+  return command.is_script() || (command.on_copies && command.row->name.starts_with("ts."));
+}
+
+}  // namespace
+
+// MIGRATE talks to another server. A compaction rule would make every later TS.ADD a transaction.
+bool IsSupported(const CommandRow& row) { return !IsAmong(row.name, "migrate ts.createrule ts.deleterule"); }
+
+void SortUnique(std::vector<cluster::Slot>& slots) {
+  std::sort(slots.begin(), slots.end());
+  slots.erase(std::unique(slots.begin(), slots.end()), slots.end());
+}
+
+void ForEachKey(const CommandRow& row, Argv argv, int db, int databases,
+                const std::function<void(int db, size_t index)>& visit) {
+  int other_db = row.databases == NamedDatabases::kSecond ? DatabaseIn(argv[2], databases, db) : db;
+  for (size_t i = 3; row.databases == NamedDatabases::kOptionDb && i + 1 < argv.size(); ++i)
+    if (protocol::EqualsIgnoreCase(argv[i], "DB")) other_db = DatabaseIn(argv[++i], databases, db);
+  std::vector<KeyPosition> keys;
+  FindRoutedKeys(row, argv, keys);
+  for (const KeyPosition& key : keys) visit(key.index == 2 ? other_db : db, static_cast<size_t>(key.index));
+  if (row.databases == NamedDatabases::kSecond) visit(other_db, 1);
+}
+
+Plan::Plan(const Rules& rules, int db, int databases, std::vector<QueuedCommand> queued)
+    : databases_(databases), queued_(std::move(queued)) {
+  commands.reserve(queued_.size());
+  for (const auto& [row, argv] : queued_) {
+    Command& command = commands.emplace_back(Command{row, db, {argv.begin(), argv.end()}});
+    ForEachKey(*row, command.argv, db, databases,
+               [&command](int, size_t index) { command.slots.push_back(cluster::SlotOf(command.argv[index])); });
+    SortUnique(command.slots);
+    slots.insert(slots.end(), command.slots.begin(), command.slots.end());
+    Divide(rules.Of(*row), command);
+    writes |= row->can_write();
+    uses_copies |= command.on_copies;
+    has_script |= command.is_script();
+    may_need_other_keys |= MayNeedOtherKeys(command);
+    if (row->name == "select") db = DatabaseIn(argv[1], databases, db);
+  }
+  SortUnique(slots);
+  if (uses_copies) ChooseCopies();
+}
+
+void Plan::Divide(const Rule& rule, Command& command) {
+  const CommandRow& row = *command.row;
+  // The primary that applies prepared work may have neither the script nor the client's fieldsets.
+  if (command.is_script() || row.has(kEndsTransaction) || (rule.parent != nullptr && rule.parent->name == "himport")) {
+    command.on_copies = true;
+  } else if (rule.in_transaction == Rule::InTransaction::kAllShards) {
+    uses_all_slots = true;
+    command.merge = rule.merge;
+    command.pieces.push_back({kEveryShard, command.argv});
+  } else if (command.slots.empty()) {
+    command.pieces.push_back({row.name == "caching" ? kEveryShard : kAnyShard, command.argv});
+  } else if (command.slots.size() == 1) {
+    command.pieces.push_back({command.slots[0], command.argv});
+  } else if (rule.splitting.Fits(command.argv)) {
+    Split split = SplitBySlot(command.argv, rule.splitting);
+    for (auto& [slot, argv] : split.pieces) command.pieces.push_back({slot, std::move(argv)});
+    command.piece_of_key = std::move(split.piece_of_key);
+    command.merge = rule.merge;
+    command.on_copies = row.name == "json.mset";  // it sets all or nothing
+  } else {
+    command.on_copies = true;
+    if (row.group == Group::kStream && NeedOf(row, command.argv).runs_twice) SplitStreamRead(command);
+  }
+}
+
+// From the last command to the first, because a copy must have seen the earlier writes to its key.
+void Plan::ChooseCopies() {
+  std::set<cluster::Slot> whole_slots;
+  for (auto command = commands.rbegin(); command != commands.rend(); ++command) {
+    const CommandRow& row = *command->row;
+    if (row.can_write() && !row.has(kPubsub)) {
+      command->on_copies |= row.name.starts_with("flush") && !copies.empty();
+      ForEachKey(row, command->argv, command->db, databases_, [&](int db, size_t index) {
+        const std::string_view key = command->argv[index];
+        command->on_copies |= copies.contains({db, std::string(key)}) || whole_slots.contains(cluster::SlotOf(key));
+      });
+    }
+    if (!command->on_copies) continue;
+    const Need need = NeedOf(row, command->argv);
+    if (!need.runs_twice) command->pieces.clear();
+    AddCopies(*command, need);
+    if (MayNeedOtherKeys(*command)) whole_slots.insert(command->slots.begin(), command->slots.end());
+  }
+}
+
+void Plan::AddCopies(Command& command, const Need& need) {
+  const std::set<size_t> destinations = need.extend == nullptr ? DestinationsOf(command) : std::set<size_t>();
+  ForEachKey(*command.row, command.argv, command.db, databases_, [&](int db, size_t index) {
+    const auto [place, is_new] = copies.try_emplace({db, std::string(command.argv[index])});
+    Excerpt& excerpt = place->second.excerpt;
+    if (need.extend != nullptr) need.extend(command.argv, index, excerpt);
+    excerpt.whole |= need.extend == nullptr && !destinations.contains(index);
+    // A move changes the order of a sorted set, so the ends that a later command needs are not known.
+    excerpt.whole |= !is_new && (!excerpt.min.empty() || (index == 2 && IsAmong(command.row->name, "zmove bzmove")));
+  });
+}
+
+void Plan::ClearReplies() {
+  for (auto& [key, copy] : copies) copy.reply.clear();
+  for (Command& command : commands) {
+    command.reply.clear();
+    command.effects.clear();
+    for (Piece& piece : command.pieces) piece.reply.clear();
+  }
+}
+
+void Plan::WriteReply(const Command& command, protocol::OutputBuffer& out, protocol::ReplyWriter& writer) {
+  if (!command.runs_pieces()) return out.Append(command.reply);
+  Words replies;
+  for (const Piece& piece : command.pieces)
+    for (std::string_view rest = piece.reply; !rest.empty(); rest.remove_prefix(replies.back().size()))
+      replies.push_back(rest.substr(0, protocol::ReplyScanner().Scan(rest)));
+  const Replies all = {command.argv, replies, out, writer};
+  command.merge != nullptr ? command.merge(all) : InOrderOfKeys(all, command.piece_of_key);
+}
+
+}  // namespace tessera::proxy::cross_slot

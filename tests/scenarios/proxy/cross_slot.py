@@ -1,0 +1,256 @@
+"""Commands with keys of several shards: what waits for their locks, their limits, and how they block.
+tests/compat/cross_slot_test.py compares their replies with those of one server."""
+
+import shutil
+
+import pytest
+
+from support.proxy_port import KEYS, ProxiedShards, connect, next_message
+from support.scenario import contains, equal
+from support.shards import Shards, cut_replication, restore_replication
+from support.wait import eventually
+
+A, B, C = KEYS
+
+
+def wait_for_field(server, field, value):
+    eventually(lambda: server.info()[field] == str(value), 60, f"{field} of {server} is {value}")
+
+
+def execute(client, *commands):
+    return client.pipeline([("MULTI",), *commands, ("EXEC",)])[-1]
+
+
+class Halted:
+    """Three shards, in the order in which they are locked. A transaction stops before the last, until `go_on`."""
+
+    def __init__(self, binary, **options):
+        self.cluster = ProxiedShards(binary, node_timeout_ms=120_000, **options)
+        self.servers, self.keys = zip(*sorted(zip(self.cluster.servers, KEYS), key=lambda pair: pair[0].call("CLUSTER", "MYSHARDID")))
+        self.client, self.pause = connect(self.servers[2]), self.servers[2].client()
+
+    def begin(self, *command):
+        for server in self.servers:
+            wait_for_field(server, "proxy_open_transactions", 0)
+        self.pause.ok("CLUSTER", "TXN", "PAUSE")
+        self.client.send(*command)
+        wait_for_field(self.servers[2], "proxy_open_transactions", 3)  # the pause has two locks
+
+    def begin_mset(self, value):
+        self.begin("MSET", *(word for key in self.keys for word in (key, value)))
+
+    def go_on(self):
+        equal(self.pause("CLUSTER", "TXN", "RESUME"), 1)
+        return self.client.read()
+
+
+def test_other_commands_wait_for_the_locks(options):
+    halted = Halted(options.server)
+    server, key = halted.servers[1], halted.keys[1]
+    other, slot = server.client(), server.call("CLUSTER", "KEYSLOT", key)
+    script = ("EVAL", "return redis.call('GET', ARGV[1])", 0, key)
+    cases = [(("DBSIZE",), 1), (("GET", key), b"1"), (script, b"2"), (("CLUSTER", "SETSLOT", slot, "STABLE"), b"OK"), (("FLUSHALL",), b"OK")]
+    for value, (command, reply) in enumerate(cases):
+        halted.begin_mset(value)
+        other.send(*command)
+        wait_for_field(server, "proxy_open_transactions", 2)
+        equal((halted.go_on(), other.read()), (b"OK", reply))
+    equal(other("DBSIZE"), 0)
+
+    flusher = connect(server)
+    halted.begin_mset("flushed")
+    flusher.send("FLUSHALL")
+    wait_for_field(halted.servers[0], "proxy_open_transactions", 2)
+    equal((halted.go_on(), flusher.read(), flusher("DBSIZE")), (b"OK", b"OK", 0))
+
+
+def test_locked_keys_are_not_evicted(options):
+    halted = Halted(options.server, maxmemory_policy="allkeys-random")
+    server, (source, _, destination) = halted.servers[0], halted.keys
+    halted.client.ok("RPUSH", source, "moved", "stays")
+    halted.client.pipeline([("SET", f"filler:{i}", i) for i in range(30)])
+    halted.begin("LMOVE", source, destination, "LEFT", "LEFT")
+    server.call("CONFIG", "SET", "maxmemory", 1)
+    eventually(lambda: server.info()["db0"].startswith("keys=1,"), 60, "all other keys are evicted")
+    server.call("CONFIG", "SET", "maxmemory", 0)
+    equal((halted.go_on(), halted.client("LRANGE", source, 0, -1)), (b"moved", [b"stays"]))
+
+
+@pytest.mark.parametrize("rewritten", [False, True])
+def test_prepared_work_survives_a_restart(options, rewritten):
+    halted = Halted(options.server, appendonly="yes", appendfsync="always")
+    decider, prepared, _ = halted.servers
+    halted.begin_mset("new")
+    if rewritten:
+        prepared.call("BGREWRITEAOF")
+        wait_for_field(prepared, "aof_rewrite_in_progress", 0)
+    prepared.kill()
+    halted.pause.close()
+    equal(decider.call("GET", halted.keys[0]), b"new")
+    prepared.start()
+    equal((halted.client.read(), halted.client("MGET", *KEYS)), (b"OK", [b"new"] * 3))
+    for server in halted.servers:
+        wait_for_field(server, "proxy_open_transactions", 0)
+
+
+def test_the_shards_abort_without_the_entry_node(options):
+    halted = Halted(options.server)
+    halted.begin_mset("new")
+    halted.servers[2].kill()
+    equal([server.call("GET", key) for server, key in zip(halted.servers[:2], halted.keys)], [None, None])
+    equal(halted.servers[1].info()["proxy_transaction_recoveries"], "1")
+
+
+def test_a_refusal_of_one_shard_changes_nothing(options):
+    cluster = ProxiedShards(options.server)
+    client = connect(cluster.target)
+    client.ok("ACL", "SETUSER", "shop", "on", "nopass", "~*", "+@all", "-@dangerous")
+    client.ok("AUTH", "shop", "any")
+    client.ok("MSET", A, "old", B, "old", C, "old")
+    for server, refusal, cure, code in (
+        (cluster.source, "CONFIG SET maxmemory 1", "CONFIG SET maxmemory 0", b"OOM"),
+        (cluster.third, "CONFIG SET min-replicas-to-write 1", "CONFIG SET min-replicas-to-write 0", b"NOREPLICAS"),
+        (cluster.third, "ACL SETUSER shop -set -rename", "ACL SETUSER shop +rename", b"NOPERM"),
+    ):
+        server.call(*refusal.split())
+        contains(execute(client, *(("SET", key, "new") for key in KEYS)), b"EXECABORT Transaction discarded because of: " + code)
+        contains(client("RENAME", C, A), code)
+        server.call(*cure.split())
+        equal(client("MGET", *KEYS), [b"old"] * 3)
+    equal(client("RENAME", C, A), b"OK", "the user needs no permission for the effects")
+    contains(cluster.source.client()("CLUSTER", "TXN", "DECIDE", "id", 0, "", ""), b"syntax error")
+
+
+def test_limits_and_figures(options):
+    cluster = ProxiedShards(options.server, proxy_max_transfer="10kb", slowlog_log_slower_than=0)
+    client, names = connect(cluster.target), [f"element:{i}" for i in range(5000)]
+    for fill, move in (
+        (["RPUSH", *names], ("LMOVE", A, C, "LEFT", "RIGHT")),
+        (["SADD", *names], ("SMOVE", A, C, names[7])),
+        (["ZADD", *(word for name in names for word in (1, name))], ("ZMOVE", A, C, "MAX")),
+    ):
+        client.pipeline([("DEL", A, C), (fill[0], A, *fill[1:]), (fill[0], C, *fill[1:])])
+        assert client.ok(*move)
+        contains(client("RENAME", A, B), b"exceed proxy-max-transfer")
+        equal((client("EXISTS", A), client("EXISTS", B)), (1, 0))
+    info = client.info()
+    assert 0 < int(info["proxy_copied_bytes"]) < 2000
+    equal((info["proxy_cross_slot_commands"], info["proxy_cross_shard_commands"]), ("9", "9"))
+    assert [b"RENAME", b"(slots: 2, shards: 2)", A.encode(), B.encode()] in [entry[3] for entry in client("SLOWLOG", "GET", -1)]
+    equal(client("TS.CREATERULE", A, B, "AGGREGATION", "avg", 10).code, "CROSSSLOT")
+
+
+def test_scripts_and_functions(options):
+    cluster = ProxiedShards(options.server, busy_reply_threshold=10)
+    client, other = connect(cluster.target), connect(cluster.target)
+    for keys in ([A], [A, B]):
+        reply = client("EVAL", "return redis.call('GET', ARGV[1])", len(keys), *keys, C)
+        contains(reply, f"undeclared key '{C}' of another slot. Pass it in KEYS".encode())
+    contains(client("EVAL", "for i = 1, 101 do redis.call('SET', '{b}' .. i, 1) end", 2, A, B), b"at most 100 undeclared keys")
+    equal(client("DBSIZE"), 0)
+    swap = "function(k) return redis.call('SET', k[1], redis.call('GETSET', k[2], redis.call('GET', k[1]))) end"
+    client.ok("FUNCTION", "LOAD", f"#!lua name=library\nredis.register_function('swap', {swap})")
+    equal(client.pipeline([("MSET", A, 1, C, 2), ("FCALL", "swap", 2, A, C), ("MGET", A, C)])[1:], [b"OK", [b"2", b"1"]])
+    client.send("EVAL", "redis.call('DEL', KEYS[1]) while true do end", 2, A, C)
+    eventually(lambda: other("SCRIPT", "KILL") == b"OK", 60, "the script is killed")
+    contains(client.read(), b"killed")
+    equal(other("MGET", A, C), [b"2", b"1"])
+
+
+def test_blocked_clients(options):
+    cluster = ProxiedShards(options.server)
+    client, waiters = connect(cluster.third), [connect(server) for server in cluster.servers[1:]]
+    waiter, id = waiters[0], waiters[0]("CLIENT", "ID")
+
+    def block(*command):
+        wait_for_field(cluster.source, "blocked_clients", 0)
+        waiter.send(*command)
+        wait_for_field(cluster.source, "blocked_clients", 1)
+        eventually(lambda: b"flags=b" in client("CLIENT", "LIST", "ID", id), 60, "the entry node knows it")
+
+    block("BRPOP", *KEYS, 0)
+    equal((client("CLIENT", "UNBLOCK", id, "ERROR"), waiter.read().code), (1, "UNBLOCKED"))
+    block("BLMOVE", A, B, "LEFT", "LEFT", 0)
+    equal((client("RPUSH", A, "job"), waiter.read(), client("LPOP", B)), (1, b"job", b"job"))
+    client.ok("XADD", C, "1-0", "old", "entry")
+    block("XREAD", "BLOCK", 0, "STREAMS", A, C, "$", "$")
+    equal((client("XADD", C, "2-0", "a", "b"), waiter.read()), (b"2-0", [[C.encode(), [[b"2-0", [b"a", b"b"]]]]]))
+    client.ok("DEL", C)
+
+    block("BLPOP", *KEYS, 0)
+    execute(client, ("RPUSH", B, "first"), ("RPUSH", C, "stays"))
+    equal((waiter.read()[1], client("LPOP", C)), (b"first", b"stays"))
+    block("BLPOP", *KEYS, 0)
+    waiters[1].send("BLPOP", *KEYS, 0)
+    wait_for_field(cluster.source, "blocked_clients", 2)
+    waiter.close()
+    wait_for_field(cluster.source, "blocked_clients", 1)
+    cluster.move()
+    equal((client("RPUSH", A, "moved"), waiters[1].read()[1]), (1, b"moved"))
+
+
+def test_a_slot_that_migrates_key_by_key(options):
+    cluster = ProxiedShards(options.server)
+    client = connect(cluster.third)
+    client.ok("MSET", "{b}gone", 1, "{b}here", 2)
+    cluster.open_slot()
+    cluster.migrate("{b}gone")
+    client.ok("WATCH", "{b}gone")
+    equal(execute(client, ("INCR", "{b}gone"), ("INCR", C)), [2, 1])
+    equal(client.pipeline([("RENAME", C, "{b}new"), ("COPY", "{b}here", C)]), [b"OK", 1])
+    client.send("MGET", "{b}gone", "{b}here", "{b}new", C)
+    cluster.migrate("{b}here")
+    cluster.close_slot()
+    equal(client.read(), [b"2", b"2", b"1", b"2"])
+
+
+def test_a_key_that_migrate_is_sending(options):
+    cluster, elsewhere = ProxiedShards(options.server), Shards(options.server).source
+    client, mover = connect(cluster.third), cluster.source.client()
+    client.ok("SET", A, "old")
+    elsewhere.call("CLIENT", "PAUSE", 120_000, "WRITE")
+    mover.send("MIGRATE", elsewhere.host, elsewhere.port, A, 0, 120_000)
+    wait_for_field(elsewhere, "blocked_clients", 1)
+    client.send("MSET", A, "new", C, "new")
+    eventually(lambda: cluster.third.info()["proxy_retried_requests"] != "0", 60, "the transaction waits")
+    elsewhere.call("CLIENT", "UNPAUSE")
+    equal((mover.read(), client.read(), client("GET", A)), (b"OK", b"OK", b"new"))
+
+
+def test_commands_that_need_more_than_their_keys(options):
+    client = connect(ProxiedShards(options.server).target)
+    client.pipeline([("TS.CREATE", A), ("TS.CREATE", "{b}sum"), ("TS.CREATERULE", A, "{b}sum", "AGGREGATION", "sum", 10), ("TS.ADD", A, 1, 5)])
+    equal(client("EVAL", "return redis.call('TS.GET', KEYS[1], 'LATEST')", 2, "{b}sum", C), [0, b"5"])
+    equal(client("RENAME", A, C).code, "CROSSSLOT")
+    client.pipeline([("XGROUP", "CREATE", key, "g", 0, "MKSTREAM") for key in (B, C)])
+    read = ("XREADGROUP", "GROUP", "g", "c", "STREAMS", B, C, ">", ">")
+    equal(execute(client, ("SWAPDB", 0, 0), read, read)[1:], [None, None])
+
+
+def test_indexes_and_client_side_caches_follow(options):
+    cluster = ProxiedShards(options.server)
+    client, cache = connect(cluster.third), connect(cluster.target, protocol=3)
+    client.ok("FT.CREATE", "index", "SCHEMA", "title", "TEXT")
+    client.ok("HSET", A, "title", "moving")
+    client.ok("RENAME", A, C)
+    equal(client("FT.SEARCH", "index", "moving", "NOCONTENT"), [1, C.encode()])
+    cache.ok("CLIENT", "TRACKING", "ON")
+    for command in ("MGET", "SUNION"):
+        cache.ok(command, A, B)
+        execute(client, ("SADD", A, command), ("DEL", C))
+        equal(next_message(cache), [b"invalidate", [A.encode()]])
+
+
+def test_nodes_that_lack_the_feature(options):
+    redis = shutil.which("redis-server")
+    cluster = ProxiedShards(options.server)
+    client = connect(cluster.target)
+    replica = Shards.add_replica(cluster, cluster.source, redis)
+    contains(client("MSET", A, 1, B, 1), b"CROSSSLOT Keys in request don't hash to the same slot, and a replica does not support")
+    cut_replication(replica)
+    wait_for_field(cluster.source, "connected_slaves", 0)
+    client.ok("MSET", A, 1, B, 1)
+    restore_replication(replica)
+    eventually(lambda: replica.client()("DBSIZE") == 1, 60, "the replica has the key")
+    replica.call("CLUSTER", "FAILOVER", "TAKEOVER")
+    eventually(lambda: b"does not support transactions" in client("MGET", A, B), 60, "the reply names the old node")
