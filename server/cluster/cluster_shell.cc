@@ -11,12 +11,14 @@
 #include "server/clients/clients.h"
 #include "server/cluster/settings/settings_shell.h"
 #include "server/cluster/shape/shape_shell.h"
+#include "server/cluster/transactions/transaction_shell.h"
 #include "server/config/config.h"
 #include "server/durability/durability.h"
 #include "server/execution/blocked_keys.h"
 #include "server/execution/commit_tracker.h"
 #include "server/replication/primary_link.h"
 #include "server/replication/replication.h"
+#include "server/scripting/scripts.h"
 #include "server/store/keyspace.h"
 
 namespace tessera {
@@ -37,7 +39,7 @@ ClusterShell::ClusterShell(EventLoop& loop, persistence::FileSystem& files, Serv
           [this](cluster::LinkId link) { return core_->IsOfKnownNode(link); }),
       discovery_(loop, services.config, [this](const cluster::Event& event) { Tell(event); }),
       effects_(
-          loop, files_.saver(), [this] { return AmidScript(); },
+          loop, files_.saver(), [this] { return IsInsideCommand(); },
           [this](const cluster::Effect& effect) { CarryOutOne(effect); }, [this] { RefreshRouting(); }),
       lease_(services.barrier),
       exports_(loop, services, stream, migrations_),
@@ -47,7 +49,8 @@ ClusterShell::ClusterShell(EventLoop& loop, persistence::FileSystem& files, Serv
       sync_(loop, services, stream),
       router_(services, sync_.stale_copies(), effects_),
       shape_(std::make_unique<ShapeShell>(loop, files, services)),
-      settings_(std::make_unique<SettingsShell>(loop, files, services, *this)) {
+      settings_(std::make_unique<SettingsShell>(loop, files, services, *this)),
+      transactions_(std::make_unique<transactions::TransactionShell>(loop, services)) {
   stream.OnNewBeginning([this] {
     if (!has_slots()) return;
     imports_.PropagateAgain();
@@ -58,6 +61,7 @@ ClusterShell::ClusterShell(EventLoop& loop, persistence::FileSystem& files, Serv
 ClusterShell::~ClusterShell() = default;
 
 void ClusterShell::DatasetLoaded() {
+  if (has_slots()) transactions_->Start();
   const auto report_keys = [this] {
     // The replicas may lack the end of what was loaded, so none of it counts as committed yet.
     if (services_.commits.on()) services_.commits.ChangeAll();
@@ -135,6 +139,9 @@ void ClusterShell::OnBusEvent(const cluster::Event& event) {
 }
 
 void ClusterShell::TellReplicationStatus() {
+  // The core would take this offset for the final one, although the running command has not propagated its writes.
+  // Only a script that is reported as busy is not waited for, because it may never end.
+  if (effects_.delays_pause() && core_->ManualFailoverInProgress() && !services_.scripts.running().busy()) return;
   const Replication& replication = services_.replication;
   using cluster::Dataset;
   const Dataset dataset = replication.loading() || services_.durability.loading() ? Dataset::kLoading
@@ -162,9 +169,9 @@ void ClusterShell::TellReplicationStatus() {
 
 void ClusterShell::Tell(const cluster::Event& event) {
   // Messages that come while the dataset is loaded are answered too: a loading node is alive.
-  const bool reigned = AmidScript() && ServesAsPrimary(*core_);
+  const bool reigned = IsInsideCommand() && ServesAsPrimary(*core_);
   CarryOut(core_->Handle(loop_.now().mono_ms(), event));
-  // The script's client must not hear that it was done before this is settled.
+  // The command's client must not hear that it was done before this is settled.
   if (reigned && !ServesAsPrimary(*core_)) lease_.HoldWriteReplies();
   NoticeEndOfHandOver();
 }

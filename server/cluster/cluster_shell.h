@@ -35,6 +35,9 @@ namespace tessera {
 
 class SettingsShell;
 class ShapeShell;
+namespace transactions {
+class TransactionShell;
+}
 
 class ClusterShell {
  public:
@@ -47,7 +50,7 @@ class ClusterShell {
   void DatasetLoaded();
   // See write_lease.h.
   bool MustPollBusBeforeReplies() const { return lease_.MustPollBusBeforeReplies(*core_); }
-  void OnBusPolled() { lease_.OnBusPolled(*core_, AmidScript()); }
+  void OnBusPolled() { lease_.OnBusPolled(*core_, IsInsideCommand()); }
   // End of a turn: while a manual failover waits for an offset, the core hears of it at once.
   void EndOfTurn();
   // A primary that has no slots and imports none. It holds no keys, so it needs no replicas to accept a write.
@@ -72,6 +75,8 @@ class ClusterShell {
     CheckLeaseIfDue();
     return router_.RouteOf(session, row, argv);
   }
+  // Grows whenever the owner of a slot may have changed.
+  uint64_t routing_version() const { return routing_version_; }
   // By which a node of Redis 8 shows that it is one.
   bool IsInternalSecret(std::string_view text) const;
 
@@ -83,6 +88,7 @@ class ClusterShell {
   FailoverGroup& group() { return group_; }  // only meaningful if Config::in_group()
   ShapeShell& shape() { return *shape_; }
   SettingsShell& settings() { return *settings_; }
+  transactions::TransactionShell& transactions() { return *transactions_; }
   // While it is set, the node refuses the commands for data: its users may be outdated.
   bool catching_up() const { return catching_up_; }
   void set_catching_up(bool catching_up) { catching_up_ = catching_up; }
@@ -144,7 +150,7 @@ class ClusterShell {
   void CarryOut(cluster::Effects effects);
   void CarryOutCommand(cluster::Effects effects);
   void CarryOutOne(const cluster::Effect& effect);
-  bool AmidScript() const;
+  bool IsInsideCommand() const;
   void Follow(const cluster::NodeId& id, const cluster::Endpoint& endpoint);
   // slot_contents.cc
   void DropKeys(const cluster::SlotSet& slots);
@@ -158,6 +164,7 @@ class ClusterShell {
   int64_t bus_port_ = 0;
   cluster::NodeId followed_;  // whom replication was last told to follow
   int64_t told_offset_ = -1;
+  uint64_t routing_version_ = 0;
   bool catching_up_ = false;
   bool routing_changed_ = false;   // since clients that wait for keys were last looked at
   std::vector<uint64_t> meeting_;  // clients that AnswerWhenAcquainted is for; some may have left
@@ -180,6 +187,7 @@ class ClusterShell {
   Router router_;
   std::unique_ptr<ShapeShell> shape_;
   std::unique_ptr<SettingsShell> settings_;
+  std::unique_ptr<transactions::TransactionShell> transactions_;
 };
 
 }  // namespace tessera

@@ -1,5 +1,6 @@
 #include "server/cluster/effect_queue.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "server/records/log.h"
@@ -12,7 +13,7 @@ bool IsEffect(const cluster::Effect& effect) {
   return (std::holds_alternative<Kinds>(effect) || ...);
 }
 
-bool ScriptCouldNotice(const cluster::Effect& effect) {
+bool CommandCouldNotice(const cluster::Effect& effect) {
   return !IsEffect<cluster::Send, cluster::OpenLink, cluster::CloseLink, cluster::SaveState, cluster::Note>(effect);
 }
 
@@ -24,17 +25,19 @@ void EffectQueue::Add(cluster::Effects effects) {
   Run();
 }
 
+bool EffectQueue::delays_pause() const { return std::ranges::any_of(after_command_, IsEffect<cluster::PauseWrites>); }
+
 void EffectQueue::Post(const cluster::Effects& effects) {
   if (effects.empty()) return;
   if (queued_.empty()) loop_.Post([this] { Run(); });
   queued_.insert(queued_.end(), effects.begin(), effects.end());
 }
 
-void EffectQueue::AddAfterScript(cluster::Effect effect) {
+void EffectQueue::AddAfterCommand(cluster::Effect effect) {
   constexpr auto is_map = IsEffect<cluster::SlotMapChanged>;
-  if (after_script_.empty()) loop_.Post([this] { Run(); });
-  if (after_script_.empty() || !is_map(effect) || !is_map(after_script_.back()))
-    after_script_.push_back(std::move(effect));
+  if (after_command_.empty()) loop_.Post([this] { Run(); });
+  if (after_command_.empty() || !is_map(effect) || !is_map(after_command_.back()))
+    after_command_.push_back(std::move(effect));
 }
 
 // The disk may fail for days. Messages would be outdated by then, and the waiting save will write the latest state.
@@ -45,8 +48,8 @@ bool EffectQueue::HandleWhileSilenced(const cluster::Effect& effect) {
     before_save_();
     return true;
   }
-  if (script_runs_() && ScriptCouldNotice(effect)) {
-    AddAfterScript(effect);
+  if (command_runs_() && CommandCouldNotice(effect)) {
+    AddAfterCommand(effect);
     return true;
   }
   // A promotion cancels any change of primary that was waiting.
@@ -63,10 +66,10 @@ void EffectQueue::Run() {
   // An effect may cause an event, and so another call. Only the outermost one empties the queue.
   if (running_ || (silenced_ && !saver_.MayTry())) return;
   running_ = true;
-  const bool in_script = script_runs_();
-  if (!in_script && !after_script_.empty()) {
-    queued_.insert(queued_.begin(), after_script_.begin(), after_script_.end());
-    after_script_.clear();
+  const bool in_command = command_runs_();
+  if (!in_command && !after_command_.empty()) {
+    queued_.insert(queued_.begin(), after_command_.begin(), after_command_.end());
+    after_command_.clear();
   }
   while (!queued_.empty()) {
     cluster::Effect effect = std::move(queued_.front());
@@ -76,8 +79,8 @@ void EffectQueue::Run() {
       queued_.push_front(std::move(effect));
       break;
     }
-    if (in_script && ScriptCouldNotice(effect))
-      AddAfterScript(std::move(effect));
+    if (in_command && CommandCouldNotice(effect))
+      AddAfterCommand(std::move(effect));
     else
       carry_out_(effect);
   }

@@ -5,11 +5,14 @@
 #include "server/clients/clients.h"
 #include "server/clients/pubsub.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/transactions/transaction_shell.h"
 #include "server/config/config.h"
 #include "server/durability/durability.h"
 #include "server/execution/execution_unit.h"
+#include "server/execution/slice_scheduler.h"
 #include "server/records/key_usage.h"
 #include "server/records/log.h"
+#include "server/replication/copy/target_state.h"
 #include "server/replication/replication.h"
 #include "server/scripting/scripts.h"
 #include "server/store/keyspace.h"
@@ -36,7 +39,9 @@ void ClusterShell::CarryOut(cluster::Effects effects) {
   effects_.Add(std::move(effects));
 }
 
-bool ClusterShell::AmidScript() const { return services_.scripts.running().active(); }
+bool ClusterShell::IsInsideCommand() const {
+  return services_.scripts.running().active() || services_.scheduler.keeps_alive();
+}
 
 void ClusterShell::CarryOutOne(const cluster::Effect& effect) {
   struct Visitor {
@@ -58,11 +63,14 @@ void ClusterShell::CarryOutOne(const cluster::Effect& effect) {
       shell.services_.replication.BecomePrimary();
       shell.followed_ = {};
       if (shell.has_slots()) shell.imports_.DropLeftovers();
+      if (shell.has_slots()) shell.transactions_->Refresh();
       shell.Tell(cluster::SlotsWithKeys{.slots = shell.SlotsWithKeys(), .promoted = true});
     }
     void operator()(const cluster::EmptyDataset&) {
       shell.services_.replication.BecomePrimary();
       shell.services_.keyspace.FlushAll();
+      copy::TargetState(shell.services_.keyspace).Clear();
+      shell.transactions_->DropRecords();
       shell.services_.durability.EmptyFiles();
       const std::string_view command[] = {"FLUSHALL"};
       shell.services_.unit.Propagate(0, command);
@@ -107,6 +115,7 @@ void ClusterShell::Follow(const cluster::NodeId& id, const cluster::Endpoint& en
     constexpr std::string_view kWhy = "this node is a replica now";
     exports_.EndAll(SlotMigration::State::kFailed, kWhy);
     imports_.BecomeReplica(kWhy);
+    transactions_->OnDemoted();
   }
   followed_ = id;
   const bool tls = services_.config.tls_replication;

@@ -13,7 +13,7 @@ Error ClusterShell::HandOver(int64_t limit_ms, std::function<void(bool)> ended) 
   std::vector<cluster::ReplicaProgress> online;
   bool any_online = false;
   for (const Session* session : services_.replication.replicas().all()) {
-    if (session->replica->state != Session::ReplicaSide::State::kOnline) continue;
+    if (!session->replica->is_online_replica()) continue;
     any_online = true;
     const std::string address = Replicas::AddressOf(*session);
     for (const auto& [id, node] : core_->nodes())
@@ -44,7 +44,7 @@ void ClusterShell::CancelHandOver() {
 }
 
 void ClusterShell::NoticeEndOfHandOver() {
-  if (!hand_over_ended_ || core_->hand_over() == cluster::HandOverState::kUnderWay || AmidScript()) return;
+  if (!hand_over_ended_ || core_->hand_over() == cluster::HandOverState::kUnderWay || IsInsideCommand()) return;
   take_over_request_.reset();
   std::exchange(hand_over_ended_, nullptr)(core_->hand_over() == cluster::HandOverState::kDone);
 }

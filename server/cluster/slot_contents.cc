@@ -54,7 +54,8 @@ void ClusterShell::DropShardChannels() {
 }
 
 void ClusterShell::RefreshRouting() {
-  if (AmidScript()) return effects_.AddAfterScript(cluster::SlotMapChanged{});
+  ++routing_version_;
+  if (IsInsideCommand()) return effects_.AddAfterCommand(cluster::SlotMapChanged{});
   routing_changed_ = true;
   lease_.Renew(*core_);
   if (!has_slots()) return group_.NotifyIfChanged();

@@ -9,9 +9,9 @@ bool WriteLease::MustPollBusBeforeReplies(const cluster::Core& core) const {
   return barrier_.position() != certain_position_ && core.ok() && core.me().slot_count > 0 && core.nodes().size() > 1;
 }
 
-void WriteLease::OnBusPolled(const cluster::Core& core, bool in_script) {
-  // The client of a running script cannot be disconnected yet, so all clients that have written wait.
-  if (core.in_doubt() || (in_script && !ServesAsPrimary(core))) return HoldWriteReplies();
+void WriteLease::OnBusPolled(const cluster::Core& core, bool in_command) {
+  // The client of a running command cannot be disconnected yet, so all clients that have written wait.
+  if (core.in_doubt() || (in_command && !ServesAsPrimary(core))) return HoldWriteReplies();
   if (cluster::IsReplica(core.me())) {
     HoldWriteReplies();
     barrier_.Lose(ReplyBarrier::kLease, "another node has taken over, possibly without this client's last write");

@@ -30,7 +30,7 @@ class WriteLease {
   void Renew(const cluster::Core& core) { until_ms_ = ServesAsPrimary(core) ? core.lease_until_ms() : INT64_MAX; }
 
   bool MustPollBusBeforeReplies(const cluster::Core& core) const;
-  void OnBusPolled(const cluster::Core& core, bool in_script);
+  void OnBusPolled(const cluster::Core& core, bool in_command);
   void HoldWriteReplies();
 
  private:

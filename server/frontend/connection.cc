@@ -14,7 +14,9 @@
 #include "server/config/config.h"
 #include "server/execution/dispatcher.h"
 #include "server/execution/read_run.h"
+#include "server/frontend/end_session.h"
 #include "server/frontend/frontend.h"
+#include "server/frontend/proxy/proxy.h"
 #include "server/frontend/request_batch.h"
 #include "server/records/log.h"
 #include "server/records/stats.h"
@@ -30,6 +32,8 @@ constexpr size_t kOutputPause = 32 << 20;
 constexpr size_t kInputBeforeLoginMax = 1 << 20;
 // The most buffered input that one client may execute in one loop iteration.
 constexpr size_t kRequestBytesPerIteration = 1 << 20;
+// The size of a module command says little about its cost, so a pipeline of them also yields after this time.
+constexpr int64_t kModulePipelineUs = 3000;
 
 }  // namespace
 
@@ -39,6 +43,8 @@ Connection::Connection(Frontend& frontend, uint64_t id, int fd, std::shared_ptr<
   plain_ = dynamic_cast<PlainStream*>(stream_.get());
   stream_->KeepSpare();
 }
+
+Connection::~Connection() = default;
 
 bool Connection::Start() {
   const config::Config& config = frontend_.services().config;
@@ -67,7 +73,7 @@ void Connection::OnReady(bool readable, bool writable) {
 
 // The loop gets no event for input that the stream has already buffered.
 void Connection::PostRead() {
-  if (closed_ || input_ended_ || close_after_reply_ || std::exchange(read_posted_, true)) return;
+  if (closed_ || input_ended_ || close_after_reply_ || throttled_ || std::exchange(read_posted_, true)) return;
   frontend_.loop().Post([self = shared_from_this()] {
     self->read_posted_ = false;
     if (!self->closed_) self->OnReady(true, false);
@@ -77,8 +83,13 @@ void Connection::PostRead() {
 [[gnu::noinline]] void Connection::Watch() {
   if (closed_) return;
   // Keep reading from blocked clients to detect a disconnect. Otherwise BLPOP could pop an element for a closed client.
-  if (!Want(!close_after_reply_ && !input_ended_, socket_full_)) return CloseNow("out of system resources");
+  if (!Want(!close_after_reply_ && !input_ended_ && !throttled_, socket_full_))
+    return CloseNow("out of system resources");
   if (stream_->HasBuffered()) PostRead();
+}
+
+void Connection::Throttle(bool on) {
+  if (std::exchange(throttled_, on) != on) Watch();
 }
 
 inline bool Connection::MayProcess() {
@@ -153,6 +164,10 @@ void Connection::AfterProcessing() {
   if (!input_ended_) return;
   // Redis completes these commands, and the requests after them, before it sees the end of the input.
   if (session_.blocked.kind == BlockKind::kFreeing || session_.blocked.kind == BlockKind::kExternal) return;
+  if (proxy_ != nullptr) {
+    if (session_.blocked.kind == BlockKind::kKeys) proxy_->Close();
+    if (!proxy_->AwaitReplies()) return;
+  }
   if (session_.is_blocked()) {
     frontend_.services().blocking.Forget(session_);
     session_.blocked = {};
@@ -160,7 +175,7 @@ void Connection::AfterProcessing() {
   }
   if (!MayProcess() || resume_posted_) return;
   if (session_.out.empty()) return CloseNow("closed by client");
-  frontend_.Unsubscribe(session_);
+  EndSubscriptions(frontend_.services(), session_);
   CloseAfterReply();
 }
 
@@ -183,7 +198,7 @@ void Connection::Process(ReadBuffers& input) {
   const std::string_view bytes = input.bytes;
   size_t used = 0;
   if (MayProcess())
-    used = Execute(input);
+    used = proxy_ == nullptr ? Execute(input) : Forward(input);
   else if (input.parsed)
     reader_.Rewind();
   if (!closed_) reader_.Consume(bytes, used, frontend_.spare_input_);
@@ -207,7 +222,7 @@ void Connection::Process(ReadBuffers& input) {
   reader_.ParseAhead(input.bytes, from, trusted ? kRequestsAhead : 1, input.requests);
 }
 
-[[gnu::always_inline]] inline bool Connection::ExecuteBatch(RequestBatch& batch) {
+[[gnu::always_inline]] inline bool Connection::ExecuteBatch(RequestBatch& batch, int64_t yield_us) {
   Services& services = frontend_.services();
   Dispatcher& dispatcher = services.dispatcher;
   const Now& iteration_start = frontend_.loop().now();
@@ -220,6 +235,11 @@ void Connection::Process(ReadBuffers& input) {
     if (outcome == Dispatcher::Outcome::kPostponed) return false;
     batch.MarkExecuted(1 + run.executed());
     if (!MayProcess()) return false;
+    if (dispatcher.last_us() > yield_us && session_.last_command != nullptr &&
+        session_.last_command->group == Group::kModule) [[unlikely]] {
+      Resume();
+      return false;
+    }
   }
   return true;
 }
@@ -237,7 +257,7 @@ size_t Connection::Execute(ReadBuffers& input) {
     if (!std::exchange(input.parsed, false)) Parse(input, used);
     if (input.bytes.size() > kBytesPerRead) CountInput(input.requests.allocated());
     RequestBatch batch(input, services.keyspace, session_.db);
-    const bool completed = ExecuteBatch(batch);
+    const bool completed = ExecuteBatch(batch, begin_us + kModulePipelineUs);
     used = batch.position();
     if (!completed) {
       reader_.Rewind();
@@ -256,6 +276,49 @@ size_t Connection::Execute(ReadBuffers& input) {
     CheckOutputLimit(frontend_.loop().now().mono_ms());
   }
   return used;
+}
+
+[[gnu::noinline]] size_t Connection::Forward(ReadBuffers& input) {
+  frontend_.services().dispatcher.CatchUp(frontend_.loop().now().mono_us);
+  const ParsedRequests& requests = input.requests;
+  size_t used = 0;
+  for (bool more = true; more && used < input.bytes.size(); more = !requests.incomplete) {
+    if (used > kRequestBytesPerIteration) {
+      Resume();
+      break;
+    }
+    if (!std::exchange(input.parsed, false)) Parse(input, used);
+    size_t started = 0;
+    while (started < requests.count && MayProcess() && proxy_->Execute(requests.argv[started])) ++started;
+    used = started == 0 ? requests.begin : requests.ends[started - 1];
+    if (started < requests.count || !MayProcess() || (!requests.protocol_error.empty() && !proxy_->AwaitReplies())) {
+      reader_.Rewind();
+      break;
+    }
+    if (!requests.protocol_error.empty()) {
+      RejectInput(requests.protocol_error);
+      used = input.bytes.size();
+    }
+  }
+  proxy_->SendRequests();
+  if (!session_.out.empty()) frontend_.ScheduleFlush(*this);
+  return used;
+}
+
+bool Connection::awaits_other_nodes() const { return proxy_ != nullptr && proxy_->has_requests(); }
+
+void Connection::BecomeLinkFrom(std::string_view node_id) {
+  link_from_ = std::make_unique<std::string>(node_id);
+  CloseAfterReply();
+}
+
+[[gnu::noinline]] void Connection::EndAfterLastReply() {
+  if (awaits_other_nodes()) return;
+  if (link_from_ == nullptr) return CloseNow("done");
+  closed_ = true;
+  Want(false, false);
+  frontend_.Remove(*this);
+  frontend_.EnsureProxy().AcceptLink(cluster::NodeId(*link_from_), {fd(), stream_});
 }
 
 [[gnu::noinline]] void Connection::RejectInput(const std::string& protocol_error) {
@@ -297,7 +360,7 @@ SessionLink::Figures Connection::figures() const {
   return {.fd = closed_ ? -1 : fd(),
           .query_buffer = reader_.buffered_bytes(),
           .query_buffer_free = reader_.free_bytes(),
-          .read_buffer_capacity = reader_.capacity(),
+          .read_buffer_capacity = reader_.capacity() + (proxy_ != nullptr ? proxy_->queue().bytes() : 0),
           .output_bytes = session_.out.size(),
           .want_write = socket_full_};
 }

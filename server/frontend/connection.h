@@ -27,6 +27,9 @@ namespace tessera {
 
 class Frontend;
 class RequestBatch;
+namespace proxy {
+class Client;
+}
 
 // The output that a connection sends in one loop iteration.
 struct Sending {
@@ -44,6 +47,7 @@ class Connection final : public SessionLink,
                          public std::enable_shared_from_this<Connection> {
  public:
   Connection(Frontend& frontend, uint64_t id, int fd, std::shared_ptr<ByteStream> stream);
+  ~Connection() override;
 
   // Takes ownership of the socket. Returns false if the system lacks the resources; the caller then still owns it.
   bool Start();
@@ -67,10 +71,12 @@ class Connection final : public SessionLink,
   void CloseAfterReply() override;
   void CloseNow(std::string_view reason) override;
   void Resume() override;
+  void Throttle(bool on) override;
   bool OutputFull() override;
   void SubmitReply(size_t bytes, uint64_t position) override;
   Figures figures() const override;
   ByteStream* stream() override { return stream_.get(); }
+  void BecomeLinkFrom(std::string_view node_id) override;
 
  private:
   friend class Frontend;
@@ -91,7 +97,12 @@ class Connection final : public SessionLink,
   // Returns the number of bytes consumed.
   size_t Execute(ReadBuffers& input);
   // Returns false if it had to stop because the client was postponed, blocked or closed.
-  bool ExecuteBatch(RequestBatch& batch);
+  bool ExecuteBatch(RequestBatch& batch, int64_t yield_us);
+  // In place of Execute, on proxy-port.
+  size_t Forward(ReadBuffers& input);
+  bool awaits_other_nodes() const;
+  // Closes the socket, or passes it on after BecomeLinkFrom.
+  void EndAfterLastReply();
   // Updates the memory that the client's unexecuted requests count for.
   void CountInput(size_t argument_bytes = 0);
   void RejectInput(const std::string& protocol_error);
@@ -109,13 +120,15 @@ class Connection final : public SessionLink,
   RequestReader reader_;
   ReadBuffers* read_ahead_ = nullptr;  // the result of ReadAhead, until OnReadable takes it
   bool socket_full_ = false, closed_ = false, in_flush_list_ = false, resume_posted_ = false;
-  bool read_posted_ = false;
+  bool read_posted_ = false, throttled_ = false;
   bool in_held_list_ = false;
   bool close_after_reply_ = false;
   bool output_full_ = false;   // some output was dropped, so the connection must be closed
   bool reads_slowly_ = false;  // see kOutputPause
   bool input_ended_ = false;   // the client has closed its side, but some input is not executed yet
 
+  std::unique_ptr<proxy::Client> proxy_;    // only on proxy-port
+  std::unique_ptr<std::string> link_from_;  // see BecomeLinkFrom
   HeldOutput held_;
   int64_t soft_limit_since_ms_ = 0;
   uint64_t client_time_seen_us_ = 0;  // the state of ImportPacer for this connection

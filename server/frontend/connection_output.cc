@@ -9,6 +9,7 @@
 #include "server/execution/dispatcher.h"
 #include "server/frontend/connection.h"
 #include "server/frontend/frontend.h"
+#include "server/frontend/proxy/client.h"
 #include "server/records/log.h"
 #include "server/records/stats.h"
 #include "server/replication/replicas.h"
@@ -33,19 +34,22 @@ const config::OutputBufferLimit& LimitOf(const Session& session, const config::C
 
 size_t Connection::Sendable() {
   if (session_.kind == SessionKind::kReplica) return session_.out.size();
+  // The replies have passed the barrier of the node that wrote them.
+  if (session_.via_proxy_port) [[unlikely]]
+    return proxy_->holds_output() ? 0 : session_.out.size();
   return held_.Sendable(frontend_.services().barrier, session_);
 }
 
 void Connection::SubmitReply(size_t bytes, uint64_t position) {
   const ReplyBarrier& barrier = frontend_.services().barrier;
-  if (!barrier.tracks_replies() || session_.kind == SessionKind::kReplica) return;
+  if (!barrier.tracks_replies() || session_.kind == SessionKind::kReplica || session_.via_proxy_port) return;
   held_.SubmitReply(barrier, session_, bytes,
                     position == kAllChanges ? frontend_.services().commits.Latest() : position);
 }
 
 // Not inlined: it can resume requests, and flattening those into FlushOnLoopThread would never finish linking.
 [[gnu::noinline]] void Connection::FailHeldOutput(std::string_view reason) {
-  if (Sendable() == session_.out.size()) return;
+  if (session_.via_proxy_port || Sendable() == session_.out.size()) return;
   // A running command refers to places in the output, which must not move.
   const HeldOutput::Failure failure =
       session_.executing ? HeldOutput::Failure{.must_close = true} : held_.Fail(frontend_.services().barrier, session_);
@@ -63,7 +67,8 @@ void Connection::Flush() {
 
 bool Connection::BeginFlush(Sending& sending) {
   sending.count = 0;
-  if (output_full_) CheckOutputLimit(frontend_.loop().now().mono_ms());
+  if (output_full_ || (session_.via_proxy_port && session_.out.size() > kOutputNotCounted))
+    CheckOutputLimit(frontend_.loop().now().mono_ms());
   if (frontend_.services().barrier.failed() != 0 && !closed_) [[unlikely]]
     FailHeldOutput("its held messages were not committed in time");
   if (closed_) return false;
@@ -117,8 +122,10 @@ void Connection::EndFlush(Sending& sending) {
   while (!closed_ && sending.count != 0 && Sent(sending) && Gather(sending)) Send(sending);
   if (closed_) return;
   if (ClientLimits& limits = frontend_.services().client_limits; limits.on()) limits.Update(session_);
+  if (session_.via_proxy_port) [[unlikely]]
+    proxy_->queue().GrantCredit();
   if (session_.out.empty()) {
-    if (close_after_reply_) return CloseNow("done");
+    if (close_after_reply_) EndAfterLastReply();
     return;
   }
   // Subscribers and monitors are checked here, because they may never send another command.

@@ -2,8 +2,6 @@
 
 #include <fmt/core.h>
 #include <netdb.h>
-#include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -11,19 +9,18 @@
 #include <utility>
 
 #include "server/acl/users.h"
-#include "server/clients/blocking.h"
 #include "server/clients/client_limits.h"
 #include "server/clients/clients.h"
-#include "server/clients/monitors.h"
-#include "server/clients/pubsub.h"
-#include "server/clients/watches.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/forwarding.h"
 #include "server/config/config.h"
 #include "server/config/options.h"
 #include "server/execution/permissions.h"
-#include "server/execution/tracking.h"
+#include "server/frontend/end_session.h"
 #include "server/frontend/group/group_ports.h"
+#include "server/frontend/proxy/proxy.h"
 #include "server/net/io_threads.h"
+#include "server/net/keep_alive.h"
 #include "server/net/tls.h"
 #include "server/records/log.h"
 #include "server/records/stats.h"
@@ -50,20 +47,6 @@ constexpr std::string_view kProtectedModeRefusal =
 
 std::string Bracketed(const std::string& ip, uint16_t port) {
   return ip.find(':') == std::string::npos ? fmt::format("{}:{}", ip, port) : fmt::format("[{}]:{}", ip, port);
-}
-
-// Linux rejects longer times, and would keep its default of two hours.
-constexpr int kKeepAliveMax = 32767;
-
-void SetKeepAlive(int fd, int seconds) {
-  seconds = std::min(seconds, kKeepAliveMax);
-  const int one = 1;
-  const int third = std::max(1, seconds / 3);
-  const int probes = 3;
-  setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &one, sizeof one);
-  setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &seconds, sizeof seconds);
-  setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &third, sizeof third);
-  setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &probes, sizeof probes);
 }
 
 std::string LocalAddress(int fd) {
@@ -96,7 +79,8 @@ Frontend::~Frontend() { services_.barrier.SetListener(nullptr); }
 
 void Frontend::OnAccept(Listeners::Listener listener, int fd, const std::string& ip, uint16_t port) {
   using enum Listeners::Listener;
-  if (listener != kSentinel && listener != kPrimary && listener != kReplica)
+  if (listener == kTcp || listener == kTls || listener == kUnix ||
+      (listener == kProxy && services_.config.tls_port == 0))
     return Admit(listener, fd, ip, port, listener == kTls);
   if (IsFull()) return Refuse({fd, std::make_shared<PlainStream>(fd), ip, port, listener}, kMaxClientsRefusal);
   if (services_.config.tcp_keepalive > 0) SetKeepAlive(fd, services_.config.tcp_keepalive);
@@ -111,7 +95,8 @@ void Frontend::Admit(Listeners::Listener listener, int fd, const std::string& ip
 bool Frontend::IsFull() const {
   // The bus has two connections to each other node: one inbound and one outbound.
   const size_t bus = services_.bus != nullptr ? (services_.bus->core().nodes().size() - 1) * 2 : 0;
-  return connections_.size() + group_ports_->sockets() + bus >= static_cast<size_t>(services_.config.maxclients);
+  const size_t links = bus + (proxy_ != nullptr ? proxy_->sockets() : 0);
+  return connections_.size() + group_ports_->sockets() + links >= static_cast<size_t>(services_.config.maxclients);
 }
 
 void Frontend::Refuse(const PendingConnection& pending, std::string_view why) {
@@ -164,13 +149,16 @@ void Frontend::Accept(PendingConnection pending) {
   // The role may have changed during the TLS handshake.
   if (listener == Listeners::Listener::kPrimary && !group_ports_->serves()) return Refuse(pending, "");
   if (!unix_socket && config.tcp_keepalive > 0) SetKeepAlive(fd, config.tcp_keepalive);
-  auto connection = std::make_shared<Connection>(*this, services_.clients.NextId(), fd, stream);
+  const bool is_proxy = listener == Listeners::Listener::kProxy;
+  const uint64_t id = services_.clients.NextId() + (is_proxy ? FirstProxyClientId(services_.bus->core().self()) : 0);
+  auto connection = std::make_shared<Connection>(*this, id, fd, stream);
   Session& session = connection->session();
   services_.permissions.LogOut(session);
   session.unix_socket = unix_socket;
   session.tls = stream->encrypted();
   session.via_primary_port = listener == Listeners::Listener::kPrimary;
   session.via_replica_port = listener == Listeners::Listener::kReplica;
+  session.via_proxy_port = is_proxy;
   session.created_us = session.last_interaction_us = loop_.now().mono_us;
   session.peer = unix_socket ? config.unixsocket + ":0" : Bracketed(peer_ip, peer_port);
   session.local = unix_socket ? config.unixsocket + ":0" : LocalAddress(fd);
@@ -178,22 +166,19 @@ void Frontend::Accept(PendingConnection pending) {
   if (!connection->Start()) return Refuse(pending, "-ERR out of system resources\r\n");
   ++services_.stats.connections_received;
   services_.clients.Add(session);
+  if (is_proxy) connection->proxy_ = std::make_unique<proxy::Client>(EnsureProxy(), session);
   connections_.emplace(session.id, std::move(connection));
 }
 
-void Frontend::Unsubscribe(Session& session) {
-  services_.watches.Unwatch(session);
-  services_.pubsub.Forget(session);
-  services_.tracking.Stop(session);
-  services_.monitors.Remove(session);
-  services_.blocking.Forget(session);
+proxy::Proxy& Frontend::EnsureProxy() {
+  if (proxy_ == nullptr) proxy_ = std::make_unique<proxy::Proxy>(loop_, services_, import_pacer_);
+  return *proxy_;
 }
 
 void Frontend::Remove(Connection& connection) {
   Session& session = connection.session();
-  Unsubscribe(session);
-  services_.clients.Remove(session);
-  services_.client_limits.Forget(session);
+  EndSession(services_, session);
+  if (connection.proxy_ != nullptr) connection.proxy_->Close();
   if (session.kind == SessionKind::kReplica) services_.replication.ForgetReplica(session);
   if (session.kind == SessionKind::kSlotSource) services_.cluster->imports().Fail(session, "Connection lost to source");
   auto it = connections_.find(session.id);
@@ -219,6 +204,7 @@ void Frontend::PollOtherClients() {
   read_buffer_.swap(nested_read_buffer_);
   std::swap(read_buffers_, nested_read_buffers_);
   loop_.PollClients();
+  if (proxy_ != nullptr) proxy_->Run();
   read_buffer_.swap(nested_read_buffer_);
   std::swap(read_buffers_, nested_read_buffers_);
 }
@@ -243,6 +229,7 @@ void Frontend::FlushOnThreads() {
 void Frontend::FlushReplies() {
   // Replicas are sent a write before its client is answered: this process may be killed between the two.
   if (!services_.replication.replicas().empty()) FlushReplicas();
+  if (proxy_ != nullptr) proxy_->Flush();
   flushing_.swap(to_flush_);
   std::erase_if(flushing_, [this](const std::shared_ptr<Connection>& connection) {
     const bool waits = connection->session().executing;
@@ -267,6 +254,7 @@ void Frontend::EndOfIteration() {
 }
 
 void Frontend::OnBarrierMoved() {
+  if (proxy_ != nullptr) proxy_->inbound().OnBarrierMoved();
   for (const auto& known : held_) {
     const auto connection = known.lock();
     if (connection == nullptr) continue;
@@ -277,6 +265,7 @@ void Frontend::OnBarrierMoved() {
 }
 
 void Frontend::OnConditionLost(std::string_view reason) {
+  if (proxy_ != nullptr) proxy_->inbound().OnConditionLost();
   std::vector<std::shared_ptr<Connection>> affected;
   for (const auto& [id, connection] : connections_)
     if (!connection->session().out.empty()) affected.push_back(connection);
@@ -287,13 +276,14 @@ void Frontend::OnConditionLost(std::string_view reason) {
 }
 
 size_t Frontend::CountHeldReplies() const {
-  size_t count = 0;
+  size_t count = proxy_ != nullptr ? proxy_->inbound().CountHeldReplies() : 0;
   for (const auto& [id, connection] : connections_) count += connection->held_.replies();
   return count;
 }
 
 void Frontend::Cron() {
   group_ports_->Cron();
+  if (proxy_ != nullptr || services_.config.proxy_port != 0) EnsureProxy().Cron();
   spare_input_ = {};
   spare_input_share_.Set(0);
   read_buffers_.requests.ReleaseSpare();
@@ -315,6 +305,7 @@ void Frontend::Cron() {
       session.out.ReleaseSpare();
       connection->stream_->ReleaseSpare();
     }
+    if (connection->awaits_other_nodes()) continue;
     if (idle_us > 0 && !connection->closed() && session.kind == SessionKind::kNormal && !session.is_blocked() &&
         !session.subscribed.any() && !session.monitoring && now_us - session.last_interaction_us > idle_us) {
       log::Verbose("Closing idle client {} ({})", session.id, session.peer);
@@ -327,6 +318,7 @@ void Frontend::Cron() {
 
 void Frontend::CloseAll() {
   FlushReplicas();
+  if (proxy_ != nullptr) proxy_->ShutDown();
   std::vector<std::shared_ptr<Connection>> all;
   for (auto& [id, connection] : connections_) all.push_back(connection);
   for (auto& connection : all) {

@@ -20,6 +20,9 @@
 namespace tessera {
 
 class GroupPorts;
+namespace proxy {
+class Proxy;
+}
 
 class Frontend : private ReplyBarrier::Listener {
  public:
@@ -56,8 +59,7 @@ class Frontend : private ReplyBarrier::Listener {
   void Accept(PendingConnection pending);
   bool IsFull() const;
   void Refuse(const PendingConnection& pending, std::string_view why);
-  // Ends the session's watches, subscriptions, tracking, monitoring and blocking.
-  void Unsubscribe(Session& session);
+  proxy::Proxy& EnsureProxy();
   void Remove(Connection& connection);
   void ScheduleFlush(Connection& connection);
   void OnBarrierMoved() override;
@@ -70,6 +72,7 @@ class Frontend : private ReplyBarrier::Listener {
   Services& services_;
   Listeners listeners_;
   std::unique_ptr<GroupPorts> group_ports_;
+  std::unique_ptr<proxy::Proxy> proxy_;  // null until it is needed
   std::unordered_map<uint64_t, std::shared_ptr<Connection>> connections_;
   size_t pending_connections_ = 0;  // over maxclients, and waiting to try again
   uint64_t cron_runs_ = 0;

@@ -6,6 +6,7 @@
 
 #include "server/clients/clients.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/transactions/transaction_shell.h"
 #include "server/config/config.h"
 #include "server/durability/durability.h"
 #include "server/execution/commit_tracker.h"
@@ -16,6 +17,7 @@
 #include "server/replication/replication.h"
 #include "server/rows/command_table.h"
 #include "server/scripting/scripts.h"
+#include "server/shards/shards.h"
 #include "server/store/packed.h"
 
 namespace tessera {
@@ -68,6 +70,31 @@ bool MayReadData(const CommandRow& row) { return row.has(kReadOnly) || row.find_
   return std::ranges::count(kAllowed, (parent != nullptr ? *parent : row).name) != 0;
 }
 
+bool OnlyListens(const Session& session, const CommandRow& row) {
+  return session.subscribed.any() && session.reply.version() == 2 && !row.has(kWhileSubscribed);
+}
+
+[[gnu::noinline]] Error SubscriberRefusal(const CommandTable& commands, const CommandRow& row) {
+  return fmt::format(
+      "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed "
+      "in this context",
+      commands.FullName(row));
+}
+
+// The source of a migration sends DEL for its stale copies.
+[[gnu::noinline]] bool IsOfCopyOrMigration(const Session& session, const CommandRow& row) {
+  return row.name.starts_with("copy-") || row.has(kMovesSlots | kAsking) || (session.asking && row.name == "del");
+}
+
+// A quick test for whether Gates::RefusalOfAnyWrite can find anything.
+bool MayRefuseWrites(const Services& services) {
+  return services.group != nullptr || services.commits.on() || services.replication.is_replica() ||
+         services.config.min_replicas_to_write != 0 || !services.durability.WriteRefusal().empty();
+}
+
+constexpr const char* kCatchingUp = "LOADING This node is catching up with the shared settings";
+constexpr const char* kNoKeysForReplicas = "ERR Replica can't interact with the keyspace";
+
 }  // namespace
 
 [[gnu::flatten]] Gates::Verdict Gates::Judge(Session& session, const CommandRow& row, Argv argv, int64_t now_us,
@@ -91,9 +118,13 @@ Error Gates::Refusal(Session& session, const CommandRow& row, std::span<const st
   if (!session.logged_in() && !row.has(kNoAuth)) return "NOAUTH Authentication required.";
   if (session.transaction.open && row.has(kNoMulti)) return "ERR Command not allowed inside a transaction";
   const auto context = session.transaction.open ? Permissions::Context::kTransaction : Permissions::Context::kNone;
-  if (std::string refusal = services_.permissions.Refusal(session, row, argv, session.db, context); !refusal.empty())
-    return refusal;
-  if (Error redirection = Redirection(session, row, argv)) return redirection;
+  if (!session.user->unlimited()) [[unlikely]]
+    if (std::string refusal = services_.permissions.Refusal(session, row, argv, session.db, context); !refusal.empty())
+      return refusal;
+  if (session.via_proxy_port) [[unlikely]]
+    return RefusalOnProxyPort(session, row);
+  if (services_.bus != nullptr || session.follows)
+    if (Error redirection = Redirection(session, row, argv)) return redirection;
   if (services_.scripts.running().busy() && !row.has(kAllowBusy))
     return std::string(services_.scripts.running().BusyText());
   const uint64_t flags = FlagsOf(services_, row, argv);
@@ -116,28 +147,39 @@ Error Gates::Refusal(Session& session, const CommandRow& row, std::span<const st
       ((flags & kDenyOom) != 0 || queued(kDenyOom) || (session.transaction.open && !row.has(kTransactionControl))))
     return std::string(kOutOfMemoryRefusal);
   if (session.kind == SessionKind::kNormal && (writes || row.has(kNeedsDisk))) {
-    if (Error refusal = writes ? WriteRefusal() : Error(services_.durability.WriteRefusal())) return refusal;
+    if (MayRefuseWrites(services_)) [[unlikely]]
+      if (Error refusal = writes ? RefusalOfAnyWrite() : Error(services_.durability.WriteRefusal())) return refusal;
+    if (writes && copy_.mode() == copy::kReadOnlyMode && !IsOfCopyOrMigration(session, row))
+      return copy::kReadOnlyError;
   }
   if (static_cast<size_t>(config.proto_max_bulk_len) > store::kPackedStringBytesMax && HasOverlongElement(row, argv))
     return "ERR Elements of more than 2 GiB cannot be stored";
-  if (session.subscribed.any() && session.reply.version() == 2 && !row.has(kWhileSubscribed))
-    return fmt::format(
-        "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed "
-        "in this context",
-        services_.commands.FullName(row));
+  if (OnlyListens(session, row)) return SubscriberRefusal(services_.commands, row);
   if (IsStale() && lacks(kStale))
     return "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.";
   if ((services_.durability.loading() || services_.replication.loading()) && lacks(kLoading))
     return "LOADING Redis is loading the dataset in memory";
   if (services_.bus != nullptr && services_.bus->catching_up() && session.kind == SessionKind::kNormal &&
       !WorksWhileCatchingUp(services_.commands, row))
-    return "LOADING This node is catching up with the shared settings";
+    return kCatchingUp;
   if ((session.kind == SessionKind::kReplica || session.monitoring) && row.has(kWrite | kReadOnly | kMayReplicate))
-    return "ERR Replica can't interact with the keyspace";
+    return kNoKeysForReplicas;
+  return {};
+}
+
+[[gnu::noinline]] Error Gates::RefusalOnProxyPort(const Session& session, const CommandRow& row) const {
+  if (OnlyListens(session, row)) return SubscriberRefusal(services_.commands, row);
+  if (services_.bus->catching_up()) return kCatchingUp;
+  if (session.monitoring && row.has(kWrite | kReadOnly | kMayReplicate)) return kNoKeysForReplicas;
   return {};
 }
 
 Error Gates::WriteRefusal() const {
+  return copy_.mode() == copy::kReadOnlyMode ? copy::kReadOnlyError : RefusalOfAnyWrite();
+}
+
+// A new reason also belongs in MayRefuseWrites.
+[[gnu::noinline]] Error Gates::RefusalOfAnyWrite() const {
   if (std::string disk = services_.durability.WriteRefusal(); !disk.empty()) return disk;
   if (services_.group != nullptr)
     if (Error refusal = services_.group->WriteRefusal()) return refusal;
@@ -171,6 +213,10 @@ Route Gates::RouteOf(Session& session, const CommandRow& row, Argv argv) {
   return session.kind == SessionKind::kNormal ? services_.cluster->RouteOf(session, row, argv) : Route();
 }
 
+bool Gates::HasAllKeys() const { return services_.shards.HasAllKeys(); }
+
+bool Gates::IsLocked(const CommandRow& row, Argv argv) { return services_.cluster->transactions().IsLocked(row, argv); }
+
 Error Gates::Redirection(Session& session, const CommandRow& row, Argv argv) {
   if (session.kind != SessionKind::kNormal) return {};
   if (services_.cluster != nullptr) {
@@ -187,7 +233,8 @@ Error Gates::Redirection(Session& session, const CommandRow& row, Argv argv) {
 
 bool Gates::IsUnderWay(const Session& session, const CommandRow& row, std::span<const std::string_view> argv) const {
   return services_.migrator.HoldsBack(session, row, argv) ||
-         (services_.cluster != nullptr && services_.cluster->exports().HoldsBack(session, row, argv));
+         (services_.cluster != nullptr && (services_.cluster->exports().HoldsBack(session, row, argv) ||
+                                           services_.cluster->transactions().HoldsBack(session, row, argv)));
 }
 
 bool Gates::ImportWaits(int64_t now_ms) {
@@ -200,7 +247,7 @@ std::string Gates::ImportRefusal(Session& source, const CommandRow& row, Argv ar
   if (refusal.empty())
     refusal = services_.permissions.Refusal(source, row, argv, source.db, Permissions::Context::kNone);
   if (!refusal.empty()) return refusal;
-  return full ? std::string(kOutOfMemoryRefusal) : WriteRefusal().text();
+  return full ? std::string(kOutOfMemoryRefusal) : RefusalOfAnyWrite().text();
 }
 
 void Gates::EndImport(Session& session, std::string_view why) { services_.cluster->imports().Fail(session, why); }

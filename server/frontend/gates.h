@@ -10,6 +10,7 @@
 #include "server/clients/session.h"
 #include "server/execution/gatekeeper.h"
 #include "server/execution/services.h"
+#include "server/replication/copy/target_state.h"
 #include "server/rows/command.h"
 
 namespace tessera {
@@ -17,7 +18,7 @@ namespace tessera {
 class Gates final : public Gatekeeper {
  public:
   // `services` may still be under construction.
-  explicit Gates(Services& services) : services_(services) {}
+  explicit Gates(Services& services) : services_(services), copy_(services.keyspace) {}
 
   Verdict Judge(Session& session, const CommandRow& row, Argv argv, int64_t now_us, Error& refusal) override;
   bool PassesAgain(Session& session, const CommandRow& row, Argv argv) override;
@@ -26,6 +27,8 @@ class Gates final : public Gatekeeper {
   bool IsStale() const override;
   bool IsFull() override;
   Route RouteOf(Session& session, const CommandRow& row, Argv argv) override;
+  bool HasAllKeys() const override;
+  bool IsLocked(const CommandRow& row, Argv argv) override;
   bool IsPaused(const Session& session, const CommandRow& row, Argv argv, int64_t now_ms) const override;
   bool ImportWaits(int64_t now_ms) override;
   std::string ImportRefusal(Session& source, const CommandRow& row, Argv argv) override;
@@ -33,12 +36,18 @@ class Gates final : public Gatekeeper {
   bool IsUnderWay(const Session& session, const CommandRow& row, Argv argv) const override;
 
  private:
+  // The owner of the keys checks its own state. A client of proxy-port does not depend on this node's data or role.
+  Error RefusalOnProxyPort(const Session& session, const CommandRow& row) const;
   // The reply if another node must serve the request: in a cluster, in a group, or after CLIENT CAPA REDIRECT.
   Error Redirection(Session& session, const CommandRow& row, Argv argv);
   // Buffered input is not counted as used memory, except for the `request_bytes` of a command that may store them.
   bool IsFullFor(size_t request_bytes);
 
+  // WriteRefusal, except for the read-only mode of a copy.
+  Error RefusalOfAnyWrite() const;
+
   Services& services_;
+  const copy::TargetState copy_;
 };
 
 }  // namespace tessera

@@ -24,12 +24,14 @@ Error Listeners::Open() {
   if ((config_.sentinel_port != 0 || config_.primary_port != 0) && !config_.in_group())
     return std::string("sentinel-port and primary-port need failover-group");
   if (config_.replica_port != 0 && config_.primary_port == 0) return std::string("replica-port needs primary-port");
+  if (config_.proxy_port != 0 && !config_.cluster_enabled) return std::string("proxy-port needs cluster-enabled");
   Error error = OpenPort(Listener::kTcp, config_.port);
   if (!error) error = OpenPort(Listener::kTls, config_.tls_port);
   if (!error) error = OpenUnixSocket();
   if (!error) error = OpenPort(Listener::kSentinel, config_.sentinel_port);
   if (!error) error = OpenPort(Listener::kPrimary, config_.primary_port);
   if (!error) error = OpenPort(Listener::kReplica, config_.replica_port);
+  if (!error) error = OpenPort(Listener::kProxy, config_.proxy_port);
   if (!error) CheckBacklog(config_.tcp_backlog);
   return error;
 }

@@ -1,5 +1,5 @@
-// The sockets that accept clients: the plain port, the TLS port, the Unix socket, and the extra ports of a failover
-// group. Loop thread only.
+// The sockets that accept clients: the plain port, the TLS port, the Unix socket, proxy-port, and the extra ports of a
+// failover group. Loop thread only.
 #pragma once
 
 #include <array>
@@ -21,7 +21,7 @@ inline bool IsLoopback(const std::string& ip) { return ip.starts_with("127.") ||
 
 class Listeners {
  public:
-  enum class Listener : uint8_t { kTcp, kTls, kUnix, kSentinel, kPrimary, kReplica };
+  enum class Listener : uint8_t { kTcp, kTls, kUnix, kSentinel, kPrimary, kReplica, kProxy };
   using Accepted = std::function<void(Listener, int fd, const std::string& ip, uint16_t port)>;
   Listeners(Reactor& reactor, const config::Config& config, Accepted accepted)
       : reactor_(reactor), config_(config), accepted_(std::move(accepted)) {}
@@ -43,7 +43,7 @@ class Listeners {
   Reactor& reactor_;
   const config::Config& config_;
   const Accepted accepted_;
-  std::array<Acceptors, 6> listeners_;
+  std::array<Acceptors, 7> listeners_;
 };
 
 }  // namespace tessera

@@ -5,16 +5,31 @@
 #include <string_view>
 #include <vector>
 
+#include "server/store/prefetch_line.h"
+
 namespace tessera {
 namespace {
 
 using Prefetched = ParsedRequests::Prefetched;
 
+const store::Object* ObjectAt(const store::Database& db, const store::KeyRef& key) {
+  const store::EntryRef entry = key.ready() ? db.Peek(key) : store::EntryRef();
+  return entry && entry.encoding() == store::Encoding::kObject ? entry.object() : nullptr;
+}
+
+// Stops at the first key without one, so that a pipeline of strings pays for one lookup only.
+[[gnu::flatten]] void PrefetchObjects(const store::Database& db, std::span<const store::KeyRef> keys) {
+  for (const store::KeyRef& key : keys) {
+    const store::Object* object = ObjectAt(db, key);
+    if (object == nullptr) return;
+    store::PrefetchLine(object);
+  }
+}
+
 // All `commands` use `key`. The field or member follows the key, or is the last argument for a sorted set.
 [[gnu::noinline]] void PrefetchOfOneKey(const store::Database& db, const store::KeyRef& key,
                                         std::span<const std::vector<std::string_view>> commands) {
-  const store::EntryRef entry = db.Peek(key);
-  const store::Object* object = entry ? entry.object() : nullptr;
+  const store::Object* object = ObjectAt(db, key);
   if (object == nullptr) return;
   const bool scored = object->type() == store::Type::kZset;
   std::string_view elements[store::kPrefetchMax];
@@ -44,6 +59,8 @@ using Prefetched = ParsedRequests::Prefetched;
 
 void PrefetchElements(const store::Keyspace& keyspace, int db, const ParsedRequests& requests, size_t first) {
   const size_t last = std::min(first + store::kPrefetchMax, requests.count);
+  if (requests.keys[first].hash() != requests.keys[last - 1].hash())
+    PrefetchObjects(keyspace.db(db), std::span(requests.keys).subspan(first, last - first));
   for (size_t end = first; first < last; first = end) {
     while (end < last && requests.keys[end].hash() == requests.keys[first].hash()) ++end;
     if (end - first > 1 && requests.keys[first].ready())

@@ -13,7 +13,7 @@ namespace tessera {
 // PrefetchBuckets also sets `requests.keys` to the first argument of each request that has one.
 void PrefetchBuckets(const store::Keyspace& keyspace, int db, ParsedRequests& requests);
 void PrefetchEntries(const store::Keyspace& keyspace, int db, ParsedRequests& requests);
-// The third stage fetches the leaves of large values, for store::kPrefetchMax requests starting at `first`.
+// The third stage fetches collections and the leaves of large ones, for store::kPrefetchMax requests from `first`.
 void PrefetchElements(const store::Keyspace& keyspace, int db, const ParsedRequests& requests, size_t first);
 
 }  // namespace tessera

@@ -8,6 +8,7 @@ namespace tessera {
 
 Error ReplyFor(const cluster::Core& core, const Route& route, const Session& session) {
   const auto redirection = [&](std::string_view how) {
+    if (session.is_forwarded()) return fmt::format("{} {} {}", how, route.slot, route.to->id.view());
     const cluster::Audience who = AudienceOf(session);
     return fmt::format("{} {} {}:{}", how, route.slot, PreferredHost(core, *route.to, who),
                        cluster::PortFor(route.to->endpoint, who));

@@ -77,6 +77,17 @@ Route::Kind Router::AddKeys(Query& query, const CommandRow& row, std::span<const
   return Route::Kind::kServe;
 }
 
+// A watched key that has left this node could change unnoticed.
+Route::Kind Router::AddWatchedKeys(Query& query, const Session& session) {
+  for (const auto& [db, key] : session.transaction.watched) {
+    const std::string_view watch[] = {"WATCH", key};
+    query.db = db;
+    const Route::Kind kind = AddKeys(query, *services_.commands.FindInLog(watch).row, watch);
+    if (kind != Route::Kind::kServe) return kind;
+  }
+  return Route::Kind::kServe;
+}
+
 void Router::Refresh(const cluster::Core& core) {
   core_ = &core;
   settled_ = core.ok() ? core.me().slots & ~core.Migrating() : cluster::SlotSet();
@@ -107,6 +118,8 @@ void Router::Refresh(const cluster::Core& core) {
       if (command.row->name == "select") SelectIn(query, words[1]);
       if (const Route route = {AddKeys(query, *command.row, words)}; !route.is_local()) return route;
     }
+    if (session.is_forwarded())
+      if (const Route route = {AddWatchedKeys(query, session)}; !route.is_local()) return route;
   } else {
     for (const QueuedCommand& command : session.transaction.commands)
       if (command.row->name == "select") SelectIn(query, command.argv[1]);

@@ -37,6 +37,7 @@ class Router {
   Route RouteSlowly(Session& session, const CommandRow& row, Argv argv);
   // Anything but kServe ends the request.
   Route::Kind AddKeys(Query& query, const CommandRow& row, Argv argv);
+  Route::Kind AddWatchedKeys(Query& query, const Session& session);
   void SelectIn(Query& query, std::string_view index) const;
   Route Judge(const Query& query, const Session& session) const;
 

@@ -90,7 +90,6 @@ void SettingsShell::DatasetLoaded() {
 
 void SettingsShell::Tick() {
   const int64_t now_ms = loop_.now().mono_ms();
-  const bool was_caught_up = agent_->caught_up();
   if (!state().entries.empty() && (local_.HasNewWork() || (retry_ms_ != 0 && now_ms >= retry_ms_)))
     static_cast<void>(Apply(state()));
   agent_->Tick(now_ms);
@@ -98,10 +97,20 @@ void SettingsShell::Tick() {
   behind_since_ms_ = !is_behind ? 0 : behind_since_ms_ != 0 ? behind_since_ms_ : now_ms;
   const bool lags = is_behind && now_ms - behind_since_ms_ > kBehindToleratedMs;
   // An old password must not give access to the data in the meantime.
-  shell_.set_catching_up(lags || (!agent_->caught_up() && (state().stamp.version != 0 || is_behind)));
-  if (agent_->caught_up() && !was_caught_up && state().stamp.version != 0)
-    log::Notice("This node has the current shared settings (version {})", state().stamp.version);
+  SetCatchingUp(lags || (!agent_->caught_up() && (state().stamp.version != 0 || is_behind)));
   Report();
+}
+
+void SettingsShell::ResumeIfCurrent() {
+  if (!agent_->caught_up() || IsBehind()) return;
+  behind_since_ms_ = 0;
+  SetCatchingUp(false);
+}
+
+void SettingsShell::SetCatchingUp(bool catching_up) {
+  if (shell_.catching_up() && !catching_up && state().stamp.version != 0)
+    log::Notice("This node has the current shared settings (version {})", state().stamp.version);
+  shell_.set_catching_up(catching_up);
 }
 
 // CONFIG SET on this node alone may have overridden the shared value.
@@ -115,13 +124,14 @@ void SettingsShell::NoteAppendOnly() {
 
 void SettingsShell::Report() {
   cluster::SettingsReport report = {.stamp = state().stamp, .pending = agent_->pending()};
-  differences_.Describe(shell_.core(), state().entries, report);
   const int64_t now_ms = loop_.now().mono_ms();
   const bool is_urgent = report.stamp != announced_.stamp || report.pending != announced_.pending;
   const bool is_first = !shell_.core().me().settings;
-  if (!is_first && (report == announced_ || (!is_urgent && now_ms - announced_ms_ < kAnnounceDigestsMs))) return;
+  if (!is_first && !is_urgent && now_ms - described_ms_ < kAnnounceDigestsMs) return;
+  described_ms_ = now_ms;
+  differences_.Describe(shell_.core(), state().entries, report);
+  if (!is_first && report == announced_) return;
   announced_ = report;
-  announced_ms_ = now_ms;
   shell_.RunDeferred([&](cluster::Core& core, int64_t, cluster::Effects& effects) {
     core.SetSettingsReport(report);
     if (!is_first) core.Announce(now_ms, effects);
@@ -190,6 +200,7 @@ Error SettingsShell::Serve(std::string_view request_bytes, const Session& caller
   caller_ = nullptr;
   if (request.kind == Request::Kind::kInspect) response.lacking = local_.Lacking(state().entries);
   response_bytes = Encode(response);
+  ResumeIfCurrent();
   Report();
   return {};
 }
@@ -252,6 +263,7 @@ void SettingsShell::Send(std::vector<Request> requests, std::function<void(std::
     answers->push_back(std::move(answer));
     if (answers->size() < count) return;
     done(std::move(*answers));
+    ResumeIfCurrent();
     Report();
   };
   for (const Request& request : requests) SendOne(request, logins, collect);

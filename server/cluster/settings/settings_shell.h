@@ -76,6 +76,9 @@ class SettingsShell final : private cluster::settings::Host {
 
   void SendOne(const Request& request, std::vector<std::string> logins, std::function<void(Answer)> done);
   void Tick();
+  // Serves clients again without waiting for the next tick.
+  void ResumeIfCurrent();
+  void SetCatchingUp(bool catching_up);
   void NoteAppendOnly();
   void Report();
 
@@ -91,7 +94,7 @@ class SettingsShell final : private cluster::settings::Host {
   bool was_member_ = false;          // at its start
   bool save_fails_ = false;
   int64_t retry_ms_ = 0;  // 0 unless an entry could not be applied
-  int64_t behind_since_ms_ = 0, announced_ms_ = 0;
+  int64_t behind_since_ms_ = 0, described_ms_ = 0;
   cluster::SettingsReport announced_;
 };
 

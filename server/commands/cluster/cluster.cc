@@ -9,6 +9,7 @@
 #include "cluster/base/slot.h"
 #include "server/commands/data.h"
 #include "server/commands/help.h"
+#include "server/commands/keys/all_shards.h"
 #include "server/commands/specs.h"
 #include "server/commands/table.h"
 #include "server/execution/context.h"
@@ -75,7 +76,8 @@ void TrimSlots(CommandContext& ctx) {
 // Outside of a cluster it concerns only who would be sent to the primary.
 template <bool value>
 void SetReadOnly(CommandContext& ctx) {
-  if (!ctx.services.in_cluster() && !ctx.session.follows) return ctx.reply.Error(kDisabled);
+  if ((!ctx.services.in_cluster() || ctx.session.via_proxy_port) && !ctx.session.follows)
+    return ctx.reply.Error(kDisabled);
   ctx.session.readonly = value;
   ctx.reply.Ok();
 }
@@ -255,6 +257,9 @@ constexpr CommandRow kSubcommands[] = {
                "Gives up all slots of this node."),
     Subcommand("forget", 3, kAdministers, InCluster<on::Forget>, "3.0.0", "O(1)",
                "Removes a node from this node's list of known nodes.", kNodeId, {}, kForgetHistory),
+    Subcommand("forward", -2, kShares | kWhilePaused | kAllowBusy, WithSecrets<InCluster<on::Forward>>, "7.2.0", "O(1)",
+               "Opens a link on which another node forwards the requests of its proxy-port (internal).", {},
+               kNondeterministic),
     Subcommand("getkeysinslot", 4, kStale | kShowsAnyKey, InCluster<on::GetKeysInSlot>, "3.0.0",
                "O(N) in the number of keys requested.", "Lists keys this node holds in a slot.", kGetKeysArgs,
                kNondeterministic),
@@ -295,6 +300,9 @@ constexpr CommandRow kSubcommands[] = {
                "Gives a new node its first config epoch.", kEpochArgs),
     Subcommand("setslot", -4, kAdministers | kInStream, InCluster<on::SetSlot>, "3.0.0", "O(1)",
                "Marks a slot as migrating, importing or stable, or assigns it to a node.", kSetSlotArgs),
+    Subcommand("shardkeys", -9, kAdmin | kNoScript | kShowsAnyKey, all_shards::AnswerPart, "7.2.0",
+               "O(N) in the number of keys.", "Counts or lists the keys of this shard for proxy-port (internal).", {},
+               kNondeterministic),
     Subcommand("shards", 2, kTells, InCluster<on::Shards>, "7.0.0", kPerNode,
                "Lists the shards: their slots and their nodes.", {}, kNondeterministic),
     Subcommand("shared", -2, kShares, OnBus<on::Shared>, "7.2.0", kPerNode,
@@ -318,6 +326,15 @@ constexpr CommandRow kSubcommands[] = {
     OfAllDatabases(Subcommand("syncslots", -3, kAdministers | kInStream | kSystemCommand, InCluster<on::SyncSlots>,
                               "8.4.0", "Depends on the arguments.",
                               "Coordinates an atomic slot migration between nodes (internal).")),
+    {.name = "txn",
+     .arity = -3,
+     .flags = on::kTransactionFlags,
+     .handler = on::TransactionStep,
+     .find_flags = on::FindTransactionFlags,
+     .group = Group::kCluster,
+     .since = "7.2.0",
+     .complexity = "Depends on the arguments.",
+     .summary = "Executes a step of a transaction across shards (internal)."},
     Subcommand("unshare", 4, kShares, OnBus<on::Unshare>, "7.2.0", kPerNode,
                "Stops sharing a user, an option, a library or a script.", kUnshareArgs),
 };

@@ -4,6 +4,8 @@
 // cluster_apply.cc. The rows in cluster.cc call them through a guard that refuses while cluster mode is off.
 #pragma once
 
+#include "server/rows/command.h"
+
 namespace tessera {
 
 class ClusterShell;
@@ -35,6 +37,14 @@ void SyncSlots(CommandContext& ctx, ClusterShell& shell);
 void Drain(CommandContext& ctx, ClusterShell& shell);
 void Plan(CommandContext& ctx, ClusterShell& shell);
 void SyncPlan(CommandContext& ctx, ClusterShell& shell);
+
+void Forward(CommandContext& ctx, ClusterShell& shell);
+
+// CLUSTER TXN
+inline constexpr uint64_t kTransactionFlags =
+    kAdmin | kMayReplicate | kShowsAnyKey | kSystemCommand | kInStream | kNoScript | kNoMulti | kSkipSlowlog;
+uint64_t FindTransactionFlags(const Services& services, std::span<const std::string_view> argv);
+void TransactionStep(CommandContext& ctx);
 
 void ApplyEverywhere(CommandContext& ctx, ClusterShell& shell);  // CLUSTER APPLY
 void Shared(CommandContext& ctx, ClusterShell& shell);

@@ -9,6 +9,7 @@
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/settings/settings_shell.h"
 #include "server/cluster/shape/shape_shell.h"
+#include "server/commands/admin/copy_target.h"
 #include "server/commands/cluster/cluster.h"
 #include "server/commands/data.h"
 #include "server/commands/help.h"
@@ -271,6 +272,7 @@ void SetSlot(CommandContext& ctx, ClusterShell& shell) {
   const std::string_view id = argv.size() == 5 ? argv[4] : std::string_view();
   const bool with_node = argv.size() == 5;
   if (with_node && EqualsIgnoreCase(action, "importing") && RefuseSlotsIfBehind(ctx, shell)) return;
+  if (EqualsIgnoreCase(action, "importing") || id == shell.core().self().view()) ForgetCopyPosition(ctx, *slot);
   if (with_node && EqualsIgnoreCase(action, "migrating"))
     return RunAndReply(ctx, shell, [&](Core& core, int64_t now_ms, Effects& effects) {
       return core.SetSlotMigrating(now_ms, *slot, id, effects);

@@ -139,6 +139,9 @@ bool HasValidFlushMode(const Draft& draft) {
 }
 
 Error FlushLibraries(const Draft& draft) {
+  if (draft.argv.size() > 3)
+    return fmt::format("ERR unknown subcommand or wrong number of arguments for '{}'. Try FUNCTION HELP.",
+                       draft.argv[1]);
   if (!HasValidFlushMode(draft)) return "ERR FUNCTION FLUSH only supports SYNC|ASYNC option";
   DeleteAllLibraries(draft);
   return {};

@@ -12,6 +12,7 @@
 #include "server/durability/durability.h"
 #include "server/execution/execution_unit.h"
 #include "server/memory/lazy_free.h"
+#include "server/replication/copy/target_state.h"
 #include "server/values/types.h"
 
 namespace tessera {
@@ -185,6 +186,7 @@ void FlushDb(CommandContext& ctx) {
   if (!when) return;
   const bool answered = ctx.session.db == 0 && AnnounceFlushOfFirstDatabase(ctx);
   ctx.db().Flush();
+  if (copy::TargetState state(ctx.keyspace); state.is_active()) state.Clear();  // a copy must start again
   ctx.PropagateAlways();
   if (!answered) ReplyToFlush(ctx, *when);
 }
@@ -194,6 +196,7 @@ void FlushAll(CommandContext& ctx) {
   if (!when) return;
   const bool answered = AnnounceFlushOfFirstDatabase(ctx);
   ctx.keyspace.FlushAll();
+  if (copy::TargetState state(ctx.keyspace); state.is_active()) state.Clear();
   if (ctx.session.kind != SessionKind::kLoader) ctx.services.durability.AllFlushed();
   ctx.PropagateAlways();
   if (!answered) ReplyToFlush(ctx, *when);

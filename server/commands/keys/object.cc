@@ -11,6 +11,7 @@
 #include "server/commands/table.h"
 #include "server/config/config.h"
 #include "server/memory/compaction.h"
+#include "server/memory/compression.h"
 #include "server/memory/memory_meter.h"
 #include "server/memory/memory_usage.h"
 #include "server/metrics/metrics.h"
@@ -221,6 +222,10 @@ void MemoryDoctor(CommandContext& ctx) {
     text += fmt::format(
         "- Container: it has room for {:.1f} MiB of used memory. Beyond that, keys are evicted or writes refused.\n",
         mib(compaction.ceiling()));
+  if (const uint64_t saving = config.value_compression ? 0 : ctx.services.compression.EstimateSaving();
+      saving > total / 10)
+    text += fmt::format("- Compression: judging by a sample, CONFIG SET value-compression yes would save {:.1f} MiB.\n",
+                        mib(saving));
   ctx.reply.Verbatim("txt", text.empty() ? "Memory looks healthy.\n" : text);
 }
 

@@ -5,6 +5,7 @@
 
 #include "protocol/glob.h"
 #include "server/commands/element_scan.h"
+#include "server/commands/keys/all_shards.h"
 #include "server/commands/table.h"
 
 namespace tessera {
@@ -13,6 +14,7 @@ namespace {
 using store::EntryRef;
 
 void Keys(CommandContext& ctx) {
+  if (all_shards::AreNeeded(ctx)) return all_shards::Query(ctx);
   struct Walk {
     CommandContext& ctx;
     std::string_view pattern;
@@ -55,6 +57,8 @@ void Scan(CommandContext& ctx) {
     }
   }
   if (!args.ok()) return ctx.reply.Error(args.error());
+  if (ctx.session.is_forwarded())
+    return all_shards::Scan(ctx, {walk.pattern, walk.any_type ? std::nullopt : std::optional(walk.type), count});
 
   ctx.reply.Array(2);
   const auto mark = ctx.reply.Defer();
@@ -74,6 +78,7 @@ void Scan(CommandContext& ctx) {
 }
 
 void RandomKey(CommandContext& ctx) {
+  if (all_shards::AreNeeded(ctx)) return all_shards::Query(ctx);
   // Where expired keys may not be deleted there may be nothing else: stop looking at some point.
   for (int tries = 0; tries < 100;) {
     const EntryRef entry = ctx.db().RandomEntry();
@@ -89,7 +94,10 @@ void RandomKey(CommandContext& ctx) {
   ctx.reply.Null();
 }
 
-void DbSize(CommandContext& ctx) { ctx.reply.Integer(static_cast<int64_t>(ctx.db().size())); }
+void DbSize(CommandContext& ctx) {
+  if (all_shards::AreNeeded(ctx)) return all_shards::Query(ctx);
+  ctx.reply.Integer(static_cast<int64_t>(ctx.db().size()));
+}
 
 // ---- rows
 

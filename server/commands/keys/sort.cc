@@ -13,8 +13,10 @@
 
 #include "server/acl/users.h"
 #include "server/commands/edit.h"
+#include "server/commands/sets/live_members.h"
 #include "server/commands/table.h"
 #include "server/scripting/scripts.h"
+#include "server/store/compressed_values.h"
 #include "server/store/hash_object.h"
 #include "server/store/list_object.h"
 #include "server/store/set_object.h"
@@ -69,13 +71,13 @@ bool ReadRequest(CommandContext& ctx, MayStore may_store, Request& request) {
       request.by = args.Next();
       request.as_it_is |= request.by->find('*') == std::string_view::npos;
       // The pattern's keys may lie in any slot.
-      if (ctx.keyspace.cluster() && request.by->find('*') != std::string_view::npos)
+      if (ctx.services.keyspace.cluster() && request.by->find('*') != std::string_view::npos)
         args.Fail("ERR BY option of SORT denied in Cluster mode.");
       if (request.by->find('*') != std::string_view::npos && !MayReadEveryKey(ctx))
         args.Fail("ERR BY option of SORT denied due to insufficient ACL permissions.");
     } else if (args.Check("GET", 1)) {
       request.get.push_back(args.Next());
-      if (ctx.keyspace.cluster()) args.Fail("ERR GET option of SORT denied in Cluster mode.");
+      if (ctx.services.keyspace.cluster()) args.Fail("ERR GET option of SORT denied in Cluster mode.");
       if (!MayReadEveryKey(ctx)) args.Fail("ERR GET option of SORT denied due to insufficient ACL permissions.");
     } else {
       args.SyntaxError();
@@ -86,7 +88,7 @@ bool ReadRequest(CommandContext& ctx, MayStore may_store, Request& request) {
 }
 
 // `count` elements from the one at `first` on, in the value's own order.
-std::vector<Element> ElementsOf(EntryRef entry, uint64_t first, uint64_t count) {
+std::vector<Element> ElementsOf(const store::Object* source, uint64_t first, uint64_t count) {
   std::vector<Element> elements;
   if (count == 0) return elements;
   IntScratch scratch;
@@ -95,15 +97,16 @@ std::vector<Element> ElementsOf(EntryRef entry, uint64_t first, uint64_t count) 
     elements.push_back(
         {.text = std::string(value.Text(scratch)), .score = value.AsDouble(), .number = value.is_integer()});
   };
-  if (entry.type() == store::Type::kSet) {
-    store::Set::Walk walk(*ValueOf<store::Set>(entry));
+  if (source->type() == store::Type::kSet) {
+    store::Set::Walk walk(*static_cast<const store::Set*>(source));
     for (; first > 0; --first) walk.Next();
     for (; elements.size() < count; walk.Next()) take(walk.value());
-  } else if (entry.type() == store::Type::kList) {
-    for (store::List::Reader at(*ValueOf<store::List>(entry), first); elements.size() < count; at.Next())
+  } else if (source->type() == store::Type::kList) {
+    for (store::List::Reader at(*static_cast<const store::List*>(source), first); elements.size() < count; at.Next())
       take(store::Unpack(at.element()));
   } else {
-    for (auto at = ValueOf<store::SortedSet>(entry)->elements().At(first); elements.size() < count; at.Next())
+    const auto* sorted = static_cast<const store::SortedSet*>(source);
+    for (auto at = sorted->elements().At(first); elements.size() < count; at.Next())
       take(store::SortedSet::MemberOf(at.element()));
   }
   return elements;
@@ -123,6 +126,7 @@ std::optional<std::string> LookUp(CommandContext& ctx, std::string_view pattern,
   }
   std::string key(pattern.substr(0, star));
   key.append(element).append(pattern.substr(star + 1));
+  const store::ExpansionScope scope(ctx.keyspace);
   const EntryRef entry = ctx.Find(key);
   if (!entry) return std::nullopt;
   IntScratch scratch;
@@ -138,6 +142,7 @@ std::optional<std::string> LookUp(CommandContext& ctx, std::string_view pattern,
   if (expiry_ms != store::kNoExpiry && expiry_ms < ctx.now.unix_ms && !IsReplay(ctx.session)) {
     // Replicas that replay a SORT with STORE must have heard of it.
     (void)ctx.db().ExpireElements(key, 0, {&field, 1});
+    ctx.keyspace.EndCommand();  // a full server compresses the hash again
     return std::nullopt;
   }
   return std::string(store::Hash::ValueOf(found.element()).Text(scratch));
@@ -216,29 +221,31 @@ void SortInto(CommandContext& ctx, MayStore may_store) {
     entry = ctx.db().Peek(ctx.argv[1]);
   }
 
+  LiveSets live;
+  const bool is_set = entry && entry.type() == store::Type::kSet;
+  const store::Object* source = is_set ? live.Of(ctx, ctx.argv[1], entry) : ValueOf<store::Object>(entry);
   bool as_it_is = request.as_it_is;
-  if (as_it_is && entry && entry.type() == store::Type::kSet &&
-      (request.store || ctx.services.scripts.running().active())) {
+  if (as_it_is && is_set && (request.store || ctx.services.scripts.running().active())) {
     // What is stored, or given to a script, must not depend on the order in which this server happens to keep a set.
     as_it_is = false;
     request.alpha = true;
     request.by.reset();
   }
-  const auto size = entry ? static_cast<int64_t>(entry.object()->size()) : 0;
+  const auto size = source != nullptr ? static_cast<int64_t>(source->size()) : 0;
   const int64_t first = std::clamp<int64_t>(request.offset, 0, size);
   const int64_t wanted = request.count < 0 ? size - first : std::min(request.count, size - first);
   std::vector<Element> elements;
   std::span<const Element> chosen;
   if (as_it_is) {
-    const bool backwards = request.descending && entry && entry.type() != store::Type::kSet;
-    elements = ElementsOf(entry, backwards ? size - first - wanted : first, wanted);
+    const bool backwards = request.descending && !is_set;
+    elements = ElementsOf(source, backwards ? size - first - wanted : first, wanted);
     if (backwards) std::reverse(elements.begin(), elements.end());
     chosen = elements;
   } else {
-    elements = ElementsOf(entry, 0, size);
+    elements = ElementsOf(source, 0, size);
     if (!Weigh(ctx, request, elements)) return ctx.reply.Error("ERR One or more scores can't be converted into double");
     // Elements of like weight stay as they came: in a large set, in an order that only this server has.
-    if (request.store && request.by && request.alpha && entry && entry.encoding_name() == "hashtable")
+    if (request.store && request.by && request.alpha && source != nullptr && source->encoding() == "hashtable")
       std::sort(elements.begin(), elements.end(), [](const auto& a, const auto& b) { return a.text < b.text; });
     Order(request, CollationFor(request, ctx.config), elements, static_cast<size_t>(first + wanted));
     chosen = std::span(elements).subspan(first, wanted);

@@ -58,12 +58,13 @@ void GroupPorts::OnFirstBytes(SilentClients::iterator entry, const std::string& 
   if (is_header && !entry->client.relayed && ReadRelayHeader(*entry, bytes)) return AwaitFirstBytes(entry);
   NewClient client = std::move(entry->client);
   silent_.erase(entry);
-  if (bytes.empty() || is_header || !services_.in_group()) return;
+  if (bytes.empty() || is_header || services_.is_standalone()) return;
   client.tls = bytes[0] == kTlsHandshakeRecord;
   if ((client.tls ? services_.config.tls_port : services_.config.port) == 0) {
     log::Verbose("Closing client {}:{}: this node accepts {} TLS", client.ip, client.port, client.tls ? "no" : "only");
     return;
   }
+  if (listener == Listeners::Listener::kProxy) return AdmitClient(listener, std::move(client));
   if (view_.members.empty()) Refresh();
   if (listener == Listeners::Listener::kPrimary) return primary_.Route(std::move(client));
   if (listener == Listeners::Listener::kReplica) return replica_.Route(std::move(client));

@@ -26,7 +26,7 @@ class GroupPorts {
   using Admit = std::function<void(Listeners::Listener, int fd, const std::string& ip, uint16_t port, bool tls)>;
   GroupPorts(EventLoop& loop, Services& services, Admit admit);
 
-  // Takes ownership of the socket.
+  // Takes ownership of the socket. proxy-port also uses this to tell TLS from plain connections.
   void OnAccept(Listeners::Listener listener, int fd, const std::string& ip, uint16_t port);
   void Cron();
   SentinelPort& sentinel() { return sentinel_; }

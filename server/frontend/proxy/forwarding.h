@@ -1,0 +1,58 @@
+// The functions that the rules name (rules.h).
+#pragma once
+
+#include <optional>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "server/frontend/proxy/client.h"
+#include "server/frontend/proxy/merges.h"
+#include "server/frontend/proxy/rules.h"
+
+namespace tessera::proxy {
+
+// ---- by_key.cc: commands for one slot, or for one part of each
+inline constexpr int kNoKeys = -1, kSeveralSlots = -2;
+// The slot that the command's keys share with `slot`.
+int CommonSlot(const Request& request, int slot = kNoKeys);
+void RefuseCrossSlot(const Request& request);
+// A part with the request's properties, and without its command.
+Part BeginPart(const Request& request, int slot);
+// The same for a command without keys, which runs on the owner of `slot`.
+Part BeginKeylessPart(const Request& request, int slot);
+struct Split {
+  std::vector<std::pair<int, std::vector<std::string_view>>> pieces;  // a slot, and its command
+  std::vector<uint32_t> piece_of_key;
+};
+Split SplitBySlot(Argv argv, const Splitting& splitting);
+std::vector<Part> PartsOf(const Request& request, const Split& split);
+// Appends directives that replace the forwarded session's fieldsets by those of the client.
+void AppendFieldsets(const Session& session, std::optional<std::string_view> only, std::string& out);
+bool ReplyIfPartFailed(Session& session, std::span<const Part> parts);
+void MergeParts(Session& session, Merge merge, Argv argv, std::span<const Part> parts);
+
+void ToOwner(const Request& request);
+void ToOwnerWithFieldset(const Request& request);
+void ToOwnerAsScript(const Request& request);
+void ToFirstShard(const Request& request);
+void ToAnyShard(const Request& request);
+void ToAllAsSetting(const Request& request);
+void ScanShards(const Request& request);
+
+// ---- to_all.cc: commands for every shard or node
+// It waits for each shard's primary.
+void ToShards(const Request& request, Merge merge);
+// It leaves out the nodes that are down. An impatient one also leaves out those that are slow.
+void ToNodes(const Request& request, Merge merge, bool impatient);
+void FlushShards(const Request& request);
+void WaitForShards(const Request& request);
+void InfoOfCluster(const Request& request);
+void ForwardDebug(const Request& request);
+
+// ---- transactions.cc
+void ForwardWatch(const Request& request);
+bool ExecRunsAlone(Client& client);
+void ForwardExec(const Request& request);
+
+}  // namespace tessera::proxy

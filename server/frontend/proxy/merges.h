@@ -1,0 +1,42 @@
+// The ways in which the replies of several nodes become one. Unless stated otherwise, the first error is the reply.
+#pragma once
+
+#include <span>
+#include <string_view>
+
+#include "protocol/output_buffer.h"
+#include "protocol/reply_writer.h"
+
+namespace tessera::proxy {
+
+struct Replies {
+  std::span<const std::string_view> argv;  // of the command, if it is not split by keys
+  std::span<const std::string_view> all;   // at least one
+  protocol::OutputBuffer& out;
+  protocol::ReplyWriter& writer;  // to `out`
+};
+using Merge = void (*)(const Replies& replies);
+
+void AllSucceed(const Replies& replies);
+void Sum(const Replies& replies);
+// Of integers, or of each element of arrays of integers.
+void Minimum(const Replies& replies);
+// Adds up integers. Otherwise one success is enough, and the longest error is the most specific one.
+void SumOrAnySuccess(const Replies& replies);
+// FUNCTION STATS: the reply that describes a running function.
+void Longest(const Replies& replies);
+void JoinTexts(const Replies& replies);
+// Of arrays or of maps. The result is null if all are.
+void JoinAggregates(const Replies& replies);
+// One that is not null, if there is one.
+void AnyValue(const Replies& replies);
+// Each reply is an array with an element for each of its keys.
+void InOrderOfKeys(const Replies& replies, std::span<const uint32_t> reply_of_key);
+// SLOWLOG GET and COMMANDLOG GET.
+void NewestEntries(const Replies& replies);
+// HOTKEYS GET.
+void HottestKeys(const Replies& replies);
+// DEBUG DIGEST.
+void CombineDigests(const Replies& replies);
+
+}  // namespace tessera::proxy

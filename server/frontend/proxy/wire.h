@@ -1,0 +1,115 @@
+// The contents of a stream (channel.h). The entry node sends RESP requests, and the owner sends their RESP replies.
+//
+// A request with an empty command name is a directive to the forwarded session, and has no reply. A client cannot send
+// one, because the entry node forwards only commands that it knows. The owner's pushes use RESP3 with every client:
+//
+//   invalidate keys                for client-side caching
+//   blocked milliseconds argv...   the request waits, for this long or for ever (0); argv continues it on another node
+//   message|smessage channel text  a keyspace event, or a message to a shard channel
+//   synced number                  the answer to kSync
+//   gone client receiver           the receiver of kInvalidate does not exist
+//
+// Nodes of different versions use this during a rolling upgrade. A change needs a new kForwardingVersion.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <initializer_list>
+#include <span>
+#include <string>
+#include <string_view>
+
+#include "cluster/base/types.h"
+#include "protocol/output_buffer.h"
+#include "protocol/raw_reply.h"
+#include "server/base/reused_buffer.h"
+#include "server/rows/command_table.h"
+
+namespace tessera::proxy {
+
+using Argv = std::span<const std::string_view>;
+
+enum class Directive : char {
+  kState = 's',     // the client's user, database and so on (session_state.h)
+  kResume = 'r',    // stop skipping requests (forwarded_session.h)
+  kQueue = 'q',     // argv...: opens a transaction, and adds the command if there is one
+  kUnwatch = 'u',   // as UNWATCH
+  kScript = 'l',    // code: adds it to the script cache
+  kFieldset = 'f',  // name fields...: as HIMPORT PREPARE; without arguments, as HIMPORT DISCARDALL
+  kWroteAll = 'w',  // WAIT counts all writes so far as this client's
+  kAbandon = 'b',   // the entry node no longer drives the session's transaction across slots, or ends its pause
+  kForget = 'g',    // all shards have committed that transaction
+  // These apply to the next request.
+  kAsking = 'a',
+  kCaching = 'c',
+  kShare = 'h',      // run it as CLUSTER APPLY does
+  kCached = 'n',     // reply NOSCRIPT, without running it, unless its script is in the cache
+  kOwner = 'o',      // slot: redirect it unless this node owns the slot
+  kSettled = 'e',    // slot: reply TRYAGAIN while the slot migrates key by key
+  kUnsettled = 'x',  // ignore kSettled
+  kSlots = 'd',      // digest: reply OTHERSLOTS unless this node has exactly these slots, and none migrates
+  kLock = 'k',       // id r|w slots: it waits until this transaction across slots has locked them
+  // These go on the first stream of a link, which belongs to no client.
+  kSubscribers = 'S',  // kind name count
+  kMonitor = 'M',      // 0 or 1
+  kSync = 'Y',         // number
+  kInvalidate = 'I',   // client receiver keys: for CLIENT TRACKING REDIRECT to a client of the owner
+};
+
+void AppendDirective(std::string& out, Directive directive, Argv arguments = {});
+inline void AppendDirective(std::string& out, Directive directive, std::initializer_list<std::string_view> arguments) {
+  AppendDirective(out, directive, Argv(arguments.begin(), arguments.size()));
+}
+std::string EncodePush(Argv words);
+inline std::string EncodePush(std::initializer_list<std::string_view> words) {
+  return EncodePush(Argv(words.begin(), words.size()));
+}
+std::string DigestOfSlots(const cluster::SlotSet& slots);
+// Null if the command is unknown, or has a wrong number of arguments.
+const CommandRow* FindExecutable(const CommandTable& commands, Argv argv);
+// 0 if the text is no number.
+uint64_t NumberIn(std::string_view text);
+// `words` are separated by blanks.
+bool IsAmong(std::string_view word, std::string_view words);
+
+// The most that a node buffers for one stream or client, whatever client-output-buffer-limit allows.
+inline size_t BufferLimit(int64_t proto_max_bulk_len) { return (512 << 20) + static_cast<size_t>(proto_max_bulk_len); }
+
+// Why the owner has not executed a request that may succeed later, or on another node.
+enum class Refusal : uint8_t { kNone, kSkipped, kMoved, kAsk, kTryAgain, kUnavailable, kNoScript };
+Refusal RefusalIn(std::string_view error);
+inline constexpr std::string_view kSkippedError = "SKIPPED", kOtherSlotsError = "OTHERSLOTS";
+// Precedes the reply of a script that has run, and whose error only looks like a refusal.
+inline constexpr std::string_view kFinalMark = "@";
+
+// Splits the owner's output into replies and pushes.
+class ReplyReader {
+ public:
+  // Calls `take(reply, is_final)` for each complete one, until that returns false. Returns false for invalid input.
+  template <typename Take>
+  bool Read(std::string_view bytes, const Take& take) {
+    const bool continues = !incomplete_.empty();
+    if (continues) bytes = incomplete_.append(bytes);
+    while (!bytes.empty()) {
+      const size_t mark = bytes.starts_with(kFinalMark) ? 1 : 0;
+      const size_t length = scanner_.Scan(bytes.substr(mark));
+      if (length == protocol::ReplyScanner::kInvalid) return false;
+      if (length == protocol::ReplyScanner::kIncomplete) break;
+      if (!take(bytes.substr(mark, length), mark != 0)) return true;
+      bytes.remove_prefix(mark + length);
+    }
+    if (continues)
+      Consume(incomplete_, incomplete_.size() - bytes.size(), kKeptBytes);
+    else if (!bytes.empty())
+      incomplete_ = bytes;
+    return true;
+  }
+  size_t buffered_bytes() const { return incomplete_.size(); }
+
+ private:
+  static constexpr size_t kKeptBytes = 1024;
+  protocol::ReplyScanner scanner_;
+  std::string incomplete_;
+};
+
+}  // namespace tessera::proxy

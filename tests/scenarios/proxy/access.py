@@ -1,0 +1,68 @@
+"""Users, TLS and limits on proxy-port, and who may forward requests."""
+
+import pytest
+
+from support.certificates import Authority
+from support.cluster import node_id
+from support.ports import free_port
+from support.process import Server, StartFailed
+from support.proxy_port import KEYS, ProxiedShards, connect
+from support.scenario import contains, equal
+from support.shaped_cluster import ShapedCluster
+from support.wait import eventually
+
+
+def test_the_owner_checks_the_clients_own_user(options):
+    cluster = ProxiedShards(options.server)
+    admin, client = connect(cluster.target), connect(cluster.third)
+    admin.ok("ACL", "SETUSER", "shop", "on", ">pw", "~{b}shop*", "+@all", "-@admin")
+    client.ok("AUTH", "shop", "pw")
+    equal((client("MSET", "{b}shop", 1, KEYS[1], 1).code, admin("DBSIZE")), ("NOPERM", 0))
+    equal(client("CONFIG", "SET", "maxmemory", 1).code, "NOPERM")
+    equal(client("EVALSHA", client.ok("SCRIPT", "LOAD", "return 7"), 1, "{b}shop"), 7)
+    contains(client("EVAL", "return redis.call('GET', '{b}secret')", 1, "{b}shop"), b"ACL")
+    contains(cluster.source.client(protocol=3)("ACL", "LOG")[0][b"client-info"], b"addr=127.0.0.1:%d " % client.socket.getsockname()[1])
+    cluster.source.call("ACL", "SETUSER", "shop", "-get")
+    equal(client("GET", "{b}shop").code, "NOPERM")
+    admin.ok("ACL", "DELUSER", "shop")
+    assert client.at_end()
+
+    cluster.third.call("ACL", "SETUSER", "local", "on", "nopass", "~*", "+@all")
+    contains(connect(cluster.third).pipeline([("AUTH", "local", ""), ("GET", "b")])[1], b"NOPERM User local does not exist on node")
+    cluster.source.call("CONFIG", "SET", "maxmemory", 1)
+    full = connect(cluster.source)
+    equal((admin("SET", "b", 1).code, full.pipeline([("MULTI",), ("INCR", KEYS[1]), ("EXEC",)])[-1]), ("OOM", [1]))
+
+    # Not even a client that may do everything can open a link, or send its directives.
+    direct = cluster.source.client()
+    contains(direct("CLUSTER", "FORWARD", 1, node_id(cluster.target), direct("CLUSTER", "FORWARD")), b"Only a member")
+    contains(direct("CLUSTER", "FORWARD", 1, node_id(cluster.target), 0), b"Only a member")
+    contains(admin("", "s", 1, "default"), b"unknown command")
+
+    cluster.source.terminate()
+    cluster.source.start(requirepass="unknown to the others")
+    contains(admin("GET", "b"), b"refuses masteruser and masterauth: NOAUTH")
+
+
+def test_tls_and_a_password_through_a_spare(options):
+    authority = Authority()
+    tls = authority.client(authority.issue("client"))
+    cluster = ShapedCluster(options.server, 3, 0, tls, requirepass="pw", masterauth="pw", cluster_node_timeout=15_000, **authority.server_options())
+    for _ in range(3):
+        cluster.add()
+    cluster.wait_for("done")
+    spare = cluster.add(proxy_port=free_port())
+    client, value = connect(spare, tls=tls), b"x" * 3_000_000
+    equal(client("GET", "b").code, "NOAUTH")
+    equal(client.pipeline([("AUTH", "pw"), *(("SET", key, value) for key in KEYS), ("DBSIZE",)]), [b"OK"] * 4 + [3])
+    client.ok("CONFIG", "SET", "cluster-shards", 4)
+    eventually(lambda: spare in cluster.primaries(), 120)
+    assert client("MGET", *KEYS) == [value] * 3
+    plain = connect(spare)
+    plain.send("PING")
+    assert plain.at_end()
+
+
+def test_the_port_needs_a_cluster(options):
+    with pytest.raises(StartFailed, match="proxy-port needs cluster-enabled"):
+        Server(options.server, proxy_port=free_port()).start()

@@ -1,0 +1,121 @@
+"""On proxy-port, three shards look like one server. tests/compat/proxy_port_test.py compares the replies themselves."""
+
+import hashlib
+import socket
+
+from support.cluster import redis_cli
+from support.process import run
+from support.proxy_port import KEYS, ProxiedShards, connect
+from support.resp import encode
+from support.scenario import contains, equal
+from support.wait import eventually
+
+
+def wait_until_blocked(observer, id):
+    eventually(lambda: b"flags=b" in observer.ok("CLIENT", "LIST", "ID", id), 60, "the client is blocked")
+
+
+def test_every_node_shows_one_standalone_primary(options):
+    cluster = ProxiedShards(options.server, cluster_databases=2)
+    replica = cluster.add_replica(cluster.source)
+    names = [f"key:{i}".encode() for i in range(300)] + [f"{{b}}:{i}".encode() for i in range(700)]
+    connect(replica).ok("MSET", *(word for name in names for word in (name, name)))
+    for server in cluster.servers:
+        client = connect(server)
+        info = eventually(lambda: (info := client.info())["proxy_unreachable_shards"] == "0" and info)
+        equal([info[name] for name in ("redis_mode", "cluster_enabled", "role")], ["standalone", "0", "master"])
+        contains(info["db0"], "keys=1000,")
+        hello = client("HELLO", 3)
+        equal((hello[b"mode"], hello[b"role"], client("ROLE")[::2]), (b"standalone", b"master", [b"master", []]))
+        equal(client("CLUSTER", "SLOTS"), b"ERR This instance has cluster support disabled")
+        equal(client("MGET", *names, "missing"), [*names, None])
+        equal((client("DBSIZE"), sorted(client("KEYS", "*"))), (1000, sorted(names)))
+        equal(client.pipeline([("SELECT", 1), ("DBSIZE",), ("RANDOMKEY",), ("SELECT", 2)]), [b"OK", 0, None, b"ERR DB index is out of range"])
+    equal(cluster.target.client()("GET", "b").code, "MOVED", "the data port")
+
+    port = replica.options["proxy-port"]
+    equal(sorted(redis_cli("-p", port, "--scan").encode().split()), sorted(names), "each key once")
+    contains(redis_cli("-p", port, "--bigkeys"), "Sampled 1000 keys")
+    contains(redis_cli("-p", port, "--pipe", input="".join(f"SET piped:{i} x\r\n" for i in range(5000))), "errors: 0, replies: 5000")
+    assert "rror" not in run(["redis-benchmark", "-p", port, "-n", 100, "-c", 5, "-r", 1000, "-q"])
+
+    client = connect(replica)
+    equal((client("FLUSHALL"), [server.call("DBSIZE") for server in cluster.servers[:3]]), (b"OK", [0, 0, 0]))
+    client.pipeline([("SET", key, 1) for key in KEYS])
+    equal({client("RANDOMKEY").decode() for _ in range(60)}, set(KEYS))
+    equal(client("WAIT", 1, 50), 0, "two of the shards have no replica")
+    equal(client.pipeline([("SET", KEYS[0], 2), ("WAIT", 1, 0)]), [b"OK", 1])
+
+
+def test_scripts_settings_and_statistics_cover_all_shards(options):
+    cluster = ProxiedShards(options.server)
+    client, other = connect(cluster.source, protocol=3), connect(cluster.third)
+    script = "return redis.call('INCR', KEYS[1])"
+    digest = hashlib.sha1(script.encode()).hexdigest()
+    equal(client("EVALSHA", digest, 1, KEYS[1]).code, "NOSCRIPT")
+    equal(client("EVAL", script, 1, KEYS[0]), 1)
+    equal(client.pipeline([("EVALSHA", digest, 1, KEYS[1]), ("INCR", KEYS[1])]), [1, 2], "on another shard, and in order")
+    equal(client.pipeline([("MULTI",), ("EVALSHA", digest, 1, KEYS[2]), ("EXEC",)])[-1], [1])
+    # An error of a script is no redirection, whatever it says.
+    for code in ("MOVED", "TRYAGAIN", "NOSCRIPT", "UNBLOCKED force"):
+        equal(client("EVAL", f"redis.call('INCR', KEYS[1]) return {{err='{code} 1 x'}}", 1, KEYS[2]).code, code.split()[0])
+    equal(client("GET", KEYS[2]), b"5")
+    contains(client("EVAL", "return redis.call('FLUSHALL')", 0), b"keys of all shards")
+
+    client.ok("FUNCTION", "LOAD", "#!lua name=l\nredis.register_function('f', function(keys) return keys[1] end)")
+    equal([other("FCALL", "f", 1, key).decode() for key in KEYS], KEYS)
+    client.ok("CONFIG", "SET", "slowlog-log-slower-than", 0, "busy-reply-threshold", 10)
+    equal({server.call("CONFIG", "GET", "slowlog-log-slower-than")[1] for server in cluster.servers}, {b"0"})
+    client.pipeline([("CLIENT", "SETNAME", "shop"), ("SLOWLOG", "RESET"), ("HOTKEYS", "START", "METRICS", 1, "NET", "COUNT", 2)])
+    client.pipeline([("SET", key, "x" * 100 * (index + 1)) for index, key in enumerate(KEYS)])
+    address = "%s:%d" % client.socket.getsockname()
+    equal([entry[4:6] for entry in other("SLOWLOG", "GET", -1) if entry[3][0] == b"SET"], [[address.encode(), b"shop"]] * 3)
+    equal([key.decode() for key in client("HOTKEYS", "GET")[0][b"by-net-bytes"][::2]], [KEYS[2], KEYS[1]])
+
+    client.ok("FT.CREATE", "i", "SCHEMA", "n", "NUMERIC")
+    equal(other.pipeline([*(("HSET", f"doc:{i}", "n", i) for i in range(30)), ("FT.SEARCH", "i", "*", "LIMIT", 0, 0)])[-1], [30])
+    cursor = other("FT.AGGREGATE", "i", "*", "LOAD", 1, "n", "WITHCURSOR", "COUNT", 20)[1]
+    equal(len(connect(cluster.target)("FT.CURSOR", "READ", "i", cursor)[0]), 11)
+
+    # The slow script runs on the entry node of `other`, and then on another node.
+    for busy, free in ((KEYS[2], KEYS[1]), (KEYS[1], KEYS[2])):
+        client.send("EVAL", "while true do end", 1, busy)
+        eventually(lambda: other("GET", busy).startswith(b"BUSY"))
+        equal((other("EXISTS", free), other("SCRIPT", "KILL")), (1, b"OK"))
+        contains(client.read(), b"killed")
+
+
+def test_transactions_and_blocked_clients(options):
+    cluster = ProxiedShards(options.server, cluster_databases=2)
+    client, other = connect(cluster.source), connect(cluster.target)
+    key, id = KEYS[2], client("CLIENT", "ID")
+    mixed = [("MULTI",), ("SET", key, 0), ("CLIENT", "SETNAME", "n"), ("SELECT", 1), ("INCR", key), ("EXEC",), ("GET", key), ("SELECT", 0)]
+    equal(client.pipeline(mixed)[-3:-1], [[b"OK", b"OK", b"OK", 1], b"1"])
+    for change, reply in ((("INCR", key), None), (("PING",), [2])):
+        client.ok("WATCH", key)
+        other.ok(*change)
+        equal(client.pipeline([("MULTI",), ("INCR", key), ("EXEC",)])[-1], reply)
+
+    client.ok("DEL", key)
+    client.send_raw(encode(("BLPOP", key, 0)) + encode(("SET", KEYS[0], "after")))
+    wait_until_blocked(other, id)
+    equal((other("GET", KEYS[0]), other("RPUSH", key, "job")), (None, 1))
+    equal(client.read_many(2), [[key.encode(), b"job"], b"OK"])
+    client.send("BLPOP", key, 0)
+    wait_until_blocked(other, id)
+    equal((other("CLIENT", "UNBLOCK", id, "ERROR"), client.read().code), (1, "UNBLOCKED"))
+    client.send("BLPOP", key, 0)
+    wait_until_blocked(other, id)
+    client.close()
+    eventually(lambda: cluster.third.info()["blocked_clients"] == "0")
+    equal(other.pipeline([("RPUSH", key, "kept"), ("LLEN", key)]), [1, 1])
+
+    # A client that has closed its side, or has sent garbage, still gets the earlier replies.
+    for ending, last in ((b"", []), (b"BLPOP none 0\r\n", []), (b"*x\r\n", [b"ERR Protocol error: invalid multibulk length"])):
+        leaving = connect(cluster.source)
+        leaving.send_raw(f"LLEN {key}\r\nPING\r\nDBSIZE\r\n".encode() + ending)
+        leaving.socket.shutdown(socket.SHUT_WR)
+        equal(leaving.read_many(3 + len(last)), [1, b"PONG", 2, *last])
+        assert leaving.at_end()
+    equal(other("CLIENT", "KILL", "ID", other("CLIENT", "ID"), "SKIPME", "no"), 1)
+    assert other.at_end()

@@ -1,0 +1,36 @@
+#include <fmt/format.h>
+#include <gtest/gtest.h>
+
+#include "protocol/ascii.h"
+#include "server/frontend/proxy/info_totals.h"
+#include "server/frontend/proxy/rules.h"
+#include "tests/support/command_fixture.h"
+
+namespace tessera::proxy {
+namespace {
+
+TEST(ProxyRules, EveryCommandHasOneAndEveryOneNamesACommand) {
+  const CommandFixture server;
+  EXPECT_EQ(Rules(server.commands).commands_without_rule(), std::vector<std::string>());
+  for (const std::string_view name : Rules::Names())
+    EXPECT_EQ(server.commands.Find(protocol::SplitFields(name, '|')).found, CommandTable::Found::kYes) << name;
+}
+
+TEST(InfoTotals, CountsKeysOfPrimariesAndClientsOfAllNodes) {
+  const auto info = [](int n) {
+    return fmt::format(
+        "# Server\r\nredis_mode:cluster\r\nprocess_id:{0}\r\n\r\n# Clients\r\nconnected_clients:{0}\r\n\r\n"
+        "# Memory\r\nused_memory:{1}\r\nused_memory_human:?\r\nmem_fragmentation_ratio:1.{0}\r\n\r\n"
+        "# Persistence\r\naof_last_write_status:{2}\r\n\r\n# Keyspace\r\ndb0:keys={0},expires={0},avg_ttl={0}0\r\n",
+        n, n * 1024, n == 3 ? "err" : "ok");
+  };
+  const std::string replica = info(1), first = info(2), second = info(3);
+  const NodeInfo nodes[] = {{replica, false}, {first, true}, {second, true}};
+  EXPECT_EQ(InfoTotals(nodes, 2, 6380),
+            "# Server\r\nredis_mode:standalone\r\nprocess_id:1\r\n\r\n# Clients\r\nconnected_clients:6\r\n\r\n"
+            "# Memory\r\nused_memory:5120\r\nused_memory_human:5.00K\r\nmem_fragmentation_ratio:1.2\r\n\r\n"
+            "# Persistence\r\naof_last_write_status:err\r\n\r\n# Keyspace\r\ndb0:keys=5,expires=5,avg_ttl=26\r\n");
+}
+
+}  // namespace
+}  // namespace tessera::proxy
