@@ -1,0 +1,47 @@
+// Finds the keys that a command of a replication stream reads and writes.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "server/all_types.h"
+#include "server/tools/feed/batch.h"
+
+namespace tessera::tools {
+
+using Words = std::vector<std::string_view>;
+
+struct KeyUse {
+  // Unique across databases.
+  std::string Name() const { return std::to_string(db).append(" ").append(key); }
+
+  int db;
+  std::string_view key;
+  size_t index;  // of the argument
+  bool is_written;
+  bool is_input;  // other keys may get their values from it
+};
+
+// The results are valid until the next call.
+class CommandKeys {
+ public:
+  // Both return false if the command is unknown or malformed.
+  bool Parse(int db, const Words& command);
+  bool Parse(const Change& change) { return change.Arguments(argv) && Parse(change.db, argv); }
+
+  // The slot of all keys, or copy::kSeveralSlots.
+  uint16_t Slot() const;
+  // Commands for one key each, if together they have the same effect.
+  std::vector<Words> Split() const;
+
+  Words argv;
+  const CommandRow* row = nullptr;
+  std::vector<KeyUse> keys;
+  Words patterns;  // of the keys that it uses without naming them, as SORT BY and SWAPDB do
+
+ private:
+  const CommandTable table_ = AllCommands();
+  std::vector<KeyPosition> positions_;
+};
+
+}  // namespace tessera::tools

@@ -1,0 +1,364 @@
+#include "server/tools/feed/feed.h"
+
+#include <fmt/core.h>
+#include <poll.h>
+
+#include <deque>
+#include <future>
+#include <utility>
+
+#include "cluster/base/text.h"
+#include "server/replication/capabilities.h"
+#include "server/status/units.h"
+#include "server/tools/feed/shard_stream.h"
+
+namespace tessera::tools {
+namespace {
+
+// Marks are taken just before each tenth of a second, so that a restore to a whole second misses little.
+constexpr int64_t kMarkEveryMs = 100, kMarkLeadMs = 5;
+constexpr size_t kMarksMax = 600;
+constexpr int kMarkAttempts = 4, kMarkTimeoutS = 5;
+constexpr int64_t kSearchEveryUs = 5'000'000, kUrgentSearchEveryUs = 250'000;
+
+class Feed {
+ public:
+  Feed(const FeedJob& job, const Positions& positions) : job_(job) {
+    for (const auto& [text, slots] : positions.groups()) {
+      const std::optional<SourcePosition> position = SourcePosition::Decode(text);
+      if (!position) continue;
+      Shard* known = WithHistory(position->history);
+      (known != nullptr ? *known : AddShard()).stream.ResumeFrom(*position, slots);
+    }
+  }
+
+  Error Run() {
+    Adopt(job_.source.Find());
+    while (!error_ && !job_.sink.error() && !shared_.tracker.error() && !is_done_) {
+      Search();
+      if (MsUntilMark() == 0) {
+        next_mark_us_ = MonotonicUs() + (kMarkEveryMs - (UnixMs() + kMarkLeadMs) % kMarkEveryMs) * 1000;
+        KeepLinksAlive();
+        if (marks_.size() < (job_.needs_all_ticks ? kMarksMax : 1)) TakeMark();
+      }
+      Receive(!marks_.empty() && RunRound() ? 0 : MsUntilMark());
+      std::erase_if(shards_, [](const auto& entry) { return entry.second.is_dropped; });
+      if (job_.progress.due()) job_.progress.Update(job_.metrics.Line() + (obstacle_.empty() ? "" : "; ") + obstacle_);
+    }
+    return job_.sink.error() ? job_.sink.error() : error_ ? error_ : shared_.tracker.error();
+  }
+
+ private:
+  struct Shard {
+    Shard(ShardId number, ShardStream::Shared& shared) : id(number), stream(number, shared) {}
+    bool is_live() const { return link != nullptr && has_replied && !stream.is_loading(); }
+
+    const ShardId id;
+    ShardStream stream;
+    Primary primary;                   // for the marks
+    std::unique_ptr<Connection> link;  // null while the shard has no primary
+    std::string name = "a shard", reply;
+    bool has_replied = false, is_dropped = false;
+    Deadline silence{0};
+  };
+  struct Mark {
+    int64_t unix_ms = 0;
+    std::map<ShardId, int64_t> offsets = {};
+    ShardViews views = {};
+    bool is_exact = true;  // no key can have moved unseen between the offsets
+    bool has_begun = false;
+  };
+
+  int timeout_s() const { return job_.source.connector().options.timeout_s; }
+  int MsUntilMark() const { return static_cast<int>(std::max<int64_t>(next_mark_us_ - MonotonicUs() + 999, 0) / 1000); }
+
+  // ---- shards and their primaries
+
+  Shard& AddShard() {
+    ++last_id_;
+    return shards_.try_emplace(last_id_, last_id_, shared_).first->second;
+  }
+
+  Shard* WithHistory(std::string_view history) {
+    for (auto& [id, shard] : shards_)
+      if (!shard.is_dropped && !history.empty() && shard.stream.position().history == history) return &shard;
+    return nullptr;
+  }
+
+  // On another thread, because a dead node makes it slow.
+  void Search() {
+    if (!search_.valid()) {
+      if (MonotonicUs() - searched_us_ > (lacks_primary_ ? kUrgentSearchEveryUs : kSearchEveryUs))
+        search_ = std::async(std::launch::async, [this] { return job_.source.Find(); });
+    } else if (search_.wait_for(std::chrono::seconds(0)) == std::future_status::ready) {
+      Adopt(search_.get());
+    }
+  }
+
+  void Adopt(Primaries primaries) {
+    searched_us_ = MonotonicUs();
+    error_ = primaries.error;
+    if (!primaries.missing.empty()) last_failure_ = primaries.missing;
+    SlotSet served;
+    for (auto primary = primaries.reached.rbegin(); primary != primaries.reached.rend() && !error_; ++primary) {
+      const bool is_replaced = primary->view.owned.any() && (primary->view.owned & ~served).none();
+      served |= primary->view.owned;
+      bool is_followed = false;
+      for (auto& [id, shard] : shards_) {
+        if (shard.link == nullptr) continue;
+        if (shard.primary.view.id == primary->view.id)
+          is_followed = true;
+        else if (!primary->in_cluster())
+          Disconnect(shard, "it is no longer the primary");
+      }
+      if (!is_followed && !is_replaced) Connect(std::move(*primary));
+    }
+    for (auto& [id, shard] : shards_)
+      if (shard.link == nullptr && served.all()) Drop(shard, "no primary continues its history");
+  }
+
+  void Connect(Primary primary) {
+    Shard* known = WithHistory(primary.info.Text("master_replid"));
+    int64_t last_offset = INT64_MAX;
+    if (known == nullptr) {
+      known = WithHistory(primary.info.Text("master_replid2"));
+      last_offset = primary.info.Number("second_repl_offset") - 1;
+    }
+    if (known != nullptr) {
+      Disconnect(*known, "it has a successor");
+      known->name = primary.connection->address().Text();
+      if (!known->stream.CanContinue(last_offset, primary.view.owned))
+        Drop(*known, "some of its slots have no position that the primary can continue");
+    }
+    const bool resumes = known != nullptr && !known->is_dropped;
+    Shard& shard = resumes ? *known : AddShard();
+    shard.primary = std::move(primary);
+    shard.primary.connection->SetTimeout(std::min(kMarkTimeoutS, timeout_s()));
+    shard.name = shard.primary.connection->address().Text();
+    shard.link = std::make_unique<Connection>(job_.source.connector(), shard.primary.connection->address());
+    shard.has_replied = false;
+    shard.reply.clear();
+    shard.silence = Deadline(timeout_s());
+
+    // A source that refuses these may still accept PSYNC.
+    Words offer = {"REPLCONF", "capa", copy::kFollowerCapability};
+    for (const std::string_view capability : OwnCapabilities(AllTypes()))
+      offer.insert(offer.end(), {"capa", capability});
+    shard.link->Call(offer);
+    if (shard.primary.info.Has("valkey_version")) shard.link->Call({"REPLCONF", "version", kValkeyUnderstood});
+    const SourcePosition& position = shard.stream.position();
+    shard.link->SendCommand(
+        {job_.psync_command, resumes ? position.history : "?", std::to_string(resumes ? position.offset + 1 : -1)});
+  }
+
+  void Disconnect(Shard& shard, std::string_view reason) {
+    if (shard.link == nullptr) return;
+    last_failure_ = fmt::format("{}: {}", shard.name, reason);
+    if (shard.stream.is_loading() || shard.stream.position().history.empty()) return Drop(shard, reason);
+    if (shard.is_live()) {
+      job_.progress.Note("Lost the connection to " + last_failure_);
+      shard.stream.Checkpoint();
+    }
+    Close(shard);
+  }
+
+  // The next search finds its primary again, and takes a snapshot.
+  void Drop(Shard& shard, std::string_view reason) {
+    if (std::exchange(shard.is_dropped, true)) return;
+    ReportRestart(shard, reason);
+    shared_.tracker.Remove(shard.id);
+    Close(shard);
+  }
+
+  void ReportRestart(const Shard& shard, std::string_view reason) {
+    if (shared_.tracker.Used(shard.id).none()) return;
+    ++job_.metrics.restarts;
+    job_.progress.Note(fmt::format("Starting {} again: {}", shard.name, reason));
+  }
+
+  void Close(Shard& shard) {
+    shard.link.reset();
+    lacks_primary_ = true;
+    for (Mark& mark : marks_) {
+      mark.offsets.erase(shard.id);
+      mark.views.erase(shard.id);
+    }
+  }
+
+  void Check(Shard& shard, const Error& error) {
+    if (error.code() == ErrorCode::kTryAgain)
+      Drop(shard, error.text());
+    else if (error)
+      error_ = fmt::format("{}: {}", shard.name, error.text());
+  }
+
+  // ---- the links
+
+  bool NeedsBytes(const Shard& shard) const {
+    if (!shard.is_live()) return shard.link != nullptr;
+    return !marks_.empty() && marks_.front().offsets.contains(shard.id) &&
+           marks_.front().offsets.at(shard.id) > shard.stream.position().offset;
+  }
+
+  void Receive(int wait_ms) {
+    std::vector<pollfd> sockets;
+    for (const auto& [id, shard] : shards_) sockets.push_back({NeedsBytes(shard) ? shard.link->fd() : -1, POLLIN, 0});
+    poll(sockets.data(), sockets.size(), wait_ms);
+    auto socket = sockets.begin();
+    for (auto& [id, shard] : shards_) {
+      const bool is_readable = socket++->revents != 0;
+      if (shard.link == nullptr) continue;
+      if (is_readable || shard.link->failed())
+        ReceiveFrom(shard);
+      else if (NeedsBytes(shard) && shard.silence.passed())
+        Disconnect(shard, "it has stopped sending");
+      if (is_readable || !NeedsBytes(shard)) shard.silence = Deadline(timeout_s());
+    }
+  }
+
+  void ReceiveFrom(Shard& shard) {
+    const std::string_view bytes = shard.link->ReadBytes();
+    if (bytes.empty()) return Disconnect(shard, Connection::Reason(shard.link->Read()));
+    if (shard.has_replied) return Check(shard, shard.stream.Receive(bytes));
+    shard.reply.append(bytes);
+    const std::string_view reply = shard.reply.erase(0, shard.reply.find_first_not_of('\n'));
+    const size_t end = reply.find("\r\n");
+    if (end == reply.npos && reply.size() > protocol::ReplyParser::kMaxLine) Disconnect(shard, "its reply is too long");
+    if (end == reply.npos) return;
+    OnPsyncReply(shard, reply.substr(0, end));
+    if (shard.has_replied) Check(shard, shard.stream.Receive(reply.substr(end + 2)));
+  }
+
+  void OnPsyncReply(Shard& shard, std::string_view line) {
+    const Primary& primary = shard.primary;
+    const ShardStream::Node node = {.is_valkey = primary.info.Has("valkey_version"),
+                                    .shares_indexes = primary.in_cluster() && primary.info.Has("tessera_version")};
+    const Words words = cluster::Split(line, ' ', false);
+    int64_t offset = 0;
+    if (words[0] == "+CONTINUE" && !shard.stream.position().history.empty()) {
+      job_.progress.Note(fmt::format("Resuming {} at offset {}", shard.name, shard.stream.position().offset));
+      shard.stream.Continue(words.size() > 1 ? words[1] : "", node);
+    } else if (words[0] == "+FULLRESYNC" && words.size() == 3 && cluster::ParseNumber(words[2], offset)) {
+      ReportRestart(shard, "it no longer has the missing changes. A larger repl-backlog-size keeps more");
+      if (primary.view.owned.any())
+        job_.progress.Note(fmt::format("Reading a snapshot of {} with about {}", shard.name,
+                                       status::Counted(static_cast<uint64_t>(primary.info.Keys()), "key")));
+      shard.stream.BeginSnapshot(words[1], offset, primary.view.owned, node);
+    } else {
+      const Reply refusal = {.type = Reply::Type::kError, .text = std::string(line.substr(line.empty() ? 0 : 1))};
+      if (!IsTemporary(refusal) && !allows_psync_)
+        error_ = {ErrorCode::kUnavailable, "the source refuses PSYNC: " + shard.link->Describe(refusal)};
+      return Disconnect(shard, refusal.text);
+    }
+    shard.has_replied = allows_psync_ = true;
+  }
+
+  // With the offset 0, WAIT does not count this reader on Redis either.
+  void KeepLinksAlive() {
+    for (auto& [id, shard] : shards_)
+      if (shard.is_live()) shard.link->SendCommand({"REPLCONF", "ACK", "0"});
+  }
+
+  // ---- marks and rounds
+
+  void Query(std::initializer_list<std::string_view> command, const std::function<bool(const Primary&)>& is_wanted,
+             const std::function<void(Shard&, const std::string&)>& on_reply) {
+    std::vector<Shard*> queried;
+    for (auto& [id, shard] : shards_)
+      if (shard.is_live() && is_wanted(shard.primary))
+        queried.emplace_back(&shard)->primary.connection->SendCommand(command);
+    for (Shard* shard : queried) {
+      const Reply reply = shard->primary.connection->Read();
+      reply.IsError() ? Disconnect(*shard, Connection::Reason(reply)) : on_reply(*shard, reply.text);
+    }
+  }
+
+  void TakeMark() {
+    Mark& mark = marks_.emplace_back();
+    const auto on_info = [&](Shard& shard, const std::string& text) {
+      const status::Fields info = status::Fields::OfInfo(text);
+      const SlotView& view = shard.primary.view;
+      if (info.Text("master_replid") != shard.stream.position().history) return Disconnect(shard, "its history ended");
+      mark.offsets[shard.id] = info.Number("master_repl_offset");
+      mark.views[shard.id] = view;
+      mark.is_exact &= info.Text("master_link_status") != "down" && (view.importing.empty() || view.migrating.empty());
+    };
+    const auto on_nodes = [&](Shard& shard, const std::string& text) {
+      SlotView view = OwnView(status::ParseClusterNodes(text));
+      if (view.id != shard.primary.view.id) return Disconnect(shard, "it is no longer a primary");
+      mark.is_exact &= ChangedSlots(shard.primary.view, view).none();
+      shard.primary.view = std::move(view);
+    };
+    for (int attempt = 0; attempt < kMarkAttempts; ++attempt) {
+      mark = {};
+      // A key that has left its node before the first offsets is on the importer before the second.
+      Query(
+          {"INFO", "replication"}, [](const Primary& node) { return node.view.importing.empty(); }, on_info);
+      Query(
+          {"INFO", "replication"}, [](const Primary& node) { return !node.view.importing.empty(); }, on_info);
+      mark.unix_ms = UnixMs() + 1;
+      Query({"CLUSTER", "NODES"}, &Primary::in_cluster, on_nodes);
+      if (mark.is_exact) break;
+    }
+  }
+
+  // Returns false if it needs more bytes.
+  bool RunRound() {
+    Mark& mark = marks_.front();
+    if (!std::exchange(mark.has_begun, true)) shared_.tracker.BeginRound(mark.views);
+    bool has_ended = true;
+    for (auto& [id, shard] : shards_) {
+      if (!mark.offsets.contains(id)) continue;
+      Check(shard, shard.stream.ReadUpTo(mark.offsets[id]));
+      has_ended &= !NeedsBytes(shard);
+    }
+    if (!has_ended || error_) return false;
+
+    for (const auto& [id, offset] : mark.offsets) shards_.at(id).stream.Checkpoint();
+    const SlotTracker::Outcome outcome = shared_.tracker.EndRound(mark.views);
+    if (shared_.tracker.error()) return false;
+    for (const auto& [id, offset] : mark.offsets) shards_.at(id).stream.Checkpoint();
+    for (const ShardId id : outcome.to_restart) Drop(shards_.at(id), "a part of a slot migration was not seen");
+    Conclude(mark, outcome.behind);
+    marks_.pop_front();
+    return true;
+  }
+
+  void Conclude(const Mark& mark, SlotSet behind) {
+    const bool is_complete = behind.none() && mark.is_exact;
+    if (is_complete) job_.sink.Write({.kind = Batch::Kind::kTick, .number = mark.unix_ms});
+    if (is_complete) last_failure_.clear();
+    bool is_loading = false;
+    for (const auto& [id, shard] : shards_) {
+      if (shard.link == nullptr || mark.views.contains(id)) continue;
+      is_loading |= shard.has_replied;
+      behind &= ~shard.primary.view.owned;
+    }
+    lacks_primary_ = behind.any();
+    obstacle_ = behind.any()     ? "waiting for " + SlotsText(behind)
+                : !mark.is_exact ? "waiting for slots that keep moving, or for the source's own primary"
+                                 : "";
+    if (!obstacle_.empty() && !last_failure_.empty()) obstacle_ += fmt::format(" ({})", last_failure_);
+    if (is_complete || is_loading) deadline_ = Deadline(timeout_s());
+    if (!job_.waits_forever && deadline_.passed() && !obstacle_.empty()) error_ = "timed out " + obstacle_;
+    is_done_ = job_.is_done();
+  }
+
+  const FeedJob& job_;
+  ShardStream::Shared shared_{job_.sink, job_.metrics, job_.progress};
+  std::map<ShardId, Shard> shards_;
+  ShardId last_id_ = 0;
+  std::deque<Mark> marks_;
+  int64_t next_mark_us_ = 0, searched_us_ = 0;
+  std::string obstacle_, last_failure_;
+  Deadline deadline_{timeout_s()};
+  Error error_;
+  bool lacks_primary_ = false, allows_psync_ = false, is_done_ = false;
+  std::future<Primaries> search_;
+};
+
+}  // namespace
+
+Error RunFeed(const FeedJob& job, const Positions& positions) { return Feed(job, positions).Run(); }
+
+}  // namespace tessera::tools

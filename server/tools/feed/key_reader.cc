@@ -1,0 +1,116 @@
+#include "server/tools/feed/key_reader.h"
+
+#include "cluster/base/text.h"
+#include "protocol/request_writer.h"
+#include "server/replication/copy/positions.h"
+#include "server/tools/feed/metrics.h"
+
+namespace tessera::tools {
+namespace {
+
+std::string ShapeOf(const Primaries& primaries) {
+  std::string shape;
+  for (const Primary& node : primaries.reached)
+    if (node.view.owned.any() || !node.view.importing.empty())
+      shape.append(node.info.Text("run_id")).append(copy::EncodeSlots(node.view.owned));
+  return shape;
+}
+
+std::optional<std::set<std::string>> NamesFrom(const std::vector<Primary>& primaries,
+                                               std::initializer_list<std::string_view> command) {
+  std::set<std::string> names;
+  for (const Primary& node : primaries) {
+    if (node.view.owned.none()) continue;
+    const Reply reply = node.connection->Call(command);
+    if (reply.IsError()) return std::nullopt;
+    for (const Reply& item : reply.elements) names.insert(item.elements.size() > 1 ? item.elements[1].text : item.text);
+  }
+  return names;
+}
+
+}  // namespace
+
+std::optional<std::set<std::string>> LibrariesOf(const std::vector<Primary>& primaries) {
+  return NamesFrom(primaries, {"FUNCTION", "LIST"});
+}
+
+std::optional<std::set<std::string>> IndexesOf(const std::vector<Primary>& primaries) {
+  return NamesFrom(primaries, {"FT._LIST"});
+}
+
+Error KeyReader::Open() {
+  if (Error error = endpoint_.FindAll(primaries_)) return error;
+  shape_ = ShapeOf(primaries_);
+  for (const Primary& node : primaries()) has_expiry_times_ &= std::atoi(node.info.Text("redis_version").c_str()) >= 7;
+  router_ = std::make_unique<Router>(endpoint_.connector(), primaries(), std::bind_front(&KeyReader::OnReply, this));
+  return {};
+}
+
+bool KeyReader::HasShapeChanged() { return ShapeOf(endpoint_.Find()) != shape_; }
+
+Error KeyReader::Scan(const KeyFilter& filter, const std::function<Error(DumpedKeys& keys)>& on_keys) {
+  const std::string pattern = filter.patterns.size() == 1 ? filter.patterns[0] : "*";
+  for (const Primary& node : primaries()) {
+    Connection connection(endpoint_.connector(), node.connection->address());
+    const Reply info = connection.Call({"INFO", "keyspace"});
+    if (info.IsError()) return connection.Describe(info);
+    for (const std::string_view line : cluster::Split(info.text, '\n', true)) {
+      int db = 0;
+      if (!line.starts_with("db") || !cluster::ParseNumber(line.substr(2, line.find(':') - 2), db) || !filter.Has(db))
+        continue;
+      if (db != 0)
+        if (const Reply reply = connection.Call({"SELECT", std::to_string(db)}); reply.IsError())
+          return connection.Describe(reply);
+      std::string cursor = "0";
+      do {
+        const Reply page = connection.Call({"SCAN", cursor, "MATCH", pattern, "COUNT", "250"});
+        if (page.elements.size() != 2) return connection.Describe(page);
+        cursor = page.elements[0].text;
+        DumpedKeys keys;
+        for (const Reply& key : page.elements[1].elements)
+          if (filter.Has(db, key.text)) keys[{db, key.text}];
+        if (Error error = on_keys(keys)) return error;
+      } while (cursor != "0");
+    }
+  }
+  return {};
+}
+
+Error KeyReader::Dump(DumpedKeys& keys) { return Request(keys, true); }
+
+Error KeyReader::RemoveExisting(DumpedKeys& keys) {
+  Error error = Request(keys, false);
+  std::erase_if(keys, [](const auto& entry) { return !entry.second.payload.empty(); });
+  return error;
+}
+
+Error KeyReader::Request(DumpedKeys& keys, bool dumps) {
+  keys_ = &keys;
+  for (const auto& [name, value] : keys) {
+    Router::Request request = {name.second, static_cast<uint32_t>(name.first), {}, dumps ? 4u : 1u};
+    if (dumps) {
+      protocol::AppendCommand({"MULTI"}, &request.commands);
+      protocol::AppendCommand({"DUMP", name.second}, &request.commands);
+      protocol::AppendCommand({has_expiry_times_ ? "PEXPIRETIME" : "PTTL", name.second}, &request.commands);
+      protocol::AppendCommand({"EXEC"}, &request.commands);
+    } else {
+      protocol::AppendCommand({"EXISTS", name.second}, &request.commands);
+    }
+    if (Error error = router_->Add(std::move(request))) return error;
+  }
+  return router_->Finish();
+}
+
+bool KeyReader::OnReply(const Router::Request& request, const Reply& reply) {
+  DumpedValue& value = keys_->at({static_cast<int>(request.database), request.key});
+  if (request.replies == 1) {
+    value = {reply.integer > 0 ? "exists" : ""};
+    return !reply.IsError();
+  }
+  if (reply.elements.size() != 2) return false;
+  const int64_t expiry_ms = reply.elements[1].integer;
+  value = {reply.elements[0].text, expiry_ms < 0 ? 0 : expiry_ms + (has_expiry_times_ ? 0 : UnixMs())};
+  return true;
+}
+
+}  // namespace tessera::tools

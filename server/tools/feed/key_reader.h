@@ -1,0 +1,51 @@
+// Reads the keys of a deployment with the commands of an ordinary client: SCAN and DUMP.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <optional>
+#include <set>
+
+#include "server/tools/feed/endpoint.h"
+#include "server/tools/router.h"
+
+namespace tessera::tools {
+
+struct DumpedValue {
+  std::string payload;    // empty if the key does not exist
+  int64_t expiry_ms = 0;  // 0: none
+};
+using DumpedKeys = std::map<std::pair<int, std::string>, DumpedValue>;  // by database and key
+
+class KeyReader {
+ public:
+  explicit KeyReader(Endpoint& endpoint) : endpoint_(endpoint) {}
+  // Call it first, and after an error.
+  Error Open();
+
+  // Passes on a few keys at a time, without their values. A key may come twice.
+  Error Scan(const KeyFilter& filter, const std::function<Error(DumpedKeys& keys)>& on_keys);
+  Error Dump(DumpedKeys& keys);
+  Error RemoveExisting(DumpedKeys& keys);
+  // Whether the primaries or their slots differ from those at Open. A scan may then have missed keys.
+  bool HasShapeChanged();
+
+  std::vector<Primary>& primaries() { return primaries_.reached; }
+
+ private:
+  bool OnReply(const Router::Request& request, const Reply& reply);
+  Error Request(DumpedKeys& keys, bool dumps);
+
+  Endpoint& endpoint_;
+  Primaries primaries_;
+  std::unique_ptr<Router> router_;
+  std::string shape_;
+  DumpedKeys* keys_ = nullptr;
+  bool has_expiry_times_ = true;  // PEXPIRETIME needs Redis 7
+};
+
+// The names of the function libraries and of the search indexes. Nothing if a primary refuses to list them.
+std::optional<std::set<std::string>> LibrariesOf(const std::vector<Primary>& primaries);
+std::optional<std::set<std::string>> IndexesOf(const std::vector<Primary>& primaries);
+
+}  // namespace tessera::tools

@@ -1,0 +1,245 @@
+#include "server/tools/feed/shard_stream.h"
+
+#include <fmt/core.h>
+
+#include <utility>
+
+#include "cluster/base/slot.h"
+#include "cluster/base/text.h"
+#include "protocol/split_args.h"
+#include "server/tools/feed/snapshot_reader.h"
+
+namespace tessera::tools {
+namespace {
+
+using protocol::EqualsIgnoreCase;
+
+// The arguments from `first` on are pairs of a first and a last slot.
+SlotSet RangesIn(const Words& words, size_t first) {
+  SlotSet slots;
+  for (size_t i = first; i + 1 < words.size(); i += 2)
+    slots |= copy::DecodeSlots(fmt::format("{}-{}", words[i], words[i + 1])).value_or(SlotSet());
+  return slots;
+}
+
+}  // namespace
+
+ShardStream::ShardStream(ShardId id, Shared& shared) : id_(id), shared_(shared) {}
+ShardStream::~ShardStream() { shared_.tracker.Remove(id_); }
+
+void ShardStream::ResumeFrom(const SourcePosition& position, const SlotSet& slots) {
+  const SlotSet used = position.used | position_.used;
+  if (waiting_.empty() || position.offset < position_.offset) position_ = position;
+  position_.used = used;
+  waiting_[position.offset] |= slots;
+  ahead_ |= slots;
+  unknown_ = used & ~ahead_;
+  shared_.tracker.Add(id_, slots, unknown_);
+}
+
+bool ShardStream::CanContinue(int64_t last_offset, const SlotSet& owned) const {
+  return (waiting_.empty() ? position_.offset : waiting_.rbegin()->first) <= last_offset && (unknown_ & owned).none();
+}
+
+void ShardStream::Continue(std::string_view history, Node node) {
+  if (!history.empty()) position_.history = history;
+  node_ = node;
+  batch_.of_valkey = node.is_valkey;
+  shared_.tracker.SetValkey(id_, node.is_valkey);
+  unknown_.reset();
+  input_.clear();
+  parser_.Reset();
+  read_ = scanned_ = 0;
+  db_ = position_.db;
+  AdmitSlots();
+}
+
+void ShardStream::BeginSnapshot(std::string_view history, int64_t offset, const SlotSet& owned, Node node) {
+  shared_.tracker.Remove(id_);
+  shared_.tracker.Add(id_, owned, {});
+  waiting_.clear();
+  ahead_.reset();
+  position_ = {{}, offset};
+  Continue(history, node);
+  end_mark_bytes_.reset();
+  snapshot_ = std::make_unique<SnapshotReader>(
+      [this](uint16_t slot, int db, const Words& command) { AddOfSnapshot(slot, db, command); });
+  shared_.sink.Write({Batch::Kind::kBeginReplace, ActiveSlots()});
+}
+
+Error ShardStream::Receive(std::string_view bytes) {
+  input_.erase(0, std::exchange(read_, 0)).append(bytes);
+  return is_loading() ? ReadSnapshot() : Error();
+}
+
+// "$LENGTH" or "$EOF:MARK" precedes the RDB. In the second case, the mark also follows it.
+Error ShardStream::ReadSnapshot() {
+  constexpr size_t kMarkBytes = 40, kLineBytesMax = 1024;
+  if (!end_mark_bytes_) {
+    input_.erase(0, input_.find_first_not_of('\n'));
+    const size_t end = input_.find('\n');
+    if (end == input_.npos && input_.size() < kLineBytesMax) return {};
+    if (end == input_.npos || input_[0] != '$') return {ErrorCode::kTryAgain, "it has sent no snapshot"};
+    end_mark_bytes_ = input_.starts_with("$EOF:") ? kMarkBytes : 0;
+    input_.erase(0, end + 1);
+  }
+  if (!snapshot_->has_ended()) {
+    if (const Error error = snapshot_->Read(input_)) return "its snapshot cannot be read: " + error.text();
+    shared_.metrics.keys += snapshot_->TakeKeyCount();
+    input_ = snapshot_->has_ended() ? snapshot_->rest() : "";
+  }
+  if (!snapshot_->has_ended() || input_.size() < *end_mark_bytes_) return {};
+  read_ = *end_mark_bytes_;
+  db_ = position_.db = snapshot_->stream_db();
+  for (const std::string& warning : snapshot_->warnings()) shared_.progress.Note("Warning: " + warning);
+  snapshot_.reset();
+  WriteBatch(kLoadingPosition);
+  shared_.sink.Write({Batch::Kind::kEndReplace, ActiveSlots()});
+  Checkpoint();
+  return {};
+}
+
+void ShardStream::AddOfSnapshot(uint16_t slot, int db, const Words& command) {
+  if (slot == copy::kDefinition) return Define(command);
+  const uint16_t slot_of_key = slot == copy::kSeveralSlots ? cluster::SlotOf(command[1]) : slot;
+  if (!shared_.tracker.IsDirect(id_, slot_of_key)) return shared_.tracker.Keep(id_, slot_of_key, db, command);
+  copy::AppendChange(batch_.changes, slot, db, command);
+  if (batch_.changes.size() >= kFullBatchBytes) WriteBatch(kLoadingPosition);
+}
+
+// Leaves `size` at 0 if the unit has not arrived completely.
+Error ShardStream::FindEndOfUnit(size_t& size) {
+  using Status = protocol::ParseResult::Status;
+  while (size == 0 && read_ + scanned_ < input_.size()) {
+    const protocol::ParseResult result = parser_.Parse(std::string_view(input_).substr(read_ + scanned_), words_);
+    if (result.status == Status::kNeedMore) break;
+    if (result.status == Status::kError) return fmt::format("its replication stream is malformed: {}", result.error);
+    const std::string_view name = result.status == Status::kCommand ? words_[0] : "";
+    const bool ends = scanned_ == 0 ? !EqualsIgnoreCase(name, "MULTI") : EqualsIgnoreCase(name, "EXEC");
+    scanned_ += result.consumed;
+    if (ends) size = std::exchange(scanned_, 0);
+  }
+  return {};
+}
+
+Error ShardStream::ReadUpTo(int64_t offset) {
+  while (position_.offset < offset) {
+    size_t size = 0;
+    if (Error error = FindEndOfUnit(size); error || size == 0) return error;
+    for (std::string_view unit = std::string_view(input_).substr(read_, size); !unit.empty();) {
+      const protocol::ParseResult result = parser_.Parse(unit, words_);
+      unit.remove_prefix(result.consumed);
+      if (result.status == protocol::ParseResult::Status::kCommand)
+        if (Error error = ReadCommand()) return error;
+    }
+    read_ += size;
+    position_.offset += static_cast<int64_t>(size);
+    position_.db = db_;
+    batch_.changes += unit_;
+    unit_.clear();
+    AdmitSlots();
+    if (batch_.changes.size() >= kFullBatchBytes) Checkpoint();
+  }
+  return {};
+}
+
+void ShardStream::AdmitSlots() {
+  for (; !waiting_.empty() && waiting_.begin()->first <= position_.offset; waiting_.erase(waiting_.begin()))
+    ahead_ &= ~waiting_.begin()->second;
+}
+
+Error ShardStream::ReadCommand() {
+  CommandKeys& command = shared_.command;
+  const bool is_known = command.Parse(db_, words_);
+  if (command.keys.empty() && ReadSlotCommand()) return {};
+  if (!is_known || (command.row->group == Group::kScripting && !command.row->keys.empty()))
+    return fmt::format("it has sent the command {}, which cannot be copied", protocol::Quoted(words_[0].substr(0, 64)));
+  const CommandRow& row = *command.row;
+  if (row.name == "select") return cluster::ParseNumber(words_[1], db_) && db_ >= 0 ? "" : "it selects no database";
+  if (!row.can_write() || row.has(kPubsub | kInStream) || EqualsIgnoreCase(words_[0], "SCRIPT")) return {};
+
+  ++shared_.metrics.changes;
+  if (row.name == "flushall" || row.name == "flushdb") {
+    Flush(row.name == "flushall" ? kAllDatabases : db_);
+  } else if (command.keys.empty() && command.patterns.empty()) {
+    // The stream has the deletions of an index's documents too.
+    Define(row.name.find("drop") != row.name.npos && words_.size() > 1 ? Words{"FT.DROPINDEX", words_[1]} : words_);
+  } else if (const std::vector<Words> parts = command.Split(); !parts.empty()) {
+    for (const Words& part : parts) Add(cluster::SlotOf(part[1]), part);
+  } else if (const uint16_t slot = command.Slot(); slot != copy::kSeveralSlots) {
+    if (row.has(kAsking) && !ahead_[slot]) shared_.tracker.OnKeyArrival(id_, slot);
+    Add(slot, words_);
+  } else {
+    return AddAcrossSlots();
+  }
+  return {};
+}
+
+// Returns false for other commands. A node has no keys in the slots that it begins to import. When Tessera announces
+// slots that do have keys, it spells the subcommand in lower case.
+bool ShardStream::ReadSlotCommand() {
+  SlotSet emptied;
+  if (EqualsIgnoreCase(words_[0], "TRIMSLOTS"))
+    emptied = RangesIn(words_, 3);
+  else if (EqualsIgnoreCase(words_[0], "SFLUSH"))
+    emptied = RangesIn(words_, 1);
+  else if (!EqualsIgnoreCase(words_[0], "CLUSTER"))
+    return false;
+  else if (words_.size() > 2 && EqualsIgnoreCase(words_[1], "FLUSHSLOT"))
+    emptied = RangesIn({words_[2], words_[2]}, 0);
+  else if (words_.size() > 2 && words_[1] == "SYNCSLOTS" && words_[2] == "ESTABLISH")
+    emptied = RangesIn(words_, 8);
+  if (emptied.any()) shared_.tracker.OnEmptied(id_, emptied & ~ahead_);
+  return true;
+}
+
+void ShardStream::Add(uint16_t slot, const Words& command) {
+  if (ahead_[slot]) return;
+  if (!shared_.tracker.IsDirect(id_, slot)) return shared_.tracker.Keep(id_, slot, db_, command);
+  copy::AppendChange(unit_, slot, db_, command);
+}
+
+Error ShardStream::AddAcrossSlots() {
+  SlotSet slots = shared_.command.patterns.empty() ? SlotSet() : shared_.tracker.Direct(id_);
+  for (const KeyUse& key : shared_.command.keys) slots.set(cluster::SlotOf(key.key));
+  if ((slots & ~ahead_).none()) return {};
+  if ((slots & ~ActiveSlots()).any())
+    return {ErrorCode::kTryAgain, fmt::format("{} has used slots at different positions", shared_.command.row->name)};
+  // A sink may have to apply all earlier changes first. This gives them a position.
+  if (!batch_.changes.empty()) Checkpoint();
+  copy::AppendChange(unit_, copy::kSeveralSlots, db_, words_);
+  return {};
+}
+
+void ShardStream::Define(const Words& command) {
+  if (!is_loading() && !batch_.changes.empty()) Checkpoint();
+  Batch batch = {.kind = Batch::Kind::kDefinitions, .of_valkey = node_.is_valkey};
+  copy::AppendChange(batch.changes, copy::kDefinition, 0, command);
+  shared_.sink.Write(batch);
+}
+
+void ShardStream::Flush(int db) {
+  batch_.changes += std::exchange(unit_, {});
+  WriteBatch(kBusyPosition);
+  const SlotSet active = ActiveSlots(), others = ~active & ~ahead_;
+  db == kAllDatabases ? shared_.tracker.OnEmptied(id_, others) : shared_.tracker.OnUnknownChange(id_, others);
+  if (active.none()) return;
+  shared_.sink.Write({.kind = Batch::Kind::kFlush, .slots = active, .number = db});
+  if (db <= 0 && !node_.shares_indexes) Define({kDropAllIndexes});
+}
+
+void ShardStream::Checkpoint() {
+  position_.used = shared_.tracker.Used(id_);
+  WriteBatch(position_.Encode());
+}
+
+void ShardStream::WriteBatch(std::string position) {
+  const SlotSet slots = ActiveSlots();
+  if (batch_.changes.empty() && batch_.position == position && batch_.slots == slots) return;
+  batch_.slots = slots;
+  batch_.position = std::move(position);
+  if (slots.any()) shared_.sink.Write(batch_);
+  batch_.changes.clear();
+}
+
+}  // namespace tessera::tools

@@ -1,0 +1,89 @@
+// Turns what one shard sends after PSYNC into batches: a snapshot, if there is one, and then its changes. It uses no
+// sockets, and outlives the connections to the shard's primaries.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <optional>
+
+#include "protocol/resp_parser.h"
+#include "server/tools/feed/metrics.h"
+#include "server/tools/feed/slot_tracker.h"
+#include "server/tools/progress.h"
+
+namespace tessera::tools {
+
+class SnapshotReader;
+
+class ShardStream {
+ public:
+  struct Shared {
+    Sink& sink;
+    FeedMetrics& metrics;
+    Progress& progress;
+    SlotTracker tracker{sink};
+    CommandKeys command = {};
+  };
+  struct Node {
+    bool is_valkey = false;
+    bool shares_indexes = false;  // a flush of one shard does not drop them
+  };
+
+  ShardStream(ShardId id, Shared& shared);
+  ~ShardStream();
+  ShardStream(const ShardStream&) = delete;
+
+  // Call it for each position that the sink has in this history, in any order.
+  void ResumeFrom(const SourcePosition& position, const SlotSet& slots);
+  // `last_offset` is the end of the history on a node with these slots.
+  bool CanContinue(int64_t last_offset, const SlotSet& owned) const;
+
+  // The two replies to PSYNC.
+  void Continue(std::string_view history, Node node);
+  void BeginSnapshot(std::string_view history, int64_t offset, const SlotSet& owned, Node node);
+
+  // Reads a snapshot at once, and keeps the changes for ReadUpTo.
+  Error Receive(std::string_view bytes);
+  // Stops early if it needs more bytes. After an error with the code kTryAgain, the shard needs a new snapshot.
+  Error ReadUpTo(int64_t offset);
+  // Writes the changes that have been read, with their position.
+  void Checkpoint();
+
+  bool is_loading() const { return snapshot_ != nullptr; }
+  const SourcePosition& position() const { return position_; }
+
+ private:
+  Error ReadSnapshot();
+  void AddOfSnapshot(uint16_t slot, int db, const Words& command);
+  Error FindEndOfUnit(size_t& size);
+  Error ReadCommand();
+  bool ReadSlotCommand();
+  Error AddAcrossSlots();
+  void Add(uint16_t slot, const Words& command);
+  void Define(const Words& command);
+  void Flush(int db);
+  void WriteBatch(std::string position);
+  void AdmitSlots();
+  SlotSet ActiveSlots() const { return shared_.tracker.Direct(id_) & ~ahead_; }
+
+  const ShardId id_;
+  Shared& shared_;
+  Node node_;
+  SourcePosition position_;             // before the current unit, which is a command or a transaction
+  std::map<int64_t, SlotSet> waiting_;  // the sink has their changes up to these offsets
+  SlotSet ahead_;                       // all of those
+  SlotSet unknown_;                     // used at the resumed position, but without a position in this history
+
+  std::string input_;
+  size_t read_ = 0, scanned_ = 0;  // the start of the current unit, and the bytes of it that are whole commands
+  protocol::RequestParser parser_{{.max_bulk = INT64_MAX}};
+  Words words_;
+  int db_ = 0;
+  std::string unit_;
+  Batch batch_;
+
+  std::unique_ptr<SnapshotReader> snapshot_;
+  std::optional<size_t> end_mark_bytes_;  // known after the line that precedes the snapshot
+};
+
+}  // namespace tessera::tools

@@ -1,0 +1,219 @@
+// For each snapshot, a second feed starts a new file. The first one goes on until the new file is complete, so a
+// snapshot leaves no gap.
+#include <fmt/core.h>
+
+#include <filesystem>
+#include <utility>
+
+#include "persistence/files/posix_file_system.h"
+#include "server/tools/feed/feed.h"
+#include "server/tools/history/history.h"
+#include "server/tools/history/log_file.h"
+#include "server/tools/history/times.h"
+
+namespace tessera::tools {
+namespace {
+
+using persistence::OpenMode;
+
+// A crash of the machine can damage only this much at the end of a file.
+constexpr uint64_t kUnsyncedBytesMax = 64 << 20;
+
+// Writes one file on a thread of its own.
+class Recorder final : public Sink {
+ public:
+  Recorder(std::string path, FeedMetrics& metrics) : path_(std::move(path)), metrics_(metrics) {}
+  ~Recorder() override {
+    must_stop_ = true;
+    if (thread_.joinable()) thread_.join();
+  }
+
+  Error Create() {
+    if (Error error = Open(OpenMode::kCreateSecret)) return error;
+    if (Error error = file_->Append(kLogMagic).text()) return error;
+    return files_.SyncDirectory(persistence::DirectoryOf(path_)).text();
+  }
+
+  Error Reopen() {
+    LogReader reader(files_, path_);
+    for (Batch batch; reader.Next(batch);) {
+      if (reader.size() - reader.end() <= kUnsyncedBytesMax && !reader.ReadChanges(batch)) break;
+      positions_.Assign(batch.slots, batch.position);
+      has_changed_ |= reader.changes_data();
+      if (batch.kind == Batch::Kind::kTick) NoteTick(batch.number);
+    }
+    if (reader.error()) return reader.error();
+    size_ = synced_size_ = reader.end();
+    if (Error error = Open(OpenMode::kAppend)) return error;
+    return file_->Truncate(size_).text();
+  }
+
+  void Start(const Endpoint& source, const std::string& psync_command) {
+    thread_ = std::thread([this, endpoint = Endpoint(source), psync_command]() mutable {
+      const FeedJob job = {.source = endpoint,
+                           .sink = *this,
+                           .metrics = metrics_,
+                           .progress = progress_,
+                           .is_done = [this] { return must_stop_.load(); },
+                           .psync_command = psync_command,
+                           .waits_forever = true,
+                           .needs_all_ticks = true};
+      error_ = RunFeed(job, positions_);
+      Sync();
+      has_ended = true;
+    });
+  }
+
+  void Write(const Batch& batch) override {
+    const bool is_tick = batch.kind == Batch::Kind::kTick;
+    if (error_ || (is_tick && batch.number <= last_ms)) return;  // the clock may have been set back
+    const std::string record = EncodeRecord(batch, size_);
+    error_ = file_->Append(record).text();
+    size_ += record.size();
+    has_changed_ |= ChangesData(batch);
+    if (size_ - synced_size_ >= kUnsyncedBytesMax || next_sync_.passed() || (is_tick && first_ms == 0)) Sync();
+    if (!is_tick || error_) return;
+    // Another file may cover the time before this tick.
+    const int64_t covered_ms = metrics_.complete_ms;
+    if (covered_ms != 0 && has_changed_ && batch.number - covered_ms > kGapMs) {
+      ++metrics_.gaps;
+      metrics_.last_gap_ms = batch.number;
+      progress_.Note(
+          fmt::format("Warning: the backup has a gap from {} to {}", TimeText(covered_ms), TimeText(batch.number)));
+    }
+    if (first_ms == 0) progress_.Note(fmt::format("{} covers the time from {} on", path_, TimeText(batch.number)));
+    NoteTick(batch.number);
+  }
+
+  // Other threads may read it after `has_ended`.
+  const Error& error() const override { return error_; }
+
+  std::atomic<int64_t> first_ms = 0, last_ms = 0;  // of the ticks
+  std::atomic<bool> has_ended = false;
+
+ private:
+  Error Open(OpenMode mode) {
+    auto file = files_.Open(path_, mode);
+    if (file.ok()) file_ = std::move(*file);
+    return file.status().text();
+  }
+
+  void NoteTick(int64_t unix_ms) {
+    if (first_ms == 0) first_ms = unix_ms;
+    last_ms = unix_ms;
+    has_changed_ = false;
+    if (unix_ms > metrics_.complete_ms) metrics_.complete_ms = unix_ms;
+  }
+
+  void Sync() {
+    if (!error_) error_ = file_->Sync().text();
+    synced_size_ = size_;
+    next_sync_ = Deadline(1);
+  }
+
+  const std::string path_;
+  FeedMetrics& metrics_;
+  persistence::PosixFileSystem files_;
+  std::unique_ptr<persistence::File> file_;
+  uint64_t size_ = kLogMagic.size(), synced_size_ = 0;
+  Deadline next_sync_{1};
+  Positions positions_;
+  bool has_changed_ = false;  // since the last tick
+  Progress progress_;
+  Error error_;
+  std::atomic<bool> must_stop_ = false;
+  std::thread thread_;
+};
+
+class ContinuousBackup {
+ public:
+  ContinuousBackup(const Arguments& arguments, const Connector& connector)
+      : arguments_(arguments), source_(connector, {{arguments.address}}) {}
+
+  Error Run() {
+    Primaries primaries;
+    if (Error error = source_.FindAll(primaries)) return error;
+    if (std::error_code reported_below; std::filesystem::create_directories(directory_, reported_below))
+      std::filesystem::permissions(directory_, std::filesystem::perms::owner_all, reported_below);
+    const auto lock = files_.Lock(persistence::JoinPath(directory_, "LOCK"));
+    if (lock.status().code() == EWOULDBLOCK) return "another backup is being written to " + directory_;
+    if (!lock.ok()) return lock.status().text();
+    MetricsServer server(metrics_, Tool::kBackup);
+    if (Error error = server.Start(arguments_.metrics_address)) return error;
+    progress_.Note(fmt::format("Backing up {} to {}", std::exchange(primaries, {}).Description(), directory_));
+    if (Error error = Prune()) return error;
+    return Record(Resume());
+  }
+
+ private:
+  std::unique_ptr<Recorder> Resume() {
+    const std::vector<std::string> paths = LogFilesIn(directory_);
+    if (paths.empty()) return nullptr;
+    auto recorder = std::make_unique<Recorder>(paths.back(), metrics_);
+    if (const Error error = recorder->Reopen()) {
+      progress_.Note("Warning: starting a new file, because " + error.text());
+      return nullptr;
+    }
+    metrics_.snapshot_due_ms = recorder->first_ms + arguments_.snapshot_every_ms;
+    recorder->Start(source_, arguments_.psync_command);
+    return recorder;
+  }
+
+  Error Record(std::unique_ptr<Recorder> current) {
+    constexpr int64_t kOverlapMaxMs = 60'000;
+    Deadline next_search(0);
+    for (std::unique_ptr<Recorder> next;; PauseBeforeRetry()) {
+      for (const Recorder* recorder : {current.get(), next.get()})
+        if (recorder != nullptr && recorder->has_ended) return recorder->error();
+      if (next_search.passed()) {
+        source_.Find();  // the next feed must know nodes that still exist
+        next_search = Deadline(60);
+      }
+      if (next == nullptr) {
+        if (UnixMs() < metrics_.snapshot_due_ms) continue;
+        next = std::make_unique<Recorder>(persistence::JoinPath(directory_, LogFileName(UnixMs())), metrics_);
+        if (Error error = next->Create()) return error;
+        next->Start(source_, arguments_.psync_command);
+      } else if (const int64_t first_ms = next->first_ms;
+                 first_ms != 0 &&
+                 (current == nullptr || current->last_ms >= first_ms || UnixMs() > first_ms + kOverlapMaxMs)) {
+        current = std::exchange(next, nullptr);
+        metrics_.snapshot_due_ms = first_ms + arguments_.snapshot_every_ms;
+        if (Error error = Prune()) return error;
+      }
+    }
+  }
+
+  // Deletes interrupted snapshots, and the files before the one that covers the start of the retention.
+  Error Prune() {
+    const std::vector<std::string> paths = LogFilesIn(directory_);
+    bool is_covered = false;
+    for (auto path = paths.rbegin(); path != paths.rend(); ++path) {
+      LogReader reader(files_, *path);
+      Batch batch;
+      while (!is_covered && batch.kind != Batch::Kind::kTick && reader.Next(batch)) continue;
+      if (batch.kind == Batch::Kind::kTick) {
+        is_covered = batch.number <= UnixMs() - arguments_.retention_ms;
+      } else if (is_covered || !reader.error()) {
+        progress_.Note(fmt::format("Deleting the {} file {}", is_covered ? "old" : "incomplete", *path));
+        if (Error error = files_.Remove(*path).text()) return error;
+      }
+    }
+    return {};
+  }
+
+  const Arguments& arguments_;
+  const std::string& directory_ = arguments_.paths[0];
+  Endpoint source_;
+  persistence::PosixFileSystem files_;
+  FeedMetrics metrics_;
+  Progress progress_;
+};
+
+}  // namespace
+
+Error RunContinuousBackup(const Arguments& arguments, const Connector& connector) {
+  return ContinuousBackup(arguments, connector).Run();
+}
+
+}  // namespace tessera::tools

@@ -1,0 +1,128 @@
+"""`tessera-cluster backup --follow`, `history` and `restore --until`."""
+
+import glob
+import os
+import re
+import time
+
+from support.all_types import differences
+from support.backups import digest, fill_with_everything, has_everything, new_path, new_server, restore, send
+from support.cluster_tool import tool
+from support.copies import SOURCE, EqualShards, Follower, Writes, contents, covered_now, covered_ranges, time_text
+from support.http import metrics, value
+from support.ports import free_port
+from support.scenario import contains, equal
+from support.shards import SLOT
+from support.slots import key_slot
+from support.wait import eventually
+
+
+def back_up(options, node, *arguments):
+    path = new_path()
+    return path, Follower(options.server, "backup", path, "--address", node.address, *arguments).reports("covers the time")
+
+
+def files_in(path):
+    return sorted(glob.glob(f"{path}/changes-*"))
+
+
+def test_the_second_before_a_flush_of_a_cluster(options):
+    source, server, cluster = EqualShards(options.server, 3), new_server(options), EqualShards(options.server, 2)
+    send(source.source, [("SET", f"{{{tag}}}fixed{i}", i) for tag in "bf" for i in range(20)])
+    with Writes(source) as writes:
+        writes.go_on()
+        path, follower = back_up(options, source.source)
+        follower.kill()
+        writes.go_on()
+        follower.start().reports("Resuming")
+        begin = time.time()
+        source.move_by_keys(key_slot("f"), source.target)
+        source.move_atomically(SLOT, SLOT + 1000, source.target)
+        end = time.time()
+        writes.go_on()
+    second = covered_now(options, path, whole_second=True)
+    expected = digest(*source.servers)
+    for node in source.servers:
+        node.call("FLUSHALL")
+    source.target.call("SET", "{b}later", 1)
+    covered_now(options, path)
+
+    restore(options, path, cluster.source, "--until", second)
+    equal(differences(digest(*cluster.servers), expected), "")
+    restore(options, path, server)
+    equal(server.call("KEYS", "*"), [b"{b}later"])
+    ranges = covered_ranges(options, path)
+    for moment in (begin + (end - begin) * i / 10 for i in range(10)):
+        if any(first <= moment <= last for first, last in ranges):
+            restore(options, path, server, "--until", time_text(moment), "--overwrite")
+            equal(len(server.call("KEYS", "*fixed*")), 40, "keys while slots were moving")
+
+
+def test_everything_or_a_pattern(options):
+    source, cluster = new_server(options), EqualShards(options.server, 2, cluster_databases=4)
+    path, _ = back_up(options, source)
+    fill_with_everything(source)
+    send(source, [("SADD", "draft", 1, 2), ("SUNIONSTORE", "next", "draft"), ("SADD", "next", 3), ("RENAME", "next", "user:1"), ("SET", "user:2", 1)])
+    moment, expected = covered_now(options, path), digest(source)
+    send(source, [("FLUSHDB",), ("MSET", "user:3", 1, "other", 1), ("SWAPDB", 1, 2)])
+    covered_now(options, path)
+    equal(len(re.findall("FLUSHDB of database 0 by", tool(options.server, "history", path))), 1)
+
+    restore(options, path, cluster.source, exit_code=1, says="SWAPDB")
+    restore(options, path, new_server(options, databases=1), "--until", moment, exit_code=1, says="keys in database 3")
+    restore(options, path, cluster.source, "--until", moment)
+    has_everything(cluster.servers, expected)
+    restore(options, path, source, "--until", moment, "--match", "user:*", exit_code=1, says="is not empty")
+    restore(options, path, source, "--until", moment, "--match", "user:*", "--overwrite")
+    equal(sorted(source.call("KEYS", "*")), [b"other", b"user:1", b"user:2"])
+    equal(sorted(source.call("SMEMBERS", "user:1")), [b"1", b"2", b"3"])
+
+
+def test_gaps_and_damage(options):
+    source, target, port = new_server(options, **SOURCE), new_server(options), free_port()
+    path, follower = back_up(options, source, "--metrics-address", f"127.0.0.1:{port}")
+    tool(options.server, "backup", path, "--address", source.address, "--follow", exit_code=1, says="another backup")
+    before = covered_now(options, path)
+    follower.kill()
+    (file,) = files_in(path)
+    equal([os.stat(name).st_mode & 0o077 for name in (path, file)], [0, 0])
+    with open(file, "ab") as log:
+        log.write(b"half a header")
+    source.call("APPEND", "key", "a marked value")
+    in_gap = time.time() + 0.1
+    time.sleep(1.1)
+    follower.start().reports("has a gap")
+    equal(value(metrics(port), "tessera_backup_gaps_total"), 1)
+    contains(restore(options, path, target, "--until", time_text(in_gap), exit_code=1, says="does not cover"), "Gap from")
+    os.environ["TZ"] = "EAST-2"
+    for text in ("2020-03-01 14:02:59", "2020-03-01T13:02:59+01:00", "2020-03-01 12:02:59 UTC"):
+        restore(options, path, target, "--until", text, exit_code=1, says="does not cover 2020-03-01T12:02:59.000Z\nCovered from")
+    restore(options, path, target, "--until", "2026-02-30 00:00:00", exit_code=2, says="is not a time")
+    restore(options, path, target)
+    equal(target.call("GET", "key"), b"a marked value")
+
+    follower.kill()
+    with open(file, "r+b") as log:
+        log.seek(log.read().index(b"marked"))
+        log.write(b"M")
+    restore(options, path, target, "--overwrite", exit_code=1, says="is damaged at byte")
+    equal(target.call("GET", "key"), b"a marked value")
+    tool(options.server, "restore", path, "--check", "--until", before, says="is valid")
+    follower.start().reports("starting a new file").reports("covers the time")
+    equal(len(files_in(path)), 2)
+
+
+def test_snapshots_leave_no_gap_and_old_ones_are_deleted(options):
+    source, target = new_server(options), new_server(options)
+    source.call("SET", "key", 1)
+    path, follower = back_up(options, source, "--snapshot-every", "1s", "--retention", "2s")
+    oldest = files_in(path)[0]
+    follower.reports("Deleting the old file")
+    eventually(lambda: oldest not in files_in(path), 60, "the oldest file is deleted")
+    # For a moment, the newest file can be ahead of the one before it.
+    eventually(lambda: len(covered_ranges(options, path)) == 1, 60, "the files leave no gap")
+    follower.kill()
+    first = covered_ranges(options, path)[0][0]
+    assert first <= time.time() - 2
+    restore(options, path, target, "--until", time_text(first))
+    equal(contents(target), contents(source))
