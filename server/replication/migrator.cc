@@ -17,6 +17,7 @@
 #include "server/net/peer_client.h"
 #include "server/replication/replication.h"
 #include "server/rows/command_table.h"
+#include "server/store/compressed_values.h"
 #include "server/store/keyspace.h"
 #include "server/values/value_walk.h"
 
@@ -171,6 +172,7 @@ void Migrator::SendKeys(Job& job) {
     job.words = persistence::FieldExpiryWords::kValkey;
   }
   for (const std::string_view key : keys) {
+    const store::ExpansionScope scope(services_.keyspace);
     const store::EntryRef entry = db.Lookup(key, {store::Touch::kNo, store::Viewer::kClient});
     if (!entry) continue;  // expired meanwhile
     payload.clear();

@@ -16,7 +16,9 @@ Error PlannedFailover::Start(Order order) {
   const Replication& replication = replication_;
   if (state_ != State::kNone) return "ERR FAILOVER already in progress.";
   if (replication.is_replica()) return "ERR FAILOVER is not valid when server is a replica.";
-  if (replication.replicas().empty()) return "ERR FAILOVER requires connected replicas.";
+  const auto is_follower = [](const Session* session) { return session->replica->is_follower; };
+  if (std::ranges::all_of(replication.replicas().all(), is_follower))
+    return "ERR FAILOVER requires connected replicas.";
   if (order.force && (order.host.empty() || order.timeout_ms == 0))
     return "ERR FAILOVER with force option requires both a timeout and target HOST and IP.";
   if (!order.host.empty()) {
@@ -50,7 +52,7 @@ void PlannedFailover::Cron() {
     const Session::ReplicaSide& side = *session->replica;
     const std::string host = Replicas::AddressOf(*session);
     if (!order_.host.empty() && (side.port != order_.port || host != order_.host)) continue;
-    if (side.state == ReplicaState::kOnline && side.acknowledged == replication.offset())
+    if (side.is_online_replica() && side.acknowledged == replication.offset())
       return GiveWay(host, side.port);
   }
   if (deadline_ms_ == 0 || loop_.now().mono_ms() < deadline_ms_) return;

@@ -21,6 +21,8 @@
 #include "server/net/peer_client.h"
 #include "server/records/log.h"
 #include "server/records/stats.h"
+#include "server/replication/capabilities.h"
+#include "server/replication/copy/target_state.h"
 #include "server/replication/field_expiry.h"
 #include "server/replication/replication.h"
 #include "server/store/keyspace.h"
@@ -32,8 +34,6 @@ namespace {
 constexpr int64_t kRetryMs = 1000;
 // After a refusal that will not change by itself; doubled from one to the next.
 constexpr int64_t kRetryRefusedMs = 10'000, kRetryRefusedMaxMs = 320'000;
-// Valkey sends each replica what its version reads, and to older ones no dataset at all in which fields expire.
-constexpr std::string_view kValkeyUnderstood = "9.1.0";
 // No answer during the handshake, and no head of an image, is longer.
 constexpr size_t kLineMax = 4096;
 // An offset that can still grow for as long as anybody lives.
@@ -79,6 +79,7 @@ PrimaryLink::~PrimaryLink() {
   if (state_ == State::kLoading) {
     log::Warning("Loading the primary's snapshot was aborted halfway: the dataset is emptied");
     services_.keyspace.FlushAll();
+    copy::TargetState(services_.keyspace).Clear();
   }
 }
 
@@ -257,12 +258,8 @@ void PrimaryLink::NextStep(Step step) {
     case Step::kCapabilities: {
       std::vector<std::string_view> command = {"REPLCONF"};
       const auto offer = [&](std::string_view capability) { command.insert(command.end(), {"capa", capability}); };
-      offer("eof");
-      offer("psync2");
-      offer(kFieldExpiryCapability);
-      offer(store::kArrays.capability);
+      for (const std::string_view capability : OwnCapabilities(services_.types.list())) offer(capability);
       if (config.cluster_enabled) offer(kSlotMarksCapability);
-      for (const TypeDescriptor* type : services_.types.list()) offer(type->feature.capability);
       return SendCommand(command);
     }
     case Step::kVersion:
@@ -411,8 +408,11 @@ bool PrimaryLink::ReadImageHeader() {
   if (!line.empty() && line.back() == '\r') line.pop_back();
   using config::DisklessLoad;
   const DisklessLoad diskless = services_.config.repl_diskless_load;
-  const bool in_memory =
-      diskless == DisklessLoad::kSwapDb || (diskless == DisklessLoad::kOnEmptyDb && services_.keyspace.size() == 0);
+  // The RDB of a compressed dataset can be several times as large as maxmemory.
+  const bool needs_file =
+      services_.config.value_compression && services_.config.maxmemory != 0 && access(".", W_OK) == 0;
+  const bool in_memory = !needs_file && (diskless == DisklessLoad::kSwapDb ||
+                                         (diskless == DisklessLoad::kOnEmptyDb && services_.keyspace.size() == 0));
   image_ = std::make_unique<ReceivedRdb>(
       files_,
       ReceivedRdb::Options{.path = in_memory ? "" : fmt::format("temp-{}.{}.rdb", loop_.now().unix_s(), getpid()),
@@ -461,6 +461,7 @@ bool PrimaryLink::LoadSlice() {
   if (const std::string error = loader->error(); !error.empty()) {
     loader.reset();  // it may still be reading the image
     services_.keyspace.FlushAll();
+    copy::TargetState(services_.keyspace).Clear();
     state_ = State::kWaiting;
     Drop(fmt::format("Failed trying to load the MASTER synchronization DB from {}: {}. The dataset is empty now",
                      image_->in_memory() ? "socket" : "disk", error),

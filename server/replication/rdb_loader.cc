@@ -10,7 +10,7 @@
 namespace tessera {
 namespace {
 
-constexpr size_t kChunkBytes = 256 << 10;
+constexpr size_t kLoadChunkBytes = 256 << 10;
 
 uint64_t SizeOf(persistence::File& file) {
   const auto bytes = file.Size();
@@ -41,7 +41,7 @@ const persistence::RdbReader* RdbLoader::Read(ValueBuilder& values) {
       case persistence::RdbRead::kRecord:
         return &reader_;
       case persistence::RdbRead::kNeedMore: {
-        chunk_.resize(kChunkBytes);
+        chunk_.resize(kLoadChunkBytes);
         const auto count = rdb_.ReadAt(read_, chunk_);
         if (!count.ok()) return fail(count.status().text());
         if (*count == 0) return fail(reader_.CutShort().ToText());

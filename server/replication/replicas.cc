@@ -42,6 +42,7 @@ UnknownWords WordsUnknownTo(const Session::ReplicaSide& side) {
 
 // A receiver with this much in its output gets no more for now; a diskless snapshot waits for it.
 constexpr size_t kUnsentMax = 4 << 20;
+constexpr int64_t kRefillMs = 5;
 constexpr size_t kImageChunk = 256 << 10;
 // In a container: above this share of its memory, replicas for which alone more than this is held are given up.
 constexpr uint64_t kContainerPercentMax = 92;
@@ -179,7 +180,13 @@ class Replicas::Snapshot {
 Replicas::Replicas(EventLoop& loop, DiskThread& disk, persistence::FileSystem& files, Services& services,
                    ReplicationStream& stream)
     : loop_(loop), disk_(disk), files_(files), services_(services), stream_(stream), features_(services.keyspace) {
-  loop.AddBackgroundWork([this] { return Work(); });
+  loop.AddBackgroundWork([this, refill = std::shared_ptr<EventLoop::Timer>()]() mutable {
+    const bool more = Work();
+    // If a socket takes a full output buffer at once, no event wakes the loop to fill it again.
+    for (const Session* session : replicas_)
+      if (session->out.size() >= kUnsentMax) refill = loop_.After(kRefillMs, [] {});
+    return more;
+  });
 }
 
 Replicas::~Replicas() = default;
@@ -349,6 +356,8 @@ void Replicas::BecomeOnline(Session& session) {
   side.state = State::kOnline;
   session.receives_rdb = false;
   side.unknown = WordsUnknownTo(side);
+  // Outside a cluster this node writes no slot marks, and a Tessera replica accepts whatever this node has accepted.
+  if (!services_.config.cluster_enabled && !side.unknown.search) side.unknown.slot_marks = false;
   side.acknowledged_ms = loop_.now().mono_ms();
   SendStream(session);
   log::Notice("Synchronization with replica {}:{} succeeded", AddressOf(session), side.port);
@@ -396,7 +405,9 @@ void Replicas::SendStream(Session& session) {
   if (side.state != State::kOnline || features_.MissingAfter(side.fed, side.features) != nullptr) return;
   const Backlog& backlog = *services_.replication.backlog();
   while (side.fed < backlog.end() && session.out.size() < kUnsentMax) {
-    const std::string_view commands = backlog.Read(side.fed);
+    std::string_view commands = backlog.Read(side.fed);
+    // A large command is copied in pieces, with the cluster bus served in between. The filter needs whole commands.
+    if (!side.unknown.any()) commands = commands.substr(0, kUnsentMax);
     if (side.unknown.any() && MaySpeakOf(side.unknown, commands)) {
       session.out.Append(Without(side.unknown, commands));
     } else {
@@ -494,7 +505,7 @@ void Replicas::StartSnapshotIfDue() {
   for (const Session* session : replicas_) {
     if (session->replica->state != State::kWaiting) continue;
     ++waiting;
-    has_backup |= session->replica->only_image;
+    has_backup |= session->replica->only_image || session->replica->is_follower;
     longest_wait_ms = std::max(longest_wait_ms, now_ms - session->replica->waiting_since_ms);
     all_understand_eof &= session->replica->understands_eof;
   }
@@ -512,26 +523,27 @@ void Replicas::StartSnapshotIfDue() {
 int64_t Replicas::GoodCount() const {
   const int64_t now_ms = loop_.now().mono_ms();
   return std::count_if(replicas_.begin(), replicas_.end(), [&](const Session* session) {
-    return session->replica->state == State::kOnline &&
+    return session->replica->is_online_replica() &&
            (now_ms - HeardMs(*session)) / 1000 <= services_.config.min_replicas_max_lag;
   });
 }
 
 int Replicas::CountAcknowledging(int64_t offset) const {
   return static_cast<int>(std::count_if(replicas_.begin(), replicas_.end(), [&](const Session* session) {
-    return session->replica->state == State::kOnline && session->replica->acknowledged >= offset;
+    return session->replica->is_online_replica() && session->replica->acknowledged >= offset;
   }));
 }
 
 int Replicas::CountSynced(int64_t offset) const {
   return static_cast<int>(std::count_if(replicas_.begin(), replicas_.end(), [&](const Session* session) {
-    return session->replica->state == State::kOnline && session->replica->fsynced >= offset;
+    return session->replica->is_online_replica() && session->replica->fsynced >= offset;
   }));
 }
 
 bool Replicas::Acknowledges(const Session& session, int64_t offset) {
   const Session::ReplicaSide& side = *session.replica;
-  return side.only_image || side.old_protocol || (side.state == State::kOnline && side.acknowledged >= offset);
+  return side.only_image || side.is_follower || side.old_protocol ||
+         (side.state == State::kOnline && side.acknowledged >= offset);
 }
 
 bool Replicas::AllAcknowledge(int64_t offset) const {

@@ -34,6 +34,7 @@ class EventLoop;
 // Hangs on the session of a replica's connection.
 struct Session::ReplicaSide {
   enum class State : uint8_t { kHandshake, kWaiting, kReceiving, kAwaitingAck, kOnline };
+  bool is_online_replica() const { return state == State::kOnline && !is_follower; }
   State state = State::kHandshake;
   uint16_t port = 0;    // announced: listening-port
   std::string address;  // announced: ip-address
@@ -45,6 +46,7 @@ struct Session::ReplicaSide {
   bool knows_slot_marks = false;  // CLUSTER SETSLOT in the stream
   UnknownWords unknown;           // derived from the three above when the replica goes online
   bool only_image = false;       // REPLCONF rdb-only: a backup, not a replica
+  bool is_follower = false;      // a tool that reads the stream, and never counts as a replica
   bool wants_keys = true;        // in its image; REPLCONF rdb-filter-only
   bool wants_functions = true;   // the same
   bool old_protocol = false;     // SYNC: no offsets, no acknowledgements

@@ -306,6 +306,7 @@ Replication::Figures Replication::figures() const {
   Figures f;
   for (const Session* session : replicas_->all()) {
     const Session::ReplicaSide& side = *session->replica;
+    if (side.is_follower) continue;
     f.replicas.push_back({.ip = Replicas::AddressOf(*session),
                           .port = side.port,
                           .state = side.state == State::kOnline    ? "online"

@@ -1,13 +1,15 @@
 #include "server/tools/arguments.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <cstdlib>
 
 #include "cluster/base/text.h"
 #include "persistence/files/posix_file_system.h"
+#include "protocol/glob.h"
 #include "server/config/text_file.h"
+#include "server/tools/history/times.h"
 
 namespace tessera::tools {
 namespace {
@@ -19,95 +21,241 @@ Error ParsePositive(std::string_view text, int& number) {
   return fmt::format("'{}' is not a positive number", text);
 }
 
-Error ParseAddress(std::string_view text, Arguments& arguments) {
-  const std::optional<status::Address> address = status::Address::Parse(text);
-  if (!address || address->host.empty() || address->port == 0) return fmt::format("'{}' is not HOST:PORT", text);
-  arguments.address = *address;
+Error ParseAddress(std::string_view text, status::Address& address, bool needs_host = true) {
+  address = status::Address::Parse(text).value_or(status::Address());
+  return (needs_host && address.host.empty()) || address.port == 0 ? fmt::format("'{}' is not HOST:PORT", text) : "";
+}
+
+std::string PercentDecoded(std::string_view text) {
+  std::string decoded;
+  for (size_t i = 0; i < text.size(); ++i) {
+    auto byte = static_cast<uint8_t>(text[i]);
+    if (uint8_t code = 0; byte == '%' && i + 2 < text.size() &&
+                          std::from_chars(&text[i + 1], &text[i + 2] + 1, code, 16).ptr == &text[i + 2] + 1) {
+      byte = code;
+      i += 2;
+    }
+    decoded += static_cast<char>(byte);
+  }
+  return decoded;
+}
+
+// [redis[s][+sentinel]://][[USER]:PASSWORD@]HOST[:PORT][,...][/NAME]. The errors must not show the password.
+Error ParseUrl(std::string_view text, Side& side) {
+  constexpr std::string_view kSentinel = "+sentinel";
+  std::string_view scheme = "redis";
+  if (const size_t end = text.find("://"); end != text.npos) {
+    scheme = text.substr(0, end);
+    text.remove_prefix(end + 3);
+  }
+  const bool has_sentinels = scheme.ends_with(kSentinel);
+  if (has_sentinels) scheme.remove_suffix(kSentinel.size());
+  if (scheme != "redis" && scheme != "rediss")
+    return "the URL must begin with redis://, rediss:// or redis+sentinel://";
+  side.connection.tls |= scheme == "rediss";
+  if (const size_t at = text.rfind('@'); at != text.npos) {
+    const size_t colon = std::min(text.find(':'), at);
+    side.connection.user = PercentDecoded(text.substr(0, colon));
+    if (colon < at) side.connection.password = PercentDecoded(text.substr(colon + 1, at - colon - 1));
+    text.remove_prefix(at + 1);
+  }
+  const size_t slash = text.find('/');
+  side.location = {{}, std::string(slash == text.npos ? "" : text.substr(slash + 1))};
+  if (has_sentinels == side.location.sentinel_name.empty())
+    return has_sentinels ? "the URL must end with /NAME, the name of the primary" : "choose databases with --db";
+  for (const std::string_view host : cluster::Split(text.substr(0, slash), ',', false)) {
+    const bool has_port = host.find(':') != host.npos && !host.ends_with(']');
+    const std::string address = fmt::format("{}{}", host, has_port ? "" : has_sentinels ? ":26379" : ":6379");
+    if (ParseAddress(address, side.location.addresses.emplace_back())) return "the URL has no valid HOST:PORT";
+  }
   return {};
 }
 
-Error ReadPassword(std::string_view path, Arguments& arguments) {
+Error ReadPassword(std::string_view path, ConnectionOptions& connection) {
   persistence::PosixFileSystem files;
   const auto text = persistence::ReadFile(files, std::string(path));
   if (!text.ok()) return text.status().text();
   if (const std::string_view flaw = config::SecretFlaw(*text); !flaw.empty())
     fmt::print(stderr, "Warning: check the password file {}: {}\n", path, flaw);
-  arguments.connection.password = config::SecretIn(*text);
-  return arguments.connection.password.empty() ? fmt::format("{} is empty", path) : "";
+  connection.password = config::SecretIn(*text);
+  return connection.password.empty() ? fmt::format("{} is empty", path) : "";
 }
 
-template <std::string ConnectionOptions::*kField>
-Error SetText(std::string_view value, Arguments& arguments) {
-  arguments.connection.*kField = value;
+// What an option is applied to.
+struct Given {
+  std::string_view value;
+  Arguments& arguments;
+  ConnectionOptions& connection;
+};
+
+template <auto kField>
+Error Set(const Given& given) {
+  auto& field = [&]() -> auto& {
+    if constexpr (requires { given.connection.*kField; })
+      return given.connection.*kField;
+    else
+      return given.arguments.*kField;
+  }
+  ();
+  if constexpr (std::is_same_v<decltype(field), bool&>)
+    field = true;
+  else
+    field = given.value;
   return {};
 }
 
-struct ValueOption {
+template <int64_t Arguments::*kField>
+Error SetDuration(const Given& given) {
+  given.arguments.*kField = ParseDuration(given.value).value_or(0);
+  return given.arguments.*kField == 0 ? fmt::format("'{}' is not a duration such as 30m, 6h or 7d", given.value) : "";
+}
+
+Error SetUntil(const Given& given) {
+  given.arguments.until_ms = ParseTime(given.value);
+  return given.arguments.until_ms ? "" : fmt::format("'{}' is not a time such as 2026-03-01 14:02:59", given.value);
+}
+
+Error AddPattern(const Given& given) {
+  given.arguments.filter.patterns.emplace_back(given.value);
+  return {};
+}
+
+Error AddDatabase(const Given& given) {
+  int db = 0;
+  if (!cluster::ParseNumber(given.value, db) || db < 0) return fmt::format("'{}' is not a database", given.value);
+  given.arguments.filter.databases.insert(db);
+  return {};
+}
+
+constexpr unsigned Of(Tool tool) { return 1u << static_cast<unsigned>(tool); }
+constexpr unsigned kOfBackup = Of(Tool::kBackup), kOfRestore = Of(Tool::kRestore), kOfCopy = Of(Tool::kCopy);
+constexpr unsigned kOneSided = kOfBackup | kOfRestore | Of(Tool::kStatus);
+constexpr unsigned kTwoSided = kOfCopy | Of(Tool::kCompare) | Of(Tool::kCutOver);
+// Further properties of an option. With two sides, --user becomes --from-user and --to-user.
+constexpr unsigned kIsFlag = 1 << 8, kPerSide = 1 << 9, kBackupMustFollow = 1 << 10;
+
+struct ToolOption {
   std::string_view name;
-  Error (*set)(std::string_view value, Arguments& arguments);
+  unsigned use;
+  Error (*set)(const Given& given);
 };
 
-constexpr ValueOption kValueOptions[] = {
-    {"--address", ParseAddress},
-    {"--user", SetText<&ConnectionOptions::user>},
-    {"--password-file", ReadPassword},
-    {"--cacert", SetText<&ConnectionOptions::ca_file>},
-    {"--cert", SetText<&ConnectionOptions::certificate_file>},
-    {"--key", SetText<&ConnectionOptions::key_file>},
-    {"--sni", SetText<&ConnectionOptions::server_name>},
-    {"--timeout", [](std::string_view value, Arguments& to) { return ParsePositive(value, to.connection.timeout_s); }},
-    {"--keep", [](std::string_view value, Arguments& to) { return ParsePositive(value, to.keep); }},
+constexpr ToolOption kToolOptions[] = {
+    {"address", kOneSided, [](const Given& given) { return ParseAddress(given.value, given.arguments.address); }},
+    {"from", kTwoSided, [](const Given& given) { return ParseUrl(given.value, given.arguments.from); }},
+    {"to", kTwoSided, [](const Given& given) { return ParseUrl(given.value, given.arguments.to); }},
+    {"user", kOneSided | kPerSide, Set<&ConnectionOptions::user>},
+    {"password-file", kOneSided | kPerSide,
+     [](const Given& given) { return ReadPassword(given.value, given.connection); }},
+    {"tls", kOneSided | kPerSide | kIsFlag, Set<&ConnectionOptions::tls>},
+    {"insecure", kOneSided | kPerSide | kIsFlag, Set<&ConnectionOptions::insecure>},
+    {"cacert", kOneSided | kPerSide, Set<&ConnectionOptions::ca_file>},
+    {"cert", kOneSided | kPerSide, Set<&ConnectionOptions::certificate_file>},
+    {"key", kOneSided | kPerSide, Set<&ConnectionOptions::key_file>},
+    {"sni", kOneSided | kPerSide, Set<&ConnectionOptions::server_name>},
+    {"timeout", kOneSided | kTwoSided,
+     [](const Given& given) { return ParsePositive(given.value, given.connection.timeout_s); }},
+    {"keep", kOfBackup, [](const Given& given) { return ParsePositive(given.value, given.arguments.keep); }},
+    {"with-settings", kOfBackup | kIsFlag, Set<&Arguments::with_settings>},
+    {"without-settings", kOfRestore | kIsFlag, Set<&Arguments::without_settings>},
+    {"overwrite", kOfRestore | kOfCopy | kIsFlag, Set<&Arguments::overwrite>},
+    {"force", kOfRestore | kOfCopy | Of(Tool::kCutOver) | kIsFlag, Set<&Arguments::force>},
+    {"check", kOfRestore | kIsFlag, Set<&Arguments::only_check>},
+    {"until", kOfRestore, SetUntil},
+    {"match", kOfRestore | kTwoSided, AddPattern},
+    {"db", kOfRestore | kTwoSided, AddDatabase},
+    {"follow", kOfBackup | kOfCopy | kIsFlag, Set<&Arguments::follow>},
+    {"read-only", kOfCopy | kIsFlag, Set<&Arguments::read_only>},
+    {"scan", kOfCopy | kIsFlag, Set<&Arguments::scan>},
+    {"psync-command", kOfBackup | kOfCopy | kBackupMustFollow, Set<&Arguments::psync_command>},
+    {"metrics-address", kOfBackup | kOfCopy | kBackupMustFollow,
+     [](const Given& given) { return ParseAddress(given.value, given.arguments.metrics_address, false); }},
+    {"snapshot-every", kOfBackup | kBackupMustFollow, SetDuration<&Arguments::snapshot_every_ms>},
+    {"retention", kOfBackup | kBackupMustFollow, SetDuration<&Arguments::retention_ms>},
 };
 
-bool* FindFlag(std::string_view name, Arguments& arguments) {
-  if (name == "--tls") return &arguments.connection.tls;
-  if (name == "--insecure") return &arguments.connection.insecure;
-  if (name == "--overwrite") return &arguments.overwrite;
-  if (name == "--force") return &arguments.force;
-  if (name == "--with-settings") return &arguments.with_settings;
-  if (name == "--without-settings") return &arguments.without_settings;
-  return name == "--check" ? &arguments.only_check : nullptr;
+// Removes the option and its value from `words`.
+Error TakeOption(Tool tool, std::span<const std::string_view>& words, Arguments& arguments, bool follows) {
+  const std::string_view word = words.front();
+  const bool has_sides = (Of(tool) & kTwoSided) != 0;
+  Side* side = word.starts_with("--from-") ? &arguments.from : word.starts_with("--to-") ? &arguments.to : nullptr;
+  const std::string_view name = word.substr(side != nullptr ? word.find('-', 2) + 1 : 2);
+  const ToolOption* option = std::ranges::find(kToolOptions, name, &ToolOption::name);
+  if (option == std::end(kToolOptions) || (side != nullptr && (!has_sides || (option->use & kPerSide) == 0)))
+    return fmt::format("unknown argument '{}'", word.substr(0, word.find('=')));
+  if (side == nullptr && (option->use & Of(tool)) == 0) {
+    if (has_sides && (option->use & kPerSide) != 0) return fmt::format("use --from-{0} or --to-{0}", name);
+    std::vector<std::string_view> tools;
+    for (size_t i = 0; i < std::size(kToolNames); ++i)
+      if ((option->use & Of(static_cast<Tool>(i))) != 0) tools.push_back(kToolNames[i]);
+    return fmt::format("{} is an option of {}", word, fmt::join(tools, ", "));
+  }
+  if (tool == Tool::kBackup && (option->use & kBackupMustFollow) != 0 && !follows)
+    return fmt::format("{} needs --follow", word);
+  const size_t count = (option->use & kIsFlag) != 0 ? 1 : 2;
+  if (words.size() < count) return fmt::format("{} needs a value", word);
+  const Error error =
+      option->set({words[count - 1], arguments, side != nullptr ? side->connection : arguments.connection});
+  words = words.subspan(count);
+  return error ? fmt::format("{}: {}", word, error.text()) : "";
+}
+
+Error CheckConnection(const ConnectionOptions& connection) {
+  const std::string_view prefix = connection.option_prefix;
+  if (!connection.user.empty() && connection.password.empty())
+    return fmt::format("{0}user needs a password, in {1} or {0}password-file", prefix, connection.password_variable);
+  if (connection.certificate_file.empty() != connection.key_file.empty())
+    return fmt::format("{0}cert and {0}key need each other", prefix);
+  const bool has_tls_option = connection.insecure || !connection.ca_file.empty() ||
+                              !connection.certificate_file.empty() || !connection.server_name.empty();
+  if (!has_tls_option || connection.tls) return {};
+  return fmt::format("{0}cacert, {0}cert, {0}sni and {0}insecure need {0}tls", prefix);
 }
 
 Error CheckCombination(Tool tool, const Arguments& arguments) {
-  const ConnectionOptions& connection = arguments.connection;
+  if (tool == Tool::kHistory) return arguments.paths.size() != 1 ? "history needs one directory" : "";
+  if ((Of(tool) & kTwoSided) != 0) {
+    const bool needs_source = tool != Tool::kCutOver || !arguments.force;
+    if (!arguments.paths.empty() || arguments.to.location.addresses.empty() ||
+        (needs_source && arguments.from.location.addresses.empty()))
+      return "name the source with --from URL, and the target with --to URL";
+    if (Error error = CheckConnection(arguments.from.connection)) return error;
+    return CheckConnection(arguments.to.connection);
+  }
   if (tool == Tool::kBackup && arguments.paths.size() != 1) return "backup needs one directory";
   if (tool == Tool::kRestore && arguments.paths.empty()) return "restore needs a directory or RDB files";
-  if (tool != Tool::kBackup && arguments.keep != 0) return "--keep is an option of backup";
-  if (tool != Tool::kRestore && (arguments.overwrite || arguments.only_check || arguments.force))
-    return "--overwrite, --check and --force are options of restore";
-  if (tool != Tool::kBackup && arguments.with_settings) return "--with-settings is an option of backup";
-  if (tool != Tool::kRestore && arguments.without_settings) return "--without-settings is an option of restore";
+  if (arguments.follow && (arguments.keep != 0 || arguments.with_settings))
+    return "--follow takes neither --keep nor --with-settings. Limit its files with --retention";
   if (arguments.address.port == 0 && !arguments.only_check) return "name any node with --address HOST:PORT";
-  if (!connection.user.empty() && connection.password.empty())
-    return "--user needs a password, in REDISCLI_AUTH or --password-file";
-  if (connection.certificate_file.empty() != connection.key_file.empty()) return "--cert and --key need each other";
-  const bool has_tls_option = connection.insecure || !connection.ca_file.empty() ||
-                              !connection.certificate_file.empty() || !connection.server_name.empty();
-  return has_tls_option && !connection.tls ? "--cacert, --cert, --sni and --insecure need --tls" : "";
+  return CheckConnection(arguments.connection);
 }
 
 }  // namespace
 
+bool KeyFilter::Has(int db, std::string_view key) const {
+  const auto matches = [key](const std::string& pattern) { return protocol::GlobMatch(pattern, key); };
+  return Has(db) && (patterns.empty() || std::ranges::any_of(patterns, matches));
+}
+
 Error ParseArguments(Tool tool, std::span<const std::string_view> words, Arguments& arguments) {
-  if (const char* password = std::getenv("REDISCLI_AUTH")) arguments.connection.password = password;
+  for (ConnectionOptions* connection : {&arguments.connection, &arguments.from.connection, &arguments.to.connection})
+    if (const char* password = std::getenv(connection->password_variable)) connection->password = password;
   if (tool == Tool::kStatus) arguments.connection.timeout_s = kStatusTimeoutS;
-  for (size_t i = 0; i < words.size(); ++i) {
-    const std::string_view word = words[i];
-    const auto* option = std::ranges::find(kValueOptions, word, &ValueOption::name);
-    if (option != std::end(kValueOptions)) {
-      if (++i == words.size()) return fmt::format("{} needs a value", word);
-      if (const Error error = option->set(words[i], arguments)) return fmt::format("{}: {}", word, error.text());
-    } else if (bool* flag = FindFlag(word, arguments)) {
-      *flag = true;
-    } else if (word.empty() || word.starts_with('-')) {
-      return fmt::format("unknown argument '{}'", word);
-    } else if (tool != Tool::kStatus) {
-      arguments.paths.emplace_back(word);
-    } else if (Error error = ParseAddress(word, arguments)) {
-      return error;
+  const bool follows = std::ranges::count(words, "--follow") != 0;
+  while (!words.empty()) {
+    const std::string_view word = words.front();
+    if (word.starts_with("--")) {
+      if (Error error = TakeOption(tool, words, arguments, follows)) return error;
+      continue;
     }
+    if (word.empty() || word.starts_with('-')) return fmt::format("unknown argument '{}'", word);
+    if (tool != Tool::kStatus)
+      arguments.paths.emplace_back(word);
+    else if (Error error = ParseAddress(word, arguments.address))
+      return error;
+    words = words.subspan(1);
   }
+  arguments.from.connection.timeout_s = arguments.to.connection.timeout_s = arguments.connection.timeout_s;
   return CheckCombination(tool, arguments);
 }
 

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <unordered_set>
+#include <utility>
 
 #include "cluster/base/slot.h"
 #include "persistence/files/file_system.h"
@@ -14,6 +15,7 @@
 #include "server/tools/download.h"
 #include "server/tools/progress.h"
 #include "server/tools/shared_settings.h"
+#include "server/tools/transaction_pause.h"
 
 namespace tessera::tools {
 namespace {
@@ -23,6 +25,9 @@ using status::Counted;
 using status::CountText;
 
 constexpr std::chrono::milliseconds kDownloadPoll{200};
+// Clients wait while transactions are paused, so a node that is busy with another snapshot is tried again later.
+constexpr int kPausedStartS = 1;
+constexpr std::chrono::seconds kRestAfterPause{5};
 
 class Backup {
  public:
@@ -64,15 +69,24 @@ class Backup {
   Error RunRound() {
     Primaries primaries = FindPrimaries(connector_, arguments_.address);
     if (primaries.error) return primaries.error;
+    if (std::exchange(was_busy_, false)) std::this_thread::sleep_for(kRestAfterPause);
+    TransactionPause pause;
+    obstacle_.clear();
+    if (Error error = pause.Begin(primaries, obstacle_); error || !obstacle_.empty()) return error;
     obstacle_ = primaries.missing.empty() ? "there is no owner, or the owner keeps changing" : primaries.missing;
     std::vector<SlotView> views;
     for (const Primary& primary : primaries.reached) views.push_back(primary.view);
     std::vector<Part> parts;
     for (const Share& share : PlanRound(views, wanted_)) parts.push_back({share, {}, nullptr});
-    if (parts.empty()) return {};
+    SlotSet covered;
+    for (const Part& part : parts) covered |= part.share.stable | part.share.open;
+    // Snapshots of different rounds could each hold a part of a transaction.
+    const bool needs_all = pause.is_on();
+    if (parts.empty() || (needs_all && covered != wanted_)) return {};
     if (source_.empty()) {
       source_ = primaries.Description();
       progress_.Note(fmt::format("Backing up {} to {}", source_, directory_.path()));
+      if (!pause.warning().empty()) progress_.Note("Warning: " + pause.warning());
     }
     if (files_.empty()) {
       expected_keys_ = 0;
@@ -80,11 +94,12 @@ class Backup {
     }
 
     SlotSet postponed;
-    if (Error error = StartSnapshots(primaries, parts, postponed)) return error;
+    if (Error error = StartSnapshots(primaries, parts, needs_all, postponed)) return error;
     for (size_t node = 0; node < views.size(); ++node) {
       primaries.reached[node].Refresh();
       postponed |= ChangedSlots(views[node], primaries.reached[node].view);
     }
+    if (!pause.End() || (needs_all && postponed.any())) postponed.set();
     Postpone(postponed, parts);
     for (const Part& part : parts) WarnIfNotServing(primaries.reached[part.share.node]);
     if (Error error = WaitForDownloads(parts)) return error;
@@ -92,7 +107,8 @@ class Backup {
   }
 
   // Adds the slots of nodes that cannot take a snapshot now to `postponed`.
-  Error StartSnapshots(const Primaries& primaries, std::vector<Part>& parts, SlotSet& postponed) {
+  Error StartSnapshots(const Primaries& primaries, std::vector<Part>& parts, bool is_paused, SlotSet& postponed) {
+    const Deadline deadline(kPausedStartS);
     for (const bool later : {false, true}) {
       for (Part& part : parts) {
         if (part.share.starts_later != later) continue;
@@ -102,8 +118,14 @@ class Backup {
       for (const Part& part : parts) {
         if (part.share.starts_later != later) continue;
         const Connection& node = *primaries.reached[part.share.node].connection;
-        while (!part.download->WaitForStart(kDownloadPoll))
+        while (!part.download->WaitForStart(kDownloadPoll)) {
           progress_.Update(fmt::format("Waiting for {} to take a snapshot", node.address().Text()));
+          if (!is_paused || !deadline.passed()) continue;
+          obstacle_ = node.address().Text() + " is busy with another snapshot";
+          postponed.set();
+          was_busy_ = true;
+          return {};
+        }
         const Reply& reply = part.download->start_reply();
         if (!reply.IsError()) continue;
         obstacle_ = node.Describe(reply);
@@ -194,6 +216,7 @@ class Backup {
   std::string source_;
   std::string obstacle_;  // why the last round has left slots
   uint64_t expected_keys_ = 0;
+  bool was_busy_ = false;  // a node has let the last pause run out
 };
 
 }  // namespace

@@ -57,10 +57,14 @@ bool IsTemporary(const Reply& reply) {
 
 bool IsConnectionFailure(const Reply& reply) { return reply.IsError() && reply.text.starts_with(kIoError); }
 
-Connection::Connection(const Connector& connector, Address address, int timeout_s) : address_(std::move(address)) {
+Connection::Connection(const Connector& connector, Address address, int timeout_s, Login login)
+    : address_(std::move(address)),
+      option_prefix_(connector.options.option_prefix),
+      password_variable_(connector.options.password_variable) {
   Connect(std::min(timeout_s, kConnectTimeoutMaxS));
   if (!failed() && connector.tls != nullptr) StartTls(connector);
   if (!failed()) SetTimeout(timeout_s);
+  if (login == Login::kIfRequired && !Call({"PING"}).IsError()) return;
   if (!failed() && !connector.options.password.empty()) LogIn(connector.options);
 }
 
@@ -77,8 +81,8 @@ void Connection::Connect(int timeout_s) {
   for (const addrinfo* at = found; at != nullptr && fd_ < 0; at = at->ai_next) {
     fd_ = socket(at->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
     if (fd_ >= 0) SetTimeout(timeout_s);
-    if (fd_ >= 0 && connect(fd_, at->ai_addr, at->ai_addrlen) == 0) break;
-    error = errno == EINPROGRESS ? ETIMEDOUT : errno;
+    if (fd_ >= 0 && TEMP_FAILURE_RETRY(connect(fd_, at->ai_addr, at->ai_addrlen)) == 0) break;
+    error = errno == EINPROGRESS || errno == EALREADY ? ETIMEDOUT : errno;
     if (fd_ >= 0) close(std::exchange(fd_, -1));
   }
   freeaddrinfo(found);
@@ -103,7 +107,10 @@ void Connection::StartTls(const Connector& connector) {
   // system's authorities, from which anybody can get a certificate.
   if (options.ca_file.empty())
     SSL_set1_host(tls_.get(), (options.server_name.empty() ? address_.host : options.server_name).c_str());
-  if (SSL_connect(tls_.get()) == 1) return;
+  do {
+    errno = 0;
+    if (SSL_connect(tls_.get()) == 1) return;
+  } while (errno == EINTR);  // the process was stopped and continued
   const long verified = options.insecure ? X509_V_OK : SSL_get_verify_result(tls_.get());
   Fail(fmt::format("the TLS handshake failed: {}", verified != X509_V_OK   ? X509_verify_cert_error_string(verified)
                                                    : ERR_peek_error() != 0 ? TakeTlsError()
@@ -175,6 +182,12 @@ Reply Connection::Call(std::span<const std::string_view> command) {
   return Read();
 }
 
+void Connection::SendCommand(std::initializer_list<std::string_view> command) {
+  std::string request;
+  protocol::AppendCommand(command, &request);
+  Send(request);
+}
+
 std::string Connection::ReadLine() {
   while (!failed()) {
     const size_t end = unread().find('\n');
@@ -207,8 +220,10 @@ std::string Connection::Reason(const Reply& error) {
 
 std::string Connection::Describe(const Reply& error) const {
   std::string text = Reason(error);
-  if (text.starts_with("NOAUTH")) text += " Put the password into REDISCLI_AUTH, or use --password-file.";
-  if (IsConnectionFailure(error) && fd_ >= 0 && tls_ == nullptr && !has_replied_) text += " (does it need --tls?)";
+  if (text.starts_with("NOAUTH"))
+    text += fmt::format(" Put the password into {}, or use {}password-file.", password_variable_, option_prefix_);
+  if (IsConnectionFailure(error) && fd_ >= 0 && tls_ == nullptr && !has_replied_)
+    text += fmt::format(" (does it need {}tls?)", option_prefix_);
   return fmt::format("{}: {}", address_.Text(), text);
 }
 

@@ -37,16 +37,21 @@ class Connection {
  public:
   Connection(const Connector& connector, Address address)
       : Connection(connector, std::move(address), connector.options.timeout_s) {}
-  Connection(const Connector& connector, Address address, int timeout_s);
+  // A Sentinel often has no users, although its primary has.
+  enum class Login : uint8_t { kAlways, kIfRequired };
+  Connection(const Connector& connector, Address address, int timeout_s, Login login = Login::kAlways);
   ~Connection();
   Connection(const Connection&) = delete;
 
   const Address& address() const { return address_; }
+  int fd() const { return fd_; }
+  bool failed() const { return failure_.IsError(); }
   void SetTimeout(int timeout_s);
 
   Reply Call(std::span<const std::string_view> command);
   Reply Call(std::initializer_list<std::string_view> command) { return Call({command.begin(), command.size()}); }
   void Send(std::string_view bytes);
+  void SendCommand(std::initializer_list<std::string_view> command);
   Reply Read();
   // For a snapshot, which is not RESP. Both return nothing after a failure, which Read then reports.
   std::string ReadLine();        // skips empty lines
@@ -66,10 +71,10 @@ class Connection {
   bool Receive();
   void Fail(std::string_view reason);
   void FailInTransfer(int result);
-  bool failed() const { return failure_.IsError(); }
   std::string_view unread() const { return std::string_view(input_).substr(consumed_); }
 
   const Address address_;
+  const char *const option_prefix_, *const password_variable_;
   int fd_ = -1;
   int timeout_s_ = 0;
   TlsSession tls_;

@@ -10,6 +10,7 @@
 #include "server/all_types.h"
 #include "server/durability/rdb_applier.h"
 #include "server/durability/snapshot_job.h"
+#include "server/search/cluster/definitions.h"
 #include "server/search/indexes/catalog.h"
 #include "server/search/indexes/dictionaries.h"
 
@@ -79,6 +80,7 @@ Error Definitions::AddIndex(std::string_view encoded) {
   for (const auto& [term, groups] : schema.synonyms)
     for (const std::string& group : groups) commands.push_back({"FT.SYNUPDATE", schema.name, group, term});
   if (indexes_.emplace(schema.name, commands).first->second != commands) differing_.insert(SubjectOf(commands[0]));
+  schemas_.emplace(schema.name, search::EncodeSchema(schema));
   prefixes_.insert(schema.prefixes.begin(), schema.prefixes.end());
   return {};
 }
@@ -106,6 +108,15 @@ std::vector<Command> Definitions::SearchCommands() const {
       commands.back().push_back(word);
     }
   }
+  return commands;
+}
+
+std::vector<Command> Definitions::ReplacingCommands() const {
+  std::vector<Command> commands = FunctionCommands();
+  for (const auto& [name, schema] : schemas_)
+    commands.push_back({"FT._APPLY", search::kIndexLetter + name, "0", schema, "KEEP"});
+  for (Command& command : SearchCommands())
+    if (command[0] == "FT.DICTADD") commands.push_back(std::move(command));
   return commands;
 }
 

@@ -26,6 +26,9 @@ class Definitions {
   std::vector<Command> FunctionCommands() const;
   // For one primary, which passes them on to the others.
   std::vector<Command> SearchCommands() const;
+  // All definitions, for COPY-APPLY on every primary. They replace those of the same names.
+  std::vector<Command> ReplacingCommands() const;
+  size_t size() const { return libraries_.size() + indexes_.size() + dictionaries_.size(); }
   size_t libraries() const { return libraries_.size(); }
   size_t indexes() const { return indexes_.size(); }
   const std::set<std::string>& prefixes() const { return prefixes_; }  // of the indexes
@@ -43,7 +46,7 @@ class Definitions {
   Error AddModuleData(const persistence::RdbRecord& record);
 
   const config::Config& config_;
-  std::map<std::string, std::string> libraries_;
+  std::map<std::string, std::string> libraries_, schemas_;
   std::map<std::string, std::vector<Command>> indexes_;
   std::map<std::string, std::set<std::string>> dictionaries_;
   std::set<std::string> prefixes_, differing_, unreadable_;

@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "cluster/base/slot.h"
-#include "protocol/request_writer.h"
 
 namespace tessera::tools {
 
@@ -34,9 +33,7 @@ Reply Download::Request(bool of_valkey) {
   if (reply.IsError()) return reply;
   // Valkey writes field expiries only for a replica of version 9. Valkey 7 refuses this, and has none.
   if (of_valkey) connection_.Call({"REPLCONF", "version", "9.0.0"});
-  std::string request;
-  protocol::AppendCommand({"PSYNC", "?", "-1"}, &request);
-  connection_.Send(request);
+  connection_.SendCommand({"PSYNC", "?", "-1"});
   const std::string line = connection_.ReadLine();
   if (line.empty()) return connection_.Read();
   return {.type = line.starts_with("+FULLRESYNC") ? Reply::Type::kSimple : Reply::Type::kError, .text = line.substr(1)};

@@ -8,7 +8,6 @@
 #include "server/status/units.h"
 
 namespace tessera::tools {
-namespace {
 
 SlotView OwnView(const std::vector<status::ListedNode>& nodes) {
   const auto me = std::ranges::find(nodes, true, &status::ListedNode::myself);
@@ -20,6 +19,8 @@ SlotView OwnView(const std::vector<status::ListedNode>& nodes) {
   });
   return view;
 }
+
+namespace {
 
 void NoteFailure(const Connection& connection, const Reply& error, Primaries& primaries) {
   if (IsTemporary(error) || IsConnectionFailure(error))

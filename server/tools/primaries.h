@@ -32,6 +32,9 @@ struct Primaries {
   std::string Description() const;
 };
 
+// Empty if the node that has listed these is no primary.
+SlotView OwnView(const std::vector<status::ListedNode>& nodes);
+
 // A replica outside a cluster or a group counts as a single server.
 Primaries FindPrimaries(const Connector& connector, const Address& any_node);
 

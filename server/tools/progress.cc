@@ -28,6 +28,7 @@ void Progress::Note(std::string_view line) {
 void Progress::Conclude(std::string_view line) {
   Clear();
   std::printf("%s\n", OneLine(line).c_str());
+  std::fflush(stdout);
 }
 
 void Progress::Clear() {

@@ -1,40 +1,13 @@
 #include "server/tools/rehearsal.h"
 
 #include <fmt/core.h>
-#include <sys/uio.h>
 
-#include "persistence/files/posix_file_system.h"
-#include "server/all_types.h"
-#include "server/base/clock.h"
-#include "server/base/one_line.h"
-#include "server/config/options.h"
-#include "server/parts.h"
 #include "server/search/indexes/catalog.h"
+#include "server/tools/local_server.h"
 
 namespace tessera::tools {
 
-struct Rehearsal::Server {
-  Server() {
-    parts.clients.Add(session);
-    parts.permissions.LogOut(session);  // makes it the default user
-  }
-
-  // Returns the text of an error reply, or nothing.
-  std::string Execute(const std::vector<std::string_view>& command) {
-    parts.dispatcher.Execute(session, command, UnixUs() / 1000);
-    std::string reply;
-    for (iovec piece{}; session.out.Peek(&piece, 1) > 0; session.out.Consume(piece.iov_len))
-      reply.append(static_cast<const char*>(piece.iov_base), piece.iov_len);
-    return reply.starts_with('-') ? OneLine(reply.substr(1, reply.size() - 3)) : "";
-  }
-
-  config::Options options{AllOptionsWithTypes()};
-  persistence::PosixFileSystem files;
-  Parts parts{options, files, {.databases = 1, .arena_bytes_max = size_t{1} << 30}};
-  Session session{parts.clients.NextId()};
-};
-
-Rehearsal::Rehearsal(const Definitions& definitions) : server_(std::make_unique<Server>()) {
+Rehearsal::Rehearsal(const Definitions& definitions) : server_(std::make_unique<LocalServer>()) {
   for (const std::vector<Command>& commands : {definitions.FunctionCommands(), definitions.SearchCommands()})
     for (const Command& command : commands)
       if (const std::string error = server_->Execute({command.begin(), command.end()}); !error.empty())
@@ -63,7 +36,7 @@ uint64_t Rehearsal::IndexBytes() {
   search::Catalog& catalog = search::CatalogOf(server_->parts.services);
   uint64_t bytes = 0;
   for (const auto& [name, live] : catalog.indexes()) {
-    while (!catalog.BringUpToDate(*live)) continue;
+    while (!catalog.BringUpToDate(*live) || live->graph_backlog() > 0) continue;
     bytes += live->index.statistics().total_bytes();
   }
   return bytes;

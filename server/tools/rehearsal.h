@@ -12,6 +12,8 @@
 
 namespace tessera::tools {
 
+struct LocalServer;
+
 class Rehearsal {
  public:
   explicit Rehearsal(const Definitions& definitions);
@@ -26,10 +28,9 @@ class Rehearsal {
   double IndexBytesPerDocumentByte();
 
  private:
-  struct Server;
   uint64_t IndexBytes();
 
-  const std::unique_ptr<Server> server_;
+  const std::unique_ptr<LocalServer> server_;
   std::vector<std::string> refusals_;
   uint64_t empty_index_bytes_ = 0, document_bytes_ = 0;
 };

@@ -17,6 +17,7 @@ class SplitRules {
   void Add(const persistence::RdbRecord& record, const store::Object* object);
   // Names the rules. Empty if there are none.
   std::string Objection() const;
+  static bool AreIn(const persistence::RdbRecord& record, const store::Object* object);
   // Otherwise such a rule would work only until one of its slots moves.
   static void RemoveFrom(const persistence::RdbRecord& record, store::Object* object);
 

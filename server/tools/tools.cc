@@ -3,10 +3,13 @@
 #include <fmt/core.h>
 #include <sys/resource.h>
 
+#include <algorithm>
 #include <csignal>
 
 #include "server/records/log.h"
 #include "server/tools/backup.h"
+#include "server/tools/copy/copy.h"
+#include "server/tools/history/history.h"
 #include "server/tools/restore.h"
 #include "server/tools/status.h"
 
@@ -31,8 +34,9 @@ void PrepareProcess() {
 
 std::optional<int> RunTool(std::span<const std::string_view> args) {
   const std::string_view mode = args.empty() ? "" : args[0];
-  if (mode != "--backup" && mode != "--restore" && mode != "--status") return std::nullopt;
-  const Tool tool = mode == "--backup" ? Tool::kBackup : mode == "--restore" ? Tool::kRestore : Tool::kStatus;
+  const auto* name = std::ranges::find(kToolNames, mode.starts_with("--") ? mode.substr(2) : "");
+  if (name == std::end(kToolNames)) return std::nullopt;
+  const auto tool = static_cast<Tool>(name - kToolNames);
   const auto fail = [mode](const Error& error, int exit_code) {
     fmt::print(stderr, "tessera-cluster {}: {}\n", mode.substr(2), error.text());
     return exit_code;
@@ -40,11 +44,35 @@ std::optional<int> RunTool(std::span<const std::string_view> args) {
   Arguments arguments;
   if (const Error error = ParseArguments(tool, args.subspan(1), arguments)) return fail(error, kExitUsage);
   PrepareProcess();
-  Connector connector = {arguments.connection};
-  if (const Error error = connector.Prepare()) return fail(error, kExitUsage);
-  if (tool == Tool::kStatus) return RunStatus(arguments, connector);
-  const Error error = tool == Tool::kBackup ? RunBackup(arguments, connector) : RunRestore(arguments, connector);
-  return error ? fail(error, kExitFailed) : 0;
+  // These tools resume after any kind of end. The first process of a container ignores a signal without a handler.
+  if (arguments.follow)
+    for (const int number : {SIGTERM, SIGINT}) std::signal(number, [](int received) { _Exit(128 + received); });
+  Connector connector = {arguments.connection}, from = {arguments.from.connection}, to = {arguments.to.connection};
+  for (Connector* one : {&connector, &from, &to})
+    if (const Error error = one->Prepare()) return fail(error, kExitUsage);
+
+  const auto conclude = [&fail](const Error& error) { return error ? fail(error, kExitFailed) : 0; };
+  const auto run_job = [&](Error (*run)(CopyJob&)) {
+    CopyJob job = {arguments, {from, arguments.from.location}, {to, arguments.to.location}};
+    return run(job);
+  };
+  switch (tool) {
+    case Tool::kBackup:
+      return conclude((arguments.follow ? RunContinuousBackup : RunBackup)(arguments, connector));
+    case Tool::kRestore:
+      return conclude((RestoresHistory(arguments) ? RunRestoreUntil : RunRestore)(arguments, connector));
+    case Tool::kCopy:
+      return conclude(run_job(RunCopy));
+    case Tool::kCompare:
+      return conclude(run_job(RunCompare));
+    case Tool::kCutOver:
+      return conclude(run_job(RunCutOver));
+    case Tool::kHistory:
+      return conclude(RunHistory(arguments));
+    case Tool::kStatus:
+      break;
+  }
+  return RunStatus(arguments, connector);
 }
 
 }  // namespace tessera::tools

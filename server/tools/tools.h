@@ -8,7 +8,7 @@
 
 namespace tessera::tools {
 
-// If the first argument is --backup, --restore or --status, runs that tool and returns the exit code.
+// If the first argument names a tool, as --backup does, runs that tool and returns the exit code.
 std::optional<int> RunTool(std::span<const std::string_view> args);
 
 }  // namespace tessera::tools

@@ -1,0 +1,58 @@
+// The sink that applies batches to a target.
+//
+// The target stays readable while slots are replaced. Their keys are overwritten one by one, and the others are deleted
+// at the end.
+#pragma once
+
+#include <list>
+#include <optional>
+#include <set>
+
+#include "server/base/random.h"
+#include "server/tools/copy/rewriter.h"
+#include "server/tools/feed/temporary_file.h"
+
+namespace tessera::tools {
+
+class Applier final : public Sink {
+ public:
+  Applier(CopyTarget& target, Rewriter& rewriter, const KeyFilter& filter, bool target_is_empty)
+      : target_(target), rewriter_(rewriter), filter_(filter), empty_(target_is_empty ? ~SlotSet() : SlotSet()) {}
+
+  void Write(const Batch& batch) override;
+  const Error& error() const override { return target_.error(); }
+
+  // Both do nothing with a filter, because the target may then have other data.
+  void DropLibrariesExcept(const std::set<std::string>& names);
+  void DropIndexesExcept(const std::set<std::string>& names);
+
+  // Of the last tick that the target has reached, or 0.
+  int64_t complete_ms() const { return complete_ms_; }
+
+ private:
+  struct Replacement {
+    SlotSet slots;
+    std::vector<uint64_t> hashes;  // of the keys that stay; most are in the file
+    TemporaryFile file;
+  };
+
+  void Apply(const Batch& batch);
+  void Define(const Batch& batch);
+  void DropExcept(const std::optional<std::set<std::string>>& present, const std::set<std::string>& names, Words drop);
+  void BeginReplace(const SlotSet& slots);
+  void NoteKey(const KeyUse& key);
+  void EndReplace(const SlotSet& slots);
+  void DeleteKeys(const SlotSet& slots, int only_db, std::span<const uint64_t> kept);
+  uint64_t HashOf(int db, std::string_view key) const;
+
+  CopyTarget& target_;
+  Rewriter& rewriter_;
+  const KeyFilter& filter_;
+  SlotSet empty_;  // replacing these needs no deletions
+  std::list<Replacement> replacements_;
+  const uint64_t seed_ = RandomSeed();
+  int64_t complete_ms_ = 0, version_ms_ = 0;
+  Deadline next_check_{0};
+};
+
+}  // namespace tessera::tools

@@ -1,0 +1,157 @@
+// A key that differs at first sight is only a suspect. It is reported if it stays the same on the source, and still
+// differs after a running copy has caught up.
+#include <fmt/core.h>
+
+#include <utility>
+
+#include "protocol/split_args.h"
+#include "server/all_types.h"
+#include "server/config/options.h"
+#include "server/status/units.h"
+#include "server/tools/copy/copy.h"
+#include "server/tools/copy/fingerprint.h"
+#include "server/tools/feed/key_reader.h"
+
+namespace tessera::tools {
+namespace {
+
+constexpr size_t kSuspectsMax = 2000, kDifferencesMax = 1000, kDumpsAtOnce = 250;
+// A key that alternates between two values is unlikely to look the same this often.
+constexpr int kRechecks = 20, kScanAttempts = 3;
+constexpr std::chrono::milliseconds kRecheckPause{25};
+// MIGRATE and Redis 6 only give the remaining time.
+constexpr int64_t kExpiryToleranceMs = 1000;
+
+class Comparison {
+ public:
+  explicit Comparison(CopyJob& job) : job_(job) {}
+
+  Error Run() {
+    Error error;
+    for (int attempt = 0; attempt < kScanAttempts; ++attempt)
+      if (error = CompareKeys(); error.code() != ErrorCode::kTryAgain) break;
+    if (error) return error;
+    if (job_.arguments.filter.empty()) {
+      CompareNames("function library", LibrariesOf(source_.primaries()), LibrariesOf(target_.primaries()));
+      CompareNames("search index", IndexesOf(source_.primaries()), IndexesOf(target_.primaries()));
+    }
+    const std::string summary = fmt::format("{} compared, {} changed meanwhile", status::Counted(compared_, "key"),
+                                            status::CountText(changed_));
+    if (!differences_.empty())
+      return fmt::format("found {} ({})", status::Counted(differences_.size(), "difference"), summary);
+    job_.progress.Conclude(fmt::format("The source and the target are equal ({})", summary));
+    return {};
+  }
+
+ private:
+  struct Summary {
+    bool Equals(const Summary& other) const {
+      return fingerprint == other.fingerprint && std::abs(expiry_ms - other.expiry_ms) <= kExpiryToleranceMs;
+    }
+    uint64_t fingerprint;
+    int64_t expiry_ms;
+  };
+  struct Suspect {
+    Summary source, target;
+  };
+
+  Error CompareKeys() {
+    compared_ = changed_ = 0;
+    if (Error error = source_.Open()) return error;
+    if (Error error = target_.Open()) return error;
+    const auto compare = [this](DumpedKeys& keys) {
+      compared_ += keys.size();
+      job_.progress.Update("Compared " + status::Counted(compared_, "key"));
+      if (Error error = Examine(keys)) return error;
+      return suspects_.size() >= kSuspectsMax ? Recheck() : Error();
+    };
+    const auto compare_others = [&](DumpedKeys& keys) {
+      if (Error error = source_.RemoveExisting(keys)) return error;
+      return compare(keys);
+    };
+    if (Error error = source_.Scan(job_.arguments.filter, compare)) return error;
+    if (Error error = target_.Scan(job_.arguments.filter, compare_others)) return error;
+    if (Error error = Recheck()) return error;
+    if (!source_.HasShapeChanged() && !target_.HasShapeChanged()) return {};
+    return {ErrorCode::kTryAgain, "slots keep moving, so the comparison may have missed keys"};
+  }
+
+  Summary Summarise(const DumpedValue& value) const {
+    return {FingerprintOf(value.payload, options_.config()), value.expiry_ms};
+  }
+
+  // Adds the keys to the suspects, or removes them.
+  Error Examine(DumpedKeys& keys) {
+    DumpedKeys copies = keys;
+    if (Error error = target_.Dump(copies)) return error;
+    if (Error error = source_.Dump(keys)) return error;
+    for (const auto& [name, value] : keys) {
+      const DumpedValue& copied = copies[name];
+      const bool is_identical = value.payload == copied.payload && value.expiry_ms == copied.expiry_ms;
+      const Suspect now = is_identical ? Suspect() : Suspect{Summarise(value), Summarise(copied)};
+      const auto earlier = suspects_.find(name);
+      const bool differs = !now.source.Equals(now.target);
+      const bool has_changed = differs && earlier != suspects_.end() && !earlier->second.source.Equals(now.source);
+      changed_ += has_changed ? 1 : 0;
+      if (differs && !has_changed)
+        suspects_.try_emplace(name, now).first->second.target = now.target;
+      else
+        suspects_.erase(name);
+    }
+    return {};
+  }
+
+  Error Recheck() {
+    if (!suspects_.empty() && has_copy_) {
+      const Error error = WaitForCopy(job_);
+      has_copy_ = !error;
+      if (error && error.code() != ErrorCode::kUnavailable) job_.progress.Note("Warning: " + error.text());
+    }
+    for (int round = 0; round < kRechecks && !suspects_.empty(); ++round) {
+      std::this_thread::sleep_for(kRecheckPause);
+      for (auto next = suspects_.begin(); next != suspects_.end();) {
+        DumpedKeys keys;
+        for (; next != suspects_.end() && keys.size() < kDumpsAtOnce; ++next) keys[next->first];
+        if (Error error = Examine(keys)) return error;
+      }
+    }
+    for (const auto& [name, suspect] : std::exchange(suspects_, {})) {
+      if (differences_.size() == kDifferencesMax) return fmt::format("found more than {} differences", kDifferencesMax);
+      const uint64_t source = suspect.source.fingerprint, target = suspect.target.fingerprint;
+      Report(fmt::format("db {} key", name.first), name.second,
+             source == target ? "the expiry times differ"
+             : target == 0    ? "only on the source"
+             : source == 0    ? "only on the target"
+                              : "the values differ");
+    }
+    return {};
+  }
+
+  void CompareNames(std::string_view kind, const std::optional<std::set<std::string>>& source,
+                    const std::optional<std::set<std::string>>& target) {
+    if (!source || !target) return;
+    for (const std::string& name : *source)
+      if (!target->contains(name)) Report(kind, name, "only on the source");
+    for (const std::string& name : *target)
+      if (!source->contains(name)) Report(kind, name, "only on the target");
+  }
+
+  void Report(std::string_view kind, std::string_view name, std::string_view difference) {
+    const std::string line = fmt::format("{} {}: {}", kind, protocol::Quoted(name), difference);
+    if (differences_.insert(line).second) job_.progress.Conclude(line);
+  }
+
+  CopyJob& job_;
+  const config::Options options_{AllOptionsWithTypes()};
+  KeyReader source_{job_.source}, target_{job_.target};
+  std::map<DumpedKeys::key_type, Suspect> suspects_;
+  std::set<std::string> differences_;
+  uint64_t compared_ = 0, changed_ = 0;
+  bool has_copy_ = true;
+};
+
+}  // namespace
+
+Error RunCompare(CopyJob& job) { return Comparison(job).Run(); }
+
+}  // namespace tessera::tools

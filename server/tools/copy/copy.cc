@@ -1,0 +1,165 @@
+#include "server/tools/copy/copy.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "server/replication/copy/target_state.h"
+#include "server/status/units.h"
+#include "server/tools/copy/applier.h"
+#include "server/tools/feed/key_reader.h"
+#include "server/tools/feed/scan_feed.h"
+
+namespace tessera::tools {
+namespace {
+
+constexpr std::string_view kScanLimits =
+    "Scanning the keys. A scan reads each key at a different moment, so transactions arrive in parts. It misses "
+    "changes that have no keyspace event, such as XACK, and it starts again after every interruption.";
+
+class Copy {
+ public:
+  explicit Copy(CopyJob& job) : job_(job) {}
+
+  Error Run() {
+    MetricsServer server(metrics_, Tool::kCopy);
+    if (Error error = server.Start(arguments_.metrics_address)) return error;
+    if (Error error = Prepare()) return error;
+    Error error = Attempt();
+    while (error.code() == ErrorCode::kTryAgain) {
+      ++metrics_.restarts;
+      job_.progress.Note("Starting again from the target's positions: " + error.text());
+      std::this_thread::sleep_for(std::chrono::seconds(1));
+      claim_.resumes = true;
+      is_empty_ = false;
+      if (error = target_.Open(); !error) error = Attempt();
+    }
+    if (error.code() == ErrorCode::kExists) {
+      job_.progress.Conclude("A cut-over has ended the copy");
+      return {};
+    }
+    if (error) return error.text() + "\nRepeat the command to resume the copy, or end it with cut-over --force.";
+    if (Error failure = target_.End()) return failure;
+    job_.progress.Conclude(
+        fmt::format("Copied the source into {}. {}", target_.primaries().Description(), metrics_.Line()));
+    return target_.failures() == 0 ? "" : "the target differs from the source; see the warnings above";
+  }
+
+ private:
+  Error Prepare() {
+    Primaries source;
+    if (Error error = job_.source.FindAll(source)) return error;
+    if (Error error = target_.Open()) return error;
+    std::set<std::string> histories;
+    for (const Primary& node : source.reached)
+      histories.insert({node.info.Text("master_replid"), node.info.Text("master_replid2")});
+    for (const Primary& node : target_.primaries().reached)
+      for (const Primary& other : source.reached)
+        if (node.info.Text("master_replid") == other.info.Text("master_replid"))
+          return "the source and the target are the same deployment";
+
+    if (FollowsTarget(source)) return "the source is still a copy of the target. End that copy with cut-over first";
+
+    const TargetSurvey& survey = target_.survey();
+    for (const auto& [text, slots] : survey.stamps.groups()) {
+      const Stamp stamp = Stamp::Decode(text);
+      if (stamp.source == kRestoreSource && !arguments_.force)
+        return "a restore into the target has not ended. To replace its data, add --overwrite --force";
+      const auto position = SourcePosition::Decode(stamp.position);
+      claim_.resumes |= stamp.filter == claim_.stamp.filter &&
+                        (stamp.source == claim_.stamp.source || (position && histories.contains(position->history)));
+    }
+    // A supervisor may start the same command again, although the target has the newer data now.
+    if (survey.HasMode(std::string(copy::kCutOver) + claim_.stamp.source) && !arguments_.force)
+      return "the target has been cut over from this source. To replace its data again, add --overwrite --force";
+    Error has_data = target_.CheckEmpty();
+    if (has_data && !claim_.resumes && !arguments_.overwrite) return has_data;
+    is_empty_ = !has_data && survey.stamps.At("").all();
+    job_.progress.Note(fmt::format("Copying {} into {}", source.Description(), target_.primaries().Description()));
+    return survey.HasMode(copy::kCutOver) ? target_.End() : Error();
+  }
+
+  // Two copies in opposite directions would repeat each change without end. Other servers refuse the survey.
+  bool FollowsTarget(const Primaries& source) const {
+    TargetSurvey survey;
+    if (!source.reached.front().info.Has("tessera_version") || survey.Read(source)) return false;
+    for (const auto& [text, slots] : survey.stamps.groups()) {
+      const Stamp stamp = Stamp::Decode(text);
+      if (stamp.source == Stamp::NameOf(arguments_.to.location)) return true;
+      const auto position = SourcePosition::Decode(stamp.position);
+      for (const Primary& node : target_.primaries().reached)
+        for (const char* field : {"master_replid", "master_replid2"})
+          if (position && position->history == node.info.Text(field)) return true;
+    }
+    return false;
+  }
+
+  Error Attempt() {
+    const Positions positions = target_.Begin(claim_);
+    Rewriter rewriter(arguments_.filter, target_.is_cluster(), job_.progress);
+    Applier applier(target_, rewriter, arguments_.filter, is_empty_);
+    if (target_.error()) return target_.error();
+    const FeedJob feed = {.source = job_.source,
+                          .sink = applier,
+                          .metrics = metrics_,
+                          .progress = job_.progress,
+                          .is_done = [&] { return AfterRound(applier); },
+                          .psync_command = arguments_.psync_command,
+                          .waits_forever = arguments_.follow};
+    if (!arguments_.scan) {
+      Error error = RunFeed(feed, positions);
+      // A copy that has relied on PSYNC does not give up its promises by itself.
+      const bool has_used_psync = std::ranges::any_of(
+          positions.groups(), [](const auto& group) { return SourcePosition::Decode(group.first).has_value(); });
+      if (error.code() != ErrorCode::kUnavailable || arguments_.psync_command != "PSYNC" || has_used_psync)
+        return error;
+      job_.progress.Note("Warning: " + error.text());
+    }
+    job_.progress.Note(kScanLimits);
+    return RunScanFeed(feed, arguments_.filter);
+  }
+
+  // Returns whether the copy is done.
+  bool AfterRound(Applier& applier) {
+    if (applier.complete_ms() == 0 || applier.complete_ms() == metrics_.complete_ms) {
+      // Without its source, the copy writes nothing, and would not notice a cut-over.
+      if (!next_check_.passed()) return false;
+      target_.Verify();
+      next_check_ = Deadline(1);
+      return false;
+    }
+    if (std::exchange(restarts_seen_, metrics_.restarts.load()) != metrics_.restarts) {
+      if (!is_empty_ || metrics_.restarts > 0) DropOldDefinitions(applier);
+      if (arguments_.follow) job_.progress.Note("The target has caught up, and follows the source");
+    }
+    metrics_.complete_ms = applier.complete_ms();
+    if (!arguments_.follow) target_.Verify();
+    return !arguments_.follow;
+  }
+
+  // A snapshot does not show what the source has dropped.
+  void DropOldDefinitions(Applier& applier) {
+    const Primaries source = lister_.Find();
+    if (!SlotsOf(source).all()) return;
+    if (const auto names = LibrariesOf(source.reached)) applier.DropLibrariesExcept(*names);
+    if (const auto names = IndexesOf(source.reached)) applier.DropIndexesExcept(*names);
+  }
+
+  CopyJob& job_;
+  const Arguments& arguments_ = job_.arguments;
+  Endpoint lister_ = job_.source;  // the feed uses the original on another thread
+  FeedMetrics metrics_;
+  CopyTarget target_{job_.target, job_.progress, arguments_.follow};
+  CopyTarget::Claim claim_ = {.stamp = {Stamp::NameOf(arguments_.from.location), Stamp::NameOf(arguments_.filter)},
+                              .read_only = arguments_.read_only};
+  bool is_empty_ = false;
+  uint64_t restarts_seen_ = UINT64_MAX;
+  Deadline next_check_{1};
+};
+
+}  // namespace
+
+Error RunCopy(CopyJob& job) { return Copy(job).Run(); }
+
+}  // namespace tessera::tools

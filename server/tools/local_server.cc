@@ -1,0 +1,25 @@
+#include "server/tools/local_server.h"
+
+#include "protocol/raw_reply.h"
+#include "server/base/clock.h"
+#include "server/base/one_line.h"
+
+namespace tessera::tools {
+
+LocalServer::LocalServer() {
+  parts.clients.Add(session);
+  parts.permissions.LogOut(session);  // makes it the default user
+}
+
+std::string LocalServer::Execute(const std::vector<std::string_view>& command) {
+  parts.dispatcher.Execute(session, command, UnixUs() / 1000);
+  std::string reply;
+  protocol::MoveOutput(session.out, session.out.size(), reply);
+  return reply.starts_with('-') ? OneLine(reply.substr(1, reply.size() - 3)) : "";
+}
+
+Error LocalServer::Replay(const std::vector<std::string_view>& command) {
+  return parts.dispatcher.Replay(loader, command, UnixUs() / 1000);
+}
+
+}  // namespace tessera::tools
