@@ -1,27 +1,35 @@
 # The shell that owns sockets, clocks and the event loop: one library per layer. A layer may use only those before it in this
 # list. With shared libraries (preset asan), the linker rejects an upward dependency.
+# Otherwise the layers that a plus sign joins are one library, which compiles faster.
+set(libraries base vectors store config rows values acl records net clients+memory+execution+durability+replication scripting cluster
+              shards+process+status+metrics commands types search frontend)
+if(BUILD_SHARED_LIBS)
+  string(REPLACE + ";" libraries "${libraries}")
+endif()
+add_library(server_tools)  # Ninja compiles in this order, and a long unit at the end would leave a core idle.
 set(below tessera_cluster tessera_persistence tessera_protocol fmt::fmt)
-foreach(layer IN ITEMS base vectors store config rows values acl records net clients memory execution durability replication scripting cluster shards
-                      process status metrics commands types search frontend)
-  file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${layer}/*.cc)
+foreach(library IN LISTS libraries)
+  string(REPLACE + ";" layers ${library})
+  list(TRANSFORM layers APPEND /*.cc OUTPUT_VARIABLE patterns)
+  file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${patterns})
   list(FILTER sources EXCLUDE REGEX "/scripting/lua[a-z0-9]*/")  # engines.cmake compiles these
   list(FILTER sources EXCLUDE REGEX "/server/search/engine/")  # search.cmake compiles these
-  add_library(server_${layer} ${sources})
-  target_link_libraries(server_${layer} PUBLIC ${below})
-  list(PREPEND below server_${layer})
-endforeach()
-# The commands and the data types have one unit for each folder, and every other library is one unit.
-function(unify_by_folder target)
-  set_target_properties(${target} PROPERTIES UNITY_BUILD_MODE GROUP)
-  get_target_property(sources ${target} SOURCES)
-  foreach(source IN LISTS sources)
-    cmake_path(GET source PARENT_PATH folder)
-    cmake_path(GET folder FILENAME group)
-    set_source_files_properties(${source} PROPERTIES UNITY_GROUP ${group})
+  list(POP_BACK layers top)
+  add_library(server_${top} ${sources})
+  target_link_libraries(server_${top} PUBLIC ${below})
+  list(PREPEND below server_${top})
+  foreach(layer IN LISTS layers)
+    add_library(server_${layer} ALIAS server_${top})
   endforeach()
-endfunction()
-unify_by_folder(server_commands)
-unify_by_folder(server_types)
+endforeach()
+# The commands have one unit for each folder, and every other library is one unit.
+set_target_properties(server_commands PROPERTIES UNITY_BUILD_MODE GROUP)
+get_target_property(sources server_commands SOURCES)
+foreach(source IN LISTS sources)
+  cmake_path(GET source PARENT_PATH folder)
+  cmake_path(GET folder FILENAME group)
+  set_source_files_properties(${source} PROPERTIES UNITY_GROUP ${group})
+endforeach()
 file(GLOB type_libraries CONFIGURE_DEPENDS types/*/libraries.cmake)
 foreach(libraries IN LISTS type_libraries)
   include(${libraries})
@@ -29,7 +37,7 @@ endforeach()
 # Distances must round alike on every processor, and AVX-512 would otherwise fuse products with sums.
 target_compile_options(server_vectors PRIVATE -ffp-contract=off)
 include(search/search.cmake)
-target_link_libraries(server_store PUBLIC ${XXHASH_LIBRARY} PRIVATE ${LZF_LIBRARY})
+target_link_libraries(server_store PUBLIC ${XXHASH_LIBRARY} ${ZSTD_LIBRARY} PRIVATE ${LZF_LIBRARY})
 target_link_libraries(server_config PUBLIC ${MD_LIBRARY})
 target_link_libraries(server_commands PRIVATE ${TRE_LIBRARY})
 target_link_libraries(server_records PUBLIC spdlog::spdlog backtrace ${IBERTY_LIBRARY})
@@ -42,18 +50,24 @@ add_library(server_parts all_types.cc node.cc node_options.cc parts.cc)
 target_link_libraries(server_parts PUBLIC ${below})
 
 # A restore tries the definitions of a backup on a server of its own.
-file(GLOB sources CONFIGURE_DEPENDS tools/*.cc)
-add_library(server_tools ${sources})
+file(GLOB_RECURSE sources CONFIGURE_DEPENDS tools/*.cc)
+target_sources(server_tools PRIVATE ${sources})
 target_link_libraries(server_tools PUBLIC server_parts)
+# The tools spend their time in the other libraries, so the first build saves some seconds here.
+if(CMAKE_CXX_FLAGS_RELEASE STREQUAL "-O1")
+  target_compile_options(server_tools PRIVATE -Og)
+endif()
 
 # Parsing headers is a third of the compile time, so the libraries share two precompiled headers. The lowest library of each
 # list owns the header, because the others then depend on it.
 set(standard_headers <fmt/format.h> <algorithm> <charconv> <chrono> <cmath> <deque> <functional> <map> <memory> <optional> <random>
                      <set> <span> <string> <string_view> <unordered_map> <utility> <vector>)
-set(lower_libraries server_base server_store server_config server_rows server_values server_acl server_records server_net server_clients
-                    server_memory server_execution server_durability server_replication scripting_lua51 scripting_luajit
-                    server_scripting server_cluster server_shards server_process server_status server_metrics server_search_engine)
 set(upper_libraries server_commands server_types server_search server_frontend server_tools server_parts)
+set(lower_libraries ${below})
+list(REVERSE lower_libraries)
+list(FILTER lower_libraries INCLUDE REGEX ^server_)
+list(REMOVE_ITEM lower_libraries ${upper_libraries} server_vectors)
+list(APPEND lower_libraries scripting_lua51 scripting_luajit server_search_engine)
 function(share_precompiled_headers libraries)
   list(POP_FRONT libraries owner)
   target_precompile_headers(${owner} PRIVATE ${ARGN})
@@ -66,5 +80,7 @@ share_precompiled_headers("${lower_libraries}" ${standard_headers})
 share_precompiled_headers("${upper_libraries}" ${standard_headers} commands/data.h commands/specs.h commands/table.h)
 
 add_executable(tessera-server main.cc)
-target_precompile_headers(tessera-server REUSE_FROM server_commands)
+if(NOT BUILD_SHARED_LIBS)  # a header that is compiled for a shared library does not suit a program
+  target_precompile_headers(tessera-server REUSE_FROM server_commands)
+endif()
 target_link_libraries(tessera-server PRIVATE server_tools ${TESSERA_ALLOCATOR_LIBRARY})

@@ -52,10 +52,17 @@ std::span<const config::Option> AllOptionsWithTypes() {
   return kOptions;
 }
 
-bool IsBuiltInModule(std::string_view path) {
+std::optional<std::vector<config::ModuleArgument>> ModuleArgumentsOf(std::string_view path) {
   const std::string_view file = path.substr(path.rfind('/') + 1);
-  return std::ranges::any_of(
-      AllTypes(), [file](const TypeDescriptor* type) { return std::ranges::count(type->module.files, file) != 0; });
+  bool built_in = file == "rediscompat.so";  // part of Redis Stack, without data or commands
+  std::vector<config::ModuleArgument> arguments;
+  for (const TypeDescriptor* type : AllTypes()) {
+    if (std::ranges::count(type->module.files, file) == 0) continue;
+    built_in = true;
+    arguments.insert(arguments.end(), type->arguments.begin(), type->arguments.end());
+    for (const config::Option& option : type->options) arguments.push_back({option.name, &option});
+  }
+  return built_in ? std::optional(std::move(arguments)) : std::nullopt;
 }
 
 }  // namespace tessera

@@ -24,6 +24,7 @@
 #include "persistence/files/posix_file_system.h"
 #include "server/acl/users.h"
 #include "server/all_types.h"
+#include "server/base/version.h"
 #include "server/cluster/settings/settings_shell.h"
 #include "server/config/config_file.h"
 #include "server/config/environment.h"
@@ -67,7 +68,9 @@ constexpr std::string_view kHelp =
     "       tessera-server --port 7777 --replicaof 127.0.0.1 8888\n"
     "       tessera-server /etc/redis.conf --loglevel verbose -\n";
 
-std::string Version() { return fmt::format("v={} bits=64 (compatible with Redis 7.2.4)", TESSERA_VERSION); }
+std::string Version() {
+  return fmt::format("v={} bits=64 (compatible with Redis {})", TESSERA_VERSION, tessera::kRedisVersion);
+}
 
 // Prints the reason and returns false if the configuration cannot be used.
 bool Configure(tessera::config::Options& options, tessera::config::Environment& environment,
@@ -94,7 +97,7 @@ int PrintOption(std::string_view name, std::span<const std::string_view> args) {
   }
   tessera::config::Options options(tessera::AllOptionsWithTypes());
   tessera::config::Environment environment;
-  if (!Configure(options, environment, args, {.is_built_in_module = tessera::IsBuiltInModule, .only_read = true}))
+  if (!Configure(options, environment, args, {.module_arguments = tessera::ModuleArgumentsOf, .only_read = true}))
     return 1;
   fmt::print("{}\n", tessera::config::OptionText(options.config(), *option));
   return 0;
@@ -198,7 +201,7 @@ int main(int argc, char** argv) {
   std::vector<std::string> warnings;    // the log is not open yet
   const tessera::config::LoadHooks hooks{
       .is_command = [&](std::string_view name) { return commands.FindTop(name) != nullptr; },
-      .is_built_in_module = tessera::IsBuiltInModule,
+      .module_arguments = tessera::ModuleArgumentsOf,
       .refuse_user =
           [&](const Config& config, const tessera::config::UserLine& line) {
             users.SetPubsubDefault(config.acl_pubsub_default);
@@ -235,8 +238,8 @@ int main(int argc, char** argv) {
     tessera::log::Warning("supervised upstart has no effect: only systemd is supported");
   if (const auto inert = options.InertInUse(); !inert.empty())
     tessera::log::Warning("Accepted, but without effect in this version: {}", fmt::join(inert, ", "));
-  for (const std::string& line : options.built_in_modules())
-    tessera::log::Notice("loadmodule {}: this module is built in, so the file and its arguments are not used", line);
+  for (const std::string& path : options.built_in_modules())
+    tessera::log::Notice("loadmodule {}: this module is built in, so the file is not read", path);
   if (!options.invalid().empty())
     tessera::log::Warning("Ignored, because the value is invalid: {}", fmt::join(options.invalid(), ", "));
   for (const auto& warning : tessera::config::OptionWarnings(config)) warnings.push_back(warning.text);

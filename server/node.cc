@@ -98,7 +98,9 @@ store::ExpiryMode Node::Shell::CurrentExpiryMode() const {
   const bool unconfirmed = bus != nullptr && bus->core().ComparesWithReplicas();
   // A deletion that cannot be committed would fail every reply that may show it, such as those of SCAN and scripts.
   const bool cannot_commit = commits.on() && !bus->SyncWriteRefusal().empty();
-  if (!replica && !unconfirmed && !cannot_commit && !config.import_mode && !clients.writes_paused(now_us / 1000))
+  // The source of a copy may have extended the key's life already.
+  const bool imports = config.import_mode || copy_state.is_active();
+  if (!replica && !unconfirmed && !cannot_commit && !imports && !clients.writes_paused(now_us / 1000))
     return store::ExpiryMode::kDeleteExpired;
   if (config.import_mode && unit.client() != nullptr && unit.client()->import_source)
     return store::ExpiryMode::kHideExpired;
@@ -106,12 +108,16 @@ store::ExpiryMode Node::Shell::CurrentExpiryMode() const {
   return unit.client_writes() ? store::ExpiryMode::kDeleteExpired : store::ExpiryMode::kHideExpired;
 }
 
-// As in a turn, but nobody's command runs.
-void Node::Shell::ServeAmidScript(bool busy) {
-  const bool hears_before = busy && bus != nullptr && bus->MustPollBusBeforeReplies();
+void Node::Shell::ServeBusInCommand() {
   replication.PingReplicas();
   frontend.FlushReplicas();
   loop.ServeUrgent();
+}
+
+// As in a turn, but nobody's command runs.
+void Node::Shell::ServeAmidScript(bool busy) {
+  const bool hears_before = busy && bus != nullptr && bus->MustPollBusBeforeReplies();
+  ServeBusInCommand();
   if (hears_before) bus->OnBusPolled();
   lifecycle.OnScriptRunning();
   if (!busy) return;
@@ -166,6 +172,7 @@ void Node::Shell::WireLoop() {
   });
   loop.AtEndOfTurn([this] { EndIteration(); });
   scripts.running().Meanwhile([this](bool busy) { ServeAmidScript(busy); });
+  scheduler.OnKeepAlive([this] { ServeBusInCommand(); });
   loop.AddBackgroundWork([this] { return TendKeyspace(); });
 }
 
@@ -201,9 +208,10 @@ bool Node::Shell::TendKeyspace() {
 bool Node::Shell::CompactSome() {
   // A loader runs the loop from within its own work, and may hold entries meanwhile.
   if (services.server_state.is_loading() || services.options.debug.pause_cron) return false;
+  const bool more_to_compress = compression.Step(loop.now().mono_us);
   const bool more = compaction.Step(loop.now().mono_us);
   eviction.SetCeiling(compaction.ceiling(), compaction.pressure());
-  return more;
+  return more || more_to_compress;
 }
 
 bool Node::Shell::ExpireSome() {

@@ -94,8 +94,8 @@ void Node::Shell::WireNetworkOptions(config::Options& options) {
   };
   use_io_threads(config, config);
   options.Subscribe({"io-threads", "io-threads-always-active"}, use_io_threads);
-  options.Subscribe({"port", "tls-port", "sentinel-port", "primary-port", "replica-port", "bind", "unixsocket",
-                     "unixsocketperm", "tcp-backlog"},
+  options.Subscribe({"port", "tls-port", "sentinel-port", "primary-port", "replica-port", "proxy-port", "bind",
+                     "unixsocket", "unixsocketperm", "tcp-backlog"},
                     [this](const Config& now, const Config& before) {
                       const Error error = frontend.listeners().Open();
                       if (!error) return std::string();
@@ -103,6 +103,7 @@ void Node::Shell::WireNetworkOptions(config::Options& options) {
                       return std::string(now.port != before.port || now.tls_port != before.tls_port ||
                                                  now.sentinel_port != before.sentinel_port ||
                                                  now.primary_port != before.primary_port ||
+                                                 now.proxy_port != before.proxy_port ||
                                                  now.replica_port != before.replica_port
                                              ? "Unable to listen on this port. Check server logs."
                                              : "Failed to bind to specified addresses.");

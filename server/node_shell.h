@@ -10,6 +10,7 @@
 #include "server/net/stop_signals.h"
 #include "server/node.h"
 #include "server/parts.h"
+#include "server/replication/copy/target_state.h"
 
 namespace tessera {
 
@@ -43,6 +44,7 @@ struct Node::Shell : Parts {
   bool TendKeyspace();  // a slice of background work; true while there is more
   bool ExpireSome();
   bool CompactSome();
+  void ServeBusInCommand();
   void ServeAmidScript(bool busy);
   store::ExpiryMode CurrentExpiryMode() const;
   void WatchSignals();
@@ -55,6 +57,7 @@ struct Node::Shell : Parts {
   int resize_steps_left = 0;   // until the next Cron
   int64_t nothing_due_ms = 0;  // unix; when keys that have expired were last sought in vain
   uint64_t dirty_when_tended = 0;
+  const copy::TargetState copy_state{keyspace};
   bool follows_directory = false;
   bool ready = false;
   std::string systemd_notified;

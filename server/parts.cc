@@ -4,6 +4,7 @@
 #include "server/cluster/cluster_shell.h"
 #include "server/config/config.h"
 #include "server/config/options.h"
+#include "server/net/workers.h"
 
 namespace tessera {
 
@@ -28,6 +29,12 @@ Parts::Parts(config::Options& options, persistence::FileSystem& files, const sto
       latency(config),
       container_memory(ReadContainerMemory()),
       compaction(config, keyspace, memory, lazy_free, container_memory, stats, latency),
+      compression(config, keyspace, memory,
+                  [this] {
+                    using enum Compression::Role;
+                    const ServerState& state = services.server_state;
+                    return state.is_loading() ? kLoading : state.is_replica() ? kReplica : kPrimary;
+                  }),
       services{.config = config,
                .options = options,
                .keyspace = keyspace,
@@ -63,6 +70,7 @@ Parts::Parts(config::Options& options, persistence::FileSystem& files, const sto
                .queries = queries,
                .eviction = eviction,
                .compaction = compaction,
+               .compression = compression,
                .lazy_free = lazy_free,
                .client_limits = client_limits,
                .latency = latency,
@@ -100,7 +108,10 @@ Parts::Parts(config::Options& options, persistence::FileSystem& files, const sto
   types.Start(services, loop);
 }
 
-Parts::~Parts() { types.Stop(); }
+Parts::~Parts() {
+  scheduler.workers().Stop();
+  types.Stop();
+}
 
 Error Parts::JoinGroup() {
   if (unstarted_bus_ == nullptr) unstarted_bus_ = std::make_unique<ClusterShell>(loop, files_, services, stream);

@@ -28,6 +28,7 @@
 #include "server/execution/user_file.h"
 #include "server/frontend/gates.h"
 #include "server/memory/compaction.h"
+#include "server/memory/compression.h"
 #include "server/memory/container_memory.h"
 #include "server/memory/lazy_free.h"
 #include "server/memory/memory_meter.h"
@@ -100,6 +101,7 @@ struct Parts : private ServerState {
   LatencyMonitor latency;
   ContainerMemory container_memory;
   Compaction compaction;
+  Compression compression;
   // These refer to each other through `services`: it comes before them, so that they may keep references it holds; what
   // is behind those is used only once all are built.
   Services services;

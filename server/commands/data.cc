@@ -9,6 +9,7 @@
 
 #include "server/commands/table.h"
 #include "server/config/config.h"
+#include "server/execution/execution_unit.h"
 
 namespace tessera {
 
@@ -26,6 +27,8 @@ void LeaveRaw(CommandContext& ctx, std::string_view key, store::EntryRef entry) 
   if (entry.encoding_name() == "raw") return;
   (void)ctx.db().ResizeString(key, entry.string_length(), store::GrowthRoom::kExact, store::ChangeKind::kForm);
 }
+
+bool IsDecided(const CommandContext& ctx) { return IsReplay(ctx.session) || ctx.services.unit.repeats_effect(); }
 
 void RefuseArity(CommandContext& ctx) { ctx.reply.Error(ctx.services.commands.ArityError(ctx.row)); }
 

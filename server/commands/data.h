@@ -20,6 +20,8 @@ inline bool IsReplay(const Session& session) {
   return session.kind == SessionKind::kPrimary || session.kind == SessionKind::kLoader ||
          session.kind == SessionKind::kSlotSource;
 }
+// The same, or the command repeats what has happened to a copy of its key (execution/trial.h). No limit may refuse it.
+bool IsDecided(const CommandContext& ctx);
 
 // Longest string commands may build (proto-max-bulk-len).
 int64_t StringBytesMax(const CommandContext& ctx);

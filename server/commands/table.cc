@@ -1,5 +1,7 @@
 #include "server/commands/table.h"
 
+#include "server/commands/admin/copy_target.h"
+
 namespace tessera {
 
 CommandTable CoreCommands() {
@@ -19,6 +21,7 @@ CommandTable CoreCommands() {
            ConditionalStringCommands(),
            ConfigCommands(),
            ConnectionCommands(),
+           CopyTargetCommands(),
            CounterCommands(),
            DebugCommands(),
            DurabilityCommands(),
@@ -46,6 +49,7 @@ CommandTable CoreCommands() {
            ScriptingCommands(),
            ServerCommands(),
            SetAlgebraCommands(),
+           SetExpiryCommands(),
            SetCommands(),
            SortCommands(),
            SortedSetAlgebraCommands(),

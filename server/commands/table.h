@@ -28,6 +28,7 @@ std::span<const CommandRow> BitfieldCommands();
 std::span<const CommandRow> HyperLogLogCommands();
 std::span<const CommandRow> KeyCommands();
 std::span<const CommandRow> SetAlgebraCommands();  // SINTER, SUNION, SDIFF ...
+std::span<const CommandRow> SetExpiryCommands();   // SEXPIRE, SADDEX ...
 std::span<const CommandRow> SetCommands();
 std::span<const CommandRow> SortCommands();
 std::span<const CommandRow> ScanCommands();    // KEYS, SCAN, RANDOMKEY, DBSIZE

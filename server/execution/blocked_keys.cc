@@ -141,6 +141,11 @@ void BlockedKeys::Block(CommandContext& ctx, const KeyWait& wanted) {
   });
 }
 
+std::span<const std::string> BlockedKeys::ArgumentsOf(Session& session) const {
+  const auto it = waits_.find(&session);
+  return it == waits_.end() ? std::span<const std::string>() : it->second->argv;
+}
+
 void BlockedKeys::Remove(Session& session) {
   const auto it = waits_.find(&session);
   if (it == waits_.end()) return;

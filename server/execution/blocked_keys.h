@@ -92,6 +92,8 @@ class BlockedKeys : public store::ChangeObserver {
   // The first KeyWait::retry_us there is, 0 = none; those that have come make their keys ready.
   int64_t NextRetryUs() const { return retries_.empty() ? 0 : retries_.begin()->first; }
   void NoteDue(int64_t mono_us);
+  // The arguments of a waiting client's next try. Empty if it does not wait for keys.
+  std::span<const std::string> ArgumentsOf(Session& session) const;
   // Runs a command again: MONITOR has shown it already.
   bool IsTryingAgain(const Session& session) const { return retrying_ == &session; }
 

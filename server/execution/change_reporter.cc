@@ -37,15 +37,17 @@ void ChangeReporter::OnExpired(int db, uint16_t, std::string_view key) {
   unit_.Propagate(db, command);
 }
 
-void ChangeReporter::OnFieldsExpired(int db, uint16_t, std::string_view key, std::span<const std::string> fields,
-                                     Left left) {
+void ChangeReporter::OnFieldsExpired(int db, uint16_t, std::string_view key, store::Type type,
+                                     std::span<const std::string> fields, Left left) {
+  const bool of_set = type == store::Type::kSet;
   stats_.expired_fields += fields.size();
   --changes_;  // OnChange follows. Whatever command has met them has not changed anything by that.
   if (config_.notify_keyspace_events != 0) {
-    pubsub_.NotifyKeyspace(db, 'h', "hexpired", key, std::vector<std::string_view>(fields.begin(), fields.end()));
+    pubsub_.NotifyKeyspace(db, of_set ? 's' : 'h', of_set ? "sexpired" : "hexpired", key,
+                           std::vector<std::string_view>(fields.begin(), fields.end()));
     if (left == Left::kNothing) pubsub_.NotifyKeyspace(db, 'g', "del", key);
   }
-  std::vector<std::string_view> command = {"HDEL", key};
+  std::vector<std::string_view> command = {of_set ? "SREM" : "HDEL", key};
   command.insert(command.end(), fields.begin(), fields.end());
   unit_.Propagate(db, command);
 }

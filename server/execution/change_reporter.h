@@ -30,8 +30,8 @@ class ChangeReporter final : public store::ChangeObserver {
   void OnChange(int db, uint16_t slot, std::string_view key, store::ChangeKind kind) override;
   void OnTypeChanged(int db, std::string_view key) override;
   void OnExpired(int db, uint16_t slot, std::string_view key) override;
-  void OnFieldsExpired(int db, uint16_t slot, std::string_view key, std::span<const std::string> fields,
-                       Left left) override;
+  void OnFieldsExpired(int db, uint16_t slot, std::string_view key, store::Type type,
+                       std::span<const std::string> fields, Left left) override;
   void OnFlush(int db) override;
   void OnSwap(int first, int second) override;
 

@@ -5,6 +5,7 @@
 #include "server/execution/blocked_keys.h"
 #include "server/execution/dispatcher.h"
 #include "server/execution/execution_unit.h"
+#include "server/execution/trial.h"
 #include "server/records/stats.h"
 
 namespace tessera {
@@ -19,6 +20,13 @@ store::Viewer ViewerOf(const Session& session, const config::Config& config) {
 }
 
 store::Touch TouchOf(const Session& session) { return session.no_touch ? store::Touch::kNo : store::Touch::kYes; }
+
+// Apart from NotifyIn, which is then short enough to be inlined into every write.
+[[gnu::noinline]] void SendEvent(CommandContext& ctx, int db, char event_class, std::string_view event,
+                                 std::string_view key, Argv fields) {
+  if (ctx.trial != nullptr) return ctx.trial->OnEvent(db, event_class, event, key, fields);
+  if (!ctx.services.unit.repeats_effect()) ctx.services.pubsub.NotifyKeyspace(db, event_class, event, key, fields);
+}
 
 }  // namespace
 
@@ -47,6 +55,8 @@ store::EntryRef CommandContext::FindToInspect(std::string_view key) {
 
 void CommandContext::PropagateIn(int db, std::span<const std::string_view> command) {
   propagation = Propagation::kOverridden;
+  if (trial != nullptr) [[unlikely]]
+    return trial->OnPropagate(db, command);
   if (IsPropagated(session)) services.unit.Propagate(db, command);
 }
 
@@ -59,13 +69,18 @@ bool CommandContext::TellsOfNewKeys() const {
   return (services.config.notify_keyspace_events & config::kNotifyNew) != 0;
 }
 
-void CommandContext::BlockOnKeys(const KeyWait& wait) { services.blocked_keys.Block(*this, wait); }
+void CommandContext::BlockOnKeys(const KeyWait& wait) {
+  if (trial != nullptr) trial->OnBlock(wait);
+  services.blocked_keys.Block(*this, wait);
+}
 
-void CommandContext::SignalKey(std::string_view key) { services.blocked_keys.Signal(session.db, key); }
+void CommandContext::SignalKey(std::string_view key) {
+  if (trial == nullptr) services.blocked_keys.Signal(session.db, key);
+}
 
-void CommandContext::NotifyIn(int db, char event_class, std::string_view event, std::string_view key) {
+void CommandContext::NotifyIn(int db, char event_class, std::string_view event, std::string_view key, Argv fields) {
   if (services.config.notify_keyspace_events != 0) [[unlikely]]
-    services.pubsub.NotifyKeyspace(db, event_class, event, key);
+    SendEvent(*this, db, event_class, event, key, fields);
 }
 
 void CommandContext::NotifyFields(std::string_view event, std::string_view key, Argv words, size_t step) {
@@ -73,7 +88,7 @@ void CommandContext::NotifyFields(std::string_view event, std::string_view key, 
     return;
   std::vector<std::string_view> fields;
   for (size_t i = 0; i < words.size(); i += step) fields.push_back(words[i]);
-  services.pubsub.NotifyKeyspace(session.db, 'h', event, key, fields);
+  NotifyIn(session.db, 'h', event, key, fields);
 }
 
 }  // namespace tessera

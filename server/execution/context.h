@@ -25,6 +25,7 @@ namespace tessera {
 using Argv = std::span<const std::string_view>;
 
 struct KeyWait;
+class Trial;
 
 struct CommandContext {
   const CommandRow& row;
@@ -35,6 +36,7 @@ struct CommandContext {
   Now now;
   Services& services;
   const config::Config& config = services.config;
+  Trial* trial = nullptr;  // set if `keyspace` holds copies of keys
 
   store::Database& db() { return keyspace.db(session.db); }
 
@@ -108,7 +110,7 @@ struct CommandContext {
   void Notify(char event_class, std::string_view event, std::string_view key) {
     NotifyIn(session.db, event_class, event, key);
   }
-  void NotifyIn(int db, char event_class, std::string_view event, std::string_view key);
+  void NotifyIn(int db, char event_class, std::string_view event, std::string_view key, Argv fields = {});
   // The same of some fields of a hash: every `step`-th of these words.
   void NotifyFields(std::string_view event, std::string_view key, Argv words, size_t step = 1);
 };

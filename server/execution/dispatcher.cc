@@ -21,6 +21,7 @@
 #include "server/execution/context.h"
 #include "server/execution/permissions.h"
 #include "server/execution/read_run.h"
+#include "server/execution/slice_scheduler.h"
 #include "server/execution/stream.h"
 #include "server/execution/tracking.h"
 #include "server/records/key_usage.h"
@@ -270,6 +271,7 @@ Error Dispatcher::Replay(Session& session, std::span<const std::string_view> com
     Queue(session, *row, argv);
   } else {
     unit_.Begin();
+    services_.scheduler.KeepAlive(last_us_);  // one read from the link may bring many slow commands
     Call(session, *row, argv, wall_ms);
     unit_.End();
   }
@@ -440,6 +442,7 @@ void Dispatcher::Call(Session& session, Session& client, protocol::ReplyWriter& 
       row.handler(context);
     }
   }
+  context.keyspace.EndCommand();
   if (session.kind == SessionKind::kLoader) return;
 
   last_us_ = std::max(last_us_, clock_.NowUs());
@@ -473,7 +476,12 @@ void Dispatcher::Call(Session& session, Session& client, protocol::ReplyWriter& 
                          reporter_.changes() != changes && !row.has(kTransactionControl));
   if (verbatim && stream_.active() && propagates) {
     if (unit_.alone()) {
+      const StreamPosition before = stream_.position();
       stream_.Feed(db, argv);
+      // Copying a large command has taken long, and writing it to the AOF will too.
+      constexpr uint64_t kLargeCommandBytes = 8 << 20;
+      if (stream_.position() - before > kLargeCommandBytes) [[unlikely]]
+        services_.scheduler.KeepAlive();
     } else {
       unit_.Propagate(db, argv);
     }
@@ -518,6 +526,8 @@ void Dispatcher::RunTransaction(CommandContext& exec) {
                                                           ? session.out.size() - std::min(replied, session.out.size())
                                                           : 0);
     if (unit_.abandoned()) break;
+    // The commands of an AOF are not timed.
+    services_.scheduler.KeepAlive(session.kind == SessionKind::kLoader ? clock_.NowUs() : last_us_);
   }
   session.transaction.running = 0;
 }

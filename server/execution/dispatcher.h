@@ -63,6 +63,9 @@ class Dispatcher {
   // A command that waited was answered outside of Call; `errors`: the session's count before.
   void CountAnswered(Session& session, const CommandRow& row, uint64_t errors);
 
+  // Replies with the error in place of the command, and counts it. It fails the client's open transaction.
+  void Refuse(Session& session, const CommandRow* row, const Error& error);
+
   // EXEC's work; called by its handler.
   void RunTransaction(CommandContext& exec);
 
@@ -115,7 +118,6 @@ class Dispatcher {
   void LogIfLarge(const CommandContext& context, size_t reply_bytes);  // COMMANDLOG
   bool CountsSlots() const;
   void CloseForHttp(Session& session);
-  void Refuse(Session& session, const CommandRow* row, const Error& error);
   void Queue(Session& session, const CommandRow& row, std::span<const std::string_view> argv);
   // `client`: whose doing it is.
   void Call(Session& session, Session& client, protocol::ReplyWriter& reply, const CommandRow& row,

@@ -11,6 +11,7 @@
 #include "server/execution/server_state.h"
 #include "server/execution/tracking.h"
 #include "server/memory/compaction.h"
+#include "server/memory/compression.h"
 #include "server/memory/container_memory.h"
 #include "server/memory/lazy_free.h"
 #include "server/memory/memory_meter.h"
@@ -58,7 +59,7 @@ bool Eviction::Applies() const {
 size_t Eviction::NotCounted() const {
   return services_.server_state.bytes_to_propagate() + services_.tracking.unsent_bytes() +
          *services_.clients.buffer_bytes() + services_.queries.heap_bytes() + meter_.script_growth() +
-         services_.commits.transient_bytes();
+         services_.commits.transient_bytes() + services_.compression.transient_bytes();
 }
 
 // Deleted, but not free yet: what its thread is freeing, what FLUSHALL left to the loop, what only snapshots still
@@ -122,7 +123,7 @@ Eviction::Result Eviction::EvictForCommand(size_t request_bytes) {
     if (exceeded_since_us_ != 0) Note(Result::kEnough, MonotonicUs());
     return Result::kEnough;
   }
-  if (!Applies() || IsRelieved()) return Result::kEnough;
+  if (!Applies() || services_.compression.Relieve(excess) || IsRelieved()) return Result::kEnough;
   const int64_t now_us = MonotonicUs();
   if (limit() != services_.config.maxmemory) WarnOfCeiling(now_us);
   if (services_.config.maxmemory_policy == Policy::kNoEviction) return Note(Result::kFull, now_us);
@@ -150,7 +151,8 @@ bool Eviction::Step() {
   running_ = false;
   const size_t excess = Excess();
   const int64_t now_us = MonotonicUs();
-  if (excess == 0 || !Applies() || services_.config.maxmemory_policy == Policy::kNoEviction || IsRelieved()) {
+  if (excess == 0 || !Applies() || services_.config.maxmemory_policy == Policy::kNoEviction ||
+      services_.compression.Relieve(excess) || IsRelieved()) {
     if (excess == 0) Note(Result::kEnough, now_us);
     return false;
   }
@@ -238,7 +240,7 @@ Eviction::Found Eviction::EvictRandom() {
     if ((OnlyVolatile() ? db.volatile_count() : db.size()) == 0) continue;
     any = true;
     const store::EntryRef entry = Draw(db);
-    if (!entry) continue;
+    if (!entry || services_.keyspace.IsLocked(entry.key())) continue;
     Erase(db, std::string(entry.key()));
     return Found::kYes;
   }
@@ -260,7 +262,7 @@ Eviction::Found Eviction::EvictFromPool() {
     while (!pool_.empty()) {
       const Candidate best = std::move(pool_.back());
       pool_.pop_back();
-      if (best.db >= keyspace.database_count()) continue;
+      if (best.db >= keyspace.database_count() || keyspace.IsLocked(best.key)) continue;
       store::Database& db = keyspace.db(best.db);
       const store::EntryRef entry = db.Peek(best.key);
       // One that was used since it was sampled has earned its stay.

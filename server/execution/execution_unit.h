@@ -77,6 +77,10 @@ class ExecutionUnit {
   const Session* client() const { return client_; }
   bool client_writes() const { return client_writes_; }  // by the command that runs
 
+  // The running command repeats the effect of another one, whose keyspace events are sent instead (trial.h).
+  bool repeats_effect() const { return repeats_effect_; }
+  void set_repeats_effect(bool repeats) { repeats_effect_ = repeats; }
+
   // Commands run by another command: none of them may wait for anything, for the others would wait with it.
   class Nesting {
    public:
@@ -107,6 +111,7 @@ class ExecutionUnit {
   const Session* client_ = nullptr;
   bool client_writes_ = false;
   bool abandoned_ = false;
+  bool repeats_effect_ = false;
   bool to_file_ = true, to_replicas_ = true;
   std::vector<Pending> pending_;
   size_t pending_count_ = 0, pending_bytes_ = 0;

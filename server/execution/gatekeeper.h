@@ -38,6 +38,9 @@ class Gatekeeper {
   virtual bool IsFull() = 0;
   // Only in a cluster.
   virtual Route RouteOf(Session& session, const CommandRow& row, Argv argv) = 0;
+  virtual bool HasAllKeys() const = 0;
+  // Whether a transaction across slots has locked keys of the command. Only in a cluster.
+  virtual bool IsLocked(const CommandRow& row, Argv argv) = 0;
 
   // Whether CLIENT PAUSE or another pause holds this client's command back.
   virtual bool IsPaused(const Session& session, const CommandRow& row, Argv argv, int64_t now_ms) const = 0;

@@ -56,6 +56,8 @@ std::string Permissions::ObjectOf(const acl::Verdict& verdict, const CommandRow&
 
 [[gnu::noinline]] std::string Permissions::Judge(const Session& client, const CommandRow& row, Argv argv, int db,
                                                  Context context) {
+  // The entry node sends CLUSTER TXN, not its client. The commands in it are checked one by one.
+  if (client.is_forwarded() && row.name == "txn") return {};
   const acl::Verdict verdict = users_.Judge(*client.user, row, argv, db);
   if (verdict.allowed()) return {};
   const Wording& wording = WordingOf(verdict);

@@ -31,6 +31,7 @@ class ClusterShell;
 class CommandTable;
 class CommitTracker;
 class Compaction;
+class Compression;
 class Dispatcher;
 class Durability;
 class Eviction;
@@ -98,6 +99,7 @@ struct Services {
   QueryMemory& queries;         // query-memory-limit
   Eviction& eviction;           // maxmemory
   Compaction& compaction;       // returns fragmented memory
+  Compression& compression;     // value-compression
   LazyFree& lazy_free;          // frees large values on its thread
   ClientLimits& client_limits;  // maxmemory-clients
   LatencyMonitor& latency;

@@ -1,11 +1,17 @@
 #include "server/execution/slice_scheduler.h"
 
+#include <chrono>
+#include <future>
 #include <memory>
+#include <thread>
 
 #include "server/clients/blocking.h"
+#include "server/clients/clients.h"
 #include "server/execution/context.h"
 #include "server/execution/execution_unit.h"
+#include "server/execution/staged_reply.h"
 #include "server/net/event_loop.h"
+#include "server/net/workers.h"
 
 namespace tessera {
 
@@ -13,33 +19,110 @@ bool MayBlock(const CommandContext& ctx) {
   return ctx.session.kind == SessionKind::kNormal && !ctx.services.unit.nested();
 }
 
-SliceScheduler::SliceScheduler(EventLoop& loop) : loop_(loop) {
+struct SliceScheduler::Blocked {
+  Blocked(const CommandContext& ctx, LongCommand given)
+      : blocking(ctx.services.blocking), session(ctx.session), command(std::move(given)), staged(ctx.reply.version()) {
+    staged.CountIn(ctx.services.clients.buffer_bytes());
+  }
+
+  // These return true when the reply is ready.
+  bool RunSlice(bool has_workers) {
+    return writing.done() ? command.RunSlice(has_workers) && BeginReply() : WriteSlice();
+  }
+  bool BeginReply() {
+    if (command.has_long_reply()) writing = command.ReplyInSteps(staged.writer());
+    return WriteSlice();
+  }
+  bool WriteSlice() {
+    return writing.Run([slice = Slice()] { return slice.IsOver(); });
+  }
+  void Reply() { command.has_long_reply() ? staged.MoveTo(session) : command.Reply(session.reply); }
+
+  Blocking& blocking;
+  Session& session;
+  LongCommand command;
+  StagedReply staged;
+  Resumable writing;
+};
+
+SliceScheduler::SliceScheduler(EventLoop& loop)
+    : loop_(loop), workers_(std::make_unique<Workers>(loop, [this] { ResumeParked(); })) {
   loop.AddBackgroundWork([this] { return !slices_.empty() && RunNext(); });
+  loop.Every(100, [this] { ResumeParked(); });  // for their deadlines
 }
 
+SliceScheduler::~SliceScheduler() = default;
+
 void SliceScheduler::Run(CommandContext& ctx, LongCommand command) {
-  constexpr int kSlicesBetweenBusPolls = 10;
-  bool done = command.RunSlice();
-  for (int slices = 1; !done && !MayBlock(ctx); ++slices) {
-    if (slices % kSlicesBetweenBusPolls == 0) loop_.ServeUrgent();
+  bool done = command.RunSlice(MayBlock(ctx) && workers_->count() > 0);
+  while (!done && !MayBlock(ctx)) {
+    KeepAlive();
+    if (command.next() == LongCommand::Next::kAwaitWorker) std::this_thread::sleep_for(std::chrono::microseconds(50));
     done = command.RunSlice();
   }
-  if (done) return command.Reply(ctx.reply);
+  if (done && !(MayBlock(ctx) && command.has_long_reply())) return command.Reply(ctx.reply);
 
   // The blocked session owns the command, which therefore ends when the client disconnects.
-  const auto blocked = std::make_shared<LongCommand>(std::move(command));
-  Blocking& blocking = ctx.services.blocking;
-  blocking.Block(ctx.session, BlockKind::kExternal, 0, [blocked](Session& session, WakeReason reason) {
-    if (reason == WakeReason::kReady) return blocked->Reply(session.reply);
+  const auto blocked = std::make_shared<Blocked>(ctx, std::move(command));
+  if (done && blocked->BeginReply()) return blocked->Reply();
+  ctx.services.blocking.Block(ctx.session, BlockKind::kExternal, 0, [blocked](Session& session, WakeReason reason) {
+    if (reason == WakeReason::kReady) return blocked->Reply();
     if (!ReplyIfForced(session, reason)) session.reply.Error(kTimeoutError);
   });
-  Add([weak = std::weak_ptr(blocked), &blocking, &session = ctx.session] {
-    const std::shared_ptr<LongCommand> pending = weak.lock();
+  Continue(blocked);
+}
+
+void SliceScheduler::Continue(const std::shared_ptr<Blocked>& blocked) {
+  const auto slice = [this, weak = std::weak_ptr(blocked)] {
+    const std::shared_ptr<Blocked> pending = weak.lock();
     if (pending == nullptr) return false;
-    if (!pending->RunSlice()) return true;
-    blocking.Wake(session, WakeReason::kReady);
+    if (pending->RunSlice(workers_->count() > 0))
+      pending->blocking.Wake(pending->session, WakeReason::kReady);
+    else
+      Continue(pending);
     return false;
-  });
+  };
+  switch (blocked->command.next()) {
+    case LongCommand::Next::kSlice:
+      return Add(slice);
+    case LongCommand::Next::kAwaitWorker:
+      parked_.emplace_back(slice);
+      return;
+    case LongCommand::Next::kWorkerSlice:
+      // If the client leaves, the second function keeps the command until the worker has let go of it.
+      return workers_->Run(
+          [running = &blocked->command] {
+            running->RunWorkerSlice();
+            return false;
+          },
+          [this, blocked, slice] {
+            blocked->command.EndWorkerSlice();
+            Add(slice);
+          });
+  }
+}
+
+void SliceScheduler::ResumeParked() {
+  for (std::function<bool()>& slice : std::exchange(parked_, {})) Add(std::move(slice));
+}
+
+void SliceScheduler::ServeBusIfDue(int64_t now_us) {
+  constexpr int64_t kKeepAliveUs = 50'000;
+  // The loop reads its clock when an iteration begins, and when it has served the bus.
+  if (now_us - loop_.now().mono_us >= kKeepAliveUs && serve_bus_ && !keeps_alive_) {
+    keeps_alive_ = true;
+    serve_bus_();
+    keeps_alive_ = false;
+  }
+  next_keep_alive_us_ = loop_.now().mono_us + kKeepAliveUs;
+}
+
+void SliceScheduler::RunAside(const std::function<void()>& work) {
+  constexpr std::chrono::milliseconds kWait(10);
+  // If no thread can be started, the work is deferred, and get() runs it.
+  std::future<void> result = std::async(std::launch::async | std::launch::deferred, std::cref(work));
+  while (result.wait_for(kWait) == std::future_status::timeout) KeepAlive();
+  result.get();
 }
 
 bool SliceScheduler::RunNext() {

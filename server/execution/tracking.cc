@@ -40,11 +40,14 @@ bool IsRemembered(const ClientTracking& tracking) {
 
 std::string Bulk(std::string_view text) { return fmt::format("${}\r\n{}\r\n", text.size(), text); }
 
+std::string InvalidationPush(std::string_view keys) { return fmt::format(">2\r\n$10\r\ninvalidate\r\n{}", keys); }
+
 }  // namespace
 
 void Tracking::Start(Session& session, ClientTracking wanted) {
   if (session.tracking == nullptr) {
     session.tracking = std::make_unique<ClientTracking>();
+    forwarded_count_ += session.is_forwarded();
     if (client_count_++ == 0) keyspace_.AddObserver(this);
   }
   if (wanted.mode == ClientTracking::Mode::kBroadcast && wanted.prefixes.empty()) wanted.prefixes.emplace();
@@ -72,6 +75,7 @@ void Tracking::Stop(Session& session) {
     prefixes_.erase(prefix);
   }
   session.tracking.reset();
+  forwarded_count_ -= session.is_forwarded();
   if (--client_count_ > 0) return;
   keyspace_.RemoveObserver(this);
   discarded_.push_back(std::exchange(readers_, {}));
@@ -210,17 +214,29 @@ void Tracking::ForgetSurplus() {
   }
 }
 
+// A client of proxy-port gets its invalidations from its forwarded sessions on the primaries.
 void Tracking::Send(Session& session, std::string_view keys) {
+  if (!session.sees_one_server()) return Deliver(session, keys);
+  if (session.is_forwarded() && !server_state_.is_replica()) session.Push(InvalidationPush(keys));
+}
+
+void Tracking::Deliver(Session& session, std::string_view keys) {
   ClientTracking& tracking = *session.tracking;
   Session* receiver = tracking.redirect == 0 ? &session : clients_.Find(tracking.redirect);
   if (receiver == nullptr) {
     tracking.redirect_broken = true;
     if (session.reply.version() == 3)
       session.Push(fmt::format(">2\r\n$21\r\ntracking-redir-broken\r\n:{}\r\n", tracking.redirect));
-  } else if (receiver->reply.version() == 3) {
-    receiver->Push(fmt::format(">2\r\n$10\r\ninvalidate\r\n{}", keys));
-  } else if (tracking.redirect != 0 && receiver->subscribed.any()) {
-    receiver->Push(fmt::format("*3\r\n$7\r\nmessage\r\n$20\r\n__redis__:invalidate\r\n{}", keys));
+  } else if (tracking.redirect != 0 || receiver->reply.version() == 3) {
+    DeliverRedirected(*receiver, keys);
+  }
+}
+
+void Tracking::DeliverRedirected(Session& receiver, std::string_view keys) {
+  if (receiver.reply.version() == 3) {
+    receiver.Push(InvalidationPush(keys));
+  } else if (receiver.subscribed.any()) {
+    receiver.Push(fmt::format("*3\r\n$7\r\nmessage\r\n$20\r\n__redis__:invalidate\r\n{}", keys));
   }
 }
 

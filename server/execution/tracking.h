@@ -49,8 +49,12 @@ class Tracking final : private store::ChangeObserver {
   // A client that tracks has executed a command that reads.
   void OnRead(const Session& session, const CommandRow& row, std::span<const std::string_view> argv);
   void EndOfTurn();
+  // Sends an invalidation to a client that tracks, or to the one that it redirects to. `keys` is a RESP array, or null
+  // for all keys.
+  void Deliver(Session& session, std::string_view keys);
+  static void DeliverRedirected(Session& receiver, std::string_view keys);
 
-  size_t clients() const { return client_count_; }
+  size_t clients() const { return client_count_ - forwarded_count_; }
   size_t keys() const { return readers_.size(); }
   size_t items() const { return items_; }  // pairs of key and client
   size_t prefixes() const { return prefixes_.size(); }
@@ -82,7 +86,7 @@ class Tracking final : private store::ChangeObserver {
   const ServerState& server_state_;
   Clients& clients_;
   Stats& stats_;
-  size_t client_count_ = 0;
+  size_t client_count_ = 0, forwarded_count_ = 0;
   NameTable<Readers> readers_;
   size_t items_ = 0;
   size_t added_in_turn_ = 0;  // keys

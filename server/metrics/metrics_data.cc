@@ -1,4 +1,6 @@
 // Figures of the data: snapshots and the append-only file, counters of what was done.
+#include "server/cluster/cluster_shell.h"
+#include "server/cluster/transactions/transaction_shell.h"
 #include "server/memory/compaction.h"
 #include "server/metrics/metrics_rows.h"
 
@@ -58,6 +60,14 @@ template <auto Member>
 Value Count(Source s) {
   return Uint(Counters(s).*Member);
 }
+
+template <auto Member>
+Value OfProxyPort(Source s) {
+  return s.services.config.proxy_port != 0 ? Count<Member>(s) : Value(kAbsent);
+}
+
+// A node takes part in transactions if any node has a proxy-port.
+bool HasTransactions(Source s) { return s.services.cluster != nullptr && s.services.cluster->transactions().is_used(); }
 
 using P = Durability::Figures;
 constexpr MetricRow kPersistence[] = {
@@ -402,6 +412,48 @@ constexpr MetricRow kStats[] = {
      kCounter,
      Count<&Stats::acl_access_denied_tls_cert>,
      {"acl_access_denied_tls_cert_total", "Client certificates that did not name an enabled user."}},
+    {"proxy_forwarded_requests",
+     kCounter,
+     OfProxyPort<&Stats::proxy_forwarded>,
+     {"proxy_forwarded_requests_total", "Requests that proxy-port has sent to a node, this one included."}},
+    {"proxy_retried_requests",
+     kCounter,
+     OfProxyPort<&Stats::proxy_retried>,
+     {"proxy_retried_requests_total", "Requests that proxy-port has sent after a redirection or a wait."}},
+    {"proxy_timed_out_requests",
+     kCounter,
+     OfProxyPort<&Stats::proxy_timed_out>,
+     {"proxy_timed_out_requests_total", "Requests on proxy-port that failed because no shard served them."}},
+    {"proxy_unknown_outcomes",
+     kCounter,
+     OfProxyPort<&Stats::proxy_unknown_outcomes>,
+     {"proxy_unknown_outcomes_total", "Writes on proxy-port whose shard was lost before it replied."}},
+    {"proxy_unreachable_shards",
+     kGauge,
+     OfProxyPort<&Stats::proxy_unreachable_shards>,
+     {"proxy_unreachable_shards", "Shards to which proxy-port has no link."}},
+    {"proxy_cross_slot_commands",
+     kCounter,
+     OfProxyPort<&Stats::cross_slot_commands>,
+     {"proxy_cross_slot_commands_total", "Atomic commands and transactions on proxy-port with keys of several slots."}},
+    {"proxy_cross_shard_commands",
+     kCounter,
+     OfProxyPort<&Stats::cross_shard_commands>,
+     {"proxy_cross_shard_commands_total", "Atomic commands and transactions with keys of several shards."}},
+    {"proxy_copied_bytes",
+     kCounter,
+     OfProxyPort<&Stats::cross_slot_copied_bytes>,
+     {"proxy_copied_bytes_total", "Size of the values that commands with keys of several slots have copied."}},
+    {"proxy_open_transactions",
+     kGauge,
+     [](Source s) {
+       return HasTransactions(s) ? Value(s.services.cluster->transactions().open_count()) : Value(kAbsent);
+     },
+     {"proxy_open_transactions", "Transactions across slots that hold or await a lock, or have a record here."}},
+    {"proxy_transaction_recoveries",
+     kCounter,
+     [](Source s) { return HasTransactions(s) ? Count<&Stats::cross_shard_recoveries>(s) : Value(kAbsent); },
+     {"proxy_transaction_recoveries_total", "Steps of transactions that this shard took without their entry node."}},
 };
 
 }  // namespace

@@ -204,7 +204,7 @@ constexpr SeriesRow kDatabases[] = {
          add({std::move(labels), static_cast<double>(db.volatile_count())});
        });
      }},
-    {"db_keys_with_expiring_items", "gauge", "Hashes of a database that have a field with a TTL.",
+    {"db_keys_with_expiring_items", "gauge", "Hashes and sets of a database with a field or member that expires.",
      [](Source s, const SampleSink& add) {
        ForEachDatabase(s, [&](Labels labels, const store::Database& db) {
          add({std::move(labels), static_cast<double>(db.CountWithElementExpiry())});

@@ -1,4 +1,5 @@
 // Figures of the process: server, clients, memory, processor.
+#include "server/memory/compression.h"
 #include "server/metrics/metrics_rows.h"
 
 #include <fmt/core.h>
@@ -79,6 +80,12 @@ std::string_view PolicyName(config::MaxmemoryPolicy policy) {
                                          "allkeys-lru",  "allkeys-lfu",  "allkeys-random",  "noeviction",
                                          "volatile-lrm", "allkeys-lrm"};
   return kNames[static_cast<int>(policy)];
+}
+
+template <auto Member>
+Value OfCompression(Source s) {
+  const bool is_used = s.services.config.value_compression || s.services.keyspace.compressed_values() != nullptr;
+  return is_used ? Uint(s.services.compression.figures().*Member) : Value(kAbsent);
 }
 
 constexpr MetricRow kServer[] = {
@@ -350,6 +357,38 @@ constexpr MetricRow kMemory[] = {
      kGauge,
      [](Source s) { return Int(s.services.compaction.running_percent()); },
      {"active_defrag_running", "Percentage of the time that the running compaction may take; 0 if none runs."}},
+    {"compression_values",
+     kGauge,
+     OfCompression<&Compression::Figures::values>,
+     {"compression_values", "Values that are stored compressed."}},
+    {"compression_original_bytes",
+     kGauge,
+     OfCompression<&Compression::Figures::original_bytes>,
+     {"compression_original_bytes", "Memory that the compressed values would take otherwise."}},
+    {"compression_saved_bytes",
+     kGauge,
+     OfCompression<&Compression::Figures::saved_bytes>,
+     {"compression_saved_bytes", "Memory that value-compression saves on values."}},
+    {"compression_overhead_bytes",
+     kGauge,
+     OfCompression<&Compression::Figures::overhead_bytes>,
+     {"compression_overhead_bytes", "Memory of the dictionaries, samples and counters of value-compression."}},
+    {"compression_dictionaries",
+     kGauge,
+     OfCompression<&Compression::Figures::dictionaries>,
+     {"compression_dictionaries", "Dictionaries that value-compression holds."}},
+    {"compression_running",
+     kGauge,
+     OfCompression<&Compression::Figures::is_running>,
+     {"compression_running", "1 while values wait to be compressed or expanded."}},
+    {"compression_attempts",
+     kCounter,
+     OfCompression<&Compression::Figures::attempts>,
+     {"compression_attempts_total", "Times that a value was compressed, or turned out not to shrink."}},
+    {"compression_expansions",
+     kCounter,
+     OfCompression<&Compression::Figures::expansions>,
+     {"compression_expansions_total", "Times that a compressed value was read."}},
     {"lazyfree_pending_objects",
      kGauge,
      [](Source s) { return Uint(s.services.keyspace.doomed_keys() + s.services.lazy_free.pending()); },

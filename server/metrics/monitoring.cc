@@ -13,6 +13,7 @@
 #include "server/process/lifecycle.h"
 #include "server/records/log.h"
 #include "server/replication/replication.h"
+#include "server/values/types.h"
 
 namespace tessera {
 namespace {
@@ -31,6 +32,7 @@ std::string NotReadyReason(const Services& services) {
   // A crash after a failover would lose what the shard has: the start would load what the files held before.
   if (services.replication.is_replica() && services.config.appendonly && services.durability.SyncedStreamOffset() < 0)
     return "the append-only file has no complete base yet";
+  if (std::string reason = services.types.NotReadyReason(); !reason.empty()) return reason;
   if (services.group != nullptr)
     if (std::string reason = services.group->NotReadyReason(); !reason.empty()) return reason;
   if (services.cluster != nullptr) {

@@ -76,6 +76,13 @@ class CommandTable {
   std::vector<BitName<uint32_t>> categories_{AclCategoryNames().begin(), AclCategoryNames().end()};
 };
 
+// Null if the command is unknown, or has a wrong number of arguments.
+inline const CommandRow* ExecutableRow(const CommandTable::Result& result, size_t argument_count) {
+  if (result.found != CommandTable::Found::kYes || result.row->handler == nullptr) return nullptr;
+  const int64_t arity = result.row->arity, count = static_cast<int64_t>(argument_count);
+  return (arity > 0 ? count == arity : count >= -arity) ? result.row : nullptr;
+}
+
 // The keys of a request as COMMAND GETKEYS reports them: by the command's key specifications, or as routing finds them
 // if those fail. Both functions return false and no keys if the request is malformed.
 bool FindKeys(const CommandRow& row, std::span<const std::string_view> argv, std::vector<KeyPosition>& keys);

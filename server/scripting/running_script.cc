@@ -12,6 +12,7 @@
 #include "server/execution/dispatcher.h"
 #include "server/execution/execution_unit.h"
 #include "server/execution/permissions.h"
+#include "server/execution/trial.h"
 #include "server/memory/memory_meter.h"
 #include "server/records/log.h"
 #include "server/rows/command_table.h"
@@ -63,6 +64,7 @@ void RunningScript::Run(CommandContext& ctx, const Order& order) {
   const auto keys = static_cast<size_t>(*protocol::ParseInt64(ctx.argv[order.first_key - 1]));
 
   caller_ = &ctx.session;
+  trial_ = ctx.trial;
   engine_ = order.function.engine;
   purpose_ = order.purpose;
   name_ = order.name;
@@ -71,7 +73,7 @@ void RunningScript::Run(CommandContext& ctx, const Order& order) {
   flags_ = order.flags;
   read_only_ = order.read_only || (order.flags & scripting::kNoWrites) != 0;
   wrote_ = false;
-  was_full_ = !read_only_ && services_.dispatcher.gates().IsFull();
+  was_full_ = !read_only_ && trial_ == nullptr && services_.dispatcher.gates().IsFull();
   slot_ = keys > 0 && services_.in_cluster() ? cluster::SlotOf(rest[0]) : -1;
   wall_ms_ = ctx.now.unix_ms;
   session_.db = ctx.session.db;
@@ -103,6 +105,7 @@ void RunningScript::Run(CommandContext& ctx, const Order& order) {
   }
   // Its reply would show changes that will never be on disk.
   if (services_.unit.abandoned() && caller_->link != nullptr) caller_->link->CloseNow("server is shutting down");
+  if (killed_ && trial_ != nullptr) trial_->OnScriptKilled();
   caller_ = nullptr;
   busy_ = given_up_ = killed_ = false;
   time_us_ = 0;
@@ -137,10 +140,13 @@ void RunningScript::Call(std::span<const std::string_view> argv, protocol::Reply
   if (const std::string refusal = Refusal(*row, argv); !refusal.empty()) return refuse(refusal);
   if (caller_->script_debugging != ScriptDebugging::kOff)
     services_.dispatcher.CatchUp(MonotonicUs());  // the debugger's client has thought meanwhile
-  wrote_ |= row->has(kWrite);
+  wrote_ |= row->has(kWrite) && trial_ == nullptr;
   session_.last_command = row;
   session_.last_command_parent = parent;
-  services_.dispatcher.CallNested({session_, *caller_, reply}, *row, argv, wall_ms_);
+  if (trial_ != nullptr) [[unlikely]]
+    trial_->Call(session_, reply, *row, argv);
+  else
+    services_.dispatcher.CallNested({session_, *caller_, reply}, *row, argv, wall_ms_);
   if (services_.dispatcher.last_us() - looked_us_ > kLookUs) engine_->LookSoon();
 }
 
@@ -153,10 +159,12 @@ std::string RunningScript::Refusal(const CommandRow& row, std::span<const std::s
   // Some save what they change, and the server would know nothing of it.
   if (row.has(kAdmin) && services_.durability.files_left()) return "ERR This command can be debugged in SYNC mode only";
   Gatekeeper& gates = services_.dispatcher.gates();
-  if (!row.has(kStale) && gates.IsStale()) return "ERR Can not execute the command on a stale replica";
+  if (!row.has(kStale) && trial_ == nullptr && gates.IsStale())
+    return "ERR Can not execute the command on a stale replica";
   // Commands such as PUBLISH write nothing, but they are propagated to replicas.
   if (read_only_ && row.has(kWrite | kMayReplicate))
     return "ERR Write commands are not allowed from read-only scripts.";
+  if (trial_ != nullptr) return trial_->RefusalInScript(session_.db, row, argv);
   // A script that has already written is allowed to finish.
   if (!wrote_ && row.has(kWrite)) {
     if (caller_->kind == SessionKind::kNormal)
@@ -167,19 +175,39 @@ std::string RunningScript::Refusal(const CommandRow& row, std::span<const std::s
 }
 
 std::string RunningScript::RoutingRefusal(const CommandRow& row, std::span<const std::string_view> argv) {
-  if (row.keys.empty()) return {};
+  const auto undeclared_key_error = [&] {
+    std::vector<KeyPosition> keys;
+    FindRoutedKeys(row, argv, keys);
+    for (const KeyPosition& position : keys)
+      if (const std::string_view key = argv[static_cast<size_t>(position.index)]; cluster::SlotOf(key) != slot_)
+        return UndeclaredKeyError(key);
+    return std::string();
+  };
+  // The script has waited only for the locks on its declared keys.
+  if (services_.dispatcher.gates().IsLocked(row, argv)) [[unlikely]]
+    return row.keys.empty() ? "ERR Script attempted to access all keys while a transaction across slots has locked some"
+                            : undeclared_key_error();
+  if (row.keys.empty()) {
+    const bool is_partial = caller_->is_forwarded() && (row.acl & kAclKeyspace) != 0 && row.has(kReadOnly | kWrite) &&
+                            !services_.dispatcher.gates().HasAllKeys();
+    return is_partial ? "ERR Script attempted to access the keys of all shards" : "";
+  }
   const Route route = services_.dispatcher.gates().RouteOf(session_, row, argv);
   if (route.kind == Route::Kind::kOnlyReads)
     return "ERR Script attempted to execute a write command while the cluster is down and readonly";
   if (route.kind == Route::Kind::kClusterDown)
     return "ERR Script attempted to execute a command while the cluster is down";
+  if (!route.is_local() && caller_->is_forwarded())
+    if (std::string error = undeclared_key_error(); !error.empty()) return error;
   if (!route.is_local()) return "ERR Script attempted to access a non local key in a cluster node";
   // Scripts without flags may use any key of this node, as they always could.
   if ((flags_ & (scripting::kCompatible | scripting::kAllowCrossSlotKeys)) != 0) return {};
   std::vector<KeyPosition> keys;
   if (!FindRoutedKeys(row, argv, keys) || keys.empty()) return {};
   const int slot = cluster::SlotOf(argv[static_cast<size_t>(keys[0].index)]);
-  if (slot_ >= 0 && slot != slot_) return "ERR Script attempted to access keys that do not hash to the same slot";
+  if (slot_ >= 0 && slot != slot_)
+    return caller_->is_forwarded() ? undeclared_key_error()
+                                   : "ERR Script attempted to access keys that do not hash to the same slot";
   slot_ = slot;
   return {};
 }

@@ -22,6 +22,7 @@
 namespace tessera {
 
 struct CommandContext;
+class Trial;
 
 class RunningScript final : public scripting::ScriptHost {
  public:
@@ -111,6 +112,7 @@ class RunningScript final : public scripting::ScriptHost {
   scripting::Rand48 random_;
   // Of the script that runs.
   Session* caller_ = nullptr;
+  Trial* trial_ = nullptr;
   scripting::Engine* engine_ = nullptr;
   Purpose purpose_ = Purpose::kScripts;
   std::string_view name_;

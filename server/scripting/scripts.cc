@@ -147,6 +147,16 @@ std::string Scripts::Load(std::string_view code, std::string* error) {
   return digest;
 }
 
+void Scripts::Remember(std::string_view code) {
+  if (running_.active()) return;  // the engine is in use
+  const std::string digest = DigestOf(code);
+  std::string ignored;
+  if (const Entry* known = Find(digest); known == nullptr)
+    Add(code, digest, true, &ignored);
+  else if (known->second.by_eval)
+    recent_.splice(recent_.begin(), recent_, known->second.place);
+}
+
 void Scripts::Flush() {
   scripts_.clear();
   recent_.clear();

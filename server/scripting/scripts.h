@@ -28,6 +28,8 @@ class Scripts {
 
   // SCRIPT LOAD: the digest, or empty and why not.
   std::string Load(std::string_view code, std::string* error);
+  // Caches a script as EVAL does, without running it. A script that does not compile is left out.
+  void Remember(std::string_view code);
   // The error that Load would report. Changes nothing.
   std::string Check(std::string_view code);
   static std::string DigestOf(std::string_view code);

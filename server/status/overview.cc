@@ -313,13 +313,14 @@ class Assessment {
   }
 
   void AddTotals() {
-    uint64_t up = 0, keys = 0, memory = 0, requests = 0;
+    uint64_t up = 0, keys = 0, memory = 0, saved = 0, requests = 0;
     bool complete = true;
     for (const Member& member : survey_.members) {
       up += IsDown(member) || IsUnreachable(member) ? 0 : 1;
       complete &= HasReport(member);
       if (member.role == Role::kPrimary) keys += Amount(member.report.keys);
       memory += Amount(member.report.memory);
+      saved += Amount(member.report.saved_memory);
       requests += Amount(member.report.requests_per_s);
     }
     const std::string bound = complete ? "" : "at least ";
@@ -327,6 +328,7 @@ class Assessment {
                         {"Keys", bound + CountText(keys)},
                         {"Memory", bound + BytesText(memory)},
                         {"Requests/s", bound + CountText(requests)}};
+    if (saved != 0) overview_.totals.push_back({"Saved by compression", bound + BytesText(saved)});
   }
 
   void Conclude() {

@@ -29,6 +29,7 @@ NodeReport ReportIn(const Fields& info) {
   report.offset = info.Number(report.is_replica ? "slave_repl_offset" : "master_repl_offset");
   report.memory = info.Number("used_memory");
   report.memory_limit = info.Number("maxmemory");
+  report.saved_memory = info.Number("compression_saved_bytes");
   report.keys = info.Keys();
   report.requests_per_s = info.Number("instantaneous_ops_per_sec");
   report.clients = info.Number("connected_clients");

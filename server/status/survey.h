@@ -38,6 +38,7 @@ struct NodeReport {
   int64_t other_users = 0, other_functions = 0, other_options = 0;
   std::vector<std::string> uniform_options = {};  // "name=value"
   int64_t offset = 0, memory = 0, memory_limit = 0, keys = 0, requests_per_s = 0, clients = 0;
+  int64_t saved_memory = 0;  // by value-compression
   // The other node by slot.
   std::map<int, std::string> migrating = {}, importing = {};
   std::vector<ReportedMigration> migrations = {};

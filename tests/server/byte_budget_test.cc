@@ -5,10 +5,10 @@
 namespace tessera {
 namespace {
 
-constexpr size_t kMegabyte = 1 << 20;
+constexpr size_t kMebibyte = 1 << 20;
 
 struct TenMegabytes final : ByteBudget::Pool {
-  size_t limit() const override { return 10 * kMegabyte; }
+  size_t limit() const override { return 10 * kMebibyte; }
 };
 
 TEST(ByteBudget, TheFirstRefusalIsFinal) {
@@ -29,14 +29,14 @@ TEST(ByteBudget, APoolLimitsEachBudgetAndTheirSum) {
   TenMegabytes pool;
   {
     ByteBudget first(pool), second(pool), third(pool), small(pool), of_a_large_value(pool);
-    EXPECT_TRUE(first.Take(10 * kMegabyte));
+    EXPECT_TRUE(first.Take(10 * kMebibyte));
     EXPECT_FALSE(first.Fits(1));
-    EXPECT_TRUE(second.Take(9 * kMegabyte));
-    EXPECT_FALSE(third.Take(2 * kMegabyte));
-    of_a_large_value.Allow(30 * kMegabyte);
-    EXPECT_TRUE(of_a_large_value.Take(30 * kMegabyte));
+    EXPECT_TRUE(second.Take(9 * kMebibyte));
+    EXPECT_FALSE(third.Take(2 * kMebibyte));
+    of_a_large_value.Allow(30 * kMebibyte);
+    EXPECT_TRUE(of_a_large_value.Take(30 * kMebibyte));
     EXPECT_TRUE(small.Take(ByteBudget::kGuaranteedBytes));
-    EXPECT_EQ(pool.held(), 50 * kMegabyte);
+    EXPECT_EQ(pool.held(), 50 * kMebibyte);
   }
   EXPECT_EQ(pool.held(), 0u);
 }

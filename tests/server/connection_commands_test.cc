@@ -13,7 +13,7 @@ void SetOption(CommandFixture& server, std::string_view name, std::string_view v
 
 TEST(Hello, ChangesTheProtocolAndDescribesTheConnection) {
   CommandFixture server;
-  const std::string facts = R"("version": "7.2.4", "proto": :3, "id": :1, "mode": "standalone", "role": "master", )";
+  const std::string facts = R"("version": "7.4.0", "proto": :3, "id": :1, "mode": "standalone", "role": "master", )";
   EXPECT_EQ(server("HELLO 3 SETNAME me"), R"({"server": "redis", )" + facts + R"("modules": []})");
   EXPECT_EQ(server("CLIENT GETNAME"), "\"me\"");
   EXPECT_EQ(server("GET none"), "(nil)");

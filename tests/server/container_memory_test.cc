@@ -25,6 +25,16 @@ constexpr char kV1Mount[] =
     "34 25 0:30 / /sys/fs/cgroup/cpu,cpuacct rw - cgroup cgroup rw,cpu,cpuacct\n";
 constexpr char kUnlimited[] = "9223372036854771712\n";
 
+TEST(ContainerCores, AreTheSmallestQuotaRoundedUp) {
+  const auto cores = [](const Tree& tree) {
+    return FindContainerCores([&](const std::string& path) { return tree.contains(path) ? std::optional(tree.at(path)) : std::nullopt; });
+  };
+  EXPECT_EQ(cores({{"/sys/fs/cgroup/cpu.max", "max 100000\n"}}), 0u);
+  EXPECT_EQ(cores({{"/proc/self/cgroup", "0::/a/b\n"}, {"/sys/fs/cgroup/a/b/cpu.max", "800000 100000\n"}, {"/sys/fs/cgroup/a/cpu.max", "250000 100000\n"}}), 3u);
+  EXPECT_EQ(cores({{"/sys/fs/cgroup/cpu/cpu.cfs_quota_us", "50000\n"}, {"/sys/fs/cgroup/cpu/cpu.cfs_period_us", "100000\n"}}), 1u);
+  EXPECT_EQ(cores({{"/sys/fs/cgroup/cpu/cpu.cfs_quota_us", "-1\n"}, {"/sys/fs/cgroup/cpu/cpu.cfs_period_us", "100000\n"}}), 0u);
+}
+
 TEST(ContainerMemory, IsUnlimitedWithoutControlGroups) {
   EXPECT_EQ(Find({}).limit_bytes, 0u);
   EXPECT_EQ(Find({{"/proc/self/cgroup", "0::/\n"}, {"/proc/self/mountinfo", kV2Mount}}).limit_bytes, 0u);

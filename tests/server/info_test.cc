@@ -20,7 +20,7 @@ bool Contains(const std::string& text, std::string_view part) { return text.find
 TEST(Info, ShowsSectionsAsAsked) {
   CommandFixture server;
   const std::string by_default = Info(server);
-  EXPECT_EQ(by_default.substr(0, 32), "# Server\r\nredis_version:7.2.4\r\ns");
+  EXPECT_EQ(by_default.substr(0, 32), "# Server\r\nredis_version:7.4.0\r\ns");
   EXPECT_TRUE(Contains(by_default, "\r\n\r\n# Clients\r\n"));
   EXPECT_FALSE(Contains(by_default, "# Commandstats"));
   EXPECT_TRUE(Contains(Info(server, {"everything"}), "# Commandstats\r\ncmdstat_info:calls=1,"));

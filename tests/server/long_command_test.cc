@@ -163,10 +163,12 @@ TEST_F(LongCommandTest, ADisconnectDestroysTheCommand) {
 
 TEST_F(LongCommandTest, ATransactionRunsItAtOnceAndServesTheBus) {
   server_.loop.urgent().Post([&] { trace_ += 'U'; });
+  server_.services.scheduler.OnKeepAlive([&] { server_.loop.ServeUrgent(); });
   const ExecutionUnit::Nesting nesting(server_.unit);
-  Schedule(server_.session, Spin(12));
+  Schedule(server_.session, Spin(120));  // longer than the interval of KeepAlive
   EXPECT_EQ(Drain(server_.session), "+complete\r\n");
-  EXPECT_EQ(trace_, "aaaaaaaaaaUaa");
+  EXPECT_NE(trace_.find("aUa"), std::string::npos) << trace_;
+  EXPECT_EQ(trace_.size(), 121U);
 }
 
 }  // namespace

@@ -23,7 +23,7 @@ def includes(path):
 
 
 def test_a_part_of_the_cluster_includes_only_lower_parts():
-    parts = re.search(r"foreach\(part IN ITEMS (.*?)\)", read("cluster/CMakeLists.txt"), re.S)[1].split()
+    parts = re.search(r"set\(parts (.*?)\)", read("cluster/CMakeLists.txt"), re.S)[1].split()
 
     def level(path):
         if not path.startswith("cluster/"):

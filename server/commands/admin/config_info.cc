@@ -15,7 +15,6 @@
 namespace tessera {
 namespace {
 
-using config::Kind;
 using config::Option;
 
 constexpr std::pair<config::OptionFlag, std::string_view> kFlagNames[] = {
@@ -24,19 +23,19 @@ constexpr std::pair<config::OptionFlag, std::string_view> kFlagNames[] = {
 
 std::string_view TypeOf(const Option& option) {
   switch (option.kind) {
-    case Kind::kBool:
+    case config::Kind::kBool:
       return "bool";
-    case Kind::kInteger:
-    case Kind::kOctal:
-    case Kind::kMemory:
-    case Kind::kMemoryOrPercent:
+    case config::Kind::kInteger:
+    case config::Kind::kOctal:
+    case config::Kind::kMemory:
+    case config::Kind::kMemoryOrPercent:
       return "numeric";
-    case Kind::kEnum:
-    case Kind::kFlagSet:
+    case config::Kind::kEnum:
+    case config::Kind::kFlagSet:
       return "enum";
-    case Kind::kString:
+    case config::Kind::kString:
       return "string";
-    case Kind::kSpecial:
+    case config::Kind::kSpecial:
       break;
   }
   return "special";

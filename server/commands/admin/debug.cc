@@ -19,6 +19,7 @@
 #include "server/execution/user_file.h"
 #include "server/records/log.h"
 #include "server/replication/replication.h"
+#include "server/store/compressed_values.h"
 #include "server/values/digest.h"
 
 namespace tessera {
@@ -55,6 +56,7 @@ void DebugDigestValue(CommandContext& ctx) {
   const auto keys = ctx.argv.subspan(2);
   ctx.reply.Array(static_cast<int64_t>(keys.size()));
   for (std::string_view key : keys) {
+    const store::ExpansionScope scope(ctx.keyspace);
     const store::EntryRef entry = ctx.db().Peek(key);
     ctx.reply.SimpleString(DigestOfValue(entry && !ctx.db().IsExpired(entry) ? entry : store::EntryRef()));
   }
@@ -300,6 +302,8 @@ constexpr Word kWords[] = {
      "Closes the cluster bus link to a node, the link from it, or both."},
     {"config-rewrite-force-all", 2, 2, DebugConfigRewriteForceAll, "CONFIG-REWRITE-FORCE-ALL",
      "Like CONFIG REWRITE, but also writes the options that have their default value."},
+    {"cross-slot-locks", 3, 3, DebugSwitch<&config::DebugSwitches::cross_slot_locks>, "CROSS-SLOT-LOCKS <0|1>",
+     "Sets whether transactions across slots lock their slots. Without locks they are not isolated."},
     {"digest", 2, 2, DebugDigest, "DIGEST", "Returns a digest of the dataset."},
     {"digest-value", 2, SIZE_MAX, DebugDigestValue, "DIGEST-VALUE [<key> ...]", "Returns a digest of each value."},
     {"drop-cluster-packet-filter", 3, 3, DebugDropClusterPacketFilter, "DROP-CLUSTER-PACKET-FILTER <type>",

@@ -79,7 +79,8 @@ class StartOptions {
     return Refuse("ERR METRICS no valid metrics passed. Supported: CPU|NET");
   }
   bool ReadSlots() {
-    if (!ctx_.services.in_cluster()) return Refuse("ERR SLOTS parameter cannot be used in non-cluster mode");
+    if (!ctx_.services.in_cluster() || ctx_.session.is_forwarded())
+      return Refuse("ERR SLOTS parameter cannot be used in non-cluster mode");
     int64_t count;
     if (!ReadNumber(1, store::kSlotCount, "ERR SLOTS count must be between 1 and 16384", count)) return false;
     if (argv_.size() - at_ - 1 < static_cast<size_t>(count)) return Refuse("ERR not enough slot numbers provided");
@@ -161,6 +162,7 @@ void Get(CommandContext& ctx) {
   };
   figure("tracking-active", state->stopped_ms == 0);
   figure("sample-ratio", options.sample);
+  if (ctx.session.is_forwarded()) figure("count", options.count);  // for merging the rankings of the shards
   name("selected-slots");
   ReplySlots(ctx, options.slots);
   if (sampled) figure("sampled-commands-selected-slots-us", state->sampled.us);

@@ -12,6 +12,7 @@
 #include "server/execution/execution_unit.h"
 #include "server/execution/reply_barrier.h"
 #include "server/records/log.h"
+#include "server/replication/copy/target_state.h"
 #include "server/replication/field_expiry.h"
 #include "server/replication/primary_link.h"
 #include "server/replication/replicas.h"
@@ -116,7 +117,7 @@ std::string_view LinkStateName(PrimaryLink::State state) {
 
 void Role(CommandContext& ctx) {
   const Replication& replication = ctx.services.replication;
-  if (replication.shown_as_replica()) {
+  if (replication.shown_as_replica() && !ctx.session.via_proxy_port) {
     const PrimaryLink* primary = replication.primary();
     ctx.reply.Array(5);
     ctx.reply.Bulk("slave");
@@ -132,7 +133,7 @@ void Role(CommandContext& ctx) {
   const auto at = ctx.reply.Defer();
   int64_t count = 0;
   for (const Session* session : replication.replicas().all()) {
-    if (session->replica->state != Session::ReplicaSide::State::kOnline) continue;
+    if (!session->replica->is_online_replica() || ctx.session.via_proxy_port) continue;
     ++count;
     ctx.reply.Array(3);
     ctx.reply.Bulk(Replicas::AddressOf(*session));
@@ -241,6 +242,7 @@ void ReplConf(CommandContext& ctx) {
       side().understands_eof |= EqualsIgnoreCase(value, "eof");
       side().understands_psync2 |= EqualsIgnoreCase(value, "psync2");
       side().knows_slot_marks |= EqualsIgnoreCase(value, kSlotMarksCapability);
+      side().is_follower |= value == copy::kFollowerCapability;
       side().features.AddCapability(value);
     } else if (EqualsIgnoreCase(option, "version")) {
       // Looked at above.

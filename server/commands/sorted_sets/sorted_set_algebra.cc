@@ -12,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "server/commands/sets/live_members.h"
 #include "server/commands/sorted_sets/sorted_sets.h"
 #include "server/commands/table.h"
 #include "server/store/hash.h"
@@ -77,6 +78,7 @@ struct Input {
 };
 
 struct Query {
+  LiveSets live;
   std::vector<Input> inputs;
   Aggregate aggregate = Aggregate::kSum;
   bool counts = false;  // AGGREGATE COUNT: the sum of the weights
@@ -97,12 +99,13 @@ bool ReadQuery(CommandContext& ctx, Operation operation, Form form, Query& query
   }
   if (args.ok() && static_cast<uint64_t>(count) > args.Remaining()) args.SyntaxError();
   for (int64_t i = 0; args.ok() && i < count; ++i) {
-    const EntryRef entry = ctx.Find(args.Next());
+    const std::string_view key = args.Next();
+    const EntryRef entry = ctx.Find(key);
     Input input;
     if (entry && entry.type() == store::Type::kZset) {
       input.sorted = ValueOf<SortedSet>(entry);
     } else if (entry && entry.type() == store::Type::kSet) {
-      input.plain = ValueOf<Set>(entry);
+      input.plain = query.live.Of(ctx, key, entry);
     } else if (entry) {
       args.Fail(kWrongType);
     }

@@ -113,7 +113,7 @@ void XClaim(CommandContext& ctx) {
   // A snapshot in the form of commands restores each pending entry like this, also one whose stream entry was deleted.
   // A claim that a primary propagates always has LASTID.
   const bool restores =
-      IsReplay(ctx.session) && options.force && options.answer == Answer::kIds && !options.has_last_id;
+      IsDecided(ctx) && options.force && options.answer == Answer::kIds && !options.has_last_id;
   bool created = false;
   StreamConsumer& consumer = gives_back ? Nobody(group) : SeeConsumer(group, ctx.argv[3], ctx.now.unix_ms, created);
   const auto at = ctx.reply.Defer();

@@ -24,7 +24,7 @@ bool ReadInterval(CommandContext& ctx, std::string_view text, uint64_t missing_s
 }  // namespace
 
 bool ClaimsRedis(const config::Config& config, int major, int minor) {
-  return VersionNumber(config.redis_version).value_or(0) >= (major << 16 | minor << 8);
+  return IsVersionAtLeast(config.redis_version, major, minor);
 }
 
 bool ParseStreamId(std::string_view text, uint64_t missing_sequence, StreamIdForm form, StreamId& id,

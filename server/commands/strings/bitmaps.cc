@@ -13,6 +13,7 @@
 #include "server/commands/strings/bit_offset.h"
 #include "server/commands/table.h"
 #include "server/store/bits.h"
+#include "server/store/compressed_values.h"
 
 namespace tessera {
 namespace {
@@ -188,30 +189,39 @@ std::optional<Combination> ReadCombination(std::string_view word) {
   return std::nullopt;
 }
 
-// Source strings, missing ones empty. False after replying that one is no string.
-bool ReadSources(CommandContext& ctx, Argv keys, std::vector<std::string_view>& sources,
-                 std::vector<IntScratch>& scratches) {
-  // A look may delete an expired key and move the others' entries, so views are taken when all have been looked at.
+// The entry of a missing key is null. Replies and returns false if a key holds no string.
+bool ReadSources(CommandContext& ctx, Argv keys, std::vector<EntryRef>& sources) {
+  // A look may delete an expired key and move the others' entries, so entries are taken when all have been looked at.
   std::vector<bool> found;
   for (std::string_view key : keys) {
     const EntryRef entry = ctx.Find(key);
     if (!CheckString(ctx, entry)) return false;
     found.push_back(static_cast<bool>(entry));
   }
-  scratches.resize(keys.size());
-  for (size_t i = 0; i < keys.size(); ++i) {
-    const EntryRef entry = found[i] ? ctx.db().Peek(keys[i]) : EntryRef();
-    sources.push_back(entry ? entry.AsString(scratches[i]) : std::string_view());
-  }
+  for (size_t i = 0; i < keys.size(); ++i) sources.push_back(found[i] ? ctx.db().Peek(keys[i]) : EntryRef());
   return true;
 }
 
-// A piece of all sources, small enough for copies of it; `result` holds that of the first.
+// Computes the piece of the result that starts at `offset`. A piece is small enough to copy.
 constexpr size_t kPieceBytes = 64 << 10;
-void CombinePieces(Combination combination, std::span<char> result, std::span<const std::string_view> others) {
+void CombinePieces(const store::Keyspace& keyspace, Combination combination, std::span<const EntryRef> sources,
+                   size_t offset, std::span<char> result) {
   using store::BitOperation;
-  const auto with_all = [others](std::span<char> target, BitOperation operation) {
-    for (std::string_view source : others) store::CombineBits(target, source, operation);
+  const auto read = [&](std::span<const EntryRef> entries, const auto& use) {
+    for (const EntryRef entry : entries) {
+      const store::ExpansionScope scope(keyspace);
+      IntScratch scratch;
+      const bool has_piece = entry && entry.string_length() > offset;
+      use(has_piece ? entry.AsString(scratch).substr(offset, result.size()) : std::string_view());
+    }
+  };
+  read(sources.first(1), [&](std::string_view first) {
+    const size_t copied = first.copy(result.data(), result.size());
+    std::memset(result.data() + copied, 0, result.size() - copied);
+  });
+  const std::span<const EntryRef> others = sources.subspan(1);
+  const auto with_all = [&](std::span<char> target, BitOperation operation) {
+    read(others, [&](std::string_view source) { store::CombineBits(target, source, operation); });
   };
   const auto in_others = [&] {
     std::vector<char> bits(result.size());
@@ -240,12 +250,12 @@ void CombinePieces(Combination combination, std::span<char> result, std::span<co
       return store::CombineBits(result, view(in_others()), BitOperation::kAnd);
     case Combination::kOne: {  // in exactly one
       std::vector<char> several(result.size()), both(result.size());
-      for (std::string_view source : others) {
+      read(others, [&](std::string_view source) {
         std::memcpy(both.data(), result.data(), both.size());
         store::CombineBits(both, source, BitOperation::kAnd);
         store::CombineBits(several, view(both), BitOperation::kOr);
         store::CombineBits(result, source, BitOperation::kOr);
-      }
+      });
       return store::CombineBits(result, view(several), BitOperation::kAndNot);
     }
   }
@@ -267,12 +277,11 @@ void BitOp(CommandContext& ctx) {
   // What Redis 7.2 cannot compute it is told.
   const bool is_new = compares || *combination == Combination::kOne;
   const std::string_view target = ctx.argv[2];
-  std::vector<std::string_view> sources;
-  std::vector<IntScratch> scratches;
-  if (!ReadSources(ctx, ctx.argv.subspan(3), sources, scratches)) return;
+  std::vector<EntryRef> sources;
+  if (!ReadSources(ctx, ctx.argv.subspan(3), sources)) return;
 
   size_t length = 0;
-  for (std::string_view source : sources) length = std::max(length, source.size());
+  for (const EntryRef source : sources) length = std::max(length, source ? source.string_length() : 0);
   if (length == 0) {
     if (is_new && ctx.db().Peek(target)) ctx.Propagate({"DEL", target});
     EraseTarget(ctx, target);
@@ -281,14 +290,8 @@ void BitOp(CommandContext& ctx) {
   const std::unique_ptr<char[]> memory(new (std::nothrow) char[length]);
   if (memory == nullptr) return ctx.reply.Error(kOutOfMemory);
   const std::span<char> result(memory.get(), length);
-  if (!sources[0].empty()) std::memcpy(result.data(), sources[0].data(), sources[0].size());
-  std::memset(result.data() + sources[0].size(), 0, length - sources[0].size());
-  std::vector<std::string_view> others(sources.size() - 1);
-  for (size_t at = 0; at < length; at += kPieceBytes) {
-    for (size_t i = 0; i < others.size(); ++i)
-      others[i] = sources[i + 1].substr(std::min(at, sources[i + 1].size()), kPieceBytes);
-    CombinePieces(*combination, result.subspan(at, std::min(kPieceBytes, length - at)), others);
-  }
+  for (size_t at = 0; at < length; at += kPieceBytes)
+    CombinePieces(ctx.keyspace, *combination, sources, at, result.subspan(at, std::min(kPieceBytes, length - at)));
   if (!ctx.db().SetString(target, {result.data(), length}, store::Expiry::None(), store::StringForm::kPlain))
     return ctx.reply.Error(kOutOfMemory);
   // "raw" also when short, as everything built in place.
@@ -424,7 +427,7 @@ bool ReadBitOffset(CommandContext& ctx, std::string_view text, unsigned field_wi
   const auto number = protocol::ParseInt64(counts_fields ? text.substr(1) : text);
   int64_t bits = number.value_or(-1);
   if (counts_fields && __builtin_mul_overflow(bits, static_cast<int64_t>(field_width), &bits)) bits = -1;
-  if (bits < 0 || (!IsReplay(ctx.session) && bits / 8 >= StringBytesMax(ctx))) {
+  if (bits < 0 || (!IsDecided(ctx) && bits / 8 >= StringBytesMax(ctx))) {
     ctx.reply.Error("ERR bit offset is not an integer or out of range");
     return false;
   }

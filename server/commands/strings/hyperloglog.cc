@@ -8,6 +8,7 @@
 #include "server/commands/specs.h"
 #include "server/commands/table.h"
 #include "server/config/config.h"
+#include "server/store/compressed_values.h"
 #include "server/store/hyperloglog.h"
 
 namespace tessera {
@@ -91,6 +92,7 @@ void PfAdd(CommandContext& ctx) {
 // Merges all keys of `keys` that exist. Replies and returns false when one is not a HyperLogLog or corrupt.
 bool Merge(CommandContext& ctx, Argv keys, hll::Registers& registers, bool& any_dense) {
   for (std::string_view key : keys) {
+    const store::ExpansionScope scope(ctx.keyspace);
     const EntryRef entry = ctx.Find(key);
     if (!entry) continue;
     IntScratch scratch;

@@ -7,6 +7,7 @@
 #include "server/commands/strings/expiry_option.h"
 #include "server/commands/strings/value_condition.h"
 #include "server/commands/table.h"
+#include "server/store/compressed_values.h"
 
 namespace tessera {
 namespace {
@@ -210,6 +211,7 @@ bool ForEachKey(CommandContext& ctx, size_t step, Visit visit) {
 void MGet(CommandContext& ctx) {
   ctx.reply.Array(static_cast<int64_t>(ctx.argv.size() - 1));
   ForEachKey(ctx, 1, [&ctx](size_t at) {
+    const store::ExpansionScope scope(ctx.keyspace);
     const EntryRef entry = ctx.Find(ctx.argv[at]);
     ReplyValue(ctx, entry && entry.type() == store::Type::kString ? entry : EntryRef());
     return true;

@@ -1,0 +1,39 @@
+// A command with keys of several slots may run on copies of its keys (frontend/proxy/cross_slot/). Such a trial must
+// leave no trace on this node. It collects what the command does, so that the owners of the keys can repeat it.
+#pragma once
+
+#include <span>
+#include <string>
+#include <string_view>
+
+#include "server/clients/session.h"
+
+namespace tessera {
+
+struct KeyWait;
+
+class Trial {
+ public:
+  using Argv = std::span<const std::string_view>;
+  virtual ~Trial() = default;
+
+  virtual void OnPropagate(int db, Argv command) = 0;
+  virtual void OnEvent(int db, char event_class, std::string_view event, std::string_view key, Argv fields) = 0;
+  virtual void OnBlock(const KeyWait& wait) = 0;
+  // The command reads a key that it does not name, of the same slot as one that it does.
+  virtual void OnOtherKey(int db, std::string_view key) = 0;
+  virtual void OnScriptKilled() = 0;
+
+  // ---- for the commands of a script
+  virtual std::string RefusalInScript(int db, const CommandRow& row, Argv argv) = 0;
+  virtual void Call(Session& session, protocol::ReplyWriter& reply, const CommandRow& row, Argv argv) = 0;
+};
+
+// The error for a script on proxy-port that uses a key which it cannot reach.
+inline std::string UndeclaredKeyError(std::string_view key) {
+  constexpr size_t kKeyBytesShown = 128;
+  return "ERR Script attempted to access the undeclared key '" + std::string(key.substr(0, kKeyBytesShown)) +
+         "' of another slot. Pass it in KEYS, or give it the hash tag of a key in KEYS";
+}
+
+}  // namespace tessera
