@@ -4,6 +4,7 @@
 # The nodes listen at that address only, and to everybody there: with more than 127.0.0.1 set TESSERA_PASSWORD as well.
 # Should that address change, `down`, and `up` with the new one: the nodes find each other at it by the seeds below.
 # TESSERA_CERTIFICATES is the full path of a folder with tls.crt, tls.key and ca.crt, which the user 999 can read: all links are TLS.
+# On each of the ports 7381 to 7386, the whole cluster looks like one standalone server.
 # The nodes form the cluster by themselves, and replace a lost volume. With TESSERA_JOIN_SECRET they admit only nodes that know it.
 # A node is healthy when the whole cluster is ok and the node in sync. `down` keeps the data; `down -v` deletes them.
 name: tessera-host
@@ -30,7 +31,7 @@ services:
     environment: [TESSERA_PORT=6381, TESSERA_PASSWORD, TESSERA_USER, TESSERA_CERTIFICATES, TESSERA_JOIN_SECRET]  # as they are here
     command: >-
       --bind ${TESSERA_IP:-127.0.0.1} --cluster-enabled yes --cluster-shards 3 --cluster-replicas-per-shard 1 --appendonly yes
-      --cluster-announce-ip ${TESSERA_IP:-127.0.0.1}
+      --cluster-announce-ip ${TESSERA_IP:-127.0.0.1} --proxy-port 7381
       --cluster-seeds ${TESSERA_IP:-127.0.0.1}:6381 ${TESSERA_IP:-127.0.0.1}:6382 ${TESSERA_IP:-127.0.0.1}:6383
 
   node-2:
@@ -39,7 +40,7 @@ services:
     environment: [TESSERA_PORT=6382, TESSERA_PASSWORD, TESSERA_USER, TESSERA_CERTIFICATES, TESSERA_JOIN_SECRET]  # as they are here
     command: >-
       --bind ${TESSERA_IP:-127.0.0.1} --cluster-enabled yes --cluster-shards 3 --cluster-replicas-per-shard 1 --appendonly yes
-      --cluster-announce-ip ${TESSERA_IP:-127.0.0.1}
+      --cluster-announce-ip ${TESSERA_IP:-127.0.0.1} --proxy-port 7382
       --cluster-seeds ${TESSERA_IP:-127.0.0.1}:6381 ${TESSERA_IP:-127.0.0.1}:6382 ${TESSERA_IP:-127.0.0.1}:6383
 
   node-3:
@@ -48,7 +49,7 @@ services:
     environment: [TESSERA_PORT=6383, TESSERA_PASSWORD, TESSERA_USER, TESSERA_CERTIFICATES, TESSERA_JOIN_SECRET]  # as they are here
     command: >-
       --bind ${TESSERA_IP:-127.0.0.1} --cluster-enabled yes --cluster-shards 3 --cluster-replicas-per-shard 1 --appendonly yes
-      --cluster-announce-ip ${TESSERA_IP:-127.0.0.1}
+      --cluster-announce-ip ${TESSERA_IP:-127.0.0.1} --proxy-port 7383
       --cluster-seeds ${TESSERA_IP:-127.0.0.1}:6381 ${TESSERA_IP:-127.0.0.1}:6382 ${TESSERA_IP:-127.0.0.1}:6383
 
   node-4:
@@ -57,7 +58,7 @@ services:
     environment: [TESSERA_PORT=6384, TESSERA_PASSWORD, TESSERA_USER, TESSERA_CERTIFICATES, TESSERA_JOIN_SECRET]  # as they are here
     command: >-
       --bind ${TESSERA_IP:-127.0.0.1} --cluster-enabled yes --cluster-shards 3 --cluster-replicas-per-shard 1 --appendonly yes
-      --cluster-announce-ip ${TESSERA_IP:-127.0.0.1}
+      --cluster-announce-ip ${TESSERA_IP:-127.0.0.1} --proxy-port 7384
       --cluster-seeds ${TESSERA_IP:-127.0.0.1}:6381 ${TESSERA_IP:-127.0.0.1}:6382 ${TESSERA_IP:-127.0.0.1}:6383
 
   node-5:
@@ -66,7 +67,7 @@ services:
     environment: [TESSERA_PORT=6385, TESSERA_PASSWORD, TESSERA_USER, TESSERA_CERTIFICATES, TESSERA_JOIN_SECRET]  # as they are here
     command: >-
       --bind ${TESSERA_IP:-127.0.0.1} --cluster-enabled yes --cluster-shards 3 --cluster-replicas-per-shard 1 --appendonly yes
-      --cluster-announce-ip ${TESSERA_IP:-127.0.0.1}
+      --cluster-announce-ip ${TESSERA_IP:-127.0.0.1} --proxy-port 7385
       --cluster-seeds ${TESSERA_IP:-127.0.0.1}:6381 ${TESSERA_IP:-127.0.0.1}:6382 ${TESSERA_IP:-127.0.0.1}:6383
 
   node-6:
@@ -75,7 +76,7 @@ services:
     environment: [TESSERA_PORT=6386, TESSERA_PASSWORD, TESSERA_USER, TESSERA_CERTIFICATES, TESSERA_JOIN_SECRET]  # as they are here
     command: >-
       --bind ${TESSERA_IP:-127.0.0.1} --cluster-enabled yes --cluster-shards 3 --cluster-replicas-per-shard 1 --appendonly yes
-      --cluster-announce-ip ${TESSERA_IP:-127.0.0.1}
+      --cluster-announce-ip ${TESSERA_IP:-127.0.0.1} --proxy-port 7386
       --cluster-seeds ${TESSERA_IP:-127.0.0.1}:6381 ${TESSERA_IP:-127.0.0.1}:6382 ${TESSERA_IP:-127.0.0.1}:6383
 
 volumes:

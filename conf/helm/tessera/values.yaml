@@ -9,6 +9,8 @@ replicaCount: 3
 cluster:
   shards: 3
   replicasPerShard: 1
+  # Adds the Service NAME-proxy, on which the whole cluster looks like one standalone server.
+  proxy: false
 
 # A pod that does not respond for this long is replaced as the primary.
 nodeTimeoutMilliseconds: 5000
@@ -115,11 +117,31 @@ backup:
   timeoutSeconds: 21600
   resources:
     requests: {cpu: 100m, memory: 128Mi}
+  # Also record all changes, so that any second can be restored.
+  follow:
+    enabled: false
+    snapshotEvery: 6h
+    retention: 3d
   # What `kubectl create job --from=cronjob/NAME-restore` does.
   restore:
     from: ""  # the name of a backup; default: the newest
+    until: ""  # a time that backup.follow has recorded, such as 2026-03-01T14:02:59Z
     overwrite: false  # delete the present data first
     force: false  # see `tessera-cluster restore --force`
+
+# Copy another deployment into this release, and follow its changes until the cut-over.
+copy:
+  from: ""  # such as rediss://user@old.example.com:6379
+  # A Secret with the source's password in the key `password`. Its files are in /source.
+  existingSecret: ""
+  psyncCommand: ""
+  writable: false  # for other clients, before the cut-over
+  overwrite: false  # replace the present data
+  extraArguments: []  # filters and connection options, such as [--match, "user:*", --from-cacert, /source/ca.crt]
+  # `kubectl create job --from=cronjob/NAME-cutover` ends the copy without any check, as after the loss of the source.
+  forceCutOver: false
+  resources:
+    requests: {cpu: 100m, memory: 128Mi}
 
 metrics:
   # These two need the Prometheus operator.

@@ -216,3 +216,82 @@ tests:
             exp_annotations: {summary: "The certificate of a has expired."}
           - exp_labels: {job: tessera, instance: restarted, severity: critical}
             exp_annotations: {summary: "The certificate of restarted has expired."}
+  - name: TesseraFollowerDown
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tessera-followers",instance="a"}', values: 1 0 0 0}
+    alert_rule_test:
+      - {alertname: TesseraFollowerDown, eval_time: 2m}
+      - alertname: TesseraFollowerDown
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {job: tessera-followers, instance: a, severity: warning}
+            exp_annotations: {summary: "The copy or backup on a does not respond."}
+  - name: TesseraCopyBehind
+    interval: 1m
+    input_series:
+      - {series: 'tessera_copy_lag_seconds{job="tessera-followers",instance="a"}', values: 0 70 70 70}
+      - {series: 'tessera_copy_complete{job="tessera-followers",instance="a"}', values: 1 1 1 1}
+      - {series: 'tessera_copy_lag_seconds{job="tessera-followers",instance="new"}', values: 70 130 190 250}
+      - {series: 'tessera_copy_complete{job="tessera-followers",instance="new"}', values: 0 0 0 0}
+    alert_rule_test:
+      - {alertname: TesseraCopyBehind, eval_time: 2m}
+      - alertname: TesseraCopyBehind
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {job: tessera-followers, instance: a, severity: warning}
+            exp_annotations: {summary: "The copy on a is behind its source."}
+  - name: TesseraBackupBehind
+    interval: 1m
+    input_series:
+      - {series: 'tessera_backup_lag_seconds{job="tessera-followers",instance="a"}', values: 0 70 70 70}
+      - {series: 'tessera_backup_complete{job="tessera-followers",instance="a"}', values: 1 1 1 1}
+      - {series: 'tessera_backup_lag_seconds{job="tessera-followers",instance="new"}', values: 70 130 190 250}
+      - {series: 'tessera_backup_complete{job="tessera-followers",instance="new"}', values: 0 0 0 0}
+    alert_rule_test:
+      - {alertname: TesseraBackupBehind, eval_time: 2m}
+      - alertname: TesseraBackupBehind
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {job: tessera-followers, instance: a, severity: warning}
+            exp_annotations: {summary: "The backup on a is behind its source."}
+  - name: TesseraBackupHasGap
+    interval: 1m
+    input_series:
+      - {series: 'tessera_backup_last_gap_timestamp_seconds{job="tessera-followers",instance="a"}', values: 0 30+0x70}
+    alert_rule_test:
+      - {alertname: TesseraBackupHasGap, eval_time: 65m}
+      - alertname: TesseraBackupHasGap
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {job: tessera-followers, instance: a, severity: warning}
+            exp_annotations: {summary: "The backup on a has a new gap. See tessera-cluster history."}
+  - name: TesseraBackupSnapshotMissing
+    interval: 1m
+    input_series:
+      - {series: 'tessera_backup_snapshot_overdue_seconds{job="tessera-followers",instance="a"}', values: 3590 3650}
+    alert_rule_test:
+      - {alertname: TesseraBackupSnapshotMissing, eval_time: 0m}
+      - alertname: TesseraBackupSnapshotMissing
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {job: tessera-followers, instance: a, severity: warning}
+            exp_annotations: {summary: "The snapshot of the backup on a is more than an hour late."}
+  - name: TesseraScheduledBackupMissing
+    interval: 1m
+    input_series:
+      - {series: 'kube_cronjob_status_last_schedule_time{cronjob="tessera-backup",namespace="good"}', values: 10+0x400}
+      - {series: 'kube_cronjob_status_last_successful_time{cronjob="tessera-backup",namespace="good"}', values: 20+0x400}
+      - {series: 'kube_cronjob_next_schedule_time{cronjob="tessera-backup",namespace="good"}', values: 86400+0x400}
+      - {series: 'kube_cronjob_status_last_schedule_time{cronjob="tessera-backup",namespace="failed"}', values: 10+0x400}
+      - {series: 'kube_cronjob_status_last_successful_time{cronjob="tessera-backup",namespace="failed"}', values: 5+0x400}
+      - {series: 'kube_cronjob_next_schedule_time{cronjob="tessera-backup",namespace="skipped"}', values: 10+0x400}
+    alert_rule_test:
+      - {alertname: TesseraScheduledBackupMissing, eval_time: 5h}
+      - alertname: TesseraScheduledBackupMissing
+        eval_time: 370m
+        exp_alerts:
+          - exp_labels: {cronjob: tessera-backup, namespace: failed, severity: warning}
+            exp_annotations: {summary: "The scheduled backup tessera-backup has not succeeded."}
+          - exp_labels: {cronjob: tessera-backup, namespace: skipped, severity: warning}
+            exp_annotations: {summary: "The scheduled backup tessera-backup has not succeeded."}

@@ -102,6 +102,8 @@ def up_and_down(options, file, check_nodes, subnet=None):
         for index in range(200):
             equal(client("SET", f"key:{index}", index), b"OK")
         client.close()
+        for port in PORTS:
+            equal(run(["redis-cli", "-p", port + 1000, "exists", "k1", "k2", "k3", "k4"]).strip(), "4", "on proxy-port")
         # Slots with keys move between nodes that redis-cli knows by the addresses for clients. The plan would move them back.
         equal(run(["redis-cli", "-p", PORTS[0], "cluster", "plan", "pause"]).strip(), "OK")
         eventually(lambda: all(plan_state(port) == "paused" for port in PORTS), 60, "the plan is paused")

@@ -1,48 +1,21 @@
 """Runs the commands of docs/guides/getting-started.md and backup.md as they are written there."""
 
-import contextlib
-import glob
 import os
-import shutil
 import signal
 
 from support.all_types import commands_of_every_type, differences, fill_all
 from support.cluster import parse_nodes
 from support.dataset import Held, read_all, read_database
-from support.manual import carry_out, recipe
+from support.manual import carry_out, processes_in, recipe, workplace
 from support.ports import free_port
-from support.process import Server, temporary_directory
+from support.process import Server
 from support.resp import Client
-from support.scenario import ROOT, contains, equal
+from support.scenario import contains, equal
 from support.slots import key_slot
 from support.wait import eventually
 
 PASSWORD = "password-of-the-guide"
 LIBRARY = "#!lua name=lib\nredis.register_function('answer', function() return 42 end)"
-
-
-def processes_in(directory):
-    """The guides start daemons, which are not children of this test. Each works in its own data directory."""
-    found = []
-    for link in glob.glob("/proc/[0-9]*/cwd"):
-        with contextlib.suppress(OSError):
-            if os.readlink(link).startswith(directory + "/"):
-                found.append(int(link.split("/")[2]))
-    return found
-
-
-@contextlib.contextmanager
-def workplace(options):
-    """A temporary directory, and a PATH in which `tessera-server` is the server under test."""
-    root = os.path.realpath(temporary_directory())
-    os.symlink(options.server, os.path.join(root, "tessera-server"))
-    shutil.copy(os.path.join(ROOT, "conf/cluster"), os.path.join(root, "tessera-cluster"))
-    try:
-        yield root, f"{root}:{os.environ['PATH']}"
-    finally:
-        for pid in processes_in(root):
-            with contextlib.suppress(ProcessLookupError):
-                os.kill(pid, signal.SIGKILL)
 
 
 def connect(host, port):

@@ -16,9 +16,12 @@ import time
 
 import pytest
 
+from support import http
 from support.certificates import Authority
+from support.copies import covered_now
 from support.helm_release import CHART, merged
 from support.kubernetes_api import api_with
+from support.manual import workplace
 from support.ports import free_port
 from support.process import Server, at_end, run, temporary_directory
 from support.resp import Client, ReplyError
@@ -89,6 +92,58 @@ def test_each_architecture_lints_and_has_its_objects(options):
         equal(ports - set(re.findall(r"port: (\d+)", policy)), {"16379"} & ports)
         for pod in (objects["CronJob", "tessera-backup"].partition("template:")[2], objects["Pod", "tessera-test"]):
             assert labels_in(policy) and labels_in(policy) <= labels_in(pod)
+
+
+def test_the_commands_of_the_copy_and_of_the_continuous_backup_work(options):
+    """It runs them as they are rendered, but with local addresses and paths."""
+    yaml = pytest.importorskip("yaml")
+    source, target, ports = Server(options.server).start(), Server(options.server).start(), [free_port(), free_port()]
+    source.call("MSET", "a:1", 1, "b:1", 1)
+    source.call("CONFIG", "SET", "requirepass", "old")
+    target.call("ACL", "SETUSER", "tessera-node", "on", ">tessera-nodes", "~*", "+@all")
+    copy = {"from": f"redis://{source.address}", "existingSecret": "old", "psyncCommand": "psync", "extraArguments": ["--match", "a:*", "--db", 0]}
+    values = merged(COMMON, {"backup": {"follow": {"enabled": True}}, "copy": copy})
+    helm("lint", "--strict", values=values)
+    contains(render(values)["Job", "tessera-copy"], '"--to-tls","--to-cacert","/certificates/ca.crt"')
+    values = merged(values, {"tls": {"enabled": False}})
+    objects = render(values)
+
+    def start(text, port=None):
+        spec = yaml.safe_load(text)["spec"]
+        pod = (spec["jobTemplate"]["spec"] if "jobTemplate" in spec else spec)["template"]
+        selector = yaml.safe_load(objects["Service", "tessera-followers"])["spec"]["selector"]
+        equal(selector.items() <= pod["metadata"]["labels"].items(), port is not None, "Prometheus finds the pod")
+        (container,) = pod["spec"]["containers"]
+        equal({mount["name"] for mount in container["volumeMounts"]}, {volume["name"] for volume in pod["spec"]["volumes"]})
+        command = [word.replace("tessera.space.svc.cluster.local:6379", target.address).replace("/backup/", "").replace(":9121", f"127.0.0.1:{port}")
+                   for word in container["command"]]  # fmt: skip
+        passwords = {variable["name"]: variable["valueFrom"]["secretKeyRef"]["name"] for variable in container["env"]}
+        return subprocess.Popen(command, cwd=root, env={"PATH": path, **passwords})
+
+    with workplace(options) as (root, path):
+        start(objects["Deployment", "tessera-changes"], ports[0])
+        job = start(objects["Job", "tessera-copy"], ports[1])
+        for port, name in zip(ports, ("backup", "copy")):
+            eventually(lambda: http.value(http.metrics(port), f"tessera_{name}_complete"), 60, f"the {name} is complete")
+            for series in re.findall(rf"tessera_{name}_\w+", objects["PrometheusRule", "tessera"]):
+                http.value(http.metrics(port), series)
+        equal((start(objects["CronJob", "tessera-cutover"]).wait(120), job.wait(60)), (0, 0))
+        until = covered_now(options, f"{root}/tessera-changes")
+        target.call("FLUSHALL")
+        equal(start(render(merged(values, {"backup": {"restore": {"until": until}}}))["CronJob", "tessera-restore"]).wait(120), 0)
+    equal(target.call("KEYS", "*"), [b"a:1"])
+
+
+def test_the_proxy_service_leads_to_proxy_port(options):
+    values = merged(EVERYTHING["cluster"], {"cluster": {"proxy": True}})
+    helm("lint", "--strict", values=values)
+    objects = render(values)
+    (port,) = re.findall(r"proxy-port (\d+)", objects["ConfigMap", "tessera"])
+    (name,) = re.findall(r"targetPort: (\w+)", objects["Service", "tessera-proxy"])
+    contains(objects["StatefulSet", "tessera"], f"name: {name}, containerPort: {port}")
+    contains(objects["NetworkPolicy", "tessera"], f"port: {port}")
+    for without in (render(EVERYTHING["cluster"]), render({"architecture": "replication", "cluster": {"proxy": True}})):
+        assert ("Service", "tessera-proxy") not in without and "proxy-port" not in without["ConfigMap", "tessera"]
 
 
 def test_only_changes_that_a_pod_cannot_apply_restart_it(options):

@@ -257,7 +257,7 @@ def check_monitoring(release):
             contains(reply.read().decode(), "failover_group_voters 3")
     for group in release.get("prometheusrule", "tessera")["spec"]["groups"]:
         for rule in group["rules"]:
-            contains(rule["expr"], f'job="{job}",namespace="{release.namespace}"')
+            contains(rule["expr"], (f'job="{job}"' if group["name"] == "tessera" else "") + f',namespace="{release.namespace}"')
 
 
 def check_group(release, size):

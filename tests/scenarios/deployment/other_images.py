@@ -162,7 +162,7 @@ def test_redis_stack(options):
     with Container(options, variables, volumes=volumes, password="secret") as server:
         equal([server.option(name) for name in ("appendonly", "maxclients", "dir")], ["yes", "77", "/data"])
         equal(server.shell("tessera-health ready"), "ready\n")
-        contains(server.log(), "REDISEARCH_ARGS is ignored")
+        contains(server.log(), "REDISEARCH_ARGS sets search-timeout")
 
 
 def test_an_operators_pod_without_the_entrypoint(options):

@@ -103,3 +103,46 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The certificate of {{ $labels.instance }} has expired."
+  # For `tessera-cluster copy --follow` and `backup --follow`, in a job named tessera-followers.
+  - name: tessera-followers
+    rules:
+      - alert: TesseraFollowerDown
+        expr: up{job="tessera-followers"} == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The copy or backup on {{ $labels.instance }} does not respond."
+      # The first snapshot gets an hour.
+      - alert: TesseraCopyBehind
+        expr: tessera_copy_lag_seconds{job="tessera-followers"} > 3600 - 3540 * tessera_copy_complete{job="tessera-followers"}
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The copy on {{ $labels.instance }} is behind its source."
+      - alert: TesseraBackupBehind
+        expr: tessera_backup_lag_seconds{job="tessera-followers"} > 60 and tessera_backup_complete{job="tessera-followers"} == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The backup on {{ $labels.instance }} is behind its source."
+      # A process that has restarted counts its gap before it is scraped for the first time.
+      - alert: TesseraBackupHasGap
+        expr: time() - (tessera_backup_last_gap_timestamp_seconds{job="tessera-followers"} > 0) < 3600
+        labels: {severity: warning}
+        annotations:
+          summary: "The backup on {{ $labels.instance }} has a new gap. See tessera-cluster history."
+      - alert: TesseraBackupSnapshotMissing
+        expr: tessera_backup_snapshot_overdue_seconds{job="tessera-followers"} > 3600
+        labels: {severity: warning}
+        annotations:
+          summary: "The snapshot of the backup on {{ $labels.instance }} is more than an hour late."
+      # These series are from kube-state-metrics. Failed runs and runs that have not started both count.
+      - alert: TesseraScheduledBackupMissing
+        expr: >-
+          (kube_cronjob_status_last_schedule_time{cronjob="tessera-backup"}
+          unless kube_cronjob_status_last_successful_time{cronjob="tessera-backup"} >= kube_cronjob_status_last_schedule_time{cronjob="tessera-backup"})
+          or kube_cronjob_next_schedule_time{cronjob="tessera-backup"} < time()
+        for: 6h
+        labels: {severity: warning}
+        annotations:
+          summary: "The scheduled backup {{ $labels.cronjob }} has not succeeded."

@@ -26,6 +26,9 @@ sentinel-port 26379
 {{- if eq .Values.architecture "cluster" }}
 cluster-enabled yes
 cluster-voters all
+{{- if .Values.cluster.proxy }}
+proxy-port 6380
+{{- end }}
 cluster-seeds {{ include "tessera.fullname" . }}-nodes.{{ include "tessera.domain" . }}
 {{- if not .Values.persistence.enabled }}
 # A new pod has no data, so waiting for a lost shard would keep the cluster down for good.
@@ -48,10 +51,10 @@ min-sync-replicas {{ int $sync.minReplicas }}
 {{/* Matches the options and directives whose change restarts the pods. A test compares it with the server's own flags. */}}
 {{- define "tessera.restartOptions" -}}
 {{- $directives := "include|loadmodule|rename-command" -}}
-{{- $listeners := "tls-.*|(metrics-)?bind|((metrics|sentinel|primary|replica|cluster)-)?port|unixsocket.*|tcp-backlog|socket-mark-id|(repl-)?mptcp|rdma-.*" -}}
+{{- $listeners := "tls-.*|(metrics-)?bind|((metrics|sentinel|primary|replica|proxy|cluster)-)?port|unixsocket.*|tcp-backlog|socket-mark-id|(repl-)?mptcp|rdma-.*" -}}
 {{- $files := "dir|dbfilename|append(file|dir)name|aclfile|logfile|pidfile|rdbchecksum|syslog-.*" -}}
 {{- $nodes := "replicaof|slaveof|failover-(group.*|witness)|cluster-(enabled|config-file|databases|seeds|join-secret-file|slot-stats-enabled)" -}}
-{{- $process := "daemonize|supervised|databases|redis-version|enable-.*|lua-enable-.*|.*cpulist|always-show-logo|disable-thp|set-proc-title|hash-seed|io-threads-do-reads|forkless-infrastructure-enabled" -}}
+{{- $process := "daemonize|supervised|databases|redis-version|enable-.*|lua-enable-.*|.*cpulist|always-show-logo|disable-thp|set-proc-title|hash-seed|io-threads-do-reads|forkless-infrastructure-enabled|json-auto-create-deep-paths|search-multi-text-slop|ts-num-threads" -}}
 {{- $obsolete := "events-per-io-thread|gopher-enabled|list-max-ziplist-(entries|value)|lua-replicate-commands" -}}
 ^({{ list $directives $listeners $files $nodes $process $obsolete | join "|" }})$
 {{- end -}}

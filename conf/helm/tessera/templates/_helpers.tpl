@@ -114,3 +114,8 @@ securityContext: {{- include "tessera.securityContext" (list . .Values.container
 {{- define "tessera.tlsArguments" -}}
 {{- if .Values.tls.enabled }} --tls --cacert /certificates/ca.crt --cert /certificates/tls.crt --key /certificates/tls.key{{ end -}}
 {{- end -}}
+
+{{/* How `backup` and `restore` reach the release. */}}
+{{- define "tessera.backupConnection" -}}
+--address {{ include "tessera.fullname" . }}.{{ include "tessera.domain" . }}:{{ int .Values.service.port }} --user tessera-node{{ include "tessera.tlsArguments" . }}
+{{- end -}}

@@ -40,6 +40,9 @@ spec:
         - {name: primary, containerPort: 6380}
         - {name: replica, containerPort: 6381}
         {{- end }}
+        {{- if and (eq .Values.architecture "cluster") .Values.cluster.proxy }}
+        - {name: proxy, containerPort: 6380}
+        {{- end }}
         {{- if include "tessera.hasSentinel" . }}
         - {name: sentinel, containerPort: 26379}
         {{- end }}

@@ -1,6 +1,6 @@
 {{- if .Values.backup.enabled }}
 {{- $backup := .Values.backup }}
-{{- $connection := printf "--address %s.%s:%d --user tessera-node%s" (include "tessera.fullname" .) (include "tessera.domain" .) (int .Values.service.port) (include "tessera.tlsArguments" .) }}
+{{- $connection := include "tessera.backupConnection" . }}
 {{- range $task := list "backup" "restore" }}
 ---
 apiVersion: batch/v1
@@ -43,15 +43,17 @@ spec:
                 {{- if eq $task "backup" }}
                 - tessera-cluster backup /backup/{{ include "tessera.fullname" $ }} --keep {{ int $backup.keep }} {{ $connection }}; cd /backup; ls -d */*
                 {{- else }}
-                - exec tessera-cluster restore /backup/{{ $backup.restore.from | default (include "tessera.fullname" $) }}{{ if $backup.restore.overwrite }} --overwrite{{ end }}{{ if $backup.restore.force }} --force{{ end }} {{ $connection }}
+                - exec tessera-cluster restore /backup/{{ $backup.restore.from | default (print (include "tessera.fullname" $) (empty $backup.restore.until | ternary "" "-changes")) }}{{ with $backup.restore.until }} --until '{{ . }}'{{ end }}{{ if $backup.restore.overwrite }} --overwrite{{ end }}{{ if $backup.restore.force }} --force{{ end }} {{ $connection }}
                 {{- end }}
               env:
                 - {name: REDISCLI_AUTH, valueFrom: {secretKeyRef: {name: {{ include "tessera.nodesSecret" $ | quote }}, key: password}}}
               resources: {{- toYaml $backup.resources | nindent 16 }}
               volumeMounts:
                 - {name: backup, mountPath: /backup}
+                - {name: tmp, mountPath: /tmp}
                 {{- include "tessera.certificateMount" $ | nindent 16 }}
           volumes:
+            - {name: tmp, emptyDir: {}}
             - {name: backup, persistentVolumeClaim: {claimName: {{ quote $backup.existingClaim }}}}
             {{- include "tessera.certificateVolume" $ | nindent 12 }}
 {{- end }}

@@ -14,11 +14,13 @@ spec:
 {{- if $metrics.prometheusRule.enabled }}
 {{- /* The Prometheus operator names a job after its Service. */}}
 {{- $own := printf `job="%s-nodes",namespace="%s"` (include "tessera.fullname" .) .Release.Namespace }}
+{{- $followers := printf `job="%s-followers",namespace="%s"` (include "tessera.fullname" .) .Release.Namespace }}
+{{- $cronJob := printf `cronjob="%s-backup",namespace="%s"` (include "tessera.fullname" .) .Release.Namespace }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata: {{- include "tessera.metadata" (list . "" $metrics.prometheusRule.labels) | nindent 2 }}
-spec: {{- .Files.Get "monitoring/alerts.yaml" | replace `job="tessera"` $own | fromYaml | toYaml | nindent 2 }}
+spec: {{- .Files.Get "monitoring/alerts.yaml" | replace `job="tessera"` $own | replace `job="tessera-followers"` $followers | replace `cronjob="tessera-backup"` $cronJob | fromYaml | toYaml | nindent 2 }}
 {{- end }}
 {{- if $metrics.dashboard.enabled }}
 ---

@@ -41,6 +41,25 @@ spec:
     {{- if include "tessera.hasSentinel" . }}
     - {name: tcp-sentinel, port: 26379, targetPort: sentinel}
     {{- end }}
+{{- if and (eq .Values.architecture "cluster") .Values.cluster.proxy }}
+---
+# For clients without a cluster mode. Every pod serves the whole cluster.
+apiVersion: v1
+kind: Service
+metadata:
+  {{- include "tessera.metadata" (list . "-proxy") | nindent 2 }}
+  {{- with .Values.service.annotations }}
+  annotations: {{- toYaml . | nindent 4 }}
+  {{- end }}
+spec:
+  type: {{ .Values.service.type }}
+  {{- with and (eq .Values.service.type "LoadBalancer") .Values.service.loadBalancerSourceRanges }}
+  loadBalancerSourceRanges: {{- toYaml . | nindent 4 }}
+  {{- end }}
+  selector: {{- include "tessera.serverLabels" . | nindent 4 }}
+  ports:
+    - {name: tcp-redis, port: {{ int .Values.service.port }}, targetPort: proxy}
+{{- end }}
 {{- if $group }}
 ---
 # For readers. Every pod relays connections to a replica.

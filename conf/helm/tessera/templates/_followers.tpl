@@ -1,0 +1,52 @@
+{{/* The arguments that `copy` and `cut-over` share, as a JSON list. */}}
+{{- define "tessera.copyArguments" -}}
+{{- $target := printf "redis://tessera-node@%s.%s:%d" (include "tessera.fullname" .) (include "tessera.domain" .) (int .Values.service.port) -}}
+{{- $tls := include "tessera.tlsArguments" . | replace " --" " --to-" | splitList " " | compact -}}
+{{- concat (list "--from" .Values.copy.from "--to" $target) $tls (.Values.copy.extraArguments | default list | toStrings) | toJson -}}
+{{- end -}}
+
+{{/* The pod of a command of tessera-cluster. Takes (list $ COMPONENT RESTART-POLICY ARGUMENTS). */}}
+{{- define "tessera.followerPod" -}}
+{{- $root := first . -}}
+{{- $values := $root.Values -}}
+{{- $isBackup := eq (first (last .)) "backup" -}}
+{{- $follows := has "--follow" (last .) -}}
+{{- $labels := dict "app.kubernetes.io/component" (index . 1) "tessera/follower" (toString $follows) -}}
+metadata:
+  labels: {{- merge $labels (include "tessera.releaseLabels" $root | fromYaml) ($values.jobLabels | default dict) $values.commonLabels | toYaml | nindent 4 }}
+  {{- with $values.jobAnnotations }}
+  annotations: {{- toYaml . | nindent 4 }}
+  {{- end }}
+spec:
+  {{- include "tessera.podBasics" $root | nindent 2 }}
+  restartPolicy: {{ index . 2 }}
+  containers:
+    - name: {{ index . 1 }}
+      {{- include "tessera.containerBasics" $root | nindent 6 }}
+      command: {{ concat (list "tessera-cluster") (last .) (ternary (list "--metrics-address" ":9121") list $follows) | toJson }}
+      {{- if $follows }}
+      ports: [{name: http-metrics, containerPort: 9121}]
+      {{- end }}
+      env:
+        - {name: {{ ternary "" "TO_" $isBackup }}REDISCLI_AUTH, valueFrom: {secretKeyRef: {name: {{ include "tessera.nodesSecret" $root | quote }}, key: password}}}
+        {{- if and (not $isBackup) $values.copy.existingSecret }}
+        - {name: FROM_REDISCLI_AUTH, valueFrom: {secretKeyRef: {name: {{ quote $values.copy.existingSecret }}, key: password, optional: true}}}
+        {{- end }}
+      resources: {{- (ternary $values.backup $values.copy $isBackup).resources | toYaml | nindent 8 }}
+      volumeMounts:
+        - {name: tmp, mountPath: /tmp}
+        {{- if $isBackup }}
+        - {name: backup, mountPath: /backup}
+        {{- else if $values.copy.existingSecret }}
+        - {name: source, mountPath: /source, readOnly: true}
+        {{- end }}
+        {{- include "tessera.certificateMount" $root | nindent 8 }}
+  volumes:
+    - {name: tmp, emptyDir: {}}
+    {{- if $isBackup }}
+    - {name: backup, persistentVolumeClaim: {claimName: {{ quote $values.backup.existingClaim }}}}
+    {{- else if $values.copy.existingSecret }}
+    - {name: source, secret: {secretName: {{ quote $values.copy.existingSecret }}}}
+    {{- end }}
+    {{- include "tessera.certificateVolume" $root | nindent 4 }}
+{{- end -}}
