@@ -16,6 +16,7 @@ _SIDE = "(LEFT|RIGHT)"
 _COMBINE = "[WEIGHTS 2 0.5] [AGGREGATE (SUM|MIN|MAX)]"
 _HASH = "HSET $hash $member $value $member $value"
 _LIST = "RPUSH $list $member $value"
+_MEMBERS = "MEMBERS (1 $member|2 $member $member)"
 _SETS = "SADD $set $member $member; SADD $set2 $member $member"
 _ZSET = "ZADD $zset $float $member $float $member"
 _GEO = "GEOADD $geo $place $member"
@@ -94,6 +95,12 @@ TEMPLATES = {
     "sadd": "SADD $set $members",
     "sdiffstore": f"[{_SETS};] SDIFFSTORE $set $set2 $set",
     "sinterstore": f"[{_SETS};] SINTERSTORE $set $set $set2",
+    "saddex": f"SADDEX $set [MNX|MXX] [PX $ms|PXAT $at_ms|KEEPTTL] {_MEMBERS}",
+    "sexpire": f"[{_SETS};] SEXPIRE $set $seconds {_CONDITION} {_MEMBERS}",
+    "sexpireat": f"[{_SETS};] SEXPIREAT $set $at_seconds {_CONDITION} {_MEMBERS}",
+    "spersist": f"[SADDEX $set PX $ms MEMBERS 1 a;] SPERSIST $set ({_MEMBERS}|MEMBERS 1 a)",
+    "spexpire": f"[{_SETS};] SPEXPIRE $set $ms {_CONDITION} {_MEMBERS}",
+    "spexpireat": f"[{_SETS};] SPEXPIREAT $set $at_ms {_CONDITION} {_MEMBERS}",
     "smove": f"[{_SETS};] SMOVE $set $set2 $member",
     "spop": f"[{_SETS};] SPOP $set [2|100]",
     "srem": f"[{_SETS};] SREM $set $member $member",
@@ -193,6 +200,8 @@ SENT_BY_EVENT = {"migrate": "key-migration", "flushall": "flush", "cluster|flush
 SENT_BY_SERVERS = {
     "trimslots": "a Redis 8 primary sends it to its replicas in the event migration-from-peer",
     "restore-appended": "the source of a slot migration sends it after a large value",
+    "copy-apply": "tessera-cluster copy sends it, which scenarios/copying/faults.py tests",
+    "copy-end": "the same",
 }
 
 

@@ -39,8 +39,16 @@ def read_contents(server, databases, exact, read_only):
             hashes = {key: value.content[1] for key, value in held.items() if value.content[0] == "hash" and value.content[1]}
             requests = [("HPEXPIRETIME", key, "FIELDS", len(pairs), *(field for field, _ in pairs)) for key, pairs in hashes.items()]
             expiries = dict(zip(hashes, client.pipeline(requests)))
+            sets = {key: sorted(value.content[1]) for key, value in held.items() if value.content[0] == "set"}
+            member_expiries = dict(zip(sets, client.pipeline(("SPEXPIRETIME", key, "MEMBERS", len(all), *all) for key, all in sets.items())))
             for key, value in held.items():
-                if value.content[0] != "hash":
+                if key in sets:
+                    # Redis and Valkey do not know the command.
+                    times = member_expiries[key] if isinstance(member_expiries[key], list) else [-1] * len(sets[key])
+                    if members := [(member, at) for member, at in zip(sets[key], times) if _lasts(at)]:
+                        content = ("set", tuple(member for member, _ in members))
+                        contents[database, key] = Value(content, value.exact()[1], tuple(pair for pair in members if pair[1] != -1))
+                elif value.content[0] != "hash":
                     content, expires_at_ms = (value.exact() if exact else value.rewritten())[:2]
                     contents[database, key] = Value(content, expires_at_ms, (), value.times if exact else ())
                 elif fields := [(pair, at) for pair, at in zip(hashes.get(key, ()), expiries.get(key, ())) if _lasts(at)]:

@@ -78,6 +78,9 @@ class Deployment:
 
     def _disorder(self):
         """What is not yet in order, or None."""
+        for node in self.nodes:
+            if node.info("server").get("not_ready_because", "").startswith("catching up"):
+                return f"{node} is catching up with the shared settings"
         for shard in self.shards:
             infos = {node: node.info("replication") for node in shard}
             primaries = [node for node in shard if infos[node]["role"] == "master"]

@@ -4,8 +4,9 @@ import os
 import shutil
 
 from support.cluster import parse_nodes
+from support.ports import free_port
 from support.process import Server
-from support.resp import ReplyError
+from support.resp import Client, ReplyError
 from support.volume import Volume
 from support.wait import eventually
 
@@ -38,14 +39,17 @@ class Node(Server):
         )
         if setup.tls:
             self.options |= {"port": 0, "tls-port": self.port}
+        if setup.has_proxy_port:
+            self.options["proxy-port"] = free_port()
         self.log_path = os.path.join(logs, f"{name}.log")
 
     def __str__(self):
         return f"{self.name} ({self.setup.peer})" if self.is_peer else self.name
 
-    def client(self, **options):
+    def client(self, proxy=False, **options):
+        port = self.options["proxy-port"] if proxy else self.port
         # On a busy machine a TLS handshake can take long. Giving up and beginning another would only add to the server's work.
-        client = super().client(tls=self.setup.tls_context, connect_timeout_s=PATIENCE_S, **options)
+        client = Client(port, self.host, tls=self.setup.tls_context, connect_timeout_s=PATIENCE_S, **options)
         try:
             if self.setup.login:
                 client.ok("AUTH", *self.setup.login)

@@ -2,6 +2,8 @@
 
 All of it must come through every event. A query over all shards must find all of it, or fail."""
 
+import struct
+
 from support.resp import Error
 from support.slots import key_slot
 
@@ -10,9 +12,19 @@ from .node import wait_for
 
 DOCUMENTS = [f"resident:{number}" for number in range(120)]
 SERIES = [f"{{resident {number}}}" for number in range(12)]
+VECTORS = {key: struct.pack("<2f", number % 11, number // 11) for number, key in enumerate(DOCUMENTS)}
+# Worker threads split a text of this length, and take over a query with so many clauses.
+LONG_TEXT = "resident " * 16_000
+LONG_QUERY = " ".join(["resident", *(f"-w{number}" for number in range(1500))])
+_ALL_KEYS = ("NOCONTENT", "LIMIT", 0, 1000, "TIMEOUT", 0, "DIALECT", 2)
 # Each query, and the keys in its reply.
 QUERIES = {
     ("FT.SEARCH", "residents", "@kind:{resident}", "NOCONTENT", "LIMIT", 0, 1000, "TIMEOUT", 0): lambda reply: reply[1:],
+    ("FT.SEARCH", "residents", "@at:[WITHIN $area]", "NOCONTENT", "LIMIT", 0, 1000, "TIMEOUT", 0, "DIALECT", 2,
+     "PARAMS", 2, "area", "POLYGON((0 -1, 2 -1, 1 20000, 0 -1))"): lambda reply: reply[1:],
+    ("FT.SEARCH", "residents", LONG_QUERY, *_ALL_KEYS): lambda reply: reply[1:],
+    # It follows the links of the graph, and must reach every node.
+    ("FT.SEARCH", "residents", "@v:[VECTOR_RANGE 1000 $v]", "PARAMS", 2, "v", bytes(8), *_ALL_KEYS): lambda reply: reply[1:],
     ("TS.QUERYINDEX", "kind=resident"): lambda reply: reply,
     ("TS.MGET", "FILTER", "kind=resident"): lambda reply: [series[0] for series in reply],
 }
@@ -44,9 +56,11 @@ class Residents:
     def create(self):
         """Also after a flush, which may have left a part."""
         first = self._primaries()[0]
-        index = ("FT.CREATE", "residents", "PREFIX", 1, "resident:", "SCHEMA", "kind", "TAG")
+        index = ("FT.CREATE", "residents", "PREFIX", 1, "resident:", "TEMPORARY", 10**6, "SCHEMA", "kind", "TAG", "at", "GEOSHAPE", "FLAT")
+        index += ("text", "TEXT", "v", "VECTOR", "HNSW", 6, "TYPE", "FLOAT32", "DIM", 2, "DISTANCE_METRIC", "L2")
         wait_for(lambda: b"residents" in first.call("FT._LIST") or first.call(*index), f"{first} creates the index")
-        commands = [("HSET", key, "kind", "resident", "slot", key_slot(key)) for key in DOCUMENTS]
+        commands = [("HSET", key, "kind", "resident", "slot", key_slot(key), "at", f"POINT(1 {key_slot(key)})") for key in DOCUMENTS]
+        commands += [("HSET", key, "text", LONG_TEXT if key == DOCUMENTS[0] else "resident", "v", VECTORS[key]) for key in DOCUMENTS]
         for tag in SERIES:
             commands += [("DEL", f"{tag}raw", f"{tag}sums"), ("TS.CREATE", f"{tag}raw", "LABELS", "kind", "resident"), ("TS.CREATE", f"{tag}sums")]
             commands += [("TS.CREATERULE", f"{tag}raw", f"{tag}sums", "AGGREGATION", "sum", 10), ("TS.MADD", f"{tag}raw", 1, 2, f"{tag}raw", 11, 3)]

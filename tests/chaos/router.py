@@ -14,8 +14,8 @@ class Unknown(Exception):
 
 
 class Router:
-    def __init__(self, nodes, chance):
-        self._nodes, self._chance = nodes, chance
+    def __init__(self, nodes, chance, proxy=False):
+        self._nodes, self._chance, self._proxy = nodes, chance, proxy
         self._by_port = {node.port: node for node in nodes}
         self._clients = {}
         self._serving = {}
@@ -72,7 +72,7 @@ class Router:
     def _send(self, node, database, commands, asking):
         if node not in self._clients:
             try:
-                self._clients[node] = node.client(timeout_s=_TIMEOUT_S)
+                self._clients[node] = node.client(self._proxy, timeout_s=_TIMEOUT_S)
             except OSError:
                 return None
         # Each command with whether its reply is wanted. ASKING holds for one command, or for a whole transaction.
@@ -89,6 +89,8 @@ class Router:
             raise Unknown from None
         if any(isinstance(reply, Error) and reply.code == "UNCOMMITTED" for reply in replies):
             raise Unknown
+        if self._proxy and any(isinstance(reply, Error) and reply.code in ("MOVED", "ASK", "TRYAGAIN") for reply in replies):
+            raise ProtocolViolation(f"the proxy-port of {node} answers {commands} with {replies}")
         if replies[0] != b"OK":
             raise ProtocolViolation(f"{node} answers SELECT {database} with {replies[0]}")
         return [reply for reply, (_, wanted) in zip(replies, sent) if wanted]

@@ -21,7 +21,7 @@ def _node_user():
     """The rules that the manual gives to `masteruser`, with those for all of Tessera's features."""
     with open(os.path.join(ROOT, "docs/guides/users.md")) as page:
         rules = re.search(r"^ *user node on \S+ (.*)$", page.read(), re.M)[1]
-    return f"user node on >{_PASSWORD} {rules} +dump +cluster|syncplan +ft._shard +ft._apply +ft._versions +ts._shard +cluster|syncshared +acl|setuser\n"
+    return f"user node on >{_PASSWORD} {rules} +dump +cluster|syncplan +ft._shard +ft._apply +ft._versions +ts._shard +cluster|syncshared +acl|setuser +cluster|forward +cluster|txn +cluster|shardkeys\n"
 
 
 @dataclass
@@ -37,7 +37,8 @@ class Setup:
     security: str
     tls: bool
     io_threads: int
-    compacts: bool  # the nodes move every block in memory all the time
+    compacts: bool  # the nodes move every block in memory all the time, and compress every value
+    search_workers: int = 2
     declared: bool = False  # a cluster with a declared shape
     shards: int = 1  # at the start
     spares: int = 0  # at the start, with a declared shape
@@ -66,6 +67,7 @@ class Setup:
             tls=chance.random() < 0.25 and peer != "redis",
             io_threads=chance.choice((1, 1, 2)),
             compacts=seed % 2 == 0,
+            search_workers=random.Random(f"{seed}:workers").choice((0, 1, 2, 3)),
         )
         setup.options = {
             "appendfsync": chance.choice(("always", "everysec", "no")),
@@ -103,6 +105,10 @@ class Setup:
         return self.min_sync_replicas is not None
 
     @property
+    def has_proxy_port(self):
+        return self.cluster and not self.peer
+
+    @property
     def nodes(self):
         return self.shards * (1 + self.replicas) + self.spares
 
@@ -127,7 +133,7 @@ class Setup:
         return (
             f"{shape}, peer {self.peer}, shards {self.shards}, replicas {self.replicas}, spares {self.spares}, zones {self.zones}, "
             f"min-sync-replicas {self.min_sync_replicas}, Mbit/s {self.megabits}, databases {self.databases}, "
-            f"{self.security}, {'TLS' if self.tls else 'no TLS'}, io-threads {self.io_threads}, "
+            f"{self.security}, {'TLS' if self.tls else 'no TLS'}, io-threads {self.io_threads}, search-workers {self.search_workers}, "
             f"{'constant' if self.compacts else 'normal'} compaction, {options}"
         )
 
@@ -151,14 +157,14 @@ class Setup:
         if self.synchronous:
             options |= {"target-sync-replicas": -1, "min-sync-replicas": self.min_sync_replicas}
         if not is_peer:
-            options |= self.memory_options
+            options |= {**self.memory_options, "search-workers": self.search_workers}
         if is_peer:
             # Their own files are not under test. Redis 8.8 loses fields whose TTL was removed when it loads its AOF.
             options |= {"appendonly": "no", "save": "3600 1"}
         if self.io_threads > 1 and not is_peer:
             options |= {"io-threads": self.io_threads, "io-threads-always-active": "yes"}
         if self.compacts and not is_peer:
-            options |= {"compaction-stress": "yes"}
+            options |= {"compaction-stress": "yes", "value-compression": "yes", "value-compression-stress": "yes"}
         if self.security == "password":
             options |= {"requirepass": _PASSWORD, "masterauth": _PASSWORD}
         if self.security.startswith("acl"):

@@ -38,8 +38,10 @@ class SharedSettings:
         digest = hashlib.sha256(b"password %d" % self._version).hexdigest().encode()
         with node.client() as client:
             user = client("ACL", "GETUSER", "shared")
+            if isinstance(user, Error):
+                return [f"{node} replies {user.decode()}"]
             found = {
-                "the password": user and not isinstance(user, Error) and user[3] == [digest],
+                "the password": user and user[3] == [digest],
                 "the users": [name for name in client("ACL", "USERS") if name.startswith(b"visitor")] == [b"visitor-%d" % self._version],
                 "the option": client("CONFIG", "GET", _OPTION)[1] == b"%d" % (1000 + self._version),
                 "the script": client("SCRIPT", "EXISTS", hashlib.sha1(self._script().encode()).hexdigest()) == [1],

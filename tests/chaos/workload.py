@@ -20,14 +20,17 @@ from .router import Router, Unknown
 TAGS = [next(tag for tag in map("{{{}}}".format, itertools.count()) if key_slot(tag) * 3 // SLOTS == third) for third in range(3)]
 # Errors that promise that a write was not executed.
 _REFUSALS = ("MOVED", "ASK", "TRYAGAIN", "CLUSTERDOWN", "READONLY", "MASTERDOWN", "LOADING", "MISCONF", "OOM", "NOREPLICAS", "EXECABORT")
+# Only the node that has executed a write can excuse its loss, and a client of proxy-port does not see which one that is.
+_CALL_AND_NAME_NODE = """#!lua
+return {redis.call(unpack(ARGV)), string.match(redis.call('INFO', 'server'), 'tcp_port:(%d+)')}"""
 
 
 class _Client(threading.Thread):
-    def __init__(self, workload, name, interval_s):
+    def __init__(self, workload, name, interval_s, proxy=False):
         super().__init__(daemon=True)
         self.workload, self._interval_s = workload, interval_s
         self.chance = random.Random(f"{workload.seed}:{name}")
-        self.router = Router(workload.nodes, self.chance)
+        self.router = Router(workload.nodes, self.chance, proxy)
         self.busy = threading.Lock()
         self.error = None
 
@@ -47,16 +50,16 @@ class _MixClient(_Client):
 
     def __init__(self, workload, tag, vocabulary, blocking):
         super().__init__(workload, f"mix:{tag}:{blocking}", 0.05 if blocking else 0.008)
-        self._tag, self._blocking = tag, blocking
+        self.tag, self._blocking = tag, blocking
         self._mix = Mix(self.chance, vocabulary, blocking)
         self.succeeded = collections.Counter()
 
     def step(self):
-        request = self._mix.draw(f"{self._tag}{self.workload.active_half}:", self.succeeded)
+        request = self._mix.draw(f"{self.tag}{self.workload.active_half}:", self.succeeded)
         databases = self.workload.setup.databases
         database = 0 if self._blocking or self.chance.random() < 0.7 else self.chance.randrange(databases)
         try:
-            node, reply = self.router.request(self._tag, database, request.commands)
+            node, reply = self.router.request(self.tag, database, request.commands)
         except Unknown:
             return
         if node and not isinstance(reply, Error):
@@ -66,10 +69,10 @@ class _MixClient(_Client):
 class _HistoryClient(_Client):
     """Records each of its writes, for history.py."""
 
-    def __init__(self, workload, tag):
-        super().__init__(workload, f"history:{tag}", 0.01)
-        self._tag = tag
-        self._numbers = itertools.count(1)
+    def __init__(self, workload, tag, proxy=False):
+        super().__init__(workload, f"history:{tag}{':proxy' * proxy}", 0.02 if proxy else 0.01, proxy)
+        self.tag, self.proxy = tag, proxy
+        self._numbers = itertools.count(10**9 if proxy else 1)  # they also name its keys
         self.acknowledged = 0
         self.keys, self._open = [], []
 
@@ -80,7 +83,7 @@ class _HistoryClient(_Client):
     def _key(self):
         if len(self._open) < 6:
             database = self.chance.randrange(min(2, self.workload.setup.databases))
-            self.keys.append(Key(f"{self._tag}history:{next(self._numbers)}", self._tag, database, is_log=len(self.keys) % 2 == 0))
+            self.keys.append(Key(f"{self.tag}history:{next(self._numbers)}", self.tag, database, is_log=len(self.keys) % 2 == 0))
             self._open.append(self.keys[-1])
         return self.chance.choice(self._open)
 
@@ -92,14 +95,19 @@ class _HistoryClient(_Client):
         else:
             command = ["GETDEL", key.name] if write.value is None else ["SET", key.name, write.value, "GET"]
         commands = self.chance.choice(([command], [command], [["MULTI"], command, ["EXEC"]], [["EVAL", CALL, 1, key.name, *command]]))
+        if self.proxy:
+            commands = [["EVAL", _CALL_AND_NAME_NODE, 1, key.name, *command]]
         try:
-            node, reply = self.router.request(self._tag, key.database, commands)
+            node, reply = self.router.request(self.tag, key.database, commands)
         except Unknown:
             key.writes.append(write)
             self._open.remove(key)
             return
         if node is None:
             return
+        entry = node
+        if self.proxy and isinstance(reply, list):
+            node = next(owner for owner in self.workload.nodes if owner.port == int(reply[1]))
         reply = reply[0] if isinstance(reply, list) else reply
         if isinstance(reply, Error):
             assert reply.code in _REFUSALS, f"{node} answers {commands} with {reply}"
@@ -110,7 +118,7 @@ class _HistoryClient(_Client):
         self.acknowledged += 1
         if self.chance.random() < 0.1:
             replicas = 2 if self.workload.setup.declared else self.workload.setup.replicas  # the most that a shard may have
-            write.confirmed = self.router.follow_up(node, ["WAIT", replicas, 50]) == replicas
+            write.confirmed = self.router.follow_up(entry, ["WAIT", replicas, 50]) == replicas
 
 
 class _QueryClient(_Client):
@@ -138,6 +146,7 @@ class Workload:
         self._began = time.monotonic()
         self._mixers = [_MixClient(self, tag, vocabulary, blocking) for tag in TAGS for blocking in (False, True)]
         self._recorders = [_HistoryClient(self, tag) for tag in TAGS]
+        self._recorders += [_HistoryClient(self, tag, proxy=True) for tag in TAGS if setup.has_proxy_port]
         self.residents_exist = False
         self._reader = _QueryClient(self)
         self._clients = [*self._mixers, *self._recorders, self._reader]
@@ -168,8 +177,15 @@ class Workload:
 
     def wait_for_writes(self, count, tags=TAGS):
         """Waits until this many more writes are acknowledged in the slot of each tag."""
-        for tag, client, goal in [(tag, client, client.acknowledged + count) for tag, client in zip(TAGS, self._recorders) if tag in tags]:
-            wait_for(lambda: self._raise_errors() or client.acknowledged >= goal, f"slot {key_slot(tag)} accepts writes", interval_s=0.02)
+        self._wait_for(count, [client for client in self._recorders if client.tag in tags and not client.proxy], "writes")
+
+    def wait_for_proxied_writes(self, count):
+        """All nodes must be reachable, because these clients stay with any one of them."""
+        self._wait_for(count, [client for client in self._recorders if client.proxy], "writes on proxy-port")
+
+    def _wait_for(self, count, clients, what):
+        for client, goal in [(client, client.acknowledged + count) for client in clients]:
+            wait_for(lambda: self._raise_errors() or client.acknowledged >= goal, f"slot {key_slot(client.tag)} accepts {what}", interval_s=0.02)
 
     def take_history(self):
         """The recorded keys. The clients, which must be paused, go on with new ones."""

@@ -3,6 +3,7 @@
 import datetime
 import random
 
+from support.bank import Bank
 from support.namespaces import Network
 from support.process import Server
 from support.slots import key_slot
@@ -12,6 +13,7 @@ from .deployment import Cluster, Group, Standalone
 from .history import Excuse
 from .invariants import Allowances, Invariants
 from .mix import Vocabulary
+from .node import wait_for
 from .workload import TAGS, Workload
 
 
@@ -40,6 +42,7 @@ class World:
         self.record = []
         self._touched = []
         self._checked_at = 0.0
+        self._bank = None
 
     def start(self):
         self.deployment.start()
@@ -51,6 +54,7 @@ class World:
         # Each event has its own random numbers, so that the timing of one does not change the choices of the next.
         self.chance = random.Random(f"{self.seed}:{number}")
         self.note(f"event {number}: {name}", indent="")
+        self._open_bank(f"bank{number}")
         self.workload.wait_for_writes(20)
         event.action(self)
         self.check()
@@ -69,12 +73,37 @@ class World:
     def check(self):
         self.deployment.settle()
         self.workload.wait_for_writes(10)
+        self.workload.wait_for_proxied_writes(2)
+        self._close_bank()
         self.workload.pause()
         self.deployment.settle()
         self.invariants.check(self.allowances, self._touched)
         self.allowances, self._touched, self._checked_at = Allowances(), [], self.workload.now()
         self.workload.switch_halves()
         self.workload.resume()
+
+    def _open_bank(self, name):
+        def connect(chance):
+            return chance.choice(self.deployment.nodes).client(proxy=True, timeout_s=10)
+
+        if self.setup.has_proxy_port:
+            self._bank = Bank(connect, tellers=2, pause_s=0.05, name=name, tags=[*TAGS, "", ""])
+            self._bank.open()
+
+    def _close_bank(self):
+        bank, self._bank = self._bank, None
+        if bank is None:
+            return
+        # An excused loss may be one shard's part of a transfer.
+        if self.allowances.excuses:
+            bank.close()
+        else:
+            bank.goes_on(1)
+            bank.close()
+            bank.judge()
+        bank.delete()
+        for node in self.deployment.nodes:
+            wait_for(lambda: node.info()["proxy_open_transactions"] == "0", f"{node} has no lock and no record of a transaction")
 
     def excuse_unreplicated_writes(self, node):
         """To be called when a node that could not reach its replicas has stopped acknowledging writes."""

@@ -10,7 +10,7 @@ A script is a list of cases; each starts with an empty keyspace and fresh connec
     b: GET key                         ... on another connection named b; in a cluster, names starting with "two" go to node 2
     ?sorted COMMAND INFO get           ... compared by the named hook of normalise.py instead of its default
     CLIENT KILL ID ${CLIENT:b}          the id of connection b, which must be able to tell it
-    %raw 2 "PING\\r\\nPING\\r\\n"          raw bytes, two replies
+    %raw 2 "PING\\r\\nPING\\r\\n"          raw bytes, two replies. With 0 replies, use %until before another connection relies on it
     b: %read 2                         the next two frames, pushes and messages included (answers of SUBSCRIBE and its kin
                                        are read by themselves, one for each channel)
     %closed                            both servers close the connection

@@ -505,13 +505,6 @@ EXPECTED = [
         r"^\$listpack$",
         r"^\$hashtable$",
     ),
-    (
-        "INFO and CLIENT fields of 7.2",
-        "7.2 adds fields such as lib-name; the reference has fewer",
-        r"^CLIENT (INFO|LIST)",
-        r".",
-        r".",
-    ),
 ]
 
 # (name, reason, command): commands whose keyspace events differ.

@@ -25,6 +25,12 @@ def test_a_few_rounds(options):
     compare(options, 100, cluster=False)
 
 
+@pytest.mark.long_form(10, rounds=30_000)
+def test_with_every_value_compressed(options, monkeypatch):
+    monkeypatch.setenv("TESSERA_TEST_COMPRESSION", "yes")
+    compare(options, options.rounds // 25, cluster=False)
+
+
 @pytest.mark.extended
 @pytest.mark.long_form(30, seed=None, rounds=None, seconds=1800)
 def test_two_servers(options):

@@ -6,6 +6,7 @@ that differs is shrunk to the shortest sequence. The same seed gives the same co
 
 import os
 import random
+import re
 import time
 
 import pytest
@@ -79,6 +80,8 @@ def test_replicas_hold_the_same(options):
     for primary, replica in dict.fromkeys([(theirs, ours), (ours, theirs), (ours, ours)]):
         pair = Replicated(primary, replica)
         rows, families = known_families([pair.primary])  # a replica must understand what it is told of any command
+        if replica != ours:  # an older replica is refused while set members have an expiry
+            rows = [row for row in rows if not re.fullmatch("SADDEX|SPERSIST|SP?(TTL|EXPIRE.*)", row.name)]
         start = time.monotonic()
         rounds = failures = 0
         while (rounds < options.rounds) if options.rounds else (time.monotonic() < start + options.seconds):

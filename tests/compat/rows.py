@@ -68,21 +68,23 @@ def without_news(row, reference):
     return replace(row, arguments=_known(row.arguments, _tokens(reference.arguments)))
 
 
-def read_rows(server):
-    """Row by name ("XGROUP CREATE") of all data commands that the server knows."""
+def read_all_rows(server):
+    """Row by name ("XGROUP CREATE") of all commands that the server knows."""
     with server.client(protocol=3) as client:
         docs = client.ok("COMMAND", "DOCS")
-    rows = {}
-    for name, fields in docs.items():
-        name, group = name.decode().upper(), fields.get(b"group", b"").decode()
-        if name in NEVER or (group not in DATA_GROUPS and name not in ALSO):
-            continue
-        group = "transactions" if group == "transactions" else group
-        subcommands = fields.get(b"subcommands")
-        for inner_name, inner in (subcommands or {name.encode(): fields}).items():
-            words = inner_name.upper().split(b"|")
-            if words[-1] == b"HELP":
-                continue
-            row = Row(words, group, [_argument(argument) for argument in inner.get(b"arguments", [])])
-            rows[row.name] = row
-    return rows
+    rows = [
+        Row(name.upper().split(b"|"), fields.get(b"group", b"").decode(), [_argument(argument) for argument in inner.get(b"arguments", [])])
+        for top, fields in docs.items()
+        for name, inner in (fields.get(b"subcommands") or {top: fields}).items()
+    ]
+    return {row.name: row for row in rows}
+
+
+def read_rows(server):
+    """The same of the data commands."""
+
+    def is_wanted(row):
+        name = row.words[0].decode()
+        return name not in NEVER and (row.group in DATA_GROUPS or name in ALSO) and row.words[-1] != b"HELP"
+
+    return {name: row for name, row in read_all_rows(server).items() if is_wanted(row)}

@@ -1,4 +1,4 @@
-"""Checks the manual: links lead somewhere, the README lists every page, the troubleshooting guide quotes real messages,
+"""Checks the manual: links lead somewhere, an index lists every page, the troubleshooting guide quotes real messages,
 and all packages have one version."""
 
 import os
@@ -36,10 +36,10 @@ def broken_links():
 
 
 def unlisted_pages():
-    listed = {target for _, target, _ in links(ROOT / "README.md")}
+    listed = {target for index in ("docs/README.md", "docs/reference/benchmarks.md") for _, target, _ in links(ROOT / index)}
     for page in ROOT.glob("docs/**/*.md"):
-        if page not in listed:
-            yield f"README.md does not link to {page.relative_to(ROOT)}"
+        if page not in listed and page != ROOT / "docs/README.md":
+            yield f"docs/README.md does not link to {page.relative_to(ROOT)}"
 
 
 def files_in(*directories):

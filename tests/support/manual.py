@@ -1,10 +1,15 @@
 """Takes the shell commands out of a guide and runs them, so that the manual cannot drift from what works."""
 
+import contextlib
+import glob
 import os
 import re
+import shutil
+import signal
 import subprocess
 import textwrap
 
+from .process import temporary_directory
 from .scenario import ROOT
 
 
@@ -25,3 +30,27 @@ def carry_out(block, **variables):
     replies = done.stdout.replace("ERR You should send CLUSTER FAILOVER to a replica\n", "")
     assert "\n(error)" not in f"\n{replies}" and "\nERR" not in f"\n{replies}", done.stdout
     return done.stdout
+
+
+def processes_in(directory):
+    """The guides start daemons, which are not children of this test. Each works in its own data directory."""
+    found = []
+    for link in glob.glob("/proc/[0-9]*/cwd"):
+        with contextlib.suppress(OSError):
+            if (os.readlink(link) + "/").startswith(directory + "/"):
+                found.append(int(link.split("/")[2]))
+    return found
+
+
+@contextlib.contextmanager
+def workplace(options):
+    """A temporary directory, and a PATH in which `tessera-server` is the server under test."""
+    root = os.path.realpath(temporary_directory())
+    os.symlink(options.server, os.path.join(root, "tessera-server"))
+    shutil.copy(os.path.join(ROOT, "conf/cluster"), os.path.join(root, "tessera-cluster"))
+    try:
+        yield root, f"{root}:{os.environ['PATH']}"
+    finally:
+        for pid in processes_in(root):
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGKILL)

@@ -68,17 +68,19 @@ class Server:
         self.directory = directory or temporary_directory()
         self.config_file = config_file
         self.prefix = list(prefix)
-        self.options = {"bind": host, "save": "", **self._io_threads(), **{k.replace("_", "-"): v for k, v in options.items()}}
+        self.options = {"bind": host, "save": "", **self._from_environment(), **{k.replace("_", "-"): v for k, v in options.items()}}
         self.process = None
         self.log_path = os.path.join(self.directory, f"server-{self.port}.log")
         _servers.append(self)
 
-    def _io_threads(self):
-        """TESSERA_TEST_IO_THREADS=2 in the environment lets every test run with them, however little there is to do."""
-        threads = os.environ.get("TESSERA_TEST_IO_THREADS")
-        if threads is None or "tessera" not in os.path.basename(self.binary):
-            return {}
-        return {"io-threads": threads, "io-threads-always-active": "yes"}
+    def _from_environment(self):
+        """With these variables, every test runs with I/O threads however little there is to do, or with every value compressed."""
+        options = {}
+        if threads := os.environ.get("TESSERA_TEST_IO_THREADS"):
+            options |= {"io-threads": threads, "io-threads-always-active": "yes"}
+        if os.environ.get("TESSERA_TEST_COMPRESSION"):
+            options |= {"value-compression": "yes", "value-compression-stress": "yes"}
+        return options if "tessera" in os.path.basename(self.binary) else {}
 
     def __str__(self):
         return f"{os.path.basename(self.binary)}:{self.port}"

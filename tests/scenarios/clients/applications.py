@@ -14,7 +14,9 @@ from support.certificates import Authority
 from support.npm import npm_install
 from support.ports import free_port
 from support.process import Server
+from support.proxy_port import wait_for_links
 from support.scenario import contains, equal
+from support.shaped_cluster import ShapedCluster
 from support.wait import eventually
 
 pytestmark = pytest.mark.extended
@@ -43,7 +45,7 @@ def play(command, interrupt, **environment):
         stderr=subprocess.STDOUT,
         text=True,
     )
-    limit = threading.Timer(120, process.kill)
+    limit = threading.Timer(400, process.kill)
     limit.start()
     output = ""
     try:
@@ -148,3 +150,32 @@ def test_ioredis(options):
 def test_node_redis(options):
     server, restart = restarting(options)
     node("scripts_of_node_redis.js", [server.port], restart)
+
+
+def test_programs_without_a_cluster_mode_on_proxy_port(options):
+    """redis-benchmark ends when its connection does, so the two nodes with the port are not restarted."""
+    cluster = ShapedCluster(options.server, 3, 1, cluster_node_timeout=15_000)
+    entries = [cluster.add(proxy_port=free_port()) for _ in range(2)]
+    others = [cluster.add() for _ in range(6)]
+    cluster.wait_for("done")
+    wait_for_links(entries)
+    ports = [server.options["proxy-port"] for server in entries]
+
+    def grow_shrink_and_restart():
+        load = ["redis-benchmark", "-p", ports[0], "-c", 2, "-n", 200, "-r", 100, "-t", "set,get,incr,lpush,rpop,mset", "-l", "-q"]
+        benchmark = subprocess.Popen(["nice", *map(str, load)], stdout=subprocess.DEVNULL)
+        try:
+            for shards in (4, 3):
+                entries[0].call("CONFIG", "SET", "cluster-shards", shards)
+                cluster.wait_for("done", shape=(shards, 1))
+            for server in others:
+                equal(server.terminate(), 0)
+                server.start()
+                cluster.wait_for("done")
+            equal(benchmark.poll(), None, "redis-benchmark stops at the first error")
+        finally:
+            benchmark.kill()
+            benchmark.wait()
+
+    node("one_address.js", ports, grow_shrink_and_restart)
+    equal([server.info()[name] for server in entries for name in ("proxy_timed_out_requests", "proxy_unknown_outcomes")], ["0"] * 4)

@@ -31,8 +31,9 @@ def check(name, port, expected):
 
 
 def test_with_a_cluster(options):
-    port = free_ports_in_a_row(6)
-    with local_nodes(options, "--port", port):
+    port, proxy_port = free_ports_in_a_row(6), free_ports_in_a_row(6)
+    with local_nodes(options, "--port", port, "--proxy-port", proxy_port):
+        equal(run(["redis-cli", "-p", proxy_port + 5, "MSET", "a", 1, "b", 2]), "OK\n")
         check("cluster.py", port, "page 42\nsavings: 30\n")
         check("cluster.php", port, "green: 340\nblue: 210\n")
         check("search.py", port, "1 found: example:product:0 is the red kettle\n")

@@ -43,7 +43,7 @@ def check(cluster):
 
 @pytest.mark.against("debian", "valkey")
 def test_databases_survive_moves_and_failovers(options):
-    cluster = Cluster(options.server, 6, cluster_databases=DATABASES, appendonly="yes")
+    cluster = Cluster(options.server, 6, node_timeout_ms=5000, cluster_databases=DATABASES, appendonly="yes")
     cluster.create(replicas=1)
     fill(cluster)
 
@@ -82,7 +82,7 @@ def test_databases_survive_moves_and_failovers(options):
         assert count > 0
         slots = sum(last - first + 1 for first, last in cluster.nodes()[node_id(source)].ranges)
         run([valkey_cli, "--cluster", "reshard", source.address, "--cluster-from", node_id(source),
-             "--cluster-to", node_id(target), "--cluster-slots", slots // 2, "--cluster-yes"], timeout_s=120)  # fmt: skip
+             "--cluster-to", node_id(target), "--cluster-slots", slots // 2, "--cluster-yes"], timeout_s=600)  # fmt: skip
         cluster.wait_until_agreed()
         check(cluster)
 

@@ -89,11 +89,13 @@ def test_a_large_message_holds_up_nobody(options):
     cluster.create(replicas=0)
     every_link_is_up(cluster.servers)
     clients = [listener(server, "SUBSCRIBE", "news") for server in cluster.servers]
+    earlier_logs = [server.log() for server in cluster.servers]  # the state may change several times while the cluster forms
     cluster.servers[0].call("PUBLISH", "news", b"x" * 30_000_000)
     for client in clients:
         equal(len(client.read()[2]), 30_000_000)
-    for server in cluster.servers:
-        assert "Cluster state changed: fail" not in server.log() and "FAIL" not in server.log(), server
+    for server, earlier in zip(cluster.servers, earlier_logs):
+        log = server.log().removeprefix(earlier)
+        assert "Cluster state changed: fail" not in log and "FAIL" not in log, log
 
 
 def test_shard_messages_stay_in_the_shard(options):

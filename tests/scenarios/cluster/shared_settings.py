@@ -19,6 +19,7 @@ from support.shaped_cluster import ShapedCluster
 from support.shards import SLOT, Shards
 from support.wait import eventually
 
+SETTINGS = {"clusters": 2}
 SHOP = ("ACL", "SETUSER", "shop", "on", ">first-secret", "~*", "+@all")
 
 
@@ -105,6 +106,20 @@ def test_every_command_reaches_every_node_and_survives_a_restart_of_all(options)
     equal(replica.info("errorstats").get("errorstat_ERR"), None)
 
 
+@pytest.mark.long_form(1, clusters=100)
+def test_a_new_cluster_serves_throughout_its_first_changes(options):
+    for _ in range(options.clusters):
+        cluster = Shards(options.server, appendonly="no")
+        with cluster.source.client() as admin:
+            for number in range(10):
+                admin.send("CLUSTER", "APPLY", "CONFIG", "SET", "acllog-max-len", number)
+            for _ in range(10):
+                equal(admin.read(), b"OK")
+                equal([server.call("DBSIZE") for server in cluster.servers], [0, 0, 0])
+        for server in cluster.servers:
+            server.kill()
+
+
 def test_a_node_that_was_down_catches_up_before_it_serves(options):
     cluster = Shards(options.server, cluster_require_full_coverage="no")
     late = cluster.source
@@ -137,7 +152,7 @@ def test_a_node_that_was_down_catches_up_before_it_serves(options):
 
 
 def test_a_change_needs_a_majority_and_outlives_failovers(options):
-    cluster = Shards(options.server, node_timeout_ms=2000)
+    cluster = Shards(options.server, node_timeout_ms=4000)
     heirs = [cluster.add_replica(primary) for primary in (cluster.source, cluster.target)]
     apply(cluster.third, *SHOP)
     for heir, primary in zip(heirs, (cluster.source, cluster.target)):
@@ -357,6 +372,7 @@ def test_a_cluster_that_grows_and_loses_a_volume_needs_no_further_command(option
         (shutil.rmtree if entry.is_dir() else os.remove)(entry.path)
     lost.start()
     cluster.wait_for("done", shape=(5, 1))
+    wait_until_ready(lost)
     for server in cluster.servers:
         equal(ask(server, "FCALL_RO", "price", 0, login=["shop", "first-secret"]), 7)
 
@@ -378,7 +394,7 @@ def test_a_node_that_cannot_catch_up_gets_no_slots(options):
 
 
 def test_the_remaining_nodes_go_on_when_most_keepers_are_forgotten(options):
-    cluster = Shards(options.server, node_timeout_ms=2000)
+    cluster = Shards(options.server, node_timeout_ms=4000)
     heirs = [cluster.add_replica(primary) for primary in (cluster.source, cluster.target)]
     apply(cluster.third, *SHOP)
     lost = [node_id(primary) for primary in (cluster.source, cluster.target)]

@@ -131,7 +131,7 @@ def test_every_type_hides_its_uncommitted_writes(options):
     wait_for_in_sync(primary, [replica])
     mix = Mix(random.Random(1), vocabulary)
     writer, control, pauser = primary.client(), primary.client(), replica.client()
-    readers, held = [primary.client() for _ in range(8)], 0
+    readers = [primary.client() for _ in range(8)]
 
     def send(client, *command):
         """Returns whether the reply is held."""
@@ -140,7 +140,7 @@ def test_every_type_hides_its_uncommitted_writes(options):
         eventually(lambda: has_output(client) or int(control.info("replication")["sync_held_replies"]) > before, interval_s=0.001)
         return not has_output(client)
 
-    for name in vocabulary.templates:
+    def holds_readers(name):
         *preparation, command = mix.commands(name, f"{{{name}}}")
         writer.pipeline([*preparation, ("DBSIZE",)])
         keys = sorted({word for word in command if isinstance(word, str) and word.startswith(f"{{{name}}}")})
@@ -152,7 +152,12 @@ def test_every_type_hides_its_uncommitted_writes(options):
         writer.read()
         for reader, key, old, waited in zip(readers, keys, before, waits):
             assert reader.read() == old or waited, f"DUMP {key} shows the uncommitted {command}"
-        held += any(waits)
+        return any(waits)
+
+    # A random command often changes nothing, so it gets a second draw.
+    idle = [name for name in vocabulary.templates if not holds_readers(name)]
+    writer.ok("FLUSHALL")
+    held = len(vocabulary.templates) - sum(not holds_readers(name) for name in idle)
     assert held > len(vocabulary.templates) // 2, held
 
     # These show keys that they do not name.

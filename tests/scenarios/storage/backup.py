@@ -12,7 +12,7 @@ import pytest
 
 from support.all_types import commands_of_every_type, differences, fill_bytes
 from support.background import Background
-from support.backups import LIBRARY, backup, new_cluster, new_path, new_server, restore, send
+from support.backups import FAR_MS, backup, digest, fill_with_everything, has_everything, new_cluster, new_path, new_server, restore, send
 from support.certificates import Authority
 from support.cluster import node_id, nodes_seen_by, redis_cli
 from support.cluster_tool import finish_tool, start_tool, tool
@@ -23,7 +23,6 @@ from support.ports import free_port
 from support.process import Server, temporary_directory
 from support.rdb import encode_text
 from support.resp import ReplyError
-from support.samples import SAMPLES
 from support.scenario import contains, equal, newer_servers
 from support.scripted_primary import rdb_file
 from support.shards import SLOT, Shards, keys_in_slot, owner_seen_by
@@ -34,22 +33,6 @@ from support.wait import eventually
 SETTINGS = {
     "backups": 8,  # how many to take while a slot keeps moving
 }
-
-FAR_MS = 4_000_000_000_000
-
-
-def digest(*servers):
-    """Of the keys of all the servers together, by database and name."""
-    held = {}
-    for server in servers:
-        with server.client() as client:
-            client("READONLY")  # in case it is a replica in a cluster
-            for database in (int(name[2:]) for name in server.info("keyspace")):
-                client.ok("SELECT", database)
-                keys = client.ok("KEYS", "*")
-                views = zip(client.pipeline(("DEBUG", "DIGEST-VALUE", key) for key in keys), client.pipeline(("PEXPIRETIME", key) for key in keys))
-                held.update({(database, key): view for key, view in zip(keys, views)})
-    return held
 
 
 def strings_in(options, path):
@@ -63,28 +46,6 @@ def strings_in(options, path):
         held.update(zip(keys, reader.call("MGET", *keys) if keys else []))
     reader.kill()
     return held
-
-
-def fill_with_everything(server):
-    send(server, [command for _, command in commands_of_every_type()])
-    send(server, [command for sample in SAMPLES for command in sample.small(sample.KEY)])
-    send(server, [("SET", "elsewhere", 1, "PXAT", FAR_MS)], database=3)
-    send(server, [
-        ("HSET", "fields", "short", 1, "long", 2), ("HPEXPIREAT", "fields", FAR_MS, "FIELDS", 1, "short"),
-        ("TS.CREATE", "{t}raw"), ("TS.CREATE", "{t}sum"), ("TS.CREATERULE", "{t}raw", "{t}sum", "AGGREGATION", "sum", 10), ("TS.ADD", "{t}raw", 1, 5),
-        ("FUNCTION", "LOAD", LIBRARY),
-        ("FT.CREATE", "books", "PREFIX", 1, "book:", "SKIPINITIALSCAN", "SCHEMA", "title", "TEXT", "year", "NUMERIC", "SORTABLE"),
-        ("FT.ALIASADD", "library", "books"), ("FT.SYNUPDATE", "books", "group", "tale", "story"), ("FT.DICTADD", "words", "tessera"),
-        *(("HSET", f"book:{i}", "title", "a story", "year", i) for i in range(20)),
-    ])  # fmt: skip
-
-
-def has_everything(primaries, expected):
-    equal(differences(digest(*primaries), expected), "")
-    for primary in primaries:
-        equal(primary.call("FCALL", "answer", 0), 42)
-        eventually(lambda: primary.call("FT.SEARCH", "library", "tale", "LIMIT", 0, 0) == [20], 30, "the index has all books")
-        equal(primary.call("FT.DICTDUMP", "words"), [b"tessera"])
 
 
 def test_everything_survives_from_server_to_cluster_to_group(options):

@@ -56,7 +56,7 @@ HASHES = b"\xfe\0\0" + texts(b"large", LARGE) + b"".join(
 )  # fmt: skip
 USER_BODY = b"\x1d\0" + listpack(*USER) + listpack(0, *USER.values())
 UNSUMMED_USER = USER_BODY + struct.pack("<H", 15) + bytes(8)  # how Redis 8.10 replicates HIMPORT SET
-EXPIRING_SET = b"\x22" + bytes(8) + listpack(b"m", 0)
+RATE_LIMITER = b"\x24" + bytes(8)
 
 
 def readable():
@@ -67,7 +67,7 @@ def readable():
 
 
 def unreadable():
-    yield summed(b"REDIS0017", TEMPLATES + b"\x22" + texts(b"tags") + EXPIRING_SET[1:]), 'key "tags": it holds a set with member expiries'
+    yield summed(b"REDIS0017", TEMPLATES + b"\x24" + texts(b"tags") + RATE_LIMITER[1:]), 'key "tags": it holds a GCRA rate limiter'
     yield compressed("lz4", HASHES + b"\x17" + texts(b"routes") + b"\0"), "copy its paths to ordinary hashes"
     yield summed(b"REDIS0015", TEMPLATES + b"\x20" + texts(b"orphan") + b"\4"), "refers to hash template 4"
     whole = compressed("zstd", HASHES)
@@ -161,8 +161,8 @@ def test_an_unreadable_file_is_named_and_left_alone(options):
         equal(running.client()("DEBUG", "RELOAD", "NOSAVE").code, "ERR")
         contains(running.log(), words)
         equal(running.call("KEYS", "*"), [b"own"], words)
-    manifest = write_aof(running, summed(b"REDIS0017", b""), ("SADDEX", "s", "m"))
-    contains(check(options.server, "--check-aof", manifest)[1], 'unknown command "SADDEX"')
+    manifest = write_aof(running, summed(b"REDIS0017", b""), ("NEWERX", "s", "m"))
+    contains(check(options.server, "--check-aof", manifest)[1], 'unknown command "NEWERX"')
 
 
 def test_a_full_sync_loads_or_keeps_the_old_data_in_every_mode(options):
@@ -193,10 +193,10 @@ def test_a_slot_import_takes_templates_and_fails_at_an_unknown_type(options):
         link.ok("CLUSTER", "SYNCSLOTS", "ESTABLISH", "SOURCE", node_id(shards.source), "NAME", "a" * 40, "SLOTSRANGE", SLOT, SLOT)
         link.send("RESTORE", "{b}user", 0, UNSUMMED_USER)
         eventually(lambda: keys_in_slot(shards.target) == 1, 30, "the hash arrives")
-        link.send("RESTORE", "{b}tags", 0, sign_dump(EXPIRING_SET, 17))
+        link.send("RESTORE", "{b}tags", 0, sign_dump(RATE_LIMITER, 17))
         state, message = ended_migration(shards.target)
     equal(state, "failed")
-    contains(message, 'key "{b}tags" holds a set with member expiries (type 34)')
+    contains(message, 'key "{b}tags" holds a GCRA rate limiter (type 36)')
     eventually(lambda: keys_in_slot(shards.target) == 0, 30, "the partial import is dropped")
 
     with shards.source.client() as client:
@@ -223,7 +223,7 @@ def test_older_replicas_and_the_aof_follow_the_new_commands(options):
         ):  # fmt: skip
             client.ok(*command.split())
         client.ok("RESTORE", "restored", 0, sign_dump(USER_BODY, 17))
-        contains(client("RESTORE", "restored", 0, sign_dump(EXPIRING_SET, 17), "REPLACE"), b"on the source, copy its members")
+        contains(client("RESTORE", "restored", 0, sign_dump(RATE_LIMITER, 17), "REPLACE"), b"on the source, delete it")
     equal(hash_of(primary, "restored"), USER)
     same(primary, replica)
     equal(replica.info("stats")["unexpected_error_replies"], "0")
@@ -244,3 +244,15 @@ def test_elements_whose_back_length_got_shorter_are_read(options):
         peer.call("XADD", "s", "1-1", "f", element)
         server.call("RESTORE", "s", 0, peer.call("DUMP", "s"), "REPLACE")
         equal(server.call("XRANGE", "s", "-", "+"), [[b"1-1", [b"f", element]]])
+
+
+def test_both_forms_of_a_set_with_member_expiries_load(options):
+    base = 4_000_000_000_000
+    packed = b"\x22" + (5).to_bytes(8, "little") + listpack(b"gone", 5, b"kept", 0)
+    table = b"\x23" + base.to_bytes(8, "little") + b"\x02" + b"\x08" + texts(b"late") + b"\x00" + texts(b"kept")
+    with Server(options.server).start().client() as client:
+        for payload, expected in ((packed, [-2, -1, -2]), (table, [-2, -1, base + 7])):
+            client.ok("RESTORE", "s", 0, sign_dump(payload, 17), "REPLACE")
+            equal(client("SPEXPIRETIME", "s", "MEMBERS", 3, "gone", "kept", "late"), expected)
+        for damaged in (listpack(b"m"), listpack(b"m", b"soon"), listpack(b"m", 0, b"m", 0)):
+            equal(client("RESTORE", "bad", 0, sign_dump(b"\x22" + bytes(8) + damaged, 17)).code, "ERR")
