@@ -97,7 +97,8 @@ int main(int argc, char** argv) {
     std::vector<Vector> batch(std::min<size_t>(1000, count - first));
     std::ranges::generate(batch, [&] { return clusters.Draw(); });
     const double start = CpuSeconds();
-    for (size_t i = 0; i < batch.size(); ++i) index.Add(first + i, BytesOf(batch[i]));
+    for (size_t i = 0; i < batch.size(); ++i) index.Append(first + i, BytesOf(batch[i]), 0);
+    index.Settle();
     const double middle = CpuSeconds();
     for (size_t i = 0; i < batch.size(); ++i) theirs.addPoint(batch[i].data(), first + i);
     build_s[0] += middle - start;
@@ -139,9 +140,11 @@ int main(int argc, char** argv) {
                 build_s[side], ef[side], recall[side], kRounds * kQueries / query_s[side]);
 
   const double start = CpuSeconds();
-  for (Label label = 0; label < count; label += 2) index.Remove(label);
+  for (Label label = 0; label < count; label += 2) index.Retire(label);
+  index.Settle();
   const double removal_s = CpuSeconds() - start;
-  for (Label label = 0; label < count; label += 2) index.Add(label, BytesOf(clusters.Draw()));
+  for (Label label = 0; label < count; label += 2) index.Append(label, BytesOf(clusters.Draw()), 0);
+  index.Settle();
   find_truth();
   std::printf("Tessera after replacing half: removal %.1f s, recall %.3f at ef %zu, %zu bytes per vector\n", removal_s,
               workload.Recall(queries[0], ef[0]), ef[0], index.MemoryBytes() / count);

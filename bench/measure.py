@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from typing import TypeVar
 
 from support.process import Server
-from support.resp import Client
+from support.resp import Client, encode
 from support.slots import SLOTS
 from support.wait import eventually
 
@@ -87,6 +87,15 @@ def latencies(server, *arguments):
     output = subprocess.run(command, stdout=subprocess.PIPE, check=True, text=True).stdout
     steps = [(float(share), float(ms)) for share, ms in re.findall(r"([\d.]+)% <= ([\d.]+) milliseconds \(cumulative", output)]
     return next(ms for share, ms in steps if share >= 99), next(ms for share, ms in steps if share >= 99.9), steps[-1][1]
+
+
+def fill(server: Server, first: int, end: int, value: bytes) -> None:
+    """Sets the keys that `redis-benchmark -r` draws, in whole thousands."""
+    request = encode(["MSET", *(word for i in range(1000) for word in (b"key:#########%03d" % i, value))])
+    with server.client(timeout_s=120) as client:
+        for thousand in range(first // 1000, -(-end // 1000)):
+            client.send_raw(request.replace(b"#########", b"%09d" % thousand))
+            assert client.read() == b"OK"
 
 
 def start_primaries(binary: str, size: int) -> list[Server]:
