@@ -210,8 +210,9 @@ def test_each_side_has_its_own_user_and_certificates(options):
     tool(options.server, "copy", *arguments, exit_code=2, says="TO_REDISCLI_AUTH")
     os.environ["TO_REDISCLI_AUTH"] = "to@secret"
     tool(options.server, "copy", *arguments, "--overwrite", "--psync-command", "wrong", exit_code=1, says="refuses PSYNC")
-    Follower(options.server, "copy", *arguments, "--overwrite", "--psync-command", "xpsync").reports()
+    follower = Follower(options.server, "copy", *arguments, "--overwrite", "--psync-command", "xpsync").reports()
     tool(options.server, "cut-over", *arguments)
+    follower.ends()  # before the next copy removes the mark of the cut-over
     has_everything([target], digest(source))
 
     target.call("ACL", "SETUSER", "copy-target", "resetkeys", "~book:*")

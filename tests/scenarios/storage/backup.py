@@ -33,6 +33,8 @@ from support.wait import eventually
 SETTINGS = {
     "backups": 8,  # how many to take while a slot keeps moving
 }
+# It also limits the wait for each reply, so it must outlast a stall of a busy machine.
+SHORT_TIMEOUT = ("--timeout", 5)
 
 
 def strings_in(options, path):
@@ -328,7 +330,7 @@ def test_bad_files_and_targets_change_nothing(options):
     refused(path, "the option databases must be at least 10")
 
     restore(options, path, new_server(options, replicaof=[server.host, server.port]), "--overwrite", exit_code=1, says="is a replica")
-    restore(options, path, new_server(options, cluster_enabled="yes"), "--timeout", 1, exit_code=1, says="no primary serves slots 0-16383")
+    restore(options, path, new_server(options, cluster_enabled="yes"), *SHORT_TIMEOUT, exit_code=1, says="no primary serves slots 0-16383")
     evicting = new_server(options, maxmemory="4200kb", maxmemory_policy="allkeys-lru")
     restore(options, path, evicting, exit_code=1, says="has evicted keys")
 
@@ -401,7 +403,7 @@ def test_through_a_primary_that_was_replaced(options):
 def test_a_shard_is_down(options):
     cluster, path = new_cluster(options.server), new_path()
     cluster.target.kill()
-    backup(options, cluster.source, "--timeout", 2, path=path, exit_code=1, says=f"cannot back up slots 5461-10921: {cluster.target.address}")
+    backup(options, cluster.source, *SHORT_TIMEOUT, path=path, exit_code=1, says=f"cannot back up slots 5461-10921: {cluster.target.address}")
     equal(os.listdir(path), [])
 
 
