@@ -120,11 +120,14 @@ def in_step(primary, replica):
 def test_what_expires_in_the_file_of_a_node_that_is_away(options):
     """A replica may not drop what its primary has renewed meanwhile; a primary must tell its replicas what it dropped."""
     primary, replica = pair(options)
-    primary.call("SET", "hits", 7, "PX", 1500)
-    in_step(primary, replica)
-    replica.terminate()
-    primary.call("PERSIST", "hits")
-    time.sleep(1.5)
+    for seconds in (1.5, 6, 24):  # the key must outlive the replica's shutdown, which waits for the disk
+        primary.call("SET", "hits", 7, "PX", int(1000 * seconds))
+        in_step(primary, replica)
+        replica.terminate()
+        if primary.call("PERSIST", "hits"):
+            break
+        in_step(primary, replica.start())
+    time.sleep(seconds)
     replica.start()
     in_step(primary, replica)
     equal(primary.call("INCR", "hits"), 8)

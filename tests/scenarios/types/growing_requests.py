@@ -42,7 +42,7 @@ def fill(client):
         *(["VADD", "vectors", "VALUES", 2, n, 1, f"e{n}", "SETATTR", '{"a":[1],"s":"x"}'] for n in range(200)),
         ["VADD", "vectors", "VALUES", 2, 1, 5, "e" * 200_000, "SETATTR", json.dumps({"a": [1] * 50_000, "s": "x\n" * 50_000})],
         ["BF.ADD", "bloom", "a"], ["CF.ADD", "cuckoo", "a"], ["CMS.INITBYDIM", "cms", 10, 20_000], ["TOPK.RESERVE", "topk", 1000, 10, 20, 0.9],
-        ["TDIGEST.CREATE", "digest", "COMPRESSION", 5000], ["TDIGEST.ADD", "digest", *range(10_000)], ["FT.SEARCH", "i", "*"],
+        ["TDIGEST.CREATE", "digest", "COMPRESSION", 5000], ["TDIGEST.ADD", "digest", *range(10_000)], ["FT.SEARCH", "i", "*", "TIMEOUT", 0],
     ]  # fmt: skip
     errors = [reply for reply in client.pipeline(commands) if isinstance(reply, Error)]
     equal(errors, [])

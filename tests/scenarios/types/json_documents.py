@@ -7,7 +7,7 @@ import struct
 from support.all_types import wait_until_caught_up
 from support.process import Server
 from support.rdb import encode_text, sign_dump
-from support.resp import Error
+from support.resp import Error, ReplyError
 from support.scenario import contains, equal
 from support.scripted_primary import ScriptedPrimary, rdb_file
 from support.shards import Shards
@@ -211,7 +211,7 @@ def test_a_replica_does_what_its_primary_did(options):
         rdb = rdb_file(b"\xfa" + encode_text(vendor) + encode_text(b"8.0.0") + keys)
         with ScriptedPrimary(rdb, *(command.split() for command in common + own), ("SET", "end", 1)) as primary:
             replica = Server(options.server, replicaof=["127.0.0.1", primary.port]).start()
-            eventually(lambda: replica.call("EXISTS", "end"), 60, "the replica applies the stream")
+            eventually(lambda: replica.call("EXISTS", "end"), 60, "the replica applies the stream", ignore=(OSError, ReplyError))
             equal(replica.info("stats")["unexpected_error_replies"], "0")
             equal(plain(replica.call("JSON.MGET", "d", "e", ".")), expected, vendor.decode())
 

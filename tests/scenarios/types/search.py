@@ -244,8 +244,11 @@ def test_every_long_step_is_sliced(options):
         (("FT.AGGREGATE", "idx", "*", "GROUPBY", 1, "@n", *applies, "LIMIT", 0, 0), lambda reply: reply == [2500]),
         (("FT.SEARCH", "idx", "*", "LIMIT", 0, 2500, "HIGHLIGHT", "RETURN", 400, *["t", "AS", "a", "n"] * 100), lambda reply: len(reply) == 5001),
     ]:  # fmt: skip
+        client.ok("CONFIG", "SET", "search-workers", 0)  # a worker's slice is five times as long, and may take only one iteration
         reply, iterations = count_iterations(client, *command)
         assert expected(reply) and iterations >= 8, (command[0], str(command[2])[:40], iterations, str(reply)[:200])
+        client.ok("CONFIG", "SET", "search-workers", 2)
+        assert expected(client(*command)), command[0]
         late = client(*command, "TIMEOUT", 1)
         if command[0] == "FT.HYBRID":
             equal(late[5], [b"Timeout limit was reached (VSIM)"])

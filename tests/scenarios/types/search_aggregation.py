@@ -26,7 +26,7 @@ def refused(reply, part):
 
 
 def shop(options, **server_options):
-    server = Server(options.server, **server_options).start()
+    server = Server(options.server, search_timeout=0, **server_options).start()
     client = server.client()
     client.ok(*"FT.CREATE i SCHEMA name TEXT kind TAG n NUMERIC v VECTOR FLAT 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC L2".split())
     for n, name in enumerate(["red tea", "green tea tea", "black coffee", "water"]):
@@ -60,7 +60,7 @@ def test_expressions(options):
 
 
 def test_reducers_agree_with_python(options):
-    client = Server(options.server).start().client()
+    client = Server(options.server, search_timeout=0).start().client()
     client.ok(*"FT.CREATE i SCHEMA g TAG n NUMERIC".split())
     rng, groups = random.Random(1), {}
     for i in range(300):

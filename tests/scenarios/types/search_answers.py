@@ -254,11 +254,16 @@ def check_limits(db):
 
 def check_changes_without_a_scan(db):
     db.define("SCHEMA t TEXT", **{key: {"t": "boy", "g": "x"} for key in "abc"})
+    # The background repair could overtake a change, and a shard that is repaired always scans.
+    for client in db.clients.values():
+        client.ok("ACL", "SETUSER", "default", "-ft._versions")
     db.finds("boy", "abc")
     db("FT.SYNUPDATE i young SKIPINITIALSCAN boy child")
     db("FT.ALTER i SKIPINITIALSCAN SCHEMA ADD g TAG")
     db("HSET d t boy")
     db.finds("child | @g:{x}", "d")
+    for client in db.clients.values():
+        client.ok("ACL", "SETUSER", "default", "+@all")
     db("FT.SYNUPDATE i young kid")
     eventually(lambda: db("FT.SEARCH i child")[0] == 4, 30, "the scan ends")
 

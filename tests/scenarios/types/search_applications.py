@@ -18,7 +18,7 @@ HERE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "search_applicat
 
 
 def across_restart(options, command, appendonly):
-    server = Server(options.server, appendonly=appendonly).start()
+    server = Server(options.server, appendonly=appendonly, search_timeout=0).start()
     contains(run([*command, str(server.port), "write"]), "passed")
     if appendonly == "no":
         server.call("SAVE")

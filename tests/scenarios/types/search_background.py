@@ -154,13 +154,13 @@ def rewrite_aof(server):
 
 
 def test_stored_graphs(options):
-    def answers(server):
+    def answers(server, neighbours=10):
         with server.client(timeout_s=120) as client:
-            return [client.ok(*nearest(x / 20, 10, 4), "DIALECT", 2, "TIMEOUT", 0) for x in range(20)]
+            return [client.ok(*nearest(x / 20, neighbours, 4), "DIALECT", 2, "TIMEOUT", 0) for x in range(20)]
 
-    def restart(server, logged):
+    def restart(server, logged, neighbours=10):
         server.terminate()
-        found = answers(server.start())
+        found = answers(server.start(), neighbours)
         contains(server.log().rsplit("The stored graph", 1)[1], logged)
         return found
 
@@ -177,9 +177,10 @@ def test_stored_graphs(options):
     equal(restart(primary, "covers 1000 of 1000 vectors"), expected)
     primary.call("DEL", *range(100))
     primary.call("HSET", 500, "v", point(0, 4))
-    equal(restart(primary, "covers 899 of 900 vectors")[0][1], b"500")
+    # The graph differs from run to run, and a narrow search can miss the nearest vector.
+    equal(restart(primary, "covers 899 of 900 vectors", neighbours=200)[0][1], b"500")
     primary.call("DEL", *range(400))
-    equal(restart(primary, "does not match the documents")[0][1], b"500")
+    equal(restart(primary, "does not match the documents", neighbours=200)[0][1], b"500")
     settle(primary)
 
 

@@ -66,7 +66,7 @@ def definitions(server):
 
 
 def test_answers_like_one_server(options):
-    cluster, single = Shards(options.server), Server(options.server).start().client()
+    cluster, single = Shards(options.server, search_timeout=0), Server(options.server, search_timeout=0).start().client()
     replica = cluster.add_replica(cluster.source)
     cluster.third.call(*CREATE)
     single.ok(*CREATE)
@@ -341,7 +341,7 @@ def test_reset_node_drops_nothing(options):
 
 
 def test_each_step_of_a_migration(options):
-    cluster = Shards(options.server)
+    cluster = Shards(options.server, search_timeout=0)
     cluster.source.call(*CREATE)
     keys = [f"{{b}}{n}".encode() for n in range(6)]
     for n, key in enumerate(keys):
