@@ -10,7 +10,7 @@ from support.wait import eventually
 
 def begin_long_transaction(server, seconds):
     """Returns the client while EXEC is running."""
-    client = server.client()
+    client = server.client(timeout_s=120)
     client.pipeline([["MULTI"], ("INCR", "n"), ("DEBUG", "LOG", "it has begun"), *[("DEBUG", "SLEEP", 0.01)] * (100 * seconds)])
     client.send("EXEC")
     eventually(lambda: "it has begun" in server.log())
@@ -19,9 +19,9 @@ def begin_long_transaction(server, seconds):
 
 @pytest.mark.extended
 def test_a_transaction_longer_than_the_node_timeout_causes_no_failover(options):
-    members = group_shard(options.server, cluster_node_timeout=2000)
+    members = group_shard(options.server, cluster_node_timeout=4000)
     primary = primary_of(members)
-    equal(begin_long_transaction(primary, 5).read()[0], 1)
+    equal(begin_long_transaction(primary, 10).read()[0], 1)
     wait_until_in_sync(members)
     assert is_primary(primary) and not any(" as failing" in member.log() for member in members)
 

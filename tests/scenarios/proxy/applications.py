@@ -13,8 +13,10 @@ from pathlib import Path
 import pytest
 
 from support.background import Background
+from support.in_sync import wait_for_in_sync
 from support.ports import free_port
 from support.process import temporary_directory
+from support.proxy_port import connect
 from support.shaped_cluster import ShapedCluster
 from support.wait import eventually
 
@@ -27,6 +29,23 @@ PROGRAMS = {
     "RQ": [f"{PYTHON} with_rq.py", f"{PYTHON} -m rq.cli worker --quiet default mail images"],
     "django-redis": [f"{PYTHON} with_django.py"],
 }
+
+
+def is_in_state(pid, state):
+    return f") {state} " in Path(f"/proc/{pid}/stat").read_text()
+
+
+def wait_for_earlier_requests(entry):
+    """DBSIZE waits for the running transactions. The reply to a write on every shard follows the replies that wait for a replica."""
+    with connect(entry) as client:
+        eventually(lambda: isinstance(client("DBSIZE"), int), 120, "the running transactions end")
+        eventually(lambda: client("MSET", *range(200)) == b"OK", 120, "all shards confirm a write")
+
+
+def primary_with_successor(cluster, entry):
+    primary = next(server for server in cluster.primaries() if server is not entry)
+    wait_for_in_sync(primary, [server for server in cluster.servers if server.info("replication").get("master_port") == str(primary.port)])
+    return primary
 
 
 class Application(Background):
@@ -64,10 +83,11 @@ class Application(Background):
         """The worker sends nothing meanwhile. It may exit if one of its own writes gets UNCOMMITTED, as when a single server crashes."""
         for worker in self.processes[1:]:
             worker.send_signal(signal.SIGSTOP)
+            eventually(lambda: is_in_state(worker.pid, "T"), 120, "the worker stops")  # it may be in fork()
             eventually(lambda: len(self.jobs("accepted") - self.jobs("done")) >= BACKLOG, 120, f"jobs of {self.name} wait")
             children = Path(f"/proc/{worker.pid}/task/{worker.pid}/children")
             for child in children.read_text().split() if children.exists() else []:  # RQ runs each job in one
-                eventually(lambda: ") Z " in Path(f"/proc/{child}/stat").read_text(), 120, "the running job ends")
+                eventually(lambda: is_in_state(child, "Z"), 120, "the running job ends")
         yield
         for worker in self.processes[1:]:
             worker.send_signal(signal.SIGCONT)
@@ -101,6 +121,7 @@ def test_no_job_is_lost(options):
         with contextlib.ExitStack() as waiting:
             for application in applications:
                 waiting.enter_context(application.with_waiting_jobs())
-            next(server for server in cluster.primaries() if server is not entry).kill()
+            wait_for_earlier_requests(entry)
+            primary_with_successor(cluster, entry).kill()
             eventually(lambda: "lost its link" in entry.log(), 60, "the entry node notices")
         all_go_on()

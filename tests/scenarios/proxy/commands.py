@@ -48,7 +48,7 @@ def test_every_node_shows_one_standalone_primary(options):
 
 
 def test_scripts_settings_and_statistics_cover_all_shards(options):
-    cluster = ProxiedShards(options.server)
+    cluster = ProxiedShards(options.server, search_timeout=0)
     client, other = connect(cluster.source, protocol=3), connect(cluster.third)
     script = "return redis.call('INCR', KEYS[1])"
     digest = hashlib.sha1(script.encode()).hexdigest()

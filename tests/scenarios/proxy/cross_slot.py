@@ -228,7 +228,7 @@ def test_commands_that_need_more_than_their_keys(options):
 
 
 def test_indexes_and_client_side_caches_follow(options):
-    cluster = ProxiedShards(options.server)
+    cluster = ProxiedShards(options.server, search_timeout=0)
     client, cache = connect(cluster.third), connect(cluster.target, protocol=3)
     client.ok("FT.CREATE", "index", "SCHEMA", "title", "TEXT")
     client.ok("HSET", A, "title", "moving")

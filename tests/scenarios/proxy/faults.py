@@ -113,7 +113,7 @@ def test_a_slot_that_stays_half_migrated(options):
 
 
 def test_requests_wait_for_the_next_primary_and_no_write_runs_twice(options):
-    cluster = ProxiedShards(options.server, node_timeout_ms=4000, target_sync_replicas=-1, min_sync_replicas=0, proxy_timeout=120_000)
+    cluster = ProxiedShards(options.server, target_sync_replicas=-1, min_sync_replicas=0, proxy_timeout=120_000)
     replica = cluster.add_replica(cluster.source)
     wait_for_in_sync(cluster.source, [replica])
     writer, reader, other = (connect(cluster.third) for _ in range(3))
@@ -127,6 +127,9 @@ def test_requests_wait_for_the_next_primary_and_no_write_runs_twice(options):
         reader.send("GET", "{b}read")
         equal(other("INCR", KEYS[1]), 1)
         cluster.source.kill()
+    # Only now, because a replica that is held back for half the node timeout leaves the in-sync set.
+    for server in cluster.running():
+        server.call("CONFIG", "SET", "cluster-node-timeout", 4000)
     reply = writer.read()
     equal(reply.code, "UNCOMMITTED")
     contains(reply, b"may or may not")
@@ -137,7 +140,7 @@ def test_requests_wait_for_the_next_primary_and_no_write_runs_twice(options):
 
 def test_a_read_of_a_cursor_is_not_repeated(options):
     """The lost reply may have had rows, which a second read would skip."""
-    cluster = ProxiedShards(options.server)
+    cluster = ProxiedShards(options.server, search_timeout=0)
     client = connect(cluster.third)
     client.ok("FT.CREATE", "i", "SCHEMA", "n", "NUMERIC")
     client.pipeline([("HSET", key, "n", 1) for key in KEYS])
