@@ -222,6 +222,7 @@ def test_a_replica_that_joined_after_the_last_write_has_more(options):
         cluster.wait_until_agreed()
         write(primary, 0, 100, confirmed_by=0)
         replica = add_replica(cluster, primary)
+        eventually(lambda: has_recorded(primary, 1), what="nodes.conf lists the replica")
         primary.kill()
         primary.start()
         wait_until_serves(replica, 100)

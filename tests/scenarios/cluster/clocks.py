@@ -63,8 +63,8 @@ def test_idle_times_do_not_follow(options):
         for wall_s in (-20, 86400, 0):
             shift_clocks(server, wall_s=wall_s)
             eventually(lambda: abs(int(client.ok("TIME")[0]) - time.time() - wall_s) < 5, 20, "the new time")
-            client.ok("SET", "new", "v")
-            equal(client.ok("OBJECT", "IDLETIME", "new"), 0)
+            # In one transaction, so that no new second begins between the two commands.
+            equal(client.pipeline([("MULTI",), ("SET", "new", "v"), ("OBJECT", "IDLETIME", "new"), ("EXEC",)])[-1], [b"OK", 0])
             assert client.ok("OBJECT", "IDLETIME", "used") < 60
 
 

@@ -89,6 +89,7 @@ def test_databases_survive_moves_and_failovers(options):
     cluster.wait_until_replicas_have_all()
     target.kill()
     eventually(lambda: all(cluster.primary_of(key_slot(tag)) is not target for tag in TAGS), 60, "a replica took over")
+    cluster.wait_until_agreed()
     check(cluster)
     target.start()
     cluster.wait_until_agreed()

@@ -257,6 +257,7 @@ def test_no_long_save(options):
     assert terminate(victim) < 4
     contains(victim.log(), "The slots are handed over")
     contains(victim.log(), "The dataset is not saved")
+    eventually(lambda: cluster.primary_of(SLOT) not in (victim, None), 60, "the new primary is known")
     assert nodes_seen_by(cluster.primary_of(SLOT))
     end(cluster)
 

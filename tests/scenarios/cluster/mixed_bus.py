@@ -77,7 +77,7 @@ def test_a_newcomer_whose_only_acquaintance_leaves(options):
     for other in members[:2]:
         members[2].call("CLUSTER", "MEET", "127.0.0.1", other.port)
     for server in members:
-        eventually(lambda: len(nodes_seen_by(server)) == 3, 60, f"{server} knows all")
+        eventually(lambda: set(nodes_seen_by(server)) == set(map(node_id, members)), 60, f"{server} knows all")
     newcomer = Server(options.server, cluster_enabled="yes", cluster_node_timeout=NODE_TIMEOUT_MS).start()
     leaving = node_id(members[2])
     newcomer.call("CLUSTER", "MEET", "127.0.0.1", members[2].port)

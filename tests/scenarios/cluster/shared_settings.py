@@ -9,7 +9,7 @@ import pytest
 
 from support import http
 from support.backups import backup, new_server, restore
-from support.cluster import node_id
+from support.cluster import node_id, nodes_seen_by
 from support.cluster_tool import tool
 from support.group import Group
 from support.ports import free_port
@@ -384,6 +384,7 @@ def test_a_node_that_cannot_catch_up_gets_no_slots(options):
     added.call("ACL", "SETUSER", "default", "-cluster|syncshared")
     added.call("CLUSTER", "MEET", cluster.source.host, cluster.source.port)
     eventually(lambda: ask(added, "DBSIZE") == b"LOADING This node is catching up with the shared settings")
+    eventually(lambda: node_id(added) in nodes_seen_by(cluster.source), what="the handshake has ended")
     contains(ask(added, "CLUSTER", "SETSLOT", SLOT, "IMPORTING", node_id(cluster.source)), b"TRYAGAIN This node gets no slots")
     contains(refusal(cluster.source, "ACL", "DELUSER", "shop"), f"node {added.address} refuses: NOPERM")
     added.kill()
@@ -426,7 +427,7 @@ def test_differences_show_without_cluster_apply(options):
     odd.call("CONFIG", "SET", "maxmemory-policy", "allkeys-lru")
     expected = [f"The nodes differ in their {what}: see {odd.address}" for what in ("users", "functions", "maxmemory-policy")]
     eventually(lambda: all(text in tool(options.server, "status", odd.address) for text in expected), 30, "the status shows them")
-    equal(counts(), [1, 1, 1])
+    eventually(lambda: counts() == [1, 1, 1], what="another node counts them too")
     contains(repr(http.get(port, "/metrics")), "redis_nodes_with_other_users 1")
     eventually(lambda: expected[0] in repr(http.get(port, "/")))
     assert not any(os.path.exists(server.path("nodes.conf.shared")) for server in cluster.servers)

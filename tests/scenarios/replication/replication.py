@@ -328,7 +328,7 @@ def test_who_takes_no_diskless_image_is_answered_at_once(options):
         primary = Server(binary, repl_diskless_sync="yes", repl_diskless_sync_delay=3600).start()
         with primary.client(timeout_s=30) as client:
             client.send(*command)
-            answer = client.socket.recv(100)
+            answer = eventually(lambda: client.socket.recv(100).lstrip(b"\n"), what="more than keep-alive newlines")
             assert answer.startswith(begin), answer
         primary.kill()
 

@@ -61,6 +61,11 @@ def wait_for_link(server, timeout_s=90):
     eventually(lambda: link_is_up(server), timeout_s, f"{server} has its link up")
 
 
+def wait_until_online(primary):
+    """FAILOVER TO needs this state. Redis sets it when its RDB child has ended, which can be after the replica's link is up."""
+    eventually(lambda: "state=online" in primary.info("replication")["slave0"], 90, f"{primary} has its replica online")
+
+
 def stat(server, name):
     return int(server.info("stats")[name])
 
@@ -283,6 +288,7 @@ def test_planned_failover(options):
         fill_all(first)
         second = replica_of(second_binary, first.port)
         wait_for_link(second)
+        wait_until_online(first)
         written = 0
         with first.client() as client:
             client.ok("FAILOVER", "TO", "127.0.0.1", second.port, "TIMEOUT", 20000)
@@ -306,11 +312,14 @@ def test_failover_without_a_replica_that_follows(options):
         first = primary_of(binary, **SILENT)
         second = replica_of(binary, first.port, **SILENT)
         wait_for_link(second)
+        wait_until_online(first)
         second.stop()  # it will not acknowledge
         first.call("SET", "more", 1)
-        first.call("FAILOVER", "TIMEOUT", 500)
-        equal(first.info("replication")["master_failover_state"], "waiting-for-sync")
-        refused(first, "already in progress", "FAILOVER")
+        with first.client() as client:  # one pipeline, so that the timeout does not pass between the commands
+            started, info, repeated = client.pipeline([("FAILOVER", "TIMEOUT", 500), ("INFO", "replication"), ("FAILOVER",)])
+        equal(started, b"OK")
+        contains(info, b"master_failover_state:waiting-for-sync")
+        contains(repeated, b"already in progress")
         eventually(lambda: first.info("replication")["master_failover_state"] == "no-failover", 20, "given up")
         first.call("SET", "writes", "go on")
         first.call("FAILOVER")
