@@ -344,9 +344,14 @@ def test_keepalive_is_as_long_as_the_system_allows(options):
     with server.client() as client:
         equal(client("PING"), b"PONG")
         ends = [f"{port:04X}" for port in (server.port, client.socket.getsockname()[1])]
-        with open("/proc/net/tcp") as file:
-            rows = [line.split() for line in file]
-        timer = next(row[5] for row in rows if [end.split(":")[-1] for end in row[1:3]] == ends)
+
+        def idle_timer():
+            """The kernel may skip a line while other sockets close. Timer 01 runs until the reply is acknowledged."""
+            with open("/proc/net/tcp") as file:
+                timers = [row[5] for row in map(str.split, file) if [end.split(":")[-1] for end in row[1:3]] == ends]
+            return next((timer for timer in timers if not timer.startswith("01:")), None)
+
+        timer = eventually(idle_timer)
         kind, ticks = timer.split(":")
         equal(kind, "02", "a keepalive timer")
         assert 32_000 < int(ticks, 16) / os.sysconf("SC_CLK_TCK") <= 32_768, timer

@@ -52,6 +52,7 @@ def test_replica_port_leads_to_a_replica(options):
         equal(address_seen(client), "%s:%d" % client.socket.getsockname())
 
     primary.call("FAILOVER", "TO", promoted.host, promoted.port)
+    group.primary(among=[promoted])
     group.wait_until_settled()
     for clients in (relayed, direct):
         assert is_refused(lambda: clients[promoted.port]), "the new primary keeps a client of replica-port"

@@ -2,6 +2,7 @@
 
 import glob
 import os
+import socket
 import subprocess
 import time
 
@@ -12,6 +13,7 @@ from support.cluster_client import Writer
 from support.process import Server, run
 from support.resp import encode
 from support.scenario import contains, equal, program_from
+from support.shards import Shards, ended_migration
 from support.slots import SLOTS, key_slot
 from support.wait import eventually
 
@@ -117,14 +119,22 @@ def test_slots_that_come_back_at_once_wait_until_their_old_keys_are_dropped(opti
     cluster = Cluster(options.server, 3, node_timeout_ms=15_000)
     cluster.create(replicas=0)
     source, target = source_and_target(cluster)
-    with source.client() as client, target.client() as other:
+    with source.client() as client, target.client() as other, source.client() as replica:
+        # The source drops keys only as fast as this replica reads, so the test cannot miss it.
+        client.ok("CONFIG", "SET", "repl-diskless-sync-delay", 0)
+        replica.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 18)
+        replica.send("SYNC")
+        eventually(lambda: "state=online" in source.info("replication").get("slave0", ""), 20)
         client.ok("EVAL", f"for i = 1, 300000 do redis.call('SET', '{{{TAG}}}' .. i, i) end", 1, TAG)
         equal(move(source, target, SLOT, SLOT)[b"state"], b"success")
         other.ok("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", SLOT, SLOT, "NODE", node_id(source))
         counts = [client("CLUSTER", "COUNTKEYSINSLOT", SLOT)]
-        while migrations(target)[0][b"state"] not in (b"success", b"failed", b"cancelled"):
+        while not any(before > after > 0 for before, after in zip(counts, counts[1:]) if before < 250_000):
+            assert counts[-1] > 0 and migrations(target)[0][b"state"] != b"success", counts
+            assert replica.socket.recv(1 << 18)
             counts.append(client("CLUSTER", "COUNTKEYSINSLOT", SLOT))
-        assert any(before > after > 0 for before, after in zip(counts, counts[1:]) if before < 250_000), counts
+        replica.close()
+        ended_migration(target)
         equal((migrations(target)[0][b"state"], client("CLUSTER", "COUNTKEYSINSLOT", SLOT)), (b"success", 300_000))
 
 
@@ -165,12 +175,13 @@ def test_slots_move_while_clients_keep_both_ends_busy(options):
 
 def test_half_moved_keys_are_nobodys(options):
     """Neither counted nor found at the target, and dropped when the migration is cancelled."""
-    cluster = Cluster(options.server, 3, node_timeout_ms=15_000, appendonly="yes")
-    cluster.create(replicas=0)
+    cluster = Shards(options.server)
     source, target = source_and_target(cluster)
+    replica = cluster.add_replica(target)
     with source.client() as client, target.client() as other:
         client.ok("EVAL", f"for i = 1, 300000 do redis.call('SET', '{{{TAG}}}' .. i, i) end", 1, TAG)
         contains(str(client("CLUSTER", "CANCELSLOTMIGRATIONS")), "No migrations ongoing")
+        replica.stop()  # the migration cannot end without it
         id = other.ok("CLUSTER", "MIGRATION", "IMPORT", SLOT, SLOT)
         eventually(lambda: other("CLUSTER", "COUNTKEYSINSLOT", SLOT) > 0, 30, "keys arrive")
         equal(len(client("CLUSTER", "MIGRATION", "STATUS", "ID", id)), 1)
@@ -180,6 +191,7 @@ def test_half_moved_keys_are_nobodys(options):
         contains(str(other("GET", f"{{{TAG}}}1")), "MOVED")
         contains(str(client("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", SLOT, SLOT, "NODE", node_id(target))), "already migrating")
         equal(other("CLUSTER", "MIGRATION", "CANCEL", "ID", id), 1)
+        replica.cont()
         eventually(lambda: other("CLUSTER", "COUNTKEYSINSLOT", SLOT) == 0, 30, "what had come is dropped")
         equal(client("CLUSTER", "COUNTKEYSINSLOT", SLOT), 300_000)
         equal(client("SET", f"{{{TAG}}}1", "again"), b"OK")
@@ -196,6 +208,7 @@ def test_what_is_dropped_stays_dropped(options):
     with source.client(timeout_s=60) as client:
         client.ok("EVAL", f"for i = 1, 500000 do redis.call('SET', '{{{TAG}}}' .. i, i) end", 1, TAG)
         cluster.wait_until_replicas_have_all()
+        replica.stop()  # keeps the source from dropping all keys before the pause
         client.ok("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", SLOT, SLOT, "NODE", node_id(target))
         eventually(lambda: "Dropping" in source.log(), 60, "the keys are dropped", interval_s=0.001)
         client.ok("CLIENT", "PAUSE", 3000, "WRITE")  # and nothing more is, so that both snapshots begin in the midst of it

@@ -101,6 +101,8 @@ def test_replicas_of_both_kinds(options):
         equal(client.ok("FCALL", "bump", 1, "n", 7), -2)
     for replica in replicas:
         wait_until_caught_up(primary, replica)
+        # Redis ignores SIGTERM while it writes its first AOF.
+        eventually(lambda: (info := replica.info())["aof_rewrite_in_progress"] == info["aof_rewrite_scheduled"] == "0", 60, "the AOF is written")
         for _ in range(2):
             with replica.client() as client:
                 equal(client.ok("FCALL_RO", "peek", 1, "n"), b"-2", str(replica))

@@ -312,6 +312,7 @@ def test_a_node_that_cannot_save_its_epoch_is_read(options):
     silent = [(server.client(), tag, os.path.join(server.directory, "nodes.conf.spare")) for server, tag in zip(servers, ("{b}", "{c}"))]
     for client, tag, spare in silent:
         client.ok("SET", tag, "1")
+        client.ok("CLUSTER", "SAVECONFIG")  # a save in progress would exchange the directory with nodes.conf
         os.remove(spare)
         os.mkdir(spare)  # nothing can be written there
         contains(client("CLUSTER", "BUMPEPOCH"), b"not on disk yet")
@@ -339,6 +340,7 @@ def test_a_demoted_primary_that_cannot_save_feeds_no_replica(options):
         os.mkdir(primary.path("nodes.conf.spare"))
         return True
 
+    primary.call("CLUSTER", "SAVECONFIG")  # a save in progress would exchange the directory with nodes.conf
     eventually(break_disk, ignore=OSError)
     replica.call("CLUSTER", "FAILOVER", "TAKEOVER")
     eventually(lambda: b"myself,slave" in primary.call("CLUSTER", "NODES"), 60)
@@ -357,6 +359,7 @@ def test_a_promotion_waits_for_the_disk(options):
     with primary.client() as writer, replica.client() as client:
         eventually(lambda: client("CLUSTER", "REPLICATE", node_id(primary)) == b"OK", 60)
         eventually(lambda: writer("SET", "k", "1") == b"OK" and writer("WAIT", 1, 1000) == 1, 60)
+        client.ok("CLUSTER", "SAVECONFIG")  # a save in progress would exchange the directory with nodes.conf
         os.remove(spare)
         os.mkdir(spare)  # nothing can be written there
         contains(client("CLUSTER", "FAILOVER", "TAKEOVER"), b"not on disk yet")

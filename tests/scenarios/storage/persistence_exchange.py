@@ -101,8 +101,8 @@ def test_rdb_in_the_background(options):
 def test_save_points(options):
     server = Server(options.server, save="1 5").start()
     with server.client() as client:
-        for i in range(10):
-            client.ok("SET", f"k{i}", i)
+        # One transaction: a save between the writes could leave too few changes for another save.
+        client.pipeline([("MULTI",), *(("SET", f"k{i}", i) for i in range(10)), ("EXEC",)])
         eventually(lambda: client.info("persistence")["rdb_changes_since_last_save"] == "0", 90, "saved on its own")
     server.kill()
     server.start()
