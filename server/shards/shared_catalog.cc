@@ -191,9 +191,13 @@ Error SharedCatalog::Check(const Change& change) const {
 }
 
 Error SharedCatalog::Apply(const Change& change) {
-  if (Error error = KindOf(change.entry)->Apply(std::string_view(change.entry).substr(1), change.body)) return error;
+  SharedKind& kind = *KindOf(change.entry);
+  const std::string_view name = std::string_view(change.entry).substr(1);
+  const uint64_t before = kind.Hash(name);
+  if (Error error = kind.Apply(name, change.body)) return error;
   Record(change.entry, change.version, /*own=*/false);
-  ++node_.stats.dirty;
+  // Shards with equal contents agree on a version in the background. That must not look like a client's write.
+  if (kind.Hash(name) != before) ++node_.stats.dirty;
   return {};
 }
 

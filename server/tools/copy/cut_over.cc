@@ -31,7 +31,8 @@ Error CheckReadyForCutOver(CopyJob& job) {
   if (Error error = CountWrites(job.source, after)) return error;
   // A save sets the count back to 0.
   for (const auto& [node, writes] : after)
-    if (writes != 0 && writes != before[node]) return "clients still write to the source. Stop them first";
+    if (writes != 0 && writes != before[node])
+      return "clients still write to the source. Stop them first, and let slot migrations finish";
   return {};
 }
 

@@ -68,8 +68,10 @@ def test_expired_members_are_hidden_and_then_deleted(options):
         ])  # fmt: skip
     equal(listener.read()[2], b"s")
     check(primary.client(), [("SADD added 2", 1), ("STTL added MEMBERS 1 2", [-1]), ("SPOP popped 2", [b"1"]), ("SDIFFSTORE d stored", 1)])
+    changes = primary.info("persistence")["rdb_changes_since_last_save"]
     primary.call("DEBUG", "SET-ACTIVE-EXPIRE", 1)
     eventually(lambda: replica.call("EXISTS", "all") == 0 and replica.call("DEBUG", "DIGEST") == primary.call("DEBUG", "DIGEST"))
+    equal(primary.info("persistence")["rdb_changes_since_last_save"], changes, "an expiry is no write")
 
 
 def test_a_full_sync_replaces_the_data_of_a_replica(options):

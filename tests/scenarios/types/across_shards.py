@@ -359,6 +359,14 @@ def test_dropped_indexes_are_forgotten_when_all_nodes_know(options):
     eventually(lambda: all(ask(server, "FT.DICTDUMP", "words") == [b"a"] for server in cluster.servers), 60, "its word spreads")
 
 
+def test_a_new_version_with_the_same_contents_is_no_write(options):
+    """`tessera-cluster cut-over` detects writers by this count."""
+    server = Shards(options.server).source
+    for version, body, changes in ((2, 1, "1"), (3, 1, "1"), (4, "", "2")):
+        server.call("FT._APPLY", "w5:wordsa", version, body, "KEEP")
+        equal(server.info("persistence")["rdb_changes_since_last_save"], changes)
+
+
 def test_a_node_that_refuses_writes_takes_definitions(options):
     cluster = Shards(options.server)
     cluster.source.call("HSET", "{b}doc", "n", 1)
