@@ -32,8 +32,8 @@ class Comparison {
       if (error = CompareKeys(); error.code() != ErrorCode::kTryAgain) break;
     if (error) return error;
     if (job_.arguments.filter.empty()) {
-      CompareNames("function library", LibrariesOf(source_.primaries()), LibrariesOf(target_.primaries()));
-      CompareNames("search index", IndexesOf(source_.primaries()), IndexesOf(target_.primaries()));
+      CompareNames("function library", LibrariesOf);
+      CompareNames("search index", IndexesOf);
     }
     const std::string summary = fmt::format("{} compared, {} changed meanwhile", status::Counted(compared_, "key"),
                                             status::CountText(changed_));
@@ -101,13 +101,17 @@ class Comparison {
     return {};
   }
 
+  void WaitForCopyIfAny() {
+    if (!has_copy_) return;
+    const Error error = WaitForCopy(job_);
+    has_copy_ = !error;
+    if (error && error.code() != ErrorCode::kUnavailable) job_.progress.Note("Warning: " + error.text());
+  }
+
   Error Recheck() {
-    if (!suspects_.empty() && has_copy_) {
-      const Error error = WaitForCopy(job_);
-      has_copy_ = !error;
-      if (error && error.code() != ErrorCode::kUnavailable) job_.progress.Note("Warning: " + error.text());
-    }
     for (int round = 0; round < kRechecks && !suspects_.empty(); ++round) {
+      // It waits twice, because a key may change and change back during the first wait.
+      if (round % (kRechecks / 2) == 0) WaitForCopyIfAny();
       std::this_thread::sleep_for(kRecheckPause);
       for (auto next = suspects_.begin(); next != suspects_.end();) {
         DumpedKeys keys;
@@ -127,9 +131,14 @@ class Comparison {
     return {};
   }
 
-  void CompareNames(std::string_view kind, const std::optional<std::set<std::string>>& source,
-                    const std::optional<std::set<std::string>>& target) {
-    if (!source || !target) return;
+  template <typename NamesOf>
+  void CompareNames(std::string_view kind, const NamesOf& names_of) {
+    const std::optional<std::set<std::string>> source = names_of(source_.primaries());
+    std::optional<std::set<std::string>> target = names_of(target_.primaries());
+    if (!source || !target || source == target) return;
+    WaitForCopyIfAny();
+    target = names_of(target_.primaries());
+    if (!target) return;
     for (const std::string& name : *source)
       if (!target->contains(name)) Report(kind, name, "only on the source");
     for (const std::string& name : *target)
