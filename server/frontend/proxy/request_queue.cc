@@ -415,7 +415,10 @@ void RequestQueue::ForgetWrites() {
 }
 
 void RequestQueue::Cron() {
-  if (empty() || !parts_.front().is_impatient || loop_.now().mono_ms() - waiting_since_ms_ < kPatienceMs) return;
+  const bool is_overdue =
+      !empty() && parts_.front().is_impatient && loop_.now().mono_ms() - waiting_since_ms_ >= kPatienceMs;
+  // If this node has stalled, the replies may be unread. So it gives up only in the next run.
+  if (!std::exchange(was_overdue_, is_overdue) || !is_overdue) return;
   for (const auto& stream : std::vector(streams_)) {
     if (!stream->is_open() || stream->oldest() == nullptr || stream->link()->is_local) continue;
     stream->Close();

@@ -144,6 +144,7 @@ class RequestQueue final : private ClientStream::Listener {
   bool recovering_ = false;
   std::unique_ptr<EventLoop::Timer> pause_;
   int64_t waiting_since_ms_ = 0;
+  bool was_overdue_ = false;  // in the last run of Cron
   bool closed_ = false;
   bool ends_waits_ = false;  // of the first group
   std::optional<WakeReason> unblocked_;
