@@ -365,6 +365,7 @@ std::vector<Address> Agent::BeginRound(const Local& local, std::optional<Seeds> 
                 std::ranges::all_of(answers_, [](const auto& entry) { return entry.second.report.has_value(); });
   keeps_reports_ = is_routine_ && !others_have_news_ && !seeds && callers_.empty() && now < refresh_ms_;
   hurried_ = others_have_news_ = false;
+  shape_of_round_ = declaration().shape;
   seeds_ = std::move(seeds);
   if (keeps_reports_) return {};
   refresh_ms_ = now + kRefreshPerNodeMs * static_cast<Millis>(core_.nodes().size());
@@ -471,6 +472,8 @@ std::optional<Order> Agent::EndRound(const Local& local, const std::vector<Answe
     failure_.clear();
     return std::nullopt;
   }
+  // A report from before the declaration may lack an option that was set in preparation for it.
+  if (declaration().shape != shape_of_round_) return std::nullopt;
   Order order = {AddressOf(*core_.Find(plan_.step.node.view())), MakeRequest()};
   order.request.step = plan_.step;
   return order;

@@ -165,7 +165,8 @@ class Agent {
 
   std::map<Address, Millis> callers_;  // unknown nodes, and when they called last
   std::optional<Seeds> seeds_;         // of the current round
-  std::map<NodeId, Answer> answers_;   // of members, in the last round
+  Shape shape_of_round_;
+  std::map<NodeId, Answer> answers_;  // of members, in the last round
   std::string seeds_problem_ = "the seeds have not been contacted yet";
   Plan plan_ = {State::kWorking, "the other nodes have not been contacted yet"};
   Role own_role_ = Role::kJoining;
