@@ -4,6 +4,7 @@
 
 #include "server/types/json/parser.h"
 #include "server/types/json/path.h"
+#include "server/types/json/path_cache.h"
 #include "server/types/json/printer.h"
 #include "server/types/json/text.h"
 
@@ -130,6 +131,23 @@ TEST(Json, AppendingToAStringLeavesCopiesUnchanged) {
     ASSERT_EQ(string.view().AsString(), copy.view().AsString() + suffix.view().AsString());
     ASSERT_EQ(string.view().string_bytes(), 100 * (count + 1));
   }
+}
+
+TEST(Json, ThePathCacheReturnsWhatCompilingWould) {
+  PathCache cache;
+  std::string error;
+  const auto compile = [&](std::string_view text) { return cache.Compile(text, error, Path::Spelling::kStrict); };
+  const SharedPath first = compile("$.first");
+  EXPECT_EQ(compile("$.first"), first);
+  EXPECT_NE(cache.Compile("$.first", error, Path::Spelling::kValkey), first);
+  for (int i = 0; i < 2000; ++i) {
+    const std::string name = "name" + std::to_string(i % 500);
+    ASSERT_EQ(compile("$." + name)->last_label(), LabelOf(name));
+  }
+  EXPECT_EQ(first->last_label(), LabelOf("first"));
+  EXPECT_TRUE(cache.CompileProjection("$.a + 1", error)->projects());
+  EXPECT_EQ(compile("$.a + 1"), nullptr);
+  EXPECT_EQ(compile("$." + std::string(1000, 'a')).use_count(), 1);
 }
 
 TEST(Json, MergeRemovesNullsAndReplacesArrays) {

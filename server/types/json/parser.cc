@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <bitset>
 #include <charconv>
+#include <cstring>
 #include <map>
 #include <vector>
 
@@ -105,7 +106,8 @@ class Parser::Builder {
     if (has_escapes_) return Commit(WriteQuoted(bytes, Reserve(QuotedSize(bytes))));
     char* const at = Reserve(bytes.size() + 2);
     at[0] = at[bytes.size() + 1] = '"';
-    size_ += bytes.copy(at + 1, bytes.size()) + 2;
+    std::memcpy(at + 1, bytes.data(), bytes.size());
+    size_ += bytes.size() + 2;
   }
   void ReplaceWithLink(size_t begin, Document value) {
     size_ = begin;

@@ -68,7 +68,7 @@ struct GetOptions {
   Layout layout;
   Expansion expansion = Expansion::kNone;
   std::vector<std::string_view> paths;
-  std::optional<Path> first_path;  // the others are compiled one at a time, which bounds their memory
+  SharedPath first_path;  // the others are compiled one at a time, which bounds their memory
 };
 
 bool ReadGetOptions(CommandContext& ctx, GetOptions& options) {
@@ -125,10 +125,10 @@ void ReplyToGet(Writer& reply, View root, const GetOptions& options, Matches& ma
   for (const std::string_view text : options.paths) {
     std::string error;
     const std::optional<Path> later_path = ends.empty() ? std::nullopt : Path::CompileProjection(text, error);
-    const std::optional<Path>& path = ends.empty() ? options.first_path : later_path;
-    if (!path) return reply.Error(error);
-    if (!FindMatches(reply, *path, root, matches, budget)) return;
-    legacy = legacy && path->legacy();
+    if (!ends.empty() && !later_path) return reply.Error(error);
+    const Path& path = later_path ? *later_path : *options.first_path;
+    if (!FindMatches(reply, path, root, matches, budget)) return;
+    legacy = legacy && path.legacy();
     ends.push_back(matches.values.size());
   }
   const auto matches_of = [&](size_t path) {
@@ -262,12 +262,12 @@ void DescribeMatches(Writer& reply, const Document& document, const Path& path, 
 template <typename Describe>
 void Inspect(CommandContext& ctx, const Inspection& how, const Describe& describe) {
   const std::optional<Document> document = OpenKey(ctx, ctx.Find(ctx.argv[1]));
-  std::optional<Path> path =
-      document ? (ctx.row.handler == Resp ? ReadProjection : ReadPath)(ctx, PathArgument(ctx)) : std::nullopt;
+  const SharedPath path =
+      document ? (ctx.row.handler == Resp ? ReadProjection : ReadPath)(ctx, PathArgument(ctx)) : nullptr;
   if (!path) return;
   if (!document->empty() && (how.reads_members || !path->singular()) && CoversLargeValue(document->view(), *path))
-    return ReadLargeValue(ctx, [document, path = std::move(*path), how, describe](Writer& reply, Matches& matches) {
-      DescribeMatches(reply, *document, path, how, describe, matches);
+    return ReadLargeValue(ctx, [document, path, how, describe](Writer& reply, Matches& matches) {
+      DescribeMatches(reply, *document, *path, how, describe, matches);
     });
   Matches matches(ctx);
   DescribeMatches(ctx.reply, *document, *path, how, describe, matches);
@@ -488,7 +488,7 @@ void Debug(CommandContext& ctx) {
   if (!memory && !depth && !is("FIELDS")) return ctx.reply.Error("ERR unknown subcommand - try `JSON.DEBUG HELP`");
   if (ctx.argv.size() < 3) return RefuseArity(ctx);
   const std::optional<Document> document = OpenKey(ctx, ctx.Find(ctx.argv[2]));
-  std::optional<Path> path = document ? ReadPath(ctx, PathArgument(ctx, 3)) : std::nullopt;
+  const SharedPath path = document ? ReadPath(ctx, PathArgument(ctx, 3)) : nullptr;
   if (!path) return;
   if (document->empty() && !path->legacy()) return ctx.reply.Array(0);
   if (document->empty()) return memory ? ctx.reply.Integer(0) : ctx.reply.Null();
@@ -496,8 +496,8 @@ void Debug(CommandContext& ctx) {
   // Counting overlapping matches can take long in a small document too.
   const bool is_large = CoversLargeValue(document->view(), *path);
   if (path->singular() ? is_large && !memory : is_large || !memory)
-    return ReadLargeValue(ctx, [document, path = std::move(*path), measure](Writer& reply, Matches& matches) {
-      ReplyWithMeasures(reply, document->view(), path, measure, matches);
+    return ReadLargeValue(ctx, [document, path, measure](Writer& reply, Matches& matches) {
+      ReplyWithMeasures(reply, document->view(), *path, measure, matches);
     });
   Matches matches(ctx);
   ReplyWithMeasures(ctx.reply, document->view(), *path, measure, matches);

@@ -11,6 +11,8 @@ namespace {
 
 size_t DepthLimit(const CommandContext& ctx) { return IsReplay(ctx.session) ? kForeignDepthMax : kDepthMax; }
 
+PathCache& PathsOf(const CommandContext& ctx) { return ctx.services.types.StateOf<State>(kType).paths; }
+
 // Atomic work on more text than this must keep the cluster bus served.
 constexpr uint64_t kAsideBytes = 4 << 20;
 
@@ -56,20 +58,20 @@ std::optional<Document> OpenKey(CommandContext& ctx, store::EntryRef entry) {
   return std::nullopt;
 }
 
-std::optional<Path> ReadPath(CommandContext& ctx, std::string_view text) {
+SharedPath ReadPath(CommandContext& ctx, std::string_view text) {
   std::string error;
   const Path::Spelling replayed = FollowsValkey(ctx) ? Path::Spelling::kValkey : Path::Spelling::kLenient;
-  std::optional<Path> path = Path::Compile(text, error, IsReplay(ctx.session) ? replayed : Path::Spelling::kStrict);
+  SharedPath path = PathsOf(ctx).Compile(text, error, IsReplay(ctx.session) ? replayed : Path::Spelling::kStrict);
   if (path) return path;
   const bool projects = Path::CompileProjection(text, error).has_value();
   ctx.reply.Error(projects ? "ERR computed/projection expressions are only supported by JSON.GET/JSON.MGET/JSON.RESP"
                            : error);
-  return std::nullopt;
+  return nullptr;
 }
 
-std::optional<Path> ReadProjection(CommandContext& ctx, std::string_view text) {
+SharedPath ReadProjection(CommandContext& ctx, std::string_view text) {
   std::string error;
-  std::optional<Path> path = Path::CompileProjection(text, error);
+  SharedPath path = PathsOf(ctx).CompileProjection(text, error);
   if (!path) ctx.reply.Error(error);
   return path;
 }

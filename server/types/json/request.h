@@ -10,7 +10,7 @@
 #include "server/types/handlers.h"
 #include "server/types/json/limits.h"
 #include "server/types/json/parser.h"
-#include "server/types/json/path.h"
+#include "server/types/json/path_cache.h"
 #include "server/types/json/value.h"
 
 namespace tessera::json {
@@ -24,6 +24,7 @@ inline constexpr std::string_view kBadInteger = "Couldn't parse as integer";
 
 struct State final : TypeState {
   Parser parser;
+  PathCache paths;
   bool creates_paths = false;
 };
 
@@ -36,8 +37,8 @@ bool FollowsValkey(const CommandContext& ctx);
 // A missing key gives an empty document.
 std::optional<Document> OpenKey(CommandContext& ctx, store::EntryRef entry);
 
-std::optional<Path> ReadPath(CommandContext& ctx, std::string_view text);
-std::optional<Path> ReadProjection(CommandContext& ctx, std::string_view text);
+SharedPath ReadPath(CommandContext& ctx, std::string_view text);
+SharedPath ReadProjection(CommandContext& ctx, std::string_view text);
 // The legacy root if the command has no such argument.
 inline std::string_view PathArgument(const CommandContext& ctx, size_t index = 2) {
   return index < ctx.argv.size() ? ctx.argv[index] : ".";

@@ -60,7 +60,7 @@ std::optional<Assignment> PlanAssignment(CommandContext& ctx, const Document& do
     ctx.reply.Error(error);
     return std::nullopt;
   };
-  const std::optional<Path> path = ReadPath(ctx, path_text);
+  const SharedPath path = ReadPath(ctx, path_text);
   if (!path) return std::nullopt;
   Growth growth{input.depth, input.value.view().text_bytes()};
   Assignment plan{std::move(input.value), existing};
@@ -167,7 +167,7 @@ bool FindForRemoval(CommandContext& ctx, Document& document, Matches& matches, b
     return false;
   }
   std::optional<Document> opened = OpenKey(ctx, ctx.FindForWrite(ctx.argv[1]));
-  const std::optional<Path> path = opened ? ReadPath(ctx, PathArgument(ctx)) : std::nullopt;
+  const SharedPath path = opened ? ReadPath(ctx, PathArgument(ctx)) : nullptr;
   if (!path) return false;
   document = std::move(*opened);
   by_pattern = path->has_patterns();

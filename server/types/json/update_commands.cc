@@ -39,7 +39,7 @@ std::optional<Results> Run(CommandContext& ctx, const Update& update, const Chan
     return std::nullopt;
   };
   std::optional<Document> document = OpenKey(ctx, ctx.FindForWrite(ctx.argv[1]));
-  const std::optional<Path> path = document ? ReadPath(ctx, update.path) : std::nullopt;
+  const SharedPath path = document ? ReadPath(ctx, update.path) : nullptr;
   if (!path) return std::nullopt;
   if (document->empty()) return refuse(kMissingKey);
   Document before;

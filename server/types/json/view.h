@@ -45,7 +45,7 @@ class View {
   // Compact JSON.
   void AppendText(std::string& out) const;
   std::string Text() const;
-  size_t text_bytes() const { return TotalsOf(slot_).text_bytes; }
+  size_t text_bytes() const { return LinkIn(slot_) == nullptr ? slot_.size() : TotalsOf(slot_).text_bytes; }
 
   std::string_view slot() const { return slot_; }
   // Null if the value is stored as text.
