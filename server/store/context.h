@@ -31,6 +31,7 @@ struct StoreContext {
   size_t heap_bytes = 0;
   size_t table_bytes = 0;
   size_t mapped_table_bytes = 0;   // the part of table_bytes that does not come from the allocator
+  bool resize_began = false;       // in any table, since Keyspace::ResizeStep last looked
   Reclaimer* reclaimer = nullptr;  // frees large values elsewhere; null: everything is freed in place
 };
 

@@ -123,6 +123,7 @@ uint64_t Keyspace::BytesInSlot(uint16_t slot) const {
 void Keyspace::Swap(int first, int second) {
   if (first == second) return;
   std::swap(databases_[first]->tables_, databases_[second]->tables_);
+  internals_->context.resize_began = true;  // a table may have moved behind the cursor of ResizeStep
   databases_[first]->RenewStamp();
   databases_[second]->RenewStamp();
   for (ChangeObserver* observer : observers_) observer->OnSwap(first, second);
@@ -306,16 +307,17 @@ Keyspace::HeldBySnapshots Keyspace::held_by_snapshots() const {
 uint64_t Keyspace::freed_keys() const { return internals_->freed_keys; }
 
 bool Keyspace::ResizeStep(size_t bucket_budget) {
-  bool more = false;
   const uint32_t per_database = options_.cluster ? kSlotCount : 1;
   const uint32_t count = per_database * static_cast<uint32_t>(databases_.size());
-  for (uint32_t i = 0; i < std::min(count, kResizeSearchTables) && !more; ++i) {
+  if (std::exchange(internals_->context.resize_began, false)) resize_tables_left_ = count;
+  for (uint32_t i = 0; i < kResizeSearchTables && resize_tables_left_ > 0; ++i) {
     resize_cursor_ %= count;
     KeyspaceTables& all = *databases_[resize_cursor_ / per_database]->tables_;
-    more = all.tables[resize_cursor_ % per_database].ResizeStep(internals_->context, bucket_budget);
-    if (!more) ++resize_cursor_;
+    if (all.tables[resize_cursor_ % per_database].ResizeStep(internals_->context, bucket_budget)) return true;
+    ++resize_cursor_;
+    --resize_tables_left_;
   }
-  return more;
+  return false;
 }
 
 size_t Keyspace::entry_bytes() const { return internals_->context.arena.used_bytes(); }

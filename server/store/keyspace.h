@@ -549,6 +549,7 @@ class Keyspace {
   uint32_t expire_db_ = 0;
   int64_t last_expire_seconds_ = 0;
   uint32_t resize_cursor_ = 0;
+  uint32_t resize_tables_left_ = 0;  // to search from the cursor on; an idle node searches none
   std::vector<ChangeObserver*> observers_;
   std::vector<Snapshot*> snapshots_;
   std::unique_ptr<Internals> internals_;

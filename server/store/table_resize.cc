@@ -151,6 +151,7 @@ void Table::StartStreaming(StoreContext& context, uint32_t total) {
   BucketArray target;
   if (!target.Allocate(context, total)) return;
   resize_ = std::make_unique<Resize>();
+  context.resize_began = true;
   resize_->old = std::move(buckets_);
   buckets_ = std::move(target);
   shrink_below_ = kNoShrinkLimit;
