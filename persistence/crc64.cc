@@ -45,8 +45,10 @@ uint64_t Crc64(uint64_t crc, std::string_view bytes) {
           kTables[4][(crc >> 24) & 0xff] ^ kTables[3][(crc >> 32) & 0xff] ^ kTables[2][(crc >> 40) & 0xff] ^
           kTables[1][(crc >> 48) & 0xff] ^ kTables[0][crc >> 56];
   }
-  for (; left > 0; ++next, --left) crc = kTables[0][(crc ^ static_cast<uint8_t>(*next)) & 0xff] ^ (crc >> 8);
-  return crc;
+  // These lookups do not depend on each other either, which matters for short inputs.
+  uint64_t tail = 0;
+  for (; left > 0; ++next, --left, crc >>= 8) tail ^= kTables[left - 1][(crc ^ static_cast<uint8_t>(*next)) & 0xff];
+  return crc ^ tail;
 }
 
 }  // namespace tessera::persistence

@@ -49,10 +49,11 @@ void Backlog::Trim(int64_t unread) {
 int64_t Backlog::first() const { return blocks_.empty() ? end_ : std::max(blocks_.front().first, end_ - capacity_); }
 
 std::string_view Backlog::Read(int64_t offset) const {
-  const auto behind = std::upper_bound(blocks_.begin(), blocks_.end(), offset,
-                                       [](int64_t at, const Block& block) { return at < block.first; });
-  if (behind == blocks_.begin()) return {};
-  const Block& block = *std::prev(behind);
+  if (blocks_.empty() || offset < blocks_.front().first) return {};
+  // A replica that keeps up reads the last block after every write.
+  const Block& block = offset >= blocks_.back().first
+                           ? blocks_.back()
+                           : *std::prev(std::ranges::upper_bound(blocks_, offset, {}, &Block::first));
   return std::string_view(block.bytes.data(), block.bytes.size()).substr(static_cast<size_t>(offset - block.first));
 }
 
