@@ -51,6 +51,7 @@ if(TESSERA_SANITIZE)
   endif()
 elseif(CMAKE_BUILD_TYPE STREQUAL "Release" AND TESSERA_LTO)
   set(CMAKE_INTERPROCEDURAL_OPTIMIZATION ON)
+  add_compile_options(-fno-plt)  # saves a jump in each call of memcpy, memcmp and the allocator
 endif()
 
 find_package(Threads REQUIRED)

@@ -143,7 +143,7 @@ Error Gates::Refusal(Session& session, const CommandRow& row, std::span<const st
   };
   const bool writes = (flags & kWrite) != 0 || queued(kWrite);
   // Every command evicts first. If memory is still full, only commands that need more are refused, including queuing.
-  if (IsFullFor(writes ? BufferedBytesOf(session, argv) : 0) &&
+  if (services_.eviction.limit() != 0 && IsFullFor(writes ? BufferedBytesOf(session, argv) : 0) &&
       ((flags & kDenyOom) != 0 || queued(kDenyOom) || (session.transaction.open && !row.has(kTransactionControl))))
     return std::string(kOutOfMemoryRefusal);
   if (session.kind == SessionKind::kNormal && (writes || row.has(kNeedsDisk))) {

@@ -101,11 +101,12 @@ std::string_view RenderInteger(int64_t value, IntScratch& scratch) {
   return {scratch.text, static_cast<size_t>(result.ptr - scratch.text)};
 }
 
-const FlatForm* EntryRef::compressed_form() const {
-  if (!is_compressed()) [[likely]]
-    return nullptr;
-  return CompressedValues::Payload(*this).codec->form;
+// Not inlined, so that its callers need no stack frame for other entries.
+[[gnu::noinline, gnu::cold]] static const FlatForm* FormOfCompressed(EntryRef entry) {
+  return CompressedValues::Payload(entry).codec->form;
 }
+
+const FlatForm* EntryRef::compressed_form() const { return is_compressed() ? FormOfCompressed(*this) : nullptr; }
 
 Type EntryRef::type() const {
   if (encoding() == Encoding::kObject) return object()->type();

@@ -82,7 +82,13 @@ inline bool KeyEquals(const uint8_t* block, std::string_view key) {
   const size_t size = key.size();
   if (parts.key_size != size) return false;
   // The library's memcmp costs a call, and waits for a cache line behind the end of a short key.
-  if (size < kWord || size > 4 * kWord) return size == 0 || memcmp(parts.key, key.data(), size) == 0;
+  if (size > 4 * kWord) return memcmp(parts.key, key.data(), size) == 0;
+  if (size < kWord) {
+    const auto same_byte = [&](size_t at) { return memcmp(parts.key + at, key.data() + at, 1) == 0; };
+    const auto same_four = [&](size_t at) { return memcmp(parts.key + at, key.data() + at, 4) == 0; };
+    if (size >= 4) return same_four(size - 4) && same_four(0);
+    return size == 0 || (same_byte(size - 1) && same_byte(size / 2) && same_byte(0));
+  }
   const auto same = [&](size_t at) { return memcmp(parts.key + at, key.data() + at, kWord) == 0; };
   return same(size - kWord) && same(0) && (size <= 2 * kWord || (same(kWord) && same(size - 2 * kWord)));
 }
