@@ -1,5 +1,6 @@
 """A cluster of processes, driven with the stock redis-cli, and the node table as its nodes tell it."""
 
+import os
 import re
 from dataclasses import dataclass
 
@@ -168,6 +169,13 @@ class Cluster:
         except TimedOut as error:
             views = (f"{s} ({info_of(s)['cluster_state']}):\n{s.call('CLUSTER', 'NODES').decode()}" for s in self.running())
             raise TimedOut("\n".join([str(error), *views])) from error
+
+    def wait_for_internal_secrets(self):
+        """An atomic migration with a Redis 8 node needs its secret. That comes with its hostname, in a ping after the handshake."""
+        for redis in (server for server in self.running() if server.binary == os.environ.get("TESSERA_REDIS_8")):
+            redis.call("CONFIG", "SET", "cluster-announce-hostname", "localhost")
+            line = f"{node_id(redis)} {redis.address}@{redis.port + 10000},localhost".encode()
+            eventually(lambda: all(line in server.call("CLUSTER", "NODES") for server in self.running()), 60, f"all nodes have the secret of {redis}")
 
     def wait_until_replicas_have_all(self, timeout_s=120.0):
         """Waits until every replica has what its primary had when this was called: that much must survive the primary.

@@ -61,6 +61,7 @@ class Shards(Cluster):
         for server in self.servers[1:]:
             server.call("CLUSTER", "MEET", self.source.host, self.source.port)
         self.wait_until_agreed()
+        self.wait_for_internal_secrets()
 
     def add_replica(self, primary, binary=None):
         replica = self.add_server(binary or self.binary)

@@ -320,6 +320,7 @@ def test_slots_go_to_real_servers_and_back_under_load(options):
         binary = program_from(variable)
         cluster = Cluster([options.server, binary, options.server], 3, node_timeout_ms=15_000)
         cluster.create(replicas=0)
+        cluster.wait_for_internal_secrets()
         writer = Writer([server.port for server in cluster.servers], keys=200)
         writer.start()
         ours, theirs = cluster.servers[:2]
