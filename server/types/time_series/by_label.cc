@@ -191,9 +191,8 @@ class SeriesMerge final : public shards::Merge {
   };
 
   static size_t BytesOf(const protocol::Reply& entry) {
-    size_t bytes = 0;
-    for (const protocol::Reply& element : entry.elements)
-      bytes += (1 + element.elements.size()) * sizeof element + element.text.size();
+    size_t bytes = entry.text.size();
+    for (const protocol::Reply& element : entry.elements) bytes += sizeof element + BytesOf(element);
     return bytes;
   }
 
