@@ -30,16 +30,34 @@ HERE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "client_programs
 DEBIANS_PYTHON = "/usr/bin/python3"
 NPM_FOLDER = "TESSERA_TEST_NPM_FOLDER"
 COUNTS = ["redis-py", "ioredis", "node-redis", "redis-rb", "celery-tasks", "sidekiq"]
+METRICS_PORT = 9121  # each node has a network namespace of its own
+HEALTH_CHECK_INTERVAL_S = 2
 
 
 class LoadBalancer:
-    """Passes each connection to a random backend that accepts it. It knows nothing about roles."""
+    """Passes each connection to a random node that accepts it, and prefers those whose /readyz succeeds. It knows nothing about roles.
+
+    A node that is cut off still accepts connections. Without the health check it would get a third of them, and Celery, which needs
+    five good connections in a row and waits longer after each failure, could take minutes to resume.
+    """
 
     def __init__(self, backends, seed):
-        self.backends, self.random = backends, random.Random(seed)
+        self.backends, self.random, self.ready = backends, random.Random(seed), {}
         self.listener = socket.create_server(("127.0.0.1", 0))
         self.port = self.listener.getsockname()[1]
         threading.Thread(target=self._accept, daemon=True).start()
+        for address in backends:
+            threading.Thread(target=self._check_health, args=[address], daemon=True).start()
+
+    def _check_health(self, address):
+        while True:
+            try:
+                with socket.create_connection((address[0], METRICS_PORT), 2) as probe:
+                    probe.sendall(b"GET /readyz HTTP/1.0\r\n\r\n")
+                    self.ready[address] = b" 200 " in probe.recv(16)
+            except OSError:
+                self.ready[address] = False
+            time.sleep(HEALTH_CHECK_INTERVAL_S)
 
     def _accept(self):
         while True:
@@ -47,7 +65,7 @@ class LoadBalancer:
 
     def _serve(self, client):
         with client:
-            for address in self.random.sample(self.backends, len(self.backends)):
+            for address in sorted(self.backends, key=lambda backend: (not self.ready.get(backend), self.random.random())):
                 with contextlib.suppress(OSError), socket.create_connection(address, 0.5) as backend:
                     backend.settimeout(None)
                     # Like any load balancer, it gives up a backend that acknowledges nothing.
@@ -118,8 +136,9 @@ def launch(command, options):
 def test_keep_working(options):
     with namespaces.Network(3) as network:
         group = GroupWithPorts(
-            options.server, network.hosts, cluster_node_timeout=2000, appendonly="yes", requirepass="secret", sentinel_password="watch"
-        )
+            options.server, network.hosts, cluster_node_timeout=2000, appendonly="yes", requirepass="secret", sentinel_password="watch",
+            metrics_port=METRICS_PORT,
+        )  # fmt: skip
         balancer = LoadBalancer([(node.host, node.options["primary-port"]) for node in group.nodes], options.seed)
 
         def counts(among):
