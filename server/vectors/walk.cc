@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cmath>
 
 namespace tessera::vectors {
 namespace {
@@ -51,6 +52,16 @@ Graph::Walk::Walk(const Graph& graph, const char* point, const Search& search)
   if (scans_) return;
   scanned_ = graph.linked();
   BeginAt(DescendTo(0), 0, search);
+}
+
+bool Graph::Walk::Continue(const Search& search) {
+  if (!scans_) {
+    if (!FollowLinks(search)) return false;
+    // Changes can split the graph between distant clusters. A range that holds all of this part may hold others too.
+    scans_ = search.reach > -HUGE_VAL && pending_.empty() && !passed_reach_;
+    if (scans_) scanned_ = 0;
+  }
+  return Scan(search);
 }
 
 Neighbour Graph::Walk::Measure(Slot slot) {
@@ -132,6 +143,7 @@ bool Graph::Walk::FollowLinks(const Search& search) {
       for (; requested < std::min(count, i + 1 + ahead); ++requested)
         PrefetchBytes(graph_.points_[fresh[requested]], head_bytes, bytes);
       const Neighbour node = Measure(fresh[i]);
+      passed_reach_ |= node.distance > search.reach;
       if (full_ && node.distance >= bound_ && node.distance > search.reach) continue;
       PushHeap(pending_, node, std::less());
       if (pending_.front().slot == node.slot) graph_.links_.Prefetch(node.slot);
@@ -143,6 +155,7 @@ bool Graph::Walk::FollowLinks(const Search& search) {
 
 bool Graph::Walk::Scan(const Search& search) {
   for (; scanned_ < graph_.size(); ++scanned_) {
+    if (HasVisited(scanned_)) continue;
     if (Expired(search)) return false;
     const Neighbour node = Measure(scanned_);
     if (node.distance <= search.radius && (!full_ || node.distance < bound_ || node.distance <= search.reach))

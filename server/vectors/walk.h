@@ -20,7 +20,7 @@ class Graph::Walk {
   std::vector<Neighbour> Explore(Neighbour start, int layer, const Search& search);
 
   // Returns false if `search.expired` has interrupted the query. It may then be continued, if the graph is unchanged.
-  bool Continue(const Search& search) { return (scans_ || FollowLinks(search)) && Scan(search); }
+  bool Continue(const Search& search);
   // In no particular order.
   std::vector<Neighbour> TakeKept() { return std::move(kept_); }
   double ExactDistance(const Neighbour& node) const {
@@ -34,6 +34,9 @@ class Graph::Walk {
   void BeginAt(Neighbour start, int layer, const Search& search);
   bool FollowLinks(const Search& search);
   bool Scan(const Search& search);
+  bool HasVisited(Slot slot) const {
+    return slot / 64 < visited_.size() && (visited_[slot / 64] >> slot % 64 & 1) != 0;
+  }
   void Keep(const Neighbour& node, const Search& search);
   bool Expired(const Search& search);
 
@@ -42,7 +45,7 @@ class Graph::Walk {
   bool scans_ = false, exact_;
   std::vector<Neighbour> kept_;  // a heap with the farthest on top
   double bound_ = 0;             // once kept_ is full, only nearer nodes matter
-  bool full_ = false;
+  bool full_ = false, passed_reach_ = false;
   int layer_ = 0;
   std::vector<uint64_t> visited_;
   std::vector<Neighbour> pending_;  // a heap with the nearest on top

@@ -174,6 +174,18 @@ TEST(Graph, RestoringReplacesInvalidLinks) {
   EXPECT_EQ(Reachable(graph), 3u);
 }
 
+TEST(Graph, FindsARangeInAllItsParts) {
+  constexpr Slot kNodes = 100;
+  Graph graph(kSpace, GraphOptions{4, 10});
+  std::mt19937 random(7);
+  for (Slot slot = 0; slot < kNodes; ++slot) graph.RestoreNode(kSpace.ToPoint(Draw(random)), 0);
+  // The even and the odd nodes form two rings.
+  for (Slot slot = 0; slot < kNodes; ++slot)
+    graph.RestoreLinks(slot, 0, {{(slot + 2) % kNodes, (slot + kNodes - 2) % kNodes}});
+  graph.FinishRestoring(0);
+  EXPECT_EQ(graph.Find(kSpace.ToPoint(Draw(random)), {.radius = 1e18, .reach = 1e18}).neighbours.size(), kNodes);
+}
+
 TEST(Index, KeepsItsRecallWhenHalfTheVectorsAreReplaced) {
   Index index(kSpace, GraphOptions{8, 40});
   std::mt19937 random(8);
