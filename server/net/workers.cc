@@ -5,6 +5,7 @@
 #include <sys/resource.h>
 
 #include <algorithm>
+#include <chrono>
 #include <csignal>
 #include <system_error>
 
@@ -48,6 +49,27 @@ void Workers::StartThread() {
     log::Warning("Cannot start another worker thread, so the node goes on with {}: {}", threads_.size(), error.what());
     count_ = [wanted = count_, most = threads_.size()] { return std::min(wanted(), most); };
   }
+}
+
+int Workers::Fork(const std::function<int()>& fork) {
+  std::unique_lock lock(mutex_);
+  const size_t allowed = std::exchange(running_max_, 0);
+  while (running_ > 0) {
+    lock.unlock();
+    std::this_thread::sleep_for(std::chrono::microseconds(100));
+    lock.lock();
+  }
+  const int child = fork();
+  if (child != 0) {
+    running_max_ = allowed;
+    wake_.notify_all();
+    return child;
+  }
+  count_ = nullptr;
+  for (const Job& job : waiting_)
+    while (job.step()) {
+    }
+  return 0;
 }
 
 void Workers::Stop() {

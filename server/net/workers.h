@@ -34,6 +34,8 @@ class Workers {
   void Run(std::function<bool()> step, std::function<void()> done = nullptr);
   // Drops a reference on a worker, if there is one. For objects whose destructor takes long.
   void Release(std::shared_ptr<const void> object);
+  // Calls `fork` while no step runs. The new process has no workers, so it first finishes the steps of all jobs.
+  int Fork(const std::function<int()>& fork);
   // Waits for the running steps, and drops all jobs.
   void Stop();
 

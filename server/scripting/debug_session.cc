@@ -17,6 +17,8 @@
 #include "server/durability/durability.h"
 #include "server/execution/context.h"
 #include "server/execution/execution_unit.h"
+#include "server/execution/slice_scheduler.h"
+#include "server/net/workers.h"
 #include "server/records/log.h"
 #include "server/scripting/debug_console.h"
 
@@ -39,6 +41,8 @@ void LeaveToParent(CommandContext& ctx, pid_t parent, int socket) {
   ctx.keyspace.SetReclaimer(nullptr);
   ctx.keyspace.ForsakeSnapshots();
   ctx.services.durability.LeaveFiles();
+  // A long command must not speak for the node on the cluster bus.
+  ctx.services.scheduler.OnKeepAlive(nullptr);
 }
 
 // Like fork. No other thread is writing to the log meanwhile, or its locks would stay held in the new process.
@@ -86,7 +90,7 @@ void DebugScript(CommandContext& ctx, const DebuggedRun& run) {
   }
   std::signal(SIGCHLD, SIG_IGN);  // nobody waits for its end
   const pid_t server = getpid();
-  const pid_t child = Fork();
+  const pid_t child = ctx.services.scheduler.workers().Fork(Fork);
   if (child < 0)
     return ctx.reply.Error(
         fmt::format("ERR Cannot start a process for the debugging session: {}", std::strerror(errno)));

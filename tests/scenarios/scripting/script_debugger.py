@@ -122,6 +122,17 @@ def test_others_go_on_and_nothing_stays(options):
     equal(server.call("DBSIZE"), 1000, "keys after a restart")
 
 
+def test_a_session_does_the_work_of_the_worker_threads(options):
+    server = Server(options.server, search_workers=1, search_timeout=0).start()
+    server.call("FT.CREATE", "i", "SCHEMA", "t", "TEXT")
+    server.call("HSET", "a", "t", "word " * 300_000)
+    script = "redis.call('hset', 'b', 't', string.rep('word ', 30000))\nreturn redis.call('ft.search', 'i', 'word', 'limit', 0, 0)"
+    session = Session(server, "YES", script)
+    equal(session("c"), ["<endsession>"], "the end")
+    equal(session.client.read(), [2], "the script's reply")
+    equal(server.call("FT.SEARCH", "i", "word", "NOCONTENT"), [1, b"a"])
+
+
 def test_the_session_ends_with_its_client_or_server(options):
     server = Server(options.server).start()
     endless = "while true do\n local a = 1\nend"
