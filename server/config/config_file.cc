@@ -174,7 +174,8 @@ class Loader {
       if (reason.empty() && hooks_.applied) hooks_.applied(source, directive);
       return reason;
     };
-    if (const Option* option = options_.Find(name)) return noted(option->name, LoadOption(*option, WithoutComment(*option, values)));
+    if (const Option* option = options_.Find(name))
+      return noted(option->name, LoadOption(*option, WithoutComment(*option, values)));
     if (IsRemovedOption(name) && !values.empty()) {
       Warn(fmt::format("{} has no effect: Redis has removed it", name));
       return {};
@@ -200,6 +201,12 @@ class Loader {
 
   std::string LoadModule(Words words) {
     const auto known = hooks_.module_arguments ? hooks_.module_arguments(words[0]) : std::nullopt;
+    // Redis Stack's own configuration loads these for all its users, and Redis has discontinued both.
+    const std::string_view file = words[0].substr(words[0].rfind('/') + 1);
+    if (file == "redisgears.so" || file == "redisgraph.so") {
+      Warn(fmt::format("{}: the module {} is not loaded, so its commands do not exist", place_.source, file));
+      return {};
+    }
     if (!known) return "modules are not supported by this version, except those whose data types are built in";
     options_.NoteBuiltInModule(std::string(words[0]));
     const ModuleSettings parsed = ParseModuleArguments(*known, words.subspan(1));

@@ -210,7 +210,7 @@ def test_bad_and_ignored_variables_are_named(options):
     for variables, message in (
         ({"REDIS_REPLICATION_MODE": "slave"}, "no primary is named"),
         ({"REDIS_IO_THREADS": "many"}, "File: REDIS_IO_THREADS"),
-        ({"REDIS_ARGS": "--loadmodule /redisgears.so"}, "modules are not supported"),
+        ({"REDIS_ARGS": "--loadmodule /redisai.so"}, "modules are not supported"),
     ):
         contains(refusal(options, variables), message)
 
@@ -312,7 +312,7 @@ def test_module_arguments_set_options(options):
         "REDISTIMESERIES_ARGS": "retention_policy 60000 OSS_GLOBAL_PASSWORD hunter2 DUPLICATE_POLICY LAST CHUNK_SIZE_BYTES 1",
     }
     file = file_with(
-        "bf-initial-size 5\nloadmodule /lib/rediscompat.so\n"
+        "bf-initial-size 5\nloadmodule /lib/rediscompat.so\nloadmodule /lib/redisgears.so v8-plugin-path /lib/v8.so\n"
         "loadmodule /lib/redisbloom.so INITIAL_SIZE 9 CF_MAX_EXPANSIONS 3 cf-bucket-size 4 ERROR_RATE\n"
     )
     server = start(options, variables, config_file=file)
@@ -327,6 +327,6 @@ def test_module_arguments_set_options(options):
         server.start()
     server.call("FT.CREATE", "i", "SCHEMA", "t", "TEXT")
     equal(server.call("FT.SEARCH", "i", "*", "LIMIT", 0, 2_000_000, "TIMEOUT", 0), [0])
-    for warning in ("OSS_GLOBAL_PASSWORD has no effect", "ts-chunk-size-bytes is ignored", "ERROR_RATE has no value"):
+    for warning in ("redisgears.so is not loaded", "OSS_GLOBAL_PASSWORD has no effect", "ts-chunk-size-bytes is ignored", "ERROR_RATE has no value"):
         contains(server.log(), warning)
     assert "hunter2" not in server.log()

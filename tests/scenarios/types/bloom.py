@@ -115,7 +115,7 @@ def test_libraries_find_the_module(options):
         check(client, [("ACL SETUSER u on nopass ~* +@bloom -@write", b"OK"), ("AUTH u x", b"OK"), ("BF.EXISTS f a", 0)])
         equal([client("BF.ADD", "f", "a").code, client("GET", "f").code], ["NOPERM"] * 2)
     try:
-        Server(options.server, loadmodule="/redisgears.so").start()
+        Server(options.server, loadmodule="/redisai.so").start()
         raise AssertionError("the server started with a module that it lacks")
     except StartFailed as refused:
         contains(str(refused), "modules are not supported")
