@@ -26,6 +26,7 @@ std::optional<Matcher> Matcher::Parse(std::string_view expression) {
   value = value.substr(1, value.size() - 2);
   for (size_t begin = 0; begin <= value.size();) {
     const size_t end = std::min(value.find(',', begin), value.size());
+    if (end == begin && !value.empty()) return std::nullopt;
     matcher.values.emplace_back(value.substr(begin, end - begin));
     begin = end + 1;
   }

@@ -54,6 +54,7 @@ def test_options_after_the_labels_of_a_series(options):
         check(client, [
             ("TS.QUERYINDEX room=hall", [b"a", b"b", b"c"]), ("TS.INCRBY d 1 LABELS a b TIMESTAMP 44", 44),
             ("TS.CREATE e LABELS a b RETENTION -2", "RETENTION"), ("TS.CREATE e ENCODING", "ENCODING"),
+            ("TS.QUERYINDEX room=(hall,)", "failed parsing"), ("TS.QUERYINDEX room=()", []),
             ("ACL SETUSER u on nopass +@all ~a", OK), ("AUTH u x", OK), ("TS.MGET FILTER room=hall", "NOPERM"),
         ])  # fmt: skip
 
