@@ -55,7 +55,7 @@ Value LoadValue(const Document& document, const Schema& schema, const aggregate:
   }
   if (const std::optional<double> number = numeric ? protocol::ParseDouble(*text) : std::nullopt)
     return Value::Number(*number);
-  return Value::String(from_table && schema.SortsFolded(*field) ? FoldCase(*text) : std::move(*text));
+  return Value::String(from_table && schema.SortsFolded(*field) ? FoldCaseFully(*text) : std::move(*text));
 }
 
 }  // namespace

@@ -2,6 +2,7 @@
 #include "server/commands/hashes/hash_view.h"
 #include "server/execution/commit_tracker.h"
 #include "server/search/aggregation/rows.h"
+#include "server/search/cluster/definitions.h"
 #include "server/search/commands/commands.h"
 #include "server/search/error_codes.h"
 #include "server/search/indexes/deletion.h"
@@ -62,7 +63,7 @@ void FtMGet(CommandContext& ctx) { ReplyDocuments(ctx, true); }
 
 void FtDel(CommandContext& ctx) {
   protocol::ArgReader args(ctx.argv, 3);
-  args.Check("DD");  // the key is deleted in any case, as in Redis
+  if (!args.Check("DD")) args.Check("");  // the key is deleted in any case, as in Redis
   if (args.HasNext()) return ctx.reply.Error(kSyntaxError);
   const auto live = IndexOfDocuments(ctx);
   if (live == nullptr) return;
@@ -75,15 +76,20 @@ void FtDel(CommandContext& ctx) {
 struct Addition {
   bool replace = false, partial = false, no_create = false;
   std::string_view condition;
-  std::vector<std::string_view> pairs;  // for HSET
+  std::optional<std::string_view> language, payload;
+  Arguments fields;
+  std::vector<std::string_view> pairs;                   // for HSET
+  std::vector<const DocumentAttribute*> new_attributes;  // the definition has no field for these yet
 };
 
 std::string ParseAddition(Arguments argv, const Schema& schema, Addition& addition) {
   if (schema.on != DocumentType::kHash) return "FT.ADD needs an index ON HASH";
   protocol::ArgReader args(argv, 3);
-  const auto store = [&](const std::string& field, std::string_view option, std::string_view value, bool is_default) {
-    if (field.empty() && !is_default) args.Fail("The index has no " + std::string(option) + " for this value");
-    if (!field.empty()) addition.pairs.insert(addition.pairs.end(), {field, value});
+  const auto store = [&](const DocumentAttribute& attribute, std::string_view value, bool is_default) {
+    const std::string_view field = schema.*attribute.field;
+    if (field.empty() && is_default) return;
+    if (field.empty()) addition.new_attributes.push_back(&attribute);
+    addition.pairs.insert(addition.pairs.end(), {field.empty() ? attribute.default_field : field, value});
   };
   const double score = args.NextDouble("Could not parse document score");
   if (score < 0 || score > 1) args.Fail("Score must be between 0 and 1");
@@ -97,20 +103,19 @@ std::string ParseAddition(Arguments argv, const Schema& schema, Addition& additi
     } else if (args.Check("IF")) {
       addition.condition = args.Next();
     } else if (args.Check("PAYLOAD")) {
-      store(schema.payload_field, "PAYLOAD_FIELD", args.Next(), false);
+      store(kPayloadAttribute, addition.payload.emplace(args.Next()), false);
     } else if (args.Check("LANGUAGE")) {
       const std::string language = FoldCase(args.Peek());
       if (!IsKnownLanguage(language)) args.Fail("Unsupported language");
-      store(schema.language_field, "LANGUAGE_FIELD", args.Next(), language == schema.language);
+      store(kLanguageAttribute, addition.language.emplace(args.Next()), language == schema.language);
     } else {
       args.Fail(args.HasNext() ? "Unknown keyword `" + std::string(args.Peek()) + "` provided" : "No field list found");
     }
   }
-  if (score != schema.score || addition.partial)
-    store(schema.score_field, "SCORE_FIELD", argv[3], score == schema.score);
+  if (score != schema.score || addition.partial) store(kScoreAttribute, argv[3], score == schema.score);
   if (args.Remaining() % 2 != 0) args.Fail("Fields must be specified in FIELD VALUE pairs");
-  const Arguments fields = argv.last(args.Remaining());
-  addition.pairs.insert(addition.pairs.begin(), fields.begin(), fields.end());
+  addition.fields = argv.last(args.Remaining());
+  addition.pairs.insert(addition.pairs.begin(), addition.fields.begin(), addition.fields.end());
   if (addition.pairs.empty()) args.Fail("No field list found");
   return args.error();
 }
@@ -128,6 +133,23 @@ bool MeetsCondition(CommandContext& ctx, const Schema& schema, std::string_view 
   return false;
 }
 
+// As in Redis, the first score, language or payload gives the definition a field for it. Replicas learn that from an
+// FT.ADD that writes the same values again.
+void AddAttributes(CommandContext& ctx, Schema schema, const Addition& addition) {
+  for (const DocumentAttribute* attribute : addition.new_attributes)
+    schema.*attribute->field = attribute->default_field;
+  const std::string name = schema.name;
+  CatalogOf(ctx.services).Put(std::move(schema));
+  std::vector<std::string_view> again = {"FT.ADD", name, ctx.argv[2], ctx.argv[3], "REPLACE"};
+  if (addition.partial) again.emplace_back("PARTIAL");
+  if (addition.language) again.insert(again.end(), {"LANGUAGE", *addition.language});
+  if (addition.payload) again.insert(again.end(), {"PAYLOAD", *addition.payload});
+  again.emplace_back("FIELDS");
+  again.insert(again.end(), addition.fields.begin(), addition.fields.end());
+  ctx.PropagateIn(0, again);
+  IsReplay(ctx.session) ? ctx.reply.Ok() : ShareIndex(ctx, name);
+}
+
 void FtAdd(CommandContext& ctx) {
   if (ctx.session.db != 0) return ctx.reply.Error("Cannot add a document on db != 0");
   const auto live = IndexOfDocuments(ctx);
@@ -135,6 +157,7 @@ void FtAdd(CommandContext& ctx) {
   Addition addition;
   if (const std::string error = ParseAddition(ctx.argv, live->schema(), addition); !error.empty())
     return ReplyError(ctx, error);
+  if (!addition.new_attributes.empty() && !CheckWholeIndex(ctx, live->schema(), KeyUse::kDelete)) return;
   const std::string_view key = ctx.argv[2];
   const store::EntryRef entry = FindHashForWrite(ctx, key);
   if (!CheckType(ctx, entry, store::Type::kHash)) return;
@@ -151,7 +174,7 @@ void FtAdd(CommandContext& ctx) {
   ctx.NotifyFields("hset", key, pairs, 2);
   pairs.insert(pairs.begin(), {"HSET", key});
   ctx.PropagateIn(0, pairs);
-  ctx.reply.Ok();
+  addition.new_attributes.empty() ? ctx.reply.Ok() : AddAttributes(ctx, live->schema(), addition);
 }
 
 constexpr KeySpec kWritesDocument[] = {{.flags = kKeyRW | kKeyAccess | kKeyUpdate, .index = 2}};

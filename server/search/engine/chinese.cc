@@ -19,6 +19,7 @@ namespace {
 constexpr size_t kIdeographsPerWordMax = 5, kWordsPerChunk = 3;
 
 char32_t Simplified(char32_t c) {
+  if ((c >= U'０' && c <= U'９') || (c >= U'ａ' && c <= U'ｚ')) return c - U'０' + '0';
   const char32_t place = c - 0x4e00;
   return place < kSimplifiedIdeographs.size() ? kSimplifiedIdeographs[place] : c;
 }

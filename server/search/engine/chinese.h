@@ -12,7 +12,7 @@ constexpr bool IsIdeograph(char32_t c) {
   return (c >= 0x3400 && c <= 0x9fff) || (c >= 0xf900 && c <= 0xfaff) || (c >= 0x20000 && c <= 0x3ffff);
 }
 
-// Replaces traditional characters by simplified ones.
+// Replaces traditional characters by simplified ones, and full-width digits and lower-case letters by those of ASCII.
 std::string SimplifyChinese(std::string_view text);
 // The bytes of the first word, or 0 if the text does not start with an ideograph.
 size_t FirstChineseWordBytes(std::string_view text);

@@ -30,8 +30,8 @@ class Explainer {
   std::string NameOfField(uint16_t field) const { return "@" + index_.schema().fields[field].name; }
 
   std::string VectorTail(const VectorClause& clause) const {
-    std::string text =
-        " `$" + clause.parameter + "` in vector index associated with field " + NameOfField(clause.field);
+    std::string text = " `$" + clause.parameter + "` in vector index associated with field " +
+                       NameOfField(clause.field) + clause.given_options;
     if (clause.distance >= 0)
       text += ", yields distance as `" + query_.distance_names[static_cast<size_t>(clause.distance)] + "`";
     return text + "}";

@@ -38,8 +38,9 @@ struct Circle {
 struct VectorClause {
   uint16_t field = 0;
   std::string blob, parameter;
-  uint64_t count = 0;  // KNN
-  double radius = 0;   // VECTOR_RANGE
+  std::string given_options;  // as FT.EXPLAIN shows them
+  uint64_t count = 0;         // KNN
+  double radius = 0;          // VECTOR_RANGE
   uint32_t ef_runtime = 0;
   double epsilon = 0;
   enum class Policy : uint8_t { kAutomatic, kExact, kGraph } policy = Policy::kAutomatic;

@@ -505,8 +505,8 @@ class QueryParser {
     const Field* field = NamedField(FieldType::kVector);
     VectorArgument(field, node.vector);
     for (in_.SkipSpaces(); in_.AtWord(); in_.SkipSpaces()) {
-      const std::string name = FoldCase(in_.Word());
-      VectorAttribute(name == "as" ? "yield_distance_as" : name, in_.Value(), node.vector);
+      const std::string name = in_.Word();
+      VectorAttribute(FoldCase(name) == "as" ? "yield_distance_as" : name, in_.Value(), node.vector);
     }
     in_.Expect("]");
     while (TakeAttributesStart()) Attributes(node);
@@ -525,10 +525,12 @@ class QueryParser {
     query_.distance_names.push_back(name);
   }
 
-  void VectorAttribute(const std::string& name, const std::string& value, VectorClause& clause) {
+  void VectorAttribute(const std::string& given_name, const std::string& value, VectorClause& clause) {
+    const std::string name = FoldCase(given_name);
     const double number = protocol::ParseDouble(value).value_or(0);
     bool valid = number > 0;
     if (name == "yield_distance_as") return YieldDistance(value, clause);
+    clause.given_options += ", " + given_name + " = " + value;
     if (name == "ef_runtime" || name == "search_window_size") {
       clause.ef_runtime = static_cast<uint32_t>(std::clamp(number, 1.0, 1e9));
     } else if (name == "epsilon") {

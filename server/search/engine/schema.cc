@@ -1,6 +1,7 @@
 #include "server/search/engine/schema.h"
 
 #include <algorithm>
+#include <array>
 #include <charconv>
 #include <utility>
 
@@ -166,7 +167,14 @@ void AppendFieldArguments(const Field& field, std::vector<std::string>& out) {
     if (field.*flag.member && (flag.types & BitOf(field.type)) != 0) add({flag.name});
 }
 
-std::vector<std::string> OptionArguments(const Schema& schema) {
+// With `base`, it leaves out the fields of attributes that FT.ADD may have added to that definition.
+std::vector<std::string> OptionArguments(const Schema& schema, const Schema* base = nullptr) {
+  const auto is_added = [&](std::string Schema::*field) {
+    return base != nullptr && (base->*field).empty() &&
+           std::ranges::any_of(
+               std::array{kScoreAttribute, kLanguageAttribute, kPayloadAttribute},
+               [&](const DocumentAttribute& one) { return one.field == field && one.default_field == schema.*field; });
+  };
   std::vector<std::string> out = {schema.name,
                                   "ON",
                                   schema.on == DocumentType::kJson ? "JSON" : "HASH",
@@ -178,7 +186,8 @@ std::vector<std::string> OptionArguments(const Schema& schema) {
   for (const SchemaFlag& flag : kSchemaFlags)
     if (schema.*flag.member) out.emplace_back(flag.name);
   for (const SchemaText& text : kSchemaTexts)
-    if (!(schema.*text.member).empty()) out.insert(out.end(), {std::string(text.name), schema.*text.member});
+    if (!(schema.*text.member).empty() && !is_added(text.member))
+      out.insert(out.end(), {std::string(text.name), schema.*text.member});
   if (schema.idle_seconds_max) out.insert(out.end(), {"TEMPORARY", std::to_string(*schema.idle_seconds_max)});
   if (schema.stop_words) {
     out.insert(out.end(), {"STOPWORDS", std::to_string(schema.stop_words->size())});
@@ -340,7 +349,8 @@ std::vector<Synonym> AddedSynonyms(std::string_view before, std::string_view aft
 }
 
 bool Extends(const Schema& schema, const Schema& base) {
-  if (schema.fields.size() < base.fields.size() || OptionArguments(schema) != OptionArguments(base)) return false;
+  if (schema.fields.size() < base.fields.size() || OptionArguments(schema, &base) != OptionArguments(base))
+    return false;
   std::vector<std::string> ours, theirs;
   for (size_t i = 0; i < base.fields.size(); ++i) {
     AppendFieldArguments(schema.fields[i], ours);

@@ -77,6 +77,15 @@ struct Schema {
   }
 };
 
+// A property of a document that one of its fields may hold. FT.ADD uses `default_field` if the definition names none.
+struct DocumentAttribute {
+  std::string Schema::*field;
+  std::string_view default_field;
+};
+inline constexpr DocumentAttribute kScoreAttribute = {&Schema::score_field, "__score"},
+                                   kLanguageAttribute = {&Schema::language_field, "__language"},
+                                   kPayloadAttribute = {&Schema::payload_field, "__payload"};
+
 std::string_view NameOf(FieldType type);
 
 // `arguments` are those of FT.CREATE, starting with the index's name.
@@ -99,7 +108,7 @@ struct Synonym {
 // Compares two encoded definitions, which is much quicker than decoding one. Empty if they differ in anything else.
 std::vector<Synonym> AddedSynonyms(std::string_view before, std::string_view after);
 
-// Whether `schema` differs from `base` only in aliases, synonyms and further fields.
+// Whether `schema` differs from `base` only in aliases, synonyms, further fields and FT.ADD's default fields.
 bool Extends(const Schema& schema, const Schema& base);
 
 }  // namespace tessera::search

@@ -12,12 +12,17 @@
 namespace tessera::search {
 namespace {
 
+// A Chinese text may contain English words. Snowball has no stemmer for Malay, so Redis uses the nearest.
+const char* SnowballNameOf(const std::string& language) {
+  if (language == kChinese) return "english";
+  return language == "malay" ? "indonesian" : language.c_str();
+}
+
 // Stemming a word takes longer than all other steps of indexing it, so recent stems are cached.
 class Stemmer {
  public:
-  // A Chinese text may contain English words.
   explicit Stemmer(const std::string& language)
-      : snowball_(sb_stemmer_new(language == kChinese ? "english" : language.c_str(), "UTF_8"), sb_stemmer_delete) {}
+      : snowball_(sb_stemmer_new(SnowballNameOf(language), "UTF_8"), sb_stemmer_delete) {}
 
   std::string_view Stem(std::string_view word) {
     if (misses_ > 4 * cache_.size() && cache_.size() < kEntriesMax) cache_.assign(2 * cache_.size(), {});

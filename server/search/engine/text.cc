@@ -62,6 +62,7 @@ std::string FoldCase(std::string_view text) {
 }
 
 std::string FoldCaseFully(std::string_view text) {
+  if (std::ranges::all_of(text, [](char c) { return static_cast<unsigned char>(c) < 0x80; })) return FoldCase(text);
   std::string folded;
   while (!text.empty()) {
     int32_t character = 0, parts[4];
@@ -160,7 +161,7 @@ bool Tokenizer::Next() {
     begin_ = end_;
     const ChineseSign sign = chinese_ ? FirstChineseSign(text_.substr(end_)) : ChineseSign();
     end_ += sign.is_ideograph ? FirstChineseWordBytes(text_.substr(end_)) : sign.bytes;
-    if (sign.is_ideograph) word_ = SimplifyChinese(text_.substr(begin_, end_ - begin_));
+    if (sign.is_ideograph) word_ = text_.substr(begin_, end_ - begin_);
     if (sign.bytes == 0) ReadWord();
   }
   bool is_ascii = true;
@@ -168,7 +169,7 @@ bool Tokenizer::Next() {
     c = protocol::LowerAscii(c);
     is_ascii &= static_cast<unsigned char>(c) < 0x80;
   }
-  if (!is_ascii) word_ = FoldCase(word_);
+  if (!is_ascii) word_ = chinese_ ? SimplifyChinese(FoldCase(word_)) : FoldCase(word_);
   return !word_.empty();
 }
 
@@ -178,7 +179,7 @@ bool IsKnownLanguage(std::string_view language) {
       "arabic",  "armenian",   "basque",  "catalan",   kChinese,  "danish",     "dutch",      "english",
       "finnish", "french",     "german",  "greek",     "hindi",   "hungarian",  "indonesian", "irish",
       "italian", "lithuanian", "nepali",  "norwegian", "porter",  "portuguese", "romanian",   "russian",
-      "serbian", "spanish",    "swedish", "tamil",     "turkish", "yiddish"};
+      "serbian", "spanish",    "swedish", "tamil",     "turkish", "yiddish",    "malay",      "tagalog"};
   return std::ranges::count(kLanguages, language) != 0;
 }
 

@@ -143,7 +143,7 @@ std::string Catalog::Install(Schema schema, bool scan) {
 void Catalog::Extend(LiveIndex& live, Schema schema, bool scan) {
   const size_t fields = live.schema().fields.size();
   BeginChange(live, scan);
-  if (scan && (schema.fields.size() != fields || schema.synonyms != live.schema().synonyms))
+  if (scan && (!Extends(live.schema(), schema) || schema.synonyms != live.schema().synonyms))
     indexer_.StartScan(live, fields);
   ListAliases(live.schema(), false);
   ListAliases(schema, true);

@@ -18,7 +18,7 @@ constexpr std::string_view kRedisLanguages[] = {
     "english",    "arabic",  "basque",    "catalan",    "chinese",   "danish",  "dutch",      "finnish",
     "french",     "german",  "greek",     "hindi",      "hungarian", "italian", "indonesian", "irish",
     "lithuanian", "nepali",  "norwegian", "portuguese", "romanian",  "russian", "spanish",    "swedish",
-    "tamil",      "turkish", "armenian",  "serbian",    "yiddish"};
+    "tamil",      "turkish", "armenian",  "serbian",    "yiddish",   "tagalog", "malay"};
 
 std::string TakeText(ModulePayload& payload) {
   std::string text = payload.TakeString();

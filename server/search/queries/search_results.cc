@@ -152,7 +152,7 @@ class RowCollector {
     const FieldValue& value = values[0].elements.empty() ? values[0] : values[0].elements[0];
     if (value.kind != FieldValue::Kind::kString && value.kind != FieldValue::Kind::kBool) return {};
     const bool folds = schema_.SortsFolded(*sort_field_);
-    return {.kind = SortKey::Kind::kString, .text = folds ? FoldCase(value.text) : std::string(value.text)};
+    return {.kind = SortKey::Kind::kString, .text = folds ? FoldCaseFully(value.text) : std::string(value.text)};
   }
 
   bool Load(Kept& kept) {

@@ -51,6 +51,8 @@ void AddSuggestion(CommandContext& ctx) {
 struct Completion final : SlicedTask {
   bool Step(const Pause& pause) override { return search.Run(pause); }
   void Reply(protocol::ReplyWriter& reply, bool /*timed_out*/) override {
+    constexpr int kTrimFactor = 10;
+    while (trims && found.size() > 1 && found.back().score < found.front().score / kTrimFactor) found.pop_back();
     reply.Array(std::ssize(found) * (1 + (scores ? 1 : 0) + (payloads ? 1 : 0)));
     for (const Suggestion& suggestion : found) {
       reply.Bulk(suggestion.text);
@@ -61,7 +63,7 @@ struct Completion final : SlicedTask {
 
   std::unique_ptr<store::Object> set;
   std::string prefix;
-  bool scores = false, payloads = false;
+  bool scores = false, payloads = false, trims = false;
   std::vector<Suggestion> found;
   Resumable search;
 };
@@ -80,7 +82,9 @@ void GetSuggestions(CommandContext& ctx) {
       task->payloads = true;
     else if (args.Check("MAX"))
       count = args.NextIntBetween(1, INT32_MAX, "MAX: Invalid value");
-    else
+    else if (args.Check("TRIM"))
+      task->trims = true;
+    else if (!args.Check("OPTIMIZE"))  // has no effect on the reply
       args.Fail("Unrecognized argument: " + std::string(args.Peek()));
   }
   if (ctx.argv[2].size() > kSuggestionPrefixBytesMax) args.Fail("Invalid query length");
@@ -124,6 +128,7 @@ constexpr ArgSpec kSugGetArgs[] = {kOneKey[0],
                                    Token("fuzzy", "FUZZY", kOptional),
                                    Token("withscores", "WITHSCORES", kOptional),
                                    Token("withpayloads", "WITHPAYLOADS", kOptional),
+                                   Token("trim", "TRIM", kOptional),
                                    {.name = "max", .type = ArgType::kInteger, .flags = kOptional, .token = "MAX"}};
 constexpr ArgSpec kSugDelArgs[] = {kOneKey[0], {.name = "string"}};
 

@@ -111,6 +111,17 @@ def check_chinese(db):
     for query, keys in {"图书*": "ab", "大学图书馆": "b", "圖書館": "ab", "生命": "c", "研究生": "", '"去图书馆"': "a"}.items():
         db.finds(query, keys)
     db.finds("大学", "", "VERBATIM")
+    db("HSET a t ８月的Ｒｅｄｉｓ")
+    for query in ("8月", "redis", "ＲＥＤ*"):
+        db.finds(query, "a")
+
+
+def check_other_languages(db):
+    db.define("LANGUAGE malay SCHEMA t TEXT SORTABLE", a={"t": "Maße makanan"}, b={"t": "mast"})
+    db.finds("makan", "a")
+    db.finds("makan", "a", "LANGUAGE", "tagalog")
+    equal(db("FT.SEARCH i * SORTBY t WITHSORTKEYS NOCONTENT"), [2, "a", "$masse makanan", "b", "$mast"])
+    equal(db("FT.AGGREGATE i * SORTBY 1 @t MAX 1")[1], ["t", "masse makanan"])
 
 
 def check_returned_fields(db):
@@ -183,6 +194,7 @@ def check_aggregation(db):
 def check_hybrid(db):
     db.define("SCHEMA t TEXT v VECTOR FLAT 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC L2", **{"{a}old": {"v": floats(1)}, "{a}new": {"t": "red"}})
     query, vector = "SEARCH red VSIM @v $v", ("PARAMS", 2, "v", floats(1))
+    contains(db("FT.EXPLAIN i '*=>[KNN 1 @v $v EF_RUNTIME 9]' DIALECT 2", *vector), "@v, EF_RUNTIME = 9, yields")
     rows = db.resp3(f"FT.HYBRID i 2 {query} EXPLAINSCORE APPLY matched_terms() AS m", *vector)["results"]
     equal([(row["__key"], row["m"]) for row in rows], [("{a}old", None), ("{a}new", ["red"])])
     contains(rows[0]["score"][1][0], "final score: 0 [text: no match] + 1 / (constant 60.00 + rank 1)")
@@ -272,13 +284,20 @@ def check_older_commands(db):
     db.define("SCORE_FIELD s SCHEMA t TEXT n NUMERIC")
     equal(db("FT.ADD i b 0.5 FIELDS t red n 1"), "OK")
     db.refuses("FT.ADD i b 1 FIELDS t blue", "already exists")
-    db.refuses("FT.ADD i b 1 REPLACE PAYLOAD p FIELDS t blue", "PAYLOAD_FIELD")
     equal([db(f"FT.ADD i b 0.5 REPLACE PARTIAL IF @n=={n} FIELDS n 2") for n in (0, 1)], ["NOADD", "OK"])
     equal(db("FT.SEARCH i red WITHSCORES SCORER DOCSCORE"), [1, "b", "0.5", ["t", "red", "n", "2"]])
     db("FT.ADD i b 1 REPLACE FIELDS t blue")
     equal(db("HGETALL b"), ["t", "blue"])
+    db.define("SCHEMA t TEXT")
+    db("FT.ADD i a 0.5 FIELDS t red")
+    db("FT.ADD i b 1 PAYLOAD p LANGUAGE chinese FIELDS t 北京大学的图书馆")
+    db("HSET c t red __score 0.25")
+    equal(db("FT.SEARCH i 'red|图书馆' WITHSCORES WITHPAYLOADS SCORER DOCSCORE"),
+          [3, "b", "1", "p", ["t", "北京大学的图书馆"], "a", "0.5", None, ["t", "red"], "c", "0.25", None, ["t", "red"]])  # fmt: skip
     db("FT.SUGADD streets Straße 1")
     equal(db("FT.SUGGET streets strass"), ["Straße"])
+    db("FT.SUGADD streets Strand 50")
+    equal(db("FT.SUGGET streets str TRIM OPTIMIZE"), ["Strand"])
 
 
 def check_temporary_indexes(db):
@@ -322,7 +341,7 @@ def test_replicas_and_the_aof(options):
     wait_until_caught_up(primary, replica)
     db = Deployment(primary)
     db.define("TEMPORARY 1000 SCHEMA s GEOSHAPE FLAT", a={"s": "POINT(1 1)"}, b={"old": 1})
-    db("FT.ADD i b 1 REPLACE FIELDS s 'POINT(1 1)'")
+    db("FT.ADD i b 1 REPLACE PAYLOAD p FIELDS s 'POINT(1 1)'")
     db("FT.CREATE kept TEMPORARY 1000 SCHEMA t TEXT")
     db("FT.DROP kept KEEPDOCS")
     db("FT.CREATE brief TEMPORARY 0 PREFIX 1 a SCHEMA t TEXT")
@@ -332,7 +351,8 @@ def test_replicas_and_the_aof(options):
     primary.start()
     for db in (Deployment(primary), Deployment(replica)):
         equal(db("FT._LIST"), ["i"])
-        equal(db("FT.SEARCH i '@s:[WITHIN $s]' DIALECT 2 TIMEOUT 0 PARAMS 2 s", box(0, 0, 2, 2)), [1, "b", ["s", "POINT(1 1)"]])
+        equal(db("FT.SEARCH i '@s:[WITHIN $s]' WITHPAYLOADS DIALECT 2 TIMEOUT 0 PARAMS 2 s", box(0, 0, 2, 2)),
+              [1, "b", "p", ["s", "POINT(1 1)"]])  # fmt: skip
 
 
 def test_options(options):
