@@ -63,7 +63,7 @@ Error RouteSlots(CommandContext& ctx, const Lock& lock, std::string_view work, b
   for (const cluster::Slot slot : lock.slots) {
     if (ctx.services.cluster->exports().IsHandingOver(slot)) return "TRYAGAIN The slot is being handed over";
     // MIGRATE can also take a key out of a slot that stays.
-    if (IsStable(core, slot) && !ctx.services.migrator.busy()) continue;
+    if (IsStable(core, slot) && !ctx.services.migrator.MovesKeysOf(slot)) continue;
     if (!core.me().slots[slot] && core.ImportingFrom(slot) == nullptr) return "CLUSTERDOWN The slot has another owner";
     if (Error error = was_routed ? Error() : RouteMovingSlot(ctx, lock, work, slot)) return error;
   }

@@ -7,7 +7,8 @@ import pytest
 
 from support.proxy_port import KEYS, ProxiedShards, connect, next_message
 from support.scenario import contains, equal
-from support.shards import Shards, cut_replication, restore_replication
+from support.shards import SLOT, Shards, cut_replication, restore_replication
+from support.slots import key_slot
 from support.wait import eventually
 
 A, B, C = KEYS
@@ -211,6 +212,10 @@ def test_a_key_that_migrate_is_sending(options):
     elsewhere.call("CLIENT", "PAUSE", 120_000, "WRITE")
     mover.send("MIGRATE", elsewhere.host, elsewhere.port, A, 0, 120_000)
     wait_for_field(elsewhere, "blocked_clients", 1)
+    others = [word for key in map(str, range(20_000)) if key_slot(key) != SLOT for word in (key, 1)]
+    cpu_s = float(cluster.source.info()["used_cpu_user"])
+    client.ok("MSET", *others)
+    assert float(cluster.source.info()["used_cpu_user"]) - cpu_s < 1, "the work is searched once for each slot"
     client.send("MSET", A, "new", C, "new")
     eventually(lambda: cluster.third.info()["proxy_retried_requests"] != "0", 60, "the transaction waits")
     elsewhere.call("CLIENT", "UNPAUSE")
