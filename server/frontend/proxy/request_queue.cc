@@ -166,6 +166,11 @@ void RequestQueue::OnReply(ClientStream& stream, Part& part, std::string_view re
       stream.must_resume = recovering_ = true;
       return OnRefusal(part, refusal, reply);
     }
+    // The transaction may be decided, so its client must get the reply of this step.
+    if (part.kind == Part::Kind::kStep && part.slot >= 0 && reply.starts_with("-BUSY ")) {
+      recovering_ = true;
+      return OnRefusal(part, Refusal::kTryAgain, reply);
+    }
   }
   ++window_;
   if (part.attempts != 0) waiting_since_ms_ = 0;

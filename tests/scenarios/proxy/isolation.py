@@ -123,3 +123,18 @@ def test_migrate_with_keys_of_several_shards(options):
     client.ok("MSET", A, 1, C, 4)
     contains(client(*migrate), b"BUSYKEY")
     equal(client("MGET", *KEYS), [None, None, b"4"])
+
+
+def test_a_busy_script_only_delays_a_decided_transaction(options):
+    halted = Halted(options.server, busy_reply_threshold=1)
+    prepared = halted.servers[1]
+    script = prepared.client()
+    halted.begin_mset("new")
+    free_key = next(key for key in map(str, range(1000)) if script("GET", key) is None)
+    script.send("EVAL", "while true do end", 1, free_key)
+    eventually(lambda: b"BUSY" in prepared.client()("PING"), 60, "the script is busy")
+    halted.pause.ok("CLUSTER", "TXN", "RESUME")
+    eventually(lambda: halted.servers[2].call("DBSIZE") == 1, 60, "the last shard has committed")
+    eventually(lambda: halted.servers[2].info()["proxy_retried_requests"] != "0", 60, "the entry node sends COMMIT again")
+    prepared.call("SCRIPT", "KILL")
+    equal(halted.client.read(), b"OK")
