@@ -165,7 +165,7 @@ void Connection::AfterProcessing() {
   // Redis completes these commands, and the requests after them, before it sees the end of the input.
   if (session_.blocked.kind == BlockKind::kFreeing || session_.blocked.kind == BlockKind::kExternal) return;
   if (proxy_ != nullptr) {
-    if (session_.blocked.kind == BlockKind::kKeys) proxy_->Close();
+    if (proxy_->IsInBlockingCommand()) proxy_->Close();
     if (!proxy_->AwaitReplies()) return;
   }
   if (session_.is_blocked()) {

@@ -56,6 +56,7 @@ bool Client::Execute(Argv argv) {
   const Rule* rule = has_rule ? &proxy_.rules().Of(*row) : nullptr;
   const bool alone = has_rule && (rule->alone || (row->has(kEndsTransaction) && ExecRunsAlone(*this)));
   if (!MayStart(alone)) return false;
+  blocking_since_ms_ = alone && row->has(kBlocking) && !row->keys.empty() ? proxy_.loop().now().mono_ms() : 0;
   const bool was_in_transaction = session_.transaction.open;
   if (!has_rule || rule->forward == nullptr) {
     if (has_rule && RefuseIfBusy(*row)) return true;
@@ -80,6 +81,13 @@ bool Client::Execute(Argv argv) {
   if (session_.reply_mode == ReplyMode::kSkip) session_.reply_mode = ReplyMode::kOn;
   if (session_.reply_mode == ReplyMode::kSkipNext) session_.reply_mode = ReplyMode::kSkip;
   return true;
+}
+
+bool Client::IsInBlockingCommand() const {
+  // A client that closes its side at once, as `printf ... | nc` does, still reads the reply.
+  constexpr int64_t kAtOnceMs = 50;
+  return session_.blocked.kind == BlockKind::kKeys || (blocking_since_ms_ != 0 && !queue_.empty() &&
+                                                       proxy_.loop().now().mono_ms() - blocking_since_ms_ >= kAtOnceMs);
 }
 
 void Client::SendRequests() {

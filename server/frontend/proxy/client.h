@@ -30,6 +30,9 @@ class Client final : private RequestQueue::Listener {
   // Returns true if all requests are answered. Otherwise the connection is resumed when they are.
   bool AwaitReplies();
   bool has_requests() const { return !queue_.empty(); }
+  // A blocking command waits for keys, or has been delayed by a lock or a failover. If the client leaves now, the
+  // command must end, or it would pop an element for nobody.
+  bool IsInBlockingCommand() const;
   // The confirmation of a subscription waits until the other nodes know of it.
   bool holds_output() const { return awaits_sync_; }
   void Close();
@@ -99,7 +102,8 @@ class Client final : private RequestQueue::Listener {
   // The replies to a pipeline come from several nodes, and should leave in one write. They do not wait if the client
   // has sent further requests, because its queue may then never be empty.
   bool gathers_ = false, gathering_is_limited_ = false;
-  int64_t blocked_until_ms_ = 0;  // 0: for ever
+  int64_t blocked_until_ms_ = 0;   // 0: for ever
+  int64_t blocking_since_ms_ = 0;  // 0 unless the latest request was a blocking command
   int64_t catching_up_since_ms_ = 0;
   std::optional<Watch> watch_;
   size_t subscriptions_ = 0;                     // as the other nodes have confirmed them; MONITOR counts as one

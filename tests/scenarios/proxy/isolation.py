@@ -1,5 +1,8 @@
 """Transactions across shards beside queries over all shards, expiry, slow clients and limits."""
 
+import socket
+import time
+
 import pytest
 
 from scenarios.proxy.cross_slot import Halted, execute, wait_for_field
@@ -138,3 +141,18 @@ def test_a_busy_script_only_delays_a_decided_transaction(options):
     eventually(lambda: halted.servers[2].info()["proxy_retried_requests"] != "0", 60, "the entry node sends COMMIT again")
     prepared.call("SCRIPT", "KILL")
     equal(halted.client.read(), b"OK")
+
+
+def test_a_delayed_pop_ends_when_its_client_leaves(options):
+    halted = Halted(options.server)
+    server, keys = halted.servers[0], halted.keys
+    for count, queues in enumerate((keys[:1], keys[:2]), 1):
+        halted.client.pipeline([("MULTI",), *(("RPUSH", key, "job") for key in keys)])
+        halted.begin("EXEC")
+        worker = connect(server)
+        worker.send("BRPOP", *queues, 0)
+        wait_for_field(server, "proxy_open_transactions", 2)
+        time.sleep(0.06)  # the worker's own timeout
+        worker.socket.shutdown(socket.SHUT_WR)
+        assert worker.at_end(), "the command is still waiting for the lock"
+        equal((halted.go_on(), halted.client("LLEN", keys[0])), ([count] * 3, count))
