@@ -77,6 +77,15 @@ def test_locked_keys_are_not_evicted(options):
     equal((halted.go_on(), halted.client("LRANGE", source, 0, -1)), (b"moved", [b"stays"]))
 
 
+def test_a_large_command_evicts_nothing_on_its_entry_node(options):
+    cluster = ProxiedShards(options.server, appendonly="no", maxmemory_policy="allkeys-random")
+    entry, value = cluster.target, b"x" * 6_000_000
+    client = connect(entry)
+    client.ok("SET", B, "cached")
+    entry.call("CONFIG", "SET", "maxmemory", int(entry.info()["used_memory"]) + (5 << 20))
+    equal([client("MSET", A, value, C, value), client("GET", B)], [b"OK", b"cached"])
+
+
 @pytest.mark.parametrize("rewritten", [False, True])
 def test_prepared_work_survives_a_restart(options, rewritten):
     halted = Halted(options.server, appendonly="yes", appendfsync="always")

@@ -8,6 +8,7 @@
 #include "cluster/base/slot.h"
 #include "cluster/transactions/participant.h"
 #include "protocol/request_writer.h"
+#include "server/clients/clients.h"
 #include "server/config/config.h"
 #include "server/execution/dispatcher.h"
 #include "server/execution/server_state.h"
@@ -30,6 +31,8 @@ constexpr int kUndeclaredKeysMax = 100;
 // XREADGROUP CLAIM also returns entries because time has passed.
 constexpr int64_t kClaimEveryMs = 100;
 constexpr size_t kLoggedKeysMax = 8;
+// Of a request, without its anchors and its work. Spare capacity of a large request would count as data.
+constexpr size_t kStepBytesMax = 160;
 
 constexpr std::string_view kOutcomeUnknown =
     "UNCOMMITTED A shard did not confirm the command. The outcome is unknown: it is applied on all shards or on none";
@@ -40,6 +43,7 @@ class Driver final : public Operation {
   // `finish` is empty for a single command.
   Driver(const Request& request, std::vector<QueuedCommand> commands, std::function<void(std::string_view)> finish)
       : Operation(request), finish_(std::move(finish)) {
+    memory_.CountIn(services_.clients.buffer_bytes());
     SetPlan(std::move(commands));
   }
 
@@ -50,6 +54,14 @@ class Driver final : public Operation {
 
   void SetPlan(std::vector<QueuedCommand> commands) {
     plan_.emplace(proxy_.rules(), client_.session().db, databases(), std::move(commands));
+    CountMemory();
+  }
+
+  // As a client's buffers, it does not cause eviction.
+  void CountMemory() {
+    size_t bytes = plan_->bytes + received_bytes_;
+    for (const Shard& shard : shards_.all()) bytes += shard.work.capacity();
+    memory_.Set(bytes);
   }
 
   // ---- one attempt
@@ -69,6 +81,7 @@ class Driver final : public Operation {
     refusal_.clear();
     trial_ = {};
     now_ms_ = trial_us_ = 0;
+    received_bytes_ = 0;
     Continue();
   }
 
@@ -110,6 +123,7 @@ class Driver final : public Operation {
     if (coordinator_->steps().empty()) return OnOutcome();
     std::vector<Part> parts;
     for (const Coordinator::Step& step : coordinator_->steps()) parts.push_back(PartOf(step));
+    CountMemory();
     Send(std::move(parts), [this](std::span<Part> answered) {
       std::vector<Result> results;
       for (const Coordinator::Step& step : coordinator_->steps())
@@ -121,7 +135,7 @@ class Driver final : public Operation {
 
   // commands/cluster/cluster_transactions.cc describes the requests.
   Part PartOf(const Coordinator::Step& step) {
-    const Shard& shard = shards_.all()[step.shard];
+    Shard& shard = shards_.all()[step.shard];
     const std::string_view verb = transactions::kVerbNames[static_cast<size_t>(step.verb)];
     Part part = BeginStep(shard);
     part.writes = step.verb == Verb::kDecide || step.verb == Verb::kCommit || step.verb == Verb::kResolve;
@@ -136,9 +150,11 @@ class Driver final : public Operation {
     } else {
       const bool has_effects = kind_ == Coordinator::Kind::kComputed && step.verb != Verb::kRead;
       const bool only_locks = kind_ == Coordinator::Kind::kWrites && step.verb == Verb::kRead;
-      const std::string conditions = has_effects ? "" : shard.conditions;
-      protocol::AppendCommand({"CLUSTER", "TXN", verb, id_, std::to_string(has_effects ? now_ms_ : 0),
-                               AnchorsFor(step.verb), only_locks ? conditions : conditions + shard.work},
+      std::string work = only_locks ? "" : std::exchange(shard.work, {});
+      if (!has_effects) work.insert(0, shard.conditions);
+      const std::string anchors = AnchorsFor(step.verb);
+      part.request.reserve(part.request.size() + anchors.size() + work.size() + kStepBytesMax);
+      protocol::AppendCommand({"CLUSTER", "TXN", verb, id_, std::to_string(has_effects ? now_ms_ : 0), anchors, work},
                               &part.request);
     }
     return part;
@@ -156,6 +172,7 @@ class Driver final : public Operation {
   Result ResultOf(const Coordinator::Step& step, const Part& part) {
     Shard& shard = shards_.all()[step.shard];
     const bool is_by_anchor = part.slot >= 0;
+    received_bytes_ += part.reply.size();
     if (protocol::IsRawError(part.reply)) {
       if (refusal_.empty()) refusal_ = protocol::RawText(part.reply);
       return is_by_anchor || part.reply.starts_with("-UNCOMMITTED") ? Result::kLost : Result::kNo;
@@ -205,6 +222,7 @@ class Driver final : public Operation {
   // ---- commands on copies
 
   void RunOnCopies(std::function<void()> then) {
+    CountMemory();
     size_t bytes = 0;
     for (const auto& [key, copy] : plan_->copies) bytes += copy.reply.size();
     services_.stats.cross_slot_copied_bytes += bytes;
@@ -355,6 +373,7 @@ class Driver final : public Operation {
 
   const std::function<void(std::string_view)> finish_;
   std::optional<Plan> plan_;
+  protocol::ByteShare memory_;
   std::map<int, Node> asked_;
   int undeclared_keys_ = 0;
   int64_t began_us_ = 0;                // without the time that it was blocked
@@ -368,6 +387,7 @@ class Driver final : public Operation {
   int64_t now_ms_ = 0;   // the latest time at which a copy was made
   Copies::Result trial_;
   int64_t trial_us_ = 0;
+  size_t received_bytes_ = 0;
 };
 
 QueuedCommand Queued(const Request& request) { return {&request.row, {request.argv.begin(), request.argv.end()}}; }

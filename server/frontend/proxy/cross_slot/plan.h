@@ -69,6 +69,7 @@ class Plan {
   std::vector<Command> commands;
   std::map<Key, Copy> copies;
   std::vector<cluster::Slot> slots;  // ascending
+  size_t bytes = 0;                  // about the memory of the commands
   bool writes = false, uses_copies = false, has_script = false, may_need_other_keys = false, uses_all_slots = false;
 
  private:

@@ -75,7 +75,12 @@ void Shards::AddPieces(Command& command) {
 void Shards::AddPermit(const Command& command) {
   std::set<Shard*> owners;
   for (const cluster::Slot slot : command.slots) owners.insert(&Of(slot));
-  for (Shard* shard : owners) AppendItem(shard->work, Item::kPermit, command.db, command.argv);
+  // Permissions do not depend on long values, so those need not travel to every shard.
+  constexpr size_t kValueBytesMax = 256;
+  Words argv;
+  for (const std::string_view argument : command.argv) argv.push_back(argument.substr(0, kValueBytesMax));
+  ForEachKey(*command.row, command.argv, 0, 1, [&](int, size_t index) { argv[index] = command.argv[index]; });
+  for (Shard* shard : owners) AppendItem(shard->work, Item::kPermit, command.db, argv);
 }
 
 void Shards::SetFirstWork(Plan& plan, int databases) {
