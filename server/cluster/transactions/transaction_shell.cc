@@ -333,6 +333,7 @@ void TransactionShell::Cron() {
   if (services_.unit.under_way() || services_.server_state.is_loading()) return;
   Refresh();
   std::erase_if(claims_, [this](const auto& claim) { return claim.second.until_us < loop_.now().mono_us; });
+  to_ask_.clear();
   if (!MayWrite()) return;
   const auto earlier = std::exchange(open_since_, {});
   for (const auto& question :
@@ -342,8 +343,14 @@ void TransactionShell::Cron() {
     const uint64_t position = open_since_[question] =
         known != earlier.end() ? known->second : services_.barrier.position();
     if (known == earlier.end() || services_.barrier.Required({position, position}) != 0) continue;
-    if (questions_.size() < kQuestionsMax && !questions_.contains(question)) Ask(question);
+    to_ask_.push_back(question);
   }
+  AskMore();
+}
+
+void TransactionShell::AskMore() {
+  for (; !to_ask_.empty() && questions_.size() < kQuestionsMax; to_ask_.pop_back())
+    if (!questions_.contains(to_ask_.back()) && participant_.HasRecord(to_ask_.back().id)) Ask(to_ask_.back());
 }
 
 void TransactionShell::Ask(const Participant::Question& question) {
@@ -368,6 +375,7 @@ void TransactionShell::Ask(const Participant::Question& question) {
     services_.unit.Begin();
     participant().OnAnswer(question, !reply.IsNull());
     services_.unit.End();
+    AskMore();
   });
 }
 

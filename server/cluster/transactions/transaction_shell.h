@@ -78,6 +78,7 @@ class TransactionShell final : private Participant::Host {
   void OnDemoted() {
     participant_.DropLocks();
     open_since_.clear();
+    to_ask_.clear();
   }
   void DropRecords();
 
@@ -99,6 +100,7 @@ class TransactionShell final : private Participant::Host {
   void Propagate(Argv command);
   bool MayWrite() const;
   void ForgetNow();
+  void AskMore();
   void Ask(const Participant::Question& question);
   void OnRecordsChanged();
 
@@ -118,6 +120,7 @@ class TransactionShell final : private Participant::Host {
   std::vector<KeyPosition> keys_;
   std::vector<Id> turns_, to_forget_;
   std::unique_ptr<EventLoop::Timer> forget_timer_;
+  std::vector<Participant::Question> to_ask_;  // when there is room in `questions_`
   std::map<Participant::Question, std::unique_ptr<PeerCall>> questions_;
   std::map<Participant::Question, uint64_t> open_since_;  // a position in the replication stream
   int64_t warned_ms_ = 0, recent_until_ms_ = 0;
