@@ -156,6 +156,17 @@ void Participant::Abandon(const Id& id) {
     Close(id);
 }
 
+void Participant::DropWaiting(const std::function<bool(const Locks::Request&)>& is_chosen) {
+  std::vector<Id> ids;
+  for (const auto& [id, open] : open_)
+    if (open.lock.state == Locks::Request::State::kWaiting && is_chosen(open.lock)) ids.push_back(id);
+  for (const Id& id : ids) {
+    if (Find(id)->lock.is_held()) continue;  // it has only waited for one of the others
+    host_.OnGranted(Find(id)->lock);
+    Close(id);
+  }
+}
+
 std::vector<Participant::Question> Participant::Tick(Millis now, Millis lease_ms) {
   now_ = now;
   while (!ending_order_.empty() && now - ending_order_.front().first > kEndingsKeptMs) ForgetOldestEnding();
@@ -236,13 +247,10 @@ std::vector<std::pair<Id, const Record*>> Participant::records() const {
 }
 
 void Participant::DropLocks() {
+  DropWaiting([](const Locks::Request&) { return true; });
   std::vector<Id> ids;
   for (const auto& [id, open] : open_) ids.push_back(id);
-  for (const Id& id : ids) {
-    if (const Locks::Request& lock = Find(id)->lock; lock.state == Locks::Request::State::kWaiting)
-      host_.OnGranted(lock);
-    Abandon(id);
-  }
+  for (const Id& id : ids) Abandon(id);
   // They may describe changes that the new primary does not have.
   while (!ending_order_.empty()) ForgetOldestEnding();
 }

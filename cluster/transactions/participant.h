@@ -15,6 +15,7 @@
 #pragma once
 
 #include <deque>
+#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -83,6 +84,8 @@ class Participant {
   // ---- recovery
   // The coordinator is gone.
   void Abandon(const Id& id);
+  // The owners of these waiting requests get OnGranted, but no lock.
+  void DropWaiting(const std::function<bool(const Locks::Request&)>& is_chosen);
   struct Question {
     Id id;
     Slot anchor;

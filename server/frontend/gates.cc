@@ -99,7 +99,11 @@ constexpr const char* kNoKeysForReplicas = "ERR Replica can't interact with the 
 
 [[gnu::flatten]] Gates::Verdict Gates::Judge(Session& session, const CommandRow& row, Argv argv, int64_t now_us,
                                              Error& refusal) {
-  if (IsUnderWay(session, row, argv)) return Verdict::kHoldBack;
+  if (IsUnderWay(session, row, argv)) [[unlikely]] {
+    if (services_.cluster != nullptr)
+      refusal = services_.cluster->transactions().RefusalInPlaceOfWaiting(session, row, argv);
+    return refusal ? Verdict::kRefuse : Verdict::kHoldBack;
+  }
   if (Error why = Refusal(session, row, argv)) [[unlikely]] {
     refusal = std::move(why);
     return Verdict::kRefuse;

@@ -31,6 +31,10 @@ constexpr int64_t kForgetAfterMs = 2, kTransactionCronMs = 100;
 constexpr size_t kQuestionsMax = 64;
 constexpr int64_t kWarnEveryMs = 10'000, kRecentMs = 60'000;
 
+bool IsReachable(const cluster::NodeView* node) {
+  return node != nullptr && !node->is(cluster::kPfail | cluster::kFail);
+}
+
 }  // namespace
 
 std::vector<cluster::Slot> ListOf(const cluster::SlotSet& slots) {
@@ -228,29 +232,53 @@ bool TransactionShell::HasRecentWrites() const {
 [[gnu::noinline]] bool TransactionShell::AwaitsLock(const Session& session, const CommandRow& row, Argv argv) {
   if (session.kind != SessionKind::kNormal || session.via_proxy_port || !session.logged_in()) return false;
   if (session.blocked.kind == BlockKind::kKeys && IsClaimed(session, row, argv)) return true;
-  if (session.transaction.open && !row.has(kEndsTransaction)) return false;
+  const std::optional<Turn> turn = TurnOf(session, row, argv);
+  if (turn && !IsStuck(*turn)) AwaitTurn(*turn);
+  return turn.has_value();
+}
+
+Error TransactionShell::RefusalInPlaceOfWaiting(const Session& session, const CommandRow& row, Argv argv) {
+  const std::optional<Turn> turn = stuck_anchors_.any() ? TurnOf(session, row, argv) : std::nullopt;
+  return turn && IsStuck(*turn) ? Error(ErrorCode::kNotServedHere, std::string(kStuck)) : Error();
+}
+
+std::optional<TransactionShell::Turn> TransactionShell::TurnOf(const Session& session, const CommandRow& row,
+                                                               Argv argv) {
+  if (session.transaction.open && !row.has(kEndsTransaction)) return std::nullopt;
   for (const QueuedCommand& command : session.transaction.commands)
-    if (AwaitsLock(own_.session, *command.row, std::vector<std::string_view>(command.argv.begin(), command.argv.end())))
-      return true;
+    if (const auto turn =
+            TurnOf(own_.session, *command.row, std::vector<std::string_view>(command.argv.begin(), command.argv.end())))
+      return turn;
   // A prepared change must break the watch.
   for (size_t i = 0; session.transaction.open && i < session.transaction.watched.size(); ++i)
     if (const auto slot = cluster::SlotOf(session.transaction.watched[i].key);
         participant_.locks().IsHeld(Mode::kWrite, slot))
-      return AwaitTurn(slot, Mode::kPause);
+      return Turn{slot};
   if (row.group == Group::kCluster && row.name == "setslot" && !services_.server_state.is_replica()) {
     const auto slot = static_cast<cluster::Slot>(protocol::ParseUint64(argv[2]).value_or(0) % cluster::kSlotCount);
     const auto is_held = [&](Mode mode) { return participant_.locks().IsHeld(mode, slot); };
-    return (is_held(Mode::kRead) || is_held(Mode::kWrite) || is_held(Mode::kPin)) && AwaitTurn(slot, Mode::kDrain);
+    if (is_held(Mode::kRead) || is_held(Mode::kWrite) || is_held(Mode::kPin)) return Turn{slot, Mode::kDrain};
   }
-  return IsLocked(row, argv) && AwaitTurn(LockedSlotOf(row, argv), Mode::kPause);
+  return IsLocked(row, argv) ? std::optional(Turn{LockedSlotOf(row, argv)}) : std::nullopt;
 }
 
-bool TransactionShell::AwaitTurn(std::optional<cluster::Slot> slot, Mode mode) {
-  Id id = fmt::format("turn:{}:{}", static_cast<int>(mode), slot.value_or(cluster::kSlotCount));
-  if (participant_.Knows(id)) return true;
-  participant_.Lock(id, {slot ? std::vector{*slot} : ListOf(~cluster::SlotSet()), mode, kWaitingCommands});
+void TransactionShell::AwaitTurn(const Turn& turn) {
+  Id id = fmt::format("turn:{}:{}", static_cast<int>(turn.mode), turn.slot.value_or(cluster::kSlotCount));
+  if (participant_.Knows(id)) return;
+  participant_.Lock(id,
+                    {turn.slot ? std::vector{*turn.slot} : ListOf(~cluster::SlotSet()), turn.mode, kWaitingCommands});
   turns_.push_back(std::move(id));
-  return true;
+}
+
+bool TransactionShell::IsStuck(std::span<const cluster::Slot> slots, Mode mode) const {
+  const auto is_stuck = [&](cluster::Slot slot) {
+    return stuck_slots_[slot] || (mode == Mode::kDrain && stuck_anchors_[slot]);
+  };
+  return mode != Mode::kPin && std::ranges::any_of(slots, is_stuck);
+}
+
+bool TransactionShell::IsStuck(const Turn& turn) const {
+  return turn.slot ? IsStuck({&*turn.slot, 1}, turn.mode) : has_stuck_slots();
 }
 
 void TransactionShell::OnGranted(const cluster::transactions::Locks::Request& request) {
@@ -296,8 +324,9 @@ bool TransactionShell::EndPause(const Session& session) {
 }
 
 bool TransactionShell::Drain(const Id& id, const cluster::SlotSet& slots) {
-  return participant().Knows(id) ? participant_.HeldLock(id) != nullptr
-                                 : participant_.Lock(id, {ListOf(slots), Mode::kDrain});
+  if (participant().Knows(id)) return participant_.HeldLock(id) != nullptr;
+  std::vector<cluster::Slot> list = ListOf(slots);
+  return !IsStuck(list, Mode::kDrain) && participant_.Lock(id, {std::move(list), Mode::kDrain});
 }
 
 // ---- recovery
@@ -329,10 +358,30 @@ void TransactionShell::ForgetNow() {
   for (const Id& id : std::exchange(to_forget_, {})) may_write ? participant().Forget(id) : participant().Abandon(id);
 }
 
+void TransactionShell::FindStuckSlots() {
+  const cluster::Core& core = services_.cluster->core();
+  const int64_t now_ms = loop_.now().mono_ms();
+  if (core.ok() || cluster_was_ok_ms_ == 0) cluster_was_ok_ms_ = now_ms;
+  // No shard answers a question while the cluster is down.
+  const auto cannot_answer = [&](cluster::Slot anchor) {
+    return !IsReachable(core.OwnerOf(anchor)) || now_ms - cluster_was_ok_ms_ > services_.config.cluster_node_timeout;
+  };
+  stuck_slots_.reset();
+  stuck_anchors_.reset();
+  for (const auto& [id, record] : participant_.records()) {
+    if (services_.server_state.is_replica() || std::ranges::none_of(record->peers, cannot_answer)) continue;
+    stuck_anchors_.set(record->anchor);
+    for (const cluster::Slot slot : record->slots) stuck_slots_.set(slot);
+  }
+  if (stuck_anchors_.any())
+    participant_.DropWaiting([this](const auto& request) { return IsStuck(request.slots, request.mode); });
+}
+
 void TransactionShell::Cron() {
   if (services_.unit.under_way() || services_.server_state.is_loading()) return;
   Refresh();
   std::erase_if(claims_, [this](const auto& claim) { return claim.second.until_us < loop_.now().mono_us; });
+  FindStuckSlots();
   to_ask_.clear();
   if (!MayWrite()) return;
   const auto earlier = std::exchange(open_since_, {});
@@ -355,7 +404,7 @@ void TransactionShell::AskMore() {
 
 void TransactionShell::Ask(const Participant::Question& question) {
   const cluster::NodeView* owner = services_.cluster->core().OwnerOf(question.anchor);
-  if (owner == nullptr || owner->is(cluster::kPfail | cluster::kFail)) return;
+  if (!IsReachable(owner)) return;
   PeerClient::Request request = {
       .peer = ClientPortOf(owner->endpoint, services_.config),
       .commands = {{"CLUSTER", "TXN", std::string(kVerbNames[static_cast<size_t>(question.verb)]), question.id,

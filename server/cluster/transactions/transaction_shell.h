@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "cluster/transactions/participant.h"
+#include "protocol/error.h"
 #include "server/cluster/transactions/detached_session.h"
 #include "server/cluster/transactions/work.h"
 #include "server/net/event_loop.h"
@@ -39,6 +40,14 @@ class TransactionShell final : private Participant::Host {
   bool HoldsBack(const Session& session, const CommandRow& row, Argv argv) {
     return (participant_.size() != 0 || !claims_.empty()) && AwaitsLock(session, row, argv);
   }
+  // The error for a command that HoldsBack, if its lock is stuck.
+  Error RefusalInPlaceOfWaiting(const Session& session, const CommandRow& row, Argv argv);
+  // Whether the request would wait for a transaction that cannot end, because another of its shards is down. It must
+  // not wait: it would also block all later requests that it conflicts with.
+  bool IsStuck(std::span<const cluster::Slot> slots, Mode mode) const;
+  bool has_stuck_slots() const { return stuck_slots_.any(); }
+  static constexpr std::string_view kStuck =
+      "CLUSTERDOWN A slot is locked by a transaction across shards that waits for a failed shard";
   // For a command of a script, which cannot wait.
   bool IsLocked(const CommandRow& row, Argv argv);
   // A transaction writes here, or has done so recently enough that a running query may have missed it on another shard.
@@ -88,12 +97,20 @@ class TransactionShell final : private Participant::Host {
     int64_t until_us;
   };
 
+  // The lock under which a waiting command can run.
+  struct Turn {
+    std::optional<cluster::Slot> slot;  // nothing stands for all slots
+    Mode mode = Mode::kPause;
+  };
+
   bool AwaitsLock(const Session& session, const CommandRow& row, Argv argv);
+  std::optional<Turn> TurnOf(const Session& session, const CommandRow& row, Argv argv);
+  bool IsStuck(const Turn& turn) const;
+  void FindStuckSlots();
   bool IsClaimed(const Session& session, const CommandRow& row, Argv argv);
   std::optional<cluster::Slot> LockedSlotOf(const CommandRow& row, Argv argv);
   bool NeedsLockedShard(const CommandRow& row) const;  // after LockedSlotOf
-  // Nothing stands for all slots. Returns true.
-  bool AwaitTurn(std::optional<cluster::Slot> slot, Mode mode);
+  void AwaitTurn(const Turn& turn);
   void GiveTurns();
   void RunCommand(Session& session, protocol::ReplyWriter& writer, Argv argv, bool is_effect);
   void Cron();
@@ -123,7 +140,8 @@ class TransactionShell final : private Participant::Host {
   std::vector<Participant::Question> to_ask_;  // when there is room in `questions_`
   std::map<Participant::Question, std::unique_ptr<PeerCall>> questions_;
   std::map<Participant::Question, uint64_t> open_since_;  // a position in the replication stream
-  int64_t warned_ms_ = 0, recent_until_ms_ = 0;
+  int64_t warned_ms_ = 0, recent_until_ms_ = 0, cluster_was_ok_ms_ = 0;
+  cluster::SlotSet stuck_slots_, stuck_anchors_;
   std::map<std::string, Claim, std::less<>> claims_;
 };
 

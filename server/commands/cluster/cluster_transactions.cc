@@ -110,11 +110,14 @@ void WaitForKeys(CommandContext& ctx, TransactionShell& shell) {
 }
 
 void PauseTransactions(CommandContext& ctx, TransactionShell& shell) {
-  constexpr std::string_view kIsReplica = "CLUSTERDOWN The node is a replica";
-  if (ctx.services.cluster->core().me().is(cluster::kReplica)) return ctx.reply.Error(kIsReplica);
+  const auto refusal = [&core = ctx.services.cluster->core()] {
+    return core.me().is(cluster::kReplica) ? "CLUSTERDOWN The node is a replica" : TransactionShell::kStuck;
+  };
+  if (ctx.services.cluster->core().me().is(cluster::kReplica) || shell.has_stuck_slots())
+    return ctx.reply.Error(refusal());
   if (shell.Pause(ctx.session)) return ctx.reply.Ok();
-  ctx.services.blocking.Block(ctx.session, BlockKind::kExternal, 0, [kIsReplica](Session& session, WakeReason reason) {
-    reason == WakeReason::kReady ? session.reply.Ok() : session.reply.Error(kIsReplica);
+  ctx.services.blocking.Block(ctx.session, BlockKind::kExternal, 0, [refusal](Session& session, WakeReason reason) {
+    reason == WakeReason::kReady ? session.reply.Ok() : session.reply.Error(refusal());
   });
 }
 
@@ -123,8 +126,8 @@ void PauseForQuery(CommandContext& ctx, TransactionShell& shell) {
   if (ctx.argv[2] == "RESUME") return ctx.reply.Integer(shell.participant().Release(id));
   shell.MarkUsed();
   if (shell.participant().Knows(id)) return ctx.reply.Integer(shell.participant().HeldLock(id) != nullptr);
-  ctx.reply.Integer(
-      shell.participant().Lock(id, {transactions::ListOf(~cluster::SlotSet()), transactions::Mode::kPause}));
+  ctx.reply.Integer(!shell.has_stuck_slots() && shell.participant().Lock(id, {transactions::ListOf(~cluster::SlotSet()),
+                                                                              transactions::Mode::kPause}));
 }
 
 void ReplayRecord(CommandContext& ctx) {

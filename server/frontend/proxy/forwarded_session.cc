@@ -175,6 +175,8 @@ std::string ForwardedSession::RefusalBySlots() {
     return "TRYAGAIN The slot is migrating";
   if (!conditions_->slots.empty() && conditions_->slots != DigestOfSlots(core.me().slots & ~core.Migrating()))
     return std::string(kOtherSlotsError);
+  if (const auto& lock = conditions_->lock; lock && services_.cluster->transactions().IsStuck(lock->slots, lock->mode))
+    return std::string(transactions::TransactionShell::kStuck);
   return {};
 }
 

@@ -5,6 +5,7 @@ import shutil
 
 import pytest
 
+from support.cluster import node_id, nodes_seen_by
 from support.proxy_port import KEYS, ProxiedShards, connect, next_message
 from support.scenario import contains, equal
 from support.shards import SLOT, Shards, cut_replication, restore_replication
@@ -28,6 +29,7 @@ class Halted:
     def __init__(self, binary, **options):
         self.cluster = ProxiedShards(binary, node_timeout_ms=120_000, **options)
         self.servers, self.keys = zip(*sorted(zip(self.cluster.servers, KEYS), key=lambda pair: pair[0].call("CLUSTER", "MYSHARDID")))
+        self.ids = [node_id(server) for server in self.servers]
         self.client, self.pause = connect(self.servers[2]), self.servers[2].client()
 
     def begin(self, *command):
@@ -109,6 +111,36 @@ def test_the_shards_abort_without_the_entry_node(options):
     halted.servers[2].kill()
     equal([server.call("GET", key) for server, key in zip(halted.servers[:2], halted.keys)], [None, None])
     equal(halted.servers[1].info()["proxy_transaction_recoveries"], "1")
+
+
+def test_nothing_waits_for_a_decider_that_has_failed(options):
+    halted = Halted(options.server, cluster_require_full_coverage="no", proxy_timeout=1)
+    (decider, prepared, last), key = halted.servers, halted.keys[1]
+    halted.begin_mset("new")
+    reader, counter, crossing = prepared.client(), prepared.client(), connect(prepared)
+    free_keys = [name for name in map(str, range(40)) if reader("GET", name) is None]
+    reader.send("GET", key)
+    counter.send("DBSIZE")  # redis-cli --cluster fix begins with it
+    wait_for_field(prepared, "proxy_open_transactions", 3)
+    crossing.send("MGET", *free_keys)  # it waits behind DBSIZE
+    decider.stop()
+    halted.pause.ok("CLUSTER", "TXN", "RESUME")
+    wait_for_field(last, "proxy_open_transactions", 1)
+    lost = nodes_seen_by(prepared)[halted.ids[0]].ranges[0]
+    for server in (prepared, last):
+        server.call("CONFIG", "SET", "cluster-node-timeout", 500)
+    for client in (reader, counter):
+        contains(client.read(), b"waits for a failed shard")
+    for server in (prepared, last):
+        server.call("CONFIG", "SET", "cluster-node-timeout", 120_000)
+    crossing.read()
+    eventually(lambda: crossing("MGET", *free_keys) == [None] * len(free_keys), 60, "the other slots are served")
+    contains(crossing("MGET", key, *free_keys), b"waits for a failed shard")
+
+    for server in (prepared, last):
+        server.call("CLUSTER", "FORGET", halted.ids[0])
+    last.call("CLUSTER", "ADDSLOTSRANGE", *lost)
+    eventually(lambda: crossing("MGET", *KEYS) == [None] * 3, 60, "the new owner of the slots lets the transaction abort")
 
 
 def test_a_refusal_of_one_shard_changes_nothing(options):
