@@ -251,7 +251,7 @@ void BlockedKeys::ServeKey(int db, const std::string& key, int64_t wall_ms) {
     Queue& queue = *found->second;
     Session* const session = *place++;
     const store::EntryRef entry = keyspace_.db(db).Peek(key);
-    if (!entry && queue.awaiting_loss == 0) return;
+    if (entry ? is_claimed_ && is_claimed_(db, key) : queue.awaiting_loss == 0) return;
     const Wait& wait = *waits_.at(session);
     if (!wait.wakes_on_loss && (!entry || entry.type() != wait.type)) continue;
     if (wait.size_min > 1 && entry.object()->size() < wait.size_min) continue;  // it keeps its place

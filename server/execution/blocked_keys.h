@@ -84,6 +84,11 @@ class BlockedKeys : public store::ChangeObserver {
   // A key whose value changed in place may have what somebody waits for.
   void Signal(int db, std::string_view key) { Note(db, key, Event::kThere); }
 
+  // No client is served while all elements of its key are claimed. Call Signal when a claim ends.
+  void AskForClaims(std::function<bool(int db, std::string_view key)> is_claimed) {
+    is_claimed_ = std::move(is_claimed);
+  }
+
   // Between execution units, by the dispatcher.
   bool any_ready() const { return !ready_.empty(); }
   // Ready, but those who wait for it are paused.
@@ -129,6 +134,7 @@ class BlockedKeys : public store::ChangeObserver {
   Dispatcher& dispatcher_;
   ExecutionUnit& unit_;
   const ServerState& server_state_;
+  std::function<bool(int db, std::string_view key)> is_claimed_;
   std::vector<Queues> queues_;  // by database
   std::unordered_map<Session*, std::unique_ptr<Wait>> waits_;
   std::set<std::pair<int64_t, Session*>> retries_;

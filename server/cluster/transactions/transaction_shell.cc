@@ -12,6 +12,7 @@
 #include "server/clients/pubsub.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/config/config.h"
+#include "server/execution/blocked_keys.h"
 #include "server/execution/commit_tracker.h"
 #include "server/execution/dispatcher.h"
 #include "server/execution/server_state.h"
@@ -29,6 +30,7 @@ constexpr std::string_view kRecordsSection = "transactions";
 constexpr uint64_t kWaitingCommands = UINT64_MAX;
 constexpr int64_t kForgetAfterMs = 2, kTransactionCronMs = 100;
 constexpr size_t kQuestionsMax = 64;
+constexpr int64_t kClaimsPerNodeTimeout = 16;
 constexpr int64_t kWarnEveryMs = 10'000, kRecentMs = 60'000;
 
 bool IsReachable(const cluster::NodeView* node) {
@@ -55,6 +57,7 @@ void TransactionShell::Start() {
 void TransactionShell::MarkUsed() {
   if (std::exchange(is_used_, true)) return;
   loop_.Every(kTransactionCronMs, [this] { Cron(); });
+  services_.blocked_keys.AskForClaims([this](int db, std::string_view key) { return claims_.AreAllTaken(db, key); });
   services_.keyspace.AskForLockedSlots(
       [this](uint16_t slot) { return !is_running_ && participant_.locks().IsHeld(Mode::kWrite, slot); });
 }
@@ -129,9 +132,11 @@ std::optional<std::string> TransactionShell::Run(Session& session, std::string_v
   std::swap(session.out, other_output_);
   protocol::ReplyWriter writer(&session.out, session.reply.version());
   auto transfer_left = static_cast<size_t>(services_.config.proxy_max_transfer);
+  bool yields = false;
   is_running_ = true;
   const bool complete = ForEachItem(work, keyspace.database_count(), [&](Item item, int db, Argv argv) {
     session.db = db;
+    yields |= item == Item::kYields;
     if (item == Item::kSettings) {
       keyspace.SetNow(protocol::ParseInt64(argv[0]).value_or(now_before));
       writer.set_version(argv.back() == "3" ? 3 : 2);
@@ -139,8 +144,12 @@ std::optional<std::string> TransactionShell::Run(Session& session, std::string_v
       services_.pubsub.NotifyKeyspace(db, argv[0][0], argv[1], argv[2], argv.subspan(3));
     } else if (item == Item::kFetch && session.last_command != nullptr) {
       CommandContext ctx{*session.last_command, argv, session, writer, keyspace, {keyspace.now_ms(), 0}, services_};
+      const Excerpt excerpt = Excerpt::Parse(argv);
       std::string copy;
-      if (!AppendCopy(ctx, argv[0], Excerpt::Parse(argv), transfer_left, copy)) return false;
+      if (yields && excerpt.head + excerpt.tail != 0 && claims_.AreAllTaken(db, argv[0]))
+        AppendItem(copy, Item::kEffect, db, {"DEL", argv[0]});
+      else if (!AppendCopy(ctx, argv[0], excerpt, transfer_left, copy))
+        return false;
       transfer_left -= std::min(copy.size(), transfer_left);
       writer.Bulk(copy);
     } else if (item == Item::kRun || item == Item::kEffect) {
@@ -173,31 +182,8 @@ void TransactionShell::RunCommand(Session& session, protocol::ReplyWriter& write
     writer.Error(UnknownCommandText(argv.first(1)));
   }
   if (is_effect || was_full) session.out.Truncate(before);
-  if (!is_effect) return;
-  if (writer.error_count() != errors)
+  if (is_effect && writer.error_count() != errors)
     log::Warning("An effect of a transaction across slots has failed with {}", writer.last_error_code());
-  if (const auto claim = argv.size() > 1 ? claims_.find(argv[1]) : claims_.end(); claim != claims_.end())
-    if (--claim->second.count == 0) claims_.erase(claim);
-}
-
-bool TransactionShell::ClaimElement(std::string_view key, uint64_t elements) {
-  const int64_t now_us = services_.dispatcher.last_us();
-  Claim& claim = claims_[std::string(key)];
-  if (now_us >= claim.until_us) claim.count = 0;
-  if (claim.count >= elements) return false;
-  claim = {claim.count + 1, now_us + kClaimUs};
-  return true;
-}
-
-// A client that waits for several slots has been woken, and needs a moment to take its element.
-bool TransactionShell::IsClaimed(const Session& session, const CommandRow& row, Argv argv) {
-  FindRoutedKeys(row, argv, keys_);
-  return std::ranges::any_of(keys_, [&](const KeyPosition& position) {
-    const auto claim = claims_.find(argv[static_cast<size_t>(position.index)]);
-    if (claim == claims_.end() || claim->second.until_us <= services_.dispatcher.last_us()) return false;
-    const store::EntryRef entry = services_.keyspace.db(session.db).Peek(claim->first);
-    return entry && entry.object() != nullptr && entry.object()->size() <= claim->second.count;
-  });
 }
 
 // ---- other commands
@@ -231,10 +217,9 @@ bool TransactionShell::HasRecentWrites() const {
 
 [[gnu::noinline]] bool TransactionShell::AwaitsLock(const Session& session, const CommandRow& row, Argv argv) {
   if (session.kind != SessionKind::kNormal || session.via_proxy_port || !session.logged_in()) return false;
-  if (session.blocked.kind == BlockKind::kKeys && IsClaimed(session, row, argv)) return true;
   const std::optional<Turn> turn = TurnOf(session, row, argv);
   if (turn && !IsStuck(*turn)) AwaitTurn(*turn);
-  return turn.has_value();
+  return turn || claims_.HoldsBack(session, row, argv);
 }
 
 Error TransactionShell::RefusalInPlaceOfWaiting(const Session& session, const CommandRow& row, Argv argv) {
@@ -318,6 +303,7 @@ bool TransactionShell::Pause(const Session& session) {
 }
 
 bool TransactionShell::EndPause(const Session& session) {
+  claims_.End(session.id);
   if (participant_.size() == 0) return false;
   participant_.Release(fmt::format("pin:{}", session.id));
   return participant_.Release(fmt::format("pause:{}", session.id));
@@ -380,7 +366,7 @@ void TransactionShell::FindStuckSlots() {
 void TransactionShell::Cron() {
   if (services_.unit.under_way() || services_.server_state.is_loading()) return;
   Refresh();
-  std::erase_if(claims_, [this](const auto& claim) { return claim.second.until_us < loop_.now().mono_us; });
+  claims_.EndOlderThan(loop_.now().mono_us - services_.config.cluster_node_timeout * 1000 / kClaimsPerNodeTimeout);
   FindStuckSlots();
   to_ask_.clear();
   if (!MayWrite()) return;

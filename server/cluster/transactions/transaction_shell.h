@@ -11,6 +11,7 @@
 
 #include "cluster/transactions/participant.h"
 #include "protocol/error.h"
+#include "server/cluster/transactions/claims.h"
 #include "server/cluster/transactions/detached_session.h"
 #include "server/cluster/transactions/work.h"
 #include "server/net/event_loop.h"
@@ -69,16 +70,14 @@ class TransactionShell final : private Participant::Host {
   std::optional<std::string> Run(Session& session, std::string_view work);
   // Returns true once no transaction runs, and keeps it so. Otherwise the session is woken then.
   bool Pause(const Session& session);
-  // Returns whether the pause has lasted until now.
+  // Returns whether the pause has lasted until now. It also ends the claim of the session.
   bool EndPause(const Session& session);
   // Empty if this node may answer for its shard.
   std::string_view Unavailability() const;
   void ForgetSoon(Id id);
   void Erase(const Id& id) override;  // only in the replication stream
   void Replay(const Id& id, std::optional<cluster::transactions::Record> record);
-  // Of the clients that wait for a key, only as many are woken as it has elements.
-  bool ClaimElement(std::string_view key, uint64_t elements);
-  static constexpr int64_t kClaimUs = 20'000;
+  Claims& claims() { return claims_; }
 
   // ---- for ClusterShell
   void Start();
@@ -92,11 +91,6 @@ class TransactionShell final : private Participant::Host {
   void DropRecords();
 
  private:
-  struct Claim {
-    uint64_t count;
-    int64_t until_us;
-  };
-
   // The lock under which a waiting command can run.
   struct Turn {
     std::optional<cluster::Slot> slot;  // nothing stands for all slots
@@ -107,7 +101,6 @@ class TransactionShell final : private Participant::Host {
   std::optional<Turn> TurnOf(const Session& session, const CommandRow& row, Argv argv);
   bool IsStuck(const Turn& turn) const;
   void FindStuckSlots();
-  bool IsClaimed(const Session& session, const CommandRow& row, Argv argv);
   std::optional<cluster::Slot> LockedSlotOf(const CommandRow& row, Argv argv);
   bool NeedsLockedShard(const CommandRow& row) const;  // after LockedSlotOf
   void AwaitTurn(const Turn& turn);
@@ -142,7 +135,7 @@ class TransactionShell final : private Participant::Host {
   std::map<Participant::Question, uint64_t> open_since_;  // a position in the replication stream
   int64_t warned_ms_ = 0, recent_until_ms_ = 0, cluster_was_ok_ms_ = 0;
   cluster::SlotSet stuck_slots_, stuck_anchors_;
-  std::map<std::string, Claim, std::less<>> claims_;
+  Claims claims_{services_};
 };
 
 }  // namespace tessera::transactions

@@ -20,6 +20,7 @@ enum class Item : char {
   kFetch = 'f',     // key excerpt...: the reply is a string of commands that create a copy of the key
   kEffect = 'e',    // a command that repeats what has happened to a copy; it has neither a reply nor events
   kEvent = 'n',     // class event key fields...: a keyspace event
+  kYields = 'y',    // the fetches that follow leave out the elements that other clients have claimed
   // These only state conditions.
   kPermit = 'p',   // a command that the client's user must be permitted
   kKey = 'k',      // key: it must be on this node

@@ -4,7 +4,8 @@
 //     READ|READLAST|PREPARE|DECIDE id time anchors work  ->  [anchor, time, replies]
 //         `time` is 0 unless the work was computed from copies. `anchors` are those of the decider or of the others.
 //     RELEASE id                                         ->  1 or 0
-//     WAIT milliseconds type size (key last-id)...       ->  1 when a blocking command should try again
+//     WAIT milliseconds type size group (key last-id)... ->  1 when a blocking command should try again
+//         `group` is empty, or ">" and the name of a consumer group.
 //   from any node:
 //     COMMIT|RESOLVE id anchor                           ->  the replies, or null
 //   from a backup, or for a command on all keys:
@@ -27,6 +28,7 @@
 #include "server/commands/cluster/cluster.h"
 #include "server/commands/data.h"
 #include "server/execution/blocked_keys.h"
+#include "server/store/stream_object.h"
 
 namespace tessera::cluster_commands {
 namespace {
@@ -83,6 +85,16 @@ void AnswerForAnchor(CommandContext& ctx, TransactionShell& shell, Verb verb) {
   ctx.reply.Null();
 }
 
+// One consumer of a group is woken at a time, because it may read all new entries.
+bool ClaimEntries(CommandContext& ctx, TransactionShell& shell, const store::Object* value, std::string_view key,
+                  std::string_view group_argument) {
+  const auto* stream = static_cast<const store::Stream*>(value);
+  const store::StreamGroup* group =
+      stream != nullptr && !group_argument.empty() ? stream->FindGroup(group_argument.substr(1)) : nullptr;
+  return group == nullptr ||
+         (group->last_id() < stream->last_id() && shell.claims().Add(ctx.session, key, group_argument, 1));
+}
+
 void WaitForKeys(CommandContext& ctx, TransactionShell& shell) {
   KeyWait wait = {.type = static_cast<store::Type>(NumberArgument(ctx, 4)),
                   .size_min = std::max<uint64_t>(NumberArgument(ctx, 5), 1)};
@@ -90,19 +102,19 @@ void WaitForKeys(CommandContext& ctx, TransactionShell& shell) {
   wait.wakes_on_loss = wait.type == store::Type::kStream;
   const cluster::Core& core = ctx.services.cluster->core();
   std::vector<std::string_view> keys;
-  for (size_t i = 6; i + 1 < ctx.argv.size(); i += 2) {
+  for (size_t i = 7; i + 1 < ctx.argv.size(); i += 2) {
     const std::string_view key = keys.emplace_back(ctx.argv[i]);
     if (const cluster::Slot slot = cluster::SlotOf(key); !core.me().slots[slot] && core.ImportingFrom(slot) == nullptr)
       return ctx.reply.Integer(1);
     const store::EntryRef entry = ctx.db().Lookup(key, {.touch = store::Touch::kNo});
+    const store::Object* value = entry && entry.type() == wait.type ? entry.object() : nullptr;
     if (wait.type == store::Type::kStream) {
-      if (transactions::LastIdOf(entry && entry.type() == wait.type ? entry.object() : nullptr) != ctx.argv[i + 1] ||
-          ctx.services.blocked_keys.IsTryingAgain(ctx.session))
-        return ctx.reply.Integer(1);
-    } else if (entry && entry.type() == wait.type && entry.object() != nullptr &&
-               entry.object()->size() >= wait.size_min) {
-      if (shell.ClaimElement(key, entry.object()->size())) return ctx.reply.Integer(1);
-      wait.retry_us = ctx.now.mono_us + TransactionShell::kClaimUs;
+      const bool has_changed =
+          transactions::LastIdOf(value) != ctx.argv[i + 1] || ctx.services.blocked_keys.IsTryingAgain(ctx.session);
+      if (has_changed && ClaimEntries(ctx, shell, value, key, ctx.argv[6])) return ctx.reply.Integer(1);
+    } else if (value != nullptr && value->size() >= wait.size_min &&
+               shell.claims().Add(ctx.session, key, "", value->size())) {
+      return ctx.reply.Integer(1);
     }
   }
   wait.keys = keys;
@@ -165,6 +177,8 @@ void TransactionStep(CommandContext& ctx) {
 
   const auto verb = static_cast<Verb>(std::ranges::find(transactions::kVerbNames, name) - transactions::kVerbNames);
   const bool releases = verb == Verb::kRelease && count == 4 && is_forwarded;
+  // The client has the lock, and this step ends it.
+  if (verb >= Verb::kDecide && verb <= Verb::kRelease) shell.claims().End(ctx.session.id);
   if (const std::string_view reason = shell.Unavailability(); !reason.empty()) {
     if (releases) shell.participant().Abandon(Id(ctx.argv[3]));
     return ctx.reply.Error(reason);
@@ -172,7 +186,7 @@ void TransactionStep(CommandContext& ctx) {
   if (releases) return ctx.reply.Integer(shell.participant().Release(Id(ctx.argv[3])));
   if (verb <= Verb::kDecide && count == 7 && is_forwarded) return RunStep(ctx, shell, verb);
   if ((verb == Verb::kCommit || verb == Verb::kResolve) && count == 5) return AnswerForAnchor(ctx, shell, verb);
-  if (name == "WAIT" && count >= 8 && is_forwarded) return WaitForKeys(ctx, shell);
+  if (name == "WAIT" && count >= 9 && is_forwarded) return WaitForKeys(ctx, shell);
   ctx.reply.Error(kSyntaxError);
 }
 

@@ -231,6 +231,34 @@ def test_blocked_clients(options):
     equal((client("RPUSH", A, "moved"), waiters[1].read()[1]), (1, b"moved"))
 
 
+def test_blocked_clients_are_served_in_their_order(options):
+    cluster = ProxiedShards(options.server, node_timeout_ms=600_000)
+    owner, entry = cluster.source, cluster.target
+    client, direct, waiters = connect(entry), owner.client(), [connect(entry) for _ in range(5)]
+
+    def block_all(*command):
+        for count, waiter in enumerate(waiters, 1):
+            waiter.send(*command)
+            wait_for_field(owner, "blocked_clients", count)
+
+    block_all("BLPOP", A, C, 0)
+    pops = [(direct, [("LPOP", A)]), (direct, [("BLPOP", A, 0.001)]), (client, [("BLPOP", A, C, 0.001)])]
+    for job, (thief, pop) in enumerate([*pops, (client, [("MULTI",), ("RPOP", A), ("EXEC",)])]):
+        assert thief.pipeline([("RPUSH", A, job), *pop])[-1] in (None, [None])
+        equal(waiters[job].read()[1], b"%d" % job)
+    equal((client("RPUSH", A, "last"), waiters[-1].read()[1], client("DBSIZE")), (1, b"last", 0))
+
+    client.pipeline([("XGROUP", "CREATE", key, "g", 0, "MKSTREAM") for key in (A, C)])
+    block_all("XREADGROUP", "GROUP", "g", "c", "COUNT", 1, "BLOCK", 0, "STREAMS", A, C, ">", ">")
+    owner.call("CONFIG", "RESETSTAT")
+    execute(direct, *[("XADD", A, "*", "a", "b")] * 2)
+    assert all(waiter.read() for waiter in waiters[:2])
+    client.ok("MSET", "{b}after", "the attempts", "{k1}after", "")
+    contains(owner.info("commandstats")["cmdstat_xreadgroup"].encode(), b"calls=2,")
+    client.ok("XGROUP", "DESTROY", A, "g")
+    equal([waiter.read().code for waiter in waiters[2:]], ["NOGROUP"] * 3)
+
+
 def test_a_slot_that_migrates_key_by_key(options):
     cluster = ProxiedShards(options.server)
     client = connect(cluster.third)

@@ -71,6 +71,10 @@ class Driver final : public Operation {
     if (plan_->has_script && services_.server_state.is_loading())
       return Retry("LOADING this node is loading its functions");
     if (const Error error = AssignShards()) return Retry(error.text());
+    // A client that may block does not overtake those that have waited.
+    for (Shard& shard : shards_.all())
+      if (!is_exec() && plan_->commands[0].row->has(kBlocking) && !deadline_us_)
+        AppendItem(shard.conditions, transactions::Item::kYields, 0, {""});
     shards_.SetFirstWork(*plan_, databases());
     if (const Error error = SizeRefusal()) return Fail(error.text());
     kind_ = plan_->may_need_other_keys || (plan_->uses_copies && plan_->writes) ? Coordinator::Kind::kComputed
@@ -354,20 +358,25 @@ class Driver final : public Operation {
       wait_ms = wait_ms == 0 ? kClaimEveryMs : std::min(wait_ms, kClaimEveryMs);
     const std::string timeout = std::to_string(wait_ms), type = std::to_string(static_cast<int>(wait.type)),
                       size = std::to_string(wait.size_min);
+    const std::optional<std::string_view> name = ConsumerGroupOf(*plan_->commands[0].row, plan_->commands[0].argv);
+    const std::string group = name ? fmt::format(">{}", *name) : "";
     std::map<const Shard*, Words> requests;
     for (const auto& [key, last_id] : wait.keys) {
       Words& request = requests[&shards_.Of(cluster::SlotOf(key))];
-      if (request.empty()) request = {"CLUSTER", "TXN", "WAIT", timeout, type, size};
+      if (request.empty()) request = {"CLUSTER", "TXN", "WAIT", timeout, type, size, group};
       request.insert(request.end(), {key, last_id});
     }
     std::vector<Part> parts;
     for (const auto& [shard, request] : requests)
       protocol::AppendCommand(request,
                               &parts.emplace_back(Part{.kind = Part::Kind::kWait, .node = shard->node}).request);
-    Send(std::move(parts), [this](std::span<Part>) {
+    Send(std::move(parts), [this](std::span<Part> answered) {
       asked_.clear();
       ResetTimeout();
-      HasStoppedWaiting() ? EndWaiting() : Attempt();
+      if (!HasStoppedWaiting()) return Attempt();
+      const auto has_claim = [](const Part& part) { return protocol::RawInteger(part.reply) == 1; };
+      if (std::ranges::any_of(answered, has_claim)) client_.queue().SendToAll(Directive::kAbandon);
+      EndWaiting();
     });
   }
 

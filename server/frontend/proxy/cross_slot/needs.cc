@@ -108,6 +108,12 @@ constexpr std::pair<std::string_view, Need> kNeeds[] = {
 
 bool HasStreamOption(Argv argv, std::string_view option) { return FindStreamOption(argv, option) != 0; }
 
+std::optional<std::string_view> ConsumerGroupOf(const CommandRow& row, Argv argv) {
+  Excerpt excerpt;
+  if (row.name == "xreadgroup") NamedGroups(argv, 0, excerpt);
+  return excerpt.names.empty() ? std::nullopt : std::optional(excerpt.names.back());
+}
+
 Need NeedOf(const CommandRow& row, Argv argv) {
   if (row.name.starts_with("xread") && !SplitsByStream(row, argv)) return {};
   for (const auto& [names, need] : kNeeds)

@@ -1,6 +1,8 @@
 // What a command needs of its keys when it runs on copies. Without an entry in needs.cc, it needs the whole values.
 #pragma once
 
+#include <optional>
+
 #include "server/cluster/transactions/work.h"
 
 namespace tessera::proxy::cross_slot {
@@ -18,5 +20,7 @@ Need NeedOf(const CommandRow& row, Argv argv);
 
 // Whether an option of XREAD or XREADGROUP is given.
 bool HasStreamOption(Argv argv, std::string_view option);
+// Of a valid XREADGROUP.
+std::optional<std::string_view> ConsumerGroupOf(const CommandRow& row, Argv argv);
 
 }  // namespace tessera::proxy::cross_slot

@@ -1,0 +1,56 @@
+// Keeps an element for the client that has waited for it. A client that is blocked on several slots is only woken, and
+// needs a few round trips to take its element. Its claim lasts until then, so no other client is woken for the same
+// element, and none that comes later takes it first. A claim gives no right: the locks decide who gets an element.
+// Owned by TransactionShell; loop thread.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <set>
+#include <string>
+#include <string_view>
+#include <unordered_map>
+#include <vector>
+
+#include "server/execution/context.h"
+
+namespace tessera::transactions {
+
+class Claims {
+ public:
+  explicit Claims(Services& services) : services_(services) {}
+
+  bool empty() const { return claims_.empty(); }
+  // Returns false if `elements` other clients have a claim. `group` is empty unless the key is a stream.
+  bool Add(const Session& session, std::string_view key, std::string_view group, uint64_t elements);
+  // The client has made its attempt, or has gone.
+  void End(uint64_t session_id);
+  // For clients whose entry node has stalled.
+  void EndOlderThan(int64_t mono_us);
+
+  bool AreAllTaken(int db, std::string_view key) const;
+  // Whether the command could remove a claimed element. If so, Clients::ReleaseHeldBack is called when the present
+  // claims have ended. The command does not wait for later ones.
+  bool HoldsBack(const Session& session, const CommandRow& row, Argv argv);
+
+ private:
+  struct Place {
+    int db;
+    std::string key, group;
+    auto operator<=>(const Place&) const = default;
+  };
+  struct Claim {
+    Place place;
+    int64_t since_us;
+    std::set<uint64_t> held_back = {};
+  };
+
+  Claim* LatestClaimAgainst(int db, const CommandRow& row, Argv argv);
+
+  Services& services_;
+  std::unordered_map<uint64_t, Claim> claims_;  // by session
+  std::map<Place, std::vector<uint64_t>> claimants_;
+  std::set<uint64_t> has_waited_;  // sessions
+};
+
+}  // namespace tessera::transactions
