@@ -21,6 +21,7 @@ struct DebugSwitches {
   bool skip_checksums = false;  // of RDB files and DUMP payloads
   bool pause_cron = false;
   bool cross_slot_locks = true;
+  uint64_t cross_slot_small_bytes = 32 << 10;  // copying so much costs about as much as a round trip
   bool resize_reply_buffers = true;
   int64_t reply_buffer_idle_ms = kReplyBufferIdleMs;  // after which a client's spare output buffer is given back
   int64_t aof_flush_sleep_us = 0;                     // before each write to the append-only file

@@ -19,14 +19,27 @@ class Trial {
 
   virtual void OnPropagate(int db, Argv command) = 0;
   virtual void OnEvent(int db, char event_class, std::string_view event, std::string_view key, Argv fields) = 0;
-  virtual void OnBlock(const KeyWait& wait) = 0;
-  // The command reads a key that it does not name, of the same slot as one that it does.
+  virtual void OnBlock(const KeyWait& /*wait*/) {}
+  // The command reads a key that it does not name.
   virtual void OnOtherKey(int db, std::string_view key) = 0;
-  virtual void OnScriptKilled() = 0;
 
-  // ---- for the commands of a script
-  virtual std::string RefusalInScript(int db, const CommandRow& row, Argv argv) = 0;
+  class Script;
+  // Null if the trial runs no scripts.
+  virtual Script* script() { return nullptr; }
+};
+
+// A script on trial starts again when it has come to a value that is missing. It should then make the same calls.
+class Trial::Script {
+ public:
+  virtual ~Script() = default;
+
+  virtual int64_t time_us() const = 0;  // for TIME
+  virtual uint32_t seed() const = 0;    // for math.random
+  virtual std::string Refusal(int db, const CommandRow& row, Argv argv) = 0;
   virtual void Call(Session& session, protocol::ReplyWriter& reply, const CommandRow& row, Argv argv) = 0;
+  // Whether the rest of this run is void.
+  virtual bool MustStop() const = 0;
+  virtual void OnKilled() = 0;
 };
 
 // The error for a script on proxy-port that uses a key which it cannot reach.

@@ -12,7 +12,6 @@
 #include "server/execution/dispatcher.h"
 #include "server/execution/execution_unit.h"
 #include "server/execution/permissions.h"
-#include "server/execution/trial.h"
 #include "server/memory/memory_meter.h"
 #include "server/records/log.h"
 #include "server/rows/command_table.h"
@@ -64,7 +63,11 @@ void RunningScript::Run(CommandContext& ctx, const Order& order) {
   const auto keys = static_cast<size_t>(*protocol::ParseInt64(ctx.argv[order.first_key - 1]));
 
   caller_ = &ctx.session;
-  trial_ = ctx.trial;
+  trial_ = ctx.trial != nullptr ? ctx.trial->script() : nullptr;
+  if (trial_ != nullptr) {
+    time_us_ = trial_->time_us();
+    random_.Seed(trial_->seed());
+  }
   engine_ = order.function.engine;
   purpose_ = order.purpose;
   name_ = order.name;
@@ -105,7 +108,7 @@ void RunningScript::Run(CommandContext& ctx, const Order& order) {
   }
   // Its reply would show changes that will never be on disk.
   if (services_.unit.abandoned() && caller_->link != nullptr) caller_->link->CloseNow("server is shutting down");
-  if (killed_ && trial_ != nullptr) trial_->OnScriptKilled();
+  if (killed_ && trial_ != nullptr) trial_->OnKilled();
   caller_ = nullptr;
   busy_ = given_up_ = killed_ = false;
   time_us_ = 0;
@@ -143,10 +146,12 @@ void RunningScript::Call(std::span<const std::string_view> argv, protocol::Reply
   wrote_ |= row->has(kWrite) && trial_ == nullptr;
   session_.last_command = row;
   session_.last_command_parent = parent;
-  if (trial_ != nullptr) [[unlikely]]
+  if (trial_ != nullptr) [[unlikely]] {
     trial_->Call(session_, reply, *row, argv);
-  else
+    if (trial_->MustStop()) engine_->LookSoon();
+  } else {
     services_.dispatcher.CallNested({session_, *caller_, reply}, *row, argv, wall_ms_);
+  }
   if (services_.dispatcher.last_us() - looked_us_ > kLookUs) engine_->LookSoon();
 }
 
@@ -164,7 +169,7 @@ std::string RunningScript::Refusal(const CommandRow& row, std::span<const std::s
   // Commands such as PUBLISH write nothing, but they are propagated to replicas.
   if (read_only_ && row.has(kWrite | kMayReplicate))
     return "ERR Write commands are not allowed from read-only scripts.";
-  if (trial_ != nullptr) return trial_->RefusalInScript(session_.db, row, argv);
+  if (trial_ != nullptr) return trial_->Refusal(session_.db, row, argv);
   // A script that has already written is allowed to finish.
   if (!wrote_ && row.has(kWrite)) {
     if (caller_->kind == SessionKind::kNormal)
@@ -235,6 +240,7 @@ std::string_view RunningScript::Interrupt() {
     services_.dispatcher.CatchUp(looked_us_);  // the next command did not take that time
   }
   if (services_.unit.abandoned()) return "ERR Server is shutting down";
+  if (trial_ != nullptr && trial_->MustStop()) return "ERR The script starts again";
   return killed_ ? "ERR Script killed by user with SCRIPT KILL..." : "";
 }
 

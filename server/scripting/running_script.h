@@ -13,6 +13,7 @@
 #include "server/base/clock.h"
 #include "server/clients/session.h"
 #include "server/execution/services.h"
+#include "server/execution/trial.h"
 #include "server/rows/command.h"
 #include "server/rows/command_table.h"
 #include "server/scripting/engine.h"
@@ -22,7 +23,6 @@
 namespace tessera {
 
 struct CommandContext;
-class Trial;
 
 class RunningScript final : public scripting::ScriptHost {
  public:
@@ -112,7 +112,7 @@ class RunningScript final : public scripting::ScriptHost {
   scripting::Rand48 random_;
   // Of the script that runs.
   Session* caller_ = nullptr;
-  Trial* trial_ = nullptr;
+  Trial::Script* trial_ = nullptr;
   scripting::Engine* engine_ = nullptr;
   Purpose purpose_ = Purpose::kScripts;
   std::string_view name_;

@@ -52,6 +52,8 @@ uint64_t Keyspace::RandomBelow(uint64_t limit) {
   return static_cast<uint64_t>((static_cast<unsigned __int128>(internals_->context.Random()) * limit) >> 64);
 }
 
+void Keyspace::SeedRandom(uint64_t seed) { internals_->context.random_state = seed * 0x9e3779b97f4a7c15ULL | 1; }
+
 void Keyspace::SetNow(int64_t now_ms) {
   now_ms_ = now_ms;
   internals_->context.now_ms = now_ms;

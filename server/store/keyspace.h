@@ -391,6 +391,7 @@ class Keyspace {
   };
   // Below `limit`, which is above 0: good enough to choose keys and members.
   uint64_t RandomBelow(uint64_t limit);
+  void SeedRandom(uint64_t seed);
   uint64_t hash_seed() const { return options_.hash_seed; }
   // Of the hashes within values.
   uint32_t object_seed() const { return static_cast<uint32_t>(options_.hash_seed >> 32 ^ options_.hash_seed); }

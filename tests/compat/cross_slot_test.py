@@ -102,6 +102,8 @@ def test_random_requests(options, protocol):
     shared = {"notify_keyspace_events": "KA", "enable_debug_command": "yes"}
     cluster, single = ProxiedShards(options.server, cluster_databases=2, appendonly="yes", **shared), Server(options.server, **shared).start()
     entry = cluster.add_replica(cluster.source) if protocol == 3 else cluster.target
+    if protocol == 3:  # every collection stays at its owner
+        entry.call("DEBUG", "CROSS-SLOT-SMALL-BYTES", 0)
     clients, subscribers = ([connect(entry, protocol=protocol), single.client(protocol=protocol)] for _ in range(2))
     for subscriber in subscribers:
         subscriber.send("PSUBSCRIBE", "__keyspace*")

@@ -12,6 +12,17 @@ class DetachedSession final : private SessionLink {
     session.peer = "local:0";
   }
 
+  // For the commands of this client.
+  explicit DetachedSession(const Session& client) : DetachedSession(client.id) {
+    session.user = client.user;
+    session.peer = client.peer;
+    session.name = client.name;
+    session.of_valkey = client.of_valkey;
+    session.via_proxy_port = true;
+    session.reply.set_version(client.reply.version());
+    if (client.fieldsets != nullptr) session.fieldsets = std::make_unique<Fieldsets>(*client.fieldsets);
+  }
+
   bool OutputFull() override { return session.out.size() > kOutputBytesMax; }
 
   Session session;

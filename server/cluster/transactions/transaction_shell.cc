@@ -11,6 +11,7 @@
 #include "server/clients/clients.h"
 #include "server/clients/pubsub.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/transactions/preview.h"
 #include "server/config/config.h"
 #include "server/execution/blocked_keys.h"
 #include "server/execution/commit_tracker.h"
@@ -48,6 +49,8 @@ std::vector<cluster::Slot> ListOf(const cluster::SlotSet& slots) {
 
 TransactionShell::TransactionShell(EventLoop& loop, Services& services)
     : loop_(loop), services_(services), section_(services.keyspace.section(kRecordsSection)) {}
+
+TransactionShell::~TransactionShell() = default;
 
 void TransactionShell::Start() {
   if (services_.config.proxy_port != 0) MarkUsed();
@@ -144,14 +147,12 @@ std::optional<std::string> TransactionShell::Run(Session& session, std::string_v
       services_.pubsub.NotifyKeyspace(db, argv[0][0], argv[1], argv[2], argv.subspan(3));
     } else if (item == Item::kFetch && session.last_command != nullptr) {
       CommandContext ctx{*session.last_command, argv, session, writer, keyspace, {keyspace.now_ms(), 0}, services_};
-      const Excerpt excerpt = Excerpt::Parse(argv);
-      std::string copy;
-      if (yields && excerpt.head + excerpt.tail != 0 && claims_.AreAllTaken(db, argv[0]))
-        AppendItem(copy, Item::kEffect, db, {"DEL", argv[0]});
-      else if (!AppendCopy(ctx, argv[0], excerpt, transfer_left, copy))
-        return false;
-      transfer_left -= std::min(copy.size(), transfer_left);
-      writer.Bulk(copy);
+      return Fetch(ctx, yields, transfer_left);
+    } else if (item == Item::kPreview && session.last_command != nullptr) {
+      if (preview_ == nullptr) preview_ = std::make_unique<Preview>(services_);
+      const std::string result = preview_->Run(session, argv[0], transfer_left);
+      if (result.size() > transfer_left) return false;
+      writer.Bulk(result);
     } else if (item == Item::kRun || item == Item::kEffect) {
       RunCommand(session, writer, argv, item == Item::kEffect);
     }
@@ -166,6 +167,23 @@ std::optional<std::string> TransactionShell::Run(Session& session, std::string_v
   return complete ? std::optional(std::move(replies)) : std::nullopt;
 }
 
+bool TransactionShell::Fetch(CommandContext& ctx, bool yields, size_t& bytes_left) {
+  const std::string_view key = ctx.argv[0];
+  const Excerpt excerpt = Excerpt::Parse(ctx.argv);
+  if (const uint64_t bytes = BytesThatStay(ctx, key, excerpt)) {
+    ctx.reply.Integer(static_cast<int64_t>(bytes));
+    return true;
+  }
+  std::string copy;
+  if (yields && excerpt.head + excerpt.tail != 0 && claims_.AreAllTaken(ctx.session.db, key))
+    AppendItem(copy, Item::kEffect, ctx.session.db, {"DEL", key});
+  else if (!AppendCopy(ctx, key, excerpt, bytes_left, copy))
+    return false;
+  bytes_left -= std::min(copy.size(), bytes_left);
+  ctx.reply.Bulk(copy);
+  return true;
+}
+
 // The gates were passed when the work was prepared. It must not be refused now.
 void TransactionShell::RunCommand(Session& session, protocol::ReplyWriter& writer, Argv argv, bool is_effect) {
   const protocol::OutputBuffer::Mark before = session.out.End();
@@ -173,8 +191,7 @@ void TransactionShell::RunCommand(Session& session, protocol::ReplyWriter& write
   const uint64_t errors = writer.error_count();
   if (const CommandRow* row = ExecutableRow(services_.commands.FindInLog(argv), argv.size())) {
     services_.unit.set_repeats_effect(is_effect);
-    // A key or an element may be in its last millisecond, in which PEXPIREAT would delete it.
-    const int64_t now_ms = services_.keyspace.now_ms() - (is_effect && row->name.ends_with("pexpireat") ? 1 : 0);
+    const int64_t now_ms = is_effect ? TimeOfEffect(*row, services_.keyspace.now_ms()) : services_.keyspace.now_ms();
     services_.dispatcher.CallNested({session, session, writer}, *row, argv, now_ms);
     services_.unit.set_repeats_effect(false);
     services_.scheduler.KeepAlive();

@@ -26,9 +26,12 @@ using cluster::transactions::Verb;
 
 std::vector<cluster::Slot> ListOf(const cluster::SlotSet& slots);
 
+class Preview;
+
 class TransactionShell final : private Participant::Host {
  public:
   TransactionShell(EventLoop& loop, Services& services);
+  ~TransactionShell() override;
 
   // Some node has a proxy-port, or has had one.
   bool is_used() const { return is_used_; }
@@ -105,6 +108,8 @@ class TransactionShell final : private Participant::Host {
   bool NeedsLockedShard(const CommandRow& row) const;  // after LockedSlotOf
   void AwaitTurn(const Turn& turn);
   void GiveTurns();
+  // Returns false if the reply would exceed `bytes_left`.
+  bool Fetch(CommandContext& ctx, bool yields, size_t& bytes_left);
   void RunCommand(Session& session, protocol::ReplyWriter& writer, Argv argv, bool is_effect);
   void Cron();
   void Propagate(Argv command);
@@ -136,6 +141,7 @@ class TransactionShell final : private Participant::Host {
   int64_t warned_ms_ = 0, recent_until_ms_ = 0, cluster_was_ok_ms_ = 0;
   cluster::SlotSet stuck_slots_, stuck_anchors_;
   Claims claims_{services_};
+  std::unique_ptr<Preview> preview_;  // from its first use
 };
 
 }  // namespace tessera::transactions

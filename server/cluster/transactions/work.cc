@@ -4,6 +4,7 @@
 #include <set>
 
 #include "persistence/rdb/dump.h"
+#include "protocol/ascii.h"
 #include "protocol/raw_reply.h"
 #include "protocol/request_writer.h"
 #include "protocol/resp_parser.h"
@@ -25,6 +26,7 @@ std::string ReplyTo(CommandContext& ctx, std::initializer_list<std::string_view>
   protocol::ReplyWriter writer(&out);
   CommandContext inner{
       *ctx.services.commands.FindInLog(argv).row, argv, ctx.session, writer, ctx.keyspace, ctx.now, ctx.services};
+  inner.trial = ctx.trial;
   inner.row.handler(inner);
   std::string reply;
   protocol::MoveOutput(out, out.size(), reply);
@@ -84,6 +86,22 @@ void AppendStreamExcerpt(const store::Stream& stream, int db, std::string_view k
 
 }  // namespace
 
+int DatabaseIn(std::string_view text, int databases, int otherwise) {
+  const int64_t db = protocol::ParseInt64(text).value_or(-1);
+  return db >= 0 && db < databases ? static_cast<int>(db) : otherwise;
+}
+
+void ForEachKey(const CommandRow& row, Argv argv, int db, int databases,
+                const std::function<void(int db, size_t index)>& visit) {
+  int other_db = row.databases == NamedDatabases::kSecond ? DatabaseIn(argv[2], databases, db) : db;
+  for (size_t i = 3; row.databases == NamedDatabases::kOptionDb && i + 1 < argv.size(); ++i)
+    if (protocol::EqualsIgnoreCase(argv[i], "DB")) other_db = DatabaseIn(argv[++i], databases, db);
+  std::vector<KeyPosition> keys;
+  FindRoutedKeys(row, argv, keys);
+  for (const KeyPosition& key : keys) visit(key.index == 2 ? other_db : db, static_cast<size_t>(key.index));
+  if (row.databases == NamedDatabases::kSecond) visit(other_db, 1);
+}
+
 std::string ExpiryOfMember(store::EntryRef set, std::string_view member) {
   const int64_t time_ms = set ? static_cast<const store::Set*>(set.object())->ExpiryOf(member) : store::kNoExpiry;
   return time_ms == store::kNoExpiry ? "" : std::to_string(time_ms);
@@ -117,7 +135,7 @@ bool ForEachItem(std::string_view work, int databases, const std::function<bool(
 }
 
 void Excerpt::AppendTo(std::string& work, int db, std::string_view key) const {
-  if (whole) return AppendItem(work, Item::kFetch, db, {key});
+  if (whole) return AppendItem(work, Item::kFetch, db, {key, std::to_string(small_bytes)});
   const std::string head_text = std::to_string(head), tail_text = std::to_string(tail);
   std::vector<std::string_view> words = {key, head_text, tail_text, min, max};
   words.insert(words.end(), names.begin(), names.end());
@@ -125,11 +143,19 @@ void Excerpt::AppendTo(std::string& work, int db, std::string_view key) const {
 }
 
 Excerpt Excerpt::Parse(Argv fetch) {
-  if (fetch.size() < 5) return {.whole = true};
+  if (fetch.size() < 5) return {.whole = true, .small_bytes = protocol::ParseUint64(fetch.back()).value_or(UINT64_MAX)};
   const auto count = [](std::string_view text) {
     return std::min<uint64_t>(protocol::ParseUint64(text).value_or(0), kCountMax);
   };
   return {false, count(fetch[1]), count(fetch[2]), {fetch.begin() + 5, fetch.end()}, fetch[3], fetch[4]};
+}
+
+uint64_t BytesThatStay(CommandContext& ctx, std::string_view key, const Excerpt& excerpt) {
+  if (excerpt.small_bytes == UINT64_MAX) return 0;
+  const store::ExpansionScope scope(ctx.keyspace);
+  const store::EntryRef entry = ctx.db().Lookup(key, {.touch = store::Touch::kNo});
+  const uint64_t bytes = entry && entry.object() != nullptr ? entry.object()->MemoryBytes() : 0;
+  return bytes > excerpt.small_bytes && ctx.FindForWrite(key) ? bytes : 0;
 }
 
 bool AppendCopy(CommandContext& ctx, std::string_view key, const Excerpt& excerpt, size_t limit, std::string& out) {

@@ -20,6 +20,7 @@ enum class Item : char {
   kFetch = 'f',     // key excerpt...: the reply is a string of commands that create a copy of the key
   kEffect = 'e',    // a command that repeats what has happened to a copy; it has neither a reply nor events
   kEvent = 'n',     // class event key fields...: a keyspace event
+  kPreview = 'v',   // items: the reply is a string with the result of Preview::Run
   kYields = 'y',    // the fetches that follow leave out the elements that other clients have claimed
   // These only state conditions.
   kPermit = 'p',   // a command that the client's user must be permitted
@@ -35,6 +36,23 @@ inline void AppendItem(std::string& work, Item item, int db, std::initializer_li
 // Every item has at least one argument. Stops and returns false at a malformed one, or when `visit` returns false.
 bool ForEachItem(std::string_view work, int databases, const std::function<bool(Item, int db, Argv)>& visit);
 
+// The time at which an effect runs. A key or an element may be in its last millisecond, in which PEXPIREAT would delete
+// it.
+inline int64_t TimeOfEffect(const CommandRow& row, int64_t now_ms) {
+  return now_ms - (row.name.ends_with("pexpireat") ? 1 : 0);
+}
+
+struct Key {
+  int db;
+  std::string name;
+  auto operator<=>(const Key&) const = default;
+};
+
+int DatabaseIn(std::string_view text, int databases, int otherwise);
+// With the destination of MOVE or COPY in its own database.
+void ForEachKey(const CommandRow& row, Argv argv, int db, int databases,
+                const std::function<void(int db, size_t index)>& visit);
+
 // The part of a value that a command needs. Without `whole`, a value of another type than list, set, sorted set or
 // stream is copied as an empty string. A copy becomes empty only if the value would.
 struct Excerpt {
@@ -44,6 +62,8 @@ struct Excerpt {
   uint64_t head = 0, tail = 0;               // elements at the ends of a list or a sorted set
   std::vector<std::string_view> names = {};  // members, or groups of a stream; a stream's entries are left out
   std::string_view min = {}, max = {};       // with these, `head` counts from this range of scores
+  // With `whole`: a collection or a module's value with more bytes stays at its owner, which replies with its size.
+  uint64_t small_bytes = UINT64_MAX;
 
   void AppendTo(std::string& work, int db, std::string_view key) const;
   static Excerpt Parse(Argv fetch);
@@ -52,6 +72,9 @@ struct Excerpt {
 // Appends effects that create the key of the selected database anew, or delete it. Returns false, possibly before the
 // work, if `out` would exceed `limit`.
 bool AppendCopy(CommandContext& ctx, std::string_view key, const Excerpt& excerpt, size_t limit, std::string& out);
+
+// The size of a value that stays at its owner, or 0.
+uint64_t BytesThatStay(CommandContext& ctx, std::string_view key, const Excerpt& excerpt);
 
 // A shard drops a lock after this time, or asks the decider.
 inline int64_t LockLeaseMs(int64_t node_timeout_ms) { return node_timeout_ms * 3 / 4; }

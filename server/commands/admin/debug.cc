@@ -304,6 +304,8 @@ constexpr Word kWords[] = {
      "Like CONFIG REWRITE, but also writes the options that have their default value."},
     {"cross-slot-locks", 3, 3, DebugSwitch<&config::DebugSwitches::cross_slot_locks>, "CROSS-SLOT-LOCKS <0|1>",
      "Sets whether transactions across slots lock their slots. Without locks they are not isolated."},
+    {"cross-slot-small-bytes", 3, 3, DebugSwitch<&config::DebugSwitches::cross_slot_small_bytes>,
+     "CROSS-SLOT-SMALL-BYTES <bytes>", "Sets the size up to which a script with keys of several slots copies a value."},
     {"digest", 2, 2, DebugDigest, "DIGEST", "Returns a digest of the dataset."},
     {"digest-value", 2, SIZE_MAX, DebugDigestValue, "DIGEST-VALUE [<key> ...]", "Returns a digest of each value."},
     {"drop-cluster-packet-filter", 3, 3, DebugDropClusterPacketFilter, "DROP-CLUSTER-PACKET-FILTER <type>",

@@ -181,6 +181,17 @@ def test_limits_and_figures(options):
     assert [b"RENAME", b"(slots: 2, shards: 2)", A.encode(), B.encode()] in [entry[3] for entry in client("SLOWLOG", "GET", -1)]
     equal(client("TS.CREATERULE", A, B, "AGGREGATION", "avg", 10).code, "CROSSSLOT")
 
+    client.pipeline([("DEL", A, C), ("RPUSH", A, *names), ("ZADD", C, *(word for name in names for word in (1, name)))])
+    reserve = """local job, lease = redis.call('LPOP', KEYS[1]), redis.call('TIME')[2] + math.random(1000)
+    redis.call('ZADD', KEYS[3], lease, 'reserved ' .. job)
+    return {job, redis.call('LMOVE', KEYS[1], KEYS[2], 'LEFT', 'LEFT'), redis.call('LLEN', KEYS[1]), redis.call('ZCARD', KEYS[3])}"""
+    equal(client("EVAL", reserve, 3, A, B, C), [b"element:0", b"element:1", 4998, 5001])
+    equal(execute(client, ("LREM", A, 1, names[2]), ("LMOVE", A, B, "LEFT", "LEFT")), [1, b"element:3"])
+    drain = "local n = 0 while redis.pcall('LPOP', KEYS[1]) do n = n + 1 end return n"
+    contains(client("EVAL", drain, 2, A, B), b"exceed proxy-max-transfer")
+    client.ok("CONFIG", "SET", "proxy-max-transfer", "1mb")
+    equal(client("EVAL", drain, 2, A, B), 4996)
+
 
 def test_scripts_and_functions(options):
     cluster = ProxiedShards(options.server, busy_reply_threshold=10)

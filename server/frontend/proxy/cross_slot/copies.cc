@@ -7,11 +7,9 @@
 
 #include "cluster/base/slot.h"
 #include "protocol/ascii.h"
-#include "server/cluster/transactions/detached_session.h"
 #include "server/config/config.h"
 #include "server/execution/blocked_keys.h"
 #include "server/execution/dispatcher.h"
-#include "server/execution/slice_scheduler.h"
 #include "server/frontend/proxy/cross_slot/cross_slot.h"
 #include "server/store/list_object.h"
 
@@ -21,17 +19,8 @@ namespace {
 using transactions::AppendItem;
 using transactions::Item;
 
-constexpr size_t kAddressSpaceBytes = size_t{8} << 30;
-
-void Imitate(const Session& client, Session& session) {
-  session.user = client.user;
-  session.peer = client.peer;
-  session.name = client.name;
-  session.of_valkey = client.of_valkey;
-  session.via_proxy_port = true;
-  session.reply.set_version(client.reply.version());
-  if (client.fieldsets != nullptr) session.fieldsets = std::make_unique<Fieldsets>(*client.fieldsets);
-}
+// The commands start again for each of these.
+constexpr size_t kUndeclaredKeysMax = 100, kPreviewsMax = 1000;
 
 // Nothing if its keys are in several slots.
 std::optional<int> OnlySlotOf(const CommandTable& commands, Argv command) {
@@ -45,111 +34,160 @@ std::optional<int> OnlySlotOf(const CommandTable& commands, Argv command) {
   return slot;
 }
 
+// These depend on the client's session, or on whether a script runs.
+bool MayRunAtOwner(const CommandRow& row) {
+  return !row.has(kEndsTransaction) && !row.name.starts_with("sort") &&
+         !(row.group == Group::kHash && row.name == "set");
+}
+
 }  // namespace
 
-Copies::Copies(Services& services)
-    : services_(services),
-      keyspace_({.databases = services.keyspace.database_count(),
-                 .hash_seed = services.keyspace.hash_seed(),
-                 .arena_bytes_max = kAddressSpaceBytes}) {
-  keyspace_.AddObserver(this);
-}
-
-CommandContext Copies::ContextOf(Session& session, protocol::ReplyWriter& reply, const CommandRow& row, Argv argv) {
-  const Now now = {keyspace_.now_ms(), MonotonicUs()};
-  services_.dispatcher.CatchUp(now.mono_us);
-  return {row, argv, session, reply, keyspace_, now, services_, services_.config, this};
-}
-
-Copies::Result Copies::Run(Plan& plan, const Session& client, int64_t now_ms) {
-  transactions::DetachedSession detached(client.id);
-  Session& session = detached.session;
-  Imitate(client, session);
+Copies::Result Copies::Run(Plan& plan, const Session& client, int64_t now_ms, int64_t time_us) {
+  transactions::DetachedSession detached(client);
+  const Scope scope(*this, detached.session, now_ms);
   plan_ = &plan;
+  time_us_ = time_us;
   effect_bytes_ = 0;
-  keyspace_.SetNow(now_ms);
-  const uint64_t changes_since_save = services_.stats.dirty;
-  const ExecutionUnit::Nesting nesting(services_.unit);
-  const ExecutionUnit::Doing doing(services_.unit, &session, /*writes=*/false);
-  services_.unit.Begin();
-  Load(session);
+  for (auto& [key, copy] : plan.copies) {
+    copy.stays() ? void(changes_[cluster::SlotOf(key.name)]) : LoadCopy(protocol::RawText(copy.reply));
+    if (!plan.may_start_again) std::string().swap(copy.reply);
+  }
+  keyspace_.SeedRandom(static_cast<uint64_t>(time_us));
+  RunCommands(detached.session);
+  changes_.clear();
+  return std::exchange(result_, {});
+}
+
+void Copies::RunCommands(Session& session) {
   size_t reply_bytes = 0;
-  for (Command& command : plan.commands) {
-    if (!command.on_copies || result_.error || result_.missing || !result_.conditions_hold) continue;
+  for (Command& command : plan_->commands) {
+    command.reply.clear();
+    command.effects.clear();
+    if (!command.on_copies || MustStop() || !result_.conditions_hold) continue;
     command_ = &command;
+    if (command.is_script()) seed_ = static_cast<uint32_t>(keyspace_.RandomBelow(UINT32_MAX));
     session.db = command.db;
     session.last_command = command.row;
     const bool is_exec = session.transaction.open = command.row->has(kEndsTransaction);
     Call(session, session.reply, *command.row, command.argv);
+    if (!command.pieces.empty()) command.effects.clear();
     reply_bytes += session.out.size();
-    if (detached.OutputFull() || reply_bytes > BufferLimit(services_.config.proto_max_bulk_len))
+    if (session.link->OutputFull() || reply_bytes > BufferLimit(services_.config.proto_max_bulk_len))
       result_.error = "ERR The reply is too large";
     else
       MoveOutput(session.out, session.out.size(), command.reply);
-    result_.conditions_hold = !is_exec || command.reply == "*0\r\n";
+    result_.conditions_hold = !is_exec || MustStop() || command.reply == "*0\r\n";
   }
-  services_.unit.End();
-  services_.stats.dirty = changes_since_save;
-  command_ = nullptr;
-  for (int db = 0; db < keyspace_.database_count(); ++db)
-    if (keyspace_.db(db).size() != 0) keyspace_.db(db).Flush();
-  while (keyspace_.FreeStep()) services_.scheduler.KeepAlive();
-  return std::exchange(result_, {});
 }
 
-void Copies::Load(Session& session) {
-  const auto load = [&](Item /*item*/, int db, Argv argv) {
-    const CommandRow* row = ExecutableRow(services_.commands.FindInLog(argv), argv.size());
-    session.db = db;
-    if (row != nullptr) Call(session, session.reply, *row, argv);
-    session.out.Clear();
-    return row != nullptr && session.reply.error_count() == 0;
-  };
-  keyspace_.SetExpiryMode(store::ExpiryMode::kIgnore);
-  for (auto& [key, copy] : plan_->copies)
-    if (!transactions::ForEachItem(protocol::RawText(std::exchange(copy.reply, {})), keyspace_.database_count(), load))
-      result_.error = "ERR This node cannot read a value of another shard";
-  keyspace_.SetExpiryMode(std::nullopt);
+void Copies::LoadCopy(std::string_view items) {
+  if (!Load(items)) result_.error = "ERR This node cannot read a value of another shard";
 }
 
-std::string Copies::RefusalInScript(int db, const CommandRow& row, Argv argv) {
+void Copies::NeedWhole(const Key& key, bool may_stay) {
+  Copy& copy = plan_->copies[key];
+  if (copy.excerpt.whole && (may_stay || !copy.stays())) return;
+  copy = {{.whole = true, .small_bytes = may_stay ? plan_->small_bytes : UINT64_MAX}};
+  result_.is_incomplete = true;
+  if (may_stay && ++plan_->undeclared_keys > kUndeclaredKeysMax)
+    result_.error =
+        fmt::format("ERR A script with keys of several slots can use at most {} undeclared keys. Pass them in KEYS",
+                    kUndeclaredKeysMax);
+}
+
+void Copies::OnOtherKey(int db, std::string_view key) {
+  if (!is_repeating() && std::ranges::binary_search(command_->slots, cluster::SlotOf(key)))
+    NeedWhole({db, std::string(key)}, /*may_stay=*/false);
+}
+
+std::string Copies::Refusal(int db, const CommandRow& row, Argv argv) {
   if (transactions::UsesAllKeys(row)) return "ERR Script attempted to access the keys of all shards";
   const bool needs_node = row.keys.empty() && (row.has(kWrite | kAdmin | kShowsAnyKey) || row.group == Group::kModule);
-  if (needs_node || !IsSupported(row) || row.name.starts_with("ft."))
+  const bool needs_index = row.name.starts_with("ft.") && !row.name.starts_with("ft.sug");
+  if (needs_node || needs_index || !IsSupported(row))
     return fmt::format("ERR '{}' is not allowed in a script with keys of several slots",
                        services_.commands.FullName(row));
   std::string refusal;
   ForEachKey(row, argv, db, keyspace_.database_count(), [&](int key_db, size_t index) {
     if (!std::ranges::binary_search(command_->slots, cluster::SlotOf(argv[index])))
       refusal = UndeclaredKeyError(argv[index]);
-    if (!row.has(kPubsub)) OnOtherKey(key_db, argv[index]);
+    else if (!row.has(kPubsub) && !result_.error)
+      NeedWhole({key_db, std::string(argv[index])}, /*may_stay=*/true);
   });
-  return result_.missing ? "ERR The script starts again" : result_.error ? result_.error.text() : refusal;
-}
-
-void Copies::OnOtherKey(int db, std::string_view key) {
-  if (command_ == nullptr || result_.missing || !std::ranges::binary_search(command_->slots, cluster::SlotOf(key)))
-    return;
-  const auto copy = plan_->copies.find({db, std::string(key)});
-  if (copy == plan_->copies.end() || !copy->second.excerpt.whole) result_.missing = Key{db, std::string(key)};
+  return refusal;
 }
 
 void Copies::Call(Session& session, protocol::ReplyWriter& reply, const CommandRow& row, Argv argv) {
-  using Propagation = CommandContext::Propagation;
   CommandContext ctx = ContextOf(session, reply, row, argv);
-  if (!transactions::UsesAllKeys(row)) {
-    row.handler(ctx);
-  } else if (argv.size() == 1 || (argv.size() == 2 && IsAmong(protocol::LowerAscii(argv[1]), "sync async"))) {
-    // The handler would also save this node's dataset.
-    row.name == "flushall" ? keyspace_.FlushAll() : ctx.db().Flush();
+  std::set<Key> keys;
+  if (!changes_.empty() && row.group != Group::kScripting && !row.has(kPubsub))
+    ForEachKey(row, argv, session.db, keyspace_.database_count(), [&](int db, size_t index) {
+      keys.insert({db, std::string(argv[index])});
+    });
+  if (keys.size() == 1 && Stays(*keys.begin()) && !MustStop() && MayRunAtOwner(row))
+    return RunAtOwner(ctx, *keys.begin());
+  std::erase_if(keys, [this](const Key& key) { return !Stays(key); });
+  for (const Key& key : keys) LoadExcerpt(ctx, key);
+  if (MustStop()) return reply.Null();
+  Execute(ctx);
+  if (command_->pieces.empty() || !changes_.empty()) AddEffects(ctx);
+  for (const Key& key : keys) keyspace_.db(key.db).Erase(key.name);
+  outcome_ = {};
+}
+
+bool Copies::Stays(const Key& key) const {
+  const auto copy = plan_->copies.find(key);
+  return copy != plan_->copies.end() && copy->second.stays();
+}
+
+std::optional<std::string_view> Copies::Ask(const Key& key, std::string_view question) {
+  const int slot = cluster::SlotOf(key.name);
+  const auto [preview, is_new] = plan_->previews.try_emplace({slot, std::string(changes_[slot]).append(question)});
+  if (const std::string_view result = protocol::RawText(preview->second); !result.empty()) return result;
+  result_.is_incomplete = true;
+  Copy& copy = plan_->copies.at(key);
+  const int64_t bytes = protocol::RawInteger(copy.reply);
+  const bool is_cheaper_to_copy =
+      bytes <= services_.config.proxy_max_transfer && std::cmp_greater(copy.previews++ * plan_->small_bytes, bytes);
+  if (!is_new || is_cheaper_to_copy || plan_->previews.size() > kPreviewsMax) {
+    plan_->previews.erase(preview);
+    NeedWhole(key, /*may_stay=*/false);
   }
-  if (ctx.propagation == Propagation::kForced || (ctx.propagation == Propagation::kAsChanged && !changed_.empty()))
-    OnPropagate(session.db, argv);
-  if (command_ != nullptr && command_->pieces.empty()) AddEffects(ctx);
-  propagated_.clear();
-  changed_.clear();
-  events_.clear();
-  services_.scheduler.KeepAlive();
+  return std::nullopt;
+}
+
+void Copies::RunAtOwner(CommandContext& ctx, const Key& key) {
+  std::string question;
+  AppendItem(question, Item::kSettings, 0, {"0", ctx.reply.version() == 3 ? "3" : "2"});
+  AppendItem(question, Item::kRun, ctx.session.db, ctx.argv);
+  const std::optional<std::string_view> result = Ask(key, question);
+  const size_t length = result ? protocol::ReplyScanner().Scan(*result) : 0;
+  if (!result || length == protocol::ReplyScanner::kIncomplete || length == protocol::ReplyScanner::kInvalid) {
+    if (result) NeedWhole(key, /*may_stay=*/false);
+    return ctx.reply.Null();
+  }
+  protocol::OutputBuffer bytes;
+  protocol::ReplyWriter writer(&bytes, ctx.reply.version());
+  bytes.Append(result->substr(0, length));
+  ctx.reply.Splice(writer);
+  if (length == result->size()) return;
+  EffectsFor(key.name) = result->substr(length);
+  CountEffects(command_->effects.size() - 1);
+}
+
+void Copies::LoadExcerpt(const CommandContext& ctx, const Key& key) {
+  const Need need = NeedOf(ctx.row, ctx.argv);
+  const bool has_excerpt = need.extend != nullptr && ctx.row.group != Group::kStream;  // that has no entries
+  const std::set<size_t> destinations = MayRunAtOwner(ctx.row) ? DestinationsOf(ctx.row, ctx.argv) : std::set<size_t>();
+  Excerpt excerpt;
+  ForEachKey(ctx.row, ctx.argv, ctx.session.db, keyspace_.database_count(), [&](int db, size_t index) {
+    if (db != key.db || ctx.argv[index] != key.name) return;
+    has_excerpt ? need.extend(ctx.argv, index, excerpt) : void(excerpt.whole |= !destinations.contains(index));
+  });
+  if (excerpt.whole) return NeedWhole(key, /*may_stay=*/false);
+  std::string question;
+  excerpt.AppendTo(question, key.db, key.name);
+  if (const std::optional<std::string_view> items = Ask(key, question)) LoadCopy(*items);
 }
 
 std::string& Copies::EffectsFor(std::string_view key) {
@@ -159,7 +197,7 @@ std::string& Copies::EffectsFor(std::string_view key) {
 void Copies::AddEffects(CommandContext& ctx) {
   auto& effects = command_->effects;
   const size_t first = effects.size();
-  for (const auto& [db, argv] : propagated_) {
+  for (const auto& [db, argv] : outcome_.propagated) {
     const Words command(argv.begin(), argv.end());
     if (const std::optional<int> slot = OnlySlotOf(services_.commands, command)) {
       AppendItem(effects.emplace_back(*slot, "").second, Item::kEffect, db, command);
@@ -169,8 +207,15 @@ void Copies::AddEffects(CommandContext& ctx) {
       break;
     }
   }
-  std::ranges::move(events_, std::back_inserter(effects));
-  for (size_t i = first; i < effects.size(); ++i) effect_bytes_ += effects[i].second.size();
+  std::ranges::move(outcome_.events, std::back_inserter(effects));
+  CountEffects(first);
+}
+
+void Copies::CountEffects(size_t first) {
+  for (const auto& [slot, items] : std::span(command_->effects).subspan(first)) {
+    effect_bytes_ += items.size();
+    if (const auto changes = changes_.find(slot); changes != changes_.end()) changes->second += items;
+  }
   if (std::cmp_greater(effect_bytes_, services_.config.proxy_max_transfer))
     result_.error = std::string(transactions::kTooLarge);
 }
@@ -205,7 +250,7 @@ bool Copies::AddMove(const CommandContext& ctx, const Words& command) {
 
 void Copies::AddValues(CommandContext& ctx) {
   const int selected = ctx.session.db;
-  for (const auto& [db, key] : std::exchange(changed_, {})) {
+  for (const auto& [db, key] : std::exchange(outcome_.changed, {})) {
     ctx.session.db = db;
     if (!transactions::AppendCopy(ctx, key, {.whole = true}, static_cast<size_t>(ctx.config.proxy_max_transfer),
                                   EffectsFor(key)))
@@ -214,30 +259,13 @@ void Copies::AddValues(CommandContext& ctx) {
   ctx.session.db = selected;
 }
 
-void Copies::OnPropagate(int db, Argv command) {
-  if (command_ != nullptr) propagated_.push_back({db, {command.begin(), command.end()}});
-}
-
-void Copies::OnEvent(int db, char event_class, std::string_view event, std::string_view key, Argv fields) {
-  if (event_class == 'm') return;  // a miss would make a read write to its shard
-  Words words = {{&event_class, 1}, event, key};
-  words.insert(words.end(), fields.begin(), fields.end());
-  AppendItem(events_.emplace_back(cluster::SlotOf(key), "").second, Item::kEvent, db, words);
-}
-
 void Copies::OnBlock(const KeyWait& wait) {
-  if (command_ == nullptr || command_->is_script()) return;
+  if (command_->is_script()) return;
   result_.wait = Wait{{}, wait.type, wait.size_min, wait.deadline_us, {wait.argv.begin(), wait.argv.end()}};
   for (const std::string_view key : wait.keys) {
     const store::EntryRef entry = keyspace_.db(command_->db).Peek(key);
     result_.wait->keys.emplace_back(key, transactions::LastIdOf(entry ? entry.object() : nullptr));
   }
-}
-
-// The owner applies the effects at the same time of day, so there the same keys and elements have expired.
-void Copies::OnChange(int db, uint16_t /*slot*/, std::string_view key, store::ChangeKind kind) {
-  if (std::exchange(elements_have_expired_, false) || kind == store::ChangeKind::kExpired) return;
-  if (command_ != nullptr && kind != store::ChangeKind::kForm) changed_.insert({db, std::string(key)});
 }
 
 }  // namespace tessera::proxy::cross_slot

@@ -1,14 +1,21 @@
 // Runs the commands of a plan on copies of their keys, in a keyspace of its own. The effects are what the commands
-// would send to a replica, rewritten so that each has keys of one slot. Owned by Proxy; loop thread.
+// would send to a replica, rewritten so that each has keys of one slot.
+//
+// A script or a transaction often uses only a few elements of a large value, so such a value stays at its owner. The
+// owner previews each command on it (server/cluster/transactions/preview.h), or sends the elements that a move needs.
+// A script cannot wait for that. The run ends instead, and starts again when the plan has the owner's reply. A value
+// travels after all when its previews have cost as much as a copy.
+//
+// Owned by Proxy; loop thread.
 #pragma once
 
+#include <map>
 #include <optional>
-#include <set>
 #include <string>
 #include <vector>
 
 #include "protocol/error.h"
-#include "server/execution/trial.h"
+#include "server/cluster/transactions/trial_keyspace.h"
 #include "server/frontend/proxy/cross_slot/plan.h"
 
 namespace tessera::proxy::cross_slot {
@@ -22,57 +29,57 @@ struct Wait {
   std::vector<std::string> argv;  // of the next try; empty if they stay the same
 };
 
-class Copies final : private Trial, private store::ChangeObserver {
+class Copies final : private transactions::TrialKeyspace, private Trial::Script {
  public:
-  explicit Copies(Services& services);
+  explicit Copies(Services& services) : TrialKeyspace(services) {}
 
   struct Result {
     Error error = {};
-    std::optional<Key> missing = {};  // a command needs this key as well; the replies and effects are void
+    bool is_incomplete = false;  // the plan has new copies or previews to fetch; the replies and effects are void
     std::optional<Wait> wait = {};
     bool conditions_hold = true;  // of EXEC; otherwise nothing else has run
   };
-  // Sets the replies and effects of the commands. `client` may be destroyed during a slow script.
-  Result Run(Plan& plan, const Session& client, int64_t now_ms);
+  // Sets the replies and effects of the commands. `client` may be destroyed during a slow script. Keys expire by
+  // `now_ms`. TIME and random choices follow from `time_us`.
+  Result Run(Plan& plan, const Session& client, int64_t now_ms, int64_t time_us);
 
  private:
-  struct Propagated {
-    int db;
-    std::vector<std::string> argv;
-  };
+  void RunCommands(Session& session);
+  void LoadCopy(std::string_view items);
+  void NeedWhole(const Key& key, bool may_stay);
 
-  CommandContext ContextOf(Session& session, protocol::ReplyWriter& reply, const CommandRow& row, Argv argv);
-  void Load(Session& session);
+  // ---- values that stay at their owners
+  bool Stays(const Key& key) const;
+  // Returns the owner's result. Without one, the run is incomplete.
+  std::optional<std::string_view> Ask(const Key& key, std::string_view question);
+  void RunAtOwner(CommandContext& ctx, const Key& key);
+  void LoadExcerpt(const CommandContext& ctx, const Key& key);
+
   void AddEffects(CommandContext& ctx);
   bool AddMove(const CommandContext& ctx, const Words& command);
   void AddValues(CommandContext& ctx);
   std::string& EffectsFor(std::string_view key);
+  void CountEffects(size_t first);
 
-  void OnPropagate(int db, Argv command) override;
-  void OnEvent(int db, char event_class, std::string_view event, std::string_view key, Argv fields) override;
   void OnBlock(const KeyWait& wait) override;
   void OnOtherKey(int db, std::string_view key) override;
-  void OnScriptKilled() override { result_.error = "ERR Script killed by user with SCRIPT KILL..."; }
-  std::string RefusalInScript(int db, const CommandRow& row, Argv argv) override;
-  void Call(Session& session, protocol::ReplyWriter& reply, const CommandRow& row, Argv argv) override;
-  void OnChange(int db, uint16_t slot, std::string_view key, store::ChangeKind kind) override;
-  void OnFieldsExpired(int /*db*/, uint16_t /*slot*/, std::string_view /*key*/, store::Type /*type*/,
-                       std::span<const std::string> /*fields*/, Left /*left*/) override {
-    elements_have_expired_ = true;
-  }
+  Trial::Script* script() override { return this; }
 
-  Services& services_;
-  store::Keyspace keyspace_;
+  int64_t time_us() const override { return time_us_; }
+  uint32_t seed() const override { return seed_; }
+  std::string Refusal(int db, const CommandRow& row, Argv argv) override;
+  void Call(Session& session, protocol::ReplyWriter& reply, const CommandRow& row, Argv argv) override;
+  bool MustStop() const override { return result_.is_incomplete || result_.error; }
+  void OnKilled() override { result_.error = "ERR Script killed by user with SCRIPT KILL..."; }
+
   // ---- of the current Run
   Plan* plan_ = nullptr;
-  Command* command_ = nullptr;  // null while the copies are loaded
+  Command* command_ = nullptr;
   Result result_;
+  int64_t time_us_ = 0;
+  uint32_t seed_ = 0;
   size_t effect_bytes_ = 0;
-  // ---- of the current Call
-  std::vector<Propagated> propagated_;
-  std::set<Key> changed_;
-  bool elements_have_expired_ = false;               // that is the next change
-  std::vector<std::pair<int, std::string>> events_;  // as Command::effects
+  std::map<int, std::string> changes_;  // the effects so far, for each slot that has a value that stays
 };
 
 }  // namespace tessera::proxy::cross_slot

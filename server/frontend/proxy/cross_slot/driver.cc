@@ -10,6 +10,7 @@
 #include "protocol/request_writer.h"
 #include "server/clients/clients.h"
 #include "server/config/config.h"
+#include "server/config/options.h"
 #include "server/execution/dispatcher.h"
 #include "server/execution/server_state.h"
 #include "server/frontend/proxy/cross_slot/copies.h"
@@ -26,8 +27,6 @@ using cluster::transactions::Verb;
 using Outcome = Coordinator::Outcome;
 using Result = Coordinator::Result;
 
-// The script starts again for each of them.
-constexpr int kUndeclaredKeysMax = 100;
 // XREADGROUP CLAIM also returns entries because time has passed.
 constexpr int64_t kClaimEveryMs = 100;
 constexpr size_t kLoggedKeysMax = 8;
@@ -53,13 +52,15 @@ class Driver final : public Operation {
   int databases() const { return services_.keyspace.database_count(); }
 
   void SetPlan(std::vector<QueuedCommand> commands) {
-    plan_.emplace(proxy_.rules(), client_.session().db, databases(), std::move(commands));
+    plan_.emplace(proxy_.rules(), client_.session().db, databases(), services_.options.debug.cross_slot_small_bytes,
+                  std::move(commands));
     CountMemory();
   }
 
   // As a client's buffers, it does not cause eviction.
   void CountMemory() {
     size_t bytes = plan_->bytes + received_bytes_;
+    for (const auto& [question, reply] : plan_->previews) bytes += question.second.size();
     for (const Shard& shard : shards_.all()) bytes += shard.work.capacity();
     memory_.Set(bytes);
   }
@@ -84,8 +85,8 @@ class Driver final : public Operation {
     id_ = proxy_.NextTransactionId();
     refusal_.clear();
     trial_ = {};
-    now_ms_ = trial_us_ = 0;
-    received_bytes_ = 0;
+    now_ms_ = time_us_ = trial_us_ = 0;
+    received_bytes_ = copied_bytes_ = 0;
     Continue();
   }
 
@@ -229,7 +230,8 @@ class Driver final : public Operation {
     CountMemory();
     size_t bytes = 0;
     for (const auto& [key, copy] : plan_->copies) bytes += copy.reply.size();
-    services_.stats.cross_slot_copied_bytes += bytes;
+    for (const auto& [question, reply] : plan_->previews) bytes += question.second.size() + reply.size();
+    services_.stats.cross_slot_copied_bytes += bytes - std::min(bytes, std::exchange(copied_bytes_, bytes));
     if (std::cmp_less_equal(bytes, services_.config.proxy_max_transfer))
       return RunAside([this] { RunTrial(); }, std::move(then));
     trial_ = {.error = std::string(transactions::kTooLarge)};
@@ -240,7 +242,8 @@ class Driver final : public Operation {
   // stall of this node, another attempt will succeed.
   void RunTrial() {
     const int64_t begin_us = ThreadUs();
-    trial_ = proxy_.copies().Run(*plan_, client_.session(), now_ms_);
+    if (time_us_ == 0) time_us_ = UnixUs();
+    trial_ = proxy_.copies().Run(*plan_, client_.session(), now_ms_, time_us_);
     trial_us_ += ThreadUs() - begin_us;
     if (trial_us_ / 1000 >= transactions::LockLeaseMs(services_.config.cluster_node_timeout) && !trial_.error)
       trial_ = {.error =
@@ -249,11 +252,7 @@ class Driver final : public Operation {
   }
 
   void OnEffects() {
-    if (trial_.missing && ++undeclared_keys_ <= kUndeclaredKeysMax) return CopyAgain();
-    if (trial_.missing)
-      trial_.error =
-          fmt::format("ERR A script with keys of several slots can use at most {} undeclared keys. Pass them in KEYS",
-                      kUndeclaredKeysMax);
+    if (trial_.is_incomplete && !trial_.error) return FetchMissing();
     std::vector<size_t> writers;
     if (!trial_.error && trial_.conditions_hold && plan_->writes) {
       writers = shards_.SetEffects(*plan_);
@@ -263,14 +262,14 @@ class Driver final : public Operation {
     Continue();
   }
 
-  // Under the same locks, so that the script comes to the same key again.
-  void CopyAgain() {
-    plan_->copies[*std::exchange(trial_.missing, std::nullopt)].excerpt.whole = true;
-    shards_.SetFirstWork(*plan_, databases());
+  // Under the same locks, so that the commands come to the same point again.
+  void FetchMissing() {
+    const std::vector<size_t> asked = shards_.SetMissingWork(*plan_, now_ms_);
     std::vector<Part> parts;
-    while (parts.size() < shards_.all().size()) parts.push_back(PartOf({parts.size(), Verb::kRead}));
-    Send(std::move(parts), [this, now_ms = now_ms_](std::span<Part> answered) {
-      for (size_t shard = 0; shard < answered.size(); ++shard) ResultOf({shard, Verb::kRead}, answered[shard]);
+    for (const size_t shard : asked) parts.push_back(PartOf({shard, Verb::kRead}));
+    trial_ = {};
+    Send(std::move(parts), [this, asked, now_ms = now_ms_](std::span<Part> answered) {
+      for (size_t i = 0; i < asked.size(); ++i) ResultOf({asked[i], Verb::kRead}, answered[i]);
       now_ms_ = now_ms;
       trial_.error = refusal_;
       trial_.error ? OnEffects() : OnOutcome();
@@ -394,9 +393,10 @@ class Driver final : public Operation {
   std::string id_;
   std::string refusal_;  // the first error of a step
   int64_t now_ms_ = 0;   // the latest time at which a copy was made
+  int64_t time_us_ = 0;  // of the first run on the copies
   Copies::Result trial_;
   int64_t trial_us_ = 0;
-  size_t received_bytes_ = 0;
+  size_t received_bytes_ = 0, copied_bytes_ = 0;
 };
 
 QueuedCommand Queued(const Request& request) { return {&request.row, {request.argv.begin(), request.argv.end()}}; }

@@ -100,7 +100,8 @@ constexpr std::pair<std::string_view, Need> kNeeds[] = {
     {"lpop", {CountedElements<&Excerpt::head>, true}},
     {"rpop", {CountedElements<&Excerpt::tail>, true}},
     {"sadd srem", {NamedMembers<2>, true}},
-    {"lpush rpush lpushx rpushx del unlink mset expire pexpire expireat pexpireat persist", {OnlyType, true}},
+    {"lpush rpush lpushx rpushx del unlink exists touch mset expire pexpire expireat pexpireat persist",
+     {OnlyType, true}},
     {"ts.madd flushdb flushall", {nullptr, true}},
 };
 

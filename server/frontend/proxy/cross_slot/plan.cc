@@ -11,11 +11,6 @@
 namespace tessera::proxy::cross_slot {
 namespace {
 
-int DatabaseIn(std::string_view text, int databases, int otherwise) {
-  const int64_t db = protocol::ParseInt64(text).value_or(-1);
-  return db >= 0 && db < databases ? static_cast<int>(db) : otherwise;
-}
-
 // One piece for each stream, so that the replies keep their order.
 void SplitStreamRead(Command& command) {
   std::vector<KeyPosition> keys;
@@ -29,16 +24,6 @@ void SplitStreamRead(Command& command) {
   }
 }
 
-// The arguments whose keys the command replaces without reading them.
-std::set<size_t> DestinationsOf(const Command& command) {
-  std::vector<KeyPosition> keys;
-  std::set<size_t> destinations;
-  if (command.slots.size() > 1 && command.row->group != Group::kModule) FindKeys(*command.row, command.argv, keys);
-  for (const KeyPosition& key : keys)
-    if ((key.flags & kKeyOW) != 0) destinations.insert(static_cast<size_t>(key.index));
-  return destinations;
-}
-
 // A script may use any key of its slots, and so may the rules of a time series.
 bool MayNeedOtherKeys(const Command& command) {
   return command.is_script() || (command.on_copies && command.row->name.starts_with("ts."));
@@ -49,24 +34,22 @@ bool MayNeedOtherKeys(const Command& command) {
 // MIGRATE talks to another server. A compaction rule would make every later TS.ADD a transaction.
 bool IsSupported(const CommandRow& row) { return !IsAmong(row.name, "migrate ts.createrule ts.deleterule"); }
 
+std::set<size_t> DestinationsOf(const CommandRow& row, Argv argv) {
+  std::vector<KeyPosition> keys;
+  std::set<size_t> destinations;
+  if (row.group != Group::kModule) FindKeys(row, argv, keys);
+  for (const KeyPosition& key : keys)
+    if ((key.flags & kKeyOW) != 0) destinations.insert(static_cast<size_t>(key.index));
+  return destinations;
+}
+
 void SortUnique(std::vector<cluster::Slot>& slots) {
   std::sort(slots.begin(), slots.end());
   slots.erase(std::unique(slots.begin(), slots.end()), slots.end());
 }
 
-void ForEachKey(const CommandRow& row, Argv argv, int db, int databases,
-                const std::function<void(int db, size_t index)>& visit) {
-  int other_db = row.databases == NamedDatabases::kSecond ? DatabaseIn(argv[2], databases, db) : db;
-  for (size_t i = 3; row.databases == NamedDatabases::kOptionDb && i + 1 < argv.size(); ++i)
-    if (protocol::EqualsIgnoreCase(argv[i], "DB")) other_db = DatabaseIn(argv[++i], databases, db);
-  std::vector<KeyPosition> keys;
-  FindRoutedKeys(row, argv, keys);
-  for (const KeyPosition& key : keys) visit(key.index == 2 ? other_db : db, static_cast<size_t>(key.index));
-  if (row.databases == NamedDatabases::kSecond) visit(other_db, 1);
-}
-
-Plan::Plan(const Rules& rules, int db, int databases, std::vector<QueuedCommand> queued)
-    : databases_(databases), queued_(std::move(queued)) {
+Plan::Plan(const Rules& rules, int db, int databases, uint64_t small_bytes_max, std::vector<QueuedCommand> queued)
+    : small_bytes(small_bytes_max), databases_(databases), queued_(std::move(queued)) {
   commands.reserve(queued_.size());
   for (const auto& [row, argv] : queued_) {
     Command& command = commands.emplace_back(Command{row, db, {argv.begin(), argv.end()}});
@@ -81,10 +64,16 @@ Plan::Plan(const Rules& rules, int db, int databases, std::vector<QueuedCommand>
     uses_copies |= command.on_copies;
     has_script |= command.is_script();
     may_need_other_keys |= MayNeedOtherKeys(command);
-    if (row->name == "select") db = DatabaseIn(argv[1], databases, db);
+    if (row->name == "select") db = transactions::DatabaseIn(argv[1], databases, db);
   }
   SortUnique(slots);
-  if (uses_copies) ChooseCopies();
+  if (!uses_copies) return;
+  ChooseCopies();
+  may_start_again = may_need_other_keys || (writes && commands.size() > 1);
+  // A preview knows only the changes of its own slot.
+  const auto flushes = [](const Command& command) { return command.row->name.starts_with("flush"); };
+  if (!may_start_again || std::ranges::any_of(commands, flushes)) small_bytes = UINT64_MAX;
+  for (auto& [key, copy] : copies) copy.excerpt.small_bytes = small_bytes;
 }
 
 void Plan::Divide(const Rule& rule, Command& command) {
@@ -133,7 +122,9 @@ void Plan::ChooseCopies() {
 }
 
 void Plan::AddCopies(Command& command, const Need& need) {
-  const std::set<size_t> destinations = need.extend == nullptr ? DestinationsOf(command) : std::set<size_t>();
+  const std::set<size_t> destinations = need.extend == nullptr && command.slots.size() > 1
+                                            ? DestinationsOf(*command.row, command.argv)
+                                            : std::set<size_t>();
   ForEachKey(*command.row, command.argv, command.db, databases_, [&](int db, size_t index) {
     const auto [place, is_new] = copies.try_emplace({db, std::string(command.argv[index])});
     Excerpt& excerpt = place->second.excerpt;
@@ -145,7 +136,8 @@ void Plan::AddCopies(Command& command, const Need& need) {
 }
 
 void Plan::ClearReplies() {
-  for (auto& [key, copy] : copies) copy.reply.clear();
+  for (auto& [key, copy] : copies) copy = {std::move(copy.excerpt)};
+  previews.clear();
   for (Command& command : commands) {
     command.reply.clear();
     command.effects.clear();

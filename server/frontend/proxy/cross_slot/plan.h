@@ -1,10 +1,12 @@
 // How the commands of a transaction across slots are executed. It does not depend on the owners of the slots.
 //
 // Most commands have keys of one slot, or split into such pieces. Their owners execute them, and no value travels. The
-// others run on copies of their keys, and so do earlier writes to those keys.
+// others run on copies of their keys, and so do earlier writes to those keys. In a script or a transaction, a large
+// value stays at its owner (copies.h).
 #pragma once
 
 #include <map>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -13,20 +15,12 @@
 
 namespace tessera::proxy::cross_slot {
 
+using transactions::ForEachKey;
+using transactions::Key;
 using Words = std::vector<std::string_view>;
 
 // In place of a slot.
 inline constexpr int kAnyShard = -1, kEveryShard = -2;
-
-struct Key {
-  int db;
-  std::string name;
-  auto operator<=>(const Key&) const = default;
-};
-
-// With the destination of MOVE or COPY in its own database.
-void ForEachKey(const CommandRow& row, Argv argv, int db, int databases,
-                const std::function<void(int db, size_t index)>& visit);
 
 struct Piece {
   int slot;
@@ -54,13 +48,16 @@ struct Command {
 
 struct Copy {
   Excerpt excerpt = {};
-  std::string reply = {};  // of its owner
+  std::string reply = {};  // of its owner; empty until it has been fetched
+  uint64_t previews = 0;   // of this value, if it stays
+
+  bool stays() const { return reply.starts_with(':'); }
 };
 
 class Plan {
  public:
   // An EXEC with conditions is the first of the commands.
-  Plan(const Rules& rules, int db, int databases, std::vector<QueuedCommand> queued);
+  Plan(const Rules& rules, int db, int databases, uint64_t small_bytes_max, std::vector<QueuedCommand> queued);
   Plan(const Plan&) = delete;
 
   void ClearReplies();
@@ -68,9 +65,14 @@ class Plan {
 
   std::vector<Command> commands;
   std::map<Key, Copy> copies;
+  // By the slot and the items of Item::kPreview. A reply is empty until the owner has sent it.
+  std::map<std::pair<int, std::string>, std::string> previews;
+  uint64_t small_bytes;              // larger values stay
   std::vector<cluster::Slot> slots;  // ascending
+  size_t undeclared_keys = 0;        // among the copies
   size_t bytes = 0;                  // about the memory of the commands
   bool writes = false, uses_copies = false, has_script = false, may_need_other_keys = false, uses_all_slots = false;
+  bool may_start_again = false;  // the commands on copies
 
  private:
   void Divide(const Rule& rule, Command& command);
@@ -81,6 +83,8 @@ class Plan {
   const std::vector<QueuedCommand> queued_;
 };
 
+// The arguments whose keys the command replaces without reading them.
+std::set<size_t> DestinationsOf(const CommandRow& row, Argv argv);
 void SortUnique(std::vector<cluster::Slot>& slots);
 
 }  // namespace tessera::proxy::cross_slot

@@ -111,10 +111,35 @@ std::vector<size_t> Shards::SetEffects(Plan& plan) {
     for (const auto& [slot, items] : std::exchange(command.effects, {})) Of(slot).work += items;
     if (command.runs_pieces()) AddPieces(command);
   }
-  std::vector<size_t> writers;
+  return WithWork();
+}
+
+std::vector<size_t> Shards::SetMissingWork(Plan& plan, int64_t now_ms) {
+  ClearWork();
+  std::set<int> slots;
+  const auto work_for = [&](int slot, std::string& reply) -> std::string& {
+    Shard& shard = Of(slot);
+    if (shard.work.empty()) AppendItem(shard.work, Item::kSettings, 0, {std::to_string(now_ms)});
+    slots.insert(slot);
+    shard.awaited.push_back(&reply);
+    return shard.work;
+  };
+  for (auto& [key, copy] : plan.copies)
+    if (copy.reply.empty()) copy.excerpt.AppendTo(work_for(cluster::SlotOf(key.name), copy.reply), key.db, key.name);
+  for (auto& [question, reply] : plan.previews)
+    if (reply.empty()) AppendItem(work_for(question.first, reply), Item::kPreview, 0, {question.second});
+  // While a slot migrates key by key, all its keys must be on one node.
+  for (const auto& [key, copy] : plan.copies)
+    if (const int slot = cluster::SlotOf(key.name); slots.contains(slot))
+      AppendItem(Of(slot).work, Item::kKey, key.db, {key.name});
+  return WithWork();
+}
+
+std::vector<size_t> Shards::WithWork() const {
+  std::vector<size_t> indexes;
   for (size_t i = 0; i < shards_.size(); ++i)
-    if (!shards_[i].work.empty()) writers.push_back(i);
-  return writers;
+    if (!shards_[i].work.empty()) indexes.push_back(i);
+  return indexes;
 }
 
 }  // namespace tessera::proxy::cross_slot

@@ -37,11 +37,13 @@ class Shards {
 
   // The work under the first lock. A plan that writes after it has read the copies only names its other keys.
   void SetFirstWork(Plan& plan, int databases);
-  // Returns the shards that have any.
+  // These return the shards that have any work. The first asks for the copies and previews that have no reply.
+  std::vector<size_t> SetMissingWork(Plan& plan, int64_t now_ms);
   std::vector<size_t> SetEffects(Plan& plan);
 
  private:
   void ClearWork();
+  std::vector<size_t> WithWork() const;
   std::span<Shard> AllOf(int slot) { return slot == kEveryShard ? std::span(shards_) : std::span(&Of(slot), 1); }
   void AddPieces(Command& command);
   void AddPermit(const Command& command);

@@ -1,0 +1,36 @@
+// Runs a command of a transaction on a large value without changing it, so that the value need not travel to the entry
+// node. The command works on a clone, which shares its memory with the value. Owned by TransactionShell; loop thread.
+#pragma once
+
+#include <set>
+#include <string>
+#include <string_view>
+
+#include "server/cluster/transactions/trial_keyspace.h"
+
+namespace tessera::transactions {
+
+class Preview final : private TrialKeyspace {
+ public:
+  explicit Preview(Services& services) : TrialKeyspace(services) {}
+
+  // `items` has settings, the effects of the transaction so far, and then a question:
+  //
+  //   kFetch   the result is the copy
+  //   kRun     the result is the reply, and then the effects and events
+  //
+  // The result is empty if the command needs keys that it does not name, or if the copy would exceed `limit`.
+  std::string Run(const Session& client, std::string_view items, size_t limit);
+
+ private:
+  void Clone(int db, std::string_view key);
+  void CloneKeysOf(int db, const CommandRow& row, Argv argv);
+  std::string RunCommand(Session& session, const CommandRow& row, Argv argv);
+
+  void OnOtherKey(int /*db*/, std::string_view /*key*/) override { has_failed_ = true; }
+
+  std::set<Key> cloned_;
+  bool has_failed_ = false;
+};
+
+}  // namespace tessera::transactions
