@@ -31,6 +31,8 @@ FAMILIES = {
     "hash": "HSET k v v v v; HPEXPIREAT k 9000000000000 FIELDS 2 v v; HPEXPIRETIME k FIELDS 3 v v v",
     "stream": "XADD k id v v; XGROUP CREATE k g 0 MKSTREAM; XREAD [COUNT n] [MAXCOUNT 4] [BLOCK 1] STREAMS k k 0|$|+ 0|$;"
     "XREADGROUP GROUP g v [COUNT n] [MAXCOUNT 4] [BLOCK 1] [NOACK] STREAMS k k > >|0; XPENDING k g",
+    "sort": "RPUSH k v v v; SET {b}w1|{k0}w2|{}wa|{}wb|{}w3 n; HSET {}ha|{}hb|{}h1 f v; DEL {}wa {}ha; SORT k ALPHA GET # STORE k;"
+    "SORT k BY {}w*|{k0}w*|{}h*->f ALPHA [LIMIT 1 n] [STORE k]; SORT|SORT_RO k BY {}w*|nosort [GET #] GET {}w*|{b}w*|{}h*->f [DESC]",
     "json": "JSON.SET k $ {}; JSON.MSET k $|$.a n k $.b n; JSON.MGET k k $",
 }
 ANY_TYPE = (
@@ -65,6 +67,7 @@ class Requests:
 
     def script(self, family):
         """Some of its keys are not declared, but have the hash tag of one that is."""
+        family = "list" if family == "sort" else family  # a script cannot use patterns
         commands = [command for _ in range(3) if (command := self.command(family))[0] not in ("SUNION", "SINTER", "SDIFF")]
         keys = [f"{{{tag}}}{self.chance.choice([family, family, 'unused'])}" for tag in TAGS]
         return ["EVAL", SCRIPT, len(keys), *keys, *(word for command in commands for word in (len(command), *command))]

@@ -15,6 +15,7 @@
 #include "server/commands/edit.h"
 #include "server/commands/sets/live_members.h"
 #include "server/commands/table.h"
+#include "server/execution/trial.h"
 #include "server/scripting/scripts.h"
 #include "server/store/compressed_values.h"
 #include "server/store/hash_object.h"
@@ -52,6 +53,11 @@ bool MayReadEveryKey(CommandContext& ctx) {
   return ctx.services.users.MayReadEveryKey(*ctx.session.user, ctx.row, ctx.argv);
 }
 
+// A node of a cluster has only some of them. proxy-port can copy them, but not for a script.
+bool HasEveryKey(CommandContext& ctx) {
+  return !ctx.services.keyspace.cluster() || (ctx.trial != nullptr && !ctx.services.scripts.running().active());
+}
+
 bool ReadRequest(CommandContext& ctx, MayStore may_store, Request& request) {
   protocol::ArgReader args(ctx.argv, 2);
   while (args.HasNext()) {
@@ -70,14 +76,13 @@ bool ReadRequest(CommandContext& ctx, MayStore may_store, Request& request) {
     } else if (args.Check("BY", 1)) {
       request.by = args.Next();
       request.as_it_is |= request.by->find('*') == std::string_view::npos;
-      // The pattern's keys may lie in any slot.
-      if (ctx.services.keyspace.cluster() && request.by->find('*') != std::string_view::npos)
+      if (!HasEveryKey(ctx) && request.by->find('*') != std::string_view::npos)
         args.Fail("ERR BY option of SORT denied in Cluster mode.");
       if (request.by->find('*') != std::string_view::npos && !MayReadEveryKey(ctx))
         args.Fail("ERR BY option of SORT denied due to insufficient ACL permissions.");
     } else if (args.Check("GET", 1)) {
       request.get.push_back(args.Next());
-      if (ctx.services.keyspace.cluster()) args.Fail("ERR GET option of SORT denied in Cluster mode.");
+      if (!HasEveryKey(ctx)) args.Fail("ERR GET option of SORT denied in Cluster mode.");
       if (!MayReadEveryKey(ctx)) args.Fail("ERR GET option of SORT denied due to insufficient ACL permissions.");
     } else {
       args.SyntaxError();
@@ -126,6 +131,7 @@ std::optional<std::string> LookUp(CommandContext& ctx, std::string_view pattern,
   }
   std::string key(pattern.substr(0, star));
   key.append(element).append(pattern.substr(star + 1));
+  if (ctx.trial != nullptr) ctx.trial->OnOtherKey(ctx.session.db, key);
   const store::ExpansionScope scope(ctx.keyspace);
   const EntryRef entry = ctx.Find(key);
   if (!entry) return std::nullopt;

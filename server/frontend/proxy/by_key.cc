@@ -8,6 +8,7 @@
 #include "protocol/request_writer.h"
 #include "server/config/config.h"
 #include "server/frontend/proxy/cross_slot/cross_slot.h"
+#include "server/frontend/proxy/cross_slot/patterns.h"
 #include "server/frontend/proxy/forwarding.h"
 #include "server/frontend/proxy/proxy.h"
 #include "server/scripting/scripts.h"
@@ -109,6 +110,8 @@ void ScanNextShard(const std::shared_ptr<ScanCall>& call) {
 }  // namespace
 
 int CommonSlot(const Request& request, int slot) {
+  if (request.row.has(kShowsAnyKey) && cross_slot::PatternsOf(request.row, request.argv)) [[unlikely]]
+    return kSeveralSlots;
   std::vector<KeyPosition>& keys = request.client.proxy().spare_keys();
   FindRoutedKeys(request.row, request.argv, keys);
   for (const KeyPosition& key : keys) {

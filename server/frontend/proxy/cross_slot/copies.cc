@@ -11,6 +11,7 @@
 #include "server/execution/blocked_keys.h"
 #include "server/execution/dispatcher.h"
 #include "server/frontend/proxy/cross_slot/cross_slot.h"
+#include "server/frontend/proxy/cross_slot/patterns.h"
 #include "server/store/list_object.h"
 
 namespace tessera::proxy::cross_slot {
@@ -24,8 +25,10 @@ constexpr size_t kUndeclaredKeysMax = 100, kPreviewsMax = 1000;
 
 // Nothing if its keys are in several slots.
 std::optional<int> OnlySlotOf(const CommandTable& commands, Argv command) {
+  const CommandRow& row = *commands.FindInLog(command).row;
+  if (PatternsOf(row, command)) return std::nullopt;
   std::vector<KeyPosition> keys;
-  FindRoutedKeys(*commands.FindInLog(command).row, command, keys);
+  FindRoutedKeys(row, command, keys);
   int slot = kAnyShard;
   for (const KeyPosition& key : keys) {
     const int own = cluster::SlotOf(command[static_cast<size_t>(key.index)]);
@@ -96,8 +99,15 @@ void Copies::NeedWhole(const Key& key, bool may_stay) {
 }
 
 void Copies::OnOtherKey(int db, std::string_view key) {
-  if (!is_repeating() && std::ranges::binary_search(command_->slots, cluster::SlotOf(key)))
+  constexpr size_t kBytesPerCopy = 256;
+  if (is_repeating() || result_.error) return;
+  if (command_->uses_any_slot || std::ranges::binary_search(command_->slots, cluster::SlotOf(key))) {
+    const size_t copies = plan_->copies.size();
     NeedWhole({db, std::string(key)}, /*may_stay=*/false);
+    if (plan_->copies.size() != copies) plan_->other_key_bytes += kBytesPerCopy + key.size();
+  }
+  if (std::cmp_greater(plan_->other_key_bytes, services_.config.proxy_max_transfer))
+    result_.error = std::string(transactions::kTooLarge);
 }
 
 std::string Copies::Refusal(int db, const CommandRow& row, Argv argv) {

@@ -2,6 +2,7 @@
 //
 //   plan.h       which commands the owners of their keys execute, and which run on copies
 //   needs.h      the part of a value that such a copy needs
+//   patterns.h   the slots that the patterns of SORT can name
 //   copies.h     runs commands on the copies, and collects their effects
 //   shards.h     the shards of one attempt, and the work of each
 //   driver.cc    sends the coordinator's steps, tries again, and blocks

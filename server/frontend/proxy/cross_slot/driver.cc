@@ -59,7 +59,7 @@ class Driver final : public Operation {
 
   // As a client's buffers, it does not cause eviction.
   void CountMemory() {
-    size_t bytes = plan_->bytes + received_bytes_;
+    size_t bytes = plan_->bytes + plan_->other_key_bytes + received_bytes_;
     for (const auto& [question, reply] : plan_->previews) bytes += question.second.size();
     for (const Shard& shard : shards_.all()) bytes += shard.work.capacity();
     memory_.Set(bytes);

@@ -6,6 +6,7 @@
 #include "cluster/base/slot.h"
 #include "protocol/ascii.h"
 #include "server/frontend/proxy/cross_slot/cross_slot.h"
+#include "server/frontend/proxy/cross_slot/patterns.h"
 #include "server/frontend/proxy/forwarding.h"
 
 namespace tessera::proxy::cross_slot {
@@ -26,7 +27,7 @@ void SplitStreamRead(Command& command) {
 
 // A script may use any key of its slots, and so may the rules of a time series.
 bool MayNeedOtherKeys(const Command& command) {
-  return command.is_script() || (command.on_copies && command.row->name.starts_with("ts."));
+  return command.is_script() || command.has_patterns || (command.on_copies && command.row->name.starts_with("ts."));
 }
 
 }  // namespace
@@ -55,12 +56,18 @@ Plan::Plan(const Rules& rules, int db, int databases, uint64_t small_bytes_max, 
     Command& command = commands.emplace_back(Command{row, db, {argv.begin(), argv.end()}});
     ForEachKey(*row, command.argv, db, databases,
                [&command](int, size_t index) { command.slots.push_back(cluster::SlotOf(command.argv[index])); });
+    const bool only_sorts = row->name == "sort" && command.slots.size() == 1;
+    if (const std::optional<Patterns> patterns = PatternsOf(*row, command.argv)) {
+      command.has_patterns = true;
+      uses_all_slots |= command.uses_any_slot = patterns->match_any_slot;
+      command.slots.insert(command.slots.end(), patterns->slots.begin(), patterns->slots.end());
+    }
     SortUnique(command.slots);
     slots.insert(slots.end(), command.slots.begin(), command.slots.end());
     Divide(rules.Of(*row), command);
     bytes += sizeof(Command) + sizeof(QueuedCommand) + command.pieces.capacity() * sizeof(Piece);
     for (const std::string& argument : argv) bytes += sizeof argument + argument.size() + 2 * sizeof(std::string_view);
-    writes |= row->can_write();
+    writes |= row->can_write() && !only_sorts;
     uses_copies |= command.on_copies;
     has_script |= command.is_script();
     may_need_other_keys |= MayNeedOtherKeys(command);
@@ -72,14 +79,16 @@ Plan::Plan(const Rules& rules, int db, int databases, uint64_t small_bytes_max, 
   may_start_again = may_need_other_keys || (writes && commands.size() > 1);
   // A preview knows only the changes of its own slot.
   const auto flushes = [](const Command& command) { return command.row->name.starts_with("flush"); };
-  if (!may_start_again || std::ranges::any_of(commands, flushes)) small_bytes = UINT64_MAX;
+  const bool only_sorts = commands.size() == 1 && commands[0].has_patterns;
+  if (!may_start_again || only_sorts || std::ranges::any_of(commands, flushes)) small_bytes = UINT64_MAX;
   for (auto& [key, copy] : copies) copy.excerpt.small_bytes = small_bytes;
 }
 
 void Plan::Divide(const Rule& rule, Command& command) {
   const CommandRow& row = *command.row;
   // The primary that applies prepared work may have neither the script nor the client's fieldsets.
-  if (command.is_script() || row.has(kEndsTransaction) || (rule.parent != nullptr && rule.parent->name == "himport")) {
+  if (command.is_script() || command.has_patterns || row.has(kEndsTransaction) ||
+      (rule.parent != nullptr && rule.parent->name == "himport")) {
     command.on_copies = true;
   } else if (rule.in_transaction == Rule::InTransaction::kAllShards) {
     uses_all_slots = true;
@@ -103,21 +112,23 @@ void Plan::Divide(const Rule& rule, Command& command) {
 
 // From the last command to the first, because a copy must have seen the earlier writes to its key.
 void Plan::ChooseCopies() {
-  std::set<cluster::Slot> whole_slots;
+  cluster::SlotSet whole_slots;
   for (auto command = commands.rbegin(); command != commands.rend(); ++command) {
     const CommandRow& row = *command->row;
     if (row.can_write() && !row.has(kPubsub)) {
       command->on_copies |= row.name.starts_with("flush") && !copies.empty();
       ForEachKey(row, command->argv, command->db, databases_, [&](int db, size_t index) {
         const std::string_view key = command->argv[index];
-        command->on_copies |= copies.contains({db, std::string(key)}) || whole_slots.contains(cluster::SlotOf(key));
+        command->on_copies |= copies.contains({db, std::string(key)}) || whole_slots[cluster::SlotOf(key)];
       });
     }
     if (!command->on_copies) continue;
     const Need need = NeedOf(row, command->argv);
     if (!need.runs_twice) command->pieces.clear();
     AddCopies(*command, need);
-    if (MayNeedOtherKeys(*command)) whole_slots.insert(command->slots.begin(), command->slots.end());
+    if (command->uses_any_slot) whole_slots.set();
+    if (MayNeedOtherKeys(*command))
+      for (const cluster::Slot slot : command->slots) whole_slots.set(slot);
   }
 }
 

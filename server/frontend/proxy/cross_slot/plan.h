@@ -34,6 +34,7 @@ struct Command {
   Words argv;
   std::vector<cluster::Slot> slots = {};  // ascending
   bool on_copies = false;
+  bool has_patterns = false, uses_any_slot = false;
   std::vector<Piece> pieces = {};  // that the owners execute
   Merge merge = AllSucceed;        // null: by `piece_of_key`
   std::vector<uint32_t> piece_of_key = {};
@@ -70,6 +71,7 @@ class Plan {
   uint64_t small_bytes;              // larger values stay
   std::vector<cluster::Slot> slots;  // ascending
   size_t undeclared_keys = 0;        // among the copies
+  size_t other_key_bytes = 0;        // for the copies of keys that no command names
   size_t bytes = 0;                  // about the memory of the commands
   bool writes = false, uses_copies = false, has_script = false, may_need_other_keys = false, uses_all_slots = false;
   bool may_start_again = false;  // the commands on copies
