@@ -1,6 +1,7 @@
 """Transactions across shards beside queries over all shards, expiry, slow clients and limits."""
 
 import socket
+import struct
 import time
 
 import pytest
@@ -66,6 +67,8 @@ def test_a_query_whose_client_leaves_ends_its_pause(options):
     with connect(halted.servers[1]) as client:
         client.send("TS.QUERYINDEX", "a=b")
         wait_for_field(halted.servers[0], "proxy_open_transactions", 2)
+        # A reset. After a plain close the server completes the query, because the client may still read.
+        client.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
     wait_for_field(halted.servers[0], "proxy_open_transactions", 1)
     equal(halted.go_on(), b"OK")
 
