@@ -104,7 +104,10 @@ class ReplyReader {
       incomplete_ = bytes;
     return true;
   }
-  size_t buffered_bytes() const { return incomplete_.size(); }
+  // With the spare capacity of a large reply, which would otherwise count as data.
+  size_t buffered_bytes() const {
+    return incomplete_.size() > kKeptBytes ? incomplete_.capacity() : incomplete_.size();
+  }
 
  private:
   static constexpr size_t kKeptBytes = 1024;

@@ -85,7 +85,7 @@ def test_a_large_command_evicts_nothing_on_its_entry_node(options):
     client = connect(entry)
     client.ok("SET", B, "cached")
     entry.call("CONFIG", "SET", "maxmemory", int(entry.info()["used_memory"]) + (5 << 20))
-    equal([client("MSET", A, value, C, value), client("GET", B)], [b"OK", b"cached"])
+    equal([client("MSET", A, value, C, value), client("RENAME", A, C), client("GET", B)], [b"OK", b"OK", b"cached"])
 
 
 @pytest.mark.parametrize("rewritten", [False, True])
