@@ -135,7 +135,7 @@ std::optional<std::string> TransactionShell::Run(Session& session, std::string_v
   std::swap(session.out, other_output_);
   protocol::ReplyWriter writer(&session.out, session.reply.version());
   auto transfer_left = static_cast<size_t>(services_.config.proxy_max_transfer);
-  bool yields = false;
+  bool yields = false, has_changed = false;
   is_running_ = true;
   const bool complete = ForEachItem(work, keyspace.database_count(), [&](Item item, int db, Argv argv) {
     session.db = db;
@@ -143,7 +143,8 @@ std::optional<std::string> TransactionShell::Run(Session& session, std::string_v
     if (item == Item::kSettings) {
       keyspace.SetNow(protocol::ParseInt64(argv[0]).value_or(now_before));
       writer.set_version(argv.back() == "3" ? 3 : 2);
-    } else if (item == Item::kEvent && argv.size() >= 3 && !argv[0].empty()) {
+    } else if ((item == Item::kEvent || (item == Item::kEventOfChange && has_changed)) && argv.size() >= 3 &&
+               !argv[0].empty()) {
       services_.pubsub.NotifyKeyspace(db, argv[0][0], argv[1], argv[2], argv.subspan(3));
     } else if (item == Item::kFetch && session.last_command != nullptr) {
       CommandContext ctx{*session.last_command, argv, session, writer, keyspace, {keyspace.now_ms(), 0}, services_};
@@ -154,7 +155,9 @@ std::optional<std::string> TransactionShell::Run(Session& session, std::string_v
       if (result.size() > transfer_left) return false;
       writer.Bulk(result);
     } else if (item == Item::kRun || item == Item::kEffect) {
+      const uint64_t changes = services_.stats.dirty;
       RunCommand(session, writer, argv, item == Item::kEffect);
+      has_changed = services_.stats.dirty != changes;
     }
     return true;
   });

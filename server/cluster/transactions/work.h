@@ -15,13 +15,14 @@
 namespace tessera::transactions {
 
 enum class Item : char {
-  kSettings = 's',  // the Unix time in milliseconds, and the RESP version, for the items that follow
-  kRun = 'r',       // a command of the client, for keys of one slot; it has a reply
-  kFetch = 'f',     // key excerpt...: the reply is a string of commands that create a copy of the key
-  kEffect = 'e',    // a command that repeats what has happened to a copy; it has neither a reply nor events
-  kEvent = 'n',     // class event key fields...: a keyspace event
-  kPreview = 'v',   // items: the reply is a string with the result of Preview::Run
-  kYields = 'y',    // the fetches that follow leave out the elements that other clients have claimed
+  kSettings = 's',       // the Unix time in milliseconds, and the RESP version, for the items that follow
+  kRun = 'r',            // a command of the client, for keys of one slot; it has a reply
+  kFetch = 'f',          // key excerpt...: the reply is a string of commands that create a copy of the key
+  kEffect = 'e',         // a command that repeats what has happened to a copy; it has neither a reply nor events
+  kEvent = 'n',          // class event key fields...: a keyspace event
+  kEventOfChange = 'c',  // the same, if the effect before it has changed anything
+  kPreview = 'v',        // items: the reply is a string with the result of Preview::Run
+  kYields = 'y',         // the fetches that follow leave out the elements that other clients have claimed
   // These only state conditions.
   kPermit = 'p',   // a command that the client's user must be permitted
   kKey = 'k',      // key: it must be on this node

@@ -312,13 +312,18 @@ def test_commands_that_need_more_than_their_keys(options):
     equal(execute(client, ("SWAPDB", 0, 0), read, read)[1:], [None, None])
 
 
-def test_indexes_and_client_side_caches_follow(options):
+def test_indexes_events_and_client_side_caches_follow(options):
     cluster = ProxiedShards(options.server, search_timeout=0)
     client, cache = connect(cluster.third), connect(cluster.target, protocol=3)
     client.ok("FT.CREATE", "index", "SCHEMA", "title", "TEXT")
     client.ok("HSET", A, "title", "moving")
     client.ok("RENAME", A, C)
     equal(client("FT.SEARCH", "index", "moving", "NOCONTENT"), [1, C.encode()])
+    events = connect(cluster.third)
+    client.pipeline([("ZADD", B, 2, "b"), ("ZADD", "{b}all", 1, "a", 2, "b", 3, "c"), ("CONFIG", "SET", "notify-keyspace-events", "Kz")])
+    events.ok("SUBSCRIBE", "__keyspace@0__:{b}all")
+    client.pipeline([("ZMOVE", B, "{b}all", "MIN"), ("ZREM", "{b}all", "a")])
+    equal(next_message(events)[2], b"zrem", "the move has not changed its destination")
     cache.ok("CLIENT", "TRACKING", "ON")
     for command in ("MGET", "SUNION"):
         cache.ok(command, A, B)

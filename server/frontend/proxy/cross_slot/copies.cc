@@ -217,6 +217,14 @@ void Copies::AddEffects(CommandContext& ctx) {
       break;
     }
   }
+  // The excerpt of the destination does not show whether it has the members already. The first effect is the ZADD.
+  if (ctx.row.name.ends_with("zmove")) {
+    const std::initializer_list<std::string_view> words = {"z", "zadd", ctx.argv[2]};
+    std::string zadd;
+    AppendItem(zadd, Item::kEvent, ctx.session.db, words);
+    if (std::erase_if(outcome_.events, [&zadd](const auto& event) { return event.second == zadd; }) != 0)
+      AppendItem(effects[first].second, Item::kEventOfChange, ctx.session.db, words);
+  }
   std::ranges::move(outcome_.events, std::back_inserter(effects));
   CountEffects(first);
 }
