@@ -66,7 +66,8 @@ Plan::Plan(const Rules& rules, int db, int databases, uint64_t small_bytes_max, 
     slots.insert(slots.end(), command.slots.begin(), command.slots.end());
     Divide(rules.Of(*row), command);
     bytes += sizeof(Command) + sizeof(QueuedCommand) + command.pieces.capacity() * sizeof(Piece);
-    for (const std::string& argument : argv) bytes += sizeof argument + argument.size() + 2 * sizeof(std::string_view);
+    for (const std::string& argument : argv)
+      bytes += sizeof(std::string) + argument.size() + 2 * sizeof(std::string_view);
     writes |= row->can_write() && !only_sorts;
     uses_copies |= command.on_copies;
     has_script |= command.is_script();
