@@ -84,6 +84,7 @@ class ClientStream final : public Channel::Stream {
 
   bool must_resume = false;  // the owner skips requests
   bool has_written = false;
+  std::string confirmed;  // the condition of WAIT or WAITAOF that all these writes have met
 
  private:
   bool Produce(std::string& out, size_t limit) override;

@@ -176,6 +176,7 @@ void RequestQueue::OnReply(ClientStream& stream, Part& part, std::string_view re
   if (part.attempts != 0) waiting_since_ms_ = 0;
   if (part.writes) {
     stream.has_written = true;
+    stream.confirmed.clear();
     if (first_write_version_ == 0) first_write_version_ = map_version_;
   }
   if (part.in_group) part.node = stream.link();
@@ -294,7 +295,7 @@ void RequestQueue::OnClosed(ClientStream& stream, Frame how) {
       part.asking = false;
     }
   }
-  writes_may_be_lost_ |= stream.has_written && how != Frame::kGoodbye;
+  writes_may_be_lost_ |= stream.has_written && stream.confirmed.empty() && how != Frame::kGoodbye;
   Count(-static_cast<ptrdiff_t>(stream.buffered_bytes()));
   // The caller may be a member function of the stream, so destroy it later.
   const auto place = std::ranges::find_if(streams_, [&](const auto& other) { return other.get() == &stream; });
@@ -405,18 +406,27 @@ void RequestQueue::Unblock(WakeReason reason) {
   Advance();
 }
 
-RequestQueue::Writes RequestQueue::writes() const {
+RequestQueue::Writes RequestQueue::WritesWithout(std::string_view condition) const {
   Writes writes = {.slots_have_moved = first_write_version_ != 0 && first_write_version_ != links_.version(),
                    .may_be_lost = writes_may_be_lost_};
   for (const auto& stream : streams_)
-    if (stream->has_written) writes.nodes.push_back(stream->link());
+    if (stream->has_written && stream->confirmed != condition) writes.nodes.push_back(stream->link());
   return writes;
 }
 
-void RequestQueue::ForgetWrites() {
+void RequestQueue::ForgetDoubts() {
   first_write_version_ = 0;
   writes_may_be_lost_ = false;
-  for (const auto& stream : streams_) stream->has_written = false;
+  for (const auto& stream : streams_) stream->has_written &= stream->link()->owns_slots();
+}
+
+void RequestQueue::SetConfirmed(const OutboundLink& node, std::string_view condition) {
+  if (condition.empty()) first_write_version_ = map_version_;
+  for (const auto& stream : streams_) {
+    if (stream->link().get() != &node) continue;
+    stream->has_written = node.owns_slots();
+    stream->confirmed = condition;
+  }
 }
 
 void RequestQueue::Cron() {

@@ -71,13 +71,16 @@ class RequestQueue final : private ClientStream::Listener {
   std::optional<WakeReason> unblocked() const { return unblocked_; }  // until the queue is empty
   bool was_repeated() const { return !empty() && parts_.front().attempts != 0; }
 
-  // The nodes that have acknowledged a write of the client since ForgetWrites.
+  // The nodes that have acknowledged a write of the client, and have not confirmed `condition` for it.
   struct Writes {
     std::vector<std::shared_ptr<OutboundLink>> nodes;
     bool slots_have_moved = false, may_be_lost = false;
   };
-  Writes writes() const;
-  void ForgetWrites();
+  Writes WritesWithout(std::string_view condition) const;
+  // Called for each WAIT. Then SetConfirmed follows for each node that it has asked.
+  void ForgetDoubts();
+  // An empty `condition` leaves the node's writes to the next WAIT.
+  void SetConfirmed(const OutboundLink& node, std::string_view condition);
 
   // Call it when the client has read some of its output.
   void GrantCredit();

@@ -1,5 +1,6 @@
 // Commands that go to every shard, or to every node.
 #include <algorithm>
+#include <utility>
 
 #include "cluster/base/slot.h"
 #include "protocol/ascii.h"
@@ -64,6 +65,15 @@ bool IsPrimary(const Request& request, const OutboundLink& link) {
   return node != nullptr && node->is(cluster::kPrimary);
 }
 
+// Whether a reply to WAIT or WAITAOF has the counts that the command asks for.
+bool Satisfies(std::string_view reply, Argv command) {
+  std::vector<std::string_view> counts = protocol::RawElements(reply);
+  if (counts.empty()) counts = {reply};
+  for (size_t i = 0; i < counts.size() && i + 1 < command.size(); ++i)
+    if (std::cmp_less(protocol::RawInteger(counts[i]), NumberIn(command[i + 1]))) return false;
+  return true;
+}
+
 // A key may move from a primary that is not flushed yet to one that is. The second round deletes it there.
 void FlushWhileSlotsMove(const std::shared_ptr<KeptRequest>& kept, int rounds) {
   const Request& request = kept->request;
@@ -103,7 +113,10 @@ void FlushShards(const Request& request) {
 
 void WaitForShards(const Request& request) {
   CurrentLinks(request);
-  const RequestQueue::Writes writes = request.client.queue().writes();
+  const Argv counts = request.argv.subspan(1, request.argv.size() - 2);
+  std::string condition;
+  protocol::AppendCommand(counts, &condition);
+  const RequestQueue::Writes writes = request.client.queue().WritesWithout(condition);
   // A primary that was replaced cannot confirm that its successor has the writes.
   const bool may_be_lost = writes.may_be_lost || !std::ranges::all_of(writes.nodes, [&](const auto& node) {
                              return IsPrimary(request, *node);
@@ -116,19 +129,23 @@ void WaitForShards(const Request& request) {
   } else {
     for (const auto& node : writes.nodes) parts.push_back(BeginPartForNode(request, node));
   }
-  const bool has_written = !writes.nodes.empty();
-  const std::string_view none = request.row.name == "wait" ? ":0\r\n" : "*2\r\n:0\r\n:0\r\n";
-  SendToEach(request, std::move(parts),
-             [&client = request.client, may_be_lost, has_written, none](std::span<Part> answered) {
-               client.queue().ForgetWrites();
-               for (Part& part : answered) {
-                 const bool is_replica = part.reply.find("with replica instances") != std::string::npos;
-                 const bool is_doubtful = may_be_lost || (has_written && part.attempts != 0);
-                 if (part.refused || is_replica || (is_doubtful && !protocol::IsRawError(part.reply)))
-                   part.reply = none;
-               }
-               MergeParts(client.session(), Minimum, {}, answered);
-             });
+  SendToEach(
+      request, std::move(parts),
+      [kept = std::make_shared<KeptRequest>(request), condition, writes, may_be_lost](std::span<Part> answered) {
+        Client& client = kept->request.client;
+        const std::string_view none = kept->request.row.name == "wait" ? ":0\r\n" : "*2\r\n:0\r\n:0\r\n";
+        for (Part& part : answered) {
+          const bool is_replica = part.reply.find("with replica instances") != std::string::npos;
+          const bool is_doubtful = may_be_lost || (!writes.nodes.empty() && part.attempts != 0);
+          if (part.refused || is_replica || (is_doubtful && !protocol::IsRawError(part.reply))) part.reply = none;
+        }
+        if (ReplyIfPartFailed(client.session(), answered)) return;
+        client.queue().ForgetDoubts();
+        for (const Part& part : answered)
+          if (part.node != nullptr && (writes.slots_have_moved || std::ranges::count(writes.nodes, part.node) != 0))
+            client.queue().SetConfirmed(*part.node, Satisfies(part.reply, kept->views) ? condition : "");
+        MergeParts(client.session(), Minimum, {}, answered);
+      });
 }
 
 void InfoOfCluster(const Request& request) {
