@@ -38,6 +38,8 @@ class PubSub {
     virtual void OnCountChanged(Kind kind, std::string_view name, size_t subscribers) = 0;
     // A keyspace event, or a message to a shard channel, that originates on this node.
     virtual void Send(Kind kind, std::string_view channel, std::string_view message) = 0;
+    // PUBLISH has sent a message on the cluster bus.
+    virtual void OnBroadcast() = 0;
     // These describe the subscribers of the other nodes. Receivers include those of matching patterns.
     virtual size_t CountSubscribers(Kind kind, std::string_view name) const = 0;
     virtual size_t CountReceivers(Kind kind, std::string_view channel) const = 0;

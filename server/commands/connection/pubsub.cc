@@ -113,7 +113,7 @@ void PublishTo(CommandContext& ctx, Kind kind) {
     ctx.PropagateToReplicas();
   } else if (ctx.session.kind == SessionKind::kNormal) {
     ctx.services.cluster->BroadcastPublish(sharded, channel, message);
-    if (sharded && pubsub.relay() != nullptr) pubsub.relay()->Send(kind, channel, message);
+    if (PubSub::Relay* relay = pubsub.relay()) sharded ? relay->Send(kind, channel, message) : relay->OnBroadcast();
   }
   ctx.reply.Integer(static_cast<int64_t>(heard + heard_elsewhere));
 }

@@ -261,11 +261,14 @@ void Client::OnStreamLost(const OutboundLink& link) {
 }
 
 void Client::OnMissedEvents(bool messages_too) {
-  if (subscriptions_ != 0 && (messages_too || FollowsShards(services_.pubsub, session_))) {
-    log::Verbose("Closing subscriber {} ({}): it may have missed messages", session_.id, session_.peer);
-    return session_.link->CloseNow("it may have missed messages");
-  }
-  if (!awaits_sync_ || messages_too) FlushCache();
+  if (messages_too || FollowsShards(services_.pubsub, session_)) OnMissedMessages();
+  if (!closed_ && (!awaits_sync_ || messages_too)) FlushCache();
+}
+
+void Client::OnMissedMessages() {
+  if (subscriptions_ == 0) return;
+  log::Verbose("Closing subscriber {} ({}): it may have missed messages", session_.id, session_.peer);
+  session_.link->CloseNow("it may have missed messages");
 }
 
 void Client::Cron() {

@@ -73,6 +73,7 @@ class Client final : private RequestQueue::Listener {
   void OpenAllStreams();
   // Those of one primary may have been lost, and with `messages_too` also published messages.
   void OnMissedEvents(bool messages_too);
+  void OnMissedMessages();
   void FlushCache();
   void StopGathering();
   void Cron();

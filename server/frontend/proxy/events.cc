@@ -15,6 +15,12 @@ namespace {
 // A node that takes longer to confirm a subscription, or to accept its first link, only misses it in its counts.
 constexpr int64_t kSyncPatienceMs = 1000;
 
+// 0 if there is none.
+cluster::LinkId BusLinkTo(const Services& services, const cluster::NodeId& id) {
+  const cluster::NodeView* node = services.cluster->core().Find(id.view());
+  return node != nullptr && node->outbound_connected ? node->outbound : 0;
+}
+
 }  // namespace
 
 // The first stream of an outbound link.
@@ -171,6 +177,8 @@ void Events::OnPush(Feed& feed, std::string_view push) {
     services_.pubsub.Publish(words[1], words[2], PubSub::Receivers::kProxyClients);
   } else if (words[0] == "smessage") {
     services_.pubsub.PublishShard(words[1], words[2], PubSub::Receivers::kProxyClients);
+  } else if (words[0] == "missed") {
+    proxy_.ForEachClient([](Client& client) { client.OnMissedMessages(); });
   } else if (words[0] == "synced") {
     feed.synced = NumberIn(words[1]);
     feed.silent_since_ms = feed.synced == last_sync_ ? 0 : proxy_.loop().now().mono_ms();
@@ -201,6 +209,31 @@ void Events::Send(PubSub::Kind kind, std::string_view channel, std::string_view 
   for (const auto& [id, link] : inbound_.all())
     if (link->CountReceivers(kind, channel) != 0)
       link->Push(EncodePush({kind == PubSub::Kind::kChannel ? "message" : "smessage", channel, message}));
+}
+
+void Events::OnBroadcast() {
+  for (const auto& [id, link] : inbound_.all()) {
+    if (link->is_local() ||
+        (link->subscribers(PubSub::Kind::kChannel).empty() && link->subscribers(PubSub::Kind::kPattern).empty()))
+      continue;
+    const cluster::LinkId bus_link = BusLinkTo(services_, id);
+    if (link->broadcast && link->broadcast->bus_link != bus_link) CheckBusLink(id, *link);
+    link->broadcast = {bus_link, proxy_.loop().now().mono_ms()};
+  }
+}
+
+void Events::CheckBusLink(const cluster::NodeId& node, InboundLink& link) {
+  if (!link.broadcast) return;
+  const bool is_lost = link.broadcast->bus_link == 0 || link.broadcast->bus_link != BusLinkTo(services_, node);
+  if (is_lost) link.Push(EncodePush({"missed"}));
+  // The bus closes a link that delivers nothing for so long.
+  if (is_lost || proxy_.loop().now().mono_ms() - link.broadcast->time_ms > services_.config.cluster_node_timeout)
+    link.broadcast.reset();
+}
+
+void Events::Cron() {
+  ReleaseSynced();
+  for (const auto& [id, link] : inbound_.all()) CheckBusLink(id, *link);
 }
 
 size_t Events::CountSubscribers(PubSub::Kind kind, std::string_view name) const {

@@ -2,7 +2,8 @@
 //
 // An entry node copies the numbers of its subscribers to all nodes, on the first stream of each link. So every node can
 // count the receivers of a message without a request, and a primary knows which nodes want its keyspace events.
-// PUBLISH itself uses the cluster bus. Owned by Proxy; loop thread.
+// PUBLISH itself uses the cluster bus, which drops messages with a link. The sender then reports the possible loss.
+// Owned by Proxy; loop thread.
 #pragma once
 
 #include <cstdint>
@@ -17,6 +18,7 @@
 namespace tessera::proxy {
 
 class Client;
+class InboundLink;
 class Proxy;
 
 class Events final : private PubSub::Relay {
@@ -31,7 +33,7 @@ class Events final : private PubSub::Relay {
   // Sends an invalidation to a client of another node. Returns false if that node is out of reach.
   bool Redirect(const cluster::NodeId& node, uint64_t client, uint64_t receiver, std::string_view keys);
   void EndOfIteration();
-  void Cron() { ReleaseSynced(); }
+  void Cron();
 
  private:
   class Feed;
@@ -39,6 +41,8 @@ class Events final : private PubSub::Relay {
   // Notifies the clients if a primary is out of reach, or slots have moved.
   void CheckOwners();
   void ReleaseSynced();
+  // Notifies an entry node if the bus link that has carried messages for its subscribers is gone.
+  void CheckBusLink(const cluster::NodeId& node, InboundLink& link);
   void SetMonitoring(Client& client, bool on);
   void OnPush(Feed& feed, std::string_view push);
   Feed* FeedOf(const cluster::NodeId& node) const;  // null while its link is down
@@ -46,6 +50,7 @@ class Events final : private PubSub::Relay {
 
   void OnCountChanged(PubSub::Kind kind, std::string_view name, size_t subscribers) override;
   void Send(PubSub::Kind kind, std::string_view channel, std::string_view message) override;
+  void OnBroadcast() override;
   size_t CountSubscribers(PubSub::Kind kind, std::string_view name) const override;
   size_t CountReceivers(PubSub::Kind kind, std::string_view channel) const override;
   void ForEachName(PubSub::Kind kind, const std::function<void(std::string_view name)>& visit) const override;

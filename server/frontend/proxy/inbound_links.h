@@ -8,6 +8,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <unordered_map>
 #include <vector>
 
@@ -31,6 +32,13 @@ class InboundLink {
   // For its sessions. Obey returns false for a malformed directive.
   bool Obey(Directive directive, Argv arguments);
   void Remove(ForwardedSession& session);
+
+  // The latest PUBLISH that the entry node's subscribers may need.
+  struct Broadcast {
+    cluster::LinkId bus_link;  // 0: there was none
+    int64_t time_ms;
+  };
+  std::optional<Broadcast> broadcast;
 
  private:
   friend class InboundLinks;

@@ -88,11 +88,11 @@ void Proxy::Flush() {
 
 void Proxy::Cron() {
   inbound_.Cron();
+  events_.Cron();
   const bool was_entry = std::exchange(is_entry_, services_.config.proxy_port != 0 || !clients_.empty());
   if (was_entry && !is_entry_) outbound_.CloseAll();
   if (!is_entry_) return;
   outbound_.Cron();
-  events_.Cron();
   ForEachClient([](Client& client) { client.Cron(); });
   spare_keys_ = std::vector<KeyPosition>();
 }

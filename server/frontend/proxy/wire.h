@@ -6,6 +6,7 @@
 //   invalidate keys                for client-side caching
 //   blocked milliseconds argv...   the request waits, for this long or for ever (0); argv continues it on another node
 //   message|smessage channel text  a keyspace event, or a message to a shard channel
+//   missed                         published messages may not have reached the entry node
 //   synced number                  the answer to kSync
 //   gone client receiver           the receiver of kInvalidate does not exist
 //
