@@ -19,9 +19,9 @@ namespace {
 constexpr int kSlotBits = 14, kPositionBits = 19, kTagBits = 20;
 constexpr int kDroppedPositionBits = 32 - kPositionBits;
 
-bool Matches(const store::Database& db, store::EntryRef entry, const ScanOptions& options) {
+bool Matches(store::EntryRef entry, const ScanOptions& options) {
   return (options.pattern == "*" || protocol::GlobMatch(options.pattern, entry.key())) &&
-         (!options.type || protocol::EqualsIgnoreCase(*options.type, entry.type_name())) && !db.IsExpired(entry);
+         (!options.type || protocol::EqualsIgnoreCase(*options.type, entry.type_name()));
 }
 
 // A part is the number of its keys, followed by names. A moving part names all its keys, and another may repeat them.
@@ -112,8 +112,8 @@ uint64_t ScanInSlot(CommandContext& ctx, uint16_t slot, uint64_t start, const Sc
   do {
     exact = db.ScanSlot(slot, exact, static_cast<size_t>(std::max<int64_t>(left, 1)), [&](store::EntryRef entry) {
       --left;
-      if (Matches(db, entry, options)) keys.push_back(entry.key());
-      if (db.IsExpired(entry) && protocol::GlobMatch(options.pattern, entry.key())) expired.emplace_back(entry.key());
+      if (!Matches(entry, options)) return;
+      db.IsExpired(entry) ? void(expired.emplace_back(entry.key())) : keys.push_back(entry.key());
     });
   } while (exact != 0 && exact >> kDroppedPositionBits == start);
   // The positions are rounded down, so two calls may visit the same bucket. Each takes only its own keys.
@@ -181,7 +181,7 @@ void AnswerPart(CommandContext& ctx) {
   store::Database& db = ctx.db();
   std::vector<std::string_view> names;
   const store::EntryVisitor visit = [&](store::EntryRef entry) {
-    if (Matches(db, entry, options)) names.push_back(entry.key());
+    if (Matches(entry, options) && !db.IsExpired(entry)) names.push_back(entry.key());
   };
   uint64_t count = 0;
   for (size_t slot = part.slots()._Find_first(); slot < cluster::kSlotCount; slot = part.slots()._Find_next(slot)) {
@@ -191,8 +191,16 @@ void AnswerPart(CommandContext& ctx) {
     if (names_all && keys != 0) db.ScanSlot(static_cast<uint16_t>(slot), 0, SIZE_MAX, visit);
   }
   constexpr int kDrawsMax = 100;
-  for (int i = 0; !names_all && command == "randomkey" && count != 0 && names.empty() && i < kDrawsMax; ++i)
-    if (const store::EntryRef entry = db.RandomEntry(); entry && part.Includes(entry.key())) visit(entry);
+  for (int draws = 0; !names_all && command == "randomkey" && count != 0 && names.empty() && draws < kDrawsMax;) {
+    const store::EntryRef entry = db.RandomEntry();
+    const bool is_own = entry && part.Includes(entry.key());
+    // As RANDOMKEY on one server: it deletes expired keys until it finds another, or settles for one if it may not.
+    if (is_own && db.IsExpired(entry) && ctx.keyspace.expiry_mode() == store::ExpiryMode::kDeleteExpired &&
+        !ctx.keyspace.IsLocked(entry.key()))
+      db.Lookup(std::string(entry.key()), {.touch = store::Touch::kNo});
+    else if (++draws; is_own && (!db.IsExpired(entry) || draws == kDrawsMax))
+      names.push_back(entry.key());
+  }
   if (!part.BeginReply(ctx.reply, 1 + names.size())) return;
   ctx.reply.Integer(static_cast<int64_t>(count));
   for (const std::string_view name : names) ctx.reply.Bulk(name);
