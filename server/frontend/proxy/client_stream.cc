@@ -14,6 +14,7 @@ void ClientStream::Send(Part& part) {
 }
 
 bool ClientStream::Produce(std::string& out, size_t limit) {
+  if (!unsent_state_.empty()) directives_ += std::exchange(unsent_state_, {});
   if (!directives_.empty() && sent_of_part_ == 0) {
     const size_t bytes = std::min(limit, directives_.size());
     out.append(directives_, 0, bytes);

@@ -69,6 +69,11 @@ class ClientStream final : public Channel::Stream {
     HasOutput();
     return directives_;
   }
+  // It replaces an unsent state, so that a node that stalls does not make them pile up.
+  void SetState(const std::string& directive) {
+    HasOutput();
+    unsent_state_ = directive;
+  }
   // The part must stay in place until it is answered or taken back.
   void Send(Part& part);
   Part* oldest() const { return oldest_; }  // of the unanswered parts
@@ -93,7 +98,7 @@ class ClientStream final : public Channel::Stream {
 
   const std::shared_ptr<OutboundLink> link_;
   Listener& listener_;
-  std::string directives_;
+  std::string directives_, unsent_state_;
   Part *oldest_ = nullptr, *unsent_ = nullptr, *newest_ = nullptr;
   size_t sent_of_part_ = 0;  // bytes of `unsent_`
   ReplyReader reader_;

@@ -126,13 +126,13 @@ ClientStream& RequestQueue::StreamTo(OutboundLink& link) {
     if (stream->link().get() == &link) return *stream;
   ClientStream& stream =
       *streams_.emplace_back(std::make_shared<ClientStream>(link, static_cast<ClientStream::Listener&>(*this)));
-  stream.directives() = state_;
+  stream.SetState(state_);
   return stream;
 }
 
 void RequestQueue::SetState(std::string directive) {
   state_ = std::move(directive);
-  for (const auto& stream : streams_) stream->directives() += state_;
+  for (const auto& stream : streams_) stream->SetState(state_);
 }
 
 void RequestQueue::SendToAll(Directive directive) {
