@@ -138,27 +138,35 @@ bool HasValidFlushMode(const Draft& draft) {
                                                                EqualsIgnoreCase(draft.argv[2], "ASYNC")));
 }
 
+Error FunctionSyntaxError(const Draft& draft) {
+  return fmt::format("ERR unknown subcommand or wrong number of arguments for '{}'. Try FUNCTION HELP.", draft.argv[1]);
+}
+
 Error FlushLibraries(const Draft& draft) {
-  if (draft.argv.size() > 3)
-    return fmt::format("ERR unknown subcommand or wrong number of arguments for '{}'. Try FUNCTION HELP.",
-                       draft.argv[1]);
+  if (draft.argv.size() > 3) return FunctionSyntaxError(draft);
   if (!HasValidFlushMode(draft)) return "ERR FUNCTION FLUSH only supports SYNC|ASYNC option";
   DeleteAllLibraries(draft);
   return {};
 }
 
 Error RestoreLibraries(const Draft& draft) {
+  if (draft.argv.size() > 4) return FunctionSyntaxError(draft);
   const std::string_view policy = draft.argv.size() > 3 ? draft.argv[3] : "APPEND";
   const bool flush = EqualsIgnoreCase(policy, "FLUSH"), append = EqualsIgnoreCase(policy, "APPEND");
-  if (draft.argv.size() > 4 || !(flush || append || EqualsIgnoreCase(policy, "REPLACE")))
+  if (!flush && !append && !EqualsIgnoreCase(policy, "REPLACE"))
     return "ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.";
   std::vector<std::string> libraries;
   const persistence::DumpRead read = persistence::ReadFunctionsDump(draft.argv[2], &libraries);
   if (read == persistence::DumpRead::kBadFooter) return "ERR DUMP payload version or checksum are wrong";
   if (read != persistence::DumpRead::kOk) return "ERR failed loading functions from the payload";
   if (flush) DeleteAllLibraries(draft);
-  for (const std::string& code : libraries)
+  for (const std::string& code : libraries) {
+    // Unlike FUNCTION LOAD, it does not quote the name.
+    std::string ignored;
+    if (const std::string name = FunctionLibraries::NameIn(code, &ignored); append && HasLibrary(draft, name))
+      return fmt::format("ERR Library {} already exists", name);
     if (Error error = PutLibrary(draft, code, !append)) return error;
+  }
   return {};
 }
 
