@@ -18,11 +18,15 @@ class Clients {
   void Add(Session& session) {
     sessions_.emplace(session.id, &session);
     forwarded_ += session.is_forwarded();
+    on_proxy_port_ += session.via_proxy_port;
     session.out.CountIn(buffer_bytes_);
     session.input.CountIn(buffer_bytes_);
   }
   void Remove(Session& session) {
-    if (sessions_.erase(session.id) != 0) forwarded_ -= session.is_forwarded();
+    if (sessions_.erase(session.id) != 0) {
+      forwarded_ -= session.is_forwarded();
+      on_proxy_port_ -= session.via_proxy_port;
+    }
     maintenance_.Unsubscribe(session);
   }
   Session* Find(uint64_t id) const {
@@ -30,6 +34,7 @@ class Clients {
     return it == sessions_.end() ? nullptr : it->second;
   }
   size_t size() const { return sessions_.size() - forwarded_; }  // forwarded sessions are no connections
+  size_t on_proxy_port() const { return on_proxy_port_; }
   // Over all of them. With thousands, counted anew ten times a second at most: some libraries ask for INFO whenever
   // they connect.
   struct Totals {
@@ -70,7 +75,7 @@ class Clients {
   bool Paused(PauseScope scope, int64_t mono_ms) const;
 
   uint64_t last_id_ = 0;
-  size_t forwarded_ = 0;
+  size_t forwarded_ = 0, on_proxy_port_ = 0;
   std::map<uint64_t, Session*> sessions_;
   const protocol::ByteShare::Total buffer_bytes_ = std::make_shared<size_t>(0);
   MaintenanceNotifications maintenance_;

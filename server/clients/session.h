@@ -152,6 +152,7 @@ class Session {
 
   // A forwarded session executes the requests of a client of some node's proxy-port. This is that client's id.
   uint64_t forwarded_for = 0;
+  bool repeats_request = false;  // the entry node has sent the current one to another node too
   bool is_forwarded() const { return forwarded_for != 0; }
   bool sees_one_server() const { return via_proxy_port || is_forwarded(); }
 
@@ -188,10 +189,15 @@ class Session {
       return;
     }
     if (receives_rdb || (link != nullptr && link->OutputFull())) return;
+    if (holds_pushes) {
+      pushes.append(bytes);
+      return;
+    }
     out.Append(bytes);
     if (link != nullptr) link->OutputPending();
   }
   bool executing = false;
+  bool holds_pushes = false;  // proxy-port: other nodes execute its command
   bool receives_rdb = false;  // it is sent in pieces, so no reply or message may get into the output meanwhile
   std::string pushes;
 

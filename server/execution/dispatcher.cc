@@ -394,7 +394,8 @@ void Dispatcher::Queue(Session& session, const CommandRow& row, std::span<const 
   // For a script, only the keys that its commands read are tracked.
   if (client.tracking != nullptr && row.has(kReadOnly) && row.find_flags == nullptr)
     services_.tracking.OnRead(client, row, context.argv);
-  if (!services_.monitors.empty() && !row.has(kSkipMonitor | kAdmin) && !services_.blocked_keys.IsTryingAgain(session))
+  if (!services_.monitors.empty() && !row.has(kSkipMonitor | kAdmin) && !session.repeats_request &&
+      !services_.blocked_keys.IsTryingAgain(session))
     services_.monitors.Show(session, context.argv, context.secrets);
   // A blocked command is charged when it completes, and a script is charged as a whole.
   if (session.blocked.kind == BlockKind::kKeys || &session != &client) return;
@@ -464,7 +465,9 @@ void Dispatcher::Call(Session& session, Session& client, protocol::ReplyWriter& 
   if (LatencyMonitor& latency = services_.latency; latency.on() && !session.is_blocked())
     latency.Offer(row.has(kFast) ? "fast-command" : "command", duration_us);
   const int64_t slow_us = services_.config.slowlog_log_slower_than;
-  if (slow_us >= 0 && duration_us >= slow_us && !row.has(kSkipSlowlog) && !session.is_blocked())
+  // A limit of 0 lists each command once. Any other lists each node on which it was slow.
+  if (slow_us >= 0 && duration_us >= slow_us && !row.has(kSkipSlowlog) && !session.is_blocked() &&
+      (slow_us != 0 || !session.repeats_request))
     services_.slowlog.Add(SlowLog::Kind::kSlow, argv, wall_ms / 1000, duration_us, session.peer, session.name,
                           context.secrets, services_.config.slowlog_max_len);
   if (&session == &client && session.kind == SessionKind::kNormal && MayBeLarge(services_.config, argv, reply_bytes))

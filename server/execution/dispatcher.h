@@ -66,6 +66,8 @@ class Dispatcher {
   // Replies with the error in place of the command, and counts it. It fails the client's open transaction.
   void Refuse(Session& session, const CommandRow* row, const Error& error);
 
+  // Adds a command that has passed the gates to the client's open transaction, and replies.
+  void Queue(Session& session, const CommandRow& row, std::span<const std::string_view> argv);
   // EXEC's work; called by its handler.
   void RunTransaction(CommandContext& exec);
 
@@ -118,7 +120,6 @@ class Dispatcher {
   void LogIfLarge(const CommandContext& context, size_t reply_bytes);  // COMMANDLOG
   bool CountsSlots() const;
   void CloseForHttp(Session& session);
-  void Queue(Session& session, const CommandRow& row, std::span<const std::string_view> argv);
   // `client`: whose doing it is.
   void Call(Session& session, Session& client, protocol::ReplyWriter& reply, const CommandRow& row,
             std::span<const std::string_view> argv, int64_t wall_ms, ReadRun* run = nullptr);

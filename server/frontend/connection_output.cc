@@ -144,9 +144,10 @@ void Connection::EndFlush(Sending& sending) {
 
 // Called while commands run, when the connection cannot be closed yet.
 bool Connection::OutputFull() {
-  if (session_.out.size() <= kOutputNotCounted || output_full_) return output_full_;
+  const size_t bytes = session_.out.size() + session_.pushes.size();
+  if (bytes <= kOutputNotCounted || output_full_) return output_full_;
   const int64_t hard_bytes = LimitOf(session_, frontend_.services().config).hard_bytes;
-  output_full_ = hard_bytes != 0 && session_.out.size() - kOutputNotCounted > static_cast<size_t>(hard_bytes);
+  output_full_ = hard_bytes != 0 && bytes - kOutputNotCounted > static_cast<size_t>(hard_bytes);
   if (output_full_) frontend_.ScheduleFlush(*this);
   return output_full_;
 }

@@ -144,6 +144,13 @@ constexpr MetricRow kClient[] = {
      kGauge,
      [](Source s) { return Uint(s.services.clients.size() - s.replication.replicas.size()); },
      {"connected_clients", "Clients connected, without replicas."}},
+    {"proxy_clients",
+     kGauge,
+     [](Source s) {
+       const size_t clients = s.services.clients.on_proxy_port();
+       return s.services.config.proxy_port != 0 || clients != 0 ? Uint(clients) : Value(kAbsent);
+     },
+     {"proxy_clients", "Clients connected to proxy-port."}},
     {"cluster_connections",
      kGauge,
      [](Source s) { return Uint(s.services.bus == nullptr ? 0 : s.services.bus->bus_links()); },
@@ -164,6 +171,15 @@ constexpr MetricRow kClient[] = {
      kGauge,
      [](Source s) { return Uint(s.services.blocking.size() + s.services.clients.held_back()); },
      {"blocked_clients", "Clients waiting in a blocking command."}},
+    {"proxy_extra_waits",
+     kGauge,
+     [](Source s) {
+       if (!s.services.in_cluster()) return Value(kAbsent);
+       uint64_t waits = 0;
+       for (const Session* session : s.services.blocking.all()) waits += session->repeats_request;
+       return s.services.config.proxy_port != 0 || waits != 0 ? Uint(waits) : Value(kAbsent);
+     },
+     {"proxy_extra_waits", "Blocked clients of proxy-port that another shard also counts as blocked."}},
     {"tracking_clients",
      kGauge,
      [](Source s) { return Uint(s.services.tracking.clients()); },

@@ -2,6 +2,8 @@
 
 #include <fmt/core.h>
 
+#include "server/base/clock.h"
+
 namespace tessera {
 namespace {
 constexpr size_t kMaxArguments = 32;
@@ -10,7 +12,7 @@ constexpr size_t kMaxArgumentBytes = 128;
 
 void SlowLog::Add(Kind kind, std::span<const std::string_view> argv, int64_t unix_s, int64_t amount,
                   std::string_view peer, std::string_view client_name, SecretArguments secrets, int64_t max_len) {
-  Entry entry{Of(kind).next_id++, unix_s, amount, {}, std::string(peer), std::string(client_name)};
+  Entry entry{Of(kind).next_id++, unix_s, UnixUs(), amount, {}, std::string(peer), std::string(client_name)};
   const size_t shown = std::min(argv.size(), kMaxArguments);
   for (size_t i = 0; i < shown; ++i) {
     if (shown != argv.size() && i == shown - 1) {

@@ -19,6 +19,7 @@ class SlowLog {
   struct Entry {
     int64_t id;
     int64_t unix_s;
+    int64_t added_unix_us;          // for merging the logs of several nodes
     int64_t amount;                 // microseconds, or bytes
     std::vector<std::string> argv;  // shortened to 32 arguments of 128 bytes as Redis shows them
     std::string peer, client_name;

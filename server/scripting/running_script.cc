@@ -63,6 +63,7 @@ void RunningScript::Run(CommandContext& ctx, const Order& order) {
   const auto keys = static_cast<size_t>(*protocol::ParseInt64(ctx.argv[order.first_key - 1]));
 
   caller_ = &ctx.session;
+  redirection_.clear();
   trial_ = ctx.trial != nullptr ? ctx.trial->script() : nullptr;
   if (trial_ != nullptr) {
     time_us_ = trial_->time_us();
@@ -76,6 +77,8 @@ void RunningScript::Run(CommandContext& ctx, const Order& order) {
   flags_ = order.flags;
   read_only_ = order.read_only || (order.flags & scripting::kNoWrites) != 0;
   wrote_ = false;
+  may_redirect_ = keys == 0 && ctx.session.is_forwarded() && ctx.session.transaction.running == 0;
+  const auto before_reply = may_redirect_ ? ctx.session.out.End() : protocol::OutputBuffer::Mark();
   was_full_ = !read_only_ && trial_ == nullptr && services_.dispatcher.gates().IsFull();
   slot_ = keys > 0 && services_.in_cluster() ? cluster::SlotOf(rest[0]) : -1;
   wall_ms_ = ctx.now.unix_ms;
@@ -105,6 +108,11 @@ void RunningScript::Run(CommandContext& ctx, const Order& order) {
     case Outcome::kCountedError:
       ctx.failure = Failure::kCounted;
       break;
+  }
+  if (!redirection_.empty()) [[unlikely]] {
+    ctx.reply.Discard(before_reply);
+    ctx.reply.Error(redirection_);
+    ctx.failure = Failure::kNone;
   }
   // Its reply would show changes that will never be on disk.
   if (services_.unit.abandoned() && caller_->link != nullptr) caller_->link->CloseNow("server is shutting down");
@@ -140,6 +148,9 @@ void RunningScript::Call(std::span<const std::string_view> argv, protocol::Reply
   if (const int argc = static_cast<int>(argv.size());
       row->handler == nullptr || (row->arity > 0 ? argc != row->arity : argc < -row->arity))
     return refuse("ERR Wrong number of args calling Redis command from script");
+  if (may_redirect_) [[unlikely]]
+    RedirectIfElsewhere(*row, argv);
+  if (!redirection_.empty()) return reply.Error(redirection_);
   if (const std::string refusal = Refusal(*row, argv); !refusal.empty()) return refuse(refusal);
   if (caller_->script_debugging != ScriptDebugging::kOff)
     services_.dispatcher.CatchUp(MonotonicUs());  // the debugger's client has thought meanwhile
@@ -177,6 +188,20 @@ std::string RunningScript::Refusal(const CommandRow& row, std::span<const std::s
     if (was_full_ && row.has(kDenyOom) && (flags_ & scripting::kAllowOom) == 0) return std::string(kOutOfMemoryRefusal);
   }
   return services_.in_cluster() && caller_->kind == SessionKind::kNormal ? RoutingRefusal(row, argv) : std::string();
+}
+
+void RunningScript::RedirectIfElsewhere(const CommandRow& row, std::span<const std::string_view> argv) {
+  std::vector<KeyPosition> keys;
+  FindRoutedKeys(row, argv, keys);
+  may_redirect_ = keys.empty() && !row.can_write();
+  if (keys.empty() || (!caller_->user->unlimited() && !MayRun(argv).value_or(false))) return;
+  Gatekeeper& gates = services_.dispatcher.gates();
+  if (gates.IsLocked(row, argv)) {
+    redirection_ = "TRYAGAIN A transaction across slots has locked the key";
+  } else if (const Route route = gates.RouteOf(session_, row, argv);
+             !route.is_local() && route.kind != Route::Kind::kCrossSlot) {
+    redirection_ = gates.Refusal(*caller_, row, argv).text();
+  }
 }
 
 std::string RunningScript::RoutingRefusal(const CommandRow& row, std::span<const std::string_view> argv) {
@@ -241,7 +266,7 @@ std::string_view RunningScript::Interrupt() {
   }
   if (services_.unit.abandoned()) return "ERR Server is shutting down";
   if (trial_ != nullptr && trial_->MustStop()) return "ERR The script starts again";
-  return killed_ ? "ERR Script killed by user with SCRIPT KILL..." : "";
+  return killed_ ? "ERR Script killed by user with SCRIPT KILL..." : std::string_view(redirection_);
 }
 
 size_t RunningScript::MemoryLimit(size_t own_bytes) {

@@ -86,6 +86,10 @@ class RunningScript final : public scripting::ScriptHost {
     RunningScript& running_;
   };
 
+  // A forwarded script without declared keys belongs to the owner of the first key that it uses. Returns true, once, if
+  // that is another node. The script has then had no effect, and its reply is the redirection.
+  bool TakeWasRedirected() { return !std::exchange(redirection_, {}).empty(); }
+
   // The frozen time that TIME returns while a script runs. Otherwise 0.
   int64_t time_us();
 
@@ -103,6 +107,7 @@ class RunningScript final : public scripting::ScriptHost {
   CommandTable::Result Find(std::span<const std::string_view> argv);
   // Why the script may not run this command; empty = it may.
   std::string Refusal(const CommandRow& row, std::span<const std::string_view> argv);
+  void RedirectIfElsewhere(const CommandRow& row, std::span<const std::string_view> argv);
   void JudgeDuration();
   std::string RoutingRefusal(const CommandRow& row, std::span<const std::string_view> argv);
 
@@ -122,6 +127,8 @@ class RunningScript final : public scripting::ScriptHost {
   uint32_t flags_ = 0;
   bool read_only_ = false;
   bool wrote_ = false;
+  bool may_redirect_ = false;
+  std::string redirection_;
   // Most scripts call the same command again and again.
   std::string latest_name_;
   CommandTable::Result latest_ = {};

@@ -8,6 +8,7 @@
 #include "server/frontend/proxy/channel.h"
 #include "server/frontend/proxy/info_totals.h"
 #include "server/frontend/proxy/merges.h"
+#include "server/frontend/proxy/statistics.h"
 #include "server/frontend/proxy/wire.h"
 #include "tests/fuzz/fuzz.h"
 
@@ -48,8 +49,10 @@ void CheckMerges(std::string_view bytes) {
   });
   if (replies.empty()) return;
   static_cast<void>(InfoTotals(infos, 3, 6380));
-  for (const Merge merge : {AllSucceed, Sum, Minimum, SumOrAnySuccess, Longest, JoinTexts, NewestEntries, HottestKeys,
-                            CombineDigests, AnyValue, JoinAggregates}) {
+  const Merge newest_entries = [](const Replies& all) { NewestLogEntries(all, 128); };
+  for (const Merge merge :
+       {AllSucceed, Sum, Minimum, SumOrAnySuccess, Longest, JoinTexts, newest_entries, HottestKeys, Maximum,
+        NewestDenials, LatestSpikes, AllSpikes, SumHistograms, CombineDigests, AnyValue, JoinAggregates}) {
     protocol::OutputBuffer out;
     protocol::ReplyWriter writer(&out, 3);
     merge({{}, replies, out, writer});

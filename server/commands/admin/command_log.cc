@@ -21,7 +21,7 @@ void ReplyEntries(CommandContext& ctx, Kind kind, int64_t count) {
   ctx.reply.Array(static_cast<int64_t>(shown));
   for (size_t i = 0; i < shown; ++i) {
     const SlowLog::Entry& entry = entries[i];
-    ctx.reply.Array(6);
+    ctx.reply.Array(ctx.session.is_forwarded() ? 7 : 6);
     ctx.reply.Integer(entry.id);
     ctx.reply.Integer(entry.unix_s);
     ctx.reply.Integer(entry.amount);
@@ -29,6 +29,7 @@ void ReplyEntries(CommandContext& ctx, Kind kind, int64_t count) {
     for (const std::string& word : entry.argv) ctx.reply.Bulk(word);
     ctx.reply.Bulk(entry.peer);
     ctx.reply.Bulk(entry.client_name);
+    if (ctx.session.is_forwarded()) ctx.reply.Integer(entry.added_unix_us);
   }
 }
 

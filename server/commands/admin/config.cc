@@ -26,7 +26,7 @@ void ConfigGet(CommandContext& ctx) {
   ctx.reply.Map(static_cast<int64_t>(found.size()));
   for (const auto& [name, value] : found) {
     ctx.reply.Bulk(name);
-    ctx.reply.Bulk(value);
+    ctx.reply.Bulk(ctx.session.via_proxy_port && name == "cluster-enabled" ? "no" : std::string_view(value));
   }
 }
 

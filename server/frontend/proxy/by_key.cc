@@ -16,26 +16,9 @@
 namespace tessera::proxy {
 namespace {
 
-void SendWhole(const Request& request, Part&& part) {
-  protocol::AppendCommand(request.argv, &part.request);
-  request.client.queue().Add(std::move(part));
-}
-
 // Commands that name no key, or are malformed, go to the first shard.
 Part BeginPartFor(const Request& request, int slot) {
   return slot == kNoKeys ? BeginKeylessPart(request, 0) : BeginPart(request, slot);
-}
-
-Part BeginPartForAnyShard(const Request& request) {
-  OutboundLinks& links = request.client.proxy().links();
-  links.Refresh();
-  return BeginKeylessPart(request, links.AnySlot(request.client.session().id));
-}
-
-std::vector<std::string_view> RepliesOf(std::span<const Part> parts) {
-  std::vector<std::string_view> replies;
-  for (const Part& part : parts) replies.emplace_back(part.reply);
-  return replies;
 }
 
 // MIGRATE ... KEYS. It is not atomic on one server either: it may fail after some of its keys.
@@ -144,6 +127,23 @@ Part BeginKeylessPart(const Request& request, int slot) {
   return part;
 }
 
+void SendWhole(const Request& request, Part&& part) {
+  protocol::AppendCommand(request.argv, &part.request);
+  request.client.queue().Add(std::move(part));
+}
+
+Part BeginPartForAnyShard(const Request& request) {
+  OutboundLinks& links = request.client.proxy().links();
+  links.Refresh();
+  return BeginKeylessPart(request, links.AnySlot(request.client.session().id));
+}
+
+std::vector<std::string_view> RepliesOf(std::span<const Part> parts) {
+  std::vector<std::string_view> replies;
+  for (const Part& part : parts) replies.emplace_back(part.reply);
+  return replies;
+}
+
 void ToOwner(const Request& request) {
   const int slot = CommonSlot(request);
   slot == kSeveralSlots ? ToOwners(request) : SendWhole(request, BeginPartFor(request, slot));
@@ -166,10 +166,21 @@ void ToOwnerWithFieldset(const Request& request) {
   SendWhole(request, std::move(part));
 }
 
+// A script without declared keys may use any key, and a subscriber may publish to itself.
+bool ScriptRunsAlone(Client& client, Argv argv) { return argv[2] == "0" || client.session().subscribed.any(); }
+
 void ToOwnerAsScript(const Request& request) {
+  if (Client& client = request.client; client.session().subscribed.any()) {
+    client.HoldPushes();
+    client.queue().CallWhenEmpty([&client] { client.ReleasePushes(); });
+  }
   const int slot = CommonSlot(request);
   if (slot == kSeveralSlots) return cross_slot::RunCommand(request);
-  Part part = BeginPartFor(request, slot);
+  // Without declared keys, any node starts it, and redirects it to the owner of the first key that it uses.
+  OutboundLinks& links = request.client.proxy().links();
+  if (slot == kNoKeys) links.Refresh();
+  Part part = BeginPart(request, slot == kNoKeys ? links.AnySlot(request.client.session().id) : slot);
+  part.has_keys = slot != kNoKeys;
   const Session& session = request.client.session();
   if (session.fieldsets != nullptr) AppendFieldsets(session, std::nullopt, part.request);
   if (slot != kNoKeys) AppendDirective(part.request, Directive::kSettled, {std::to_string(slot)});
@@ -229,18 +240,6 @@ void ToFirstShard(const Request& request) {
 }
 
 void ToAnyShard(const Request& request) { SendWhole(request, BeginPartForAnyShard(request)); }
-
-void ToAllAsSetting(const Request& request) {
-  Part part = BeginPartForAnyShard(request);
-  part.writes = true;
-  // The declared shape spreads by itself.
-  bool is_shape = request.row.name == "set";
-  for (size_t i = 2; is_shape && i < request.argv.size(); i += 2)
-    is_shape = protocol::EqualsIgnoreCase(request.argv[i], "cluster-shards") ||
-               protocol::EqualsIgnoreCase(request.argv[i], "cluster-replicas-per-shard");
-  if (!is_shape) AppendDirective(part.request, Directive::kShare);
-  SendWhole(request, std::move(part));
-}
 
 void ScanShards(const Request& request) {
   ScanNextShard(

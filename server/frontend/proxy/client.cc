@@ -49,15 +49,25 @@ void Client::Close() {
   proxy_.Remove(*this);
 }
 
+const Rule* Client::RuleFor(const CommandRow* row) {
+  if (row == nullptr) return nullptr;
+  if (!session_.transaction.open || row->has(kTransactionControl)) return &proxy_.rules().Of(*row);
+  // Asking the shard takes a round trip. It is worth that only if this node is full, as the others then probably are.
+  static constexpr Rule kCheckMemory = {QueueUnlessFull};
+  return !row->keys.empty() && IsFull(services_) ? &kCheckMemory : nullptr;
+}
+
 bool Client::Execute(Argv argv) {
   const CommandRow* row = FindExecutable(services_.commands, argv);
-  // The dispatcher refuses an invalid request, and queues those of a transaction.
-  const bool has_rule = row != nullptr && (!session_.transaction.open || row->has(kTransactionControl));
-  const Rule* rule = has_rule ? &proxy_.rules().Of(*row) : nullptr;
-  const bool alone = has_rule && (rule->alone || (row->has(kEndsTransaction) && ExecRunsAlone(*this)));
+  const Rule* rule = RuleFor(row);
+  const bool has_rule = rule != nullptr;
+  const bool alone = has_rule && (rule->alone || (row->has(kEndsTransaction) && ExecRunsAlone(*this)) ||
+                                  (rule->forward == ToOwnerAsScript && ScriptRunsAlone(*this, argv)));
   if (!MayStart(alone)) return false;
   blocking_since_ms_ = alone && row->has(kBlocking) && !row->keys.empty() ? proxy_.loop().now().mono_ms() : 0;
   const bool was_in_transaction = session_.transaction.open;
+  // This node may have to execute a part of the transaction, and must not refuse only that part.
+  if (was_in_transaction && row != nullptr && RefuseIfBusy(*row)) return true;
   if (!has_rule || rule->forward == nullptr) {
     if (has_rule && RefuseIfBusy(*row)) return true;
     if (!RunHere(argv)) return false;
@@ -88,6 +98,11 @@ bool Client::IsInBlockingCommand() const {
   constexpr int64_t kAtOnceMs = 50;
   return session_.blocked.kind == BlockKind::kKeys || (blocking_since_ms_ != 0 && !queue_.empty() &&
                                                        proxy_.loop().now().mono_ms() - blocking_since_ms_ >= kAtOnceMs);
+}
+
+void Client::ReleasePushes() {
+  session_.holds_pushes = false;
+  if (!session_.pushes.empty()) session_.Push(std::exchange(session_.pushes, {}));
 }
 
 void Client::SendRequests() {

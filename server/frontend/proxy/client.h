@@ -17,6 +17,7 @@
 namespace tessera::proxy {
 
 class Proxy;
+struct Rule;
 
 class Client final : private RequestQueue::Listener {
  public:
@@ -51,6 +52,9 @@ class Client final : private RequestQueue::Listener {
 
   // The current request takes several rounds, and the later ones wait for its end.
   void HoldLaterRequests() { must_drain_ = true; }
+  // Messages and invalidations wait in between, as they do while a command runs on one server.
+  void HoldPushes() { session_.holds_pushes = true; }
+  void ReleasePushes();
   // It expires when the client is closed.
   std::weak_ptr<void> lifetime() const { return lifetime_; }
 
@@ -79,6 +83,8 @@ class Client final : private RequestQueue::Listener {
   void Cron();
 
  private:
+  // Null if the dispatcher refuses the request, or queues it in a transaction.
+  const Rule* RuleFor(const CommandRow* row);
   bool MayStart(bool alone);
   // Returns false if the request is postponed.
   bool RunHere(Argv argv);

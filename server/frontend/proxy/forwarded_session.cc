@@ -18,6 +18,7 @@
 #include "server/execution/commit_tracker.h"
 #include "server/execution/dispatcher.h"
 #include "server/frontend/end_session.h"
+#include "server/frontend/proxy/forwarding.h"
 #include "server/frontend/proxy/inbound_links.h"
 #include "server/frontend/proxy/session_state.h"
 #include "server/frontend/request_batch.h"
@@ -130,9 +131,13 @@ bool ForwardedSession::Execute(Argv argv, ReadRun* run) {
   }
   Dispatcher& dispatcher = services_.dispatcher;
   const int64_t wall_ms = dispatcher.UnixMs(links_.loop().now());
+  session_.repeats_request = conditions_ && conditions_->repeated;
   before_ = Before{session_.out.End(), session_.reply.error_count(), session_.commands};
   if (const std::string refusal = RefusalOf(argv); !refusal.empty()) {
     Refuse(refusal);
+  } else if (conditions_ && !conditions_->answer.empty()) {
+    session_.out.Append(conditions_->answer);
+    SubmitReply(conditions_->answer.size(), 0);
   } else if (conditions_ && conditions_->share) {
     Share(argv, wall_ms);
   } else if ((conditions_ && conditions_->lock && !TakeLock()) ||
@@ -230,7 +235,7 @@ size_t ForwardedSession::InspectReply() {
   const bool is_refusal = RefusalIn(session_.reply.last_error_code()) != Refusal::kNone;
   // The entry node also reads the text after UNBLOCKED, which a script can imitate.
   if (!is_refusal && session_.reply.last_error_code() != "UNBLOCKED") return 0;
-  const bool has_run = session_.commands != before->commands;
+  const bool has_run = session_.commands != before->commands && !services_.scripts.running().TakeWasRedirected();
   if (has_run && (session_.last_command->group == Group::kScripting || session_.last_command->has(kEndsTransaction))) {
     session_.out.InsertAt(before->output, kFinalMark);
     return kFinalMark.size();
@@ -300,6 +305,9 @@ bool ForwardedSession::Obey(Directive directive, Argv arguments) {
     case Directive::kCaching:
       if (session_.tracking != nullptr) session_.tracking->next_is_exception = true;
       break;
+    case Directive::kRepeated:
+      conditions().repeated = true;
+      break;
     case Directive::kShare:
       conditions().share = true;
       break;
@@ -317,6 +325,12 @@ bool ForwardedSession::Obey(Directive directive, Argv arguments) {
       break;
     case Directive::kSlots:
       conditions().slots = first;
+      break;
+    case Directive::kIsFull:
+      conditions().answer = IsFull(services_) ? kYes : kNo;
+      break;
+    case Directive::kHasLibrary:
+      conditions().answer = HasSharedLibrary(services_, first) ? kYes : kNo;
       break;
     default:
       return link_.Obey(directive, arguments);

@@ -52,7 +52,8 @@ class ForwardedSession final : public SessionLink,
     std::optional<cluster::Slot> owner = {}, settled = {};
     std::string slots = {};
     std::optional<cluster::transactions::Locks::Request> lock = {};
-    bool share = false, cached = false, unsettled = false;
+    std::string_view answer = {};  // to a question
+    bool share = false, cached = false, unsettled = false, repeated = false;
   };
 
   bool MayRun() const;

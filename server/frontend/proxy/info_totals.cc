@@ -27,6 +27,7 @@ constexpr std::pair<std::string_view, Total> kTotals[] = {
     {"Errorstats:errorstat_MOVED", Total::kHidden},
     {"Errorstats:errorstat_ASK", Total::kHidden},
     {"Errorstats:errorstat_TRYAGAIN", Total::kHidden},
+    {"*stats:*_cluster|*", Total::kHidden},
     {"Commandstats:*", Total::kSumOfPrimaries},
     {"Errorstats:*", Total::kSumOfNodes},
     {"Keyspace:*", Total::kSumOfPrimaries},
@@ -38,6 +39,10 @@ constexpr std::pair<std::string_view, Total> kTotals[] = {
     {"*_max_*", Total::kWorst},
     {"*_usec", Total::kWorst},
     {"*_running", Total::kWorst},
+    // All nodes have the same scripts and functions.
+    {"Memory:number_of_*", Total::kWorst},
+    {"Memory:*_lua", Total::kWorst},
+    {"Memory:*_vm_*", Total::kWorst},
     {"Memory:total_system_memory", Total::kOfOnePrimary},
     {"Memory:*", Total::kSumOfPrimaries},
     {"Clients:maxclients", Total::kOfEntryNode},
@@ -46,6 +51,7 @@ constexpr std::pair<std::string_view, Total> kTotals[] = {
     {"Stats:acl_*", Total::kSumOfNodes},
     {"Stats:proxy_*", Total::kSumOfNodes},
     {"Stats:pubsub*", Total::kSumOfNodes},
+    {"Stats:tracking_total_prefixes", Total::kWorst},
     {"Stats:*", Total::kSumOfPrimaries},
 };
 
@@ -111,6 +117,11 @@ class Section {
     if (const auto place = places_.find(name); place != places_.end()) fields_[place->second].value = std::move(value);
   }
 
+  uint64_t CountOf(std::string_view name) const {
+    const auto place = places_.find(name);
+    return place == places_.end() ? 0 : protocol::ParseUint64(fields_[place->second].value.value_or("")).value_or(0);
+  }
+
   void AppendTo(std::string& text) const {
     constexpr std::string_view kHuman = "_human";
     text += fmt::format("{}# {}\r\n", text.empty() ? "" : "\r\n", title_);
@@ -161,6 +172,10 @@ std::string InfoTotals(std::span<const NodeInfo> nodes, size_t shards, int64_t p
     section.Replace("tcp_port", std::to_string(port));
     section.Replace("cluster_enabled", "0");
     section.Replace("role", "master");
+    // As in CLIENT LIST. The other connections include those between the nodes.
+    section.Replace("connected_clients", std::to_string(section.CountOf("proxy_clients")));
+    section.Replace("blocked_clients",
+                    std::to_string(section.CountOf("blocked_clients") - section.CountOf("proxy_extra_waits")));
     // Client libraries would connect to the replicas of one shard.
     section.Replace("connected_slaves", "0");
     section.Replace("proxy_unreachable_shards", std::to_string(shards - std::min(shards, primaries)));

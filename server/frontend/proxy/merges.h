@@ -1,6 +1,8 @@
 // The ways in which the replies of several nodes become one. Unless stated otherwise, the first error is the reply.
 #pragma once
 
+#include <cstddef>
+#include <cstdint>
 #include <span>
 #include <string_view>
 
@@ -17,10 +19,18 @@ struct Replies {
 };
 using Merge = void (*)(const Replies& replies);
 
+// ---- for writing a merge
+bool ReplyIfError(const Replies& replies);
+int64_t SumOf(std::span<const std::string_view> integers);
+// Empty if there is none.
+std::string_view ElementAt(std::string_view aggregate, size_t index);
+
+// ---- the merges
 void AllSucceed(const Replies& replies);
 void Sum(const Replies& replies);
 // Of integers, or of each element of arrays of integers.
 void Minimum(const Replies& replies);
+void Maximum(const Replies& replies);
 // Adds up integers. Otherwise one success is enough, and the longest error is the most specific one.
 void SumOrAnySuccess(const Replies& replies);
 // FUNCTION STATS: the reply that describes a running function.
@@ -32,10 +42,6 @@ void JoinAggregates(const Replies& replies);
 void AnyValue(const Replies& replies);
 // Each reply is an array with an element for each of its keys.
 void InOrderOfKeys(const Replies& replies, std::span<const uint32_t> reply_of_key);
-// SLOWLOG GET and COMMANDLOG GET.
-void NewestEntries(const Replies& replies);
-// HOTKEYS GET.
-void HottestKeys(const Replies& replies);
 // DEBUG DIGEST.
 void CombineDigests(const Replies& replies);
 

@@ -69,6 +69,11 @@ int OutboundLinks::AnySlot(uint64_t choice) const {
   return slots.empty() ? 0 : slots[choice % slots.size()];
 }
 
+bool OutboundLinks::HasUnreachableShard() const {
+  return std::ranges::any_of(links_,
+                             [](const auto& link) { return link.second->owns_slots() && !link.second->is_up(); });
+}
+
 bool OutboundLinks::IsGivenUp(const OutboundLink* link) const {
   const int64_t long_ago_ms = loop_.now().mono_ms() - services_.config.proxy_timeout_ms;
   if (cluster_down_since_ms_ != 0 && cluster_down_since_ms_ < long_ago_ms && !services_.cluster->core().ok())

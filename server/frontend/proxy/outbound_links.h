@@ -62,6 +62,7 @@ class OutboundLinks {
   // A slot of this node, or else of a reachable primary that `choice` selects.
   int AnySlot(uint64_t choice) const;
 
+  bool HasUnreachableShard() const;
   // Whether a request need not wait, because the link or the cluster has been down for proxy-timeout already.
   bool IsGivenUp(const OutboundLink* link) const;
 

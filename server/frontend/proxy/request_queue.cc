@@ -60,6 +60,11 @@ void RequestQueue::Add(std::vector<Part> parts, Finish finish) {
   groups_.push_back({parts.size(), std::move(finish)});
   for (Part& part : parts) {
     part.in_group = true;
+    if (part.kind == Part::Kind::kWait && &part != parts.data()) {
+      std::string directive;
+      AppendDirective(directive, Directive::kRepeated);
+      part.request.insert(0, directive);
+    }
     Add(std::move(part));
   }
 }
@@ -347,6 +352,7 @@ void RequestQueue::WriteReplies() {
   waiting_since_ms_ = 0;
   unblocked_.reset();
   if (when_empty_ && !closed_) SendToAll(*std::exchange(when_empty_, std::nullopt));
+  if (then_ && !closed_) std::exchange(then_, nullptr)();
 }
 
 void RequestQueue::FinishGroup() {

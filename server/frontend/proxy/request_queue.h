@@ -63,6 +63,9 @@ class RequestQueue final : private ClientStream::Listener {
   void SendToAll(Directive directive);
   void SendTo(const OutboundLink& link, Directive directive);
   void SendWhenEmpty(Directive directive) { when_empty_ = directive; }
+  // `then` runs when the parts of the current request are answered, before the client's next request, and may add
+  // parts.
+  void CallWhenEmpty(std::function<void()> then) { then_ = std::move(then); }
   // The link must be up.
   void OpenStream(OutboundLink& link) { StreamTo(link); }
   // Calls OnInvalidation after the replies that may be older.
@@ -152,6 +155,7 @@ class RequestQueue final : private ClientStream::Listener {
   bool ends_waits_ = false;  // of the first group
   std::optional<WakeReason> unblocked_;
   std::optional<Directive> when_empty_;
+  std::function<void()> then_;
 
   uint64_t first_write_version_ = 0;  // of the slot map; 0: no write
   bool writes_may_be_lost_ = false;

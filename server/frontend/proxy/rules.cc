@@ -9,6 +9,7 @@
 #include "protocol/request_writer.h"
 #include "server/frontend/proxy/cross_slot/cross_slot.h"
 #include "server/frontend/proxy/forwarding.h"
+#include "server/frontend/proxy/statistics.h"
 
 namespace tessera::proxy {
 namespace {
@@ -44,15 +45,14 @@ constexpr Rule SplitRule(Splitting splitting, Merge merge = nullptr) {
 }
 constexpr Rule kHere = {nullptr, In::kEntryNode};
 constexpr Rule kHereAtOnce = {nullptr, In::kEither, false};
-constexpr Rule kAnyShard = {ToAnyShard, In::kShard};
-constexpr Rule kFirstShard = {ToFirstShard, In::kShard};
+constexpr Rule kAnyShard = {ToAnyShard, In::kOnlyShard};
+constexpr Rule kFirstShard = {ToFirstShard, In::kOnlyShard};
 template <Merge kMerge, void (*kForward)(const Request&) = ToAnyShard>  // that shard asks the others
 constexpr Rule kAllKeys = {BetweenTransactions<kForward>, In::kAllShards, true, {}, kMerge};
-constexpr Rule kSetting = {ToAllAsSetting, In::kNever};
 template <Merge kMerge>
-constexpr Rule kShards = {MergeShards<kMerge>, In::kOnlyShard};
+constexpr Rule kShards = {MergeShards<kMerge>};
 template <Merge kMerge, bool kImpatient = false>
-constexpr Rule kNodes = {MergeNodes<kMerge, kImpatient>, In::kNever};
+constexpr Rule kNodes = {MergeNodes<kMerge, kImpatient>};
 constexpr Rule kNoCluster = {RefuseAsStandalone};
 constexpr Rule kRefused = {RefuseOnThisPort};
 
@@ -85,18 +85,20 @@ constexpr NamedRule kRules[] = {
     {"himport select", {nullptr, In::kBoth}},
     {"auth client discard hello monitor quit readonly readwrite reset unwatch", kHere},
     {"watch", {ForwardWatch}},
-    {"exec", {ForwardExec, In::kNever, false}},
+    {"exec", {ForwardExec, In::kShard, false}},
     {"psubscribe punsubscribe ssubscribe subscribe sunsubscribe unsubscribe", kHere},
     {"publish pubsub", {nullptr, In::kEither}},
 
     // Settings
-    {"acl|deluser acl|setuser config|set script|flush script|load", kSetting},
-    {"function|delete function|flush function|load function|restore", kSetting},
-    {"function|dump function|list", kAnyShard},
+    {"acl|deluser acl|setuser function|delete function|flush function|restore script|flush", {ShareSetting}},
+    {"config|set", {ShareOptions}},
+    {"script|load", {ShareScript}},
+    {"function|load", {ShareLibrary}},
+    {"function|dump function|list", {ToAnyShard}},
     {"acl|load acl|save config|resetstat config|rewrite ft.config memory|purge", kNodes<AllSucceed>},
 
     // Administration
-    {"info", {InfoOfCluster, In::kOnlyShard}},
+    {"info", {InfoOfCluster}},
     {"client|list", kNodes<JoinTexts, true>},
     {"client|kill", kNodes<SumOrAnySuccess>},
     {"client|unblock", kNodes<Sum>},
@@ -105,11 +107,15 @@ constexpr NamedRule kRules[] = {
     {"function|stats", kShards<Longest>},
     {"bgrewriteaof bgsave save", kShards<AllSucceed>},
     {"lastsave", kShards<Minimum>},
-    {"commandlog|get slowlog|get", kShards<NewestEntries>},
-    {"commandlog|len slowlog|len", kShards<Sum>},
+    {"commandlog|get commandlog|len slowlog|get slowlog|len", {ReadCommandLog}},
+    {"acl|log", kNodes<NewestDenials>},
+    {"latency|latest", kShards<LatestSpikes>},
+    {"latency|history", kShards<AllSpikes>},
+    {"latency|histogram", kShards<SumHistograms>},
+    {"latency|reset", kNodes<Maximum>},
     {"commandlog|reset slowlog|reset hotkeys|reset hotkeys|start hotkeys|stop", kShards<AllSucceed>},
     {"hotkeys|get", kShards<HottestKeys>},
-    {"debug", {ForwardDebug, In::kOnlyShard}},
+    {"debug", {ForwardDebug}},
     {"acl command config latency lolwut memory module pfselftest role script|exists script|show", kHere},
 
     // Queries that reach the other shards by themselves. The rest of search goes to the first shard, which keeps the

@@ -50,13 +50,13 @@ struct Rule {
     kBoth,
     kEither,  // on the shard, if the other commands need one
     kAllShards,
-    kOnlyShard,  // it needs all shards, so the cluster must have only one
-    kNever,
+    kAfterwards,  // by its own rule, when the shards have executed the other commands
+    kOnlyShard,   // as kAfterwards, unless the cluster has only one shard
   };
 
   // Adds the command's parts to the client's queue, or refuses it. Null: the command runs on the entry node.
   void (*forward)(const Request& request) = nullptr;
-  InTransaction in_transaction = InTransaction::kNever;
+  InTransaction in_transaction = InTransaction::kAfterwards;
   // It starts when the client's earlier commands have ended, and the later ones wait for it.
   bool alone = true;
   Splitting splitting = {};

@@ -8,6 +8,7 @@
 #include "server/frontend/proxy/forwarding.h"
 #include "server/frontend/proxy/info_totals.h"
 #include "server/frontend/proxy/proxy.h"
+#include "server/frontend/proxy/statistics.h"
 
 namespace tessera::proxy {
 namespace {
@@ -15,15 +16,6 @@ namespace {
 OutboundLinks& CurrentLinks(const Request& request) {
   request.client.proxy().links().Refresh();
   return request.client.proxy().links();
-}
-
-// Each part goes to a slot of its shard, so that it follows a failover.
-std::vector<Part> BeginPartsForShards(const Request& request) {
-  std::vector<Part> parts;
-  for (const auto& [id, link] : CurrentLinks(request).all())
-    if (link->owns_slots()) parts.push_back(BeginKeylessPart(request, link->first_slot));
-  if (parts.empty()) parts.push_back(BeginKeylessPart(request, 0));
-  return parts;
 }
 
 Part BeginPartForNode(const Request& request, std::shared_ptr<OutboundLink> node) {
@@ -43,7 +35,10 @@ std::vector<Part> BeginPartsForNodes(const Request& request, bool impatient) {
 }
 
 void SendToEach(const Request& request, std::vector<Part> parts, Finish finish) {
-  for (Part& part : parts) protocol::AppendCommand(request.argv, &part.request);
+  for (Part& part : parts) {
+    if (&part != parts.data()) AppendDirective(part.request, Directive::kRepeated);
+    protocol::AppendCommand(request.argv, &part.request);
+  }
   request.client.queue().Add(std::move(parts), std::move(finish));
 }
 
@@ -89,12 +84,36 @@ void FlushWhileSlotsMove(const std::shared_ptr<KeptRequest>& kept, int rounds) {
 
 }  // namespace
 
+std::vector<Part> BeginPartsForShards(const Request& request) {
+  std::vector<Part> parts;
+  for (const auto& [id, link] : CurrentLinks(request).all())
+    if (link->owns_slots()) parts.push_back(BeginKeylessPart(request, link->first_slot));
+  if (parts.empty()) parts.push_back(BeginKeylessPart(request, 0));
+  return parts;
+}
+
 void ToShards(const Request& request, Merge merge) {
   SendToEach(request, BeginPartsForShards(request), Merging(request, merge));
 }
 
 void ToNodes(const Request& request, Merge merge, bool impatient) {
   SendToEach(request, BeginPartsForNodes(request, impatient), Merging(request, merge));
+}
+
+void ReadCommandLog(const Request& request) {
+  SendToEach(
+      request, BeginPartsForShards(request), [kept = std::make_shared<KeptRequest>(request)](std::span<Part> parts) {
+        Client& client = kept->request.client;
+        if (ReplyIfPartFailed(client.session(), parts)) return;
+        const config::Config& config = client.services().config;
+        const std::string_view log = kept->views.back();
+        const int64_t most = protocol::EqualsIgnoreCase(log, "large-request") ? config.commandlog_large_request_max_len
+                             : protocol::EqualsIgnoreCase(log, "large-reply") ? config.commandlog_large_reply_max_len
+                                                                              : config.slowlog_max_len;
+        const std::vector<std::string_view> all = RepliesOf(parts);
+        const Replies replies = {kept->views, all, client.session().out, client.session().reply};
+        kept->request.row.name == "len" ? CountLogEntries(replies, most) : NewestLogEntries(replies, most);
+      });
 }
 
 void FlushShards(const Request& request) {
@@ -164,10 +183,11 @@ void InfoOfCluster(const Request& request) {
 void ForwardDebug(const Request& request) {
   const std::string name = protocol::LowerAscii(request.argv[1]);
   if (IsAmong(name,
-              "loadaof pause-cron quicklist-packed-threshold reload set-active-expire set-skip-checksum-validation"))
+              "loadaof pause-cron populate quicklist-packed-threshold reload set-active-expire "
+              "set-skip-checksum-validation"))
     return ToShards(request, AllSucceed);
   if (name == "digest") return ToShards(request, CombineDigests);
-  if (IsAmong(name, "populate replicate"))
+  if (name == "replicate")
     return request.client.Refuse(request.row, "ERR This subcommand of DEBUG is not available on proxy-port");
   if (!IsAmong(name, "digest-value htstats-key object sdslen") || request.argv.size() < 3)
     return request.client.RunHereNow(request.row, request.argv);

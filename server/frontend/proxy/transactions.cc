@@ -1,15 +1,17 @@
-// WATCH and EXEC. The entry node queues the commands, and sends them to their shard in one request. Those about the
-// connection, such as CLIENT SETNAME, run on the entry node when the shard has replied. cross_slot/ executes a
-// transaction with keys of several slots.
-#include <fmt/format.h>
-
+// WATCH and EXEC. The entry node queues the commands, and sends them to their shard in one request. cross_slot/
+// executes a transaction with keys of several slots. When the shards have replied, the remaining commands follow one by
+// one: those about the connection, such as CLIENT SETNAME, and those for all nodes, such as INFO.
 #include <algorithm>
 
+#include "protocol/ascii.h"
 #include "protocol/request_writer.h"
+#include "server/execution/dispatcher.h"
+#include "server/execution/eviction.h"
 #include "server/execution/execution_unit.h"
 #include "server/frontend/proxy/cross_slot/cross_slot.h"
 #include "server/frontend/proxy/forwarding.h"
 #include "server/frontend/proxy/proxy.h"
+#include "server/frontend/proxy/session_state.h"
 #include "server/scripting/scripts.h"
 
 namespace tessera::proxy {
@@ -21,9 +23,14 @@ Place PlaceOf(Client& client, const QueuedCommand& command) {
   return client.proxy().rules().Of(*command.row).in_transaction;
 }
 
-bool RunsHere(Client& client, const QueuedCommand& command) {
-  return PlaceOf(client, command) == Place::kEntryNode || PlaceOf(client, command) == Place::kBoth;
-}
+bool RunsHere(Place place) { return place == Place::kEntryNode || place == Place::kBoth; }
+bool RunsOnShard(Place place) { return place != Place::kEntryNode && place != Place::kAfterwards; }
+
+// A queued command, and where it runs in this transaction.
+struct Step {
+  QueuedCommand command;
+  Place place;
+};
 
 std::vector<std::string_view> ViewsOf(const QueuedCommand& command) {
   return {command.argv.begin(), command.argv.end()};
@@ -39,36 +46,56 @@ std::optional<int> SlotOfTransaction(const Request& exec) {
   Client& client = exec.client;
   const auto& watch = client.watch();
   int slot = CommonSlot(exec, !watch ? kNoKeys : watch->slots.size() > 1 ? kSeveralSlots : watch->slots.begin()->first);
+  bool changes_functions = false;
   for (const QueuedCommand& command : client.session().transaction.commands) {
-    const Place place = PlaceOf(client, command);
-    if (place == Place::kNever || (place == Place::kOnlyShard && !HasOneShard(client))) {
-      client.Refuse(exec.row, fmt::format("ERR '{}' cannot be part of a transaction on proxy-port",
-                                          client.services().commands.FullName(*command.row)));
+    // It would call the old function.
+    if (changes_functions && command.row->name.starts_with("fcall")) {
+      client.Refuse(exec.row, "ERR A transaction on proxy-port cannot call a function after it has changed one");
       return std::nullopt;
     }
+    const Place place = PlaceOf(client, command);
+    changes_functions |=
+        place == Place::kAfterwards && command.row->group == Group::kScripting && command.row->has(kWrite);
     if (place == Place::kAllShards && !HasOneShard(client)) slot = kSeveralSlots;
     if (place == Place::kShard) slot = CommonSlot({client, *command.row, ViewsOf(command)}, slot);
   }
-  // Prepared work must do the same on any primary of its shard.
-  const auto needs_one_slot = [&client](const QueuedCommand& command) {
-    return PlaceOf(client, command) == Place::kOnlyShard || !cross_slot::IsSupported(*command.row);
-  };
-  if (slot != kSeveralSlots || std::ranges::none_of(client.session().transaction.commands, needs_one_slot)) return slot;
+  const auto is_supported = [](const QueuedCommand& command) { return cross_slot::IsSupported(*command.row); };
+  if (slot != kSeveralSlots || std::ranges::all_of(client.session().transaction.commands, is_supported)) return slot;
   RefuseCrossSlot(exec);
   return std::nullopt;
 }
 
-void AppendCommands(Client& client, std::span<const QueuedCommand> commands, Part& part) {
+std::vector<Step> PlaceCommands(Client& client, std::vector<QueuedCommand> commands, bool has_one_slot) {
+  std::vector<Step> steps;
+  steps.reserve(commands.size());
+  for (QueuedCommand& command : commands) {
+    Place place = PlaceOf(client, command);
+    // Work that is prepared on several shards must do the same on any primary, so it has no such commands.
+    if (place == Place::kOnlyShard) {
+      place = has_one_slot && HasOneShard(client) ? Place::kShard : Place::kAfterwards;
+    } else if (place == Place::kAfterwards) {
+      const auto& argv = command.argv;
+      if (has_one_slot && command.row->name == "debug" && protocol::EqualsIgnoreCase(argv[1], "sleep"))
+        place = Place::kEither;
+      // A later EVALSHA of the transaction needs the script.
+      if (client.proxy().rules().Of(*command.row).forward == ShareScript) client.services().scripts.Remember(argv[2]);
+    }
+    steps.push_back({std::move(command), place});
+  }
+  return steps;
+}
+
+void AppendCommands(Client& client, std::span<const Step> steps, Part& part) {
   Scripts& scripts = client.services().scripts;
-  const auto uses_fieldset = [&](const QueuedCommand& command) {
-    return client.proxy().rules().Of(*command.row).forward == ToOwnerWithFieldset;
+  const auto uses_fieldset = [&](const Step& step) {
+    return client.proxy().rules().Of(*step.command.row).forward == ToOwnerWithFieldset;
   };
-  if (client.session().fieldsets != nullptr || std::ranges::any_of(commands, uses_fieldset))
+  if (client.session().fieldsets != nullptr || std::ranges::any_of(steps, uses_fieldset))
     AppendFieldsets(client.session(), std::nullopt, part.request);
   AppendDirective(part.request, Directive::kQueue);
   std::set<const std::string*> sent_scripts;
-  for (const QueuedCommand& command : commands) {
-    if (PlaceOf(client, command) == Place::kEntryNode) continue;
+  for (const auto& [command, place] : steps) {
+    if (!RunsOnShard(place)) continue;
     const CommandRow& row = *command.row;
     part.writes |= row.can_write();
     if (row.group == Group::kScripting && part.has_keys)
@@ -84,45 +111,102 @@ void AppendCommands(Client& client, std::span<const QueuedCommand> commands, Par
   }
 }
 
-void FinishExec(Client& client, std::span<const QueuedCommand> commands, std::string_view of_shards) {
-  Session& session = client.session();
-  const auto runs_on_shard = [&](const QueuedCommand& command) {
-    return PlaceOf(client, command) != Place::kEntryNode;
-  };
-  const std::vector<std::string_view> replies = protocol::RawElements(of_shards);
-  client.Unwatch();
-  if (protocol::IsRawError(of_shards) || protocol::IsRawNull(of_shards) ||
-      std::ssize(replies) != std::ranges::count_if(commands, runs_on_shard)) {
-    session.out.Append(of_shards);
-  } else {
-    const ExecutionUnit::Nesting nesting(client.services().unit);
-    session.reply.Array(std::ssize(commands));
-    auto reply = replies.begin();
-    for (const QueuedCommand& command : commands) {
-      if (RunsHere(client, command))
-        client.RunHereNow(*command.row, ViewsOf(command));
-      else if (!session.muted())
-        session.out.Append(*reply);
-      if (runs_on_shard(command)) ++reply;
-    }
+// Writes the reply to EXEC, and executes the commands that the shards have not.
+class ExecReply : public std::enable_shared_from_this<ExecReply> {
+ public:
+  ExecReply(Client& client, std::vector<Step> steps)
+      : client_(client), session_(client.session()), steps_(std::move(steps)), muted_(session_.muted()) {
+    if (session_.subscribed.any()) client.HoldPushes();
   }
-  if (session.tracking != nullptr) session.tracking->next_is_exception = false;
-  if (session.reply_mode == ReplyMode::kSkipNext) session.reply_mode = ReplyMode::kSkip;
-  client.ShareSession(std::ranges::any_of(commands, [&](const auto& command) { return RunsHere(client, command); }));
-}
 
-void ExecAcrossSlots(const Request& exec, std::vector<QueuedCommand> commands) {
-  Client& client = exec.client;
+  void Begin(std::string_view of_shards) {
+    client_.Unwatch();
+    replies_ = protocol::RawElements(of_shards);
+    if (protocol::IsRawError(of_shards) || protocol::IsRawNull(of_shards) ||
+        std::ssize(replies_) != std::ranges::count_if(steps_, RunsOnShard, &Step::place)) {
+      session_.out.Append(of_shards);
+      return End();
+    }
+    if (std::ranges::count(steps_, Place::kAfterwards, &Step::place) != 0)
+      replies_ = protocol::RawElements(kept_replies_ = of_shards);
+    client_.HoldPushes();
+    if (!muted_) session_.reply.Array(std::ssize(steps_));
+    Continue();
+  }
+
+ private:
+  void Continue() {
+    // CLIENT REPLY SKIP has ended when EXEC was sent.
+    const bool is_skipped = muted_ && session_.reply_mode == ReplyMode::kOn;
+    if (is_skipped) session_.reply_mode = ReplyMode::kSkip;
+    const std::weak_ptr<void> alive = client_.lifetime();
+    bool waits = false;
+    for (; next_ < steps_.size() && !waits && !alive.expired(); ++next_) {
+      Run(steps_[next_]);
+      waits = steps_[next_].place == Place::kAfterwards && !client_.queue().empty();
+    }
+    if (is_skipped && session_.reply_mode == ReplyMode::kSkip) session_.reply_mode = ReplyMode::kOn;
+    if (!waits) return End();
+    client_.queue().CallWhenEmpty([self = shared_from_this()] { self->Continue(); });
+  }
+
+  void Run(const Step& step) {
+    const CommandRow& row = *step.command.row;
+    if (step.place == Place::kAfterwards) {
+      client_.queue().SetState(EncodeState(session_));
+      client_.proxy().rules().Of(row).forward({client_, row, ViewsOf(step.command)});
+    } else if (RunsHere(step.place)) {
+      const ExecutionUnit::Nesting nesting(client_.services().unit);
+      client_.RunHereNow(row, ViewsOf(step.command));
+    } else if (!session_.muted()) {
+      session_.out.Append(replies_[next_reply_]);
+    }
+    next_reply_ += RunsOnShard(step.place);
+  }
+
+  void End() {
+    if (session_.tracking != nullptr) session_.tracking->next_is_exception = false;
+    if (session_.reply_mode == ReplyMode::kSkipNext) session_.reply_mode = ReplyMode::kSkip;
+    client_.ReleasePushes();
+    client_.ShareSession(std::ranges::any_of(steps_, RunsHere, &Step::place));
+  }
+
+  Client& client_;
+  Session& session_;
+  const std::vector<Step> steps_;
+  const bool muted_;
+  std::string kept_replies_;
+  std::vector<std::string_view> replies_;  // of the shards
+  size_t next_ = 0, next_reply_ = 0;
+};
+
+void ExecAcrossSlots(const Request& exec, std::vector<Step> steps) {
   std::vector<QueuedCommand> of_shards;
-  for (QueuedCommand& command : commands)
-    if (PlaceOf(client, command) != Place::kEntryNode)
-      of_shards.push_back({command.row, RunsHere(client, command) ? command.argv : std::move(command.argv)});
-  cross_slot::RunTransaction(
-      exec, std::move(of_shards),
-      [&client, commands = std::move(commands)](std::string_view reply) { FinishExec(client, commands, reply); });
+  for (auto& [command, place] : steps)
+    if (RunsOnShard(place))
+      of_shards.push_back({command.row, RunsHere(place) ? command.argv : std::move(command.argv)});
+  cross_slot::RunTransaction(exec, std::move(of_shards),
+                             [reply = std::make_shared<ExecReply>(exec.client, std::move(steps))](
+                                 std::string_view replies) { reply->Begin(replies); });
 }
 
 }  // namespace
+
+bool IsFull(Services& services) {
+  // A running script has stopped the clock, and no key may be evicted under it.
+  return services.eviction.limit() != 0 && !services.scripts.running().active() && services.dispatcher.gates().IsFull();
+}
+
+void QueueUnlessFull(const Request& request) {
+  const int slot = CommonSlot(request);
+  std::vector<Part> parts = {{.slot = slot, .muted = request.client.session().muted(), .answered = slot < 0}};
+  AppendQuestion(parts[0].request, Directive::kIsFull);
+  request.client.queue().Add(std::move(parts), [kept = std::make_shared<KeptRequest>(request)](std::span<Part> answer) {
+    const auto& [client, row, argv] = kept->request;
+    if (answer[0].reply == kYes) return client.Refuse(row, std::string(kOutOfMemoryRefusal));
+    client.services().dispatcher.Queue(client.session(), row, argv);
+  });
+}
 
 void ForwardWatch(const Request& request) {
   Client& client = request.client;
@@ -142,16 +226,16 @@ void ForwardWatch(const Request& request) {
 bool ExecRunsAlone(Client& client) {
   const Transaction& transaction = client.session().transaction;
   const auto needs_order = [&](const QueuedCommand& command) {
-    return RunsHere(client, command) || client.proxy().rules().Of(*command.row).alone;
+    return RunsHere(PlaceOf(client, command)) || client.proxy().rules().Of(*command.row).alone;
   };
-  return client.watch() || std::ranges::any_of(transaction.commands, needs_order);
+  return client.watch() || client.session().subscribed.any() || std::ranges::any_of(transaction.commands, needs_order);
 }
 
 void ForwardExec(const Request& request) {
   Client& client = request.client;
   Transaction& transaction = client.session().transaction;
   const auto needs_shard = [&](const QueuedCommand& command) {
-    return !RunsHere(client, command) && PlaceOf(client, command) != Place::kEither;
+    return !RunsHere(PlaceOf(client, command)) && PlaceOf(client, command) != Place::kEither;
   };
   const bool alone = ExecRunsAlone(client);
   bool ends_here =
@@ -167,10 +251,10 @@ void ForwardExec(const Request& request) {
     return;
   }
 
-  std::vector<QueuedCommand> commands = std::exchange(transaction, {}).commands;
-  if (*slot == kSeveralSlots) return ExecAcrossSlots(request, std::move(commands));
+  std::vector<Step> steps = PlaceCommands(client, std::exchange(transaction, {}).commands, *slot != kSeveralSlots);
+  if (*slot == kSeveralSlots) return ExecAcrossSlots(request, std::move(steps));
   Part part = *slot == kNoKeys ? BeginKeylessPart(request, 0) : BeginPart(request, *slot);
-  AppendCommands(client, commands, part);
+  AppendCommands(client, steps, part);
   protocol::AppendCommand(request.argv, &part.request);
   if (!alone) return client.queue().Add(std::move(part));
   if (const auto& watch = client.watch()) {
@@ -180,11 +264,11 @@ void ForwardExec(const Request& request) {
   }
   std::vector<Part> parts;
   parts.push_back(std::move(part));
-  client.queue().Add(std::move(parts), [&client, commands = std::move(commands)](std::span<Part> answered) {
+  client.queue().Add(std::move(parts), [&client, reply = std::make_shared<ExecReply>(client, std::move(steps))](
+                                           std::span<Part> answered) {
     // The watched keys are on another node now, and may have changed there.
     const bool has_moved = answered[0].slot < 0 && answered[0].refused;
-    FinishExec(client, commands,
-               has_moved ? protocol::RawNullArray(client.session().reply.version()) : answered[0].reply);
+    reply->Begin(has_moved ? protocol::RawNullArray(client.session().reply.version()) : answered[0].reply);
   });
 }
 

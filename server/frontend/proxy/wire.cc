@@ -19,6 +19,11 @@ void AppendDirective(std::string& out, Directive directive, Argv arguments) {
   for (const std::string_view argument : arguments) protocol::AppendWord(argument, &out);
 }
 
+void AppendQuestion(std::string& out, Directive question, std::initializer_list<std::string_view> arguments) {
+  AppendDirective(out, question, arguments);
+  protocol::AppendCommand({"PING"}, &out);
+}
+
 std::string EncodePush(Argv words) {
   std::string push;
   protocol::AppendCommand(words, &push);

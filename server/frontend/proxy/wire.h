@@ -43,6 +43,7 @@ enum class Directive : char {
   // These apply to the next request.
   kAsking = 'a',
   kCaching = 'c',
+  kRepeated = 'p',   // another node gets it too, and shows it to MONITOR and as a blocked client
   kShare = 'h',      // run it as CLUSTER APPLY does
   kCached = 'n',     // reply NOSCRIPT, without running it, unless its script is in the cache
   kOwner = 'o',      // slot: redirect it unless this node owns the slot
@@ -50,6 +51,9 @@ enum class Directive : char {
   kUnsettled = 'x',  // ignore kSettled
   kSlots = 'd',      // digest: reply OTHERSLOTS unless this node has exactly these slots, and none migrates
   kLock = 'k',       // id r|w slots: it waits until this transaction across slots has locked them
+  // These are questions (AppendQuestion). The next request is not executed, but gets the answer.
+  kIsFull = 'F',      // whether it refuses commands because of maxmemory
+  kHasLibrary = 'L',  // code: whether that library is shared, and in effect
   // These go on the first stream of a link, which belongs to no client.
   kSubscribers = 'S',  // kind name count
   kMonitor = 'M',      // 0 or 1
@@ -61,6 +65,9 @@ void AppendDirective(std::string& out, Directive directive, Argv arguments = {})
 inline void AppendDirective(std::string& out, Directive directive, std::initializer_list<std::string_view> arguments) {
   AppendDirective(out, directive, Argv(arguments.begin(), arguments.size()));
 }
+// A whole request. Its reply is kYes or kNo.
+void AppendQuestion(std::string& out, Directive question, std::initializer_list<std::string_view> arguments = {});
+inline constexpr std::string_view kYes = ":1\r\n", kNo = ":0\r\n";
 std::string EncodePush(Argv words);
 inline std::string EncodePush(std::initializer_list<std::string_view> words) {
   return EncodePush(Argv(words.begin(), words.size()));

@@ -22,6 +22,8 @@ def test_the_owner_checks_the_clients_own_user(options):
     equal(client("EVALSHA", client.ok("SCRIPT", "LOAD", "return 7"), 1, "{b}shop"), 7)
     contains(client("EVAL", "return redis.call('GET', '{b}secret')", 1, "{b}shop"), b"ACL")
     contains(cluster.source.client(protocol=3)("ACL", "LOG")[0][b"client-info"], b"addr=127.0.0.1:%d " % client.socket.getsockname()[1])
+    equal({entry[5] for entry in admin("ACL", "LOG")}, {b"toplevel", b"lua"}, "the denials of all nodes")
+    equal((admin("ACL", "LOG", "RESET"), cluster.source.call("ACL", "LOG")), (b"OK", []))
     cluster.source.call("ACL", "SETUSER", "shop", "-get")
     equal(client("GET", "{b}shop").code, "NOPERM")
     admin.ok("ACL", "DELUSER", "shop")
@@ -32,12 +34,18 @@ def test_the_owner_checks_the_clients_own_user(options):
     cluster.source.call("CONFIG", "SET", "maxmemory", 1)
     full = connect(cluster.source)
     equal((admin("SET", "b", 1).code, full.pipeline([("MULTI",), ("INCR", KEYS[1]), ("EXEC",)])[-1]), ("OOM", [1]))
+    equal([reply.code for reply in full.pipeline([("MULTI",), ("INCR", "b"), ("EXEC",)])[1:]], ["OOM", "EXECABORT"])
 
     # Not even a client that may do everything can open a link, or send its directives.
     direct = cluster.source.client()
     contains(direct("CLUSTER", "FORWARD", 1, node_id(cluster.target), direct("CLUSTER", "FORWARD")), b"Only a member")
     contains(direct("CLUSTER", "FORWARD", 1, node_id(cluster.target), 0), b"Only a member")
     contains(admin("", "s", 1, "default"), b"unknown command")
+
+    equal(admin.pipeline([("CONFIG", "SET", "requirepass", "pw"), ("CONFIG", "GET", "masterauth")]), [b"OK", [b"masterauth", b"pw"]])
+    admin.ok("CONFIG", "SET", "requirepass", "")
+    for name in ("requirepass", "masterauth"):
+        direct.ok("CLUSTER", "UNSHARE", "option", name)
 
     cluster.source.terminate()
     cluster.source.start(requirepass="unknown to the others")

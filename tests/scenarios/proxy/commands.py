@@ -16,7 +16,7 @@ def wait_until_blocked(observer, id):
 
 
 def test_every_node_shows_one_standalone_primary(options):
-    cluster = ProxiedShards(options.server, cluster_databases=2)
+    cluster = ProxiedShards(options.server, cluster_databases=2, enable_debug_command="yes")
     replica = cluster.add_replica(cluster.source)
     names = [f"key:{i}".encode() for i in range(300)] + [f"{{b}}:{i}".encode() for i in range(700)]
     connect(replica).ok("MSET", *(word for name in names for word in (name, name)))
@@ -28,6 +28,8 @@ def test_every_node_shows_one_standalone_primary(options):
         hello = client("HELLO", 3)
         equal((hello[b"mode"], hello[b"role"], client("ROLE")[::2]), (b"standalone", b"master", [b"master", []]))
         equal(client("CLUSTER", "SLOTS"), b"ERR This instance has cluster support disabled")
+        equal(client("CONFIG", "GET", "cluster-enabled"), {b"cluster-enabled": b"no"})
+        eventually(lambda: int(client.info()["connected_clients"]) == len(client("CLIENT", "LIST").splitlines()))
         equal(client("MGET", *names, "missing"), [*names, None])
         equal((client("DBSIZE"), sorted(client("KEYS", "*"))), (1000, sorted(names)))
         equal(client.pipeline([("SELECT", 1), ("DBSIZE",), ("RANDOMKEY",), ("SELECT", 2)]), [b"OK", 0, None, b"ERR DB index is out of range"])
@@ -44,7 +46,14 @@ def test_every_node_shows_one_standalone_primary(options):
     client.pipeline([("SET", key, 1) for key in KEYS])
     equal({client("RANDOMKEY").decode() for _ in range(60)}, set(KEYS))
     equal(client("WAIT", 1, 50), 0, "two of the shards have no replica")
-    equal(client.pipeline([("SET", KEYS[0], 2), ("WAIT", 1, 0)]), [b"OK", 1])
+    equal(client.pipeline([("SET", KEYS[0], 2), ("WAIT", 1, 50)]), [b"OK", 0], "the earlier writes still count")
+    equal(connect(replica).pipeline([("SET", KEYS[0], 2), ("WAIT", 1, 0)] * 2), [b"OK", 1] * 2)
+
+    equal(client.pipeline([("FLUSHALL",), ("DEBUG", "SET-ACTIVE-EXPIRE", 0), ("DEBUG", "POPULATE", 2000), ("DBSIZE",)])[-1], 2000)
+    client.pipeline([("PEXPIRE", f"key:{i}", 1) for i in range(1, 2000)])
+    eventually(lambda: client("KEYS", "*") == [b"key:0"])
+    equal((client("SCAN", 0, "COUNT", 5000, "TYPE", "hash"), client("DBSIZE")), ([b"0", []], 2000))
+    equal(client("RANDOMKEY"), b"key:0", "among keys that have expired")
 
 
 def test_scripts_settings_and_statistics_cover_all_shards(options):
@@ -61,9 +70,24 @@ def test_scripts_settings_and_statistics_cover_all_shards(options):
         equal(client("EVAL", f"redis.call('INCR', KEYS[1]) return {{err='{code} 1 x'}}", 1, KEYS[2]).code, code.split()[0])
     equal(client("GET", KEYS[2]), b"5")
     contains(client("EVAL", "return redis.call('FLUSHALL')", 0), b"keys of all shards")
+    # Without declared keys, the first key that a script uses decides where it runs.
+    undeclared = "pcall(redis.call, 'APPEND', ARGV[1], 'a') return redis.call('APPEND', ARGV[2], 'b')"
+    for key in (f"{{{key}}}text" for key in KEYS):
+        equal(client.pipeline([("SET", key, "x"), ("EVAL", undeclared, 0, key, key), ("GET", key)]), [b"OK", 3, b"xab"])
+    contains(client("EVAL", undeclared, 0, f"{{{KEYS[1]}}}once", KEYS[2]), f"undeclared key '{KEYS[2]}'".encode())
+    equal(client("GET", f"{{{KEYS[1]}}}once"), b"a")
 
-    client.ok("FUNCTION", "LOAD", "#!lua name=l\nredis.register_function('f', function(keys) return keys[1] end)")
+    library = "#!lua name=l\nredis.register_function('f', function(keys) return keys[1] end)"
+    loads = [("FUNCTION", "LOAD", "REPLACE", library), ("SCRIPT", "LOAD", script)]
+    client.pipeline(loads)
+    shared = cluster.source.call("CLUSTER", "SHARED")
+    equal(other.pipeline(loads), [b"l", digest.encode()])
+    equal(cluster.source.call("CLUSTER", "SHARED"), shared, "loading the same code again is no change")
+    cluster.target.call("FUNCTION", "FLUSH")
+    other.pipeline(loads)
     equal([other("FCALL", "f", 1, key).decode() for key in KEYS], KEYS)
+    equal(other.info()["number_of_functions"], "1")
+    equal(other("FUNCTION", "RESTORE", other("FUNCTION", "DUMP")), b"ERR Library l already exists")
     client.ok("CONFIG", "SET", "slowlog-log-slower-than", 0, "busy-reply-threshold", 10)
     equal({server.call("CONFIG", "GET", "slowlog-log-slower-than")[1] for server in cluster.servers}, {b"0"})
     client.pipeline([("CLIENT", "SETNAME", "shop"), ("SLOWLOG", "RESET"), ("HOTKEYS", "START", "METRICS", 1, "NET", "COUNT", 2)])
@@ -71,6 +95,14 @@ def test_scripts_settings_and_statistics_cover_all_shards(options):
     address = "%s:%d" % client.socket.getsockname()
     equal([entry[4:6] for entry in other("SLOWLOG", "GET", -1) if entry[3][0] == b"SET"], [[address.encode(), b"shop"]] * 3)
     equal([key.decode() for key in client("HOTKEYS", "GET")[0][b"by-net-bytes"][::2]], [KEYS[2], KEYS[1]])
+    client.ok("CONFIG", "SET", "slowlog-max-len", 3)
+    for key in reversed(KEYS):
+        client.ok("STRLEN", key)
+    equal([(len(entry), entry[3][1].decode()) for entry in other("SLOWLOG", "GET", -1)], [(6, key) for key in KEYS])
+    equal(other("SLOWLOG", "LEN"), 3)
+    histogram = client("LATENCY", "HISTOGRAM", "strlen")[b"strlen"]
+    equal((histogram[b"calls"], max(histogram[b"histogram_usec"].values())), (3, 3))
+    contains(client("CONFIG", "SET", "daemonize", "yes"), b"immutable")
 
     client.ok("FT.CREATE", "i", "SCHEMA", "n", "NUMERIC")
     equal(other.pipeline([*(("HSET", f"doc:{i}", "n", i) for i in range(30)), ("FT.SEARCH", "i", "*", "LIMIT", 0, 0)])[-1], [30])
@@ -81,6 +113,8 @@ def test_scripts_settings_and_statistics_cover_all_shards(options):
     for busy, free in ((KEYS[2], KEYS[1]), (KEYS[1], KEYS[2])):
         client.send("EVAL", "while true do end", 1, busy)
         eventually(lambda: other("GET", busy).startswith(b"BUSY"))
+        last = other.pipeline([("MULTI",), ("EXISTS", free), ("CLIENT", "GETNAME"), ("EXEC",)])[-1]
+        equal(last.code, "EXECABORT") if busy == KEYS[2] else equal(last, [1, None])
         equal((other("EXISTS", free), other("SCRIPT", "KILL")), (1, b"OK"))
         contains(client.read(), b"killed")
 
@@ -96,11 +130,27 @@ def test_transactions_and_blocked_clients(options):
         other.ok(*change)
         equal(client.pipeline([("MULTI",), ("INCR", key), ("EXEC",)])[-1], reply)
 
+    # Commands for all shards or all nodes follow the others.
+    code = "return redis.call('GET', KEYS[1])"
+    digest = hashlib.sha1(code.encode()).hexdigest()
+    for second in (key, KEYS[0]):
+        commands = [("SCRIPT", "LOAD", code), ("EVALSHA", digest, 1, key), ("EXISTS", second), ("INFO", "cluster"), ("SELECT", 1), ("SCAN", 0)]
+        commands += [("SELECT", 0), ("CONFIG", "SET", "hz", 11), ("CONFIG", "GET", "hz"), ("CLUSTER", "INFO"), ("SCRIPT", "FLUSH")]
+        replies = [digest.encode(), b"2", int(second == key), b"# Cluster\r\ncluster_enabled:0\r\n", b"OK", [b"0", [key.encode()]]]
+        replies += [b"OK", b"OK", [b"hz", b"11"], b"ERR This instance has cluster support disabled", b"OK"]
+        equal(client.pipeline([("MULTI",), *commands, ("EXEC",), ("PING",)])[-2:], [replies, b"PONG"])
+    client.send_raw(b"MULTI\r\nSCAN 0\r\nINFO\r\nEXEC\r\n".join([b"CLIENT REPLY OFF\r\n", b"CLIENT REPLY ON\r\n"]))
+    equal((client.read(), client("PING")), (b"OK", b"PONG"))
+    contains(client.pipeline([("MULTI",), ("FUNCTION", "FLUSH"), ("FCALL", "f", 0), ("EXEC",)])[-1], b"after it has changed one")
+
     client.ok("DEL", key)
     client.send_raw(encode(("BLPOP", key, 0)) + encode(("SET", KEYS[0], "after")))
     wait_until_blocked(other, id)
     equal((other("GET", KEYS[0]), other("RPUSH", key, "job")), (None, 1))
     equal(client.read_many(2), [[key.encode(), b"job"], b"OK"])
+    client.send("BLPOP", *(f"{{{key}}}none" for key in KEYS), 0)
+    eventually(lambda: all(server.info()["blocked_clients"] == "1" for server in cluster.servers))
+    equal((other.info()["blocked_clients"], other("RPUSH", f"{{{key}}}none", "x"), client.read()[1]), ("1", 1, b"x"))
     client.send("BLPOP", key, 0)
     wait_until_blocked(other, id)
     equal((other("CLIENT", "UNBLOCK", id, "ERROR"), client.read().code), (1, "UNBLOCKED"))

@@ -1,5 +1,6 @@
 """Messages, keyspace events and invalidations on proxy-port."""
 
+from support.cluster import node_id
 from support.proxy_port import KEYS, ProxiedShards, connect, next_message
 from support.scenario import contains, equal
 from support.wait import eventually
@@ -12,7 +13,7 @@ def subscriber(server, *command):
 
 
 def test_counts_and_messages_cover_all_nodes(options):
-    cluster = ProxiedShards(options.server)
+    cluster = ProxiedShards(options.server, enable_debug_command="yes")
     replica = cluster.add_replica(cluster.source)
     plain = [subscriber(server, "SUBSCRIBE", "news") for server in cluster.servers]
     patterns = [subscriber(server, "PSUBSCRIBE", "n*") for server in (replica, cluster.third)]
@@ -31,9 +32,25 @@ def test_counts_and_messages_cover_all_nodes(options):
     equal(cluster.target.call("PUBSUB", "NUMSUB", "news"), [b"news", 1], "the data port counts its own node")
 
     monitor = subscriber(replica, "MONITOR")
+    client.info()
+    contains(monitor.read(), b'"INFO"')
     for key in KEYS * 2:
         client.ok("SET", key, 1)
         contains(monitor.read(), f'"SET" "{key}"'.encode())
+
+    # A client's own messages follow the reply, and never get into it.
+    own = connect(cluster.source, protocol=3)
+    own.send("SUBSCRIBE", "own")
+    next_message(own)
+    own.send("EVAL", "redis.call('PUBLISH', 'own', 'a') return 7", 1, KEYS[0])
+    equal([next_message(own), next_message(own)[-1]], [7, b"a"])
+    own.send_raw(b"MULTI\r\nPUBLISH own b\r\nLASTSAVE\r\nEXEC\r\n")
+    equal(([next_message(own) for _ in range(4)][-1][0], next_message(own)[-1]), (1, b"b"))
+
+    # The cluster bus drops what it cannot send.
+    last = subscriber(cluster.third, "SUBSCRIBE", "last")
+    cluster.source.client().pipeline([("PUBLISH", "other", ""), ("DEBUG", "CLUSTERLINK", "KILL", "TO", node_id(cluster.third))])
+    assert last.at_end()
 
 
 def test_each_keyspace_event_arrives_once_or_the_client_is_disconnected(options):
