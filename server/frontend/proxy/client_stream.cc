@@ -14,7 +14,8 @@ void ClientStream::Send(Part& part) {
 }
 
 bool ClientStream::Produce(std::string& out, size_t limit) {
-  if (!unsent_state_.empty()) directives_ += std::exchange(unsent_state_, {});
+  if (!unsent_state_.empty() && (directives_.empty() || unsent_ != nullptr))
+    directives_ += std::exchange(unsent_state_, {});
   if (!directives_.empty() && sent_of_part_ == 0) {
     const size_t bytes = std::min(limit, directives_.size());
     out.append(directives_, 0, bytes);
@@ -30,7 +31,7 @@ bool ClientStream::Produce(std::string& out, size_t limit) {
     unsent_ = unsent_->next_in_stream;
     sent_of_part_ = 0;
   }
-  return unsent_ != nullptr || !directives_.empty();
+  return unsent_ != nullptr || !directives_.empty() || !unsent_state_.empty();
 }
 
 void ClientStream::OnData(std::string_view bytes) {

@@ -196,7 +196,8 @@ def test_a_dead_shard_fails_only_its_own_keys(options):
 
 
 def test_a_client_that_does_not_read_uses_bounded_memory(options):
-    cluster = ProxiedShards(options.server, appendonly="no")
+    # The logs would keep the long names below.
+    cluster = ProxiedShards(options.server, appendonly="no", commandlog_request_larger_than=-1, slowlog_log_slower_than=-1)
     slow, other = connect(cluster.third), connect(cluster.third)
     value = bytes(range(256)) * 4096
     other.ok("MSET", KEYS[0], value, KEYS[1], value, "{b}large", value * 20)
@@ -205,6 +206,15 @@ def test_a_client_that_does_not_read_uses_bounded_memory(options):
     assert other("GET", "{b}large") == value * 20
     assert sum(int(server.info()["keyspace_hits"]) for server in cluster.servers) < 100
     assert all(slow.read() == value for _ in range(200))
+
+    before = int(cluster.third.info()["used_memory"])
+    cluster.source.stop()
+    for i in range(10, 60):
+        other.ok("CLIENT", "SETNAME", str(i) * (1 << 19))
+    other.ok("CLIENT", "SETNAME", "")
+    growth = int(cluster.third.info()["used_memory"]) - before
+    cluster.source.cont()
+    assert growth < 30 << 20, "a node that stalls gets only the latest state of a client"
 
     other.ok("CONFIG", "SET", "client-output-buffer-limit", "normal 2mb 0 0")
     slow.send("GET", "{b}large")
