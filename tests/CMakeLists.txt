@@ -2,8 +2,11 @@
 # tests/run runs those without the label `extended` in the preset quick. With --all, it also runs those without the label `seeds`
 # in the preset asan. COST says which tests start first.
 
-# The tests' own code takes longer to compile than to run.
-add_compile_options(-O0)
+# The tests' own code takes longer to compile than to run. With sanitizers, -O0 compiles no faster, and its copies of inline functions
+# would replace the optimised ones of the shared libraries.
+if(NOT TESSERA_SANITIZE)
+  add_compile_options(-O0)
+endif()
 # Each unit instantiates the same templates again, so the units are as large as about 1 GB of memory allows.
 set(CMAKE_UNITY_BUILD_BATCH_SIZE 36)
 
@@ -50,10 +53,12 @@ add_library(tessera_sim STATIC sim/blips.cc sim/checker.cc sim/coverage.cc sim/d
             sim/network.cc sim/operator.cc sim/replication.cc sim/slot_migration.cc sim/sync_checker.cc sim/sync_faults.cc
             sim/sync_run.cc sim/voters.cc sim/world.cc
             sim/shape/fleet.cc sim/shape/judge.cc sim/shape/rounds.cc sim/shape/run.cc sim/shape/step_checks.cc)
-target_compile_options(tessera_sim PRIVATE -O1)
 target_link_libraries(tessera_sim PUBLIC tessera_cluster fmt::fmt)
 add_executable(sim sim/main.cc)
-target_compile_options(sim PRIVATE -O1)
+if(NOT TESSERA_SANITIZE)
+  target_compile_options(tessera_sim PRIVATE -O1)
+  target_compile_options(sim PRIVATE -O1)
+endif()
 target_link_libraries(sim PRIVATE tessera_sim)
 add_dependencies(unit_tests sim)
 tessera_test(sim LIBS tessera_sim)

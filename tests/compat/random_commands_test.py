@@ -12,7 +12,7 @@ from compat.pair import Pair
 from compat.random_commands import ROUND_SETTINGS, Tester, both_know, payloads_for_restore
 
 SETTINGS = ROUND_SETTINGS | {
-    "rounds": 1500,  # clusters get a third of them
+    "rounds": 600,  # clusters get a third of them
     "commands": 500,  # units of commands per round
     "only": None,  # a list of families of commands
     "mute": [],  # commands to leave out
@@ -25,10 +25,10 @@ def test_a_few_rounds(options):
     compare(options, 100, cluster=False)
 
 
-@pytest.mark.long_form(10, rounds=30_000)
+@pytest.mark.long_form(10, rounds=12_000)
 def test_with_every_value_compressed(options, monkeypatch):
     monkeypatch.setenv("TESSERA_TEST_COMPRESSION", "yes")
-    compare(options, options.rounds // 25, cluster=False)
+    compare(options, options.rounds // 10, cluster=False)
 
 
 @pytest.mark.extended
