@@ -32,7 +32,7 @@ KERNEL_SETTINGS = {
     "kernel/keys/root_maxkeys": 1000000, "kernel/keys/root_maxbytes": 25000000,
 }  # fmt: skip
 CONTROLLERS = (
-    "statefulset,cronjob,job,disruption,endpointslice,garbagecollector,namespace,serviceaccount,"
+    "statefulset,deployment,replicaset,cronjob,job,disruption,endpointslice,garbagecollector,namespace,serviceaccount,"
     "persistentvolume-binder,pvc-protection,pv-protection,root-ca-cert-publisher"
 )
 

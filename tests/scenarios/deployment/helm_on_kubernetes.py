@@ -5,6 +5,7 @@ Each test starts its own Kubernetes, as tests/kubernetes does, unless it already
 
 import json
 import os
+import re
 import subprocess
 import sys
 import urllib.request
@@ -35,7 +36,7 @@ def launch(command, options):
     return kubernetes.run_inside(command, options.server, options.image)
 
 
-pytestmark = [pytest.mark.long_only, pytest.mark.long_form(55), pytest.mark.in_child(launch=launch)]
+pytestmark = [pytest.mark.long_only, pytest.mark.long_form(60), pytest.mark.in_child(launch=launch)]
 
 
 def with_backups(release):
@@ -213,6 +214,42 @@ def test_standalone_behind_a_load_balancer_moves_by_a_scheduled_backup(options):
             outside = RoutingClient(second, (addresses[0], 6379))
             outside.run([("GET", f"key:{number}") for number in saved])
             equal(set(outside.connections), {(address, 6379) for address in addresses}, "addresses in redirections")
+
+
+def test_a_copy_into_a_cluster_and_a_restore_before_a_flush(options):
+    def through_proxy():
+        return second.service(f"{second.full_name}-proxy")
+
+    def history():
+        return second.kubectl("exec", f"deployment/{changes}", "--", "tessera-cluster", "history", f"/backup/{changes}", check=False)
+
+    with Release("copying") as release, Release("second", beside=release) as second:
+        changes = f"{second.full_name}-changes"
+        release.upgrade()
+        release.password = release.stored_password()
+        with Writer(release) as writer:
+            writer.check("installed")
+            second.upgrade(
+                architecture="cluster", cluster={"proxy": True}, copy={"from": f"redis://{release.host('tessera')}:6379", "existingSecret": "tessera"},
+                backup={**with_backups(second), "follow": {"enabled": True}},
+            )  # fmt: skip
+            second.password = second.stored_password()
+            eventually(lambda: through_proxy()("GET", "key:1") == b"1", 300, "the copy has begun", 2, ignore=(OSError, ReplyError))
+            equal(through_proxy()("SET", "early", 1).code, "READONLY")
+            second.lose_pods([second.a_primary()])
+            writer.check("lost a primary of the target")
+        succeeded, log = second.run_job("cutover")
+        assert succeeded, log
+        second.upgrade(copy={"from": ""})
+        equal(Writer(second).missing(writer.acknowledged), [], "keys that were not copied")
+
+        eventually(lambda: "covers the time" in second.kubectl("logs", f"deployment/{changes}", check=False), 300, "the backup runs", 2)
+        through_proxy().ok("FLUSHALL")
+        flush = eventually(lambda: re.search(r"FLUSHALL.* (\S+)$", history(), re.MULTILINE), 60, "the history lists the flush", 2)
+        second.upgrade(backup={"restore": {"until": flush[1]}})
+        succeeded, log = second.run_job("restore")
+        assert succeeded, log
+        equal(Writer(second).missing(writer.acknowledged), [], "keys that were not restored")
 
 
 def test_standalone_without_a_volume(options):
