@@ -450,6 +450,12 @@ constexpr MetricRow kStats[] = {
        return HasTransactions(s) ? Value(s.services.cluster->transactions().open_count()) : Value(kAbsent);
      },
      {"proxy_open_transactions", "Transactions across slots that hold or await a lock, or have a record here."}},
+    {"proxy_recent_transactions",
+     kGauge,
+     [](Source s) {
+       return HasTransactions(s) ? Flag(s.services.cluster->transactions().HasRecentWrites()) : Value(kAbsent);
+     },
+     {"proxy_recent_transactions", "1 if a transaction across shards has written here within the last minute."}},
     {"proxy_transaction_recoveries",
      kCounter,
      [](Source s) { return HasTransactions(s) ? Count<&Stats::cross_shard_recoveries>(s) : Value(kAbsent); },

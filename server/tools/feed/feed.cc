@@ -10,6 +10,7 @@
 #include "cluster/base/text.h"
 #include "server/replication/capabilities.h"
 #include "server/status/units.h"
+#include "server/tools/feed/mark_pause.h"
 #include "server/tools/feed/shard_stream.h"
 
 namespace tessera::tools {
@@ -39,7 +40,7 @@ class Feed {
       if (MsUntilMark() == 0) {
         next_mark_us_ = MonotonicUs() + (kMarkEveryMs - (UnixMs() + kMarkLeadMs) % kMarkEveryMs) * 1000;
         KeepLinksAlive();
-        if (marks_.size() < (job_.needs_all_ticks ? kMarksMax : 1)) TakeMark();
+        if (marks_.size() < (job_.keeps_ticks ? kMarksMax : 1)) TakeMark();
       }
       Receive(!marks_.empty() && RunRound() ? 0 : MsUntilMark());
       std::erase_if(shards_, [](const auto& entry) { return entry.second.is_dropped; });
@@ -65,7 +66,8 @@ class Feed {
     int64_t unix_ms = 0;
     std::map<ShardId, int64_t> offsets = {};
     ShardViews views = {};
-    bool is_exact = true;  // no key can have moved unseen between the offsets
+    bool is_exact = true;             // no key can have moved unseen between the offsets
+    bool splits_transaction = false;  // it may
     bool has_begun = false;
   };
 
@@ -289,6 +291,8 @@ class Feed {
       mark.is_exact &= ChangedSlots(shard.primary.view, view).none();
       shard.primary.view = std::move(view);
     };
+    // Without all primaries, the mark gives no tick anyway.
+    if (job_.keeps_ticks && !lacks_primary_) pause_.Begin(UnixMs());
     for (int attempt = 0; attempt < kMarkAttempts; ++attempt) {
       mark = {};
       // A key that has left its node before the first offsets is on the importer before the second.
@@ -300,6 +304,11 @@ class Feed {
       Query({"CLUSTER", "NODES"}, &Primary::in_cluster, on_nodes);
       if (mark.is_exact) break;
     }
+    if (!job_.keeps_ticks) return;
+    Query(
+        {"INFO", "stats"}, [](const Primary& node) { return node.in_cluster() && node.info.Has("tessera_version"); },
+        [this](Shard& shard, const std::string& text) { pause_.OnStats(shard.primary, status::Fields::OfInfo(text)); });
+    mark.splits_transaction = !pause_.End();
   }
 
   // Returns false if it needs more bytes.
@@ -325,7 +334,7 @@ class Feed {
   }
 
   void Conclude(const Mark& mark, SlotSet behind) {
-    const bool is_complete = behind.none() && mark.is_exact;
+    const bool is_complete = behind.none() && mark.is_exact && !mark.splits_transaction;
     if (is_complete) job_.sink.Write({.kind = Batch::Kind::kTick, .number = mark.unix_ms});
     if (is_complete) last_failure_.clear();
     bool is_loading = false;
@@ -349,6 +358,7 @@ class Feed {
   std::map<ShardId, Shard> shards_;
   ShardId last_id_ = 0;
   std::deque<Mark> marks_;
+  MarkPause pause_{job_.source.connector(), job_.progress};
   int64_t next_mark_us_ = 0, searched_us_ = 0;
   std::string obstacle_, last_failure_;
   Deadline deadline_{timeout_s()};

@@ -20,8 +20,9 @@ struct FeedJob {
   Progress& progress;
   std::function<bool()> is_done;  // called between rounds
   std::string psync_command;
-  bool waits_forever = false;    // for a shard, in place of the timeout
-  bool needs_all_ticks = false;  // also while the sink is slow
+  bool waits_forever = false;  // for a shard, in place of the timeout
+  // The sink can go back to any tick. So it gets them also while it is slow, and none splits a transaction.
+  bool keeps_ticks = false;
 };
 
 // Starts where the sink has stopped. The error has the code kUnavailable if the source does not allow PSYNC.

@@ -57,7 +57,7 @@ class Recorder final : public Sink {
                            .is_done = [this] { return must_stop_.load(); },
                            .psync_command = psync_command,
                            .waits_forever = true,
-                           .needs_all_ticks = true};
+                           .keeps_ticks = true};
       error_ = RunFeed(job, positions_);
       Sync();
       has_ended = true;

@@ -11,6 +11,7 @@ from support.cluster_tool import tool
 from support.copies import SOURCE, EqualShards, Follower, Writes, contents, covered_now, covered_ranges, time_text
 from support.http import metrics, value
 from support.ports import free_port
+from support.proxy_port import KEYS, ProxiedShards, connect
 from support.scenario import contains, equal
 from support.shards import SLOT
 from support.slots import key_slot
@@ -56,6 +57,28 @@ def test_the_second_before_a_flush_of_a_cluster(options):
         if any(first <= moment <= last for first, last in ranges):
             restore(options, path, server, "--until", time_text(moment), "--overwrite")
             equal(len(server.call("KEYS", "*fixed*")), 40, "keys while slots were moving")
+
+
+def test_a_transaction_across_shards_is_restored_wholly(options):
+    source, server = ProxiedShards(options.server, node_timeout_ms=120_000), new_server(options)
+    (first, slow, last), keys = zip(*sorted(zip(source.servers, KEYS), key=lambda pair: pair[0].call("CLUSTER", "MYSHARDID")))
+    path, _ = back_up(options, first)
+    client, pause = connect(first), last.client()
+    # The second shard prepares its part, and cannot commit it when the others do.
+    pause.ok("CLUSTER", "TXN", "PAUSE")
+    client.send("MSET", *(word for key in keys for word in (key, 1)))
+    eventually(lambda: int(last.info()["proxy_open_transactions"]) >= 3, 60, "it waits behind the two locks of the pause")
+    slow.call("CLIENT", "PAUSE", 120_000, "WRITE")
+    pause.ok("CLUSTER", "TXN", "RESUME")
+    eventually(lambda: first.call("GET", keys[0]), 60, "it is decided")
+    first.call("CONFIG", "RESETSTAT")
+    eventually(lambda: not re.match("calls=[0-3],", first.info("commandstats").get("cmdstat_cluster|nodes", "calls=0,")), 60, "the backup reads offsets")
+    restore(options, path, server)
+    equal(server.call("DBSIZE"), 0)
+    slow.call("CLIENT", "UNPAUSE")
+    equal(client.read(), b"OK")
+    restore(options, path, server, "--until", covered_now(options, path))
+    equal(server.call("DBSIZE"), 3)
 
 
 def test_everything_or_a_pattern(options):

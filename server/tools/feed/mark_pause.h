@@ -1,0 +1,44 @@
+// Pauses transactions across shards while a feed reads the shards' offsets, so that none lies on both sides of them.
+//
+// It pauses only the shards that have reported recent transactions. The offsets split no transaction if each shard that
+// reports some afterwards has been paused. A cluster without such transactions therefore needs no pause.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <string>
+
+#include "server/tools/primaries.h"
+#include "server/tools/progress.h"
+
+namespace tessera::tools {
+
+class MarkPause {
+ public:
+  MarkPause(const Connector& connector, Progress& progress) : connector_(connector), progress_(progress) {}
+
+  // Call it before the offsets are read. To spare the clients, it pauses them only twice a second.
+  void Begin(int64_t unix_ms);
+  // Call it afterwards, with each primary's INFO stats.
+  void OnStats(const Primary& primary, const status::Fields& stats);
+  // Returns whether the offsets split no transaction.
+  bool End();
+
+ private:
+  struct Node {
+    Address address;
+    std::unique_ptr<Connection> connection = {};  // closing it ends the pause, or the wait for one
+    std::string shard_id = {};
+    bool is_paused = false, is_recent = false;
+  };
+  bool PauseAll();
+  bool Call(Node& node, std::initializer_list<std::string_view> command, Reply& reply);
+
+  const Connector& connector_;
+  Progress& progress_;
+  std::map<std::string, Node> nodes_;  // by node ID
+  int64_t period_ = 0, done_period_ = 0;
+  bool is_forbidden_ = false;
+};
+
+}  // namespace tessera::tools
