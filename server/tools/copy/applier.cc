@@ -29,6 +29,7 @@ void MoveToFile(std::vector<uint64_t>& hashes, TemporaryFile& file) {
 
 void Applier::Write(const Batch& batch) {
   if (error()) return;
+  if (keep_alive) keep_alive();
   switch (batch.kind) {
     case Batch::Kind::kChanges:
       return Apply(batch);
@@ -162,6 +163,7 @@ void Applier::DeleteKeys(const SlotSet& slots, int only_db, std::span<const uint
   for (int db = 0; db < target_.survey().databases; ++db) {
     if ((only_db != kAllDatabases && db != only_db) || !filter_.Has(db)) continue;
     target_.ScanKeys(slots, db, [&](const std::vector<Reply>& keys) {
+      if (keep_alive) keep_alive();
       std::string changes;
       for (const Reply& key : keys)
         if (filter_.Has(db, key.text) && !std::binary_search(kept.begin(), kept.end(), HashOf(db, key.text)))

@@ -2,6 +2,7 @@
 // --follow` stores it, and `restore --until` applies what was stored. See docs/internals/copy.md.
 #pragma once
 
+#include <functional>
 #include <optional>
 #include <string>
 
@@ -50,6 +51,10 @@ class Sink {
   // Does nothing after an error.
   virtual void Write(const Batch& batch) = 0;
   virtual const Error& error() const = 0;
+
+  // The sink calls it during long work, so that the source keeps the connections. It must not call it while it makes no
+  // progress, because the source buffers its changes meanwhile.
+  std::function<void()> keep_alive;
 };
 
 // A place in the replication stream of one shard.

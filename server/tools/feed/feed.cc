@@ -33,7 +33,10 @@ class Feed {
     }
   }
 
+  ~Feed() { job_.sink.keep_alive = nullptr; }
+
   Error Run() {
+    job_.sink.keep_alive = [this] { KeepLinksAlive(); };
     Adopt(job_.source.Find());
     while (!error_ && !job_.sink.error() && !shared_.tracker.error() && !is_done_) {
       Search();
@@ -60,7 +63,7 @@ class Feed {
     std::unique_ptr<Connection> link;  // null while the shard has no primary
     std::string name = "a shard", reply;
     bool has_replied = false, is_dropped = false;
-    Deadline silence{0};
+    Deadline silence{0}, idleness{1};  // of the link, and of the primary's connection
   };
   struct Mark {
     int64_t unix_ms = 0;
@@ -141,6 +144,7 @@ class Feed {
     shard.has_replied = false;
     shard.reply.clear();
     shard.silence = Deadline(timeout_s());
+    shard.idleness = Deadline(1);
 
     // A source that refuses these may still accept PSYNC.
     Words offer = {"REPLCONF", "capa", copy::kFollowerCapability};
@@ -257,11 +261,21 @@ class Feed {
 
   // With the offset 0, WAIT does not count this reader on Redis either.
   void KeepLinksAlive() {
+    if (MonotonicUs() - acknowledged_us_ < kMarkEveryMs * 1000 / 2) return;
+    acknowledged_us_ = MonotonicUs();
     for (auto& [id, shard] : shards_)
       if (shard.is_live()) shard.link->SendCommand({"REPLCONF", "ACK", "0"});
   }
 
   // ---- marks and rounds
+
+  // The source's `timeout` may have closed it during a snapshot. Giving up the link then could need the next snapshot.
+  void RenewIdleConnection(Shard& shard) {
+    if (shard.idleness.passed())
+      shard.primary.connection = std::make_unique<Connection>(job_.source.connector(), shard.link->address(),
+                                                              std::min(kMarkTimeoutS, timeout_s()));
+    shard.idleness = Deadline(1);
+  }
 
   void Query(std::initializer_list<std::string_view> command, const std::function<bool(const Primary&)>& is_wanted,
              const std::function<void(Shard&, const std::string&)>& on_reply) {
@@ -291,6 +305,8 @@ class Feed {
       mark.is_exact &= ChangedSlots(shard.primary.view, view).none();
       shard.primary.view = std::move(view);
     };
+    for (auto& [id, shard] : shards_)
+      if (shard.is_live()) RenewIdleConnection(shard);
     // Without all primaries, the mark gives no tick anyway.
     if (job_.keeps_ticks && !lacks_primary_) pause_.Begin(UnixMs());
     for (int attempt = 0; attempt < kMarkAttempts; ++attempt) {
@@ -359,7 +375,7 @@ class Feed {
   ShardId last_id_ = 0;
   std::deque<Mark> marks_;
   MarkPause pause_{job_.source.connector(), job_.progress};
-  int64_t next_mark_us_ = 0, searched_us_ = 0;
+  int64_t next_mark_us_ = 0, searched_us_ = 0, acknowledged_us_ = 0;
   std::string obstacle_, last_failure_;
   Deadline deadline_{timeout_s()};
   Error error_;

@@ -85,6 +85,12 @@ Error KeyReader::RemoveExisting(DumpedKeys& keys) {
 }
 
 Error KeyReader::Request(DumpedKeys& keys, bool dumps) {
+  if (next_ping_.passed()) {
+    // A scan leaves the other nodes idle, and their `timeout` would close the connections.
+    for (Connection* connection : router_->connections()) connection->SendCommand({"PING"});
+    for (Connection* connection : router_->connections()) connection->Read();
+    next_ping_ = Deadline(1);
+  }
   keys_ = &keys;
   for (const auto& [name, value] : keys) {
     Router::Request request = {name.second, static_cast<uint32_t>(name.first), {}, dumps ? 4u : 1u};

@@ -41,6 +41,7 @@ class KeyReader {
   std::unique_ptr<Router> router_;
   std::string shape_;
   DumpedKeys* keys_ = nullptr;
+  Deadline next_ping_{1};
   bool has_expiry_times_ = true;  // PEXPIRETIME needs Redis 7
 };
 

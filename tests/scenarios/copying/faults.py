@@ -194,6 +194,14 @@ def test_the_target_stays_readable_while_a_shard_starts_again(options):
     assert_same(source, target)
 
 
+def test_the_source_closes_an_idle_connection_during_the_snapshot(options):
+    source, target = new_server(options, **SOURCE), new_server(options)
+    send(source, [("DEBUG", "POPULATE", 12), ("CONFIG", "SET", "rdb-key-save-delay", 100_000)])
+    follower = Follower(options.server, "copy", *sides(source, target)).reports("Reading a snapshot")
+    source.call("CLIENT", "KILL", "TYPE", "normal")  # as its `timeout` does
+    assert "Lost the connection" not in follower.reports().output()
+
+
 def test_a_target_without_enough_memory(options):
     source, target = new_server(options), new_server(options)
     follower = follow(options, source, target)
