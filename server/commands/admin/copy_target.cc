@@ -207,15 +207,17 @@ void ScanKeys(CommandContext& ctx) {
   for (const std::string& key : keys) ctx.reply.Bulk(key);
 }
 
-// COPY-STATE  ->  [mode, positions, owned slots, databases, evicted keys]
+// COPY-STATE  ->  [mode, positions, owned slots, databases, evicted keys, the size limit of changes]
 void ShowState(CommandContext& ctx) {
   const TargetState state(ctx.keyspace);
-  ctx.reply.Array(5);
+  const config::Config& config = ctx.services.config;
+  ctx.reply.Array(6);
   ctx.reply.Bulk(state.mode());
   ctx.reply.Bulk(state.positions().Encode());
   ctx.reply.Bulk(EncodeSlots(OwnedSlots(ctx.services)));
   ctx.reply.Integer(ctx.keyspace.database_count());
   ctx.reply.Integer(static_cast<int64_t>(ctx.services.stats.evicted_keys));
+  ctx.reply.Integer(std::min(config.proto_max_bulk_len, config.client_query_buffer_limit / 4 * 3));
 }
 
 // COPY-END [source]

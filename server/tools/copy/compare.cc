@@ -15,7 +15,7 @@
 namespace tessera::tools {
 namespace {
 
-constexpr size_t kSuspectsMax = 2000, kDifferencesMax = 1000, kDumpsAtOnce = 250;
+constexpr size_t kSuspectsMax = 2000, kDifferencesMax = 1000;
 // A key that alternates between two values is unlikely to look the same this often.
 constexpr int kRechecks = 20, kScanAttempts = 3;
 constexpr std::chrono::milliseconds kRecheckPause{25};
@@ -53,23 +53,26 @@ class Comparison {
   };
   struct Suspect {
     Summary source, target;
+    size_t bytes;  // of both values
   };
 
   Error CompareKeys() {
     compared_ = changed_ = 0;
     if (Error error = source_.Open()) return error;
     if (Error error = target_.Open()) return error;
-    const auto compare = [this](DumpedKeys& keys) {
+    const auto compare = [this](KeyReader& reader, DumpedKeys& keys) {
       compared_ += keys.size();
       job_.progress.Update("Compared " + status::Counted(compared_, "key"));
+      if (Error error = reader.Measure(keys)) return error;
       if (Error error = Examine(keys)) return error;
       return suspects_.size() >= kSuspectsMax ? Recheck() : Error();
     };
+    const auto compare_all = [&](DumpedKeys& keys) { return compare(source_, keys); };
     const auto compare_others = [&](DumpedKeys& keys) {
       if (Error error = source_.RemoveExisting(keys)) return error;
-      return compare(keys);
+      return compare(target_, keys);
     };
-    if (Error error = source_.Scan(job_.arguments.filter, compare)) return error;
+    if (Error error = source_.Scan(job_.arguments.filter, compare_all)) return error;
     if (Error error = target_.Scan(job_.arguments.filter, compare_others)) return error;
     if (Error error = Recheck()) return error;
     if (!source_.HasShapeChanged() && !target_.HasShapeChanged()) return {};
@@ -82,13 +85,18 @@ class Comparison {
 
   // Adds the keys to the suspects, or removes them.
   Error Examine(DumpedKeys& keys) {
+    return ForEachGroup(keys, [this](DumpedKeys& group) { return ExamineGroup(group); });
+  }
+
+  Error ExamineGroup(DumpedKeys& keys) {
     DumpedKeys copies = keys;
     if (Error error = target_.Dump(copies)) return error;
     if (Error error = source_.Dump(keys)) return error;
     for (const auto& [name, value] : keys) {
       const DumpedValue& copied = copies[name];
       const bool is_identical = value.payload == copied.payload && value.expiry_ms == copied.expiry_ms;
-      const Suspect now = is_identical ? Suspect() : Suspect{Summarise(value), Summarise(copied)};
+      const size_t bytes = value.payload.size() + copied.payload.size();
+      const Suspect now = is_identical ? Suspect() : Suspect{Summarise(value), Summarise(copied), bytes};
       const auto earlier = suspects_.find(name);
       const bool differs = !now.source.Equals(now.target);
       const bool has_changed = differs && earlier != suspects_.end() && !earlier->second.source.Equals(now.source);
@@ -113,11 +121,9 @@ class Comparison {
       // It waits twice, because a key may change and change back during the first wait.
       if (round % (kRechecks / 2) == 0) WaitForCopyIfAny();
       std::this_thread::sleep_for(kRecheckPause);
-      for (auto next = suspects_.begin(); next != suspects_.end();) {
-        DumpedKeys keys;
-        for (; next != suspects_.end() && keys.size() < kDumpsAtOnce; ++next) keys[next->first];
-        if (Error error = Examine(keys)) return error;
-      }
+      DumpedKeys keys;
+      for (const auto& [name, suspect] : suspects_) keys[name].expected_bytes = suspect.bytes;
+      if (Error error = Examine(keys)) return error;
     }
     for (const auto& [name, suspect] : std::exchange(suspects_, {})) {
       if (differences_.size() == kDifferencesMax) return fmt::format("found more than {} differences", kDifferencesMax);

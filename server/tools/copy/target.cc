@@ -116,11 +116,32 @@ Positions CopyTarget::Begin(const Claim& claim) {
 
 void CopyTarget::Send(const SlotSet& slots, const std::string& position, std::string_view changes, bool of_valkey) {
   if (slots.none()) return;
-  Submit({.from = sent_.Within(slots),
-          .to = {slots, NextStamp(position)},
-          .changes = std::string(changes),
-          .of_valkey = of_valkey,
-          .loads = position == kLoadingPosition});
+  const bool loads = position == kLoadingPosition;
+  const auto submit = [&](const std::string& reached, std::string_view part) {
+    Submit({sent_.Within(slots), {slots, NextStamp(reached)}, std::string(part), of_valkey, /*defines=*/false, loads});
+  };
+  while (changes.size() > survey_.batch_bytes_max) {
+    std::string_view rest = changes;
+    Change change;
+    size_t bytes = 0;
+    while (copy::TakeChange(rest, change) && !CheckSize(bytes + change.encoded.size())) bytes += change.encoded.size();
+    const Error too_large = bytes == 0 ? CheckSize(change.encoded.size()) : Error();
+    submit(kBusyPosition, changes.substr(0, bytes));
+    changes.remove_prefix(bytes);
+    if (bytes != 0) continue;
+    // The next snapshot sends a large value in parts.
+    Drain();
+    return Fail(
+        {loads ? ErrorCode::kOther : ErrorCode::kTryAgain, too_large ? too_large.text() : "a change is malformed"});
+  }
+  submit(position, changes);
+}
+
+Error CopyTarget::CheckSize(size_t change_bytes) const {
+  if (change_bytes <= survey_.batch_bytes_max) return {};
+  return fmt::format(
+      "a change of {} is too large for the target. Raise its proto-max-bulk-len and client-query-buffer-limit",
+      status::BytesText(change_bytes));
 }
 
 void CopyTarget::Define(std::string_view changes, bool of_valkey) {

@@ -41,6 +41,7 @@ struct TargetSurvey {
   std::vector<Positions> records;  // also of the slots that a primary has given away
   int databases = 0;
   int64_t evicted_keys = 0;
+  size_t batch_bytes_max = SIZE_MAX;  // of the changes in one request
 };
 
 // After an error, the functions do nothing. Its code is kTryAgain if the feed must start again from the target's
@@ -66,7 +67,9 @@ class CopyTarget {
   // Stops any other copy. Returns the feed's positions.
   Positions Begin(const Claim& claim);
 
+  // Splits changes that are too large for one request.
   void Send(const SlotSet& slots, const std::string& position, std::string_view changes, bool of_valkey);
+  Error CheckSize(size_t change_bytes) const;
   void Define(std::string_view changes, bool of_valkey);
   // Waits until the target has applied all batches.
   void Drain();

@@ -50,6 +50,8 @@ Error TargetSurvey::Read(const Primaries& primaries) {
     stamps.Assign(records.back().Within(slots));
     databases = static_cast<int>(reply.elements[3].integer);
     evicted_keys += reply.elements[4].integer;
+    if (reply.elements.size() > 5)
+      batch_bytes_max = std::min(batch_bytes_max, static_cast<size_t>(reply.elements[5].integer));
   }
   if (stamps.slots().all()) return {};
   return {ErrorCode::kTryAgain,

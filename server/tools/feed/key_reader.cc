@@ -38,6 +38,17 @@ std::optional<std::set<std::string>> IndexesOf(const std::vector<Primary>& prima
   return NamesFrom(primaries, {"FT._LIST"});
 }
 
+Error ForEachGroup(DumpedKeys& keys, const std::function<Error(DumpedKeys& group)>& visit) {
+  constexpr size_t kGroupKeysMax = 250, kGroupBytes = 4 << 20;
+  while (!keys.empty()) {
+    DumpedKeys group;
+    for (size_t bytes = 0; !keys.empty() && group.size() < kGroupKeysMax && bytes < kGroupBytes;)
+      bytes += group.insert(keys.extract(keys.begin())).position->second.expected_bytes;
+    if (Error error = visit(group)) return error;
+  }
+  return {};
+}
+
 Error KeyReader::Open() {
   if (Error error = endpoint_.FindAll(primaries_)) return error;
   shape_ = ShapeOf(primaries_);
@@ -76,15 +87,17 @@ Error KeyReader::Scan(const KeyFilter& filter, const std::function<Error(DumpedK
   return {};
 }
 
-Error KeyReader::Dump(DumpedKeys& keys) { return Request(keys, true); }
+Error KeyReader::Measure(DumpedKeys& keys) { return reports_sizes_ ? Request(keys, Query::kSize) : Error(); }
+
+Error KeyReader::Dump(DumpedKeys& keys) { return Request(keys, Query::kDump); }
 
 Error KeyReader::RemoveExisting(DumpedKeys& keys) {
-  Error error = Request(keys, false);
+  Error error = Request(keys, Query::kExists);
   std::erase_if(keys, [](const auto& entry) { return !entry.second.payload.empty(); });
   return error;
 }
 
-Error KeyReader::Request(DumpedKeys& keys, bool dumps) {
+Error KeyReader::Request(DumpedKeys& keys, Query query) {
   if (next_ping_.passed()) {
     // A scan leaves the other nodes idle, and their `timeout` would close the connections.
     for (Connection* connection : router_->connections()) connection->SendCommand({"PING"});
@@ -92,13 +105,16 @@ Error KeyReader::Request(DumpedKeys& keys, bool dumps) {
     next_ping_ = Deadline(1);
   }
   keys_ = &keys;
+  query_ = query;
   for (const auto& [name, value] : keys) {
-    Router::Request request = {name.second, static_cast<uint32_t>(name.first), {}, dumps ? 4u : 1u};
-    if (dumps) {
+    Router::Request request = {name.second, static_cast<uint32_t>(name.first), {}, query == Query::kDump ? 4u : 1u};
+    if (query == Query::kDump) {
       protocol::AppendCommand({"MULTI"}, &request.commands);
       protocol::AppendCommand({"DUMP", name.second}, &request.commands);
       protocol::AppendCommand({has_expiry_times_ ? "PEXPIRETIME" : "PTTL", name.second}, &request.commands);
       protocol::AppendCommand({"EXEC"}, &request.commands);
+    } else if (query == Query::kSize) {
+      protocol::AppendCommand({"MEMORY", "USAGE", name.second}, &request.commands);
     } else {
       protocol::AppendCommand({"EXISTS", name.second}, &request.commands);
     }
@@ -109,7 +125,12 @@ Error KeyReader::Request(DumpedKeys& keys, bool dumps) {
 
 bool KeyReader::OnReply(const Router::Request& request, const Reply& reply) {
   DumpedValue& value = keys_->at({static_cast<int>(request.database), request.key});
-  if (request.replies == 1) {
+  if (query_ == Query::kSize) {
+    value.expected_bytes = static_cast<size_t>(std::max<int64_t>(reply.integer, 0));
+    reports_sizes_ &= !reply.IsError() || IsConnectionFailure(reply);
+    return !IsConnectionFailure(reply);
+  }
+  if (query_ == Query::kExists) {
     value = {reply.integer > 0 ? "exists" : ""};
     return !reply.IsError();
   }

@@ -111,6 +111,13 @@ class ScanFeed {
 
   // Empties `keys`.
   Error Copy(DumpedKeys& keys) {
+    if (Error error = reader_.Measure(keys)) return error;
+    if (Error error = ForEachGroup(keys, [this](DumpedKeys& group) { return CopyGroup(group); })) return error;
+    if (job_.progress.due()) job_.progress.Update(job_.metrics.Line());
+    return {};
+  }
+
+  Error CopyGroup(DumpedKeys& keys) {
     if (Error error = reader_.Dump(keys)) return error;
     Batch batch = {.slots = ~SlotSet(), .position = kLoadingPosition};
     for (; !keys.empty(); keys.erase(keys.begin())) {
@@ -125,7 +132,6 @@ class ScanFeed {
       job_.sink.Write(batch);
       batch.changes.clear();
     }
-    if (job_.progress.due()) job_.progress.Update(job_.metrics.Line());
     return job_.sink.error();
   }
 

@@ -30,6 +30,7 @@ class RestoreUntil {
     if (Error error = OpenTarget()) return error;
     if (last_db_ >= target_.survey().databases)
       return fmt::format("the backup has keys in database {}. Raise databases or cluster-databases", last_db_);
+    if (Error error = target_.CheckSize(largest_change_bytes_)) return error;
     if (const Error error = Write(rewriter))
       return error.text() + "\nThe restore is incomplete. Repeat it with --overwrite, or end it with cut-over --force.";
     progress_.Conclude(
@@ -81,7 +82,10 @@ class RestoreUntil {
     const auto examine = [&](const Batch& batch) -> Error {
       std::string_view changes = batch.changes;
       for (Change change; batch.kind == Batch::Kind::kChanges && copy::TakeChange(changes, change);) {
-        if (rewriter.Examine(change) == Rewriter::Need::kImpossible && !rewriter.KeepInputs())
+        const Rewriter::Need need = rewriter.Examine(change);
+        if (need == Rewriter::Need::kPass)
+          largest_change_bytes_ = std::max(largest_change_bytes_, change.encoded.size());
+        if (need == Rewriter::Need::kImpossible && !rewriter.KeepInputs())
           return rewriter.WhyImpossible() + ". Restore everything into a single server, and copy from there";
         for (const KeyUse& key : rewriter.command().keys)
           if (key.db > last_db_ && arguments_.filter.Has(key.db, key.key)) last_db_ = key.db;
@@ -124,6 +128,7 @@ class RestoreUntil {
   std::optional<LogReader> reader_;  // it stays open, because the retention may delete the file
   int64_t tick_ms_ = 0;
   uint64_t end_ = 0;
+  size_t largest_change_bytes_ = 0;
   int last_db_ = 0;
   bool is_empty_ = false;
 };

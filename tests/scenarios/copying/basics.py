@@ -246,6 +246,24 @@ def test_large_values_and_many_keys_replace_old_ones(options):
     equal(target.call("DEBUG", "DIGEST"), source.call("DEBUG", "DIGEST"))
 
 
+def test_changes_above_the_size_limit_of_the_target(options):
+    source, target = new_server(options, **SOURCE), new_server(options, proto_max_bulk_len="1mb")
+    follower, text = follow(options, source, target), "x" * 400_000
+    send(source, [("MULTI",), *[("APPEND", key, text) for key in "abc"], ("EXEC",)])
+    arrives(target, "c", text.encode())
+    assert "again" not in follower.output()
+    source.call("RPUSH", "list", text, text, text)
+    follower.reports("too large for the target").ends("Raise its proto-max-bulk-len", exit_code=1)
+
+
+def test_a_scan_and_a_comparison_read_few_large_values_at_once(options):
+    source, target = two_servers(options, rdbcompression="no")
+    send(source, [("SETRANGE", 0, 1 << 20, "x"), *(("COPY", 0, key) for key in range(1, 40))])
+    source.call("CONFIG", "SET", "client-output-buffer-limit", "normal 16mb 0 0")
+    copy(options, source, target, "--scan", "--timeout", 10)
+    tool(options.server, "compare", *sides(source, target), says="40 keys compared")
+
+
 def test_refusals(options):
     source, target = new_server(options), new_server(options, databases=1)
     for arguments, text in (
