@@ -9,6 +9,7 @@
 #include "server/config/options.h"
 #include "server/status/units.h"
 #include "server/tools/copy/copy.h"
+#include "server/tools/copy/drift.h"
 #include "server/tools/copy/fingerprint.h"
 #include "server/tools/feed/key_reader.h"
 
@@ -60,6 +61,8 @@ class Comparison {
     compared_ = changed_ = 0;
     if (Error error = source_.Open()) return error;
     if (Error error = target_.Open()) return error;
+    for (KeyReader* side : {&source_, &target_})
+      for (const Primary& node : side->primaries()) is_across_vendors_ |= !node.info.Has("tessera_version");
     const auto compare = [this](KeyReader& reader, DumpedKeys& keys) {
       compared_ += keys.size();
       job_.progress.Update("Compared " + status::Counted(compared_, "key"));
@@ -96,7 +99,10 @@ class Comparison {
       const DumpedValue& copied = copies[name];
       const bool is_identical = value.payload == copied.payload && value.expiry_ms == copied.expiry_ms;
       const size_t bytes = value.payload.size() + copied.payload.size();
-      const Suspect now = is_identical ? Suspect() : Suspect{Summarise(value), Summarise(copied), bytes};
+      Suspect now = is_identical ? Suspect() : Suspect{Summarise(value), Summarise(copied), bytes};
+      if (now.source.fingerprint != now.target.fingerprint &&
+          HasOnlyDrifted(value.payload, copied.payload, is_across_vendors_, options_.config()))
+        now.target.fingerprint = now.source.fingerprint;
       const auto earlier = suspects_.find(name);
       const bool differs = !now.source.Equals(now.target);
       const bool has_changed = differs && earlier != suspects_.end() && !earlier->second.source.Equals(now.source);
@@ -162,7 +168,7 @@ class Comparison {
   std::map<DumpedKeys::key_type, Suspect> suspects_;
   std::set<std::string> differences_;
   uint64_t compared_ = 0, changed_ = 0;
-  bool has_copy_ = true;
+  bool has_copy_ = true, is_across_vendors_ = false;
 };
 
 }  // namespace

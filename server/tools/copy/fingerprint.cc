@@ -8,7 +8,6 @@
 #include "persistence/rdb/null_visitor.h"
 #include "server/all_types.h"
 #include "server/store/hyperloglog.h"
-#include "server/values/value_builder.h"
 #include "server/values/value_walk.h"
 
 namespace tessera::tools {
@@ -57,14 +56,20 @@ struct Fingerprint final : persistence::NullVisitor {
 
 }  // namespace
 
-uint64_t FingerprintOf(std::string_view payload, const config::Config& config) {
-  namespace hll = store::hyperloglog;
-  if (payload.empty()) return 0;
+std::optional<BuiltValue> ValueIn(std::string_view payload, const config::Config& config) {
   ValueBuilder builder(config, AllTypes(), 0);
   if (persistence::ReadDump(payload, {}, builder, UINT32_MAX).read != persistence::DumpRead::kOk ||
       !builder.error().empty())
-    return Mixed(1, payload);
-  BuiltValue value = builder.Take();
+    return std::nullopt;
+  return builder.Take();
+}
+
+uint64_t FingerprintOf(std::string_view payload, const config::Config& config) {
+  namespace hll = store::hyperloglog;
+  if (payload.empty()) return 0;
+  std::optional<BuiltValue> built = ValueIn(payload, config);
+  if (!built) return Mixed(1, payload);
+  BuiltValue& value = *built;
   if (value.object == nullptr) {
     if (value.text.size() >= hll::kHeaderBytes && value.text.starts_with("HYLL"))
       value.text.erase(hll::kCacheOffset, hll::kCacheBytes);  // PFCOUNT caches its result

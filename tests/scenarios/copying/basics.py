@@ -182,6 +182,9 @@ def test_compare_names_the_differences(options):
     send(source, [("RPUSH", "order", 1, 2), ("SADD", "type", 1), ("SET", "left", 1), ("FUNCTION", "LOAD", LIBRARY), ("XGROUP", "CREATE", "stream", "g", 0)])
     send(target, [("RPUSH", "order", 2, 1), ("RPUSH", "type", 1), ("EXPIRE", "expiry", 9999), ("HEXPIRE", "field", 9999, "FIELDS", 1, "a")])
     send(target, [("SET", "right\n", 1)], database=2)
+    for server, order in ((source, 1), (target, -1)):
+        send(server, [("VADD", "graph", "VALUES", 2, 1, i + order / 1e4, i, "NOQUANT") for i in range(20)[::order]])
+        send(server, [("VADD", "vector", "VALUES", 2, 1, order, "a"), ("VADD", "attribute", "VALUES", 1, 1, "a", "SETATTR", f'{{"a":{order}}}')])
     writes = Writes(source)
     writes.command = lambda: ("INCR", "busy")
     with writes:
@@ -190,7 +193,7 @@ def test_compare_names_the_differences(options):
             if "1 changed meanwhile" in (output := tool(options.server, "compare", *sides(source, target), exit_code=1)):
                 break
     equal({line for line in output.splitlines() if line.startswith(("db ", "function "))}, {
-        *(f'db 0 key "{key}": the values differ' for key in ("field", "order", "stream", "type")), 'db 0 key "expiry": the expiry times differ',
+        *(f'db 0 key "{key}": the values differ' for key in ("attribute", "field", "order", "stream", "type", "vector")), 'db 0 key "expiry": the expiry times differ',
         'db 0 key "left": only on the source', 'db 2 key "right\\n": only on the target', 'function library "lib": only on the source',
     })  # fmt: skip
 
