@@ -6,6 +6,7 @@
 
 #include "cluster/base/slot.h"
 #include "persistence/rdb/dump.h"
+#include "persistence/rdb/null_visitor.h"
 #include "protocol/ascii.h"
 #include "protocol/split_args.h"
 #include "server/tools/local_server.h"
@@ -18,6 +19,14 @@ namespace {
 void AppendFor(const KeyUse& key, std::initializer_list<std::string_view> command, std::string& out) {
   copy::AppendChange(out, cluster::SlotOf(key.key), key.db, command);
 }
+
+struct ElementList final : persistence::NullVisitor {
+  void Item(std::string_view element) override { elements.emplace_back(element); }
+  void ExpiringItem(std::string_view member, int64_t /*expiry_ms*/) override { Item(member); }
+  void Scored(std::string_view member, double /*score*/) override { Item(member); }
+
+  std::vector<std::string> elements;
+};
 
 }  // namespace
 
@@ -35,9 +44,8 @@ Rewriter::Need Rewriter::Examine(const Change& change) {
   }
   if (!matters) return Need::kSkip;
   const bool is_split = into_cluster_ && change.slot == copy::kSeveralSlots;
-  if (!command_.patterns.empty()) return is_split || !filter_.empty() ? Need::kImpossible : Need::kPass;
-  if (is_on_target && !is_split) return Need::kPass;
-  return has_inputs ? Need::kRewrite : Need::kImpossible;
+  if (is_on_target && !is_split && (command_.patterns.empty() || filter_.empty())) return Need::kPass;
+  return has_inputs && !command_.keys.empty() ? Need::kRewrite : Need::kImpossible;
 }
 
 std::string Rewriter::WhyImpossible() const {
@@ -46,10 +54,18 @@ std::string Rewriter::WhyImpossible() const {
                      filter_.empty() ? "of any slot" : "that the filter leaves out");
 }
 
-bool Rewriter::KeepInputs() {
+bool Rewriter::IsKept(const KeyUse& key) const {
+  for (const auto& [db, prefix, suffix] : kept_patterns_)
+    if (db == key.db && key.key.starts_with(prefix) && key.key.ends_with(suffix)) return true;
+  return !kept_.empty() && kept_.contains(key.Name());
+}
+
+void Rewriter::KeepInputs() {
   for (const KeyUse& key : command_.keys)
     if (key.is_input && !IsOnTarget(key)) kept_.insert(key.Name());
-  return command_.patterns.empty();
+  if (filter_.empty() || command_.keys.empty()) return;
+  for (const KeyPattern& pattern : command_.patterns)
+    kept_patterns_.emplace(command_.keys[0].db, pattern.prefix(), pattern.suffix());
 }
 
 void Rewriter::ClearKept(const SlotSet& slots, int db) {
@@ -90,6 +106,30 @@ Error Rewriter::MoveListElement(CopyTarget& target, std::string& out) {
   return {};
 }
 
+Error Rewriter::Fetch(CopyTarget& target, const KeyUse& key) {
+  const Reply dump = target.Read(key.db, {"DUMP", key.key});
+  if (dump.type != Reply::Type::kBulk) return {};
+  const int64_t expiry_ms = std::max<int64_t>(target.Read(key.db, {"PEXPIRETIME", key.key}).integer, 0);
+  return server_->Replay({"RESTORE", key.Name(), std::to_string(expiry_ms), dump.text, "ABSTTL", "REPLACE"});
+}
+
+// Adds the keys that it fetches to `names`.
+Error Rewriter::FetchSortKeys(CopyTarget& target, std::set<std::string>& names) {
+  ElementList list;
+  const KeyUse& sorted = command_.keys[0];
+  if (const store::EntryRef entry = server_->parts.keyspace.db(0).Peek(sorted.Name())) TellEntry(entry, {}, list);
+  for (const KeyPattern& pattern : command_.patterns) {
+    for (const std::string& element : list.elements) {
+      const std::string text = fmt::format("{}{}{}", pattern.prefix(), element, pattern.suffix());
+      const KeyUse key = {sorted.db, text, 0, /*is_written=*/false, /*is_input=*/true};
+      if (!IsKnown(key)) return WhyImpossible();
+      if (!IsOnTarget(key) || !names.insert(key.Name()).second) continue;
+      if (Error error = Fetch(target, key)) return error;
+    }
+  }
+  return {};
+}
+
 Error Rewriter::Evaluate(CopyTarget& target, std::string& out) {
   if (server_ == nullptr) server_ = std::make_unique<LocalServer>();
   store::Keyspace& keyspace = server_->parts.keyspace;
@@ -98,14 +138,17 @@ Error Rewriter::Evaluate(CopyTarget& target, std::string& out) {
   Words command = command_.argv;
   for (const KeyUse& key : command_.keys) {
     command[key.index] = names.emplace_back(key.Name());
-    if (!IsOnTarget(key)) continue;
-    const Reply dump = target.Read(key.db, {"DUMP", key.key});
-    if (dump.type != Reply::Type::kBulk) continue;
-    const int64_t expiry_ms = std::max<int64_t>(target.Read(key.db, {"PEXPIRETIME", key.key}).integer, 0);
-    if (Error error =
-            server_->Replay({"RESTORE", names.back(), std::to_string(expiry_ms), dump.text, "ABSTTL", "REPLACE"}))
-      return error;
+    if (IsOnTarget(key)) {
+      if (Error error = Fetch(target, key)) return error;
+    } else if (IsKept(key)) {
+      kept_.insert(key.Name());  // also if only a pattern names it
+    }
   }
+  std::set<std::string> used(names.begin(), names.end());
+  if (!command_.patterns.empty())
+    if (Error error = FetchSortKeys(target, used)) return error;
+  for (const KeyPattern& pattern : command_.patterns)
+    command[pattern.index] = names.emplace_back(fmt::format("{} {}", command_.keys[0].db, pattern.text));
   if (command_.row->name == "move") command = {"RENAME", names[0], names[1]};
   if (command_.row->name == "copy") command = {"COPY", names[0], names[1], "REPLACE"};
   if (const Error error = server_->Replay(command))
@@ -132,7 +175,7 @@ Error Rewriter::Evaluate(CopyTarget& target, std::string& out) {
     const std::string expiry = std::to_string(entry.has_expiry() ? entry.expiry_ms() : 0);
     AppendFor(key, {"RESTORE", key.key, expiry, payload, "ABSTTL", "REPLACE"}, out);
   }
-  for (const std::string& name : names)
+  for (const std::string& name : used)
     if (!kept_.contains(name)) keyspace.db(0).Erase(name);
   return {};
 }

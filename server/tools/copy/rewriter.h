@@ -4,6 +4,7 @@
 
 #include <memory>
 #include <set>
+#include <tuple>
 
 #include "server/tools/copy/target.h"
 #include "server/tools/feed/command_keys.h"
@@ -26,14 +27,17 @@ class Rewriter {
   Error Rewrite(CopyTarget& target, std::string& out);
 
   // If the changes are known in advance, the tool can keep the keys outside the filter from which others get their
-  // values. Returns false if that does not make the change possible.
-  bool KeepInputs();
-  size_t kept_count() const { return kept_.size(); }
+  // values.
+  void KeepInputs();
+  size_t kept_count() const { return kept_.size() + kept_patterns_.size(); }
   void ClearKept(const SlotSet& slots, int db);
 
  private:
   bool IsOnTarget(const KeyUse& key) const { return filter_.Has(key.db, key.key); }
-  bool IsKnown(const KeyUse& key) const { return IsOnTarget(key) || (!kept_.empty() && kept_.contains(key.Name())); }
+  bool IsKept(const KeyUse& key) const;
+  bool IsKnown(const KeyUse& key) const { return IsOnTarget(key) || IsKept(key); }
+  Error Fetch(CopyTarget& target, const KeyUse& key);
+  Error FetchSortKeys(CopyTarget& target, std::set<std::string>& names);
   Error MoveListElement(CopyTarget& target, std::string& out);
   Error Evaluate(CopyTarget& target, std::string& out);
 
@@ -42,7 +46,8 @@ class Rewriter {
   Progress& progress_;
   CommandKeys command_;
   std::set<std::string> kept_;
-  std::unique_ptr<LocalServer> server_;  // its keys have the names of KeyUse::Name
+  std::set<std::tuple<int, std::string, std::string>> kept_patterns_;  // database, prefix and suffix
+  std::unique_ptr<LocalServer> server_;                                // its keys have the names of KeyUse::Name
 };
 
 }  // namespace tessera::tools

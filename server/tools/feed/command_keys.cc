@@ -9,10 +9,17 @@ namespace tessera::tools {
 
 using protocol::EqualsIgnoreCase;
 
+std::string_view KeyPattern::suffix() const {
+  const std::string_view rest = text.substr(text.find('*') + 1);
+  const size_t arrow = rest.find("->");
+  return arrow != rest.npos && arrow + 2 < rest.size() ? rest.substr(0, arrow) : rest;
+}
+
 bool CommandKeys::Parse(int db, const Words& command) {
   argv = command;
   keys.clear();
   patterns.clear();
+  db_argument = 0;
   const CommandTable::Result result = table_.Find(argv);
   row = result.row;
   if (result.found != CommandTable::Found::kYes || std::ssize(argv) < std::abs(row->arity)) return false;
@@ -24,17 +31,19 @@ bool CommandKeys::Parse(int db, const Words& command) {
   }
 
   const std::string_view name = row->name;
-  if (name == "swapdb") patterns.emplace_back("*");
+  if (name == "swapdb") patterns.push_back({"*", 0});
   if (name == "move") {
     keys = {{db, argv[1], 1, true, true}, {db, argv[1], 1, true, false}};
-    return cluster::ParseNumber(argv[2], keys[1].db);
+    db_argument = 2;
   }
   for (size_t i = 3; name == "copy" && keys.size() == 2 && i + 1 < argv.size(); ++i)
-    if (EqualsIgnoreCase(argv[i], "DB")) return cluster::ParseNumber(argv[i + 1], keys[1].db);
-  for (size_t i = 3; name == "sort" && i < argv.size(); ++i)
-    if ((EqualsIgnoreCase(argv[i - 1], "BY") || EqualsIgnoreCase(argv[i - 1], "GET")) &&
-        argv[i].find('*') != std::string_view::npos)
-      patterns.push_back(argv[i]);
+    if (EqualsIgnoreCase(argv[i], "DB")) db_argument = i + 1;
+  if (db_argument != 0) return cluster::ParseNumber(argv[db_argument], keys[1].db);
+  for (size_t i = 2; name == "sort" && i + 1 < argv.size(); ++i) {
+    const bool has_pattern = EqualsIgnoreCase(argv[i], "BY") || EqualsIgnoreCase(argv[i], "GET");
+    if (has_pattern || EqualsIgnoreCase(argv[i], "STORE")) ++i;
+    if (has_pattern && argv[i].find('*') != std::string_view::npos) patterns.push_back({argv[i], i});
+  }
   return true;
 }
 
@@ -43,8 +52,9 @@ uint16_t CommandKeys::Slot() const {
   const cluster::Slot slot = cluster::SlotOf(keys[0].key);
   for (size_t i = 1; i < keys.size(); ++i)
     if (cluster::SlotOf(keys[i].key) != slot) return copy::kSeveralSlots;
-  for (const std::string_view pattern : patterns)
-    if (pattern.find('}') > pattern.find('*') || cluster::SlotOf(pattern) != slot) return copy::kSeveralSlots;
+  for (const KeyPattern& pattern : patterns)
+    if (pattern.text.find('}') > pattern.text.find('*') || cluster::SlotOf(pattern.text) != slot)
+      return copy::kSeveralSlots;
   return slot;
 }
 

@@ -22,6 +22,15 @@ struct KeyUse {
   bool is_input;  // other keys may get their values from it
 };
 
+// SORT puts each element between the prefix and the suffix.
+struct KeyPattern {
+  std::string_view prefix() const { return text.substr(0, text.find('*')); }
+  std::string_view suffix() const;  // without the field of a hash
+
+  std::string_view text;
+  size_t index;  // of the argument
+};
+
 // The results are valid until the next call.
 class CommandKeys {
  public:
@@ -37,7 +46,8 @@ class CommandKeys {
   Words argv;
   const CommandRow* row = nullptr;
   std::vector<KeyUse> keys;
-  Words patterns;  // of the keys that it uses without naming them, as SORT BY and SWAPDB do
+  std::vector<KeyPattern> patterns;  // of the keys that it uses without naming them, as SORT BY and SWAPDB do
+  size_t db_argument = 0;            // the index of the one that names the second key's database, or 0
 
  private:
   const CommandTable table_ = AllCommands();

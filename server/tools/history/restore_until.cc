@@ -4,6 +4,7 @@
 #include "server/replication/copy/target_state.h"
 #include "server/tools/backup_directory.h"
 #include "server/tools/copy/applier.h"
+#include "server/tools/history/database_swaps.h"
 #include "server/tools/history/history.h"
 #include "server/tools/history/log_file.h"
 #include "server/tools/history/timeline.h"
@@ -65,7 +66,7 @@ class RestoreUntil {
     return arguments_.overwrite ? Error() : has_data;
   }
 
-  Error ForEachBatch(std::string_view doing, const std::function<Error(const Batch&)>& visit) {
+  Error ForEachBatch(std::string_view doing, const std::function<Error(Batch&)>& visit) {
     reader_->Rewind();
     for (Batch batch; reader_->end() < end_;) {
       if (!reader_->Next(batch) || !reader_->ReadChanges(batch))
@@ -77,6 +78,14 @@ class RestoreUntil {
     return {};
   }
 
+  Error ForEachUnswapped(std::string_view doing, const std::function<Error(const Batch&)>& visit) {
+    swaps_.Rewind();
+    return ForEachBatch(doing, [&](Batch& batch) {
+      swaps_.Apply(batch);
+      return visit(batch);
+    });
+  }
+
   // A key that the rewriter keeps may itself get its value from another one, so this can need several passes.
   Error Verify(Rewriter& rewriter) {
     const auto examine = [&](const Batch& batch) -> Error {
@@ -85,16 +94,20 @@ class RestoreUntil {
         const Rewriter::Need need = rewriter.Examine(change);
         if (need == Rewriter::Need::kPass)
           largest_change_bytes_ = std::max(largest_change_bytes_, change.encoded.size());
-        if (need == Rewriter::Need::kImpossible && !rewriter.KeepInputs())
-          return rewriter.WhyImpossible() + ". Restore everything into a single server, and copy from there";
+        if (need == Rewriter::Need::kImpossible || need == Rewriter::Need::kRewrite) rewriter.KeepInputs();
         for (const KeyUse& key : rewriter.command().keys)
           if (key.db > last_db_ && arguments_.filter.Has(key.db, key.key)) last_db_ = key.db;
       }
       return {};
     };
-    for (size_t kept = SIZE_MAX; kept != rewriter.kept_count();) {
+    const auto collect = [this](const Batch& batch) {
+      swaps_.Collect(batch);
+      return Error();
+    };
+    if (Error error = ForEachBatch("Verifying", collect)) return error;
+    for (size_t kept = SIZE_MAX; !arguments_.only_check && kept != rewriter.kept_count();) {
       kept = rewriter.kept_count();
-      if (Error error = ForEachBatch("Verifying", examine)) return error;
+      if (Error error = ForEachUnswapped("Examining", examine)) return error;
     }
     return {};
   }
@@ -114,7 +127,7 @@ class RestoreUntil {
       if (batch.kind != Batch::Kind::kDefinitions || arguments_.filter.empty()) applier.Write(batch);
       return applier.error();
     };
-    if (Error error = ForEachBatch("Restoring", apply)) return error;
+    if (Error error = ForEachUnswapped("Restoring", apply)) return error;
     target_.Verify();
     return target_.End(cut_over_from);
   }
@@ -126,6 +139,7 @@ class RestoreUntil {
   persistence::PosixFileSystem files_;
   std::string path_;
   std::optional<LogReader> reader_;  // it stays open, because the retention may delete the file
+  DatabaseSwaps swaps_;
   int64_t tick_ms_ = 0;
   uint64_t end_ = 0;
   size_t largest_change_bytes_ = 0;

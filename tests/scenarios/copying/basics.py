@@ -89,8 +89,10 @@ def test_definitions_flushes_and_swaps_are_followed(options):
     assert "again" not in follower.output()
     source.call("SWAPDB", 2, 3)
     follower.reports('SWAPDB "2" uses keys of any slot').reports()
-    send(source, [("RPUSH", "ids", 1, 2), ("MSET", "weight:1", 9, "weight:2", 8), ("SORT", "ids", "BY", "weight:*", "STORE", "sorted")])
-    follower.reports('SORT "ids" uses keys of any slot').reports()
+    send(source, [("RPUSH", "ids", 1, 2, 3), ("MSET", "weight:1", 9, "weight:2", 8), ("HSET", "item:1", "name", "one")])
+    send(source, [("SORT", "ids", "BY", "weight:*", "GET", "#", "GET", "item:*->name", "STORE", "sorted"), ("SET", "{b}end", 2)])
+    arrives(cluster.source, "{b}end", b"2")
+    assert "SORT" not in follower.output()
     equal(differences(digest(*cluster.servers), digest(source)), "")
 
 
