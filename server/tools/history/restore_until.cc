@@ -43,7 +43,10 @@ class RestoreUntil {
   Error FindTick() {
     if (arguments_.paths.size() != 1) return "--until, --match and --db need one directory of backup --follow";
     Timeline timeline;
-    if (Error error = timeline.Read(arguments_.paths[0], progress_)) return error;
+    const std::string& directory = arguments_.paths[0];
+    if (Error error = arguments_.until_ms ? timeline.ReadFor(*arguments_.until_ms, directory, progress_)
+                                          : timeline.Read(directory, progress_))
+      return error;
     const int64_t until_ms = arguments_.until_ms.value_or(timeline.last_ms());
     path_ = timeline.FileFor(until_ms);
     if (path_.empty())
@@ -68,9 +71,12 @@ class RestoreUntil {
 
   Error ForEachBatch(std::string_view doing, const std::function<Error(Batch&)>& visit) {
     reader_->Rewind();
+    int64_t valid_ms = 0;
     for (Batch batch; reader_->end() < end_;) {
       if (!reader_->Next(batch) || !reader_->ReadChanges(batch))
-        return reader_->error() ? reader_->error() : Error(path_ + " has changed");
+        return (reader_->error() ? reader_->error().text() : path_ + " has changed") +
+               (valid_ms != 0 ? ". It is valid up to " + TimeText(valid_ms) : "");
+      if (batch.kind == Batch::Kind::kTick) valid_ms = batch.number;
       if (progress_.due()) progress_.Update(fmt::format("{} {}: {}%", doing, path_, reader_->end() * 100 / end_));
       if (ChangesData(batch))
         if (Error error = visit(batch)) return error;

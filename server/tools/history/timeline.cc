@@ -2,6 +2,8 @@
 
 #include <fmt/core.h>
 
+#include <algorithm>
+
 #include "persistence/files/posix_file_system.h"
 #include "server/status/units.h"
 #include "server/tools/history/history.h"
@@ -14,6 +16,17 @@ Error Timeline::Read(const std::string& directory, Progress& progress) {
   for (const std::string& path : LogFilesIn(directory))
     if (const Error error = ReadFile(path)) progress.Note("Warning: " + error.text());
   return ranges_.empty() ? directory + " has no complete snapshot of backup --follow" : "";
+}
+
+Error Timeline::ReadFor(int64_t unix_ms, const std::string& directory, Progress& progress) {
+  const std::vector<std::string> paths = LogFilesIn(directory);
+  // A file has the name of the time at which it began.
+  const auto later = std::ranges::upper_bound(paths, persistence::JoinPath(directory, LogFileName(unix_ms)));
+  for (auto path = std::make_reverse_iterator(later); path != paths.rend() && last_ms() == 0; ++path)
+    static_cast<void>(ReadFile(*path));
+  if (!FileFor(unix_ms).empty()) return {};
+  *this = {};
+  return Read(directory, progress);
 }
 
 Error Timeline::ReadFile(const std::string& path) {

@@ -15,6 +15,9 @@ class Timeline {
   // Reads the files without their changes, and warns of damaged ones.
   Error Read(const std::string& directory, Progress& progress);
 
+  // The same, but it reads only one file if that covers the time.
+  Error ReadFor(int64_t unix_ms, const std::string& directory, Progress& progress);
+
   // The newest file that covers the time. Empty if there is none.
   std::string FileFor(int64_t unix_ms) const;
   int64_t last_ms() const;

@@ -132,9 +132,10 @@ def test_gaps_and_damage(options):
     with open(file, "r+b") as log:
         log.seek(log.read().index(b"marked"))
         log.write(b"M")
-    restore(options, path, target, "--overwrite", exit_code=1, says="is damaged at byte")
+    valid = re.search(r"It is valid up to (\S+)", restore(options, path, target, "--overwrite", exit_code=1, says="is damaged at byte"))[1]
     equal(target.call("GET", "key"), b"a marked value")
-    tool(options.server, "restore", path, "--check", "--until", before, says="is valid")
+    for moment in (before, valid):
+        tool(options.server, "restore", path, "--check", "--until", moment, says="is valid")
     follower.start().reports("starting a new file").reports("covers the time")
     equal(len(files_in(path)), 2)
 
