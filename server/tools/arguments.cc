@@ -71,14 +71,14 @@ Error ParseUrl(std::string_view text, Side& side) {
   return {};
 }
 
-Error ReadPassword(std::string_view path, ConnectionOptions& connection) {
+Error ReadPassword(std::string_view path, std::string& password) {
   persistence::PosixFileSystem files;
   const auto text = persistence::ReadFile(files, std::string(path));
   if (!text.ok()) return text.status().text();
   if (const std::string_view flaw = config::SecretFlaw(*text); !flaw.empty())
     fmt::print(stderr, "Warning: check the password file {}: {}\n", path, flaw);
-  connection.password = config::SecretIn(*text);
-  return connection.password.empty() ? fmt::format("{} is empty", path) : "";
+  password = config::SecretIn(*text);
+  return password.empty() ? fmt::format("{} is empty", path) : "";
 }
 
 // What an option is applied to.
@@ -146,7 +146,9 @@ constexpr ToolOption kToolOptions[] = {
     {"to", kTwoSided, [](const Given& given) { return ParseUrl(given.value, given.arguments.to); }},
     {"user", kOneSided | kPerSide, Set<&ConnectionOptions::user>},
     {"password-file", kOneSided | kPerSide,
-     [](const Given& given) { return ReadPassword(given.value, given.connection); }},
+     [](const Given& given) { return ReadPassword(given.value, given.connection.password); }},
+    {"sentinel-password-file", kPerSide,
+     [](const Given& given) { return ReadPassword(given.value, given.connection.sentinel_password); }},
     {"tls", kOneSided | kPerSide | kIsFlag, Set<&ConnectionOptions::tls>},
     {"insecure", kOneSided | kPerSide | kIsFlag, Set<&ConnectionOptions::insecure>},
     {"cacert", kOneSided | kPerSide, Set<&ConnectionOptions::ca_file>},
@@ -184,7 +186,8 @@ Error TakeOption(Tool tool, std::span<const std::string_view>& words, Arguments&
   if (option == std::end(kToolOptions) || (side != nullptr && (!has_sides || (option->use & kPerSide) == 0)))
     return fmt::format("unknown argument '{}'", word.substr(0, word.find('=')));
   if (side == nullptr && (option->use & Of(tool)) == 0) {
-    if (has_sides && (option->use & kPerSide) != 0) return fmt::format("use --from-{0} or --to-{0}", name);
+    if ((has_sides || option->use == kPerSide) && (option->use & kPerSide) != 0)
+      return fmt::format("use --from-{0} or --to-{0}", name);
     std::vector<std::string_view> tools;
     for (size_t i = 0; i < std::size(kToolNames); ++i)
       if ((option->use & Of(static_cast<Tool>(i))) != 0) tools.push_back(kToolNames[i]);

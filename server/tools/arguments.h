@@ -20,7 +20,7 @@ inline constexpr std::string_view kToolNames[] = {"backup",  "restore",  "status
 
 struct ConnectionOptions {
   const char *option_prefix = "--", *password_variable = "REDISCLI_AUTH";
-  std::string user, password;
+  std::string user, password, sentinel_password;
   bool tls = false, insecure = false;
   std::string ca_file, certificate_file, key_file, server_name;
   int timeout_s = 60;

@@ -26,6 +26,10 @@ constexpr size_t kTransferBytes = 64 << 10;
 
 std::string ErrnoText(int number) { return std::generic_category().message(number); }
 
+bool IsIpAddress(std::string_view host) {
+  return host.find(':') != host.npos || host.find_first_not_of("0123456789.") == host.npos;
+}
+
 }  // namespace
 
 Error Connector::Prepare() {
@@ -64,8 +68,11 @@ Connection::Connection(const Connector& connector, Address address, int timeout_
   Connect(std::min(timeout_s, kConnectTimeoutMaxS));
   if (!failed() && connector.tls != nullptr) StartTls(connector);
   if (!failed()) SetTimeout(timeout_s);
-  if (login == Login::kIfRequired && !Call({"PING"}).IsError()) return;
-  if (!failed() && !connector.options.password.empty()) LogIn(connector.options);
+  const ConnectionOptions& options = connector.options;
+  if (login == Login::kSentinel && !options.sentinel_password.empty())
+    LogIn("", options.sentinel_password);
+  else if (!options.password.empty() && (login == Login::kNode || Call({"PING"}).IsError()))
+    LogIn(options.user, options.password);
 }
 
 Connection::~Connection() {
@@ -102,11 +109,12 @@ void Connection::StartTls(const Connector& connector) {
   tls_.reset(SSL_new(connector.tls.get()));
   if (tls_ == nullptr) return Fail(TakeTlsError());
   SSL_set_fd(tls_.get(), fd_);
-  if (!options.server_name.empty()) SSL_set_tlsext_host_name(tls_.get(), options.server_name.c_str());
+  // Managed services route by this name. It must not be an IP address.
+  const std::string& name = options.server_name.empty() ? address_.host : options.server_name;
+  if (!options.server_name.empty() || !IsIpAddress(name)) SSL_set_tlsext_host_name(tls_.get(), name.c_str());
   // Nodes are reached by IP addresses, which their certificates rarely name. So the name is checked only with the
   // system's authorities, from which anybody can get a certificate.
-  if (options.ca_file.empty())
-    SSL_set1_host(tls_.get(), (options.server_name.empty() ? address_.host : options.server_name).c_str());
+  if (options.ca_file.empty()) SSL_set1_host(tls_.get(), name.c_str());
   do {
     errno = 0;
     if (SSL_connect(tls_.get()) == 1) return;
@@ -117,9 +125,9 @@ void Connection::StartTls(const Connector& connector) {
                                                                            : "this port may not use TLS"));
 }
 
-void Connection::LogIn(const ConnectionOptions& options) {
-  const Reply reply =
-      options.user.empty() ? Call({"AUTH", options.password}) : Call({"AUTH", options.user, options.password});
+void Connection::LogIn(std::string_view user, std::string_view password) {
+  if (failed()) return;
+  const Reply reply = user.empty() ? Call({"AUTH", password}) : Call({"AUTH", user, password});
   const bool needs_no_password = reply.text.find("without any password configured") != std::string::npos;
   if (reply.IsError() && !needs_no_password) failure_ = reply;
 }

@@ -37,9 +37,9 @@ class Connection {
  public:
   Connection(const Connector& connector, Address address)
       : Connection(connector, std::move(address), connector.options.timeout_s) {}
-  // A Sentinel often has no users, although its primary has.
-  enum class Login : uint8_t { kAlways, kIfRequired };
-  Connection(const Connector& connector, Address address, int timeout_s, Login login = Login::kAlways);
+  // A Sentinel often has no password, or another one than its primary.
+  enum class Login : uint8_t { kNode, kSentinel };
+  Connection(const Connector& connector, Address address, int timeout_s, Login login = Login::kNode);
   ~Connection();
   Connection(const Connection&) = delete;
 
@@ -67,7 +67,7 @@ class Connection {
  private:
   void Connect(int timeout_s);
   void StartTls(const Connector& connector);
-  void LogIn(const ConnectionOptions& options);
+  void LogIn(std::string_view user, std::string_view password);
   bool Receive();
   void Fail(std::string_view reason);
   void FailInTransfer(int result);

@@ -47,7 +47,7 @@ Primaries Endpoint::FindFrom(const Address& seed) {
 }
 
 Primaries Endpoint::AskSentinel(const Address& sentinel) {
-  Connection connection(connector_, sentinel, connector_.options.timeout_s, Connection::Login::kIfRequired);
+  Connection connection(connector_, sentinel, connector_.options.timeout_s, Connection::Login::kSentinel);
   const Reply reply = connection.Call({"SENTINEL", "GET-MASTER-ADDR-BY-NAME", location_.sentinel_name});
   if (reply.IsError()) return {.reached = {}, .error = connection.Describe(reply)};
   if (reply.elements.size() == 2)

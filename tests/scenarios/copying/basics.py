@@ -3,6 +3,8 @@
 import os
 import random
 import shlex
+import socket
+import ssl
 
 import pytest
 
@@ -222,6 +224,18 @@ def test_each_side_has_its_own_user_and_certificates(options):
 
     target.call("ACL", "SETUSER", "copy-target", "resetkeys", "~book:*")
     tool(options.server, "copy", *arguments, "--overwrite", "--force", "--scan", exit_code=1, says="NOPERM")
+
+
+def test_the_name_of_the_host_is_sent_with_tls(options):
+    context, names = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), []
+    context.sni_callback = lambda connection, name, context: names.append(name)
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        for host in ("localhost", "127.0.0.1"):
+            process = start_tool(options.server, "compare", *sides(f"rediss://{host}:{listener.getsockname()[1]}", f"redis://127.0.0.1:{listener.getsockname()[1]}"))
+            with pytest.raises(ssl.SSLError):  # it has no certificate
+                context.wrap_socket(listener.accept()[0], server_side=True)
+            finish_tool(process, exit_code=1, says="TLS handshake")
+    equal(names, ["localhost", None])
 
 
 def test_a_scan_follows_a_cluster(options):

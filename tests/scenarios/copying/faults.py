@@ -100,6 +100,9 @@ def test_a_sentinel_setup(options):
     sentinel.config_file = sentinel.path("sentinel.conf")
     with open(sentinel.config_file, "w") as file:
         file.write(f"sentinel monitor shop {primary.host} {primary.port} 1\n")
+    secret = sentinel.path("password")
+    with open(secret, "w") as file:
+        file.write("of-sentinels")
     url, source = f"redis+sentinel://{sentinel.start().address}/shop", types.SimpleNamespace(servers=[primary, replica])
     follower = follow(options, url, target)
     with primary.client() as client:
@@ -111,7 +114,9 @@ def test_a_sentinel_setup(options):
         eventually(lambda: sentinel.client()("SENTINEL", "FAILOVER", "shop") == b"OK", 60, "the failover starts")
         follower.reports(replica.address)
         writes.go_on()
-    cut_over(options, url, target)
+    sentinel.call("ACL", "SETUSER", "default", ">of-sentinels")
+    cut_over(options, url, target, exit_code=1, says="NOAUTH")
+    cut_over(options, url, target, "--from-sentinel-password-file", secret)
     assert_same(source, target)
 
 
