@@ -5,6 +5,7 @@
 #include "server/cluster/settings/settings_shell.h"
 #include "server/cluster/shape/shape_shell.h"
 #include "server/execution/commit_tracker.h"
+#include "server/replication/copy/target_state.h"
 
 namespace tessera::metrics {
 namespace {
@@ -137,6 +138,10 @@ constexpr MetricRow kHistory[] = {
        return Flag(s.services.bus->core().in_sync().electable);
      },
      {"in_sync", "1 if this replica is in its primary's in-sync set."}},
+    {"copy_target",
+     kGauge,
+     [](Source s) { return copy::TargetState(s.services.keyspace).is_active() ? Flag(true) : Value(kAbsent); },
+     {"copy_target", "1 while a copy or a restore has not ended here, so that expired keys are not freed."}},
     {"master_failover_state", kText, [](Source s) { return Text(s.replication.failover_state); }},
     {"master_replid", kText, [](Source s) { return Text(s.replication.replication_id); }},
     {"master_replid2", kText, [](Source s) { return Text(s.replication.second_replication_id); }},

@@ -297,7 +297,9 @@ def test_refusals(options):
     send(source, [("SET", "k", 1)], database=1)
     copy(options, source, target, exit_code=1, says="too few databases")
     cut_over(options, source, target, "--timeout", 1, exit_code=1)
+    equal(target.info("replication")["copy_target"], "1")
     cut_over(options, source, target, "--force", says="is incomplete")
+    assert "copy_target" not in target.info("replication")
 
     with source.client() as client:
         increment = b"\0\0\7\4INCR\1n"
