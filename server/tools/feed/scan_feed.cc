@@ -147,6 +147,10 @@ class ScanFeed {
 
   void CopyFunctions() {
     Batch batch = {Batch::Kind::kDefinitions};
+    if (const auto names = LibrariesOf(reader_.primaries()))
+      for (const std::string& name : std::exchange(libraries_, *names))
+        if (!names->contains(name))
+          copy::AppendChange(batch.changes, copy::kDefinition, 0, {"FUNCTION", "DELETE", name});
     for (const Primary& node : reader_.primaries())
       if (const Reply dump = node.connection->Call({"FUNCTION", "DUMP"}); !dump.IsError())
         copy::AppendChange(batch.changes, copy::kDefinition, 0, {"FUNCTION", "RESTORE", dump.text, "REPLACE"});
@@ -158,6 +162,7 @@ class ScanFeed {
   KeyReader reader_{job_.source};
   std::list<Connection> subscriptions_;
   std::string flushes_, functions_;
+  std::set<std::string> libraries_;
   bool has_scanned_ = false;  // so the source allows all commands
 };
 

@@ -251,9 +251,12 @@ def test_a_scan_follows_a_cluster(options):
         source.source.call("FLUSHALL")
         follower.reports("Starting the scan again").reports()
         writes.go_on()
+    equal(target.call("FCALL", "answer", 0), 42)
+    for node in source.servers:
+        node.call("FUNCTION", "FLUSH")
+    eventually(lambda: target.call("FUNCTION", "LIST") == [], 60, "the library is deleted")
     cut_over(options, source, target)
     assert_same(source, target)
-    equal(target.call("FCALL", "answer", 0), 42)
 
 
 @pytest.mark.extended
