@@ -55,9 +55,11 @@ void Compression::FollowOption() {
   unseen_writes_ = keyspace_.size();
   has_new_dictionary_ = unseen_writes_ != 0;  // values that did not shrink may have changed meanwhile
   if (!is_on_) trainer_.Reset();
-  if (values_ != nullptr) return;
-  values_ = &keyspace_.StartCompression(*this);
-  keyspace_.AddObserver(this);
+  if (values_ == nullptr) {
+    values_ = &keyspace_.StartCompression(*this);
+    keyspace_.AddObserver(this);
+  }
+  tried_generation_ = values_->generations().back().number;
 }
 
 void Compression::Stop() {
@@ -126,7 +128,8 @@ void Compression::Offer(int db, std::string_view key, bool retries, bool counts_
   }
   if (!CompressedValues::Flatten(entry, flat_)) return;
   ++attempts_;
-  const size_t frame_bytes = values_->Encode(flat_, payload_);
+  const uint64_t tried = std::max(tried_generation_, old ? old->codec->generation->number : 0);
+  const size_t frame_bytes = values_->Encode(flat_, payload_, retries ? tried : UINT64_MAX);
   if (is_on_ && (!old || old->codec->generation->dictionary->content().empty()))
     trainer_.OnValue(flat_.text, frame_bytes);
   const bool must_leave =
@@ -184,6 +187,7 @@ void Compression::OnFlush(int db) {
   if (keyspace_.size() != keyspace_.db(db).size()) return;
   trainer_.Reset();
   if (!values_->generations().back().dictionary->content().empty()) values_->SetDictionary({});
+  tried_generation_ = values_->generations().back().number;
 }
 
 void Compression::OnCommandEnd() {
@@ -199,7 +203,7 @@ void Compression::OnCommandEnd() {
     for (const auto& [db, key] : written_)
       slice.IsOver() ? void(++unseen_writes_) : Offer(db, key, /*retries=*/false, /*counts_if_hot=*/false);
     written_.clear();
-    Train(role == Role::kLoading && AwaitsFirstDictionary() ? kCompressionReliefUs : 0);
+    Train(role == Role::kLoading && trainer_.is_worth_awaiting() ? kCompressionReliefUs : 0);
   }
   if (role == Role::kPrimary) return;
   const size_t used = meter_.Estimate(), limit = Limit();
@@ -233,7 +237,8 @@ bool Compression::Relieve(size_t excess) {
   OnCommandEnd();
   if (now_us >= next_tick_us_) Tick(now_us);
   const int64_t last_end_us = std::exchange(slice_ended_us_, 0);
-  if (!pass_ || (is_on_ && AwaitsFirstDictionary())) return false;
+  // Values that are compressed during such a training would have to be compressed again.
+  if (!pass_ || (is_on_ && trainer_.is_worth_awaiting())) return false;
   const int64_t begin_us = MonotonicUs();
   const Slice slice(begin_us, kPassBudget.LengthUs(last_end_us == 0 ? 0 : begin_us - last_end_us));
   do AdvancePass();
@@ -246,7 +251,7 @@ void Compression::Tick(int64_t now_us) {
   excess_left_ = 0;
   if (!UsesPercent(100)) data_at_shortage_ = 0;
   Train(0);
-  values_->DropUnusedDictionaries();
+  values_->DropUnusedDictionaries(tried_generation_);
   const uint64_t keys = keyspace_.size();
   const int64_t rested_us = now_us - pass_ended_us_;
   if (!is_on_) {
@@ -272,13 +277,17 @@ void Compression::Train(int64_t wait_us) {
   trainer_.TrainIfDue(current, /*is_complete=*/false, MonotonicUs());
   std::optional<std::string> better = trainer_.Poll(wait_us);
   if (!better) return;
-  unseen_writes_ += current.empty();  // the first one halves the size, so it is urgent even in a cache
+  // These are urgent even in a cache. The first one halves the size, and loaded data has fitted before.
+  unseen_writes_ += current.empty() || role_() == Role::kLoading;
   values_->SetDictionary(std::move(*better));
   has_new_dictionary_ = true;
+  if (const uint64_t last = values_->generations().back().number; last > tried_generation_ + kDictionariesMax)
+    tried_generation_ = last - kDictionariesMax;
 }
 
 void Compression::StartPass() {
-  pass_ = Pass{.is_urgent = HasUrgentWork(), .retries = has_new_dictionary_};
+  pass_ = Pass{
+      .is_urgent = HasUrgentWork(), .retries = has_new_dictionary_, .generation = values_->generations().back().number};
   unseen_writes_ = hot_bytes_ = 0;
   has_spared_values_ = has_new_dictionary_ = false;
 }
@@ -296,6 +305,7 @@ void Compression::AdvancePass() {
   }
   if (pass.db == keyspace_.database_count()) {
     pass_ended_us_ = MonotonicUs();
+    if (pass.retries) tried_generation_ = std::max(tried_generation_, pass.generation);
     return pass_.reset();
   }
   store::Database& db = keyspace_.db(pass.db);

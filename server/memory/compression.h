@@ -46,8 +46,9 @@ class Compression final : private store::ChangeObserver, private store::Compress
 
  private:
   struct Pass {
-    bool is_urgent;  // it may find values that no pass has offered to compress
-    bool retries;    // values that an earlier dictionary has compressed, or could not compress
+    bool is_urgent;       // it may find values that no pass has offered to compress
+    bool retries;         // values that an earlier dictionary has compressed, or could not compress
+    uint64_t generation;  // the last one when it began
     int db = 0;
     uint32_t slot = 0;
     uint64_t cursor = 0;
@@ -59,7 +60,6 @@ class Compression final : private store::ChangeObserver, private store::Compress
   bool Work(int64_t now_us);
   void Tick(int64_t now_us);
   void Train(int64_t wait_us);
-  // Values that are compressed meanwhile would have to be compressed again.
   bool AwaitsFirstDictionary() const { return trainer_.is_training() && trainer_.is_untrained(); }
   void StartPass();
   void AdvancePass();
@@ -104,6 +104,9 @@ class Compression final : private store::ChangeObserver, private store::Compress
   size_t excess_left_ = 0;       // by the last Relieve
   size_t data_at_shortage_ = 0;  // the size of the keys when memory ran out; 0: it has not
   uint64_t attempts_ = 0;
+  // A pass has offered this generation and the older ones to all values. Several can follow each other before the next
+  // pass ends, each for another kind of data.
+  uint64_t tried_generation_ = 1;
   store::CompressedValues::Flat flat_;
   std::string payload_;
 };

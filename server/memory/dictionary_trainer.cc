@@ -21,8 +21,11 @@ constexpr size_t kSampleBytesMin = 32 << 10, kFirstSampleBytes = 1 << 20, kSampl
 constexpr size_t kTrainingTableBytes = 12 << 20;
 constexpr size_t kSkippedBytesMax = size_t{4} << 30;
 constexpr size_t kRecentBytes = 1 << 20;
-constexpr double kWorseFactor = 1.2, kBetterFactor = 0.96;
-constexpr int64_t kTrainEveryUs = 10'000'000;
+constexpr double kChangeFactor = 1.2, kBetterFactor = 0.96;
+// A load or a pass can meet several kinds of data within seconds, and does not offer them as samples again.
+constexpr int64_t kTrainEveryUs = 10'000'000, kTrainingsAtOnce = 8;
+
+bool IsNear(double ratio, double other) { return ratio <= kChangeFactor * other && other <= kChangeFactor * ratio; }
 
 }  // namespace
 
@@ -32,8 +35,9 @@ void DictionaryTrainer::OnValue(std::string_view plain, size_t compressed_bytes)
   recent_plain_ += plain.size();
   recent_compressed_ += compressed_bytes;
   if (recent_plain_ >= kRecentBytes) {
-    if (static_cast<double>(recent_compressed_) > kWorseFactor * expected_ratio_ * static_cast<double>(recent_plain_))
-      bytes_to_skip_ = 0;
+    recent_ratio_ = static_cast<double>(recent_compressed_) / static_cast<double>(recent_plain_);
+    has_data_changed_ |= !IsNear(recent_ratio_, expected_ratio_) && !IsNear(recent_ratio_, ratio_at_training_);
+    if (has_data_changed_) bytes_to_skip_ = 0;
     recent_plain_ = recent_compressed_ = 0;
   }
   bytes_to_skip_ -= std::min(bytes_to_skip_, plain.size());
@@ -47,7 +51,8 @@ void DictionaryTrainer::OnValue(std::string_view plain, size_t compressed_bytes)
 void DictionaryTrainer::TrainIfDue(const std::string& current, bool is_complete, int64_t now_us) {
   const size_t needed = !is_complete ? SampleBytesWanted() : is_untrained() ? kSampleBytesMin : kFirstSampleBytes;
   if (is_training() || samples_.bytes.size() < needed || now_us < next_training_us_) return;
-  if (!is_untrained()) next_training_us_ = now_us + kTrainEveryUs;
+  next_training_us_ = std::max(next_training_us_, now_us - kTrainingsAtOnce * kTrainEveryUs) + kTrainEveryUs;
+  ratio_at_training_ = recent_ratio_;
   try {
     result_ = std::async(std::launch::async, Train, std::exchange(samples_, {}), current);
   } catch (const std::system_error&) {
@@ -88,6 +93,8 @@ std::optional<std::string> DictionaryTrainer::Poll(int64_t wait_us) {
   if (std::exchange(discards_result_, false)) return std::nullopt;
   if (!is_untrained()) bytes_to_skip_ = last_skip_ = std::min(4 * (last_skip_ + kSampleBytes), kSkippedBytesMax);
   expected_ratio_ = result.ratio;
+  if (result.dictionary) ratio_at_training_ = recent_ratio_ = result.ratio;
+  has_data_changed_ = false;
   recent_plain_ = recent_compressed_ = 0;
   return std::move(result.dictionary);
 }

@@ -1,7 +1,7 @@
 // Samples the values that are being compressed, and trains a dictionary from them on a thread of its own.
 //
-// It trains again when the values compress worse than expected, and after ever larger amounts of them. A new dictionary
-// is offered only if it beats the current one on samples that it was not trained with. Loop thread.
+// It trains again when the values compress worse or better than expected, and after ever larger amounts of them. A new
+// dictionary is offered only if it beats the current one on samples that it was not trained with. Loop thread.
 #pragma once
 
 #include <cstddef>
@@ -25,6 +25,8 @@ class DictionaryTrainer {
   std::optional<std::string> Poll(int64_t wait_us);
   // Whether no training has ended yet.
   bool is_untrained() const { return expected_ratio_ == 0; }
+  // Whether a training runs whose result will probably compress the next values much better.
+  bool is_worth_awaiting() const { return is_training() && (is_untrained() || has_data_changed_); }
   // Drops the samples, and the result of a running training.
   void Reset();
   size_t memory_bytes() const;
@@ -43,9 +45,11 @@ class DictionaryTrainer {
 
   Samples samples_;
   size_t bytes_to_skip_ = 0, last_skip_ = 0;  // until the next samples
-  double expected_ratio_ = 0;
+  // The samples are only the starts of long values, so the whole values of the same data can have another ratio.
+  double expected_ratio_ = 0, ratio_at_training_ = 0, recent_ratio_ = 0;
+  bool has_data_changed_ = false;
   size_t recent_plain_ = 0, recent_compressed_ = 0;
-  int64_t next_training_us_ = 0;
+  int64_t next_training_us_ = INT64_MIN;
   std::future<Result> result_;
   bool discards_result_ = false;
 };

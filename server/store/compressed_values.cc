@@ -45,13 +45,16 @@ void CompressedCopy::Assign(const Object& object) {
 }
 
 void CompressedValues::SetDictionary(std::string content) {
-  if (!generations_.empty()) generations_.back().dictionary->StopCompressing();
-  generations_.emplace_back(std::move(content));
+  const uint64_t number = generations_.empty() ? 1 : generations_.back().number + 1;
+  generations_.push_back({number, std::make_shared<Dictionary>(std::move(content))});
 }
 
-void CompressedValues::DropUnusedDictionaries() {
+void CompressedValues::DropUnusedDictionaries(uint64_t tried) {
   DropExpansions();
-  generations_.remove_if([this](const Generation& one) { return one.values == 0 && &one != &generations_.back(); });
+  const auto is_old = [&](const Generation& one) { return one.number <= tried && &one != &generations_.back(); };
+  generations_.remove_if([&](const Generation& one) { return is_old(one) && one.values == 0; });
+  for (const Generation& generation : generations_)
+    if (is_old(generation)) generation.dictionary->StopCompressing();
 }
 
 size_t CompressedValues::OriginalBytesOf(EntryRef entry) {
@@ -87,8 +90,19 @@ bool CompressedValues::Flatten(EntryRef entry, Flat& flat) {
   return entry.encoding() == Encoding::kRaw || entry.encoding() == Encoding::kHeap;
 }
 
-size_t CompressedValues::Encode(const Flat& flat, std::string& payload) {
-  Generation& generation = generations_.back();
+size_t CompressedValues::Encode(const Flat& flat, std::string& payload, uint64_t tried) {
+  size_t frame_bytes = EncodeWith(generations_.back(), flat, payload);
+  std::string other;
+  for (auto older = std::next(generations_.rbegin()); older != generations_.rend() && older->number > tried; ++older) {
+    const size_t bytes = EncodeWith(*older, flat, other);
+    if (bytes >= frame_bytes) continue;
+    frame_bytes = bytes;
+    payload.swap(other);
+  }
+  return frame_bytes;
+}
+
+size_t CompressedValues::EncodeWith(Generation& generation, const Flat& flat, std::string& payload) {
   const Codec* codec = &generation.codecs.try_emplace(flat.form, Codec{this, &generation, flat.form}).first->second;
   uint8_t head[sizeof(void*) + 20];
   memcpy(head, &codec, sizeof(void*));

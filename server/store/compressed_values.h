@@ -33,9 +33,9 @@ class CompressedValues {
   };
   // The values of one dictionary.
   struct Generation {
-    explicit Generation(std::string content) : dictionary(std::make_shared<Dictionary>(std::move(content))) {}
+    uint64_t number;  // counts up from 1
     std::shared_ptr<Dictionary> dictionary;
-    std::map<const FlatForm*, Codec> codecs;
+    std::map<const FlatForm*, Codec> codecs = {};
     uint64_t values = 0;
   };
   struct Payload {
@@ -59,7 +59,8 @@ class CompressedValues {
   // ---- dictionaries: the last one is for new values
   const std::list<Generation>& generations() const { return generations_; }
   void SetDictionary(std::string content);
-  void DropUnusedDictionaries();
+  // Encode may still need the generations after `tried`.
+  void DropUnusedDictionaries(uint64_t tried);
 
   // ---- figures, which include flushed keys until they are freed
   uint64_t values() const { return values_; }
@@ -80,8 +81,9 @@ class CompressedValues {
   static size_t OriginalBytesOf(EntryRef entry);
   // Object::FirstElementExpiryMs for any entry, without an expansion.
   static int64_t FirstElementExpiryMs(EntryRef entry);
-  // Writes the payload for Database::Compress, and returns the size of its frame.
-  size_t Encode(const Flat& flat, std::string& payload);
+  // Writes the payload for Database::Compress, and returns the size of its frame. It takes the best of the last
+  // generation and those after `tried`.
+  size_t Encode(const Flat& flat, std::string& payload, uint64_t tried = UINT64_MAX);
 
   // Nobody may refer to one any more.
   void DropExpansions();
@@ -95,6 +97,7 @@ class CompressedValues {
 
  private:
   friend class ExpansionScope;
+  size_t EncodeWith(Generation& generation, const Flat& flat, std::string& payload);
   void KeepExpansions(size_t count);
 
   StoreContext& context_;

@@ -70,14 +70,14 @@ TEST(CompressedValues, BehaveAsPlainOnes) {
   for (uint32_t step = 0; step < 2000; ++step) {
     for (Database* side : {&plain.db(0), &db}) ChangeAtRandom(*side, std::mt19937(step));
     if (step % 100 == 0) values.SetDictionary("abcdefghijklmnop" + std::to_string(step));
-    values.DropUnusedDictionaries();
+    values.DropUnusedDictionaries(step / 300);
     uint64_t compressed = 0;
     for (size_t number = 0; number < 6; ++number) {
       const std::string key = NameOfNumber(number);
       if (const EntryRef entry = db.Peek(key); entry && entry.is_compressed() && step % 17 == number) {
         db.Expand(keyspace.Prepare(key), entry);
       } else if (entry && step % 3 == number % 3 && CompressedValues::Flatten(entry, flat)) {
-        values.Encode(flat, payload);
+        values.Encode(flat, payload, step / 300);
         db.Compress(keyspace.Prepare(key), entry, payload);
       }
       ASSERT_EQ(AsClientsSeeIt(db.Peek(key)), AsClientsSeeIt(plain.db(0).Peek(key))) << "step " << step;
@@ -89,7 +89,7 @@ TEST(CompressedValues, BehaveAsPlainOnes) {
   db.Flush();
   while (keyspace.FreeStep()) {
   }
-  values.DropUnusedDictionaries();
+  values.DropUnusedDictionaries(UINT64_MAX);
   EXPECT_EQ(values.generations().size(), 1U);
   EXPECT_EQ(values.stored_bytes() + values.original_bytes() + keyspace.heap_bytes() + keyspace.entry_bytes(), 0U);
 }

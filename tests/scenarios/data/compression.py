@@ -94,6 +94,18 @@ def test_dictionaries_follow_the_data(options):
     eventually(lambda: figure(server, "dictionaries") == 0, 60, "the dictionaries are gone")
 
 
+@pytest.mark.extended
+def test_each_kind_of_data_gets_a_dictionary_while_it_loads(options):
+    server, count = new_server(options), 10_000
+    for db in range(3):
+        send(server, writes(records(count, vocabulary=db), kinds=1), database=db)
+    server.call("SAVE")
+    server.kill()
+    server.start(value_compression="yes", maxmemory=12 * MB)
+    assert figure(server, "dictionaries") >= 3
+    wait_for_saving(server, 3 * count - 100, 0.8)  # a few look hot
+
+
 def test_a_full_server_refuses_writes_to_compressed_hashes(options):
     server, chance = new_server(options, value_compression="yes"), random.Random(1)
     send(server, [("DEBUG", "POPULATE", 300_000), *(("HSET", number, "text", "x" * 20_000) for number in range(500))])
