@@ -62,7 +62,7 @@ class Feed {
     Primary primary;                   // for the marks
     std::unique_ptr<Connection> link;  // null while the shard has no primary
     std::string name = "a shard", reply;
-    bool has_replied = false, is_dropped = false;
+    bool has_replied = false, is_dropped = false, retracts_version = false;
     Deadline silence{0}, idleness{1};  // of the link, and of the primary's connection
   };
   struct Mark {
@@ -141,7 +141,7 @@ class Feed {
     shard.primary.connection->SetTimeout(std::min(kMarkTimeoutS, timeout_s()));
     shard.name = shard.primary.connection->address().Text();
     shard.link = std::make_unique<Connection>(job_.source.connector(), shard.primary.connection->address());
-    shard.has_replied = false;
+    shard.has_replied = shard.retracts_version = false;
     shard.reply.clear();
     shard.silence = Deadline(timeout_s());
     shard.idleness = Deadline(1);
@@ -151,10 +151,28 @@ class Feed {
     for (const std::string_view capability : OwnCapabilities(AllTypes()))
       offer.insert(offer.end(), {"capa", capability});
     shard.link->Call(offer);
-    if (shard.primary.info.Has("valkey_version")) shard.link->Call({"REPLCONF", "version", kValkeyUnderstood});
+    if (shard.primary.info.Has("valkey_version")) AnnounceVersion(shard);
     const SourcePosition& position = shard.stream.position();
     shard.link->SendCommand(
         {job_.psync_command, resumes ? position.history : "?", std::to_string(resumes ? position.offset + 1 : -1)});
+  }
+
+  // Valkey sends a snapshot with all features only to a new replica. But in a cluster, it refuses CLUSTER SETSLOT
+  // unless all new replicas acknowledge it. So the link takes the version back after PSYNC, where it must cause no
+  // reply.
+  void AnnounceVersion(Shard& shard) {
+    shard.link->Call({"REPLCONF", "version", kValkeyUnderstood});
+    if (!shard.primary.in_cluster()) return;
+    const Reply reply = shard.link->Call({"CLIENT", "REPLY", "ON"});
+    shard.retracts_version = !reply.IsError();
+    if (reply.IsError() && !IsConnectionFailure(reply))
+      job_.progress.Note("Warning: CLUSTER SETSLOT can fail on the source while this command runs: " +
+                         shard.link->Describe(reply));
+  }
+
+  static void RetractVersion(Shard& shard) {
+    shard.link->SendCommand({"CLIENT", "REPLY", "SKIP"});
+    shard.link->SendCommand({"REPLCONF", "version", "7.2.0"});
   }
 
   void Disconnect(Shard& shard, std::string_view reason) {
@@ -257,6 +275,7 @@ class Feed {
       return Disconnect(shard, refusal.text);
     }
     shard.has_replied = allows_psync_ = true;
+    if (std::exchange(shard.retracts_version, false)) RetractVersion(shard);
   }
 
   // With the offset 0, WAIT does not count this reader on Redis either.

@@ -74,6 +74,8 @@ def wait_for_copy(source, target, step):
 def copy_a_cluster(options, binary):
     source = EqualShards(binary, 3)
     replica = source.add_replica(source.source)
+    if "valkey" in binary:
+        source.add_replica(source.target)  # CLUSTER SETSLOT then waits for replicas
     copy_through_faults(options, source, source, lambda: source.replace_primary(source.source, replica))
 
 
