@@ -14,7 +14,7 @@ using protocol::AppendCommand;
 using protocol::AppendNumberLine;
 using protocol::AppendWord;
 
-constexpr uint64_t kItemsPerCommand = 64;
+constexpr uint64_t kItemsPerCommand = 64, kBytesPerCommand = 1 << 20;
 
 // The shortest text that reads back as the same number.
 class NumberText {
@@ -85,11 +85,12 @@ void AofCommandWriter::Begin(const EntryHeader& header, uint64_t count) {
   items_left_ = count;
 }
 
-void AofCommandWriter::OpenBatch(std::string_view command, uint64_t words_per_item) {
+void AofCommandWriter::OpenBatch(std::string_view command, uint64_t words_per_item, size_t item_bytes) {
   assert(items_left_ > 0);
   --items_left_;
   if (batch_left_ == 0) {
-    batch_left_ = std::min(kItemsPerCommand, items_left_ + 1);
+    // The count comes first, so the size of this item stands for those that follow.
+    batch_left_ = std::min({kItemsPerCommand, items_left_ + 1, kBytesPerCommand / (item_bytes + 1) + 1});
     AppendNumberLine('*', 2 + batch_left_ * words_per_item, out_);
     AppendWord(command, out_);
     AppendWord(key_, out_);
@@ -108,7 +109,7 @@ void AofCommandWriter::BeginSet(const EntryHeader& header, uint64_t count) {
 }
 
 void AofCommandWriter::Item(std::string_view value) {
-  OpenBatch(item_command_, 1);
+  OpenBatch(item_command_, 1, value.size());
   AppendWord(value, out_);
 }
 
@@ -122,7 +123,7 @@ void AofCommandWriter::ExpiringItem(std::string_view member, int64_t expiry_ms) 
 void AofCommandWriter::BeginHash(const EntryHeader& header, uint64_t count, bool) { Begin(header, count); }
 
 void AofCommandWriter::Pair(std::string_view field, std::string_view value, int64_t expiry_ms) {
-  OpenBatch("HMSET", 2);
+  OpenBatch("HMSET", 2, field.size() + value.size());
   AppendWord(field, out_);
   AppendWord(value, out_);
   if (expiry_ms != kNoExpiry) {
@@ -137,7 +138,7 @@ void AofCommandWriter::Pair(std::string_view field, std::string_view value, int6
 void AofCommandWriter::BeginSortedSet(const EntryHeader& header, uint64_t count) { Begin(header, count); }
 
 void AofCommandWriter::Scored(std::string_view member, double score) {
-  OpenBatch("ZADD", 2);
+  OpenBatch("ZADD", 2, member.size());
   AppendWord(NumberText(score), out_);
   AppendWord(member, out_);
 }
@@ -210,7 +211,7 @@ void AofCommandWriter::BeginArray(const EntryHeader& header, const ArrayInfo& in
 }
 
 void AofCommandWriter::Element(uint64_t index, std::string_view value) {
-  OpenBatch("ARMSET", 2);
+  OpenBatch("ARMSET", 2, value.size());
   AppendWord(NumberText(index), out_);
   AppendWord(value, out_);
   if (items_left_ > 0 || last_inserted_ == kNoCursor) return;

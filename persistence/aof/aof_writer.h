@@ -12,9 +12,9 @@ namespace tessera::persistence {
 
 // A snapshot as commands, for a base without RDB preamble (aof-use-rdb-preamble no). Appends to a string that the
 // caller may drain between any two calls. SELECT precedes the entries of each database. Collections come in commands of
-// up to 64 items. What it holds back: field expiries until their batch is written, and the pending entries of one
-// consumer group. Redis 7.0 loads the result,
-// except that field expiries take 7.4, streams that remember producers 8.6, and arrays 8.8.
+// up to 64 items, or fewer large ones. What it holds back: field expiries until their batch is written, and the pending
+// entries of one consumer group. Redis 7.0 loads the result, except that field expiries take 7.4, streams that remember
+// producers 8.6, and arrays 8.8.
 class AofCommandWriter final : public SnapshotVisitor {
  public:
   explicit AofCommandWriter(std::string* out) : out_(out) {}
@@ -50,7 +50,7 @@ class AofCommandWriter final : public SnapshotVisitor {
  private:
   void Begin(const EntryHeader& header, uint64_t count);
   // Before an item: begins a command for it and those that follow when none is open.
-  void OpenBatch(std::string_view command, uint64_t words_per_item);
+  void OpenBatch(std::string_view command, uint64_t words_per_item, size_t item_bytes);
   void AppendStreamTotals();
 
   std::string* out_;
