@@ -56,6 +56,15 @@ void SnapshotReader::WriteKey(const RdbRecord& record, const store::Object* obje
     return on_command_(SplitRules::AreIn(record, object) ? copy::kSeveralSlots : slot, db, command_);
   }
   on_command_(slot, db, {"UNLINK", key});
+  if (object == nullptr) {
+    // The last piece comes first, so that the target allocates the string once.
+    for (size_t end = record.value.size(), begin; end > 0; end = begin) {
+      begin = end - std::min(end, kFullBatchBytes);
+      on_command_(slot, db, {"SETRANGE", key, std::to_string(begin), record.value.substr(begin, end - begin)});
+    }
+    if (expires) on_command_(slot, db, {"PEXPIREAT", key, expiry});
+    return;
+  }
   static_cast<void>(KeyEncoder::ForEachPart(record, object, [&](const std::string& transaction) {
     for (const Command& part : KeyEncoder::CommandsIn(transaction))
       if (part[0] != "MULTI" && part[0] != "EXEC") on_command_(slot, db, {part.begin(), part.end()});

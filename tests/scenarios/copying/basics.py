@@ -262,7 +262,8 @@ def test_a_scan_follows_a_cluster(options):
 @pytest.mark.extended
 def test_large_values_and_many_keys_replace_old_ones(options):
     source, target = new_server(options, **SOURCE, repl_diskless_sync="no"), new_server(options, proto_max_bulk_len="35mb")
-    send(source, [("DEBUG", "POPULATE", 40_000), ("SETRANGE", "string", 34 << 20, "x"), *(("RPUSH", "list", str(i % 10) * (1 << 20)) for i in range(36))])
+    send(source, [("DEBUG", "POPULATE", 40_000), ("SETRANGE", "string", (35 << 20) - 1, "x"), ("EXPIRE", "string", 9999)])
+    send(source, [("SETRANGE", "string", 0, "first"), *(("RPUSH", "list", str(i % 10) * (1 << 20)) for i in range(36))])
     send(target, [("DEBUG", "POPULATE", 45_000), ("RPUSH", "list", "old")])
     copy(options, source, target, "--overwrite")
     equal(target.call("DEBUG", "DIGEST"), source.call("DEBUG", "DIGEST"))
