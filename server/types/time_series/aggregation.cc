@@ -24,8 +24,10 @@ Sample Interpolate(Sample a, Sample b, int64_t time) {
 
 // The line through the samples continues to the edges of the bucket where there is a neighbour.
 double TimeWeightedAverage(const Accumulator& samples, Interval covered, const Neighbours& neighbours) {
-  const auto& [before, after] = neighbours;
+  const auto& [before, after, reach] = neighbours;
   if (samples.count == 0) {
+    if (before && !after && covered.from - before->time < reach) return before->value;
+    if (after && !before && after->time - covered.to < reach) return after->value;
     if (!before || !after) return kNan;
     return (Interpolate(*before, *after, covered.from).value + Interpolate(*before, *after, covered.to).value) / 2;
   }

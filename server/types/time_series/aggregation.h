@@ -47,6 +47,8 @@ struct Buckets {
 // The valid samples next to a bucket.
 struct Neighbours {
   std::optional<Sample> before, after;
+  // If only one of them exists: half the time between it and the next valid sample beyond it, or 0.
+  int64_t reach = 0;
 };
 
 struct Accumulator {

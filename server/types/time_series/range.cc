@@ -161,7 +161,32 @@ class Query {
       if (buckets[rising].samples.count > 0) before = buckets[rising].samples.last;
       if (buckets[falling].samples.count > 0) after = buckets[falling].samples.first;
     }
+    if (query_.with_empty && has(Aggregator::kTimeWeighted)) SetReaches(neighbours);
     return neighbours;
+  }
+
+  // An empty bucket with a neighbour on one side only lies before the first or after the last valid sample.
+  void SetReaches(std::vector<Neighbours>& neighbours) const {
+    const auto reach_of = [this](Direction inwards) -> int64_t {
+      const bool forward = inwards == Direction::kForward;
+      const std::optional<Sample> end = FirstValid({}, inwards);
+      if (!end || (forward && end->time == kLastTime)) return 0;
+      const auto next = FirstValid(forward ? Interval{end->time + 1, kLastTime} : Interval{0, end->time - 1}, inwards);
+      return next ? std::abs(next->time - end->time) / 2 : 0;
+    };
+    std::optional<int64_t> of_first, of_last;
+    for (Neighbours& one : neighbours) {
+      if (one.before.has_value() == one.after.has_value()) continue;
+      std::optional<int64_t>& reach = one.after ? of_first : of_last;
+      if (!reach) reach = reach_of(one.after ? Direction::kForward : Direction::kReverse);
+      one.reach = *reach;
+    }
+  }
+
+  // As in Redis, twa fills a gap at either end of the range only if there are numbers on both sides of it.
+  bool IsOpenGap(const Bucket& bucket, const Neighbours& neighbours) const {
+    return bucket.samples.count + bucket.samples.nan_count == 0 && !(neighbours.before && neighbours.after) &&
+           std::ranges::count(query_.aggregators, Aggregator::kTimeWeighted) != 0;
   }
 
   int64_t ReportedTime(int64_t start) const {
@@ -176,6 +201,7 @@ class Query {
     Rows rows = {.width = query_.aggregators.size()};
     for (size_t i = 0; i < buckets.size(); ++i) {
       if (!query_.with_empty && !HasResult(buckets[i])) continue;
+      if ((i == 0 || i + 1 == buckets.size()) && IsOpenGap(buckets[i], neighbours[i])) continue;
       for (uint64_t repeat = 0; repeat < buckets[i].repeats; ++repeat) {
         const int64_t start = Step(buckets[i].start, repeat);
         rows.times.push_back(ReportedTime(start));

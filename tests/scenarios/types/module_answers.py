@@ -74,6 +74,11 @@ def test_values_and_aggregates_of_a_series(options):
             ("TS.RANGE g - + FILTER_BY_VALUE 0 10 AGGREGATION sum 30 EMPTY", [[0, b"1"]]),
             ("TS.REVRANGE g - + FILTER_BY_TS 95 AGGREGATION sum 30 EMPTY", [[90, b"500"]]),
             ("TS.RANGE g 30 59 AGGREGATION sum 30 EMPTY", [[30, b"0"]]), ("TS.RANGE g - + COUNT", "COUNT argument is missing"),
+            # Before the first and after the last number, twa repeats it for half the time to the next one.
+            ("TS.CREATE w", OK), ("TS.MADD w 0 nan w 21 4 w 27 6 w 39 8 w 41 nan w 55 nan", [0, 21, 27, 39, 41, 55]),
+            ("TS.RANGE w 0 19 AGGREGATION twa 20 EMPTY", [[0, b"4"]]), ("TS.RANGE w 0 18 AGGREGATION twa 20 EMPTY", [[0, b"NaN"]]),
+            ("TS.REVRANGE w 40 59 AGGREGATION twa 10 EMPTY", [[50, b"NaN"], [40, b"8"]]),
+            ("TS.RANGE w 0 19 AGGREGATION twa 10 EMPTY", [[0, b"NaN"]]),
         ])  # fmt: skip
 
 
