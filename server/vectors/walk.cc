@@ -47,7 +47,7 @@ void PopHeap(std::vector<Neighbour>& heap, Above above) {
 Graph::Walk::Walk(const Graph& graph, const char* point, const Search& search)
     : graph_(graph),
       point_(point),
-      scans_(search.exact || graph.linked() / 2 <= search.ef),
+      scans_(search.exact || graph.linked() / 2 <= std::min(search.ef, search.max_expansions)),
       exact_(scans_ || !graph.space_.estimates() || std::isfinite(search.reach)) {
   if (scans_) return;
   scanned_ = graph.linked();

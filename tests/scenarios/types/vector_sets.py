@@ -109,6 +109,7 @@ def test_a_selective_filter_needs_effort(options):
     send(server, [("VADD", "k", "VALUES", 2, 100, i, i, "NOQUANT", "M", 4, "EF", 8, "SETATTR", f'{{"n":{i}}}') for i in range(300)])
     query = ("VSIM", "k", "ELE", 0, "FILTER", ".n == 299")
     equal(server.call(*query, "FILTER-EF", 5), [])
+    equal(server.call(*query, "FILTER-EF", 5, "EF", 300), [], "also where a scan would be cheaper than the graph")
     equal(server.call(*query), [b"299"])
 
 
