@@ -211,6 +211,7 @@ void Info(CommandContext& ctx) {
   const Digest* digest = FindDigest(ctx);
   if (digest == nullptr) return;
   const Digest::Statistics statistics = digest->statistics();
+  // The memory is the number that Redis reports for the same digest. MEMORY USAGE has ours.
   ReplyWithCounts(ctx, {{"Compression", digest->compression()},
                         {"Capacity", digest->capacity()},
                         {"Merged nodes", statistics.merged_nodes},
@@ -219,7 +220,7 @@ void Info(CommandContext& ctx) {
                         {"Unmerged weight", statistics.unmerged_weight},
                         {"Observations", digest->size()},
                         {"Total compressions", statistics.compressions},
-                        {"Memory usage", digest->MemoryBytes()}});
+                        {"Memory usage", sizeof(void*) + digest->capacity() * sizeof(Centroid)}});
 }
 
 constexpr ArgSpec kCompression = OptionalInteger("compression", "COMPRESSION");
