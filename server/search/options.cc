@@ -69,6 +69,10 @@ constexpr config::Option kGapOption =
 
 constexpr config::Choice kDigitsForBool[] = {{"1", 1}, {"0", 0}};
 
+constexpr config::Option kProfileClockOption =
+    config::WithSynonyms(config::Bool<kReadAsText>("search-_print-profile-clock", "yes"), kDigitsForBool)
+        .Described("With no, FT.PROFILE leaves out the times and the plan, so that tests can compare its replies.");
+
 // The default gives the type.
 constexpr config::Option Ignored(std::string_view name, std::string_view initial) {
   using config::kNotYet;
@@ -101,6 +105,7 @@ constexpr SearchOption kOptionTable[] = {
     {kStemOption, "MINSTEMLEN"},
     {kPhoneticOption, "MIN_PHONETIC_TERM_LEN"},
     {kGapOption, "MULTI_TEXT_SLOP"},
+    {kProfileClockOption, "_PRINT_PROFILE_CLOCK"},
     {Ignored("search-_bg-index-mem-pct-thr", "100"), "_BG_INDEX_MEM_PCT_THR"},
     {Ignored("search-_bg-index-oom-pause-time", "0"), "_BG_INDEX_OOM_PAUSE_TIME"},
     {Ignored("search-_max-foreground-timeout-limit", "60000"), "_MAX_FOREGROUND_TIMEOUT_LIMIT"},
@@ -134,7 +139,6 @@ constexpr SearchOption kOptionTable[] = {
     {Ignored("search-_free-resource-on-thread", "yes"), "_FREE_RESOURCE_ON_THREAD"},
     {Ignored("search-_info-on-zero-indexes", "no")},
     {Ignored("search-_numeric-compress", "no"), "_NUMERIC_COMPRESS"},
-    {Ignored("search-_print-profile-clock", "yes"), "_PRINT_PROFILE_CLOCK"},
     {Ignored("search-_prioritize-intersect-union-children", "no"), "_PRIORITIZE_INTERSECT_UNION_CHILDREN"},
     {Ignored("search-_simulate-in-flex", "no"), "_SIMULATE_IN_FLEX"},
     {Ignored("search-disk-drop-read-cache", "no")},
@@ -257,6 +261,10 @@ WordRules WordRulesOf(const config::Config& config) {
 CursorLimits CursorLimitsOf(const config::Config& config) {
   return {.idle_ms = std::min<int64_t>(IntegerOption(config, kCursorIdleOption), INT32_MAX),
           .per_index = static_cast<size_t>(IntegerOption(config, kCursorsOption))};
+}
+
+bool ProfilesHaveTimes(const config::Config& config) {
+  return config::OptionText(config, kProfileClockOption) == "yes";
 }
 
 bool ReportsVersion(const config::Config& config, int major, int minor) {

@@ -26,6 +26,7 @@ bool ReportsVersion(const config::Config& config, int major, int minor);
 uint64_t SearchResultsMax(const config::Config& config);
 std::optional<uint64_t> AggregateResultsMax(const config::Config& config);
 uint64_t AggregateGroupsMax(const config::Config& config);
+bool ProfilesHaveTimes(const config::Config& config);
 WordRules WordRulesOf(const config::Config& config);
 
 struct CursorLimits {

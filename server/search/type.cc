@@ -32,6 +32,7 @@ std::span<const CommandRow> AllSearchCommands() {
              AggregateCommands(),
              HybridCommands(),
              SpellingCommands(),
+             DebugCommands(),
              ShardCommands(),
          })
       commands.insert(commands.end(), file.begin(), file.end());

@@ -9,10 +9,8 @@
 #include "server/search/aggregation/rows.h"
 #include "server/search/cluster/shards.h"
 #include "server/search/commands/commands.h"
-#include "server/search/engine/explain.h"
 #include "server/search/error_codes.h"
 #include "server/search/queries/reply_parts.h"
-#include "server/search/queries/search_request.h"
 #include "server/search/state.h"
 #include "server/store/background_free.h"
 
@@ -41,10 +39,17 @@ class Aggregation : public HitConsumer {
   bool Parse(CommandContext& ctx, Arguments arguments) {
     protocol::ArgReader args(arguments, 1);
     aggregate::Steps steps;
-    request_.scores = false;
+    Pipeline::Parts parts;
+    bool adds_scores = false;
     while (args.HasNext()) {
       if (args.Check("ADDSCORES")) {
-        request_.scores = true;
+        adds_scores = true;
+      } else if (args.Check("WITHSCORES")) {
+        parts.score = true;
+      } else if (args.Check("WITHSORTKEYS")) {
+        parts.sort_key = true;
+      } else if (args.Check("NOCONTENT")) {
+        parts.fields = false;
       } else if (args.Check("WITHCURSOR")) {
         cursor_ = CursorOptions{.index = index_->schema().name, .user = ctx.session.user->name()};
         cursor_->Parse(args, CursorLimitsOf(ctx.config));
@@ -58,11 +63,14 @@ class Aggregation : public HitConsumer {
         args.Fail("Unknown argument `" + std::string(args.Peek()) + "` at position " + std::to_string(args.index()));
       }
     }
+    request_.scores = adds_scores || parts.score;
     if (args.ok()) args.Fail(ParseQuery(arguments[0], index_->schema(), request_.query));
     if (args.ok()) {
       Pipeline::Source source = PipelineSource(index_->schema(), request_.query.options, ctx.now.mono_us);
       source.computed = request_.query.distance_names;
       if (request_.scores) source.computed.emplace_back("__score");
+      source.parts = parts;
+      source.hides_score = parts.score && !adds_scores;
       source.expands = request_.expands;
       source.groups_max = AggregateGroupsMax(config_);
       source.divides_by_zero = ReportsVersion(ctx.config, 8, 0);
@@ -80,7 +88,10 @@ class Aggregation : public HitConsumer {
   const QueryRequest& request() const { return request_; }
   bool has_cursor() const { return cursor_.has_value(); }
   bool computes_rows_later() const { return computes_rows_later_; }
-  void Profile(int64_t start_us) { profile_ = {start_us, MonotonicUs(), ExplainQuery(request_.query, index_->index)}; }
+  void Profile(Profiling profiling, int64_t start_us) {
+    StartProfile(config_, profiling, start_us, index_->index, request_);
+    if (profile() != nullptr) pipeline_->Measure();
+  }
 
   void Add(const Hit& hit) override {
     if (matches_++ >= rows_needed_ || !pipeline_->error().empty()) return;
@@ -93,6 +104,8 @@ class Aggregation : public HitConsumer {
     if (const std::optional<size_t> column = pipeline_->terms_column()) row[*column] = hit.details->terms;
     {
       const ByteBudget::Scope scope(budget());  // the stage that keeps the row takes it again
+      const Stopwatch watch(MeterOf(request_.query, &QueryProfile::loader));
+      ++loaded_;
       LoadRow(keyspace_, index_->schema(), *pipeline_, hit.key, request_.query.options.dialect, row);
     }
     if (!budget().exceeded()) Take(hit.key, std::move(row));
@@ -128,10 +141,12 @@ class Aggregation : public HitConsumer {
     if (!pipeline_->error().empty()) {
       reply.Error(WithErrorCode(config_, pipeline_->error()));
     } else if (!cursor_) {
-      if (profile_) BeginProfile(reply);
+      const Value own_profile = profile() != nullptr ? OwnProfile(warning) : Value();
+      if (profile() != nullptr) BeginProfile(reply);
       for (Resumable rows = ReplyRows(reply, *pipeline_, pipeline_->output().size(), total, warning); rows.Next();)
         co_yield {};
-      if (profile_) EndProfile(reply, *profile_, request_.query, matches_, warning);
+      if (profile() != nullptr)
+        merging_ ? EndProfile(reply, shard_profiles_, own_profile) : EndProfile(reply, {own_profile});
     } else if (index_->dropped) {
       reply.Error(kDroppedError);
     } else if (const std::shared_ptr<Cursor> cursor = OpenCursor(reply, total)) {
@@ -142,6 +157,15 @@ class Aggregation : public HitConsumer {
 
  protected:
   ByteBudget& budget() const { return *request_.query.options.budget; }
+  const QueryProfile* profile() const { return request_.query.options.profile.get(); }
+
+  std::vector<Processor> ProcessorsBeforeSteps() const {
+    if (merging_) return {{"Network", network_}};
+    std::vector<Processor> processors = ProcessorsOfRun(request_.query);
+    if (!pipeline_->inputs().empty() || pipeline_->all_fields_column())
+      processors.push_back({"Loader", {loaded_, profile()->loader.time_us}});
+    return processors;
+  }
 
   virtual void Take(std::string_view /*key*/, Row row) {
     ++taken_;
@@ -163,6 +187,12 @@ class Aggregation : public HitConsumer {
   bool computes_rows_later_ = false;
 
  private:
+  Value OwnProfile(std::string_view warning) const {
+    std::vector<Processor> processors = ProcessorsBeforeSteps();
+    pipeline_->AddProcessors(processors);
+    return (merging_ ? DescribeMerge : DescribeRun)(request_.query, processors, warning);
+  }
+
   // A row can wait if it follows from its document alone.
   void AllowLaterRows(const aggregate::Steps& steps, Arguments arguments) {
     using Kind = aggregate::Step::Kind;
@@ -188,6 +218,11 @@ class Aggregation : public HitConsumer {
   // Each shard has sent its own nearest neighbours, of which only the nearest overall count.
   void BeginMerge(std::vector<ShardResult>& results) {
     for (const ShardResult& result : results) matches_ += std::max<uint64_t>(result.total, result.rows.size());
+    if (profile() != nullptr) {
+      shard_profiles_ = TakeProfiles(results);
+      network_.time_us = MonotonicUs() - profile()->parsed_us;
+      for (const ShardResult& result : results) network_.count += result.rows.size();
+    }
     const std::optional<VectorClause>& knn = request_.query.knn;
     if (!knn || knn->distance < 0) return;
     ShardResult nearest;
@@ -206,8 +241,9 @@ class Aggregation : public HitConsumer {
   std::shared_ptr<Pipeline> pipeline_;
   std::optional<CursorOptions> cursor_;
   CursorRest rest_;
-  std::optional<SearchRequest::Profile> profile_;
-  uint64_t taken_ = 0;
+  std::vector<Value> shard_profiles_;
+  Meter network_;
+  uint64_t loaded_ = 0, taken_ = 0;
   bool with_count_ = false, merging_ = false;
   size_t next_result_ = 0, next_row_ = 0;
 };
@@ -229,6 +265,9 @@ class ShardAggregation final : public Aggregation {
     result_.total = matches_;
     result_.timed_out = timed_out;
     result_.expansions_cut = *request_.query.options.expansions_cut;
+    if (profile() != nullptr)
+      result_.profiles = {DescribeRun(request_.query, ProcessorsBeforeSteps(),
+                                      WarningOf(request_.query, timed_out ? kTimeoutError : ""))};
     return call_.done_in_steps(reply, result_);
   }
 
@@ -250,13 +289,15 @@ class ShardAggregation final : public Aggregation {
   ShardResult result_;
 };
 
-void RunAggregation(CommandContext& ctx, std::string_view name, Arguments arguments, bool profile) {
-  const std::shared_ptr<LiveIndex> index = IndexOrError(ctx, name);
+void RunAggregation(CommandContext& ctx, Arguments arguments, Profiling profiling) {
+  const int64_t start_us = MonotonicUs();
+  const std::shared_ptr<LiveIndex> index = IndexOrError(ctx, ctx.argv[1]);
   if (index == nullptr) return;
   const auto aggregation = std::make_shared<Aggregation>(ctx, index);
   if (!aggregation->Parse(ctx, arguments) || !CheckFormat(ctx.reply, aggregation->request(), index->schema())) return;
-  if (profile && aggregation->has_cursor()) return ctx.reply.Error("FT.PROFILE does not support cursor");
-  if (profile) aggregation->Profile(ctx.now.mono_us);
+  if (profiling != Profiling::kNone && aggregation->has_cursor())
+    return ctx.reply.Error("FT.PROFILE does not support cursor");
+  aggregation->Profile(profiling, start_us);
   if (!SpansShards(ctx.services)) return RunQuery(ctx, index, aggregation->request(), aggregation);
 
   ShardQuery query = ShardQueryFor("AGGREGATE", arguments, aggregation->request());
@@ -267,18 +308,20 @@ void RunAggregation(CommandContext& ctx, std::string_view name, Arguments argume
   AskShards(ctx, *index, std::move(query));
 }
 
-void Aggregate(CommandContext& ctx) { RunAggregation(ctx, ctx.argv[1], ctx.argv.subspan(2), false); }
+void Aggregate(CommandContext& ctx) { RunAggregation(ctx, ctx.argv.subspan(2), Profiling::kNone); }
 
 }  // namespace
 
-void ProfileAggregate(CommandContext& ctx, std::string_view index, Arguments arguments) {
-  RunAggregation(ctx, index, arguments, true);
+void ProfileAggregate(CommandContext& ctx, Arguments arguments, Profiling profiling) {
+  RunAggregation(ctx, arguments, profiling);
 }
 
 void AggregateShard(CommandContext& ctx, const ShardCall& call) {
+  const int64_t start_us = MonotonicUs();
   const auto aggregation = std::make_shared<ShardAggregation>(ctx, call);
   if (!aggregation->Parse(ctx, call.arguments)) return;
   aggregation->Prepare();
+  aggregation->Profile(call.profiling, start_us);
   RunQuery(ctx, call.index, aggregation->request(), aggregation);
 }
 

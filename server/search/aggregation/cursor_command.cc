@@ -99,6 +99,7 @@ void ReadFromShards(CommandContext& ctx, const LiveIndex& live, const Cursor& cu
 
 void FtCursor(CommandContext& ctx) {
   protocol::ArgReader args(ctx.argv);
+  if (args.Check("GC")) return ctx.reply.Integer(0);  // idle cursors close on their own
   const bool reads = args.Check("READ");
   if (!reads && !args.Check("DEL")) args.Fail("Unknown subcommand");
   const std::string_view name = args.Next();

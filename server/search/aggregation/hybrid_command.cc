@@ -11,10 +11,8 @@
 #include "server/search/aggregation/rows.h"
 #include "server/search/cluster/shards.h"
 #include "server/search/commands/commands.h"
-#include "server/search/engine/explain.h"
 #include "server/search/error_codes.h"
 #include "server/search/queries/reply_parts.h"
-#include "server/search/queries/search_request.h"
 #include "server/search/state.h"
 
 namespace tessera::search {
@@ -35,7 +33,7 @@ class HybridSearch final : public SlicedTask {
         keyspace_(ctx.keyspace),
         cursors_(StateOf(ctx.services).cursors),
         index_(std::move(index)),
-        started_us_(ctx.now.mono_us) {}
+        started_us_(MonotonicUs()) {}
 
   bool Parse(CommandContext& ctx, Arguments arguments) {
     std::string error = ParseHybrid(arguments, index_->schema(), ctx, request_);
@@ -53,7 +51,11 @@ class HybridSearch final : public SlicedTask {
 
   const QueryRequest& request() const { return request_.text; }
   bool has_cursor() const { return request_.cursor.has_value(); }
-  void Profile() { profile_ = {started_us_, MonotonicUs(), ExplainQuery(request().query, index_->index)}; }
+  void Profile(Profiling profiling) {
+    for (QueryRequest* query : {&request_.text, &request_.vector})
+      StartProfile(config_, profiling, started_us_, index_->index, *query);
+    if (profiled()) pipeline_->Measure();
+  }
 
   // Finds this node's candidates. A shard passes them to `call.done`. Without that, this node also combines them.
   static void Run(CommandContext& ctx, const std::shared_ptr<HybridSearch>& self, ShardCall call) {
@@ -101,7 +103,8 @@ class HybridSearch final : public SlicedTask {
     if (timed_out && !stopped_) warnings_.emplace_back(kTimeoutError);
     local_[0].timed_out = !warnings_.empty();
     local_[0].expansions_cut = *request().query.options.expansions_cut;
-    done_ ? done_(reply, local_[0]) : ReplyCombined(reply, "");
+    if (profiled()) local_[0].profiles = {ShardProfile()};
+    done_ ? done_(reply, local_[0]) : ReplyCombined(reply, local_, "");
   }
 
   // Ranks the candidates, or moves one of them through the pipeline. Returns false when the reply is ready.
@@ -121,12 +124,12 @@ class HybridSearch final : public SlicedTask {
     return true;
   }
 
-  void ReplyCombined(protocol::ReplyWriter& reply, std::string_view warning) {
+  void ReplyCombined(protocol::ReplyWriter& reply, std::vector<ShardResult>& results, std::string_view warning) {
     warning = WarningOf(request().query, warning);
     if (!warning.empty()) warnings_.emplace_back(warning);
     if (request_.cursor) return ReplyCursors(reply);
     if (!pipeline_->error().empty()) return reply.Error(WithErrorCode(config_, pipeline_->error()));
-    if (profile_) BeginProfile(reply);
+    if (profiled()) BeginProfile(reply);
     reply.Map(4);
     reply.SimpleString("total_results");
     reply.Integer(static_cast<int64_t>(pipeline_->total()));
@@ -136,7 +139,12 @@ class HybridSearch final : public SlicedTask {
     ReplyWarnings(reply);
     reply.SimpleString("execution_time");
     reply.Double(static_cast<double>(std::max<int64_t>(1, MonotonicUs() - started_us_)) / 1000);
-    if (profile_) EndProfile(reply, *profile_, request().query, by_text_.size(), warning);
+    if (!profiled()) return;
+    merger_.count = pushed_;
+    std::vector<Processor> processors = {{"Hybrid Merger", merger_}};
+    pipeline_->AddProcessors(processors);
+    EndProfile(reply, TakeProfiles(results),
+               DescribeMerge(request().query, processors, warnings_.empty() ? "" : warnings_.front()));
   }
 
  private:
@@ -151,7 +159,30 @@ class HybridSearch final : public SlicedTask {
   };
   using Ranking = std::map<std::pair<double, uint64_t>, Candidate>;  // the best first
 
+  bool profiled() const { return request().query.options.profile != nullptr; }
+
+  Value ProfileOf(const Query& query) const {
+    const QueryProfile& profile = *query.options.profile;
+    std::vector<Processor> processors = ProcessorsOfRun(query);
+    processors.push_back({"Sorter", {profile.loader.count, profile.sorter.time_us}});
+    processors.push_back({"Loader", profile.loader});
+    return DescribeRun(query, processors, WarningOf(query, warnings_.empty() ? "" : kTimeoutError));
+  }
+
+  Value ShardProfile() const {
+    const Value text = ProfileOf(request_.text.query);
+    Row items = {Value::String("SEARCH"), text, Value::String("VSIM"), ProfileOf(request_.vector.query)};
+    // Clients of Tessera may read the text query's fields where the other kinds of queries have theirs.
+    if (request().query.options.profile->times) items.insert(items.end(), text.items->begin(), text.items->end());
+    return Value::Map(std::move(items));
+  }
+
+  const Query& QueryOf(const Ranking& ranking) const {
+    return &ranking == &best_text_ ? request_.text.query : request_.vector.query;
+  }
+
   void Keep(Ranking& ranking, size_t size, double cost, const Hit& hit) {
+    const Stopwatch watch(MeterOf(QueryOf(ranking), &QueryProfile::sorter));
     const std::pair order(std::isnan(cost) ? INFINITY : cost, hit.sequence);
     if (ranking.size() == size && order >= ranking.rbegin()->first) return;
     Candidate candidate = {std::string(hit.key), hit.details};
@@ -166,6 +197,9 @@ class HybridSearch final : public SlicedTask {
     const bool text = !best_text_.empty();
     Ranking& ranking = text ? best_text_ : nearest_;
     if (ranking.empty()) return false;
+    Meter* const loader = MeterOf(QueryOf(ranking), &QueryProfile::loader);
+    const Stopwatch watch(loader);
+    if (loader != nullptr) ++loader->count;
     const auto entry = ranking.extract(ranking.begin());
     std::vector<ShardRow>& rows = local_[0].rows;
     const auto [place, added] = row_of_key_.try_emplace(entry.mapped().key, rows.size());
@@ -190,6 +224,7 @@ class HybridSearch final : public SlicedTask {
   }
 
   void RankAll(std::vector<ShardResult>& results) {
+    const Stopwatch watch(&merger_);
     for (ShardResult& result : results) std::ranges::move(result.rows, std::back_inserter(rows_));
     for (ShardRow& row : rows_) row.values.resize(pipeline_->width());
     combined_.resize(rows_.size());
@@ -296,7 +331,6 @@ class HybridSearch final : public SlicedTask {
   std::unique_ptr<Pipeline> pipeline_;
   std::vector<size_t> named_scores_;  // the column that each YIELD_SCORE_AS copies
   std::optional<size_t> explanation_column_;
-  std::optional<SearchRequest::Profile> profile_;
   std::vector<std::string> warnings_;
 
   // This node's candidates.
@@ -314,33 +348,39 @@ class HybridSearch final : public SlicedTask {
   std::vector<std::pair<RankedScore, RankedScore>> ranks_;  // by text and by vector
   std::vector<size_t> by_text_, by_vector_, order_;         // positions in rows_, the best first
   size_t pushed_ = 0;
+  Meter merger_;
 };
 
-void RunHybrid(CommandContext& ctx, Arguments arguments, bool profile) {
+void RunHybrid(CommandContext& ctx, Arguments arguments, Profiling profiling) {
   const std::shared_ptr<LiveIndex> index = IndexOrError(ctx, ctx.argv[1]);
   if (index == nullptr) return;
   const auto search = std::make_shared<HybridSearch>(ctx, index);
   if (!search->Parse(ctx, arguments) || !CheckFormat(ctx.reply, search->request(), index->schema())) return;
-  if (profile && search->has_cursor()) return ctx.reply.Error("FT.PROFILE does not support cursor");
-  if (profile) search->Profile();
+  if (profiling != Profiling::kNone && search->has_cursor())
+    return ctx.reply.Error("FT.PROFILE does not support cursor");
+  search->Profile(profiling);
   if (!SpansShards(ctx.services)) return HybridSearch::Run(ctx, search, {});
   ShardQuery query = ShardQueryFor("HYBRID", arguments, search->request());
   query.merge_some = [search](std::vector<ShardResult>& results) { return search->MergeSome(results); };
-  query.reply = [search](protocol::ReplyWriter& reply, std::vector<ShardResult>&, std::string_view warning) {
-    search->ReplyCombined(reply, warning);
+  query.reply = [search](protocol::ReplyWriter& reply, std::vector<ShardResult>& results, std::string_view warning) {
+    search->ReplyCombined(reply, results, warning);
   };
   AskShards(ctx, *index, std::move(query));
 }
 
-void Hybrid(CommandContext& ctx) { RunHybrid(ctx, ctx.argv.subspan(2), false); }
+void Hybrid(CommandContext& ctx) { RunHybrid(ctx, ctx.argv.subspan(2), Profiling::kNone); }
 
 }  // namespace
 
-void ProfileHybrid(CommandContext& ctx, Arguments arguments) { RunHybrid(ctx, arguments, true); }
+void ProfileHybrid(CommandContext& ctx, Arguments arguments, Profiling profiling) {
+  RunHybrid(ctx, arguments, profiling);
+}
 
 void HybridShard(CommandContext& ctx, const ShardCall& call) {
   const auto search = std::make_shared<HybridSearch>(ctx, call.index);
-  if (search->Parse(ctx, call.arguments)) HybridSearch::Run(ctx, search, call);
+  if (!search->Parse(ctx, call.arguments)) return;
+  search->Profile(call.profiling);
+  HybridSearch::Run(ctx, search, call);
 }
 
 std::span<const CommandRow> HybridCommands() {

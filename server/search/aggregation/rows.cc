@@ -58,6 +58,24 @@ Value LoadValue(const Document& document, const Schema& schema, const aggregate:
   return Value::String(from_table && schema.SortsFolded(*field) ? FoldCaseFully(*text) : std::move(*text));
 }
 
+// RESP3 names each part. RESP2 has the same parts without their names.
+void ReplyPartsOfRow(protocol::ReplyWriter& reply, const aggregate::Pipeline& pipeline, const aggregate::Row& row) {
+  const auto part = [&reply](bool wanted, std::string_view name) {
+    if (wanted && reply.version() == 3) reply.SimpleString(name);
+    return wanted;
+  };
+  if (part(pipeline.parts().score, "score")) reply.Double(pipeline.ScoreOf(row));
+  if (part(pipeline.parts().sort_key, "sortkey")) {
+    const Value key = pipeline.SortKeyOf(row);
+    if (key.is(Value::Kind::kNumber))
+      reply.Bulk("#" + protocol::DoubleText(key.number));
+    else
+      key.is(Value::Kind::kString) ? reply.Bulk("$" + key.text) : reply.Null();
+  }
+  if (part(pipeline.parts().fields, "extra_attributes")) ReplyRow(reply, pipeline, row);
+  if (part(reply.version() == 3, "values")) reply.Array(0);
+}
+
 }  // namespace
 
 aggregate::Pipeline::Source PipelineSource(const Schema& schema, const QueryOptions& options, uint64_t seed) {
@@ -128,6 +146,8 @@ void ReplyRow(protocol::ReplyWriter& reply, const aggregate::Pipeline& pipeline,
 Resumable ReplyRows(protocol::ReplyWriter& reply, aggregate::Pipeline& pipeline, size_t count, uint64_t total,
                     std::string_view warning) {
   const bool resp3 = reply.version() == 3;
+  const auto [with_score, with_sort_key, with_fields] = pipeline.parts();
+  const int64_t parts = with_score + with_sort_key + with_fields;
   if (resp3) {
     reply.Map(5);
     reply.SimpleString("attributes");
@@ -137,21 +157,14 @@ Resumable ReplyRows(protocol::ReplyWriter& reply, aggregate::Pipeline& pipeline,
     reply.SimpleString("results");
     reply.Array(static_cast<int64_t>(count));
   } else {
-    reply.Array(static_cast<int64_t>(count) + 1);
+    reply.Array(static_cast<int64_t>(count) * parts + 1);
     reply.Integer(static_cast<int64_t>(total));
   }
   for (Every every(16); count > 0; --count) {
     if (every.IsDue()) co_yield {};
-    if (resp3) {
-      reply.Map(2);
-      reply.SimpleString("extra_attributes");
-    }
-    ReplyRow(reply, pipeline, pipeline.output().front());
+    if (resp3) reply.Map(parts + 1);
+    ReplyPartsOfRow(reply, pipeline, pipeline.output().front());
     pipeline.PopOutput();
-    if (resp3) {
-      reply.SimpleString("values");
-      reply.Array(0);
-    }
   }
   if (!resp3) co_return;
   reply.SimpleString("total_results");

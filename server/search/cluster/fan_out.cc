@@ -54,6 +54,8 @@ SearchRow ToSearchRow(ShardRow from) {
 
 Resumable ReplyMerged(protocol::ReplyWriter& reply, const SearchRequest& request, std::vector<ShardResult>& results,
                       std::string_view warning) {
+  const QueryProfile* const profile = request.query.options.profile.get();
+  const int64_t received_us = profile != nullptr ? MonotonicUs() : 0;
   SearchResult whole;
   whole.warning = warning;
   for (ShardResult& result : results) {
@@ -64,6 +66,10 @@ Resumable ReplyMerged(protocol::ReplyWriter& reply, const SearchRequest& request
     }
   }
   for (Resumable merge = MergeSearchRows(request, whole); merge.Next();) co_yield {};
+  if (profile != nullptr) {
+    whole.profiles = TakeProfiles(results);
+    whole.merge_profile = DescribeSearchMerge(*profile, received_us);
+  }
   for (Resumable writing = ReplySearch(reply, request, whole); writing.Next();) co_yield {};
 }
 
@@ -73,6 +79,7 @@ Resumable ReplyPart(protocol::ReplyWriter& reply, const ShardCall& call, const S
   result.total = part.total;
   result.timed_out = part.timed_out;
   result.expansions_cut = *request.query.options.expansions_cut;
+  result.profiles = std::move(part.profiles);
   result.rows.reserve(part.rows.size());
   for (Every every(16); !part.rows.empty(); part.rows.pop_front()) {
     result.rows.push_back(ToShardRow(std::move(part.rows.front())));
@@ -94,9 +101,11 @@ bool FanOutSearch(CommandContext& ctx, const std::shared_ptr<LiveIndex>& index, 
 }
 
 void SearchShard(CommandContext& ctx, const ShardCall& call) {
+  const int64_t start_us = MonotonicUs();
   SearchRequest request;
   if (const std::string error = ParseSearch(call.arguments, call.index->schema(), ctx, request); !error.empty())
     return ctx.reply.Error(error);
+  StartProfile(ctx.config, call.profiling, start_us, call.index->index, request);
   request.key_filter = call.key_filter;
   if (call.moving) request.limit = UINT32_MAX;
   RunSearch(ctx, call.index, std::move(request), SearchScope::kPart,

@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "cluster/core.h"
 #include "server/execution/execution_unit.h"
 #include "server/search/cluster/shards.h"
 #include "server/search/cluster/synonyms.h"
@@ -33,14 +34,32 @@ constexpr NamedTask kQueryTasks[] = {
     {"SPELLCHECK", SpellingShard}, {"TAGVALS", TagValuesShard},   {"INFO", InfoShard},
 };
 
-Resumable WriteShardResult(protocol::ReplyWriter& reply, const shards::ShardPart& part, ShardResult result) {
-  if (!part.BeginReply(reply, kResultRows + 2 * result.rows.size() + (result.expansions_cut ? 1 : 0))) co_return;
+// A query's own arguments are followed by DIALECT and TIMEOUT, so they cannot be taken for the request.
+Profiling ProfilingOf(Arguments arguments) {
+  if (arguments.size() < 2 || arguments.back() != kProfileRequest) return Profiling::kNone;
+  return arguments[arguments.size() - 2] == kProfileRequest ? Profiling::kLimited : Profiling::kFull;
+}
+
+aggregate::Value WithShardId(const aggregate::Value& profile, const cluster::NodeId& id) {
+  aggregate::Row items = {aggregate::Value::String("Shard ID"), aggregate::Value::String(id.str())};
+  items.insert(items.end(), profile.items->begin(), profile.items->end());
+  return aggregate::Value::Map(std::move(items));
+}
+
+Resumable WriteShardResult(protocol::ReplyWriter& reply, const shards::ShardPart& part, ShardResult result,
+                           cluster::NodeId self) {
+  const size_t pairs = result.rows.size() + result.profiles.size();
+  if (!part.BeginReply(reply, kResultRows + 2 * pairs + (result.expansions_cut ? 1 : 0))) co_return;
   reply.Integer(static_cast<int64_t>(result.total));
   reply.Integer(result.timed_out ? 1 : 0);
   for (Every every(16); ShardRow & row : result.rows) {
     reply.Bulk(std::exchange(row.key, {}));
     reply.Bulk(aggregate::EncodeRow(std::exchange(row.values, {})));
     if (every.IsDue()) co_yield {};
+  }
+  for (const aggregate::Value& profile : result.profiles) {
+    reply.Integer(0);
+    reply.Bulk(aggregate::EncodeRow({WithShardId(profile, self)}));
   }
   if (result.expansions_cut) reply.Integer(1);
 }
@@ -50,7 +69,8 @@ void RunTask(CommandContext& ctx, const NamedTask& task) {
   shards::ShardPart part;
   if (const Error error = part.Begin(ctx.services.shards, shards::Envelope::Parse(ctx.argv.subspan(kShardEnvelope))))
     return ctx.reply.Error(error.text());
-  if (part.empty()) return WriteShardResult(ctx.reply, part, {}).RunToEnd();
+  const cluster::NodeId self = ctx.services.shards.in_cluster() ? ctx.services.shards.core().self() : cluster::NodeId();
+  if (part.empty()) return WriteShardResult(ctx.reply, part, {}, self).RunToEnd();
 
   const std::string_view name = ctx.argv[kShardIndex];
   if (protocol::ParseUint64(ctx.argv[kShardDefinitionHash]) != StateOf(ctx.services).shared_indexes.Hash(name))
@@ -62,10 +82,12 @@ void RunTask(CommandContext& ctx, const NamedTask& task) {
       .arguments = ctx.argv.subspan(kShardTaskArguments),
       .key_filter = [part](std::string_view key) { return part.Includes(key); },
       .moving = part.moving(),
-      .done = [part](protocol::ReplyWriter& reply,
-                     const ShardResult& result) { WriteShardResult(reply, part, result).RunToEnd(); },
-      .done_in_steps = [part](protocol::ReplyWriter& reply,
-                              ShardResult& result) { return WriteShardResult(reply, part, std::move(result)); }};
+      .profiling = ProfilingOf(ctx.argv.subspan(kShardTaskArguments)),
+      .done = [part, self](protocol::ReplyWriter& reply,
+                           const ShardResult& result) { WriteShardResult(reply, part, result, self).RunToEnd(); },
+      .done_in_steps = [part, self](
+                           protocol::ReplyWriter& reply,
+                           ShardResult& result) { return WriteShardResult(reply, part, std::move(result), self); }};
   if (call.index == nullptr) return;
 
   // While slots move all the time, a query in slices would never see them at rest. A nested command runs at once.

@@ -134,12 +134,16 @@ class RowMerge final : public IndexMerge {
     for (size_t i = kResultRows; i + 1 < part.elements.size(); i += 2) {
       co_yield {};
       std::string& key = part.elements[i].text;
-      if (part.moving && !attempt_.moving_keys.insert(key).second) continue;
+      const bool is_profile = part.elements[i].type == protocol::Reply::Type::kInteger;
+      if (part.moving && !is_profile && !attempt_.moving_keys.insert(key).second) continue;
       const std::string encoded = std::move(part.elements[i + 1].text);
       budget.Return(encoded.size());
       std::optional<aggregate::Row> values = aggregate::DecodeRow(encoded);
       if (!values) budget.Fail("CLUSTERDOWN A shard's reply is not valid");
-      if (values && budget.Take(aggregate::MemoryBytesOf(*values) + sizeof(ShardRow)))
+      if (!values || !budget.Take(aggregate::MemoryBytesOf(*values) + sizeof(ShardRow))) continue;
+      if (is_profile)
+        std::ranges::move(*values, std::back_inserter(result.profiles));
+      else
         result.rows.push_back({std::move(key), std::move(*values)});
     }
   }
@@ -224,7 +228,16 @@ ShardQuery ShardQueryFor(std::string_view task, Arguments arguments, const Query
                       .expansions_cut = request.query.options.expansions_cut};
   query.arguments.insert(query.arguments.end(), {"DIALECT", std::to_string(request.query.options.dialect), "TIMEOUT",
                                                  std::to_string(request.timeout_ms)});
+  if (const auto& profile = request.query.options.profile)
+    query.arguments.insert(query.arguments.end(), profile->limited ? 2 : 1, std::string(kProfileRequest));
   return query;
+}
+
+std::vector<aggregate::Value> TakeProfiles(std::vector<ShardResult>& results) {
+  std::vector<aggregate::Value> profiles;
+  for (ShardResult& result : results)
+    std::ranges::move(std::exchange(result.profiles, {}), std::back_inserter(profiles));
+  return profiles;
 }
 
 bool SpansShards(const Services& services) { return !services.shards.HasAllKeys(); }

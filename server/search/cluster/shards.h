@@ -5,6 +5,8 @@
 //   FT._APPLY DELETE index definition-hash ENVELOPE ""          ->  [CLAIM, 0, 0]
 //
 // A last element after the rows means that a pattern had too many words. Older nodes ignore it.
+// For FT.PROFILE, the arguments end with kProfileRequest, twice for LIMITED. The profile then follows the rows as a row
+// whose key is an integer. Older nodes take the request for an option without effect, and send no profile.
 // server/shards/wire.h describes ENVELOPE and CLAIM. Loop thread.
 #pragma once
 
@@ -16,11 +18,13 @@
 
 #include "server/search/engine/aggregate/value.h"
 #include "server/search/queries/local_query.h"
+#include "server/search/queries/profiling.h"
 
 namespace tessera::search {
 
 // A task of FT._APPLY, because the ACL rules that allow FT._SHARD must not allow writes.
 inline constexpr std::string_view kDeleteTask = "DELETE";
+inline constexpr std::string_view kProfileRequest = "ALLSHARDS";
 // The positions in a reply, after the claim.
 enum ShardResultPosition : uint8_t { kResultTotal, kResultTimedOut, kResultRows };
 
@@ -34,6 +38,7 @@ struct ShardResult {
   bool timed_out = false;
   std::vector<ShardRow> rows;
   bool expansions_cut = false;
+  std::vector<aggregate::Value> profiles = {};  // a task gives one at most
 };
 
 // ---- on the node that answers for a shard
@@ -44,6 +49,7 @@ struct ShardCall {
   std::function<bool(std::string_view key)> key_filter;
   // The slots are moving. The result needs a row for each match that `total` counts, so that duplicates can be found.
   bool moving = false;
+  Profiling profiling = Profiling::kNone;
   // The task calls this, now or later, or replies with an error.
   std::function<void(protocol::ReplyWriter& reply, const ShardResult& result)> done;
   // The same for many rows. It frees them as it goes.
@@ -76,6 +82,8 @@ struct ShardQuery {
 
 // With the limits of the request, and its dialect, whose default may differ between nodes.
 ShardQuery ShardQueryFor(std::string_view task, Arguments arguments, const QueryRequest& request);
+
+std::vector<aggregate::Value> TakeProfiles(std::vector<ShardResult>& results);
 
 // Whether documents may be on other shards.
 bool SpansShards(const Services& services);

@@ -7,6 +7,7 @@
 #include "server/rows/command.h"
 #include "server/search/commands/syntax.h"
 #include "server/search/indexes/catalog.h"
+#include "server/search/queries/profiling.h"
 
 namespace tessera::search {
 
@@ -41,11 +42,12 @@ std::span<const CommandRow> QueryCommands();
 std::span<const CommandRow> AggregateCommands();
 std::span<const CommandRow> HybridCommands();
 std::span<const CommandRow> SpellingCommands();
+std::span<const CommandRow> DebugCommands();
 std::span<const CommandRow> ShardCommands();
 
 // FT.PROFILE index AGGREGATE. `arguments` start with the query string.
-void ProfileAggregate(CommandContext& ctx, std::string_view index, Arguments arguments);
+void ProfileAggregate(CommandContext& ctx, Arguments arguments, Profiling profiling);
 // FT.PROFILE index HYBRID. `arguments` start with SEARCH.
-void ProfileHybrid(CommandContext& ctx, Arguments arguments);
+void ProfileHybrid(CommandContext& ctx, Arguments arguments, Profiling profiling);
 
 }  // namespace tessera::search

@@ -112,7 +112,7 @@ std::optional<bool> HasDropOption(CommandContext& ctx, std::string_view option) 
   const bool given = args.Check(option);
   if (!given && !args.Check("")) args.Check("_FORCEKEEPDOCS");
   if (!args.HasNext()) return given;
-  ReplyError(ctx, "Unknown argument");
+  ctx.argv.size() > 3 ? RefuseArity(ctx) : ReplyError(ctx, "Unknown argument");
   return std::nullopt;
 }
 

@@ -11,31 +11,31 @@
 namespace tessera::search {
 namespace {
 
-void Search(CommandContext& ctx, Arguments from_query_on, bool profiled) {
+void Search(CommandContext& ctx, Arguments from_query_on, Profiling profiling) {
   const auto live = IndexOrError(ctx, ctx.argv[1]);
   if (live == nullptr) return;
-  const int64_t start_us = profiled ? MonotonicUs() : 0;
+  const int64_t start_us = profiling != Profiling::kNone ? MonotonicUs() : 0;
   SearchRequest request;
   if (const std::string error = ParseSearch(from_query_on, live->schema(), ctx, request); !error.empty())
     return ReplyError(ctx, error);
   if (!CheckFormat(ctx.reply, request, live->schema())) return;
-  if (profiled) request.profile = {start_us, MonotonicUs(), ExplainQuery(request.query, live->index)};
+  StartProfile(ctx.config, profiling, start_us, live->index, request);
   if (!FanOutSearch(ctx, live, from_query_on, request))
     RunSearch(ctx, live, std::move(request), SearchScope::kWhole, ReplySearch);
 }
 
-void FtSearch(CommandContext& ctx) { Search(ctx, ctx.argv.subspan(2), false); }
+void FtSearch(CommandContext& ctx) { Search(ctx, ctx.argv.subspan(2), Profiling::kNone); }
 
 void FtProfile(CommandContext& ctx) {
   protocol::ArgReader args(ctx.argv, 2);
   const bool aggregates = args.Check("AGGREGATE"), hybrid = !aggregates && args.Check("HYBRID");
   if (!aggregates && !hybrid && !args.Check("SEARCH"))
     return ctx.reply.Error("No `SEARCH`, `AGGREGATE`, or `HYBRID` provided");
-  args.Check("LIMITED");
+  const Profiling profiling = args.Check("LIMITED") ? Profiling::kLimited : Profiling::kFull;
   if (!args.Check("QUERY", 1)) return ctx.reply.Error("The QUERY keyword is expected");
-  if (hybrid) return ProfileHybrid(ctx, ctx.argv.subspan(args.index()));
-  if (aggregates) return ProfileAggregate(ctx, ctx.argv[1], ctx.argv.subspan(args.index()));
-  Search(ctx, ctx.argv.subspan(args.index()), true);
+  if (hybrid) return ProfileHybrid(ctx, ctx.argv.subspan(args.index()), profiling);
+  if (aggregates) return ProfileAggregate(ctx, ctx.argv.subspan(args.index()), profiling);
+  Search(ctx, ctx.argv.subspan(args.index()), profiling);
 }
 
 std::optional<std::string> Explanation(CommandContext& ctx) {
@@ -70,8 +70,8 @@ constexpr std::string_view kByCandidates = "O(N), where N is the number of docum
 constexpr CommandRow kQueryCommands[] = {
     SearchCommand("ft.search", -3, kReadOnly, FtSearch, syntax::kSearch, "Returns the documents that match a query.",
                   kByCandidates),
-    SearchCommand("ft.profile", -5, kReadOnly, FtProfile, syntax::kProfile, "Runs a query and reports its time.",
-                  kByCandidates),
+    SearchCommand("ft.profile", -5, kReadOnly, FtProfile, syntax::kProfile,
+                  "Runs a query and reports the work and time of its parts.", kByCandidates),
     SearchCommand("ft.explain", -3, kReadOnly, FtExplain, syntax::kExplain, "Returns the parsed form of a query."),
     SearchCommand("ft.explaincli", -3, kReadOnly, FtExplainCli, syntax::kExplain,
                   "Returns the parsed form of a query as lines."),

@@ -6,6 +6,7 @@
 
 #include "server/search/cluster/shards.h"
 #include "server/search/commands/commands.h"
+#include "server/search/engine/plan.h"
 #include "server/search/engine/text.h"
 #include "server/search/error_codes.h"
 #include "server/search/state.h"
@@ -22,17 +23,25 @@ constexpr size_t kWordBytes = 192;
 struct SpellingRequest {
   QueryRequest query;
   int distance = 1;
+  bool full_scores = false;                  // FULLSCOREINFO
   std::set<std::string> included, excluded;  // dictionaries
   std::vector<std::string> terms;
   std::vector<std::u32string> letters;  // of each term
+  std::vector<TextFields> fields;       // of each term
 
   const std::shared_ptr<ByteBudget>& budget() const { return query.query.options.budget; }
 };
 
-void CollectSpelledTerms(const QueryNode& node, std::vector<std::string>& terms) {
+void CollectSpelledTerms(const QueryNode& node, SpellingRequest& request) {
+  std::vector<std::string>& terms = request.terms;
   if (node.kind == QueryNode::Kind::kTag || terms.size() > kTermsMax) return;
-  if (node.kind == QueryNode::Kind::kTerm && std::ranges::count(terms, node.text) == 0) terms.push_back(node.text);
-  for (const QueryNode& child : node.children) CollectSpelledTerms(child, terms);
+  if (node.kind == QueryNode::Kind::kTerm) {
+    const auto position = static_cast<size_t>(std::ranges::find(terms, node.text) - terms.begin());
+    if (position == terms.size()) terms.push_back(node.text);
+    request.fields.resize(terms.size());
+    request.fields[position] |= node.text_fields;
+  }
+  for (const QueryNode& child : node.children) CollectSpelledTerms(child, request);
 }
 
 // `arguments` start with the query string.
@@ -47,13 +56,15 @@ std::string ParseSpelling(CommandContext& ctx, Arguments arguments, const Schema
       const bool included = args.Check("INCLUDE");
       if (!included && !args.Check("EXCLUDE")) args.Fail("bad format, exclude/include operation was not given");
       (included ? request.included : request.excluded).emplace(args.Next());
+    } else if (args.Check("FULLSCOREINFO")) {
+      request.full_scores = true;
     } else if (!ReadQueryArgument(args, request.query)) {
       args.Fail("Unknown argument `" + std::string(args.Peek()) + "`");
     }
   }
   if (!args.ok()) return args.error();
   if (std::string error = ParseQuery(arguments[0], schema, request.query.query); !error.empty()) return error;
-  CollectSpelledTerms(request.query.query.root, request.terms);
+  CollectSpelledTerms(request.query.query.root, request);
   for (const std::string& term : request.terms) {
     if (term.size() > kTermBytesMax || request.letters.size() == kTermsMax)
       return "FT.SPELLCHECK takes at most 64 terms of 256 bytes";
@@ -74,6 +85,8 @@ bool IsNearAnyTerm(const SpellingRequest& request, std::string_view word) {
 }
 
 // Finds the words of the index that are near any of the terms, each with the number of its documents.
+// A row's second value has a byte for each term: kOutside if the word is not in that term's fields.
+constexpr char kOutside = 'x';
 class NearWords final : public TaskWithLongReply {
  public:
   using Done = std::function<Resumable(protocol::ReplyWriter&, ShardResult&)>;
@@ -86,14 +99,27 @@ class NearWords final : public TaskWithLongReply {
     return words_.Step(index_.dictionary(), Pacer(pause, 16), [this](std::string_view word, TermId id) {
       if (word.empty() || !IsNearAnyTerm(*request_, word)) return true;
       const auto documents = static_cast<double>(index_.CountCurrent(id));
-      if (documents > 0 && request_->budget()->Take(kWordBytes + word.size()))
-        result_.rows.push_back({std::string(word), {aggregate::Value::Number(documents)}});
+      if (documents > 0 && request_->budget()->Take(kWordBytes + word.size() + request_->terms.size()))
+        result_.rows.push_back({std::string(word), {aggregate::Value::Number(documents), ScopesOf(id, word)}});
       return true;
     });
   }
   Resumable ReplyInSteps(protocol::ReplyWriter& reply, bool /*timed_out*/) override { return done_(reply, result_); }
 
  private:
+  aggregate::Value ScopesOf(TermId id, std::string_view word) const {
+    const std::u32string letters = DecodeUtf8(word);
+    std::string scopes(request_->terms.size(), '-');
+    for (size_t i = 0; i < scopes.size(); ++i)
+      if (IsNear(request_->letters[i], letters, request_->distance) &&
+          OccursIn(index_, id, request_->fields[i], kDocumentsReadMax) == false)
+        scopes[i] = kOutside;
+    return aggregate::Value::String(std::move(scopes));
+  }
+
+  // A word whose first documents all have it in other fields counts as one of the term's fields.
+  static constexpr size_t kDocumentsReadMax = 1024;
+
   const Index& index_;
   const std::shared_ptr<const SpellingRequest> request_;
   const Done done_;
@@ -107,6 +133,12 @@ void FindNearWords(CommandContext& ctx, const std::shared_ptr<LiveIndex>& live,
   RunOnIndex(ctx, live, {.timeout_ms = request->query.timeout_ms}, request->budget(),
              std::make_shared<NearWords>(live->index, request, std::move(done)));
 }
+
+struct NearCount {
+  double documents = 0;          // 0 for a word that is only in a dictionary
+  std::bitset<kTermsMax> terms;  // that it may correct
+};
+using NearCounts = std::map<std::string, NearCount>;
 
 using Corrections = std::vector<std::pair<std::string, double>>;
 
@@ -127,13 +159,13 @@ void ReplyCorrections(protocol::ReplyWriter& reply, std::string_view term, const
 }
 
 Resumable AddNearWordsOf(const std::string& dictionary, Dictionaries& dictionaries, const SpellingRequest& request,
-                         std::map<std::string, double>& counts) {
+                         NearCounts& counts) {
   constexpr size_t kWordsAtOnce = 64;
   for (std::string from;;) {
     const std::vector<std::string_view> words = dictionaries.Words(dictionary, from, kWordsAtOnce);
     if (words.empty()) co_return;
     for (const std::string_view word : words)
-      if (IsNearAnyTerm(request, word)) counts.emplace(word, 0);
+      if (IsNearAnyTerm(request, word)) counts[std::string(word)].terms.set();
     from.assign(words.back()).push_back('\0');
     co_yield {};
   }
@@ -143,11 +175,16 @@ Resumable ReplySpelling(protocol::ReplyWriter& reply, const SpellingRequest& req
                         std::span<const ShardResult> results) {
   Every every(256);
   double documents = 0;
-  std::map<std::string, double> counts;  // 0 for a word that is only in a dictionary
+  NearCounts counts;
   for (const ShardResult& result : results) {
     documents += static_cast<double>(result.total);
     for (const ShardRow& row : result.rows) {
-      counts[row.key] += row.values.empty() ? 0 : row.values[0].number;
+      NearCount& count = counts[row.key];
+      count.documents += row.values.empty() ? 0 : row.values[0].number;
+      const std::string_view scopes =
+          row.values.size() < 2 ? std::string_view() : row.values[1].text;  // older nodes send none
+      for (size_t i = 0; i < request.terms.size(); ++i)
+        if (i >= scopes.size() || scopes[i] != kOutside) count.terms.set(i);
       if (every.IsDue()) co_yield {};
     }
   }
@@ -156,22 +193,31 @@ Resumable ReplySpelling(protocol::ReplyWriter& reply, const SpellingRequest& req
 
   const protocol::ReplyWriter::Deferred whole = reply.Here();
   if (reply.version() == 3) {
-    reply.Map(1);
+    reply.Map(request.full_scores ? 2 : 1);
+    if (request.full_scores) {
+      reply.SimpleString("total_docs");
+      reply.Integer(static_cast<int64_t>(documents));
+    }
     reply.SimpleString("results");
   }
   const protocol::ReplyWriter::Deferred start = reply.Defer();
-  int64_t misspelled = 0;
+  int64_t elements = 0;
+  if (request.full_scores && reply.version() == 2) {
+    reply.Integer(static_cast<int64_t>(documents));
+    ++elements;
+  }
   for (size_t i = 0; i < request.terms.size(); ++i) {
     const std::string& term = request.terms[i];
     const auto has_term = [&](const std::string& dictionary) {
       return dictionaries.entries().contains(Dictionaries::EntryFor(dictionary, term));
     };
     const auto known = counts.find(term);
-    if ((known != counts.end() && known->second > 0) || std::ranges::any_of(request.excluded, has_term)) continue;
+    if ((known != counts.end() && known->second.documents > 0) || std::ranges::any_of(request.excluded, has_term))
+      continue;
     Corrections corrections;
     for (const auto& [word, count] : counts) {
-      if (IsNear(request.letters[i], DecodeUtf8(word), request.distance))
-        corrections.emplace_back(word, count / std::max(1.0, documents));
+      if (count.terms[i] && IsNear(request.letters[i], DecodeUtf8(word), request.distance))
+        corrections.emplace_back(word, count.documents / (request.full_scores ? 1 : std::max(1.0, documents)));
       if (every.IsDue()) co_yield {};
     }
     if (!request.budget()->Take(corrections.size(), sizeof(Corrections::value_type) + term.size())) {
@@ -181,9 +227,9 @@ Resumable ReplySpelling(protocol::ReplyWriter& reply, const SpellingRequest& req
     }
     std::ranges::stable_sort(corrections, [](const auto& a, const auto& b) { return a.second > b.second; });
     ReplyCorrections(reply, term, corrections);
-    ++misspelled;
+    ++elements;
   }
-  reply.version() == 3 ? reply.EndMap(start, misspelled) : reply.EndArray(start, misspelled);
+  reply.version() == 3 ? reply.EndMap(start, elements) : reply.EndArray(start, elements);
 }
 
 void CheckSpelling(CommandContext& ctx) {

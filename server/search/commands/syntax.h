@@ -83,7 +83,8 @@ inline constexpr ArgSpec kVectorRanking[] = {Text("field"), Text("vector"), OneO
                                              Option("FILTER", "query"), Option("YIELD_SCORE_AS", "name")};
 inline constexpr ArgSpec kCombinations[] = {Clause("RRF", kArguments, 0), Clause("LINEAR", kArguments, 0)};
 inline constexpr ArgSpec kQueryTypes[] = {Word("SEARCH"), Word("AGGREGATE"), Word("HYBRID")};
-inline constexpr ArgSpec kCursorActions[] = {Word("READ"), Word("DEL")};
+inline constexpr ArgSpec kCursorActions[] = {Word("READ"), Word("DEL"), Word("GC")};
+inline constexpr ArgSpec kDebugActions[] = {Word("TTL"), Word("GC_FORCEINVOKE")};
 inline constexpr ArgSpec kConfigActions[] = {Word("GET"), Word("SET"), Word("HELP")};
 inline constexpr ArgSpec kInclusions[] = {Word("INCLUDE"), Word("EXCLUDE")};
 inline constexpr ArgSpec kTerms[] = {OneOf("use", kInclusions), Text("dictionary")};
@@ -184,6 +185,7 @@ inline constexpr ArgSpec kProfile[] = {Text("index"), OneOf("type", kQueryTypes)
                                        Text("argument", kMultiple)};
 inline constexpr ArgSpec kTagValues[] = {Text("index"), Text("field")};
 inline constexpr ArgSpec kConfig[] = {OneOf("action", kConfigActions), Text("option"), Text("value", kOptional)};
+inline constexpr ArgSpec kDebug[] = {OneOf("action", kDebugActions), Text("index")};
 inline constexpr ArgSpec kSpellCheck[] = {Text("index"), Text("query"), Count("DISTANCE", "distance"),
                                           Clauses("TERMS", kTerms), Count("DIALECT", "dialect")};
 inline constexpr ArgSpec kDictionary[] = {Text("dictionary")};

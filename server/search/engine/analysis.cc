@@ -51,8 +51,8 @@ class Analyzer {
 
   bool Add(const Field& field, const FieldValue& value, bool outermost) {
     if (value.kind == Kind::kNull) return true;
-    const bool is_vector = field.type == FieldType::kVector && value.kind == Kind::kArray && !value.elements.empty() &&
-                           value.elements.front().kind == Kind::kNumber;
+    const bool is_vector = field.type == FieldType::kVector && value.kind == Kind::kArray &&
+                           (value.elements.empty() || value.elements.front().kind == Kind::kNumber);
     if (value.kind == Kind::kArray && !is_vector)
       return outermost && std::all_of(value.elements.begin(), value.elements.end(),
                                       [&](const FieldValue& element) { return Add(field, element, false); });

@@ -1,5 +1,7 @@
 #include "server/search/engine/explain.h"
 
+#include <algorithm>
+
 #include "protocol/number.h"
 #include "server/search/engine/expansion.h"
 
@@ -26,6 +28,13 @@ class Explainer {
 
  private:
   using Kind = QueryNode::Kind;
+
+  // As Redis numbers the predicates.
+  static int NumberOf(ShapeRelation relation) {
+    constexpr ShapeRelation kOrder[] = {ShapeRelation::kContains, ShapeRelation::kWithin, ShapeRelation::kDisjoint,
+                                        ShapeRelation::kIntersects};
+    return static_cast<int>(std::ranges::find(kOrder, relation) - kOrder) + 1;
+  }
 
   std::string NameOfField(uint16_t field) const { return "@" + index_.schema().fields[field].name; }
 
@@ -104,8 +113,7 @@ class Explainer {
       case Kind::kMissing:
         return "ISMISSING{" + NameOfField(node.field).substr(1) + "}";
       case Kind::kShape:
-        return "GEOSHAPE{" + NameOfField(node.field) + " " +
-               std::string(kShapeRelationNames[static_cast<size_t>(node.relation)]) + "}";
+        return "GEOSHAPE{" + std::to_string(NumberOf(node.relation)) + " " + node.text + "}";
       case Kind::kVectorRange:
         return "VECTOR {Vectors that are within " + protocol::DoubleText(node.vector.radius) + " distance radius from" +
                VectorTail(node.vector);

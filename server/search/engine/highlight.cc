@@ -80,7 +80,7 @@ Highlighter::Highlighter(const Query& query, const Index& index)
 
 void Highlighter::AddTerms(const QueryNode& node, const QueryOptions& options) {
   using Kind = QueryNode::Kind;
-  if (node.kind == Kind::kNot || node.kind == Kind::kTag) return;
+  if (node.kind == Kind::kNot || node.kind == Kind::kTag || node.kind == Kind::kShape) return;
   for (const QueryNode& child : node.children) AddTerms(child, options);
   if (node.kind == Kind::kTerm) {
     for (const Expansion& word : ExpandWord(node, options, index_)) terms_[word.term] |= word.fields;

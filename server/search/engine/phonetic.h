@@ -1,4 +1,5 @@
-// A key that words of a similar English pronunciation share, after the rules of Lawrence Philips's Metaphone.
+// A key that words of a similar pronunciation share: the primary key of Lawrence Philips's Double Metaphone. Redis
+// also uses only that key, for documents and for queries.
 #pragma once
 
 #include <string>

@@ -50,6 +50,51 @@ bool AreWordsClose(const Plan& plan, DocId id, const DocumentRecord& record) {
   return plan.in_order ? AreCloseInOrder(lists, slop) : AreCloseInAnyOrder(lists, slop);
 }
 
+bool IsInFieldsOf(const PlanTerm& term, std::span<const Occurrence> occurrences) {
+  return std::any_of(occurrences.begin(), occurrences.end(),
+                     [&term](const Occurrence& occurrence) { return term.fields[occurrence.text_ordinal]; });
+}
+
+template <auto kCheckChild>
+bool Check(const Plan& plan, DocId id, const DocumentRecord& record) {
+  using Kind = Plan::Kind;
+  const auto matches = [&](const Plan& child) { return (child.*kCheckChild)(id, record); };
+  switch (plan.kind) {
+    case Kind::kNothing:
+      return false;
+    case Kind::kAll:
+    case Kind::kOptional:
+      return true;
+    case Kind::kWords:
+    case Kind::kTags: {
+      bool found = false;
+      plan.ForEachTermIn(record, [&found](const PlanTerm& term, std::span<const Occurrence> occurrences) {
+        found = IsInFieldsOf(term, occurrences);
+        return !found;
+      });
+      return found;
+    }
+    case Kind::kNumeric:
+    case Kind::kGeo:
+      return std::any_of(record.numbers.begin(), record.numbers.end(), [&plan](const IndexedNumber& number) {
+        if (number.field != plan.node->field || number.value < plan.min || number.value > plan.max) return false;
+        const Circle& circle = plan.node->circle;
+        return plan.kind == Kind::kNumeric ||
+               MetersBetween({circle.longitude, circle.latitude}, {number.longitude, number.value}) <= circle.meters;
+      });
+    case Kind::kNear:
+      return plan.distances.Find(id).has_value();
+    case Kind::kAnd:
+      return std::all_of(plan.children.begin(), plan.children.end(), matches) &&
+             ((plan.slop < 0 && !plan.in_order) || AreWordsClose(plan, id, record));
+    case Kind::kOr:
+      return std::any_of(plan.children.begin(), plan.children.end(), matches);
+    case Kind::kNot:
+      return !matches(plan.children.front());
+  }
+  return false;
+}
+
 }  // namespace
 
 void Plan::ForEachTermIn(const DocumentRecord& record,
@@ -72,43 +117,27 @@ void Plan::ForEachTermIn(const DocumentRecord& record,
   }
 }
 
-bool Plan::Matches(DocId id, const DocumentRecord& record) const {
-  const auto matches = [&](const Plan& child) { return child.Matches(id, record); };
-  switch (kind) {
-    case Kind::kNothing:
-      return false;
-    case Kind::kAll:
-    case Kind::kOptional:
+bool Plan::Matches(DocId id, const DocumentRecord& record) const { return Check<&Plan::Matches>(*this, id, record); }
+
+bool Plan::MatchesMeasured(DocId id, const DocumentRecord& record) const {
+  const Stopwatch watch(&meter->whole);
+  bool found = kind == Kind::kOptional;
+  if (kind == Kind::kWords || kind == Kind::kTags) {
+    meter->term_counts.resize(terms.size());
+    ForEachTermIn(record, [&](const PlanTerm& term, std::span<const Occurrence> occurrences) {
+      if (!IsInFieldsOf(term, occurrences)) return true;
+      ++meter->term_counts[static_cast<size_t>(&term - terms.data())];
+      found = true;
       return true;
-    case Kind::kWords:
-    case Kind::kTags: {
-      bool found = false;
-      ForEachTermIn(record, [&found](const PlanTerm& term, std::span<const Occurrence> occurrences) {
-        found = std::any_of(occurrences.begin(), occurrences.end(),
-                            [&term](const Occurrence& occurrence) { return term.fields[occurrence.text_ordinal]; });
-        return !found;
-      });
-      return found;
-    }
-    case Kind::kNumeric:
-    case Kind::kGeo:
-      return std::any_of(record.numbers.begin(), record.numbers.end(), [this](const IndexedNumber& number) {
-        if (number.field != node->field || number.value < min || number.value > max) return false;
-        const Circle& circle = node->circle;
-        return kind == Kind::kNumeric ||
-               MetersBetween({circle.longitude, circle.latitude}, {number.longitude, number.value}) <= circle.meters;
-      });
-    case Kind::kNear:
-      return distances.Find(id).has_value();
-    case Kind::kAnd:
-      return std::all_of(children.begin(), children.end(), matches) &&
-             ((slop < 0 && !in_order) || AreWordsClose(*this, id, record));
-    case Kind::kOr:
-      return std::any_of(children.begin(), children.end(), matches);
-    case Kind::kNot:
-      return !matches(children.front());
+    });
+  } else if (kind == Kind::kOr || kind == Kind::kOptional) {
+    for (const Plan& child : children) found |= child.MatchesMeasured(id, record);
+  } else {
+    found = Check<&Plan::MatchesMeasured>(*this, id, record);
   }
-  return false;
+  ++meter->checks;
+  meter->whole.count += found ? 1 : 0;
+  return found;
 }
 
 std::vector<uint32_t> Plan::Positions(DocId id, const DocumentRecord& record) const {
@@ -129,6 +158,19 @@ std::vector<uint32_t> Plan::Positions(DocId id, const DocumentRecord& record) co
   }
   std::sort(positions.begin(), positions.end());
   return positions;
+}
+
+std::optional<bool> OccursIn(const Index& index, TermId id, const TextFields& fields, size_t documents_max) {
+  if (fields.all()) return true;
+  ByteBudget unlimited;
+  const Plan word = {.kind = Plan::Kind::kWords, .budget = &unlimited, .terms = {{id, fields}}};
+  bool found = false;
+  size_t seen = 0;
+  index.dictionary().Documents(id).VisitFrom(0, [&](DocId document) {
+    found = word.Matches(document, index.record(document));
+    return !found && ++seen < documents_max;
+  });
+  return seen < documents_max ? std::optional(found) : std::nullopt;
 }
 
 Candidates::Candidates(const Plan& plan, const Index& index, DocId id_limit) : id_limit_(id_limit) {

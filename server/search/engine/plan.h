@@ -4,10 +4,13 @@
 
 #include <cstdint>
 #include <functional>
+#include <memory>
+#include <optional>
 #include <vector>
 
 #include "server/search/engine/distance_table.h"
 #include "server/search/engine/index.h"
+#include "server/search/engine/meter.h"
 #include "server/search/engine/query.h"
 
 namespace tessera::search {
@@ -16,7 +19,16 @@ struct PlanTerm {
   TermId id = 0;
   TextFields fields;
   double rarity = 0, bm25_rarity = 0;  // two forms of the inverse document frequency
-  std::string text = {};               // only for HitDetails
+  std::string text = {};               // only for HitDetails and FT.PROFILE
+  size_t documents = 0;
+};
+
+struct PlanMeter {
+  uint64_t CountOfTerm(size_t position) const { return position < term_counts.size() ? term_counts[position] : 0; }
+
+  uint64_t checks = 0;
+  Meter whole;  // counts the checks that have found a match; the time includes planning and the children
+  std::vector<uint64_t> term_counts;
 };
 
 struct Plan {
@@ -33,14 +45,20 @@ struct Plan {
   int slop = -1;
   bool in_order = false;
   std::vector<Plan> children;
+  std::unique_ptr<PlanMeter> meter;  // only for FT.PROFILE
 
   bool Matches(DocId id, const DocumentRecord& record) const;
+  // The same with the meters. It goes on after the first alternative that matches, so that each has its count.
+  bool MatchesMeasured(DocId id, const DocumentRecord& record) const;
   // The sorted positions of the words that match. Empty if this part of the query has no words.
   std::vector<uint32_t> Positions(DocId id, const DocumentRecord& record) const;
   // For kWords and kTags: visits each term that the document contains, until `visit` returns false.
   void ForEachTermIn(const DocumentRecord& record,
                      const std::function<bool(const PlanTerm&, std::span<const Occurrence>)>& visit) const;
 };
+
+// Whether a document has the term in one of these fields. Returns nothing if its first documents do not decide that.
+std::optional<bool> OccursIn(const Index& index, TermId id, const TextFields& fields, size_t documents_max);
 
 // A superset of the documents that match, each once.
 class Candidates {

@@ -54,6 +54,7 @@ void Planner::Outline(const QueryNode& node, Plan& plan) {
   plan.node = &node;
   plan.budget = options_.budget.get();
   plan.kind = PlanKindOf(node.kind);
+  if (options_.profile != nullptr) plan.meter = std::make_unique<PlanMeter>();
   if (plan.kind == Plan::Kind::kAnd) {
     plan.slop = node.kind == Kind::kPhrase ? 0 : node.slop >= 0 ? node.slop : options_.slop;
     plan.in_order = node.kind == Kind::kPhrase || node.in_order || options_.in_order;
@@ -70,7 +71,9 @@ void Planner::Outline(const QueryNode& node, Plan& plan) {
 
 bool Planner::Step(const Pause& pause) {
   while (bound_ < leaves_.size()) {
-    if (!Bind(*leaves_[bound_].node, *leaves_[bound_].plan, pause)) return false;
+    Plan& plan = *leaves_[bound_].plan;
+    const Stopwatch watch(plan.meter != nullptr ? &plan.meter->whole : nullptr);
+    if (!Bind(*leaves_[bound_].node, plan, pause)) return false;
     if (++bound_ < leaves_.size() && pause()) return false;
   }
   Complete(plan_);
@@ -99,6 +102,7 @@ bool Planner::Bind(const QueryNode& node, Plan& plan, const Pause& pause) {
 }
 
 bool Planner::BindPattern(const QueryNode& node, Plan& plan, const Pause& pause) {
+  constexpr size_t kDocumentsRead = 32;
   if (!scan_) {
     const WordPattern pattern(node, options_);
     if (pattern.too_short()) return true;
@@ -107,7 +111,7 @@ bool Planner::BindPattern(const QueryNode& node, Plan& plan, const Pause& pause)
   }
   const bool ended = scan_->terms.Step(index_.dictionary(), Pacer(pause, 64), [&](std::string_view word, TermId id) {
     if (!scan_->pattern.Matches(word)) return true;
-    const std::optional<bool> occurs = OccursIn(id, node.text_fields);
+    const std::optional<bool> occurs = OccursIn(index_, id, node.text_fields, kDocumentsRead);
     if (occurs == false) return true;
     // Words of other fields and of removed documents do not count, and distant words do not displace closer ones.
     if (occurs && index_.CountCurrent(id, 1) != 0) {
@@ -123,20 +127,6 @@ bool Planner::BindPattern(const QueryNode& node, Plan& plan, const Pause& pause)
   });
   if (ended) scan_.reset();
   return ended;
-}
-
-std::optional<bool> Planner::OccursIn(TermId id, const TextFields& fields) const {
-  constexpr size_t kDocumentsMax = 32;
-  if (fields.all()) return true;
-  ByteBudget unlimited;
-  const Plan word = {.kind = Plan::Kind::kWords, .budget = &unlimited, .terms = {{id, fields}}};
-  bool found = false;
-  size_t seen = 0;
-  index_.dictionary().Documents(id).VisitFrom(0, [&](DocId document) {
-    found = word.Matches(document, index_.record(document));
-    return !found && ++seen < kDocumentsMax;
-  });
-  return seen < kDocumentsMax ? std::optional(found) : std::nullopt;
 }
 
 bool Planner::BindShape(const QueryNode& node, Plan& plan, const Pause& pause) {
@@ -189,8 +179,9 @@ void Planner::AddTerm(std::optional<TermId> id, const TextFields& fields, Plan& 
   const size_t count = index_.dictionary().Documents(*id).size();
   const auto with = static_cast<double>(count), all = std::max(static_cast<double>(index_.size()), with);
   plan.terms.push_back({*id, fields, std::logb(1 + (all + 1) / with), std::log(1 + (all - with + 0.5) / (with + 0.5))});
-  if ((options_.explains_scores || options_.lists_terms) && options_.budget->Take(text.size()))
-    plan.terms.back().text = text;
+  plan.terms.back().documents = count;
+  const bool needs_text = options_.explains_scores || options_.lists_terms || options_.profile != nullptr;
+  if (needs_text && options_.budget->Take(text.size())) plan.terms.back().text = text;
   plan.estimate += count;
 }
 
@@ -200,6 +191,7 @@ void Planner::Complete(Plan& plan) const {
   if (plan.kind == Kind::kAll || (!plan.children.empty() && plan.kind != Kind::kOr)) plan.estimate = id_limit_;
   for (Plan& child : plan.children) {
     Complete(child);
+    if (plan.meter != nullptr) plan.meter->whole.time_us += child.meter->whole.time_us;
     if (plan.kind == Kind::kOr) plan.estimate += child.estimate;
     if (plan.kind == Kind::kAnd) plan.estimate = std::min(plan.estimate, child.estimate);
   }

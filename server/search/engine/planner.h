@@ -47,8 +47,6 @@ class Planner {
   bool BindPattern(const QueryNode& node, Plan& plan, const Pause& pause);
   bool BindVectorRange(const VectorClause& clause, Plan& plan, const Pause& pause);
   bool BindShape(const QueryNode& node, Plan& plan, const Pause& pause);
-  // Looks at the first documents of a term only, and returns nothing if they do not decide it.
-  std::optional<bool> OccursIn(TermId id, const TextFields& fields) const;
   void BindRange(const QueryNode& node, Plan& plan) const;
   void AddTerm(std::optional<TermId> id, const TextFields& fields, Plan& plan, std::string_view text = {}) const;
   void Complete(Plan& plan) const;

@@ -105,6 +105,8 @@ enum class Scorer : uint8_t {
 std::optional<Scorer> ScorerNamed(std::string_view name);
 std::string_view NameOf(Scorer scorer);
 
+struct QueryProfile;
+
 struct QueryOptions {
   int dialect = 1;
   std::map<std::string, std::string, std::less<>> parameters;
@@ -122,6 +124,7 @@ struct QueryOptions {
   std::shared_ptr<std::atomic<bool>> expansions_cut = std::make_shared<std::atomic<bool>>();
   // Of the whole request, from its arguments to its reply. Copies of the query share it.
   std::shared_ptr<ByteBudget> budget = std::make_shared<ByteBudget>();
+  std::shared_ptr<QueryProfile> profile = {};  // only for FT.PROFILE
 };
 
 struct Query {

@@ -423,7 +423,7 @@ class QueryParser {
       in_.Fail("Error querying geoshape index: " + error);
     shape_points_ += shape->points();
     if (shape_points_ > kShapePointsMax) in_.Fail("The shapes of a query are limited to 10000 points");
-    return OfField({.kind = NodeKind::kShape, .relation = relation, .shape = shape}, field);
+    return OfField({.kind = NodeKind::kShape, .text = text, .relation = relation, .shape = shape}, field);
   }
 
   MaybeNode Tags(const Field* field) {
@@ -538,7 +538,8 @@ class QueryParser {
     } else if (name == "hybrid_policy") {
       const std::string policy = FoldCase(value);
       clause.policy = policy == "adhoc_bf" ? VectorClause::Policy::kExact : VectorClause::Policy::kGraph;
-      valid = policy == "adhoc_bf" || policy == "batches";
+      if (policy == "adhoc_bf" || policy == "batches") return;
+      return in_.Fail("Error parsing vector similarity parameters: invalid hybrid policy was given");
     } else if (name == "shard_k_ratio") {  // permits a shard to return fewer neighbours, which none does here
       valid = valid && number <= 1;
     } else if (name == "use_search_history") {  // the graph search always remembers where it has been

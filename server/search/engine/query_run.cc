@@ -4,6 +4,7 @@
 #include <cfloat>
 #include <cmath>
 
+#include "server/search/engine/profile.h"
 #include "server/vectors/lookup.h"
 
 namespace tessera::search {
@@ -40,6 +41,22 @@ QueryRun::QueryRun(Index& index, const Query& query, Settings settings)
 QueryRun::~QueryRun() = default;
 
 bool QueryRun::Step(const Add& add, const Pause& pause) {
+  QueryProfile* const profile = query_.options.profile.get();
+  if (profile == nullptr) return Advance(add, pause);
+  Meter consumer;
+  const auto measured_add = [&](const Hit& hit) {
+    const Stopwatch watch(&consumer);
+    ++profile->run.count;
+    add(hit);
+  };
+  const int64_t start_us = MonotonicUs();
+  const bool ended = Advance(measured_add, pause);
+  profile->run.time_us += MonotonicUs() - start_us - consumer.time_us;
+  if (ended) profile->iterators = DescribeIterators(plan_, query_);
+  return ended;
+}
+
+bool QueryRun::Advance(const Add& add, const Pause& pause) {
   if (!planned_) {
     if (stopped_) return true;
     if (!planner_.Step(pause)) return false;
@@ -80,7 +97,9 @@ void QueryRun::Begin() {
 bool QueryRun::Matches(DocId id) const {
   const ByteBudget::Scope scope(*query_.options.budget);
   const DocumentRecord& record = index_.record(id);
-  return view_.Sees(record) && plan_.Matches(id, record) && (!settings_.accepts || settings_.accepts(record.key));
+  return view_.Sees(record) &&
+         (plan_.meter == nullptr ? plan_.Matches(id, record) : plan_.MatchesMeasured(id, record)) &&
+         (!settings_.accepts || settings_.accepts(record.key));
 }
 
 Candidates QueryRun::FindCandidates() const {
@@ -100,6 +119,7 @@ bool QueryRun::PrefersVectorIndex() const {
 
 bool QueryRun::SearchVectorIndex(const Add& add, const Pause& pause) {
   if (lookup_ == nullptr) return true;
+  if (query_.options.profile != nullptr) query_.options.profile->searched_vector_index = true;
   if (!lookup_->Step(pause)) return false;
   const vectors::Matches& matches = lookup_->matches();
   if (!stopped_ && matches.size() < query_.knn->count && !lookup_->exhaustive()) {
@@ -119,6 +139,7 @@ bool QueryRun::SearchVectorIndex(const Add& add, const Pause& pause) {
 bool QueryRun::CheckCandidates(const Add& add, const Pause& pause) {
   constexpr size_t kBatchMax = 64;
   if (!candidates_) return true;
+  if (query_.options.profile != nullptr) query_.options.profile->compared_candidates = true;
   Pacer pacer(pause, checks_between_pauses_);
   for (DocId id = 0; !stopped_ && candidates_->Next(id);) {
     if (Matches(id)) {
@@ -168,6 +189,7 @@ bool QueryRun::EmitHeldBack(const Add& add, const Pause& pause) {
 }
 
 double QueryRun::ScoreOf(DocId id) const {
+  const Stopwatch watch(MeterOf(query_, &QueryProfile::scorer));
   const ByteBudget::Scope scope(*query_.options.budget);
   return scoring_.Score(plan_, id, index_.record(id));
 }

@@ -40,6 +40,7 @@ class QueryRun {
  private:
   using Neighbour = std::pair<double, DocId>;
 
+  bool Advance(const Add& add, const Pause& pause);
   void Begin();
   bool Matches(DocId id) const;
   DocId DocumentOf(uint64_t label) const { return index_.DocumentOf(label, lookup_instant_, view_.instant()); }

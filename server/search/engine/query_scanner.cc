@@ -108,6 +108,7 @@ std::string QueryScanner::Number() {
   last_parameter_.clear();
   SkipSpaces();
   Take("..");
+  if (Take("+ ")) SkipSpaces();
   const size_t start = offset_;
   std::string value = Value();
   // Programs write [0..inf], because Redis skips the dots.

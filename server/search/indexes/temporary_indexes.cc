@@ -31,6 +31,12 @@ bool TemporaryIndexes::IsIdle(std::string_view name) {
   return (now_ms() - watch.used_ms) / 1000 >= live->schema().idle_seconds_max.value_or(INT64_MAX);
 }
 
+int64_t TemporaryIndexes::SecondsLeft(const LiveIndex& live) const {
+  const auto found = watches_.find(live.schema().name);
+  const int64_t idle_ms = found == watches_.end() ? 0 : now_ms() - found->second.used_ms;
+  return std::max<int64_t>(0, live.schema().idle_seconds_max.value_or(0) - idle_ms / 1000);
+}
+
 bool TemporaryIndexes::HasExpired(const LiveIndex& live) const {
   const auto found = watches_.find(live.schema().name);
   return found != watches_.end() && found->second.drop != nullptr && found->second.live.lock().get() == &live;

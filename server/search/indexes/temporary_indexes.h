@@ -30,6 +30,8 @@ class TemporaryIndexes {
   // A query uses the index.
   void Touch(const LiveIndex& live);
   bool IsIdle(std::string_view name);
+  // Of a temporary index, by this node's own clock.
+  int64_t SecondsLeft(const LiveIndex& live) const;
   // Whether this node has decided to drop the index. A later index of the same name has not expired.
   bool HasExpired(const LiveIndex& live) const;
 

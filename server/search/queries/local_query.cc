@@ -146,9 +146,8 @@ bool ReadQueryArgument(protocol::ArgReader& args, QueryRequest& request) {
   } else if (args.Check("BM25STD_TANH_FACTOR")) {
     options.tanh_factor =
         static_cast<double>(args.NextIntBetween(1, 10000, "BM25STD_TANH_FACTOR must be between 1 and 10000 inclusive"));
-  } else if (args.Check("EXPANDER")) {  // Redis's own expanders are always in effect
-    if (!args.Check("DEFAULT") && !args.Check("SBSTEM") && !args.Check("SYNONYM") && !args.Check("PHONETIC"))
-      args.Fail("No such expander " + std::string(args.Peek()));
+  } else if (args.Check("EXPANDER")) {  // Redis's own expanders are always in effect, and it ignores other names
+    args.Next();
   } else if (args.Check("PAYLOAD")) {
     options.payload = args.Next();
   } else if (args.Check("INFIELDS")) {

@@ -74,6 +74,8 @@ void ReadSearchArgument(ArgReader& args, SearchRequest& request, std::vector<Ran
     request.with_payloads = true;
   } else if (args.Check("WITHSORTKEYS")) {
     request.with_sort_keys = true;
+  } else if (args.Check("WITHRAWIDS")) {
+    request.with_ids = true;
   } else if (args.Check("RETURN")) {
     ReadReturn(args, request);
   } else if (args.Check("SORTBY")) {

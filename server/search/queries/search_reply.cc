@@ -1,4 +1,5 @@
 // The replies of FT.SEARCH and FT.PROFILE.
+#include "server/search/queries/profiling.h"
 #include "server/search/queries/reply_parts.h"
 #include "server/search/queries/search_request.h"
 
@@ -25,6 +26,7 @@ void ReplySearchRow(ReplyWriter& reply, const SearchRequest& request, const Sear
     reply.Double(row.score);
     if (row.details != nullptr) ReplyValue(reply, row.details->explanation);
   }
+  if (part(request.with_ids, "raw_id")) reply.Integer(static_cast<int64_t>(row.sequence));
   if (part(request.with_payloads, "payload")) row.payload ? reply.Bulk(*row.payload) : reply.Null();
   if (part(request.with_sort_keys, "sortkey")) ReplySortKey(reply, row.sort_key);
   if (part(!request.no_content, "extra_attributes")) {
@@ -42,7 +44,8 @@ std::string_view SearchWarning(const SearchRequest& request, const SearchResult&
 }
 
 Resumable ReplySearchRows(ReplyWriter& reply, const SearchRequest& request, SearchResult& result) {
-  const int64_t parts = 1 + request.with_scores + request.with_payloads + request.with_sort_keys + !request.no_content;
+  const int64_t parts =
+      1 + request.with_scores + request.with_ids + request.with_payloads + request.with_sort_keys + !request.no_content;
   if (reply.version() == 2) {
     reply.Array(1 + parts * std::ssize(result.rows));
     reply.Integer(static_cast<int64_t>(result.total));
@@ -69,79 +72,13 @@ Resumable ReplySearchRows(ReplyWriter& reply, const SearchRequest& request, Sear
   if (!warning.empty()) reply.Bulk(warning);
 }
 
-std::string_view IteratorName(const Query& query) {
-  using Kind = QueryNode::Kind;
-  if (query.knn) return "VECTOR";
-  switch (query.root.kind) {
-    case Kind::kNothing:
-      return "EMPTY";
-    case Kind::kAll:
-      return "WILDCARD";
-    case Kind::kTerm:
-      return "TEXT";
-    case Kind::kPhrase:
-    case Kind::kAnd:
-      return "INTERSECT";
-    case Kind::kNot:
-      return "NOT";
-    case Kind::kOptional:
-      return "OPTIONAL";
-    case Kind::kTag:
-      return "TAG";
-    case Kind::kNumeric:
-      return "NUMERIC";
-    case Kind::kGeo:
-      return "GEO";
-    case Kind::kShape:
-      return "GEO-SHAPE";
-    case Kind::kMissing:
-      return "MISSING";
-    case Kind::kVectorRange:
-      return "VECTOR";
-    default:
-      return "UNION";
-  }
-}
-
 }  // namespace
 
 Resumable ReplySearch(ReplyWriter& reply, const SearchRequest& request, SearchResult& result) {
-  if (request.profile) BeginProfile(reply);
+  const bool profiled = request.query.options.profile != nullptr;
+  if (profiled) BeginProfile(reply);
   for (Resumable rows = ReplySearchRows(reply, request, result); rows.Next();) co_yield {};
-  if (request.profile) EndProfile(reply, *request.profile, request.query, result.total, SearchWarning(request, result));
-}
-
-void BeginProfile(ReplyWriter& reply) {
-  if (reply.version() == 2) return reply.Array(2);
-  reply.Map(2);
-  reply.SimpleString("Results");
-}
-
-void EndProfile(ReplyWriter& reply, const SearchRequest::Profile& profile, const Query& query, uint64_t matches,
-                std::string_view warning) {
-  if (reply.version() == 3) reply.SimpleString("Profile");
-  reply.Map(2);
-  reply.SimpleString("Shards");
-  reply.Array(1);
-  reply.Map(6);
-  reply.SimpleString("Total profile time");
-  reply.Double(static_cast<double>(MonotonicUs() - profile.start_us) / 1000);
-  reply.SimpleString("Parsing time");
-  reply.Double(static_cast<double>(profile.parsed_us - profile.start_us) / 1000);
-  reply.SimpleString("Pipeline creation time");
-  reply.Double(0);  // it is part of the parsing time
-  reply.SimpleString("Warning");
-  reply.Bulk(warning.empty() ? "None" : warning);
-  reply.SimpleString("Iterators profile");
-  reply.Map(2);
-  reply.SimpleString("Type");
-  reply.SimpleString(IteratorName(query));
-  reply.SimpleString("Counter");
-  reply.Integer(static_cast<int64_t>(matches));
-  reply.SimpleString("Plan");
-  reply.Bulk(profile.plan);
-  reply.SimpleString("Coordinator");
-  reply.Map(0);
+  if (profiled) EndProfile(reply, result.profiles, result.merge_profile);
 }
 
 }  // namespace tessera::search

@@ -16,18 +16,12 @@ namespace tessera::search {
 
 struct SearchRequest : QueryRequest {
   uint64_t offset = 0, limit = 10;
-  bool no_content = false, with_scores = false, with_payloads = false, with_sort_keys = false;
+  bool no_content = false, with_scores = false, with_payloads = false, with_sort_keys = false, with_ids = false;
   std::optional<std::string> sort_by;
   bool descending = false;
   std::optional<NamedValues> returned;  // RETURN: the field or path, and the name in the reply
   std::optional<HighlightOptions> highlight;
   std::optional<SummaryOptions> summary;
-  // For FT.PROFILE.
-  struct Profile {
-    int64_t start_us = 0, parsed_us = 0;
-    std::string plan;
-  };
-  std::optional<Profile> profile;
 };
 
 struct SortKey {
@@ -52,6 +46,9 @@ struct SearchResult {
   bool timed_out = false;
   std::string warning;         // about other shards
   std::deque<SearchRow> rows;  // in the order of the reply
+  // For FT.PROFILE: of each shard, and of the merge in a cluster.
+  std::vector<aggregate::Value> profiles;
+  aggregate::Value merge_profile;
 };
 
 // `arguments` start with the query string.
@@ -71,9 +68,5 @@ Resumable MergeSearchRows(const SearchRequest& request, SearchResult& whole);
 
 // The reply of FT.SEARCH, or of FT.PROFILE if the request has a profile. It frees the rows as it goes.
 Resumable ReplySearch(protocol::ReplyWriter& reply, const SearchRequest& request, SearchResult& result);
-// The reply of FT.PROFILE: BeginProfile, then the results, then EndProfile.
-void BeginProfile(protocol::ReplyWriter& reply);
-void EndProfile(protocol::ReplyWriter& reply, const SearchRequest::Profile& profile, const Query& query,
-                uint64_t matches, std::string_view warning);
 
 }  // namespace tessera::search

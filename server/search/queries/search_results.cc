@@ -5,7 +5,9 @@
 #include <cmath>
 
 #include "server/search/engine/aggregate/pipeline.h"
+#include "server/search/engine/profile.h"
 #include "server/search/indexes/documents.h"
+#include "server/search/queries/reply_parts.h"
 #include "server/search/queries/search_request.h"
 #include "server/store/background_free.h"
 #include "server/types/json/text.h"
@@ -59,6 +61,7 @@ class RowCollector {
   void Add(const Hit& hit) {
     ++total_;
     if (kept_max_ == 0) return;
+    const Stopwatch watch(MeterOf(request_.query, &QueryProfile::sorter));
     Kept kept{.row = {.score = hit.score, .sequence = hit.sequence}};
     if (request_.query.knn) kept.row.knn_distance = hit.distances[static_cast<size_t>(request_.query.knn->distance)];
     if (request_.sort_by) kept.row.sort_key = SortKeyOf(hit);
@@ -98,6 +101,9 @@ class RowCollector {
   SearchResult& Finish(bool timed_out) {
     result_.total = total_;
     result_.timed_out = timed_out;
+    if (request_.query.options.profile != nullptr)
+      result_.profiles = {
+          DescribeRun(request_.query, Processors(), WarningOf(request_.query, timed_out ? kTimeoutError : ""))};
     return result_;
   }
 
@@ -114,6 +120,21 @@ class RowCollector {
     const SearchRequest& request;
     bool operator()(const Kept& a, const Kept& b) const { return ComesBefore(request, a.row, b.row); }
   };
+
+  std::vector<Processor> Processors() const {
+    const QueryProfile& profile = *request_.query.options.profile;
+    const uint64_t rows = result_.rows.size();
+    std::vector<Processor> processors = ProcessorsOfRun(request_.query);
+    if (kept_max_ == 0) {
+      processors.push_back({"Counter", {1, 0}});
+      return processors;
+    }
+    processors.push_back({"Sorter", {kept_.size() + rows, profile.sorter.time_us}});
+    if (scope_ == SearchScope::kWhole && request_.offset > 0) processors.push_back({"Pager/Limiter", {rows, 0}});
+    if (!request_.no_content) processors.push_back({"Loader", {rows, profile.loader.time_us}});
+    if (highlighter_) processors.push_back({"Highlighter", {rows, 0}});  // its time is part of the loader's
+    return processors;
+  }
 
   // The row has a place in `kept_`, whose blocks have spare capacity, and then in `result_`.
   static size_t BytesOf(const Kept& kept) {
@@ -260,7 +281,10 @@ class SearchConsumer final : public HitConsumer {
       : request_(std::move(request)), rows_(keyspace, std::move(live), request_, scope), done_(std::move(done)) {}
 
   void Add(const Hit& hit) override { rows_.Add(hit); }
-  bool FinishSome() override { return loading_.Next(); }
+  bool FinishSome() override {
+    const Stopwatch watch(MeterOf(request_.query, &QueryProfile::loader));
+    return loading_.Next();
+  }
   Resumable Finish(protocol::ReplyWriter& reply, bool timed_out) override {
     return done_(reply, request_, rows_.Finish(timed_out));
   }

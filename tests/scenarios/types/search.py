@@ -73,7 +73,7 @@ def test_words(options):
     equal(sorted(found(client, "castle").split()), ["b", "c"])
     equal(client.ok("FT.SYNDUMP", "idx"), [b"castle", [b"place"], b"home", [b"place"]])
     equal(client.ok("FT.EXPLAIN", "idx", '"far home" -x'), b"INTERSECT {\n  EXACT {\n    far\n    home\n  }\n  NOT{\n"
-          b"    UNION {\n      x\n      +x(expanded)\n      <s(expanded)\n    }\n  }\n}\n")  # fmt: skip
+          b"    UNION {\n      x\n      +x(expanded)\n      <S(expanded)\n    }\n  }\n}\n")  # fmt: skip
 
 
 def test_chinese(options):
@@ -207,6 +207,8 @@ def test_long_work_leaves_room_for_others(options):
 
     slow = ("FT.SEARCH", "idx", " ".join(f"-@n:[{-i} {-i}]" for i in range(1, 50_000)), "DIALECT", 2)
     refused(client, (*slow, "TIMEOUT", 1), "Timeout limit was reached")
+    profile = client.ok("FT.PROFILE", "idx", "SEARCH", "QUERY", " ".join(slow[2].split()[:2000]), "DIALECT", 2, "TIMEOUT", 1)[1][1][0]
+    equal(profile[profile.index(b"Warning") + 1], b"Timeout limit was reached")
     client.send(*slow)
     eventually(lambda: server.info("clients")["blocked_clients"] in (1, "1"), what="the query runs in slices")
     equal(other.pipeline([("DEL", 5), ("HSET", 6, "n", -1), ("FT.SEARCH", "idx", "@n:[5 7]", "NOCONTENT")])[2], [1, b"7"])

@@ -80,7 +80,8 @@ def check_syntax(db):
     for query, keys in {
         "@f:{$p}": "a", "$w": "a", "$w*": "a", "@f:{$u}": "b", r'@f:{"corp\ann"}': "b", r"@f:{corp\\ann}": "b", r"@t:(eats\fish)": "b",
         '"gard"*': "a", '@t:(*"chen")': "c", "*'tch'*": "c", "@f:{$a $b chair}": "c", "@f:{big $b chair | 42}": "ac",
-        "@n:[0..inf]": "a", "@n:[-2..4]": "b", '""': "", "(" * 150 + "@f:{42}" + " | @f:{x})" * 150: "a",
+        "@n:[0..inf]": "a", "@n:[0 + inf]": "a", "@n:[-2..4]": "b",
+        '""': "", "(" * 150 + "@f:{42}" + " | @f:{x})" * 150: "a",
     }.items():  # fmt: skip
         db.finds(query, keys, *parameters)
     db.finds("@f:{'42'}", "a", "DIALECT", 1)
@@ -181,6 +182,9 @@ def check_aggregation(db):
     db.define("SCHEMA n NUMERIC g TAG none NUMERIC", a={"n": 1, "g": "x"}, b={"n": 2, "g": "y"}, c={"n": 3, "g": "y", "e": "z"})
     equal(db("FT.AGGREGATE i * GROUPBY 0 REDUCE SUM 1 @none AS s APPLY 5/0 AS q")[1], ["s", "nan", "q", "nan"])
     equal(db("FT.AGGREGATE i * SORTBY 1 @n MAX 1 LIMIT 0 2"), [3, ["n", "1"], ["n", "2"]])
+    equal(db("FT.AGGREGATE i * LIMIT 0 1 SORTBY 1 @n MAX 2"), [3, ["n", "1"], ["n", "2"]])
+    equal(db("FT.AGGREGATE i * WITHSCORES SCORER DOCSCORE WITHSORTKEYS SORTBY 1 @n MAX 1"), [3, "1", "#1", ["n", "1"]])
+    equal(db.resp3("FT.AGGREGATE i * WITHSCORES WITHSORTKEYS NOCONTENT GROUPBY 0")["results"], [{"score": 0, "sortkey": None, "values": []}])
     equal(db("FT.AGGREGATE i * WITHCOUNT WITHCURSOR COUNT 2")[0], [3, [], []])
     for arguments, rows in {
         "FIELDS 2 @n @none SORTBY 2 @n DESC LIMIT 1 5": [{"n": "2"}, {"n": "1"}],
@@ -200,6 +204,69 @@ def check_hybrid(db):
     contains(rows[0]["score"][1][0], "final score: 0 [text: no match] + 1 / (constant 60.00 + rank 1)")
     contains(str(rows[1]["score"]), "['Text scorer: BM25STD', [['Final BM25")
     equal(db.resp3(f"FT.PROFILE i HYBRID QUERY {query}", *vector)["Results"]["total_results"], 2)
+
+
+def check_profiles(db):
+    db.define("SCHEMA t TEXT g TAG n NUMERIC v VECTOR FLAT 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC L2", **{
+        "{a}1": {"t": "red rose", "g": "x", "n": 1, "v": floats(1)}, "{a}2": {"t": "red robin", "g": "y", "n": 2, "v": floats(2)},
+        "{a}3": {"t": "red", "g": "x", "n": 3, "v": floats(3)}, "b": {"t": "sky", "n": 4, "v": floats(4)}})  # fmt: skip
+    clustered = len(db.servers) > 1
+    owner = max(db("CLUSTER SLOTS"))[2][2] if clustered else None
+
+    def profile(line):
+        """The profiles of the shard with the keys {a}, and of the merge."""
+        reply = db.client3.ok("FT.PROFILE", "i", *shlex.split(line), "PARAMS", 2, "v", floats(0), "DIALECT", 2)
+        whole = decoded(reply[b"Profile"])
+        equal(len(whole["Shards"]), len(db.servers))
+        return next(shard for shard in whole["Shards"] if shard.get("Shard ID") == owner), whole["Coordinator"]
+
+    def tree(node):
+        assert node["Time"] >= 0
+        children = node.get("Child iterators", [node["Child iterator"]] if "Child iterator" in node else [])
+        name = node.get("Term", node.get("Query type", node.get("Vector search mode", node["Type"])))
+        return [name, node["Counter"], *([children] if isinstance(children, str) else map(tree, children))]
+
+    def steps(entry):
+        return [(step["Type"], step["Counter"]) for step in entry.get("Result processors profile", [])]
+
+    for query, expected in {
+        "'red ro*'": ["INTERSECT", 2, ["PREFIX - ro", 2, ["robin", 1], ["rose", 1]], ["red", 2]],
+        "'rose | @g:{x} | nothing'": ["UNION", 2, ["rose", 1], ["x", 2]],
+        "'@n:[2 3] -@g:{y} -nothing'": ["INTERSECT", 1, ["2 - 3", 2], ["NOT", 1, ["y", 1]]],
+        "'red nothing'": ["EMPTY", 0], "'red=>[KNN 2 @v $v]'": ["HYBRID_ADHOC_BF", 2, ["red", 3]],
+    }.items():  # fmt: skip
+        equal(tree(profile("SEARCH QUERY " + query)[0]["Iterators profile"]), expected, query)
+    shard, merge = profile("SEARCH LIMITED QUERY ro* LIMIT 0 1")
+    equal((shard["Plan"], "Post Processing time" in merge), ("PREFIX{ro*}\n", clustered))
+    equal(tree(shard["Iterators profile"]), ["PREFIX - ro", 2, "The number of iterators in the union is 2"])
+    equal(steps(shard), [("Index", 2), ("Scorer", 2), ("Sorter", 1), ("Loader", 1)])
+    shard, merge = profile("AGGREGATE QUERY red APPLY @n*2 AS m FILTER @m>2 GROUPBY 1 @g SORTBY 1 @g LIMIT 1 1")
+    equal(steps(shard) + steps(merge), [
+        ("Index", 3), ("Loader", 3), *[("Network", 3)] * clustered, ("Projector - Operator *", 3), ("Filter - Predicate >", 2),
+        ("Grouper", 2), ("Sorter", 2), ("Pager/Limiter", 1)])  # fmt: skip
+    shard, merge = profile("HYBRID QUERY SEARCH rose VSIM @v $v KNN 2 K 2")
+    equal([tree(shard[part]["Iterators profile"]) for part in ("SEARCH", "VSIM")], [["rose", 1], ["STANDARD_KNN", 2]])
+    equal(steps(merge)[0], ("Hybrid Merger", 2))
+    shards = db("FT.PROFILE i SEARCH QUERY " + "-(" * 120 + "red" + ")" * 120, "NOCONTENT")[1][1]
+    equal([shard[-2] for shard in shards], ["Plan"] * len(db.servers), "RESP2, and a deep tree")
+
+
+def check_sounds_and_spelling(db):
+    names = {"a": "michael thomas", "b": "schmidt laugh", "c": "jose bacchus"}
+    db.define("SCHEMA t TEXT PHONETIC dm:en u TEXT", **{key: {"t": text, "u": key + "eer"} for key, text in names.items()}, d={"t": "deer"})
+    for query, keys in {"mikel tomas": "a", "shmit laff": "b", "hosay bakus": "c", "smith": ""}.items():
+        db.finds(query, keys)
+    db.finds("tomas", "a", "EXPANDER", "unknown")
+    equal(db("FT.SPELLCHECK i '@t:zeer @u:eer' DIALECT 2 FULLSCOREINFO"),
+          [4, ["TERM", "zeer", [["1", "deer"]]], ["TERM", "eer", [["1", "aeer"], ["1", "beer"], ["1", "ceer"]]]])  # fmt: skip
+    equal([type(part) for part in db("FT.SEARCH i thomas WITHRAWIDS NOCONTENT")], [int, str, int])
+    db.refuses("FT.DROPINDEX i DD now", "wrong number of arguments")
+    db.define("ON JSON TEMPORARY 1000 SCHEMA $.v AS v VECTOR FLAT 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC L2 $.s AS s GEOSHAPE", a={"v": []}, b={})
+    db.finds("*", "b")
+    assert 900 < db("FT.DEBUG TTL i") <= 1000
+    equal([db("FT.DEBUG GC_FORCEINVOKE i"), db("FT.CURSOR GC i 0")], ["DONE", 0])
+    equal(db("FT.EXPLAIN i '@s:[WITHIN $p]' PARAMS 2 p 'POINT(1 2)' DIALECT 2"), "GEOSHAPE{2 POINT(1 2)}\n")
+    db.refuses("FT.SEARCH i '*=>[KNN 1 @v $p HYBRID_POLICY x]' PARAMS 2 p aaaa DIALECT 2", "invalid hybrid policy was given")
 
 
 def check_vamana(db):
@@ -370,6 +437,9 @@ def test_options(options):
     for setting in ("MAXSEARCHRESULTS 1", "DEFAULT_SCORER docscore", "INDEX_CURSOR_LIMIT 0", "_PRINT_PROFILE_CLOCK false"):
         db("FT.CONFIG SET " + setting)
     equal(db("FT.SEARCH i * NOCONTENT WITHSCORES"), [2, "a", "1"])
+    equal(db("FT.PROFILE i SEARCH QUERY birds VERBATIM LIMIT 0 0")[1][1], [[
+        "Warning", ["None"], "Iterators profile", ["Type", "TEXT", "Term", "birds", "Number of reading operations", 1, "Estimated number of matches", 1],
+        "Result processors profile", [["Type", "Index", "Results processed", 1], ["Type", "Counter", "Results processed", 1]]]])  # fmt: skip
     db.refuses("FT.AGGREGATE i * WITHCURSOR", "INDEX_CURSOR_LIMIT of 0")
     for command in ("FT.SEARCH x *", "FT.INFO x", "FT.DROPINDEX x", "FT.ALIASADD y x", "FT.SYNDUMP x"):
         db.refuses(command, "SEARCH_INDEX_NOT_FOUND Index not found: x")

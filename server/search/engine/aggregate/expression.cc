@@ -24,6 +24,10 @@ class Expression::Parser {
     return expression;
   }
 
+  static std::string_view SignOf(Operation operation) {
+    return std::ranges::find(kOperators, operation, &Operator::operation)->sign;
+  }
+
  private:
   // Parsing, evaluating and destroying an expression all recurse.
   static constexpr int kDepthMax = 256;
@@ -218,6 +222,14 @@ class Expression::Parser {
 
 Expression Expression::Parse(std::string_view text, const Names& names, ByteBudget& budget, std::string& error) {
   return Parser(text, names, budget, error).ParseAll();
+}
+
+std::string Expression::Description() const {
+  if (function_ != nullptr) return "Function " + std::string(function_->name);
+  if (operation_ == Operation::kConstant) return "Literal " + constant_.ToText().substr(0, 100);
+  if (operation_ == Operation::kColumn) return "Property " + constant_.text.substr(0, 100);
+  if (operation_ == Operation::kNot) return "Inverted";
+  return (operation_ < Operation::kAdd ? "Predicate " : "Operator ") + std::string(Parser::SignOf(operation_));
 }
 
 Value Expression::Evaluate(const Row& row, ByteBudget& budget, std::string& error) const {

@@ -37,6 +37,8 @@ class Expression {
   // that an evaluation makes.
   static Expression Parse(std::string_view text, const Names& names, ByteBudget& budget, std::string& error);
   Value Evaluate(const Row& row, ByteBudget& budget, std::string& error) const;
+  // The outermost operation as FT.PROFILE names it, such as "Function upper".
+  std::string Description() const;
 
  private:
   class Parser;

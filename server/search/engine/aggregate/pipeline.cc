@@ -15,6 +15,11 @@ class Pipeline::Builder {
   void Build() {
     pipeline_.columns_ = source_.computed;
     pipeline_.hidden_.assign(source_.hidden, true);
+    if (source_.parts.score) pipeline_.score_column_ = source_.computed.size() - 1;
+    if (source_.hides_score) {
+      pipeline_.hidden_.resize(source_.computed.size());
+      pipeline_.hidden_.back() = true;
+    }
     for (const Steps::Load& load : steps_.loads) {
       const std::optional<size_t> column = Find(load.alias);
       if (!column)
@@ -130,6 +135,7 @@ class Pipeline::Builder {
         for (const Step::Property& by : step.properties)
           if (const size_t column = Require(by.name); std::ranges::count(order, column, &SortColumn::column) == 0)
             order.push_back({column, by.descending});
+        if (!order.empty()) pipeline_.sort_column_ = order.front().column;
         return SortStage(std::move(order), SortedRowsNeeded(index));
       }
       default:
@@ -170,6 +176,7 @@ class Pipeline::Builder {
     if (!pipeline_.grouped_) pipeline_.width_ = pipeline_.columns_.size();
     pipeline_.grouped_ = true;
     pipeline_.hidden_.clear();
+    pipeline_.score_column_ = pipeline_.sort_column_ = std::nullopt;
     pipeline_.columns_ = std::move(names);
     return GroupStage(std::move(keys), std::move(reducers));
   }
@@ -180,7 +187,7 @@ class Pipeline::Builder {
   std::string& error_;
 };
 
-Pipeline::Pipeline(const Steps& steps, const Source& source) : expands_(source.expands) {
+Pipeline::Pipeline(const Steps& steps, const Source& source) : parts_(source.parts), expands_(source.expands) {
   progress_.budget = source.budget;
   progress_.groups_max = source.groups_max;
   Builder(*this, steps, source).Build();
@@ -189,14 +196,37 @@ Pipeline::Pipeline(const Steps& steps, const Source& source) : expands_(source.e
     stages_[i]->progress = &progress_;
     if (i > 0) stages_[i - 1]->next = stages_[i].get();
   }
+  first_ = stages_.front().get();
+}
+
+void Pipeline::Measure() {
+  meters_.resize(stages_.size());
+  for (size_t i = 0; i < stages_.size(); ++i) {
+    meters_[i].gauge = MeterStage(meters_[i].pushes);
+    meters_[i].gauge->next = stages_[i].get();
+    (i == 0 ? first_ : stages_[i - 1]->next) = meters_[i].gauge.get();
+  }
+}
+
+void Pipeline::AddProcessors(std::vector<Processor>& processors) const {
+  for (size_t i = 0; i + 1 < meters_.size(); ++i) {
+    const Meter &in = meters_[i].pushes, &out = meters_[i + 1].pushes;
+    Processor processor = {stages_[i]->Description(),
+                           {out.count, in.time_us + meters_[i].flushes.time_us - out.time_us}};
+    // As in Redis, a limit that the sorter has already applied is no step of its own.
+    if (i > 0 && processors.back().type == "Sorter" && processor.type == "Pager/Limiter" && in.count == out.count)
+      continue;
+    processors.push_back(std::move(processor));
+  }
 }
 
 void Pipeline::Push(Row row) {
-  if (error().empty()) stages_.front()->Push(std::move(row));
+  if (error().empty()) first_->Push(std::move(row));
 }
 
 bool Pipeline::FinishSome() {
   if (!error().empty() || finished_stages_ == stages_.size()) return false;
+  const Stopwatch watch(meters_.empty() ? nullptr : &meters_[finished_stages_].flushes);
   if (!stages_[finished_stages_]->FlushRow()) ++finished_stages_;
   return true;
 }

@@ -14,6 +14,7 @@
 
 #include "server/search/engine/aggregate/stages.h"
 #include "server/search/engine/aggregate/steps.h"
+#include "server/search/engine/profile.h"
 
 namespace tessera::search::aggregate {
 
@@ -21,12 +22,18 @@ inline constexpr std::string_view kKeyProperty = "__key";
 
 class Pipeline {
  public:
+  // What a reply shows of each row.
+  struct Parts {
+    bool score = false, sort_key = false, fields = true;
+  };
   struct Source {
     // The properties that the query computes, such as scores. They are the first columns.
     std::vector<std::string> computed;
     size_t hidden = 0;  // so many of them, from the first, are in the reply only if LOAD names them
     std::function<bool(std::string_view)> in_schema, is_sortable;
     std::function<std::optional<std::string_view>(std::string_view)> parameter;
+    Parts parts = {};  // with `score`, that is the last of the computed properties
+    bool hides_score = false;
     bool json = false;
     bool expands = false;          // FORMAT EXPAND
     bool divides_by_zero = false;  // see Expression::Names
@@ -54,6 +61,11 @@ class Pipeline {
   // With matched_terms(), this column takes HitDetails::terms.
   std::optional<size_t> terms_column() const { return terms_column_; }
   bool expands() const { return expands_; }
+  const Parts& parts() const { return parts_; }
+
+  // For FT.PROFILE. Call Measure before the first Push. The other call appends a processor for each step.
+  void Measure();
+  void AddProcessors(std::vector<Processor>& processors) const;
 
   void Push(Row row);
   // Does one row's worth of the work that follows the last Push. Returns false when the output is complete.
@@ -75,16 +87,26 @@ class Pipeline {
 
   // The names and values of an output row, in the order of the reply. They point into the row and the pipeline.
   std::vector<std::pair<std::string_view, const Value*>> FieldsOf(const Row& row) const;
+  // A group has the score 0, and a row that no SORTBY has seen has no sort key.
+  double ScoreOf(const Row& row) const { return score_column_ ? row[*score_column_].number : 0; }
+  Value SortKeyOf(const Row& row) const { return sort_column_ ? row[*sort_column_] : Value(); }
 
  private:
   class Builder;
+  struct StageMeters {
+    std::unique_ptr<Stage> gauge;  // in front of the stage
+    Meter pushes, flushes;
+  };
 
   Progress progress_;
   std::vector<std::unique_ptr<Stage>> stages_;
+  std::vector<StageMeters> meters_;  // by stage, or empty
+  Stage* first_ = nullptr;
   size_t finished_stages_ = 0;
   size_t width_ = 0;
   std::vector<Input> inputs_;
-  std::optional<size_t> all_fields_column_, terms_column_;
+  std::optional<size_t> all_fields_column_, terms_column_, score_column_, sort_column_;
+  Parts parts_;
   std::vector<std::string> columns_;
   std::vector<bool> hidden_;  // by column; may be shorter
   bool grouped_ = false, expands_ = false;

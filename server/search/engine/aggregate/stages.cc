@@ -29,6 +29,7 @@ class Applier final : public Stage {
     if (progress->error.empty()) next->Push(std::move(row));
     progress->Release(bytes);
   }
+  std::string Description() const override { return "Projector - " + expression_.Description(); }
 
  private:
   Expression expression_;
@@ -42,6 +43,7 @@ class RowFilter final : public Stage {
   void Push(Row row) override {
     if (Evaluate(condition_, row, *progress).IsTrue() && progress->error.empty()) next->Push(std::move(row));
   }
+  std::string Description() const override { return "Filter - " + condition_.Description(); }
 
  private:
   Expression condition_;
@@ -89,6 +91,7 @@ class Grouper final : public Stage {
     next->Push(std::move(group.row));
     return true;
   }
+  std::string Description() const override { return "Grouper"; }
 
  private:
   struct Group {
@@ -157,6 +160,7 @@ class Sorter final : public Stage {
     next->Push(std::move(row));
     return true;
   }
+  std::string Description() const override { return "Sorter"; }
 
  private:
   struct Before {
@@ -180,9 +184,24 @@ class Limiter final : public Stage {
     else
       ++progress->rows_cut;
   }
+  std::string Description() const override { return "Pager/Limiter"; }
 
  private:
   uint64_t offset_, count_, seen_ = 0;
+};
+
+class Gauge final : public Stage {
+ public:
+  explicit Gauge(Meter& meter) : meter_(meter) {}
+
+  void Push(Row row) override {
+    const Stopwatch watch(&meter_);
+    ++meter_.count;
+    next->Push(std::move(row));
+  }
+
+ private:
+  Meter& meter_;
 };
 
 class Collector final : public Stage {
@@ -225,6 +244,8 @@ std::unique_ptr<Stage> SortStage(std::vector<SortColumn> order, uint64_t count) 
 }
 
 std::unique_ptr<Stage> LimitStage(uint64_t offset, uint64_t count) { return std::make_unique<Limiter>(offset, count); }
+
+std::unique_ptr<Stage> MeterStage(Meter& meter) { return std::make_unique<Gauge>(meter); }
 
 std::unique_ptr<Stage> OutputStage() { return std::make_unique<Collector>(); }
 

@@ -11,6 +11,7 @@
 #include "server/search/engine/aggregate/expression.h"
 #include "server/search/engine/aggregate/reducers.h"
 #include "server/search/engine/aggregate/value.h"
+#include "server/search/engine/meter.h"
 
 namespace tessera::search::aggregate {
 
@@ -35,6 +36,8 @@ class Stage {
   virtual void Push(Row row) = 0;
   // Called after the last Push. Passes on one of the rows that the stage holds, or returns false if none is left.
   virtual bool FlushRow() { return false; }
+  // The name in FT.PROFILE.
+  virtual std::string Description() const { return {}; }
 
   Progress* progress = nullptr;
   Stage* next = nullptr;
@@ -48,6 +51,8 @@ std::unique_ptr<Stage> GroupStage(std::vector<size_t> keys, std::vector<Reducer>
 std::unique_ptr<Stage> SortStage(std::vector<SortColumn> order, uint64_t count);
 std::unique_ptr<Stage> LimitStage(uint64_t offset, uint64_t count);
 std::unique_ptr<Stage> OutputStage();
+// Counts the rows that pass, and the time that the later stages take for them.
+std::unique_ptr<Stage> MeterStage(Meter& meter);
 
 size_t MemoryBytesOf(const Row& row);
 

@@ -131,6 +131,7 @@ bool Steps::ParseNext(ArgReader& args) {
   }
   // As in Redis, LIMIT and SORTBY next to each other mean the same in both orders.
   const bool after_limit = step.kind == Step::Kind::kSort && !list.empty() && list.back().kind == Step::Kind::kLimit;
+  if (after_limit && step.count) list.back().count = std::exchange(step.count, std::nullopt);  // the later one counts
   list.insert(list.end() - (after_limit ? 1 : 0), std::move(step));
   if (list.size() > kStepsMax) args.Fail("The aggregation has too many steps");
   return true;

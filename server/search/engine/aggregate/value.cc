@@ -25,7 +25,7 @@ void EncodeValue(const Value& value, std::string& out) {
 }
 
 bool DecodeValue(std::string_view& bytes, int depth, Value& value) {
-  if (bytes.empty() || static_cast<uint8_t>(bytes[0]) > static_cast<uint8_t>(Value::Kind::kList)) return false;
+  if (bytes.empty() || static_cast<uint8_t>(bytes[0]) > static_cast<uint8_t>(Value::Kind::kMap)) return false;
   value.kind = static_cast<Value::Kind>(bytes[0]);
   bytes.remove_prefix(1);
   if (value.absent()) return true;
@@ -47,7 +47,8 @@ bool DecodeValue(std::string_view& bytes, int depth, Value& value) {
   std::vector<Value> items;
   while (items.size() < head)
     if (!DecodeValue(bytes, depth + 1, items.emplace_back())) return false;
-  value = Value::List(std::move(items));
+  if (value.is(Value::Kind::kMap) && items.size() % 2 != 0) return false;
+  value = value.is(Value::Kind::kMap) ? Value::Map(std::move(items)) : Value::List(std::move(items));
   return true;
 }
 
