@@ -135,7 +135,7 @@ def test_t_digest_replies(options):
         ])  # fmt: skip
         assert math.isnan(client("TDIGEST.MIN", "t"))
         info = client("TDIGEST.INFO", "u")
-        equal([info[b"Compression"], info[b"Capacity"], info[b"Observations"]], [50, 310, 30])
+        equal([info[b"Compression"], info[b"Capacity"], info[b"Observations"], info[b"Memory usage"]], [50, 310, 30, 4968])
 
 
 def test_t_digest_quantiles_err_within_the_size_of_a_centroid(options):
