@@ -24,7 +24,7 @@ constexpr size_t kQueuedKeysMax = 10'000, kHotPerCommandMax = 16;
 constexpr uint64_t kExpandAllBelow = 70, kCompressAtOnceFrom = 80, kExpandHotBelow = 90, kSpareHotBelow = 95;
 constexpr uint64_t kHotPercent = 1, kHotPercentOfCache = 5, kOvershootPercent = 10;
 // Compaction does not run during a load, so the gaps that a later pass would leave must stay small.
-constexpr uint64_t kCompressLoadedFrom = 20;
+constexpr uint64_t kCompressLoadedFrom = 20, kTightLoadFrom = 90;
 
 constexpr int64_t kCompressionTickUs = 90'000;
 constexpr size_t kTicksPerHalfLife = 100;  // of the uses, on an idle server
@@ -197,6 +197,12 @@ void Compression::OnCommandEnd() {
   for (const auto& [db, key] : expanded_) Offer(db, key, /*retries=*/false, /*counts_if_hot=*/true);
   expanded_.clear();
   const Role role = role_();
+  // A load that may not fit needs the best dictionary, also if its data seems unchanged.
+  if (role != Role::kLoading) is_load_tight_ = false;
+  if (role == Role::kLoading && !is_load_tight_ && transient_bytes() == 0 && UsesPercent(kTightLoadFrom)) {
+    is_load_tight_ = true;
+    trainer_.ExpectChange();
+  }
   if (!written_.empty()) {
     // A pass takes the rest of a large MSET.
     const Slice slice(MonotonicUs(), kAfterWriteUs);
@@ -216,7 +222,8 @@ bool Compression::Relieve(size_t excess) {
   if (!is_on_ || !HasUrgentWork()) return false;
   const auto data = [this] { return keyspace_.entry_bytes() + keyspace_.heap_bytes(); };
   const size_t before = data(), goal = MonotonicUs() < next_relief_us_ ? 0 : excess - std::min(excess, excess_left_);
-  if (data_at_shortage_ == 0) data_at_shortage_ = before;
+  // After a load, the pass may finish before anything is evicted.
+  if (data_at_shortage_ == 0 || role_() == Role::kLoading) data_at_shortage_ = before;
   if (!pass_ && !trainer_.is_training()) StartPass();
   for (const Slice slice(MonotonicUs(), kCompressionReliefUs);
        data() + goal > before && HasUrgentWork() && !slice.IsOver();) {

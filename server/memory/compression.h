@@ -86,7 +86,7 @@ class Compression final : private store::ChangeObserver, private store::Compress
   MemoryMeter& meter_;
   const std::function<Role()> role_;
   store::CompressedValues* values_ = nullptr;  // null while the option is off and nothing is compressed
-  bool is_on_ = false;
+  bool is_on_ = false, is_load_tight_ = false;
   AccessSketch uses_;
   DictionaryTrainer trainer_;
 

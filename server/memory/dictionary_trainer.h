@@ -18,6 +18,11 @@ class DictionaryTrainer {
  public:
   // The current dictionary has compressed this value to `compressed_bytes`.
   void OnValue(std::string_view plain, size_t compressed_bytes);
+  // Takes the next values as samples.
+  void ExpectChange() {
+    has_data_changed_ = true;
+    bytes_to_skip_ = 0;
+  }
   // Starts a training if there are enough samples. With `is_complete`, no more values are coming for now.
   void TrainIfDue(const std::string& current, bool is_complete, int64_t now_us);
   bool is_training() const { return result_.valid(); }

@@ -101,9 +101,10 @@ def test_each_kind_of_data_gets_a_dictionary_while_it_loads(options):
         send(server, writes(records(count, vocabulary=db), kinds=1), database=db)
     server.call("SAVE")
     server.kill()
-    server.start(value_compression="yes", maxmemory=12 * MB)
+    server.start(value_compression="yes", maxmemory=10 * MB, maxmemory_policy="allkeys-lru")
     assert figure(server, "dictionaries") >= 3
     wait_for_saving(server, 3 * count - 100, 0.8)  # a few look hot
+    equal(server.info()["evicted_keys"], "0")
 
 
 def test_a_full_server_refuses_writes_to_compressed_hashes(options):
