@@ -15,7 +15,7 @@ namespace tessera {
 namespace {
 
 constexpr size_t kDictionaryBytesMax = 110 << 10;
-constexpr size_t kBytesPerSampleMax = 16 << 10;
+constexpr size_t kBytesPerSampleMax = 16 << 10, kHoldOutEvery = 7;
 // The first dictionary should come soon. The later ones are a few percent better.
 constexpr size_t kSampleBytesMin = 32 << 10, kFirstSampleBytes = 1 << 20, kSampleBytes = 4 << 20;
 constexpr size_t kTrainingTableBytes = 12 << 20;
@@ -41,16 +41,23 @@ void DictionaryTrainer::OnValue(std::string_view plain, size_t compressed_bytes)
     recent_plain_ = recent_compressed_ = 0;
   }
   bytes_to_skip_ -= std::min(bytes_to_skip_, plain.size());
-  if (bytes_to_skip_ != 0 || plain.empty() || samples_.bytes.size() >= SampleBytesWanted()) return;
+  if (bytes_to_skip_ != 0 || plain.empty() || samples_.total_bytes >= SampleBytesWanted()) return;
   if (is_training() && !discards_result_) return;
   samples_.bytes.reserve(SampleBytesWanted() + kBytesPerSampleMax);
-  samples_.bytes += plain.substr(0, kBytesPerSampleMax);
-  samples_.sizes.push_back(std::min(plain.size(), kBytesPerSampleMax));
+  plain = plain.substr(0, kBytesPerSampleMax);
+  samples_.total_bytes += plain.size();
+  // They are spread over all samples, because the data may change in between.
+  if ((samples_.sizes.size() + samples_.held_out.size()) % kHoldOutEvery == 0) {
+    samples_.held_out.emplace_back(plain);
+    return;
+  }
+  samples_.bytes += plain;
+  samples_.sizes.push_back(plain.size());
 }
 
 void DictionaryTrainer::TrainIfDue(const std::string& current, bool is_complete, int64_t now_us) {
   const size_t needed = !is_complete ? SampleBytesWanted() : is_untrained() ? kSampleBytesMin : kFirstSampleBytes;
-  if (is_training() || samples_.bytes.size() < needed || now_us < next_training_us_) return;
+  if (is_training() || samples_.total_bytes < needed || now_us < next_training_us_) return;
   next_training_us_ = std::max(next_training_us_, now_us - kTrainingsAtOnce * kTrainEveryUs) + kTrainEveryUs;
   ratio_at_training_ = recent_ratio_;
   try {
@@ -67,18 +74,17 @@ DictionaryTrainer::Result DictionaryTrainer::Train(const Samples& samples, std::
   pthread_sigmask(SIG_BLOCK, &signals, nullptr);
   setpriority(PRIO_PROCESS, static_cast<id_t>(gettid()), kNiceness);
 
-  const size_t trained = samples.sizes.size() * 7 / 8;
-  std::string content(std::min(kDictionaryBytesMax, samples.bytes.size() / 10), '\0');
+  std::string content(std::min(kDictionaryBytesMax, samples.total_bytes / 10), '\0');
   const size_t bytes = ZDICT_trainFromBuffer(content.data(), content.size(), samples.bytes.data(), samples.sizes.data(),
-                                             static_cast<unsigned>(trained));
+                                             static_cast<unsigned>(samples.sizes.size()));
   content.resize(ZDICT_isError(bytes) != 0 ? 0 : bytes);
   const auto ratio_of = [&](std::string candidate) {
     store::Dictionary dictionary(std::move(candidate));
     std::string frames;
     size_t plain = 0;
-    for (size_t i = samples.sizes.size(); i-- > trained;) {
-      plain += samples.sizes[i];
-      dictionary.AppendFrame({&samples.bytes[samples.bytes.size() - plain], samples.sizes[i]}, frames);
+    for (const std::string& sample : samples.held_out) {
+      plain += sample.size();
+      dictionary.AppendFrame(sample, frames);
     }
     return static_cast<double>(frames.size()) / static_cast<double>(plain);
   };
@@ -106,7 +112,8 @@ void DictionaryTrainer::Reset() {
 }
 
 size_t DictionaryTrainer::memory_bytes() const {
-  return samples_.bytes.capacity() + (is_training() ? SampleBytesWanted() + kTrainingTableBytes : 0);
+  const size_t held_out_bytes = samples_.total_bytes - samples_.bytes.size();
+  return samples_.bytes.capacity() + held_out_bytes + (is_training() ? SampleBytesWanted() + kTrainingTableBytes : 0);
 }
 
 }  // namespace tessera

@@ -40,6 +40,8 @@ class DictionaryTrainer {
   struct Samples {
     std::string bytes;
     std::vector<size_t> sizes;
+    std::vector<std::string> held_out;  // to judge the dictionary
+    size_t total_bytes = 0;             // of both
   };
   struct Result {
     std::optional<std::string> dictionary;
