@@ -320,7 +320,8 @@ constexpr CommandRow kSubcommands[] = {
     OfAllDatabases(Subcommand("syncplan", -3, kAdmin | kNoScript | kNoMulti | kTells, InCluster<on::SyncPlan>, "7.2.0",
                               kPerNode, "Exchanges reports and steps for the declared shape between nodes (internal).",
                               {}, kNondeterministic)),
-    Subcommand("syncshared", -3, kShares | kWhilePaused, WithSecrets<OnBus<on::SyncShared>>, "7.2.0",
+    // The slow log has the command that changed the settings. The exchanges go on after its reply.
+    Subcommand("syncshared", -3, kShares | kWhilePaused | kSkipSlowlog, WithSecrets<OnBus<on::SyncShared>>, "7.2.0",
                "O(N) in the size of the settings.", "Exchanges the shared settings between nodes (internal).", {},
                kNondeterministic),
     OfAllDatabases(Subcommand("syncslots", -3, kAdministers | kInStream | kSystemCommand, InCluster<on::SyncSlots>,
