@@ -8,7 +8,10 @@
 namespace tessera::tools {
 
 KeyWriter::KeyWriter(const Connector& connector, const std::vector<Primary>& primaries, KeyEncoder::Target encoding)
-    : router_(connector, primaries, std::bind_front(&KeyWriter::OnReply, this)), encoder_(encoding) {}
+    : router_(connector, primaries, std::bind_front(&KeyWriter::OnReply, this)), encoder_(encoding) {
+  // A server that compresses values may be full only until its next dictionary is ready.
+  if (std::ranges::any_of(primaries, &Primary::compresses)) router_.WaitForMemory();
+}
 
 // Only EXISTS replies with an integer.
 bool KeyWriter::OnReply(const Router::Request& request, const Reply& reply) {

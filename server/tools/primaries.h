@@ -16,6 +16,7 @@ struct Primary {
   Reply Refresh();
   bool in_cluster() const { return info.Number("cluster_enabled") == 1; }
   bool in_group() const { return info.Has("failover_group"); }
+  bool compresses() const { return info.Has("compression_values"); }
 
   std::unique_ptr<Connection> connection;
   status::Fields info = {};

@@ -94,7 +94,8 @@ Error Router::Settle(Node& node, Request request, const Reply& reply) {
   const bool asked = reply.IsError() && reply.text.starts_with("ASK ");
   // With synchronous replication, a slow replica causes this reply.
   const bool uncommitted = request.replies == 1 && reply.IsError() && reply.text.starts_with("UNCOMMITTED ");
-  const bool may_repeat = moved || asked || uncommitted || IsTemporary(reply);
+  const bool full = waits_for_memory_ && reply.IsError() && reply.text.starts_with("OOM ");
+  const bool may_repeat = moved || asked || uncommitted || full || IsTemporary(reply);
   if (may_repeat ? request.deadline && request.deadline->passed() : !on_reply_(request, reply))
     return fmt::format("key {}: {}", protocol::Quoted(request.key.substr(0, kKeyBytesShown)),
                        node.connection->Describe(reply));

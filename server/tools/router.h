@@ -32,6 +32,9 @@ class Router {
   // Uses the connections of the primaries, which must cover all slots.
   Router(const Connector& connector, const std::vector<Primary>& primaries, OnReply on_reply);
 
+  // Makes OOM a temporary error.
+  void WaitForMemory() { waits_for_memory_ = true; }
+
   Error Add(Request request);
   // Waits for the replies to all requests.
   Error Finish();
@@ -63,7 +66,7 @@ class Router {
   std::list<Node> nodes_;
   std::array<Node*, cluster::kSlotCount> owners_ = {};
   size_t queued_bytes_ = 0;
-  bool must_pause_ = false;
+  bool must_pause_ = false, waits_for_memory_ = false;
 };
 
 }  // namespace tessera::tools

@@ -50,7 +50,7 @@ struct MemoryLimit {
   std::string_view name;
 };
 MemoryLimit MemoryLimitOf(const Primary& node) {
-  if (node.info.Has("compression_values")) return {};  // nobody knows how much will fit
+  if (node.compresses()) return {};  // nobody knows how much will fit
   if (const uint64_t bytes = InfoBytes(node, "maxmemory")) return {bytes, "its maxmemory"};
   return {InfoBytes(node, "container_memory_limit"), "the memory limit of its container"};
 }

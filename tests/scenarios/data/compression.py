@@ -8,6 +8,7 @@ import pytest
 
 from support import http
 from support.backups import backup, new_server, restore, send
+from support.cluster_tool import finish_tool, start_tool
 from support.peak_memory import MB, peak_bytes
 from support.ports import free_port
 from support.scenario import contains, equal
@@ -219,6 +220,19 @@ def test_a_dataset_that_fits_only_compressed(options, policy):
     send(server, [("HDEL", number, "id") for number in range(1, MANY, 3)])
     equal(server.call("DBSIZE"), MANY)
     assert int(server.info()["used_memory"]) < 24 * MB and figure(server, "values") > MANY / 2
+
+
+def test_a_restore_waits_for_memory(options):
+    source, target = new_server(options), new_server(options, value_compression="yes", maxmemory=1)
+    send(source, writes(records(300)))
+    path = backup(options, source)
+    restore(options, path, target, "--timeout", 3, exit_code=1, says="OOM")
+    target.call("CONFIG", "RESETSTAT")
+    process = start_tool(options.server, "restore", path, "--address", target.address)
+    eventually(lambda: int(target.info()["total_error_replies"]) > 600, 60, "the restore repeats its writes")
+    target.call("CONFIG", "SET", "maxmemory", 0)
+    finish_tool(process, says="Restored 300 keys")
+    equal(target.call("DEBUG", "DIGEST"), source.call("DEBUG", "DIGEST"))
 
 
 @pytest.mark.extended
