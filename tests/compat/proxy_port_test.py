@@ -190,6 +190,8 @@ def test_every_command_of_the_table(options):
 
     def run(clients, command, keys):
         words = [word if isinstance(word, bytes) else str(word).encode() for word in command]
+        # Each node has its own sequence of random numbers.
+        words = [b"math.randomseed(%d) %s" % (chance.randrange(1000), word) if b"math.random(" in word else word for word in words]
         text = b" ".join(words).decode("latin-1")
         if not (frames := ask_both(clients, words)):
             return

@@ -16,9 +16,11 @@
 namespace tessera::proxy {
 namespace {
 
-// Commands that name no key, or are malformed, go to the first shard.
+// Commands that name no key, or are malformed, go to the first shard. But CMS.MERGE looks at its destination before it
+// rejects its number of keys.
 Part BeginPartFor(const Request& request, int slot) {
-  return slot == kNoKeys ? BeginKeylessPart(request, 0) : BeginPart(request, slot);
+  if (slot != kNoKeys) return BeginPart(request, slot);
+  return BeginKeylessPart(request, request.row.name == "cms.merge" ? cluster::SlotOf(request.argv[1]) : 0);
 }
 
 // MIGRATE ... KEYS. It is not atomic on one server either: it may fail after some of its keys.

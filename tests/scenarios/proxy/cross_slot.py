@@ -191,6 +191,7 @@ def test_limits_and_figures(options):
     contains(client("EVAL", drain, 2, A, B), b"exceed proxy-max-transfer")
     client.ok("CONFIG", "SET", "proxy-max-transfer", "1mb")
     equal(client("EVAL", drain, 2, A, B), 4996)
+    equal({client("CMS.MERGE", key, 2, A).code for key in (B, C)}, {"WRONGTYPE"}, "the error of one server, although no keys are found")
 
 
 def test_scripts_and_functions(options):
