@@ -15,10 +15,10 @@
 namespace tessera {
 namespace {
 
-// A batch thread does not preempt the loop when it wakes up. The lowest priority would let other processes starve
-// the workers, and queries would time out.
+// A batch thread does not preempt the loop when it wakes up. With less niceness, the loop often waits for the end of
+// a worker's time slice. With more, other processes would starve the workers, and queries would time out.
 void LowerThreadPriority() {
-  constexpr int kNiceness = 5;
+  constexpr int kNiceness = 10;
   const sched_param none{};
   sched_setscheduler(0, SCHED_BATCH, &none);
   setpriority(PRIO_PROCESS, 0, getpriority(PRIO_PROCESS, 0) + kNiceness);
