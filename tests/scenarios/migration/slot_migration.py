@@ -228,8 +228,9 @@ def test_what_is_dropped_stays_dropped(options):
 @pytest.mark.extended
 def test_replicas_are_waited_for_while_keys_are_dropped(options):
     """Otherwise their unread output would disconnect them, and they would need a full synchronisation."""
-    cluster = Cluster(options.server, 6, appendonly="no")
+    cluster = Cluster(options.server, 6, appendonly="no", repl_diskless_sync_delay=0)
     cluster.create(replicas=1)
+    cluster.wait_until_replicas_online()  # a replica that stops right after its snapshot has no stream yet
     source, target = source_and_target(cluster)
     replica = cluster.by_id(next(id for id, node in cluster.nodes().items() if node.primary_id == node_id(source)))
     with source.client(timeout_s=60) as client:
