@@ -226,7 +226,7 @@ def test_a_restore_waits_for_memory(options):
     source, target = new_server(options), new_server(options, value_compression="yes", maxmemory=1)
     send(source, writes(records(300)))
     path = backup(options, source)
-    restore(options, path, target, "--timeout", 3, exit_code=1, says="OOM")
+    restore(options, path, target, "--timeout", 10, exit_code=1, says="OOM")  # it also limits each reply
     target.call("CONFIG", "RESETSTAT")
     process = start_tool(options.server, "restore", path, "--address", target.address)
     eventually(lambda: int(target.info()["total_error_replies"]) > 600, 60, "the restore repeats its writes")
