@@ -230,7 +230,7 @@ def test_replicas_are_waited_for_while_keys_are_dropped(options):
     """Otherwise their unread output would disconnect them, and they would need a full synchronisation."""
     cluster = Cluster(options.server, 6, appendonly="no", repl_diskless_sync_delay=0)
     cluster.create(replicas=1)
-    cluster.wait_until_replicas_online()  # a replica that stops right after its snapshot has no stream yet
+    cluster.wait_until_replicas_online()  # the keys must reach the replica as a stream, not in its first snapshot
     source, target = source_and_target(cluster)
     replica = cluster.by_id(next(id for id, node in cluster.nodes().items() if node.primary_id == node_id(source)))
     with source.client(timeout_s=60) as client:
