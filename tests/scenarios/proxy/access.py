@@ -52,15 +52,20 @@ def test_the_owner_checks_the_clients_own_user(options):
     contains(admin("GET", "b"), b"refuses masteruser and masterauth: NOAUTH")
 
 
-def test_tls_and_a_password_through_a_spare(options):
+def secured_shards_and_spare(binary):
+    """All nodes require TLS and the password "pw". Only the spare has a proxy-port."""
     authority = Authority()
     tls = authority.client(authority.issue("client"))
-    cluster = ShapedCluster(options.server, 3, 0, tls, requirepass="pw", masterauth="pw", cluster_node_timeout=15_000, **authority.server_options())
+    cluster = ShapedCluster(binary, 3, 0, tls, requirepass="pw", masterauth="pw", cluster_node_timeout=15_000, **authority.server_options())
     for _ in range(3):
         cluster.add()
     cluster.wait_for("done")
-    spare = cluster.add(proxy_port=free_port())
-    client, value = connect(spare, tls=tls), b"x" * 3_000_000
+    return cluster, cluster.add(proxy_port=free_port())
+
+
+def test_tls_and_a_password_through_a_spare(options):
+    cluster, spare = secured_shards_and_spare(options.server)
+    client, value = connect(spare, tls=cluster.tls), b"x" * 3_000_000
     equal(client("GET", "b").code, "NOAUTH")
     equal(client.pipeline([("AUTH", "pw"), *(("SET", key, value) for key in KEYS), ("DBSIZE",)]), [b"OK"] * 4 + [3])
     client.ok("CONFIG", "SET", "cluster-shards", 4)
@@ -69,6 +74,29 @@ def test_tls_and_a_password_through_a_spare(options):
     plain = connect(spare)
     plain.send("PING")
     assert plain.at_end()
+
+
+def test_shards_resolve_a_transaction_over_tls(options):
+    cluster, spare = secured_shards_and_spare(options.server)
+    client = connect(spare, tls=cluster.tls)
+    client.ok("AUTH", "pw")
+    client.ok("MSET", *(word for key in KEYS for word in (key, "old")))
+    shards = sorted(cluster.primaries(), key=lambda server: server.call("CLUSTER", "MYSHARDID"))  # the order in which they are locked
+
+    def wait_for_locks(server, count):
+        eventually(lambda: server.info()["proxy_open_transactions"] == str(count), 60, f"{server} has {count} locks")
+
+    for server in shards:
+        wait_for_locks(server, 0)
+    with shards[2].client() as pause:
+        pause.ok("CLUSTER", "TXN", "PAUSE")
+        client.send("MSET", *(word for key in KEYS for word in (key, "new")))
+        wait_for_locks(shards[2], 3)  # the pause has two
+        spare.kill()
+    for server in shards:
+        wait_for_locks(server, 0)
+    equal(shards[1].info()["proxy_transaction_recoveries"], "1")
+    equal([server.call("GET", *server.call("KEYS", "*")) for server in shards], [b"old"] * 3)
 
 
 def test_the_port_needs_a_cluster(options):
