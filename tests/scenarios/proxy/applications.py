@@ -48,15 +48,23 @@ def primary_with_successor(cluster, entry):
     return primary
 
 
+def print_queues_and_clients(entry):
+    """Tells a job that waits from one that is lost, and a worker that asks from one that does not."""
+    with connect(entry) as client:
+        print({queue: client("LLEN", queue) for queue in client.ok("KEYS", "*") if client("TYPE", queue) == b"list"})
+        print(client.ok("CLIENT", "LIST").decode(), {name: value for name, value in client.info().items() if name.startswith("proxy_")})
+
+
 class Application(Background):
     def __init__(self, name, url):
         super().__init__()
         self.name, self.log = name, Path(temporary_directory(), "output")
         environment = {**os.environ, "REDIS_URL": url, "RQ_REDIS_URL": url}
+        # In a session of their own, the programs miss the SIGHUP and SIGCONT that follow when the shell that began the tests exits.
         with self.log.open("a") as log:
             self.processes = [
                 subprocess.Popen(["setpriv", "--pdeathsig", "KILL", *command.split()], cwd=Path(__file__).with_suffix(""), env=environment,
-                                 stdin=subprocess.PIPE, stdout=log, stderr=log, bufsize=0)
+                                 stdin=subprocess.PIPE, stdout=log, stderr=log, bufsize=0, start_new_session=True)
                 for command in PROGRAMS[name]
             ]  # fmt: skip
 
@@ -73,7 +81,8 @@ class Application(Background):
         for process in self.processes:
             process.kill()
             process.wait()
-        print(f"--- {self.name}", *(line for line in self.log.read_text().splitlines() if not re.search(r"^$|^accepted|^done|jid=", line)), sep="\n")
+        print(f"--- {self.name}, with these jobs not done:", *sorted(self.jobs("accepted") - self.jobs("done")))
+        print(*(line for line in self.log.read_text().splitlines() if not re.search(r"^$|^accepted|^done|jid=", line)), sep="\n")
 
     def jobs(self, state):
         return set(re.findall(rf"^{state} (\d+)", self.log.read_text(), re.MULTILINE))
@@ -92,11 +101,20 @@ class Application(Background):
         for worker in self.processes[1:]:
             worker.send_signal(signal.SIGCONT)
 
+    def wait_until(self, condition, what):
+        def holds():
+            assert not self.error, self.error
+            for process in self.processes:
+                assert process.poll() is None, f"{process.args} has ended with {process.returncode}"
+            return condition()
+
+        eventually(holds, 120, f"{self.name} {what}")
+
     def goes_on(self):
         goal = len(self.jobs("accepted")) + 5
-        eventually(lambda: len(self.jobs("accepted")) >= goal, 120, f"{self.name} accepts jobs")
+        self.wait_until(lambda: len(self.jobs("accepted")) >= goal, "accepts jobs")
         accepted = self.jobs("accepted")
-        eventually(lambda: accepted <= self.jobs("done"), 120, f"{self.name} does all accepted jobs")
+        self.wait_until(lambda: accepted <= self.jobs("done"), "does all accepted jobs")
 
 
 @pytest.mark.extended
@@ -110,8 +128,12 @@ def test_no_job_is_lost(options):
         applications = [stack.enter_context(Application(name, f"redis://127.0.0.1:{entry.options['proxy-port']}")) for name in PROGRAMS]
 
         def all_go_on():
-            for application in applications:
-                application.goes_on()
+            try:
+                for application in applications:
+                    application.goes_on()
+            except AssertionError:
+                print_queues_and_clients(entry)
+                raise
 
         all_go_on()
         entry.call("CONFIG", "SET", "cluster-shards", 4)
