@@ -47,6 +47,25 @@ uint16_t ToShortFloat(double number, int fraction_bits) {
   return static_cast<uint16_t>(bits | (std::signbit(number) ? 0x8000 : 0));
 }
 
+// Writes whole blocks, padded with zeros. Their fixed length lets the compiler use vector instructions.
+void SplitFloats(std::string_view floats, char* upper, char* lower) {
+  constexpr size_t kBlock = 16;
+  for (size_t at = 0; at < floats.size(); at += kBlock * sizeof(float)) {
+    float values[kBlock] = {};
+    if (floats.size() - at >= sizeof values)
+      std::memcpy(values, &floats[at], sizeof values);
+    else
+      std::memcpy(values, &floats[at], floats.size() - at);
+    uint16_t uppers[kBlock], lowers[kBlock];
+    for (size_t i = 0; i < kBlock; ++i) {
+      uppers[i] = SplitFloat32::Upper(values[i]);
+      lowers[i] = SplitFloat32::Lower(values[i]);
+    }
+    std::memcpy(upper + at / 2, uppers, sizeof uppers);
+    std::memcpy(lower + at / 2, lowers, sizeof lowers);
+  }
+}
+
 template <typename T>
 T ToInteger(double number) {
   using Limits = std::numeric_limits<T>;
@@ -110,12 +129,7 @@ Point Space::ToPoint(std::string_view vector, std::optional<double> scale) const
   Point point(point_bytes(), '\0');
   char* elements = &point[header_bytes_];
   if (estimates()) {
-    for (size_t i = 0; i < dimensions_; ++i) {
-      const auto value = processor::kernels::Read<float>(&vector[4 * i]);
-      const uint16_t upper = SplitFloat32::Upper(value), lower = SplitFloat32::Lower(value);
-      std::memcpy(elements + 2 * i, &upper, 2);
-      std::memcpy(elements + estimate_bytes_ + 2 * i, &lower, 2);
-    }
+    SplitFloats(vector, elements, elements + estimate_bytes_);
   } else {
     vector.copy(elements, vector_bytes_);
   }

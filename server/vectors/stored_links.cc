@@ -124,11 +124,18 @@ Resumable LinkReader::ReadLinks() {
     for (; stored.TakeFrom(chunk) && !damaged_; ++number) {
       if (stored.is_entry && nodes_[number].slot != kNone && stored.level == links_.Level(entry_))
         entry_ = nodes_[number].slot;
+      PrefetchLinksOf(stored.layers[0]);
       for (int layer = 0; layer <= stored.level; ++layer)
         for (uint32_t earlier = 0; TakeNumber(stored.layers[layer], earlier);) AddLink(number, earlier, layer);
       if (number % 16 == 0) co_yield {};
     }
   }
+}
+
+// The neighbours of a node are anywhere in memory.
+void LinkReader::PrefetchLinksOf(std::string_view numbers) const {
+  for (uint32_t number = 0; TakeNumber(numbers, number);)
+    if (number < nodes_.size() && nodes_[number].slot != kNone) links_.Prefetch(nodes_[number].slot);
 }
 
 void LinkReader::AddLink(uint32_t number, uint32_t earlier, int layer) {

@@ -52,6 +52,7 @@ class LinkReader {
   Resumable MoveMatchesToFront();
   Resumable ReadLinks();
   Resumable Repair();
+  void PrefetchLinksOf(std::string_view numbers) const;
   void AddLink(uint32_t number, uint32_t earlier, int layer);
 
   Index& index_;
