@@ -82,6 +82,8 @@ void RequestReader::Consume(std::string_view bytes, size_t used, InputBlock& spa
   requests.keys[0] = {};
   requests.incomplete = false;
   requests.protocol_error.clear();
+  max_requests = std::min(max_requests, requests_ahead_);
+  requests_ahead_ = std::min(2 * requests_ahead_, kRequestsAhead);
   size_t parsed = from;
   while (requests.count < max_requests && parsed < bytes.size()) {
     const bool is_inline = bytes[parsed] != '*';

@@ -66,11 +66,14 @@ class RequestReader {
   // Whether the input ends in the middle of an argument.
   bool awaits_argument() const { return parser_.needed_hint() != 0; }
 
-  // Parses up to `max_requests` requests, starting at `bytes[from]`.
+  // Parses up to `max_requests` requests, starting at `bytes[from]`. The first calls after a Rewind parse fewer.
   void ParseAhead(std::string_view bytes, size_t from, size_t max_requests, ParsedRequests& requests);
   protocol::RequestParser::Limits& limits() { return parser_.limits(); }
   // Call this if some parsed requests were not executed. They will be parsed again.
-  void Rewind() { parser_.Reset(); }
+  void Rewind() {
+    parser_.Reset();
+    requests_ahead_ = 1;
+  }
 
   void Clear();  // discards the buffered input
   size_t buffered_bytes() const { return buffer_.size() - consumed_; }
@@ -86,6 +89,8 @@ class RequestReader {
   size_t consumed_ = 0;     // the offset of the first unexecuted request in `buffer_`
   size_t kept_ = 0;         // the size of `buffer_` at the last PrepareRead()
   char* shared_ = nullptr;  // the destination of the last read, if `kept_` is 0
+  // It doubles with each ParseAhead. Otherwise a pipeline of commands that block would be parsed again for each.
+  size_t requests_ahead_ = kRequestsAhead;
 };
 
 }  // namespace tessera

@@ -57,6 +57,21 @@ TEST(RequestReader, ReadsALargeValueAndItsOptionsWithoutMovingThem) {
   EXPECT_EQ(requests.argv[0], (std::vector<std::string_view>{"SET", "k", value, "EX", "60"}));
 }
 
+TEST(RequestReader, ParsesLittleAheadWhileRequestsAreInterrupted) {
+  std::string pipeline;
+  for (size_t i = 0; i < 2 * kRequestsAhead; ++i) pipeline += "*1\r\n$4\r\nPING\r\n";
+  RequestReader reader;
+  ParsedRequests requests;
+  const auto parse = [&] {
+    reader.ParseAhead(pipeline, 0, kRequestsAhead, requests);
+    return requests.count;
+  };
+  EXPECT_EQ(parse(), kRequestsAhead);
+  reader.Rewind();
+  for (size_t expected = 1; expected <= kRequestsAhead; expected *= 2) EXPECT_EQ(parse(), expected);
+  EXPECT_EQ(parse(), kRequestsAhead);
+}
+
 TEST(StreamingCopy, CopiesExactlyTheRangeAtEveryAlignment) {
   const std::string from = SeededBytes(30'000);
   for (size_t offset = 0; offset <= 64; ++offset) {
