@@ -177,9 +177,14 @@ size_t EntryRef::string_length() const {
   return AsString(scratch).size();
 }
 
+// A function of its own, so that EntryRef::object stays small enough to be inlined.
+[[gnu::noinline, gnu::cold]] static Object* ExpandedObjectOf(EntryRef entry) {
+  return entry.compressed_form() != nullptr ? CompressedValues::ExpansionOf(entry).object : nullptr;
+}
+
 Object* EntryRef::object() const {
   if (encoding() == Encoding::kObject) return static_cast<Object*>(ReadPointer(PartsOf(block_).value));
-  return compressed_form() != nullptr ? CompressedValues::ExpansionOf(*this).object : nullptr;
+  return is_compressed() ? ExpandedObjectOf(*this) : nullptr;
 }
 
 size_t EntryRef::MemoryBytes() const {

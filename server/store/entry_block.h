@@ -57,7 +57,7 @@ struct EntryParts {
   const uint8_t* value;
 };
 
-inline EntryParts PartsOf(const uint8_t* block) {
+[[gnu::always_inline]] inline EntryParts PartsOf(const uint8_t* block) {
   EntryParts parts;
   parts.expiry = ReadVarint(block + kKeyLengthOffset, &parts.key_size);
   parts.key = parts.expiry + ExpiryBytesOf(block[0]);

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "server/commands/edit.h"
+#include "server/store/compressed_values.h"
 #include "server/store/set_object.h"
 
 namespace tessera {
@@ -15,9 +16,9 @@ namespace tessera {
 // that. It may be missing or of another type.
 inline store::EntryRef DeleteDueMembers(CommandContext& ctx, std::string_view key, store::EntryRef entry,
                                         Argv members = {}) {
-  if (!entry || entry.type() != store::Type::kSet || !ValueOf<store::Set>(entry)->some_expire()) [[likely]]
+  if (!entry || store::CompressedValues::FirstElementExpiryMs(entry) == store::kNoExpiry) [[likely]]
     return entry;
-  if (IsReplay(ctx.session)) return entry;
+  if (entry.type() != store::Type::kSet || IsReplay(ctx.session)) return entry;
   constexpr size_t kOthersAtOnce = 100;
   (void)ctx.db().ExpireElements(key, members.empty() ? SIZE_MAX : kOthersAtOnce, members);
   return ctx.db().Peek(key);
@@ -42,6 +43,13 @@ class LiveSets {
  public:
   // `entry` is missing or a set, and is invalid afterwards. Returns null if no member is left.
   const store::Set* Of(CommandContext& ctx, std::string_view key, store::EntryRef entry) {
+    const auto* set = ValueOf<store::Set>(entry);
+    return set != nullptr && set->some_expire() ? WithoutDueMembers(ctx, key, entry) : set;
+  }
+
+ private:
+  [[gnu::noinline]] const store::Set* WithoutDueMembers(CommandContext& ctx, std::string_view key,
+                                                        store::EntryRef entry) {
     const auto* set = ValueOf<store::Set>(DeleteDueMembers(ctx, key, entry));
     // A write must see what a replica will see.
     if (set == nullptr || !set->HasDue(ctx.keyspace.now_ms()) || ctx.row.can_write()) return set;
@@ -50,7 +58,6 @@ class LiveSets {
     return copy.size() > 0 ? &copy : nullptr;
   }
 
- private:
   std::vector<std::unique_ptr<store::Object>> copies_;
 };
 
