@@ -89,7 +89,7 @@ class RequestReader {
   size_t consumed_ = 0;     // the offset of the first unexecuted request in `buffer_`
   size_t kept_ = 0;         // the size of `buffer_` at the last PrepareRead()
   char* shared_ = nullptr;  // the destination of the last read, if `kept_` is 0
-  // It doubles with each ParseAhead. Otherwise a pipeline of commands that block would be parsed again for each.
+  // Rewind lowers it, so that a pipeline of blocking commands is not parsed again for each. ParseAhead doubles it.
   size_t requests_ahead_ = kRequestsAhead;
 };
 

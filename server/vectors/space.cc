@@ -49,7 +49,7 @@ uint16_t ToShortFloat(double number, int fraction_bits) {
 
 // Writes whole blocks, padded with zeros. Their fixed length lets the compiler use vector instructions.
 void SplitFloats(std::string_view floats, char* upper, char* lower) {
-  constexpr size_t kBlock = 16;
+  constexpr size_t kBlock = 16;  // as in LayoutOf
   for (size_t at = 0; at < floats.size(); at += kBlock * sizeof(float)) {
     float values[kBlock] = {};
     if (floats.size() - at >= sizeof values)

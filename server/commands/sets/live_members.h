@@ -1,5 +1,5 @@
 // Keeps expired members of a set away from commands. A primary deletes them, and a node that may not delete hides them.
-// Commands from the primary or the AOF see every member. A set without expiries costs one test of a flag.
+// Commands from the primary or the AOF see every member. A set without expiries needs one quick check.
 #pragma once
 
 #include <memory>

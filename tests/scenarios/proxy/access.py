@@ -1,5 +1,7 @@
 """Users, TLS and limits on proxy-port, and who may forward requests."""
 
+from pathlib import Path
+
 import pytest
 
 from support.certificates import Authority
@@ -52,11 +54,11 @@ def test_the_owner_checks_the_clients_own_user(options):
     contains(admin("GET", "b"), b"refuses masteruser and masterauth: NOAUTH")
 
 
-def secured_shards_and_spare(binary):
+def secured_shards_and_spare(binary, timeout_ms=15_000):
     """All nodes require TLS and the password "pw". Only the spare has a proxy-port."""
     authority = Authority()
     tls = authority.client(authority.issue("client"))
-    cluster = ShapedCluster(binary, 3, 0, tls, requirepass="pw", masterauth="pw", cluster_node_timeout=15_000, **authority.server_options())
+    cluster = ShapedCluster(binary, 3, 0, tls, requirepass="pw", masterauth="pw", cluster_node_timeout=timeout_ms, **authority.server_options())
     for _ in range(3):
         cluster.add()
     cluster.wait_for("done")
@@ -77,11 +79,13 @@ def test_tls_and_a_password_through_a_spare(options):
 
 
 def test_shards_resolve_a_transaction_over_tls(options):
-    cluster, spare = secured_shards_and_spare(options.server)
+    cluster, spare = secured_shards_and_spare(options.server, timeout_ms=120_000)  # the pause ends within it
     client = connect(spare, tls=cluster.tls)
     client.ok("AUTH", "pw")
     client.ok("MSET", *(word for key in KEYS for word in (key, "old")))
-    shards = sorted(cluster.primaries(), key=lambda server: server.call("CLUSTER", "MYSHARDID"))  # the order in which they are locked
+    ids = {server: server.call("CLUSTER", "MYSHARDID") for server in cluster.primaries()}
+    eventually(lambda: all(id in Path(spare.path("nodes.conf")).read_bytes() for id in ids.values()), 60, "the spare knows the shards' IDs")
+    shards = sorted(ids, key=ids.get)  # the order in which they are locked
 
     def wait_for_locks(server, count):
         eventually(lambda: server.info()["proxy_open_transactions"] == str(count), 60, f"{server} has {count} locks")

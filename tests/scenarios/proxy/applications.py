@@ -17,6 +17,7 @@ from support.in_sync import wait_for_in_sync
 from support.ports import free_port
 from support.process import temporary_directory
 from support.proxy_port import connect
+from support.resp import ReplyError
 from support.shaped_cluster import ShapedCluster
 from support.wait import eventually
 
@@ -49,10 +50,11 @@ def primary_with_successor(cluster, entry):
 
 
 def print_queues_and_clients(entry):
-    """Tells a job that waits from one that is lost, and a worker that asks from one that does not."""
-    with connect(entry) as client:
+    """Shows whether a job is still queued, and whether its worker is polling."""
+    with contextlib.suppress(OSError, ReplyError), connect(entry) as client:
+        print({name: value for name, value in client.info().items() if name.startswith("proxy_")})
+        print(client.ok("CLIENT", "LIST").decode())
         print({queue: client("LLEN", queue) for queue in client.ok("KEYS", "*") if client("TYPE", queue) == b"list"})
-        print(client.ok("CLIENT", "LIST").decode(), {name: value for name, value in client.info().items() if name.startswith("proxy_")})
 
 
 class Application(Background):
@@ -60,7 +62,7 @@ class Application(Background):
         super().__init__()
         self.name, self.log = name, Path(temporary_directory(), "output")
         environment = {**os.environ, "REDIS_URL": url, "RQ_REDIS_URL": url}
-        # In a session of their own, the programs miss the SIGHUP and SIGCONT that follow when the shell that began the tests exits.
+        # The programs get their own session. A process group with a stopped worker receives SIGHUP and SIGCONT when its shell exits.
         with self.log.open("a") as log:
             self.processes = [
                 subprocess.Popen(["setpriv", "--pdeathsig", "KILL", *command.split()], cwd=Path(__file__).with_suffix(""), env=environment,
@@ -92,8 +94,8 @@ class Application(Background):
         """The worker sends nothing meanwhile. It may exit if one of its own writes gets UNCOMMITTED, as when a single server crashes."""
         for worker in self.processes[1:]:
             worker.send_signal(signal.SIGSTOP)
-            eventually(lambda: is_in_state(worker.pid, "T"), 120, "the worker stops")  # it may be in fork()
-            eventually(lambda: len(self.jobs("accepted") - self.jobs("done")) >= BACKLOG, 120, f"jobs of {self.name} wait")
+            self.wait_until(lambda: is_in_state(worker.pid, "T"), "stops")  # it may be in fork()
+            self.wait_until(lambda: len(self.jobs("accepted") - self.jobs("done")) >= BACKLOG, "has jobs that wait")
             children = Path(f"/proc/{worker.pid}/task/{worker.pid}/children")
             for child in children.read_text().split() if children.exists() else []:  # RQ runs each job in one
                 eventually(lambda: is_in_state(child, "Z"), 120, "the running job ends")
