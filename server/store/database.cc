@@ -375,7 +375,8 @@ void Database::NoteFeature(const KeyRef& key, const Feature* before, const Featu
   ++keyspace_.features_created_[now];
 }
 
-bool Database::ExpireElements(const KeyRef& key, size_t limit, std::span<const std::string_view> wanted) {
+[[gnu::noinline]] bool Database::ExpireElements(const KeyRef& key, size_t limit,
+                                                std::span<const std::string_view> wanted) {
   const EntryRef entry = Peek(key);
   if (!entry) return false;
   const int64_t first_ms = CompressedValues::FirstElementExpiryMs(entry);

@@ -108,7 +108,7 @@ std::string_view RenderInteger(int64_t value, IntScratch& scratch) {
 
 const FlatForm* EntryRef::compressed_form() const { return is_compressed() ? FormOfCompressed(*this) : nullptr; }
 
-Type EntryRef::type() const {
+[[gnu::flatten]] Type EntryRef::type() const {
   if (encoding() == Encoding::kObject) return object()->type();
   const FlatForm* form = compressed_form();
   return form != nullptr ? form->type : Type::kString;

@@ -18,7 +18,7 @@ using store::EntryRef;
 using store::IntScratch;
 using store::Set;
 
-void SAdd(CommandContext& ctx) {
+[[gnu::flatten]] void SAdd(CommandContext& ctx) {
   const std::string_view key = ctx.argv[1];
   const EntryRef entry = FindSetForWrite(ctx, key, ctx.argv.subspan(2));
   if (!CheckType(ctx, entry, store::Type::kSet)) return;
@@ -37,7 +37,7 @@ void SAdd(CommandContext& ctx) {
   ctx.reply.Integer(added);
 }
 
-void SRem(CommandContext& ctx) {
+[[gnu::flatten]] void SRem(CommandContext& ctx) {
   const std::string_view key = ctx.argv[1];
   const EntryRef entry = FindSetForWrite(ctx, key, ctx.argv.subspan(2));
   if (!CheckType(ctx, entry, store::Type::kSet)) return;
