@@ -1,8 +1,8 @@
 # The shell that owns sockets, clocks and the event loop: one library per layer. A layer may use only those before it in this
 # list. With shared libraries (preset asan), the linker rejects an upward dependency.
 # Otherwise the layers that a plus sign joins are one library, which compiles faster.
-set(libraries base vectors store config rows values acl records net clients+memory+execution+durability+replication scripting cluster
-              shards+process+status+metrics commands types search frontend)
+set(libraries base vectors store config rows values acl records net threads+clients+memory+execution+durability+replication scripting
+              cluster shards+process+status+metrics commands types search requests+proxy+frontend)
 if(BUILD_SHARED_LIBS)
   string(REPLACE + ";" libraries "${libraries}")
 endif()
@@ -40,7 +40,7 @@ include(search/search.cmake)
 target_link_libraries(server_store PUBLIC ${XXHASH_LIBRARY} ${ZSTD_LIBRARY} PRIVATE ${LZF_LIBRARY})
 target_link_libraries(server_config PUBLIC ${MD_LIBRARY})
 target_link_libraries(server_commands PRIVATE ${TRE_LIBRARY})
-target_link_libraries(server_records PUBLIC spdlog::spdlog backtrace ${IBERTY_LIBRARY})
+target_link_libraries(server_records PUBLIC spdlog::spdlog Threads::Threads backtrace ${IBERTY_LIBRARY})
 target_link_libraries(server_net PUBLIC Threads::Threads OpenSSL::SSL)
 include(scripting/engines.cmake)
 target_compile_definitions(server_base PUBLIC TESSERA_VERSION="${PROJECT_VERSION}")
@@ -63,6 +63,9 @@ endif()
 set(standard_headers <fmt/format.h> <algorithm> <charconv> <chrono> <cmath> <deque> <functional> <map> <memory> <optional> <random>
                      <set> <span> <string> <string_view> <unordered_map> <utility> <vector>)
 set(upper_libraries server_commands server_types server_search server_frontend server_tools server_parts)
+if(BUILD_SHARED_LIBS)
+  list(APPEND upper_libraries server_requests server_proxy)
+endif()
 set(lower_libraries ${below})
 list(REVERSE lower_libraries)
 list(FILTER lower_libraries INCLUDE REGEX ^server_)

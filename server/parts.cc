@@ -4,7 +4,7 @@
 #include "server/cluster/cluster_shell.h"
 #include "server/config/config.h"
 #include "server/config/options.h"
-#include "server/net/workers.h"
+#include "server/threads/workers.h"
 
 namespace tessera {
 

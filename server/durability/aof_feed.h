@@ -13,7 +13,7 @@
 #include "protocol/error.h"
 #include "server/config/config.h"
 #include "server/execution/reply_barrier.h"
-#include "server/net/disk_thread.h"
+#include "server/threads/disk_thread.h"
 #include "server/net/event_loop.h"
 
 namespace tessera {

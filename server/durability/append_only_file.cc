@@ -13,7 +13,7 @@
 #include "server/config/options.h"
 #include "server/durability/rdb_options.h"
 #include "server/execution/server_state.h"
-#include "server/net/disk_thread.h"
+#include "server/threads/disk_thread.h"
 #include "server/net/event_loop.h"
 #include "server/records/latency_monitor.h"
 #include "server/records/log.h"

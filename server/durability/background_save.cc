@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "server/net/disk_thread.h"
+#include "server/threads/disk_thread.h"
 
 namespace tessera {
 

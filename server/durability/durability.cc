@@ -18,7 +18,7 @@
 #include "server/durability/snapshot_job.h"
 #include "server/execution/execution_unit.h"
 #include "server/execution/server_state.h"
-#include "server/net/disk_thread.h"
+#include "server/threads/disk_thread.h"
 #include "server/net/event_loop.h"
 #include "server/records/log.h"
 #include "server/records/stats.h"

@@ -11,7 +11,7 @@
 #include "server/execution/execution_unit.h"
 #include "server/execution/staged_reply.h"
 #include "server/net/event_loop.h"
-#include "server/net/workers.h"
+#include "server/threads/workers.h"
 
 namespace tessera {
 

@@ -19,7 +19,7 @@
 
 #include "server/clients/session.h"
 #include "server/execution/held_output.h"
-#include "server/frontend/request_reader.h"
+#include "server/requests/request_reader.h"
 #include "server/net/byte_stream.h"
 #include "server/net/event_loop.h"
 

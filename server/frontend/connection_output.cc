@@ -9,7 +9,7 @@
 #include "server/execution/dispatcher.h"
 #include "server/frontend/connection.h"
 #include "server/frontend/frontend.h"
-#include "server/frontend/proxy/client.h"
+#include "server/proxy/client.h"
 #include "server/records/log.h"
 #include "server/records/stats.h"
 #include "server/replication/replicas.h"

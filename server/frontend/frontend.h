@@ -12,7 +12,7 @@
 #include "server/execution/reply_barrier.h"
 #include "server/execution/services.h"
 #include "server/frontend/connection.h"
-#include "server/frontend/import_pacer.h"
+#include "server/requests/import_pacer.h"
 #include "server/frontend/listeners.h"
 #include "server/frontend/read_ahead.h"
 #include "server/net/event_loop.h"

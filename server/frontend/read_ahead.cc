@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "server/frontend/connection.h"
-#include "server/frontend/prefetch.h"
-#include "server/net/io_threads.h"
+#include "server/requests/prefetch.h"
+#include "server/threads/io_threads.h"
 #include "server/records/stats.h"
 
 namespace tessera {

@@ -8,7 +8,7 @@
 #include <span>
 #include <vector>
 
-#include "server/frontend/request_reader.h"
+#include "server/requests/request_reader.h"
 #include "server/net/event_loop.h"
 
 namespace tessera {

@@ -6,7 +6,7 @@
 #include "server/base/one_line.h"
 #include "server/config/config.h"
 #include "server/metrics/metrics_rows.h"
-#include "server/net/io_threads.h"
+#include "server/threads/io_threads.h"
 #include "server/records/latency_monitor.h"
 #include "server/records/stats.h"
 #include "server/rows/command_table.h"

@@ -16,7 +16,7 @@
 #include "server/config/options.h"
 #include "server/durability/durability.h"
 #include "server/execution/dispatcher.h"
-#include "server/net/disk_thread.h"
+#include "server/threads/disk_thread.h"
 #include "server/net/event_loop.h"
 #include "server/net/peer_client.h"
 #include "server/records/log.h"

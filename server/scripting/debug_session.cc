@@ -18,7 +18,7 @@
 #include "server/execution/context.h"
 #include "server/execution/execution_unit.h"
 #include "server/execution/slice_scheduler.h"
-#include "server/net/workers.h"
+#include "server/threads/workers.h"
 #include "server/records/log.h"
 #include "server/scripting/debug_console.h"
 

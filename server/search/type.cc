@@ -7,7 +7,7 @@
 #include "server/execution/services.h"
 #include "server/execution/slice_scheduler.h"
 #include "server/memory/container_memory.h"
-#include "server/net/workers.h"
+#include "server/threads/workers.h"
 #include "server/replication/field_expiry.h"
 #include "server/search/commands/commands.h"
 #include "server/search/indexes/redis_indexes.h"

@@ -1,7 +1,7 @@
 // `tessera-cluster status`: prints what the status page shows.
 #pragma once
 
-#include "server/tools/connection.h"
+#include "server/tools/deployment/connection.h"
 
 namespace tessera::tools {
 

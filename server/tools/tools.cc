@@ -7,10 +7,10 @@
 #include <csignal>
 
 #include "server/records/log.h"
-#include "server/tools/backup.h"
+#include "server/tools/backup/backup.h"
 #include "server/tools/copy/copy.h"
 #include "server/tools/history/history.h"
-#include "server/tools/restore.h"
+#include "server/tools/restore/restore.h"
 #include "server/tools/status.h"
 
 namespace tessera::tools {

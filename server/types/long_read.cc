@@ -6,7 +6,7 @@
 #include "server/execution/slice_scheduler.h"
 #include "server/memory/memory_meter.h"
 #include "server/memory/query_memory.h"
-#include "server/net/workers.h"
+#include "server/threads/workers.h"
 
 namespace tessera {
 namespace {

@@ -5,11 +5,11 @@
 
 #include "cluster/transactions/participant.h"
 #include "server/cluster/transactions/work.h"
-#include "server/frontend/proxy/channel.h"
-#include "server/frontend/proxy/info_totals.h"
-#include "server/frontend/proxy/merges.h"
-#include "server/frontend/proxy/statistics.h"
-#include "server/frontend/proxy/wire.h"
+#include "server/proxy/channel.h"
+#include "server/proxy/info_totals.h"
+#include "server/proxy/merges.h"
+#include "server/proxy/statistics.h"
+#include "server/proxy/wire.h"
 #include "tests/fuzz/fuzz.h"
 
 using namespace tessera;

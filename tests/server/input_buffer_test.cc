@@ -1,4 +1,4 @@
-#include "server/frontend/input_buffer.h"
+#include "server/requests/input_buffer.h"
 
 #include <gtest/gtest.h>
 
@@ -6,7 +6,7 @@
 #include <random>
 #include <string>
 
-#include "server/frontend/request_reader.h"
+#include "server/requests/request_reader.h"
 #include "server/processor/streaming_copy.h"
 
 namespace tessera {

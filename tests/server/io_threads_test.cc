@@ -1,4 +1,4 @@
-#include "server/net/io_threads.h"
+#include "server/threads/io_threads.h"
 
 #include <gtest/gtest.h>
 

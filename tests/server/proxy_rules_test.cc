@@ -2,8 +2,8 @@
 #include <gtest/gtest.h>
 
 #include "protocol/ascii.h"
-#include "server/frontend/proxy/info_totals.h"
-#include "server/frontend/proxy/rules.h"
+#include "server/proxy/info_totals.h"
+#include "server/proxy/rules.h"
 #include "tests/support/command_fixture.h"
 
 namespace tessera::proxy {

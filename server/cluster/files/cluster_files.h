@@ -10,7 +10,7 @@
 #include "protocol/error.h"
 #include "server/cluster/files/nodes_saver.h"
 #include "server/config/config.h"
-#include "server/net/disk_thread.h"
+#include "server/threads/disk_thread.h"
 #include "server/net/event_loop.h"
 
 namespace tessera {

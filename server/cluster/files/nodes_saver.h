@@ -16,7 +16,7 @@
 
 #include "persistence/files/file_system.h"
 #include "server/cluster/files/nodes_journal.h"
-#include "server/net/disk_thread.h"
+#include "server/threads/disk_thread.h"
 #include "server/net/event_loop.h"
 
 namespace tessera {

@@ -1,6 +1,6 @@
 #include "server/search/indexes/document_update.h"
 
-#include "server/net/workers.h"
+#include "server/threads/workers.h"
 #include "server/search/indexes/documents.h"
 #include "server/store/compressed_values.h"
 

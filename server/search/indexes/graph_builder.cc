@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "server/net/workers.h"
+#include "server/threads/workers.h"
 #include "server/records/log.h"
 #include "server/vectors/batch.h"
 #include "server/vectors/stored_links.h"

@@ -10,7 +10,7 @@
 #include "protocol/ascii.h"
 #include "protocol/split_args.h"
 #include "server/tools/local_server.h"
-#include "server/tools/split_rules.h"
+#include "server/tools/restore/split_rules.h"
 #include "server/values/value_walk.h"
 
 namespace tessera::tools {

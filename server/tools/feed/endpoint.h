@@ -3,7 +3,7 @@
 
 #include <vector>
 
-#include "server/tools/primaries.h"
+#include "server/tools/deployment/primaries.h"
 
 namespace tessera::tools {
 

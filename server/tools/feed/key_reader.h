@@ -7,7 +7,7 @@
 #include <set>
 
 #include "server/tools/feed/endpoint.h"
-#include "server/tools/router.h"
+#include "server/tools/deployment/router.h"
 
 namespace tessera::tools {
 

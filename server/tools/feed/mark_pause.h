@@ -8,7 +8,7 @@
 #include <memory>
 #include <string>
 
-#include "server/tools/primaries.h"
+#include "server/tools/deployment/primaries.h"
 #include "server/tools/progress.h"
 
 namespace tessera::tools {

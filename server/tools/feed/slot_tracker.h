@@ -16,7 +16,7 @@
 #include <unordered_set>
 #include <vector>
 
-#include "server/tools/coverage.h"
+#include "server/tools/backup/coverage.h"
 #include "server/tools/feed/command_keys.h"
 #include "server/tools/feed/temporary_file.h"
 

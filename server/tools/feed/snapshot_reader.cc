@@ -3,8 +3,8 @@
 #include "cluster/base/slot.h"
 #include "cluster/base/text.h"
 #include "protocol/number.h"
-#include "server/tools/rdb_file.h"
-#include "server/tools/split_rules.h"
+#include "server/tools/backup/rdb_file.h"
+#include "server/tools/restore/split_rules.h"
 
 namespace tessera::tools {
 

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "server/config/options.h"
-#include "server/tools/definitions.h"
+#include "server/tools/restore/definitions.h"
 #include "server/tools/feed/command_keys.h"
 #include "server/values/value_builder.h"
 

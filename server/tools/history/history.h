@@ -1,7 +1,7 @@
 // `tessera-cluster backup --follow`, `restore --until` and `history`.
 #pragma once
 
-#include "server/tools/connection.h"
+#include "server/tools/deployment/connection.h"
 
 namespace tessera::tools {
 

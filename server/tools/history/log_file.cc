@@ -7,7 +7,7 @@
 #include <cstring>
 
 #include "persistence/crc64.h"
-#include "server/tools/backup_directory.h"
+#include "server/tools/backup/backup_directory.h"
 #include "server/tools/history/times.h"
 
 namespace tessera::tools {

@@ -2,7 +2,7 @@
 
 #include "persistence/files/posix_file_system.h"
 #include "server/replication/copy/target_state.h"
-#include "server/tools/backup_directory.h"
+#include "server/tools/backup/backup_directory.h"
 #include "server/tools/copy/applier.h"
 #include "server/tools/history/database_swaps.h"
 #include "server/tools/history/history.h"

@@ -1,0 +1,170 @@
+#include "server/proxy/cross_slot/plan.h"
+
+#include <algorithm>
+#include <set>
+
+#include "cluster/base/slot.h"
+#include "protocol/ascii.h"
+#include "server/proxy/cross_slot/cross_slot.h"
+#include "server/proxy/cross_slot/patterns.h"
+#include "server/proxy/forwarding.h"
+
+namespace tessera::proxy::cross_slot {
+namespace {
+
+// One piece for each stream, so that the replies keep their order.
+void SplitStreamRead(Command& command) {
+  std::vector<KeyPosition> keys;
+  FindRoutedKeys(*command.row, command.argv, keys);
+  command.merge = JoinAggregates;
+  for (const KeyPosition& key : keys) {
+    const auto at = static_cast<size_t>(key.index);
+    Words argv(command.argv.begin(), command.argv.begin() + keys[0].index);
+    argv.insert(argv.end(), {command.argv[at], command.argv[std::min(at + keys.size(), command.argv.size() - 1)]});
+    command.pieces.push_back({cluster::SlotOf(command.argv[at]), std::move(argv)});
+  }
+}
+
+// A script may use any key of its slots, and so may the rules of a time series.
+bool MayNeedOtherKeys(const Command& command) {
+  return command.is_script() || command.has_patterns || (command.on_copies && command.row->name.starts_with("ts."));
+}
+
+}  // namespace
+
+// MIGRATE talks to another server. A compaction rule would make every later TS.ADD a transaction.
+bool IsSupported(const CommandRow& row) { return !IsAmong(row.name, "migrate ts.createrule ts.deleterule"); }
+
+std::set<size_t> DestinationsOf(const CommandRow& row, Argv argv) {
+  std::vector<KeyPosition> keys;
+  std::set<size_t> destinations;
+  if (row.group != Group::kModule) FindKeys(row, argv, keys);
+  for (const KeyPosition& key : keys)
+    if ((key.flags & kKeyOW) != 0) destinations.insert(static_cast<size_t>(key.index));
+  return destinations;
+}
+
+void SortUnique(std::vector<cluster::Slot>& slots) {
+  std::sort(slots.begin(), slots.end());
+  slots.erase(std::unique(slots.begin(), slots.end()), slots.end());
+}
+
+Plan::Plan(const Rules& rules, int db, int databases, uint64_t small_bytes_max, std::vector<QueuedCommand> queued)
+    : small_bytes(small_bytes_max), databases_(databases), queued_(std::move(queued)) {
+  commands.reserve(queued_.size());
+  for (const auto& [row, argv] : queued_) {
+    Command& command = commands.emplace_back(Command{row, db, {argv.begin(), argv.end()}});
+    ForEachKey(*row, command.argv, db, databases,
+               [&command](int, size_t index) { command.slots.push_back(cluster::SlotOf(command.argv[index])); });
+    const bool only_sorts = row->name == "sort" && command.slots.size() == 1;
+    if (const std::optional<Patterns> patterns = PatternsOf(*row, command.argv)) {
+      command.has_patterns = true;
+      uses_all_slots |= command.uses_any_slot = patterns->match_any_slot;
+      command.slots.insert(command.slots.end(), patterns->slots.begin(), patterns->slots.end());
+    }
+    SortUnique(command.slots);
+    slots.insert(slots.end(), command.slots.begin(), command.slots.end());
+    Divide(rules.Of(*row), command);
+    bytes += sizeof(Command) + sizeof(QueuedCommand) + command.pieces.capacity() * sizeof(Piece);
+    for (const std::string& argument : argv)
+      bytes += sizeof(std::string) + argument.size() + 2 * sizeof(std::string_view);
+    writes |= row->can_write() && !only_sorts;
+    uses_copies |= command.on_copies;
+    has_script |= command.is_script();
+    may_need_other_keys |= MayNeedOtherKeys(command);
+    if (row->name == "select") db = transactions::DatabaseIn(argv[1], databases, db);
+  }
+  SortUnique(slots);
+  if (!uses_copies) return;
+  ChooseCopies();
+  may_start_again = may_need_other_keys || (writes && commands.size() > 1);
+  // A preview knows only the changes of its own slot.
+  const auto flushes = [](const Command& command) { return command.row->name.starts_with("flush"); };
+  const bool only_sorts = commands.size() == 1 && commands[0].has_patterns;
+  if (!may_start_again || only_sorts || std::ranges::any_of(commands, flushes)) small_bytes = UINT64_MAX;
+  for (auto& [key, copy] : copies) copy.excerpt.small_bytes = small_bytes;
+}
+
+void Plan::Divide(const Rule& rule, Command& command) {
+  const CommandRow& row = *command.row;
+  // The primary that applies prepared work may have neither the script nor the client's fieldsets.
+  if (command.is_script() || command.has_patterns || row.has(kEndsTransaction) ||
+      (rule.parent != nullptr && rule.parent->name == "himport")) {
+    command.on_copies = true;
+  } else if (rule.in_transaction == Rule::InTransaction::kAllShards) {
+    uses_all_slots = true;
+    command.merge = rule.merge;
+    command.pieces.push_back({kEveryShard, command.argv});
+  } else if (command.slots.empty()) {
+    command.pieces.push_back({row.name == "caching" ? kEveryShard : kAnyShard, command.argv});
+  } else if (command.slots.size() == 1) {
+    command.pieces.push_back({command.slots[0], command.argv});
+  } else if (rule.splitting.Fits(command.argv)) {
+    Split split = SplitBySlot(command.argv, rule.splitting);
+    for (auto& [slot, argv] : split.pieces) command.pieces.push_back({slot, std::move(argv)});
+    command.piece_of_key = std::move(split.piece_of_key);
+    command.merge = rule.merge;
+    command.on_copies = row.name == "json.mset";  // it sets all or nothing
+  } else {
+    command.on_copies = true;
+    if (row.group == Group::kStream && NeedOf(row, command.argv).runs_twice) SplitStreamRead(command);
+  }
+}
+
+// From the last command to the first, because a copy must have seen the earlier writes to its key.
+void Plan::ChooseCopies() {
+  cluster::SlotSet whole_slots;
+  for (auto command = commands.rbegin(); command != commands.rend(); ++command) {
+    const CommandRow& row = *command->row;
+    if (row.can_write() && !row.has(kPubsub)) {
+      command->on_copies |= row.name.starts_with("flush") && !copies.empty();
+      ForEachKey(row, command->argv, command->db, databases_, [&](int db, size_t index) {
+        const std::string_view key = command->argv[index];
+        command->on_copies |= copies.contains({db, std::string(key)}) || whole_slots[cluster::SlotOf(key)];
+      });
+    }
+    if (!command->on_copies) continue;
+    const Need need = NeedOf(row, command->argv);
+    if (!need.runs_twice) command->pieces.clear();
+    AddCopies(*command, need);
+    if (command->uses_any_slot) whole_slots.set();
+    if (MayNeedOtherKeys(*command))
+      for (const cluster::Slot slot : command->slots) whole_slots.set(slot);
+  }
+}
+
+void Plan::AddCopies(Command& command, const Need& need) {
+  const std::set<size_t> destinations = need.extend == nullptr && command.slots.size() > 1
+                                            ? DestinationsOf(*command.row, command.argv)
+                                            : std::set<size_t>();
+  ForEachKey(*command.row, command.argv, command.db, databases_, [&](int db, size_t index) {
+    const auto [place, is_new] = copies.try_emplace({db, std::string(command.argv[index])});
+    Excerpt& excerpt = place->second.excerpt;
+    if (need.extend != nullptr) need.extend(command.argv, index, excerpt);
+    excerpt.whole |= need.extend == nullptr && !destinations.contains(index);
+    // A move changes the order of a sorted set, so the ends that a later command needs are not known.
+    excerpt.whole |= !is_new && (!excerpt.min.empty() || (index == 2 && IsAmong(command.row->name, "zmove bzmove")));
+  });
+}
+
+void Plan::ClearReplies() {
+  for (auto& [key, copy] : copies) copy = {std::move(copy.excerpt)};
+  previews.clear();
+  for (Command& command : commands) {
+    command.reply.clear();
+    command.effects.clear();
+    for (Piece& piece : command.pieces) piece.reply.clear();
+  }
+}
+
+void Plan::WriteReply(const Command& command, protocol::OutputBuffer& out, protocol::ReplyWriter& writer) {
+  if (!command.runs_pieces()) return out.Append(command.reply);
+  Words replies;
+  for (const Piece& piece : command.pieces)
+    for (std::string_view rest = piece.reply; !rest.empty(); rest.remove_prefix(replies.back().size()))
+      replies.push_back(rest.substr(0, protocol::ReplyScanner().Scan(rest)));
+  const Replies all = {command.argv, replies, out, writer};
+  command.merge != nullptr ? command.merge(all) : InOrderOfKeys(all, command.piece_of_key);
+}
+
+}  // namespace tessera::proxy::cross_slot

@@ -1,0 +1,427 @@
+#include "server/proxy/forwarded_session.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "server/acl/users.h"
+#include "server/clients/blocking.h"
+#include "server/clients/client_limits.h"
+#include "server/clients/clients.h"
+#include "server/clients/watches.h"
+#include "server/cluster/cluster_shell.h"
+#include "server/cluster/transactions/transaction_shell.h"
+#include "server/config/config.h"
+#include "server/config/options.h"
+#include "server/execution/blocked_keys.h"
+#include "server/execution/commit_tracker.h"
+#include "server/execution/dispatcher.h"
+#include "server/requests/end_session.h"
+#include "server/proxy/forwarding.h"
+#include "server/proxy/inbound_links.h"
+#include "server/proxy/session_state.h"
+#include "server/requests/request_batch.h"
+#include "server/records/log.h"
+#include "server/records/stats.h"
+#include "server/replication/replication.h"
+#include "server/scripting/scripts.h"
+
+namespace tessera::proxy {
+namespace {
+
+constexpr int64_t kRunUsMax = 2000;
+constexpr size_t kInputBytesKept = 4096;
+
+// Such a wait has had no effect yet, and CLIENT UNBLOCK can end it.
+bool WaitsForOthers(const Session& session) {
+  const BlockKind kind = session.blocked.kind;
+  return kind == BlockKind::kKeys || kind == BlockKind::kWait || kind == BlockKind::kWaitAof;
+}
+
+}  // namespace
+
+ForwardedSession::ForwardedSession(InboundLinks& links, InboundLink& link)
+    : links_(links), link_(link), services_(links.services()), session_(services_.clients.NextId()) {
+  session_.link = this;
+  session_.forwarded_for = UINT64_MAX;  // until the state arrives
+  session_.created_us = links.loop().now().mono_us;
+  reader_.limits().max_bulk = INT64_MAX;  // the entry node has applied its limit
+  services_.clients.Add(session_);
+}
+
+void ForwardedSession::OnData(std::string_view bytes) {
+  // The arguments of a running script point into the input.
+  (running_ ? input_while_running_ : input_).append(bytes);
+  Resume();
+}
+
+void ForwardedSession::Resume() {
+  if (!ended_ && !std::exchange(scheduled_, true)) links_.Schedule(shared_from_this());
+}
+
+void ForwardedSession::Throttle(bool on) {
+  throttled_ = on;
+  if (!on) Resume();
+}
+
+bool ForwardedSession::MayRun() const {
+  return !ended_ && !output_full_ && !session_.is_blocked() && session_.out.size() < kWindowBytes &&
+         (!throttled_ || !is_open()) && !links_.loop().stopped();
+}
+
+void ForwardedSession::Run(ReadBuffers& buffers) {
+  scheduled_ = false;
+  if (running_ || ended_) return;
+  if (!is_open()) session_.out.Clear();
+  running_ = true;
+  session_.input.Set(input_.capacity() > kInputBytesKept ? input_.capacity() : 0);
+  buffers.bytes = std::string_view(input_).substr(input_used_);
+  input_used_ += ExecuteInput(buffers);
+  running_ = false;
+  if (input_used_ > input_.size() / 2) Consume(input_, std::exchange(input_used_, 0), kInputBytesKept);
+  if (input_.empty()) session_.input.Set(0);
+  if (!input_while_running_.empty()) OnData(std::exchange(input_while_running_, {}));
+  if (OutputFull() && !ended_) {
+    ++services_.stats.client_output_buffer_limit_disconnections;
+    log::Warning("Closing forwarded client {}: {} bytes of replies exceed its limit", session_.peer,
+                 session_.out.size());
+    return End(Frame::kKill);
+  }
+  if (!session_.out.empty()) HasOutput();
+  if (is_open() || scheduled_) return;
+  // The client has gone. As on a direct connection, the requests that it has sent are executed unless they must wait.
+  if (session_.is_blocked() || session_.out.size() < kWindowBytes) return End(Frame::kClose);
+  Resume();
+}
+
+size_t ForwardedSession::ExecuteInput(ReadBuffers& buffers) {
+  Dispatcher& dispatcher = services_.dispatcher;
+  dispatcher.CatchUp(links_.loop().now().mono_us);
+  const int64_t until_us = dispatcher.last_us() + kRunUsMax;
+  size_t used = 0;
+  while (used < buffers.bytes.size() && MayRun()) {
+    reader_.ParseAhead(buffers.bytes, used, kRequestsAhead, buffers.requests);
+    RequestBatch batch(buffers, services_.keyspace, PrefetchDb());
+    while (batch.Next(PrefetchDb())) {
+      const store::Keyspace::PreparedKey prepared(services_.keyspace, batch.key());
+      ReadRun run = batch.FollowingRun();
+      const bool must_yield = dispatcher.last_us() > until_us;
+      if (must_yield) Resume();
+      if (must_yield || !MayRun() || !Execute(batch.argv(), run.empty() ? nullptr : &run)) {
+        reader_.Rewind();
+        return batch.position();
+      }
+      batch.MarkExecuted(1 + run.executed());
+    }
+    used = batch.position();
+    if (!buffers.requests.protocol_error.empty()) End(Frame::kKill);
+    if (buffers.requests.incomplete) break;
+  }
+  return used;
+}
+
+int ForwardedSession::PrefetchDb() const { return std::min(session_.db, services_.keyspace.database_count() - 1); }
+
+bool ForwardedSession::Execute(Argv argv, ReadRun* run) {
+  if (argv[0].empty()) {
+    if (argv.size() < 2 || argv[1].size() != 1 || !Obey(static_cast<Directive>(argv[1][0]), argv.subspan(2)))
+      End(Frame::kKill);
+    return true;
+  }
+  Dispatcher& dispatcher = services_.dispatcher;
+  const int64_t wall_ms = dispatcher.UnixMs(links_.loop().now());
+  session_.repeats_request = conditions_ && conditions_->repeated;
+  before_ = Before{session_.out.End(), session_.reply.error_count(), session_.commands};
+  if (const std::string refusal = RefusalOf(argv); !refusal.empty()) {
+    Refuse(refusal);
+  } else if (conditions_ && !conditions_->answer.empty()) {
+    session_.out.Append(conditions_->answer);
+    SubmitReply(conditions_->answer.size(), 0);
+  } else if (conditions_ && conditions_->share) {
+    Share(argv, wall_ms);
+  } else if ((conditions_ && conditions_->lock && !TakeLock()) ||
+             dispatcher.Execute(session_, argv, wall_ms, run) == Dispatcher::Outcome::kPostponed) {
+    before_.reset();
+    return false;
+  }
+  InspectReply();
+  conditions_.reset();
+  if (WaitsForOthers(session_)) ReportBlocked();
+  return true;
+}
+
+std::string ForwardedSession::RefusalOf(Argv argv) {
+  if (skipping_) return std::string(kSkippedError);
+  if (!has_user_) {
+    if (services_.cluster->catching_up()) return "LOADING The node is catching up with the shared settings";
+    auto user = services_.users.Find(user_);
+    if (user == nullptr)
+      return fmt::format("NOPERM User {} does not exist on node {}. Create it through proxy-port", user_,
+                         services_.cluster->core().self().view());
+    session_.user = std::move(user);
+    has_user_ = true;
+  }
+  if (session_.db >= services_.keyspace.database_count()) return "ERR DB index is out of range";
+  if (!conditions_) return {};
+  if (conditions_->cached && argv.size() > 1 && !services_.scripts.Has(argv[1])) return "NOSCRIPT";
+  return RefusalBySlots();
+}
+
+std::string ForwardedSession::RefusalBySlots() {
+  services_.cluster->CheckLeaseIfDue();
+  const cluster::Core& core = services_.cluster->core();
+  if (const auto slot = conditions_->owner) {
+    const cluster::NodeView* owner = core.OwnerOf(*slot);
+    const Route route = {owner == nullptr ? Route::Kind::kSlotUnassigned : Route::Kind::kMoved, *slot, owner};
+    if (owner != &core.me()) return ReplyFor(core, route, session_).text();
+  }
+  if (conditions_->settled && !conditions_->unsettled && core.MigratingTo(*conditions_->settled) != nullptr)
+    return "TRYAGAIN The slot is migrating";
+  if (!conditions_->slots.empty() && conditions_->slots != DigestOfSlots(core.me().slots & ~core.Migrating()))
+    return std::string(kOtherSlotsError);
+  if (const auto& lock = conditions_->lock; lock && services_.cluster->transactions().IsStuck(lock->slots, lock->mode))
+    return std::string(transactions::TransactionShell::kStuck);
+  return {};
+}
+
+// A node that cannot serve takes no lock, and refuses the request.
+bool ForwardedSession::TakeLock() {
+  transactions::TransactionShell& shell = services_.cluster->transactions();
+  if (!shell.Unavailability().empty()) return true;
+  // A write must not keep readers from its slots while it is paused.
+  if (conditions_->lock->mode == transactions::Mode::kWrite &&
+      services_.clients.writes_paused(links_.loop().now().mono_ms())) {
+    AbandonTransaction();
+    services_.clients.HoldBack(session_);
+    return false;
+  }
+  if (shell.participant().Lock(transaction_id_, *conditions_->lock)) return true;
+  session_.blocked.kind = BlockKind::kProxy;
+  return false;
+}
+
+void ForwardedSession::AbandonTransaction() {
+  services_.cluster->transactions().participant().Abandon(transaction_id_);
+  services_.cluster->transactions().EndPause(session_);
+}
+
+// The watches stay, because a skipped EXEC is sent again.
+void ForwardedSession::Refuse(std::string_view error) {
+  Transaction& transaction = session_.transaction;
+  transaction.commands.clear();
+  transaction.bytes = 0;
+  transaction.open = transaction.failed = session_.asking = false;
+  if (session_.tracking != nullptr) session_.tracking->next_is_exception = false;
+  const size_t before = session_.out.size();
+  session_.reply.Error(error);
+  SubmitReply(session_.out.size() - before, 0);
+}
+
+// The client needs the permission for its own command, but not for CLUSTER APPLY.
+void ForwardedSession::Share(Argv argv, int64_t wall_ms) {
+  const CommandTable::Result inner = services_.commands.Find(argv);
+  if (inner.found != CommandTable::Found::kYes) return Refuse(UnknownCommandText(argv));
+  if (const Error error = services_.dispatcher.gates().Refusal(session_, *inner.row, argv)) return Refuse(error.text());
+  std::vector<std::string_view> apply = {"CLUSTER", "APPLY"};
+  apply.insert(apply.end(), argv.begin(), argv.end());
+  session_.last_command = services_.commands.FindInLog(apply).row;
+  services_.dispatcher.CallNested({session_, session_, session_.reply}, *session_.last_command, apply, wall_ms);
+}
+
+size_t ForwardedSession::InspectReply() {
+  const std::optional<Before> before = std::exchange(before_, std::nullopt);
+  if (!before || session_.reply.error_count() == before->errors || ended_) return 0;
+  const bool is_refusal = RefusalIn(session_.reply.last_error_code()) != Refusal::kNone;
+  // The entry node also reads the text after UNBLOCKED, which a script can imitate.
+  if (!is_refusal && session_.reply.last_error_code() != "UNBLOCKED") return 0;
+  const bool has_run = session_.commands != before->commands && !services_.scripts.running().TakeWasRedirected();
+  if (has_run && (session_.last_command->group == Group::kScripting || session_.last_command->has(kEndsTransaction))) {
+    session_.out.InsertAt(before->output, kFinalMark);
+    return kFinalMark.size();
+  }
+  skipping_ |= is_refusal;
+  return 0;
+}
+
+void ForwardedSession::ReportBlocked() {
+  const int64_t deadline_us = session_.blocked.deadline_us;
+  const int64_t left_ms = std::max<int64_t>(deadline_us - services_.dispatcher.last_us(), 0) / 1000 + 1;
+  const std::string timeout = std::to_string(deadline_us == 0 ? 0 : left_ms);
+  std::vector<std::string_view> words = {"blocked", timeout};
+  for (const std::string& argument : services_.blocked_keys.ArgumentsOf(session_)) words.emplace_back(argument);
+  const std::string push = EncodePush(words);
+  session_.out.Append(push);
+  SubmitReply(push.size(), 0);
+}
+
+bool ForwardedSession::Obey(Directive directive, Argv arguments) {
+  const std::string_view first = arguments.empty() ? std::string_view() : arguments[0];
+  const auto slot = [first] { return static_cast<cluster::Slot>(NumberIn(first) % cluster::kSlotCount); };
+  const auto conditions = [this]() -> Conditions& {
+    return conditions_ ? *conditions_ : conditions_.emplace(Conditions());
+  };
+  switch (directive) {
+    case Directive::kState:
+      has_user_ = false;
+      session_.user = acl::User::Unjudged();  // deleting the former user must not end the session
+      return ApplyState(services_, arguments, session_, user_);
+    case Directive::kResume:
+      skipping_ = false;
+      break;
+    case Directive::kQueue:
+      Queue(arguments);
+      break;
+    case Directive::kUnwatch:
+      services_.watches.Unwatch(session_);
+      break;
+    case Directive::kScript:
+      services_.scripts.Remember(first);
+      break;
+    case Directive::kFieldset:
+      if (arguments.empty() || session_.fieldsets == nullptr) session_.fieldsets = std::make_unique<Fieldsets>();
+      if (!arguments.empty())
+        session_.fieldsets->by_name[std::string(first)].assign(arguments.begin() + 1, arguments.end());
+      break;
+    case Directive::kWroteAll:
+      session_.written_offset = services_.replication.data_offset();
+      break;
+    case Directive::kAbandon:
+      AbandonTransaction();
+      break;
+    case Directive::kForget:
+      services_.cluster->transactions().ForgetSoon(std::exchange(transaction_id_, {}));
+      break;
+    case Directive::kLock:
+      if (arguments.size() != 3 || first.empty() || first.find(' ') != std::string_view::npos) return false;
+      transaction_id_ = first;
+      conditions().lock = {
+          cluster::transactions::DecodeSlots(services_.options.debug.cross_slot_locks ? arguments[2] : ""),
+          arguments[1] == "w" ? transactions::Mode::kWrite : transactions::Mode::kRead, session_.id};
+      break;
+    case Directive::kAsking:
+      session_.asking = true;
+      break;
+    case Directive::kCaching:
+      if (session_.tracking != nullptr) session_.tracking->next_is_exception = true;
+      break;
+    case Directive::kRepeated:
+      conditions().repeated = true;
+      break;
+    case Directive::kShare:
+      conditions().share = true;
+      break;
+    case Directive::kCached:
+      conditions().cached = true;
+      break;
+    case Directive::kOwner:
+      conditions().owner = slot();
+      break;
+    case Directive::kSettled:
+      conditions().settled = slot();
+      break;
+    case Directive::kUnsettled:
+      conditions().unsettled = true;
+      break;
+    case Directive::kSlots:
+      conditions().slots = first;
+      break;
+    case Directive::kIsFull:
+      conditions().answer = IsFull(services_) ? kYes : kNo;
+      break;
+    case Directive::kHasLibrary:
+      conditions().answer = HasSharedLibrary(services_, first) ? kYes : kNo;
+      break;
+    default:
+      return link_.Obey(directive, arguments);
+  }
+  return true;
+}
+
+void ForwardedSession::Queue(Argv argv) {
+  Transaction& transaction = session_.transaction;
+  transaction.open = true;
+  if (argv.empty()) return;
+  // This node may be older than the entry node, or have renamed the command.
+  const CommandRow* row = FindExecutable(services_.commands, argv);
+  transaction.failed |= row == nullptr;
+  if (row != nullptr) transaction.commands.push_back({row, {argv.begin(), argv.end()}});
+}
+
+void ForwardedSession::SubmitReply(size_t bytes, uint64_t position) {
+  bytes += InspectReply();
+  if (!services_.barrier.tracks_replies() || !is_open()) return;
+  held_.SubmitReply(services_.barrier, session_, bytes,
+                    position == kAllChanges ? services_.commits.Latest() : position);
+}
+
+bool ForwardedSession::Produce(std::string& out, size_t limit) {
+  if (running_ || output_full_) return false;  // the last reply is not complete
+  const size_t unsent = session_.out.size(), released = held_.Sendable(services_.barrier, session_);
+  const size_t bytes = std::min({released, credit_, limit});
+  MoveOutput(session_.out, bytes, out);
+  session_.network_out += bytes;
+  credit_ -= bytes;
+  if (unsent >= kWindowBytes && session_.out.size() < kWindowBytes) Resume();
+  if (released < unsent && !std::exchange(waits_at_barrier_, true)) links_.Hold(shared_from_this());
+  if (services_.client_limits.on() && !ended_) services_.client_limits.Update(session_);
+  return bytes < released && credit_ != 0;
+}
+
+void ForwardedSession::CheckHeldOutput() {
+  waits_at_barrier_ = false;
+  if (session_.out.empty() || !is_open()) return;
+  HasOutput();
+  if (services_.barrier.failed() == 0 || held_.Sendable(services_.barrier, session_) == session_.out.size()) return;
+  // A running command refers to places in the output, which must not move.
+  const HeldOutput::Failure failure =
+      running_ ? HeldOutput::Failure{.must_close = true} : held_.Fail(services_.barrier, session_);
+  if (failure.must_close) return End(Frame::kClose);
+  for (size_t i = 0; i < failure.replaced; ++i) services_.dispatcher.CountError("UNCOMMITTED");
+  if (failure.replaced != 0) Resume();
+}
+
+bool ForwardedSession::OutputFull() {
+  // The entry node applies the limit to all that has arrived there.
+  if (output_full_ || session_.out.size() <= kWindowBytes) return output_full_;
+  const config::Config& config = services_.config;
+  const auto configured = static_cast<size_t>(config.client_output_buffer_limit[config::kClientNormal].hard_bytes);
+  output_full_ = session_.out.size() > BufferLimit(config.proto_max_bulk_len) ||
+                 (has_user_ && configured != 0 && session_.out.size() - kWindowBytes > configured);
+  if (output_full_) Resume();
+  return output_full_;
+}
+
+void ForwardedSession::OnSignal(Frame frame) {
+  if (frame == Frame::kCredit) {
+    credit_ += kCreditBytes;
+    if (!session_.out.empty()) HasOutput();
+  } else if (WaitsForOthers(session_)) {
+    services_.blocking.Wake(session_,
+                            frame == Frame::kUnblock ? WakeReason::kUnblockTimeout : WakeReason::kUnblockError);
+  }
+}
+
+void ForwardedSession::OnClosed(Frame how) { session_.is_blocked() ? End(how) : Resume(); }
+
+bool ForwardedSession::IsSettled() const {
+  return !running_ && session_.out.empty() &&
+         (!session_.is_blocked() || session_.blocked.kind == BlockKind::kPaused ||
+          session_.blocked.kind == BlockKind::kProxy || WaitsForOthers(session_));
+}
+
+void ForwardedSession::End(Frame how) {
+  if (std::exchange(ended_, true)) return;
+  Close(how);
+  EndSession(services_, session_);
+  AbandonTransaction();
+  link_.Remove(*this);
+}
+
+SessionLink::Figures ForwardedSession::figures() const {
+  return {.query_buffer = input_.size() - input_used_,
+          .read_buffer_capacity = input_.capacity(),
+          .output_bytes = session_.out.size()};
+}
+
+}  // namespace tessera::proxy

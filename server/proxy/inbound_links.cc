@@ -1,0 +1,157 @@
+#include "server/proxy/inbound_links.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "protocol/glob.h"
+#include "server/clients/clients.h"
+#include "server/clients/monitors.h"
+#include "server/cluster/cluster_shell.h"
+#include "server/execution/tracking.h"
+
+namespace tessera::proxy {
+
+size_t InboundLink::CountReceivers(PubSub::Kind kind, std::string_view channel) const {
+  const auto found = subscribers(kind).find(channel);
+  size_t receivers = found == subscribers(kind).end() ? 0 : found->second;
+  if (kind != PubSub::Kind::kChannel) return receivers;
+  for (const auto& [pattern, count] : subscribers(PubSub::Kind::kPattern))
+    if (protocol::GlobMatch(pattern, channel)) receivers += count;
+  return receivers;
+}
+
+void InboundLink::Push(std::string_view bytes) {
+  if (first_ != nullptr) first_->session().Push(bytes);
+}
+
+bool InboundLink::Obey(Directive directive, Argv arguments) {
+  Services& services = links_.services();
+  if (directive == Directive::kSubscribers && arguments.size() == 3 && NumberIn(arguments[0]) < PubSub::kKinds) {
+    NameTable<size_t>& counts = subscribers_[NumberIn(arguments[0])];
+    const auto entry = counts.insert_or_assign(std::string(arguments[1]), NumberIn(arguments[2])).first;
+    if (entry->second == 0) counts.erase(entry);
+  } else if (directive == Directive::kMonitor && arguments.size() == 1 && first_ != nullptr) {
+    services.monitors.Remove(first_->session());
+    if (arguments[0] == "1" && !is_local_) services.monitors.Add(first_->session());
+  } else if (directive == Directive::kSync && arguments.size() == 1) {
+    Push(EncodePush({"synced", arguments[0]}));
+  } else if (directive == Directive::kInvalidate && arguments.size() == 3) {
+    Session* receiver = services.clients.Find(NumberIn(arguments[1]));
+    if (receiver != nullptr && receiver->via_proxy_port)
+      Tracking::DeliverRedirected(*receiver, arguments[2]);
+    else
+      Push(EncodePush({"gone", arguments[0], arguments[1]}));
+  } else {
+    return false;
+  }
+  return true;
+}
+
+ForwardedSession& InboundLink::Accept() {
+  auto session = std::make_shared<ForwardedSession>(links_, *this);
+  if (sessions_.empty()) {
+    first_ = session.get();
+    first_->session().no_evict = true;
+  }
+  return *(sessions_[session.get()] = session);
+}
+
+void InboundLink::Remove(ForwardedSession& session) {
+  if (first_ == &session) first_ = nullptr;
+  // The caller is a member function of the session, so destroy it later.
+  links_.loop().Post([ended = session.shared_from_this()] {});
+  sessions_.erase(&session);
+}
+
+Channel& InboundLinks::Add(const cluster::NodeId& node) {
+  if (const auto former = links_.find(node); former != links_.end()) former->second->channel_->Fail("it was replaced");
+  InboundLink& link = *(links_[node] = std::make_shared<InboundLink>(*this, node == services_.cluster->core().self()));
+  link.channel_ = std::make_shared<Channel>(
+      loop_, Channel::Events{.has_output = wake_,
+                             .accept = [&link]() -> Channel::Stream& { return link.Accept(); },
+                             .closed = [this, node](const std::string&) { Remove(node); }});
+  return *link.channel_;
+}
+
+void InboundLinks::Remove(const cluster::NodeId& node) {
+  const std::shared_ptr<InboundLink> link = std::move(links_.extract(node).mapped());
+  while (!link->sessions_.empty()) link->sessions_.begin()->second->End(Frame::kClose);
+}
+
+void InboundLinks::Schedule(std::shared_ptr<ForwardedSession> session) {
+  if (scheduled_.empty()) wake_();
+  scheduled_.push_back(std::move(session));
+}
+
+void InboundLinks::Run() {
+  if (depth_ == buffers_.size()) return;
+  ReadBuffers& buffers = buffers_[depth_++];
+  for (size_t left = scheduled_.size(); left != 0 && !scheduled_.empty(); --left) {
+    const std::shared_ptr<ForwardedSession> session = std::move(scheduled_.front());
+    scheduled_.pop_front();
+    session->Run(buffers);
+  }
+  --depth_;
+}
+
+void InboundLinks::Flush() {
+  // A link may remove itself.
+  for (auto next = links_.begin(); next != links_.end();) (next++)->second->channel_->Flush();
+}
+
+bool InboundLinks::has_work() const {
+  return !scheduled_.empty() ||
+         std::ranges::any_of(links_, [](const auto& link) { return link.second->channel_->has_output(); });
+}
+
+std::vector<std::shared_ptr<ForwardedSession>> InboundLinks::AllSessions() const {
+  std::vector<std::shared_ptr<ForwardedSession>> sessions;
+  for (const auto& [node, link] : links_)
+    for (const auto& [key, session] : link->sessions_) sessions.push_back(session);
+  return sessions;
+}
+
+void InboundLinks::Cron() {
+  // A blocked command must not pop an element for a node that cannot pass it on.
+  for (auto next = links_.begin(); next != links_.end();) {
+    const auto& [id, link] = *next++;
+    const cluster::NodeView* node = services_.cluster->core().Find(id.view());
+    if (node == nullptr || node->is(cluster::kPfail | cluster::kFail)) link->channel_->Fail("the node has failed");
+  }
+  // A reply that is held after its condition has failed causes no further report of the barrier.
+  if (services_.barrier.failed() != 0) OnBarrierMoved();
+  constexpr uint64_t kRunsPerRelease = 10;
+  if (++cron_runs_ % kRunsPerRelease != 0 || depth_ != 0) return;
+  for (ReadBuffers& buffers : buffers_) buffers.requests.ReleaseSpare();
+  for (const auto& [node, link] : links_)
+    for (const auto& [key, session] : link->sessions_) session->session().out.ReleaseSpare();
+}
+
+void InboundLinks::ShutDown() {
+  Flush();
+  while (!links_.empty()) {
+    const std::shared_ptr<InboundLink> link = links_.begin()->second;
+    // The entry node drops the link when its first stream ends, so that stream ends last.
+    for (const auto& [key, session] : std::unordered_map(link->sessions_))
+      if (key != link->first_) session->End(session->IsSettled() ? Frame::kGoodbye : Frame::kClose);
+    if (link->first_ != nullptr) link->first_->End(Frame::kGoodbye);
+    link->channel_->Flush();
+    link->channel_->Fail("this node is shutting down");
+  }
+}
+
+void InboundLinks::OnBarrierMoved() {
+  for (const auto& session : std::exchange(held_, {})) session->CheckHeldOutput();
+}
+
+void InboundLinks::OnConditionLost() {
+  for (const auto& session : AllSessions()) session->CheckHeldOutput();
+}
+
+size_t InboundLinks::CountHeldReplies() const {
+  size_t count = 0;
+  for (const auto& session : held_) count += session->held_replies();
+  return count;
+}
+
+}  // namespace tessera::proxy

@@ -1,0 +1,226 @@
+#include "server/tools/backup/backup.h"
+
+#include <fmt/core.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <unordered_set>
+#include <utility>
+
+#include "cluster/base/slot.h"
+#include "persistence/files/file_system.h"
+#include "server/base/one_line.h"
+#include "server/status/units.h"
+#include "server/tools/backup/backup_directory.h"
+#include "server/tools/backup/download.h"
+#include "server/tools/progress.h"
+#include "server/tools/backup/shared_settings.h"
+#include "server/tools/deployment/transaction_pause.h"
+
+namespace tessera::tools {
+namespace {
+
+using status::BytesText;
+using status::Counted;
+using status::CountText;
+
+constexpr std::chrono::milliseconds kDownloadPoll{200};
+// Clients wait while transactions are paused, so a node that is busy with another snapshot is tried again later.
+constexpr int kPausedStartS = 1;
+constexpr std::chrono::seconds kRestAfterPause{5};
+
+class Backup {
+ public:
+  Backup(const Arguments& arguments, const Connector& connector)
+      : arguments_(arguments), connector_(connector), directory_(arguments.paths[0], arguments.keep) {}
+
+  Error Run() {
+    if (Error error = directory_.Open(progress_)) return error;
+    WrittenFile settings = {.path = persistence::JoinPath(directory_.path(), kSettingsFile)};
+    if (arguments_.with_settings) {
+      Connection node(connector_, arguments_.address);
+      if (Error error = BackUpSettings(node, settings)) return error;
+    }
+    for (Deadline deadline(connector_.options.timeout_s); wanted_.any();) {
+      const SlotSet wanted_before = wanted_;
+      if (Error error = RunRound()) return error;
+      if (wanted_ != wanted_before) {
+        deadline = Deadline(connector_.options.timeout_s);
+        continue;
+      }
+      const std::string slots = wanted_.all() ? "any slot" : SlotsText(wanted_);
+      if (deadline.passed()) return fmt::format("cannot back up {}: {}", slots, obstacle_);
+      progress_.Update(fmt::format("Waiting for {}: {}", slots, obstacle_));
+      PauseBeforeRetry();
+    }
+    if (arguments_.with_settings) files_.push_back(settings);
+    if (Error error = directory_.Commit(files_, OneLine(source_))) return error;
+    return Conclude();
+  }
+
+ private:
+  struct Part {
+    Share share;
+    std::string path;
+    std::unique_ptr<Download> download;
+  };
+
+  // Saves some or all of the wanted slots.
+  Error RunRound() {
+    Primaries primaries = FindPrimaries(connector_, arguments_.address);
+    if (primaries.error) return primaries.error;
+    if (std::exchange(was_busy_, false)) std::this_thread::sleep_for(kRestAfterPause);
+    TransactionPause pause;
+    obstacle_.clear();
+    if (Error error = pause.Begin(primaries, obstacle_); error || !obstacle_.empty()) return error;
+    obstacle_ = primaries.missing.empty() ? "there is no owner, or the owner keeps changing" : primaries.missing;
+    std::vector<SlotView> views;
+    for (const Primary& primary : primaries.reached) views.push_back(primary.view);
+    std::vector<Part> parts;
+    for (const Share& share : PlanRound(views, wanted_)) parts.push_back({share, {}, nullptr});
+    SlotSet covered;
+    for (const Part& part : parts) covered |= part.share.stable | part.share.open;
+    // Snapshots of different rounds could each hold a part of a transaction.
+    const bool needs_all = pause.is_on();
+    if (parts.empty() || (needs_all && covered != wanted_)) return {};
+    if (source_.empty()) {
+      source_ = primaries.Description();
+      progress_.Note(fmt::format("Backing up {} to {}", source_, directory_.path()));
+      if (!pause.warning().empty()) progress_.Note("Warning: " + pause.warning());
+    }
+    if (files_.empty()) {
+      expected_keys_ = 0;
+      for (const Primary& primary : primaries.reached) expected_keys_ += static_cast<uint64_t>(primary.info.Keys());
+    }
+
+    SlotSet postponed;
+    if (Error error = StartSnapshots(primaries, parts, needs_all, postponed)) return error;
+    for (size_t node = 0; node < views.size(); ++node) {
+      primaries.reached[node].Refresh();
+      postponed |= ChangedSlots(views[node], primaries.reached[node].view);
+    }
+    if (!pause.End() || (needs_all && postponed.any())) postponed.set();
+    Postpone(postponed, parts);
+    for (const Part& part : parts) WarnIfNotServing(primaries.reached[part.share.node]);
+    if (Error error = WaitForDownloads(parts)) return error;
+    return Keep(parts);
+  }
+
+  // Adds the slots of nodes that cannot take a snapshot now to `postponed`.
+  Error StartSnapshots(const Primaries& primaries, std::vector<Part>& parts, bool is_paused, SlotSet& postponed) {
+    const Deadline deadline(kPausedStartS);
+    for (const bool later : {false, true}) {
+      for (Part& part : parts) {
+        if (part.share.starts_later != later) continue;
+        part.path = directory_.NextFile();
+        part.download = std::make_unique<Download>(connector_, primaries.reached[part.share.node], part.path);
+      }
+      for (const Part& part : parts) {
+        if (part.share.starts_later != later) continue;
+        const Connection& node = *primaries.reached[part.share.node].connection;
+        while (!part.download->WaitForStart(kDownloadPoll)) {
+          progress_.Update(fmt::format("Waiting for {} to take a snapshot", node.address().Text()));
+          if (!is_paused || !deadline.passed()) continue;
+          obstacle_ = node.address().Text() + " is busy with another snapshot";
+          postponed.set();
+          was_busy_ = true;
+          return {};
+        }
+        const Reply& reply = part.download->start_reply();
+        if (!reply.IsError()) continue;
+        obstacle_ = node.Describe(reply);
+        if (!IsTemporary(reply) && !IsConnectionFailure(reply)) return obstacle_;
+        postponed |= part.share.stable | part.share.open;
+      }
+    }
+    return {};
+  }
+
+  // Takes the slots out of the shares, and cancels the downloads that provide nothing else.
+  static void Postpone(const SlotSet& slots, std::vector<Part>& parts) {
+    for (Part& part : parts) {
+      part.share.stable &= ~slots;
+      part.share.open &= ~slots;
+      if (part.share.stable.any() || part.share.open.any()) continue;
+      part.download.reset();
+      unlink(part.path.c_str());
+    }
+    std::erase_if(parts, [](const Part& part) { return part.download == nullptr; });
+  }
+
+  // A backup of a cluster that is down is still useful. But a node that is cut off may have been replaced.
+  void WarnIfNotServing(const Primary& node) {
+    if (const std::string reason = node.info.Text("not_ready_because"); !reason.empty())
+      progress_.Note(fmt::format("Warning: the data of {} may be old: {}", node.connection->address().Text(), reason));
+  }
+
+  Error WaitForDownloads(const std::vector<Part>& parts) {
+    while (true) {
+      const Download* running = nullptr;
+      uint64_t keys = 0, bytes = 0;
+      for (const Part& part : parts) {
+        if (!part.download->WaitForEnd({}))
+          running = part.download.get();
+        else if (part.download->error())
+          return part.download->error();
+        keys += part.download->keys();
+        bytes += part.download->bytes();
+      }
+      if (running == nullptr) return {};
+      progress_.Update(files_.empty() ? fmt::format("Received {} of about {}, {}", CountText(keys),
+                                                    Counted(expected_keys_, "key"), BytesText(bytes))
+                                      : fmt::format("Fetching slots that were moving: {}", BytesText(bytes)));
+      running->WaitForEnd(kDownloadPoll);
+    }
+  }
+
+  // Reduces each file to its share.
+  Error Keep(const std::vector<Part>& parts) {
+    std::unordered_set<std::string> keys_of_open_slots;
+    for (const Part& part : parts) {
+      const Share& share = part.share;
+      const auto belongs = [&](const RdbRecord& record) {
+        const cluster::Slot slot = cluster::SlotOf(record.entry.key);
+        if (!share.open[slot]) return share.stable[slot];
+        return keys_of_open_slots.insert(fmt::format("{} {}", record.database, record.entry.key)).second;
+      };
+      WrittenFile file = part.download->file();
+      if ((part.download->slots_with_keys() & ~share.stable).any()) {
+        progress_.Update("Removing duplicate keys from " + file.path);
+        if (Error error = FilterRdb(file, belongs)) return error;
+      }
+      files_.push_back(file);
+      wanted_ &= ~(share.stable | share.open);
+    }
+    return {};
+  }
+
+  Error Conclude() {
+    uint64_t keys = 0, bytes = 0;
+    for (const WrittenFile& file : files_) {
+      keys += file.keys;
+      bytes += file.bytes;
+    }
+    const Error error = directory_.Prune(progress_);
+    progress_.Conclude(fmt::format("Backed up {} to {} ({}, {})", Counted(keys, "key"), directory_.path(),
+                                   Counted(files_.size(), "file"), BytesText(bytes)));
+    return error ? "the backup is complete, but an old one remains: " + error.text() : "";
+  }
+
+  const Arguments& arguments_;
+  const Connector& connector_;
+  NewBackup directory_;
+  Progress progress_;
+  SlotSet wanted_ = ~SlotSet();
+  std::vector<WrittenFile> files_;
+  std::string source_;
+  std::string obstacle_;  // why the last round has left slots
+  uint64_t expected_keys_ = 0;
+  bool was_busy_ = false;  // a node has let the last pause run out
+};
+
+}  // namespace
+
+Error RunBackup(const Arguments& arguments, const Connector& connector) { return Backup(arguments, connector).Run(); }
+
+}  // namespace tessera::tools

@@ -1,0 +1,227 @@
+#include "server/tools/backup/backup_directory.h"
+
+#include <fcntl.h>
+#include <fmt/core.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <ctime>
+#include <filesystem>
+
+#include "persistence/files/atomic_file.h"
+#include "persistence/files/posix_file_system.h"
+#include "server/config/text_file.h"
+
+namespace tessera::tools {
+namespace {
+
+using persistence::JoinPath;
+using persistence::PosixFileSystem;
+
+constexpr std::string_view kManifest = "MANIFEST", kManifestHead = "# Tessera backup, format 1";
+constexpr std::string_view kIncomplete = "INCOMPLETE", kShardPrefix = "tessera-shard-", kTakenPrefix = "# taken ";
+
+std::string ManifestEnd(size_t files) { return fmt::format("# end of {} files", files); }
+
+std::string UtcNow() {
+  const time_t now = time(nullptr);
+  tm parts{};
+  char text[32];
+  return {text, strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&now, &parts))};
+}
+
+// Some file systems do not allow colons.
+std::string SeriesName(std::string time) {
+  std::ranges::replace(time, ':', '-');
+  return time;
+}
+
+constexpr std::string_view kTimePattern = "0000-00-00T00-00-00Z";
+
+bool IsTime(std::string_view name) {
+  const auto fits = [](char c, char wanted) { return wanted == '0' ? c >= '0' && c <= '9' : c == wanted; };
+  return std::ranges::equal(name, kTimePattern, fits);
+}
+
+std::vector<std::string> BackupsIn(const std::string& series) {
+  std::vector<std::string> paths;
+  for (const std::string& name : NamesIn(series))
+    if (IsTime(name)) paths.push_back(JoinPath(series, name));
+  return paths;
+}
+
+// Matches the files that a backup writes, but not files derived from them, such as compressed copies.
+bool IsOwnFile(std::string_view name) {
+  return (IsShardFile(name) && (name.ends_with(".rdb") || name.ends_with(".rdb.filtered"))) || name == "MANIFEST.tmp" ||
+         name == kSettingsFile || name == std::string(kSettingsFile) + ".tmp";
+}
+
+// A link leads to a backup that the user has moved elsewhere.
+bool IsLink(const std::string& path) {
+  std::error_code error;
+  return std::filesystem::is_symlink(path, error);
+}
+
+// Marks the backup as incomplete first, so that the next one can finish the removal.
+Error RemoveBackupFiles(const std::string& directory) {
+  PosixFileSystem files;
+  const std::string marker = JoinPath(directory, kIncomplete);
+  if (const auto status = files.Rename(JoinPath(directory, kManifest), marker); !status.ok() && status.code() != ENOENT)
+    return status.text();
+  for (const std::string& name : NamesIn(directory))
+    if (IsOwnFile(name))
+      if (const auto status = files.Remove(JoinPath(directory, name)); !status.ok()) return status.text();
+  unlink(marker.c_str());
+  return {};
+}
+
+Error RemoveBackup(const std::string& directory) {
+  Error error = RemoveBackupFiles(directory);
+  rmdir(directory.c_str());
+  return error;
+}
+
+Error MakePrivateDirectory(const std::string& path) {
+  if (mkdir(path.c_str(), 0700) == 0 || errno == EEXIST) return {};
+  return persistence::Status::FromErrno(errno, "create", path).text();
+}
+
+}  // namespace
+
+bool IsCompleteBackup(const std::string& directory) {
+  // A MANIFEST that cannot be examined must not make its backup look interrupted, which would delete it.
+  return access(JoinPath(directory, kManifest).c_str(), F_OK) == 0 || (errno != ENOENT && errno != ENOTDIR);
+}
+
+bool IsInterrupted(const std::string& directory) {
+  return !IsCompleteBackup(directory) && access(JoinPath(directory, kIncomplete).c_str(), F_OK) == 0;
+}
+
+std::string TimeOfBackup(const std::string& path) {
+  const std::string manifest = config::ReadFile(JoinPath(path, kManifest)).value_or("");
+  const size_t line = manifest.find(kTakenPrefix);
+  const std::string text = line != manifest.npos ? manifest.substr(line + kTakenPrefix.size())
+                                                 : std::filesystem::path(path).filename().string();
+  const std::string time = SeriesName(text.substr(0, kTimePattern.size()));
+  return IsTime(time) ? time : "";
+}
+
+std::vector<std::string> NamesIn(const std::string& directory) {
+  auto names = PosixFileSystem().List(directory);
+  return names.ok() ? std::move(*names) : std::vector<std::string>();
+}
+
+bool IsShardFile(std::string_view name) { return name.starts_with(kShardPrefix); }
+
+std::vector<std::string> CompleteBackupsIn(const std::string& series) {
+  std::vector<std::string> paths = BackupsIn(series);
+  std::erase_if(paths, [](const std::string& path) { return !IsCompleteBackup(path); });
+  return paths;
+}
+
+Error ReadManifest(const std::string& directory, std::vector<WrittenFile>& files) {
+  constexpr size_t kDigits = 64;
+  PosixFileSystem file_system;
+  const std::string path = JoinPath(directory, kManifest);
+  const auto text = persistence::ReadFile(file_system, path);
+  if (!text.ok()) return text.status().text();
+  if (config::IsUtf16(*text)) return fmt::format("{}: {}", path, config::kUtf16Refusal);
+  std::vector<std::string_view> lines;
+  for (std::string_view rest = config::WithoutByteOrderMark(*text); !rest.empty();)
+    if (const std::string_view line = config::NextLine(rest); !line.empty()) lines.push_back(line);
+  if (lines.empty() || lines.front() != kManifestHead)
+    return fmt::format("{} does not begin with '{}': it is damaged, or of a newer version", path, kManifestHead);
+  for (const std::string_view line : lines) {
+    if (line.starts_with('#')) continue;
+    // `sha256sum --binary` puts an asterisk before the name.
+    const std::string_view name = line.substr(std::min(line.size(), line.find_first_not_of(" \t*", kDigits)));
+    if ((!IsShardFile(name) && name != kSettingsFile) || name.find('/') != name.npos)
+      return fmt::format("{} is damaged: {} is not a checksum and the name of a shard's file", path,
+                         protocol::Quoted(line.substr(0, 2 * kDigits)));
+    files.push_back({.path = JoinPath(directory, name), .sha256 = std::string(line.substr(0, kDigits))});
+  }
+  if (files.empty() || std::ranges::find(lines, ManifestEnd(files.size())) == lines.end())
+    return fmt::format("{} is incomplete", path);
+  return {};
+}
+
+NewBackup::~NewBackup() {
+  if (!committed_ && !path_.empty()) static_cast<void>(keep_ > 0 ? RemoveBackup(path_) : RemoveBackupFiles(path_));
+  if (lock_ >= 0) close(lock_);
+}
+
+Error NewBackup::Open(Progress& progress) {
+  std::filesystem::path directory(given_);
+  if (!directory.has_filename()) directory = directory.parent_path();  // it ends in a slash
+  std::error_code reported_below;
+  std::filesystem::create_directories(directory.parent_path(), reported_below);
+  if (Error error = MakePrivateDirectory(given_)) return error;
+  lock_ = open(given_.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+  if (lock_ < 0) return persistence::Status::FromErrno(errno, "open", given_).text();
+  // Some network file systems cannot lock a directory. The backup goes on there.
+  if (flock(lock_, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK)
+    return fmt::format("another backup is being written to {}", given_);
+  if (IsCompleteBackup(given_))
+    return fmt::format("{} holds a backup already. Use a new directory; with --keep N, it can hold several", given_);
+  time_ = UtcNow();
+  if (Error error = keep_ > 0 ? OpenInSeries(progress) : OpenSingle(progress)) return error;
+  return PosixFileSystem().Open(JoinPath(path_, kIncomplete), persistence::OpenMode::kCreateSecret).status().text();
+}
+
+Error NewBackup::OpenSingle(Progress& progress) {
+  if (IsInterrupted(given_)) {
+    progress.Note("Deleting the interrupted backup " + given_);
+    if (Error error = RemoveBackupFiles(given_)) return error;
+  }
+  for (const std::string& name : NamesIn(given_))
+    if (name != "lost+found" && name != ".DS_Store")
+      return fmt::format("{} is not empty: it has {}. Use a new directory, or --keep N", given_, name);
+  path_ = given_;
+  return {};
+}
+
+Error NewBackup::OpenInSeries(Progress& progress) {
+  for (const std::string& path : BackupsIn(given_)) {
+    if (!IsInterrupted(path) || IsLink(path)) continue;
+    progress.Note("Deleting the interrupted backup " + path);
+    if (Error error = RemoveBackup(path)) return error;
+  }
+  // The previous backup may be of the same second.
+  for (; access(JoinPath(given_, SeriesName(time_)).c_str(), F_OK) == 0; time_ = UtcNow()) PauseBeforeRetry();
+  path_ = JoinPath(given_, SeriesName(time_));
+  return MakePrivateDirectory(path_);
+}
+
+std::string NewBackup::NextFile() { return JoinPath(path_, fmt::format("{}{}.rdb", kShardPrefix, ++files_)); }
+
+Error NewBackup::Commit(std::span<const WrittenFile> files, std::string_view source) {
+  std::string text = fmt::format("{}\n{}{} from {}\n", kManifestHead, kTakenPrefix, time_, source);
+  for (const WrittenFile& file : files)
+    text += fmt::format("{}  {}\n", file.sha256, std::filesystem::path(file.path).filename().string());
+  text += ManifestEnd(files.size()) + "\n";
+  PosixFileSystem file_system;
+  persistence::Status status = file_system.SyncDirectory(path_);
+  if (status.ok())
+    status = ReplaceFile(file_system, JoinPath(path_, kManifest), text, persistence::OpenMode::kCreateSecret);
+  if (status.ok() && keep_ > 0) status = file_system.SyncDirectory(given_);
+  committed_ = status.ok();
+  if (committed_) unlink(JoinPath(path_, kIncomplete).c_str());
+  return status.text();
+}
+
+Error NewBackup::Prune(Progress& progress) const {
+  if (keep_ == 0) return {};
+  // This backup stays even if the clock was set back.
+  std::vector<std::string> older = CompleteBackupsIn(given_);
+  std::erase_if(older, [this](const std::string& path) { return path == path_ || IsLink(path); });
+  for (size_t i = 0; i + static_cast<size_t>(keep_) <= older.size(); ++i) {
+    progress.Note("Deleting the old backup " + older[i]);
+    if (Error error = RemoveBackup(older[i])) return error;
+  }
+  return {};
+}
+
+}  // namespace tessera::tools

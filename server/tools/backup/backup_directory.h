@@ -1,0 +1,70 @@
+// The files of a backup. A directory is a complete backup only if it has a MANIFEST, which is written last:
+//
+//   # Tessera backup, format 1
+//   # taken 2026-01-31T04:00:00Z from a cluster of 3 shards
+//   SHA-256  tessera-shard-1.rdb          one line per file, which `sha256sum --check` accepts
+//   # end of 3 files
+//
+// Until then it has the file INCOMPLETE, which allows the next backup to delete it.
+// A series is a directory of backups that are named after their times.
+#pragma once
+
+#include <cstdint>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "protocol/error.h"
+#include "server/tools/progress.h"
+#include "server/tools/backup/rdb_file.h"
+
+namespace tessera::tools {
+
+// See shared_settings.h.
+inline constexpr std::string_view kSettingsFile = "tessera-settings";
+
+bool IsCompleteBackup(const std::string& directory);
+bool IsInterrupted(const std::string& directory);
+// From its MANIFEST, or else from the beginning of its name. Empty if neither has it. Later times sort higher.
+std::string TimeOfBackup(const std::string& path);
+// Sorted. Empty if the directory cannot be read.
+std::vector<std::string> NamesIn(const std::string& directory);
+// Whether a backup writes files of this name before its MANIFEST.
+bool IsShardFile(std::string_view name);
+// The paths of the complete backups in a series, oldest first.
+std::vector<std::string> CompleteBackupsIn(const std::string& series);
+// Fills in the paths and checksums.
+Error ReadManifest(const std::string& directory, std::vector<WrittenFile>& files);
+
+// A backup that is being written. Without Commit, the destructor removes its files.
+class NewBackup {
+ public:
+  // `keep` is the length of the series in `directory`, or 0 if that is the backup itself.
+  NewBackup(std::string directory, int keep) : given_(std::move(directory)), keep_(keep) {}
+  ~NewBackup();
+  NewBackup(const NewBackup&) = delete;
+
+  // Locks the directory, and removes what interrupted backups have left in it.
+  Error Open(Progress& progress);
+  const std::string& path() const { return path_; }
+  std::string NextFile();
+  Error Commit(std::span<const WrittenFile> files, std::string_view source);
+  // After Commit: deletes the oldest backups of a series.
+  Error Prune(Progress& progress) const;
+
+ private:
+  Error OpenSingle(Progress& progress);
+  Error OpenInSeries(Progress& progress);
+
+  const std::string given_;
+  const int keep_;
+  int lock_ = -1;
+  std::string path_;  // empty until it is this backup's
+  std::string time_;
+  int files_ = 0;
+  bool committed_ = false;
+};
+
+}  // namespace tessera::tools

@@ -1,0 +1,141 @@
+#include "server/tools/deployment/primaries.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "server/status/units.h"
+
+namespace tessera::tools {
+
+SlotView OwnView(const std::vector<status::ListedNode>& nodes) {
+  const auto me = std::ranges::find(nodes, true, &status::ListedNode::myself);
+  if (me == nodes.end() || !me->is_primary) return {};
+  SlotView view = {me->id, me->epoch, SetOf(me->slots), me->migrating, me->importing};
+  // The keys that went to a node which has been forgotten since are gone.
+  std::erase_if(view.migrating, [&](const auto& mark) {
+    return std::ranges::find(nodes, mark.second, &status::ListedNode::id) == nodes.end();
+  });
+  return view;
+}
+
+namespace {
+
+void NoteFailure(const Connection& connection, const Reply& error, Primaries& primaries) {
+  if (IsTemporary(error) || IsConnectionFailure(error))
+    primaries.missing = connection.Describe(error);
+  else
+    primaries.error = connection.Describe(error);
+}
+
+bool AddIfPrimary(const Connector& connector, const Address& address, Primaries& primaries) {
+  Primary primary = {std::make_unique<Connection>(connector, address)};
+  if (const Reply reply = primary.Refresh(); reply.IsError()) NoteFailure(*primary.connection, reply, primaries);
+  const auto is_same = [&](const Primary& other) { return other.view.id == primary.view.id; };
+  if (primary.view.id.empty() || std::ranges::any_of(primaries.reached, is_same)) return false;
+  primaries.reached.push_back(std::move(primary));
+  return true;
+}
+
+// Such a node matters only if it has received slots or keys. So it gets little time, and its errors stop nothing.
+void AddIfSlotlessPrimary(const Connector& connector, const Address& address, Primaries& primaries) {
+  constexpr int kTimeoutS = 3;
+  Primary node = {std::make_unique<Connection>(connector, address, std::min(connector.options.timeout_s, kTimeoutS))};
+  if (const Reply reply = node.Refresh(); reply.IsError() && primaries.missing.empty())
+    primaries.missing = node.connection->Describe(reply);
+  const auto is_same = [&](const Primary& other) { return other.view.id == node.view.id; };
+  if (node.view.id.empty() || std::ranges::any_of(primaries.reached, is_same)) return;
+  node.connection->SetTimeout(connector.options.timeout_s);
+  const auto sends_keys_there = [&](const Primary& source) {
+    return std::ranges::any_of(source.view.migrating, [&](const auto& mark) { return mark.second == node.view.id; });
+  };
+  const bool holds_keys =
+      node.view.owned.any() || !node.view.importing.empty() || std::ranges::any_of(primaries.reached, sends_keys_there);
+  (holds_keys ? primaries.reached : primaries.spares).push_back(std::move(node));
+}
+
+// The given address may be a load balancer's, so the nodes' own addresses come first.
+void FindInCluster(const Connector& connector, Connection& first, Primaries& primaries) {
+  const Reply reply = first.Call({"CLUSTER", "NODES"});
+  if (reply.IsError()) return NoteFailure(first, reply, primaries);
+  const std::vector<status::ListedNode> nodes = status::ParseClusterNodes(reply.text);
+  const auto address_of = [&](const status::ListedNode& node) {
+    return nodes.size() == 1 || node.address.host.empty() ? first.address() : node.address;
+  };
+  for (const status::ListedNode& node : nodes)
+    if (!node.slots.empty()) AddIfPrimary(connector, address_of(node), primaries);
+  // If the first node is cut off, a replica that it cannot reach may have been promoted.
+  for (const status::ListedNode& node : nodes)
+    if (node.slots.empty() && (node.is_primary ? !node.failed : node.suspected))
+      AddIfSlotlessPrimary(connector, address_of(node), primaries);
+}
+
+void FindInGroup(const Connector& connector, const Address& given, const status::Fields& info, Primaries& primaries) {
+  const std::optional<Address> announced = Address::Parse(info.Text("failover_group_primary"));
+  primaries.missing = fmt::format("the failover group {} has no primary", info.Text("failover_group"));
+  // The announced port is the plain one if there are two, and may not be reachable from here.
+  if (announced && !AddIfPrimary(connector, *announced, primaries))
+    AddIfPrimary(connector, info.Has("master_host") ? info.AddressIn("master_host", "master_port") : given, primaries);
+  if (primaries.reached.empty() || primaries.reached[0].info.Number("failover_group_serves_writes") == 1) return;
+  // A primary that is cut off does not know whether it has been replaced.
+  for (const status::Fields& member : info.Numbered("failover_group_member"))
+    AddIfPrimary(connector, member.AddressIn("host", "port"), primaries);
+  const auto newest =
+      std::ranges::max_element(primaries.reached, {}, [](const Primary& node) { return node.view.epoch; });
+  Primary primary = std::move(*newest);
+  primaries.reached.clear();
+  primaries.reached.push_back(std::move(primary));
+}
+
+}  // namespace
+
+Reply Primary::Refresh() {
+  view = {};
+  Reply reply = connection->Call({"INFO"});
+  if (reply.IsError()) return reply;
+  info = status::Fields::OfInfo(reply.text);
+  if (info.Number("loading") == 1) return {.type = Reply::Type::kError, .text = "LOADING it is loading its data"};
+  if (in_cluster()) {
+    reply = connection->Call({"CLUSTER", "NODES"});
+    if (reply.IsError()) return reply;
+    view = OwnView(status::ParseClusterNodes(reply.text));
+  } else if (!in_group() || info.Text("failover_group_role") == "primary") {
+    view = {.id = "run " + info.Text("run_id"),
+            .epoch = static_cast<uint64_t>(info.Number("failover_group_epoch")),
+            .owned = ~SlotSet()};
+  }
+  return {};
+}
+
+std::string Primaries::Description() const {
+  const Primary& first = reached.front();
+  const auto shards = std::ranges::count_if(reached, [](const Primary& primary) { return primary.view.owned.any(); });
+  if (first.in_cluster()) return "a cluster of " + status::Counted(static_cast<uint64_t>(shards), "shard");
+  const std::string address = first.connection->address().Text();
+  if (!first.in_group()) return "the server " + address;
+  return fmt::format("the failover group {} (primary {})", first.info.Text("failover_group"), address);
+}
+
+Primaries FindPrimaries(const Connector& connector, const Address& any_node) {
+  Primaries primaries;
+  Connection first(connector, any_node);
+  const Reply reply = first.Call({"INFO"});
+  const status::Fields info = status::Fields::OfInfo(reply.text);
+  if (IsTemporary(reply)) {
+    primaries.missing = first.Describe(reply);
+  } else if (reply.IsError()) {
+    primaries.error = first.Describe(reply);
+  } else if (info.Text("redis_mode") == "sentinel" || info.Text("server_mode") == "sentinel") {
+    primaries.error = fmt::format("{} is a Sentinel port. Use the address of a data port", any_node.Text());
+  } else if (info.Number("cluster_enabled") == 1) {
+    FindInCluster(connector, first, primaries);
+  } else if (info.Has("failover_group")) {
+    FindInGroup(connector, any_node, info, primaries);
+  } else {
+    AddIfPrimary(connector, any_node, primaries);
+  }
+  return primaries;
+}
+
+}  // namespace tessera::tools

@@ -1,0 +1,42 @@
+// Finds the primaries of a cluster or a failover group, or the single server, from the address of any node.
+#pragma once
+
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "server/tools/deployment/connection.h"
+#include "server/tools/backup/coverage.h"
+
+namespace tessera::tools {
+
+struct Primary {
+  // Reads `info` and `view` again. A node that is no primary any more, or does not reply, gets an empty view.
+  // Returns the error reply, if there is one.
+  Reply Refresh();
+  bool in_cluster() const { return info.Number("cluster_enabled") == 1; }
+  bool in_group() const { return info.Has("failover_group"); }
+  bool compresses() const { return info.Has("compression_values"); }
+
+  std::unique_ptr<Connection> connection;
+  status::Fields info = {};
+  SlotView view = {};
+};
+
+struct Primaries {
+  std::vector<Primary> reached;      // those that own slots, or that keys are moving to
+  std::vector<Primary> spares = {};  // the other primaries of a cluster
+  std::string missing = {};          // why others may be absent; that can pass
+  Error error = {};                  // waiting will not help
+
+  // "a cluster of 3 shards", for example. At least one must have been reached.
+  std::string Description() const;
+};
+
+// Empty if the node that has listed these is no primary.
+SlotView OwnView(const std::vector<status::ListedNode>& nodes);
+
+// A replica outside a cluster or a group counts as a single server.
+Primaries FindPrimaries(const Connector& connector, const Address& any_node);
+
+}  // namespace tessera::tools

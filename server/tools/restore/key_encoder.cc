@@ -1,0 +1,71 @@
+#include "server/tools/restore/key_encoder.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "persistence/rdb/dump.h"
+#include "protocol/request_writer.h"
+#include "protocol/resp_reply.h"
+#include "server/values/module_walk.h"
+
+namespace tessera::tools {
+namespace {
+
+// A longer RESTORE would block the server for too long.
+constexpr uint64_t kPayloadBytesMax = 32 << 20;
+constexpr size_t kTransactionBytes = 256 << 10;
+
+}  // namespace
+
+bool KeyEncoder::Dump(const persistence::RdbRecord& record, const store::Object* object) {
+  using persistence::FieldExpiryWords;
+  constexpr size_t kPartsPerStep = 64;
+  // Commands cannot recreate all of a stream, such as pending entries that were deleted.
+  const bool is_stream = object != nullptr && object->type() == store::Type::kStream;
+  const uint64_t limit = std::min(target_.argument_bytes_max, is_stream ? UINT64_MAX : kPayloadBytesMax);
+  if (object == nullptr && record.value.size() > limit) return false;
+  payload_.clear();
+  persistence::DumpWriter dump(&payload_, false,
+                               target_.is_valkey ? FieldExpiryWords::kValkey : FieldExpiryWords::kRedis);
+  if (object == nullptr) {
+    dump.String(record.entry, record.value);
+  } else {
+    for (const auto walk = WalkValue(*object, record.entry); walk->Step(dump, kPartsPerStep);)
+      if (payload_.size() > limit) return false;
+  }
+  dump.Finish();
+  return payload_.size() <= limit;
+}
+
+Error KeyEncoder::ForEachPart(const persistence::RdbRecord& record, const store::Object* object,
+                              const std::function<Error(std::string transaction)>& on_part) {
+  std::string part;
+  persistence::AofCommandWriter writer(&part);
+  std::unique_ptr<ValueWalk> walk;
+  if (object != nullptr)
+    walk = object->type() == store::Type::kModule
+               ? WalkModuleValueAsCommands(static_cast<const ModuleValue&>(*object), record.entry, writer)
+               : WalkValue(*object, record.entry);
+  for (bool more = true; more;) {
+    protocol::AppendCommand({"MULTI"}, &part);
+    while (more && (part.size() < kTransactionBytes || !writer.at_boundary()))
+      more = walk != nullptr ? walk->Step(writer, 1) : writer.StringStep(record.entry, record.value);
+    protocol::AppendCommand({"EXEC"}, &part);
+    if (Error error = on_part(std::exchange(part, {}))) return error;
+  }
+  return {};
+}
+
+std::vector<Command> KeyEncoder::CommandsIn(std::string_view transaction) {
+  protocol::ReplyParser parser;
+  std::vector<Command> commands;
+  size_t consumed = 0;
+  for (protocol::Reply array; parser.Parse(transaction, consumed, array) == protocol::ReplyParser::Status::kReply;) {
+    Command& command = commands.emplace_back();
+    for (protocol::Reply& word : array.elements) command.push_back(std::move(word.text));
+    transaction.remove_prefix(consumed);
+  }
+  return commands;
+}
+
+}  // namespace tessera::tools

@@ -1,0 +1,59 @@
+#include "server/tools/restore/key_writer.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "protocol/request_writer.h"
+
+namespace tessera::tools {
+
+KeyWriter::KeyWriter(const Connector& connector, const std::vector<Primary>& primaries, KeyEncoder::Target encoding)
+    : router_(connector, primaries, std::bind_front(&KeyWriter::OnReply, this)), encoder_(encoding) {
+  // A server that compresses values may be full only until its next dictionary is ready.
+  if (std::ranges::any_of(primaries, &Primary::compresses)) router_.WaitForMemory();
+}
+
+// Only EXISTS replies with an integer.
+bool KeyWriter::OnReply(const Router::Request& request, const Reply& reply) {
+  if (request.may_have_run && reply.text.starts_with("BUSYKEY")) return true;
+  const bool exists = reply.IsError() ? reply.text.starts_with("BUSYKEY") : reply.integer > 0;
+  skipped_ += exists ? 1 : 0;
+  return exists || !reply.IsError();
+}
+
+Error KeyWriter::Write(const persistence::RdbRecord& record, const store::Object* object) {
+  if (!encoder_.Dump(record, object)) return WriteInParts(record, object);
+  const persistence::EntryHeader& entry = record.entry;
+  const std::string expiry = std::to_string(entry.expiry_ms == persistence::kNoExpiry ? 0 : entry.expiry_ms);
+  const bool has_usage = entry.frequency || entry.idle_seconds;
+  const std::string usage = std::to_string(
+      entry.frequency ? *entry.frequency : std::min<uint64_t>(entry.idle_seconds.value_or(0), INT32_MAX));
+  const std::string_view command[] = {
+      "RESTORE", entry.key, expiry, encoder_.payload(), "ABSTTL", entry.frequency ? "FREQ" : "IDLETIME", usage};
+  const auto words = std::span(command).first(has_usage ? 7 : 5);
+  Router::Request request = {std::string(entry.key), record.database, {}};
+  request.commands.reserve(protocol::RequestBytes(words));
+  protocol::AppendCommand(words, &request.commands);
+  return router_.Add(std::move(request));
+}
+
+// Sends one transaction at a time. A redirection refuses all of it, so the elements arrive once and in order.
+Error KeyWriter::WriteInParts(const persistence::RdbRecord& record, const store::Object* object) {
+  if (Error error = router_.Finish()) return error;
+  const uint64_t skipped_before = skipped_;
+  std::string exists;
+  protocol::AppendCommand({"EXISTS", record.entry.key}, &exists);
+  if (Error error = Execute(record, std::move(exists), 1); error || skipped_ != skipped_before) return error;
+  return KeyEncoder::ForEachPart(record, object, [&](std::string transaction) {
+    const size_t replies = KeyEncoder::CommandsIn(transaction).size();
+    return Execute(record, std::move(transaction), replies);
+  });
+}
+
+Error KeyWriter::Execute(const persistence::RdbRecord& record, std::string commands, size_t replies) {
+  if (Error error = router_.Add({std::string(record.entry.key), record.database, std::move(commands), replies}))
+    return error;
+  return router_.Finish();
+}
+
+}  // namespace tessera::tools

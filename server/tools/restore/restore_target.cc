@@ -1,0 +1,181 @@
+#include "server/tools/restore/restore_target.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+
+#include "protocol/number.h"
+#include "server/status/units.h"
+
+namespace tessera::tools {
+namespace {
+
+uint64_t ArgumentBytesMaxOf(Connection& connection) {
+  constexpr uint64_t kDefault = 512 << 20;
+  const auto option = [&connection](std::string_view name, uint64_t unless_readable) {
+    const Reply reply = connection.Call({"CONFIG", "GET", name});
+    return reply.elements.size() == 2 ? protocol::ParseUint64(reply.elements[1].text).value_or(unless_readable)
+                                      : unless_readable;
+  };
+  // The query buffer holds the rest of the command too.
+  return std::min(option("proto-max-bulk-len", kDefault), option("client-query-buffer-limit", 2 * kDefault) / 10 * 9);
+}
+
+}  // namespace
+
+Error RestoreTarget::Connect() {
+  for (const Deadline deadline(connector_.options.timeout_s);; PauseBeforeRetry()) {
+    primaries_ = FindPrimaries(connector_, any_node_);
+    if (primaries_.error) return primaries_.error;
+    const std::string reason = WhyNotReady();
+    if (reason.empty()) break;
+    if (deadline.passed()) return "the target is not ready: " + reason;
+    progress_.Update("Waiting for the target: " + reason);
+  }
+  if (const status::Fields& info = primaries_.reached.front().info; info.Has("master_host"))
+    return fmt::format("{} is a replica. Restore into its primary, {}", first().address().Text(),
+                       info.AddressIn("master_host", "master_port").Text());
+  // The first one passes the search indexes on, which only a primary with slots is sure to do.
+  std::stable_partition(primaries_.reached.begin(), primaries_.reached.end(),
+                        [](const Primary& node) { return node.view.owned.any(); });
+  encoding_ = {};
+  for (const Primary& node : primaries_.reached) {
+    encoding_.argument_bytes_max = std::min(encoding_.argument_bytes_max, ArgumentBytesMaxOf(*node.connection));
+    encoding_.is_valkey |= node.info.Has("valkey_version");
+  }
+  return {};
+}
+
+std::string RestoreTarget::WhyNotReady() {
+  SlotSet served;
+  for (const Primary& node : primaries_.reached) served |= node.view.owned;
+  if (!served.all())
+    return !primaries_.missing.empty() ? primaries_.missing : "no primary serves " + SlotsText(~served);
+  // A primary that has restarted looks empty until it has compared its data with its replicas'.
+  for (const Primary& node : primaries_.reached) {
+    const bool serves = node.in_cluster()
+                            ? !node.connection->Call({"CLUSTER", "INFO"}).text.starts_with("cluster_state:fail")
+                            : !node.in_group() || node.info.Number("failover_group_serves_writes") == 1;
+    if (!serves) return node.connection->address().Text() + " does not accept writes";
+  }
+  return {};
+}
+
+std::string RestoreTarget::DescribeData() {
+  int64_t keys = 0, libraries = 0;
+  for (const Primary& node : primaries_.reached) {
+    keys += node.info.Keys();
+    libraries = std::max(libraries, node.info.Number("number_of_libraries"));
+  }
+  if (keys > 0) return status::Counted(static_cast<uint64_t>(keys), "key");
+  if (libraries > 0) return status::Counted(static_cast<uint64_t>(libraries), "function library", "function libraries");
+  const uint64_t indexes = CountIndexes();
+  return indexes > 0 ? status::Counted(indexes, "search index", "search indexes") : "";
+}
+
+// The user may lack FT._LIST.
+uint64_t RestoreTarget::CountIndexes() {
+  if (const Reply list = Call(first(), {"FT._LIST"}); !list.IsError()) return list.elements.size();
+  const status::Fields info = status::Fields::OfInfo(Call(first(), {"INFO", "search"}).text);
+  return static_cast<uint64_t>(info.Number("search_number_of_indexes"));
+}
+
+Error RestoreTarget::DeleteEverything() {
+  has_deleted_ = true;
+  for (const Primary& node : primaries_.reached)
+    if (Error error = Run(*node.connection, {"FLUSHALL", "ASYNC"})) return error;
+  // Keys may have moved meanwhile to a node that was flushed already, or that had no slots.
+  if (Error error = Connect()) return error;
+  for (const Primary& node : primaries_.reached)
+    if (node.info.Keys() > 0)
+      if (Error error = Run(*node.connection, {"FLUSHALL", "ASYNC"})) return error;
+  DeleteDefinitions();
+  // Until the old keys are freed, they count against maxmemory. So the evictions count from here.
+  const Deadline deadline(connector_.options.timeout_s);
+  for (Primary& node : primaries_.reached) {
+    for (;; PauseBeforeRetry()) {
+      const Reply reply = Call(*node.connection, {"INFO"});
+      if (reply.IsError()) return node.connection->Describe(reply);
+      node.info = status::Fields::OfInfo(reply.text);
+      if (node.info.Number("lazyfree_pending_objects") == 0 || deadline.passed()) break;
+    }
+  }
+  return {};
+}
+
+// The keys are gone now, so a failure here must not keep the new ones away.
+void RestoreTarget::DeleteDefinitions() {
+  for (const Primary& node : primaries_.reached)
+    if (node.info.Number("number_of_libraries") > 0) NoteFailure(Run(*node.connection, {"FUNCTION", "FLUSH"}));
+  // A cluster drops the indexes some time after the flush, and the new ones may have the same names.
+  for (const Reply& index : Call(first(), {"FT._LIST"}).elements) Call(first(), {"FT.DROPINDEX", index.text});
+  if (CountIndexes() > 0) NoteFailure("The old search indexes could not be dropped with FT._LIST and FT.DROPINDEX");
+}
+
+void RestoreTarget::NoteFailure(const Error& error) {
+  if (!error) return;
+  progress_.Note(error.text());
+  has_right_definitions_ = false;
+}
+
+void RestoreTarget::Define(const Definitions& definitions) {
+  for (const Command& command : definitions.FunctionCommands())
+    for (const Primary& node : primaries_.reached) NoteFailure(Run(*node.connection, command));
+  for (const Command& command : definitions.SearchCommands()) NoteFailure(Run(first(), command));
+  CopyFunctionsToSpares(definitions);
+}
+
+// A spare may get slots later. It refuses writes if it lacks the replicas for synchronous replication.
+void RestoreTarget::CopyFunctionsToSpares(const Definitions& definitions) {
+  for (const Primary& spare : primaries_.spares) {
+    std::vector<Command> commands = definitions.FunctionCommands();
+    if (has_deleted_ && spare.info.Number("number_of_libraries") > 0)
+      commands.insert(commands.begin(), Command{"FUNCTION", "FLUSH"});
+    // The plan of a declared shape copies the functions itself.
+    const std::string plan = spare.info.Text("cluster_plan_state");
+    for (const Command& command : commands) {
+      const Reply reply = spare.connection->Call(std::vector<std::string_view>(command.begin(), command.end()));
+      if (!reply.IsError()) continue;
+      if (plan.empty() || plan == "off")
+        progress_.Note("Warning: copy the functions to this node before you give it slots: " +
+                       spare.connection->Describe(reply));
+      break;
+    }
+  }
+}
+
+Error RestoreTarget::Confirm(const std::vector<Connection*>& written) {
+  // Shorter than the timeout of the connection.
+  const std::string wait_ms = std::to_string(int64_t{connector_.options.timeout_s} * 500);
+  for (Connection* connection : written) {
+    const Reply reply = Call(*connection, {"INFO"});
+    if (reply.IsError()) return connection->Describe(reply);
+    const status::Fields info = status::Fields::OfInfo(reply.text);
+    const std::string name = connection->address().Text();
+    if (info.Text("role") != "master") return name + " has failed over, which may have lost keys";
+    for (const Primary& before : primaries_.reached)
+      if (before.connection.get() == connection && info.Number("evicted_keys") > before.info.Number("evicted_keys"))
+        return name + " has evicted keys. Raise its maxmemory";
+    const auto replicas = std::ranges::count_if(
+        info.Numbered("slave"), [](const status::Fields& replica) { return replica.Text("state") == "online"; });
+    if (replicas > 0 && Call(*connection, {"WAIT", std::to_string(replicas), wait_ms}).integer < replicas)
+      progress_.Note(fmt::format("Warning: a replica of {} has not confirmed the data yet", name));
+  }
+  return {};
+}
+
+Reply RestoreTarget::Call(Connection& connection, const Command& command) {
+  for (const Deadline deadline(connector_.options.timeout_s);; PauseBeforeRetry()) {
+    Reply reply = connection.Call(std::vector<std::string_view>(command.begin(), command.end()));
+    // After UNCOMMITTED the command has run, but a failover may undo it. Only FT.CREATE cannot run twice.
+    const bool uncommitted = reply.IsError() && reply.text.starts_with("UNCOMMITTED ") && command[0] != "FT.CREATE";
+    if (!(IsTemporary(reply) || uncommitted) || deadline.passed()) return reply;
+  }
+}
+
+Error RestoreTarget::Run(Connection& connection, const Command& command) {
+  const Reply reply = Call(connection, command);
+  return reply.IsError() ? fmt::format("{} {} failed on {}", command[0], command[1], connection.Describe(reply)) : "";
+}
+
+}  // namespace tessera::tools

@@ -1,0 +1,55 @@
+// The servers that a backup is restored into, and the steps of a restore besides writing the keys.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "server/tools/restore/definitions.h"
+#include "server/tools/restore/key_encoder.h"
+#include "server/tools/deployment/primaries.h"
+#include "server/tools/progress.h"
+
+namespace tessera::tools {
+
+class RestoreTarget {
+ public:
+  RestoreTarget(const Connector& connector, Address any_node, Progress& progress)
+      : connector_(connector), any_node_(std::move(any_node)), progress_(progress) {}
+
+  // Opens new connections, and waits until all slots are served.
+  Error Connect();
+  const Connector& connector() const { return connector_; }
+  const Primaries& primaries() const { return primaries_; }
+  KeyEncoder::Target encoding() const { return encoding_; }
+  // "3 keys", for example. Empty if the target has no keys, functions or indexes.
+  std::string DescribeData();
+
+  Error DeleteEverything();
+  void Define(const Definitions& definitions);
+  // False if one of these two could not delete or create a definition. They report that, and go on.
+  bool has_right_definitions() const { return has_right_definitions_; }
+  // Fails if a failover or an eviction may have lost keys, and waits for the replicas.
+  Error Confirm(const std::vector<Connection*>& written);
+
+  // Both repeat the command after temporary errors.
+  Reply Call(Connection& connection, const Command& command);
+  Error Run(Connection& connection, const Command& command);
+
+ private:
+  std::string WhyNotReady();
+  uint64_t CountIndexes();
+  void DeleteDefinitions();
+  void NoteFailure(const Error& error);
+  void CopyFunctionsToSpares(const Definitions& definitions);
+  Connection& first() { return *primaries_.reached.front().connection; }
+
+  const Connector& connector_;
+  const Address any_node_;
+  Progress& progress_;
+  Primaries primaries_;
+  KeyEncoder::Target encoding_;
+  bool has_deleted_ = false, has_right_definitions_ = true;
+};
+
+}  // namespace tessera::tools

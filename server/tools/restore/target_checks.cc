@@ -1,0 +1,230 @@
+#include "server/tools/restore/target_checks.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <set>
+
+#include "cluster/base/slot.h"
+#include "protocol/request_writer.h"
+#include "protocol/split_args.h"
+#include "server/status/units.h"
+
+namespace tessera::tools {
+namespace {
+
+// Among the key patterns that people write, only `*` matches such a name.
+constexpr std::string_view kProbeKey = "\x01probe of a restore ";
+// A server checks the time to live before it reads the payload.
+constexpr const char* kInvalidTtl = "-1";
+constexpr uint64_t kRedisBytesPerKey = 48;  // more than Tessera needs
+
+// A key in a settled slot of the node, if it has one.
+std::string ProbeKeyOf(const Primary& node) {
+  constexpr int kAttemptsMax = 1 << 20;
+  std::string key;
+  for (int i = 0; i < (node.view.owned.any() ? kAttemptsMax : 1); ++i) {
+    key = fmt::format("{}{}\x01", kProbeKey, i);
+    const cluster::Slot slot = cluster::SlotOf(key);
+    if (node.view.owned[slot] && !node.view.migrating.contains(slot)) break;
+  }
+  return key;
+}
+
+bool HasCode(const Reply& reply, std::string_view code) { return reply.IsError() && reply.text.starts_with(code); }
+
+bool IsForbidden(const Reply& reply) { return HasCode(reply, "NOPERM") || HasCode(reply, "ERR unknown command"); }
+
+// Other checks cover rights and memory. A slot may have moved since the probe key was chosen.
+bool RefusesWrites(const Reply& reply) {
+  constexpr std::string_view kOthers[] = {"ERR ", "NOPERM ", "OOM ", "MOVED ", "ASK ", "BUSYKEY "};
+  return reply.IsError() && std::ranges::none_of(kOthers, [&](auto code) { return HasCode(reply, code); });
+}
+
+uint64_t InfoBytes(const Primary& node, std::string_view field) {
+  return static_cast<uint64_t>(node.info.Number(field));
+}
+
+struct MemoryLimit {
+  uint64_t bytes = 0;  // 0: none
+  std::string_view name;
+};
+MemoryLimit MemoryLimitOf(const Primary& node) {
+  if (node.compresses()) return {};  // nobody knows how much will fit
+  if (const uint64_t bytes = InfoBytes(node, "maxmemory")) return {bytes, "its maxmemory"};
+  return {InfoBytes(node, "container_memory_limit"), "the memory limit of its container"};
+}
+
+}  // namespace
+
+bool TargetChecks::MayRestoreAnyKey() {
+  bool allowed = true;
+  for (const Primary& node : target_.primaries().reached) {
+    Connection& connection = *node.connection;
+    for (const uint32_t database : contents_.databases) {
+      if (database != 0) connection.Call({"SELECT", std::to_string(database)});
+      allowed &= !IsForbidden(connection.Call({"RESTORE", ProbeKeyOf(node), kInvalidTtl, ""}));
+      if (database != 0) connection.Call({"SELECT", "0"});
+    }
+  }
+  return allowed;
+}
+
+Router::Request TargetChecks::ProbeFor(const persistence::RdbRecord& record) {
+  Router::Request request = {std::string(record.entry.key), record.database, {}};
+  protocol::AppendCommand({"RESTORE", record.entry.key, kInvalidTtl, ""}, &request.commands);
+  return request;
+}
+
+bool TargetChecks::IsAllowed(const Reply& probe_reply) {
+  return !IsForbidden(probe_reply) && !IsConnectionFailure(probe_reply);
+}
+
+Error TargetChecks::CheckFits(bool overwrite) {
+  if (contents_.longest_argument > target_.encoding().argument_bytes_max)
+    return fmt::format("the backup has a string of {}. Raise proto-max-bulk-len and client-query-buffer-limit",
+                       status::BytesText(contents_.longest_argument));
+  for (const Primary& node : target_.primaries().reached) {
+    if (Error error = CheckSize(node)) return error;
+    if (Error error = CheckDatabases(node)) return error;
+    if (Error error = CheckRights(node, overwrite)) return error;
+    if (Error error = CheckTypes(node)) return error;
+    // This comes last, because it also reports a connection that has broken during the others.
+    if (Error error = CheckTakesWrites(node, overwrite)) return error;
+  }
+  return {};
+}
+
+Error TargetChecks::CheckSize(const Primary& node) {
+  const uint64_t bytes = contents_.LoadOf(node.view.owned).data_bytes;
+  const MemoryLimit limit = MemoryLimitOf(node);
+  if (limit.bytes == 0 || bytes <= limit.bytes) return {};
+  return fmt::format("{} would get at least {} of data, but {} is {}", node.connection->address().Text(),
+                     status::BytesText(bytes), limit.name, status::BytesText(limit.bytes));
+}
+
+Error TargetChecks::CheckDatabases(const Primary& node) {
+  Connection& connection = *node.connection;
+  if (contents_.databases.empty() || *contents_.databases.rbegin() == 0) return {};
+  // The highest comes first, so that the advice covers all.
+  for (auto database = contents_.databases.rbegin(); database != contents_.databases.rend(); ++database) {
+    const Reply reply = target_.Call(connection, {"SELECT", std::to_string(*database)});
+    if (IsForbidden(reply)) return fmt::format("the backup needs SELECT {}: {}", *database, connection.Describe(reply));
+    if (reply.IsError())
+      return fmt::format("the backup has keys in database {}, so the option {} must be at least {} ({})", *database,
+                         node.in_cluster() ? "cluster-databases" : "databases", *database + 1,
+                         connection.Describe(reply));
+  }
+  return target_.Run(connection, {"SELECT", "0"});
+}
+
+Error TargetChecks::CheckRights(const Primary& node, bool overwrite) {
+  Connection& connection = *node.connection;
+  std::vector<Command> probes;
+  if (overwrite) probes.push_back({"FLUSHALL", "probe"});
+  if (overwrite && node.info.Number("number_of_libraries") > 0) probes.push_back({"FUNCTION", "FLUSH", "probe"});
+  if (definitions_.libraries() > 0) probes.push_back({"FUNCTION", "LOAD", ""});
+  if (definitions_.indexes() > 0) probes.push_back({"FT.CREATE", "index", "SCHEMA", "field", "no type"});
+  if (!contents_.part_commands.empty()) probes.push_back({"EXEC"});
+  for (const Command& probe : probes) {
+    const Reply reply = connection.Call(std::vector<std::string_view>(probe.begin(), probe.end()));
+    // A refused EXEC has the code EXECABORT, followed by the reason.
+    if (IsForbidden(reply) || (probe[0] == "EXEC" && HasCode(reply, "EXECABORT")))
+      return fmt::format("the restore needs {}: {}", probe[0], connection.Describe(reply));
+  }
+  for (const auto& [name, command] : contents_.part_commands) {
+    if (name == "MULTI" || name == "EXEC") continue;
+    if (const Reply reply = Queue(node, command); IsForbidden(reply))
+      return "the restore needs more commands for its large values: " + connection.Describe(reply);
+  }
+  return {};
+}
+
+// Returns the reply to the command, or the error of MULTI. The user may lack DISCARD, so the transaction has a
+// connection of its own, and ends with it.
+Reply TargetChecks::Queue(const Primary& node, const Command& command) {
+  Connection connection(target_.connector(), node.connection->address());
+  if (Reply reply = connection.Call({"MULTI"}); reply.IsError()) return reply;
+  return connection.Call(std::vector<std::string_view>(command.begin(), command.end()));
+}
+
+// A full node refuses RESTORE before it looks at its disk and its replicas. It does not refuse FLUSHALL.
+Error TargetChecks::CheckTakesWrites(const Primary& node, bool overwrite) {
+  std::vector<Command> probes = {{"RESTORE", ProbeKeyOf(node), kInvalidTtl, ""}};
+  if (overwrite) probes.push_back({"FLUSHALL", "probe"});
+  for (const Command& probe : probes)
+    if (const Reply reply = target_.Call(*node.connection, probe); RefusesWrites(reply))
+      return "the target refuses writes: " + node.connection->Describe(reply);
+  return {};
+}
+
+Error TargetChecks::CheckTypes(const Primary& node) {
+  Connection& connection = *node.connection;
+  const std::string key = ProbeKeyOf(node);
+  for (const auto& [type, sample] : contents_.samples) {
+    // The server reads the value, and then drops it because it has expired.
+    Reply reply = sample.payload.empty() ? Reply() : connection.Call({"RESTORE", key, "1", sample.payload, "ABSTTL"});
+    bool is_unknown = HasCode(reply, "ERR ");
+    if (!is_unknown && !sample.command.empty()) {
+      reply = connection.Call({sample.command});
+      is_unknown = HasCode(reply, "ERR unknown command");
+    }
+    if (is_unknown)
+      return fmt::format("the target cannot hold values like {}, of the type {}: {}", protocol::Quoted(sample.key),
+                         type.first, connection.Describe(reply));
+  }
+  return {};
+}
+
+bool TargetChecks::HasMemoryLimit() const {
+  return std::ranges::any_of(target_.primaries().reached,
+                             [](const Primary& node) { return MemoryLimitOf(node).bytes != 0; });
+}
+
+std::vector<std::string> TargetChecks::FindRisks(double index_bytes_per_document_byte) {
+  std::vector<std::string> risks;
+  for (const Primary& node : target_.primaries().reached) {
+    const Load load = contents_.LoadOf(node.view.owned);
+    const auto index_bytes =
+        static_cast<uint64_t>(index_bytes_per_document_byte * static_cast<double>(load.document_bytes));
+    // A value is in memory twice while it arrives.
+    uint64_t bytes = load.allocated_bytes + index_bytes + std::min(contents_.largest_value, load.data_bytes);
+    if (!node.info.Has("tessera_version")) bytes += load.keys * kRedisBytesPerKey;
+    for (const auto* field : {"used_memory_startup", "mem_replication_backlog", "mem_cluster_links"})
+      bytes += InfoBytes(node, field);
+    bytes += bytes / 16;  // the estimate can be a few percent too low
+    if (const MemoryLimit limit = MemoryLimitOf(node); limit.bytes != 0 && bytes > limit.bytes)
+      risks.push_back(fmt::format("{} would need about {} of memory{}, but {} is {}", node.connection->address().Text(),
+                                  status::BytesText(bytes), index_bytes > 0 ? " with the search indexes" : "",
+                                  limit.name, status::BytesText(limit.bytes)));
+  }
+
+  const Primary& first = target_.primaries().reached.front();
+  Connection& connection = *first.connection;
+  std::set<std::string> probed;
+  for (const Command& command : definitions_.SearchCommands()) {
+    if (!probed.insert(command[0]).second) continue;
+    const Reply reply = Queue(first, command);
+    if (IsForbidden(reply) && reply.text.find("'multi'") == std::string::npos)
+      risks.push_back(fmt::format("the restore needs {}: {}", command[0], connection.Describe(reply)));
+  }
+  for (const std::string& prefix : definitions_.prefixes())
+    if (const Reply reply = connection.Call({"RESTORE", prefix + std::string(kProbeKey), kInvalidTtl, ""});
+        IsForbidden(reply))
+      risks.push_back(fmt::format("a search index needs all keys that begin with {}: {}", protocol::Quoted(prefix),
+                                  connection.Describe(reply)));
+  return risks;
+}
+
+Error TargetChecks::CheckCommits() {
+  KeyEncoder encoder(target_.encoding());
+  encoder.Dump(persistence::RdbRecord(), nullptr);  // an empty string
+  for (const Primary& node : target_.primaries().reached) {
+    if (!node.info.Has("sync_accepts_writes")) continue;
+    const Reply reply = target_.Call(*node.connection, {"RESTORE", ProbeKeyOf(node), "1", encoder.payload()});
+    if (RefusesWrites(reply)) return "the target refuses writes: " + node.connection->Describe(reply);
+  }
+  return {};
+}
+
+}  // namespace tessera::tools
