@@ -1,5 +1,12 @@
 cmake_minimum_required(VERSION 3.25)
-project(tessera VERSION 0.2.0 LANGUAGES CXX)
+project(tessera VERSION 0.3.0 LANGUAGES CXX)
+
+set(TESSERA_VERSION "" CACHE STRING "The version of the server and the package, such as 1.2.3 or 1.2.3-rc1; empty for the project's")
+if(TESSERA_VERSION STREQUAL "")
+  set(TESSERA_VERSION ${PROJECT_VERSION})
+elseif(NOT TESSERA_VERSION MATCHES "^[0-9]+\\.[0-9]+\\.[0-9]+(-[0-9A-Za-z.]+)?$")
+  message(FATAL_ERROR "TESSERA_VERSION must look like 1.2.3 or 1.2.3-rc1, not '${TESSERA_VERSION}'")
+endif()
 
 set(CMAKE_CXX_STANDARD 20)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)

@@ -4,22 +4,26 @@
 #
 # --build-arg PACKAGE=FILE takes a Debian package that is built already from the build context instead of compiling.
 
+ARG VERSION=0.3.0
+
 FROM debian:bookworm-slim AS build
 ARG PACKAGE=
 WORKDIR /source
 COPY conf/install-packages conf/packages.txt conf/
+COPY conf/no-services conf/no-services
 RUN [ -n "$PACKAGE" ] || conf/install-packages build package
 COPY . .
+ARG VERSION
 RUN set -eu; \
     if [ -z "$PACKAGE" ]; then \
-      cmake --preset release -DCMAKE_CXX_FLAGS_RELEASE=-O2 -DTESSERA_TESTS=OFF -DTESSERA_BENCH=OFF; \
+      cmake --preset release -DCMAKE_CXX_FLAGS_RELEASE=-O2 -DTESSERA_TESTS=OFF -DTESSERA_BENCH=OFF "-DTESSERA_VERSION=$VERSION"; \
       cmake --build build/release --target deb; \
       PACKAGE=$(echo build/release/*.deb); \
     fi; \
     mv "$PACKAGE" /tessera.deb
 
 FROM debian:bookworm-slim
-ARG VERSION=0.2.0
+ARG VERSION
 LABEL org.opencontainers.image.title="Tessera" \
       org.opencontainers.image.description="Redis Cluster-compatible in-memory server" \
       org.opencontainers.image.licenses="BSD-3-Clause" \

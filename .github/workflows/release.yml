@@ -1,5 +1,6 @@
 name: Release
 
+# A tag such as v1.2.3 or v1.2.3-rc1 gives its version to the server, the packages, the image and the chart.
 on:
   push:
     tags: ["v*"]
@@ -7,32 +8,78 @@ on:
 permissions:
   contents: read
 
+defaults:
+  run:
+    shell: bash
+
 jobs:
   package:
-    runs-on: ubuntu-latest
+    strategy:
+      matrix:
+        architecture: [amd64, arm64]
+    runs-on: ${{ matrix.architecture == 'arm64' && 'ubuntu-24.04-arm' || 'ubuntu-24.04' }}
     container: debian:bookworm
     steps:
       - uses: actions/checkout@v4
       - run: conf/install-packages build package
-      - run: cmake --preset release -DTESSERA_TESTS=OFF -DTESSERA_BENCH=OFF
+      - run: cmake --preset release -DTESSERA_TESTS=OFF -DTESSERA_BENCH=OFF "-DTESSERA_VERSION=${GITHUB_REF_NAME#v}"
       - run: cmake --build build/release --target deb
       - uses: actions/upload-artifact@v4
         with:
-          name: package
+          name: package-${{ matrix.architecture }}
           path: build/release/*.deb
 
   image:
     needs: package
-    runs-on: ubuntu-latest
+    strategy:
+      matrix:
+        architecture: [amd64, arm64]
+    runs-on: ${{ matrix.architecture == 'arm64' && 'ubuntu-24.04-arm' || 'ubuntu-24.04' }}
+    permissions:
+      contents: read
+      packages: write
     steps:
       - uses: actions/checkout@v4
       - uses: actions/download-artifact@v4
         with:
-          name: package
+          name: package-${{ matrix.architecture }}
           path: build/release
-      - run: docker build --build-arg "PACKAGE=$(echo build/release/*.deb)" -t "tessera:${GITHUB_REF_NAME#v}" .
-      - run: docker save "tessera:${GITHUB_REF_NAME#v}" | gzip >tessera-image.tar.gz
-      - uses: actions/upload-artifact@v4
+      - name: Build, check and push the image
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: |
+          version=${GITHUB_REF_NAME#v}
+          image=ghcr.io/${GITHUB_REPOSITORY,,}:$version-${{ matrix.architecture }}
+          docker build --build-arg "PACKAGE=$(echo build/release/*.deb)" --build-arg "VERSION=$version" \
+            --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" -t "$image" .
+          docker run --rm --entrypoint tessera-server "$image" --version | grep -F "v=$version "
+          docker login ghcr.io -u "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+          docker push "$image"
+
+  publish:
+    needs: image
+    runs-on: ubuntu-24.04
+    permissions:
+      contents: write
+      packages: write
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/download-artifact@v4
         with:
-          name: image
-          path: tessera-image.tar.gz
+          pattern: package-*
+          merge-multiple: true
+          path: build/assets
+      - name: Publish the image for both processors, and the release
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: |
+          version=${GITHUB_REF_NAME#v}
+          image=ghcr.io/${GITHUB_REPOSITORY,,}
+          tags=(-t "$image:$version")
+          prerelease=false
+          if [[ $version == *-* ]]; then prerelease=true; else tags+=(-t "$image:latest"); fi
+          helm package conf/helm/tessera --version "$version" --app-version "$version" --destination build/assets
+          docker login ghcr.io -u "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+          docker buildx imagetools create "${tags[@]}" "$image:$version-amd64" "$image:$version-arm64"
+          gh release create "$GITHUB_REF_NAME" build/assets/* --verify-tag "--prerelease=$prerelease" --title "Tessera $version" \
+            --notes "The image is $image:$version. The packages are for Debian 12. Read docs/guides/upgrading.md before you upgrade."

@@ -41,6 +41,7 @@ install(FILES tessera.conf DESTINATION /etc/tessera COMPONENT machine EXCLUDE_FR
 install(FILES lintian-overrides DESTINATION ${CMAKE_INSTALL_DATADIR}/lintian/overrides RENAME tessera COMPONENT machine EXCLUDE_FROM_ALL)
 
 set(CPACK_GENERATOR DEB)
+string(REPLACE - ~ CPACK_PACKAGE_VERSION ${TESSERA_VERSION})  # for dpkg, 1.2.3~rc1 is older than 1.2.3
 set(CPACK_SET_DESTDIR ON)
 set(CPACK_INSTALL_PREFIX /usr)
 set(CPACK_INSTALL_CMAKE_PROJECTS "${CMAKE_BINARY_DIR};tessera;Unspecified;/;${CMAKE_BINARY_DIR};tessera;machine;/")

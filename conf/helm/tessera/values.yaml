@@ -137,7 +137,8 @@ copy:
   psyncCommand: ""
   writable: false  # for other clients, before the cut-over
   overwrite: false  # replace the present data
-  extraArguments: []  # filters and connection options, such as [--match, "user:*", --from-cacert, /source/ca.crt]
+  # Such as [--match, "user:*", --from-cacert, /source/ca.crt]. The copy and the cut-over each get their options; --force is the copy's.
+  extraArguments: []
   # `kubectl create job --from=cronjob/NAME-cutover` ends the copy without any check, as after the loss of the source.
   forceCutOver: false
   resources:

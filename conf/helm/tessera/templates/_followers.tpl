@@ -1,8 +1,18 @@
-{{/* The arguments that `copy` and `cut-over` share, as a JSON list. */}}
+{{/* The sides and the extra arguments, as a JSON list. Takes (list $ COMMAND), and leaves out the options of the other command.
+     --force is the copy's: it would make the cut-over skip its checks. */}}
 {{- define "tessera.copyArguments" -}}
-{{- $target := printf "redis://tessera-node@%s.%s:%d" (include "tessera.fullname" .) (include "tessera.domain" .) (int .Values.service.port) -}}
-{{- $tls := include "tessera.tlsArguments" . | replace " --" " --to-" | splitList " " | compact -}}
-{{- concat (list "--from" .Values.copy.from "--to" $target) $tls (.Values.copy.extraArguments | default list | toStrings) | toJson -}}
+{{- $root := first . -}}
+{{- $target := printf "redis://tessera-node@%s.%s:%d" (include "tessera.fullname" $root) (include "tessera.domain" $root) (int $root.Values.service.port) -}}
+{{- $tls := include "tessera.tlsArguments" $root | replace " --" " --to-" | splitList " " | compact -}}
+{{- $arguments := concat (list "--from" $root.Values.copy.from "--to" $target) $tls -}}
+{{- $ofCopy := list "--force" "--overwrite" "--follow" "--read-only" "--scan" "--psync-command" "--metrics-address" -}}
+{{- $ofOther := eq (last .) "copy" | ternary (list "--watch") $ofCopy -}}
+{{- $option := "" -}}
+{{- range $root.Values.copy.extraArguments | default list | toStrings -}}
+{{- if hasPrefix "--" . }}{{ $option = splitList "=" . | first }}{{ end -}}
+{{- if not (has $option $ofOther) }}{{ $arguments = append $arguments . }}{{ end -}}
+{{- end -}}
+{{- toJson $arguments -}}
 {{- end -}}
 
 {{/* The pod of a command of tessera-cluster. Takes (list $ COMPONENT RESTART-POLICY ARGUMENTS). */}}

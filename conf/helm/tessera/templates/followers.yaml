@@ -18,8 +18,8 @@ spec:
   template: {{- include "tessera.followerPod" (list . "changes" "Always" (splitList " " $arguments)) | nindent 4 }}
 {{- end }}
 {{- if $copy.from }}
-{{- $shared := include "tessera.copyArguments" . | fromJsonArray }}
-{{- $arguments := concat (list "copy" "--follow") $shared }}
+{{- $cutOver := include "tessera.copyArguments" (list . "cut-over") | fromJsonArray }}
+{{- $arguments := concat (list "copy" "--follow") (include "tessera.copyArguments" (list . "copy") | fromJsonArray) }}
 {{- if not $copy.writable }}{{ $arguments = append $arguments "--read-only" }}{{ end }}
 {{- if $copy.overwrite }}{{ $arguments = append $arguments "--overwrite" }}{{ end }}
 {{- with $copy.psyncCommand }}{{ $arguments = concat $arguments (list "--psync-command" .) }}{{ end }}
@@ -43,7 +43,7 @@ spec:
   jobTemplate:
     spec:
       backoffLimit: 0
-      template: {{- include "tessera.followerPod" (list . "cutover" "Never" (concat (list "cut-over") $shared (empty $copy.forceCutOver | ternary list (list "--force")))) | nindent 8 }}
+      template: {{- include "tessera.followerPod" (list . "cutover" "Never" (concat (list "cut-over") $cutOver (empty $copy.forceCutOver | ternary list (list "--force")))) | nindent 8 }}
 {{- end }}
 {{- if or $follow.enabled $copy.from }}
 ---

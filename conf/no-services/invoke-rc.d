@@ -1,0 +1,2 @@
+#!/bin/sh
+# Does not run the init script. See ../install-packages.
