@@ -1,6 +1,6 @@
 # Turns events into decisions: slots, gossip, failure detection, elections. It uses no clock, socket, file or keyspace.
 # Each folder is a library, and may use only those before it. With shared libraries (preset asan) the linker enforces that.
-set(parts base bus membership voting copies slots sync failover group catalog core coverage settings shape transactions)
+set(parts base bus membership voting copies slots sync failover group catalog core saving coverage settings colocation shape transactions)
 
 # Otherwise the separation checks nothing, and one unit compiles faster.
 if(CMAKE_UNITY_BUILD AND NOT BUILD_SHARED_LIBS)

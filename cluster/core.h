@@ -5,8 +5,8 @@
 // Every `now` is of a clock that only runs forward, to which 0 is long ago: timeouts and leases must not notice when
 // somebody sets the wall clock. Only dates that leave the node are the wall clock's (UnixTime).
 //
-// Order is part of the effects: they must be carried out in the order given, and a SaveState with `must_sync` must be
-// durable before any effect behind it is carried out (a vote or an epoch is on disk before a message relies on it).
+// A SaveState with `must_sync` must be durable before any later effect that relies on it is carried out: a vote or an
+// epoch is on disk before a message reports it. A shell passes all effects through saving/held_effects.h for that.
 //
 // What a shell does, in short:
 //   start    See start.h. The first Ticks open the links and, for a replica, emit FollowPrimary. A new node has no
@@ -40,15 +40,21 @@ namespace tessera::cluster {
 // connects and says nothing costs no more than this.
 inline constexpr size_t kStrangersMax = 64;
 
+struct BusBytes {
+  uint64_t all = 0, pubsub = 0, modules = 0;
+};
+
 // What CLUSTER INFO tells.
 struct InfoFigures {
   bool ok = false;
   size_t slots_assigned = 0, slots_ok = 0, slots_pfail = 0, slots_fail = 0;
   size_t known_nodes = 0;
+  size_t nodes_pfail = 0, nodes_fail = 0, voters_pfail = 0, voters_fail = 0;
   size_t size = 0;  // primaries with slots
   Epoch current_epoch = 0, my_epoch = 0;
   int voters = 0, reachable_voters = 0;
   uint64_t messages_sent = 0, messages_received = 0;
+  BusBytes bytes_sent, bytes_received;
   uint64_t links_over_buffer_limit = 0;
 };
 
@@ -62,6 +68,22 @@ struct SlotMark {
   bool operator==(const SlotMark&) const = default;
 };
 using MarksBySlot = std::map<Slot, SlotMark>;
+
+// The parts of nodes.conf on which other nodes and clients rely.
+struct Promises {
+  NodeId id, shard;
+  NodeId primary;  // empty on a primary
+  Epoch current_epoch = 0;
+  // As in a message: a replica has those of its primary.
+  Epoch config_epoch = 0;
+  SlotSet slots;
+  MarksBySlot marks;
+  uint64_t voters_version = 0;
+  AgreementState agreement;
+  std::map<NodeId, Millis> grants_ms;     // the duration of each lease that this node has granted, by its holder
+  std::map<NodeId, Epoch> config_epochs;  // of the other nodes, unless it is 0
+  uint64_t records_digest = 0, own_record_version = 0;
+};
 
 enum class ResetMode { kSoft, kHard };
 
@@ -161,8 +183,9 @@ class Core {
   const NodeView* NodeWithoutInSync() const;  // a voter or a node of this shard that cannot take part; null: none
   // This primary has restarted, and a replica may have more data (restart.h). No replica may synchronise meanwhile.
   bool ComparesWithReplicas() const;
-  // Whether the node at the other end is one of the cluster's, as far as it has told.
-  bool IsOfKnownNode(LinkId link) const;
+  // The node at the other end, or null if that is not known to be one of the cluster's.
+  const NodeView* NodeOfLink(LinkId link) const;
+  Promises Promised() const;
   std::string StateText() const;                                   // nodes.conf, vars line included
   std::string NodesText(Millis now, Audience who) const;           // CLUSTER NODES
   std::string NodeLine(const NodeView& node, Audience who) const;  // one line of it (CLUSTER REPLICAS)

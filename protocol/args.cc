@@ -1,6 +1,6 @@
 #include "protocol/args.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <cstring>
 

@@ -2,7 +2,6 @@
 // known without visiting them. Not thread-safe.
 #pragma once
 
-#include <algorithm>
 #include <cstddef>
 #include <memory>
 #include <utility>
@@ -13,8 +12,7 @@ class ByteShare {
  public:
   using Total = std::shared_ptr<size_t>;
 
-  // The first `exempt_bytes` are left out of the total.
-  explicit ByteShare(size_t exempt_bytes = 0) : exempt_bytes_(exempt_bytes) {}
+  ByteShare() = default;
   ByteShare(const ByteShare&) = delete;
   ByteShare& operator=(const ByteShare&) = delete;
   ~ByteShare() { Set(0); }
@@ -27,14 +25,15 @@ class ByteShare {
     Set(bytes);
   }
   void Set(size_t bytes) {
-    if (total_ != nullptr) *total_ += std::max(bytes, exempt_bytes_) - std::max(bytes_, exempt_bytes_);
+    if (total_ != nullptr) *total_ += bytes - bytes_;
     bytes_ = bytes;
   }
+  void Add(size_t bytes) { Set(bytes_ + bytes); }
+  void Subtract(size_t bytes) { Set(bytes_ - bytes); }
   size_t bytes() const { return bytes_; }
 
  private:
   Total total_;
-  const size_t exempt_bytes_;
   size_t bytes_ = 0;
 };
 

@@ -3,6 +3,7 @@
 #include <malloc.h>
 
 #include <algorithm>
+#include <bit>
 #include <cassert>
 #include <cstdlib>
 #include <new>
@@ -43,8 +44,10 @@ void OutputBuffer::Free(Chunk* chunk) {
 
 [[gnu::noinline]] void OutputBuffer::NewChunk(size_t min_capacity) {
   // Often only a line ending and the next header follow kept bytes.
-  constexpr size_t kAfterKeptBytes = 256;
-  const size_t usual = tail_ != nullptr && tail_->kept != nullptr ? kAfterKeptBytes : kChunkBytes;
+  constexpr size_t kAfterKeptBytes = 256, kChunkBytesMin = 512;
+  // The next reply of this size will fit into the chunk that is kept.
+  const size_t fitting = std::bit_ceil(std::clamp(sizeof(Chunk) + size_ + min_capacity, kChunkBytesMin, kChunkBytes));
+  const size_t usual = tail_ != nullptr && tail_->kept != nullptr ? kAfterKeptBytes : fitting;
   AddTail(Allocate(std::max(min_capacity, usual - sizeof(Chunk))));
 }
 

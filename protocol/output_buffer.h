@@ -1,6 +1,6 @@
 // What waits to be written to a socket: a queue of bytes in chunks, appended at one end, consumed at the other, never
-// moved. Small writes share chunks of 16 KiB; a payload of that size or more gets a chunk of its own. One chunk is kept
-// for reuse when the queue drains, all others are freed, so a connection that once was far behind does not stay big.
+// moved. Small writes share chunks, which grow with the queue up to 16 KiB; a larger payload gets a chunk of its own.
+// The last chunk is kept for reuse when the queue drains, so a connection with small replies stays small.
 // Long payloads that somebody else keeps are not copied at all.
 // Not thread-safe; running out of memory ends the process.
 #pragma once
@@ -46,8 +46,7 @@ class OutputBuffer {
   bool empty() const { return size_ == 0; }
   // Memory held, spare room included; what client-output-buffer-limit measures.
   size_t allocated() const { return allocated_; }
-  // Adds that memory to `total`, except the bytes that somebody else keeps and the one chunk that an empty buffer
-  // retains. A move does not change either's total.
+  // Adds that memory to `total`, except the bytes that somebody else keeps. A move does not change either's total.
   void CountIn(ByteShare::Total total) { owned_.CountIn(std::move(total)); }
   // How that is made up, for CLIENT LIST: the oldest chunk and how many follow it. O(chunks).
   struct Chunks {
@@ -143,7 +142,7 @@ class OutputBuffer {
   Chunk* head_ = nullptr;
   Chunk* tail_ = nullptr;
   size_t allocated_ = 0;
-  ByteShare owned_{kChunkBytes};
+  ByteShare owned_;
 };
 
 }  // namespace tessera::protocol

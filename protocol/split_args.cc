@@ -1,6 +1,6 @@
 #include "protocol/split_args.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 namespace tessera::protocol {
 namespace {

@@ -43,7 +43,7 @@ target_link_libraries(server_commands PRIVATE ${TRE_LIBRARY})
 target_link_libraries(server_records PUBLIC spdlog::spdlog Threads::Threads backtrace ${IBERTY_LIBRARY})
 target_link_libraries(server_net PUBLIC Threads::Threads OpenSSL::SSL)
 include(scripting/engines.cmake)
-target_compile_definitions(server_base PUBLIC TESSERA_VERSION="${PROJECT_VERSION}")
+target_compile_definitions(server_base PUBLIC TESSERA_VERSION="${TESSERA_VERSION}")
 
 # All layers, and the code that builds a server from them.
 add_library(server_parts all_types.cc node.cc node_options.cc parts.cc)

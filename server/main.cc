@@ -1,6 +1,6 @@
 // tessera-server [file.conf | -] [--option value ...]: reads the configuration, becomes a daemon if asked to, runs a
 // node.
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <fmt/ranges.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -37,6 +37,7 @@
 #include "server/durability/left_files.h"
 #include "server/memory/container_memory.h"
 #include "server/memory/memory_usage.h"
+#include "server/net/tls_memory.h"
 #include "server/node.h"
 #include "server/process/cluster_creator.h"
 #include "server/process/daemon.h"
@@ -178,6 +179,7 @@ int CheckFiles(bool is_aof, std::span<const std::string_view> paths) {
 }  // namespace
 
 int main(int argc, char** argv) {
+  tessera::StartCountingTlsMemory();
   const std::vector<std::string_view> args(argv + 1, argv + argc);
   if (std::string_view(argv[0]).ends_with("check-rdb")) return CheckFiles(false, args);
   if (!args.empty() && (args[0] == "--check-rdb" || args[0] == "--check-aof"))
@@ -223,7 +225,7 @@ int main(int argc, char** argv) {
     fmt::print(stderr, "Cannot open the log file: {}\n", error);
     return 1;
   }
-  tessera::log::SetFormat(config.log_format);
+  tessera::log::SetFormat(config.log_format, config.log_timestamp_format);
   if (config.syslog_enabled) tessera::log::AlsoToSystem(config.syslog_ident, config.syslog_facility);
   const bool under_systemd = tessera::IsUnderSystemd(config);
   std::optional<tessera::Daemon> daemon;
@@ -270,9 +272,5 @@ int main(int argc, char** argv) {
     if (aof_after_loading) TurnOnAof(options);
     if (const auto& plan = environment.cluster_plan()) tessera::StartClusterCreator(*plan, config, first_start);
   };
-  const int exit_code = node.Run({check, listening, loaded});
-  tessera::pid_file::Remove();
-  // The system takes all memory back at once; giving back millions of keys one by one would take seconds.
-  if (exit_code == 0) std::_Exit(0);
-  return exit_code;
+  node.Exit(node.Run({check, listening, loaded}));
 }

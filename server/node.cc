@@ -1,6 +1,7 @@
 #include "server/node.h"
 
 #include <fmt/ranges.h>
+#include <pthread.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -20,6 +21,7 @@
 #include "server/cluster/settings/settings_shell.h"
 #include "server/config/options.h"
 #include "server/config/special_options.h"
+#include "server/config/wait_limit.h"
 #include "server/memory/huge_pages.h"
 #include "server/memory/memory_usage.h"
 #include "server/metrics/info.h"
@@ -27,9 +29,11 @@
 #include "server/node_shell.h"
 #include "server/process/crash_report.h"
 #include "server/process/open_files.h"
+#include "server/process/pid_file.h"
 #include "server/process/systemd.h"
 #include "server/records/log.h"
 #include "server/replication/replicas.h"
+#include "server/store/hash.h"
 
 namespace tessera {
 namespace {
@@ -48,7 +52,7 @@ store::KeyspaceOptions KeyspaceOptionsOf(const config::Config& config) {
   return {.databases = static_cast<int>(config.databases),
           .cluster = config.cluster_enabled,
           .slot_memory = config.cluster_enabled && (config.cluster_slot_stats_enabled & config::kSlotMemory) != 0,
-          .hash_seed = RandomSeed(),
+          .hash_seed = config.hash_seed.empty() ? RandomSeed() : store::HashKey(config.hash_seed, 0),
           .slot_of = config.cluster_enabled ? cluster::SlotOf : nullptr};
 }
 
@@ -76,6 +80,7 @@ Node::Node(config::Options& options)
     : files_(std::make_unique<persistence::PosixFileSystem>()), shell_(std::make_unique<Shell>(options, *files_)) {
   const std::string_view huge_pages[] = {"disable-thp"};
   if (options.Get(huge_pages).at(0).second == "yes") DisableHugePages();
+  shell_->keyspace.SeedRandom(RandomSeed());  // hash-seed must not make SPOP and RANDOMKEY repeat themselves
   shell_->WireOptions(options);
   shell_->WireLoop();
   shell_->StartTimers();
@@ -133,6 +138,7 @@ void Node::Shell::EndIteration() {
   ResumeWaitingClients();
   tracking.EndOfTurn();
   durability.EndOfTurn();
+  if (commits.FollowDisk(durability.holds_replies_for_syncs(), loop.now().mono_ms())) loop.Post([] {});
   if (bus != nullptr) bus->EndOfTurn();
   frontend.EndOfIteration();
   CountIteration();
@@ -153,6 +159,7 @@ void Node::Shell::ResumeWaitingClients() {
   dispatcher.CatchUp(loop.now().mono_us);
   if (blocked_keys.NextRetryUs() != 0) blocked_keys.NoteDue(MonotonicUs());
   if (blocked_keys.any_ready() || blocked_keys.any_held()) blocked_keys.Serve(dispatcher.UnixMs(loop.now()));
+  if (blocking.has_conditions()) blocking.WakeSatisfied();
   if (blocking.NextDeadlineUs() != 0) blocking.WakeExpired(MonotonicUs());
 }
 
@@ -179,7 +186,7 @@ void Node::Shell::WireLoop() {
 void Node::Shell::StartTimers() {
   loop.Every(kCronMs, [this] { Cron(); });
   loop.Every(kDirectoryCheckMs, [this] { FollowDirectory(); });
-  loop.Every(kCertificateCheckMs, [this] { tls.Cron(); });
+  loop.Every(kCertificateCheckMs, [this] { CheckCertificates(); });
   loop.Every(kMemoryMeasureMs, [this] { memory.Measure(); });
   loop.Every(kMemoryLimitCheckMs, [this] { CheckMemoryLimit(); });
   loop.Every(kCrashInfoMs, [this] { InformCrashReport(); });
@@ -192,12 +199,24 @@ void Node::Shell::StartTimers() {
   });
 }
 
+void Node::Shell::StartLogThread() {
+  log_thread.Run([] { pthread_setname_np(pthread_self(), "log"); }, nullptr);
+  log::StartQueue([this](std::function<void()> job) { log_thread.Run(std::move(job), nullptr); });
+}
+
+void Node::Shell::CheckCertificates() {
+  if (small_files.certificates.is_busy()) return;
+  const std::optional<Tls::Reload> reload = tls.PrepareReload();
+  if (!reload) return;
+  small_files.certificates.Run([read = reload->read](const FileWorker::Progress&) { return read(); }, reload->finish);
+}
+
 bool Node::Shell::TendKeyspace() {
   keyspace.SetNow(loop.now().unix_ms);
   // Few keys are freed between two requests, and more after many: these may make garbage as fast.
   const uint64_t changes = stats.dirty - std::exchange(dirty_when_tended, stats.dirty);
   const bool more_to_free = keyspace.FreeStep(std::min(kKeysFreedMin + 2 * changes, kKeysFreedMax));
-  if (!more_to_free && lazy_free.pending() == 0) blocking.WakeFreeing();
+  if (!more_to_free && lazy_free.pending() == 0 && !durability.is_saving_flush()) blocking.WakeFreeing();
   const bool more_due = ExpireSome();
   const bool more_to_compact = CompactSome();
   const bool more_to_evict = eviction.Step();
@@ -264,10 +283,13 @@ void Node::Shell::Cron() {
   // The allocator takes a tenth of a millisecond to tell, which everybody waits for.
   if (config.maxmemory != 0 || memory.Estimate() > stats.peak_memory)
     stats.peak_memory = std::max<size_t>(stats.peak_memory, memory.Measure());
+  clients.held().ReleaseOverdue(now.mono_us, WaitLimitMs(config.cluster_node_timeout));
   eviction.Check();
   resize_steps_left = kResizeStepsPerCron;
   frontend.Cron();
   durability.Cron();
+  durability.disk_watch().Update(bus != nullptr ? bus->disk_state() : durability.disk_state(), now.mono_ms(),
+                                 config.cluster_node_timeout);
   replication.Cron();
   lifecycle.Cron();
   oom_score.Adjust(config, replication.is_replica());  // roles change
@@ -369,6 +391,8 @@ int Node::Run(const StartHooks& hooks) {
                  p.config.maxclients, possible);
     p.services.options.mutable_config().maxclients = possible;
   }
+  if (FilesBeyondMaxClients(p.config.maxclients, p.config.has_bus()) < kFilesBeyondMaxClients)
+    log::Notice("The limit on open files ('ulimit -n') leaves nodes and operators fewer connections beyond maxclients");
   log::Notice("Running mode={}, port={}.", p.config.cluster_enabled ? "cluster" : "standalone", p.config.port);
   if (const Error error = Tls::Wanted(p.config) ? p.tls.Configure() : Error()) {
     log::Warning("Failed to configure TLS: {}. Exiting.", error.text());
@@ -403,6 +427,7 @@ int Node::Run(const StartHooks& hooks) {
   log::Notice("Server initialized");
   p.InformCrashReport();
   hooks.listening();
+  p.StartLogThread();  // a daemon has now replaced its standard output
   TellSystemd(p.config, "STATUS=Loading the dataset");
   ExtendSystemdTimeout(p.config, kTimeoutExtensionMs);
   const Error error = p.durability.LoadAtStart();
@@ -430,8 +455,20 @@ int Node::Run(const StartHooks& hooks) {
   p.loop.Run();
   p.frontend.listeners().Close();
   p.frontend.CloseAll();
-  if (p.bus != nullptr) p.bus->Finish();
+  if (p.bus != nullptr && !p.durability.disk_watch().hangs()) p.bus->Finish();
   return p.lifecycle.exit_code();
+}
+
+void Node::Exit(int code) {
+  shell_->frontend.listeners().Close();  // a failed start must not leave its Unix socket behind
+  SmallFiles& files = shell_->small_files;
+  files.pid.Run([](const FileWorker::Progress&) {
+    pid_file::Remove();
+    return Error();
+  });
+  files.FinishWrites();
+  log::Flush();
+  std::_Exit(code);
 }
 
 }  // namespace tessera

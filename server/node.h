@@ -31,6 +31,9 @@ class Node {
 
   // Listens, loads, serves until shutdown; returns the process's exit code. What prevents the start is logged.
   int Run(const StartHooks& hooks);
+  // Ends the process without freeing the memory, which would take seconds for millions of keys. It waits for the small
+  // files and the log, but not for a disk that hangs.
+  [[noreturn]] void Exit(int code);
 
  private:
   struct Shell;  // the parts, with sockets and signals

@@ -1,5 +1,5 @@
 // Applies option changes to a running server. A subscriber returns an error text to reject the change.
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -71,19 +71,41 @@ void Node::Shell::WireTlsOptions(config::Options& options) {
     log::Warning("{}", error.text());
     return std::string("Unable to update TLS configuration. Check server logs.");
   };
+  options.SubscribeReversible(
+      {"cluster-bus-port-protected-mode", "tls-cluster", "tls-cluster-mixed", "failover-group"},
+      [](const Config& now, const Config&) { return std::string(config::RefuseUnprotectedBus(now)); });
   // Each handshake reads these two.
   options.Subscribe({"tls-port", "tls-auth-clients"},
                     [this, tls_result](const Config&, const Config&) { return tls_result(tls.Prepare()); });
-  options.SubscribeReversible(
-      {"tls-replication", "tls-cluster", "tls-cluster-mixed", "tls-cert-file", "tls-key-file", "tls-key-file-pass",
-       "tls-client-cert-file", "tls-client-key-file", "tls-client-key-file-pass", "tls-ca-cert-file", "tls-ca-cert-dir",
-       "tls-dh-params-file", "tls-protocols", "tls-ciphers", "tls-ciphersuites", "tls-prefer-server-ciphers",
-       "tls-session-caching", "tls-session-cache-size", "tls-session-cache-timeout"},
-      [this, tls_result](const Config& now, const Config&) {
-        if (Tls::Wanted(now)) return tls_result(tls.Configure());
-        tls.Forget();
-        return std::string();
-      });
+  options.SubscribeReversible({"tls-replication",
+                               "tls-cluster",
+                               "tls-cluster-mixed",
+                               "tls-cert-file",
+                               "tls-key-file",
+                               "tls-key-file-pass",
+                               "tls-client-cert-file",
+                               "tls-client-key-file",
+                               "tls-client-key-file-pass",
+                               "tls-ca-cert-file",
+                               "tls-ca-cert-dir",
+                               "tls-dh-params-file",
+                               "tls-protocols",
+                               "tls-ciphers",
+                               "tls-ciphersuites",
+                               "tls-prefer-server-ciphers",
+                               "tls-session-caching",
+                               "tls-session-cache-size",
+                               "tls-session-cache-timeout",
+                               "tls-groups",
+                               "tls-expected-peer-name",
+                               "tls-alt-cert-file",
+                               "tls-alt-key-file",
+                               "tls-alt-key-file-pass"},
+                              [this, tls_result](const Config& now, const Config&) {
+                                if (Tls::Wanted(now)) return tls_result(tls.Configure());
+                                tls.Forget();
+                                return std::string();
+                              });
 }
 
 void Node::Shell::WireNetworkOptions(config::Options& options) {
@@ -94,6 +116,12 @@ void Node::Shell::WireNetworkOptions(config::Options& options) {
   };
   use_io_threads(config, config);
   options.Subscribe({"io-threads", "io-threads-always-active"}, use_io_threads);
+  const auto announce_maintenance = [this](const Config& now, const Config&) {
+    clients.maintenance().set_enabled(now.maintenance_notifications);
+    return std::string();
+  };
+  announce_maintenance(config, config);
+  options.Subscribe({"maintenance-notifications"}, announce_maintenance);
   options.Subscribe({"port", "tls-port", "sentinel-port", "primary-port", "replica-port", "proxy-port", "bind",
                      "unixsocket", "unixsocketperm", "tcp-backlog"},
                     [this](const Config& now, const Config& before) {
@@ -121,8 +149,8 @@ void Node::Shell::WireProcessOptions(config::Options& options) {
     log::SetLevel(static_cast<log::Level>(now.loglevel));
     return std::string();
   });
-  options.Subscribe({"log-format"}, [](const Config& now, const Config&) {
-    log::SetFormat(now.log_format);
+  options.Subscribe({"log-format", "log-timestamp-format"}, [](const Config& now, const Config&) {
+    log::SetFormat(now.log_format, now.log_timestamp_format);
     return std::string();
   });
   const auto report_crashes = [&options](const Config&, const Config&) {
@@ -146,6 +174,12 @@ void Node::Shell::WireProcessOptions(config::Options& options) {
 }
 
 void Node::Shell::WireStatisticsOptions(config::Options& options) {
+  const auto limit_entries = [this](const Config& now, const Config&) {
+    slowlog.set_entry_limits({now.slowlog_entry_max_argc, now.slowlog_entry_max_string_len});
+    return std::string();
+  };
+  limit_entries(config, config);
+  options.Subscribe({"slowlog-entry-max-argc", "slowlog-entry-max-string-len"}, limit_entries);
   options.Subscribe({"slowlog-max-len", "commandlog-large-request-max-len", "commandlog-large-reply-max-len"},
                     [this](const Config& now, const Config&) {
                       using Kind = SlowLog::Kind;
@@ -216,6 +250,9 @@ void Node::Shell::WireClusterOptions(config::Options& options) {
                      "cluster-allow-replica-migration",
                      "cluster-require-full-coverage",
                      "cluster-replica-no-failover",
+                     "cluster-replica-priority",
+                     "cluster-manual-failover-timeout",
+                     "cluster-blacklist-ttl",
                      "cluster-allow-reads-when-down",
                      "cluster-allow-pubsubshard-when-down",
                      "cluster-announce-ip",
@@ -240,6 +277,7 @@ void Node::Shell::WireClusterOptions(config::Options& options) {
                      "port",
                      "tls-port",
                      "tls-cluster",
+                     "availability-zone",
                      "tls-cluster-mixed",
                      "tls-replication"},
                     [this](const Config&, const Config&) {

@@ -21,9 +21,11 @@ struct Node::Shell : Parts {
   Frontend frontend;
   OomScore oom_score;
   std::unique_ptr<StopSignals> signals;
+  DiskThread log_thread{loop};
 
   void WireLoop();
   void StartTimers();
+  void StartLogThread();
 
   // The end of each loop iteration, and its steps.
   void EndIteration();
@@ -52,6 +54,7 @@ struct Node::Shell : Parts {
   void SayMemoryLimit() const;
   void CheckMemoryLimit();
   void FollowDirectory();
+  void CheckCertificates();
   void InformCrashReport();
   void InformSystemd();        // of what `systemctl status` shows
   int resize_steps_left = 0;   // until the next Cron

@@ -23,6 +23,7 @@ Parts::Parts(config::Options& options, persistence::FileSystem& files, const sto
       unit(stream),
       reporter(config, keyspace, unit, pubsub, stats),
       disk(loop),
+      small_files(loop, config.cluster_node_timeout),
       tls(config),
       peers(loop, config, tls),
       memory(keyspace),
@@ -59,6 +60,7 @@ Parts::Parts(config::Options& options, persistence::FileSystem& files, const sto
                .users = users,
                .permissions = permissions,
                .user_file = user_file,
+               .small_files = small_files,
                .replication = replication,
                .durability = durability,
                .lifecycle = lifecycle,
@@ -78,7 +80,7 @@ Parts::Parts(config::Options& options, persistence::FileSystem& files, const sto
                .tls = tls,
                .peers = peers,
                .shards = shards,
-               .shared = shared,
+               .catalog = catalog,
                .container_memory = container_memory},
       permissions(config, keyspace, commands, unit, users, stats),
       tracking(config, keyspace, unit, *this, clients, stats),
@@ -94,7 +96,7 @@ Parts::Parts(config::Options& options, persistence::FileSystem& files, const sto
       eviction(services, memory, lazy_free),
       client_limits(config, clients, commands, stats),
       shards({loop, keyspace, commands, dispatcher, blocking}, peers, config, replication, services.cluster),
-      shared({shards, keyspace, config, *this, clients, unit, stats}),
+      catalog({shards, keyspace, config, *this, clients, unit, stats}),
       files_(files) {
   for (const auto& [from, to] : config.rename_commands) commands.Rename(from, to);
   memory.MarkStartup();  // the script engines exist now
@@ -144,7 +146,7 @@ std::string_view Parts::known_as() const {
 
 size_t Parts::bytes_to_propagate() const {
   const size_t exported = bus != nullptr ? bus->exports().buffer_bytes() : 0;
-  return durability.aof_buffer_bytes() + replication.unread_bytes() + exported;
+  return durability.aof_buffer_bytes() + replication.unread_bytes() + exported + *loop.link_bytes();
 }
 
 }  // namespace tessera

@@ -33,9 +33,7 @@
 #include "server/memory/lazy_free.h"
 #include "server/memory/memory_meter.h"
 #include "server/memory/query_memory.h"
-#include "server/threads/disk_thread.h"
 #include "server/net/event_loop.h"
-#include "server/threads/io_threads.h"
 #include "server/net/peer_client.h"
 #include "server/net/tls.h"
 #include "server/process/lifecycle.h"
@@ -49,6 +47,9 @@
 #include "server/scripting/scripts.h"
 #include "server/shards/shared_catalog.h"
 #include "server/store/keyspace.h"
+#include "server/threads/disk_thread.h"
+#include "server/threads/io_threads.h"
+#include "server/threads/small_files.h"
 #include "server/values/types.h"
 
 namespace tessera {
@@ -94,6 +95,7 @@ struct Parts : private ServerState {
   ExecutionUnit unit;
   ChangeReporter reporter;
   DiskThread disk;
+  SmallFiles small_files;
   IoThreads io_threads;
   Tls tls;
   PeerClient peers;
@@ -119,7 +121,7 @@ struct Parts : private ServerState {
   Eviction eviction;
   ClientLimits client_limits;
   shards::Shards shards;
-  shards::SharedCatalog shared;
+  shards::SharedCatalog catalog;
   std::unique_ptr<ClusterShell> bus;  // null unless Config::has_bus()
 
  private:

@@ -26,6 +26,9 @@ struct Copy {
   ReplicationOffset offset = 0;  // of the last change in the dataset; unlike the replication offset, PINGs do not count
   // The node saves nothing by itself, and holds only what it loaded: usually the file of some old full synchronisation.
   bool leftover = false;
+  bool disk_slow = false;  // as a primary, the node would make writes wait for half a node timeout or longer
+  // The node has voted, stood for election or changed its claim, and will report that once nodes.conf is saved.
+  bool saving = false;
 
   bool caught_up() const { return state == CopyState::kRestored || state == CopyState::kCurrent; }
   bool of_this_shard() const { return caught_up() || state == CopyState::kBehind; }

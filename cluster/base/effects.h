@@ -1,4 +1,5 @@
-// The output of the cluster core: what a shell must carry out, in the order given. Values only.
+// The output of the cluster core: what a shell must carry out, in the order that saving/held_effects.h gives it.
+// Values only.
 #pragma once
 
 #include <string>
@@ -83,5 +84,10 @@ using Effect = std::variant<Send, OpenLink, CloseLink, SaveState, DropKeysInSlot
                             BecomePrimary, EmptyDataset, SkipOffsets, PauseWrites, ResumeWrites, AskToTakeOver,
                             AskSeeds, SaveSecret, Publish, SlotMapChanged, Note>;
 using Effects = std::vector<Effect>;
+
+template <typename... Kinds>
+bool IsEffect(const Effect& effect) {
+  return (std::holds_alternative<Kinds>(effect) || ...);
+}
 
 }  // namespace tessera::cluster

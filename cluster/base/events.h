@@ -55,6 +55,10 @@ struct ReplicationStatus {
   bool disk_fails = false;            // see Copy
   bool leftover = false;              // see Copy
   Keys keys = Keys::kNone;
+  Millis disk_wait_ms = 0;  // for how long the disk has kept this node from acknowledging writes
+  // The last instant at which this node's messages left out its new claim or its request for votes, because they were
+  // not saved yet (saving/held_effects.h).
+  Millis withheld_ms = 0;
 };
 // The replica named by AskToTakeOver did not do as it was asked.
 struct TakeOverRefused {

@@ -8,6 +8,8 @@
 
 namespace tessera::cluster {
 
+inline constexpr Millis kForgetMs = 60000;  // how long CLUSTER FORGET keeps a node out by default, as in Redis
+
 struct InSyncOptions {
   int target = 0;  // target-sync-replicas: 0 off, -1 all
   int min = 1;     // min-sync-replicas
@@ -30,6 +32,9 @@ struct Options {
   bool allow_replica_migration = true;
   bool require_full_coverage = true;
   bool replica_no_failover = false;
+  bool no_failover_if_empty = false;
+  FailoverOptions failover;
+  Millis forget_ms = kForgetMs;
   bool allow_reads_when_down = false;
   bool allow_pubsubshard_when_down = true;
   InSyncOptions in_sync;
@@ -37,11 +42,13 @@ struct Options {
   Endpoint announced;               // ports as peers shall see them; ip empty = let peers learn it from the socket
   bool tls_cluster = false;         // the bus and the announced main port are the TLS ones
   std::string human_nodename;       // cluster-announce-human-nodename
+  std::string zone;                 // availability-zone
   int preferred_endpoint_type = 0;  // 0 ip, 1 hostname, 2 unknown-endpoint
   bool has_seeds = false;           // AskSeeds is answered
   bool all_vote = false;            // cluster-voters all
   bool has_shape = false;           // other nodes cannot make it forget a node that answers or owns slots
   bool abstains = false;            // this node asks to be left out of the listed voters
+  bool has_databases = false;       // this node can hold keys in more than one database
   bool ignores_meet = false;        // a MEET message from an unknown node counts as a PING
   GroupOptions group;
 

@@ -105,6 +105,15 @@ struct MemberReport {
   bool operator==(const MemberReport&) const = default;
 };
 
+inline constexpr Millis kManualFailoverTimeoutMs = 5000;  // the default, and fixed in Redis
+
+// The options that a node reports to the other nodes of its shard.
+struct FailoverOptions {
+  uint32_t priority = 0;  // among replicas with the same data, the lowest is elected
+  Millis manual_timeout_ms = kManualFailoverTimeoutMs;
+  bool operator==(const FailoverOptions&) const = default;
+};
+
 // Identifies a state of the shared settings (settings/agent.h). Of two with one origin, the higher is the newer.
 struct SettingsStamp {
   uint64_t origin = 0;   // the ID of the first change, which tells clusters apart; 0 before it

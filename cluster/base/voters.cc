@@ -1,6 +1,6 @@
 #include "cluster/base/voters.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "cluster/base/text.h"
 

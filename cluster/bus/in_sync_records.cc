@@ -5,7 +5,7 @@
 //   step     = "0" offered / "1" accepted / "2" declined
 #include "cluster/bus/in_sync_records.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "cluster/base/text.h"
 

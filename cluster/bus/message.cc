@@ -21,7 +21,7 @@
 //   2216  8     zero; from Tessera, the version of its voters (voters.h)
 //   2224  8     unused, zero
 //   2232  10    zero; from Tessera, its copy of the data (copy.h): offset u64, state u8,
-//               flags u8 (bit 0 its disk fails, bit 1 leftover)
+//               flags u8 (bit 0 its disk fails, bit 1 leftover, bit 2 its disk is slow, bit 3 saving)
 //   2242  4     zero; from Tessera: "Ts", abilities u16 (enum Ability)
 //   2246  u16   plain-text port when the client port is TLS
 //   2248  u16   bus port
@@ -45,7 +45,7 @@
 
 #include "cluster/bus/message_extensions.h"
 #include "cluster/bus/message_fields.h"
-#include "fmt/core.h"
+#include "fmt/format.h"
 
 namespace tessera::cluster {
 namespace {
@@ -60,7 +60,7 @@ constexpr size_t kModuleFixedSize = 13;
 constexpr uint32_t kLengthMax = 1u << 30;
 
 enum MessageFlag : uint8_t { kPausedFlag = 1, kForceAckFlag = 2, kExtensionsFlag = 4 };
-enum CopyFlag : uint8_t { kDiskFailsFlag = 1, kLeftoverFlag = 2 };
+enum CopyFlag : uint8_t { kDiskFailsFlag = 1, kLeftoverFlag = 2, kDiskSlowFlag = 4, kSavingFlag = 8 };
 
 bool CarriesGossip(MessageType type) {
   return type == MessageType::kPing || type == MessageType::kPong || type == MessageType::kMeet;
@@ -125,7 +125,8 @@ void WriteHeader(FieldWriter& w, const Header& h, uint16_t count, uint16_t exten
   w.Zeros(8);
   w.U64(static_cast<uint64_t>(h.copy.offset));
   w.U8(static_cast<uint8_t>(h.copy.state));
-  w.U8((h.copy.disk_fails ? kDiskFailsFlag : 0) | (h.copy.leftover ? kLeftoverFlag : 0));
+  w.U8((h.copy.disk_fails ? kDiskFailsFlag : 0) | (h.copy.leftover ? kLeftoverFlag : 0) |
+       (h.copy.disk_slow ? kDiskSlowFlag : 0) | (h.copy.saving ? kSavingFlag : 0));
   w.U16(h.abilities ? kTesseraMark : 0);
   w.U16(h.abilities);
   w.U16(h.pport);
@@ -199,6 +200,11 @@ std::optional<uint32_t> FramedLength(std::string_view bytes) {
   return length;
 }
 
+MessageType TypeOf(std::string_view bytes) {
+  constexpr size_t kTypeOffset = 12;
+  return static_cast<MessageType>(FieldReader(bytes.substr(kTypeOffset, 2)).U16());
+}
+
 std::variant<Message, DecodeError> Decode(std::string_view bytes) {
   FieldReader r(bytes);
   if (r.Raw(4) != kSignature) return DecodeError{"bad signature"};
@@ -230,6 +236,8 @@ std::variant<Message, DecodeError> Decode(std::string_view bytes) {
   const uint8_t copy_flags = r.U8();
   copy.disk_fails = copy_flags & kDiskFailsFlag;
   copy.leftover = copy_flags & kLeftoverFlag;
+  copy.disk_slow = copy_flags & kDiskSlowFlag;
+  copy.saving = copy_flags & kSavingFlag;
   const uint16_t mark = r.U16();
   const uint16_t abilities = r.U16();
   h.abilities = mark == kTesseraMark ? abilities : 0;

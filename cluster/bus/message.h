@@ -73,6 +73,7 @@ enum Ability : uint16_t {
   kSharesSettings = 2048,      // understands SettingsReport and CLUSTER SYNCSHARED
   kHasSettings = 4096,         // a state: see SettingsReport::in_use
   kAbstains = 8192,            // a state: see Options::abstains
+  kHasDatabases = 16384,       // a state: see Options::has_databases
 };
 inline constexpr uint16_t kOwnAbilities =
     kTakesOverWhenAsked | kProvesItself | kVotesAgain | kListsVoters | kKeepsInSyncRecords | kReadsSlotTransfers;
@@ -110,6 +111,7 @@ struct VoterReport {
 struct Extensions {
   std::optional<std::string> hostname;
   std::optional<std::string> human_nodename;
+  std::optional<std::string> zone;
   struct Forgotten {
     NodeId id;
     uint64_t ttl_s = 0;
@@ -129,6 +131,7 @@ struct Extensions {
   std::optional<Proof> proof;
   std::optional<Secret> secret;
   std::optional<VoterReport> voters;
+  std::optional<FailoverOptions> failover;
   std::optional<MemberReport> member;
   std::optional<SettingsReport> settings;
 };
@@ -164,6 +167,9 @@ std::string Encode(const Message& message);
 // (bad signature or an impossible length): the link should be closed.
 inline constexpr size_t kMessagePrefix = 8;  // signature and total length
 std::optional<uint32_t> FramedLength(std::string_view bytes);
+
+// `bytes` is a message that Encode has returned.
+MessageType TypeOf(std::string_view bytes);
 
 struct DecodeError {
   std::string reason;

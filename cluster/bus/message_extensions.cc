@@ -10,6 +10,7 @@
 //      type 5 client IPv6     zero-terminated text                    (Valkey 8.1)
 //      type 6 client port     u16, unused 6                           (Valkey 9)
 //      type 7 client TLS port u16, unused 6                           (Valkey 9)
+//      type 8 zone            zero-terminated text                    (Valkey 9.1)
 //      any other type is skipped
 //      between Tessera nodes only, Redis never sees them:
 //      type 0x7401 challenge  nonce 16
@@ -22,6 +23,7 @@
 //      type 0x7406 settings   the fields of SettingsReport, each u64
 //      type 0x7410 in-sync    digest u64, complete u64, zero-terminated records (in_sync_records.cc) with spaces
 //      between
+//      type 0x7420 failover   replica priority u32, time limit of a manual failover u32 (ms)
 #include "cluster/bus/message_extensions.h"
 
 #include <arpa/inet.h>
@@ -42,6 +44,7 @@ enum ExtensionType : uint16_t {
   kClientIpv6 = 5,
   kClientPort = 6,
   kClientTlsPort = 7,
+  kZone = 8,
   kChallenge = 0x7401,
   kProof = 0x7402,
   kSecret = 0x7403,
@@ -49,6 +52,7 @@ enum ExtensionType : uint16_t {
   kMemberReport = 0x7405,
   kSettingsReport = 0x7406,
   kInSyncReport = 0x7410,
+  kFailoverOptions = 0x7420,
 };
 
 void WriteTextExtension(FieldWriter& w, ExtensionType type, std::string_view text) {
@@ -111,6 +115,14 @@ void WriteMemberReport(FieldWriter& w, const MemberReport& report) {
   w.U16(report.primary_port);
   w.U8(static_cast<uint8_t>(report.keys));
   w.Zeros(3);
+}
+
+void WriteFailoverOptions(FieldWriter& w, const FailoverOptions& options) {
+  w.U32(kExtensionHeaderSize + 8);
+  w.U16(kFailoverOptions);
+  w.U16(0);
+  w.U32(options.priority);
+  w.U32(static_cast<uint32_t>(options.manual_timeout_ms));
 }
 
 void WriteSettingsReport(FieldWriter& w, const SettingsReport& r) {
@@ -177,6 +189,7 @@ void WriteExtensions(FieldWriter& w, const Extensions& e) {
   if (!e.client.ipv6.empty()) WriteTextExtension(w, kClientIpv6, e.client.ipv6);
   if (e.client.port != 0) WritePortExtension(w, kClientPort, e.client.port);
   if (e.client.tls_port != 0) WritePortExtension(w, kClientTlsPort, e.client.tls_port);
+  if (e.zone) WriteTextExtension(w, kZone, *e.zone);
   if (e.in_sync) WriteInSyncReport(w, *e.in_sync);
   if (e.challenge) {
     w.U32(kExtensionHeaderSize + kNonceBytes);
@@ -193,6 +206,7 @@ void WriteExtensions(FieldWriter& w, const Extensions& e) {
     w.Padded(std::string_view(e.proof->ip).substr(0, kAddressSize - 1), kAddressSize);
   }
   if (e.voters) WriteVoterReport(w, *e.voters);
+  if (e.failover) WriteFailoverOptions(w, *e.failover);
   if (e.member) WriteMemberReport(w, *e.member);
   if (e.settings) WriteSettingsReport(w, *e.settings);
   if (e.secret) {
@@ -208,7 +222,8 @@ size_t CountExtensions(const Extensions& e) {
   return (e.in_sync ? 1 : 0) + (e.hostname ? 1 : 0) + (e.human_nodename ? 1 : 0) + e.forgotten.size() +
          (e.shard_id ? 1 : 0) + !e.client.ipv4.empty() + !e.client.ipv6.empty() + (e.client.port != 0) +
          (e.client.tls_port != 0) + (e.challenge ? 1 : 0) + (e.proof ? 1 : 0) + (e.secret ? 1 : 0) +
-         (e.voters ? 1 : 0) + (e.member ? 1 : 0) + (e.settings ? 1 : 0);
+         (e.voters ? 1 : 0) + (e.member ? 1 : 0) + (e.settings ? 1 : 0) + (e.zone ? 1 : 0) +
+         (e.failover ? 1 : 0);
 }
 
 void ReadExtension(FieldReader& message, Extensions& e) {
@@ -252,6 +267,9 @@ void ReadExtension(FieldReader& message, Extensions& e) {
     case kClientTlsPort:
       e.client.tls_port = payload.U16();
       break;
+    case kZone:
+      e.zone = payload.Padded(payload.left());
+      break;
     case kInSyncReport:
       e.in_sync = ReadInSyncReport(payload);
       break;
@@ -277,6 +295,9 @@ void ReadExtension(FieldReader& message, Extensions& e) {
     case kVoterReport:
       e.voters = ReadVoterReport(payload);
       if (!e.voters) payload.Fail("malformed report on the voters");
+      break;
+    case kFailoverOptions:
+      e.failover = FailoverOptions{payload.U32(), payload.U32()};
       break;
     case kMemberReport:
       e.member = MemberReport{payload.U64(), payload.U16(), payload.U16(), static_cast<Keys>(payload.U8())};

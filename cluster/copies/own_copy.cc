@@ -1,5 +1,7 @@
 #include "cluster/copies/own_copy.h"
 
+#include <algorithm>
+
 namespace tessera::cluster {
 
 Copy OwnCopy::Current() const {
@@ -7,7 +9,8 @@ Copy OwnCopy::Current() const {
   Copy own = {.state = state(),
               .disk_fails = replication.disk_fails,
               .offset = replication.data_offset,
-              .leftover = replication.leftover};
+              .leftover = replication.leftover,
+              .disk_slow = replication.disk_wait_ms >= view_.options.node_timeout_ms / 2};
   if (view_.loading) {
     own.state = CopyState::kStarting;
   } else if (replication.dataset != Dataset::kWhole) {
@@ -17,6 +20,27 @@ Copy OwnCopy::Current() const {
     own.offset = view_.restart->offset.value_or(0);
   }
   return own;
+}
+
+void OwnCopy::OnNewPrimary(const NodeView& successor, bool handed_over) {
+  const bool has_just_claimed = successor.claims_slots && successor.data_received_ms == view_.now;
+  const bool has_same_offset = has_just_claimed && successor.offset == view_.replication.offset;
+  equal_at_ms_.reset();
+  if (Current().state == CopyState::kCurrent && (handed_over || has_same_offset)) equal_at_ms_ = view_.now;
+  tracker_.OnNewPrimary(view_.now);
+}
+
+std::optional<Millis> OwnCopy::EqualShortlyBeforeFailureOf(const NodeView& failed) const {
+  if (state() != CopyState::kBehind || !equal_at_ms_) return std::nullopt;
+  const bool failed_soon = failed.data_received_ms - *equal_at_ms_ <= view_.options.node_timeout_ms;
+  // Another replica may have confirmed writes of the new primary.
+  const auto may_have_more = [&, failover_ms = *equal_at_ms_](const NodeView* node) {
+    if (node == &view_.me() || node == &failed || node->shard_id != view_.me().shard_id) return false;
+    if (Failed(*node) && node->fail_since_ms <= failover_ms) return false;
+    const bool has_reported = node->data_received_ms > failed.data_received_ms + view_.options.node_timeout_ms / 2;
+    return !has_reported || node->copy.offset > view_.replication.data_offset;
+  };
+  return failed_soon && std::ranges::none_of(view_.nodes.all(), may_have_more) ? equal_at_ms_ : std::nullopt;
 }
 
 void OwnCopy::OnNewShard() {
@@ -34,7 +58,7 @@ Decisions OwnCopy::OnFilesLoaded(std::optional<ReplicationOffset> offset) {
   if (state() == CopyState::kForeign && joined_clean_ && offset.value_or(0) > 0) {
     // The node synchronised, and stopped before nodes.conf recorded that.
     tracker_ = CopyTracker(CopyState::kBehind);
-    OnNewPrimary();
+    tracker_.OnNewPrimary(view_.now);
   } else if (!tracker_.OnFilesLoaded(offset)) {
     return {};
   }
@@ -63,7 +87,10 @@ Decisions OwnCopy::RequestPrimaryOffset() const {
 // In a large cluster, pings between two particular nodes are too rare for this.
 Decisions OwnCopy::ReportChange(const Copy& before) const {
   const NodeView& me = view_.me();
-  if (!IsReplica(me) || (me.copy.state == before.state && me.copy.disk_fails == before.disk_fails)) return {};
+  const bool is_same_disk = me.copy.disk_fails == before.disk_fails && me.copy.disk_slow == before.disk_slow;
+  if (!IsReplica(me) || (me.copy.state == before.state && is_same_disk)) return {};
+  // Every node lists this replica in CLUSTER SLOTS from now on.
+  if (me.copy.state == CopyState::kCurrent && before.state != CopyState::kCurrent) return {decide::PongToAll{}};
   Decisions out;
   for (const NodeView* node : view_.nodes.all())
     if (node != &me && node->copy.state != CopyState::kUnknown &&

@@ -22,7 +22,12 @@ class OwnCopy {
   CopyState state() const { return tracker_.state(); }
 
   void OnPromoted() { tracker_.OnPromoted(); }
-  void OnNewPrimary() { tracker_.OnNewPrimary(view_.now); }
+  // `handed_over`: this node has paused its writes for a manual failover to `successor`.
+  void OnNewPrimary(const NodeView& successor, bool handed_over);
+  // A new primary can fail before any replica has caught up with it. A copy that was equal to the primary's at the
+  // failover then lacks no more than a lagging replica does. Returns the time of the failover if that is the case,
+  // and no other replica may have more.
+  std::optional<Millis> EqualShortlyBeforeFailureOf(const NodeView& failed) const;
   void OnNewShard();
   // `offset`: where the files end, if they say.
   Decisions OnFilesLoaded(std::optional<ReplicationOffset> offset);
@@ -44,6 +49,8 @@ class OwnCopy {
   CopyTracker tracker_;
   // While the copy is foreign: this node brought no other shard's data, so any data in its files is this shard's.
   bool joined_clean_ = false;
+  // When this node began to follow its primary, if both had the same data then. It is not saved.
+  std::optional<Millis> equal_at_ms_;
 };
 
 }  // namespace tessera::cluster

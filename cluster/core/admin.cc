@@ -28,8 +28,8 @@ Error Core::Impl::ForgetCommand(std::string_view id) {
   if (IsReplica(me()) && me().primary == node->id) return "ERR Can't forget my master!";
   if (node->in_voter_list && !quorum().Count([node](const NodeView& other) { return &other != node; }).reached())
     return "TRYAGAIN The remaining nodes would be no majority of the voters. Forget one node at a time";
-  Say(Severity::kNotice, "Forgetting node {} for {} s (user request)", NodeName(*node), kForgetMs / 1000);
-  Forget(node, now + kForgetMs);
+  Say(Severity::kNotice, "Forgetting node {} for {} s (user request)", NodeName(*node), options.forget_ms / 1000);
+  Forget(node, now + options.forget_ms);
   return {};
 }
 

@@ -145,11 +145,12 @@ void Core::Impl::ResolveEpochCollision(const NodeView& other) {
 
 void Core::Impl::OnUpdate(const Received& r, const UpdateBody& body) {
   NodeView* node = nodes.Find(body.node);
+  if (node == &me()) return TakeGivenSlots(r, body.slots);
   // The header has raised the sender's own epoch already, so only its next ping brings its slots.
   if ((!node || node == r.sender) && body.config_epoch > me().config_epoch && (body.slots & me().slots).any())
     collision.OnUnknownSuccessor();
   if (node) Apply(late_slots.OnUpdate(*node, body));
-  if (!node || node == &me() || InHandshake(*node) || node->config_epoch >= body.config_epoch) return;
+  if (!node || InHandshake(*node) || node->config_epoch >= body.config_epoch) return;
   // Whoever took over from its primary did so with a greater epoch.
   const NodeView* primary = IsReplica(*node) ? nodes.PrimaryOf(*node) : nullptr;
   if (primary && primary->config_epoch >= body.config_epoch) return;
@@ -157,6 +158,7 @@ void Core::Impl::OnUpdate(const Received& r, const UpdateBody& body) {
       body.config_epoch, body.slots.count());
   BecomeKnownPrimary(node);
   node->config_epoch = body.config_epoch;
+  current_epoch = std::max(current_epoch, body.config_epoch);
   WantDurableSave();
   LearnClaims(node, body.config_epoch, body.slots & ~recent_imports.AwaitingClaimOf(*node));
 }

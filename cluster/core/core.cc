@@ -137,6 +137,7 @@ Effects Core::Handle(Millis now, const Event& event) {
                  [&](const MessageReceived& e) { d.Receive(e); },
                  [&](const ReplicationStatus& e) {
                    d.replication = e;
+                   d.replication.disk_fails |= e.disk_wait_ms >= d.options.node_timeout_ms;
                    d.me().offset = e.offset;
                    d.Apply(d.copy.OnReplicationStatus());
                    d.Apply(d.manual.OnReplicationStatus());
@@ -167,17 +168,38 @@ void Core::SetOptions(Millis now, Options options, Effects& effects) {
   Impl::Turn turn(*impl_, now, effects);
   const bool was_announced = !impl_->options.announced.ip.empty();
   if (was_announced && options.announced.ip.empty()) impl_->me().endpoint.ip.clear();  // to be learned anew
+  const bool concerns_others = options.zone != impl_->options.zone || options.failover != impl_->options.failover;
   impl_->options = std::move(options);
   impl_->ApplyOptions();
+  if (concerns_others) impl_->BroadcastPong(Impl::PongTo::kEverybody);
   impl_->Apply(impl_->group.OnOptionsChanged());
   impl_->state_check_wanted = true;
 }
 
 const Options& Core::options() const { return impl_->options; }
 
-bool Core::IsOfKnownNode(LinkId link) const {
+const NodeView* Core::NodeOfLink(LinkId link) const {
   const auto it = impl_->links.find(link);
-  return it != impl_->links.end() && it->second.node != nullptr;
+  return it != impl_->links.end() ? it->second.node : nullptr;
+}
+
+Promises Core::Promised() const {
+  const Header header = impl_->MakeMessage(MessageType::kPing).header;
+  Promises promises = {.id = header.sender,
+                       .shard = me().shard_id,
+                       .primary = header.primary,
+                       .current_epoch = header.current_epoch,
+                       .config_epoch = header.config_epoch,
+                       .slots = header.slots,
+                       .marks = Marks(),
+                       .voters_version = header.voters_version,
+                       .agreement = impl_->electorate.agreement(),
+                       .grants_ms = impl_->grantor.Durations(),
+                       .records_digest = impl_->in_sync.records_digest(),
+                       .own_record_version = impl_->in_sync.own_record_version()};
+  for (const auto& [id, node] : nodes())
+    if (id != self() && node.config_epoch != 0) promises.config_epochs.emplace(id, node.config_epoch);
+  return promises;
 }
 
 Millis Core::NextTick() const {
@@ -203,8 +225,7 @@ void Core::BroadcastPublish(Millis now, bool sharded, std::string_view channel, 
   for (const auto& [id, node] : d.nodes.by_id()) {
     if (node.is(kMyself | kHandshake) || !node.outbound_connected) continue;
     if (sharded && node.shard_id != d.me().shard_id) continue;
-    ++d.sent[static_cast<size_t>(m.header.type)];
-    d.Emit(Send{node.outbound, bytes});
+    d.SendEncoded(node.outbound, m.header.type, bytes);
   }
 }
 
@@ -242,13 +263,30 @@ int Core::FailureReports(Millis now, std::string_view id, Error* error) const {
   return node->failure_reports.Expire(now, impl_->options.node_timeout_ms);
 }
 
+void Core::Impl::Traffic::Count(MessageType type, size_t size) {
+  ++messages[static_cast<size_t>(type)];
+  bytes.all += size;
+  if (type == MessageType::kPublish || type == MessageType::kPublishShard) bytes.pubsub += size;
+  if (type == MessageType::kModule) bytes.modules += size;
+}
+
 InfoFigures Core::Figures() const {
   const Impl& d = *impl_;
   InfoFigures figures;
-  for (const auto& [id, node] : d.nodes.by_id())
-    (Failed(node)      ? figures.slots_fail
-     : Suspected(node) ? figures.slots_pfail
-                       : figures.slots_ok) += static_cast<size_t>(node.slot_count);
+  for (const auto& [id, node] : d.nodes.by_id()) {
+    const auto slots = static_cast<size_t>(node.slot_count);
+    if (Failed(node)) {
+      figures.slots_fail += slots;
+      ++figures.nodes_fail;
+      if (Votes(node)) ++figures.voters_fail;
+    } else if (Suspected(node)) {
+      figures.slots_pfail += slots;
+      ++figures.nodes_pfail;
+      if (Votes(node)) ++figures.voters_pfail;
+    } else {
+      figures.slots_ok += slots;
+    }
+  }
   const NodeView* primary = impl_->nodes.PrimaryOf(d.me());
   figures.ok = d.state_ok;
   figures.slots_assigned = d.assigned.count();
@@ -259,8 +297,10 @@ InfoFigures Core::Figures() const {
   const Tally reachable = d.quorum().Count(IsReachable);
   figures.voters = reachable.voters;
   figures.reachable_voters = reachable.agreeing;
-  figures.messages_sent = std::accumulate(d.sent.begin(), d.sent.end(), uint64_t{0});
-  figures.messages_received = std::accumulate(d.received.begin(), d.received.end(), uint64_t{0});
+  figures.messages_sent = std::accumulate(d.sent.messages.begin(), d.sent.messages.end(), uint64_t{0});
+  figures.messages_received = std::accumulate(d.received.messages.begin(), d.received.messages.end(), uint64_t{0});
+  figures.bytes_sent = d.sent.bytes;
+  figures.bytes_received = d.received.bytes;
   figures.links_over_buffer_limit = d.links_over_buffer_limit;
   return figures;
 }
@@ -287,9 +327,23 @@ std::string Core::InfoText() const {
     }
     text += fmt::format("cluster_stats_messages_{}:{}\r\n", what, total);
   };
-  append(impl_->sent, "sent", figures.messages_sent);
-  append(impl_->received, "received", figures.messages_received);
+  append(impl_->sent.messages, "sent", figures.messages_sent);
+  append(impl_->received.messages, "received", figures.messages_received);
   text += fmt::format("total_cluster_links_buffer_limit_exceeded:{}\r\n", figures.links_over_buffer_limit);
+  // Valkey's fields come last, so that those of Redis keep their lines.
+  const std::pair<std::string_view, uint64_t> of_valkey[] = {
+      {"nodes_pfail", figures.nodes_pfail},
+      {"nodes_fail", figures.nodes_fail},
+      {"voting_nodes_pfail", figures.voters_pfail},
+      {"voting_nodes_fail", figures.voters_fail},
+      {"stats_bytes_sent", figures.bytes_sent.all},
+      {"stats_bytes_received", figures.bytes_received.all},
+      {"stats_pubsub_bytes_sent", figures.bytes_sent.pubsub},
+      {"stats_pubsub_bytes_received", figures.bytes_received.pubsub},
+      {"stats_module_bytes_sent", figures.bytes_sent.modules},
+      {"stats_module_bytes_received", figures.bytes_received.modules},
+  };
+  for (const auto& [name, value] : of_valkey) text += fmt::format("cluster_{}:{}\r\n", name, value);
   return text;
 }
 

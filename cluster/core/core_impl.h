@@ -13,7 +13,7 @@
 #include <set>
 #include <utility>
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "cluster/base/invariant.h"
 #include "cluster/bus/keyring.h"
@@ -104,7 +104,12 @@ struct Core::Impl : ClusterView {
   bool own_address_guessed = false;  // see OwnAddress
   Millis wall_ahead_ms = 0;          // see Tick
   Millis last_tick_ms = 0, next_random_ping_ms = 0, next_seeds_ms = 0;
-  std::array<uint64_t, kMessageTypeCount> sent{}, received{};
+  struct Traffic {
+    std::array<uint64_t, kMessageTypeCount> messages{};
+    BusBytes bytes;
+    void Count(MessageType type, size_t size);
+  };
+  Traffic sent, received;
   uint64_t links_over_buffer_limit = 0;
 
   // ---- what the shell has been told, or will be
@@ -206,6 +211,7 @@ struct Core::Impl : ClusterView {
   Message MakeMessage(MessageType type);
   void SendMessage(LinkId link, const Message& message);
   void SendEvenIfSilent(LinkId link, const Message& message);
+  void SendEncoded(LinkId link, MessageType type, std::string bytes);
   void Broadcast(const Message& message);
   // The gossip includes the nodes in `about`, and some random ones.
   void SendPing(LinkId link, MessageType type, const std::vector<const NodeView*>& about = {});
@@ -296,6 +302,8 @@ struct Core::Impl : ClusterView {
   Error ForgetCommand(std::string_view id);
   Error Reset(ResetMode mode, bool dataset_empty);
   Error SetSlotNode(Slot slot, std::string_view id, size_t keys_in_slot);
+  void ReportGivenSlots(const NodeView& target, const SlotSet& slots);
+  void TakeGivenSlots(const Received& r, const SlotSet& slots);
 
   // ---- nodes_conf.cc
   void AppendNodeLine(std::string& text, const NodeView& node, std::optional<Audience> who) const;

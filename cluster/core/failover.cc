@@ -99,11 +99,12 @@ Error Core::Impl::StartGroupFailover(const NodeId& to) {
 }
 
 void Core::Impl::CheckDisk() {
-  disk_failover.Observe(now, options.node_timeout_ms, me(), nodes.all());
+  disk_failover.Observe(now, options.node_timeout_ms, me(), nodes.all(), replication.disk_wait_ms);
   // Without a majority no replica can be elected, and the attempt would only make clients wait.
   if (restart || manual.under_way() || hand_over.under_way() || now > lease.until_ms()) return;
   if (const NodeView* replica = disk_failover.NextSuccessor(now, options.node_timeout_ms, me(), nodes.all()))
-    Apply({Warning("This node's disk keeps failing: asking replica {} to take over", NodeName(*replica)),
+    Apply({Warning("This node's disk {}: asking replica {} to take over",
+                   replication.disk_wait_ms != 0 ? "does not respond" : "keeps failing", NodeName(*replica)),
            decide::RequestManualFailover{replica}});
 }
 

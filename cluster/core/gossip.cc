@@ -43,8 +43,12 @@ void Core::Impl::SendMessage(LinkId link, const Message& message) {
 void Core::Impl::SendEvenIfSilent(LinkId link, const Message& message) {
   auto it = links.find(link);
   if (it == links.end() || !it->second.open) return;
-  ++sent[static_cast<size_t>(message.header.type)];
-  Emit(Send{link, Encode(message)});
+  SendEncoded(link, message.header.type, Encode(message));
+}
+
+void Core::Impl::SendEncoded(LinkId link, MessageType type, std::string bytes) {
+  sent.Count(type, bytes.size());
+  Emit(Send{link, std::move(bytes)});
 }
 
 void Core::Impl::Broadcast(const Message& message) {
@@ -53,8 +57,7 @@ void Core::Impl::Broadcast(const Message& message) {
   for (const auto& [id, node] : nodes.by_id()) {
     if (node.is(kMyself | kHandshake) || !node.outbound_connected) continue;
     if (bytes.empty()) bytes = Encode(message);
-    ++sent[static_cast<size_t>(message.header.type)];
-    Emit(Send{node.outbound, bytes});
+    SendEncoded(node.outbound, message.header.type, bytes);
   }
 }
 
@@ -116,12 +119,16 @@ void Core::Impl::SendPing(LinkId link_id, MessageType type, const std::vector<co
         if (until > now) x.forgotten.push_back({id, static_cast<uint64_t>((until - now + 999) / 1000)});
       x.shard_id = me().shard_id;
       x.client = me().endpoint.client;
+      // Other servers may log each extension that they do not know.
+      const bool accepts_zone = peer->abilities != 0 || !peer->zone.empty();
+      if (accepts_zone && !me().zone.empty()) x.zone = me().zone;
     }
     if (electorate.ReportsTo(*peer)) {
       x.voters = electorate.ReportFor(*peer, in_sync.IsRecorded());
       if (type == MessageType::kPing) x.voters->request = lease.Request();
       Apply(grantor.AddGrant(*peer, *x.voters));
     }
+    if (peer->abilities != 0 && peer->shard_id == me().shard_id) x.failover = options.failover;
     if (options.in_group()) x.member = me().member;
     if ((peer->abilities & kSharesSettings) != 0) x.settings = me().settings;
   }
@@ -254,8 +261,10 @@ void Core::Impl::LearnExtensions(const Extensions& extensions, NodeView* sender)
   if (extensions.hostname) sender->knows_only_hostnames = !extensions.shard_id && sender->abilities == 0;
   if (extensions.internal_secret) sender->internal_secret = *extensions.internal_secret;
   if (extensions.member && std::exchange(sender->member, *extensions.member) != *extensions.member) map_changed = true;
+  if (extensions.failover) sender->failover = extensions.failover;
   if (extensions.settings) sender->settings = extensions.settings;
   // What a sender does not say it does not have.
+  sender->zone = extensions.zone.value_or("");
   std::string hostname = extensions.hostname.value_or("");
   std::string human_nodename = extensions.human_nodename.value_or("");
   if (sender->endpoint.hostname != hostname || sender->human_nodename != human_nodename ||
@@ -278,7 +287,8 @@ void Core::Impl::LearnExtensions(const Extensions& extensions, NodeView* sender)
     // A forgotten node joins again by itself, while the news of its removal is still spreading.
     if (options.has_shape && (node->slot_count > 0 || !node->is(kPfail | kFail))) continue;
     // An operator has invited it again since. (The rest of its time is told in whole seconds, rounded up.)
-    const Millis forgotten_ms = now + static_cast<Millis>(std::min<uint64_t>(f.ttl_s, 86400)) * 1000 - kForgetMs;
+    const Millis forgotten_ms =
+        now + static_cast<Millis>(std::min<uint64_t>(f.ttl_s, 86400)) * 1000 - options.forget_ms;
     if (auto it = met.find(f.id); it != met.end() && it->second > forgotten_ms) continue;
     Say(Severity::kNotice,
         "Node {} was removed from the cluster by an operator (reported by {}); forgetting it for {} s", NodeName(*node),

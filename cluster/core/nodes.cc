@@ -124,7 +124,8 @@ void Core::Impl::BecomeReplicaOf(NodeView* primary) {
     // With synchronous replication, this copy may have to take over again before it has its successor's marks.
     if (!in_sync.state().on) CloseOpenSlots();
   }
-  if (me().primary != primary->id) copy.OnNewPrimary();
+  const bool handed_over = manual.replica() == primary && manual.offset_is_final();
+  if (me().primary != primary->id) copy.OnNewPrimary(*primary, handed_over);
   voter.OnDemoted();
   SetPrimary(&me(), primary);
   SetShard(&me(), primary->shard_id);
@@ -240,6 +241,7 @@ void Core::Impl::ApplyOptions() {
   me().endpoint.hostname = announced.hostname;
   me().endpoint.client = announced.client;
   me().human_nodename = options.human_nodename;
+  me().zone = options.zone;
   const bool no_failover = options.replica_no_failover || options.group.witness;
   me().flags = static_cast<uint16_t>((me().flags & ~kNoFailover) | (no_failover ? kNoFailover : 0));
   if (!(before.endpoint == me().endpoint) || before.flags != me().flags ||

@@ -5,7 +5,8 @@
 //           *( SP slots ) LF
 //   address = ip ":" port "@" bus-port [ "," hostname *( "," name "=" value ) ]
 //             names: shard-id, nodename, tcp-port, tls-port; with separate addresses for clients Valkey's client-ipv4,
-//             client-ipv6, client-tcp-port, client-tls-port (which Redis does not read)
+//             client-ipv6, client-tcp-port, client-tls-port (which Redis does not read); Valkey's
+//             availability-zone is read, but not written
 //   slots = n / n "-" m / "[" n "->-" id "]" / "[" n "-<-" id "]"       (brackets on the "myself" line only)
 //   vars  = "vars currentEpoch " n " lastVoteEpoch " n *( SP name SP value ) LF
 //
@@ -66,6 +67,8 @@ std::string ParseAddress(std::string_view field, bool tls_cluster, NodeView& nod
       node.shard_id = NodeId(value);
     } else if (name == "nodename") {
       node.human_nodename = value;
+    } else if (name == "availability-zone") {
+      node.zone = value;
     } else if (name == "tcp-port") {
       if (!ParseNumber(value, e.port)) return "the tcp-port is not a number from 0 to 65535";
       has_tcp = true;

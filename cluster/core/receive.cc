@@ -15,7 +15,7 @@ void Core::Impl::Receive(const MessageReceived& event) {
   }
   const Message& message = std::get<Message>(decoded);
   const Header& h = message.header;
-  ++received[static_cast<size_t>(h.type)];
+  received.Count(h.type, event.bytes.size());
   if (h.sender.empty()) return;
 
   NodeView* known = nodes.Find(h.sender);
@@ -82,7 +82,8 @@ void Core::Impl::LearnHeader(Received& r) {
   sender->abilities = h.abilities;
   sender->data_received_ms = now;
   sender->gone = false;
-  if (h.current_epoch > current_epoch) current_epoch = h.current_epoch;
+  // The current epoch of a stand-in (saving/unsaved.h) may be older than the config epochs that it reports.
+  current_epoch = std::max({current_epoch, h.current_epoch, h.config_epoch});
   // A replica speaks with its primary's.
   if (h.primary.empty() && h.config_epoch > sender->config_epoch) {
     sender->config_epoch = h.config_epoch;
@@ -233,7 +234,8 @@ void Core::Impl::ReceiveGossipMessage(Received& r) {
     peer->ping_sent_ms = 0;
     if (!state_ok) state_check_wanted = true;
     // Asked about a claim, the node says itself that it announces another address now.
-    if (peer->claim && !h.ip.empty() && h.ip == peer->claim->ip && h.bus_port == peer->claim->bus_port)
+    const std::string& announced_ip = h.ip.empty() ? peer->endpoint.ip : h.ip;
+    if (peer->claim && announced_ip == peer->claim->ip && h.bus_port == peer->claim->bus_port)
       return MoveTo(peer, *peer->claim);
     // It announces where it was found as well: that is what clients and others are to hear.
     if (!peer->other_ip.empty() && h.ip == peer->other_ip) return MoveTo(peer, EndpointFrom(r));
@@ -259,7 +261,10 @@ void Core::Impl::ReceiveGossipMessage(Received& r) {
   recent_imports.OnSlotsReported(*r.sender, h.slots);
   in_sync.transfers().OnSlotsReported(*r.sender, h.slots);
   const bool news = claimant && claimant->slots != h.slots;
-  if (news && claimant == r.sender) LearnClaims(r.sender, h.config_epoch, h.slots);
+  if (news && claimant == r.sender) {
+    LearnClaims(r.sender, h.config_epoch, h.slots);
+    ReportGivenSlots(*r.sender, r.sender->slots & unclaimed & emptied);
+  }
   Apply(late_slots.OnClaims(*r.sender));
   if (news || (claimant && h.config_epoch < claimant->config_epoch)) CorrectStaleClaims(r);
   LearnGossip(h, body, r.sender);
@@ -272,7 +277,11 @@ void Core::Impl::LearnRole(Received& r) {
   NodeView* sender = r.sender;
   const Header& h = r.header;
   if (h.primary.empty()) {
+    // After CLUSTER RESET a replica knows no other node, so it does not report its new shard to this one.
+    const auto& body = std::get<GossipBody>(r.message.body);
+    const bool was_reset = IsReplica(*sender) && h.slots.none() && body.entries.empty() && !body.extensions.shard_id;
     BecomeKnownPrimary(sender);
+    if (was_reset && !options.in_group()) SetShard(sender, RandomNodeId(rng));
     return;
   }
   NodeView* primary = nodes.Find(h.primary);

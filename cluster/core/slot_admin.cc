@@ -6,6 +6,7 @@ namespace {
 
 constexpr const char* kOnlyPrimaries = "ERR Please use SETSLOT only with masters.";
 constexpr const char* kTargetIsReplica = "ERR Target node is not a master";
+constexpr const char* kTargetIsMyself = "ERR Target node is myself";
 
 }  // namespace
 
@@ -55,6 +56,7 @@ Error Core::SetSlotMigrating(Millis now, Slot slot, std::string_view to, Effects
   NodeView* node = d.nodes.FindByText(to);
   if (!node) return fmt::format("ERR I don't know about node {}", to);
   if (IsReplica(*node)) return kTargetIsReplica;
+  if (node == &d.me()) return kTargetIsMyself;
   // Writes on the target will depend on this mark, so it needs as many copies as a write.
   if (in_sync().on && !in_sync().may_write) return "CLUSTERDOWN This primary does not accept writes at the moment";
   d.migrating_to.Open(slot, node);
@@ -72,6 +74,7 @@ Error Core::SetSlotImporting(Millis now, Slot slot, std::string_view from, Effec
   NodeView* node = d.nodes.FindByText(from);
   if (!node) return fmt::format("ERR I don't know about node {}", from);
   if (IsReplica(*node)) return kTargetIsReplica;
+  if (node == &d.me()) return kTargetIsMyself;
   d.importing_from.Open(slot, node);
   d.emptied.reset(slot);
   d.state_check_wanted = d.map_changed = true;
@@ -121,6 +124,7 @@ Error Core::Impl::SetSlotNode(Slot slot, std::string_view id, size_t keys_in_slo
     WantDurableSaveOfMovedSlot();
   else
     WantSave();
+  if (was_mine && node != &me()) ReportGivenSlots(*node, SlotSet().set(slot));
   if (was_mine && node != &me() && me().slot_count == 0 && options.allow_replica_migration) {
     Say(Severity::kNotice, "The last slot was given to {}. Becoming its replica", NodeName(*node));
     BecomeReplicaOf(node);
@@ -134,6 +138,29 @@ Error Core::Impl::SetSlotNode(Slot slot, std::string_view id, size_t keys_in_slo
     BroadcastPong(PongTo::kEverybody);
   }
   return {};
+}
+
+// If only the source gets SETSLOT NODE, the two nodes redirect to each other. So the source sends the target an UPDATE
+// about the target itself, which older versions ignore. The target must not act on a missing claim alone: the slot may
+// have gone to a third node, which would then drop its keys.
+void Core::Impl::ReportGivenSlots(const NodeView& target, const SlotSet& slots) {
+  if (slots.none() || target.abilities == 0 || !target.outbound_connected) return;
+  Message message = MakeMessage(MessageType::kUpdate);
+  message.body = UpdateBody{target.config_epoch, target.id, slots};
+  SendMessage(target.outbound, message);
+}
+
+void Core::Impl::TakeGivenSlots(const Received& r, const SlotSet& slots) {
+  const bool is_outdated = r.header.current_epoch < r.sender->config_epoch;  // the source may own the slots again
+  // A new config epoch could undo a failover. The source repeats its report until this node claims the slots.
+  const bool may_be_replaced = lease.MayBeReplaced() || manual.under_way() || voter.MayHaveElectedOwnReplica();
+  if (!IsPrimary(me()) || loading || restart || is_outdated || may_be_replaced) return;
+  for (size_t slot = FirstSlot(slots); slot < kSlotCount; slot = NextSlot(slots, slot)) {
+    const bool has_other_owner = owner[slot] != nullptr && owner[slot] != r.sender;
+    if (importing_from[slot] != r.sender || has_other_owner) continue;
+    if (const Error error = SetSlotNode(static_cast<Slot>(slot), me().id.view(), /*keys_in_slot=*/0)) return;
+    Say(Severity::kNotice, "Taking slot {}, which {} has assigned to this node", slot, NodeName(*r.sender));
+  }
 }
 
 }  // namespace tessera::cluster

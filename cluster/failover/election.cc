@@ -26,9 +26,9 @@ int Election::Rank() const {
   const NodeView& me = view_.me();
   const Copy own = copy_.Current();
   const auto comes_first = [&](const NodeView& node) {
-    if (node.copy.state != CopyState::kUnknown)
-      return node.id < me.id ? !IsBetter(own, node.copy) : IsBetter(node.copy, own);
-    return node.offset > view_.replication.offset || (node.offset == view_.replication.offset && node.id < me.id);
+    const bool wins_tie = std::pair(PriorityOf(node), node.id) < std::pair(view_.options.failover.priority, me.id);
+    if (node.copy.state != CopyState::kUnknown) return wins_tie ? !IsBetter(own, node.copy) : IsBetter(node.copy, own);
+    return node.offset > view_.replication.offset || (node.offset == view_.replication.offset && wins_tie);
   };
   return static_cast<int>(std::ranges::count_if(view_.nodes.all(), [&](const NodeView* node) {
     return node != &me && IsReplica(*node) && node->primary == me.primary && !node->is(kNoFailover) &&
@@ -37,8 +37,9 @@ int Election::Rank() const {
 }
 
 // The time that it took to notice the failure does not count.
-Millis Election::DataAgeMs() const {
-  const Millis age = view_.now - view_.replication.primary_last_io_ms;
+Millis Election::DataAgeMs(const NodeView& primary) const {
+  const Millis equal_at_ms = copy_.EqualShortlyBeforeFailureOf(primary).value_or(0);
+  const Millis age = view_.now - std::max(view_.replication.primary_last_io_ms, equal_at_ms);
   return age > view_.options.node_timeout_ms ? age - view_.options.node_timeout_ms : age;
 }
 
@@ -48,6 +49,9 @@ Election::Obstacle Election::ReasonNotToStand(const NodeView& primary) const {
   const ReplicationStatus& replication = view_.replication;
   if (replication.dataset == Dataset::kLost) return Obstacle::kDataLost;
   if (copy_.state() == CopyState::kForeign) return Obstacle::kForeignData;
+  // Waiting for the primary saves nothing if its data is gone.
+  const bool is_empty = replication.data_offset == 0 && replication.keys == Keys::kNone;
+  if (options.no_failover_if_empty && is_empty && !primary.volume_lost) return Obstacle::kEmpty;
   const Membership membership = in_sync_.MembershipOf(view_.me());
   if (membership == Membership::kOutside) return Obstacle::kNotInSync;
   // No write was committed without a member, however old its link is.
@@ -58,12 +62,13 @@ Election::Obstacle Election::ReasonNotToStand(const NodeView& primary) const {
       copy_.state() == CopyState::kRestored && replication.data_offset == 0 && primary.copy.offset > 0;
   const Millis age_max =
       options.repl_ping_replica_period_ms + options.node_timeout_ms * options.replica_validity_factor;
+  const bool is_behind = copy_.state() == CopyState::kBehind && !copy_.EqualShortlyBeforeFailureOf(primary);
   Obstacle flaw = Obstacle::kNone;
   if (membership == Membership::kRestarted) {
     flaw = Obstacle::kNotInSync;
-  } else if (copy_.state() == CopyState::kBehind || (options.in_group() && restarted_empty)) {
+  } else if (is_behind || (options.in_group() && restarted_empty)) {
     flaw = Obstacle::kBehind;
-  } else if (options.replica_validity_factor != 0 && DataAgeMs() > age_max) {
+  } else if (options.replica_validity_factor != 0 && DataAgeMs(primary) > age_max) {
     flaw = Obstacle::kDataAge;
   } else if (replication.disk_fails) {
     flaw = Obstacle::kDiskFails;
@@ -93,6 +98,8 @@ Note Election::Describe(Obstacle obstacle) const {
       return refuse("a full synchronisation was interrupted and left this node without data", " with nothing");
     case Obstacle::kForeignData:
       return refuse("this node came from another shard and never synchronised with its primary");
+    case Obstacle::kEmpty:
+      return refuse("this node has received no data (cluster-replica-no-failover if-empty)", " with nothing");
     case Obstacle::kDataAge:
       return refuse("the link to the primary has been down for too long (cluster-replica-validity-factor)");
     case Obstacle::kBehind:
@@ -136,6 +143,19 @@ InSync::Candidacy Election::Candidacy() const {
   return attempt_.epoch;
 }
 
+// This node's request, or a vote for it, waits for a save. A new attempt would need the same saves again, and so would
+// never get its votes in time.
+bool Election::AwaitsSlowDisk() const {
+  const bool is_open = attempt_.requested && attempt_.epoch == view_.current_epoch;
+  if (!is_open || view_.now - attempt_.at_ms > TimeoutMs()) return false;
+  const auto is_about_to_vote = [this](const NodeView* node) {
+    const bool responds = !node->gone && view_.now - node->data_received_ms <= view_.options.node_timeout_ms;
+    return Votes(*node) && node->copy.saving && responds && !attempt_.votes.contains(node->id);
+  };
+  return view_.replication.withheld_ms > attempt_.requested_ms ||
+         std::ranges::any_of(view_.nodes.all(), is_about_to_vote);
+}
+
 Decisions Election::Advance() {
   if (!IsReplica(view_.me())) return {};
   const NodeView* primary = view_.nodes.PrimaryOf(view_.me());
@@ -154,6 +174,7 @@ Decisions Election::Advance() {
   if (const Obstacle obstacle = manual ? Obstacle::kNone : ReasonNotToStand(*primary); obstacle != Obstacle::kNone)
     return Report(obstacle);
 
+  if (AwaitsSlowDisk()) attempt_.at_ms = attempt_.requested_ms = view_.now;
   const Millis age = view_.now - attempt_.at_ms;
   if (!scheduled() || age > TimeoutMs() * 2) return Schedule(*primary, manual);
   Decisions out = attempt_.requested || manual ? Decisions() : Reschedule();

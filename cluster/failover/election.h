@@ -55,6 +55,7 @@ class Election {
     kLoading,
     kDataLost,
     kForeignData,
+    kEmpty,
     kDataAge,
     kBehind,
     kDiskFails,
@@ -80,8 +81,9 @@ class Election {
   Obstacle ReasonNotToStand(const NodeView& primary) const;
   int Rank() const;
   bool SiblingsHaveReported() const;
-  Millis DataAgeMs() const;
+  Millis DataAgeMs(const NodeView& primary) const;
   Millis TimeoutMs() const;
+  bool AwaitsSlowDisk() const;
   Decisions Schedule(const NodeView& primary, bool manual);
   Decisions Reschedule();
   Decisions RequestVotes(const NodeView& primary, bool manual);

@@ -22,7 +22,11 @@ const NodeView* HandOver::ConnectedReplica(const NodeId& id) const {
 }
 
 std::vector<NodeId> HandOver::Candidates(std::vector<ReplicaProgress> online) const {
-  std::ranges::stable_sort(online, {}, &ReplicaProgress::offset);
+  // The best comes last. The chosen replica catches up before it takes over, so the priority outranks the offset.
+  std::ranges::stable_sort(online, {}, [this](const ReplicaProgress& progress) {
+    const NodeView* node = view_.nodes.Find(progress.id);
+    return std::pair(node != nullptr ? -int64_t{PriorityOf(*node)} : 0, progress.offset);
+  });
   std::vector<NodeId> candidates;
   for (const ReplicaProgress& progress : online) {
     const NodeView* node = ConnectedReplica(progress.id);

@@ -1,11 +1,15 @@
 #include "cluster/failover/manual_failover.h"
 
+#include <algorithm>
+
 namespace tessera::cluster {
-namespace {
 
-constexpr Millis kManualPauseMs = 2 * kManualFailoverTimeoutMs;
-
-}  // namespace
+// A replica that relies on its primary's pause must give up before the primary accepts writes again.
+Millis ManualFailover::EndMs() const {
+  const NodeView* primary = state_.primary_offset ? view_.nodes.PrimaryOf(view_.me()) : nullptr;
+  if (primary == nullptr) return state_.end_ms;
+  return std::min(state_.end_ms, state_.begin_ms + primary->failover.value_or(FailoverOptions()).manual_timeout_ms);
+}
 
 Decisions ManualFailover::OnReplicationStatus() {
   if (state_.primary_restarted && !HasCopyFromBeforeRestart()) return {decide::EndManualFailover{}};
@@ -17,11 +21,14 @@ Decisions ManualFailover::OnReplicationStatus() {
 }
 
 Decisions ManualFailover::OnTick() const {
-  if (!under_way() || view_.now <= state_.end_ms) return {};
+  if (!under_way() || view_.now <= EndMs()) return {};
   // A slow replica may have won without having said so yet. Its next answer will show that, and the pause still lasts.
   const NodeView* replica = state_.replica;
-  if (view_.rule().awaits_slow_winner && replica != nullptr && IsReachable(*replica) &&
-      replica->answered_ms <= state_.end_ms && view_.now <= state_.end_ms + kManualFailoverTimeoutMs)
+  const bool has_short_limit = view_.options.failover.manual_timeout_ms < kManualFailoverTimeoutMs;
+  const bool is_saving = replica != nullptr && replica->copy.saving;
+  const bool awaits_winner = view_.rule().awaits_slow_winner || has_short_limit || is_saving;
+  if (awaits_winner && replica != nullptr && IsReachable(*replica) && replica->answered_ms <= state_.end_ms &&
+      view_.now <= state_.end_ms + kManualFailoverTimeoutMs)
     return {};
   return {Warning("Manual failover timed out; {}",
                   replica != nullptr ? "this node accepts writes again" : "the primary stays, try again"),
@@ -55,7 +62,10 @@ Error ManualFailover::CheckStart(FailoverMode mode) const {
 
 Decisions ManualFailover::Start(FailoverMode mode, bool primary_restarted) {
   const NodeView* primary = view_.nodes.PrimaryOf(view_.me());
-  state_ = {.end_ms = view_.now + kManualFailoverTimeoutMs,
+  // A short limit must not end the failover that saves the data of a restarted primary.
+  const Millis timeout_ms = primary_restarted ? kManualFailoverTimeoutMs : view_.options.failover.manual_timeout_ms;
+  state_ = {.begin_ms = view_.now,
+            .end_ms = view_.now + timeout_ms,
             .caught_up = mode == FailoverMode::kForce,
             .primary_restarted = primary_restarted};
   if (mode == FailoverMode::kTakeover)
@@ -101,7 +111,7 @@ Decisions ManualFailover::OnHeader(const Header& header) {
 
 Decisions ManualFailover::CheckOffset() {
   const ReplicationStatus& replication = view_.replication;
-  if (!under_way() || state_.caught_up || !IsReplica(view_.me())) return {};
+  if (!under_way() || state_.caught_up || !IsReplica(view_.me()) || view_.now > EndMs()) return {};
   // Another history may happen to be as long.
   if (!replication.primary_link_up || (!replication.primary.empty() && replication.primary != view_.me().primary))
     return {};
@@ -113,16 +123,20 @@ Decisions ManualFailover::CheckOffset() {
 
 // If the primary has restarted meanwhile, this replica has synchronised again and may have lost what it had.
 bool ManualFailover::MayRequestVotes() const {
-  return state_.caught_up && (!state_.primary_offset || *state_.primary_offset == view_.replication.offset);
+  if (!state_.caught_up || view_.now > EndMs()) return false;
+  return !state_.primary_offset || *state_.primary_offset == view_.replication.offset;
 }
 
 // ---- on the primary ----
 
 Decisions ManualFailover::PauseFor(const NodeView& replica) {
-  state_ = {.end_ms = view_.now + kManualFailoverTimeoutMs, .replica = &replica};
-  return {PauseWrites{view_.now + kManualPauseMs},
+  Millis timeout_ms = view_.options.failover.manual_timeout_ms;
+  // Such a replica does not know this node's limit either, and counts on the default.
+  if (!replica.failover) timeout_ms = std::max(timeout_ms, kManualFailoverTimeoutMs);
+  state_ = {.end_ms = view_.now + timeout_ms, .replica = &replica};
+  return {PauseWrites{state_.end_ms + kManualFailoverTimeoutMs},  // OnTick may wait that long for a slow winner
           Notice("Manual failover requested by replica {}: writes are paused until it took over, at most {} ms",
-                 NodeName(replica), kManualFailoverTimeoutMs)};
+                 NodeName(replica), timeout_ms)};
 }
 
 }  // namespace tessera::cluster

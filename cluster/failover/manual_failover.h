@@ -5,8 +5,8 @@
 //   3. The replica waits until it has processed that offset, and then holds an election with FORCEACK.
 //   4. The old primary learns the new config epoch, becomes a replica, and redirects the clients that waited.
 //
-// Either side gives up after five seconds. FORCE begins at step 3. The core ends a manual failover through
-// HandOver::EndManualFailover, because a hand-over keeps the writes paused.
+// Either side gives up after its cluster-manual-failover-timeout. FORCE begins at step 3. The core ends a manual
+// failover through HandOver::EndManualFailover, because a hand-over keeps the writes paused.
 #pragma once
 
 #include <optional>
@@ -19,8 +19,6 @@
 #include "protocol/error.h"
 
 namespace tessera::cluster {
-
-inline constexpr Millis kManualFailoverTimeoutMs = 5000;
 
 class ManualFailover {
  public:
@@ -54,11 +52,12 @@ class ManualFailover {
 
  private:
   bool HasCopyFromBeforeRestart() const;
+  Millis EndMs() const;
 
   const ClusterView& view_;
   const InSync& in_sync_;
   struct State {
-    Millis end_ms = 0;
+    Millis begin_ms = 0, end_ms = 0;
     const NodeView* replica = nullptr;
     bool writes_paused = false;
     bool caught_up = false;

@@ -51,8 +51,11 @@ std::string Voter::ObjectionTo(const NodeView& candidate, const Header& request)
   // A winner needs time to become known before its shard elects again, or its acknowledged writes would be lost. For a
   // manual failover that time is short. Valkey allows none, and Redis as much as otherwise.
   const bool undecided = view_.rule().awaits_slow_winner && primary->config_epoch < last_vote_epoch_;
-  const Millis manual_wait_ms = undecided ? kManualFailoverTimeoutMs : kManualWinnerKnownMs;
-  const Millis wait_ms = request.force_ack ? manual_wait_ms : view_.options.node_timeout_ms * kWinnerKnownTimeouts;
+  const Millis usual_wait_ms = view_.options.node_timeout_ms * kWinnerKnownTimeouts;
+  const Millis slow_winner_ms =
+      std::max(kManualFailoverTimeoutMs, std::min(view_.options.failover.manual_timeout_ms, usual_wait_ms));
+  const Millis manual_wait_ms = undecided ? slow_winner_ms : kManualWinnerKnownMs;
+  const Millis wait_ms = request.force_ack ? manual_wait_ms : usual_wait_ms;
   if (const Vote last = LastVoteToReplace(*primary); view_.now - last.at_ms < wait_ms && last.candidate != candidate.id)
     return fmt::format("a replica of the same primary got a vote {} ms ago", view_.now - last.at_ms);
   for (size_t slot = FirstSlot(request.slots); slot < kSlotCount; slot = NextSlot(request.slots, slot)) {

@@ -1,6 +1,6 @@
 #include "cluster/membership/node.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 namespace tessera::cluster {
 

@@ -35,13 +35,15 @@ struct NodeView {
   NodeId id;
   NodeId shard_id;
   std::string human_nodename;
+  std::string zone;  // not saved, because Redis and older versions refuse a nodes.conf with it
   Endpoint endpoint;
   NodeId primary;  // of a replica
   Epoch config_epoch = 0;
   ReplicationOffset offset = 0;
   Copy copy;
   uint64_t voters_version = 0;
-  bool claims_slots = false;  // in its last message, whether or not it owns them in this table
+  bool claims_slots = false;                // in its last message, whether or not it owns them in this table
+  std::optional<FailoverOptions> failover;  // other servers and older versions do not report them
   MemberReport member;
   std::optional<SettingsReport> settings;
   bool volume_lost = false;  // a new, empty node answers in its place
@@ -65,6 +67,7 @@ struct NodeView {
 };
 
 inline bool IsPrimary(const NodeView& node) { return node.is(kPrimary); }
+inline uint32_t PriorityOf(const NodeView& node) { return node.failover ? node.failover->priority : 0; }
 inline bool IsReplica(const NodeView& node) { return node.is(kReplica); }
 inline bool Failed(const NodeView& node) { return node.is(kFail); }
 inline bool Suspected(const NodeView& node) { return node.is(kPfail); }

@@ -13,8 +13,6 @@
 
 namespace tessera::cluster {
 
-inline constexpr Millis kForgetMs = 60000;  // how long CLUSTER FORGET keeps a node out, as in Redis
-
 // The slots that move key by key in one direction, each with the other node.
 class OpenSlots {
  public:

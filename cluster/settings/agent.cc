@@ -1,9 +1,10 @@
 // The agent as an acceptor, and its work in the background. proposer.cc has the rounds.
 #include "cluster/settings/agent.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <limits>
-#include <memory>
 #include <utility>
 
 namespace tessera::cluster::settings {
@@ -14,8 +15,15 @@ constexpr Millis kStaggerMs = 300;
 // The proposer of a change usually ends it within this time.
 constexpr Millis kUpkeepDelayMs = 500;
 constexpr Millis kResendMs = 1000, kResendUnreachableMs = 3000, kSaveRetryMs = 1000;
+// A decided change is safe with the keepers. A node still saves it before it responds, unless that takes this long.
+constexpr Millis kSlowDiskMs = 200;
+// Changes go on without a sick node, so its requests would pile up.
+constexpr int kUnansweredMax = 8;
 
 }  // namespace
+
+Agent::Agent(Host& host, Saved saved, uint64_t seed)
+    : host_(host), saved_(std::move(saved)), random_(seed), proposer_(fmt::format("{:040x}", random_())) {}
 
 Members Agent::CurrentMembers() const {
   Members members = host_.CurrentMembers();
@@ -33,7 +41,8 @@ bool Agent::IsForeign(const Members& members) {
 }
 
 Saved& Agent::ChangeSaved() {
-  unsaved_ = true;
+  if (is_saved()) unsaved_since_ms_ = now_;
+  ++changes_;
   return saved_;
 }
 
@@ -42,15 +51,48 @@ void Agent::Adopt(State state) {
   saved_.vote = {};
 }
 
-Error Agent::SaveIfChanged() {
-  if (!unsaved_) return {};
-  Error error = host_.Save(saved_);
-  unsaved_ = static_cast<bool>(error);
-  next_save_ms_ = error ? now_ + kSaveRetryMs : 0;
-  return error;
+void Agent::SaveIfChanged() {
+  if (is_saved() || std::exchange(submitted_changes_, changes_) == changes_) return;
+  host_.Save(saved_, [this, changes = changes_](const Error& error) { OnSaved(changes, error); });
 }
 
-Response Agent::Serve(const Request& request) {
+void Agent::OnSaved(uint64_t changes, const Error& error) {
+  if (!error) {
+    saved_changes_ = std::max(saved_changes_, changes);
+    unsaved_since_ms_ = now_;
+  } else if (submitted_changes_ == changes) {
+    submitted_changes_ = saved_changes_;
+  }
+  next_save_ms_ = error ? now_ + kSaveRetryMs : 0;
+  Release([changes](const HeldResponse& held) { return held.changes <= changes; }, error);
+}
+
+bool Agent::IsDiskSlow() const { return !is_saved() && now_ - unsaved_since_ms_ >= kSlowDiskMs; }
+
+void Agent::Release(const std::function<bool(const HeldResponse&)>& is_due, const Error& error) {
+  std::vector<HeldResponse> due;
+  for (HeldResponse& held : std::exchange(held_, {})) (is_due(held) ? due : held_).push_back(std::move(held));
+  for (HeldResponse& held : due) {
+    if (error && held.is_vote) {
+      held.response.vote = {};
+      held.response.refusal = error.text();
+    }
+    held.respond(std::move(held.response));
+  }
+}
+
+void Agent::Serve(const Request& request, Respond respond) {
+  Response response = Execute(request);
+  SaveIfChanged();
+  if (is_saved()) return respond(std::move(response));
+  const bool is_vote = request.asks_for_vote() && response.stamp == request.base;
+  const bool has_learned = request.kind == Request::Kind::kLearn && response.stamp >= request.base;
+  if (!is_vote) response.vote = {};
+  if (!is_vote && (!has_learned || IsDiskSlow())) return respond(std::move(response));
+  held_.push_back({changes_, is_vote, std::move(response), std::move(respond)});
+}
+
+Response Agent::Execute(const Request& request) {
   using Kind = Request::Kind;
   const Stamp before = state().stamp;
   if (request.state && request.state->stamp > before &&
@@ -67,42 +109,50 @@ Response Agent::Serve(const Request& request) {
   } else if (follows && request.kind == Kind::kAccept && request.change && request.ballot >= vote.promised) {
     ChangeSaved().vote = {request.ballot, request.ballot, request.change};
   }
-  // A node with a full disk still stops accepting an old password.
-  Error unsaved = SaveIfChanged();
+  // The disk does not matter here: an old password must stop working on a sick node too.
   if (state().stamp != before) {
     const Error failure = host_.Apply(state());
     if (request.kind == Kind::kLearn) refusal = failure;
-    if (!unsaved) unsaved = SaveIfChanged();  // the host's fields
   }
   if (follows && request.kind == Kind::kPrepare && request.change) refusal = host_.Check(state(), *request.change);
   // The next tick may come in the middle of this change, when every node looks as if it were behind.
   if (request.base <= state().stamp) caught_up_ = HasCaughtUp();
 
   Response response = {.stamp = state().stamp,
+                       .vote = {vote.promised, vote.accepted_in, std::nullopt},
                        .members = host_.CurrentMembers().Digest(),
-                       .refusal = (unsaved ? unsaved : refusal).text()};
-  if (!unsaved) response.vote = {vote.promised, vote.accepted_in, std::nullopt};
+                       .refusal = refusal.text()};
   if (request.kind != Kind::kPrepare) return response;
-  if (!unsaved) response.vote.accepted = vote.accepted;
+  if (request.asks_for_vote()) response.vote.accepted = vote.accepted;
   if (state().stamp > request.base) response.state = state();
   return response;
 }
 
 void Agent::Tick(Millis now) {
   now_ = now;
-  if (now >= next_save_ms_) static_cast<void>(SaveIfChanged());  // the host logs a failure
+  if (now >= next_save_ms_) SaveIfChanged();
+  if (IsDiskSlow()) Release([](const HeldResponse& held) { return !held.is_vote; }, "ERR the disk is slow");
   if (caught_up_ && state().stamp == Stamp() && !pending() && jobs_.empty()) return;
   const Members members = CurrentMembers();
   caught_up_ = caught_up_ || HasCaughtUp(members);
   if (!IsForeign(members)) SendStateToOthers(members);
   ScheduleUpkeep(members);
+  std::erase_if(late_, [&](const NodeId& id) { return members.Find(id) == nullptr; });
+  if (round_) {
+    // A vote may take long on a slow disk, so only the bus shows soon that its node has failed.
+    std::erase_if(round_->awaited, [&](const NodeId& id) {
+      return id != members.self && (members.Find(id) == nullptr || !members.Find(id)->reachable);
+    });
+    EndStepIfComplete();
+  }
   if (!round_ && !jobs_.empty() && now >= next_round_ms_) StartRound();
 }
 
 void Agent::Reset() {
   ++resets_;
   if (saved_ != Saved()) ChangeSaved() = {};
-  static_cast<void>(SaveIfChanged());
+  SaveIfChanged();
+  Release([](const HeldResponse&) { return true; }, "ERR it has left the cluster");
   static_cast<void>(host_.Apply(state()));
   caught_up_ = false;
   round_.reset();
@@ -172,44 +222,29 @@ void Agent::SendStateToOthers(const Members& members) {
   next_sends_ms_ = std::move(next_sends_ms);
   for (const Member* member : due) {
     const Millis pause_ms = member->reachable ? kResendMs : kResendUnreachableMs;
-    SendRequest({member->id}, {.base = state().stamp}, [this, id = member->id, pause_ms](const Answers&) {
+    const auto pause = [this, id = member->id, pause_ms](const Answer&) {
       if (next_sends_ms_.contains(id)) next_sends_ms_[id] = now_ + pause_ms;
-    });
+    };
+    if (!SendRequest({.receiver = member->id, .base = state().stamp}, pause)) pause({});
   }
 }
 
-// Sends the request, and repeats it with the state for the nodes that turn out to be behind. `nodes` may have this one.
-void Agent::SendRequest(const std::vector<NodeId>& nodes, Request request, Next next) {
-  const NodeId self = host_.CurrentMembers().self;
-  const auto address = [self](const std::vector<NodeId>& receivers, Request common) {
-    std::vector<Request> requests;
-    for (const NodeId& receiver : receivers) {
-      common.receiver = receiver;
-      if (receiver != self) requests.push_back(common);
-    }
-    return requests;
-  };
-  const auto own = std::make_shared<Answers>();
-  const auto finish = [this, own, next = std::move(next), resets = resets_](Answers answers) {
+// Repeats the request with the state if the node turns out to be behind. Returns false, and sends nothing, if the
+// node has too many requests.
+bool Agent::SendRequest(const Request& request, const std::function<void(Answer)>& done) {
+  const std::pair kind(request.receiver, request.asks_for_vote());
+  if (unanswered_[kind] >= kUnansweredMax) return false;
+  ++unanswered_[kind];
+  host_.Send(request, [this, request, kind, done, sent_ms = now_, resets = resets_](Answer answer) {
+    if (--unanswered_[kind] == 0) unanswered_.erase(kind);
     if (resets != resets_) return;
-    own->insert(own->end(), answers.begin(), answers.end());
-    next(*own);
-  };
-  host_.Send(address(nodes, request), [this, address, own, finish, request](const Answers& answers) mutable {
-    std::vector<NodeId> behind;
-    for (const Answer& answer : answers) {
-      if (answer.response && answer.response->stamp < request.base) {
-        behind.push_back(answer.node);
-      } else {
-        own->push_back(answer);
-      }
-    }
-    if (behind.empty()) return finish({});
-    request.state = state();
-    host_.Send(address(behind, request), finish);
+    if (answer.response && now_ - sent_ms < kGraceMs) late_.erase(answer.node);
+    if (!answer.response || answer.response->stamp >= request.base || request.state) return done(std::move(answer));
+    Request with_state = request;
+    with_state.state = state();
+    SendRequest(with_state, done);  // it takes the place of the first request
   });
-  // This node comes last, because the change may replace the password with which it reaches the others.
-  if (std::ranges::count(nodes, self) != 0) own->push_back({.node = self, .response = Serve(request)});
+  return true;
 }
 
 }  // namespace tessera::cluster::settings

@@ -68,7 +68,7 @@ struct Saved {
 struct Request {
   // The numbers are sent to other nodes.
   enum class Kind : uint8_t {
-    kPrepare = 0,  // promise `ballot`, and check `change`
+    kPrepare = 0,  // promise `ballot`, if any, and check `change`, if any
     kAccept = 1,   // accept `change` in `ballot`
     kLearn = 2,    // `change`, if any, is decided
     kInspect = 3,  // report the entries that are not in effect
@@ -79,6 +79,8 @@ struct Request {
   Ballot ballot = {};
   std::optional<Change> change = {};
   std::optional<State> state = {};  // for a receiver that is behind; it takes this first
+
+  bool asks_for_vote() const { return ballot != Ballot(); }
   bool operator==(const Request&) const = default;
 };
 
@@ -87,7 +89,7 @@ struct Response {
   Vote vote = {};                   // empty unless it is on disk; only the answer to kPrepare has the accepted change
   uint64_t members = 0;             // a digest of the nodes that it knows
   std::optional<State> state = {};  // if it is ahead of a kPrepare
-  std::string refusal = {};         // an error reply: it cannot check, store or apply the change
+  std::string refusal = {};  // an error reply: it rejects the change, or cannot store its vote or apply the change
   std::vector<std::string> lacking = {};
   bool operator==(const Response&) const = default;
 };

@@ -1,6 +1,6 @@
 // Decides which unknown nodes this node meets. Nodes that know of no slots may always meet each other. Otherwise the
 // joining node sends the first request and chooses one cluster, so that two clusters are never merged through it.
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 

@@ -1,6 +1,6 @@
 #include "cluster/shape/agent.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <set>
@@ -23,6 +23,9 @@ constexpr Millis kStepValidMs = 5000;
 // A manual failover that fails pauses writes for seconds. The retry interval doubles with each attempt, up to a limit.
 constexpr Millis kFailoverRetryMs = 10'000;
 constexpr int kFailoverRetryDoublings = 6;
+// The same for a migration that joins a group. The cluster works without it, and a large slot may never fit.
+constexpr Millis kGatheringRetryMs = 10'000;
+constexpr int kGatheringRetryDoublings = 10;
 constexpr Millis kCallerKeptMs = 5000;
 constexpr size_t kCallersMax = 1000;
 constexpr int kVotersForFailover = 3;
@@ -47,6 +50,20 @@ SlotSet PickSlots(const SlotSet& from, int count, const SlotSet& neighbour) {
   slots.resize(std::min(slots.size(), static_cast<size_t>(std::max(count, 0))));
   SlotSet picked;
   for (const size_t slot : slots) picked.set(slot);
+  return picked;
+}
+
+// Takes slots of groups only if the others are too few, and then splits at most one group.
+SlotSet PickSlotsAround(const colocation::Groups& groups, const SlotSet& from, int count, const SlotSet& neighbour) {
+  SlotSet picked = PickSlots(from & ~colocation::SlotsOf(groups), count, neighbour);
+  int missing = count - static_cast<int>(picked.count());
+  for (const colocation::Group& group : groups) {
+    for (const Slot slot : group.slots) {
+      if (missing <= 0 || !from[slot]) continue;
+      picked.set(slot);
+      --missing;
+    }
+  }
   return picked;
 }
 
@@ -105,6 +122,7 @@ void Agent::Merge(const Declaration& other) {
 void Agent::OnReset() {
   saved_.declaration = {.shape = saved_.configured};
   saved_.names.clear();
+  saved_.kept = {};
   answers_.clear();
   callers_.clear();
 }
@@ -253,6 +271,11 @@ Report Agent::OwnReport(const Local& local) const {
   report.functions = local.functions;
   report.indexes = local.indexes;
   if (!local.has_join_secret) report.returned = FindReturnedNodes();
+  report.colocates = local.colocates;
+  report.max_imbalance_percent = local.max_imbalance_percent;
+  report.defers_gathering = gathering_ && me.slots[gathering_->slot] && local.now < gathering_->retry_ms;
+  if (local.colocates) report.used_together = local.used_together;
+  report.kept = saved_.kept;
   return report;
 }
 
@@ -279,6 +302,19 @@ Report Agent::Serve(const Local& local, const Request& request, const std::strin
 }
 
 // ---- steps ----
+
+Agent::Outcome Agent::ExportChosen(Millis now, const std::vector<Slot>& chosen) {
+  const SlotSet& owned = core_.me().slots;
+  Outcome outcome;
+  for (const Slot slot : chosen) {
+    if (slot >= kSlotCount || !owned[slot]) return {"ERR the node does not own the slots"};
+    outcome.exports.set(slot);
+  }
+  const int failures = gathering_ && owned[gathering_->slot] ? gathering_->attempts : 0;
+  gathering_ = {chosen.front(), failures + 1,
+                now + (kGatheringRetryMs << std::min(failures, kGatheringRetryDoublings))};
+  return outcome;
+}
 
 Agent::Outcome Agent::TakeStep(const Local& local, const Request& request, Effects& effects) {
   using Kind = Step::Kind;
@@ -312,7 +348,9 @@ Agent::Outcome Agent::TakeStep(const Local& local, const Request& request, Effec
       return {core_.Failover(now, FailoverMode::kPlain, effects).text()};
     case Kind::kMigrate:
       if (other == nullptr || other == &core_.me() || !other->is(kPrimary)) return {"ERR the target is not a primary"};
-      outcome.exports = PickSlots(core_.me().slots, step.slots, other->slots);
+      if (!step.chosen.empty()) return ExportChosen(now, step.chosen);
+      outcome.exports = PickSlotsAround(local.colocates ? saved_.kept.groups : colocation::Groups(), core_.me().slots,
+                                        step.slots, other->slots);
       return outcome;
     case Kind::kCopyFunctions:
       if (other == nullptr || other->slot_count == 0) return {"ERR the source of the functions has no slots"};
@@ -402,6 +440,7 @@ void Agent::KeepReports(const std::vector<Answer>& answers) {
       answer.problem = "it has not admitted this node";
     } else {
       Merge(answer.report->declaration);
+      if (answer.report->kept > saved_.kept) saved_.kept = answer.report->kept;
       if (answer.report->declaration.shape.shards != 0) continue;
       answer.problem = "it has no declared shape";
     }
@@ -413,7 +452,8 @@ Observation Agent::Observe(const Local& local) const {
   Observation observation = {.observer = core_.self(),
                              .members = {},
                              .seeds_problem = seeds_problem_,
-                             .has_join_secret = local.has_join_secret};
+                             .has_join_secret = local.has_join_secret,
+                             .groups = saved_.kept.groups};
   observation.members.reserve(core_.nodes().size());
   for (const auto& [id, node] : core_.nodes()) {
     if (node.is(kHandshake)) continue;
@@ -425,6 +465,7 @@ Observation Agent::Observe(const Local& local) const {
     member.primary = node.primary;
     member.shard = node.shard_id;
     member.slots = node.slot_count;
+    if (!observation.groups.empty()) member.owned = node.slots;
     member.down = IsDown(node);
     member.replaced = IsReplaced(node);
     const auto found = answers_.find(id);
@@ -438,6 +479,21 @@ Observation Agent::Observe(const Local& local) const {
     }
   }
   return observation;
+}
+
+void Agent::UpdateGroups(Millis now, const Observation& observation) {
+  if (gathering_ && !core_.me().slots[gathering_->slot]) gathering_.reset();
+  all_colocate_ = AllColocate(observation);
+  if (!all_colocate_ || Coordinator() != core_.self() || !core_.ok()) {
+    group_keeper_ = {};
+    return;
+  }
+  colocation::Groups counted;
+  for (const Member& member : observation.members)
+    if (member.report)
+      counted.insert(counted.end(), member.report->used_together.begin(), member.report->used_together.end());
+  group_keeper_.Update(now, std::move(counted), saved_.kept);
+  hurried_ |= saved_.kept.groups != observation.groups;
 }
 
 std::optional<Order> Agent::EndRound(const Local& local, const std::vector<Answer>& answers, Effects& effects) {
@@ -458,6 +514,7 @@ std::optional<Order> Agent::EndRound(const Local& local, const std::vector<Answe
   RememberNames();
 
   const Observation observation = Observe(local);
+  UpdateGroups(local.now, observation);
   const Plan before = std::exchange(plan_, MakePlan(observation, declaration()));
   if (plan_.step.kind != Step::Kind::kNone && !failure_.empty())
     plan_.detail += fmt::format(" (the last step failed: {})", failure_);

@@ -42,6 +42,9 @@ struct Local {
   bool link_up = false;  // to its primary
   bool loading = false;
   std::string busy;  // see Report
+  bool colocates = false;
+  int max_imbalance_percent = 0;
+  colocation::Groups used_together;
 };
 
 struct Seeds {
@@ -92,8 +95,8 @@ class Agent {
   // ---- commands
   void Declare(Shape shape, Millis unix_ms);
   void Pause(bool paused, Millis unix_ms);
-  // The configuration file now has the declared shape.
-  void OnConfigRewritten() { saved_.rewritten = declaration().shape; }
+  // The configuration file now has this shape.
+  void OnConfigRewritten(Shape shape) { saved_.rewritten = shape; }
   // The node has left its cluster.
   void OnReset();
   // Returns an error reply, or nothing if the node is draining.
@@ -103,6 +106,7 @@ class Agent {
   Status CurrentStatus(const Local& local) const;
   // From the last round.
   State state() const;
+  bool colocates() const { return active() && all_colocate_; }
   std::string NotReadyReason() const;
 
   // ---- requests of other nodes
@@ -139,6 +143,8 @@ class Agent {
   void Merge(const Declaration& other);
   void KeepReports(const std::vector<Answer>& answers);
   Observation Observe(const Local& local) const;
+  void UpdateGroups(Millis now, const Observation& observation);
+  Outcome ExportChosen(Millis now, const std::vector<Slot>& chosen);
   // admission.cc
   bool IsMember(const NodeId& id) const;
   bool IsReplaced(const NodeView& node) const;
@@ -162,6 +168,16 @@ class Agent {
   Millis next_failover_ms_ = 0;
   Millis all_claimed_ms_ = 0;              // when this node last saw no unclaimed slot
   std::pair<NodeId, Millis> last_report_;  // to which coordinator, and when
+
+  bool all_colocate_ = false;
+  colocation::GroupKeeper group_keeper_;
+  // The last migration for a group, while this node still owns its slots.
+  struct Gathering {
+    Slot slot;
+    int attempts;
+    Millis retry_ms;
+  };
+  std::optional<Gathering> gathering_;
 
   std::map<Address, Millis> callers_;  // unknown nodes, and when they called last
   std::optional<Seeds> seeds_;         // of the current round

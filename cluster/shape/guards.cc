@@ -1,6 +1,6 @@
 #include "cluster/shape/guards.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 

@@ -1,6 +1,6 @@
 #include "cluster/shape/messages.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <concepts>
@@ -27,6 +27,11 @@ void VisitFields(MaybeConst<Declaration> auto& declaration, auto& visit) {
   visit("version", declaration.version);
   visit("paused", declaration.paused);
   visit("pause-version", declaration.pause_version);
+}
+
+void VisitFields(MaybeConst<colocation::KeptGroups> auto& kept, auto& visit) {
+  visit("groups-version", kept.version);
+  visit("groups", kept.groups);
 }
 
 void VisitFields(MaybeConst<Report> auto& report, auto& visit) {
@@ -72,6 +77,11 @@ void VisitFields(MaybeConst<Report> auto& report, auto& visit) {
   visit("indexes", report.indexes);
   visit("assigned-slots", report.assigned_slots);
   visit("returned", report.returned);
+  visit("colocates", report.colocates);
+  visit("max-imbalance", report.max_imbalance_percent);
+  visit("defers-gathering", report.defers_gathering);
+  visit("used-together", report.used_together);
+  VisitFields(report.kept, visit);
 }
 
 void VisitFields(MaybeConst<Request> auto& request, auto& visit) {
@@ -85,6 +95,7 @@ void VisitFields(MaybeConst<Request> auto& request, auto& visit) {
   visit("step-other", request.step.other);
   visit("step-slots", request.step.slots);
   visit("step-report-time", request.step.report_ms);
+  visit("step-chosen", request.step.chosen);
 }
 
 void VisitFields(MaybeConst<SavedState> auto& state, auto& visit) {
@@ -94,16 +105,17 @@ void VisitFields(MaybeConst<SavedState> auto& state, auto& visit) {
   visit("rewritten-shards", state.rewritten.shards);
   visit("rewritten-replicas", state.rewritten.replicas);
   visit("names", state.names);
+  VisitFields(state.kept, visit);
 }
 
 std::string FieldText(std::integral auto number) { return std::to_string(number); }
 std::string FieldText(Enum auto value) { return std::to_string(static_cast<int>(value)); }
 std::string FieldText(const NodeId& id) { return id.str(); }
+std::string FieldText(const colocation::Groups& groups) { return colocation::GroupsText(groups); }
 
 // Texts end up in logs and in replies of one line.
 std::string FieldText(std::string text) {
-  std::ranges::replace_if(
-      text, [](unsigned char c) { return c < ' ' || c == 0x7f; }, '_');
+  std::ranges::replace_if(text, [](unsigned char c) { return c < ' ' || c == 0x7f; }, '_');
   return text;
 }
 
@@ -115,6 +127,8 @@ std::string FieldText(const std::vector<T>& items) {
 }
 
 bool ParseField(std::string_view text, std::integral auto& number) { return ParseNumber(text, number); }
+
+bool ParseField(std::string_view text, colocation::Groups& groups) { return colocation::ParseGroups(text, groups); }
 
 bool ParseField(std::string_view text, bool& flag) {
   flag = text == "1";

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "cluster/base/types.h"
+#include "cluster/colocation/kept_groups.h"
 
 namespace tessera::cluster::shape {
 
@@ -112,6 +113,13 @@ struct Report {
   int assigned_slots = -1;              // the slots whose owners it knows; -1 if it does not say
   std::vector<NodeId> returned;         // idle members whose names it has seen on nodes with duties
 
+  // Slots that are used together. Tessera 0.2 lacks these fields, so it counts as having the option off.
+  bool colocates = false;
+  int max_imbalance_percent = 0;
+  bool defers_gathering = false;  // its last migration for a group has not succeeded, and it is too early for another
+  colocation::Groups used_together;
+  colocation::KeptGroups kept;
+
   bool idle() const { return !replica && slots == 0; }
   bool operator==(const Report&) const = default;
 };
@@ -132,7 +140,8 @@ struct Step {
   NodeId node = {};  // the node that acts
   NodeId other = {};
   int slots = 0;
-  Millis report_ms = 0;  // Report::time_ms of that node, when the step was planned
+  Millis report_ms = 0;           // Report::time_ms of that node, when the step was planned
+  std::vector<Slot> chosen = {};  // for kMigrate; if there are none, the node chooses the slots
 
   bool operator==(const Step&) const = default;
 };
@@ -153,6 +162,7 @@ struct SavedState {
   Shape configured;             // what the node's configuration said at the last start
   Shape rewritten;              // what CONFIG REWRITE has put into the file since; the command line may override that
   std::vector<uint64_t> names;  // digests of the names of all nodes that have had duties, the newest last
+  colocation::KeptGroups kept = {};
 
   bool operator==(const SavedState&) const = default;
 };

@@ -1,11 +1,12 @@
 #include "cluster/shape/moves.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <cstdlib>
 #include <numeric>
 
+#include "cluster/colocation/placement.h"
 #include "cluster/shape/guards.h"
 #include "cluster/shape/steps.h"
 
@@ -54,8 +55,12 @@ Plan Claim(const Layout& layout, const Shard& to, int count, int unowned) {
                  count);
 }
 
+uint64_t AverageSlotBytes(const Shard& shard) {
+  return shard.primary->report->data_bytes / static_cast<uint64_t>(shard.slots()) + 1;
+}
+
 Plan Migrate(const Shard& from, const Shard& to, int wanted, const Shape& shape) {
-  const uint64_t slot_bytes = from.primary->report->data_bytes / static_cast<uint64_t>(from.slots()) + 1;
+  const uint64_t slot_bytes = AverageSlotBytes(from);
   const int most = static_cast<int>(std::clamp<uint64_t>(kBytesAtOnce / slot_bytes, 1, kSlotsAtOnce));
   // Batches of equal size leave no remainder that is small enough to be tolerated.
   const int batches = (wanted + most - 1) / most;
@@ -80,6 +85,20 @@ std::optional<Plan> FreeNodesForRepair(const Layout& layout, const Shape& shape)
   for (const Shard* to : shards)
     if (Plan plan = Migrate(from, *to, from.slots(), shape); plan.state != State::kWaiting) return plan;
   return std::nullopt;
+}
+
+std::optional<Plan> MigrateForGroup(const Shard& from, const Shard& to, const std::vector<Slot>& slots,
+                                    const Shape& shape) {
+  if (from.primary->report->defers_gathering ||
+      FindObstacleToMove(from, to, AverageSlotBytes(from) * slots.size(), shape))
+    return std::nullopt;
+  if (std::optional<Plan> preparation = PrepareForSlots(*to.primary, *from.primary)) return preparation;
+  Plan plan = StepFor(*from.primary, Step::Kind::kMigrate,
+                      fmt::format("moving {} slots from {} to {}, to join slots that are used together", slots.size(),
+                                  from.primary->label, to.primary->label),
+                      to.primary->id, static_cast<int>(slots.size()));
+  plan.step.chosen = slots;
+  return plan;
 }
 
 }  // namespace
@@ -109,6 +128,29 @@ std::optional<Plan> NextMove(const Observation& observation, const Shape& shape,
   }
   if (std::optional<Plan> plan = dissolves ? FreeNodesForRepair(layout, shape) : std::nullopt) return plan;
   return obstacle;
+}
+
+std::optional<Plan> NextGathering(const Observation& observation, const Shape& shape, const Layout& layout) {
+  if (observation.groups.empty() || !AllColocate(observation)) return std::nullopt;
+  int max_imbalance = 100;
+  for (const Member& member : observation.members)
+    if (member.report) max_imbalance = std::min(max_imbalance, member.report->max_imbalance_percent);
+  std::vector<const Shard*> shards;
+  std::vector<colocation::Owner> owners;
+  for (const auto* list : {&layout.shards, &layout.dissolved}) {
+    for (const Shard& shard : *list) {
+      shards.push_back(&shard);
+      owners.push_back({.slots = shard.primary->owned, .leaves = list == &layout.dissolved});
+    }
+  }
+  const SlotSet grouped = colocation::SlotsOf(observation.groups);
+  for (const colocation::Group& group : observation.groups) {
+    for (const colocation::Move& move : Gather(group, grouped, owners, max_imbalance)) {
+      if (!layout.dissolved.empty() && !owners[move.from].leaves) continue;
+      if (auto plan = MigrateForGroup(*shards[move.from], *shards[move.to], move.slots, shape)) return plan;
+    }
+  }
+  return std::nullopt;
 }
 
 }  // namespace tessera::cluster::shape

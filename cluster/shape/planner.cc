@@ -1,7 +1,7 @@
 // Decides whether the cluster is in a state in which a step is safe. steps.cc then chooses the step.
 #include "cluster/shape/planner.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <array>
@@ -135,6 +135,12 @@ std::string_view NameOf(State state) {
 std::string_view NameOf(Role role) {
   constexpr std::array kNames = {"primary", "replica", "joining", "spare", "draining", "drained", "failed"};
   return kNames[static_cast<size_t>(role)];
+}
+
+bool AllColocate(const Observation& observation) {
+  return std::ranges::all_of(observation.members, [](const Member& member) {
+    return member.down || (member.report && member.report->colocates);
+  });
 }
 
 std::string DrainRefusal(const Observation& observation, const Shape& shape) {

@@ -19,6 +19,7 @@ struct Member {
   // As the cluster bus shows it.
   NodeId primary, shard;
   int slots = 0;
+  SlotSet owned;          // set only if the observation has groups
   bool down = false;      // it has not answered on the bus for a node timeout
   bool replaced = false;  // another node has taken its name or its address
 
@@ -31,8 +32,12 @@ struct Observation {
   std::vector<Member> members;
   // Empty if every address of every seed has answered and is a member. Otherwise no slot without an owner is claimed.
   std::string seeds_problem;
-  bool has_join_secret = false;  // so every member belongs to this deployment
+  bool has_join_secret = false;    // so every member belongs to this deployment
+  colocation::Groups groups = {};  // of slots that belong on one shard
 };
+
+// Whether every reachable node has cluster-colocate-slots on. Any other node might split the groups again.
+bool AllColocate(const Observation& observation);
 
 enum class State { kOff, kForming, kWorking, kWaiting, kPaused, kDone };
 enum class Role { kPrimary, kReplica, kJoining, kSpare, kDraining, kDrained, kFailed };

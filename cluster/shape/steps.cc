@@ -2,7 +2,7 @@
 // Rules that add copies come before those that move slots, and those before the rules that take copies away.
 #include "cluster/shape/steps.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <functional>
@@ -64,12 +64,26 @@ class Rules {
   }
 
   Plan Apply() const {
-    for (const auto rule :
-         {&Rules::ReleaseStray, &Rules::FreeNodeForNewShard, &Rules::PlaceIdleNode, &Rules::ForgetDeadNode,
-          &Rules::SupplyEligibleReplica, &Rules::EvenOutReplicas, &Rules::RepairWithSpare,
-          &Rules::ReplaceLeavingPrimary, &Rules::ReleaseReplacedReplica, &Rules::AwaitReplicas, &Rules::SpreadCopies,
-          &Rules::MoveSlots, &Rules::ReleaseDrainingReplica, &Rules::AwaitMove, &Rules::AwaitSuccessor,
-          &Rules::BalancePrimaries, &Rules::AwaitNodes, &Rules::AwaitWrites})
+    for (const auto rule : {&Rules::ReleaseStray,
+                            &Rules::FreeNodeForNewShard,
+                            &Rules::PlaceIdleNode,
+                            &Rules::ForgetDeadNode,
+                            &Rules::SupplyEligibleReplica,
+                            &Rules::EvenOutReplicas,
+                            &Rules::RepairWithSpare,
+                            &Rules::ReplaceLeavingPrimary,
+                            &Rules::ReleaseReplacedReplica,
+                            &Rules::AwaitReplicas,
+                            &Rules::SpreadCopies,
+                            &Rules::EvacuateGroups,
+                            &Rules::MoveSlots,
+                            &Rules::ReleaseDrainingReplica,
+                            &Rules::AwaitMove,
+                            &Rules::AwaitSuccessor,
+                            &Rules::BalancePrimaries,
+                            &Rules::GatherGroups,
+                            &Rules::AwaitNodes,
+                            &Rules::AwaitWrites})
       if (Finding finding = (this->*rule)()) return std::move(*finding);
     return {State::kDone, FindWeakerReplica()};
   }
@@ -278,6 +292,11 @@ class Rules {
     }
     return {};
   }
+
+  Finding GatherGroups() const { return NextGathering(observation_, shape_, layout_); }
+
+  // The other slots of a dissolved shard are divided by number, which could split a group.
+  Finding EvacuateGroups() const { return layout_.dissolved.empty() ? Finding() : GatherGroups(); }
 
   Finding MoveSlots() const {
     Finding move = NextMove(observation_, shape_, layout_);

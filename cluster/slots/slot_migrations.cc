@@ -9,6 +9,7 @@ namespace {
 constexpr Millis kClaimWithinMsMax = 1000;
 constexpr int kClockDriftDivisor = 16;
 constexpr Millis kClaimSpreadMs = 500;
+constexpr Millis kSlowClaimMsMax = 10'000;
 
 }  // namespace
 
@@ -44,10 +45,17 @@ bool SlotMigrations::IsReleasedTo(Slot slot, const NodeId& target) const {
       releases_, [&](const Releasing& release) { return release.target == target && release.slots.test(slot); });
 }
 
+// Without this wait, no slot could move to a node whose disk takes longer than the claim may.
+bool SlotMigrations::IsSavingClaim(const Releasing& release) const {
+  const NodeView* target = view_.nodes.Find(release.target);
+  return target != nullptr && target->copy.saving && !target->gone && !target->is(kPfail | kFail) &&
+         view_.now - release.released_ms < kSlowClaimMsMax;
+}
+
 bool SlotMigrations::HasExpired(Releasing& release, Decisions& out) const {
   const Millis limit = ClaimWithinMs(view_.options);
   const Millis expires_ms = release.released_ms + limit + limit / kClockDriftDivisor + 1;
-  if (view_.now < expires_ms) return false;
+  if (view_.now < expires_ms || IsSavingClaim(release)) return false;
   if (!lease_.MajorityAnsweredSince(expires_ms)) {
     out.Append(PingVoters(expires_ms));
     return false;
@@ -97,6 +105,9 @@ bool SlotMigrations::SourceKnowsClaim(Decisions& out) const {
 
 Decisions SlotMigrations::CheckClaim(bool has_rival) {
   if (IsPrimary(view_.me()) && (claimed_ & view_.me().slots).any()) {
+    // Only the answers to pings with the claim count.
+    claimed_ms_ = std::max(claimed_ms_, view_.replication.withheld_ms + 1);
+    if (claimed_ms_ > view_.now) return {};
     if (!lease_.MajorityAnsweredSince(claimed_ms_)) return PingVoters(claimed_ms_);
     if (Decisions out; !SourceKnowsClaim(out) || has_rival) return out;
   }

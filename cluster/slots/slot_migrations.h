@@ -56,6 +56,7 @@ class SlotMigrations {
     Millis answered_ms = 0;  // by a majority, after the target's time was over
   };
 
+  bool IsSavingClaim(const Releasing& release) const;
   bool HasExpired(Releasing& release, Decisions& out) const;
   Decisions CheckReleases();
   bool SourceKnowsClaim(Decisions& out) const;

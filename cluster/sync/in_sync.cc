@@ -316,7 +316,7 @@ Decisions InSync::OnReport(const NodeView& sender, Epoch epoch, const InSyncRepo
       sender_waits |= record.node == sender.id && record.on && record.role != RecordRole::kReplica;
     }
   }
-  if (own_version > (own() != nullptr ? own()->version : 0)) {
+  if (own_version > own_record_version()) {
     // nodes.conf is older than what this node once published: it was restored, or written by an older version.
     InSyncRecord record = WantedRecord(candidacy, out);
     record.version = own_version;

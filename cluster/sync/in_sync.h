@@ -107,6 +107,8 @@ class InSync {
   void BeforeAskingToTakeOver(const NodeView& replica);
 
   // nodes.conf
+  uint64_t records_digest() const { return records_.digest(); }
+  uint64_t own_record_version() const { return own() != nullptr ? own()->version : 0; }
   void AppendVariables(std::string& text) const;
   bool ParseVariable(std::string_view name, std::string_view value);
   // The shell reads state() before the first event, for example to keep the keys of accepted slots.

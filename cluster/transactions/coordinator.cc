@@ -1,6 +1,7 @@
 #include "cluster/transactions/coordinator.h"
 
 #include <algorithm>
+#include <cassert>
 #include <utility>
 
 namespace tessera::cluster::transactions {
@@ -29,8 +30,14 @@ void Coordinator::LockNext() {
   }
 }
 
+void Coordinator::SetShardCount(size_t shards) {
+  assert(outcome_ == Outcome::kNeedsWriters && phase_ == Phase::kLocking && shards >= shards_);
+  locked_ = shards_ = shards;
+}
+
 // Each reply also confirms that the shard's lock has lasted until the last one was taken.
 void Coordinator::SetWriters(std::vector<size_t> shards) {
+  assert(phase_ == Phase::kLocking && steps_.empty());
   writers_ = std::move(shards);
   for (size_t shard = 0; shard < locked_; ++shard)
     if (std::ranges::count(writers_, shard) == 0) steps_.push_back({shard, Verb::kRelease});
@@ -44,6 +51,7 @@ void Coordinator::Decide() {
 }
 
 void Coordinator::Abort() {
+  assert(outcome_ != Outcome::kCommitted && phase_ != Phase::kCommitting);
   phase_ = Phase::kAborting;
   outcome_ = Outcome::kRefused;
   for (size_t shard = 0; shard < locked_; ++shard) steps_.push_back({shard, Verb::kRelease});
@@ -56,6 +64,7 @@ void Coordinator::SendToOtherWriters(Phase phase, Verb verb) {
 }
 
 void Coordinator::Advance(std::span<const Result> results) {
+  assert(results.size() == steps_.size());
   const auto count = [results](Result result) { return static_cast<size_t>(std::ranges::count(results, result)); };
   const bool all_yes = count(Result::kYes) == results.size(), any_lost = count(Result::kLost) != 0;
   steps_.clear();

@@ -7,7 +7,8 @@
 // and records the decision in one step. The coordinator stores nothing, and the shards finish without it.
 //
 // A transaction that only reads records nothing. It reads as it locks, and is valid if it still has its locks at the
-// end. A computed transaction first locks and reads all shards, and then learns which of them it writes to.
+// end. A computed transaction first locks and reads all shards, and then learns which of them it writes to. In between
+// it may lock further slots and shards, but without waiting.
 //
 // tests/model/transaction.pml is the model.
 #pragma once
@@ -53,6 +54,8 @@ class Coordinator {
   Outcome outcome() const { return outcome_; }
   // Takes the results of all steps.
   void Advance(std::span<const Result> results);
+  // These two need the outcome kNeedsWriters. The caller has tried to lock the new shards, which come last.
+  void SetShardCount(size_t shards);
   void SetWriters(std::vector<size_t> shards);
 
   // The decider comes first.

@@ -1,6 +1,8 @@
 #include "cluster/transactions/locks.h"
 
 #include <algorithm>
+#include <cassert>
+#include <iterator>
 #include <utility>
 
 namespace tessera::cluster::transactions {
@@ -21,11 +23,20 @@ void Locks::Count(std::vector<Counts>& counts, const Request& request, int chang
     counts[slot][static_cast<size_t>(request.mode)] += static_cast<uint32_t>(change);
 }
 
-bool Locks::IsFree(const Request& request) const {
+void Locks::CountWaiting(const Request& request, int change) {
+  const auto has_slow_holder = [&](Slot slot) { return first_slow_[slot] < request.number; };
+  if (first_slow_.empty() || std::ranges::none_of(request.slots, has_slow_holder))
+    return Count(waiting_, request, change);
+  Request slow_part = {.mode = request.mode};
+  std::ranges::copy_if(request.slots, std::back_inserter(slow_part.slots), has_slow_holder);
+  Count(waiting_, slow_part, change);
+}
+
+bool Locks::IsFree(const Request& request, bool may_overtake) const {
   const auto& conflicts = kConflicts[static_cast<size_t>(request.mode)];
   for (size_t mode = 0; mode < totals_.size(); ++mode) {
     const auto is_taken = [&](Slot slot) {
-      return IsHeld(static_cast<Mode>(mode), slot) || IsWanted(static_cast<Mode>(mode), slot);
+      return IsHeld(static_cast<Mode>(mode), slot) || (!may_overtake && IsWanted(static_cast<Mode>(mode), slot));
     };
     if (conflicts[mode] && std::ranges::any_of(request.slots, is_taken)) return false;
   }
@@ -33,13 +44,32 @@ bool Locks::IsFree(const Request& request) const {
 }
 
 void Locks::Add(Request& request) {
+  assert(request.state == Request::State::kNone);
   if (IsFree(request)) return Force(request);
   request.state = Request::State::kWaiting;
-  Count(waiting_, request, 1);
+  request.number = ++last_number_;
+  CountWaiting(request, 1);
   queue_.push_back(&request);
 }
 
+bool Locks::TryAdd(Request& request) {
+  assert(request.state == Request::State::kNone);
+  if (IsFree(request)) Force(request);
+  return request.is_held();
+}
+
+bool Locks::TryExtend(Request& request, const std::vector<Slot>& slots) {
+  assert(request.is_held());
+  const Request extension = {slots, request.mode};
+  if (request.slots.size() + slots.size() > kSlotCount || !IsFree(extension, /*may_overtake=*/true)) return false;
+  Count(held_, extension, 1);
+  request.slots.insert(request.slots.end(), slots.begin(), slots.end());
+  return true;
+}
+
 void Locks::Force(Request& request) {
+  assert(!request.is_held());
+  if (request.state == Request::State::kNone) request.number = ++last_number_;
   request.state = Request::State::kHeld;
   Count(held_, request, 1);
   ++totals_[static_cast<size_t>(request.mode)];
@@ -48,16 +78,63 @@ void Locks::Force(Request& request) {
 std::vector<Locks::Request*> Locks::Remove(Request& request) {
   if (request.state == Request::State::kNone) return {};
   if (std::exchange(request.state, Request::State::kNone) == Request::State::kHeld) {
+    assert(IsHeld(request.mode));
     Count(held_, request, -1);
     --totals_[static_cast<size_t>(request.mode)];
-    if (queue_.empty() || std::ranges::all_of(request.slots, [this](Slot slot) { return waiting_[slot] == Counts(); }))
-      return {};
+    const auto is_unwanted = [this](Slot slot) { return waiting_[slot] == Counts(); };
+    if (slow_.empty() && (queue_.empty() || std::ranges::all_of(request.slots, is_unwanted))) return {};
   }
-  // The others line up again, so that each sees only the earlier ones.
-  for (const Request* other : queue_) Count(waiting_, *other, -1);
+  EmptyWaitingCounts();
   queue_.remove(&request);
+  if (std::erase(slow_, &request) != 0) {
+    FindSlowSlots();
+    if (request.route != 0)
+      std::ranges::stable_partition(queue_, [&](const Request* other) { return other->route != request.route; });
+  }
+  return LineUpAgain();
+}
+
+std::vector<Locks::Request*> Locks::SetLate(std::span<Request* const> late) {
+  if (late.empty() && slow_.empty()) return {};
+  EmptyWaitingCounts();
+  slow_.clear();
+  for (Request* request : late) {
+    if (request->is_held()) {
+      if (request->mode != Mode::kPin) slow_.push_back(request);
+    } else if (request->is_turn) {
+      assert(request->state == Request::State::kWaiting);
+      queue_.splice(queue_.begin(), queue_, std::ranges::find(queue_, request));
+    }
+  }
+  FindSlowSlots();
+  return LineUpAgain();
+}
+
+void Locks::FindSlowSlots() {
+  first_slow_.assign(slow_.empty() ? 0 : kSlotCount, UINT64_MAX);
+  for (const Request* holder : slow_)
+    for (const Slot slot : holder->slots) first_slow_[slot] = std::min(first_slow_[slot], holder->number);
+}
+
+size_t Locks::CountWaitingTransactions() const {
+  const auto is_transaction = [](const Request* request) { return request->mode <= Mode::kWrite; };
+  return static_cast<size_t>(std::ranges::count_if(queue_, is_transaction));
+}
+
+void Locks::EmptyWaitingCounts() {
+  for (const Request* request : queue_) CountWaiting(*request, -1);
+}
+
+// Each request sees only those before it.
+std::vector<Locks::Request*> Locks::LineUpAgain() {
   std::vector<Request*> granted;
-  for (Request* other : queue_) IsFree(*other) ? Force(*granted.emplace_back(other)) : Count(waiting_, *other, 1);
+  for (Request* other : queue_) {
+    if (IsFree(*other)) {
+      Force(*granted.emplace_back(other));
+    } else {
+      CountWaiting(*other, 1);
+    }
+  }
   queue_.remove_if([](const Request* other) { return other->is_held(); });
   return granted;
 }

@@ -1,10 +1,16 @@
-// The locks on the slots of one shard. A request gets all its slots at once, and never overtakes an earlier request
+// The locks on the slots of one shard. A request gets all its slots at once, and does not overtake an earlier request
 // that it conflicts with. So no request starves, and requests that visit the shards in one order cannot deadlock.
+//
+// A slow node must delay only the requests that need it. So there are three exceptions for late requests:
+//   1. A turn that has waited for long goes first. It then waits only for the present holders.
+//   2. When a slow holder ends, the waiting requests of its route go last, because they will probably be slow too.
+//   3. While a request waits for a slow holder that came before it, later requests may take its other slots.
 #pragma once
 
 #include <array>
 #include <cstdint>
 #include <list>
+#include <span>
 #include <vector>
 
 #include "cluster/base/types.h"
@@ -25,32 +31,50 @@ class Locks {
   struct Request {
     std::vector<Slot> slots = {};
     Mode mode = Mode::kRead;
-    uint64_t owner = 0;  // for the caller
+    uint64_t owner = 0;    // for the caller
+    uint64_t route = 0;    // it is the same for transactions that need the same nodes; 0: unknown
+    bool is_turn = false;  // of ordinary commands, which hold it only for a moment
+    uint64_t number = 0;   // in the order of arrival
     enum class State : uint8_t { kNone, kWaiting, kHeld } state = State::kNone;
     bool is_held() const { return state == State::kHeld; }
   };
 
   void Add(Request& request);
+  // These never wait, so they need not follow the order of the shards. They return whether the slots are granted.
+  bool TryAdd(Request& request);
+  // For a held request. It overtakes waiting requests, which may be waiting for its other slots.
+  bool TryExtend(Request& request, const std::vector<Slot>& slots);
   // Grants it whatever else is held or waits.
   void Force(Request& request);
   // Returns the requests that are granted in its place.
   std::vector<Request*> Remove(Request& request);
+  // Takes all requests that have been held for long, or have waited for long. Returns those that are granted now.
+  std::vector<Request*> SetLate(std::span<Request* const> late);
 
   bool IsHeld(Mode mode) const { return totals_[static_cast<size_t>(mode)] != 0; }
   bool IsHeld(Mode mode, Slot slot) const { return IsHeld(mode) && held_[slot][static_cast<size_t>(mode)] != 0; }
   bool IsWanted(Mode mode, Slot slot) const {
     return !queue_.empty() && waiting_[slot][static_cast<size_t>(mode)] != 0;
   }
+  size_t CountWaitingTransactions() const;
 
  private:
   using Counts = std::array<uint32_t, 5>;  // by mode
 
   static void Count(std::vector<Counts>& counts, const Request& request, int change);
-  bool IsFree(const Request& request) const;
+  void CountWaiting(const Request& request, int change);
+  // The queue and the slow holders may change only between these two.
+  void EmptyWaitingCounts();
+  std::vector<Request*> LineUpAgain();
+  void FindSlowSlots();
+  bool IsFree(const Request& request, bool may_overtake = false) const;
 
   std::vector<Counts> held_, waiting_;  // by slot; empty until the first request
   Counts totals_ = {};                  // of held requests
   std::list<Request*> queue_;
+  uint64_t last_number_ = 0;
+  std::vector<const Request*> slow_;  // held
+  std::vector<uint64_t> first_slow_;  // by slot: the lowest number among them; empty if there are none
 };
 
 }  // namespace tessera::cluster::transactions

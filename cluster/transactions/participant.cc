@@ -11,6 +11,14 @@ constexpr size_t kEndingBytesMax = 16 << 20, kBytesPerEnding = 256;
 constexpr Millis kEndingsKeptMs = 120'000;
 // A backup renews its pause, but is slower than a coordinator. A pause without an owner has only the usual lease.
 constexpr Millis kPauseMsMin = 10'000;
+// A lock is late after this part of the lease, which is far more than a few round trips take.
+constexpr Millis kLateAfterPartOfLease = 32;
+
+// Starts the time if it has not started yet.
+Millis TimeSince(std::optional<Millis>& since, Millis now) {
+  if (!since) since = now;
+  return now - *since;
+}
 
 uint16_t NumberAt(std::string_view bytes, size_t index) {
   return static_cast<uint16_t>(static_cast<uint8_t>(bytes[2 * index]) << 8 |
@@ -62,8 +70,27 @@ bool Participant::Lock(const Id& id, Locks::Request request) {
   const auto [place, is_new] = open_.try_emplace(id);
   Open& open = place->second;
   if (is_new) locks_.Add(open.lock = std::move(request));
-  open.held_since.reset();
+  Renew(id);
   return open.lock.is_held();
+}
+
+bool Participant::TryLock(const Id& id, Locks::Request request) {
+  const auto [place, is_new] = open_.try_emplace(id);
+  if (!is_new) return false;
+  place->second.lock = std::move(request);
+  if (locks_.TryAdd(place->second.lock)) return true;
+  open_.erase(place);
+  return false;
+}
+
+bool Participant::TryExtend(const Id& id, const std::vector<Slot>& slots) {
+  if (HeldLock(id) == nullptr) return false;
+  Renew(id);
+  return locks_.TryExtend(Find(id)->lock, slots);
+}
+
+void Participant::Renew(const Id& id) {
+  if (Open* open = Find(id); open != nullptr && !open->abandoned) open->leased_since.reset();
 }
 
 const Locks::Request* Participant::HeldLock(const Id& id) const {
@@ -167,21 +194,43 @@ void Participant::DropWaiting(const std::function<bool(const Locks::Request&)>& 
   }
 }
 
-std::vector<Participant::Question> Participant::Tick(Millis now, Millis lease_ms) {
+void Participant::Tick(Millis now, Millis lease_ms) {
   now_ = now;
   while (!ending_order_.empty() && now - ending_order_.front().first > kEndingsKeptMs) ForgetOldestEnding();
-  std::vector<Id> due;
+  FindLateLocks(lease_ms / kLateAfterPartOfLease);
+  std::vector<Id> expired;
   for (auto& [id, open] : open_) {
-    if (!open.lock.is_held() && !open.record) continue;
-    if (!open.held_since) open.held_since = now;
+    if ((!open.lock.is_held() && !open.record) || open.lock.mode == Mode::kDrain) continue;
     const Millis limit_ms =
         open.lock.mode == Mode::kPause && open.lock.owner != 0 ? std::max(lease_ms, kPauseMsMin) : lease_ms;
-    if (open.abandoned || (now - *open.held_since >= limit_ms && open.lock.mode != Mode::kDrain)) due.push_back(id);
+    if (TimeSince(open.leased_since, now) < limit_ms) continue;
+    expired.push_back(id);
+    open.is_overdue = TimeSince(open.expired_since, now) > lease_ms / 3;
   }
+  for (const Id& id : expired) Abandon(id);
+}
+
+void Participant::FindLateLocks(Millis late_ms) {
+  std::vector<Locks::Request*> late;
+  for (auto& [id, open] : open_) {
+    if (open.lock.state == Locks::Request::State::kNone) continue;
+    if (TimeSince(open.lock.is_held() ? open.held_since : open.waiting_since, now_) > late_ms)
+      late.push_back(&open.lock);
+  }
+  for (const Locks::Request* granted : locks_.SetLate(late)) host_.OnGranted(*granted);
+}
+
+bool Participant::IsOverdue(const Id& id) const {
+  const auto found = open_.find(id);
+  return found != open_.end() && found->second.is_overdue;
+}
+
+std::vector<Participant::Question> Participant::Recover() {
+  std::vector<Id> abandoned;
+  for (const auto& [id, open] : open_)
+    if (open.abandoned) abandoned.push_back(id);
   std::vector<Question> questions;
-  for (const Id& id : due) {
-    Abandon(id);
-    if (!HasRecord(id)) continue;
+  for (const Id& id : abandoned) {
     const Record& record = *Find(id)->record;
     for (const Slot peer : record.peers)
       questions.push_back({id, peer, record.decided ? Verb::kCommit : Verb::kResolve});
@@ -251,6 +300,11 @@ void Participant::DropLocks() {
   std::vector<Id> ids;
   for (const auto& [id, open] : open_) ids.push_back(id);
   for (const Id& id : ids) Abandon(id);
+  // The times start again if this node becomes the primary again.
+  for (auto& [id, open] : open_) {
+    open.leased_since = open.expired_since = std::nullopt;
+    open.is_overdue = false;
+  }
   // They may describe changes that the new primary does not have.
   while (!ending_order_.empty()) ForgetOldestEnding();
 }

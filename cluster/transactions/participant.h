@@ -61,6 +61,12 @@ class Participant {
   // ---- locks
   // Returns whether it is held. Otherwise the request waits. Repeating it only renews it.
   bool Lock(const Id& id, Locks::Request request);
+  // For slots that a computed transaction finds as it runs. Neither waits. The second renews the lock, and fails if
+  // that has been dropped: the earlier reads may then be outdated.
+  bool TryLock(const Id& id, Locks::Request request);
+  bool TryExtend(const Id& id, const std::vector<Slot>& slots);
+  // The coordinator is making progress, so the lease starts again.
+  void Renew(const Id& id);
   const Locks::Request* HeldLock(const Id& id) const;  // null also if the transaction has a record
   // The lock must be held. Returns the anchor, which only the first call sets.
   Slot Pin(const Id& id, Slot anchor);
@@ -92,8 +98,12 @@ class Participant {
     Verb verb;  // kResolve or kCommit
     auto operator<=>(const Question&) const = default;
   };
-  // Abandons what has been held for `lease_ms`. Returns the open questions, again and again until they are answered.
-  std::vector<Question> Tick(Millis now, Millis lease_ms);
+  // Abandons what has been held for `lease_ms`. It changes no record, so a primary that cannot write calls it too.
+  void Tick(Millis now, Millis lease_ms);
+  // Its record has outlived the lease by a third. The decider cannot answer, or this shard cannot apply the answer.
+  bool IsOverdue(const Id& id) const;
+  // Returns the open questions of the abandoned records, again and again until they are answered.
+  std::vector<Question> Recover();
   void OnAnswer(const Question& question, bool yes);
 
   // ---- for replicas and files
@@ -106,8 +116,9 @@ class Participant {
   struct Open {
     Locks::Request lock, pin = {.mode = Mode::kPin};
     std::optional<Record> record;
-    std::optional<Millis> held_since;
-    bool abandoned = false;
+    // The first tick in each of these states.
+    std::optional<Millis> waiting_since, held_since, leased_since, expired_since;
+    bool abandoned = false, is_overdue = false;
   };
   // An outcome that the coordinator may not have received.
   struct Ending {
@@ -117,6 +128,7 @@ class Participant {
   };
 
   Open* Find(const Id& id);
+  void FindLateLocks(Millis late_ms);
   void Unlock(Locks::Request& request);
   void Close(const Id& id);
   std::optional<std::string> RememberedReply(const Id& id, Slot anchor) const;

@@ -13,6 +13,9 @@ constexpr uint64_t kForcedVersionStep = 1000;
 // With two voters the loss of either would stop both.
 constexpr size_t kClusterVotersMin = 3;
 
+// A slow network or disk needs longer ballots.
+Millis BallotMs(uint64_t round) { return kBallotMs * static_cast<Millis>(std::clamp<uint64_t>(round, 1, 11)); }
+
 }  // namespace
 
 // ---- the wanted list ----
@@ -99,9 +102,8 @@ Decisions Electorate::StartAgreement() {
   if (next_ballot_ms_ == 0) next_ballot_ms_ = view_.now + Rank() * kProposerDelayMs;
   if (view_.now < next_ballot_ms_) return {};
   if (wanted_->unanimous.empty() && !view_.quorum().Count(IsReachable).reached()) return {};
-  // A slow network needs longer ballots.
-  const auto round = static_cast<Millis>(std::min<uint64_t>(agreement_.state().promised.round, 10));
-  next_ballot_ms_ = view_.now + kBallotMs * (1 + round) + static_cast<Millis>(random_() % kBallotMs);
+  next_ballot_ms_ =
+      view_.now + BallotMs(agreement_.state().promised.round + 1) + static_cast<Millis>(random_() % kBallotMs);
   agreement_.Prepare(view_.me().id);
   return {decide::Save::kDurably};
 }
@@ -212,7 +214,8 @@ Decisions Electorate::OnReport(const NodeView& sender, const VoterReport& report
   if (sender.voters_version != view_.voters().version) return {};
   progress_[sender.id] = {report.confirmed, report.settled};
   if (!agreement_.OnPeerState(sender.id, report.agreement)) return {};
-  if (next_ballot_ms_ != 0) next_ballot_ms_ = std::max(next_ballot_ms_, view_.now + kBallotMs);
+  if (next_ballot_ms_ != 0)
+    next_ballot_ms_ = std::max(next_ballot_ms_, view_.now + BallotMs(agreement_.state().promised.round));
   return {decide::Save::kDurably};
 }
 

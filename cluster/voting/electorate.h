@@ -67,6 +67,7 @@ class Electorate {
   Decisions OnReport(const NodeView& sender, const VoterReport& report);
 
   // nodes.conf
+  const AgreementState& agreement() const { return agreement_.state(); }
   void AppendVariables(std::string& text) const;
   bool ParseVariable(std::string_view name, std::string_view value);
 

@@ -31,6 +31,7 @@ class Grantor {
   Decisions AnswerRequests(const std::function<bool(const NodeView&)>& gets_reports);
 
   // nodes.conf
+  std::map<NodeId, Millis> Durations() const { return grants_.Durations(); }
   void AppendVariables(std::string& text) const;
   bool ParseVariable(std::string_view name, std::string_view value);
 

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "cluster/base/invariant.h"
 #include "cluster/base/text.h"
@@ -33,6 +33,12 @@ bool LeaseGrants::Release(const NodeId& holder, Epoch epoch) {
   return std::erase_if(by_shard_, [&](const auto& grant) {
            return grant.second.holder == holder && epoch >= grant.second.epoch;
          }) != 0;
+}
+
+std::map<NodeId, Millis> LeaseGrants::Durations() const {
+  std::map<NodeId, Millis> durations;
+  for (const auto& [shard, entry] : by_shard_) durations[entry.holder] += entry.duration_ms;
+  return durations;
 }
 
 std::string LeaseGrants::Text() const {

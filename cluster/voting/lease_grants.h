@@ -22,6 +22,7 @@ class LeaseGrants {
 
   // "shard.holder.epoch.duration,...". After a restart each grant runs for its whole duration again.
   std::string Text() const;
+  std::map<NodeId, Millis> Durations() const;  // by holder
   bool Parse(Millis now, std::string_view text);
 
  private:

@@ -29,7 +29,7 @@ std::string Roff(std::string_view text) {
 
 std::string ManEntry(const Option& option) {
   return fmt::format(".TP\n\\fB{}\\fR {}\n{}\n.br\n({})\n", Roff(option.name), Roff(ValueSyntax(option)),
-                     Roff(option.description), Roff(UsageNotes(option)));
+                     Roff(FullDescription(option)), Roff(UsageNotes(option)));
 }
 
 std::string Words(const Option& option) {

@@ -4,14 +4,13 @@
 #include <cassert>
 #include <cerrno>
 
-#include "fmt/core.h"
+#include "fmt/format.h"
 #include "persistence/files/atomic_file.h"
 
 namespace tessera::persistence {
 namespace {
 
 constexpr uint64_t kManifestBytesMax = 1 << 20;
-constexpr uint64_t kSumEveryBytes = 4096;
 
 bool Names(const std::vector<AofPart>& parts, std::string_view name) {
   return std::any_of(parts.begin(), parts.end(), [&](const AofPart& part) { return part.name == name; });
@@ -141,7 +140,7 @@ void AofLog::DeleteLeftovers() {
 }
 
 Status AofLog::MeasureParts() {
-  base_bytes_ = earlier_bytes_ = 0;
+  base_bytes_ = increment_bytes_ = 0;
   auto measure = [&](const AofPart& part, uint64_t* bytes) -> Status {
     Result<uint64_t> size = file_system_->FileSize(paths_.Part(part.name));
     if (!size.ok()) {
@@ -157,7 +156,7 @@ Status AofLog::MeasureParts() {
     if (Status status = measure(*manifest_.base, &base_bytes_); !status.ok()) return status;
   }
   for (const AofPart& part : manifest_.increments) {
-    if (Status status = measure(part, &earlier_bytes_); !status.ok()) return status;
+    if (Status status = measure(part, &increment_bytes_); !status.ok()) return status;
   }
   return {};
 }
@@ -206,10 +205,8 @@ Result<AofPart> AofLog::NewIncrement() {
   }
 }
 
-uint64_t AofLog::total_bytes() const { return detached_ ? file_bytes_ : base_bytes_ + earlier_bytes_ + file_bytes_; }
-
-Status AofLog::StartAppending(std::string_view base, AofBaseFormat format) {
-  assert(!appending() && !rewriting());
+Result<AofIncrement> AofLog::StartAppending(std::string_view base, AofBaseFormat format) {
+  assert(!rewriting());
   if (Status status = MakeDirectory(); !status.ok()) return status;
   AofManifest next = manifest_;
   if (manifest_.empty()) {
@@ -240,151 +237,85 @@ Status AofLog::StartAppending(std::string_view base, AofBaseFormat format) {
     return status;  // the process before may have died between putting the manifest in place and making that durable
   }
   manifest_ = std::move(next);
-  // What the process before wrote last may never have been synced.
-  for (const AofPart& part : manifest_.increments) {
-    Result<std::unique_ptr<File>> earlier = file_system_->Open(paths_.Part(part.name), OpenMode::kAppend);
-    Status status = earlier.ok() ? (*earlier)->Sync() : earlier.status();
-    if (!status.ok()) return status;
-  }
+  if (Status status = SyncIncrements(); !status.ok()) return status;
   // From now on this log is what there is; see died_detached.
   static_cast<void>(file_system_->Remove(DetachedIncrementPath()));
   // Again: loading may have cut off a torn end since Open.
   if (Status status = MeasureParts(); !status.ok()) return status;
-  earlier_bytes_ -= *size;
-  Take(std::move(*file), *size);
-  synced_offset_ = appended_offset_;
+  return AofIncrement(std::move(*file), paths_.Part(manifest_.increments.back().name), *size);
+}
+
+// What the process before wrote last may never have been synced.
+Status AofLog::SyncIncrements() {
+  AofManifest next = manifest_;
+  for (AofPart& part : next.increments) {
+    Result<std::unique_ptr<File>> file = file_system_->Open(paths_.Part(part.name), OpenMode::kAppend);
+    if (Status status = file.ok() ? (*file)->Sync() : file.status(); !status.ok()) return status;
+    const Result<uint64_t> size = (*file)->Size();
+    if (size.ok() && std::exchange(part.open, false)) part.bytes_min = *size;
+  }
+  // A failure only leaves the check for damage weaker.
+  if (Status status; next != manifest_ && StoreManifest(next, &status) == Stored::kYes) manifest_ = std::move(next);
   return {};
 }
 
-void AofLog::Take(std::unique_ptr<File> file, uint64_t bytes) {
-  file_ = std::move(file);
-  file_bytes_ = bytes;
-  tail_broken_ = false;
-  sum_ = AofSum(bytes);
-  sum_begun_ = bytes == 0;
+// An earlier file of this name is replaced, not emptied: a late write to it must not reach the new one.
+Result<AofIncrement> AofLog::CreateDetachedIncrement() {
+  const std::string path = DetachedIncrementPath(), temporary_path = path + ".new";
+  Result<std::unique_ptr<File>> file = file_system_->Open(temporary_path, OpenMode::kCreate);
+  if (!file.ok()) return file.status();
+  if (Status status = file_system_->Rename(temporary_path, path); !status.ok()) return status;
+  return AofIncrement(std::move(*file), path, 0);
 }
 
-Status AofLog::StopAppending() {
-  if (rewriting()) AbortRewrite();
-  if (!appending()) return {};
-  Status status = tail_broken_ ? RepairTail() : Status();
-  if (status.ok()) status = Sync();
-  file_.reset();
-  earlier_bytes_ += std::exchange(file_bytes_, 0);
-  tail_broken_ = false;
-  return status;
+Result<AofIncrement> AofLog::AddIncrement() {
+  Result<AofPart> part = NewIncrement();
+  if (!part.ok()) return part.status();
+  Result<std::unique_ptr<File>> file = file_system_->Open(paths_.Part(part->name), OpenMode::kCreate);
+  if (!file.ok()) return file.status();
+  AofManifest next = manifest_;
+  next.increments.back().open = true;
+  next.increments.push_back(*part);
+  Status status;
+  const Stored stored = StoreManifest(next, &status);
+  // When unsure, the manifest on disk may name it. Appends go on to the increment before it, which recovery allows
+  // because this one is empty.
+  if (stored == Stored::kNo) static_cast<void>(file_system_->Remove(paths_.Part(part->name)));
+  if (stored != Stored::kYes) return status;
+  manifest_ = std::move(next);
+  return AofIncrement(std::move(*file), paths_.Part(part->name), 0);
 }
 
-Status AofLog::RepairTail() {
-  Status status = file_->Truncate(file_bytes_);
-  if (status.ok()) tail_broken_ = false;
-  return status;
-}
-
-Status AofLog::Append(std::string_view bytes) {
-  assert(appending());
-  if (tail_broken_) {
-    if (Status status = RepairTail(); !status.ok()) return status;
-  }
-  if (!sum_begun_) {
-    if (Status status = AppendSum(); !status.ok()) return status;
-  }
-  if (Status status = file_->Append(bytes); !status.ok()) {
-    tail_broken_ = true;
-    static_cast<void>(RepairTail());
-    return status;
-  }
-  file_bytes_ += bytes.size();
-  appended_offset_ += bytes.size();
-  sum_.Add(bytes);
-  if (sum_.length() >= kSumEveryBytes) Seal();
-  return {};
-}
-
-// Checksum lines are none of the bytes that callers count.
-Status AofLog::AppendSum() {
-  const std::string line = sum_.Line();
-  if (Status status = file_->Append(line); !status.ok()) {
-    tail_broken_ = true;
-    static_cast<void>(RepairTail());
-    return status;
-  }
-  file_bytes_ += line.size();
-  sum_ = AofSum(file_bytes_);
-  sum_begun_ = true;
-  return {};
-}
-
-void AofLog::Seal() {
-  // A disk that refuses will be noticed by the next append; the line is tried again then.
-  if (appending() && !tail_broken_ && sum_.length() > 0) static_cast<void>(AppendSum());
-}
-
-Status AofLog::Sync() {
-  assert(appending());
-  Seal();
-  AofSyncPoint point = SyncPoint();
-  Status status = point.file->Sync();
-  if (status.ok()) MarkSynced(point);
-  return status;
-}
-
-Status AofLog::StillThere() {
-  assert(appending());
-  Result<bool> named = file_->HasName();
-  if (!named.ok()) return named.status();
-  if (*named) return {};
-  return Status::FromErrno(ENOENT, "continue writing",
-                           detached_ ? DetachedIncrementPath() : paths_.Part(manifest_.increments.back().name));
-}
-
-void AofLog::MarkSynced(const AofSyncPoint& point) { synced_offset_ = std::max(synced_offset_, point.offset); }
-
-Result<std::shared_ptr<File>> AofLog::StartRewrite() {
+Result<AofLog::Rewrite> AofLog::StartRewrite(Appending appending) {
   assert(!rewriting());
-  if (!appending()) {
+  if (appending == Appending::kNo) {
     if (Status status = MakeDirectory(); !status.ok()) return status;
   }
   if (Status status = FinishActivation(); !status.ok()) return status;
-  if (appending()) {
-    // Bytes of an increment that is not the last must not be lost: what follows them would be loaded behind a gap.
-    if (tail_broken_) {
-      if (Status status = RepairTail(); !status.ok()) return status;
-    }
-    if (Status status = Sync(); !status.ok()) return status;
-  }
   Result<std::unique_ptr<File>> base = file_system_->Open(RewritePath(), OpenMode::kCreate);
   if (!base.ok()) return base.status();
-
-  if (!appending()) {
-    Result<std::unique_ptr<File>> file = file_system_->Open(DetachedIncrementPath(), OpenMode::kCreate);
-    if (!file.ok()) return file.status();
-    Take(std::move(*file), 0);
-    synced_offset_ = appended_offset_;
-    detached_ = true;
-  } else if (file_bytes_ > 0) {  // an empty increment serves as the new one: failing rewrites do not pile up files
-    Result<AofPart> part = NewIncrement();
-    if (!part.ok()) return part.status();
-    Result<std::unique_ptr<File>> file = file_system_->Open(paths_.Part(part->name), OpenMode::kCreate);
-    if (!file.ok()) return file.status();
-    AofManifest next = manifest_;
-    next.increments.back().bytes_min = file_bytes_;
-    next.increments.push_back(*part);
-    Status status;
-    Stored stored = StoreManifest(next, &status);
-    if (stored != Stored::kYes) {
+  Rewrite rewrite = {.base = std::move(*base)};
+  if (appending != Appending::kToEmptyIncrement) {
+    Result<AofIncrement> increment = appending == Appending::kNo ? CreateDetachedIncrement() : AddIncrement();
+    if (!increment.ok()) {
       static_cast<void>(file_system_->Remove(RewritePath()));
-      // When unsure, the manifest on disk may name it. Appends go on to the increment before it, which recovery allows
-      // because this one is empty.
-      if (stored == Stored::kNo) static_cast<void>(file_system_->Remove(paths_.Part(part->name)));
-      return status;
+      return increment.status();
     }
-    manifest_ = std::move(next);
-    earlier_bytes_ += file_bytes_;
-    Take(std::move(*file), 0);
+    rewrite.increment = std::move(*increment);
   }
-  rewrite_file_ = std::move(*base);
-  return rewrite_file_;
+  detached_ = appending == Appending::kNo;
+  rewrite_file_ = rewrite.base;
+  return rewrite;
+}
+
+void AofLog::EndPreviousIncrement(uint64_t bytes) {
+  if (manifest_.increments.size() < 2) return;  // the rewrite has replaced it already
+  AofManifest next = manifest_;
+  AofPart& previous = next.increments[next.increments.size() - 2];
+  previous.open = false;
+  previous.bytes_min = bytes;
+  // A failure only leaves the check for damage weaker.
+  if (Status status; StoreManifest(next, &status) == Stored::kYes) manifest_ = std::move(next);
 }
 
 Status AofLog::FinishRewrite(AofBaseFormat format) {
@@ -427,7 +358,6 @@ Status AofLog::FinishRewrite(AofBaseFormat format) {
   rewrite_file_.reset();
   detached_ = false;
   base_bytes_ = *base_bytes;
-  earlier_bytes_ = 0;
   return {};
 }
 
@@ -435,20 +365,10 @@ void AofLog::AbortRewrite() {
   if (!rewriting()) return;
   rewrite_file_.reset();
   static_cast<void>(file_system_->Remove(RewritePath()));
-  if (!detached_) return;
-  file_.reset();
-  file_bytes_ = 0;
-  tail_broken_ = false;
-  detached_ = false;
+  if (!std::exchange(detached_, false)) return;
   // Without bytes it goes on telling the next start that the files in force, if any, are older than what this process
   // has.
   static_cast<void>(file_system_->Open(DetachedIncrementPath(), OpenMode::kCreate).status());
-}
-
-std::vector<std::string> AofLog::HistoryPaths() const {
-  std::vector<std::string> paths;
-  for (const AofPart& part : manifest_.history) paths.push_back(paths_.Part(part.name));
-  return paths;
 }
 
 void AofLog::DeleteHistory() {

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <charconv>
 
-#include "fmt/core.h"
+#include "fmt/format.h"
 #include "persistence/crc64.h"
 #include "protocol/args.h"
 #include "protocol/split_args.h"
@@ -25,6 +25,7 @@ void AppendLine(const AofPart& part, char type, std::string* out) {
                       part.sequence, type);
   if (part.bytes_min > 0) *out += fmt::format(" bytes {}", part.bytes_min);
   if (part.applied) *out += " holds applied";
+  if (part.open) *out += " end open";
   *out += '\n';
 }
 
@@ -64,6 +65,8 @@ std::string ParseLine(std::string_view text, ManifestLine* line) {
       if (!number(&line->part.bytes_min)) return fmt::format("{} is not a number of bytes", protocol::Quoted(value));
     } else if (protocol::EqualsIgnoreCase(name, "holds")) {
       line->part.applied = value == "applied";
+    } else if (protocol::EqualsIgnoreCase(name, "end")) {
+      line->part.open = value == "open";
     }
   }
   if (line->part.name.empty() || line->part.sequence == 0 || line->type == 0) return "file, seq or type is missing";

@@ -2,10 +2,10 @@
 //   file appendonly.aof.1.base.rdb seq 1 type b
 //   file appendonly.aof.1.incr.aof seq 1 type i
 // types b(ase), h(istory, to be deleted), i(ncremental). Names with unusual bytes are quoted as redis.conf quotes them;
-// lines that start with # are comments; further key-value pairs (startoffset, endoffset) are ignored. Ours hold three
-// things that other servers skip: "bytes N" in lines of files that are complete, "holds applied" in those of increments
-// (AofPart::applied), and at the end a comment, "# checksum " and 16 hex digits, CRC-64 as in RDB files of everything
-// before.
+// lines that start with # are comments; further key-value pairs (startoffset, endoffset) are ignored. Ours hold four
+// things that other servers skip: "bytes N" in lines of files that are complete, "holds applied" and "end open" in
+// those of increments (see AofPart), and at the end a comment, "# checksum " and 16 hex digits, CRC-64 as in RDB files
+// of everything before.
 #pragma once
 
 #include <cstdint>
@@ -25,6 +25,9 @@ struct AofPart {
   // Every command in it has succeeded here: one that is not known comes from a newer server. Earlier versions logged
   // what their primary sent in any case.
   bool applied = false;
+  // Another increment follows, but this one may not be synced to its end. If a power loss has cut it, the later ones
+  // hold nothing that was reported as synced.
+  bool open = false;
   bool operator==(const AofPart&) const = default;
 };
 

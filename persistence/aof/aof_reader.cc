@@ -4,7 +4,7 @@
 #include <charconv>
 #include <limits>
 
-#include "fmt/core.h"
+#include "fmt/format.h"
 #include "protocol/args.h"
 
 namespace tessera::persistence {
@@ -52,6 +52,7 @@ AofRead AofReader::CheckSum(std::string_view line) {
   if (verdict == AofSum::Verdict::kWrong) {
     std::string reason = fmt::format("the checksum of bytes {} to {} does not match: one of them is damaged",
                                      sum_.begin(), base_offset_ + scan_);
+    has_wrong_sum_ = true;
     return Fail(scan_, std::move(reason));
   }
   proven_ = verdict == AofSum::Verdict::kRight;

@@ -53,6 +53,7 @@ class AofReader {
   // Of the byte that is wrong.
   uint64_t error_offset() const { return error_offset_; }
   const std::string& error_reason() const { return error_reason_; }
+  bool has_wrong_sum() const { return has_wrong_sum_; }  // the error is in commands that were handed out
 
  private:
   enum class Line { kComplete, kNeedMore, kBad };
@@ -91,6 +92,7 @@ class AofReader {
   bool proven_ = false;
   size_t summed_ = 0;  // up to here the buffer is in sum_
   bool failed_ = false;
+  bool has_wrong_sum_ = false;
   uint64_t error_offset_ = 0;
   std::string error_reason_;
 };

@@ -1,6 +1,6 @@
 #include "persistence/aof/aof_sum.h"
 
-#include "fmt/core.h"
+#include "fmt/format.h"
 #include "persistence/crc64.h"
 
 namespace tessera::persistence {

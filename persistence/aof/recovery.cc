@@ -4,12 +4,13 @@
 #include <cerrno>
 #include <utility>
 
-#include "fmt/core.h"
+#include "fmt/format.h"
 
 namespace tessera::persistence {
 namespace {
 
 constexpr size_t kChunkBytes = 256 << 10;
+constexpr std::string_view kCorruptTailOption = "aof-load-corrupt-tail-max-size";
 // The words of Redis, which alerts look for in logs.
 constexpr std::string_view kBadFormat = "Bad file format reading the append only file";
 constexpr std::string_view kUnexpectedEnd = "Unexpected end of file reading the append only file";
@@ -17,6 +18,14 @@ constexpr std::string_view kUseCheckAof = "redis-check-aof shows the position an
 constexpr std::string_view kUseCopy =
     "use a backup or a replica's data, or repair the file with redis-check-aof --fix; if the file was edited by hand, "
     "remove its lines that begin with #SUM:";
+
+// 0 if the increment does not say.
+uint64_t BytesThatItFollows(FileSystem& file_system, const std::string& path) {
+  const Result<std::unique_ptr<File>> file = file_system.Open(path, OpenMode::kRead);
+  char head[64];
+  const Result<size_t> count = file.ok() ? (*file)->ReadAt(0, head) : file.status();
+  return count.ok() ? ParseAofFollowsLine({head, *count}).value_or(0) : 0;
+}
 
 }  // namespace
 
@@ -46,7 +55,7 @@ Result<RecoveryPlan> PlanRecovery(FileSystem& file_system, const RecoveryOptions
                       *bytes, bytes_min, options.aof.Manifest()),
           path);
     }
-    plan.files.push_back({kind, path, *bytes, false});
+    plan.files.push_back({.kind = kind, .path = path, .bytes = *bytes, .bytes_min = bytes_min});
     plan.bytes += *bytes;
     return {};
   };
@@ -66,7 +75,10 @@ Result<RecoveryPlan> PlanRecovery(FileSystem& file_system, const RecoveryOptions
     Status status = add(RecoveryFile::Kind::kAofIncrement, options.aof.Part(part.name), part.bytes_min);
     if (!status.ok()) return status;
     plan.files.back().applied = part.applied;
+    plan.files.back().may_be_cut = part.open;
   }
+  for (size_t i = 0; i + 1 < plan.files.size(); ++i)
+    if (plan.files[i].may_be_cut) plan.files[i].bytes_written = BytesThatItFollows(file_system, plan.files[i + 1].path);
   if (plan.files.empty() && rdb_bytes.ok()) plan.ignored_rdb = rdb_path;
   // Not simply the last one: a crash while a new increment is being put in force may leave it named, and empty.
   for (auto file = plan.files.rbegin(); file != plan.files.rend(); ++file) {
@@ -222,6 +234,7 @@ Loaded DatasetLoader::NextCommand() {
         if (file().may_be_cut && OnlyZeroesFrom(commands_->error_offset())) {
           return CutTail("only zeroes, as after a power loss,");
         }
+        if (MayCutCorruptTail()) return Cut(commands_->error_reason(), kCorruptTailOption);
         return FailAtCommand(*commands_);
       case AofRead::kNeedMore: {
         Result<std::string_view> bytes = ReadMore();
@@ -229,7 +242,7 @@ Loaded DatasetLoader::NextCommand() {
         if (!bytes->empty()) {
           commands_->Feed(*bytes);
         } else if (commands_->AtBoundary()) {
-          return EndOfFile();
+          return file().bytes < file().bytes_written ? CutTail("missing commands") : EndOfFile();
         } else {
           return CutTail(commands_->in_transaction() ? "an incomplete MULTI/EXEC transaction"
                                                      : "an incomplete command");
@@ -291,6 +304,7 @@ Loaded DatasetLoader::CutTail(std::string_view why) {
   uint64_t offset = commands_->safe_offset();
   const std::string& path = file().path;
   if (std::optional<uint64_t> sum = FindSumFrom(offset)) {
+    if (MayCutCorruptTail()) return Cut(why, kCorruptTailOption);
     return Fail(Status::Invalid(
         fmt::format("{}, damaged after byte {}: {}, but the checksum line at byte {} shows that the file continues; {}",
                     kBadFormat, offset, why, *sum, kUseCopy),
@@ -308,11 +322,35 @@ Loaded DatasetLoader::CutTail(std::string_view why) {
                                             kUnexpectedEnd, why, offset, *size, kUseCheckAof),
                                 path));
   }
+  return Cut(why, "aof-load-truncated");
+}
+
+bool DatasetLoader::MayCutCorruptTail() const {
+  // The commands that a wrong checksum covers have been applied already.
+  if (!file().may_be_cut || commands_->has_wrong_sum()) return false;
+  const uint64_t offset = commands_->safe_offset();
+  return offset >= file().bytes_min && file().bytes - offset <= options_.corrupt_tail_bytes_max;
+}
+
+Loaded DatasetLoader::Cut(std::string_view why, std::string_view option) {
+  const uint64_t offset = commands_->safe_offset();
+  const std::string& path = file().path;
+  // The last one goes first: after an interruption, the next start must find the gap again.
+  uint64_t later_bytes = 0;
+  for (size_t later = plan_.files.size() - 1; later > index_; --later) {
+    RecoveryFile& dependent = plan_.files[later];
+    dependent.bytes_written = 0;
+    if (dependent.bytes == 0) continue;
+    later_bytes += std::exchange(dependent.bytes, 0);
+    if (Status status = CutFile(*file_system_, dependent.path, 0); !status.ok()) return Fail(status);
+  }
   if (Status status = CutFile(*file_system_, path, offset); !status.ok()) return Fail(status);
   note_ = fmt::format(
       "!!! Truncating the AOF {} at offset {} !!! After that offset: {}; the last {} of {} bytes are cut off, and the "
-      "file is loaded anyway because aof-load-truncated is enabled",
-      path, offset, why, *size - offset, *size);
+      "file is loaded anyway because {} is enabled",
+      path, offset, why, file().bytes - offset, file().bytes, option);
+  if (later_bytes != 0)
+    note_ += fmt::format(". The {} bytes of the next file depend on them, and are cut off too", later_bytes);
   phase_ = Phase::kEndOfFile;
   return Loaded::kNote;
 }

@@ -32,6 +32,7 @@ struct RecoveryOptions {
   std::string rdb_file_name = "dump.rdb";  // dbfilename
   bool append_only = false;                // appendonly: load the AOF and not the RDB file
   bool load_truncated = true;              // aof-load-truncated
+  uint64_t corrupt_tail_bytes_max = 0;     // aof-load-corrupt-tail-max-size
   RdbReaderOptions rdb;
 };
 
@@ -42,6 +43,8 @@ struct RecoveryFile {
   uint64_t bytes = 0;
   bool may_be_cut = false;  // an incomplete end is what a crash leaves here; elsewhere it is damage
   bool applied = false;     // AofPart::applied
+  uint64_t bytes_min = 0;   // AofPart::bytes_min
+  uint64_t bytes_written = 0;  // of an open increment, if the next one records it (aof_increment.h)
 };
 
 struct RecoveryPlan {
@@ -106,6 +109,9 @@ class DatasetLoader {
   Loaded NextOfTransaction();
   Loaded EndOfFile();
   Loaded CutTail(std::string_view why);
+  bool MayCutCorruptTail() const;
+  // Cuts the file after its last complete command, and empties the later ones. `option` has allowed that.
+  Loaded Cut(std::string_view why, std::string_view option);
   Loaded Fail(Status status);
   bool OnlyZeroesFrom(uint64_t offset);
   std::optional<uint64_t> FindSumFrom(uint64_t offset);

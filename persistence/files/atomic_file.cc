@@ -6,11 +6,12 @@
 
 namespace tessera::persistence {
 
-Status ReplaceFile(FileSystem& file_system, const std::string& path, std::string_view contents, OpenMode mode) {
+Status ReplaceFile(FileSystem& file_system, const std::string& path, std::string_view contents, OpenMode mode,
+                   const std::function<void()>& progress) {
   Result<AtomicFile> file = AtomicFile::Create(file_system, path, path + ".tmp", mode);
   if (!file.ok()) return file.status();
   if (Status status = file->Append(contents); !status.ok()) return status;
-  return file->Commit();
+  return file->Commit(progress);
 }
 
 Status ReplaceFileInItsRoom(FileSystem& file_system, const std::string& path, std::string contents) {
@@ -58,10 +59,11 @@ AtomicFile::~AtomicFile() {
   static_cast<void>(file_system_->Remove(temporary_path_));
 }
 
-Status AtomicFile::Commit() {
+Status AtomicFile::Commit(const std::function<void()>& progress) {
   if (Status status = file_->Sync(); !status.ok()) return status;
   if (Status status = file_system_->Rename(temporary_path_, path_); !status.ok()) return status;
   file_.reset();
+  if (progress) progress();
   return file_system_->SyncDirectory(DirectoryOf(path_));
 }
 

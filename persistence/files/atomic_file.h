@@ -2,6 +2,7 @@
 // sync it, rename it over the old one, sync the directory. Used for nodes.conf, the AOF manifest and RDB files.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -11,9 +12,10 @@
 namespace tessera::persistence {
 
 // For contents that fit in memory. The temporary file is `path` + ".tmp". When only the last step (syncing the
-// directory) fails, the new contents are in place but may be gone after a power cut.
+// directory) fails, the new contents are in place but may be gone after a power cut. `progress` is called
+// between the two syncs.
 Status ReplaceFile(FileSystem& file_system, const std::string& path, std::string_view contents,
-                   OpenMode mode = OpenMode::kCreate);
+                   OpenMode mode = OpenMode::kCreate, const std::function<void()>& progress = nullptr);
 
 // For small contents that must not need new room on a full disk: those before the last ones stay as `path` + ".spare",
 // and the next are written over them. Line feeds fill the file up, so that it keeps its room.
@@ -32,7 +34,7 @@ class AtomicFile {
   Status Append(std::string_view bytes) { return file_->Append(bytes); }
   // For syncing on a helper thread before Commit, which then has little left to sync.
   const std::shared_ptr<File>& file() const { return file_; }
-  Status Commit();
+  Status Commit(const std::function<void()>& progress = nullptr);
   // After Commit failed: whether `path` has the new contents nevertheless.
   bool replaced() const { return !file_; }
 

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "fmt/core.h"
+#include "fmt/format.h"
 #include "persistence/crc64.h"
 #include "persistence/rdb/module_data.h"
 #include "persistence/rdb/rdb_cursor.h"

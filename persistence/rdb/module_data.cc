@@ -1,6 +1,6 @@
 #include "persistence/rdb/module_data.h"
 
-#include "fmt/core.h"
+#include "fmt/format.h"
 #include "persistence/rdb/rdb_format.h"
 
 namespace tessera::persistence {

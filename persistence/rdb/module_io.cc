@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "fmt/core.h"
+#include "fmt/format.h"
 #include "persistence/rdb/rdb_format.h"
 
 namespace tessera::persistence {

@@ -5,7 +5,7 @@
 
 #include <span>
 
-#include "fmt/core.h"
+#include "fmt/format.h"
 #include "protocol/split_args.h"
 
 namespace tessera::persistence {

@@ -4,7 +4,7 @@
 #include <cassert>
 #include <limits>
 
-#include "fmt/core.h"
+#include "fmt/format.h"
 #include "persistence/crc64.h"
 #include "persistence/rdb/null_visitor.h"
 #include "persistence/rdb/rdb_cursor.h"

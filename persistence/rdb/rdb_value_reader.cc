@@ -6,7 +6,7 @@
 #include <cmath>
 #include <limits>
 
-#include "fmt/core.h"
+#include "fmt/format.h"
 #include "persistence/rdb/rdb_format.h"
 
 namespace tessera::persistence {

@@ -1,6 +1,6 @@
 #include "persistence/rdb/rdb_writer.h"
 
-#include "fmt/core.h"
+#include "fmt/format.h"
 #include "persistence/crc64.h"
 #include "persistence/rdb/rdb_format.h"
 

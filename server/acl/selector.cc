@@ -208,6 +208,12 @@ bool Selector::AllowsCommand(const Request& request) const {
          });
 }
 
+[[gnu::noinline]] bool Selector::AllowsInternalCommand(size_t command) const {
+  if (!all_databases_) return false;
+  const std::optional<size_t> psync = commands_->Find("psync");
+  return (psync && allowed_[*psync]) || std::ranges::count(rules_, '+' + commands_->all()[command].name) != 0;
+}
+
 bool Selector::AllowsKey(std::string_view name, uint8_t access) const {
   return std::ranges::any_of(keys_, [name, access](const KeyPattern& pattern) {
     if ((pattern.access & access) != access) return false;
@@ -235,6 +241,7 @@ Verdict Selector::Judge(Request& request) const {
       if (!std::ranges::binary_search(databases_, database.number)) return {Denied::kDatabase, database.argument};
   }
   if (!AllowsCommand(request)) return {Denied::kCommand};
+  if (request.row().has(kForNodes) && !AllowsInternalCommand(request.command())) return {Denied::kCommand};
   if (!all_keys_) {
     for (const KeyPosition& key : request.keys())
       if (!AllowsKey(request.argv()[static_cast<size_t>(key.index)], AccessOf(key)))

@@ -50,6 +50,9 @@ class Selector {
   };
   using Numbers = std::map<size_t, std::vector<std::string>>;
 
+  // Internal commands show any key or stop other clients, so a rule such as +cluster or +@read is not enough. A rule
+  // must name the command, or the user must be able to replicate all data anyway.
+  bool AllowsInternalCommand(size_t command) const;
   bool AllowsKey(std::string_view name, uint8_t access) const;
   std::string_view ApplyRule(std::string_view word, bool& known);
   std::string_view AddKeys(std::string_view pattern, uint8_t access);

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <set>
 #include <string_view>
 #include <utility>
@@ -17,14 +18,21 @@ class Blocking {
   // `deadline_us` monotonic, 0 = never. `resume` answers the command; it is called exactly once unless the client
   // leaves.
   void Block(Session& session, BlockKind kind, int64_t deadline_us, std::function<void(Session&, WakeReason)> resume);
-  void Wake(Session& session, WakeReason reason);
+  // Blocks it as kExternal until WakeSatisfied finds that the condition holds. The reply must show no data.
+  void BlockUntil(Session& session, int64_t deadline_us, std::function<bool()> condition,
+                  std::function<void(Session&, WakeReason)> resume);
+  void WakeSatisfied();  // in each loop iteration, if has_conditions()
+  bool has_conditions() const { return !conditions_.empty(); }
+  // `position` is for SessionLink::SubmitReply.
+  void Wake(Session& session, WakeReason reason, uint64_t position = SessionLink::kAllChanges);
   // With an error in place of the command's own answer.
   void WakeWith(Session& session, std::string_view error);
   void WakeFreeing();             // those that wait for memory to be freed
   void Forget(Session& session);  // the client left
   void WakeExpired(int64_t now_us);
-  // We became a replica: whoever waits for keys or replicas here is told so and disconnected.
-  void WakeForRoleChange();
+  // This server follows a new primary. Clients that wait for keys or replicas get an error and are disconnected.
+  // A client that waits for keys and understands redirections is skipped: the caller must redirect it.
+  void WakeForRoleChange(bool in_cluster);
   int64_t NextDeadlineUs() const { return deadlines_.empty() ? 0 : deadlines_.begin()->first; }
   size_t size() const { return blocked_.size(); }
   size_t with_deadline() const { return deadlines_.size(); }
@@ -33,10 +41,11 @@ class Blocking {
   void WhenKeyWaitEnds(std::function<void(Session&)> listener) { key_wait_ended_ = std::move(listener); }
 
  private:
-  void Answer(Session& session, const std::function<void(Session&)>& reply);
+  void Answer(Session& session, const std::function<void(Session&)>& reply, uint64_t position = SessionLink::kAllChanges);
 
   std::set<std::pair<int64_t, Session*>> deadlines_;
   std::set<Session*> blocked_;
+  std::map<Session*, std::function<bool()>> conditions_;
   size_t freeing_ = 0;  // of those, BlockKind::kFreeing
   std::function<void(Session&)> key_wait_ended_;
 };

@@ -47,11 +47,6 @@ bool Clients::Paused(PauseScope scope, int64_t mono_ms) const {
   return false;
 }
 
-void Clients::HoldBack(Session& session) {
-  session.blocked.kind = BlockKind::kPaused;
-  held_back_.push_back(session.id);
-}
-
 void Clients::ReleasePaused(int64_t mono_ms) {
   bool ended = std::exchange(unpaused_, false);
   for (PauseState& pause : pauses_) {
@@ -61,18 +56,7 @@ void Clients::ReleasePaused(int64_t mono_ms) {
   }
   any_pause_ = std::any_of(std::begin(pauses_), std::end(pauses_), [](const PauseState& p) { return p.active; });
   maintenance_.SetFailingOver(paused_for(PauseReason::kFailover));
-  if (ended) ReleaseHeldBack();
-}
-
-void Clients::ReleaseHeldBack() {
-  auto waiting = std::move(held_back_);
-  held_back_.clear();
-  for (uint64_t id : waiting) {
-    Session* session = Find(id);
-    if (session == nullptr || session->blocked.kind != BlockKind::kPaused) continue;
-    session->blocked = {};
-    if (session->link != nullptr) session->link->Resume();
-  }
+  if (ended) held_.Release({Obstacle::Reason::kPause});
 }
 
 }  // namespace tessera

@@ -7,6 +7,7 @@
 #include <memory>
 #include <vector>
 
+#include "server/clients/held_requests.h"
 #include "server/clients/maintenance.h"
 #include "server/clients/session.h"
 
@@ -21,6 +22,8 @@ class Clients {
     on_proxy_port_ += session.via_proxy_port;
     session.out.CountIn(buffer_bytes_);
     session.input.CountIn(buffer_bytes_);
+    session.overhead.CountIn(buffer_bytes_);
+    session.overhead.Add(kRegistrationBytes);
   }
   void Remove(Session& session) {
     if (sessions_.erase(session.id) != 0) {
@@ -28,6 +31,7 @@ class Clients {
       on_proxy_port_ -= session.via_proxy_port;
     }
     maintenance_.Unsubscribe(session);
+    held_.Forget(session);
   }
   Session* Find(uint64_t id) const {
     auto it = sessions_.find(id);
@@ -44,7 +48,7 @@ class Clients {
   };
   const Totals& CountTotals(int64_t mono_ms);
   const std::map<uint64_t, Session*>& all() const { return sessions_; }
-  // The memory of unread replies and unexecuted requests, without the output for replicas. It causes no eviction.
+  // The memory of all clients, without the output for replicas. It causes no eviction.
   const protocol::ByteShare::Total& buffer_bytes() const { return buffer_bytes_; }
 
   MaintenanceNotifications& maintenance() { return maintenance_; }
@@ -57,16 +61,15 @@ class Clients {
   bool writes_paused(int64_t mono_ms) const { return any_pause_ && Paused(PauseScope::kWrites, mono_ms); }
   bool all_paused(int64_t mono_ms) const { return any_pause_ && Paused(PauseScope::kAll, mono_ms); }
   bool paused_for(PauseReason reason) const { return any_pause_ && pauses_[static_cast<int>(reason)].active; }
-  // A client whose command must wait until the pause ends, or a MIGRATE of its key.
-  void HoldBack(Session& session);
-  size_t held_back() const { return held_back_.size(); }
-  // All who were held back offer their command again; whoever must still wait is held back again by the dispatcher.
-  void ReleaseHeldBack();
+  HeldRequests& held() { return held_; }
   // Lets everyone go on whose pause is over; called each turn while any_pause().
   void ReleasePaused(int64_t mono_ms);
   bool any_pause() const { return any_pause_; }
 
  private:
+  // A client's entries in the tables of sessions and connections, its names, and its empty list of held replies.
+  static constexpr size_t kRegistrationBytes = 768;
+
   struct PauseState {
     bool active = false;
     PauseScope scope = PauseScope::kWrites;
@@ -84,7 +87,7 @@ class Clients {
   PauseState pauses_[3];
   bool any_pause_ = false;
   bool unpaused_ = false;  // those held back go on at the end of the turn
-  std::vector<uint64_t> held_back_;
+  HeldRequests held_{sessions_};
 };
 
 }  // namespace tessera

@@ -1,6 +1,6 @@
 #include "server/clients/monitors.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <string>
 

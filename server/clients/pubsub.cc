@@ -1,6 +1,6 @@
 #include "server/clients/pubsub.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "cluster/base/slot.h"
 #include "protocol/glob.h"
@@ -55,6 +55,9 @@ uint32_t FlagOfClass(char event_class) {
   }
 }
 
+// The entries in the tables, without the name.
+constexpr size_t kMembershipBytes = 96, kTopicBytes = 128;
+
 size_t& CountOf(Session& session, PubSub::Kind kind) {
   switch (kind) {
     case PubSub::Kind::kChannel:
@@ -76,6 +79,7 @@ bool PubSub::Subscribe(Session& session, Kind kind, std::string_view name) {
   if (it == topics(kind).end()) {
     it = topics(kind).emplace(name, Topic()).first;
     it->second.name = name;
+    topic_bytes_ += kTopicBytes + 2 * name.size();
   }
   Topic& topic = it->second;
   mine.emplace(topic.name, Membership{&topic, topic.listeners.size()});
@@ -83,6 +87,7 @@ bool PubSub::Subscribe(Session& session, Kind kind, std::string_view name) {
   if (relay_ != nullptr) relay_->OnCountChanged(kind, topic.name, topic.listeners.size());
   ++CountOf(session, kind);
   session.subscribed.name_bytes += name.size();
+  session.overhead.Add(kMembershipBytes);
   return true;
 }
 
@@ -104,6 +109,7 @@ void PubSub::Leave(Session& session, Kind kind, const Membership& membership) {
   Topic& topic = *membership.topic;
   --CountOf(session, kind);
   session.subscribed.name_bytes -= topic.name.size();
+  session.overhead.Subtract(kMembershipBytes);
   Session* last = topic.listeners.back();
   topic.listeners.pop_back();
   if (last != &session) {
@@ -111,7 +117,9 @@ void PubSub::Leave(Session& session, Kind kind, const Membership& membership) {
     memberships_[static_cast<int>(kind)].at(last).at(topic.name).index = membership.index;
   }
   if (relay_ != nullptr) relay_->OnCountChanged(kind, topic.name, topic.listeners.size());
-  if (topic.listeners.empty()) topics(kind).erase(topics(kind).find(topic.name));
+  if (!topic.listeners.empty()) return;
+  topic_bytes_ -= kTopicBytes + 2 * topic.name.size();
+  topics(kind).erase(topics(kind).find(topic.name));
 }
 
 std::vector<std::string> PubSub::NamesOf(const Session& session, Kind kind) const {
@@ -174,6 +182,9 @@ size_t PubSub::PublishShard(std::string_view channel, std::string_view message, 
 }
 
 void PubSub::PublishEvent(std::string_view channel, std::string_view message) {
+  if (deferred_ != nullptr)
+    return deferred_->push_back(
+        [this, name = std::string(channel), text = std::string(message)] { PublishEvent(name, text); });
   Publish(channel, message, Receivers::kDirectClients);
   if (relay_ != nullptr) relay_->Send(Kind::kChannel, channel, message);
 }

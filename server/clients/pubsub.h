@@ -39,7 +39,7 @@ class PubSub {
     // A keyspace event, or a message to a shard channel, that originates on this node.
     virtual void Send(Kind kind, std::string_view channel, std::string_view message) = 0;
     // PUBLISH has sent a message on the cluster bus.
-    virtual void OnBroadcast() = 0;
+    virtual void OnBroadcast(std::string_view channel) = 0;
     // These describe the subscribers of the other nodes. Receivers include those of matching patterns.
     virtual size_t CountSubscribers(Kind kind, std::string_view name) const = 0;
     virtual size_t CountReceivers(Kind kind, std::string_view channel) const = 0;
@@ -74,8 +74,14 @@ class PubSub {
     if (!topics_[0].empty() || !topics_[1].empty() || relay_ != nullptr) Notify(db, event_class, event, key, fields);
   }
 
+  // While a request may be undone, its messages and events wait in this list.
+  using Deferred = std::vector<std::function<void()>>;
+  void set_deferred(Deferred* deferred) { deferred_ = deferred; }
+  Deferred* deferred() const { return deferred_; }  // null: they are sent at once
+
   // How many channels or patterns have listeners.
   size_t size(Kind kind) const { return topics_[static_cast<int>(kind)].size(); }
+  size_t topic_bytes() const { return topic_bytes_; }  // an estimate of their memory
   size_t ListenerCount(Kind kind, std::string_view name) const;
   size_t CountReceivers(Kind kind, std::string_view channel) const;  // with those of matching patterns
   void ForEach(Kind kind, const std::function<void(std::string_view name)>& visit) const;
@@ -104,7 +110,9 @@ class PubSub {
 
   const config::Config& config_;
   Relay* relay_ = nullptr;
+  Deferred* deferred_ = nullptr;
   Topics topics_[kKinds];
+  size_t topic_bytes_ = 0;
   std::unordered_map<const Session*, Memberships> memberships_[kKinds];
   std::string frame_;  // reused
 };

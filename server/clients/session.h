@@ -48,7 +48,7 @@ class SessionLink {
   virtual Figures figures() const = 0;
   // For a command that talks to the client by itself, as the script debugger does. Null without a client's socket.
   virtual ByteStream* stream() { return nullptr; }
-  // After this command's reply, the socket carries the requests that this node forwards (frontend/proxy/).
+  // After this command's reply, the socket carries the requests that this node forwards (proxy/).
   virtual void BecomeLinkFrom(std::string_view /*node_id*/) {}
 };
 
@@ -89,6 +89,7 @@ struct Blocked {
   BlockKind kind = BlockKind::kNone;
   int64_t deadline_us = 0;  // monotonic; 0 = for ever
   bool muted = false;       // CLIENT REPLY OFF or SKIP: the answer is not sent
+  bool awaits_commit = true;  // the answer may show changes of the dataset
   std::function<void(Session&, WakeReason)> resume;
 };
 
@@ -121,6 +122,8 @@ class Session {
   protocol::OutputBuffer out;
   protocol::ReplyWriter reply;  // writes to `out`; knows the RESP version
   protocol::ByteShare input;    // the memory of its unexecuted requests, including an open transaction
+  // An estimate of its other memory: the connection, subscriptions, watched keys, and the keys that it waits for.
+  protocol::ByteShare overhead;
 
   int db = 0;
   // Who it is. Nobody judges sessions that are no client's (of a primary's stream, of a log).
@@ -153,6 +156,10 @@ class Session {
   // A forwarded session executes the requests of a client of some node's proxy-port. This is that client's id.
   uint64_t forwarded_for = 0;
   bool repeats_request = false;  // the entry node has sent the current one to another node too
+  bool is_for_own_slots = false;  // the entry node has sent it to each shard, and no slot is moving
+  // Its requests may use any slots of this node, because its entry node can repeat them across shards.
+  bool spans_slots = false;
+  bool awaits_all_locks = false;  // its script has met a locked key, and starts again when there is none
   bool is_forwarded() const { return forwarded_for != 0; }
   bool sees_one_server() const { return via_proxy_port || is_forwarded(); }
 

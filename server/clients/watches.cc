@@ -3,6 +3,12 @@
 #include <utility>
 
 namespace tessera {
+namespace {
+
+// The key is in the session's list and in the table of watchers.
+size_t BytesOfWatch(std::string_view key) { return 208 + 2 * key.size(); }
+
+}  // namespace
 
 Watches::State Watches::StateOf(int db, std::string_view key) const {
   const store::Database& database = keyspace_.db(db);
@@ -30,10 +36,12 @@ void Watches::Watch(Session& session, std::string_view key, int64_t) {
   Transaction& transaction = session.transaction;
   transaction.watched.push_back({session.db, std::string(key)});
   transaction.watched_bytes += sizeof(Transaction::WatchedKey) + transaction.watched.back().key.capacity();
+  session.overhead.Add(BytesOfWatch(key));
 }
 
 void Watches::Unwatch(Session& session) {
   for (const auto& [db, key] : session.transaction.watched) {
+    session.overhead.Subtract(BytesOfWatch(key));
     Watchers* const watchers = Find(db, key);
     if (watchers == nullptr) continue;
     watchers->erase(&session);
@@ -42,7 +50,7 @@ void Watches::Unwatch(Session& session) {
     keys.erase(key);
     if (keys.empty()) watchers_.erase(db);
   }
-  session.transaction.watched.clear();
+  session.transaction.watched = std::vector<Transaction::WatchedKey>();
   session.transaction.watched_bytes = 0;
   session.transaction.watch_broken = false;
 }
@@ -90,7 +98,6 @@ void Watches::OnDropSlot(int db, uint16_t slot) {
 }
 
 void Watches::OnSwap(int first, int second) {
-  if (first == second) return;
   for (const auto& [db, other] : {std::pair{first, second}, std::pair{second, first}}) {
     const auto keys = watchers_.find(db);
     if (keys == watchers_.end()) continue;

@@ -1,7 +1,7 @@
 // Feeds the core: timers, bus events and the state of replication.
 #include "server/cluster/cluster_shell.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>
@@ -33,21 +33,21 @@ ClusterShell::ClusterShell(EventLoop& loop, persistence::FileSystem& files, Serv
                            ReplicationStream& stream)
     : loop_(loop),
       services_(services),
-      files_(loop, files, services.config.cluster_config_file),
+      files_(loop, files, services.config.cluster_config_file, [this] { OnSaved(); }),
       bus_(
           loop.urgent(), services.config, services.tls, [this](const cluster::Event& event) { OnBusEvent(event); },
-          [this](cluster::LinkId link) { return core_->IsOfKnownNode(link); }),
+          [this](cluster::LinkId link) { return core_->NodeOfLink(link) != nullptr; }),
       discovery_(loop, services.config, [this](const cluster::Event& event) { Tell(event); }),
       effects_(
-          loop, files_.saver(), [this] { return IsInsideCommand(); },
-          [this](const cluster::Effect& effect) { CarryOutOne(effect); }, [this] { RefreshRouting(); }),
+          loop, [this] { return IsInsideCommand(); }, [this](const cluster::Effect& effect) { CarryOutOne(effect); }),
       lease_(services.barrier),
       exports_(loop, services, stream, migrations_),
       imports_(loop, services, migrations_),
       marks_(services, stream),
+      setslot_waits_(services, stream),
       group_(loop, services, *this),
       sync_(loop, services, stream),
-      router_(services, sync_.stale_copies(), effects_),
+      router_(services, sync_.stale_copies()),
       shape_(std::make_unique<ShapeShell>(loop, files, services)),
       settings_(std::make_unique<SettingsShell>(loop, files, services, *this)),
       transactions_(std::make_unique<transactions::TransactionShell>(loop, services)) {
@@ -104,16 +104,20 @@ void ClusterShell::Tick() {
   // An election begins at its moment.
   if (const int64_t wait_ms = core_->NextTick() - loop_.now().mono_ms(); wait_ms < kTickMs)
     early_tick_ = loop_.urgent().After(std::max<int64_t>(wait_ms, 1), [this] { Tick(); });
-  if (has_slots() && std::exchange(routing_changed_, false))
-    services_.blocked_keys.EndWhere([this](const Session& session, const CommandRow& row, std::string_view key) {
-      return ReplyFor(*core_, router_.RouteOfWaiting(session, row, key), session).text();
-    });
-  silenced() ? effects_.Run() : files_.saver().Cron();
+  if (has_slots() && std::exchange(routing_changed_, false)) RedirectBlockedClients();
+  files_.saver().Cron();
+  CarryOutReleased(held_->OnTick(loop_.now().mono_ms()));
   if (!has_slots()) return group_.NotifyIfChanged();
   exports_.Cron();
   imports_.Cron();
   marks_.Cron();
   sync_.stale_copies().Cron();
+}
+
+void ClusterShell::RedirectBlockedClients() {
+  services_.blocked_keys.EndWhere([this](const Session& session, const CommandRow& row, std::string_view key) {
+    return ReplyFor(*core_, router_.RouteOfWaiting(session, row, key), session).text();
+  });
 }
 
 void ClusterShell::AnswerWhenAcquainted(Session& session) {
@@ -130,6 +134,7 @@ void ClusterShell::EndOfTurn() {
     for (const uint64_t id : std::exchange(meeting_, {}))
       if (Session* session = services_.clients.Find(id)) services_.blocking.Wake(*session, WakeReason::kReady);
   if (core_->ManualFailoverInProgress() && services_.replication.offset() != told_offset_) TellReplicationStatus();
+  setslot_waits_.EndIteration();
   sync_.EndIteration(*core_);
 }
 
@@ -153,6 +158,7 @@ void ClusterShell::TellReplicationStatus() {
   const cluster::Keys keys = services_.keyspace.size() == 0 ? cluster::Keys::kNone
                              : copies                       ? cluster::Keys::kCopied
                                                             : cluster::Keys::kOwn;
+  const DiskState disk = disk_state();
   told_offset_ = replication.offset();
   Tell(cluster::ReplicationStatus{.offset = replication.offset(),
                                   .primary_link_up = replication.primary_link_up(),
@@ -161,10 +167,12 @@ void ClusterShell::TellReplicationStatus() {
                                   .dataset = dataset,
                                   .data_offset = replication.data_offset(),
                                   .resumed = link != nullptr && !link->synchronised_fully(),
-                                  .disk_fails = services_.durability.refuses_writes(),
+                                  .disk_fails = disk.has_error || disk.hangs_in_background(config.cluster_node_timeout),
                                   .leftover = !config.appendonly && config.save.empty() &&
                                               services_.durability.loaded_offset() == replication.data_offset(),
-                                  .keys = keys});
+                                  .keys = keys,
+                                  .disk_wait_ms = disk.blocked_ms,
+                                  .withheld_ms = held_->WithheldMs(loop_.now().mono_ms())});
 }
 
 void ClusterShell::Tell(const cluster::Event& event) {
@@ -190,14 +198,20 @@ void ClusterShell::BroadcastPublish(bool sharded, std::string_view channel, std:
   });
 }
 
-Error ClusterShell::SaveNow() {
-  const persistence::Status status = files_.saver().Save();
-  if (status.ok() && silenced()) effects_.Run();  // what had to wait need not any longer
-  return status.ok() ? Error() : fmt::format("ERR error saving the cluster node config: {}", status.reason());
+const SaveTicket& ClusterShell::RequestSave() {
+  CarryOutCommand({cluster::SaveState{.must_sync = true}});
+  return last_change_;
+}
+
+DiskState ClusterShell::disk_state() const {
+  DiskState state = services_.durability.disk_state();
+  state.has_error |= cannot_save();
+  state.background_wait_ms = std::max(state.background_wait_ms, files_.saver().wait_ms());
+  return state;
 }
 
 void ClusterShell::DirectoryReplaced() {
-  static_cast<void>(SaveNow());  // the log tells
+  RequestSave();
   files_.SaveSecret();
   settings_->DirectoryReplaced();
   if (has_slots()) shape_->DirectoryReplaced();

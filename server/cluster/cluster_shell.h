@@ -5,20 +5,25 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "cluster/core.h"
+#include "cluster/saving/held_effects.h"
 #include "persistence/files/file_system.h"
 #include "protocol/error.h"
 #include "server/clients/session.h"
 #include "server/cluster/bus/bus.h"
 #include "server/cluster/bus/discovery.h"
+#include "server/cluster/databases.h"
 #include "server/cluster/effect_queue.h"
 #include "server/cluster/failover_group.h"
 #include "server/cluster/files/cluster_files.h"
+#include "server/cluster/files/save_waits.h"
+#include "server/cluster/migration/setslot_waits.h"
 #include "server/cluster/migration/slot_exports.h"
 #include "server/cluster/migration/slot_imports.h"
 #include "server/cluster/migration/slot_marks.h"
@@ -28,6 +33,7 @@
 #include "server/cluster/routing/router.h"
 #include "server/cluster/sync_replication.h"
 #include "server/cluster/write_lease.h"
+#include "server/durability/disk_watch.h"
 #include "server/execution/services.h"
 #include "server/net/event_loop.h"
 
@@ -46,6 +52,7 @@ class ClusterShell {
 
   // Locks and reads nodes.conf (or makes it) and listens on the bus port. Empty = done, otherwise why the start stops.
   Error Start();
+  Error ReadNodesFile();  // the first step of Start, which opens no socket
   // After loading: claims slots that hold keys though nobody owns them, as Redis does; then takes part in the cluster.
   void DatasetLoaded();
   // See write_lease.h.
@@ -86,6 +93,7 @@ class ClusterShell {
   }
 
   FailoverGroup& group() { return group_; }  // only meaningful if Config::in_group()
+  ClusterDatabases& databases() { return databases_; }
   ShapeShell& shape() { return *shape_; }
   SettingsShell& settings() { return *settings_; }
   transactions::TransactionShell& transactions() { return *transactions_; }
@@ -99,12 +107,14 @@ class ClusterShell {
   const SlotMigrationLog& migrations() const { return migrations_; }
   void EndMigrations(std::string_view why);
   SlotMarks& marks() { return marks_; }
+  SetSlotWaits& setslot_waits() { return setslot_waits_; }
   SyncReplication& sync() { return sync_; }
   // Without the slots whose keys are hidden (slot_imports.h).
   cluster::SlotSet SlotsWithKeys() const;
   // The core gets this with every tick and message. Call it before a command that must not act on an older state.
   void TellReplicationStatus();
-  // Runs one of the core's commands, command(core, now_ms, effects), and carries out its effects.
+  // Runs one of the core's commands, command(core, now_ms, effects), and carries out the effects that need not wait for
+  // a save. Nothing else may rely on the change before last_change() is saved.
   template <typename Command>
   auto Run(Command command) {
     cluster::Effects effects;
@@ -118,15 +128,20 @@ class ClusterShell {
   void RunDeferred(Command command) {
     cluster::Effects effects;
     command(*core_, loop_.now().mono_ms(), effects);
-    sync_.FollowCore(*core_);
-    effects_.Post(effects);
+    effects_.Post(WithoutHeld(std::move(effects)));
   }
-  // What was decided last could not be made durable: the node says nothing on the bus until it is.
-  bool silenced() const { return effects_.silenced(); }
+  // Of the last Run or RequestSave.
+  const SaveTicket& last_change() const { return last_change_; }
+  // Saves the present state durably.
+  const SaveTicket& RequestSave();
+  SaveWaits& save_waits() { return *save_waits_; }
+  bool holds_requests_for_save() const { return save_waits_ && save_waits_->is_holding(); }
+  const cluster::Unsaved& unsaved() const { return held_->unsaved(); }
+  bool awaits_demotion() const { return held_->holds_change_of_data() && cluster::IsReplica(core_->me()); }
+  bool cannot_save() const { return !files_.saver().failure().ok(); }
+  DiskState disk_state() const;  // with nodes.conf
   // To all nodes, or to those of this shard.
   void BroadcastPublish(bool sharded, std::string_view channel, std::string_view message);
-  // CLUSTER SAVECONFIG; empty = saved.
-  Error SaveNow();
   // CLUSTER MEET: answers once the nodes know each other, a second later at most.
   void AnswerWhenAcquainted(Session& session);
   // The files of the cluster are gone with their directory.
@@ -142,12 +157,17 @@ class ClusterShell {
  private:
   bool has_slots() const { return services_.cluster != nullptr; }
   void Tick();
+  void RedirectBlockedClients();
   void Tell(const cluster::Event& event);
   void OnBusEvent(const cluster::Event& event);
   void NoticeEndOfHandOver();
   [[gnu::noinline]] void CheckLease();
   // effects.cc
+  cluster::Effects WithoutHeld(cluster::Effects effects);
   void CarryOut(cluster::Effects effects);
+  void CarryOutReleased(cluster::Effects effects);
+  void OnSaved();
+  void StartSave(const cluster::SaveState& save);
   void CarryOutCommand(cluster::Effects effects);
   void CarryOutOne(const cluster::Effect& effect);
   bool IsInsideCommand() const;
@@ -174,6 +194,9 @@ class ClusterShell {
 
   std::unique_ptr<cluster::Core> core_;
   ClusterFiles files_;
+  std::optional<cluster::HeldEffects> held_;  // these two exist once there is a core
+  std::optional<SaveWaits> save_waits_;
+  SaveTicket last_change_;
   ClusterBus bus_;
   Discovery discovery_;
   EffectQueue effects_;
@@ -182,9 +205,11 @@ class ClusterShell {
   SlotExports exports_;
   SlotImports imports_;
   SlotMarks marks_;
+  SetSlotWaits setslot_waits_;
   FailoverGroup group_;
   SyncReplication sync_;
   Router router_;
+  ClusterDatabases databases_{services_};
   std::unique_ptr<ShapeShell> shape_;
   std::unique_ptr<SettingsShell> settings_;
   std::unique_ptr<transactions::TransactionShell> transactions_;

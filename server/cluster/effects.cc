@@ -27,16 +27,45 @@ log::Level LevelOf(cluster::Severity severity) { return static_cast<log::Level>(
 // A command's change must survive the process once the command has replied. Keys may leave the node next, and only the
 // mark of their slot leads clients to them.
 void ClusterShell::CarryOutCommand(cluster::Effects effects) {
-  const bool saves = std::ranges::any_of(
-      effects, [](const cluster::Effect& effect) { return std::holds_alternative<cluster::SaveState>(effect); });
+  const bool saves = std::ranges::any_of(effects, cluster::IsEffect<cluster::SaveState>);
+  const bool saves_later = std::ranges::any_of(effects, [](const cluster::Effect& effect) {
+    const auto* save = std::get_if<cluster::SaveState>(&effect);
+    return save != nullptr && !save->must_sync;
+  });
   CarryOut(std::move(effects));
-  if (saves) files_.saver().SaveAhead();
+  last_change_ = {.durable = saves ? held_->last_requested() : 0,
+                  .before_reply = saves_later ? files_.saver().Save(NodesSaver::Kind::kBeforeReply) : 0};
   NoticeEndOfHandOver();
 }
 
-void ClusterShell::CarryOut(cluster::Effects effects) {
+cluster::Effects ClusterShell::WithoutHeld(cluster::Effects effects) {
   sync_.FollowCore(*core_);
+  effects = held_->Add(loop_.now().mono_ms(), std::move(effects));
+  save_waits_->Update();
+  return effects;
+}
+
+void ClusterShell::CarryOut(cluster::Effects effects) { effects_.Add(WithoutHeld(std::move(effects))); }
+
+void ClusterShell::OnSaved() {
+  const bool had_unsaved_slots = held_->unsaved().slots.any();
+  cluster::Effects effects = held_->OnSaved(loop_.now().mono_ms());
+  if (had_unsaved_slots) effects.emplace_back(cluster::SlotMapChanged{});  // a migration may have waited for this
+  CarryOutReleased(std::move(effects));
+}
+
+void ClusterShell::CarryOutReleased(cluster::Effects effects) {
   effects_.Add(std::move(effects));
+  save_waits_->Update();
+  NoticeEndOfHandOver();
+}
+
+void ClusterShell::StartSave(const cluster::SaveState& save) {
+  using Kind = NodesSaver::Kind;
+  RefreshRouting();
+  // Votes and the like go straight to nodes.conf, where other servers and older versions find them too.
+  const Kind durable = save.slot_moved ? Kind::kDurableJournal : Kind::kDurable;
+  files_.saver().Save(save.must_sync ? durable : Kind::kSoon);
 }
 
 bool ClusterShell::IsInsideCommand() const {
@@ -48,14 +77,14 @@ void ClusterShell::CarryOutOne(const cluster::Effect& effect) {
     ClusterShell& shell;
     void operator()(const cluster::Send& send) {
       if (shell.services_.scripts.running().given_up()) return;
-      shell.bus_.Send(send.link, send.bytes, shell.services_.config.cluster_link_sendbuf_limit);
+      shell.bus_.Send(send.link, send.bytes);
     }
     void operator()(const cluster::OpenLink& open) {
       shell.bus_.Open(open, static_cast<int>(shell.services_.config.cluster_node_timeout),
                       shell.services_.config.bind_source_addr);
     }
     void operator()(const cluster::CloseLink& close) { shell.bus_.Close(close.link); }
-    void operator()(const cluster::SaveState&) {}  // the queue does it
+    void operator()(const cluster::SaveState& save) { shell.StartSave(save); }
     void operator()(const cluster::DropKeysInSlots& drop) { shell.DropKeys(drop.slots); }
     void operator()(const cluster::FollowPrimary& follow) { shell.Follow(follow.id, follow.endpoint); }
     void operator()(const cluster::StopFollowing&) { shell.services_.replication.StopFollowing(); }
@@ -71,7 +100,9 @@ void ClusterShell::CarryOutOne(const cluster::Effect& effect) {
       shell.services_.keyspace.FlushAll();
       copy::TargetState(shell.services_.keyspace).Clear();
       shell.transactions_->DropRecords();
-      shell.services_.durability.EmptyFiles();
+      // A primary that started with the old keys would claim their slots, so nodes.conf must not say that first.
+      shell.files_.saver().Pause();
+      shell.services_.durability.EmptyFiles([&saver = shell.files_.saver()] { saver.Resume(); });
       const std::string_view command[] = {"FLUSHALL"};
       shell.services_.unit.Propagate(0, command);
     }
@@ -120,6 +151,8 @@ void ClusterShell::Follow(const cluster::NodeId& id, const cluster::Endpoint& en
   followed_ = id;
   const bool tls = services_.config.tls_replication;
   services_.replication.Follow(endpoint.ip, tls ? endpoint.tls_port : endpoint.port, id.view());
+  // A primary that has handed over at a shutdown exits before the next tick.
+  if (has_slots()) RedirectBlockedClients();
 }
 
 }  // namespace tessera

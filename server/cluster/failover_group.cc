@@ -1,6 +1,6 @@
 #include "server/cluster/failover_group.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <utility>
 
@@ -150,7 +150,7 @@ bool FailoverGroup::MayServe() {
 
 [[gnu::noinline]] std::string FailoverGroup::ReadRefusal() {
   if (MayServe()) return {};
-  const bool allowed = services_.config.cluster_allow_reads_when_down || shell_.silenced();
+  const bool allowed = services_.config.cluster_allow_reads_when_down || shell_.cannot_save();
   return allowed && cluster::ServesSlots(core().me()) ? std::string() : "MASTERDOWN " + WhyNotServing();
 }
 

@@ -1,7 +1,7 @@
 // How a node is admitted to forward the requests of its proxy-port, and how the clients of that port are numbered.
 //
 //   CLUSTER FORWARD                        ->  a challenge
-//   CLUSTER FORWARD version node-id proof  ->  the run id; the socket then carries frames (frontend/proxy/channel.h)
+//   CLUSTER FORWARD version node-id proof  ->  the run id; the socket then carries frames (proxy/channel.h)
 //
 // A forwarding node names its clients' users, so it can act as any of them. It therefore needs both the permission for
 // this command and the cluster's secret. A client lacks the secret, and a host that has joined the bus lacks the login.
@@ -18,7 +18,8 @@
 
 namespace tessera {
 
-inline constexpr std::string_view kForwardingVersion = "1";
+// An entry node offers the newest version first. proxy/wire.h marks what each version has added.
+inline constexpr int kOldestForwardingVersion = 1, kForwardingVersion = 3;
 
 inline std::string ForwardingProof(const cluster::Core& core, std::string_view from, std::string_view to,
                                    std::string_view challenge) {

@@ -45,6 +45,8 @@ void ClusterShell::CancelHandOver() {
 
 void ClusterShell::NoticeEndOfHandOver() {
   if (!hand_over_ended_ || core_->hand_over() == cluster::HandOverState::kUnderWay || IsInsideCommand()) return;
+  // The last messages to the successor wait for the save.
+  if (held_->saving() && !held_->IsSlow(loop_.now().mono_ms())) return;
   take_over_request_.reset();
   std::exchange(hand_over_ended_, nullptr)(core_->hand_over() == cluster::HandOverState::kDone);
 }

@@ -1,6 +1,6 @@
 #include "server/cluster/peer_request.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <utility>
 

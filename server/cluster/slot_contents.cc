@@ -1,4 +1,5 @@
 // Keeps keys, shard channels and migrations consistent with the slots that this node owns.
+#include "server/clients/clients.h"
 #include "server/clients/pubsub.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/execution/execution_unit.h"
@@ -58,6 +59,8 @@ void ClusterShell::RefreshRouting() {
   if (IsInsideCommand()) return effects_.AddAfterCommand(cluster::SlotMapChanged{});
   routing_changed_ = true;
   lease_.Renew(*core_);
+  // Writes that wait for the disk may have another primary now.
+  if (cluster::IsReplica(core_->me())) services_.clients.held().Release({Obstacle::Reason::kDisk});
   if (!has_slots()) return group_.NotifyIfChanged();
   router_.Refresh(*core_);
   const cluster::NodeView& me = core_->me();

@@ -1,7 +1,8 @@
 // Starts the shell: translates the options for the core, locks and loads nodes.conf, and opens the bus port.
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "cluster/start.h"
+#include "server/clients/clients.h"
 #include "server/cluster/bus/node_address.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/settings/settings_shell.h"
@@ -17,16 +18,23 @@ cluster::Options ClusterShell::CoreOptions() const {
   options.in_sync = {.target = static_cast<int>(config.target_sync_replicas),
                      .min = static_cast<int>(config.min_sync_replicas)};
   options.ping_interval_ms = config.cluster_ping_interval;
+  options.has_databases = config.databases > 1;
   options.replica_validity_factor = static_cast<int>(config.cluster_replica_validity_factor);
   options.migration_barrier = static_cast<int>(config.cluster_migration_barrier);
   options.min_replicas_to_write = static_cast<int>(config.min_replicas_to_write);
   options.allow_replica_migration = config.cluster_allow_replica_migration;
   options.require_full_coverage = config.cluster_require_full_coverage;
-  options.replica_no_failover = config.cluster_replica_no_failover;
+  options.replica_no_failover = config.cluster_replica_no_failover == config::NoFailover::kYes;
+  options.no_failover_if_empty = config.cluster_replica_no_failover == config::NoFailover::kIfEmpty;
+  options.failover = {.priority = static_cast<uint32_t>(config.cluster_replica_priority),
+                      .manual_timeout_ms = config.cluster_manual_failover_timeout};
+  constexpr int64_t kDayS = 86400;  // the other nodes accept no more from gossip
+  options.forget_ms = std::min(config.cluster_blacklist_ttl, kDayS) * 1000;
   options.allow_reads_when_down = config.cluster_allow_reads_when_down;
   options.allow_pubsubshard_when_down = config.cluster_allow_pubsubshard_when_down;
   options.repl_ping_replica_period_ms = config.repl_ping_replica_period * 1000;
   options.human_nodename = config.cluster_announce_human_nodename;
+  options.zone = config.availability_zone;
   options.preferred_endpoint_type = static_cast<int>(config.cluster_preferred_endpoint_type);
   options.has_seeds = !config.cluster_seeds.empty() && !config.in_group();
   options.all_vote = config.cluster_voters == config::ClusterVoters::kAll && !config.in_group();
@@ -53,6 +61,13 @@ cluster::Options ClusterShell::CoreOptions() const {
   return options;
 }
 
+Error ClusterShell::ReadNodesFile() {
+  if (Error error = files_.Open(CoreOptions(), core_)) return error;
+  held_.emplace(*core_);
+  save_waits_.emplace(loop_, *core_, *held_, files_.saver(), services_.blocking, services_.clients.held());
+  return {};
+}
+
 Error ClusterShell::Start() {
   const config::Config& config = services_.config;
   const int64_t main_port = config.tls_cluster ? config.tls_port : config.port;
@@ -64,11 +79,12 @@ Error ClusterShell::Start() {
     return fmt::format(
         "Port {} is too high for cluster mode: the bus port is {} higher. Choose a port below {} or set cluster-port",
         main_port, cluster::kBusPortOffset, 65536 - cluster::kBusPortOffset);
-  if (Error error = files_.Open(CoreOptions(), core_)) return error;
-  if (Error error = bus_.Listen(config.bind, static_cast<uint16_t>(bus_port_), static_cast<int>(config.tcp_backlog)))
+  if (Error error = ReadNodesFile()) return error;
+  if (Error error = bus_.Listen(config.bind, static_cast<uint16_t>(bus_port_), static_cast<int>(config.tcp_backlog),
+                                config.socket_mark_id))
     return error;
   files_.LoadSecret();
-  static_cast<void>(files_.saver().Save());  // a failure is logged
+  static_cast<void>(files_.saver().SaveNow());  // a failure is logged
   RefreshRouting();
   discovery_.CheckOwnAddress(cluster::AddressToCheck(*core_));
   if (Error error = settings_->Start()) return error;

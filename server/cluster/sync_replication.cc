@@ -34,7 +34,7 @@ void SyncReplication::EndIteration(const cluster::Core& core) {
   FollowCore(core);
   const cluster::InSyncState& state = core.in_sync();
   // A commit may rely on the marks of open slots, which are in nodes.conf.
-  const bool saved = !services_.bus->silenced();
+  const bool saved = !services_.bus->unsaved().own_state;
   if (PrimaryLink* link = services_.replication.primary()) {
     const bool confirms =
         state.confirms && saved && services_.config.sync_eligible && link->node_id() == core.me().primary.view();
@@ -89,7 +89,7 @@ void SyncReplication::WakeClaimers(const cluster::Core& core) {
   for (const Claimer& claimer : std::exchange(claimers_, {})) {
     Session* session = services_.clients.Find(claimer.session_id);
     if (session == nullptr) continue;
-    if (core.me().slots.test(claimer.slot))
+    if (core.me().slots.test(claimer.slot) && !services_.bus->unsaved().slots.test(claimer.slot))
       services_.blocking.Wake(*session, WakeReason::kReady);
     else
       claimers_.push_back(claimer);

@@ -38,6 +38,8 @@ class WriteLease {
   int64_t until_ms_ = 0;
   uint64_t certain_position_ = 0;  // the replicas were sent the writes up to here before the bus showed no doubt
   bool holding_ = false;
+  int64_t holding_since_us_ = 0;
+  bool is_overdue_ = false;  // the clients of the held replies are disconnected
 };
 
 }  // namespace tessera

@@ -1,12 +1,13 @@
 #include "server/commands/data.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <cerrno>
 #include <cstdlib>
 #include <limits>
 #include <unordered_set>
 
+#include "server/cluster/databases.h"
 #include "server/commands/table.h"
 #include "server/config/config.h"
 #include "server/execution/execution_unit.h"
@@ -59,9 +60,7 @@ bool ReadDatabase(CommandContext& ctx, std::string_view text, int& db) {
     ctx.reply.Error(fmt::format("ERR value is out of range, value must between {} and {}", kMin, kMax));
     return false;
   }
-  // A cluster has one database; another configured number is refused by the handlers, as not allowed there.
-  const int64_t count = ctx.keyspace.cluster() ? ctx.config.databases : ctx.keyspace.database_count();
-  if (wanted < 0 || wanted >= count) {
+  if (wanted < 0 || wanted >= DatabaseCountFor(ctx.services, ctx.session)) {
     ctx.reply.Error(kDbOutOfRange);
     return false;
   }

@@ -1,6 +1,6 @@
 #include "server/commands/help.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <cctype>
 #include <string>

@@ -17,11 +17,13 @@
 
 namespace tessera::config {
 
-enum class DisklessLoad : uint8_t { kDisabled, kOnEmptyDb, kSwapDb };
+enum class DisklessLoad : uint8_t { kDisabled, kOnEmptyDb, kSwapDb, kFlushDb, kFlushBeforeLoad };
 enum class AppendFsync : uint8_t { kNo, kAlways, kEverySec };
 enum class OomScoreAdj : uint8_t { kNo, kRelative, kAbsolute };
 enum class LogLevel : uint8_t { kDebug, kVerbose, kNotice, kWarning, kNothing };
 enum class LogFormat : uint8_t { kLegacy, kLogfmt, kJson };
+enum class LogTimestamp : uint8_t { kLegacy, kIso8601, kMilliseconds };
+enum class PropagationErrors : uint8_t { kIgnore, kPanic, kPanicOnReplicas };
 enum class LuaEngine : uint8_t { kLua, kLuaJit };
 enum class Supervised : uint8_t { kNo, kAuto, kSystemd, kUpstart };
 enum class MaxmemoryPolicy : uint8_t {
@@ -39,6 +41,8 @@ enum class MaxmemoryPolicy : uint8_t {
 // Who may use a guarded feature.
 enum class Allowed : uint8_t { kNo, kYes, kLocal };
 enum class ClusterVoters : uint8_t { kPrimaries, kAll };
+enum class NoFailover : uint8_t { kNo, kYes, kIfEmpty };
+enum class PipelineOrder : uint8_t { kKeys, kHandOffs, kAll };
 enum class EndpointType : uint8_t { kIp, kHostname, kUnknown };
 // Whether clients have to show a certificate; the cluster's nodes always do.
 enum class TlsAuthClients : uint8_t { kNo, kYes, kOptional };
@@ -124,14 +128,19 @@ struct Config {
   std::vector<std::string> bind;
   std::string bind_source_addr;
   std::string unixsocket;
+  std::string unixsocketgroup;
   int64_t unixsocketperm;  // 0: leave it to the umask
   int64_t tcp_backlog;
   int64_t timeout;  // idle clients; 0: never
   int64_t tcp_keepalive;
   int64_t maxclients;
+  int64_t maxclients_reserved;
+  std::string priority_subnets;
+  uint32_t socket_mark_id;
   int64_t metrics_port;                   // 0: no HTTP
   std::vector<std::string> metrics_bind;  // empty: as bind
   bool protected_mode;
+  bool maintenance_notifications;
   std::string requirepass;  // empty: none
   int64_t proto_max_bulk_len;
   int64_t client_query_buffer_limit;
@@ -145,6 +154,7 @@ struct Config {
   std::string pidfile;  // empty: none, unless daemonized
   LogLevel loglevel;
   LogFormat log_format;
+  LogTimestamp log_timestamp_format;
   bool hide_user_data_from_log;
   std::string availability_zone;
   std::string availability_host;  // empty: the kernel's boot ID
@@ -196,11 +206,13 @@ struct Config {
   bool lazyfree_lazy_user_flush;
   uint32_t notify_keyspace_events;  // NotifyFlag
   int64_t hll_sparse_max_bytes;
+  std::string hash_seed;            // empty: random
   int64_t tracking_table_max_keys;  // 0: no limit
 
   // Figures
   int64_t slowlog_log_slower_than;  // microseconds; negative: off
   int64_t slowlog_max_len;
+  size_t slowlog_entry_max_argc, slowlog_entry_max_string_len;
   int64_t commandlog_request_larger_than;  // bytes; negative: off
   int64_t commandlog_large_request_max_len;
   int64_t commandlog_reply_larger_than;
@@ -212,12 +224,15 @@ struct Config {
   std::vector<double> latency_tracking_info_percentiles;
   int64_t busy_reply_threshold;  // milliseconds; 0: clients just wait
   LuaEngine lua_engine;
+  int64_t maxmemory_scripts;  // bytes; negative: per cent of maxmemory
 
   // Snapshots
   std::vector<SavePoint> save;
   std::string dbfilename;
   bool rdbcompression;
   bool rdbchecksum;
+  bool rdb_del_sync_files;
+  std::string preload_file;  // rdb:PATH or aof:PATH
   bool stop_writes_on_bgsave_error;
 
   // Append-only file
@@ -229,6 +244,7 @@ struct Config {
   int64_t auto_aof_rewrite_percentage;  // 0: never
   int64_t auto_aof_rewrite_min_size;
   bool aof_load_truncated;
+  uint64_t aof_load_corrupt_tail_max_size;
   bool aof_use_rdb_preamble;
   bool aof_timestamp_enabled;
 
@@ -263,6 +279,7 @@ struct Config {
   int64_t target_sync_replicas;
   int64_t min_sync_replicas;
   bool sync_eligible;
+  PropagationErrors propagation_error_behavior;
 
   // Cluster
   bool cluster_enabled;
@@ -277,10 +294,13 @@ struct Config {
   int64_t cluster_migration_barrier;
   bool cluster_allow_replica_migration;
   bool cluster_require_full_coverage;
-  bool cluster_replica_no_failover;
+  NoFailover cluster_replica_no_failover;
+  int64_t cluster_replica_priority;
+  int64_t cluster_manual_failover_timeout;  // milliseconds
+  int64_t cluster_blacklist_ttl;
   bool cluster_allow_reads_when_down;
   bool cluster_allow_pubsubshard_when_down;
-  uint64_t cluster_link_sendbuf_limit;                    // 0: no limit
+  uint64_t cluster_link_sendbuf_limit;                    // 0: by the size of the memory
   uint64_t cluster_slot_migration_handoff_max_lag_bytes;  // unsent, when writes begin to wait
   int64_t slot_migration_max_failover_repl_bytes;         // the same in Valkey; what allows more holds; -1: no limit
   int64_t cluster_slot_migration_write_pause_timeout;     // milliseconds
@@ -309,6 +329,9 @@ struct Config {
   int64_t proxy_timeout_ms = 0;
   int64_t proxy_max_transfer = 0;
   bool proxy_atomic_multi_key = true;
+  PipelineOrder proxy_pipeline_order = PipelineOrder::kHandOffs;
+  bool cluster_colocate_slots = true;
+  int64_t cluster_colocate_max_imbalance = 0;
 
   // Failover group
   std::string failover_group;
@@ -333,6 +356,10 @@ struct Config {
   std::string tls_dh_params_file;
   std::string tls_protocols;  // names; empty: 1.2 and 1.3
   std::string tls_ciphers, tls_ciphersuites;
+  std::string tls_groups;
+  std::string tls_expected_peer_name;  // names, separated by spaces
+  std::string tls_alt_cert_file, tls_alt_key_file, tls_alt_key_file_pass;
+  bool cluster_bus_port_protected_mode;
   bool tls_prefer_server_ciphers;
   bool tls_session_caching;
   int64_t tls_session_cache_size;

@@ -10,7 +10,7 @@
 #include <filesystem>
 #include <map>
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "protocol/args.h"
 #include "protocol/split_args.h"
@@ -93,6 +93,7 @@ class Loader {
     for (; !text.empty(); ++line_number) {
       const std::string_view line = NextLine(text);
       place_.line = line_number;
+      was_rewritten_ |= line == kRewriteSignature;
       if (line.empty() || line[0] == '#') continue;
       std::optional<LoadFault> nested;
       std::string reason = LoadLine(source, line, nested);
@@ -130,12 +131,10 @@ class Loader {
       return "replicaof directive not allowed in cluster mode";
     }
     if (const std::string_view reason = RefuseGroup(config_); !reason.empty()) return std::string(reason);
+    if (const std::string_view reason = RefuseUnprotectedBus(config_); !reason.empty()) return std::string(reason);
     if (config_.target_sync_replicas != 0 && !config_.has_bus())
       return "target-sync-replicas needs a cluster or a failover group";
-    if (config_.cluster_enabled && config_.databases != config_.cluster_databases &&
-        config_.databases != Config().databases)
-      Warn("databases has no effect with cluster-enabled yes: use cluster-databases");
-    if (config_.cluster_enabled) config_.databases = config_.cluster_databases;
+    if (config_.cluster_enabled) ChooseClusterDatabases();
     if (!config_.aclfile.empty() && !config_.users.empty())
       return "users are defined both by an ACL file (aclfile) and by 'user' lines: use only one of the two";
     if (module_option_)
@@ -160,6 +159,23 @@ class Loader {
 
   void Warn(std::string warning) const {
     if (hooks_.warn) hooks_.warn(std::move(warning));
+  }
+
+  // server/cluster/databases.h explains when clients see them.
+  void ChooseClusterDatabases() {
+    const int64_t usual = Config().databases;
+    const bool is_fixed = places_.contains(options_.Find("cluster-databases"));
+    const bool is_unusual = config_.databases != usual && config_.databases != config_.cluster_databases;
+    if (is_fixed) {
+      if (is_unusual) Warn("databases has no effect, because cluster-databases is set");
+      config_.databases = config_.cluster_databases;
+      return;
+    }
+    if (is_unusual && config_.proxy_port == 0)
+      Warn("databases has no effect in a cluster without proxy-port: use cluster-databases");
+    // CONFIG REWRITE of Redis and of earlier releases puts `databases 1` into the file of every cluster node.
+    if (config_.databases == 1 && was_rewritten_) config_.databases = usual;
+    config_.databases = std::min<int64_t>(config_.databases, kClusterDatabasesMax);
   }
 
   // Returns the reason the line is refused, or empty; a fault within an included file goes to `nested`.
@@ -193,6 +209,8 @@ class Loader {
       module_option_ = true;
       return {};
     }
+    if (EqualsIgnoreCase(name, "role"))
+      return "ACL roles are not supported: give the role's rules to each of its users";
     if (EqualsIgnoreCase(name, "sentinel"))
       return "Tessera cannot watch other servers as a Sentinel. Use a failover group instead: its nodes fail over by "
              "themselves and answer Sentinel clients (--failover-group, --failover-group-members, --sentinel-port)";
@@ -248,7 +266,13 @@ class Loader {
     const std::string before = OptionText(config_, option);
     const bool good = multi && values.size() == 1 && values[0].empty() ? SetOptionFromText(config_, option, "", reason)
                                                                        : SetOption(config_, option, values, reason);
-    if (!good && IsOfNewerServers(option) && !values.empty()) {
+    // Older releases started with such a line. Showing the data because of a typo would be the worse guess.
+    if (!good && option.name == "hide-user-data-from-log" && !values.empty()) {
+      config_.hide_user_data_from_log = true;
+      Warn(fmt::format("{}, line {}: {} is taken as yes: {}", place_.source, place_.line, option.name, reason));
+      return {};
+    }
+    if (!good && IsOfNewerServers(option) && (option.flags & kStrict) == 0 && !values.empty()) {
       options_.NoteInvalid(option.name);
       Warn(fmt::format("{}, line {}: {} is ignored: {}", place_.source, place_.line, option.name, reason));
       return {};
@@ -336,6 +360,7 @@ class Loader {
   int newlines_ = 0;
   int depth_ = 0;
   bool save_seen_ = false;
+  bool was_rewritten_ = false;
   bool skip_missing_commands_ = false;
   std::vector<LoadFault> user_places_;  // of config_.users
   bool module_option_ = false;

@@ -1,6 +1,6 @@
 #include "server/config/module_arguments.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 

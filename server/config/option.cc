@@ -6,7 +6,7 @@
 #include <limits>
 #include <optional>
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "protocol/args.h"
 #include "protocol/memory_size.h"
@@ -108,6 +108,7 @@ std::optional<int64_t> ParseNumber(const Option& option, Words words, std::strin
     }
     case Kind::kInteger:
       value = protocol::ParseInt64(words[0]);
+      if (!value && (option.flags & kTakesUnits) != 0) value = ParseMemory(option, words[0], error);
       if (!value) error = "argument couldn't be parsed into an integer";
       break;
     case Kind::kOctal:
@@ -129,7 +130,8 @@ std::optional<int64_t> ParseNumber(const Option& option, Words words, std::strin
 std::string NumberText(const Option& option, int64_t value) {
   switch (option.kind) {
     case Kind::kBool:
-      return value != 0 ? "yes" : "no";
+      if (value <= 1) return value != 0 ? "yes" : "no";
+      [[fallthrough]];
     case Kind::kEnum:
       for (const Choice& choice : option.choices) {
         if (choice.value == value) return std::string(choice.name);

@@ -12,6 +12,8 @@
 
 namespace tessera::config {
 
+inline constexpr uint64_t kClusterDatabasesMax = 1024;  // each that is used has a table for every slot
+
 enum class Kind : uint8_t {
   kBool,
   kInteger,
@@ -35,6 +37,8 @@ enum OptionFlag : uint16_t {
   kListedIfSet = 1 << 7,   // a pattern of CONFIG GET matches it only when it differs from its default
   kNodeLocal = 1 << 8,     // it belongs to one node, so CLUSTER APPLY refuses it
   kUniform = 1 << 9,       // it should be the same on all nodes of a cluster or a group
+  kStrict = 1 << 10,       // safety depends on it, so an invalid value stops the start even with kListedIfSet
+  kTakesUnits = 1 << 11,   // a kInteger that may also be written as "1mb"
 };
 
 struct Choice {
@@ -77,13 +81,15 @@ struct Option {
   bool always_so = false;
   // In effect without a member: its one user reads the option's text.
   bool read_as_text = false;
-  // Access to the member; all null for an option that is not yet in effect.
+  // Access to the member; all null for an option that has no effect.
   int64_t (*get_number)(const Config&) = nullptr;
   void (*set_number)(Config&, int64_t) = nullptr;
   const std::string& (*get_text)(const Config&) = nullptr;
   void (*set_text)(Config&, std::string_view) = nullptr;
   // One line for --help, the man page and the option reference (option_help.h).
   std::string_view description = {};
+  // Why the option has no effect here. Set if, and only if, it is ignored.
+  std::string_view reason_ignored = {};
   // Set on the first option of each group in the table.
   std::string_view heading = {};
 
@@ -91,6 +97,12 @@ struct Option {
     Option described = *this;
     described.description = text;
     return described;
+  }
+
+  constexpr Option IgnoredBecause(std::string_view reason) const {
+    Option explained = *this;
+    explained.reason_ignored = reason;
+    return explained;
   }
 
   constexpr Option With(OptionFlag flag) const {

@@ -9,8 +9,8 @@
 
 namespace tessera::config {
 
-// Stands for the member of options that are not yet in effect.
-inline constexpr std::nullptr_t kNotYet = nullptr;
+// Stands for the member of options that have no effect. The log warns if one is set.
+inline constexpr std::nullptr_t kIgnored = nullptr;
 // Stands for the member of options that nobody needs: what they ask for is done in any case, or means nothing here.
 struct AlwaysSo {};
 inline constexpr AlwaysSo kAlwaysSo;
@@ -62,7 +62,7 @@ constexpr Option Memory(std::string_view name, std::string_view initial, int64_t
   return Number<Member>(Kind::kMemory, name, initial, min, max, flags, alias);
 }
 
-// Further words that a Bool accepts.
+// Further words that a Bool accepts. A word with a value above 1 is a third state.
 constexpr Option WithSynonyms(Option row, std::span<const Choice> synonyms) {
   row.choices = synonyms;
   return row;

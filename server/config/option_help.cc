@@ -8,9 +8,12 @@
 namespace tessera::config {
 
 std::vector<std::string_view> ChoiceNames(const Option& option) {
-  if (option.kind == Kind::kBool) return {"yes", "no"};
   std::vector<std::string_view> names;
-  for (const Choice& choice : option.choices) names.push_back(choice.name);
+  if (option.kind == Kind::kBool) names = {"yes", "no"};
+  for (const Choice& choice : option.choices) {
+    const bool is_synonym = option.kind == Kind::kBool && choice.value <= 1;
+    if (!is_synonym) names.push_back(choice.name);
+  }
   return names;
 }
 
@@ -38,6 +41,11 @@ std::string_view Changeability(const Option& option) {
   return (option.flags & kProtected) != 0 ? "run time, protected" : "run time";
 }
 
+std::string FullDescription(const Option& option) {
+  if (option.reason_ignored.empty()) return std::string(option.description);
+  return fmt::format("{} Ignored, because {}.", option.description, option.reason_ignored);
+}
+
 std::string UsageNotes(const Option& option) {
   std::string notes = option.initial.empty() ? "not set by default" : fmt::format("default: {}", option.initial);
   notes += fmt::format("; {}", Changeability(option));
@@ -52,8 +60,8 @@ std::string OptionsHelp(std::span<const Option> options) {
   for (const Option& option : options) {
     if (!option.heading.empty()) text += fmt::format("\n{}:\n", option.heading);
     if ((option.flags & kHidden) != 0) continue;
-    text += fmt::format("  --{} <{}>\n      {}\n      ({})\n", option.name, ValueSyntax(option), option.description,
-                        UsageNotes(option));
+    text += fmt::format("  --{} <{}>\n      {}\n      ({})\n", option.name, ValueSyntax(option),
+                        FullDescription(option), UsageNotes(option));
   }
   return text;
 }

@@ -19,6 +19,8 @@ std::string ValueSyntax(const Option& option);
 // Whether CONFIG SET can change the option: "run time", "run time, protected" or "startup only". For an option that
 // is accepted and ignored: "no effect".
 std::string_view Changeability(const Option& option);
+// The description, followed by the reason if the option is ignored.
+std::string FullDescription(const Option& option);
 
 // The default, the changeability and the alias in one line.
 std::string UsageNotes(const Option& option);

@@ -11,7 +11,6 @@ namespace {
 
 constexpr uint64_t kIntMax = INT_MAX;
 constexpr uint64_t kLongMax = INT64_MAX;
-constexpr uint64_t kClusterDatabasesMax = 1024;  // each has a table for every slot
 
 template <typename T>
 constexpr int64_t V(T value) {
@@ -22,6 +21,7 @@ constexpr Choice kAppendFsyncChoices[] = {
     {"everysec", V(AppendFsync::kEverySec)}, {"always", V(AppendFsync::kAlways)}, {"no", V(AppendFsync::kNo)}};
 constexpr Choice kCompressionSynonyms[] = {{"lzf", 1}, {"lz4", 1}, {"zstd", 1}};
 constexpr Choice kBgsaveMethodChoices[] = {{"fork", 0}, {"forkless", 1}};
+constexpr Choice kForklessChoices[] = {{"require-fork", 0}, {"prefer-forkless", 1}};
 constexpr Choice kLogLevelChoices[] = {{"debug", V(LogLevel::kDebug)},
                                        {"verbose", V(LogLevel::kVerbose)},
                                        {"notice", V(LogLevel::kNotice)},
@@ -45,16 +45,21 @@ constexpr Choice kReplDisklessLoadChoices[] = {{"disabled", V(DisklessLoad::kDis
                                                {"on-empty-db", V(DisklessLoad::kOnEmptyDb)},
                                                {"swapdb", V(DisklessLoad::kSwapDb)},
                                                // Of newer servers. Here the old data goes once the new has arrived.
-                                               {"flushdb", V(DisklessLoad::kSwapDb)},
-                                               {"flush-before-load", V(DisklessLoad::kSwapDb)}};
+                                               {"flushdb", V(DisklessLoad::kFlushDb)},
+                                               {"flush-before-load", V(DisklessLoad::kFlushBeforeLoad)}};
 constexpr Choice kSanitizeChoices[] = {{"no", 0}, {"yes", 1}, {"clients", 2}};
 constexpr Choice kAllowedChoices[] = {
     {"no", V(Allowed::kNo)}, {"yes", V(Allowed::kYes)}, {"local", V(Allowed::kLocal)}};
 constexpr Choice kEndpointChoices[] = {{"ip", V(EndpointType::kIp)},
                                        {"hostname", V(EndpointType::kHostname)},
                                        {"unknown-endpoint", V(EndpointType::kUnknown)}};
+constexpr Choice kPipelineOrderChoices[] = {
+    {"keys", V(PipelineOrder::kKeys)}, {"hand-offs", V(PipelineOrder::kHandOffs)}, {"all", V(PipelineOrder::kAll)}};
+constexpr Choice kNoFailoverChoices[] = {{"if-empty", V(NoFailover::kIfEmpty)}};
 constexpr Choice kVoterChoices[] = {{"primaries", V(ClusterVoters::kPrimaries)}, {"all", V(ClusterVoters::kAll)}};
-constexpr Choice kPropagationErrorChoices[] = {{"ignore", 0}, {"panic", 1}, {"panic-on-replicas", 2}};
+constexpr Choice kPropagationErrorChoices[] = {{"ignore", V(PropagationErrors::kIgnore)},
+                                               {"panic", V(PropagationErrors::kPanic)},
+                                               {"panic-on-replicas", V(PropagationErrors::kPanicOnReplicas)}};
 constexpr Choice kShutdownChoices[] = {{"default", 0},
                                        {"save", kShutdownSave},
                                        {"nosave", kShutdownNoSave},
@@ -79,8 +84,33 @@ constexpr Choice kTlsAuthChoices[] = {
 constexpr Choice kCertifiedUserChoices[] = {
     {"CN", V(CertifiedUser::kCommonName)}, {"URI", V(CertifiedUser::kUri)}, {"off", V(CertifiedUser::kNobody)}};
 constexpr Choice kConfigSaveChoices[] = {{"sync", 0}, {"best-effort", 1}};
-constexpr Choice kTimestampChoices[] = {{"legacy", 0}, {"iso8601", 1}, {"milliseconds", 2}};
+constexpr Choice kTimestampChoices[] = {{"legacy", V(LogTimestamp::kLegacy)},
+                                        {"iso8601", V(LogTimestamp::kIso8601)},
+                                        {"milliseconds", V(LogTimestamp::kMilliseconds)}};
 constexpr Choice kRdbVersionCheckChoices[] = {{"strict", 0}, {"relaxed", 1}};
+
+// Reasons that several ignored options share.
+constexpr std::string_view kKeepsTitle = "the container image's health check reads the original command line";
+constexpr std::string_view kForItsTests = "it serves only that server's own tests";
+constexpr std::string_view kNoPinning =
+    "Tessera divides its work among other threads; pin the process with taskset or a cpuset";
+constexpr std::string_view kNoFork = "snapshots and AOF rewrites never fork";
+constexpr std::string_view kSandbox =
+    "getfenv, setfenv and newproxy would break the sandbox; a script that uses them always fails";
+constexpr std::string_view kSyncedAside = "the disk thread syncs the file, so clients do not wait for it";
+constexpr std::string_view kOwnBatches = "Tessera sizes these batches itself";
+constexpr std::string_view kOtherArrays = "Tessera stores arrays in another structure";
+constexpr std::string_view kNotInInfo = "it only feeds statistics that Tessera does not collect";
+constexpr std::string_view kOneChannel =
+    "a replica has one connection, and its primary buffers the writes up to client-output-buffer-limit";
+constexpr std::string_view kNoTemplates =
+    "hashes have no templates here; value-compression shrinks repeated field names";
+constexpr std::string_view kBackupTool = "backups are made with tessera-cluster backup instead";
+constexpr std::string_view kPlainStream = "Tessera does not negotiate compression, so both sides use the plain stream";
+constexpr std::string_view kHotKeysStart = "HOTKEYS START takes these settings as arguments, as in Redis";
+constexpr std::string_view kOtherBuffers = "Tessera's reply buffers work differently";
+constexpr std::string_view kPlainTcp = "Tessera uses plain TCP, to which a Multipath TCP peer falls back";
+constexpr std::string_view kNoRdma = "Tessera has no RDMA transport; clients must use TCP";
 
 constexpr Option kOptions[] = {
     Heading("Network", Int<&Config::port>("port", "6379", 0, 65535)
@@ -94,6 +124,8 @@ constexpr Option kOptions[] = {
         .Described("Local address for connections to the primary and to other nodes."),
     String<&Config::unixsocket>("unixsocket", "", kImmutable | kEmptyIsUnset)
         .Described("Path of a Unix socket to listen on."),
+    String<&Config::unixsocketgroup>("unixsocketgroup", "", kImmutable | kEmptyIsUnset | kListedIfSet | kStrict)
+        .Described("Name or number of the group that owns the Unix socket."),
     Number<&Config::unixsocketperm>(Kind::kOctal, "unixsocketperm", "0", 0, 0777, kImmutable)
         .Described("Permissions of the Unix socket. 0 leaves them to the umask."),
     Int<&Config::tcp_backlog>("tcp-backlog", "511", 0, kIntMax, kImmutable)
@@ -104,8 +136,14 @@ constexpr Option kOptions[] = {
         .Described("Seconds of inactivity before TCP keepalive probes start. 0 disables them."),
     Int<&Config::maxclients>("maxclients", "10000", 1, UINT_MAX)
         .Described("Maximum number of simultaneous connections."),
-    Int<kNotYet>("socket-mark-id", "0", 0, UINT_MAX, kImmutable)
-        .Described("In Redis, a firewall mark for the listening socket."),
+    Int<&Config::maxclients_reserved>("maxclients-reserved", "0", 0, UINT_MAX, kListedIfSet | kStrict)
+        .Described("Part of maxclients that only clients from priority-subnets may use."),
+    String<&Config::priority_subnets>("priority-subnets", "", kMultiWord | kEmptyIsUnset | kListedIfSet | kStrict, {},
+                                      RefuseSubnets)
+        .Described("Addresses and subnets, such as 10.0.0.0/8, whose clients may use the reserved connections."),
+    Int<&Config::socket_mark_id>("socket-mark-id", "0", 0, UINT_MAX, kImmutable)
+        .Described("Firewall mark (SO_MARK) of the sockets that listen for clients and for the cluster bus. It needs "
+                   "CAP_NET_ADMIN. 0 means none."),
     Int<&Config::metrics_port>("metrics-port", "0", 0, 65535)
         .With(kNodeLocal)
         .Described("HTTP port for /metrics, /healthz and /readyz. 0 disables it."),
@@ -114,6 +152,9 @@ constexpr Option kOptions[] = {
         .Described("Addresses for metrics-port. If not set, those of bind are used."),
     Bool<&Config::protected_mode>("protected-mode", "yes")
         .Described("Accept only local clients while the default user has no password."),
+    Bool<&Config::maintenance_notifications>("maintenance-notifications", "yes", kListedIfSet)
+        .Described(
+            "Announce planned failovers and slot migrations to clients that have sent CLIENT MAINT_NOTIFICATIONS ON."),
     String<&Config::requirepass>("requirepass", "", kSensitive | kEmptyIsUnset)
         .Described("Password of the default user."),
     Memory<&Config::proto_max_bulk_len>("proto-max-bulk-len", "512mb", 1 << 20, kLongMax)
@@ -132,7 +173,9 @@ constexpr Option kOptions[] = {
         .Described("Number of threads for client I/O, including the main thread."),
     Bool<&Config::io_threads_always_active>("io-threads-always-active", "no", kHidden)
         .Described("For tests: use the I/O threads even when there is little work."),
-    Bool<kAlwaysSo>("io-threads-do-reads", "no", kImmutable).Described("I/O threads always read as well as write."),
+    Bool<kAlwaysSo>("io-threads-do-reads", "no", kImmutable)
+        .Described("In Redis, lets the I/O threads read requests.")
+        .IgnoredBecause("I/O threads always read as well as write"),
 
     Heading("Process and logging",
             Bool<&Config::daemonize>("daemonize", "no", kImmutable).Described("Run in the background.")),
@@ -141,6 +184,8 @@ constexpr Option kOptions[] = {
         .Described("Least severe kind of message that is logged."),
     Enum<&Config::log_format>("log-format", "legacy", kLogFormatChoices)
         .Described("Layout of log lines: legacy is Redis's, and logfmt is Valkey's."),
+    Enum<&Config::log_timestamp_format>("log-timestamp-format", "legacy", kTimestampChoices, kListedIfSet)
+        .Described("Format of the time in log lines. With logfmt and json, legacy means ISO 8601 in UTC."),
     Bool<&Config::hide_user_data_from_log>("hide-user-data-from-log", "no")
         .Described(
             "Keep the arguments and errors of failed commands, and the names of evicted clients, out of the log."),
@@ -150,10 +195,13 @@ constexpr Option kOptions[] = {
         .With(kNodeLocal)
         .Described("Working directory, which holds the RDB file, the AOF and nodes.conf."),
     Int<&Config::databases>("databases", "16", 1, kIntMax, kImmutable)
-        .Described("Number of databases outside cluster mode."),
-    Bool<kAlwaysSo>("always-show-logo", "no", kImmutable).Described("The log never shows a logo."),
-    Bool<kNotYet>("set-proc-title", "yes", kImmutable)
-        .Described("In Redis, changes the process title. Tessera keeps the command line."),
+        .Described("Number of databases outside cluster mode, and in a cluster with proxy-port."),
+    Bool<kAlwaysSo>("always-show-logo", "no", kImmutable)
+        .Described("In Redis, prints the logo into log files too.")
+        .IgnoredBecause("Tessera has no logo"),
+    Bool<kIgnored>("set-proc-title", "yes", kImmutable)
+        .Described("In Redis, changes the process title.")
+        .IgnoredBecause(kKeepsTitle),
     String<&Config::redis_version>("redis-version", kRedisVersion, kImmutable, {}, RefuseVersion)
         .Described("Redis version reported by INFO, HELLO and scripts."),
     String<&Config::availability_zone>("availability-zone", "", kEmptyIsUnset)
@@ -167,11 +215,14 @@ constexpr Option kOptions[] = {
     Bool<&Config::import_mode>("import-mode", "no")
         .With(kNodeLocal)
         .Described("Suspend active expiry and eviction while a tool imports data (see CLIENT IMPORT-SOURCE)."),
-    String<kNotYet>("proc-title-template", "{title} {listen-addr} {server-mode}", 0, {}, RefuseProcTitleTemplate)
-        .Described("In Redis, the format of the process title."),
+    String<kIgnored>("proc-title-template", "{title} {listen-addr} {server-mode}", 0, {}, RefuseProcTitleTemplate)
+        .Described("In Redis, the format of the process title.")
+        .IgnoredBecause(kKeepsTitle),
     Clamped(Int<&Config::hz>("hz", "10", 0, kIntMax), 1, 500)
         .Described("Only reported in INFO. Periodic tasks always run ten times a second."),
-    Bool<kAlwaysSo>("dynamic-hz", "yes").Described("The rate of periodic tasks is fixed."),
+    Bool<kAlwaysSo>("dynamic-hz", "yes")
+        .Described("In Redis, runs periodic tasks more often with many clients.")
+        .IgnoredBecause("periodic tasks always run ten times a second"),
     Int<&Config::shutdown_timeout>("shutdown-timeout", "10", 0, kIntMax)
         .Described("Seconds that a shutdown may wait for replicas and for a hand-over. 0 skips both."),
     FlagSet<&Config::shutdown_on_sigint>("shutdown-on-sigint", "default", kShutdownChoices, RefuseShutdownFlags)
@@ -193,26 +244,36 @@ constexpr Option kOptions[] = {
     Enum<&Config::supervised>("supervised", "no", kSupervisedChoices, kImmutable)
         .Described("Report the server's state to systemd. auto does so if systemd is detected; upstart is ignored."),
     Bool<kReadAsText>("crash-log-enabled", "yes").Described("Log a report with a stack trace when the server crashes."),
-    Bool<kNotYet>("crash-memcheck-enabled", "yes").Described("In Redis, tests the memory after a crash."),
-    Bool<kNotYet>("use-exit-on-panic", "no", kHidden)
-        .Described("In Redis, exits instead of aborting after a failed assertion."),
-    Int<kNotYet>("watchdog-period", "0", 0, kIntMax, kHidden)
-        .Described("In Redis, logs a stack trace when the server stalls."),
-    Bool<kAlwaysSo>("disable-thp", "yes", kImmutable).Described("Transparent huge pages are always disabled."),
+    Bool<kIgnored>("crash-memcheck-enabled", "yes")
+        .Described("In Redis, tests the memory after a crash.")
+        .IgnoredBecause("the crash report has no memory test, which would delay the restart"),
+    Bool<kIgnored>("use-exit-on-panic", "no", kHidden)
+        .Described("In Redis, exits instead of aborting after a failed assertion.")
+        .IgnoredBecause(kForItsTests),
+    Int<kIgnored>("watchdog-period", "0", 0, kIntMax, kHidden)
+        .Described("In Redis, logs a stack trace when the server stalls.")
+        .IgnoredBecause("it is an aid for Redis's developers; LATENCY and SLOWLOG report stalls"),
+    Bool<kReadAsText>("disable-thp", "yes", kImmutable).Described("Disable transparent huge pages for this process."),
     Enum<&Config::oom_score_adj>("oom-score-adj", "no", kOomScoreAdjChoices)
         .Described("Set the process's score for the kernel's OOM killer from oom-score-adj-values, relative to the "
                    "initial score or as an absolute value."),
     String<&Config::oom_score_adj_values>("oom-score-adj-values", "0 200 800", kMultiWord, {}, RefuseOomScoreAdjValues)
         .Described("OOM scores for a primary, a replica and a child process. The third is unused."),
-    String<kNotYet>("server_cpulist", "", kImmutable | kEmptyIsUnset, "server-cpulist")
-        .Described("In Redis, pins the main and I/O threads to CPUs."),
-    String<kNotYet>("bio_cpulist", "", kImmutable | kEmptyIsUnset, "bio-cpulist")
-        .Described("In Redis, pins the background threads to CPUs."),
-    String<kNotYet>("aof_rewrite_cpulist", "", kImmutable | kEmptyIsUnset, "aof-rewrite-cpulist")
-        .Described("In Redis, pins the AOF rewrite process to CPUs."),
-    String<kNotYet>("bgsave_cpulist", "", kImmutable | kEmptyIsUnset, "bgsave-cpulist")
-        .Described("In Redis, pins the BGSAVE process to CPUs."),
-    String<kNotYet>("ignore-warnings", "").Described("In Redis, suppresses named startup checks."),
+    String<kIgnored>("server_cpulist", "", kImmutable | kEmptyIsUnset, "server-cpulist")
+        .Described("In Redis, pins the main and I/O threads to CPUs.")
+        .IgnoredBecause(kNoPinning),
+    String<kIgnored>("bio_cpulist", "", kImmutable | kEmptyIsUnset, "bio-cpulist")
+        .Described("In Redis, pins the background threads to CPUs.")
+        .IgnoredBecause(kNoPinning),
+    String<kIgnored>("aof_rewrite_cpulist", "", kImmutable | kEmptyIsUnset, "aof-rewrite-cpulist")
+        .Described("In Redis, pins the AOF rewrite process to CPUs.")
+        .IgnoredBecause(kNoFork),
+    String<kIgnored>("bgsave_cpulist", "", kImmutable | kEmptyIsUnset, "bgsave-cpulist")
+        .Described("In Redis, pins the BGSAVE process to CPUs.")
+        .IgnoredBecause(kNoFork),
+    String<kIgnored>("ignore-warnings", "")
+        .Described("In Redis, suppresses named startup checks.")
+        .IgnoredBecause("those checks concern forked snapshots, which Tessera does not make"),
     String<&Config::locale_collate>("locale-collate", "", 0, {}, RefuseLocale)
         .Described("Locale for SORT ALPHA. If not set, the environment's locale is used."),
 
@@ -235,23 +296,34 @@ constexpr Option kOptions[] = {
     Int<&Config::lfu_decay_time>("lfu-decay-time", "1", 0, kIntMax)
         .Described("Idle minutes after which a key's LFU counter drops by one. 0 means never."),
     Int<kAlwaysSo>("active-expire-effort", "1", 1, 10)
-        .Described("Expired keys are found without sampling, so there is no effort to tune."),
-    Bool<kAlwaysSo>("activerehashing", "yes").Described("Hash tables are always resized incrementally."),
+        .Described("In Redis, how hard the server samples for expired keys.")
+        .IgnoredBecause("expired keys are found without sampling"),
+    Bool<kAlwaysSo>("activerehashing", "yes")
+        .Described("In Redis, resizes hash tables in idle time.")
+        .IgnoredBecause("hash tables are always resized incrementally"),
+    String<&Config::hash_seed>("hash-seed", "", kImmutable | kEmptyIsUnset | kListedIfSet)
+        .Described("Seed of the hash function. A SCAN cursor is valid on all Tessera servers with the same seed, also "
+                   "after a restart or a failover. Keep it secret. If not set, it is random."),
     Bool<&Config::lazyfree_lazy_eviction>("lazyfree-lazy-eviction", "no")
         .Described("Propagate evictions as UNLINK instead of DEL."),
     Bool<&Config::lazyfree_lazy_expire>("lazyfree-lazy-expire", "no")
         .Described("Propagate expirations as UNLINK instead of DEL."),
     Bool<&Config::lazyfree_lazy_server_del>("lazyfree-lazy-server-del", "no")
         .Described("Propagate the implicit deletions of commands such as SPOP and RESTORE as UNLINK instead of DEL."),
-    Bool<kAlwaysSo>("lazyfree-lazy-user-del", "no").Described("DEL always frees large values in the background."),
+    Bool<kAlwaysSo>("lazyfree-lazy-user-del", "no")
+        .Described("In Redis, makes DEL work like UNLINK.")
+        .IgnoredBecause("DEL always frees large values in the background"),
     Bool<&Config::lazyfree_lazy_user_flush>("lazyfree-lazy-user-flush", "no")
         .Described("Make FLUSHALL and FLUSHDB reply before the memory is freed, as with ASYNC."),
     Special("notify-keyspace-events", "", kNotifyKeyspaceEventsOption)
         .With(kUniform)
         .Described("Letters that select the keyspace events to publish, such as KEA. If not set, none are published."),
     Enum<kAlwaysSo>("sanitize-dump-payload", "no", kSanitizeChoices)
-        .Described("RESTORE payloads are always validated in depth."),
-    Bool<kNotYet>("jemalloc-bg-thread", "yes").Described("In Redis, lets a jemalloc thread release unused memory."),
+        .Described("In Redis, validates RESTORE payloads in depth.")
+        .IgnoredBecause("they are always validated in depth"),
+    Bool<kIgnored>("jemalloc-bg-thread", "yes")
+        .Described("In Redis, lets a jemalloc thread release unused memory.")
+        .IgnoredBecause("the server returns unused memory itself; see memory-compaction"),
     Bool<&Config::memory_compaction>("memory-compaction", "yes")
         .Described("Return fragmented memory to the system, and keep the server within its container's limit."),
     Bool<&Config::activedefrag>("activedefrag", "no")
@@ -269,7 +341,8 @@ constexpr Option kOptions[] = {
     Int<&Config::active_defrag_cycle_us>("active-defrag-cycle-us", "500", 0, 100000, kListedIfSet)
         .Described("Longest time in microseconds that compaction keeps clients waiting, unless memory is running out."),
     Int<kAlwaysSo>("active-defrag-max-scan-fields", "1000", 1, kLongMax)
-        .Described("Large values are always compacted in steps."),
+        .Described("In Redis, the size from which a value is defragmented in steps.")
+        .IgnoredBecause("large values are always compacted in steps"),
     Bool<&Config::compaction_stress>("compaction-stress", "no", kHidden)
         .Described("For tests: compact all the time, and move every block."),
     Bool<&Config::value_compression>("value-compression", "no")
@@ -324,11 +397,15 @@ constexpr Option kOptions[] = {
             .Described("Record commands that take at least this many microseconds in the slow log. -1 disables it.")),
     Int<&Config::slowlog_max_len>("slowlog-max-len", "128", 0, kLongMax, 0, "commandlog-slow-execution-max-len")
         .Described("Number of entries that the slow log keeps."),
-    Int<&Config::commandlog_request_larger_than>("commandlog-request-larger-than", "1048576", -1, kLongMax)
+    Int<&Config::slowlog_entry_max_argc>("slowlog-entry-max-argc", "32", 2, kIntMax, kListedIfSet)
+        .Described("Most arguments that an entry of SLOWLOG or COMMANDLOG keeps."),
+    Int<&Config::slowlog_entry_max_string_len>("slowlog-entry-max-string-len", "128", 1, kLongMax, kListedIfSet)
+        .Described("Most bytes that such an entry keeps of each argument."),
+    Int<&Config::commandlog_request_larger_than>("commandlog-request-larger-than", "1048576", -1, kLongMax, kTakesUnits)
         .Described("Record requests above this many bytes in COMMANDLOG. -1 disables this."),
     Int<&Config::commandlog_large_request_max_len>("commandlog-large-request-max-len", "128", 0, kLongMax)
         .Described("Number of large requests that COMMANDLOG keeps."),
-    Int<&Config::commandlog_reply_larger_than>("commandlog-reply-larger-than", "1048576", -1, kLongMax)
+    Int<&Config::commandlog_reply_larger_than>("commandlog-reply-larger-than", "1048576", -1, kLongMax, kTakesUnits)
         .Described("Record replies above this many bytes in COMMANDLOG. -1 disables this."),
     Int<&Config::commandlog_large_reply_max_len>("commandlog-large-reply-max-len", "128", 0, kLongMax)
         .Described("Number of large replies that COMMANDLOG keeps."),
@@ -345,8 +422,12 @@ constexpr Option kOptions[] = {
         .With(kUniform)
         .Described("The interpreter for scripts and functions. lua is Lua 5.1, as in Redis; code that only LuaJIT "
                    "compiles still runs in LuaJIT. luajit runs everything in LuaJIT."),
-    Bool<kNotYet>("lua-enable-deprecated-api", "no", kImmutable | kHidden)
-        .Described("In Redis, exposes deprecated Lua functions to scripts."),
+    Number<&Config::maxmemory_scripts>(Kind::kMemoryOrPercent, "maxmemory-scripts", "0", -100, kLongMax, kListedIfSet)
+        .Described("Size of the cached scripts above which EVAL evicts its least recently used ones, in bytes or as a "
+                   "percentage of maxmemory. 0 means no limit."),
+    Bool<kIgnored>("lua-enable-deprecated-api", "no", kImmutable | kHidden)
+        .Described("In Redis, exposes deprecated Lua functions to scripts.")
+        .IgnoredBecause(kSandbox),
 
     Heading("Snapshots", Special("save", "3600 1 300 100 60 10000", kSaveOption, kMultiWord)
                              .Described("Pairs of seconds and changes. A snapshot is saved when both numbers of any "
@@ -360,10 +441,16 @@ constexpr Option kOptions[] = {
         .Described("Write a checksum at the end of RDB files, and verify it when loading."),
     Bool<&Config::stop_writes_on_bgsave_error>("stop-writes-on-bgsave-error", "yes")
         .Described("Refuse writes with MISCONF while save points are set and the last background save has failed."),
-    Bool<kNotYet>("rdb-del-sync-files", "no")
-        .Described("In Redis, deletes the RDB files of replication on servers without persistence."),
+    Bool<&Config::rdb_del_sync_files>("rdb-del-sync-files", "no")
+        .Described(
+            "Leave no RDB file after a full synchronisation, if the replica has neither save points nor an AOF."),
+    String<&Config::preload_file>("preload-file", "", kImmutable | kEmptyIsUnset | kListedIfSet | kStrict, {},
+                                  RefusePreloadFile)
+        .Described("Load rdb:PATH or aof:PATH at each start, instead of the files in dir. An AOF is named by its "
+                   "manifest, or is a single file."),
     Bool<kAlwaysSo>("rdb-save-incremental-fsync", "yes")
-        .Described("In Redis, syncs an RDB file in steps. Tessera syncs it once, on the disk thread."),
+        .Described("In Redis, syncs an RDB file in steps.")
+        .IgnoredBecause(kSyncedAside),
     Int<&Config::rdb_key_save_delay>("rdb-key-save-delay", "0", INT_MIN, kIntMax, kHidden)
         .Described("For tests: microseconds to wait after each saved key."),
 
@@ -386,14 +473,20 @@ constexpr Option kOptions[] = {
         .Described("Do not rewrite the AOF automatically below this size."),
     Bool<&Config::aof_load_truncated>("aof-load-truncated", "yes")
         .Described("Cut off an incomplete end of the AOF at startup instead of refusing to start."),
+    Int<&Config::aof_load_corrupt_tail_max_size>("aof-load-corrupt-tail-max-size", "0", 0, kLongMax, kListedIfSet)
+        .Described("If the AOF is malformed within this many bytes of its end, cut it there at startup instead of "
+                   "refusing to start. A wrong checksum still stops the start."),
     Bool<&Config::aof_use_rdb_preamble>("aof-use-rdb-preamble", "yes")
         .Described(
             "Write the AOF's base file as an RDB instead of as commands. A dataset with functions always uses RDB."),
     Bool<&Config::aof_timestamp_enabled>("aof-timestamp-enabled", "no")
         .Described("Write timestamp annotations into the AOF."),
     Bool<kAlwaysSo>("aof-rewrite-incremental-fsync", "yes")
-        .Described("In Redis, syncs a rewritten AOF in steps. Tessera syncs it once, on the disk thread."),
-    Bool<kNotYet>("aof-disable-auto-gc", "no").Described("In Redis, keeps obsolete AOF files, for tests."),
+        .Described("In Redis, syncs a rewritten AOF in steps.")
+        .IgnoredBecause(kSyncedAside),
+    Bool<kIgnored>("aof-disable-auto-gc", "no")
+        .Described("In Redis, keeps obsolete AOF files, for tests.")
+        .IgnoredBecause(kForItsTests),
 
     Heading("Replication",
             Special("replicaof", "no one", kReplicaOfOption, kImmutable | kMultiWord, "slaveof")
@@ -409,12 +502,14 @@ constexpr Option kOptions[] = {
     Bool<&Config::replica_ignore_maxmemory>("replica-ignore-maxmemory", "yes", 0, "slave-ignore-maxmemory")
         .Described("Leave eviction to the primary while this server is a replica."),
     Bool<kAlwaysSo>("replica-lazy-flush", "no", 0, "slave-lazy-flush")
-        .Described("A replica always frees its old data in the background."),
+        .Described("In Redis, frees a replica's old data in the background.")
+        .IgnoredBecause("a replica always frees it in the background"),
     Bool<&Config::replica_announced>("replica-announced", "yes")
         .With(kNodeLocal)
         .Described("Reported in INFO for Sentinel: whether clients should be told about this replica."),
     Bool<kAlwaysSo>("replica-ignore-disk-write-errors", "no")
-        .Described("A replica always keeps applying writes when its disk fails."),
+        .Described("In Redis, keeps a replica running when its disk fails.")
+        .IgnoredBecause("such a replica always keeps its copy in memory current, and elections avoid it"),
     Int<&Config::replica_priority>("replica-priority", "100", 0, kIntMax, 0, "slave-priority")
         .With(kNodeLocal)
         .Described("Reported in INFO for Sentinel, which prefers lower values and never promotes 0. Cluster elections "
@@ -435,7 +530,8 @@ constexpr Option kOptions[] = {
     Enum<&Config::repl_diskless_load>("repl-diskless-load", "disabled", kReplDisklessLoadChoices, kDenyLoading)
         .Described("Where a replica holds the primary's snapshot until it is complete: in a file (disabled), in memory "
                    "if it has no keys (on-empty-db), or always in memory (the other values). With value-compression "
-                   "and maxmemory, it uses a file if dir is writable."),
+                   "and maxmemory, it uses a file if dir is writable. With swapdb, clients read the old data while the "
+                   "new data loads."),
     Bool<&Config::repl_disable_tcp_nodelay>("repl-disable-tcp-nodelay", "no")
         .Described("Let the kernel combine small packets to replicas, which saves bandwidth and adds delay."),
     Int<&Config::repl_ping_replica_period>("repl-ping-replica-period", "10", 1, kIntMax, 0, "repl-ping-slave-period")
@@ -464,9 +560,9 @@ constexpr Option kOptions[] = {
         .With(kNodeLocal)
         .Described("Whether this replica may join the in-sync set. Writes never wait for a replica that may not, and "
                    "it is not elected."),
-    Enum<kNotYet>("propagation-error-behavior", "ignore", kPropagationErrorChoices)
-        .Described(
-            "In Redis, can stop the server when a replicated command fails. Tessera logs and counts such failures."),
+    Enum<&Config::propagation_error_behavior>("propagation-error-behavior", "ignore", kPropagationErrorChoices)
+        .Described("What to do when a command from the primary or the AOF fails: log and count it, exit, or exit only "
+                   "as a read-only replica."),
 
     Heading("Cluster",
             Bool<&Config::cluster_enabled>("cluster-enabled", "no", kImmutable).Described("Run as a cluster node.")),
@@ -483,7 +579,7 @@ constexpr Option kOptions[] = {
                    "means no limit."),
     Int<&Config::cluster_databases>("cluster-databases", "1", 1, kClusterDatabasesMax, kImmutable)
         .With(kUniform)
-        .Described("Number of databases in cluster mode."),
+        .Described("Number of databases in cluster mode. Unless it is set, a cluster with proxy-port uses databases."),
     Int<&Config::cluster_port>("cluster-port", "0", 0, 65535, kImmutable)
         .Described("Port of the cluster bus. 0 means the client port + 10000."),
     Int<&Config::cluster_replica_validity_factor>("cluster-replica-validity-factor", "10", 0, kIntMax, 0,
@@ -498,15 +594,27 @@ constexpr Option kOptions[] = {
     Bool<&Config::cluster_require_full_coverage>("cluster-require-full-coverage", "yes")
         .With(kUniform)
         .Described("Refuse commands for all slots while any slot is not served."),
-    Bool<&Config::cluster_replica_no_failover>("cluster-replica-no-failover", "no", 0, "cluster-slave-no-failover")
+    WithSynonyms(
+        Bool<&Config::cluster_replica_no_failover>("cluster-replica-no-failover", "no", 0, "cluster-slave-no-failover"),
+        kNoFailoverChoices)
         .With(kNodeLocal)
-        .Described("Never let this replica take over automatically. CLUSTER FAILOVER still works."),
+        .Described("Never let this replica take over automatically. With if-empty, that holds only until it has "
+                   "received data. CLUSTER FAILOVER still works."),
+    Int<&Config::cluster_replica_priority>("cluster-replica-priority", "0", 0, kIntMax, kListedIfSet | kNodeLocal)
+        .Described("Among replicas with the same data, the one with the lowest value takes over."),
+    Int<&Config::cluster_manual_failover_timeout>("cluster-manual-failover-timeout", "5000", 1, kIntMax, kListedIfSet)
+        .Described("Milliseconds after which CLUSTER FAILOVER gives up. The lower of the primary's and the replica's "
+                   "value applies."),
+    Int<&Config::cluster_blacklist_ttl>("cluster-blacklist-ttl", "60", 0, kLongMax, kListedIfSet)
+        .Described(
+            "Seconds for which gossip cannot bring back a node after CLUSTER FORGET. More than a day counts as a day."),
     Bool<&Config::cluster_allow_reads_when_down>("cluster-allow-reads-when-down", "no")
         .Described("Serve reads for this node's slots while the cluster is down."),
     Bool<&Config::cluster_allow_pubsubshard_when_down>("cluster-allow-pubsubshard-when-down", "yes")
         .Described("Serve sharded pub/sub for this node's slots while the cluster is down."),
     Memory<&Config::cluster_link_sendbuf_limit>("cluster-link-sendbuf-limit", "0", 0, UINT64_MAX)
-        .Described("Close a cluster bus link whose unsent data exceeds this size. 0 means no limit."),
+        .Described("Close a cluster bus link whose unsent data exceeds this size. 0 means an eighth of the memory, "
+                   "between 32 and 256 MB, plus the largest waiting message."),
     Memory<&Config::cluster_slot_migration_handoff_max_lag_bytes>("cluster-slot-migration-handoff-max-lag-bytes",
                                                                   "1048576", 1, UINT64_MAX)
         .Described("An atomic slot migration pauses writes for the hand-over when less than this remains to be sent."),
@@ -568,6 +676,12 @@ constexpr Option kOptions[] = {
     Bool<&Config::cluster_replace_lost_shards>("cluster-replace-lost-shards", "no")
         .Described("With cluster-shards, give up the data of a shard once new nodes have the names of all its nodes. "
                    "For caches without volumes."),
+    Bool<&Config::cluster_colocate_slots>("cluster-colocate-slots", "yes")
+        .Described("With cluster-shards, move slots that requests on proxy-port use together onto one shard. It takes "
+                   "effect only while all nodes have it on."),
+    Int<&Config::cluster_colocate_max_imbalance>("cluster-colocate-max-imbalance", "10", 0, 100)
+        .Described("Percentage by which a shard may exceed an equal share of the slots when it takes slots that are "
+                   "used together."),
     Enum<&Config::cluster_preferred_endpoint_type>("cluster-preferred-endpoint-type", "ip", kEndpointChoices)
         .Described("Kind of address in redirections and in CLUSTER SLOTS."),
     Enum<&Config::cluster_voters>("cluster-voters", "primaries", kVoterChoices)
@@ -583,6 +697,8 @@ constexpr Option kOptions[] = {
         .Described("How long a request on proxy-port waits for a shard without a primary, in milliseconds."),
     Memory<&Config::proxy_max_transfer>("proxy-max-transfer", "64mb", 1 << 10, 512 << 20)
         .Described("Maximum size of the values that one command on proxy-port copies between slots."),
+    Enum<&Config::proxy_pipeline_order>("proxy-pipeline-order", "hand-offs", kPipelineOrderChoices)
+        .Described("Which commands of a pipeline wait for earlier ones on other shards."),
     Bool<&Config::proxy_atomic_multi_key>("proxy-atomic-multi-key", "yes")
         .Described("Whether MGET, MSET, DEL and the like are atomic across slots. Otherwise they take one round trip."),
 
@@ -639,7 +755,8 @@ constexpr Option kOptions[] = {
     Enum<&Config::tls_auth_clients_user>("tls-auth-clients-user", "off", kCertifiedUserChoices)
         .Described("Field of a client's certificate that names its ACL user."),
     Int<kAlwaysSo>("tls-auto-reload-interval", "0", 0, kIntMax, kHidden)
-        .Described("Certificate files are always checked for changes every second."),
+        .Described("In Valkey, how often certificates are reloaded.")
+        .IgnoredBecause("the files are always checked for changes every second"),
     Bool<&Config::tls_prefer_server_ciphers>("tls-prefer-server-ciphers", "no")
         .Described("Choose the cipher by the server's order of preference instead of the client's."),
     Bool<&Config::tls_session_caching>("tls-session-caching", "yes").Described("Let clients resume TLS sessions."),
@@ -652,6 +769,17 @@ constexpr Option kOptions[] = {
     String<&Config::tls_key_file_pass>("tls-key-file-pass", "", kEmptyIsUnset | kSensitive)
         .With(kNodeLocal)
         .Described("Passphrase of tls-key-file."),
+    String<&Config::tls_alt_cert_file>("tls-alt-cert-file", "", kEmptyIsUnset | kListedIfSet | kStrict)
+        .With(kNodeLocal)
+        .Described(
+            "Second certificate of the server, with another key algorithm. Each client gets one that it supports."),
+    String<&Config::tls_alt_key_file>("tls-alt-key-file", "", kEmptyIsUnset | kListedIfSet | kStrict)
+        .With(kNodeLocal)
+        .Described("Private key of tls-alt-cert-file."),
+    String<&Config::tls_alt_key_file_pass>("tls-alt-key-file-pass", "",
+                                           kEmptyIsUnset | kListedIfSet | kStrict | kSensitive)
+        .With(kNodeLocal)
+        .Described("Passphrase of tls-alt-key-file."),
     String<&Config::tls_client_cert_file>("tls-client-cert-file", "", kEmptyIsUnset)
         .With(kNodeLocal)
         .Described("Certificate for outgoing connections. If not set, tls-cert-file is used."),
@@ -676,104 +804,183 @@ constexpr Option kOptions[] = {
         .Described("OpenSSL cipher list for TLS 1.2 and earlier."),
     String<&Config::tls_ciphersuites>("tls-ciphersuites", "", kEmptyIsUnset)
         .Described("OpenSSL cipher suites for TLS 1.3."),
+    String<&Config::tls_groups>("tls-groups", "", kEmptyIsUnset | kListedIfSet | kStrict)
+        .Described("OpenSSL groups for the key exchange, such as X25519:P-256."),
+    String<&Config::tls_expected_peer_name>("tls-expected-peer-name", "", kEmptyIsUnset | kListedIfSet | kStrict, {},
+                                            RefusePeerNames)
+        .Described("Host names, separated by spaces. The certificate of a cluster node, and of each server that this "
+                   "one connects to, must have one of them."),
+    Bool<&Config::cluster_bus_port_protected_mode>("cluster-bus-port-protected-mode", "no", kListedIfSet | kStrict)
+        .Described("Refuse to run with a cluster bus that accepts connections without TLS."),
 
     Heading("Accepted for Redis 8 and Valkey 9",
-            Int<kNotYet>("max-new-connections-per-cycle", "10", 1, 1000, kListedIfSet)
-                .Described("In Redis and Valkey, limits the connections accepted per loop iteration.")),
-    Int<kNotYet>("max-new-tls-connections-per-cycle", "1", 1, 1000, kListedIfSet)
-        .Described("In Redis and Valkey, limits the TLS connections accepted per loop iteration."),
-    Int<kNotYet>("prefetch-batch-max-size", "16", 0, 128, kListedIfSet)
-        .Described("In Redis and Valkey, the number of keys prefetched together."),
-    Int<kNotYet>("aof-load-corrupt-tail-max-size", "0", 0, kLongMax, kListedIfSet)
-        .Described("In Redis, how much of a damaged AOF end may be discarded."),
-    Int<kNotYet>("array-slice-size", "4096", 256, 65536, kListedIfSet)
-        .Described("In Redis, tunes the storage of arrays."),
-    Int<kNotYet>("array-sparse-kmax", "10", 0, 256, kListedIfSet)
-        .Described("In Redis, tunes the storage of sparse arrays."),
-    Int<kNotYet>("array-sparse-kmin", "5", 0, 256, kListedIfSet)
-        .Described("In Redis, tunes the storage of sparse arrays."),
-    Int<kNotYet>("cluster-compatibility-sample-ratio", "0", 0, 100, kListedIfSet)
-        .Described("In Redis, samples commands that would fail in cluster mode."),
-    Int<kNotYet>("cluster-slot-migration-max-archived-tasks", "32", 1, kIntMax, kHidden)
-        .Described("In Redis, the number of finished migrations kept. Use cluster-slot-migration-log-max-len."),
-    Int<kNotYet>("cluster-slot-migration-sync-buffer-drain-timeout", "60000", 0, kLongMax, kHidden)
-        .Described("In Redis, a time limit for the target of a slot migration to catch up."),
-    Bool<kNotYet>("key-memory-histograms", "no", kListedIfSet)
-        .Described("In Redis, collects histograms of memory per key."),
-    Bool<kNotYet>("lazyexpire-nested-arbitrary-keys", "yes", kHidden)
-        .Described("In Redis, controls the expiry of keys that SCAN and RANDOMKEY find in a transaction or script."),
-    Int<kNotYet>("lookahead", "16", 1, kIntMax, kListedIfSet)
-        .Described("In Redis, the number of pipelined commands parsed ahead."),
-    Bool<kNotYet>("repl-rdb-channel", "yes", kHidden)
-        .Described("In Redis, sends the snapshot to a replica over a second connection."),
-    Memory<kNotYet>("replica-full-sync-buffer-limit", "0", 0, kLongMax, kListedIfSet)
-        .Described("In Redis, limits the writes that a replica buffers during a full synchronisation."),
-    Int<kNotYet>("slowlog-entry-max-argc", "32", 2, kIntMax, kListedIfSet)
-        .Described("In Redis, limits the arguments kept in a slow log entry."),
-    Int<kNotYet>("slowlog-entry-max-string-len", "128", 1, kLongMax, kListedIfSet)
-        .Described("In Redis, limits the length of the arguments in a slow log entry."),
-    Bool<kNotYet>("vset-force-single-threaded-execution", "no", kListedIfSet)
-        .Described("In Redis, keeps vector set commands on the main thread."),
-    Int<kNotYet>("hash-min-template-entries", "0", 0, kLongMax, kListedIfSet)
-        .Described("In Redis, tunes when hashes share their field names."),
-    Int<kNotYet>("hash-max-template-entries", "0", 0, kLongMax, kListedIfSet)
-        .Described("In Redis, tunes when hashes share their field names."),
-    Int<kNotYet>("hash-rdb-load-min-template-entries", "0", 0, kLongMax, kListedIfSet)
-        .Described("In Redis, tunes when hashes share their field names."),
-    Int<kNotYet>("hash-rdb-load-max-template-entries", "0", 0, kLongMax, kListedIfSet)
-        .Described("In Redis, tunes when hashes share their field names."),
-    Int<kNotYet>("hash-rdb-load-template-disassembly-threshold", "0", 0, kLongMax, kListedIfSet)
-        .Described("In Redis, tunes when hashes share their field names."),
-    Enum<kNotYet>("bgsave-default-method", "fork", kBgsaveMethodChoices, kListedIfSet)
-        .Described("In Valkey, whether BGSAVE forks. Tessera's never does."),
-    Bool<kNotYet>("forkless-infrastructure-enabled", "no", kImmutable | kListedIfSet)
-        .Described("In Valkey, allows snapshots without a fork."),
-    String<kNotYet>("repl-compression", "no", kListedIfSet).Described("In Valkey, compresses the replication stream."),
-    Int<kNotYet>("cluster-blacklist-ttl", "60", 0, kLongMax, kListedIfSet)
-        .Described("In Valkey, how long a forgotten node cannot rejoin."),
-    Enum<kNotYet>("cluster-config-save-behavior", "sync", kConfigSaveChoices, kListedIfSet)
-        .Described("In Valkey, whether a failure to save nodes.conf stops the server."),
-    Int<kNotYet>("cluster-manual-failover-timeout", "5000", 1, kIntMax, kListedIfSet)
-        .Described("In Valkey, the time limit of a manual failover. Tessera's is five seconds."),
-    Int<kNotYet>("cluster-message-gossip-perc", "10", 1, 100, kHidden)
-        .Described("In Valkey, the share of nodes described in each gossip message."),
-    String<kNotYet>("debug-context", "", kHidden | kEmptyIsUnset).Described("In Valkey, a label for debugging."),
-    Bool<kNotYet>("dual-channel-replication-enabled", "no", kListedIfSet)
-        .Described("In Valkey, sends the snapshot to a replica over a second connection."),
-    Bool<kNotYet>("enable-debug-assert", "no", kImmutable | kHidden)
-        .Described("In Valkey, turns on additional assertions."),
-    Bool<kNotYet>("extended-redis-compatibility", "no", kListedIfSet)
-        .Described("In Valkey, makes the server call itself Redis. Tessera always reports a Redis version."),
-    String<kNotYet>("hash-seed", "", kImmutable | kEmptyIsUnset | kListedIfSet)
-        .Described("In Valkey, fixes the seed of the hash function."),
-    Enum<kNotYet>("log-timestamp-format", "legacy", kTimestampChoices, kListedIfSet)
-        .Described("In Valkey, the format of timestamps in the log."),
-    Bool<kNotYet>("lua-enable-insecure-api", "no", kProtected | kHidden)
-        .Described("In Valkey, exposes deprecated Lua functions to scripts."),
-    Int<kNotYet>("min-io-threads-avoid-copy-reply", "7", 0, kIntMax, kHidden)
-        .Described("In Valkey, tunes when replies are sent without copying."),
-    Int<kNotYet>("min-string-size-avoid-copy-reply", "16384", 0, kIntMax, kHidden)
-        .Described("In Valkey, tunes when replies are sent without copying."),
-    Int<kNotYet>("min-string-size-avoid-copy-reply-threaded", "65536", 0, kIntMax, kHidden)
-        .Described("In Valkey, tunes when replies are sent without copying."),
-    Bool<kNotYet>("mptcp", "no", kImmutable | kListedIfSet).Described("In Valkey, accepts Multipath TCP connections."),
-    Enum<kNotYet>("rdb-version-check", "strict", kRdbVersionCheckChoices, kListedIfSet)
-        .Described("In Valkey, whether to try loading RDB files of unknown versions."),
-    String<kNotYet>("rdma-bind", "", kMultiWord | kEmptyIsUnset | kListedIfSet)
+            Int<kIgnored>("max-new-connections-per-cycle", "10", 1, 1000, kListedIfSet)
+                .Described("In Redis and Valkey, limits the connections accepted per loop iteration.")
+                .IgnoredBecause("a listener accepts one connection at a time, between other events")),
+    Int<kIgnored>("max-new-tls-connections-per-cycle", "1", 1, 1000, kListedIfSet)
+        .Described("In Redis and Valkey, limits the TLS connections accepted per loop iteration.")
+        .IgnoredBecause("TLS handshakes run on their own threads"),
+    Int<kIgnored>("prefetch-batch-max-size", "16", 0, 128, kListedIfSet)
+        .Described("In Redis and Valkey, the number of keys prefetched together.")
+        .IgnoredBecause(kOwnBatches),
+    Int<kIgnored>("array-slice-size", "4096", 256, 65536, kListedIfSet)
+        .Described("In Redis, tunes the storage of arrays.")
+        .IgnoredBecause(kOtherArrays),
+    Int<kIgnored>("array-sparse-kmax", "10", 0, 256, kListedIfSet)
+        .Described("In Redis, tunes the storage of sparse arrays.")
+        .IgnoredBecause(kOtherArrays),
+    Int<kIgnored>("array-sparse-kmin", "5", 0, 256, kListedIfSet)
+        .Described("In Redis, tunes the storage of sparse arrays.")
+        .IgnoredBecause(kOtherArrays),
+    Int<kIgnored>("cluster-compatibility-sample-ratio", "0", 0, 100, kListedIfSet)
+        .Described("In Redis, samples commands that would fail in cluster mode.")
+        .IgnoredBecause(kNotInInfo),
+    Int<kIgnored>("cluster-slot-migration-max-archived-tasks", "32", 1, kIntMax, kHidden)
+        .Described("In Redis, the number of finished migrations kept.")
+        .IgnoredBecause("cluster-slot-migration-log-max-len sets that number"),
+    Int<kIgnored>("cluster-slot-migration-sync-buffer-drain-timeout", "60000", 0, kLongMax, kHidden)
+        .Described("In Redis, a time limit for the target of a slot migration to catch up.")
+        .IgnoredBecause("the target applies changes as they arrive, so it has no buffer to drain"),
+    Bool<kIgnored>("key-memory-histograms", "no", kListedIfSet)
+        .Described("In Redis, collects histograms of memory per key.")
+        .IgnoredBecause(kNotInInfo),
+    Bool<kIgnored>("lazyexpire-nested-arbitrary-keys", "yes", kHidden)
+        .Described("In Redis, controls the expiry of keys that SCAN and RANDOMKEY find in a transaction or script.")
+        .IgnoredBecause(
+            "it serves proxies that need each replicated transaction in one slot, which Tessera's replicas do not"),
+    Int<kIgnored>("lookahead", "16", 1, kIntMax, kListedIfSet)
+        .Described("In Redis, the number of pipelined commands parsed ahead.")
+        .IgnoredBecause(kOwnBatches),
+    Bool<kIgnored>("repl-rdb-channel", "yes", kHidden)
+        .Described("In Redis, sends the snapshot to a replica over a second connection.")
+        .IgnoredBecause(kOneChannel),
+    Memory<kIgnored>("replica-full-sync-buffer-limit", "0", 0, kLongMax, kListedIfSet)
+        .Described("In Redis, limits the writes that a replica buffers during a full synchronisation.")
+        .IgnoredBecause(kOneChannel),
+    Bool<kIgnored>("vset-force-single-threaded-execution", "no", kListedIfSet)
+        .Described("In Redis, keeps vector set commands on the main thread.")
+        .IgnoredBecause("it concerns the threads of Redis's module, and changes no reply"),
+    Int<kIgnored>("hash-min-template-entries", "0", 0, kLongMax, kListedIfSet)
+        .Described("In Redis, tunes when hashes share their field names.")
+        .IgnoredBecause(kNoTemplates),
+    Int<kIgnored>("hash-max-template-entries", "0", 0, kLongMax, kListedIfSet)
+        .Described("In Redis, tunes when hashes share their field names.")
+        .IgnoredBecause(kNoTemplates),
+    Int<kIgnored>("hash-rdb-load-min-template-entries", "0", 0, kLongMax, kListedIfSet)
+        .Described("In Redis, tunes when hashes share their field names.")
+        .IgnoredBecause(kNoTemplates),
+    Int<kIgnored>("hash-rdb-load-max-template-entries", "0", 0, kLongMax, kListedIfSet)
+        .Described("In Redis, tunes when hashes share their field names.")
+        .IgnoredBecause(kNoTemplates),
+    Int<kIgnored>("hash-rdb-load-template-disassembly-threshold", "0", 0, kLongMax, kListedIfSet)
+        .Described("In Redis, tunes when hashes share their field names.")
+        .IgnoredBecause(kNoTemplates),
+    String<kIgnored>("backupdirname", "backupdir", kImmutable | kListedIfSet)
+        .Described("In Redis, the directory for the files of the BACKUP command.")
+        .IgnoredBecause(kBackupTool),
+    Int<kIgnored>("backup-sealed-ttl", "0", 0, kLongMax, kListedIfSet)
+        .Described("In Redis, how long the files of the BACKUP command are kept.")
+        .IgnoredBecause(kBackupTool),
+    Bool<kIgnored>("bitmap-default-roaring", "no", kListedIfSet)
+        .Described("In Redis, stores new bitmaps as compressed Roaring bitmaps.")
+        .IgnoredBecause("bitmaps are always strings"),
+    Bool<kIgnored>("stream-stats", "no", kListedIfSet)
+        .Described("In Redis, collects histograms of consumer groups for INFO.")
+        .IgnoredBecause(kNotInInfo),
+    Bool<kIgnored>("off-cpu-tracking", "yes", kListedIfSet)
+        .Described("In Redis, adds the CPU time to slow log entries.")
+        .IgnoredBecause("the entries have the fields of Redis 7.2"),
+    Bool<kIgnored>("json-legacy-rdb-depth-limit", "no", kListedIfSet)
+        .Described("In Redis, limits the depth of JSON documents in RDB files and RESTORE.")
+        .IgnoredBecause("their depth is always limited, to 512 levels"),
+    Int<kIgnored>("repl-compression-max-latency", "100", 0, kIntMax, kListedIfSet)
+        .Described("In Redis, how long compression may hold back the replication stream.")
+        .IgnoredBecause(kPlainStream),
+    Enum<kIgnored>("bgsave-default-method", "fork", kBgsaveMethodChoices, kListedIfSet)
+        .Described("In Valkey, whether BGSAVE forks.")
+        .IgnoredBecause(kNoFork),
+    Bool<kIgnored>("forkless-infrastructure-enabled", "no", kImmutable | kListedIfSet)
+        .Described("In Valkey, allows snapshots without a fork.")
+        .IgnoredBecause(kNoFork),
+    Enum<kIgnored>("forkless-policy", "require-fork", kForklessChoices, kListedIfSet)
+        .Described("In Valkey, whether snapshots fork.")
+        .IgnoredBecause(kNoFork),
+    Bool<kIgnored>("repl-throttling-enabled", "no", kListedIfSet)
+        .Described("In Valkey, slows writers down while a replica falls behind.")
+        .IgnoredBecause("writers wait for replicas only with target-sync-replicas or WAIT; a replica that exceeds "
+                        "client-output-buffer-limit synchronises again"),
+    Int<kIgnored>("priority-preemptive-poll-interval-us", "2000", 0, kIntMax, kListedIfSet)
+        .Described("In Valkey, how often a busy server checks its internal connections.")
+        .IgnoredBecause("the cluster bus is always served before the clients"),
+    Int<kIgnored>("hotkeys-top-k", "0", 0, 1000, kListedIfSet)
+        .Described("In Valkey, the number of hot keys to track.")
+        .IgnoredBecause(kHotKeysStart),
+    Int<kIgnored>("hotkeys-sampling-percentage", "1", 1, 100, kListedIfSet)
+        .Described("In Valkey, the share of accesses sampled for hot keys.")
+        .IgnoredBecause(kHotKeysStart),
+    Int<kIgnored>("hotkeys-window-seconds", "1", 1, 300, kListedIfSet)
+        .Described("In Valkey, the period of a report on hot keys.")
+        .IgnoredBecause(kHotKeysStart),
+    String<kIgnored>("repl-compression", "no", kListedIfSet)
+        .Described("In Valkey, compresses the replication stream.")
+        .IgnoredBecause(kPlainStream),
+    Enum<kIgnored>("cluster-config-save-behavior", "sync", kConfigSaveChoices, kListedIfSet)
+        .Described("In Valkey, whether a failure to save nodes.conf stops the server.")
+        .IgnoredBecause(
+            "such a node always keeps running, and sends nothing that depends on the file until it is saved"),
+    Int<kIgnored>("cluster-message-gossip-perc", "10", 1, 100, kHidden)
+        .Described("In Valkey, the share of nodes described in each gossip message.")
+        .IgnoredBecause("suspected nodes are always included, so failure detection does not depend on it"),
+    String<kIgnored>("debug-context", "", kHidden | kEmptyIsUnset)
+        .Described("In Valkey, a label for debugging.")
+        .IgnoredBecause(kForItsTests),
+    Bool<kIgnored>("dual-channel-replication-enabled", "no", kListedIfSet)
+        .Described("In Valkey, sends the snapshot to a replica over a second connection.")
+        .IgnoredBecause(kOneChannel),
+    Bool<kIgnored>("enable-debug-assert", "no", kImmutable | kHidden)
+        .Described("In Valkey, turns on additional assertions.")
+        .IgnoredBecause(kForItsTests),
+    Bool<kIgnored>("extended-redis-compatibility", "no", kListedIfSet)
+        .Described("In Valkey, makes the server call itself Redis.")
+        .IgnoredBecause("Tessera always reports a Redis version"),
+    Bool<kIgnored>("lua-enable-insecure-api", "no", kProtected | kHidden)
+        .Described("In Valkey, exposes deprecated Lua functions to scripts.")
+        .IgnoredBecause(kSandbox),
+    Int<kIgnored>("min-io-threads-avoid-copy-reply", "7", 0, kIntMax, kHidden)
+        .Described("In Valkey, tunes when replies are sent without copying.")
+        .IgnoredBecause(kOtherBuffers),
+    Int<kIgnored>("min-string-size-avoid-copy-reply", "16384", 0, kIntMax, kHidden)
+        .Described("In Valkey, tunes when replies are sent without copying.")
+        .IgnoredBecause(kOtherBuffers),
+    Int<kIgnored>("min-string-size-avoid-copy-reply-threaded", "65536", 0, kIntMax, kHidden)
+        .Described("In Valkey, tunes when replies are sent without copying.")
+        .IgnoredBecause(kOtherBuffers),
+    Bool<kIgnored>("mptcp", "no", kImmutable | kListedIfSet)
+        .Described("In Valkey, accepts Multipath TCP connections.")
+        .IgnoredBecause(kPlainTcp),
+    Enum<kIgnored>("rdb-version-check", "strict", kRdbVersionCheckChoices, kListedIfSet)
+        .Described("In Valkey, whether to try loading RDB files of unknown versions.")
+        .IgnoredBecause("a newer file is always tried, and refused at its first unknown record"),
+    String<kIgnored>("rdma-bind", "", kMultiWord | kEmptyIsUnset | kListedIfSet)
         .With(kNodeLocal)
-        .Described("In Valkey, the addresses for RDMA clients."),
-    Int<kNotYet>("rdma-completion-vector", "-1", -1, kIntMax, kImmutable | kListedIfSet)
-        .Described("In Valkey, tunes RDMA connections."),
-    Int<kNotYet>("rdma-port", "0", 0, 65535, kListedIfSet)
+        .Described("In Valkey, the addresses for RDMA clients.")
+        .IgnoredBecause(kNoRdma),
+    Int<kIgnored>("rdma-completion-vector", "-1", -1, kIntMax, kImmutable | kListedIfSet)
+        .Described("In Valkey, tunes RDMA connections.")
+        .IgnoredBecause(kNoRdma),
+    Int<kIgnored>("rdma-port", "0", 0, 65535, kListedIfSet)
         .With(kNodeLocal)
-        .Described("In Valkey, the port for RDMA clients."),
-    Int<kNotYet>("rdma-rx-size", "1048576", 0, kIntMax, kImmutable | kListedIfSet)
-        .Described("In Valkey, the size of the RDMA receive buffer."),
-    Bool<kNotYet>("repl-mptcp", "no", kImmutable | kListedIfSet).Described("In Valkey, replicates over Multipath TCP."),
-    Int<kNotYet>("tcp-keepalive-probes", "3", 0, kIntMax, kHidden)
-        .Described("In Valkey, the number of TCP keepalive probes."),
-    String<kNotYet>("unixsocketgroup", "", kImmutable | kEmptyIsUnset | kListedIfSet)
-        .Described("In Valkey, the group that owns the Unix socket."),
+        .Described("In Valkey, the port for RDMA clients.")
+        .IgnoredBecause(kNoRdma),
+    Int<kIgnored>("rdma-rx-size", "1048576", 0, kIntMax, kImmutable | kListedIfSet)
+        .Described("In Valkey, the size of the RDMA receive buffer.")
+        .IgnoredBecause(kNoRdma),
+    Bool<kIgnored>("repl-mptcp", "no", kImmutable | kListedIfSet)
+        .Described("In Valkey, replicates over Multipath TCP.")
+        .IgnoredBecause(kPlainTcp),
+    Int<kIgnored>("tcp-keepalive-probes", "3", 0, kIntMax, kHidden)
+        .Described("In Valkey, the number of TCP keepalive probes.")
+        .IgnoredBecause("three probes are always sent, spread over the time of tcp-keepalive"),
 };
 
 }  // namespace

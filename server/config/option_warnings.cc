@@ -1,6 +1,6 @@
 #include "server/config/option_warnings.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "server/config/option.h"
 #include "server/config/special_options.h"
@@ -23,6 +23,7 @@ constexpr Need kShape = {"without cluster-shards", [](Settings c) { return c.clu
 constexpr Need kSentinelPort = {"without sentinel-port", [](Settings c) { return c.sentinel_port != 0; }};
 constexpr Need kMetricsPort = {"without metrics-port", [](Settings c) { return c.metrics_port != 0; }};
 constexpr Need kUnixSocket = {"without unixsocket", [](Settings c) { return !c.unixsocket.empty(); }};
+constexpr Need kPrioritySubnets = {"without priority-subnets", [](Settings c) { return !c.priority_subnets.empty(); }};
 constexpr Need kSyslog = {"without syslog-enabled yes", [](Settings c) { return c.syslog_enabled; }};
 constexpr Need kAof = {"without appendonly yes", [](Settings c) { return c.appendonly; }};
 constexpr Need kMasterAuth = {"without masterauth", [](Settings c) { return !c.masterauth.empty(); }};
@@ -34,6 +35,10 @@ constexpr Need kMaxmemory = {"without maxmemory",
 constexpr Need kTls = {"without tls-port, tls-replication or tls-cluster", [](Settings c) {
                          return c.tls_port != 0 || c.tls_replication || c.tls_cluster || c.tls_cluster_mixed;
                        }};
+constexpr Need kTlsToPeers = {"without tls-replication or tls-cluster",
+                              [](Settings c) { return c.tls_replication || c.tls_cluster; }};
+constexpr Need kOnlyTlsOnBus = {"on plain connections, which tls-cluster-mixed accepts",
+                                [](Settings c) { return !c.tls_cluster_mixed; }};
 constexpr Need kClientCertificates = {"with tls-auth-clients no",
                                       [](Settings c) { return c.tls_auth_clients != TlsAuthClients::kNo; }};
 constexpr Need kNoJoinSecret = {"with cluster-join-secret", [](Settings c) { return c.cluster_join_secret.empty(); }};
@@ -90,6 +95,10 @@ constexpr Dependency kDependencies[] = {
     {"tls-auth-clients-user", kClientCertificates, kSerious},
     {"metrics-bind", kMetricsPort, kMinor},
     {"unixsocketperm", kUnixSocket, kMinor},
+    {"unixsocketgroup", kUnixSocket, kMinor},
+    {"maxclients-reserved", kPrioritySubnets, kSerious},
+    {"tls-expected-peer-name", kTlsToPeers, kSerious},
+    {"tls-expected-peer-name", kOnlyTlsOnBus, kSerious},
     {"syslog-ident", kSyslog, kMinor},
     {"syslog-facility", kSyslog, kMinor},
     {"oom-score-adj-values", kOomScore, kMinor},

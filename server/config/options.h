@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "protocol/error.h"
 #include "server/config/option.h"
 
 namespace tessera::config {
@@ -68,10 +69,11 @@ class Options {
   // What is in effect now need not be written into the file: it comes from the environment.
   void KeepAsDefaults() { defaults_ = config_; }
 
-  // CONFIG REWRITE: replaces the file atomically and durably. Returns the error reply with its code, or an empty
-  // string.
+  // CONFIG REWRITE. The returned function replaces the file atomically and durably with the values of this moment, on
+  // any thread. It calls `progress` between its two syncs, and returns the error reply.
   // Options that are at their default get a line only if they had one, or `with_defaults`.
-  std::string Rewrite(bool with_defaults = false) const;
+  using Rewrite = std::function<Error(const std::function<void()>& progress)>;
+  Rewrite PrepareRewrite(bool with_defaults = false) const;
 
   // Names of options that were given another value than their default although they have no effect, for one log line.
   std::vector<std::string> InertInUse() const;

@@ -10,13 +10,14 @@
 #include <cstring>
 #include <filesystem>
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "protocol/args.h"
 #include "protocol/memory_size.h"
 #include "protocol/number.h"
 #include "protocol/split_args.h"
 #include "server/base/version.h"
+#include "server/config/subnets.h"
 #include "server/config/text_file.h"
 #include "server/config/variable.h"
 
@@ -465,6 +466,28 @@ std::string_view RefuseMembers(std::string_view value) {
     if (!IsNodeAddress(member)) return kForm;
   }
   return "";
+}
+
+std::string_view RefuseUnprotectedBus(const Config& config) {
+  const bool needs_certificates = config.tls_cluster && !config.tls_cluster_mixed;
+  if (!config.cluster_bus_port_protected_mode || !config.has_bus() || needs_certificates) return {};
+  return "cluster-bus-port-protected-mode yes needs tls-cluster yes and tls-cluster-mixed no";
+}
+
+std::string_view RefusePeerNames(std::string_view value) {
+  if (std::ranges::any_of(value, [](unsigned char c) { return c < ' '; }))
+    return "names must be separated by spaces, without other whitespace or control characters";
+  const bool is_blank = !value.empty() && value.find_first_not_of(' ') == std::string_view::npos;
+  return is_blank ? "at least one name is needed" : "";
+}
+
+std::string_view RefusePreloadFile(std::string_view value) {
+  const bool is_valid = value.empty() || value.starts_with("rdb:") || value.starts_with("aof:");
+  return is_valid ? "" : "argument must be rdb:PATH or aof:PATH";
+}
+
+std::string_view RefuseSubnets(std::string_view value) {
+  return Subnets::Parse(value) ? "" : "argument must be a list of IP addresses or subnets, such as 10.0.0.0/8";
 }
 
 std::string_view RefuseGroup(const Config& config) {

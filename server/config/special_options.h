@@ -24,6 +24,7 @@ bool IsNodeAddress(std::string_view word);
 // Reasons to refuse a value, empty if there is none.
 std::string_view RefuseShutdownFlags(int64_t flags);
 std::string_view RefuseDbFilename(std::string_view value);
+std::string_view RefusePreloadFile(std::string_view value);
 std::string_view RefuseAppendFilename(std::string_view value);
 std::string_view RefuseAppendDirname(std::string_view value);
 std::string_view RefuseAnnouncedIp(std::string_view value);
@@ -33,6 +34,9 @@ std::string_view RefuseGroupName(std::string_view value);
 std::string_view RefuseMembers(std::string_view value);
 // Whether the options of a failover group fit together: the reason if not.
 std::string_view RefuseGroup(const Config& config);
+std::string_view RefuseUnprotectedBus(const Config& config);
+std::string_view RefusePeerNames(std::string_view value);
+std::string_view RefuseSubnets(std::string_view value);
 std::string_view RefuseHumanNodename(std::string_view value);
 std::string_view RefuseIpv4(std::string_view value);
 std::string_view RefuseIpv6(std::string_view value);

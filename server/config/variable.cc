@@ -1,6 +1,6 @@
 #include "server/config/variable.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "protocol/args.h"
 #include "protocol/ascii.h"

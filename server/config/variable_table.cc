@@ -1,6 +1,6 @@
 // Every environment variable that the server knows. docs/guides/other-images.md lists them for users.
-#include <fmt/core.h>
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <filesystem>
 

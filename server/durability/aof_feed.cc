@@ -1,6 +1,8 @@
 #include "server/durability/aof_feed.h"
 
 #include <algorithm>
+#include <array>
+#include <cassert>
 #include <chrono>
 #include <thread>
 #include <utility>
@@ -14,164 +16,246 @@ namespace tessera {
 namespace {
 
 constexpr int64_t kAofRetryMs = 1000;
-constexpr int64_t kEverySecondMs = 1000;
+constexpr int64_t kEverySecondUs = 1'000'000;
 constexpr int64_t kSlowSyncMs = 2000;
 // The longest that an idle loop blocks in WaitForBatch. The cluster bus and the replicas must not depend on the disk.
 constexpr int64_t kBatchWaitMaxUs = 1000;
 constexpr size_t kBufferKept = 1 << 20;
+// A write that has not executed can be redirected after a hand-over. One that has can only get UNCOMMITTED.
+constexpr int64_t kDelayWritesAfterMs = 200;
+// A primary hands over after the node timeout. The waiting writes should get the redirection, not the error.
+constexpr int64_t kHandOverTakesMs = 1000;
+constexpr std::string_view kNotDurable = "its write did not reach the disk in time";
 
 }  // namespace
 
-void AofFeed::Use(persistence::AofLog* log) {
-  ++generation_;
-  log_ = log;
-  const bool broken = abandoned_ && log != nullptr;
-  syncing_ = abandoned_ = false;
-  buffer_.clear();
-  if (log != nullptr) log_base_ = appended_ - log->appended_offset();
-  if (broken) {
-    sync_broken_ = true;
-    broken_up_to_ = log->appended_offset();
-  } else {
-    sync_broken_ = false;
-    // Held replies refer to the previous log, so they are released.
-    synced_ = appended_;
-    checkpoints_.clear();
-    synced_position_ = barrier_.position();
-    disk_failing_ = failed_before_this_turn_ = false;
-    failure_ = {};
+// ---- the file ----
+
+void AofFeed::Open(persistence::AofIncrement increment) {
+  assert(increment_ == nullptr);
+  file_bytes_ = increment.bytes();
+  increment_ = std::make_shared<persistence::AofIncrement>(std::move(increment));
+  sync_broken_ = std::exchange(abandoned_, false);
+  broken_up_to_ = fed_;
+  Refresh();
+}
+
+void AofFeed::SwitchTo(persistence::AofIncrement next) {
+  assert(increment_ != nullptr && !is_switching());
+  next_ = std::make_shared<persistence::AofIncrement>(std::move(next));
+  switch_ = Switch::kWritingRest;
+  switch_at_ = fed_;
+}
+
+void AofFeed::Close() {
+  // After a write that has not returned, or in the middle of a switch, the files end a little earlier.
+  if (increment_ != nullptr && !writing_) {
+    std::string rest = switch_ == Switch::kWritingRest ? std::string() : std::move(buffer_);
+    const auto finish = [previous = previous_, increment = increment_, rest = std::move(rest)] {
+      persistence::Status status = previous != nullptr ? previous->Close() : persistence::Status();
+      if (status.ok() && !rest.empty()) status = increment->Append(rest);
+      if (status.ok()) status = increment->Close();
+      if (!status.ok()) log::Warning("Closing the append-only file: {}", status.text());
+    };
+    sync_thread_.Run(finish, {});
   }
+  DropFiles();
+  abandoned_ = disk_failing_ = failed_before_this_turn_ = false;
+  failure_ = {};
+  synced_ = fed_;
+  synced_position_ = barrier_.position();
   Refresh();
 }
 
 void AofFeed::Abandon(const persistence::Status& why) {
+  DropFiles();
   failure_ = why;
-  ++generation_;
-  if (log_ != nullptr) appended_ = log_base_ + log_->appended_offset() + buffer_.size();
-  log_ = nullptr;
-  syncing_ = sync_broken_ = false;
   abandoned_ = true;
+}
+
+void AofFeed::DropFiles() {
+  // Closing a file may wait for the disk.
+  sync_thread_.Run([files = std::array{std::move(previous_), std::move(increment_), std::move(next_)}] {}, {});
+  ++generation_;
+  switch_ = Switch::kNone;
+  syncing_ = sync_broken_ = wants_checksum_ = false;
+  sync_wait_.Reset();
   Empty(buffer_, 0);
+  written_ = fed_;
+  file_bytes_ = 0;
 }
 
-void AofFeed::Refresh() {
-  holds_replies_ = (log_ != nullptr || abandoned_) && config_.appendfsync == config::AppendFsync::kAlways;
-  if (log_ != nullptr) appended_ = log_base_ + log_->appended_offset() + buffer_.size();
-  if (log_ != nullptr && !sync_broken_) synced_ = log_base_ + log_->synced_offset();
-  ReportProgress();
-  barrier_.CheckWaiters();
+persistence::Status AofFeed::CheckFileExists() {
+  return increment_ == nullptr || writing_ ? persistence::Status() : increment_->CheckExists();
 }
 
-void AofFeed::ReportProgress() {
-  using Scope = ReplyBarrier::Scope;
-  if (!holds_replies_) {
-    checkpoints_.clear();
-  } else if (barrier_.position() != (checkpoints_.empty() ? synced_position_ : checkpoints_.back().position)) {
-    checkpoints_.push_back({fed(), barrier_.position()});
-  }
-  for (; !checkpoints_.empty() && checkpoints_.front().fed <= synced_; checkpoints_.pop_front())
-    synced_position_ = checkpoints_.front().position;
-  const Scope scope = !holds_replies_ ? Scope::kNone : disk_failing_ ? Scope::kHeldWrites : Scope::kAll;
-  barrier_.Report(ReplyBarrier::kDisk, {.scope = scope, .reached = synced_position_});
+// ---- writing ----
+
+void AofFeed::Attempt::Run() {
+  status = bytes.empty() ? persistence::Status() : increment->Append(bytes);
+  if (!status.ok()) return;
+  bytes.clear();
+  if (next != nullptr)
+    status = increment->HandOverTo(*next);
+  else if (adds_checksum)
+    increment->Seal();
 }
 
-void AofFeed::PublishSynced() {
-  if (log_ == nullptr || sync_broken_ || synced_ == log_base_ + log_->synced_offset()) return;
-  synced_ = log_base_ + log_->synced_offset();
-  ReportProgress();
-  barrier_.CheckWaiters();
-}
-
-void AofFeed::EndOfTurn() {
-  // Replies of the turn in which the disk began to refuse wait: their writes are not on disk.
-  disk_failing_ = failed_before_this_turn_ && !last_write_ok();
-  failed_before_this_turn_ = !last_write_ok();
-  if (holds_replies_) ReportProgress();
-}
-
-bool AofFeed::Write(int64_t now_ms) {
-  if (log_ == nullptr) return true;
-  if (buffer_.empty()) return true;
-  appended_ = log_base_ + log_->appended_offset() + buffer_.size();
+bool AofFeed::Write(Caller caller) {
+  if (writing_) return false;
+  if (increment_ == nullptr || !has_work()) return true;
+  const int64_t now_ms = loop_.now().mono_ms();
   if (!last_write_ok() && now_ms - last_try_ms_ < kAofRetryMs) return false;
   last_try_ms_ = now_ms;
-  const persistence::Status status = log_->Append(buffer_);
-  if (!status.ok()) {
-    if (last_write_ok())
-      log::Warning(
-          "Cannot write to the append-only file: {}. Writes are refused until this succeeds; retrying every second.",
-          status.text());
-    failure_ = status;
-    return false;
-  }
-  if (!sync_broken_) {
-    if (!last_write_ok()) log::Notice("The append-only file can be written again; writes are accepted");
-    failure_ = {};
-  }
-  Empty(buffer_, kBufferKept);
-  return true;
+  bool switched = false;
+  do {
+    BeginWrite();
+    if (caller == Caller::kEndOfIteration)
+      standby_.Call([this] { attempt_.Run(); }, [this] { UpdateWaits(); });
+    else
+      attempt_.Run();
+    switched = attempt_.next != nullptr && attempt_.status.ok();
+    if (writing_) EndWrite();  // unless a shutdown has done that meanwhile
+  } while (switched && increment_ != nullptr && has_work());
+  return buffer_.empty();
 }
 
-void AofFeed::SyncIfDue(int64_t now_ms, bool background_writing) {
-  if (log_ == nullptr || sync_broken_ || config_.appendfsync == config::AppendFsync::kNo) return;
-  if (log_->synced_offset() >= log_->appended_offset()) {
-    next_sync_us_ = 0;  // No other client was writing, so the next write has nobody to wait for.
-    return PublishSynced();
+void AofFeed::BeginWrite() {
+  assert(attempt_.bytes.empty());
+  writing_ = true;
+  attempt_.increment = increment_;
+  attempt_.generation = generation_;
+  if (switch_ == Switch::kWritingRest) {
+    attempt_.next = next_;
+    attempt_.bytes = buffer_.substr(0, switch_at_ - written_);
+    buffer_.erase(0, attempt_.bytes.size());
+  } else {
+    attempt_.bytes.swap(buffer_);
+    attempt_.adds_checksum = std::exchange(wants_checksum_, false);
   }
-  const bool always = config_.appendfsync == config::AppendFsync::kAlways;
-  if (!always && config_.no_appendfsync_on_rewrite && background_writing) return;
-  if (syncing_) {
-    if (!delay_counted_ && now_ms - sync_started_ms_ > kSlowSyncMs) {
-      delay_counted_ = true;
-      ++delayed_syncs_;
-      log::Notice("Syncing the append-only file takes too long (disk is busy?); writing continues without waiting");
+  attempt_.position = buffer_.empty() ? barrier_.position() : written_position_;
+}
+
+void AofFeed::EndWrite() {
+  writing_ = false;
+  const Increment increment = std::move(attempt_.increment), next = std::move(attempt_.next);
+  if (attempt_.generation == generation_) {
+    const bool had_bytes = written_ != fed_ - buffer_.size();
+    buffer_.insert(0, attempt_.bytes);
+    written_ = fed_ - buffer_.size();
+    file_bytes_ = increment->bytes();
+    if (!attempt_.status.ok()) {
+      if (last_write_ok())
+        log::Warning(
+            "Cannot write to the append-only file: {}. Writes are refused until this succeeds; retrying every second.",
+            attempt_.status.text());
+      failure_ = attempt_.status;
+    } else {
+      written_position_ = attempt_.position;
+      if (!sync_broken_ && !last_write_ok() && (had_bytes || next != nullptr)) {
+        log::Notice("The append-only file can be written again; writes are accepted");
+        failure_ = {};
+      }
+      if (next != nullptr) {
+        closed_bytes_ += previous_bytes_ = std::exchange(file_bytes_, 0);
+        previous_ = std::exchange(increment_, std::move(next_));
+        switch_ = Switch::kAwaitingSync;
+      }
     }
+  }
+  Empty(attempt_.bytes, kBufferKept / 2);
+  if (!delays_writes_ && !timed_out_) return;
+  write_wait_.Reset();
+  UpdateWaits();
+  loop_.Post([] {});  // more may have been fed meanwhile
+}
+
+Error AofFeed::WriteAndSync() {
+  const std::chrono::milliseconds limit(std::max<int64_t>(config_.cluster_node_timeout - blocked_ms(), 0));
+  if (writing_ && !standby_.AwaitCall(limit)) return "a write to the append-only file has not returned";
+  if (writing_) EndWrite();
+  if (increment_ == nullptr) return {};
+  last_try_ms_ = -kAofRetryMs;
+  WantChecksum();
+  if (!Write(Caller::kCommand)) return last_error();
+  // A failure is reported only once, to the first sync that meets it. The running one counts as well.
+  sync_thread_.Drain();
+  if (syncing_) SyncEnded(*in_flight_, synced_);
+  if (sync_broken_) return last_error();
+  StartSync();
+  sync_thread_.Drain();
+  SyncEnded(*in_flight_, written_);
+  return sync_broken_ ? Error(last_error()) : Error();
+}
+
+// ---- syncing ----
+
+void AofFeed::SyncIfDue(bool background_writing) {
+  if (increment_ == nullptr || sync_broken_) return;
+  if (switch_ == Switch::kAwaitingSync && !syncing_) return StartSync();
+  if (config_.appendfsync == config::AppendFsync::kNo) return;
+  if (synced_ >= written_) {
+    next_sync_us_ = 0;  // No other client was writing, so the next write has nobody to wait for.
     return;
   }
-  if (always && next_sync_us_ > MonotonicUs()) return loop_.BeforeSleeping([this] { WaitForBatch(); });
-  if (always || now_ms - sync_started_ms_ >= kEverySecondMs) StartSync(now_ms);
+  if (syncing_ || (!always_ && config_.no_appendfsync_on_rewrite && background_writing)) return;
+  if (always_ && next_sync_us_ > MonotonicUs()) return loop_.BeforeSleeping([this] { WaitForBatch(); });
+  if (always_ || loop_.now().mono_us - sync_started_us_ >= kEverySecondUs) StartSync();
 }
 
-// With appendfsync always, no reply can leave until the next sync has ended. An idle loop therefore waits here instead
-// of waking up for each request.
+// With appendfsync always, no reply to a write can leave until the next sync has ended. An idle loop therefore waits
+// here instead of waking up for each request.
 void AofFeed::WaitForBatch() {
-  if (syncing_) return sync_thread_.DrainFor(std::chrono::microseconds(kBatchWaitMaxUs));
+  if (syncing_) {
+    // Reads need not share the delay of a slow disk.
+    if (!sync_thread_.DrainFor(std::chrono::microseconds(kBatchWaitMaxUs)) && delays_writes_)
+      loop_.BeforeSleeping(nullptr);
+    return;
+  }
   if (next_sync_us_ == 0) return;
   const int64_t wait_us = std::min(std::exchange(next_sync_us_, 0) - MonotonicUs(), kBatchWaitMaxUs);
   std::this_thread::sleep_for(std::chrono::microseconds(wait_us));
   loop_.Post([] {});  // The end of the next loop iteration starts the sync.
 }
 
-void AofFeed::StartSync(int64_t now_ms) {
+void AofFeed::StartSync() {
   syncing_ = true;
   delay_counted_ = false;
-  sync_started_ms_ = now_ms;
-  sync_started_us_ = MonotonicUs();
-  auto point = log_->SyncPoint();
-  auto status = in_flight_ = std::make_shared<persistence::Status>();
+  sync_started_us_ = always_ ? MonotonicUs() : loop_.now().mono_us;
   next_sync_us_ = 0;
-  if (holds_replies_) loop_.BeforeSleeping([this] { WaitForBatch(); });
-  sync_thread_.Run([point, status] { *status = point.file->Sync(); },
-                   [this, point, status, generation = generation_] {
-                     loop_.BeforeSleeping(nullptr);
-                     if (generation == generation_) SyncEnded(*status, point);
-                   });
+  if (always_) loop_.BeforeSleeping([this] { WaitForBatch(); });
+  if (switch_ == Switch::kAwaitingSync) switch_ = Switch::kSyncing;
+  const auto status = in_flight_ = std::make_shared<persistence::Status>();
+  const auto sync = [previous = std::move(previous_), file = increment_->file(), status] {
+    if (previous != nullptr) *status = previous->file()->Sync();
+    if (status->ok()) *status = file->Sync();
+  };
+  sync_thread_.Run(sync, [this, status, up_to = written_] {
+    if (syncing_ && status == in_flight_) SyncEnded(*status, up_to);
+  });
 }
 
-void AofFeed::SyncEnded(const persistence::Status& status, const persistence::AofSyncPoint& point) {
+void AofFeed::SyncEnded(const persistence::Status& status, uint64_t up_to) {
   syncing_ = false;
+  loop_.BeforeSleeping(nullptr);
   const int64_t now_us = MonotonicUs(), took_us = now_us - sync_started_us_;
-  if (on_sync_took && config_.appendfsync == config::AppendFsync::kAlways) on_sync_took(took_us);
+  if (on_sync_took && always_) on_sync_took(took_us);
+  sync_wait_.Reset();
   if (!status.ok()) return SyncFailed(status);
-  log_->MarkSynced(point);
-  PublishSynced();
+  if (switch_ == Switch::kSyncing) {
+    switch_ = Switch::kNone;
+    if (on_switched) on_switched(previous_bytes_);
+  }
+  if (!sync_broken_) synced_ = std::max(synced_, up_to);
+  UpdateWaits();
+  barrier_.CheckWaiters();
   // Group commit: the clients that get their replies now will probably write again. A short delay lets them share the
   // next sync with the clients that are already waiting.
   next_sync_us_ = now_us + std::min(took_us / 2, kBatchWaitMaxUs);
 }
 
 void AofFeed::SyncFailed(const persistence::Status& status) {
-  broken_up_to_ = log_->appended_offset();
+  broken_up_to_ = written_;
   if (sync_broken_) return;
   log::Warning("Cannot sync the append-only file: {}. Writes are refused until the file has been rewritten.",
                status.text());
@@ -179,46 +263,82 @@ void AofFeed::SyncFailed(const persistence::Status& status) {
   sync_broken_ = true;
 }
 
-bool AofFeed::SyncNow() {
-  // A failure is told only once, to whoever asks first: the helper's answer counts as well.
-  sync_thread_.Drain();
-  if (syncing_ && !in_flight_->ok()) SyncFailed(*in_flight_);
-  if (sync_broken_) return false;
-  if (const auto status = log_->Sync(); !status.ok()) {
-    SyncFailed(status);
-    return false;
-  }
-  PublishSynced();
-  return true;
-}
-
-bool AofFeed::SyncAhead() {
-  constexpr uint64_t kQuicklySynced = 1 << 20;
-  if (log_ == nullptr || sync_broken_ || log_->appended_offset() - log_->synced_offset() < kQuicklySynced) return false;
-  if (!syncing_) StartSync(loop_.now().mono_ms());
-  return true;
-}
-
-void AofFeed::MadeWhole(const persistence::AofSyncPoint& rewritten_up_to) {
-  if (log_ == nullptr) return;
+void AofFeed::MadeWhole(uint64_t rewritten_up_to) {
+  if (increment_ == nullptr) return;
   // A sync that failed after the rewrite began concerns bytes that are not in the new base.
-  if (sync_broken_ && broken_up_to_ > rewritten_up_to.offset) return;
-  log_->MarkSynced(rewritten_up_to);
+  if (sync_broken_ && broken_up_to_ > rewritten_up_to) return;
+  synced_ = std::max(synced_, rewritten_up_to);
   if (sync_broken_) {
     sync_broken_ = false;
+    if (switch_ == Switch::kSyncing && !syncing_) switch_ = Switch::kNone;  // the base has replaced that file
     failure_ = {};
     log::Notice("The append-only file is complete again; writes are accepted");
   }
-  synced_ = log_base_ + log_->synced_offset();
   ReportProgress();
   barrier_.CheckWaiters();  // also when nothing moved: WAITAOF waits for the base as well
 }
 
-Error AofFeed::WriteAndSync() {
-  if (log_ == nullptr) return {};
-  last_try_ms_ = 0;
-  if (!Write(kAofRetryMs)) return last_error();
-  return SyncNow() ? Error() : last_error();
+// ---- replies ----
+
+void AofFeed::Refresh() {
+  always_ = (increment_ != nullptr || abandoned_) && config_.appendfsync == config::AppendFsync::kAlways;
+  UpdateWaits();
+  barrier_.CheckWaiters();
+}
+
+void AofFeed::EndOfTurn() {
+  // Replies of the turn in which the disk began to refuse wait: their writes are not on disk.
+  disk_failing_ = failed_before_this_turn_ && !last_write_ok();
+  failed_before_this_turn_ = !last_write_ok();
+  ReportProgress();
+}
+
+void AofFeed::ReportProgress() {
+  using Scope = ReplyBarrier::Scope;
+  if (!always_) {
+    checkpoints_.clear();
+    const bool is_behind = fed_ != written_ && last_write_ok();
+    if (!is_behind) written_position_ = barrier_.position();
+    const Scope scope = timed_out_ ? Scope::kHeldWrites : Scope::kWrites;
+    return barrier_.Report(ReplyBarrier::kDisk,
+                           is_behind ? ReplyBarrier::Progress{scope, written_position_} : ReplyBarrier::Progress{});
+  }
+  if (barrier_.position() != (checkpoints_.empty() ? synced_position_ : checkpoints_.back().position)) {
+    // While the disk does not respond, the later checkpoints take in the earlier ones, so that the list stays short.
+    if (!holds_replies_for_syncs() && checkpoints_.size() > 1) checkpoints_.pop_back();
+    checkpoints_.push_back({fed_, barrier_.position()});
+  }
+  for (; !checkpoints_.empty() && checkpoints_.front().fed <= synced_; checkpoints_.pop_front())
+    synced_position_ = checkpoints_.front().position;
+  const Scope scope = holds_replies_for_syncs() ? Scope::kAll : Scope::kHeldWrites;
+  barrier_.Report(ReplyBarrier::kDisk, {.scope = scope, .reached = synced_position_});
+}
+
+void AofFeed::Cron() {
+  const int64_t now_ms = loop_.now().mono_ms();
+  write_wait_.Tick(now_ms, writing_ && attempt_.generation == generation_);
+  sync_wait_.Tick(now_ms, syncing_);
+  failure_wait_.Tick(now_ms, disk_failing_ && !checkpoints_.empty());
+  if (sync_wait_.waited_ms() > kSlowSyncMs && !std::exchange(delay_counted_, true)) {
+    ++delayed_syncs_;
+    log::Notice("Syncing the append-only file takes too long (disk is busy?); {}",
+                always_ ? "writes wait for it" : "writing continues without waiting");
+  }
+  const int64_t limit_ms = config_.cluster_node_timeout + kHandOverTakesMs;
+  const bool was_timed_out = timed_out_;
+  UpdateWaits();
+  if ((timed_out_ && !was_timed_out) || failure_wait_.waited_ms() >= limit_ms) {
+    failure_wait_.Reset();
+    barrier_.Lose(ReplyBarrier::kDisk, kNotDurable);
+    ReportProgress();
+  }
+}
+
+void AofFeed::UpdateWaits() {
+  timed_out_ = blocked_ms() >= config_.cluster_node_timeout + kHandOverTakesMs;
+  const bool write_is_slow = writing_ && attempt_.generation == generation_;
+  delays_writes_ = !timed_out_ && (write_is_slow || blocked_ms() >= kDelayWritesAfterMs);
+  ReportProgress();
 }
 
 }  // namespace tessera

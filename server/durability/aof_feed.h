@@ -1,7 +1,14 @@
-// The append-only file in use: gathers the stream's bytes of a turn, writes them before replies leave, has them synced
-// by policy, and keeps what could not be written until the disk takes it again. Loop thread; syncing on its own thread.
+// The append-only file in use. It collects the stream's bytes of a loop iteration, writes them before the replies
+// leave, and has them synced as appendfsync says. Bytes that could not be written are kept until the disk takes them
+// again.
+//
+// The loop writes, with a standby in case a write hangs (threads/standby.h). Another thread syncs. While the disk makes
+// replies wait, new writes wait before they execute. After a node timeout and a second, both get an error.
+//
+// Offsets count the bytes fed since the process started. Loop thread.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <deque>
 #include <functional>
@@ -9,44 +16,65 @@
 #include <string>
 #include <string_view>
 
-#include "persistence/aof/aof_log.h"
+#include "persistence/aof/aof_increment.h"
 #include "protocol/error.h"
+#include "server/base/wait_timer.h"
 #include "server/config/config.h"
 #include "server/execution/reply_barrier.h"
-#include "server/threads/disk_thread.h"
 #include "server/net/event_loop.h"
+#include "server/threads/disk_thread.h"
+#include "server/threads/standby.h"
 
 namespace tessera {
 
 class AofFeed {
  public:
-  AofFeed(EventLoop& loop, const config::Config& config, ReplyBarrier& barrier)
-      : loop_(loop), config_(config), barrier_(barrier), sync_thread_(loop.urgent()) {}
+  AofFeed(EventLoop& loop, Standby& standby, const config::Config& config, ReplyBarrier& barrier)
+      : loop_(loop), standby_(standby), config_(config), barrier_(barrier), sync_thread_(loop.urgent()) {}
   ~AofFeed() { loop_.BeforeSleeping(nullptr); }
 
-  // The log must outlive its use here; null = no AOF. The log of after Abandon counts as broken until MadeWhole.
-  void Use(persistence::AofLog* log);
+  // ---- the file
+  // The first file of a log. After Abandon, that log counts as broken until MadeWhole.
+  void Open(persistence::AofIncrement increment);
+  // What is fed from now on goes to `next`. Not while is_switching().
+  void SwitchTo(persistence::AofIncrement next);
+  // Until the previous file is complete and synced. on_switched is then called with its size.
+  bool is_switching() const { return switch_ != Switch::kNone; }
+  std::function<void(uint64_t bytes)> on_switched;
+  // The rest is written and synced in the background. Held replies are released.
+  void Close();
   // Gives up a log that the disk does not take any more, together with what could not be written. Writes are refused
   // and replies that wait go on waiting, until a log with a new base is whole.
   void Abandon(const persistence::Status& why);
   bool abandoned() const { return abandoned_; }
-  void Add(std::string_view bytes) { buffer_.append(bytes); }
-  // Writes what is gathered. False when the disk refuses; the bytes are kept and tried again.
-  bool Write(int64_t now_ms);
-  // After the turn's Write, before its replies are flushed.
+  bool is_file_empty() const { return file_bytes_ == 0 && fed_ == written_; }
+  uint64_t file_bytes() const { return file_bytes_; }
+  uint64_t closed_bytes() const { return closed_bytes_; }  // of all files that were switched from, ever
+  persistence::Status CheckFileExists();
+
+  // ---- each loop iteration
+  void Add(std::string_view bytes) {
+    buffer_.append(bytes);
+    fed_ += bytes.size();
+  }
+  void WantChecksum() { wants_checksum_ = true; }             // with the next write
+  enum class Caller : uint8_t { kEndOfIteration, kCommand };  // inside a command, no standby can run the loop
+  // Returns false if bytes remain, because the disk refuses them or an earlier write has not returned.
+  bool Write(Caller caller);
+  // After Write, and before the replies are flushed.
   void EndOfTurn();
-  void SyncIfDue(int64_t now_ms, bool background_writing);
+  void SyncIfDue(bool background_writing);
+  void Cron();  // every 100 ms
+
   // Blocks until all is written and synced; error text or empty.
   Error WriteAndSync();
+  // Blocks until nothing is in progress on another thread.
+  void Drain() { sync_thread_.Drain(); }
   void PolicyChanged() { Refresh(); }
   // A sync failed: what it covered may be lost to the disk though later syncs succeed. Only a new base, complete on
-  // disk, makes the log whole; the owner rewrites and then says so with the point at which the rewrite began.
+  // disk, makes the log whole; the owner rewrites and then says so with the offset at which the rewrite began.
   bool sync_broken() const { return sync_broken_; }
-  // Blocks until all that is written is synced. False when that cannot be vouched for.
-  bool SyncNow();
-  // Has the thread sync, if that would take long here; false = no need.
-  bool SyncAhead();
-  void MadeWhole(const persistence::AofSyncPoint& rewritten_up_to);
+  void MadeWhole(uint64_t rewritten_up_to);
 
   // How long replies waited for a sync, with appendfsync always; may be empty.
   std::function<void(int64_t duration_us)> on_sync_took;
@@ -55,50 +83,91 @@ class AofFeed {
   const persistence::Status& failure() const { return failure_; }
   const std::string& last_error() const { return failure_.text(); }
   std::string last_reason() const { return failure_.reason(); }
-  size_t buffered() const { return buffer_.size(); }
-  // The bytes fed so far, and how many of them are on disk. Both go on counting when a new log takes over.
-  uint64_t fed() const { return log_ == nullptr ? appended_ : log_base_ + log_->appended_offset() + buffer_.size(); }
+  size_t buffered() const { return fed_ - written_; }
+  uint64_t fed() const { return fed_; }
   uint64_t synced() const { return synced_; }
   bool sync_in_flight() const { return syncing_; }
   uint64_t delayed_syncs() const { return delayed_syncs_; }
 
+  // ---- a slow disk
+  // Whether replies wait for the syncs, and so must know which keys they show (execution/commit_tracker.h).
+  bool holds_replies_for_syncs() const { return always_ && !disk_failing_ && !timed_out_; }
+  bool delays_writes() const { return delays_writes_; }
+  bool timed_out() const { return timed_out_; }
+  // How long the running write, or with appendfsync always the running sync, has taken so far.
+  int64_t blocked_ms() const { return std::max(write_wait_.waited_ms(), always_ ? sync_wait_.waited_ms() : 0); }
+  int64_t sync_wait_ms() const { return sync_wait_.waited_ms(); }
+
  private:
+  using Increment = std::shared_ptr<persistence::AofIncrement>;
+  enum class Switch : uint8_t { kNone, kWritingRest, kAwaitingSync, kSyncing };
   // When so many bytes are synced, the stream is on disk up to this position.
   struct Checkpoint {
     uint64_t fed;
     StreamPosition position;
   };
+  // One write. The loop does not touch it or its files while `writing_` is set.
+  struct Attempt {
+    Increment increment;
+    Increment next;  // if it is the last write before a switch
+    std::string bytes;
+    bool adds_checksum = false;
+    StreamPosition position = 0;
+    uint64_t generation = 0;
+    persistence::Status status;
 
-  void StartSync(int64_t now_ms);
-  void SyncEnded(const persistence::Status& status, const persistence::AofSyncPoint& point);
+    void Run();
+  };
+
+  bool has_work() const { return !buffer_.empty() || wants_checksum_ || switch_ == Switch::kWritingRest; }
+  void BeginWrite();
+  void EndWrite();
+  void StartSync();
+  void SyncEnded(const persistence::Status& status, uint64_t up_to);
+  void SyncFailed(const persistence::Status& status);
   void WaitForBatch();
+  void DropFiles();
   void Refresh();
   void ReportProgress();
-  void PublishSynced();
-  void SyncFailed(const persistence::Status& status);
+  void UpdateWaits();
 
   EventLoop& loop_;
+  Standby& standby_;
   const config::Config& config_;
   ReplyBarrier& barrier_;
-  persistence::AofLog* log_ = nullptr;
-  std::string buffer_;
+
+  Increment increment_, next_, previous_;
+  Switch switch_ = Switch::kNone;
+  uint64_t switch_at_ = 0;  // the offset at which `next_` begins
+  uint64_t previous_bytes_ = 0, file_bytes_ = 0, closed_bytes_ = 0;
+  uint64_t generation_ = 0;  // of the log; a write or a sync of an earlier one concerns nobody
+
+  std::string buffer_;  // without the bytes of the attempt
+  uint64_t fed_ = 0, written_ = 0, synced_ = 0;
+  StreamPosition written_position_ = 0, synced_position_ = 0;
+  std::deque<Checkpoint> checkpoints_;  // not synced yet; only with appendfsync always
+  bool wants_checksum_ = false;
+  Attempt attempt_;
+  bool writing_ = false;
+  int64_t last_try_ms_ = 0;
+
+  bool always_ = false;  // a log is wanted, with appendfsync always
+  bool syncing_ = false, delay_counted_ = false;
+  int64_t sync_started_us_ = 0;
+  int64_t next_sync_us_ = 0;                        // with appendfsync always, the next sync starts no earlier
+  std::shared_ptr<persistence::Status> in_flight_;  // of the sync on its thread; set when it has run
+  uint64_t delayed_syncs_ = 0;
+
   persistence::Status failure_;  // of the last write, or of a sync that left the log broken
-  int64_t last_try_ms_ = 0, sync_started_ms_ = 0, sync_started_us_ = 0;
-  int64_t next_sync_us_ = 0;  // with appendfsync always, the next sync starts no earlier
-  bool syncing_ = false, delay_counted_ = false, sync_broken_ = false, abandoned_ = false;
-  bool holds_replies_ = false;  // appendfsync always
+  bool sync_broken_ = false, abandoned_ = false;
+  uint64_t broken_up_to_ = 0;  // the offset that the failed sync should have covered
   bool failed_before_this_turn_ = false;
   // The disk has been refusing since an earlier loop iteration. Replies to earlier writes keep waiting. New writes are
   // refused, and reads need not wait for a disk that may never come back.
   bool disk_failing_ = false;
-  uint64_t appended_ = 0, synced_ = 0;
-  std::deque<Checkpoint> checkpoints_;  // not synced yet; only while replies are held
-  StreamPosition synced_position_ = 0;
-  uint64_t broken_up_to_ = 0;                       // log offset that the failed sync should have covered
-  uint64_t log_base_ = 0;                           // fed() at the log's offset 0
-  std::shared_ptr<persistence::Status> in_flight_;  // of the sync on its thread; set when it has run
-  uint64_t generation_ = 0;                         // of log_: a sync that ends after a switch concerns nobody
-  uint64_t delayed_syncs_ = 0;
+
+  WaitTimer write_wait_, sync_wait_, failure_wait_;
+  bool delays_writes_ = false, timed_out_ = false;
   DiskThread sync_thread_;
 };
 

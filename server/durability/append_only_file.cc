@@ -1,8 +1,10 @@
 #include "server/durability/append_only_file.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
+#include <cassert>
+#include <cerrno>
 #include <chrono>
 #include <thread>
 #include <utility>
@@ -13,11 +15,11 @@
 #include "server/config/options.h"
 #include "server/durability/rdb_options.h"
 #include "server/execution/server_state.h"
-#include "server/threads/disk_thread.h"
 #include "server/net/event_loop.h"
 #include "server/records/latency_monitor.h"
 #include "server/records/log.h"
 #include "server/records/stats.h"
+#include "server/threads/disk_thread.h"
 
 namespace tessera {
 namespace {
@@ -28,10 +30,34 @@ constexpr int64_t kRemindMs = 10'000;
 constexpr int64_t kLookMs = 1000;
 // What a disk that refuses may leave in memory: a replica goes on applying what its primary sends.
 constexpr size_t kUnwrittenBytesMax = 64 << 20;
+constexpr int64_t kHungWriteMs = 1000;
+
+using RewriteFiles = persistence::Result<persistence::AofLog::Rewrite>;
+
+RewriteFiles StartRewriteOf(std::optional<persistence::AofLog>& log, persistence::FileSystem& files,
+                            const persistence::AofPaths& paths, persistence::AofLog::Appending appending) {
+  if (!log) {
+    auto opened = persistence::AofLog::Open(files, paths);
+    if (!opened.ok()) return opened.status();
+    log.emplace(std::move(*opened));
+  }
+  return log->StartRewrite(appending);
+}
+
+// `written` is the outcome of writing the base. Returns the size of the base.
+persistence::Result<uint64_t> FinishRewriteOf(persistence::AofLog& log, const persistence::Status& written,
+                                              persistence::AofBaseFormat format) {
+  if (!written.ok()) {
+    log.AbortRewrite();
+    return written;
+  }
+  if (persistence::Status status = log.FinishRewrite(format); !status.ok()) return status;
+  return log.base_bytes();
+}
 
 }  // namespace
 
-AppendOnlyFile::AppendOnlyFile(EventLoop& loop, DiskThread& disk, persistence::FileSystem& files,
+AppendOnlyFile::AppendOnlyFile(EventLoop& loop, DiskThread& disk, Standby& standby, persistence::FileSystem& files,
                                config::Options& options, store::Keyspace& keyspace, const ServerState& server_state,
                                LatencyMonitor& latency, Stats& stats, ReplicationStream& stream, ReplyBarrier& barrier)
     : loop_(loop),
@@ -44,7 +70,10 @@ AppendOnlyFile::AppendOnlyFile(EventLoop& loop, DiskThread& disk, persistence::F
       stats_(stats),
       config_(options.config()),
       stream_(stream),
-      feed_(loop, options.config(), barrier) {
+      feed_(loop, standby, options.config(), barrier) {
+  feed_.on_switched = [this](uint64_t bytes) {
+    disk_.Run([log = log_, bytes] { (*log)->EndPreviousIncrement(bytes); }, {});
+  };
   feed_.on_sync_took = [&latency](int64_t duration_us) { latency.Offer("aof-fsync-always", duration_us); };
 }
 
@@ -59,23 +88,28 @@ int64_t AppendOnlyFile::now_s() const { return loop_.now().unix_s(); }
 persistence::Status AppendOnlyFile::Open() {
   auto log = persistence::AofLog::Open(files_, PathsOf(config_));
   if (!log.ok()) return log.status();
-  log_.emplace(std::move(*log));
+  outdated_ = log_->emplace(std::move(*log)).died_detached();
   return {};
 }
 
 Error AppendOnlyFile::Start() {
-  if (log_->empty() && keyspace_.size() != 0)  // the process before did not finish its first base
+  persistence::AofLog& log = **log_;
+  if (log.empty() && keyspace_.size() != 0)  // the process before did not finish its first base
     return StartRewrite() ? Error() : "Cannot create the append-only file";
   const auto format = BaseFormat();
   std::string base;
-  if (log_->empty()) {
+  if (log.empty()) {
     SnapshotJob job(keyspace_, BaseOptions(format), [&](std::string chunk) { base += chunk; });
     job.RunToEnd();
     if (auto status = job.status(); !status.ok()) return fmt::format("Cannot create an AOF base: {}", status.text());
   }
-  if (auto status = log_->StartAppending(base, format); !status.ok())
-    return fmt::format("Cannot open the append-only file for appending: {}", status.text());
-  Attach();
+  auto increment = log.StartAppending(base, format);
+  if (!increment.ok())
+    return fmt::format("Cannot open the append-only file for appending: {}", increment.status().text());
+  base_bytes_ = log.base_bytes();
+  loaded_increment_bytes_ = log.increment_bytes() - increment->bytes();
+  has_base_ = true;
+  Attach(std::move(*increment));
   return {};
 }
 
@@ -110,14 +144,13 @@ void AppendOnlyFile::LogTime() {
   }
 }
 
-bool AppendOnlyFile::Write(bool saving) {
+bool AppendOnlyFile::Write(bool saving, AofFeed::Caller caller) {
   if (const int64_t sleep_us = options_.debug.aof_flush_sleep_us; sleep_us > 0 && feed_.buffered() != 0)
     std::this_thread::sleep_for(std::chrono::microseconds(sleep_us));
-  const int64_t now_ms = loop_.now().mono_ms();
   LatencyMonitor* latency = latency_.on() ? &latency_ : nullptr;
   const int64_t start_us = latency != nullptr && feed_.buffered() != 0 ? MonotonicUs() : 0;
-  const bool written = feed_.Write(now_ms);
-  if (written && attached_ && positions_.TakeChecksumRequest()) log_->Seal();
+  if (attached_ && positions_.TakeChecksumRequest()) feed_.WantChecksum();
+  const bool written = feed_.Write(caller);
   if (start_us != 0) {
     // As a whole, and by what else kept the disk busy.
     const int64_t duration_us = MonotonicUs() - start_us;
@@ -130,29 +163,29 @@ bool AppendOnlyFile::Write(bool saving) {
   return written;
 }
 
-void AppendOnlyFile::EndOfTurn(bool saving) {
-  const int64_t now_ms = loop_.now().mono_ms();
-  if (Write(saving) && config_.appendfsync == config::AppendFsync::kAlways) feed_.SyncIfDue(now_ms, false);
+void AppendOnlyFile::EndOfTurn(bool saving, AofFeed::Caller caller) {
+  Write(saving, caller);
+  if (config_.appendfsync == config::AppendFsync::kAlways || feed_.is_switching()) feed_.SyncIfDue(false);
   feed_.EndOfTurn();
-  MarkStreamOffset(now_ms);
+  MarkStreamOffset(loop_.now().mono_ms());
 }
 
 void AppendOnlyFile::WatchAndSync(bool saving) {
-  const int64_t now_ms = loop_.now().mono_ms();
-  Watch(now_ms);
+  feed_.Cron();
+  Watch(loop_.now().mono_ms());
   // Messages alone can push the offset of the last logged command out of the primary's backlog.
   if (attached_ && feed_.last_write_ok()) positions_.CatchUp(config_.repl_backlog_size / 4);
-  feed_.SyncIfDue(now_ms, saving || rewrite_ != nullptr);
-  if (rewrite_after_ && (feed_.synced() >= *rewrite_after_ || !feed_.SyncAhead())) StartRewrite();
+  feed_.SyncIfDue(saving || rewrite_ != nullptr);
+  if (step_ == RewriteStep::kWaiting && !feed_.is_switching() && !awaits_files_) CreateRewriteFiles();
 }
 
 // Looks after a log in trouble, now and then.
 void AppendOnlyFile::Watch(int64_t now_ms) {
-  if (!attached_ || rewrite_ != nullptr || !log_->appending()) return;
+  if (!attached_) return;
   if (now_ms - looked_ms_ >= kLookMs) {
     looked_ms_ = now_ms;
-    log_->Seal();
-    if (auto status = log_->StillThere(); !status.ok()) {
+    feed_.WantChecksum();
+    if (auto status = rewriting() ? persistence::Status() : feed_.CheckFileExists(); !status.ok()) {
       log::Warning(
           "{}: it was deleted while the server was running. Writes are refused until a new append-only file is "
           "complete.",
@@ -160,31 +193,38 @@ void AppendOnlyFile::Watch(int64_t now_ms) {
       return Abandon(status);
     }
   }
-  if (feed_.last_write_ok()) return;
-  if (feed_.sync_broken()) return Abandon(feed_.failure());
-  if (server_state_.is_replica() && now_ms - reminded_ms_ > kRemindMs) {
+  if (feed_.sync_broken() && (!rewriting() || is_starting_rewrite())) return Abandon(feed_.failure());
+  const bool hangs = feed_.blocked_ms() >= kHungWriteMs;
+  if (feed_.last_write_ok() && !hangs) return;
+  if (server_state_.is_replica() && !hangs && now_ms - reminded_ms_ > kRemindMs) {
     reminded_ms_ = now_ms;
     log::Warning("Replica is applying commands it was unable to write to disk: {}", feed_.last_error());
   }
-  if (feed_.buffered() <= kUnwrittenBytesMax) return;
+  // A primary delays its writes while one hangs, so its buffer does not grow.
+  if (feed_.buffered() <= kUnwrittenBytesMax || (feed_.last_write_ok() && !server_state_.is_replica())) return;
   log::Warning(
       "Discarding {} bytes that could not be written to the append-only file. The file is left as it is, and will be "
       "replaced by a complete new one when the disk recovers.",
       feed_.buffered());
-  Abandon(feed_.failure());
+  Abandon(feed_.last_write_ok() ? persistence::Status::FromErrno(ETIMEDOUT, "write", config_.appenddirname)
+                                : feed_.failure());
+}
+
+uint64_t AppendOnlyFile::total_bytes() const {
+  if (!has_base_) return feed_.file_bytes();
+  return base_bytes_ + loaded_increment_bytes_ + (feed_.closed_bytes() - replaced_bytes_) + feed_.file_bytes();
 }
 
 void AppendOnlyFile::RewriteIfDue() {
   if (rewriting() || !config_.appendonly) return;
   const bool needed = base_missing() || feed_.sync_broken();
-  const bool due =
-      !needed && config_.auto_aof_rewrite_percentage > 0 &&
-      log_->total_bytes() > static_cast<uint64_t>(config_.auto_aof_rewrite_min_size) &&
-      (log_->total_bytes() - log_->base_bytes()) * 100 >=
-          std::max<uint64_t>(log_->base_bytes(), 1) * static_cast<uint64_t>(config_.auto_aof_rewrite_percentage);
+  const bool due = !needed && config_.auto_aof_rewrite_percentage > 0 &&
+                   total_bytes() > static_cast<uint64_t>(config_.auto_aof_rewrite_min_size) &&
+                   (total_bytes() - base_bytes_) * 100 >=
+                       std::max<uint64_t>(base_bytes_, 1) * static_cast<uint64_t>(config_.auto_aof_rewrite_percentage);
   const bool retry = loop_.now().mono_ms() / 1000 - rewrite_started_s_ > RewriteRetryS(needed);
   if ((due || needed) && (figures_.aof_last_bgrewrite_ok || retry)) {
-    if (due) log::Notice("Starting automatic rewriting of AOF on {} bytes", log_->total_bytes());
+    if (due) log::Notice("Starting automatic rewriting of AOF on {} bytes", total_bytes());
     StartRewrite();
   }
 }
@@ -200,7 +240,13 @@ int64_t AppendOnlyFile::RewriteRetryS(bool urgent) const {
 
 std::string AppendOnlyFile::WriteRefusal() const {
   if (!feed_.last_write_ok()) return "MISCONF Errors writing to the AOF file: " + feed_.last_reason();
+  if (feed_.timed_out()) return "MISCONF Errors writing to the AOF file: the disk does not respond";
   return {};
+}
+
+void AppendOnlyFile::Drain() {
+  disk_.Drain();
+  feed_.Drain();
 }
 
 // ---- what is on disk
@@ -233,47 +279,72 @@ void AppendOnlyFile::MarkStreamOffset(int64_t now_ms) {
 // ---- rewriting
 
 bool AppendOnlyFile::StartRewrite() {
-  if (attached_ && !rewrite_after_ && feed_.SyncAhead()) {
-    rewrite_after_ = feed_.fed();
-    return true;
-  }
-  rewrite_after_.reset();
-  auto file = BeginRewrite();
-  if (!file.ok()) {
-    log::Warning("Cannot start rewriting the append-only file: {}", file.status().text());
-    RewriteNotBegun(file.status());
+  assert(!rewriting());
+  rewrite_started_s_ = loop_.now().mono_ms() / 1000;
+  if (attached_ && feed_.sync_broken()) Abandon(feed_.failure());
+  if (attached_ && !feed_.last_write_ok()) {
+    RewriteNotBegun(feed_.failure());
     return false;
   }
-  rewrite_ = BackgroundSave::ToFile(disk_, *file, keyspace_, BaseOptions(rewrite_format_),
-                                    [this](const persistence::Status& status) { RewriteEnded(status); });
-  log::Notice("Background append only file rewriting started");
+  last_start_failed_ = false;
+  step_ = RewriteStep::kWaiting;
+  if (!feed_.is_switching() && !awaits_files_) CreateRewriteFiles();
   return true;
 }
 
-// The part of a rewrite before its image: opens the next increment and switches the feed to it. Turns the feed on if
-// it is off and should be on.
-persistence::Result<std::shared_ptr<persistence::File>> AppendOnlyFile::BeginRewrite() {
-  rewrite_started_s_ = loop_.now().mono_ms() / 1000;
-  if (!log_)
-    if (auto status = Open(); !status.ok()) return status;
-  if (attached_) {
-    // What this turn has fed so far belongs to the old increment, everything from here on to the new one.
-    if (!feed_.Write(loop_.now().mono_ms())) return persistence::Status::Invalid(feed_.last_error(), "the AOF");
-    // Fails if it failed before, which is what the rewrite is to heal.
-    static_cast<void>(feed_.SyncNow());
+void AppendOnlyFile::CreateRewriteFiles() {
+  using Appending = persistence::AofLog::Appending;
+  step_ = RewriteStep::kCreatingFiles;
+  awaits_files_ = true;
+  const Appending appending = !attached_              ? Appending::kNo
+                              : feed_.is_file_empty() ? Appending::kToEmptyIncrement
+                                                      : Appending::kYes;
+  const auto result = std::make_shared<std::optional<RewriteFiles>>();
+  disk_.Run([result, log = log_, &files = files_, paths = PathsOf(config_),
+             appending] { result->emplace(StartRewriteOf(*log, files, paths, appending)); },
+            [this, result, log = log_, rewrite = ++rewrites_] {
+              if (log == log_) OnRewriteFiles(std::move(**result), rewrite == rewrites_);
+            });
+}
+
+void AppendOnlyFile::OnRewriteFiles(RewriteFiles files, bool is_wanted) {
+  awaits_files_ = false;
+  if (!is_wanted) {
+    // The manifest has the new increment as its last one already.
+    if (files.ok() && files->increment && attached_) ContinueIn(std::move(files->increment));
+    return;
   }
-  auto file = log_->StartRewrite();
-  if (!file.ok()) return file;
-  if (config_.appendonly) {
-    const int db = stream_.selected_db();
-    if (!attached_) Attach();
-    if (server_state_.is_replica()) stream_.set_selected_db(db);
-    BeginIncrement();
+  if (!files.ok()) return RewriteNotBegun(files.status());
+  if (!files->increment && !feed_.is_file_empty()) {  // something was logged meanwhile
+    disk_.Run([log = log_] { (*log)->AbortRewrite(); }, {});
+    return CreateRewriteFiles();
   }
-  rewritten_up_to_ = log_->SyncPoint();
+  BeginRewrite(std::move(files->increment));
+  rewrite_ = BackgroundSave::ToFile(disk_, std::move(files->base), keyspace_, BaseOptions(rewrite_format_),
+                                    [this](const persistence::Status& status) { OnBaseWritten(status); });
+  log::Notice("Background append only file rewriting started");
+}
+
+// The snapshot for the base must begin right after this.
+void AppendOnlyFile::BeginRewrite(std::optional<persistence::AofIncrement> increment) {
+  step_ = RewriteStep::kWritingBase;
+  if (config_.appendonly) ContinueIn(std::move(increment));
+  rewritten_up_to_ = feed_.fed();
   rewritten_stream_offset_ = stream_.offset();
   rewrite_format_ = BaseFormat();
-  return file;
+}
+
+// Without an increment, the present one is empty and goes on.
+void AppendOnlyFile::ContinueIn(std::optional<persistence::AofIncrement> increment) {
+  const int db = stream_.selected_db();
+  if (!attached_) {
+    assert(increment);
+    Attach(std::move(*increment));
+  } else if (increment) {
+    feed_.SwitchTo(std::move(*increment));
+  }
+  if (server_state_.is_replica()) stream_.set_selected_db(db);
+  BeginIncrement();
 }
 
 // Each increment tells the time and selects its database afresh. A primary's stream does that by itself; as a replica
@@ -302,153 +373,145 @@ SnapshotJob::Options AppendOnlyFile::BaseOptions(persistence::AofBaseFormat form
 }
 
 void AppendOnlyFile::RewriteNotBegun(const persistence::Status& why) {
+  log::Warning("Cannot start rewriting the append-only file: {}", why.text());
+  step_ = RewriteStep::kNone;
+  last_start_failed_ = true;
   figures_.aof_last_bgrewrite_ok = false;
   ++figures_.aof_rewrites_failed_in_a_row;
   if (!attached_) LeftWithoutBase(why);
 }
 
-void AppendOnlyFile::RewriteEnded(persistence::Status status) {
-  if (rewrite_ != nullptr) figures_.aof_last_held_bytes = rewrite_->held_bytes_max();
+void AppendOnlyFile::OnBaseWritten(const persistence::Status& status) {
+  figures_.aof_last_held_bytes = rewrite_->held_bytes_max();
   rewrite_.reset();
-  if (status.ok()) {
-    status = log_->FinishRewrite(rewrite_format_);
-    if (status.ok()) {
-      // With appendfsync no nobody else ever says so.
-      synced_stream_offset_ = std::max(synced_stream_offset_, rewritten_stream_offset_);
-      feed_.MadeWhole(rewritten_up_to_);
-    }
-  } else {
-    log_->AbortRewrite();
-  }
+  step_ = RewriteStep::kFinishing;
+  const auto outcome = std::make_shared<persistence::Result<uint64_t>>(0);
+  disk_.Run(
+      [outcome, log = log_, status, format = rewrite_format_] { *outcome = FinishRewriteOf(**log, status, format); },
+      [this, outcome, log = log_, rewrite = rewrites_] {
+        if (log == log_ && rewrite == rewrites_) RewriteEnded(*outcome);
+      });
+}
+
+void AppendOnlyFile::RewriteEnded(const persistence::Result<uint64_t>& base_bytes) {
+  const bool ok = base_bytes.ok();
+  step_ = RewriteStep::kNone;
   figures_.aof_last_rewrite_time_s = loop_.now().mono_ms() / 1000 - rewrite_started_s_;
-  figures_.aof_last_bgrewrite_ok = status.ok();
-  figures_.aof_rewrites_failed_in_a_row = status.ok() ? 0 : figures_.aof_rewrites_failed_in_a_row + 1;
-  if (status.ok()) {
+  figures_.aof_last_bgrewrite_ok = ok;
+  figures_.aof_rewrites_failed_in_a_row = ok ? 0 : figures_.aof_rewrites_failed_in_a_row + 1;
+  if (ok) {
+    has_base_ = attached_;
+    base_bytes_ = *base_bytes;
+    loaded_increment_bytes_ = 0;
+    replaced_bytes_ = feed_.closed_bytes();
+    // With appendfsync no nobody else ever says so.
+    synced_stream_offset_ = std::max(synced_stream_offset_, rewritten_stream_offset_);
+    feed_.MadeWhole(rewritten_up_to_);
     ++stats_.aof_rewrites;
-    log::Notice("Background AOF rewrite finished successfully: the base now has {} bytes", log_->base_bytes());
+    log::Notice("Background AOF rewrite finished successfully: the base now has {} bytes", base_bytes_);
+    disk_.Run([log = log_] { (*log)->DeleteHistory(); }, {});
   } else {
-    log::Warning("Background AOF rewrite failed: {}. {}", status.text(),
-                 log_->appending() ? "The old files remain in use."
+    log::Warning("Background AOF rewrite failed: {}. {}", base_bytes.status().text(),
+                 loadable() ? "The old files remain in use."
                  : config_.appendonly
                      ? "Writes are refused until the append-only file has a complete base; trying again "
                        "every 5 seconds."
                      : "The append-only file stays off.");
   }
-  if (!config_.appendonly || !log_->appending()) {
-    LeftWithoutBase(status);
-  } else if (status.ok()) {
-    DeleteHistory();
-  }
+  if (!config_.appendonly || !loadable()) LeftWithoutBase(base_bytes.status());
 }
 
 Error AppendOnlyFile::RewriteNow() {
-  auto file = BeginRewrite();
-  if (!file.ok()) {
-    RewriteNotBegun(file.status());
-    return file.status().text();
+  if (attached_) Abandon(feed_.failure());
+  Detach();
+  Drain();
+  rewrite_started_s_ = loop_.now().mono_ms() / 1000;
+  RewriteFiles files = StartRewriteOf(*log_, files_, PathsOf(config_), persistence::AofLog::Appending::kNo);
+  if (!files.ok()) {
+    RewriteNotBegun(files.status());
+    return files.status().text();
   }
+  BeginRewrite(std::move(files->increment));
   persistence::Status status;
   SnapshotJob job(keyspace_, BaseOptions(rewrite_format_), [&](std::string chunk) {
-    if (status.ok()) status = (*file)->Append(chunk);
+    if (status.ok()) status = files->base->Append(chunk);
   });
   job.RunToEnd();
-  RewriteEnded(job.status().ok() ? status : job.status());
+  RewriteEnded(FinishRewriteOf(**log_, job.status().ok() ? status : job.status(), rewrite_format_));
   return figures_.aof_last_bgrewrite_ok ? Error() : "the append-only file has no complete base";
 }
 
+// A rewrite that is being finished may still succeed. The files are right either way.
 void AppendOnlyFile::GiveUpRewrite() {
-  rewrite_after_.reset();
-  if (rewrite_ == nullptr) return;
+  if (std::exchange(step_, RewriteStep::kNone) == RewriteStep::kNone) return;
+  ++rewrites_;
   rewrite_.reset();
-  log_->AbortRewrite();
-}
-
-// Unlinking large files takes long.
-void AppendOnlyFile::DeleteHistory() {
   disk_.Run(
-      [paths = log_->HistoryPaths(), &files = files_] {
-        for (const std::string& path : paths) static_cast<void>(files.Remove(path));
+      [log = log_] {
+        if (*log) (*log)->AbortRewrite();
       },
-      [this, generation = log_generation_] {
-        if (generation == log_generation_ && rewrite_ == nullptr) log_->DeleteHistory();
-      });
+      {});
 }
 
 // ---- off and on
 
-void AppendOnlyFile::Attach() {
+void AppendOnlyFile::Attach(persistence::AofIncrement increment) {
   attached_ = true;
-  feed_.Use(&*log_);
+  feed_.Open(std::move(increment));
   stream_.AddSink(*this);
 }
 
-void AppendOnlyFile::Detached() {
-  attached_ = false;
+// Writes no longer go to the log; its files stay. The next rewrite reads the directory again.
+void AppendOnlyFile::Detach() {
+  GiveUpRewrite();
+  stream_.RemoveSink(*this);
+  attached_ = has_base_ = awaits_files_ = false;
   stream_marks_.clear();
   synced_stream_offset_ = 0;
+  log_ = std::make_shared<Log>();
 }
 
-// Writes no longer go to the log; its files stay.
-Error AppendOnlyFile::Close() {
-  stream_.RemoveSink(*this);
-  Error error;
-  if (log_ && log_->appending()) error = feed_.WriteAndSync();
-  Detached();  // first: what is not on disk now never will be, whoever waits for it
-  feed_.Use(nullptr);
-  if (!log_) return error;
-  if (auto status = log_->StopAppending(); !status.ok() && !error) error = status.text();
-  log_.reset();
-  ++log_generation_;
-  return error;
+void AppendOnlyFile::Close() {
+  Detach();  // first: what is not on disk now never will be, whoever waits for it
+  feed_.Close();
+  base_bytes_ = 0;
 }
 
 // A log that the disk does not take any more: its files stay as they are, until RewriteIfDue has made a new base.
 void AppendOnlyFile::Abandon(const persistence::Status& why) {
-  stream_.RemoveSink(*this);
+  Detach();
   feed_.Abandon(why);
-  Detached();
-  if (log_) static_cast<void>(log_->StopAppending());
 }
 
 // A log that should be on and did not get its base is one that the disk does not take.
 void AppendOnlyFile::LeftWithoutBase(const persistence::Status& why) {
-  if (!config_.appendonly) return static_cast<void>(Close());
+  if (!config_.appendonly) return Close();
   if (!feed_.abandoned()) Abandon(why);
 }
 
 void AppendOnlyFile::TurnOff() {
-  GiveUpRewrite();
   const bool was_on = attached_;
-  if (const Error error = Close()) log::Warning("Closing the append-only file: {}", error.text());
+  Close();
   if (was_on) log::Notice("The append-only file is off; its files stay in {}", config_.appenddirname);
 }
 
-void AppendOnlyFile::LeaveOldLog() {
-  GiveUpRewrite();
-  if (log_) static_cast<void>(Close());
-}
+void AppendOnlyFile::LeaveOldLog() { Close(); }
 
 void AppendOnlyFile::DirectoryReplaced() {
-  GiveUpRewrite();
-  if (attached_) Abandon(persistence::Status::Invalid("its directory was replaced", config_.appenddirname));
+  attached_ ? Abandon(persistence::Status::Invalid("its directory was replaced", config_.appenddirname)) : Detach();
 }
 
-void AppendOnlyFile::DatasetDiscarded() {
-  GiveUpRewrite();
-  if (attached_) static_cast<void>(Close());
-}
+void AppendOnlyFile::DatasetDiscarded() { attached_ ? Close() : Detach(); }
 
 Error AppendOnlyFile::FinishForShutdown(bool write_missing_base) {
-  const bool whole = attached_ && log_->appending() && !feed_.sync_broken();
-  if (whole) {
+  if (loadable() && !feed_.sync_broken()) {
     if (Error error = feed_.WriteAndSync()) return error;
     // No data depends on this, so a failure does not stop the shutdown.
     if (positions_.CatchUp(0)) static_cast<void>(feed_.WriteAndSync());
     log::Notice("The append-only file is written and synced");
     return {};
   }
-  if (log_ && !log_->appending())
-    LeftWithoutBase(persistence::Status::Invalid("its base was abandoned for the shutdown"));
+  if (attached_ && !has_base_) LeftWithoutBase(persistence::Status::Invalid("its base was abandoned for the shutdown"));
   if (config_.appendonly && !write_missing_base) {
     log::Notice(
         "The append-only file has no complete base, and none is written before the exit: the files hold an earlier "
@@ -466,12 +529,10 @@ AppendOnlyFile::Figures AppendOnlyFile::figures() const {
   f.aof_enabled = config_.appendonly;
   f.aof_rewrite_in_progress = rewriting();
   f.aof_rewrite_scheduled = base_missing();
-  if (rewrite_ != nullptr) f.aof_current_rewrite_time_s = loop_.now().mono_ms() / 1000 - rewrite_started_s_;
-  f.aof_last_write_ok = feed_.last_write_ok();
-  if (log_) {
-    f.aof_current_size = log_->total_bytes();
-    f.aof_base_size = log_->base_bytes();
-  }
+  if (rewriting()) f.aof_current_rewrite_time_s = loop_.now().mono_ms() / 1000 - rewrite_started_s_;
+  f.aof_last_write_ok = feed_.last_write_ok() && !feed_.timed_out();
+  f.aof_current_size = total_bytes();
+  f.aof_base_size = base_bytes_;
   f.aof_buffer_length = feed_.buffered();
   f.aof_pending_bio_fsync = feed_.sync_in_flight() ? 1 : 0;
   f.aof_delayed_fsync = feed_.delayed_syncs();

@@ -1,7 +1,7 @@
 // The append-only file as the server runs it: fed from the propagation stream while it is on, rewritten in the
 // background beside what goes on being logged, replaced by a new one when the disk fails it. The files and the order
 // in which they change are in persistence/aof/aof_log.h; writing and syncing by policy in aof_feed.h.
-// Loop thread; what blocks goes to the disk thread and to the feed's own. An error of the disk refuses writes
+// Loop thread. While the server serves, only the disk thread uses the AofLog. An error of the disk refuses writes
 // (WriteRefusal) and may hold replies back, until the same log takes the bytes or a new one is whole.
 // A new base is a picture of the dataset: whoever starts one vouches that the dataset is complete.
 #pragma once
@@ -39,23 +39,23 @@ class EventLoop;
 
 class AppendOnlyFile final : private StreamSink {
  public:
-  AppendOnlyFile(EventLoop& loop, DiskThread& disk, persistence::FileSystem& files, config::Options& options,
-                 store::Keyspace& keyspace, const ServerState& server_state, LatencyMonitor& latency, Stats& stats,
-                 ReplicationStream& stream, ReplyBarrier& barrier);
+  AppendOnlyFile(EventLoop& loop, DiskThread& disk, Standby& standby, persistence::FileSystem& files,
+                 config::Options& options, store::Keyspace& keyspace, const ServerState& server_state,
+                 LatencyMonitor& latency, Stats& stats, ReplicationStream& stream, ReplyBarrier& barrier);
 
   static persistence::AofPaths PathsOf(const config::Config& config);
 
   // ---- start: Open before the dataset is loaded, Start after it
   persistence::Status Open();
   // The files are older than what the process before had: it died before its new log had a base.
-  bool outdated() const { return log_ && log_->died_detached(); }
+  bool outdated() const { return outdated_; }
   // From here on the stream is logged; a log without any part gets its base first. Empty = done.
   Error Start();
 
   // ---- the turn
   // `saving`: an RDB file is being written as well.
-  void EndOfTurn(bool saving);
-  bool Write(bool saving);         // the first part of EndOfTurn; false if the disk refuses
+  void EndOfTurn(bool saving, AofFeed::Caller caller);
+  bool Write(bool saving, AofFeed::Caller caller);  // the first part of EndOfTurn; false if bytes remain
   void WatchAndSync(bool saving);  // every 100 ms
   // Automatically, or because the log has no complete base. Every 100 ms, while the dataset is complete.
   void RewriteIfDue();
@@ -64,6 +64,9 @@ class AppendOnlyFile final : private StreamSink {
   size_t buffered() const { return feed_.buffered(); }
   // Why writes are refused now (MISCONF ...), or empty.
   std::string WriteRefusal() const;
+  const AofFeed& feed() const { return feed_; }
+  // Blocks until the files are as this object has left them.
+  void Drain();
 
   // ---- what is on disk: see Durability. Nothing is promised before the base is complete that makes it loadable.
   uint64_t LoggedUpTo() const { return feed_.fed(); }
@@ -71,17 +74,19 @@ class AppendOnlyFile final : private StreamSink {
   int64_t SyncedStreamOffset() const;
 
   // ---- rewriting
-  // False = it could not begin, which is logged. With much to sync it begins a little later (WatchAndSync).
+  // False = it cannot begin, which is logged. Otherwise it begins once the disk thread has created its files.
   bool StartRewrite();
+  bool is_starting_rewrite() const { return step_ == RewriteStep::kWaiting || step_ == RewriteStep::kCreatingFiles; }
+  bool last_start_failed() const { return last_start_failed_; }
   // A slice of work on the loop; true while more can be done at once.
   bool StepRewrite() { return rewrite_ != nullptr && rewrite_->Step(); }
   void GiveUpRewrite();
   // One that blocks, while no other is under way. Empty = done.
   Error RewriteNow();
-  bool rewriting() const { return rewrite_ != nullptr || rewrite_after_; }
+  bool rewriting() const { return step_ != RewriteStep::kNone; }
   const BackgroundSave* rewrite() const { return rewrite_.get(); }  // under way, or null
   // On by configuration, but no log continues a complete base, nor is one being written.
-  bool base_missing() const { return config_.appendonly && !attached_ && rewrite_ == nullptr; }
+  bool base_missing() const { return config_.appendonly && !attached_ && !rewriting(); }
 
   // ---- off and on
   // CONFIG SET appendonly no.
@@ -108,6 +113,15 @@ class AppendOnlyFile final : private StreamSink {
   Figures figures() const;
 
  private:
+  enum class RewriteStep : uint8_t {
+    kNone,
+    kWaiting,  // for the end of the last rewrite's switch
+    kCreatingFiles,
+    kWritingBase,
+    kFinishing,
+  };
+  // Empty until the disk thread has opened it.
+  using Log = std::optional<persistence::AofLog>;
   // Which offset of the stream the log held when it was that long.
   struct StreamMark {
     uint64_t logged;
@@ -120,21 +134,25 @@ class AppendOnlyFile final : private StreamSink {
   void OnNewBeginning() override;
   void LogTime();
 
-  void Attach();
-  void Detached();
-  Error Close();
+  void Attach(persistence::AofIncrement increment);
+  void Detach();
+  void Close();
   void LeftWithoutBase(const persistence::Status& why);
   void Abandon(const persistence::Status& why);
-  bool loadable() const { return attached_ && log_->appending() && !log_->detached(); }
+  bool loadable() const { return attached_ && has_base_; }
+  uint64_t total_bytes() const;
   void Watch(int64_t now_ms);
   void MarkStreamOffset(int64_t now_ms);
 
-  persistence::Result<std::shared_ptr<persistence::File>> BeginRewrite();
+  void CreateRewriteFiles();
+  void OnRewriteFiles(persistence::Result<persistence::AofLog::Rewrite> files, bool is_wanted);
+  void BeginRewrite(std::optional<persistence::AofIncrement> increment);
+  void ContinueIn(std::optional<persistence::AofIncrement> increment);
   void BeginIncrement();
   void RewriteNotBegun(const persistence::Status& why);
-  void RewriteEnded(persistence::Status status);
+  void OnBaseWritten(const persistence::Status& status);
+  void RewriteEnded(const persistence::Result<uint64_t>& base_bytes);
   int64_t RewriteRetryS(bool urgent) const;
-  void DeleteHistory();
   persistence::AofBaseFormat BaseFormat() const;
   SnapshotJob::Options BaseOptions(persistence::AofBaseFormat format) const;
   int64_t now_s() const;
@@ -152,14 +170,21 @@ class AppendOnlyFile final : private StreamSink {
 
   AofFeed feed_;
   PositionRecorder positions_{feed_, stream_, server_state_, config_};
-  std::optional<persistence::AofLog> log_;
-  uint64_t log_generation_ = 0;  // changes when log_ goes
-  bool attached_ = false;        // the stream is logged
+  std::shared_ptr<Log> log_ = std::make_shared<Log>();  // replaced when the log is closed or abandoned
+  bool outdated_ = false;
+  bool attached_ = false;  // the stream is logged
+  bool has_base_ = false;  // the manifest names the increments that it goes to
+  uint64_t base_bytes_ = 0;
+  uint64_t loaded_increment_bytes_ = 0;  // of those before the last one, at the start
+  uint64_t replaced_bytes_ = 0;          // the part of AofFeed::closed_bytes that is no longer in the log
 
-  std::optional<uint64_t> rewrite_after_;    // one is to begin when the log is synced up to here
-  std::unique_ptr<BackgroundSave> rewrite_;  // under way; the next four are of the last that began
+  RewriteStep step_ = RewriteStep::kNone;
+  uint64_t rewrites_ = 0;      // that were started or given up; the disk thread's results for earlier ones are ignored
+  bool awaits_files_ = false;  // of a rewrite, even one that was given up
+  bool last_start_failed_ = false;
+  std::unique_ptr<BackgroundSave> rewrite_;  // in kWritingBase; the next four are of the last that began
   persistence::AofBaseFormat rewrite_format_ = persistence::AofBaseFormat::kRdb;
-  persistence::AofSyncPoint rewritten_up_to_;
+  uint64_t rewritten_up_to_ = 0;
   int64_t rewritten_stream_offset_ = 0;
   int64_t rewrite_started_s_ = 0;
 

@@ -9,16 +9,33 @@ namespace tessera {
 std::unique_ptr<BackgroundSave> BackgroundSave::ToReplacedFile(DiskThread& disk, persistence::FileSystem& files,
                                                                const std::string& path, const std::string& temporary,
                                                                store::Keyspace& keyspace,
-                                                               const SnapshotJob::Options& options, Ended ended,
-                                                               std::string* error) {
-  auto file = persistence::AtomicFile::Create(files, path, temporary);
-  if (!file.ok()) {
-    *error = file.status().text();
-    return nullptr;
-  }
+                                                               const SnapshotJob::Options& options, Ended ended) {
   auto target = std::make_shared<Target>();
-  target->file = file->file();
-  target->replacing.emplace(std::move(*file));
+  const auto create = [target, &files, path, temporary] {
+    auto file = persistence::AtomicFile::Create(files, path, temporary);
+    target->status = file.status();
+    target->failed = !file.ok();
+    if (file.ok()) target->file = target->replacing.emplace(std::move(*file)).file();
+  };
+  std::unique_ptr<BackgroundSave> save(
+      new BackgroundSave(disk, std::move(target), keyspace, options, std::move(ended)));
+  save->has_file_ = false;
+  disk.Run(create, [self = save->self_] {
+    if (*self != nullptr) (*self)->OnFileCreated();
+  });
+  return save;
+}
+
+std::unique_ptr<BackgroundSave> BackgroundSave::ToNewFile(DiskThread& disk, persistence::FileSystem& files,
+                                                          const std::string& path, store::Keyspace& keyspace,
+                                                          const SnapshotJob::Options& options, Ended ended) {
+  auto target = std::make_shared<Target>();
+  const auto create = [target, &files, path] {
+    auto file = files.Open(path, persistence::OpenMode::kCreate);
+    target->status = file.status();
+    if (file.ok()) target->file = std::move(*file);
+  };
+  disk.Run(create, {});
   return std::unique_ptr<BackgroundSave>(
       new BackgroundSave(disk, std::move(target), keyspace, options, std::move(ended)));
 }
@@ -40,6 +57,24 @@ BackgroundSave::BackgroundSave(DiskThread& disk, std::shared_ptr<Target> target,
       self_(std::make_shared<BackgroundSave*>(this)),
       job_(std::make_unique<SnapshotJob>(keyspace, options, [this](std::string chunk) { Write(std::move(chunk)); })) {}
 
+BackgroundSave::~BackgroundSave() {
+  *self_ = nullptr;
+  target_->given_up = true;
+  const auto close = [target = target_] {
+    target->replacing.reset();  // removes an incomplete file
+    target->file.reset();
+  };
+  disk_.Run(close, {});
+}
+
+void BackgroundSave::Target::Write(const std::string& chunk, bool is_last) {
+  if (status.ok()) status = file->Append(chunk);
+  if (is_last && status.ok() && !given_up) status = replacing ? replacing->Commit() : file->Sync();
+  if (status.ok()) return;
+  replacing.reset();
+  failed = true;
+}
+
 void BackgroundSave::Write(std::string chunk) {
   const size_t bytes = chunk.size();
   const bool last = job_->complete();
@@ -48,23 +83,27 @@ void BackgroundSave::Write(std::string chunk) {
   disk_.Run(
       [target = target_, shared, last, made] {
         if (target->given_up || target->failed) return;
-        target->status = made.ok() ? target->file->Append(*shared) : made;
-        if (last && target->status.ok()) target->status = target->file->Sync();
-        if (last && target->status.ok() && target->replacing) target->status = target->replacing->Commit();
-        if (target->status.ok()) return;
-        target->replacing.reset();
-        target->failed = true;
+        if (target->status.ok()) target->status = made;
+        target->Write(*shared, last);
       },
       [self = self_, target = target_, bytes, last] {
         if (*self == nullptr) return;
         BackgroundSave& save = **self;
         save.job_->Consumed(bytes);
         // A disk that refuses ends it at once: the rest would only cost time.
-        if ((!last && !target->failed) || save.ended_ == nullptr) return;
-        const auto ended = std::exchange(save.ended_, nullptr);
-        const persistence::Status status = target->status;
-        ended(status);
+        if (last || target->failed) save.End();
       });
+}
+
+void BackgroundSave::OnFileCreated() {
+  has_file_ = target_->file != nullptr;
+  if (!has_file_) End();
+}
+
+void BackgroundSave::End() {
+  if (ended_ == nullptr) return;
+  const persistence::Status status = target_->status;
+  std::exchange(ended_, nullptr)(status);
 }
 
 }  // namespace tessera

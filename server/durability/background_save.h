@@ -20,17 +20,22 @@ class DiskThread;
 class BackgroundSave {
  public:
   using Ended = std::function<void(const persistence::Status&)>;  // may destroy the save
-  // Written beside `path` and renamed over it when complete. Null with `error` when it cannot be opened.
+  // Written beside `path` and renamed over it when complete.
   static std::unique_ptr<BackgroundSave> ToReplacedFile(DiskThread& disk, persistence::FileSystem& files,
                                                         const std::string& path, const std::string& temporary,
                                                         store::Keyspace& keyspace, const SnapshotJob::Options& options,
-                                                        Ended ended, std::string* error);
+                                                        Ended ended);
+  // Written and synced. The caller removes the file.
+  static std::unique_ptr<BackgroundSave> ToNewFile(DiskThread& disk, persistence::FileSystem& files,
+                                                   const std::string& path, store::Keyspace& keyspace,
+                                                   const SnapshotJob::Options& options, Ended ended);
   // Written and synced; what becomes of the file is the caller's business.
   static std::unique_ptr<BackgroundSave> ToFile(DiskThread& disk, std::shared_ptr<persistence::File> file,
                                                 store::Keyspace& keyspace, const SnapshotJob::Options& options,
                                                 Ended ended);
   // A slice of work on the loop; true while more can be done at once.
   bool Step() { return job_->Step(); }
+  bool has_file() const { return has_file_; }
   uint64_t keys_done() const { return job_->keys_done(); }
   uint64_t field_expiries_left_out() const { return job_->field_expiries_left_out(); }
   size_t held_bytes() const { return job_->held_bytes(); }
@@ -44,22 +49,24 @@ class BackgroundSave {
     std::optional<persistence::AtomicFile> replacing;
     persistence::Status status;  // disk thread only, until the end or `failed`
     std::atomic<bool> failed = false, given_up = false;
+
+    void Write(const std::string& chunk, bool is_last);
   };
   BackgroundSave(DiskThread& disk, std::shared_ptr<Target> target, store::Keyspace& keyspace,
                  const SnapshotJob::Options& options, Ended ended);
+  void OnFileCreated();
   void Write(std::string chunk);
+  void End();
 
   DiskThread& disk_;
   std::shared_ptr<Target> target_;
   Ended ended_;
+  bool has_file_ = true;
   std::shared_ptr<BackgroundSave*> self_;  // null inside once destroyed: late completions then do nothing
   std::unique_ptr<SnapshotJob> job_;
 
  public:
-  ~BackgroundSave() {
-    *self_ = nullptr;
-    target_->given_up = true;
-  }
+  ~BackgroundSave();
 };
 
 }  // namespace tessera

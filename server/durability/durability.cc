@@ -1,6 +1,6 @@
 #include "server/durability/durability.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <unistd.h>
 
 #include <chrono>
@@ -9,25 +9,32 @@
 #include <utility>
 
 #include "persistence/files/atomic_file.h"
+#include "server/clients/blocking.h"
+#include "server/clients/clients.h"
 #include "server/config/config.h"
 #include "server/config/options.h"
 #include "server/durability/background_save.h"
 #include "server/durability/file_check.h"
 #include "server/durability/loader.h"
+#include "server/durability/preload.h"
 #include "server/durability/rdb_options.h"
 #include "server/durability/snapshot_job.h"
 #include "server/execution/execution_unit.h"
 #include "server/execution/server_state.h"
-#include "server/threads/disk_thread.h"
+#include "server/memory/memory_meter.h"
 #include "server/net/event_loop.h"
 #include "server/records/log.h"
 #include "server/records/stats.h"
+#include "server/threads/disk_thread.h"
 #include "server/values/types.h"
 
 namespace tessera {
 namespace {
 
 constexpr int64_t kRetryAfterFailedSaveS = 5;
+constexpr int64_t kStartWaitUs = 1'000'000;
+constexpr std::string_view kSaveInProgress = "ERR Background save already in progress";
+constexpr std::string_view kIncomplete = "ERR The dataset is not complete yet";
 
 }  // namespace
 
@@ -39,7 +46,8 @@ Durability::Durability(EventLoop& loop, DiskThread& disk, persistence::FileSyste
       services_(services),
       config_(services.config),
       stream_(stream),
-      aof_(loop, disk, files, services.options, services.keyspace, services.server_state, services.latency,
+      standby_(loop, [&services] { services.memory.FollowThread(); }),
+      aof_(loop, disk, standby_, files, services.options, services.keyspace, services.server_state, services.latency,
            services.stats, stream, services.barrier) {
   loop.AddBackgroundWork([this] { return Work(); });
 }
@@ -71,6 +79,7 @@ persistence::RecoveryOptions Durability::RecoveryOptionsNow() const {
           .rdb_file_name = config_.dbfilename,
           .append_only = config_.appendonly,
           .load_truncated = config_.aof_load_truncated,
+          .corrupt_tail_bytes_max = config_.aof_load_corrupt_tail_max_size,
           .rdb = {.verify_checksum = config_.rdbchecksum && !services_.options.debug.skip_checksums}};
 }
 
@@ -81,9 +90,16 @@ Error Durability::LoadAtStart() {
   if (config_.appendonly)
     if (auto status = aof_.Open(); !status.ok())
       return fmt::format("Cannot open the append-only files: {}", status.text());
-  auto plan = persistence::PlanRecovery(files_, options);
+  const bool preloads = !config_.preload_file.empty();
+  auto plan = preloads ? PlanPreload(files_, config_.preload_file) : persistence::PlanRecovery(files_, options);
   if (!plan.ok()) return fmt::format("Cannot determine which files to load: {}", plan.status().text());
-  if (!plan->ignored_rdb.empty() && aof_.outdated()) {
+  if (preloads) {
+    log::Warning(
+        "Loading {} instead of this server's own files. Remove preload-file before the next start, or the changes from "
+        "now on are lost.",
+        config_.preload_file);
+    options.append_only = config_.preload_file.starts_with("aof:");
+  } else if (!plan->ignored_rdb.empty() && aof_.outdated()) {
     log::Warning(
         "The previous process stopped before its first append-only file was complete: {} is loaded instead, without "
         "the later changes.",
@@ -120,7 +136,7 @@ Error Durability::LoadAtStart() {
   // An outdated AOF may be from before a full synchronisation, and so from another history.
   loaded_offset_ = options.append_only && aof_.outdated() ? 0 : loader_->replication_offset();
   // The id in an AOF's base is that of its beginning, not of its end.
-  if (!loader_->rdb().replication_id.empty() && !config_.appendonly) {
+  if (!loader_->rdb().replication_id.empty() && !config_.appendonly && !options.append_only) {
     past_ = {.replication_id = loader_->rdb().replication_id,
              .offset = loaded_offset_.value_or(0),
              .database = loader_->rdb().stream_database,
@@ -138,7 +154,7 @@ Error Durability::LoadAtStart() {
   }
   loader_.reset();
   if (!error.empty()) return error;
-  services_.stats.dirty = 0;
+  if (!preloads) services_.stats.dirty = 0;
   log::Notice("DB loaded from {}: {:.3f} seconds, {} keys", options.append_only ? "append only file" : "disk",
               static_cast<double>(MonotonicUs() - started_us) / 1e6, services_.keyspace.size());
   return {};
@@ -146,13 +162,17 @@ Error Durability::LoadAtStart() {
 
 void Durability::SpareUnreadRdb() {
   if (!std::exchange(unread_rdb_, false)) return;
-  const std::string kept = config_.dbfilename + ".not-loaded";
-  if (auto status = files_.Rename(config_.dbfilename, kept); status.ok())
-    log::Warning("{} was not loaded at the start and is now kept as {}", config_.dbfilename, kept);
+  const auto rename = [&files = files_, name = config_.dbfilename] {
+    const std::string kept = name + ".not-loaded";
+    if (files.Rename(name, kept).ok()) log::Warning("{} was not loaded at the start and is now kept as {}", name, kept);
+  };
+  disk_.Run(rename, {});
 }
 
 Error Durability::Reload(Source source, Room room) {
-  if (source == Source::kAof) EndOfTurn();
+  if (source == Source::kAof && standby_.serving()) return "a write to the append-only file has not returned";
+  if (source == Source::kAof) WriteLog();
+  aof_.Drain();
   persistence::RecoveryOptions options = RecoveryOptionsNow();
   options.append_only = source == Source::kAof;
   auto plan = persistence::PlanRecovery(files_, options);
@@ -177,16 +197,24 @@ Error Durability::Reload(Source source, Room room) {
   return applier.error();
 }
 
-Error Durability::StartAppendOnly() { return config_.appendonly ? aof_.Start() : Error(); }
+Error Durability::StartAppendOnly() {
+  if (!config_.appendonly) return {};
+  if (config_.preload_file.empty()) return aof_.Start();
+  aof_.LeaveOldLog();  // it holds another dataset
+  return aof_.RewriteNow();
+}
 
 // ---- the turn
 
-void Durability::WriteLog() { aof_.EndOfTurn(save_ != nullptr); }
+void Durability::WriteLog() { aof_.EndOfTurn(save_ != nullptr, AofFeed::Caller::kCommand); }
 
 void Durability::EndOfTurn() {
-  WriteLog();
+  aof_.EndOfTurn(save_ != nullptr, AofFeed::Caller::kEndOfIteration);
+  if (std::exchange(delayed_writes_, delays_writes()) && !delays_writes()) [[unlikely]]
+    services_.clients.held().Release({Obstacle::Reason::kDisk});
   if (std::exchange(save_scheduled_, false)) StartBackgroundSave();
   if (std::exchange(rewrite_scheduled_, false)) StartRewrite();
+  if (on_emptied_ && looks_for_rdb_ == 0 && save_ == nullptr && !aof_.rewriting()) FinishEmptying();
 }
 
 void Durability::Cron() {
@@ -195,6 +223,14 @@ void Durability::Cron() {
   if (dataset_incomplete() || services_.options.debug.pause_cron) return;
   SaveIfDue();
   aof_.RewriteIfDue();
+}
+
+DiskState Durability::disk_state() const {
+  const AofFeed& feed = aof_.feed();
+  const bool is_refusal_for_waiting = feed.timed_out() && feed.last_write_ok();
+  return {.has_error = !is_refusal_for_waiting && !WriteRefusal().empty(),
+          .blocked_ms = feed.blocked_ms(),
+          .background_wait_ms = feed.sync_wait_ms()};
 }
 
 std::string Durability::WriteRefusal() const {
@@ -228,18 +264,18 @@ void Durability::SaveIfDue() {
   }
 }
 
-Error Durability::Save(History history) {
-  if (save_ != nullptr) return "ERR Background save already in progress";
-  if (dataset_incomplete()) return "ERR The dataset is not complete yet";
-  disk_.Drain();  // what was given up, or received before, must not come into force after this save
+Error Durability::Save() {
+  if (save_ != nullptr && save_reason_ == SaveReason::kBackground) return std::string(kSaveInProgress);
+  if (dataset_incomplete()) return std::string(kIncomplete);
+  save_.reset();
   SpareUnreadRdb();
+  disk_.Drain();  // what was given up, or received before, must not come into force after this save
   const std::string temporary = fmt::format("temp-{}.rdb", getpid());
   auto file = persistence::AtomicFile::Create(files_, config_.dbfilename, temporary);
   persistence::Status status = file.ok() ? persistence::Status() : file.status();
   if (status.ok()) {
-    SnapshotJob::Options options =
+    const SnapshotJob::Options options =
         OwnFileOptions(config_, services_.keyspace, services_.server_state, stream_, now_s());
-    if (history == History::kLeftOut) options.info.replication_id = {};
     SnapshotJob job(services_.keyspace, options, [&](std::string chunk) {
       if (status.ok()) status = file->Append(chunk);
     });
@@ -247,17 +283,29 @@ Error Durability::Save(History history) {
     if (status.ok()) status = job.status();
     if (status.ok()) status = file->Commit();
   }
-  if (!status.ok()) {
-    log::Warning("Saving to {} failed: {}. The old file is untouched.", config_.dbfilename, status.text());
-    return "ERR " + status.text();
+  save_reason_ = SaveReason::kCommand;
+  dirty_at_save_start_ = services_.stats.dirty;
+  ++saves_started_;
+  SaveEnded(status);
+  return last_save_error_;
+}
+
+void Durability::SaveAndReply(Session& session) {
+  if (session.link == nullptr) {  // it cannot be blocked
+    const Error error = Save();
+    return error ? session.reply.Error(error.text()) : session.reply.Ok();
   }
-  figures_.last_bgsave_ok = true;
-  figures_.last_save_s = now_s();
-  last_save_try_s_ = loop_.now().mono_ms() / 1000;
-  dirty_at_last_save_ = services_.stats.dirty;
-  ++services_.stats.rdb_saves;
-  log::Notice("DB saved on disk");
-  return {};
+  if (save_ != nullptr && save_reason_ == SaveReason::kBackground) return session.reply.Error(kSaveInProgress);
+  if (dataset_incomplete()) return session.reply.Error(kIncomplete);
+  const uint64_t wanted = saves_started_ + 1;
+  // The running snapshot may lack this client's writes. Starting it again could keep the other client waiting for ever.
+  save_again_ = save_ != nullptr && save_reason_ == SaveReason::kCommand;
+  if (!save_again_) BeginSave(SaveReason::kCommand);
+  const auto has_ended = [this, wanted] { return last_ended_save_ >= wanted || save_ == nullptr; };
+  services_.blocking.BlockUntil(session, 0, has_ended, [this, wanted](Session& client, WakeReason) {
+    if (last_ended_save_ < wanted) return client.reply.Error("ERR The save was cancelled");
+    last_save_error_ ? client.reply.Error(last_save_error_.text()) : client.reply.Ok();
+  });
 }
 
 void Durability::DirectoryReplaced() {
@@ -267,32 +315,43 @@ void Durability::DirectoryReplaced() {
 }
 
 Durability::Started Durability::StartBackgroundSave() {
-  if (save_ != nullptr) return Started::kAlreadyRunning;
+  if (save_ != nullptr && save_reason_ != SaveReason::kFlush) return Started::kAlreadyRunning;
   if (dataset_incomplete()) return Started::kFailed;
   if (services_.unit.nested()) {
     save_scheduled_ = true;
     return Started::kScheduled;
   }
-  SpareUnreadRdb();
-  last_save_try_s_ = save_started_s_ = loop_.now().mono_ms() / 1000;
-  dirty_at_save_start_ = services_.stats.dirty;
-  std::string error;
-  // A name of its own: of a save that was given up the disk thread may still hold the file.
-  save_ = BackgroundSave::ToReplacedFile(
-      disk_, files_, config_.dbfilename, fmt::format("temp-bg-{}.{}.rdb", getpid(), ++saves_started_),
-      services_.keyspace, OwnFileOptions(config_, services_.keyspace, services_.server_state, stream_, now_s()),
-      [this](const persistence::Status& status) { SaveEnded(status); }, &error);
-  if (save_ == nullptr) {
-    figures_.last_bgsave_ok = false;
-    log::Warning("Cannot start background saving: {}", error);
-    return Started::kFailed;
-  }
+  last_save_try_s_ = loop_.now().mono_ms() / 1000;
+  BeginSave(SaveReason::kBackground);
   log::Notice("Background saving started");
   return Started::kYes;
 }
 
+void Durability::ReplyWhenSaveHasBegun(Session& session, const StartReply& reply) {
+  if (session.link == nullptr) return reply(session, false);
+  services_.blocking.BlockUntil(
+      session, loop_.now().mono_us + kStartWaitUs, [this] { return save_ == nullptr || save_->has_file(); },
+      [this, reply](Session& client, WakeReason) { reply(client, last_save_had_no_file_); });
+}
+
+void Durability::BeginSave(SaveReason reason) {
+  save_.reset();
+  SpareUnreadRdb();
+  save_reason_ = reason;
+  save_again_ = last_save_had_no_file_ = false;
+  save_started_s_ = loop_.now().mono_ms() / 1000;
+  dirty_at_save_start_ = services_.stats.dirty;
+  SnapshotJob::Options options = OwnFileOptions(config_, services_.keyspace, services_.server_state, stream_, now_s());
+  // FLUSHALL is not in the stream yet. A replica that started from this file would continue with all the old keys gone.
+  if (reason == SaveReason::kFlush) options.info.replication_id = {};
+  // A name of its own: of a save that was given up the disk thread may still hold the file.
+  const std::string temporary = fmt::format("temp-bg-{}.{}.rdb", getpid(), ++saves_started_);
+  save_ = BackgroundSave::ToReplacedFile(disk_, files_, config_.dbfilename, temporary, services_.keyspace, options,
+                                         [this](const persistence::Status& status) { SaveEnded(status); });
+}
+
 Durability::Cancelled Durability::CancelBackgroundSave() {
-  if (save_ != nullptr) {
+  if (save_ != nullptr && save_reason_ == SaveReason::kBackground) {
     save_.reset();
     log::Notice("Background saving cancelled: the old {} is untouched", config_.dbfilename);
     return Cancelled::kRunning;
@@ -301,15 +360,33 @@ Durability::Cancelled Durability::CancelBackgroundSave() {
 }
 
 void Durability::SaveEnded(const persistence::Status& status) {
-  figures_.rdb_last_held_bytes = save_->held_bytes_max();
+  last_ended_save_ = saves_started_;
+  last_save_error_ = status.ok() ? Error() : Error("ERR " + status.text());
+  flushed_ms_ = 0;
+  if (status.ok()) {
+    figures_.last_bgsave_ok = true;
+    figures_.last_save_s = now_s();
+    last_save_try_s_ = loop_.now().mono_ms() / 1000;
+    dirty_at_last_save_ = dirty_at_save_start_;
+    ++services_.stats.rdb_saves;
+  }
+  if (save_reason_ == SaveReason::kBackground) {
+    BackgroundSaveEnded(status);
+  } else if (status.ok()) {
+    log::Notice("DB saved on disk");
+  } else {
+    log::Warning("Saving to {} failed: {}. The old file is untouched.", config_.dbfilename, status.text());
+  }
   save_.reset();
+  if (std::exchange(save_again_, false) && !dataset_incomplete()) BeginSave(SaveReason::kCommand);
+}
+
+void Durability::BackgroundSaveEnded(const persistence::Status& status) {
+  last_save_had_no_file_ = !save_->has_file();
+  figures_.rdb_last_held_bytes = save_->held_bytes_max();
   figures_.last_bgsave_time_s = loop_.now().mono_ms() / 1000 - save_started_s_;
   figures_.last_bgsave_ok = status.ok();
   if (status.ok()) {
-    figures_.last_save_s = now_s();
-    last_save_try_s_ = loop_.now().mono_ms() / 1000;
-    ++services_.stats.rdb_saves;
-    dirty_at_last_save_ = dirty_at_save_start_;
     log::Notice("Background saving terminated with success: {} is complete", config_.dbfilename);
   } else {
     log::Warning("Background saving error: {}. The old {} is untouched; {}", status.text(), config_.dbfilename,
@@ -327,6 +404,13 @@ Durability::Started Durability::StartRewrite() {
     return Started::kScheduled;
   }
   return aof_.StartRewrite() ? Started::kYes : Started::kFailed;
+}
+
+void Durability::ReplyWhenRewriteHasBegun(Session& session, const StartReply& reply) {
+  if (!aof_.is_starting_rewrite() || services_.unit.nested() || session.link == nullptr) return reply(session, false);
+  services_.blocking.BlockUntil(
+      session, loop_.now().mono_us + kStartWaitUs, [this] { return !aof_.is_starting_rewrite(); },
+      [this, reply](Session& client, WakeReason) { reply(client, aof_.last_start_failed()); });
 }
 
 Error Durability::SetAppendOnly(bool on) {
@@ -354,29 +438,52 @@ Error Durability::ChangeDirectory(const std::function<Error()>& change) {
 
 void Durability::AllFlushed() {
   if (files_left_ || dataset_incomplete()) return;
+  if (save_ != nullptr && save_reason_ == SaveReason::kFlush) return;  // it is saving an empty dataset already
+  const bool is_awaited = save_ != nullptr && save_reason_ == SaveReason::kCommand;
   if (save_ != nullptr) log::Notice("The dataset was flushed: aborting the running background save");
   save_.reset();
-  if (config_.save.empty()) return;
-  // FLUSHALL itself is not in the stream yet: who came back with this file would go on where the others still have all.
-  static_cast<void>(Save(History::kLeftOut));  // the log tells
+  if (config_.save.empty() && !is_awaited) return;
+  BeginSave(SaveReason::kFlush);
+  flushed_ms_ = loop_.now().mono_ms();
 }
 
-void Durability::EmptyFiles() {
+bool Durability::is_saving_flush() const {
+  return flushed_ms_ != 0 && save_ != nullptr && loop_.now().mono_ms() - flushed_ms_ < config_.cluster_node_timeout;
+}
+
+void Durability::EmptyFiles(std::function<void()> done) {
   save_.reset();
   aof_.LeaveOldLog();
-  disk_.Drain();  // what was given up must not come into force afterwards
-  if (config_.appendonly) static_cast<void>(aof_.RewriteNow());  // the log tells, and Cron tries again
+  last_save_error_ = {};
+  on_emptied_ = [earlier = std::exchange(on_emptied_, nullptr), done = std::move(done)] {
+    if (earlier) earlier();
+    done();
+  };
+  if (config_.appendonly) aof_.StartRewrite();  // if it fails, Cron tries again
   // Beside an AOF and without save points, an RDB file is a user's backup.
-  if ((config_.appendonly && config_.save.empty()) || !files_.FileSize(config_.dbfilename).ok()) return;
-  const Error not_saved = Save(History::kLeftOut);
-  if (!not_saved) return;
+  if (config_.appendonly && config_.save.empty()) return;
+  // A received file may be about to take its place.
+  const auto exists = std::make_shared<bool>(false);
+  ++looks_for_rdb_;
+  disk_.Run([exists, &files = files_, path = config_.dbfilename] { *exists = files.FileSize(path).ok(); },
+            [this, exists] {
+              --looks_for_rdb_;
+              if (*exists && !dataset_incomplete()) BeginSave(SaveReason::kFlush);
+            });
+}
+
+void Durability::FinishEmptying() {
   // A full disk still lets a file go.
-  if (const auto status = files_.Remove(config_.dbfilename); status.ok()) {
-    log::Warning("{} is removed instead: it held keys of the primary that this node has left", config_.dbfilename);
-  } else {
-    log::Warning("{}. Remove it before the next start: it holds keys of the primary that this node has left",
-                 status.text());
-  }
+  const auto remove = [&files = files_, path = config_.dbfilename, not_saved = static_cast<bool>(last_save_error_)] {
+    if (!not_saved) return;
+    if (const auto status = files.Remove(path); status.ok()) {
+      log::Warning("{} is removed instead: it held keys of the primary that this node has left", path);
+    } else {
+      log::Warning("{}. Remove it before the next start: it holds keys of the primary that this node has left",
+                   status.text());
+    }
+  };
+  disk_.Run(remove, std::exchange(on_emptied_, nullptr));
 }
 
 void Durability::DatasetDiscarded() {
@@ -391,6 +498,10 @@ void Durability::DatasetReplaced() {
 }
 
 Error Durability::FinishForShutdown(LastFiles wanted) {
+  // Every further step would hang too, and with it the loop.
+  if (disk_watch_.hangs()) return "the disk does not respond";
+  // The keys from before a FLUSHALL must not come back, even with NOSAVE.
+  wanted.rdb |= flushed_ms_ != 0 && save_ != nullptr && services_.keyspace.size() == 0;
   if (save_ != nullptr) log::Notice("Aborting the running background save");
   save_.reset();
   if (aof_.rewriting()) {
@@ -418,8 +529,8 @@ Durability::Figures Durability::figures() const {
     f.loading_saved_memory = loader_->rdb().saved_memory;
   }
   f.changes_since_last_save = services_.stats.dirty - dirty_at_last_save_;
-  f.bgsave_in_progress = save_ != nullptr;
-  if (save_ != nullptr) f.current_bgsave_time_s = loop_.now().mono_ms() / 1000 - save_started_s_;
+  f.bgsave_in_progress = save_ != nullptr && save_reason_ == SaveReason::kBackground;
+  if (f.bgsave_in_progress) f.current_bgsave_time_s = loop_.now().mono_ms() / 1000 - save_started_s_;
   if (f.loading) f.aof_rewrite_scheduled = false;
   for (const BackgroundSave* job : std::initializer_list<const BackgroundSave*>{save_.get(), aof_.rewrite()}) {
     if (job == nullptr) continue;

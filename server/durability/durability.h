@@ -16,6 +16,7 @@
 #include "persistence/files/file_system.h"
 #include "protocol/error.h"
 #include "server/durability/append_only_file.h"
+#include "server/durability/disk_watch.h"
 #include "server/durability/recent_commands.h"
 #include "server/execution/services.h"
 #include "server/execution/stream.h"
@@ -65,7 +66,8 @@ class Durability {
   // End of turn, before replies are flushed: writes the AOF buffer to the file and asks for a sync as appendfsync says.
   void EndOfTurn();
   void WriteLog();  // that alone, amid a script
-  void WriteLogEarly() { aof_.Write(save_ != nullptr); }  // only the write; EndOfTurn still follows
+  // Only the write; EndOfTurn still follows.
+  void WriteLogEarly() { aof_.Write(save_ != nullptr, AofFeed::Caller::kEndOfIteration); }
   // For WAITAOF. Log offset of everything that is logged up to now; whether the log is on disk up to there, base
   // included.
   uint64_t LoggedUpTo() const { return aof_.LoggedUpTo(); }
@@ -77,13 +79,17 @@ class Durability {
   size_t aof_buffer_bytes() const { return aof_.buffered(); }
   // Why writes are refused now (MISCONF ...), or empty.
   std::string WriteRefusal() const;
-  bool refuses_writes() const { return !WriteRefusal().empty(); }
+  // A slow disk makes writes wait before they execute (Obstacle::Reason::kDisk).
+  bool delays_writes() const { return aof_.feed().delays_writes(); }
+  bool holds_replies_for_syncs() const { return aof_.feed().holds_replies_for_syncs(); }
+  DiskState disk_state() const;
+  DiskWatch& disk_watch() { return disk_watch_; }
 
   // ---- RDB
-  // SAVE: blocks. Empty = done, else "ERR". Whoever starts with a file that names its history goes on in it as a
-  // replica or as the primary it was.
-  enum class History : uint8_t { kNamed, kLeftOut };
-  Error Save(History history = History::kNamed);
+  // For a shutdown and DEBUG RELOAD: blocks. Empty = done, else "ERR".
+  Error Save();
+  // SAVE. The snapshot is made in the background, and only the client waits for it.
+  void SaveAndReply(Session& session);
   // BGSAVE and BGREWRITEAOF; they may run at the same time.
   // kScheduled: within a transaction, for the end of the turn: what it has changed so far is not in the stream yet.
   enum class Started : uint8_t { kYes, kScheduled, kAlreadyRunning, kFailed };
@@ -92,6 +98,11 @@ class Durability {
   enum class Cancelled : uint8_t { kNone, kRunning, kScheduled };
   Cancelled CancelBackgroundSave();
   Started StartRewrite();
+  // These call `reply` once the job has created its files, or has failed to. They block the client for a second at
+  // most.
+  using StartReply = std::function<void(Session&, bool failed)>;
+  void ReplyWhenSaveHasBegun(Session& session, const StartReply& reply);
+  void ReplyWhenRewriteHasBegun(Session& session, const StartReply& reply);
   // CONFIG SET appendonly.
   Error SetAppendOnly(bool on);
   // CONFIG SET dir: `change` of the working directory. The files there begin anew, with all data. Returns its error, or
@@ -108,8 +119,10 @@ class Durability {
 
   // FLUSHALL: what was flushed must not come back, neither from a save under way nor from the last RDB file.
   void AllFlushed();
-  // A replica has left its primary and dropped all keys. No start finds them when this returns. Blocks.
-  void EmptyFiles();
+  // Whether the last RDB file may still have those keys. It is false after a node timeout at the latest.
+  bool is_saving_flush() const;
+  // A replica has left its primary and dropped all keys. No start finds them once `done` is called.
+  void EmptyFiles(std::function<void()> done);
   // In a process that was forked off: files and what is written to them are its parent's.
   void LeaveFiles() { files_left_ = true; }
   bool files_left() const { return files_left_; }
@@ -142,12 +155,17 @@ class Durability {
   Figures figures() const;
 
  private:
+  enum class SaveReason : uint8_t { kBackground, kCommand, kFlush };
+
   persistence::RecoveryOptions RecoveryOptionsNow() const;
   // What is on disk and was not loaded must not be saved over: it may be all there is.
   void SpareUnreadRdb();
   bool Work();
   void SaveIfDue();
+  void BeginSave(SaveReason reason);
+  void FinishEmptying();
   void SaveEnded(const persistence::Status& status);
+  void BackgroundSaveEnded(const persistence::Status& status);
   int64_t now_s() const;
 
   EventLoop& loop_;
@@ -157,7 +175,10 @@ class Durability {
   const config::Config& config_;
   ReplicationStream& stream_;
 
+  Standby standby_;
   AppendOnlyFile aof_;
+  bool delayed_writes_ = false;
+  DiskWatch disk_watch_;
   std::unique_ptr<DatasetApplier> loader_;
   bool load_busy_ = false;
   std::optional<Past> past_;
@@ -166,7 +187,15 @@ class Durability {
   bool discarded_ = false;   // for a primary's dataset that has not taken its place yet
   bool files_left_ = false;  // to the parent of this process
   bool save_scheduled_ = false, rewrite_scheduled_ = false;
-  std::unique_ptr<BackgroundSave> save_;  // BGSAVE under way
+  std::unique_ptr<BackgroundSave> save_;  // under way
+  SaveReason save_reason_ = SaveReason::kBackground;
+  bool save_again_ = false;  // SAVE was sent during another client's
+  bool last_save_had_no_file_ = false;
+  uint64_t last_ended_save_ = 0;
+  Error last_save_error_;
+  int64_t flushed_ms_ = 0;  // 0 once a save has replaced the file from before FLUSHALL
+  std::function<void()> on_emptied_;
+  int looks_for_rdb_ = 0;  // jobs of EmptyFiles on the disk thread
   uint64_t dirty_at_last_save_ = 0, dirty_at_save_start_ = 0;
   int64_t last_save_try_s_ = 0, save_started_s_ = 0;
   uint64_t saves_started_ = 0;

@@ -1,6 +1,6 @@
 #include "server/durability/file_check.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <filesystem>
 #include <utility>

@@ -1,9 +1,10 @@
 #include "server/durability/loader.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <utility>
 
+#include "protocol/error_kind.h"
 #include "server/base/clock.h"
 #include "server/durability/missing_database.h"
 #include "server/execution/dispatcher.h"
@@ -71,7 +72,12 @@ bool DatasetApplier::ApplyCommand(int64_t now_ms) {
     recent_.Add(argv, loader_.stream_offset());
   const Error refused = dispatcher_.Replay(session_, argv, now_ms);
   if (!refused) return true;
-  if (!refused.text().starts_with("ERR unknown command")) {
+  if (!IsErrorOf(refused.text(), ErrorKind::kUnknownCommand)) {
+    if (config_.propagation_error_behavior == config::PropagationErrors::kPanic) {
+      error_ = fmt::format("{}: at byte {}: a command fails ({}), and propagation-error-behavior is panic", path,
+                           offset, refused.text());
+      return false;
+    }
     if (failed_commands_++ == 0)
       log::Warning(
           "{}: at byte {}: a command fails ({}): the data may differ from what was saved. Further failures are only "

@@ -1,6 +1,6 @@
 #include "server/durability/missing_database.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "protocol/args.h"
 #include "protocol/number.h"

@@ -52,21 +52,16 @@ Error RdbApplier::Apply(LoadedRecord& record, int64_t now_ms) {
       if (!record.error.empty()) error = std::string(record.error);
       break;
     case Kind::kAux:
-      ApplyAux(record, now_ms);
-      break;
     case Kind::kFunction:
-      keyspace_.functions().Add(record.value);
-      break;
     case Kind::kModuleAux:
-      ApplyModuleAux(record);
+      ApplyMetadata(record, now_ms);
       break;
     case Kind::kNoValue:
       log::Warning("{}: a key without a value is skipped", source_.name);
       break;
     case Kind::kResizeDb:
       if (!HasDatabase(record)) break;
-      keyspace_.db(static_cast<int>(record.database))
-          .Expect(std::min(record.key_count, source_.bytes / kRecordBytesMin));
+      DatabaseOf(record).Expect(std::min(record.key_count, source_.bytes / kRecordBytesMin));
       break;
     case Kind::kSelectDb:
     case Kind::kNoEvict:
@@ -74,6 +69,37 @@ Error RdbApplier::Apply(LoadedRecord& record, int64_t now_ms) {
   }
   if (!error) return {};
   return persistence::RefusalOf(record, error.text(), std::string(HasDatabase(record) ? "" : kRaiseDatabases)).ToText();
+}
+
+store::Database& RdbApplier::DatabaseOf(const LoadedRecord& record) {
+  const auto index = static_cast<int>(record.database);
+  return is_staging() ? staged_->db(index) : keyspace_.db(index);
+}
+
+void RdbApplier::ApplyMetadata(const LoadedRecord& record, int64_t now_ms) {
+  using Kind = persistence::RdbRecord::Kind;
+  if (is_staging()) {
+    staged_metadata_.push_back({record.kind, std::string(record.name), std::string(record.value)});
+  } else if (record.kind == Kind::kFunction) {
+    keyspace_.functions().Add(record.value);
+  } else if (record.kind == Kind::kModuleAux) {
+    ApplyModuleAux(record);
+  } else {
+    ApplyAux(record, now_ms);
+  }
+}
+
+void RdbApplier::CommitStaged(int64_t now_ms) {
+  staged_->Commit();
+  staged_.reset();
+  for (; !staged_metadata_.empty(); staged_metadata_.pop_front()) {
+    const StagedMetadata& metadata = staged_metadata_.front();
+    LoadedRecord record;
+    record.kind = metadata.kind;
+    record.name = metadata.name;
+    record.value = metadata.value;
+    ApplyMetadata(record, now_ms);
+  }
 }
 
 void RdbApplier::ApplyAux(const LoadedRecord& record, int64_t now_ms) {
@@ -116,7 +142,7 @@ Error RdbApplier::ApplyEntry(LoadedRecord& record, int64_t now_ms) {
     DropExpired(record);
     return {};
   }
-  store::Database& db = keyspace_.db(static_cast<int>(record.database));
+  store::Database& db = DatabaseOf(record);
   const uint64_t keys_before = db.size();
   const store::Expiry expiry = expires ? store::Expiry::AtMs(record.entry.expiry_ms) : store::Expiry::None();
   const bool stored = record.object == nullptr ? db.SetString(record.key, record.value, expiry)

@@ -2,6 +2,8 @@
 #pragma once
 
 #include <cstdint>
+#include <deque>
+#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
@@ -10,6 +12,7 @@
 #include "protocol/error.h"
 #include "server/durability/key_pace.h"
 #include "server/durability/rdb_records.h"
+#include "server/store/staged_keys.h"
 
 namespace tessera {
 
@@ -52,9 +55,23 @@ class RdbApplier {
   void End();
   void LogKeys() const;
 
+  // Holds the records beside the dataset from now on, which stays as it is.
+  void BeginStaging() { staged_ = std::make_unique<store::StagedKeys>(keyspace_); }
+  bool is_staging() const { return staged_ != nullptr; }
+  // Moves them into the dataset, which the caller has emptied. Further records go there directly.
+  void CommitStaged(int64_t now_ms);
+
   const LoadedRdb& loaded() const { return loaded_; }
 
  private:
+  // A record that is no key: a function, a search index or a fact about the RDB.
+  struct StagedMetadata {
+    persistence::RdbRecord::Kind kind;
+    std::string name, value;
+  };
+
+  store::Database& DatabaseOf(const LoadedRecord& record);
+  void ApplyMetadata(const LoadedRecord& record, int64_t now_ms);
   void ApplyAux(const LoadedRecord& record, int64_t now_ms);
   void ApplyModuleAux(const LoadedRecord& record);
   Error ApplyEntry(LoadedRecord& record, int64_t now_ms);
@@ -68,6 +85,8 @@ class RdbApplier {
   const PresentKeys present_;
   Source source_;
   LoadedRdb loaded_;
+  std::unique_ptr<store::StagedKeys> staged_;
+  std::deque<StagedMetadata> staged_metadata_;
   int64_t dropped_bytes_ = 0;  // of the commands that will delete the dropped keys
 };
 

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "protocol/split_args.h"
+#include "server/base/thread.h"
 #include "server/memory/memory_usage.h"
 #include "server/records/log.h"
 
@@ -134,7 +135,7 @@ void RdbRecords::StartThread() {
   batch_.bytes = 0;
   try {
     // The loop's thread frees what this one allocates, and can use that memory again only if it is of its own arena.
-    thread_ = std::thread([this, arena = ArenaOfThisThread()] {
+    thread_ = SpawnThread([this, arena = ArenaOfThisThread()] {
       AllocateFromArena(arena);
       ReadOn();
     });

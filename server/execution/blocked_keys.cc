@@ -35,12 +35,15 @@ struct BlockedKeys::Wait {
   int64_t retry_us;
   bool wakes_on_loss;
   std::vector<std::pair<Queue*, std::list<Session*>::iterator>> places;
+  size_t bytes = 0;  // in Session::overhead
 };
 
 namespace {
 
 // What a key that somebody waits for takes in the queues, beside its name.
 constexpr size_t kPlaceBytes = 128;
+// A wait and its entries in the tables of blocked clients.
+constexpr size_t kWaitBytes = 400;
 
 // Asks the system: the loop may not have heard of it yet.
 bool HasGone(const Session& session) {
@@ -132,6 +135,8 @@ void BlockedKeys::Block(CommandContext& ctx, const KeyWait& wanted) {
   const int64_t deadline_us = wait->deadline_us;
   session.argv_bytes = wanted.keys.size() * kPlaceBytes;
   for (std::string_view word : argv) session.argv_bytes += word.size();
+  wait->bytes = kWaitBytes + session.argv_bytes;
+  session.overhead.Add(wait->bytes);
   waits_[&session] = std::move(wait);
   blocking_.Block(session, BlockKind::kKeys, deadline_us, [this, row = &ctx.row](Session& waiting, WakeReason reason) {
     const uint64_t errors = waiting.reply.error_count();
@@ -162,6 +167,7 @@ void BlockedKeys::Remove(Session& session) {
   }
   session.asking = false;
   session.argv_bytes = 0;
+  session.overhead.Subtract(wait->bytes);
   if (waits_.empty()) keyspace_.RemoveObserver(this);
 }
 
@@ -286,10 +292,20 @@ void BlockedKeys::TryAgain(Session& session, int64_t wall_ms) {
 
 void BlockedKeys::EndWhere(const Judge& judge) {
   std::vector<std::pair<Session*, std::string>> ends;
-  for (const auto& [session, wait] : waits_)
-    if (std::string error = judge(*session, *wait->row, wait->places.front().first->key); !error.empty())
+  for (const auto& [session, wait] : waits_) {
+    // A client of proxy-port can wait for keys of several slots.
+    for (const auto& [queue, place] : wait->places) {
+      std::string error = judge(*session, *wait->row, queue->key);
+      if (error.empty()) continue;
       ends.emplace_back(session, std::move(error));
-  for (auto& [session, error] : ends) blocking_.WakeWith(*session, error);
+      break;
+    }
+  }
+  for (const auto& [session, error] : ends) {
+    if (session->tracking != nullptr) session->tracking->next_is_exception = false;
+    dispatcher_.CountError(std::string_view(error).substr(0, error.find(' ')));
+    blocking_.WakeWith(*session, error);
+  }
 }
 
 }  // namespace tessera

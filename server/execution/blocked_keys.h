@@ -102,8 +102,8 @@ class BlockedKeys : public store::ChangeObserver {
   // Runs a command again: MONITOR has shown it already.
   bool IsTryingAgain(const Session& session) const { return retrying_ == &session; }
 
-  // Slots may have gone elsewhere: `judge` gets a client, its command and one of its keys, and returns the error that
-  // ends its waiting, or nothing.
+  // Call this when another node may serve the keys now. `judge` is called for each key of each waiting client. It
+  // returns the error that ends the wait, or an empty string.
   using Judge = std::function<std::string(const Session&, const CommandRow&, std::string_view key)>;
   void EndWhere(const Judge& judge);
 

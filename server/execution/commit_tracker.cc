@@ -18,24 +18,54 @@ bool ShowsAnyData(const CommandRow& row) {
 }  // namespace
 
 CommitTracker::~CommitTracker() {
-  if (on()) keyspace_.RemoveObserver(this);
+  if (tracks()) keyspace_.RemoveObserver(this);
 }
 
-void CommitTracker::Start() {
+void CommitTracker::StartTracking() {
+  if (tracks()) return;
   keys_.emplace();
   keyspace_.AddObserver(this);
   closed_ = committed_ = stream_.position();
-  ChangeAll();
-  barrier_.Report(ReplyBarrier::kReplicas, {.scope = ReplyBarrier::Scope::kAll, .reached = committed_});
+  barrier_.set_tracks_replies(true);
 }
 
-void CommitTracker::Stop() {
+void CommitTracker::StopTracking() {
   // Held replies may wait for the disk to reach the open batch.
   if (batch_has_keys_) stream_.SkipPosition();
   keys_.reset();
   keyspace_.RemoveObserver(this);
   batches_.clear();
-  batch_has_keys_ = timed_out_ = refuses_writes_ = false;
+  batch_has_keys_ = false;
+  barrier_.set_tracks_replies(false);
+}
+
+bool CommitTracker::FollowDiskSlowly(bool holds_replies, int64_t now_ms) {
+  for_disk_ = holds_replies;
+  if (on_) return false;
+  if (!holds_replies) {
+    StopTracking();
+    return true;
+  }
+  if (!tracks()) {
+    StartTracking();
+    // Earlier changes may not be synced yet, and their keys are unknown.
+    if (barrier_.Unmet(ReplyBarrier::Only(ReplyBarrier::kDisk), {closed_, closed_}) != 0) ChangeAll();
+  }
+  const bool skips = CloseBatch(now_ms);
+  CommitBatches(INT64_MAX);
+  return skips;
+}
+
+void CommitTracker::Start() {
+  on_ = true;
+  StartTracking();
+  ChangeAll();
+  barrier_.Report(ReplyBarrier::kReplicas, {.scope = ReplyBarrier::Scope::kAll, .reached = committed_});
+}
+
+void CommitTracker::Stop() {
+  on_ = timed_out_ = refuses_writes_ = false;
+  if (!for_disk_) StopTracking();
   barrier_.Report(ReplyBarrier::kReplicas, {});
 }
 
@@ -94,14 +124,18 @@ bool CommitTracker::CloseBatch(int64_t now_ms) {
   return skips;
 }
 
-void CommitTracker::Commit(std::optional<int64_t> confirmed, int64_t now_ms, int64_t timeout_ms) {
+void CommitTracker::CommitBatches(int64_t confirmed) {
   constexpr auto kOthers = ReplyBarrier::Only(ReplyBarrier::kDisk) | ReplyBarrier::Only(ReplyBarrier::kLease);
-  for (; confirmed && !batches_.empty(); batches_.pop_front()) {
+  for (; !batches_.empty(); batches_.pop_front()) {
     const Batch& batch = batches_.front();
-    if (batch.offset > *confirmed || barrier_.Unmet(kOthers, {batch.position, batch.position}) != 0) break;
+    if (batch.offset > confirmed || barrier_.Unmet(kOthers, {batch.position, batch.position}) != 0) break;
     committed_ = batch.position;
   }
   keys_->OnCommitted(committed_);
+}
+
+void CommitTracker::Commit(std::optional<int64_t> confirmed, int64_t now_ms, int64_t timeout_ms) {
+  CommitBatches(confirmed.value_or(-1));
   timed_out_ = lag_ms(now_ms) >= timeout_ms;
   barrier_.Report(ReplyBarrier::kReplicas,
                   {.scope = ReplyBarrier::Scope::kAll, .reached = committed_, .failed = timed_out_});

@@ -1,5 +1,6 @@
-// With synchronous replication: which changes are committed, and which of them a reply shows. Owns the barrier's
-// `kReplicas` condition. cluster/sync_replication.h reports how far the replicas have confirmed.
+// Which changes are committed, and which of them a reply shows. With synchronous replication it owns the barrier's
+// `kReplicas` condition, and cluster/sync_replication.h reports how far the replicas have confirmed. With only
+// appendfsync always, a change is committed once it is synced. Either way, a reply waits only for what it shows.
 //
 // The changes of one loop iteration form a batch, and batches are committed whole. A change in the open batch has no
 // final position yet, so it counts as the first position after the last closed batch. Loop thread.
@@ -27,7 +28,14 @@ class CommitTracker final : private store::ChangeObserver {
   ~CommitTracker() override;
   CommitTracker(const CommitTracker&) = delete;
 
-  bool on() const { return keys_.has_value(); }
+  bool tracks() const { return keys_.has_value(); }
+  // At the end of each loop iteration, after the AOF was written. Returns whether the disk has yet to learn of a batch.
+  bool FollowDisk(bool holds_replies, int64_t now_ms) {
+    return (holds_replies || tracks()) && FollowDiskSlowly(holds_replies, now_ms);
+  }
+
+  // ---- synchronous replication
+  bool on() const { return on_; }
   // The whole dataset counts as not committed at first.
   void Start();
   // Releases the held replies.
@@ -35,7 +43,7 @@ class CommitTracker final : private store::ChangeObserver {
   // This node is no longer the primary: the held replies fail.
   void Abandon();
 
-  // ---- while on
+  // ---- while it tracks
   // The position that covers every change so far.
   StreamPosition Latest() const { return batch_has_keys_ || stream_.position() != closed_ ? closed_ + 1 : closed_; }
   StreamPosition committed() const { return committed_; }
@@ -60,7 +68,7 @@ class CommitTracker final : private store::ChangeObserver {
   bool refuses_writes() const { return refuses_writes_; }
   void set_refuses_writes(bool refuses) { refuses_writes_ = refuses; }
   // Eviction must not count these bytes, because each evicted key adds to them.
-  size_t transient_bytes() const { return on() ? keys_->overflow_bytes() : 0; }
+  size_t transient_bytes() const { return tracks() ? keys_->overflow_bytes() : 0; }
 
   // For INFO.
   int64_t lag_bytes() const { return static_cast<int64_t>(closed_ - committed_); }
@@ -78,6 +86,10 @@ class CommitTracker final : private store::ChangeObserver {
   void OnDropSlot(int /*db*/, uint16_t slot) override { ChangeSlot(slot); }
   void OnSwap(int /*first*/, int /*second*/) override { ChangeAll(); }
   void NoteChange();
+  bool FollowDiskSlowly(bool holds_replies, int64_t now_ms);
+  void StartTracking();
+  void StopTracking();
+  void CommitBatches(int64_t confirmed);
 
   store::Keyspace& keyspace_;
   ReplicationStream& stream_;
@@ -86,6 +98,7 @@ class CommitTracker final : private store::ChangeObserver {
   std::deque<Batch> batches_;  // closed and not committed
   StreamPosition closed_ = 0, committed_ = 0;
   uint64_t key_changes_ = 0;
+  bool on_ = false, for_disk_ = false;
   bool batch_has_keys_ = false;
   bool last_iteration_changed_ = false;
   bool timed_out_ = false;

@@ -1,11 +1,12 @@
 #include "server/execution/dispatcher.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>
 
 #include "protocol/ascii.h"
+#include "protocol/error_kind.h"
 #include "protocol/request_writer.h"
 #include "server/clients/blocking.h"
 #include "server/clients/client_limits.h"
@@ -23,6 +24,7 @@
 #include "server/execution/read_run.h"
 #include "server/execution/slice_scheduler.h"
 #include "server/execution/stream.h"
+#include "server/execution/tentative_run.h"
 #include "server/execution/tracking.h"
 #include "server/records/key_usage.h"
 #include "server/records/last_command.h"
@@ -44,8 +46,6 @@ bool IsRedirection(const Error& error) {
 }
 
 bool ShowsMissingKey(const Error& error) { return error.code() == ErrorCode::kKeyIsMoving; }
-
-std::string_view WithoutGenericCode(std::string_view text) { return text.starts_with("ERR ") ? text.substr(4) : text; }
 
 // An acknowledgement needs no reply, and the replica repeats it. Redis also disconnects a replica that expects a reply.
 Dispatcher::Outcome IgnoreDuringRdb(Session& session, Argv argv) {
@@ -95,6 +95,12 @@ bool MayBeLarge(const config::Config& config, Argv argv, size_t reply_bytes) {
   for (const std::string_view argument : argv) request_bytes_max += kFramingMax + argument.size();
   return request_bytes_max >= static_cast<uint64_t>(config.commandlog_request_larger_than) ||
          reply_bytes >= static_cast<uint64_t>(config.commandlog_reply_larger_than);
+}
+
+bool MayHaveToBeUndone(const Transaction& transaction) {
+  const auto is_script = [](const QueuedCommand& command) { return command.row->is_script(); };
+  const auto is_final = [](const QueuedCommand& command) { return CannotBeUndone(*command.row); };
+  return std::ranges::any_of(transaction.commands, is_script) && std::ranges::none_of(transaction.commands, is_final);
 }
 
 }  // namespace
@@ -150,7 +156,7 @@ Dispatcher::Outcome Dispatcher::Execute(Session& session, std::span<const std::s
   const protocol::OutputBuffer::Mark before =
       session.reply_mode == ReplyMode::kOn ? protocol::OutputBuffer::Mark() : session.out.End();
   const bool muted = session.muted();
-  const bool tracked = services_.commits.on();
+  const bool tracked = services_.commits.tracks();
   ReplyStart reply_start = {};
   const CommandRow* shows_data = nullptr;
   const auto start_reply = [&] {
@@ -181,7 +187,6 @@ Dispatcher::Outcome Dispatcher::Execute(Session& session, std::span<const std::s
       if (ShowsMissingKey(refusal_)) shows_data = row;
       Refuse(session, row, std::exchange(refusal_, {}));
     } else if (verdict == Gatekeeper::Verdict::kHoldBack) [[unlikely]] {
-      services_.clients.HoldBack(session);
       return Outcome::kPostponed;
     } else if (session.transaction.open && !row->has(kTransactionControl)) {
       Queue(session, *row, argv);
@@ -201,6 +206,12 @@ Dispatcher::Outcome Dispatcher::Execute(Session& session, std::span<const std::s
       if (asking && session.transaction.open) session.asking = true;
       if (row->can_write() || row->has(kTransactionControl)) session.written_offset = stream_.offset();
       if (session.is_blocked()) {
+        // Its script has been undone. The gates now make it wait.
+        if (session.blocked.kind == BlockKind::kPaused && session.awaits_all_locks) {
+          session.blocked = {};
+          session.asking = asking;
+          return Execute(session, argv, wall_ms, nullptr);
+        }
         outcome = Outcome::kBlocked;
         session.blocked.muted = muted;
         session.asking = asking && session.blocked.kind == BlockKind::kKeys;  // goes for the tries to come
@@ -208,7 +219,7 @@ Dispatcher::Outcome Dispatcher::Execute(Session& session, std::span<const std::s
     }
   }
   if (muted && session.reply_mode != ReplyMode::kOn) session.reply.Discard(before);  // not CLIENT REPLY ON itself
-  if (tracked && services_.commits.on()) [[unlikely]] {
+  if (tracked && services_.commits.tracks()) [[unlikely]] {
     // Only the last command of a run can have changed anything. The earlier replies wait as messages do.
     if (run != nullptr && run->executed() != 0 && services_.commits.has_pending())
       reply_start.output_bytes = run->last_reply_begin();
@@ -233,10 +244,7 @@ Dispatcher::Outcome Dispatcher::Execute(Session& session, std::span<const std::s
 // Executed like a primary's commands, but checked and propagated like a client's.
 Dispatcher::Outcome Dispatcher::Import(Session& session, std::span<const std::string_view> argv, int64_t wall_ms) {
   session.last_interaction_us = last_us_;
-  if (gates_.ImportWaits(last_us_ / 1000)) {
-    services_.clients.HoldBack(session);
-    return Outcome::kPostponed;
-  }
+  if (gates_.HoldImportBack(session, last_us_)) return Outcome::kPostponed;
   if (const Error error = Replay(session, argv, wall_ms))
     gates_.EndImport(session, fmt::format("cannot execute '{}': {}", Shown(argv[0]), error.text()));
   return Outcome::kDone;
@@ -310,7 +318,7 @@ void Dispatcher::Retry(Session& session, const CommandRow& row, const CommandRow
   session.asking = false;
   if (session.tracking != nullptr) session.tracking->next_is_exception = false;
   if (muted) session.reply.Discard(before);
-  if (services_.commits.on())
+  if (services_.commits.tracks())
     SubmitReply(session, reply_start, !refusal || ShowsMissingKey(refusal) ? &row : nullptr, argv);
   if (!session.pushes.empty()) SendPushes(session);
   if (session.link != nullptr) {
@@ -328,6 +336,7 @@ void Dispatcher::CountAnswered(Session& session, const CommandRow& row, uint64_t
 }
 
 void Dispatcher::Refuse(Session& session, const CommandRow* row, const Error& error) {
+  session.awaits_all_locks = false;
   // A command that cannot even be queued spoils the transaction it was meant for.
   if (session.transaction.open) session.transaction.failed = true;
   if (row != nullptr) ++services_.stats.per_command[row].rejected_calls;
@@ -499,6 +508,11 @@ void Dispatcher::RunTransaction(CommandContext& exec) {
   session.transaction = {};
   session.transaction.running = transaction.commands.size();
   const size_t replied = session.out.size();
+  const int db = session.db;
+  std::optional<TentativeRun> tentative;
+  if (session.spans_slots && MayHaveToBeUndone(transaction))
+    tentative.emplace(services_.keyspace, unit_, services_.pubsub, services_.stats);
+  const auto before_reply = tentative ? session.out.End() : protocol::OutputBuffer::Mark();
   if (!session.muted()) exec.reply.Array(static_cast<int64_t>(transaction.commands.size()));
   const ExecutionUnit::Nesting nesting(unit_);
   failed_in_transaction_.clear();
@@ -529,6 +543,13 @@ void Dispatcher::RunTransaction(CommandContext& exec) {
                                                           ? session.out.size() - std::min(replied, session.out.size())
                                                           : 0);
     if (unit_.abandoned()) break;
+    if (tentative && tentative->is_cancelled()) {
+      session.db = db;
+      exec.reply.Discard(before_reply);
+      exec.reply.Error(kCrossShardError);
+      exec.failure = CommandContext::Failure::kNone;
+      break;
+    }
     // The commands of an AOF are not timed.
     services_.scheduler.KeepAlive(session.kind == SessionKind::kLoader ? clock_.NowUs() : last_us_);
   }

@@ -58,7 +58,7 @@ class Dispatcher {
   Gatekeeper& gates() { return gates_; }
   // Clients are paused, or its keys are being migrated: it must wait.
   bool IsHeldBack(const Session& session, const CommandRow& row, std::span<const std::string_view> argv) const {
-    return gates_.IsPaused(session, row, argv, last_us_ / 1000) || gates_.IsUnderWay(session, row, argv);
+    return gates_.MustWait(session, row, argv, last_us_);
   }
   // A command that waited was answered outside of Call; `errors`: the session's count before.
   void CountAnswered(Session& session, const CommandRow& row, uint64_t errors);

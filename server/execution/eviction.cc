@@ -6,6 +6,7 @@
 
 #include "server/base/slice.h"
 #include "server/clients/clients.h"
+#include "server/clients/pubsub.h"
 #include "server/config/config.h"
 #include "server/execution/commit_tracker.h"
 #include "server/execution/server_state.h"
@@ -16,6 +17,7 @@
 #include "server/memory/lazy_free.h"
 #include "server/memory/memory_meter.h"
 #include "server/memory/query_memory.h"
+#include "server/net/tls_memory.h"
 #include "server/records/latency_monitor.h"
 #include "server/records/log.h"
 #include "server/store/keyspace.h"
@@ -57,9 +59,13 @@ bool Eviction::Applies() const {
 }
 
 size_t Eviction::NotCounted() const {
-  return services_.server_state.bytes_to_propagate() + services_.tracking.unsent_bytes() +
-         *services_.clients.buffer_bytes() + services_.queries.heap_bytes() + meter_.script_growth() +
-         services_.commits.transient_bytes() + services_.compression.transient_bytes();
+  const size_t of_clients = *services_.clients.buffer_bytes() + services_.tracking.bytes() +
+                            services_.pubsub.topic_bytes() + TlsMemoryBytes();
+  // A few ordinary connections count, so that used_memory stays within maxmemory on a quiet server.
+  constexpr size_t kCountedClientBytes = 64 << 10;
+  return of_clients - std::min(of_clients, kCountedClientBytes) + services_.server_state.bytes_to_propagate() +
+         services_.queries.heap_bytes() + meter_.script_growth() + services_.commits.transient_bytes() +
+         services_.compression.transient_bytes();
 }
 
 // Deleted, but not free yet: what its thread is freeing, what FLUSHALL left to the loop, what only snapshots still
@@ -156,11 +162,22 @@ bool Eviction::Step() {
     if (excess == 0) Note(Result::kEnough, now_us);
     return false;
   }
+  const uint64_t keys_before = services_.keyspace.size();
   Note(Run(excess, excess, now_us), now_us);
-  return running_;
+  return running_ && services_.keyspace.size() != keys_before;  // the loop must not spin while the keys are locked
+}
+
+void Eviction::CatchUp() {
+  running_ = limit() != 0;
+  Step();
 }
 
 void Eviction::Check() {
+  if (limit() == 0 || services_.config.maxmemory_policy == Policy::kNoEviction) {
+    recent_writes_.reset();
+  } else if (!recent_writes_) {
+    recent_writes_.emplace(services_.keyspace);
+  }
   if (limit() == 0) {
     running_ = false;
     Note(Result::kEnough, MonotonicUs());
@@ -185,7 +202,7 @@ Eviction::Result Eviction::Run(size_t excess, size_t goal, int64_t start_us) {
   const size_t data_before = Data();
   Result result = Result::kRunning;
   for (int keys = 1;; ++keys) {
-    const Found found = EvictOne();
+    const Found found = EvictOne(excess);
     if (found == Found::kNone) result = Result::kFull;
     if (found != Found::kYes) break;
     const size_t data = Data();
@@ -225,29 +242,37 @@ int64_t Eviction::exceeded_total_ms(int64_t now_us) const {
 
 void Eviction::ResetFigures() { exceeded_total_us_ = exceeded_since_us_ = 0; }
 
-Eviction::Found Eviction::EvictOne() {
+Eviction::Found Eviction::EvictOne(size_t excess) {
   const Policy policy = services_.config.maxmemory_policy;
   const bool random = policy == Policy::kAllKeysRandom || policy == Policy::kVolatileRandom;
-  return random ? EvictRandom() : EvictFromPool();
+  // Locks are short. Otherwise a slot that is nearly always locked would push out the keys of all other slots.
+  constexpr uint64_t kShareOfLimit = 32;
+  return random ? EvictRandom() : EvictFromPool(/*awaits_locked_keys=*/excess < limit() / kShareOfLimit);
+}
+
+// The newest keys stay, unless several rounds of sampling have found no others.
+bool Eviction::IsSpared(const store::Database& db, std::string_view key, int round) const {
+  constexpr uint64_t kShareOfKeys = 8;
+  return recent_writes_ && round < kRounds / 2 && recent_writes_->IsAmongLast(db.size() / kShareOfKeys + 1, key);
 }
 
 Eviction::Found Eviction::EvictRandom() {
   const int count = services_.keyspace.database_count();
   bool any = false;
-  for (int i = 0; i < count; ++i) {
+  for (int i = 0; i < count * (any ? kRounds : 1); ++i) {
     store::Database& db = services_.keyspace.db(next_db_++ % count);
     next_db_ %= count;
     if ((OnlyVolatile() ? db.volatile_count() : db.size()) == 0) continue;
     any = true;
     const store::EntryRef entry = Draw(db);
-    if (!entry || services_.keyspace.IsLocked(entry.key())) continue;
+    if (!entry || services_.keyspace.IsLocked(entry.key()) || IsSpared(db, entry.key(), i / count)) continue;
     Erase(db, std::string(entry.key()));
     return Found::kYes;
   }
   return any ? Found::kNotYet : Found::kNone;
 }
 
-Eviction::Found Eviction::EvictFromPool() {
+Eviction::Found Eviction::EvictFromPool(bool awaits_locked_keys) {
   store::Keyspace& keyspace = services_.keyspace;
   const bool only_volatile = OnlyVolatile();
   for (int round = 0; round < kRounds; ++round) {
@@ -262,11 +287,16 @@ Eviction::Found Eviction::EvictFromPool() {
     while (!pool_.empty()) {
       const Candidate best = std::move(pool_.back());
       pool_.pop_back();
-      if (best.db >= keyspace.database_count() || keyspace.IsLocked(best.key)) continue;
+      if (best.db >= keyspace.database_count()) continue;
+      if (keyspace.IsLocked(best.key)) {
+        if (awaits_locked_keys) return Found::kNotYet;
+        continue;
+      }
       store::Database& db = keyspace.db(best.db);
       const store::EntryRef entry = db.Peek(best.key);
       // One that was used since it was sampled has earned its stay.
       if (!entry || (only_volatile && !entry.has_expiry()) || Score(entry) < best.score) continue;
+      if (IsSpared(db, best.key, round)) continue;
       Erase(db, best.key);
       return Found::kYes;
     }

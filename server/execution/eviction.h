@@ -9,13 +9,14 @@
 //
 // The keyspace alone reports how much was freed. The limit does not count:
 //   - the output for replicas and the AOF, which eviction would only make grow
-//   - the buffers of clients and the memory of queries and scripts, so that a read never evicts; they have own limits
+//   - the memory of clients, links, queries and scripts, so that a read never evicts; they have own limits
 //   - what is deleted, but is being freed on another thread or is needed by a snapshot
 // Loop thread.
 #pragma once
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -23,6 +24,7 @@
 #include "server/execution/services.h"
 #include "server/memory/compaction_policy.h"
 #include "server/memory/container_guard.h"
+#include "server/memory/recent_writes.h"
 #include "server/store/entry.h"
 
 namespace tessera {
@@ -61,6 +63,8 @@ class Eviction {
   bool HasRoomFor(size_t bytes);
   // Background work: true while there is more to do at once.
   bool Step();
+  // Call it when keys that were locked can be evicted for a moment.
+  void CatchUp();
   // Every 100 ms: starts what nobody's command does.
   void Check();
   // CONFIG SET maxmemory and its companions.
@@ -90,9 +94,10 @@ class Eviction {
   Result Run(size_t excess, size_t goal, int64_t start_us);
   Result Note(Result result, int64_t now_us);
   void WarnOfCeiling(int64_t now_us);
-  Found EvictOne();
-  Found EvictFromPool();
+  Found EvictOne(size_t excess);
+  Found EvictFromPool(bool awaits_locked_keys);
   Found EvictRandom();
+  bool IsSpared(const store::Database& db, std::string_view key, int round) const;
   void Erase(store::Database& db, std::string_view key);
   uint64_t Score(store::EntryRef entry) const;
   void Sample(store::Database& db);
@@ -110,6 +115,7 @@ class Eviction {
   const LazyFree& lazy_free_;
   std::function<bool()> free_other_memory_;
   std::vector<Candidate> pool_;  // ascending by score
+  std::optional<RecentWrites> recent_writes_;  // while keys may be evicted
   uint64_t ceiling_ = 0;
   ContainerGuard guard_;
   uint64_t evicted_bytes_ = 0;  // since the start

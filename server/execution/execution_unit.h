@@ -15,6 +15,7 @@ namespace tessera {
 
 class ReplicationStream;
 class Session;
+class TentativeRun;
 
 // The receivers of a propagated command.
 enum class Audience : uint8_t {
@@ -39,6 +40,12 @@ class ExecutionUnit {
 
   // Adds a command to what the unit propagates; outside of a unit it enters the stream at once.
   void Propagate(int db, std::span<const std::string_view> command, Audience audience = Audience::kAll);
+
+  // For a request that is undone (tentative_run.h).
+  size_t pending_count() const { return pending_count_; }
+  void DropPendingFrom(size_t count) { pending_count_ = count; }
+  TentativeRun* tentative_run() const { return tentative_run_; }  // null: the changes are final
+  void set_tentative_run(TentativeRun* run) { tentative_run_ = run; }
 
   // Restricts the receivers of propagated commands until the script that requests this has ended.
   void PropagateOnlyTo(bool file, bool replicas) {
@@ -109,6 +116,7 @@ class ExecutionUnit {
   int depth_ = 0;
   int nesting_ = 0;
   const Session* client_ = nullptr;
+  TentativeRun* tentative_run_ = nullptr;
   bool client_writes_ = false;
   bool abandoned_ = false;
   bool repeats_effect_ = false;

@@ -21,7 +21,7 @@ class Gatekeeper {
   using Argv = std::span<const std::string_view>;
   virtual ~Gatekeeper() = default;
 
-  // All checks of a new request, in order: IsUnderWay, Refusal, IsPaused.
+  // All checks of a new request. With kHoldBack, it waits in HeldRequests.
   enum class Verdict : uint8_t { kPass, kRefuse, kHoldBack };
   virtual Verdict Judge(Session& session, const CommandRow& row, Argv argv, int64_t now_us, Error& refusal) = 0;
   // Whether a read that has just passed does so with these arguments too. Nothing is counted or logged.
@@ -39,16 +39,15 @@ class Gatekeeper {
   // Only in a cluster.
   virtual Route RouteOf(Session& session, const CommandRow& row, Argv argv) = 0;
   virtual bool HasAllKeys() const = 0;
-  // Whether a transaction across slots has locked keys of the command. Only in a cluster.
-  virtual bool IsLocked(const CommandRow& row, Argv argv) = 0;
+  // Whether transactions across slots have locked any keys, or keys of the command. Only in a cluster.
+  virtual bool HasLocks() const = 0;
+  virtual bool IsLocked(const Session& session, const CommandRow& row, Argv argv) = 0;
 
-  // Whether CLIENT PAUSE or another pause holds this client's command back.
-  virtual bool IsPaused(const Session& session, const CommandRow& row, Argv argv, int64_t now_ms) const = 0;
-  // So does a MIGRATE of its keys, or the migration of their slot. Asked before the command is routed.
-  virtual bool IsUnderWay(const Session& session, const CommandRow& row, Argv argv) const = 0;
+  // Whether Judge would hold the command back: for a pause, a migration, a lock or a claim.
+  virtual bool MustWait(const Session& session, const CommandRow& row, Argv argv, int64_t now_us) = 0;
 
-  // The commands of an atomic slot import have to wait.
-  virtual bool ImportWaits(int64_t now_ms) = 0;
+  // Returns true if the next command of an atomic slot import waits in HeldRequests.
+  virtual bool HoldImportBack(Session& source, int64_t now_us) = 0;
   // Why the source of such an import may not run this command; empty = it may.
   virtual std::string ImportRefusal(Session& source, const CommandRow& row, Argv argv) = 0;
   // Fails the import, because one of the source's commands could not be executed.

@@ -3,8 +3,13 @@
 #include <sys/uio.h>
 
 #include <algorithm>
+#include <span>
+#include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
+
+#include "protocol/raw_reply.h"
 
 namespace tessera {
 namespace {
@@ -12,6 +17,29 @@ namespace {
 constexpr std::string_view kUncommittedReply =
     "-UNCOMMITTED The in-sync replicas have not confirmed a write that this reply depends on. The write may or may not "
     "survive\r\n";
+constexpr std::string_view kNotOnDiskReply =
+    "-UNCOMMITTED A write that this reply depends on has not reached the disk in time. The write may or may not "
+    "survive\r\n";
+
+// The number of replies in a part of the output, or 0 if it holds anything but whole replies.
+uint32_t CountReplies(const protocol::OutputBuffer& output, size_t begin, size_t end) {
+  std::vector<iovec> parts(1);
+  int count = 0;
+  while ((count = output.Peek(parts.data(), static_cast<int>(parts.size()))) == static_cast<int>(parts.size()))
+    parts.resize(2 * parts.size());
+  std::string bytes;
+  for (const iovec& part : std::span(parts).first(static_cast<size_t>(count)))
+    if (bytes.size() < end) bytes.append(static_cast<const char*>(part.iov_base), part.iov_len);
+  uint32_t replies = 0;
+  for (std::string_view rest = std::string_view(bytes).substr(begin, end - begin); !rest.empty(); ++replies) {
+    const size_t length = protocol::ReplyScanner().Scan(rest);
+    const bool is_push = rest.starts_with('>');
+    if (is_push || length == protocol::ReplyScanner::kIncomplete || length == protocol::ReplyScanner::kInvalid)
+      return 0;
+    rest.remove_prefix(length);
+  }
+  return replies;
+}
 
 void MoveBytes(protocol::OutputBuffer& from, size_t bytes, protocol::OutputBuffer& to) {
   for (iovec part{}; bytes != 0 && from.Peek(&part, 1) == 1;) {
@@ -36,8 +64,8 @@ void HeldOutput::SubmitReply(const ReplyBarrier& barrier, const Session& session
     ++last->replies;
     return;
   }
-  // A commit implies the disk. The disk still counts if synchronous replication is switched off meanwhile.
-  constexpr auto kConditions = ReplyBarrier::Only(ReplyBarrier::kReplicas) | ReplyBarrier::Only(ReplyBarrier::kDisk);
+  constexpr auto kConditions = ReplyBarrier::Only(ReplyBarrier::kReplicas) | ReplyBarrier::Only(ReplyBarrier::kDisk) |
+                               ReplyBarrier::Only(ReplyBarrier::kLease);
   holds_.push_back({begin, end, {position, position}, 1, kConditions});
 }
 
@@ -71,13 +99,26 @@ HeldOutput::Failure HeldOutput::Fail(const ReplyBarrier& barrier, Session& sessi
   const auto fails = [&](const Hold& hold) {
     return barrier.Unmet(hold.conditions & barrier.failed(), hold.dependency) != 0;
   };
+  const auto has_failed = [&](ReplyBarrier::Condition condition) {
+    return (barrier.failed() & ReplyBarrier::Only(condition)) != 0;
+  };
+  // Output that was submitted in bulk waits for the disk after a write has hung.
+  const bool has_only_replies =
+      session.kind == SessionKind::kNormal && !session.subscribed.any() && !session.monitoring;
+  if (has_failed(ReplyBarrier::kDisk) && has_only_replies)
+    for (Hold& hold : holds_)
+      if (hold.replies == 0 && fails(hold) && hold.first_byte >= session.network_out)
+        hold.replies =
+            CountReplies(session.out, hold.first_byte - session.network_out, hold.end_byte - session.network_out);
   const auto is_final = [&](const Hold& hold) {
-    return fails(hold) && (hold.replies == 0 || hold.first_byte < session.network_out);
+    return fails(hold) &&
+           (hold.replies == 0 || hold.first_byte < session.network_out || has_failed(ReplyBarrier::kLease));
   };
   if (std::ranges::any_of(holds_, is_final)) return {.must_close = true};
   if (std::ranges::none_of(holds_, fails)) return {};
 
   Failure failure;
+  const std::string_view error = has_failed(ReplyBarrier::kDisk) ? kNotOnDiskReply : kUncommittedReply;
   protocol::OutputBuffer old = std::exchange(session.out, {});
   uint64_t read = session.network_out;  // the number of the first byte in `old`
   const auto new_end = [&] { return session.network_out + session.out.size(); };
@@ -88,7 +129,7 @@ HeldOutput::Failure HeldOutput::Fail(const ReplyBarrier& barrier, Session& sessi
     const size_t bytes = hold.end_byte - hold.first_byte;
     if (fails(hold)) {
       old.Consume(bytes);
-      for (uint32_t i = 0; i < hold.replies; ++i) session.out.Append(kUncommittedReply);
+      for (uint32_t i = 0; i < hold.replies; ++i) session.out.Append(error);
       failure.replaced += hold.replies;
     } else {
       hold.first_byte = new_end();

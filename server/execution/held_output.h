@@ -1,8 +1,8 @@
 // The part of one client's output that waits at the reply barrier. Replies leave in order, so a held reply also holds
 // all that follow it. Owned by the client's connection; loop thread.
 //
-// Output is submitted in bulk when it is about to be sent. With synchronous replication each reply is submitted by
-// itself as well, so that it waits only for what it shows, and can be replaced by an error.
+// Output is submitted in bulk when it is about to be sent. With synchronous replication or appendfsync always, each
+// reply is submitted by itself as well, so that it waits only for what it shows, and can be replaced by an error.
 #pragma once
 
 #include <cstddef>

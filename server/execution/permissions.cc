@@ -1,6 +1,6 @@
 #include "server/execution/permissions.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>
@@ -23,7 +23,7 @@ struct Wording {
   std::string_view refusal;      // empty: names the command
   std::string_view explanation;  // in ACL DRYRUN, around the object
   std::string_view in_exec;
-  uint64_t Stats::*count;
+  uint64_t Stats::* count;
 };
 
 constexpr Wording kWordings[] = {
@@ -57,7 +57,7 @@ std::string Permissions::ObjectOf(const acl::Verdict& verdict, const CommandRow&
 [[gnu::noinline]] std::string Permissions::Judge(const Session& client, const CommandRow& row, Argv argv, int db,
                                                  Context context) {
   // The entry node sends CLUSTER TXN, not its client. The commands in it are checked one by one.
-  if (client.is_forwarded() && row.name == "txn") return {};
+  if (client.is_forwarded() && row.has(kCarriesCommands)) return {};
   const acl::Verdict verdict = users_.Judge(*client.user, row, argv, db);
   if (verdict.allowed()) return {};
   const Wording& wording = WordingOf(verdict);

@@ -29,7 +29,7 @@ class Clients;
 class ReplyBarrier {
  public:
   enum Condition : uint8_t {
-    kDisk,      // appendfsync always: the AOF is synced (durability/aof_feed.h)
+    kDisk,      // the AOF is written, and with appendfsync always synced (durability/aof_feed.h)
     kLease,     // this node was still the primary after its replicas were sent the change (write_lease.h)
     kReplicas,  // synchronous replication: the change is committed (commit_tracker.h)
     kConditionCount,
@@ -79,14 +79,15 @@ class ReplyBarrier {
   void Report(Condition condition, const Progress& progress);
   // The condition will not get beyond the reported position. Replies that wait for it fail now.
   void Lose(Condition condition, std::string_view reason);
-  // With kReplicas: the change that a message written now may show; 0 if there was none lately.
+  void set_tracks_replies(bool tracks) { tracks_replies_ = tracks; }
+  // While it tracks replies: the change that a message written now may show; 0 if there was none lately.
   void set_message_position(StreamPosition position) { message_position_ = position; }
 
   // ---- for connections
   // False if no new reply can be held.
   bool active() const { return active_ != 0; }
   // Each reply must be submitted by itself (SessionLink::SubmitReply).
-  bool tracks_replies() const { return (active_ & Only(kReplicas)) != 0; }
+  bool tracks_replies() const { return tracks_replies_; }
   StreamPosition message_position() const { return message_position_; }
   Conditions failed() const { return failed_; }
   // The conditions that a new reply has to wait for.
@@ -108,6 +109,7 @@ class ReplyBarrier {
   Blocking& blocking_;
   Listener* listener_ = nullptr;
   Conditions active_ = 0, failed_ = 0;
+  bool tracks_replies_ = false;
   StreamPosition message_position_ = 0;
   std::array<Progress, kConditionCount> progress_;
   std::map<uint64_t, std::function<bool()>> waiters_;  // by session id

@@ -3,12 +3,16 @@
 #pragma once
 
 #include <cstdint>
+#include <string_view>
 
 namespace tessera {
 
 namespace cluster {
 struct NodeView;
 }
+
+// Only an entry node of proxy-port gets it. The request has had no effect.
+inline constexpr std::string_view kCrossShardError = "CROSSSHARD";
 
 struct Route {
   enum class Kind : uint8_t {
@@ -18,6 +22,7 @@ struct Route {
     kAsk,
     // No node can serve it as it is, or at the moment.
     kCrossSlot,
+    kCrossShard,  // only with Session::spans_slots: the entry node must run it as a transaction
     kSlotUnassigned,
     kClusterDown,
     kOnlyReads,     // the cluster is down

@@ -16,7 +16,7 @@ class ServerState {
   virtual bool is_shutting_down() const = 0;
   // The replication id under which other nodes know this dataset. Empty if none does.
   virtual std::string_view known_as() const = 0;
-  // The memory of the data that waits for the AOF, the replicas and the targets of slot migrations.
+  // The memory of the data that waits for the AOF, the replicas and other servers.
   virtual size_t bytes_to_propagate() const = 0;
 };
 

@@ -61,6 +61,7 @@ class UserFile;
 class Watches;
 struct ContainerMemory;
 class Tls;
+struct SmallFiles;
 struct Stats;
 
 struct Services {
@@ -77,7 +78,7 @@ struct Services {
   BlockedKeys& blocked_keys;        // and of those the ones that wait for keys
   SliceScheduler& scheduler;        // long commands
   ReplyBarrier& barrier;            // replies that wait for the disk, the lease or replicas
-  CommitTracker& commits;           // synchronous replication
+  CommitTracker& commits;           // synchronous replication, and appendfsync always
   Watches& watches;                 // WATCH
   Monitors& monitors;               // MONITOR
   PubSub& pubsub;                   // channels and who listens to them; keyspace events
@@ -88,6 +89,7 @@ struct Services {
   acl::Users& users;            // ACL rules
   Permissions& permissions;     // what they mean for clients
   UserFile& user_file;          // where they are kept
+  SmallFiles& small_files;      // writes the configuration and other small files
   Replication& replication;     // role, stream, replicas, the link to the primary
   Durability& durability;       // RDB and AOF
   Lifecycle& lifecycle;         // shutdown
@@ -107,7 +109,7 @@ struct Services {
   Tls& tls;                                 // certificates
   PeerClient& peers;                        // requests to other servers
   shards::Shards& shards;                   // requests of commands to other nodes of the cluster
-  shards::SharedCatalog& shared;            // state that all nodes share
+  shards::SharedCatalog& catalog;           // state that all nodes share
   const ContainerMemory& container_memory;  // what the container may use
 
   FailoverGroup* group = nullptr;  // null outside a failover group; CONFIG SET can set it, along with `bus`

@@ -5,6 +5,7 @@
 #include <memory>
 #include <thread>
 
+#include "server/base/thread.h"
 #include "server/clients/blocking.h"
 #include "server/clients/clients.h"
 #include "server/execution/context.h"
@@ -120,7 +121,7 @@ void SliceScheduler::ServeBusIfDue(int64_t now_us) {
 void SliceScheduler::RunAside(const std::function<void()>& work) {
   constexpr std::chrono::milliseconds kWait(10);
   // If no thread can be started, the work is deferred, and get() runs it.
-  std::future<void> result = std::async(std::launch::async | std::launch::deferred, std::cref(work));
+  std::future<void> result = SpawnTask(std::cref(work), std::launch::async | std::launch::deferred);
   while (result.wait_for(kWait) == std::future_status::timeout) KeepAlive();
   result.get();
 }

@@ -1,6 +1,6 @@
 #include "server/execution/tracking.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <random>
@@ -22,6 +22,12 @@ constexpr size_t kForgottenPerTurn = 1000;
 constexpr int kFreedPerTurn = 10'000;
 // A changed key in the map of its prefix, without its name.
 constexpr size_t kChangedKeyBytes = 64;
+// An entry of the table without its key, and one reader in it.
+constexpr size_t kTrackedKeyBytes = 96, kReaderBytes = 12;
+
+size_t BytesOfTrackedKey(std::string_view key, size_t readers) {
+  return kTrackedKeyBytes + key.size() + readers * kReaderBytes;
+}
 
 // Whether the keys of the command that such a client has just executed are.
 bool IsRemembered(const ClientTracking& tracking) {
@@ -90,12 +96,14 @@ void Tracking::OnRead(const Session& session, const CommandRow& row, std::span<c
     if (found == readers_.end()) {
       found = readers_.emplace(key, Readers()).first;
       ++added_in_turn_;
+      table_bytes_ += BytesOfTrackedKey(key, 0);
     }
     Readers& readers = found->second;
     const auto place = std::lower_bound(readers.begin(), readers.end(), session.id);
     if (place != readers.end() && *place == session.id) continue;
     readers.insert(place, session.id);
     ++items_;
+    table_bytes_ += kReaderBytes;
   }
 }
 
@@ -143,6 +151,7 @@ void Tracking::Invalidate(std::string_view key) {
   const std::string keys = "*1\r\n" + Bulk(key);
   const Readers readers = std::move(found->second);
   items_ -= readers.size();
+  table_bytes_ -= BytesOfTrackedKey(key, readers.size());
   readers_.erase(found);
   for (const uint64_t id : readers) {
     Session* reader = clients_.Find(id);
@@ -174,7 +183,8 @@ void Tracking::EndOfTurn() {
     if (discarded_.back().empty()) {
       discarded_.pop_back();
     } else {
-      discarded_.back().erase(discarded_.back().begin());
+      const auto entry = discarded_.back().extract(discarded_.back().begin());
+      table_bytes_ -= BytesOfTrackedKey(entry.key(), entry.mapped().size());
     }
   }
 }

@@ -58,8 +58,8 @@ class Tracking final : private store::ChangeObserver {
   size_t keys() const { return readers_.size(); }
   size_t items() const { return items_; }  // pairs of key and client
   size_t prefixes() const { return prefixes_.size(); }
-  // The memory of what will be broadcast at the end of the loop iteration.
-  size_t unsent_bytes() const { return unsent_bytes_; }
+  // The memory of the tracked keys, and of what will be broadcast at the end of the loop iteration. An estimate.
+  size_t bytes() const { return table_bytes_ + unsent_bytes_; }
 
  private:
   using Readers = std::vector<uint64_t>;            // ids of clients, in order; some may be gone
@@ -93,6 +93,7 @@ class Tracking final : private store::ChangeObserver {
   Prefixes prefixes_;
   std::map<std::string_view, Changes> changed_;  // by prefix, in this turn
   size_t unsent_bytes_ = 0;
+  size_t table_bytes_ = 0;  // with the discarded tables
   // By how many commands everybody was told so last, in this turn.
   static constexpr uint64_t kNever = UINT64_MAX;
   uint64_t all_invalid_at_ = kNever;

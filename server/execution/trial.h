@@ -1,4 +1,4 @@
-// A command with keys of several slots may run on copies of its keys (frontend/proxy/cross_slot/). Such a trial must
+// A command with keys of several slots may run on copies of its keys (proxy/cross_slot/). Such a trial must
 // leave no trace on this node. It collects what the command does, so that the owners of the keys can repeat it.
 #pragma once
 
@@ -28,21 +28,21 @@ class Trial {
   virtual Script* script() { return nullptr; }
 };
 
-// A script on trial starts again when it has come to a value that is missing. It should then make the same calls.
+// A script on trial may be suspended within Call, until another node has replied (RunningScript::WhileSuspended).
 class Trial::Script {
  public:
   virtual ~Script() = default;
 
   virtual int64_t time_us() const = 0;  // for TIME
-  virtual uint32_t seed() const = 0;    // for math.random
-  virtual std::string Refusal(int db, const CommandRow& row, Argv argv) = 0;
   virtual void Call(Session& session, protocol::ReplyWriter& reply, const CommandRow& row, Argv argv) = 0;
+  // As on one server, only the first write decides whether maxmemory refuses the script.
+  virtual void OnWrite(bool needs_memory) = 0;
   // Whether the rest of this run is void.
   virtual bool MustStop() const = 0;
   virtual void OnKilled() = 0;
 };
 
-// The error for a script on proxy-port that uses a key which it cannot reach.
+// The error for a forwarded script that cannot be repeated across shards, because its entry node is too old.
 inline std::string UndeclaredKeyError(std::string_view key) {
   constexpr size_t kKeyBytesShown = 128;
   return "ERR Script attempted to access the undeclared key '" + std::string(key.substr(0, kKeyBytesShown)) +

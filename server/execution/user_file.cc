@@ -1,6 +1,6 @@
 #include "server/execution/user_file.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <iterator>
 #include <sstream>
@@ -50,10 +50,14 @@ std::string UserFile::Load(const std::function<bool(std::string_view name)>& sta
   return error;
 }
 
-std::string UserFile::Save() const {
-  const auto status =
-      persistence::ReplaceFile(files_, options_.config().aclfile, users_.Text(), persistence::OpenMode::kCreateSecret);
-  return status.text();
+FileWorker::Job UserFile::PrepareSave() const {
+  return [&files = files_, path = options_.config().aclfile,
+          text = users_.Text()](const FileWorker::Progress& progress) -> Error {
+    const auto status = persistence::ReplaceFile(files, path, text, persistence::OpenMode::kCreateSecret, progress);
+    if (status.ok()) return {};
+    log::Warning("ACL SAVE failed: {}", status.text());
+    return "ERR There was an error trying to save the ACLs: " + status.text();
+  };
 }
 
 void UserFile::UpdateConfiguration() {

@@ -6,6 +6,8 @@
 #include <string>
 #include <string_view>
 
+#include "server/threads/file_worker.h"
+
 namespace tessera {
 
 namespace acl {
@@ -23,10 +25,11 @@ class UserFile {
   // Loads the users from the configuration, and follows changes of its options.
   UserFile(config::Options& options, persistence::FileSystem& files, acl::Users& users);
 
-  // Both return an error text, or nothing when all went well. Otherwise all is as it was.
+  // Returns an error text, or nothing when all went well. Otherwise all is as it was.
   // `stays`: see acl::Users::Replace.
   std::string Load(const std::function<bool(std::string_view name)>& stays = nullptr);
-  std::string Save() const;
+  // The job writes the users of this moment, and returns the error reply of ACL SAVE.
+  FileWorker::Job PrepareSave() const;
   // Before the configuration is written: puts the users into it that have to be there.
   void UpdateConfiguration();
 

@@ -14,12 +14,12 @@
 #include "server/config/config.h"
 #include "server/execution/dispatcher.h"
 #include "server/execution/read_run.h"
-#include "server/requests/end_session.h"
 #include "server/frontend/frontend.h"
 #include "server/proxy/proxy.h"
-#include "server/requests/request_batch.h"
 #include "server/records/log.h"
 #include "server/records/stats.h"
+#include "server/requests/end_session.h"
+#include "server/requests/request_batch.h"
 #include "server/store/keyspace.h"
 
 namespace tessera {
@@ -40,6 +40,7 @@ constexpr int64_t kModulePipelineUs = 3000;
 Connection::Connection(Frontend& frontend, uint64_t id, int fd, std::shared_ptr<ByteStream> stream)
     : SocketWatcher(frontend.loop(), fd), frontend_(frontend), session_(id), stream_(std::move(stream)) {
   session_.link = this;
+  session_.overhead.Add(sizeof *this);
   plain_ = dynamic_cast<PlainStream*>(stream_.get());
   stream_->KeepSpare();
 }
@@ -140,8 +141,9 @@ void Connection::OnReadable() {
   }
   if (input.received == 0) return OnEndOfInput();
   if (input.received < 0) {
-    if (input.error != EAGAIN && input.error != EINTR) return CloseNow(std::strerror(input.error));
-    return;
+    if (input.error == EAGAIN || input.error == EINTR) return;
+    if (HasDelayedRequests()) return OnEndOfInput();
+    return CloseNow(std::strerror(input.error));
   }
   session_.network_in += static_cast<uint64_t>(input.received);
   stats.net_input_bytes += static_cast<uint64_t>(input.received);
@@ -164,12 +166,14 @@ void Connection::AfterProcessing() {
   if (!input_ended_) return;
   // Redis completes these commands, and the requests after them, before it sees the end of the input.
   if (session_.blocked.kind == BlockKind::kFreeing || session_.blocked.kind == BlockKind::kExternal) return;
+  if (IsHeldBackInternally()) return;
   if (proxy_ != nullptr) {
     if (proxy_->IsInBlockingCommand()) proxy_->Close();
     if (!proxy_->AwaitReplies()) return;
   }
   if (session_.is_blocked()) {
     frontend_.services().blocking.Forget(session_);
+    frontend_.services().clients.held().Forget(session_);
     session_.blocked = {};
     reader_.Clear();
   }
@@ -177,6 +181,19 @@ void Connection::AfterProcessing() {
   if (session_.out.empty()) return CloseNow("closed by client");
   EndSubscriptions(frontend_.services(), session_);
   CloseAfterReply();
+}
+
+// By a lock, a migration or a failover. A blocking command would pop an element for nobody.
+bool Connection::IsHeldBackInternally() const {
+  return session_.kind == SessionKind::kNormal && session_.blocked.kind == BlockKind::kPaused &&
+         !session_.last_command->has(kBlocking) &&
+         !frontend_.services().clients.paused_for(Clients::PauseReason::kClient);
+}
+
+[[gnu::noinline]] bool Connection::HasDelayedRequests() const {
+  if (close_after_reply_) return false;
+  if (proxy_ != nullptr) return !proxy_->has_blocking_request();
+  return session_.blocked.kind == BlockKind::kFreeing || IsHeldBackInternally();
 }
 
 // Requests that were already sent still get replies (`printf ... | nc`). A blocked command is abandoned.
@@ -227,11 +244,13 @@ void Connection::Process(ReadBuffers& input) {
   Dispatcher& dispatcher = services.dispatcher;
   const Now& iteration_start = frontend_.loop().now();
   while (batch.Next(session_.db)) {
+    if (!MayRun(batch.argv())) [[unlikely]]
+      return false;
     const store::Keyspace::PreparedKey prepared(services.keyspace, batch.key());
     ReadRun run = batch.FollowingRun();
     session_.inline_request = batch.is_inline();
-    const auto outcome =
-        dispatcher.Execute(session_, batch.argv(), dispatcher.UnixMs(iteration_start), run.empty() ? nullptr : &run);
+    const auto outcome = dispatcher.Execute(session_, batch.argv(), dispatcher.UnixMs(iteration_start),
+                                            run.empty() || is_restricted_ ? nullptr : &run);
     if (outcome == Dispatcher::Outcome::kPostponed) return false;
     batch.MarkExecuted(1 + run.executed());
     if (!MayProcess()) return false;
@@ -289,7 +308,9 @@ size_t Connection::Execute(ReadBuffers& input) {
     }
     if (!std::exchange(input.parsed, false)) Parse(input, used);
     size_t started = 0;
-    while (started < requests.count && MayProcess() && proxy_->Execute(requests.argv[started])) ++started;
+    while (started < requests.count && MayProcess() && MayRun(requests.argv[started]) &&
+           proxy_->Execute(requests.argv[started]))
+      ++started;
     used = started == 0 ? requests.begin : requests.ends[started - 1];
     if (started < requests.count || !MayProcess() || (!requests.protocol_error.empty() && !proxy_->AwaitReplies())) {
       reader_.Rewind();
@@ -303,6 +324,17 @@ size_t Connection::Execute(ReadBuffers& input) {
   proxy_->SendRequests();
   if (!session_.out.empty()) frontend_.ScheduleFlush(*this);
   return used;
+}
+
+[[gnu::noinline]] bool Connection::MayRunInReserve(std::span<const std::string_view> argv) {
+  if (frontend_.AdmitsCommand(*this, argv)) return true;
+  if (proxy_ == nullptr || proxy_->AwaitReplies()) frontend_.RefuseInReserve(*this);
+  return false;
+}
+
+bool Connection::is_idle() const {
+  return session_.kind == SessionKind::kNormal && !session_.executing && !session_.is_blocked() &&
+         session_.out.empty() && !awaits_other_nodes();
 }
 
 bool Connection::awaits_other_nodes() const { return proxy_ != nullptr && proxy_->has_requests(); }

@@ -6,7 +6,7 @@
 // client, once the reply barrier releases them (connection_output.cc).
 //
 // When several clients are ready, all are read and parsed first (read_ahead.h). When many are, the I/O threads call
-// ReadAhead or Send for several connections at once, while the loop thread does nothing else (net/io_threads.h).
+// ReadAhead or Send for several connections at once, while the loop thread does nothing else (threads/io_threads.h).
 #pragma once
 
 #include <sys/uio.h>
@@ -19,9 +19,9 @@
 
 #include "server/clients/session.h"
 #include "server/execution/held_output.h"
-#include "server/requests/request_reader.h"
 #include "server/net/byte_stream.h"
 #include "server/net/event_loop.h"
+#include "server/requests/request_reader.h"
 
 namespace tessera {
 
@@ -64,6 +64,8 @@ class Connection final : public SessionLink,
   void Send(Sending& sending);  // any thread
   void EndFlush(Sending& sending);
   bool closed() const { return closed_; }
+  // An ordinary connection that waits for its next request, and has no reply to send.
+  bool is_idle() const;
   // Enforces client-output-buffer-limit; called after requests are executed, and by cron.
   void CheckOutputLimit(int64_t now_ms);
 
@@ -86,6 +88,10 @@ class Connection final : public SessionLink,
   void OnReadable();
   void PostRead();
   void OnEndOfInput();
+  // Whether its requests wait for something that would not delay them on one Redis server. They must then run even if
+  // the client has closed the connection.
+  bool HasDelayedRequests() const;
+  bool IsHeldBackInternally() const;
   // Closes the connection if it exceeds its input limit, or if its input has ended and is fully executed.
   void AfterProcessing();
   size_t BytesPerRead();
@@ -98,6 +104,9 @@ class Connection final : public SessionLink,
   size_t Execute(ReadBuffers& input);
   // Returns false if it had to stop because the client was postponed, blocked or closed.
   bool ExecuteBatch(RequestBatch& batch, int64_t yield_us);
+  // Refuses the command if the connection is beyond maxclients, and the reserve is not meant for it.
+  bool MayRun(std::span<const std::string_view> argv) { return !is_restricted_ || MayRunInReserve(argv); }
+  bool MayRunInReserve(std::span<const std::string_view> argv);
   // In place of Execute, on proxy-port.
   size_t Forward(ReadBuffers& input);
   bool awaits_other_nodes() const;
@@ -122,6 +131,7 @@ class Connection final : public SessionLink,
   bool socket_full_ = false, closed_ = false, in_flush_list_ = false, resume_posted_ = false;
   bool read_posted_ = false, throttled_ = false;
   bool in_held_list_ = false;
+  bool is_restricted_ = false;  // it is in the reserve, and not of a node
   bool close_after_reply_ = false;
   bool output_full_ = false;   // some output was dropped, so the connection must be closed
   bool reads_slowly_ = false;  // see kOutputPause

@@ -103,8 +103,12 @@ bool Connection::Sent(Sending& sending) {
   Stats& stats = frontend_.services().stats;
   ++stats.total_writes_processed;
   if (sending.sent < 0) {
-    if (sending.error != EINTR && sending.error != EAGAIN) CloseNow(std::strerror(sending.error));
-    return sending.error == EINTR;
+    if (sending.error == EINTR || sending.error == EAGAIN) return sending.error == EINTR;
+    if (!HasDelayedRequests()) {
+      CloseNow(std::strerror(sending.error));
+      return false;
+    }
+    sending.sent = static_cast<ssize_t>(sending.total);  // the replies are dropped
   }
   const auto sent = static_cast<size_t>(sending.sent);
   session_.out.Consume(sent);

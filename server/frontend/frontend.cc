@@ -1,31 +1,21 @@
 #include "server/frontend/frontend.h"
 
-#include <fmt/core.h>
-#include <netdb.h>
-#include <sys/socket.h>
-#include <unistd.h>
-
 #include <algorithm>
 #include <utility>
 
-#include "server/acl/users.h"
 #include "server/clients/client_limits.h"
 #include "server/clients/clients.h"
 #include "server/cluster/cluster_shell.h"
-#include "server/cluster/forwarding.h"
 #include "server/config/config.h"
 #include "server/config/options.h"
-#include "server/execution/permissions.h"
-#include "server/requests/end_session.h"
 #include "server/frontend/group/group_ports.h"
 #include "server/proxy/proxy.h"
-#include "server/threads/io_threads.h"
-#include "server/net/keep_alive.h"
-#include "server/net/tls.h"
 #include "server/records/log.h"
 #include "server/records/stats.h"
 #include "server/replication/replicas.h"
 #include "server/replication/replication.h"
+#include "server/requests/end_session.h"
+#include "server/threads/io_threads.h"
 
 namespace tessera {
 namespace {
@@ -34,31 +24,6 @@ namespace {
 constexpr int64_t kLastRepliesTimeoutUs = 60'000'000;
 // Connections whose output is sent together.
 constexpr size_t kSendingsMax = 256;
-// The event loop handles at least this many ready sockets per iteration.
-constexpr size_t kEventsPerIteration = 256;
-// Connections beyond maxclients that may wait briefly. They use descriptors that are reserved for files.
-constexpr size_t kPendingConnectionsMax = 16;
-
-constexpr std::string_view kMaxClientsRefusal = "-ERR max number of clients reached\r\n";
-constexpr std::string_view kProtectedModeRefusal =
-    "-DENIED Redis is running in protected mode: no password is set for the default user, so only clients of the "
-    "loopback interface are served. To let others in, set a password (requirepass), or switch the protection off with "
-    "'protected-mode no' in the configuration file, on the command line or by CONFIG SET from a local client.\r\n";
-
-std::string Bracketed(const std::string& ip, uint16_t port) {
-  return ip.find(':') == std::string::npos ? fmt::format("{}:{}", ip, port) : fmt::format("[{}]:{}", ip, port);
-}
-
-std::string LocalAddress(int fd) {
-  sockaddr_storage storage{};
-  socklen_t length = sizeof storage;
-  if (getsockname(fd, reinterpret_cast<sockaddr*>(&storage), &length) != 0) return {};
-  char text[64] = "";
-  char port[8] = "";
-  getnameinfo(reinterpret_cast<sockaddr*>(&storage), length, text, sizeof text, port, sizeof port,
-              NI_NUMERICHOST | NI_NUMERICSERV);
-  return Bracketed(text, static_cast<uint16_t>(std::atoi(port)));
-}
 
 }  // namespace
 
@@ -70,105 +35,15 @@ Frontend::Frontend(EventLoop& loop, Services& services)
                    OnAccept(listener, fd, ip, port);
                  }),
       group_ports_(std::make_unique<GroupPorts>(loop, services, std::bind_front(&Frontend::Admit, this))),
+      handshake_queue_(loop, {.ready = [this] { StartQueuedHandshakes(); },
+                              .dropped = [this](HandshakeQueue::Client client) { RefuseQueued(std::move(client)); }}),
       read_ahead_(loop, services.io_threads, services.keyspace, services.stats) {
   services.barrier.SetListener(this);
   spare_input_share_.CountIn(services.clients.buffer_bytes());
+  read_ahead_.CountIn(services.clients.buffer_bytes());
 }
 
 Frontend::~Frontend() { services_.barrier.SetListener(nullptr); }
-
-void Frontend::OnAccept(Listeners::Listener listener, int fd, const std::string& ip, uint16_t port) {
-  using enum Listeners::Listener;
-  if (listener == kTcp || listener == kTls || listener == kUnix ||
-      (listener == kProxy && services_.config.tls_port == 0))
-    return Admit(listener, fd, ip, port, listener == kTls);
-  if (IsFull()) return Refuse({fd, std::make_shared<PlainStream>(fd), ip, port, listener}, kMaxClientsRefusal);
-  if (services_.config.tcp_keepalive > 0) SetKeepAlive(fd, services_.config.tcp_keepalive);
-  group_ports_->OnAccept(listener, fd, ip, port);
-}
-
-void Frontend::Admit(Listeners::Listener listener, int fd, const std::string& ip, uint16_t port, bool tls) {
-  if (tls) return StartTlsHandshake(listener, fd, ip, port);
-  Accept({fd, std::make_shared<PlainStream>(fd), ip, port, listener});
-}
-
-bool Frontend::IsFull() const {
-  // The bus has two connections to each other node: one inbound and one outbound.
-  const size_t bus = services_.bus != nullptr ? (services_.bus->core().nodes().size() - 1) * 2 : 0;
-  const size_t links = bus + (proxy_ != nullptr ? proxy_->sockets() : 0);
-  return connections_.size() + group_ports_->sockets() + links >= static_cast<size_t>(services_.config.maxclients);
-}
-
-void Frontend::Refuse(const PendingConnection& pending, std::string_view why) {
-  // One try; the client may not even be reading.
-  iovec part{const_cast<char*>(why.data()), why.size()};
-  [[maybe_unused]] const ssize_t ignored = pending.stream->Write(&part, 1);
-  pending.stream->SendCloseNotify();
-  close(pending.fd);
-  ++services_.stats.rejected_connections;
-}
-
-void Frontend::StartTlsHandshake(Listeners::Listener listener, int fd, const std::string& ip, uint16_t port) {
-  // A connection uses a descriptor during its handshake too.
-  if (connections_.size() + services_.tls.handshakes() >=
-      static_cast<size_t>(services_.config.maxclients) + kPendingConnectionsMax) {
-    ++services_.stats.rejected_connections;
-    close(fd);
-    return;
-  }
-  services_.tls.AnswerClient(loop_, fd, [this, listener, ip, port](const TlsHandshake::Outcome& outcome) {
-    if (outcome.stream != nullptr) return Accept({outcome.fd, outcome.stream, ip, port, listener});
-    log::Warning("Error accepting a client connection: {} (addr={})", outcome.error, Bracketed(ip, port));
-  });
-}
-
-void Frontend::Accept(PendingConnection pending) {
-  const config::Config& config = services_.config;
-  const auto& [fd, stream, peer_ip, peer_port, listener, tries] = pending;
-  const bool unix_socket = listener == Listeners::Listener::kUnix;
-  pending_connections_ -= tries > 0;
-  if (IsFull()) {
-    // Another client may already have disconnected. That is known only after all ready sockets are handled, and the
-    // last replies of this iteration and the next are sent.
-    const size_t tries_max = 3 + connections_.size() / kEventsPerIteration;
-    if (static_cast<size_t>(tries) < tries_max && pending_connections_ < kPendingConnectionsMax) {
-      ++pending_connections_;
-      ++pending.tries;
-      return loop_.Post([this, pending = std::move(pending)] { Accept(pending); });
-    }
-    return Refuse(pending, services_.in_cluster() ? "-ERR max number of clients + cluster connections reached\r\n"
-                                                  : kMaxClientsRefusal);
-  }
-  const bool is_sentinel = listener == Listeners::Listener::kSentinel;
-  const bool has_password =
-      !services_.users.default_user()->enters_freely() || (is_sentinel && !config.sentinel_password.empty());
-  if (config.protected_mode && !has_password && !unix_socket && !IsLoopback(peer_ip))
-    return Refuse(pending, kProtectedModeRefusal);
-  if (is_sentinel)
-    return group_ports_->sentinel().Serve(fd, stream, {peer_ip, Bracketed(peer_ip, peer_port), LocalAddress(fd)});
-  // The role may have changed during the TLS handshake.
-  if (listener == Listeners::Listener::kPrimary && !group_ports_->serves()) return Refuse(pending, "");
-  if (!unix_socket && config.tcp_keepalive > 0) SetKeepAlive(fd, config.tcp_keepalive);
-  const bool is_proxy = listener == Listeners::Listener::kProxy;
-  const uint64_t id = services_.clients.NextId() + (is_proxy ? FirstProxyClientId(services_.bus->core().self()) : 0);
-  auto connection = std::make_shared<Connection>(*this, id, fd, stream);
-  Session& session = connection->session();
-  services_.permissions.LogOut(session);
-  session.unix_socket = unix_socket;
-  session.tls = stream->encrypted();
-  session.via_primary_port = listener == Listeners::Listener::kPrimary;
-  session.via_replica_port = listener == Listeners::Listener::kReplica;
-  session.via_proxy_port = is_proxy;
-  session.created_us = session.last_interaction_us = loop_.now().mono_us;
-  session.peer = unix_socket ? config.unixsocket + ":0" : Bracketed(peer_ip, peer_port);
-  session.local = unix_socket ? config.unixsocket + ":0" : LocalAddress(fd);
-  services_.permissions.LogInByCertificate(session, stream->certified_names());
-  if (!connection->Start()) return Refuse(pending, "-ERR out of system resources\r\n");
-  ++services_.stats.connections_received;
-  services_.clients.Add(session);
-  if (is_proxy) connection->proxy_ = std::make_unique<proxy::Client>(EnsureProxy(), session);
-  connections_.emplace(session.id, std::move(connection));
-}
 
 proxy::Proxy& Frontend::EnsureProxy() {
   if (proxy_ == nullptr) proxy_ = std::make_unique<proxy::Proxy>(loop_, services_, import_pacer_);
@@ -186,6 +61,8 @@ void Frontend::Remove(Connection& connection) {
   // The caller is a member function of the connection, so destroy it later.
   loop_.Post([dying = std::move(it->second)] {});
   connections_.erase(it);
+  priority_clients_.erase(session.id);
+  reserve_.Remove(connection);
 }
 
 void Frontend::ScheduleFlush(Connection& connection) {
@@ -283,6 +160,9 @@ size_t Frontend::CountHeldReplies() const {
 
 void Frontend::Cron() {
   group_ports_->Cron();
+  handshake_queue_.Cron();
+  for (Connection* overdue : reserve_.Cron())
+    if (!LeaveReserveIfPossible(*overdue)) RefuseInReserve(*overdue);
   if (proxy_ != nullptr || services_.config.proxy_port != 0) EnsureProxy().Cron();
   spare_input_ = {};
   spare_input_share_.Set(0);

@@ -1,21 +1,25 @@
-// Owns the client connections. Admits them (maxclients, protected mode), flushes their output at the end of each loop
+// Owns the client connections. Admits them (admission.cc), flushes their output at the end of each loop
 // iteration, and closes them. Loop thread.
 #pragma once
 
 #include <cstdint>
 #include <memory>
+#include <span>
 #include <string>
 #include <string_view>
 #include <unordered_map>
+#include <unordered_set>
 #include <vector>
 
 #include "server/execution/reply_barrier.h"
 #include "server/execution/services.h"
 #include "server/frontend/connection.h"
-#include "server/requests/import_pacer.h"
+#include "server/frontend/handshake_queue.h"
 #include "server/frontend/listeners.h"
 #include "server/frontend/read_ahead.h"
+#include "server/frontend/reserve.h"
 #include "server/net/event_loop.h"
+#include "server/requests/import_pacer.h"
 
 namespace tessera {
 
@@ -55,10 +59,21 @@ class Frontend : private ReplyBarrier::Listener {
   };
   void OnAccept(Listeners::Listener listener, int fd, const std::string& ip, uint16_t port);
   void Admit(Listeners::Listener listener, int fd, const std::string& ip, uint16_t port, bool tls);
-  void StartTlsHandshake(Listeners::Listener listener, int fd, const std::string& ip, uint16_t port);
+  // `under_way` counts the handshake until it ends.
+  void StartTlsHandshake(Listeners::Listener listener, int fd, const std::string& ip, uint16_t port, size_t& under_way);
+  void QueueHandshake(Listeners::Listener listener, int fd, const std::string& ip, uint16_t port);
+  void StartQueuedHandshakes();
+  void RefuseQueued(HandshakeQueue::Client client);
   void Accept(PendingConnection pending);
-  bool IsFull() const;
+  bool HasPriority(const std::string& ip) const;
+  bool IsFullFor(const std::string& ip) const;
   void Refuse(const PendingConnection& pending, std::string_view why);
+  std::string_view MaxClientsRefusal() const;
+  size_t CountOrdinaryConnections() const { return connections_.size() - reserve_.size(); }
+  bool MakeRoomInReserve(ReserveUse use);
+  bool LeaveReserveIfPossible(Connection& connection);
+  bool AdmitsCommand(Connection& connection, std::span<const std::string_view> argv);
+  void RefuseInReserve(Connection& connection);
   proxy::Proxy& EnsureProxy();
   void Remove(Connection& connection);
   void ScheduleFlush(Connection& connection);
@@ -74,7 +89,11 @@ class Frontend : private ReplyBarrier::Listener {
   std::unique_ptr<GroupPorts> group_ports_;
   std::unique_ptr<proxy::Proxy> proxy_;  // null until it is needed
   std::unordered_map<uint64_t, std::shared_ptr<Connection>> connections_;
-  size_t pending_connections_ = 0;  // over maxclients, and waiting to try again
+  std::unordered_set<uint64_t> priority_clients_;  // they came from priority-subnets
+  size_t pending_connections_ = 0;                 // over maxclients, and waiting to try again
+  ConnectionReserve reserve_;
+  HandshakeQueue handshake_queue_;
+  size_t handshakes_ = 0, reserve_handshakes_ = 0;
   uint64_t cron_runs_ = 0;
   ImportPacer import_pacer_;
   std::vector<std::shared_ptr<Connection>> to_flush_, flushing_;

@@ -1,6 +1,6 @@
 #include "server/frontend/gates.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 
@@ -14,6 +14,7 @@
 #include "server/execution/execution_unit.h"
 #include "server/execution/permissions.h"
 #include "server/replication/migrator.h"
+#include "server/replication/redirect.h"
 #include "server/replication/replication.h"
 #include "server/rows/command_table.h"
 #include "server/scripting/scripts.h"
@@ -49,6 +50,16 @@ uint64_t FlagsOf(const Services& services, const CommandRow& row, std::span<cons
   return row.find_flags(services, std::vector<std::string_view>(queued.begin(), queued.end()));
 }
 
+// See replication/redirect.h. EXEC has the flags of its queued commands.
+[[gnu::noinline]] bool IsForPrimary(const Services& services, const Session& session, const CommandRow& row,
+                                    std::span<const std::string_view> argv) {
+  uint64_t flags = row.flags | FlagsOf(services, row, argv);
+  if (row.has(kEndsTransaction))
+    for (const QueuedCommand& command : session.transaction.commands)
+      flags |= command.row->flags | FlagsOf(services, *command.row, command.argv);
+  return NeedsPrimary(session, flags);
+}
+
 // The part of the client's buffered input that is this command and its transaction. Pipelined reads may follow it.
 size_t BufferedBytesOf(const Session& session, std::span<const std::string_view> argv) {
   if (session.input.bytes() == 0) return 0;
@@ -63,11 +74,10 @@ bool MayReadData(const CommandRow& row) { return row.has(kReadOnly) || row.find_
 // The node's users may be outdated, so it serves no data. Operators must be able to repair the cluster meanwhile, and
 // scripts that start one node after the other wait for PING.
 [[gnu::noinline]] bool WorksWhileCatchingUp(const CommandTable& commands, const CommandRow& row) {
-  constexpr std::string_view kAllowed[] = {"command", "config", "failover", "info", "role", "shutdown"};
   if (row.group == Group::kCluster || row.group == Group::kConnection)
-    return !row.has(kReadOnly | kWrite | kShowsAnyKey);
+    return !row.has(kReadOnly | kWrite | kShowsAnyKey | kCarriesCommands);
   const CommandRow* parent = commands.ParentOf(row);
-  return std::ranges::count(kAllowed, (parent != nullptr ? *parent : row).name) != 0;
+  return (parent != nullptr ? *parent : row).has(kWhileCatchingUp);
 }
 
 bool OnlyListens(const Session& session, const CommandRow& row) {
@@ -83,38 +93,57 @@ bool OnlyListens(const Session& session, const CommandRow& row) {
 
 // The source of a migration sends DEL for its stale copies.
 [[gnu::noinline]] bool IsOfCopyOrMigration(const Session& session, const CommandRow& row) {
-  return row.name.starts_with("copy-") || row.has(kMovesSlots | kAsking) || (session.asking && row.name == "del");
+  return row.has(kOfCopy | kMovesSlots | kAsking) || (session.asking && row.name == "del");
+}
+
+// A primary that has been replaced follows its successor only after it has saved that.
+bool IsReplica(const Services& services) {
+  return services.replication.is_replica() || (services.cluster != nullptr && services.cluster->awaits_demotion());
 }
 
 // A quick test for whether Gates::RefusalOfAnyWrite can find anything.
 bool MayRefuseWrites(const Services& services) {
-  return services.group != nullptr || services.commits.on() || services.replication.is_replica() ||
+  return services.group != nullptr || services.commits.on() || IsReplica(services) ||
          services.config.min_replicas_to_write != 0 || !services.durability.WriteRefusal().empty();
 }
 
 constexpr const char* kCatchingUp = "LOADING This node is catching up with the shared settings";
 constexpr const char* kNoKeysForReplicas = "ERR Replica can't interact with the keyspace";
 
+// If that SELECT failed, the rest of the transaction would run in database 0.
+bool SelectsOtherDatabase(const Transaction& transaction) {
+  return std::ranges::any_of(transaction.commands, [](const QueuedCommand& command) {
+    return command.row->selects_database() && command.argv[1] != "0";
+  });
+}
+
 }  // namespace
 
 [[gnu::flatten]] Gates::Verdict Gates::Judge(Session& session, const CommandRow& row, Argv argv, int64_t now_us,
                                              Error& refusal) {
-  if (IsUnderWay(session, row, argv)) [[unlikely]] {
-    if (services_.cluster != nullptr)
-      refusal = services_.cluster->transactions().RefusalInPlaceOfWaiting(session, row, argv);
-    return refusal ? Verdict::kRefuse : Verdict::kHoldBack;
-  }
+  if (AwaitsNewPrimary(session, row, argv)) [[unlikely]]
+    return HoldForPause(session, now_us);
+  if (services_.bus != nullptr && services_.bus->holds_requests_for_save()) [[unlikely]]
+    if (const Verdict verdict = JudgeUnsaved(session, row, argv, now_us, refusal); verdict != Verdict::kPass)
+      return verdict;
+  // This comes first, because a request is routed by where its keys are after the wait.
+  if (AreKeysBusy()) [[unlikely]]
+    if (const Verdict verdict = JudgeKeys(session, row, argv, now_us, refusal); verdict != Verdict::kPass)
+      return verdict;
   if (Error why = Refusal(session, row, argv)) [[unlikely]] {
     refusal = std::move(why);
     return Verdict::kRefuse;
   }
-  return IsPaused(session, row, argv, now_us / 1000) ? Verdict::kHoldBack : Verdict::kPass;
+  if (services_.durability.delays_writes() && RunsWrite(session, row, argv)) [[unlikely]]
+    return Hold(session, Obstacle::Reason::kDisk, now_us);
+  return IsPaused(session, row, argv, now_us / 1000) ? HoldForPause(session, now_us) : Verdict::kPass;
 }
 
 // Repeats the checks of Judge that depend on a read's keys. The others cannot change during a read run.
 [[gnu::flatten]] bool Gates::PassesAgain(Session& session, const CommandRow& row, Argv argv) {
-  return !IsUnderWay(session, row, argv) && services_.permissions.Allows(session, row, argv) &&
-         !Redirection(session, row, argv);
+  if (AreKeysBusy() && MustWaitForKeys(session, row, argv)) return false;
+  if (services_.bus != nullptr && services_.bus->holds_requests_for_save()) return false;
+  return services_.permissions.Allows(session, row, argv) && !Redirection(session, row, argv);
 }
 
 Error Gates::Refusal(Session& session, const CommandRow& row, std::span<const std::string_view> argv) {
@@ -146,6 +175,11 @@ Error Gates::Refusal(Session& session, const CommandRow& row, std::span<const st
                                                        }));
   };
   const bool writes = (flags & kWrite) != 0 || queued(kWrite);
+  const bool may_write_other_database =
+      session.db != 0 ? exec || (flags & (kWrite | kMayReplicate)) != 0
+                      : exec && session.sees_one_server() && SelectsOtherDatabase(session.transaction);
+  if (may_write_other_database && services_.cluster != nullptr)
+    if (Error refusal = services_.cluster->databases().WriteRefusal()) return refusal;
   // Every command evicts first. If memory is still full, only commands that need more are refused, including queuing.
   if (services_.eviction.limit() != 0 && IsFullFor(writes ? BufferedBytesOf(session, argv) : 0) &&
       ((flags & kDenyOom) != 0 || queued(kDenyOom) || (session.transaction.open && !row.has(kTransactionControl))))
@@ -161,8 +195,11 @@ Error Gates::Refusal(Session& session, const CommandRow& row, std::span<const st
   if (OnlyListens(session, row)) return SubscriberRefusal(services_.commands, row);
   if (IsStale() && lacks(kStale))
     return "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.";
-  if ((services_.durability.loading() || services_.replication.loading()) && lacks(kLoading))
-    return "LOADING Redis is loading the dataset in memory";
+  if ((services_.durability.loading() || services_.replication.loading()) && lacks(kLoading)) {
+    const bool uses_old_dataset =
+        services_.replication.loads_aside() && !row.has(kNoAsyncLoading) && !queued(kNoAsyncLoading);
+    if (!uses_old_dataset) return "LOADING Redis is loading the dataset in memory";
+  }
   if (services_.bus != nullptr && services_.bus->catching_up() && session.kind == SessionKind::kNormal &&
       !WorksWhileCatchingUp(services_.commands, row))
     return kCatchingUp;
@@ -184,7 +221,9 @@ Error Gates::WriteRefusal() const {
 
 // A new reason also belongs in MayRefuseWrites.
 [[gnu::noinline]] Error Gates::RefusalOfAnyWrite() const {
-  if (std::string disk = services_.durability.WriteRefusal(); !disk.empty()) return disk;
+  // READONLY sends the clients of a former primary to the new one. With MISCONF they would stay.
+  const bool is_read_only = IsReplica(services_) && services_.config.replica_read_only;
+  if (std::string disk = services_.durability.WriteRefusal(); !disk.empty() && !is_read_only) return disk;
   if (services_.group != nullptr)
     if (Error refusal = services_.group->WriteRefusal()) return refusal;
   if (services_.commits.on())
@@ -194,8 +233,7 @@ Error Gates::WriteRefusal() const {
   if (!replication.is_replica() && !replication.EnoughReplicasToWrite() &&
       (services_.cluster == nullptr || !services_.cluster->IsSpare()))
     return "NOREPLICAS Not enough good replicas to write.";
-  if (replication.is_replica() && services_.config.replica_read_only)
-    return "READONLY You can't write against a read only replica.";
+  if (is_read_only) return "READONLY You can't write against a read only replica.";
   return {};
 }
 
@@ -210,7 +248,11 @@ bool Gates::IsFull() {
 }
 
 bool Gates::IsFullFor(size_t request_bytes) {
-  return services_.eviction.limit() != 0 && services_.eviction.MakeRoom(request_bytes) == Eviction::Result::kFull;
+  if (services_.eviction.limit() == 0) return false;
+  // An undo log would keep the evicted values in memory. The gates have evicted before it began.
+  if (services_.unit.tentative_run() == nullptr)
+    was_full_ = services_.eviction.MakeRoom(request_bytes) == Eviction::Result::kFull;
+  return was_full_;
 }
 
 Route Gates::RouteOf(Session& session, const CommandRow& row, Argv argv) {
@@ -219,7 +261,12 @@ Route Gates::RouteOf(Session& session, const CommandRow& row, Argv argv) {
 
 bool Gates::HasAllKeys() const { return services_.shards.HasAllKeys(); }
 
-bool Gates::IsLocked(const CommandRow& row, Argv argv) { return services_.cluster->transactions().IsLocked(row, argv); }
+bool Gates::HasLocks() const { return services_.cluster->transactions().turns().has_locks(); }
+
+bool Gates::IsLocked(const Session& session, const CommandRow& row, Argv argv) {
+  const transactions::Turns& turns = services_.cluster->transactions().turns();
+  return turns.has_locks() && turns.IsLocked(footprints_.Of(session, row, argv));
+}
 
 Error Gates::Redirection(Session& session, const CommandRow& row, Argv argv) {
   if (session.kind != SessionKind::kNormal) return {};
@@ -230,19 +277,89 @@ Error Gates::Redirection(Session& session, const CommandRow& row, Argv argv) {
   if (services_.group != nullptr && MayReadData(row))
     if (std::string refusal = services_.group->ReadRefusal(); !refusal.empty()) return refusal;
   const Replication& replication = services_.replication;
-  const bool elsewhere = row.has(kWrite) || (row.has(kReadOnly) && !session.readonly);
-  if (!session.follows || !elsewhere || row.keys.empty() || !replication.is_replica()) return {};
-  return fmt::format("REDIRECT {}:{}", replication.primary_host(), replication.primary_port());
+  if (!session.follows || !replication.is_replica()) return {};
+  return IsForPrimary(services_, session, row, argv) ? RedirectToPrimary(replication) : Error();
 }
 
-bool Gates::IsUnderWay(const Session& session, const CommandRow& row, std::span<const std::string_view> argv) const {
-  return services_.migrator.HoldsBack(session, row, argv) ||
-         (services_.cluster != nullptr && (services_.cluster->exports().HoldsBack(session, row, argv) ||
-                                           services_.cluster->transactions().HoldsBack(session, row, argv)));
+// There is no primary to redirect to until FAILOVER has ended its pause.
+bool Gates::AwaitsNewPrimary(const Session& session, const CommandRow& row, Argv argv) const {
+  return session.follows && services_.replication.failover().giving_way() &&
+         IsForPrimary(services_, session, row, argv);
 }
 
-bool Gates::ImportWaits(int64_t now_ms) {
-  return services_.clients.writes_paused(now_ms) || services_.cluster->imports().WaitsForScript();
+[[gnu::noinline]] Gates::Verdict Gates::HoldForPause(Session& session, int64_t now_us) {
+  services_.clients.held().Hold(session, {Obstacle::Reason::kPause}, now_us);
+  return Verdict::kHoldBack;
+}
+
+[[gnu::noinline]] Gates::Verdict Gates::Hold(Session& session, Obstacle::Reason reason, int64_t now_us) {
+  services_.clients.held().Hold(session, {reason}, now_us);
+  return Verdict::kHoldBack;
+}
+
+// Whether a client's request would write to this node now, and not only be queued or forwarded.
+[[gnu::noinline]] bool Gates::RunsWrite(const Session& session, const CommandRow& row, Argv argv) const {
+  if (session.kind != SessionKind::kNormal || session.via_proxy_port) return false;
+  if (!session.transaction.open) return (FlagsOf(services_, row, argv) & kWrite) != 0;
+  return row.has(kEndsTransaction) &&
+         std::ranges::any_of(session.transaction.commands, [this](const QueuedCommand& command) {
+           return (FlagsOf(services_, *command.row, command.argv) & kWrite) != 0;
+         });
+}
+
+[[gnu::noinline]] Gates::Verdict Gates::JudgeUnsaved(Session& session, const CommandRow& row, Argv argv, int64_t now_us,
+                                                     Error& refusal) {
+  const SaveWaits& waits = services_.bus->save_waits();
+  if (session.kind != SessionKind::kNormal || session.via_proxy_port || !session.logged_in() ||
+      !waits.MustWait(footprints_.Of(session, row, argv), RunsWrite(session, row, argv)))
+    return Verdict::kPass;
+  refusal = waits.Refusal();
+  return refusal ? Verdict::kRefuse : Hold(session, Obstacle::Reason::kSave, now_us);
+}
+
+bool Gates::AreKeysBusy() const {
+  if (services_.migrator.busy()) return true;
+  ClusterShell* cluster = services_.cluster;
+  return cluster != nullptr && (cluster->exports().is_holding() || cluster->transactions().is_holding());
+}
+
+std::optional<Obstacle> Gates::ObstacleToKeys(const Session& session, const Footprint& footprint) {
+  if (session.kind != SessionKind::kNormal) return std::nullopt;
+  if (auto obstacle = services_.migrator.ObstacleTo(footprint)) return obstacle;
+  if (services_.cluster == nullptr) return std::nullopt;
+  if (auto obstacle = services_.cluster->exports().ObstacleTo(footprint)) return obstacle;
+  return services_.cluster->transactions().ObstacleTo(session, footprint);
+}
+
+[[gnu::noinline]] bool Gates::MustWaitForKeys(const Session& session, const CommandRow& row, Argv argv) {
+  return ObstacleToKeys(session, footprints_.Of(session, row, argv)).has_value();
+}
+
+[[gnu::noinline]] Gates::Verdict Gates::JudgeKeys(Session& session, const CommandRow& row, Argv argv, int64_t now_us,
+                                                  Error& refusal) {
+  const Footprint& footprint = footprints_.Of(session, row, argv);
+  std::optional<Obstacle> obstacle = ObstacleToKeys(session, footprint);
+  if (!obstacle) return Verdict::kPass;
+  if (services_.cluster != nullptr && services_.cluster->transactions().turns().IsStuck(footprint)) {
+    refusal = {ErrorCode::kNotServedHere, services_.cluster->transactions().turns().StuckError()};
+    return Verdict::kRefuse;
+  }
+  const Obstacle::Reason reason = obstacle->reason;
+  if (services_.clients.held().Hold(session, *std::move(obstacle), now_us)) return Verdict::kHoldBack;
+  refusal = {ErrorCode::kNotServedHere, OverdueError(reason)};
+  return Verdict::kRefuse;
+}
+
+bool Gates::MustWait(const Session& session, const CommandRow& row, Argv argv, int64_t now_us) {
+  return IsPaused(session, row, argv, now_us / 1000) || AwaitsNewPrimary(session, row, argv) ||
+         (AreKeysBusy() && MustWaitForKeys(session, row, argv));
+}
+
+bool Gates::HoldImportBack(Session& source, int64_t now_us) {
+  const bool is_paused = services_.clients.writes_paused(now_us / 1000);
+  if (!is_paused && !services_.cluster->imports().WaitsForScript()) return false;
+  services_.clients.held().Hold(source, {is_paused ? Obstacle::Reason::kPause : Obstacle::Reason::kScript}, now_us);
+  return true;
 }
 
 std::string Gates::ImportRefusal(Session& source, const CommandRow& row, Argv argv) {

@@ -7,7 +7,9 @@
 #include <string>
 #include <string_view>
 
+#include "server/clients/held_requests.h"
 #include "server/clients/session.h"
+#include "server/execution/footprint.h"
 #include "server/execution/gatekeeper.h"
 #include "server/execution/services.h"
 #include "server/replication/copy/target_state.h"
@@ -28,14 +30,26 @@ class Gates final : public Gatekeeper {
   bool IsFull() override;
   Route RouteOf(Session& session, const CommandRow& row, Argv argv) override;
   bool HasAllKeys() const override;
-  bool IsLocked(const CommandRow& row, Argv argv) override;
-  bool IsPaused(const Session& session, const CommandRow& row, Argv argv, int64_t now_ms) const override;
-  bool ImportWaits(int64_t now_ms) override;
+  bool HasLocks() const override;
+  bool IsLocked(const Session& session, const CommandRow& row, Argv argv) override;
+  bool MustWait(const Session& session, const CommandRow& row, Argv argv, int64_t now_us) override;
+  bool HoldImportBack(Session& source, int64_t now_us) override;
   std::string ImportRefusal(Session& source, const CommandRow& row, Argv argv) override;
   void EndImport(Session& session, std::string_view why) override;
-  bool IsUnderWay(const Session& session, const CommandRow& row, Argv argv) const override;
 
  private:
+  // A quick test for whether ObstacleToKeys can find anything.
+  bool AreKeysBusy() const;
+  std::optional<Obstacle> ObstacleToKeys(const Session& session, const Footprint& footprint);
+  bool MustWaitForKeys(const Session& session, const CommandRow& row, Argv argv);
+  Verdict JudgeKeys(Session& session, const CommandRow& row, Argv argv, int64_t now_us, Error& refusal);
+  bool AwaitsNewPrimary(const Session& session, const CommandRow& row, Argv argv) const;
+  Verdict HoldForPause(Session& session, int64_t now_us);
+  Verdict Hold(Session& session, Obstacle::Reason reason, int64_t now_us);
+  bool RunsWrite(const Session& session, const CommandRow& row, Argv argv) const;
+  Verdict JudgeUnsaved(Session& session, const CommandRow& row, Argv argv, int64_t now_us, Error& refusal);
+  bool IsPaused(const Session& session, const CommandRow& row, Argv argv, int64_t now_ms) const;
+
   // The owner of the keys checks its own state. A client of proxy-port does not depend on this node's data or role.
   Error RefusalOnProxyPort(const Session& session, const CommandRow& row) const;
   // The reply if another node must serve the request: in a cluster, in a group, or after CLIENT CAPA REDIRECT.
@@ -48,6 +62,8 @@ class Gates final : public Gatekeeper {
 
   Services& services_;
   const copy::TargetState copy_;
+  FootprintFinder footprints_{services_.keyspace};
+  bool was_full_ = false;  // at the last eviction
 };
 
 }  // namespace tessera

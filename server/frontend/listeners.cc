@@ -48,7 +48,7 @@ Error Listeners::OpenPort(Listener listener, int64_t port) {
   const Error error = TcpAcceptor::Listen(
       reactor_, config_.bind, static_cast<uint16_t>(port), config_.tcp_backlog,
       [this, listener](int fd, const std::string& ip, uint16_t from) { accepted_(listener, fd, ip, from); },
-      listeners.acceptors);
+      listeners.acceptors, config_.socket_mark_id);
   if (error) return "Could not listen: " + error.text();
   at(listener) = std::move(listeners);
   return {};
@@ -62,7 +62,7 @@ Error Listeners::OpenUnixSocket() {
   if (path.empty()) return {};
   std::string error;
   auto acceptor = TcpAcceptor::ListenUnix(
-      reactor_, path, static_cast<unsigned>(config_.unixsocketperm), config_.tcp_backlog,
+      reactor_, path, static_cast<unsigned>(config_.unixsocketperm), config_.unixsocketgroup, config_.tcp_backlog,
       [this](int fd, const std::string&, uint16_t) { accepted_(Listener::kUnix, fd, config_.unixsocket, 0); }, &error);
   if (acceptor == nullptr) return fmt::format("Could not listen on Unix socket {}: {}", path, error);
   at(Listener::kUnix).settings = std::move(settings);

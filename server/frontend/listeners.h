@@ -17,6 +17,9 @@ namespace tessera {
 
 class Reactor;
 
+// The first byte that a TLS client sends.
+inline constexpr char kTlsHandshakeRecord = 0x16;
+
 inline bool IsLoopback(const std::string& ip) { return ip.starts_with("127.") || ip == "::1"; }
 
 class Listeners {

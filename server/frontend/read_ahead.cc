@@ -3,9 +3,9 @@
 #include <algorithm>
 
 #include "server/frontend/connection.h"
+#include "server/records/stats.h"
 #include "server/requests/prefetch.h"
 #include "server/threads/io_threads.h"
-#include "server/records/stats.h"
 
 namespace tessera {
 namespace {
@@ -14,6 +14,7 @@ namespace {
 constexpr size_t kLoopReadsMax = 8, kLoopBufferBytes = 4 << 10;
 // The buffer for each socket that an I/O thread reads. One loop iteration may have hundreds.
 constexpr size_t kBytesOnThread = 16 << 10;
+constexpr size_t kParsedRequestsBytes = 6 << 10;  // about
 
 }  // namespace
 
@@ -58,6 +59,7 @@ size_t ReadAhead::ReadOnThreads(EventLoop::Several ready) {
   buffer_.resize(std::max(buffer_.size(), ready.size() * kBytesOnThread));
   for (EventLoop::SocketWatcher* const watcher : ready)
     Begin(watcher, std::span(buffer_).subspan(readers_.size() * kBytesOnThread, kBytesOnThread));
+  memory_.Set(buffer_.capacity() + inputs_.size() * kParsedRequestsBytes);
   stats_.io_threads_used_us = loop_.now().mono_us;
   stats_.io_threaded_reads += io_threads_.ForEach(readers_.size(), [this](size_t i) { readers_[i]->ReadAhead(); });
   return ready.size();

@@ -8,8 +8,8 @@
 #include <span>
 #include <vector>
 
-#include "server/requests/request_reader.h"
 #include "server/net/event_loop.h"
+#include "server/requests/request_reader.h"
 
 namespace tessera {
 
@@ -24,6 +24,7 @@ class ReadAhead {
  public:
   ReadAhead(EventLoop& loop, IoThreads& io_threads, store::Keyspace& keyspace, Stats& stats);
 
+  void CountIn(const protocol::ByteShare::Total& total) { memory_.CountIn(total); }
   void ReleaseSpare();
 
  private:
@@ -40,6 +41,7 @@ class ReadAhead {
   std::vector<char> buffer_;                          // divided among the readers
   std::vector<std::unique_ptr<ReadBuffers>> inputs_;  // one for each reader
   std::vector<Connection*> readers_;                  // the connections that were last read ahead
+  protocol::ByteShare memory_;                        // of the buffers for the I/O threads
 };
 
 }  // namespace tessera

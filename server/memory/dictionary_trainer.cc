@@ -5,10 +5,10 @@
 #include <zdict.h>
 
 #include <algorithm>
-#include <csignal>
 #include <system_error>
 #include <utility>
 
+#include "server/base/thread.h"
 #include "server/store/dictionary.h"
 
 namespace tessera {
@@ -61,7 +61,7 @@ void DictionaryTrainer::TrainIfDue(const std::string& current, bool is_complete,
   next_training_us_ = std::max(next_training_us_, now_us - kTrainingsAtOnce * kTrainEveryUs) + kTrainEveryUs;
   ratio_at_training_ = recent_ratio_;
   try {
-    result_ = std::async(std::launch::async, Train, std::exchange(samples_, {}), current);
+    result_ = SpawnTask([samples = std::exchange(samples_, {}), current] { return Train(samples, current); });
   } catch (const std::system_error&) {
     next_training_us_ = now_us + kTrainEveryUs;  // the process may start no more threads
   }
@@ -69,9 +69,6 @@ void DictionaryTrainer::TrainIfDue(const std::string& current, bool is_complete,
 
 DictionaryTrainer::Result DictionaryTrainer::Train(const Samples& samples, std::string current) {
   constexpr int kNiceness = 5;
-  sigset_t signals;
-  sigfillset(&signals);
-  pthread_sigmask(SIG_BLOCK, &signals, nullptr);
   setpriority(PRIO_PROCESS, static_cast<id_t>(gettid()), kNiceness);
 
   std::string content(std::min(kDictionaryBytesMax, samples.total_bytes / 10), '\0');

@@ -2,15 +2,15 @@
 
 #include <malloc.h>
 
-#include <csignal>
 #include <cstdlib>
 #include <utility>
 
+#include "server/base/thread.h"
 #include "server/memory/memory_usage.h"
 
 namespace tessera {
 
-LazyFree::LazyFree() : thread_([this] { Work(); }) {}
+LazyFree::LazyFree() : thread_(SpawnThread([this] { Work(); })) {}
 
 LazyFree::~LazyFree() {
   {
@@ -61,10 +61,6 @@ void LazyFree::Destroy(Item& item) {
 }
 
 void LazyFree::Work() {
-  // Signals belong to the loop's thread.
-  sigset_t all;
-  sigfillset(&all);
-  pthread_sigmask(SIG_BLOCK, &all, nullptr);
   std::vector<Item> batch;
   std::unique_lock lock(mutex_);
   while (true) {

@@ -18,6 +18,11 @@ class MemoryMeter {
   explicit MemoryMeter(const store::Keyspace& keyspace);
 
   size_t Measure();
+  // Another thread runs the loop from now on, and calls this.
+  void FollowThread() {
+    thread_ = AllocationsOfThisThread();
+    Measure();
+  }
   size_t Estimate() {
     const int64_t since = static_cast<int64_t>(Known() - known_);
     const int64_t estimate = static_cast<int64_t>(measured_) + since;

@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 // Only Beast's parser is used. Its streams take longer to compile than the rest of this library.
 #include <boost/beast/http/parser.hpp>
 #include <boost/beast/http/string_body.hpp>
@@ -39,6 +41,8 @@ class Connection : public std::enable_shared_from_this<Connection> {
     link_ = TcpLink::Adopt(shared_.loop, fd, std::make_shared<PlainStream>(fd), std::move(events));
     AwaitRequest();
   }
+
+  bool awaits_request() const { return parser_.has_value(); }
 
   void Close() {
     if (std::exchange(closed_, true)) return;
@@ -144,7 +148,10 @@ class Connection : public std::enable_shared_from_this<Connection> {
 
 struct HttpServer::Impl {
   void Accept(int fd) {
-    if (open() >= shared.limits.connections) shared.connections.front()->Close();
+    if (open() >= shared.limits.connections) {
+      const auto idle = std::ranges::find_if(shared.connections, &Connection::awaits_request);
+      (idle != shared.connections.end() ? *idle : shared.connections.front())->Close();
+    }
     shared.connections.emplace_back(std::make_shared<Connection>(shared))->Start(fd);
   }
 

@@ -30,7 +30,7 @@ class HttpServer {
   // `path` without the query. Called from the loop.
   using Handler = std::function<Response(std::string_view path)>;
   struct Limits {
-    size_t connections = 16;  // one more closes the oldest: whoever sits on connections keeps no probe out
+    size_t connections = 16;  // one more closes the oldest idle one, so that a probe always gets in
     uint32_t header_bytes = 8 << 10;
     int request_ms = 10'000;  // for a whole request to arrive, the wait on an idle connection included, ...
     int reply_ms = 10'000;    // ... and for its reply to leave

@@ -1,6 +1,6 @@
 #include "server/metrics/metrics.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "server/clients/clients.h"
 #include "server/cluster/cluster_shell.h"
@@ -44,8 +44,9 @@ MetricSources::MetricSources(const Services& services, Now now)
       persistence(services.durability.figures()),
       replication(services.replication.figures()) {
   if (services.cluster != nullptr) cluster = services.cluster->core().Figures();
+  persistence.async_loading = services.replication.loads_aside();
   if (services.replication.loading()) {
-    persistence.loading = true;
+    persistence.loading = !persistence.async_loading;
     persistence.loading_start_s = replication.loading_start_s;
     persistence.loading_total_bytes = static_cast<uint64_t>(replication.sync_read_bytes);
     persistence.loading_loaded_bytes = replication.loading_loaded_bytes;

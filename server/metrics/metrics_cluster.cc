@@ -1,4 +1,5 @@
 // Figures of replication and of the cluster.
+#include "server/cluster/migration/slot_imports.h"
 #include "server/metrics/metrics_rows.h"
 
 #include "server/cluster/cluster_shell.h"
@@ -177,6 +178,15 @@ Value PlanState(Source s) {
   return Status{state == cluster::shape::State::kDone, "done", NameOf(state)};
 }
 
+Value SlotsUsedTogether(Source s) {
+  if (s.services.cluster == nullptr) return kAbsent;
+  const ShapeShell& shape = s.services.cluster->shape();
+  const cluster::colocation::Groups groups = shape.UsedTogether();
+  if (groups.empty()) return kAbsent;
+  return fmt::format("automatic={:d},max_imbalance={},groups={}", shape.agent().colocates(),
+                     s.services.config.cluster_colocate_max_imbalance, GroupsText(groups));
+}
+
 template <int Differences::Counts::*Member>
 Value NodesThatDiffer(Source s) {
   return s.services.bus == nullptr ? Value(kAbsent) : Int(Differences::Count(s.services.bus->core()).*Member);
@@ -184,6 +194,10 @@ Value NodesThatDiffer(Source s) {
 
 Value SharedVersion(Source s) {
   return s.services.bus == nullptr ? Value(kAbsent) : Uint(s.services.bus->settings().state().stamp.version);
+}
+
+Value SharedUnsaved(Source s) {
+  return s.services.bus == nullptr ? Value(kAbsent) : Int(s.services.bus->settings().is_saved() ? 0 : 1);
 }
 
 Value UniformOptions(Source s) {
@@ -196,10 +210,15 @@ constexpr MetricRow kCluster[] = {
      [](Source s) { return Flag(s.services.in_cluster()); },
      {"cluster_enabled", "1 in cluster mode."}},
     {"cluster_plan_state", kText, PlanState, {"cluster_plan_done", "1 if the cluster has its declared shape."}},
+    {"cluster_slots_used_together", kText, SlotsUsedTogether},
     {"shared_settings_version",
      kGauge,
      SharedVersion,
      {"shared_settings_version", "Version of the settings that CLUSTER APPLY has shared; 0: none."}},
+    {"shared_settings_unsaved",
+     kGauge,
+     SharedUnsaved,
+     {"shared_settings_unsaved", "1 while this node's file lacks a change of the shared settings."}},
     {"nodes_with_other_users",
      kGauge,
      NodesThatDiffer<&Differences::Counts::users>,
@@ -220,8 +239,24 @@ Value InCluster(Source s) {
   return !s.services.in_cluster() ? Value(kAbsent) : Uint(static_cast<uint64_t>(s.cluster.*Member));
 }
 
+template <auto Direction, auto Kind>
+Value BusBytesOf(Source s) {
+  return !s.services.in_cluster() ? Value(kAbsent) : Uint(s.cluster.*Direction.*Kind);
+}
+
+template <auto Member>
+Value OfTrims(Source s) {
+  if (!s.services.in_cluster()) return kAbsent;
+  return Uint(std::invoke(Member, s.services.cluster->imports().drop_statistics()));
+}
+
+Value ActiveMigrations(Source s) {
+  return !s.services.in_cluster() ? Value(kAbsent) : Uint(s.services.cluster->migrations().CountActive());
+}
+
 // CLUSTER INFO.
 using F = cluster::InfoFigures;
+using Trims = SlotImports::DropStatistics;
 constexpr MetricRow kClusterInfo[] = {
     {"cluster_state",
      kText,
@@ -246,6 +281,22 @@ constexpr MetricRow kClusterInfo[] = {
      kGauge,
      InCluster<&F::known_nodes>,
      {"cluster_known_nodes", "Nodes known, this one included."}},
+    {"cluster_nodes_pfail",
+     kGauge,
+     InCluster<&F::nodes_pfail>,
+     {"cluster_nodes_pfail", "Nodes that this node cannot reach."}},
+    {"cluster_nodes_fail",
+     kGauge,
+     InCluster<&F::nodes_fail>,
+     {"cluster_nodes_fail", "Nodes that the majority considers failed."}},
+    {"cluster_voting_nodes_pfail",
+     kGauge,
+     InCluster<&F::voters_pfail>,
+     {"cluster_voting_nodes_pfail", "Voters that this node cannot reach."}},
+    {"cluster_voting_nodes_fail",
+     kGauge,
+     InCluster<&F::voters_fail>,
+     {"cluster_voting_nodes_fail", "Voters that the majority considers failed."}},
     {"cluster_size", kGauge, InCluster<&F::size>, {"cluster_size", "Primaries with slots."}},
     {"cluster_current_epoch",
      kGauge,
@@ -263,6 +314,60 @@ constexpr MetricRow kClusterInfo[] = {
      kCounter,
      InCluster<&F::messages_received>,
      {"cluster_messages_received_total", "Messages received on the cluster bus."}},
+    // redis_exporter shows these as gauges with the same names.
+    {"cluster_stats_bytes_sent",
+     kGauge,
+     BusBytesOf<&F::bytes_sent, &cluster::BusBytes::all>,
+     {"cluster_stats_bytes_sent", "Bytes sent on the cluster bus."}},
+    {"cluster_stats_bytes_received",
+     kGauge,
+     BusBytesOf<&F::bytes_received, &cluster::BusBytes::all>,
+     {"cluster_stats_bytes_received", "Bytes received on the cluster bus."}},
+    {"cluster_stats_pubsub_bytes_sent",
+     kGauge,
+     BusBytesOf<&F::bytes_sent, &cluster::BusBytes::pubsub>,
+     {"cluster_stats_pubsub_bytes_sent", "Bytes of Pub/Sub messages sent on the cluster bus."}},
+    {"cluster_stats_pubsub_bytes_received",
+     kGauge,
+     BusBytesOf<&F::bytes_received, &cluster::BusBytes::pubsub>,
+     {"cluster_stats_pubsub_bytes_received", "Bytes of Pub/Sub messages received on the cluster bus."}},
+    {"cluster_stats_module_bytes_sent",
+     kGauge,
+     BusBytesOf<&F::bytes_sent, &cluster::BusBytes::modules>,
+     {"cluster_stats_module_bytes_sent", "Bytes of modules' messages sent on the cluster bus."}},
+    {"cluster_stats_module_bytes_received",
+     kGauge,
+     BusBytesOf<&F::bytes_received, &cluster::BusBytes::modules>,
+     {"cluster_stats_module_bytes_received", "Bytes of modules' messages received on the cluster bus."}},
+    {"cluster_slot_migration_active_tasks",
+     kGauge,
+     ActiveMigrations,
+     {"cluster_slot_migration_active_tasks", "Atomic slot migrations that have not ended."}},
+    {"cluster_slot_migration_active_trim_running",
+     kGauge,
+     OfTrims<&Trims::running>,
+     {"cluster_slot_migration_active_trim_running",
+      "Running trims. A trim deletes the keys of slots that this node does not own."}},
+    {"cluster_slot_migration_active_trim_current_job_keys",
+     kGauge,
+     OfTrims<&Trims::keys>,
+     {"cluster_slot_migration_active_trim_current_job_keys", "Keys of the current or the last trim."}},
+    {"cluster_slot_migration_active_trim_current_job_trimmed",
+     kGauge,
+     OfTrims<&Trims::dropped_keys>,
+     {"cluster_slot_migration_active_trim_current_job_trimmed", "Keys that the current or the last trim has deleted."}},
+    {"cluster_slot_migration_stats_active_trim_started",
+     kGauge,
+     OfTrims<&Trims::started>,
+     {"cluster_slot_migration_stats_active_trim_started", "Trims that have started."}},
+    {"cluster_slot_migration_stats_active_trim_completed",
+     kGauge,
+     OfTrims<&Trims::completed>,
+     {"cluster_slot_migration_stats_active_trim_completed", "Trims that have completed."}},
+    {"cluster_slot_migration_stats_active_trim_cancelled",
+     kGauge,
+     OfTrims<&Trims::cancelled>,
+     {"cluster_slot_migration_stats_active_trim_cancelled", "Trims that were cancelled."}},
     {"total_cluster_links_buffer_limit_exceeded", kCounter, InCluster<&F::links_over_buffer_limit>},
 };
 

@@ -1,4 +1,5 @@
 // Figures of the data: snapshots and the append-only file, counters of what was done.
+#include "server/clients/clients.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/transactions/transaction_shell.h"
 #include "server/memory/compaction.h"
@@ -176,6 +177,17 @@ constexpr MetricRow kPersistence[] = {
      WithAof<&P::aof_pending_bio_fsync>,
      {"aof_pending_bio_fsync", "Syncs of the append-only file in progress."}},
     {"aof_delayed_fsync", kCounter, WithAof<&P::aof_delayed_fsync>, {"aof_delayed_fsync", "Syncs that were late."}},
+    {"disk_wait_ms",
+     kGauge,
+     [](Source s) { return Int(s.services.durability.disk_watch().wait_ms()); },
+     {"disk_wait_milliseconds",
+      "How long the running write or sync of the append-only file, or the running save of nodes.conf, has taken."}},
+    {"disk_stalled",
+     kGauge,
+     [](Source s) { return Int(!s.services.durability.disk_watch().problem().empty()); },
+     {"disk_stalled", "1 if the disk hangs or keeps failing. The node is then not ready, and a primary hands over."}},
+    {"disk_problem", kText,
+     [](Source s) -> Value { return std::string(s.services.durability.disk_watch().problem()); }},
     {"loading_start_time", kGauge, LoadingStartTime},
     {"loading_total_bytes", kGauge, WhileLoading<&P::loading_total_bytes>},
     {"loading_rdb_used_mem", kGauge, WhileLoading<&P::loading_saved_memory>},
@@ -337,6 +349,10 @@ constexpr MetricRow kStats[] = {
      kCounter,
      Count<&Stats::dump_payloads_checked>,
      {"dump_payload_sanitizations", "Payloads checked in depth by RESTORE."}},
+    {"held_request_retries",
+     kCounter,
+     [](Source s) { return Uint(s.services.clients.held().retries()); },
+     {"held_request_retries", "Requests that were tried again after waiting for a pause, a migration or a lock."}},
     {"total_reads_processed",
      kCounter,
      Count<&Stats::total_reads_processed>,
@@ -432,6 +448,10 @@ constexpr MetricRow kStats[] = {
      kGauge,
      OfProxyPort<&Stats::proxy_unreachable_shards>,
      {"proxy_unreachable_shards", "Shards to which proxy-port has no link."}},
+    {"proxy_cut_off",
+     kGauge,
+     [](Source s) { return Config(s).proxy_port != 0 ? Flag(!Counters(s).proxy_cut_off_reason.empty()) : Value(kAbsent); },
+     {"proxy_cut_off", "1 if this node is not ready, because the proxy-port of another node reaches more shards."}},
     {"proxy_cross_slot_commands",
      kCounter,
      OfProxyPort<&Stats::cross_slot_commands>,

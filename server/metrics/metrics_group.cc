@@ -1,5 +1,5 @@
 // Metrics of a failover group. All are absent on other nodes.
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 

@@ -1,15 +1,15 @@
 #include "server/metrics/metrics_lines.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "protocol/number.h"
 #include "server/base/one_line.h"
 #include "server/config/config.h"
 #include "server/metrics/metrics_rows.h"
-#include "server/threads/io_threads.h"
 #include "server/records/latency_monitor.h"
 #include "server/records/stats.h"
 #include "server/rows/command_table.h"
+#include "server/threads/io_threads.h"
 #include "server/values/types.h"
 
 namespace tessera {

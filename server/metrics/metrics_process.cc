@@ -2,7 +2,7 @@
 #include "server/memory/compression.h"
 #include "server/metrics/metrics_rows.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <sys/resource.h>
 #include <sys/utsname.h>
 #include <unistd.h>
@@ -13,6 +13,7 @@
 #include "server/clients/client_limits.h"
 #include "server/clients/clients.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/transactions/transaction_shell.h"
 #include "server/config/option_warnings.h"
 #include "server/config/options.h"
 #include "server/execution/blocked_keys.h"
@@ -169,8 +170,37 @@ constexpr MetricRow kClient[] = {
      {"client_recent_max_output_buffer_bytes", "Largest output buffer of a client now."}},
     {"blocked_clients",
      kGauge,
-     [](Source s) { return Uint(s.services.blocking.size() + s.services.clients.held_back()); },
+     [](Source s) { return Uint(s.services.blocking.size() + s.services.clients.held().size()); },
      {"blocked_clients", "Clients waiting in a blocking command."}},
+    {"waiting_for_pause",
+     kGauge,
+     [](Source s) { return Uint(s.services.clients.held().Count(Obstacle::Reason::kPause)); },
+     {"waiting_for_pause", "Requests that wait for CLIENT PAUSE, a hand-over or a shutdown."}},
+    {"waiting_for_disk",
+     kGauge,
+     [](Source s) {
+       const HeldRequests& held = s.services.clients.held();
+       return Uint(held.Count(Obstacle::Reason::kDisk) + held.Count(Obstacle::Reason::kSave));
+     },
+     {"waiting_for_disk", "Requests that have not started, because the append-only file or nodes.conf is slow."}},
+    {"waiting_for_migration",
+     kGauge,
+     [](Source s) {
+       const HeldRequests& held = s.services.clients.held();
+       return Uint(held.Count(Obstacle::Reason::kMigrate) + held.Count(Obstacle::Reason::kHandOver));
+     },
+     {"waiting_for_migration", "Requests that wait for MIGRATE, or for the hand-over of a slot."}},
+    {"waiting_for_lock",
+     kGauge,
+     [](Source s) {
+       if (!s.services.in_cluster()) return Value(kAbsent);
+       return Uint(s.services.cluster->transactions().CountWaitingRequests());
+     },
+     {"waiting_for_lock", "Requests that wait for a transaction across shards."}},
+    {"waiting_for_shard",
+     kGauge,
+     [](Source s) { return Config(s).proxy_port != 0 ? Uint(Counters(s).proxy_waiting_clients) : Value(kAbsent); },
+     {"waiting_for_shard", "Clients of proxy-port with an unanswered request, except those that wait for keys."}},
     {"proxy_extra_waits",
      kGauge,
      [](Source s) {

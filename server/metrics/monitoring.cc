@@ -12,6 +12,7 @@
 #include "server/net/event_loop.h"
 #include "server/process/lifecycle.h"
 #include "server/records/log.h"
+#include "server/records/stats.h"
 #include "server/replication/replication.h"
 #include "server/values/types.h"
 
@@ -24,6 +25,7 @@ constexpr int kBacklog = 64;
 
 std::string NotReadyReason(const Services& services) {
   if (services.lifecycle.shutting_down()) return "shutting down";
+  if (const std::string_view disk = services.durability.disk_watch().problem(); !disk.empty()) return std::string(disk);
   if (services.durability.loading()) return "loading the dataset";
   if (services.replication.loading()) return "loading the primary's dataset";
   if (services.replication.is_replica() && !services.replication.primary_link_up())
@@ -42,6 +44,7 @@ std::string NotReadyReason(const Services& services) {
     if (!cluster.ok)
       return fmt::format("the cluster is down: {} slots assigned, {} of them served", cluster.slots_assigned,
                          cluster.slots_ok);
+    if (!services.stats.proxy_cut_off_reason.empty()) return OneLine(services.stats.proxy_cut_off_reason);
   }
   return services.bus != nullptr ? services.bus->settings().NotReadyReason() : std::string();
 }

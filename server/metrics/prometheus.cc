@@ -1,6 +1,6 @@
 #include "server/metrics/prometheus.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <set>
 #include <string>

@@ -1,12 +1,13 @@
 #include "server/metrics/status_page.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <ctime>
 #include <utility>
 
+#include "protocol/error_kind.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/peer_request.h"
 #include "server/cluster/shape/shape_shell.h"
@@ -112,7 +113,7 @@ void StatusPage::Query(status::Member& member) {
   }
   const auto done = [this, &member](const PeerClient::Result& result) {
     member.report = result.ok() ? status::ParseReport(result.replies) : status::NodeReport{.failure = result.failure};
-    if (member.report.failure.starts_with("NOAUTH") || member.report.failure.starts_with("NOPERM"))
+    if (IsErrorOf(member.report.failure, ErrorKind::kNoAuth, ErrorKind::kNoPerm))
       member.report.failure = "set masteruser and masterauth to a user who may run INFO";
     if (--calls_left_ == 0) Publish();
   };

@@ -16,6 +16,7 @@
 #include <system_error>
 #include <utility>
 
+#include "server/base/thread.h"
 #include "server/net/prompt_thread.h"
 #include "server/net/socket_calls.h"
 
@@ -154,6 +155,8 @@ EventLoop::EventLoop()
 }
 
 EventLoop::~EventLoop() {
+  if (helper_ != nullptr) helper_->stop();
+  for (std::thread& thread : helper_threads_) thread.join();
   helper_.reset();
   close(sockets_);
   close(wake_);
@@ -165,7 +168,8 @@ void EventLoop::Wake() {
 }
 
 boost::asio::thread_pool& EventLoop::helper() {
-  if (helper_ == nullptr) helper_ = std::make_unique<boost::asio::thread_pool>(kHelpers);
+  if (helper_ == nullptr) helper_ = std::make_unique<boost::asio::thread_pool>(0);
+  while (helper_threads_.size() < kHelpers) helper_threads_.push_back(SpawnThread([this] { helper_->attach(); }));
   return *helper_;
 }
 

@@ -17,8 +17,10 @@
 #include <memory>
 #include <mutex>
 #include <span>
+#include <thread>
 #include <vector>
 
+#include "protocol/byte_share.h"
 #include "server/base/clock.h"
 
 struct epoll_event;
@@ -146,6 +148,8 @@ class EventLoop : public Reactor {
   // Some threads for calls that wait for others, such as asking for names: one that takes long holds up nobody else.
   // What they find comes back by Post.
   boost::asio::thread_pool& helper();
+  // The memory of all links to other servers. It causes no eviction.
+  const protocol::ByteShare::Total& link_bytes() const { return link_bytes_; }
   // In place of the system's clocks, for tests. Timers go by the real one.
   void UseClock(std::function<Now()> clock) { clock_ = std::move(clock); }
 
@@ -161,6 +165,7 @@ class EventLoop : public Reactor {
   int SleepMs() const;  // -1: until something is ready
   void ReadNow() const;
 
+  const protocol::ByteShare::Total link_bytes_ = std::make_shared<size_t>(0);
   Reactor urgent_;
   int sockets_ = -1;                     // the epoll set
   std::vector<epoll_event> ready_;       // of the turn under way
@@ -174,6 +179,7 @@ class EventLoop : public Reactor {
   std::function<void()> before_sleeping_;
   std::atomic<bool> sleeping_ = false;
   std::unique_ptr<boost::asio::thread_pool> helper_;
+  std::vector<std::thread> helper_threads_;
   std::vector<std::function<void()>> end_of_turn_;
   std::vector<std::function<bool()>> background_;
   std::function<int64_t()> next_wake_us_;

@@ -6,6 +6,7 @@
 #include <sys/socket.h>
 
 #include <algorithm>
+#include <cstdint>
 
 namespace tessera {
 
@@ -20,6 +21,13 @@ inline void SetKeepAlive(int fd, int seconds) {
   setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &seconds, sizeof seconds);
   setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &third, sizeof third);
   setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &probes, sizeof probes);
+}
+
+// The connection fails when the peer's kernel has acknowledged nothing for about this long, also while it is idle.
+inline void SetSilenceTimeout(int fd, int64_t timeout_ms) {
+  const int user_timeout = static_cast<int>(std::min<int64_t>(timeout_ms, INT32_MAX));
+  SetKeepAlive(fd, std::max(1, user_timeout / 2000));
+  setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &user_timeout, sizeof user_timeout);
 }
 
 }  // namespace tessera

@@ -1,12 +1,14 @@
 #include "server/net/peer_client.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>
 
+#include "protocol/error_kind.h"
 #include "protocol/request_writer.h"
 #include "server/config/config.h"
+#include "server/config/wait_limit.h"
 
 namespace tessera {
 namespace {
@@ -79,12 +81,14 @@ class PeerClient::Exchange final : public PeerCall {
   void FailForBudget() { Finish({.replies = {}, .failure = std::string(request_.budget->error())}); }
 
   void Open() {
-    connection_ = client_.Connect(request_.peer, {.timeout_ms = request_.connect_timeout_ms}, Events());
+    const ConnectOptions options = {.timeout_ms = request_.connect_timeout_ms,
+                                    .silence_ms_max = WaitLimitMs(client_.config_.cluster_node_timeout)};
+    connection_ = client_.Connect(request_.peer, options, Events());
     if (!login_.empty()) {
       connection_->Send(login_);
       // The peer may need no password. If it does, it refuses the commands, and the next request logs in again.
       connection_->Await(1, [this](const protocol::Reply& reply) {
-        if (!reply.IsError() || !reply.text.starts_with("WRONGPASS")) return;
+        if (!reply.IsError() || !IsErrorOf(reply.text, ErrorKind::kWrongPass)) return;
         request_.pooled = false;
         login_failure_ = fmt::format("AUTH failed: {}", reply.text);
       });
@@ -179,7 +183,8 @@ std::unique_ptr<PeerConnection> PeerClient::Connect(const PeerAddress& peer, Con
                          .source_address = config_.bind_source_addr,
                          .timeout_ms = static_cast<int>(std::min(options.timeout_ms, kConnectTimeoutMaxMs)),
                          .tls = peer.tls ? &tls_ : nullptr,
-                         .unsent_bytes_max = options.unsent_bytes_max};
+                         .unsent_bytes_max = options.unsent_bytes_max,
+                         .silence_ms_max = options.silence_ms_max};
   return std::make_unique<PeerConnection>(loop_, std::move(target), std::move(events));
 }
 
@@ -189,9 +194,8 @@ std::string PeerClient::LoginCommand() const {
 }
 
 PeerClient::Command PeerClient::LoginOf(const config::Config& config) {
-  // The members of a failover group have the same options, and each may become a replica.
-  if (config.masterauth.empty() && config.in_group() && !config.requirepass.empty())
-    return {"AUTH", config.requirepass};
+  // The nodes of a cluster or a failover group have the same options, and each may become a replica.
+  if (config.masterauth.empty() && config.has_bus() && !config.requirepass.empty()) return {"AUTH", config.requirepass};
   if (config.masterauth.empty()) return {};
   if (config.masteruser.empty()) return {"AUTH", config.masterauth};
   return {"AUTH", config.masteruser, config.masterauth};

@@ -64,6 +64,7 @@ class PeerClient {
   struct ConnectOptions {
     int64_t timeout_ms = 5000;
     int unsent_bytes_max = 0;  // see TcpLink::Target
+    int64_t silence_ms_max = 0;
   };
 
   PeerClient(EventLoop& loop, const config::Config& config, Tls& tls);

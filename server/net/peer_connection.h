@@ -52,7 +52,6 @@ class PeerConnection {
   bool stalled() const { return stalled_; }            // the stall timeout closed it
   bool has_received() const { return has_received_; }  // anything, for its present owner
   size_t pending() const { return link_->pending(); }  // output not yet handed to the kernel
-  size_t buffer_bytes() const { return link_->buffer_bytes(); }
   std::string peer_ip() const { return link_->peer_ip(); }
   void PauseReading(bool paused) { link_->PauseReading(paused); }
   void ReadInPieces(bool in_pieces) { link_->ReadInPieces(in_pieces); }

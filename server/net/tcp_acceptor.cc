@@ -1,6 +1,7 @@
 #include "server/net/tcp_acceptor.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
+#include <grp.h>
 #include <netdb.h>
 #include <netinet/tcp.h>
 #include <sys/stat.h>
@@ -13,6 +14,7 @@
 #include <filesystem>
 #include <optional>
 
+#include "protocol/number.h"
 #include "server/net/event_loop.h"
 #include "server/net/socket_address.h"
 #include "server/records/log.h"
@@ -24,7 +26,7 @@ using Descriptor = boost::asio::posix::stream_descriptor;
 constexpr int kAcceptRetryMs = 100;
 
 ino_t InodeOf(const std::string& path) {
-  struct stat file {};
+  struct stat file{};
   return stat(path.c_str(), &file) == 0 ? file.st_ino : 0;
 }
 
@@ -138,6 +140,20 @@ std::optional<SocketAddress> BindAddress(const std::string& word, uint16_t port)
   return address;
 }
 
+// A container often has no name for the group of a volume, so a number is accepted too.
+Error ChangeGroup(const std::string& path, const std::string& name) {
+  constexpr size_t kEntryBytesMax = 1 << 20;  // the entry lists all members
+  std::vector<char> buffer(kEntryBytesMax);
+  group entry{};
+  group* found = nullptr;
+  getgrnam_r(name.c_str(), &entry, buffer.data(), buffer.size(), &found);
+  const int64_t id = found != nullptr ? found->gr_gid : protocol::ParseInt64(name).value_or(-1);
+  if (id < 0 || id >= int64_t{UINT32_MAX}) return "no such group";
+  constexpr auto kSameOwner = static_cast<uid_t>(-1);
+  if (lchown(path.c_str(), kSameOwner, static_cast<gid_t>(id)) != 0) return std::string(std::strerror(errno));
+  return {};
+}
+
 // The machine does not know this kind of address at all, such as IPv6 switched off.
 bool IsUnsupported(int error) {
   return error == ENOPROTOOPT || error == EPROTONOSUPPORT || error == ESOCKTNOSUPPORT || error == EPFNOSUPPORT ||
@@ -147,7 +163,8 @@ bool IsUnsupported(int error) {
 }  // namespace
 
 Error TcpAcceptor::Listen(Reactor& reactor, const std::vector<std::string>& bind, uint16_t port, int backlog,
-                          const Accepted& accepted, std::vector<std::unique_ptr<TcpAcceptor>>& acceptors) {
+                          const Accepted& accepted, std::vector<std::unique_ptr<TcpAcceptor>>& acceptors,
+                          uint32_t firewall_mark) {
   for (std::string word : bind) {
     const bool optional = word.starts_with('-');
     if (optional) word.erase(0, 1);
@@ -166,6 +183,8 @@ Error TcpAcceptor::Listen(Reactor& reactor, const std::vector<std::string>& bind
       return fmt::format("bind {} port {}: {}", word, port, std::strerror(error));
     }
     auto impl = std::make_unique<Impl>(reactor, fd, accepted);
+    if (firewall_mark != 0 && setsockopt(fd, SOL_SOCKET, SO_MARK, &firewall_mark, sizeof firewall_mark) != 0)
+      return fmt::format("cannot apply socket-mark-id, which needs CAP_NET_ADMIN: {}", std::strerror(errno));
     impl->Wait();
     acceptors.push_back(std::unique_ptr<TcpAcceptor>(new TcpAcceptor(std::move(impl))));
   }
@@ -173,7 +192,8 @@ Error TcpAcceptor::Listen(Reactor& reactor, const std::vector<std::string>& bind
 }
 
 std::unique_ptr<TcpAcceptor> TcpAcceptor::ListenUnix(Reactor& reactor, const std::string& path, unsigned mode,
-                                                     int backlog, Accepted accepted, std::string* error) {
+                                                     const std::string& group, int backlog, Accepted accepted,
+                                                     std::string* error) {
   SocketAddress address;
   auto* unix_address = reinterpret_cast<sockaddr_un*>(&address.storage);
   if (path.size() >= sizeof unix_address->sun_path) {
@@ -189,10 +209,15 @@ std::unique_ptr<TcpAcceptor> TcpAcceptor::ListenUnix(Reactor& reactor, const std
     *error = std::strerror(errno);
     return nullptr;
   }
-  if (mode != 0) chmod(path.c_str(), mode);
   auto impl = std::make_unique<Impl>(reactor, fd, std::move(accepted));
   impl->unix_path = std::filesystem::absolute(path).string();  // the working directory may change
   impl->unix_inode = InodeOf(impl->unix_path);
+  // The group comes first, so that the permissions never apply to the wrong one.
+  if (const Error refused = group.empty() ? Error() : ChangeGroup(path, group)) {
+    *error = fmt::format("unixsocketgroup {}: {}", group, refused.text());
+    return nullptr;
+  }
+  if (mode != 0) chmod(path.c_str(), mode);
   impl->Wait();
   return std::unique_ptr<TcpAcceptor>(new TcpAcceptor(std::move(impl)));
 }

@@ -21,11 +21,13 @@ class TcpAcceptor {
   // it is passed over when its address does not exist here, every word when its protocol does not. Empty = done,
   // otherwise why not; the acceptors made until then stay in the list.
   static Error Listen(Reactor& reactor, const std::vector<std::string>& bind, uint16_t port, int backlog,
-                      const Accepted& accepted, std::vector<std::unique_ptr<TcpAcceptor>>& acceptors);
+                      const Accepted& accepted, std::vector<std::unique_ptr<TcpAcceptor>>& acceptors,
+                      uint32_t firewall_mark = 0);
   // Null with `error` set when it cannot.
-  // `path` is unlinked first and on destruction. `mode` 0 = leave the umask's.
-  static std::unique_ptr<TcpAcceptor> ListenUnix(Reactor& reactor, const std::string& path, unsigned mode, int backlog,
-                                                 Accepted accepted, std::string* error);
+  // `path` is unlinked first and on destruction. `mode` 0 = leave the umask's. `group` may be empty.
+  static std::unique_ptr<TcpAcceptor> ListenUnix(Reactor& reactor, const std::string& path, unsigned mode,
+                                                 const std::string& group, int backlog, Accepted accepted,
+                                                 std::string* error);
   ~TcpAcceptor();
   std::string address() const;  // "ip:port", "[ip]:port" or the path, for the log
 

@@ -1,6 +1,6 @@
 #include "server/net/tcp_link.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <netinet/tcp.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -13,6 +13,7 @@
 
 #include "protocol/output_buffer.h"
 #include "server/net/event_loop.h"
+#include "server/net/keep_alive.h"
 #include "server/net/resolver.h"
 #include "server/net/socket_address.h"
 #include "server/net/tls.h"
@@ -40,7 +41,11 @@ int Shorten(iovec* parts, int count, size_t most) {
 // The link's state machine. Handlers of pending waits keep the link alive through `Self()`.
 struct TcpLink::Impl {
   Impl(Reactor& reactor, Events events)
-      : reactor(reactor), events(std::move(events)), fd(reactor.io()), resolver(reactor) {}
+      : reactor(reactor), events(std::move(events)), fd(reactor.io()), resolver(reactor) {
+    out.CountIn(reactor.loop().link_bytes());
+    overhead.CountIn(reactor.loop().link_bytes());
+    overhead.Set(sizeof *this);
+  }
 
   std::shared_ptr<TcpLink> Self() { return owner->shared_from_this(); }
   void StartConnecting(std::vector<SocketAddress> candidates);
@@ -64,6 +69,7 @@ struct TcpLink::Impl {
   std::vector<SocketAddress> untried;  // addresses of a host name, last one first
   protocol::OutputBuffer out;
   size_t added = 0;  // to it, since the last Flush
+  protocol::ByteShare overhead;
   std::shared_ptr<ByteStream> stream;
   bool connected = false, dead = false, reading = false, writing = false, paused = false, in_pieces = false;
   bool input_ended = false, output_ends = false;
@@ -177,6 +183,7 @@ void TcpLink::Impl::TryNextAddress() {
   setsockopt(socket_fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one);
   if (const int most = target.unsent_bytes_max; most != 0)
     setsockopt(socket_fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &most, sizeof most);
+  if (target.silence_ms_max != 0) SetSilenceTimeout(socket_fd, target.silence_ms_max);
   if (!target.source_address.empty()) {
     if (const auto from = SocketAddress::Of(target.source_address, 0)) {
       setsockopt(socket_fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof one);
@@ -285,7 +292,7 @@ void TcpLink::FinishSending() {
 }
 
 size_t TcpLink::pending() const { return impl_->out.size(); }
-size_t TcpLink::buffer_bytes() const { return impl_->out.allocated(); }
+void TcpLink::CountKeptInput(size_t bytes) { impl_->overhead.Set(sizeof(Impl) + bytes); }
 bool TcpLink::open() const { return !impl_->dead; }
 
 void TcpLink::Close() {

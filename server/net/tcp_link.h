@@ -35,14 +35,16 @@ class TcpLink : public std::enable_shared_from_this<TcpLink> {
     int timeout_ms = 5000;            // for connecting; then Events::closed says so
     Tls* tls = nullptr;               // null: plain
     int unsent_bytes_max = 0;  // what the kernel keeps until it may send it, all in one burst; 0 = its own choice
+    int64_t silence_ms_max = 0;  // see SetSilenceTimeout; 0 = none
   };
   static std::shared_ptr<TcpLink> Connect(Reactor& reactor, Target target, Events events);
   static std::shared_ptr<TcpLink> Adopt(Reactor& reactor, int fd, std::shared_ptr<ByteStream> stream, Events events);
   ~TcpLink();
 
   void Send(std::string_view bytes);
-  size_t pending() const;       // bytes not yet handed to the kernel
-  size_t buffer_bytes() const;  // the memory that holds them
+  size_t pending() const;  // bytes not yet handed to the kernel
+  // Reports the size of the owner's buffer for incomplete messages, for EventLoop::link_bytes.
+  void CountKeptInput(size_t bytes);
   // Signals the end of the output to the peer, after what is pending. The link goes on reading. Not for TLS.
   void FinishSending();
   // No more callbacks; what is pending is dropped.

@@ -6,6 +6,7 @@
 #include <array>
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 
 #include "protocol/error.h"
@@ -29,8 +30,12 @@ class Tls {
   Error Configure();
   // Nothing that was read holds any more.
   void Forget();
-  // Once a second: looks whether a file is another one now.
-  void Cron();
+  // Reloads the files if one has changed. `read` runs on any thread, and then `finish` gets its result on the loop.
+  struct Reload {
+    std::function<Error()> read;
+    std::function<void(const Error&)> finish;
+  };
+  std::optional<Reload> PrepareReload();
 
   using Ended = std::function<void(const TlsHandshake::Outcome&)>;
   // Takes over a socket that was accepted ...
@@ -38,23 +43,28 @@ class Tls {
   void AnswerNode(Reactor& reactor, int fd, Ended ended);  // who must show a certificate in any case
   // ... or has just been connected.
   void Call(Reactor& reactor, int fd, int timeout_ms, Ended ended);
-  size_t handshakes() const { return client_handshakes_.under_way() + node_handshakes_.under_way(); }
 
   // INFO tls.
   struct Certificates {
     CertificateFacts server, client, authority;
   };
-  const Certificates& certificates() const { return certificates_; }
+  const Certificates& certificates() const { return loaded_.certificates; }
 
  private:
-  // Of all files that the options name: when one is replaced, this differs.
-  std::string StampOfFiles() const;
+  struct Loaded {
+    TlsContext answers, calls;
+    Certificates certificates;
+    std::string stamp;  // of all files that the options name: when one is replaced, this differs
+  };
+  // Sets the stamp even if it fails.
+  static Error Load(const config::Config& config, Loaded& loaded);
   TlsSession NewSession(const TlsContext& context, int verify) const;
+  // Also checks tls-expected-peer-name.
+  TlsSession NewNodeSession(const TlsContext& context, int verify) const;
 
   const config::Config& config_;
-  TlsContext answers_, calls_;
-  Certificates certificates_;
-  std::string stamp_;
+  Loaded loaded_;
+  uint64_t changes_ = 0;  // by Configure and Forget; they outdate a reload that is under way
   TlsHandshakes client_handshakes_{TlsHandshakes::Priority::kLow};
   // On a busy machine a thread of low priority does not finish a handshake within the node timeout. The other node then
   // begins a new one, which adds to the work, and the two never connect.

@@ -1,6 +1,6 @@
 #include "server/net/tls_context.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
 #include <openssl/ssl.h>
@@ -119,6 +119,20 @@ void FindOwnChain(SSL_CTX* context) {
   SSL_CTX_set_mode(context, SSL_MODE_NO_AUTO_CHAIN);
 }
 
+// OpenSSL keeps one certificate for each key algorithm, and chooses among them in the handshake.
+Error UseSecondCertificate(SSL_CTX* context, const config::Config& config) {
+  if (config.tls_alt_cert_file.empty() != config.tls_alt_key_file.empty())
+    return "tls-alt-cert-file and tls-alt-key-file must be set together";
+  if (config.tls_alt_cert_file.empty()) return {};
+  const std::unique_ptr<X509, decltype(&X509_free)> first(X509_dup(SSL_CTX_get0_certificate(context)), X509_free);
+  if (Error error =
+          UseCertificate(context, {config.tls_alt_cert_file, config.tls_alt_key_file, config.tls_alt_key_file_pass}))
+    return error;
+  FindOwnChain(context);
+  const bool has_both = SSL_CTX_select_current_cert(context, first.get()) == 1;
+  return has_both ? Error() : "tls-alt-cert-file must use another key algorithm than tls-cert-file";
+}
+
 Error UseProtocols(SSL_CTX* context, const config::Config& config) {
   const std::optional<Versions> versions = ReadProtocols(config.tls_protocols);
   if (!versions)
@@ -129,6 +143,8 @@ Error UseProtocols(SSL_CTX* context, const config::Config& config) {
     return fmt::format("Failed to configure ciphers: {}: {}", config.tls_ciphers, TakeTlsError());
   if (!config.tls_ciphersuites.empty() && SSL_CTX_set_ciphersuites(context, config.tls_ciphersuites.c_str()) != 1)
     return fmt::format("Failed to configure ciphersuites: {}: {}", config.tls_ciphersuites, TakeTlsError());
+  if (!config.tls_groups.empty() && SSL_CTX_set1_groups_list(context, config.tls_groups.c_str()) != 1)
+    return fmt::format("Failed to configure tls-groups: {}: {}", config.tls_groups, TakeTlsError());
   return {};
 }
 
@@ -185,6 +201,7 @@ TlsContextResult MakeTlsContext(const config::Config& config, TlsSide side) {
   Error error = UseProtocols(ctx, config);
   if (!error) error = UseCertificate(ctx, FilesOf(config, side));
   if (!error) error = UseTrusted(ctx, config);
+  if (!error && side == TlsSide::kAnswers) error = UseSecondCertificate(ctx, config);
   if (!error) error = UseDhParameters(ctx, config.tls_dh_params_file);
   if (error) return {nullptr, error};
   FindOwnChain(ctx);

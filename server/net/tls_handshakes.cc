@@ -19,6 +19,7 @@
 #include <utility>
 #include <vector>
 
+#include "server/base/thread.h"
 #include "server/net/event_loop.h"
 #include "server/net/tls_socket.h"
 #include "server/net/tls_stream.h"
@@ -70,8 +71,7 @@ std::vector<std::string> NamesOf(const SSL* session, config::CertifiedUser by) {
 
 struct TlsHandshakes::Job : std::enable_shared_from_this<Job> {
   Job(TlsHandshakes& owner, Reactor& reactor, TlsHandshake handshake)
-      : owner(owner),
-        reactor(reactor),
+      : reactor(reactor),
         what(std::move(handshake)),
         socket(*owner.io_),
         timer(*owner.io_, std::chrono::milliseconds(what.timeout_ms)) {}
@@ -144,11 +144,9 @@ struct TlsHandshakes::Job : std::enable_shared_from_this<Job> {
   void End(TlsHandshake::Outcome outcome) {
     if (std::exchange(ended, true)) return;
     timer.cancel();
-    --owner.under_way_;
     reactor.Post([tell = std::move(what.ended), outcome = std::move(outcome)] { tell(outcome); });
   }
 
-  TlsHandshakes& owner;
   Reactor& reactor;
   TlsHandshake what;
   Descriptor socket;
@@ -167,14 +165,13 @@ TlsHandshakes::~TlsHandshakes() {
 void TlsHandshakes::Begin(Reactor& reactor, TlsHandshake handshake) {
   if (io_ == nullptr) {
     io_ = std::make_unique<boost::asio::io_context>(1);
-    thread_ = std::thread([io = io_.get(), priority = priority_] {
+    thread_ = SpawnThread([io = io_.get(), priority = priority_] {
       // On Linux this concerns the calling thread alone.
       if (priority == Priority::kLow) setpriority(PRIO_PROCESS, static_cast<id_t>(gettid()), kNiceness);
       const auto stays = boost::asio::make_work_guard(*io);
       io->run();
     });
   }
-  ++under_way_;
   UseSocket(handshake.session, handshake.fd);
   handshake.side == TlsSide::kAnswers ? SSL_set_accept_state(handshake.session.get())
                                       : SSL_set_connect_state(handshake.session.get());

@@ -4,7 +4,6 @@
 // The handshake owns the socket until it ends. Then the caller owns it again.
 #pragma once
 
-#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -50,14 +49,12 @@ class TlsHandshakes {
   ~TlsHandshakes();
 
   void Begin(Reactor& reactor, TlsHandshake handshake);
-  size_t under_way() const { return under_way_; }
 
  private:
   struct Job;
   const Priority priority_;
   std::unique_ptr<boost::asio::io_context> io_;
   std::thread thread_;
-  std::atomic<size_t> under_way_ = 0;
 };
 
 }  // namespace tessera

@@ -1,6 +1,6 @@
 #include "server/process/cluster_creator.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <spawn.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -13,6 +13,7 @@
 #include <thread>
 #include <vector>
 
+#include "server/base/thread.h"
 #include "server/records/log.h"
 
 namespace tessera {
@@ -88,7 +89,7 @@ void StartClusterCreator(const config::ClusterPlan& plan, const config::Config& 
   }
   log::Notice("{} starts create-cluster for {} nodes, with {} replicas for each primary", plan.variable,
               plan.nodes.size(), plan.replicas);
-  std::thread([child] {
+  SpawnThread([child] {
     int status = 0;
     pid_t ended = 0;
     while ((ended = waitpid(child, &status, 0)) < 0 && errno == EINTR) {

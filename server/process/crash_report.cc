@@ -19,6 +19,7 @@
 #include <typeinfo>
 #include <utility>
 
+#include "server/base/thread.h"
 #include "server/base/version.h"
 #include "server/process/pid_file.h"
 #include "server/processor/signal_context.h"
@@ -29,9 +30,6 @@
 
 namespace tessera::crash_report {
 namespace {
-
-constexpr int kSignals[] = {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGABRT, SIGSYS};
-constexpr size_t kStackBytes = 512 << 10;
 
 struct FailedAssertion {
   const char* expression;
@@ -47,7 +45,7 @@ std::array<std::string, 2> infos;  // the one to report, and the one that is wri
 std::atomic<const std::string*> info{&infos[0]};
 std::array<char, 64> build_id{};
 uintptr_t program_start = 0, program_end = 0;
-alignas(16) char stack[kStackBytes];  // the usual one may be what has run out
+alignas(16) char stack[kCrashStackBytes];  // the usual one may be what has run out
 
 template <typename... Args>
 void Write(fmt::format_string<Args...> format, Args&&... args) {
@@ -117,7 +115,7 @@ void WriteInfo() {
 
 void OnCrash(int signal, siginfo_t* cause, void* context) {
   // Whatever fails from here on ends the process at once.
-  for (int each : kSignals) std::signal(each, SIG_DFL);
+  for (int each : kCrashSignals) std::signal(each, SIG_DFL);
   const uintptr_t instruction = processor::InstructionOf(*static_cast<const ucontext_t*>(context));
   Write("");
   Write("=== REDIS BUG REPORT START: Cut & paste starting from here ===");
@@ -169,12 +167,12 @@ void Enable(bool enabled) {
     const stack_t own{.ss_sp = stack, .ss_flags = 0, .ss_size = sizeof stack};
     sigaltstack(&own, nullptr);
   }
-  struct sigaction report {};
+  struct sigaction report{};
   report.sa_sigaction = OnCrash;
   report.sa_flags = SA_SIGINFO | SA_ONSTACK;
   sigemptyset(&report.sa_mask);
-  for (int signal : kSignals) {
-    struct sigaction now {};
+  for (int signal : kCrashSignals) {
+    struct sigaction now{};
     sigaction(signal, nullptr, &now);
     const bool ours = (now.sa_flags & SA_SIGINFO) != 0 && now.sa_sigaction == OnCrash;
     if (ours && !enabled) std::signal(signal, SIG_DFL);

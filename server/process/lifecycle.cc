@@ -70,7 +70,7 @@ bool IsDispensableCopy(const Services& services) {
 class ImpatientInterrupt {
  public:
   ImpatientInterrupt() {
-    struct sigaction at_once {};
+    struct sigaction at_once{};
     at_once.sa_handler = [](int) { _exit(1); };
     sigaction(SIGINT, &at_once, &usual_);
   }
@@ -78,7 +78,7 @@ class ImpatientInterrupt {
   ImpatientInterrupt(const ImpatientInterrupt&) = delete;
 
  private:
-  struct sigaction usual_ {};
+  struct sigaction usual_{};
 };
 
 }  // namespace

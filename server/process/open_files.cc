@@ -7,21 +7,36 @@
 #include "cluster/core.h"
 
 namespace tessera {
+namespace {
 
-int64_t ReserveFiles(int64_t clients, bool in_cluster) {
-  // For files, listeners and our own links: so many at least, as in Redis, and with links of nobody we know ...
-  const int64_t needed = 32 + (in_cluster ? int64_t{cluster::kStrangersMax} : 0);
-  constexpr int64_t kBetter = 64 + cluster::kStrangersMax;  // ... but more where the system has them
+// For files, listeners and the node's own links. Redis keeps 32, and this server more where the system has them.
+constexpr int64_t kOwnFilesMin = 32, kOwnFiles = 64;
+
+int64_t FilesOfStrangers(bool in_cluster) { return in_cluster ? int64_t{cluster::kStrangersMax} : 0; }
+
+int64_t LimitOnFiles() {
   rlimit limit{};
   getrlimit(RLIMIT_NOFILE, &limit);
-  const auto wanted = static_cast<rlim_t>(clients + kBetter);
+  return static_cast<int64_t>(std::min<rlim_t>(limit.rlim_cur, INT64_MAX));
+}
+
+}  // namespace
+
+int64_t ReserveFiles(int64_t clients, bool in_cluster) {
+  rlimit limit{};
+  getrlimit(RLIMIT_NOFILE, &limit);
+  // A standalone server may join a failover group later.
+  const auto wanted = static_cast<rlim_t>(clients + kOwnFiles + FilesOfStrangers(true) + kFilesBeyondMaxClients);
   if (limit.rlim_cur < wanted) {
-    rlimit raised = limit;
-    raised.rlim_cur = std::min(wanted, limit.rlim_max);
-    if (setrlimit(RLIMIT_NOFILE, &raised) == 0) limit = raised;
+    limit.rlim_cur = std::min(wanted, limit.rlim_max);
+    setrlimit(RLIMIT_NOFILE, &limit);
   }
-  if (limit.rlim_cur >= wanted) return clients;
-  return std::clamp<int64_t>(static_cast<int64_t>(limit.rlim_cur) - needed, 0, clients);
+  return std::clamp<int64_t>(LimitOnFiles() - kOwnFilesMin - FilesOfStrangers(in_cluster), 0, clients);
+}
+
+int64_t FilesBeyondMaxClients(int64_t clients, bool in_cluster) {
+  const int64_t left = LimitOnFiles() - clients - kOwnFiles - FilesOfStrangers(in_cluster);
+  return std::clamp<int64_t>(left, 0, kFilesBeyondMaxClients);
 }
 
 }  // namespace tessera

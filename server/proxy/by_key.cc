@@ -5,22 +5,23 @@
 #include <unordered_map>
 
 #include "cluster/base/slot.h"
+#include "protocol/error_kind.h"
 #include "protocol/request_writer.h"
 #include "server/config/config.h"
 #include "server/proxy/cross_slot/cross_slot.h"
 #include "server/proxy/cross_slot/patterns.h"
 #include "server/proxy/forwarding.h"
+#include "server/proxy/one_shard.h"
 #include "server/proxy/proxy.h"
 #include "server/scripting/scripts.h"
 
 namespace tessera::proxy {
 namespace {
 
-// Commands that name no key, or are malformed, go to the first shard. But CMS.MERGE looks at its destination before it
-// rejects its number of keys.
+// Any shard can refuse a malformed command. But CMS.MERGE looks at its first key before it counts the others.
 Part BeginPartFor(const Request& request, int slot) {
   if (slot != kNoKeys) return BeginPart(request, slot);
-  return BeginKeylessPart(request, request.row.name == "cms.merge" ? cluster::SlotOf(request.argv[1]) : 0);
+  return BeginKeylessPart(request, request.argv.size() > 1 ? cluster::SlotOf(request.argv[1]) : 0);
 }
 
 // MIGRATE ... KEYS. It is not atomic on one server either: it may fail after some of its keys.
@@ -28,7 +29,7 @@ void MigrateSlotBySlot(const Request& request) {
   std::vector<KeyPosition> keys;
   FindRoutedKeys(request.row, request.argv, keys);
   const Splitting splitting = {.step = 1, .head = static_cast<size_t>(keys[0].index)};
-  if (!splitting.Fits(request.argv)) return RefuseCrossSlot(request);
+  if (!CanSplit(request.argv, splitting)) return RefuseCrossSlot(request);
   request.client.queue().Add(PartsOf(request, SplitBySlot(request.argv, splitting)),
                              [&session = request.client.session()](std::span<Part> parts) {
                                if (ReplyIfPartFailed(session, parts)) return;
@@ -37,15 +38,58 @@ void MigrateSlotBySlot(const Request& request) {
                              });
 }
 
+// Returns kSeveralSlots if the keys are on several shards.
+int SlotOfOnlyShard(const Request& request) {
+  OneShard shard(request.client.proxy());
+  shard.AddKeys(request.row, request.argv);
+  return shard.node() != nullptr ? shard.Conclude() : kSeveralSlots;
+}
+
+// A slot of the other node that should run the script, also if that needs further shards. Nothing: this node does.
+std::optional<int> SlotOfDelegate(const Request& script) {
+  const Session& session = script.client.session();
+  if (session.tracking != nullptr || session.fieldsets != nullptr) return std::nullopt;
+  Proxy& proxy = script.client.proxy();
+  if (proxy.services().config.proxy_pipeline_order == config::PipelineOrder::kKeys) return std::nullopt;
+  proxy.links().Refresh();
+  FindRoutedKeys(script.row, script.argv, proxy.spare_keys());
+  // A running vote finds the node with more than half of the keys. If there is none, any of them will do.
+  int chosen = 0, lead = 0;
+  const OutboundLink* node = nullptr;
+  for (const KeyPosition& key : proxy.spare_keys()) {
+    const int slot = cluster::SlotOf(script.argv[static_cast<size_t>(key.index)]);
+    if (lead == 0) {
+      chosen = slot;
+      node = proxy.links().OwnerOf(slot);
+    }
+    lead += proxy.links().OwnerOf(slot) == node ? 1 : -1;
+  }
+  const bool is_suitable = lead != 0 && node != nullptr && !node->is_local && node->is_up() && node->has_version_2();
+  return is_suitable ? std::optional(chosen) : std::nullopt;
+}
+
+// A worker may wait for it, and then read what the client has written before.
+bool HandsOff(const CommandRow& row) {
+  constexpr uint64_t kOfQueues = kAclList | kAclSet | kAclSortedSet | kAclStream;
+  return ((row.acl & kOfQueues) != 0 && row.has(kDenyOom)) || row.has(kPubsub | kEndsTransaction) ||
+         row.group == Group::kScripting;
+}
+
 [[gnu::noinline]] void ToOwners(const Request& request) {
-  if (request.row.name == "migrate") return MigrateSlotBySlot(request);
+  if (request.row.is_forwarded_as(Forwarding::kSlotBySlot)) return MigrateSlotBySlot(request);
   Client& client = request.client;
-  const Rule& rule = client.proxy().rules().Of(request.row);
+  const AcrossSlots& across = request.row.across;
   if (!cross_slot::IsSupported(request.row)) return RefuseCrossSlot(request);
-  if (client.services().config.proxy_atomic_multi_key || !rule.splitting.Fits(request.argv))
-    return cross_slot::RunCommand(request);
-  const Split split = SplitBySlot(request.argv, rule.splitting);
-  client.queue().Add(PartsOf(request, split), [&session = client.session(), merge = rule.merge,
+  const bool is_atomic = client.services().config.proxy_atomic_multi_key || !CanSplit(request.argv, across.splitting);
+  if (is_atomic) {
+    const int slot = SlotOfOnlyShard(request);
+    if (slot == kSeveralSlots) return cross_slot::RunCommand(request);
+    Part part = BeginPart(request, slot);
+    part.has_several_slots = part.hands_off = true;
+    return SendWhole(request, std::move(part));
+  }
+  const Split split = SplitBySlot(request.argv, across.splitting);
+  client.queue().Add(PartsOf(request, split), [&session = client.session(), merge = MergeFor(across.merging),
                                                piece_of_key = split.piece_of_key](std::span<Part> parts) {
     if (ReplyIfPartFailed(session, parts)) return;
     if (merge != nullptr) return MergeParts(session, merge, {}, parts);
@@ -114,7 +158,12 @@ void RefuseCrossSlot(const Request& request) {
 
 Part BeginPart(const Request& request, int slot) {
   const Session& session = request.client.session();
-  Part part = {.slot = slot, .writes = request.row.can_write(), .has_keys = true, .muted = session.muted()};
+  Part part = {.slot = slot,
+               .writes = request.row.can_write(),
+               .has_keys = true,
+               .moves_keys = request.row.has(kMovesSlots),
+               .muted = session.muted(),
+               .hands_off = HandsOff(request.row)};
   if (session.tracking != nullptr) {
     if (!request.row.has(kWrite)) request.client.OnRead();
     if (session.tracking->next_is_exception) AppendDirective(part.request, Directive::kCaching);
@@ -125,6 +174,7 @@ Part BeginPart(const Request& request, int slot) {
 Part BeginKeylessPart(const Request& request, int slot) {
   Part part = BeginPart(request, slot);
   part.has_keys = false;
+  part.hands_off &= request.row.has(kEndsTransaction);  // the others run alone
   AppendDirective(part.request, Directive::kOwner, {std::to_string(slot)});
   return part;
 }
@@ -148,7 +198,11 @@ std::vector<std::string_view> RepliesOf(std::span<const Part> parts) {
 
 void ToOwner(const Request& request) {
   const int slot = CommonSlot(request);
-  slot == kSeveralSlots ? ToOwners(request) : SendWhole(request, BeginPartFor(request, slot));
+  if (slot == kSeveralSlots) {
+    ToOwners(request);
+  } else {
+    SendWhole(request, BeginPartFor(request, slot));
+  }
 }
 
 void AppendFieldsets(const Session& session, std::optional<std::string_view> only, std::string& out) {
@@ -176,20 +230,28 @@ void ToOwnerAsScript(const Request& request) {
     client.HoldPushes();
     client.queue().CallWhenEmpty([&client] { client.ReleasePushes(); });
   }
-  const int slot = CommonSlot(request);
+  const std::optional<int> delegate = SlotOfDelegate(request);
+  if (!delegate && request.client.proxy().script_history().ExpectsOtherShards(request.argv))
+    return cross_slot::RunCommand(request);
+  const int common_slot = CommonSlot(request);
+  const int slot = delegate.value_or(common_slot == kSeveralSlots ? SlotOfOnlyShard(request) : common_slot);
   if (slot == kSeveralSlots) return cross_slot::RunCommand(request);
   // Without declared keys, any node starts it, and redirects it to the owner of the first key that it uses.
   OutboundLinks& links = request.client.proxy().links();
   if (slot == kNoKeys) links.Refresh();
   Part part = BeginPart(request, slot == kNoKeys ? links.AnySlot(request.client.session().id) : slot);
   part.has_keys = slot != kNoKeys;
+  part.has_script = true;
+  part.may_delegate = delegate.has_value();
+  if (delegate) AppendDirective(part.request, Directive::kDelegate);
+  part.has_several_slots = common_slot == kSeveralSlots;
   const Session& session = request.client.session();
   if (session.fieldsets != nullptr) AppendFieldsets(session, std::nullopt, part.request);
   if (slot != kNoKeys) AppendDirective(part.request, Directive::kSettled, {std::to_string(slot)});
   Scripts& scripts = request.client.services().scripts;
-  if (request.row.name.starts_with("evalsha")) {
+  if (request.row.is_forwarded_as(Forwarding::kScriptDigest)) {
     if (scripts.Has(request.argv[1])) AppendDirective(part.request, Directive::kCached);
-  } else if (request.row.name.starts_with("eval")) {
+  } else if (request.row.is_forwarded_as(Forwarding::kScriptCode)) {
     scripts.Remember(request.argv[1]);
   }
   SendWhole(request, std::move(part));
@@ -221,7 +283,8 @@ std::vector<Part> PartsOf(const Request& request, const Split& split) {
 bool ReplyIfPartFailed(Session& session, std::span<const Part> parts) {
   const auto has_failed = [](const Part& part) { return protocol::IsRawError(part.reply); };
   // An unknown outcome matters more than a refusal.
-  auto failed = std::ranges::find_if(parts, [](const Part& part) { return part.reply.starts_with("-UNCOMMITTED"); });
+  auto failed =
+      std::ranges::find_if(parts, [](const Part& part) { return IsErrorOf(part.reply, ErrorKind::kUncommitted); });
   if (failed == parts.end()) failed = std::ranges::find_if(parts, has_failed);
   if (failed == parts.end()) return false;
   const bool partly = failed->writes && !std::ranges::all_of(parts, has_failed);
@@ -237,7 +300,7 @@ void MergeParts(Session& session, Merge merge, Argv argv, std::span<const Part> 
 void ToFirstShard(const Request& request) {
   Part part = BeginKeylessPart(request, 0);
   part.is_spread = part.writes;
-  part.writes |= request.row.name == "ft.cursor";  // a repeated read would skip rows
+  part.writes |= request.row.is_forwarded_as(Forwarding::kFirstShardOnce);  // a repeated read would skip rows
   SendWhole(request, std::move(part));
 }
 

@@ -89,14 +89,15 @@ void Channel::Stream::Close(Frame how) {
   if (is_open()) channel_->Detach(*this);
 }
 
-Channel::Channel(EventLoop& loop, Events events) : loop_(loop), events_(std::move(events)) {}
+Channel::Channel(EventLoop& loop, Events events) : loop_(loop), events_(std::move(events)) {
+  memory_.CountIn(loop.link_bytes());
+}
 
 Channel::~Channel() = default;
 
 void Channel::UseSocket(OpenSocket socket, int64_t timeout_ms) {
-  const int unsent_max = kWriteBytesMax, user_timeout = static_cast<int>(std::min<int64_t>(timeout_ms, INT32_MAX));
-  SetKeepAlive(socket.fd, std::max(1, user_timeout / 2000));
-  setsockopt(socket.fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &user_timeout, sizeof user_timeout);
+  const int unsent_max = kWriteBytesMax;
+  SetSilenceTimeout(socket.fd, timeout_ms);
   setsockopt(socket.fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &unsent_max, sizeof unsent_max);
   socket_ = std::make_unique<Socket>(*this, std::move(socket));
   socket_->Watch();
@@ -141,7 +142,11 @@ bool Channel::AppendData(Stream& stream) {
   output_.resize(at + kHeaderBytes);
   const bool more = stream.Produce(output_, kPayloadMax);
   const size_t length = output_.size() - at - kHeaderBytes;
-  length == 0 ? output_.resize(at) : WriteHeader(&output_[at], stream.id_, Frame::kData, length);
+  if (length == 0) {
+    output_.resize(at);
+  } else {
+    WriteHeader(&output_[at], stream.id_, Frame::kData, length);
+  }
   return more;
 }
 
@@ -155,6 +160,7 @@ void Channel::Flush() {
     if (found->second->queued_) ready_.push_back(found->first);
   }
   if (output_.empty()) return;
+  memory_.Set(output_.capacity() + handed_over_.capacity() + input_.capacity());
   if (socket_ != nullptr) return socket_->Write(output_);
   // The receiver may cause new output.
   output_.swap(handed_over_);
@@ -167,6 +173,7 @@ void Channel::Poll() {
 }
 
 void Channel::Receive(std::string_view bytes) {
+  received_bytes_ += bytes.size();
   const bool continues = !input_.empty();
   if (continues) bytes = input_.append(bytes);
   while (!failed_ && bytes.size() >= kHeaderBytes) {
@@ -176,12 +183,16 @@ void Channel::Receive(std::string_view bytes) {
     std::memcpy(&word, bytes.data() + sizeof id, sizeof word);
     const auto frame = static_cast<Frame>(word >> 24);
     const size_t length = word & 0xffffff;
-    if (frame > Frame::kGoodbye || length > kPayloadMax) return Fail("the peer sent an invalid frame");
+    if (frame > Frame::kRenew || length > kPayloadMax) return Fail("the peer sent an invalid frame");
     if (bytes.size() < kHeaderBytes + length) break;
     Handle(id, frame, bytes.substr(kHeaderBytes, length));
     bytes.remove_prefix(kHeaderBytes + length);
   }
-  continues ? input_.erase(0, input_.size() - bytes.size()) : input_.assign(bytes);
+  if (continues) {
+    input_.erase(0, input_.size() - bytes.size());
+  } else {
+    input_.assign(bytes);
+  }
 }
 
 void Channel::Handle(uint64_t id, Frame frame, std::string_view payload) {
@@ -193,7 +204,7 @@ void Channel::Handle(uint64_t id, Frame frame, std::string_view payload) {
   if (found == streams_.end()) return;  // this side has closed it meanwhile
   Stream& stream = *found->second;
   if (frame == Frame::kData) return stream.OnData(payload);
-  if (frame < Frame::kClose) return stream.OnSignal(frame);
+  if (frame < Frame::kClose || frame == Frame::kRenew) return stream.OnSignal(frame);
   Detach(stream);
   stream.OnClosed(frame);
 }

@@ -31,6 +31,8 @@ enum class Frame : uint8_t {
   kClose,    // its unanswered requests may have been executed
   kKill,     // its client must be disconnected
   kGoodbye,  // the node shuts down, and has not executed the unanswered requests
+  // Version 3. It overtakes the unsent data too.
+  kRenew,  // the stream's transaction is making progress, so its lease starts again
 };
 
 // A stream may have this many bytes of replies in transit. RequestQueue bounds the other direction.
@@ -82,6 +84,7 @@ class Channel : public std::enable_shared_from_this<Channel> {
 
   void Open(Stream& stream);
   bool has_output() const { return !socket_full_ && (!ready_.empty() || !output_.empty()); }
+  uint64_t received_bytes() const { return received_bytes_; }
   void Flush();
   // Reads without waiting for the loop, which has stopped.
   void Poll();
@@ -106,9 +109,10 @@ class Channel : public std::enable_shared_from_this<Channel> {
   std::weak_ptr<Channel> joined_;
   std::unordered_map<uint64_t, Stream*> streams_;
   std::deque<uint64_t> ready_;  // streams with output; some may be closed
-  uint64_t last_id_ = 0;
+  uint64_t last_id_ = 0, received_bytes_ = 0;
   std::string output_, handed_over_;
   std::string input_;  // an incomplete frame
+  protocol::ByteShare memory_;
   bool socket_full_ = false, failed_ = false;
 };
 

@@ -7,6 +7,7 @@
 #include "server/cluster/forwarding.h"
 #include "server/execution/dispatcher.h"
 #include "server/execution/tracking.h"
+#include "server/proxy/cross_slot/cross_slot.h"
 #include "server/proxy/forwarding.h"
 #include "server/proxy/proxy.h"
 #include "server/proxy/session_state.h"
@@ -28,6 +29,11 @@ bool FollowsShards(const PubSub& pubsub, const Session& session) {
   return false;
 }
 
+// Whether it may use a cached script, or publish on another node.
+bool MayNeedOtherNodes(const Rule& rule, const CommandRow& row) {
+  return row.group == Group::kScripting || (rule.forward != nullptr && row.has(kEndsTransaction | kPubsub));
+}
+
 size_t CountSubscriptions(const Session& session) { return session.subscribed.count() + session.monitoring; }
 
 }  // namespace
@@ -38,6 +44,8 @@ Client::Client(Proxy& proxy, Session& session)
       session_(session),
       queue_(proxy.loop(), services_, proxy.links(), session, *this) {
   queue_.SetState(EncodeState(session));
+  constexpr size_t kEmptyQueueBytes = 768;
+  session.overhead.Add(sizeof *this + kEmptyQueueBytes);
   proxy.Add(*this);
 }
 
@@ -57,13 +65,19 @@ const Rule* Client::RuleFor(const CommandRow* row) {
   return !row->keys.empty() && IsFull(services_) ? &kCheckMemory : nullptr;
 }
 
+bool Client::RunsAlone(const Rule& rule, const CommandRow& row, Argv argv) {
+  if (rule.alone) return true;
+  if (row.has(kEndsTransaction)) return ExecRunsAlone(*this);
+  return row.is_script() && ScriptRunsAlone(*this, argv);
+}
+
 bool Client::Execute(Argv argv) {
   const CommandRow* row = FindExecutable(services_.commands, argv);
   const Rule* rule = RuleFor(row);
   const bool has_rule = rule != nullptr;
-  const bool alone = has_rule && (rule->alone || (row->has(kEndsTransaction) && ExecRunsAlone(*this)) ||
-                                  (rule->forward == ToOwnerAsScript && ScriptRunsAlone(*this, argv)));
+  const bool alone = has_rule && RunsAlone(*rule, *row, argv);
   if (!MayStart(alone)) return false;
+  if (has_rule && MayNeedOtherNodes(*rule, *row) && AwaitsOtherNodes(*row, argv)) return false;
   blocking_since_ms_ = alone && row->has(kBlocking) && !row->keys.empty() ? proxy_.loop().now().mono_ms() : 0;
   const bool was_in_transaction = session_.transaction.open;
   // This node may have to execute a part of the transaction, and must not refuse only that part.
@@ -72,9 +86,9 @@ bool Client::Execute(Argv argv) {
     if (has_rule && RefuseIfBusy(*row)) return true;
     if (!RunHere(argv)) return false;
     if (!alone || closed_) return true;
-    if (session_.last_command == row &&
-        (row->name == "unwatch" || row->name == "reset" || (was_in_transaction && !session_.transaction.open)))
-      Unwatch();
+    const bool has_ended_transaction = was_in_transaction && !session_.transaction.open;
+    const bool has_run = session_.last_command == row;
+    if (has_run && (row->is_forwarded_as(Forwarding::kEndsWatches) || has_ended_transaction)) Unwatch();
     ShareSession(row->group == Group::kConnection && EncodeState(session_) != queue_.state());
     return true;
   }
@@ -96,8 +110,8 @@ bool Client::Execute(Argv argv) {
 bool Client::IsInBlockingCommand() const {
   // A client that closes its side at once, as `printf ... | nc` does, still reads the reply.
   constexpr int64_t kAtOnceMs = 50;
-  return session_.blocked.kind == BlockKind::kKeys || (blocking_since_ms_ != 0 && !queue_.empty() &&
-                                                       proxy_.loop().now().mono_ms() - blocking_since_ms_ >= kAtOnceMs);
+  return session_.blocked.kind == BlockKind::kKeys ||
+         (has_blocking_request() && proxy_.loop().now().mono_ms() - blocking_since_ms_ >= kAtOnceMs);
 }
 
 void Client::ReleasePushes() {
@@ -115,19 +129,48 @@ void Client::StopGathering() {
   if (!session_.out.empty()) session_.link->OutputPending();
 }
 
+// The users of this node may be outdated. After the timeout, the gates refuse the request.
+bool Client::AwaitsSettings() {
+  if (!services_.cluster->catching_up()) {
+    catching_up_since_ms_ = 0;
+    return false;
+  }
+  const int64_t now_ms = proxy_.loop().now().mono_ms();
+  if (catching_up_since_ms_ == 0) catching_up_since_ms_ = now_ms;
+  return now_ms - catching_up_since_ms_ < services_.config.proxy_timeout_ms;
+}
+
 bool Client::MayStart(bool alone) {
   must_drain_ |= alone;
   if (must_drain_ || queue_.is_full()) queue_.Pump();
   must_drain_ &= !queue_.empty();
-  // The users of this node may be outdated. After the timeout, the gates refuse the request.
-  const int64_t now_ms = proxy_.loop().now().mono_ms();
-  if (!services_.cluster->catching_up() || catching_up_since_ms_ == 0)
-    catching_up_since_ms_ = services_.cluster->catching_up() ? now_ms : 0;
-  const bool catches_up =
-      catching_up_since_ms_ != 0 && now_ms - catching_up_since_ms_ < services_.config.proxy_timeout_ms;
-  if (!must_drain_ && !awaits_sync_ && !catches_up && !closed_ && (queue_.empty() || !queue_.is_full())) return true;
+  const bool has_room = queue_.empty() || !queue_.is_full();
+  if (!AwaitsSettings() && !must_drain_ && !awaits_sync_ && !is_suspended_ && !closed_ && has_room) return true;
   Wait();
   return false;
+}
+
+bool Client::AwaitsOtherNodes(const CommandRow& row, Argv argv) {
+  if (Receipts& receipts = proxy_.inbound().receipts(); std::exchange(has_published_, false) && receipts.AreMissing()) {
+    receipts.Await(proxy_.loop().now().mono_ms(), Suspend());
+    return true;
+  }
+  if (std::exchange(has_fetched_scripts_, false) || !session_.logged_in()) return false;
+  std::vector<std::string> missing = proxy_.script_cache().MissingFor(session_, row, argv);
+  if (missing.empty()) return false;
+  has_fetched_scripts_ = true;
+  proxy_.script_cache().Fetch(std::move(missing), Suspend());
+  return true;
+}
+
+std::function<void()> Client::Suspend() {
+  is_suspended_ = true;
+  Wait();
+  return [this, alive = lifetime()] {
+    if (alive.expired()) return;
+    is_suspended_ = false;
+    OnProgress();
+  };
 }
 
 void Client::Wait() {
@@ -158,7 +201,9 @@ void Client::InOrder(const Reply& reply) {
 bool Client::RunHere(Argv argv) {
   Dispatcher& dispatcher = services_.dispatcher;
   Dispatcher::Outcome outcome = {};
+  const uint64_t published = proxy_.inbound().receipts().published();
   InOrder([&] { outcome = dispatcher.Execute(session_, argv, dispatcher.UnixMs(proxy_.loop().now())); });
+  has_published_ |= proxy_.inbound().receipts().published() != published;
   return outcome != Dispatcher::Outcome::kPostponed;
 }
 
@@ -166,12 +211,14 @@ void Client::RunHereNow(const CommandRow& row, Argv argv) {
   if (closed_ || RefuseIfBusy(row)) return;
   Dispatcher& dispatcher = services_.dispatcher;
   const int64_t wall_ms = dispatcher.UnixMs(proxy_.loop().now());
+  const uint64_t published = proxy_.inbound().receipts().published();
   InOrder([&] {
     const protocol::OutputBuffer::Mark before = session_.out.End();
     const bool muted = session_.muted();
     dispatcher.Retry(session_, row, proxy_.rules().Of(row).parent, argv, wall_ms, /*muted=*/false);
     if (muted && session_.muted()) session_.out.Truncate(before);  // not CLIENT REPLY ON itself
   });
+  has_published_ |= proxy_.inbound().receipts().published() != published;
 }
 
 // The gates do not check this, because requests for other nodes need not wait for a slow script on this one.
@@ -266,6 +313,8 @@ void Client::FlushCache() {
   OnInvalidation(all_keys, nullptr);
   if (!queue_.empty()) queue_.InvalidateLater(all_keys);
 }
+
+void Client::OnNeedsShards(const Part& refused) { cross_slot::Repeat(*this, refused); }
 
 void Client::OnStreamLost(const OutboundLink& link) {
   if (watch_)

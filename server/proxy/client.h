@@ -6,6 +6,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -31,6 +32,7 @@ class Client final : private RequestQueue::Listener {
   // Returns true if all requests are answered. Otherwise the connection is resumed when they are.
   bool AwaitReplies();
   bool has_requests() const { return !queue_.empty(); }
+  bool has_blocking_request() const { return blocking_since_ms_ != 0 && has_requests(); }
   // A blocking command waits for keys, or has been delayed by a lock or a failover. If the client leaves now, the
   // command must end, or it would pop an element for nobody.
   bool IsInBlockingCommand() const;
@@ -85,7 +87,13 @@ class Client final : private RequestQueue::Listener {
  private:
   // Null if the dispatcher refuses the request, or queues it in a transaction.
   const Rule* RuleFor(const CommandRow* row);
+  bool RunsAlone(const Rule& rule, const CommandRow& row, Argv argv);
+  bool AwaitsSettings();
   bool MayStart(bool alone);
+  // Returns true if the request needs something from other nodes first, and must be offered again.
+  bool AwaitsOtherNodes(const CommandRow& row, Argv argv);
+  // No request starts until the returned function is called.
+  std::function<void()> Suspend();
   // Returns false if the request is postponed.
   bool RunHere(Argv argv);
   bool RefuseIfBusy(const CommandRow& row);
@@ -97,6 +105,7 @@ class Client final : private RequestQueue::Listener {
   void OnProgress() override;
   void OnBlocked(int64_t timeout_ms) override;
   void OnInvalidation(std::string_view keys, const OutboundLink* from) override;
+  void OnNeedsShards(const Part& refused) override;
   void OnStreamLost(const OutboundLink& link) override;
 
   Proxy& proxy_;
@@ -106,6 +115,9 @@ class Client final : private RequestQueue::Listener {
   std::shared_ptr<void> lifetime_ = std::make_shared<bool>();
   bool must_drain_ = false;  // no request starts until the queue is empty
   bool must_resume_ = false, awaits_sync_ = false, closed_ = false;
+  bool is_suspended_ = false;
+  bool has_published_ = false;        // on this node, since its last script or transaction
+  bool has_fetched_scripts_ = false;  // for the request that is offered next
   // The replies to a pipeline come from several nodes, and should leave in one write. They do not wait if the client
   // has sent further requests, because its queue may then never be empty.
   bool gathers_ = false, gathering_is_limited_ = false;

@@ -27,6 +27,7 @@ bool ClientStream::Produce(std::string& out, size_t limit) {
     out.append(bytes);
     limit -= bytes.size();
     sent_of_part_ += bytes.size();
+    transferred_ += bytes.size();
     if (sent_of_part_ < unsent_->request.size()) break;
     unsent_ = unsent_->next_in_stream;
     sent_of_part_ = 0;
@@ -36,6 +37,7 @@ bool ClientStream::Produce(std::string& out, size_t limit) {
 
 void ClientStream::OnData(std::string_view bytes) {
   received_ += bytes.size();
+  transferred_ += bytes.size();
   const size_t buffered = buffered_bytes();
   bool expected = true;
   const bool valid = reader_.Read(bytes, [&](std::string_view reply, bool is_final) {

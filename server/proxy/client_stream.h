@@ -7,6 +7,7 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "server/proxy/channel.h"
@@ -28,20 +29,26 @@ struct Part {
   int slot = -1;             // it goes to the owner of this slot; -1: to `node`, and only once
   bool writes = false;       // it must not run twice
   bool has_keys = false;
+  bool moves_keys = false;    // MIGRATE
   bool is_spread = false;     // its node passes it on to the others, so CLUSTERDOWN does not mean that it has not run
   bool muted = false;         // CLIENT REPLY
   bool is_impatient = false;  // it fails if its node does not reply quickly
+  bool hands_off = false;     // other clients may act on it, so it waits for the client's earlier writes
+  bool has_script = false, has_several_slots = false;  // with these, its shard may reply kCrossShardError
+  bool may_delegate = false;                           // it has that directive
+  uint16_t silence_ms_max = 0;  // it fails if its node answers no probe for so long; 0: when the link is closed
   Kind kind = Kind::kRequest;
   std::shared_ptr<OutboundLink> node = {};  // with a slot: where it was redirected; in a Finish: where it has run
   bool asking = false;
 
   // ---- the outcome
   bool answered = false;
-  bool refused = false;  // it has not run, and the reply is an error
+  bool refused = false;       // it has not run, and the reply is an error
+  bool needs_shards = false;  // it has not run, and must be repeated as a transaction
   std::string reply = {};
 
   // ---- of the queue and the stream
-  bool in_group = false, has_script = false;
+  bool in_group = false, has_code = false;
   uint32_t attempts = 0, redirections = 0;
   uint64_t number = 0;
   Part* next_in_stream = nullptr;
@@ -61,6 +68,7 @@ class ClientStream final : public Channel::Stream {
 
   ClientStream(OutboundLink& link, Listener& listener) : link_(link.shared_from_this()), listener_(listener) {
     link.channel->Open(*this);
+    if (link.has_version_2()) AppendDirective(directives(), Directive::kSpansSlots);
   }
 
   const std::shared_ptr<OutboundLink>& link() const { return link_; }
@@ -84,8 +92,14 @@ class ClientStream final : public Channel::Stream {
   std::vector<Unanswered> TakeUnanswered();
 
   size_t buffered_bytes() const { return reader_.buffered_bytes(); }  // of an incomplete reply
+  // The bytes that it has sent and received since the last call.
+  size_t TakeTransferred() { return std::exchange(transferred_, 0); }
   bool owes_credit() const { return received_ >= kCreditBytes; }
   void GrantCredit();
+
+  // Whether the part with that number, or an earlier one, is unanswered.
+  bool Awaits(uint64_t number) const { return oldest_ != nullptr && oldest_->number <= number; }
+  uint64_t last_write = 0, last_with_other_keys = 0;  // numbers of parts
 
   bool must_resume = false;  // the owner skips requests
   bool has_written = false;
@@ -102,6 +116,7 @@ class ClientStream final : public Channel::Stream {
   Part *oldest_ = nullptr, *unsent_ = nullptr, *newest_ = nullptr;
   size_t sent_of_part_ = 0;  // bytes of `unsent_`
   ReplyReader reader_;
+  size_t transferred_ = 0;
   size_t received_ = 0;  // bytes that are not credited yet
 };
 

@@ -1,4 +1,5 @@
 #include "server/proxy/events.h"
+#include "server/clients/monitors.h"
 
 #include <algorithm>
 #include <utility>
@@ -14,6 +15,8 @@ namespace {
 
 // A node that takes longer to confirm a subscription, or to accept its first link, only misses it in its counts.
 constexpr int64_t kSyncPatienceMs = 1000;
+// A node without slots rarely has a script that no other has.
+constexpr int64_t kReplicaPatienceMs = 200;
 
 // 0 if there is none.
 cluster::LinkId BusLinkTo(const Services& services, const cluster::NodeId& id) {
@@ -34,6 +37,10 @@ class Events::Feed final : public Channel::Stream {
     AppendDirective(output_, directive, arguments);
     HasOutput();
   }
+  void SendEncoded(std::string_view directives) {
+    output_ += directives;
+    HasOutput();
+  }
   void SendCount(PubSub::Kind kind, std::string_view name, size_t count) {
     Send(Directive::kSubscribers, {std::to_string(static_cast<int>(kind)), name, std::to_string(count)});
   }
@@ -42,8 +49,14 @@ class Events::Feed final : public Channel::Stream {
     Send(Directive::kSync, {std::to_string(events_.last_sync_)});
   }
 
+  OutboundLink& link() const { return *link_; }
+
+  bool follows_gap = false;  // until the node's first state shows whether it has published meanwhile
   uint64_t synced = 0;
   int64_t silent_since_ms = 0;  // while it owes an answer
+  bool wants_receipts = false;
+  uint64_t pushed_messages = 0;
+  std::pair<uint64_t, uint64_t> last_receipt;
 
  private:
   bool Produce(std::string& out, size_t limit) override {
@@ -67,8 +80,11 @@ class Events::Feed final : public Channel::Stream {
     events_.proxy_.loop().Post([ended = std::move(events_.feeds_.extract(link_->id).mapped())] {});
     events_.link_was_lost_ = true;
     if (!link_->is_up()) return;
-    how == Frame::kGoodbye ? link_->channel->Fail("it has shut down", how)
-                           : link_->channel->Fail("it has dropped events");
+    if (how == Frame::kGoodbye) {
+      link_->channel->Fail("it has shut down", how);
+    } else {
+      link_->channel->Fail("it has dropped events");
+    }
   }
 
   Events& events_;
@@ -94,12 +110,23 @@ void Events::OnLinkUp(OutboundLink& link, bool was_cut_off) {
   for (const PubSub::Kind kind : {kChannel, kPattern, kShardChannel})
     pubsub.ForEach(kind, [&](std::string_view name) { feed.SendCount(kind, name, pubsub.ListenerCount(kind, name)); });
   if (!monitors_.empty()) feed.Send(Directive::kMonitor, {"1"});
+  proxy_.script_cache().OnLinkUp(link, was_cut_off);
   feed.SendSync();
-  const bool missed = gaps_.erase(link.id) != 0 || link.owns_slots() || was_cut_off;
+  feed.follows_gap = was_cut_off && link.has_version_3() && !link.is_local;
+  const bool missed_messages = was_cut_off && !feed.follows_gap;
+  const bool missed = gaps_.erase(link.id) != 0 || link.owns_slots() || missed_messages;
   proxy_.ForEachClient([&](Client& client) {
     if (client.session().tracking != nullptr) client.OpenAllStreams();
-    if (missed) client.OnMissedEvents(was_cut_off);
+    if (missed) client.OnMissedEvents(missed_messages);
   });
+}
+
+void Events::OnState(Feed& feed, const PeerState& state) {
+  const PeerState before = std::exchange(feed.link().peer, state);
+  if (state.imported_keys != before.imported_keys) proxy_.links().OnKeysMoved();
+  const bool has_published = before.is_publishing() || state.publishing != before.publishing;
+  if (std::exchange(feed.follows_gap, false) && has_published)
+    proxy_.ForEachClient([](Client& client) { client.OnMissedEvents(/*messages_too=*/true); });
 }
 
 void Events::CheckOwners() {
@@ -126,9 +153,33 @@ void Events::SetMonitoring(Client& client, bool on) {
 }
 
 void Events::Sync(Client& client) {
-  SetMonitoring(client, client.session().monitoring);
-  waiting_[&client] = ++last_sync_;
+  Session& session = client.session();
+  const bool starts_monitoring = session.monitoring && !monitors_.contains(&session);
+  SetMonitoring(client, session.monitoring);
+  // The lines start after the OK has been released. ioredis fails if one arrives together with it.
+  if (starts_monitoring) services_.monitors.Remove(session);
+  waiting_[&client] = SendSync();
+}
+
+void Events::AfterSync(std::function<void()> then) { after_sync_.emplace_back(SendSync(), std::move(then)); }
+
+uint64_t Events::SendSync() {
+  ++last_sync_;
   for (const auto& [id, feed] : feeds_) feed->SendSync();
+  return last_sync_;
+}
+
+void Events::Probe(const OutboundLink& link) {
+  if (Feed* feed = FeedOf(link.id)) feed->SendSync();
+}
+
+void Events::SendTo(const OutboundLink& link, std::string_view directives) {
+  Feed* feed = FeedOf(link.id);
+  if (feed != nullptr && !link.is_local && link.has_version_2()) feed->SendEncoded(directives);
+}
+
+void Events::SendToOthers(std::string_view directives) {
+  for (const auto& [id, link] : proxy_.links().all()) SendTo(*link, directives);
 }
 
 void Events::Forget(Client& client) {
@@ -136,23 +187,33 @@ void Events::Forget(Client& client) {
   waiting_.erase(&client);
 }
 
-bool Events::IsSynced(const Client& client, uint64_t number) const {
-  const int64_t long_ago_ms = proxy_.loop().now().mono_ms() - kSyncPatienceMs;
+bool Events::IsSynced(const Client* subscriber, uint64_t number) const {
   return std::ranges::all_of(proxy_.links().all(), [&](const auto& entry) {
     const OutboundLink& link = *entry.second;
+    const int64_t for_scripts_ms =
+        link.owns_slots() ? PatienceMs(services_.config.cluster_node_timeout) : kReplicaPatienceMs;
+    const int64_t patience_ms = subscriber != nullptr ? kSyncPatienceMs : for_scripts_ms;
+    const int64_t long_ago_ms = proxy_.loop().now().mono_ms() - patience_ms;
     const Feed* feed = FeedOf(link.id);
     if (feed == nullptr) return !link.run_id.empty() || link.down_since_ms < long_ago_ms;
-    return feed->synced >= number ||
-           (feed->silent_since_ms < long_ago_ms && !(link.owns_slots() && client.follows_shards()));
+    return feed->synced >= number || (feed->silent_since_ms < long_ago_ms &&
+                                      !(link.owns_slots() && subscriber != nullptr && subscriber->follows_shards()));
   });
 }
 
 void Events::ReleaseSynced() {
   std::erase_if(waiting_, [this](const auto& entry) {
-    if (!IsSynced(*entry.first, entry.second)) return false;
+    if (!IsSynced(entry.first, entry.second)) return false;
+    if (Session& session = entry.first->session(); monitors_.contains(&session) && !session.monitoring)
+      services_.monitors.Add(session);
     entry.first->OnSynced();
     return true;
   });
+  while (!after_sync_.empty() && IsSynced(nullptr, after_sync_.front().first)) {
+    const std::function<void()> then = std::move(after_sync_.front().second);
+    after_sync_.pop_front();
+    then();
+  }
 }
 
 Events::Feed* Events::FeedOf(const cluster::NodeId& node) const {
@@ -161,6 +222,7 @@ Events::Feed* Events::FeedOf(const cluster::NodeId& node) const {
 }
 
 bool Events::Redirect(const cluster::NodeId& node, uint64_t client, uint64_t receiver, std::string_view keys) {
+  proxy_.monitor().OnPublish();
   Feed* feed = FeedOf(node);
   if (feed != nullptr) feed->Send(Directive::kInvalidate, {std::to_string(client), std::to_string(receiver), keys});
   return feed != nullptr;
@@ -169,14 +231,26 @@ bool Events::Redirect(const cluster::NodeId& node, uint64_t client, uint64_t rec
 void Events::OnPush(Feed& feed, std::string_view push) {
   std::vector<std::string_view> words = protocol::RawElements(push);
   std::ranges::transform(words, words.begin(), protocol::RawText);
-  words.resize(3);
+  words.resize(5);
+  if (words[0] == "message" || words[0] == "smessage") {
+    ++feed.pushed_messages;
+    owes_receipts_ |= feed.wants_receipts;
+  }
   if (push.starts_with('+')) {
     for (Session* monitor : monitors_)
-      if (!monitor->muted()) monitor->Push(push);
+      if (monitor->monitoring && !monitor->muted()) monitor->Push(push);
   } else if (words[0] == "message") {
     services_.pubsub.Publish(words[1], words[2], PubSub::Receivers::kProxyClients);
   } else if (words[0] == "smessage") {
     services_.pubsub.PublishShard(words[1], words[2], PubSub::Receivers::kProxyClients);
+  } else if (words[0] == "script") {
+    proxy_.script_cache().OnScript(NumberIn(words[1]), words[2], words[3] == "1");
+  } else if (words[0] == "receipts") {
+    feed.wants_receipts = true;
+    feed.last_receipt = {};
+    owes_receipts_ = true;
+  } else if (words[0] == "state") {
+    OnState(feed, PeerState::Parse(Argv(words).subspan(1)));
   } else if (words[0] == "missed") {
     proxy_.ForEachClient([](Client& client) { client.OnMissedMessages(); });
   } else if (words[0] == "synced") {
@@ -190,7 +264,21 @@ void Events::OnPush(Feed& feed, std::string_view push) {
   }
 }
 
+void Events::SendReceipts() {
+  const ClusterBus& bus = services_.cluster->links();
+  bus_messages_ = bus.received_messages();
+  for (const auto& [id, feed] : feeds_) {
+    const cluster::NodeView* node = feed->wants_receipts ? services_.cluster->core().Find(id.view()) : nullptr;
+    if (node == nullptr) continue;
+    const std::pair receipt(bus.CountsOf(node->inbound).received, feed->pushed_messages);
+    if (std::exchange(feed->last_receipt, receipt) != receipt)
+      feed->Send(Directive::kReceipt, {std::to_string(receipt.first), std::to_string(receipt.second)});
+  }
+}
+
 void Events::EndOfIteration() {
+  if (std::exchange(owes_receipts_, false) || bus_messages_ != services_.cluster->links().received_messages())
+    SendReceipts();
   CheckOwners();
   if (std::exchange(has_new_answers_, false)) ReleaseSynced();
 }
@@ -205,13 +293,18 @@ void Events::Send(PubSub::Kind kind, std::string_view channel, std::string_view 
     if (client != nullptr && (client->kind == SessionKind::kSlotSource ||
                               (client->last_command != nullptr && client->last_command->has(kAsking))))
       return;
+  } else {
+    proxy_.monitor().OnPublish();
   }
-  for (const auto& [id, link] : inbound_.all())
-    if (link->CountReceivers(kind, channel) != 0)
-      link->Push(EncodePush({kind == PubSub::Kind::kChannel ? "message" : "smessage", channel, message}));
+  for (const auto& [id, link] : inbound_.all()) {
+    if (link->CountReceivers(kind, channel) == 0) continue;
+    link->Push(EncodePush({kind == PubSub::Kind::kChannel ? "message" : "smessage", channel, message}));
+    if (!link->is_local()) proxy_.inbound().receipts().OnPush(*link);
+  }
 }
 
-void Events::OnBroadcast() {
+void Events::OnBroadcast(std::string_view channel) {
+  proxy_.monitor().OnPublish();
   for (const auto& [id, link] : inbound_.all()) {
     if (link->is_local() ||
         (link->subscribers(PubSub::Kind::kChannel).empty() && link->subscribers(PubSub::Kind::kPattern).empty()))
@@ -219,6 +312,8 @@ void Events::OnBroadcast() {
     const cluster::LinkId bus_link = BusLinkTo(services_, id);
     if (link->broadcast && link->broadcast->bus_link != bus_link) CheckBusLink(id, *link);
     link->broadcast = {bus_link, proxy_.loop().now().mono_ms()};
+    if (link->CountReceivers(PubSub::Kind::kChannel, channel) != 0)
+      proxy_.inbound().receipts().OnPublish(*link, bus_link, services_.cluster->links().CountsOf(bus_link).sent);
   }
 }
 

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "protocol/error_kind.h"
 #include "server/acl/users.h"
 #include "server/clients/blocking.h"
 #include "server/clients/client_limits.h"
@@ -14,17 +15,19 @@
 #include "server/cluster/transactions/transaction_shell.h"
 #include "server/config/config.h"
 #include "server/config/options.h"
+#include "server/config/wait_limit.h"
 #include "server/execution/blocked_keys.h"
 #include "server/execution/commit_tracker.h"
 #include "server/execution/dispatcher.h"
-#include "server/requests/end_session.h"
 #include "server/proxy/forwarding.h"
 #include "server/proxy/inbound_links.h"
+#include "server/proxy/proxy.h"
 #include "server/proxy/session_state.h"
-#include "server/requests/request_batch.h"
 #include "server/records/log.h"
 #include "server/records/stats.h"
 #include "server/replication/replication.h"
+#include "server/requests/end_session.h"
+#include "server/requests/request_batch.h"
 #include "server/scripting/scripts.h"
 
 namespace tessera::proxy {
@@ -44,6 +47,7 @@ bool WaitsForOthers(const Session& session) {
 ForwardedSession::ForwardedSession(InboundLinks& links, InboundLink& link)
     : links_(links), link_(link), services_(links.services()), session_(services_.clients.NextId()) {
   session_.link = this;
+  session_.overhead.Add(sizeof *this);
   session_.forwarded_for = UINT64_MAX;  // until the state arrives
   session_.created_us = links.loop().now().mono_us;
   reader_.limits().max_bulk = INT64_MAX;  // the entry node has applied its limit
@@ -53,6 +57,7 @@ ForwardedSession::ForwardedSession(InboundLinks& links, InboundLink& link)
 void ForwardedSession::OnData(std::string_view bytes) {
   // The arguments of a running script point into the input.
   (running_ ? input_while_running_ : input_).append(bytes);
+  session_.input.Set(input_.capacity());
   Resume();
 }
 
@@ -75,12 +80,13 @@ void ForwardedSession::Run(ReadBuffers& buffers) {
   if (running_ || ended_) return;
   if (!is_open()) session_.out.Clear();
   running_ = true;
-  session_.input.Set(input_.capacity() > kInputBytesKept ? input_.capacity() : 0);
   buffers.bytes = std::string_view(input_).substr(input_used_);
+  const uint64_t published = links_.receipts().published(), first_byte = session_.network_out + session_.out.size();
   input_used_ += ExecuteInput(buffers);
+  if (links_.receipts().published() != published) AwaitReceipts(first_byte);
   running_ = false;
   if (input_used_ > input_.size() / 2) Consume(input_, std::exchange(input_used_, 0), kInputBytesKept);
-  if (input_.empty()) session_.input.Set(0);
+  session_.input.Set(input_.capacity());
   if (!input_while_running_.empty()) OnData(std::exchange(input_while_running_, {}));
   if (OutputFull() && !ended_) {
     ++services_.stats.client_output_buffer_limit_disconnections;
@@ -132,6 +138,7 @@ bool ForwardedSession::Execute(Argv argv, ReadRun* run) {
   Dispatcher& dispatcher = services_.dispatcher;
   const int64_t wall_ms = dispatcher.UnixMs(links_.loop().now());
   session_.repeats_request = conditions_ && conditions_->repeated;
+  session_.is_for_own_slots = conditions_ && !conditions_->slots.empty();
   before_ = Before{session_.out.End(), session_.reply.error_count(), session_.commands};
   if (const std::string refusal = RefusalOf(argv); !refusal.empty()) {
     Refuse(refusal);
@@ -140,14 +147,76 @@ bool ForwardedSession::Execute(Argv argv, ReadRun* run) {
     SubmitReply(conditions_->answer.size(), 0);
   } else if (conditions_ && conditions_->share) {
     Share(argv, wall_ms);
+  } else if (conditions_ && conditions_->may_delegate && RunAsDelegate(argv)) {
+    before_.reset();
+  } else if (conditions_ && conditions_->locking != Directive::kLock && !TryLock()) {
+    Refuse(transactions::kLockedByOther);
   } else if ((conditions_ && conditions_->lock && !TakeLock()) ||
-             dispatcher.Execute(session_, argv, wall_ms, run) == Dispatcher::Outcome::kPostponed) {
+             (!Dispatch(argv, wall_ms, run) && !RefusePausedStep())) {
     before_.reset();
     return false;
   }
   InspectReply();
+  if (conditions_ && conditions_->may_delegate && skipping_ && argv.size() > 2 &&
+      RefusalIn(session_.reply.last_error_code()) == Refusal::kCrossShard)
+    links_.proxy().script_history().Note(argv, /*has_needed_other_shards=*/true);
   conditions_.reset();
   if (WaitsForOthers(session_)) ReportBlocked();
+  return true;
+}
+
+bool ForwardedSession::RunAsDelegate(Argv argv) {
+  const CommandRow* row = FindExecutable(services_.commands, argv);
+  if (row == nullptr || !row->is_script() || services_.unit.under_way()) return false;
+  // The entry node can wait for a failover, which this node may not live to see.
+  if (!services_.cluster->core().ok() || !services_.cluster->transactions().Unavailability().empty()) return false;
+  const Route route = services_.cluster->RouteOf(session_, *row, argv);
+  const bool expects_other_shards = route.is_local() && links_.proxy().script_history().ExpectsOtherShards(argv);
+  if (route.kind != Route::Kind::kCrossShard && !expects_other_shards) return false;
+
+  session_.asking = false;
+  session_.blocked.kind = BlockKind::kProxy;
+  if (delegate_ == nullptr) delegate_ = std::make_unique<Delegate>(links_.proxy(), session_);
+  delegate_->Run(*row, argv, [this](std::string_view reply) {
+    const std::string push = EncodePush({"delegated", "1"});
+    const std::string_view mark = protocol::IsRawError(reply) ? kFinalMark : "";
+    session_.out.Append(push);
+    SubmitReply(push.size(), 0);
+    session_.out.Append(mark);
+    session_.out.Append(reply);
+    SubmitReply(mark.size() + reply.size(), 0);
+    session_.blocked = {};
+    Resume();
+  });
+  return true;
+}
+
+inline bool ForwardedSession::Dispatch(Argv argv, int64_t wall_ms, ReadRun* run) {
+  if (session_.transaction.open && !session_.transaction.watched.empty()) [[unlikely]]
+    return DispatchWatchedExec(argv, wall_ms);
+  return services_.dispatcher.Execute(session_, argv, wall_ms, run) != Dispatcher::Outcome::kPostponed;
+}
+
+[[gnu::noinline]] bool ForwardedSession::DispatchWatchedExec(Argv argv, int64_t wall_ms) {
+  const auto execute = [&] {
+    return services_.dispatcher.Execute(session_, argv, wall_ms) != Dispatcher::Outcome::kPostponed;
+  };
+  const Transaction& transaction = session_.transaction;
+  if (transaction.watch_broken || services_.watches.AnyExpired(session_, wall_ms)) return execute();
+
+  // EXEC ends the watches, but its repetition across shards needs them.
+  const std::vector<Transaction::WatchedKey> watched = transaction.watched;
+  const uint64_t errors = session_.reply.error_count();
+  if (!execute()) return false;
+  if (ended_ || session_.reply.error_count() == errors ||
+      RefusalIn(session_.reply.last_error_code()) != Refusal::kCrossShard)
+    return true;
+  const int selected = session_.db;
+  for (const auto& [db, key] : watched) {
+    session_.db = db;
+    services_.watches.Watch(session_, key, wall_ms);
+  }
+  session_.db = selected;
   return true;
 }
 
@@ -164,6 +233,7 @@ std::string ForwardedSession::RefusalOf(Argv argv) {
   }
   if (session_.db >= services_.keyspace.database_count()) return "ERR DB index is out of range";
   if (!conditions_) return {};
+  if (conditions_->is_overdue) return OverdueError(Obstacle::Reason::kLock);
   if (conditions_->cached && argv.size() > 1 && !services_.scripts.Has(argv[1])) return "NOSCRIPT";
   return RefusalBySlots();
 }
@@ -176,29 +246,69 @@ std::string ForwardedSession::RefusalBySlots() {
     const Route route = {owner == nullptr ? Route::Kind::kSlotUnassigned : Route::Kind::kMoved, *slot, owner};
     if (owner != &core.me()) return ReplyFor(core, route, session_).text();
   }
-  if (conditions_->settled && !conditions_->unsettled && core.MigratingTo(*conditions_->settled) != nullptr)
+  if (conditions_->settled && !conditions_->unsettled && !session_.spans_slots &&
+      core.MigratingTo(*conditions_->settled) != nullptr)
     return "TRYAGAIN The slot is migrating";
   if (!conditions_->slots.empty() && conditions_->slots != DigestOfSlots(core.me().slots & ~core.Migrating()))
     return std::string(kOtherSlotsError);
-  if (const auto& lock = conditions_->lock; lock && services_.cluster->transactions().IsStuck(lock->slots, lock->mode))
-    return std::string(transactions::TransactionShell::kStuck);
+  if (const auto& lock = conditions_->lock;
+      lock && services_.cluster->transactions().turns().IsStuck(lock->slots, lock->mode))
+    return services_.cluster->transactions().turns().StuckError();
   return {};
 }
 
 // A node that cannot serve takes no lock, and refuses the request.
 bool ForwardedSession::TakeLock() {
   transactions::TransactionShell& shell = services_.cluster->transactions();
-  if (!shell.Unavailability().empty()) return true;
+  if (!shell.Unavailability(conditions_->lock->mode).empty()) return true;
   // A write must not keep readers from its slots while it is paused.
   if (conditions_->lock->mode == transactions::Mode::kWrite &&
-      services_.clients.writes_paused(links_.loop().now().mono_ms())) {
-    AbandonTransaction();
-    services_.clients.HoldBack(session_);
+      services_.clients.writes_paused(links_.loop().now().mono_ms()))
+    return true;
+  if (!shell.participant().Lock(transaction_id_, *conditions_->lock)) {
+    session_.blocked.kind = BlockKind::kProxy;
+    if (conditions_->waits_since_ms == 0) conditions_->waits_since_ms = links_.loop().now().mono_ms();
     return false;
   }
-  if (shell.participant().Lock(transaction_id_, *conditions_->lock)) return true;
-  session_.blocked.kind = BlockKind::kProxy;
-  return false;
+  if (conditions_->lock->mode == transactions::Mode::kWrite) shell.FreeMemoryIn(conditions_->lock->slots);
+  return true;
+}
+
+void ForwardedSession::LimitWaitForLock() {
+  if (!conditions_ || conditions_->waits_since_ms == 0 || session_.blocked.kind != BlockKind::kProxy) return;
+  const int64_t waited_ms = links_.loop().now().mono_ms() - conditions_->waits_since_ms;
+  if (waited_ms < WaitLimitMs(services_.config.cluster_node_timeout)) return;
+  conditions_->is_overdue = true;
+  AbandonTransaction();
+  session_.blocked = {};
+  Resume();
+}
+
+// Otherwise the transaction would keep its slots on the other shards locked during the pause.
+[[gnu::noinline]] bool ForwardedSession::RefusePausedStep() {
+  const bool is_step = (conditions_ && conditions_->lock) ||
+                       services_.cluster->transactions().participant().HeldLock(transaction_id_) != nullptr;
+  if (!is_step) return false;
+  services_.clients.held().Forget(session_);
+  session_.blocked = {};
+  AbandonTransaction();
+  Refuse(transactions::kShardIsPaused);
+  return true;
+}
+
+bool ForwardedSession::TryLock() {
+  transactions::TransactionShell& shell = services_.cluster->transactions();
+  // A request that is postponed afterwards must not lock again.
+  const bool extends = std::exchange(conditions_->locking, Directive::kLock) == Directive::kExtendLock;
+  const auto lock = *std::exchange(conditions_->lock, std::nullopt);
+  const bool writes = lock.mode == transactions::Mode::kWrite;
+  if (!shell.Unavailability(lock.mode).empty()) return true;
+  if (writes && services_.clients.writes_paused(links_.loop().now().mono_ms())) return false;
+  transactions::Participant& participant = shell.participant();
+  const bool is_granted =
+      extends ? participant.TryExtend(transaction_id_, lock.slots) : participant.TryLock(transaction_id_, lock);
+  if (is_granted && writes) shell.FreeMemoryIn(lock.slots);
+  return is_granted;
 }
 
 void ForwardedSession::AbandonTransaction() {
@@ -234,7 +344,7 @@ size_t ForwardedSession::InspectReply() {
   if (!before || session_.reply.error_count() == before->errors || ended_) return 0;
   const bool is_refusal = RefusalIn(session_.reply.last_error_code()) != Refusal::kNone;
   // The entry node also reads the text after UNBLOCKED, which a script can imitate.
-  if (!is_refusal && session_.reply.last_error_code() != "UNBLOCKED") return 0;
+  if (!is_refusal && !IsErrorOf(session_.reply.last_error_code(), ErrorKind::kUnblocked)) return 0;
   const bool has_run = session_.commands != before->commands && !services_.scripts.running().TakeWasRedirected();
   if (has_run && (session_.last_command->group == Group::kScripting || session_.last_command->has(kEndsTransaction))) {
     session_.out.InsertAt(before->output, kFinalMark);
@@ -292,12 +402,19 @@ bool ForwardedSession::Obey(Directive directive, Argv arguments) {
     case Directive::kForget:
       services_.cluster->transactions().ForgetSoon(std::exchange(transaction_id_, {}));
       break;
+    case Directive::kSpansSlots:
+      session_.spans_slots = true;
+      break;
     case Directive::kLock:
-      if (arguments.size() != 3 || first.empty() || first.find(' ') != std::string_view::npos) return false;
+    case Directive::kTryLock:
+    case Directive::kExtendLock:
+      if (arguments.size() < 3 || first.empty() || first.find(' ') != std::string_view::npos) return false;
       transaction_id_ = first;
+      conditions().locking = directive;
       conditions().lock = {
           cluster::transactions::DecodeSlots(services_.options.debug.cross_slot_locks ? arguments[2] : ""),
-          arguments[1] == "w" ? transactions::Mode::kWrite : transactions::Mode::kRead, session_.id};
+          arguments[1] == "w" ? transactions::Mode::kWrite : transactions::Mode::kRead, session_.id,
+          arguments.size() > 3 ? NumberIn(arguments[3]) : 0};
       break;
     case Directive::kAsking:
       session_.asking = true;
@@ -307,6 +424,9 @@ bool ForwardedSession::Obey(Directive directive, Argv arguments) {
       break;
     case Directive::kRepeated:
       conditions().repeated = true;
+      break;
+    case Directive::kDelegate:
+      conditions().may_delegate = true;
       break;
     case Directive::kShare:
       conditions().share = true;
@@ -355,17 +475,30 @@ void ForwardedSession::SubmitReply(size_t bytes, uint64_t position) {
                     position == kAllChanges ? services_.commits.Latest() : position);
 }
 
+void ForwardedSession::AwaitReceipts(uint64_t first_byte) {
+  if (!links_.receipts().AreMissing()) return;
+  awaiting_receipts_.push_back(first_byte);
+  links_.receipts().Await(MonotonicUs() / 1000, [self = shared_from_this()] {
+    self->awaiting_receipts_.pop_front();
+    if (self->is_open()) self->HasOutput();
+  });
+}
+
+size_t ForwardedSession::BytesBeforeReceipts() const {
+  return awaiting_receipts_.empty() ? SIZE_MAX : awaiting_receipts_.front() - session_.network_out;
+}
+
 bool ForwardedSession::Produce(std::string& out, size_t limit) {
   if (running_ || output_full_) return false;  // the last reply is not complete
   const size_t unsent = session_.out.size(), released = held_.Sendable(services_.barrier, session_);
-  const size_t bytes = std::min({released, credit_, limit});
+  const size_t bytes = std::min({released, credit_, limit, BytesBeforeReceipts()});
   MoveOutput(session_.out, bytes, out);
   session_.network_out += bytes;
   credit_ -= bytes;
   if (unsent >= kWindowBytes && session_.out.size() < kWindowBytes) Resume();
   if (released < unsent && !std::exchange(waits_at_barrier_, true)) links_.Hold(shared_from_this());
   if (services_.client_limits.on() && !ended_) services_.client_limits.Update(session_);
-  return bytes < released && credit_ != 0;
+  return bytes < released && credit_ != 0 && BytesBeforeReceipts() != 0;
 }
 
 void ForwardedSession::CheckHeldOutput() {
@@ -396,6 +529,8 @@ void ForwardedSession::OnSignal(Frame frame) {
   if (frame == Frame::kCredit) {
     credit_ += kCreditBytes;
     if (!session_.out.empty()) HasOutput();
+  } else if (frame == Frame::kRenew) {
+    services_.cluster->transactions().participant().Renew(transaction_id_);
   } else if (WaitsForOthers(session_)) {
     services_.blocking.Wake(session_,
                             frame == Frame::kUnblock ? WakeReason::kUnblockTimeout : WakeReason::kUnblockError);
@@ -405,6 +540,7 @@ void ForwardedSession::OnSignal(Frame frame) {
 void ForwardedSession::OnClosed(Frame how) { session_.is_blocked() ? End(how) : Resume(); }
 
 bool ForwardedSession::IsSettled() const {
+  if (delegate_ != nullptr && delegate_->is_running()) return false;
   return !running_ && session_.out.empty() &&
          (!session_.is_blocked() || session_.blocked.kind == BlockKind::kPaused ||
           session_.blocked.kind == BlockKind::kProxy || WaitsForOthers(session_));
@@ -413,6 +549,7 @@ bool ForwardedSession::IsSettled() const {
 void ForwardedSession::End(Frame how) {
   if (std::exchange(ended_, true)) return;
   Close(how);
+  if (delegate_ != nullptr) delegate_->Close();
   EndSession(services_, session_);
   AbandonTransaction();
   link_.Remove(*this);

@@ -8,6 +8,7 @@
 #pragma once
 
 #include <cstddef>
+#include <list>
 #include <memory>
 #include <optional>
 #include <string>
@@ -18,6 +19,7 @@
 #include "server/execution/held_output.h"
 #include "server/execution/services.h"
 #include "server/proxy/channel.h"
+#include "server/proxy/delegate.h"
 #include "server/proxy/wire.h"
 #include "server/requests/request_reader.h"
 
@@ -45,6 +47,8 @@ class ForwardedSession final : public SessionLink,
   // Whether every request that has had an effect is answered.
   bool IsSettled() const;
   void End(Frame how);
+  // Refuses a step that has waited for its lock for too long.
+  void LimitWaitForLock();
 
  private:
   // What the directives have said about the next request.
@@ -52,8 +56,11 @@ class ForwardedSession final : public SessionLink,
     std::optional<cluster::Slot> owner = {}, settled = {};
     std::string slots = {};
     std::optional<cluster::transactions::Locks::Request> lock = {};
+    Directive locking = Directive::kLock;
+    int64_t waits_since_ms = 0;  // for the lock
+    bool is_overdue = false;
     std::string_view answer = {};  // to a question
-    bool share = false, cached = false, unsettled = false, repeated = false;
+    bool share = false, cached = false, unsettled = false, repeated = false, may_delegate = false;
   };
 
   bool MayRun() const;
@@ -64,12 +71,23 @@ class ForwardedSession final : public SessionLink,
   std::string RefusalOf(Argv argv);
   std::string RefusalBySlots();
   bool TakeLock();
+  bool TryLock();
+  // Returns false if the script should start in place.
+  bool RunAsDelegate(Argv argv);
+  // Returns false if the request is postponed.
+  bool Dispatch(Argv argv, int64_t wall_ms, ReadRun* run);
+  bool DispatchWatchedExec(Argv argv, int64_t wall_ms);
+  // For a request that the gates have postponed. Returns false unless it is a step of an undecided transaction.
+  bool RefusePausedStep();
   void AbandonTransaction();
   void Refuse(std::string_view error);
   void Share(Argv argv, int64_t wall_ms);
   // Looks at the reply that the current request has written. Returns the number of bytes that it has added.
   size_t InspectReply();
   void ReportBlocked();
+  // Holds the output from this byte on until the published messages have arrived (receipts.h).
+  void AwaitReceipts(uint64_t first_byte);
+  size_t BytesBeforeReceipts() const;
   bool Obey(Directive directive, Argv arguments);
   void Queue(Argv argv);
 
@@ -108,7 +126,9 @@ class ForwardedSession final : public SessionLink,
     uint64_t errors, commands;
   };
   std::optional<Before> before_;
+  std::unique_ptr<Delegate> delegate_;  // from its first use
   HeldOutput held_;
+  std::list<uint64_t> awaiting_receipts_;  // numbers of bytes, like Session::network_out
   size_t credit_ = kWindowBytes;
   bool scheduled_ = false, running_ = false, skipping_ = false, ended_ = false;
   bool waits_at_barrier_ = false, output_full_ = false, throttled_ = false;

@@ -47,10 +47,11 @@ void ScanShards(const Request& request);
 // Each part goes to a slot of its shard, so that it follows a failover.
 std::vector<Part> BeginPartsForShards(const Request& request);
 // It waits for each shard's primary.
-void ToShards(const Request& request, Merge merge);
-// It leaves out the nodes that are down. An impatient one also leaves out those that are slow.
-void ToNodes(const Request& request, Merge merge, bool impatient);
+void ToShards(const Request& request);
+// It leaves out the nodes that are down.
+void ToNodes(const Request& request);
 void ReadCommandLog(const Request& request);
+void ReadAllKeys(const Request& request);
 void FlushShards(const Request& request);
 void WaitForShards(const Request& request);
 void InfoOfCluster(const Request& request);
@@ -62,6 +63,7 @@ bool HasSharedLibrary(Services& services, std::string_view code);
 void ShareSetting(const Request& request);
 void ShareOptions(const Request& request);
 void ShareScript(const Request& request);
+void ShareScriptFlush(const Request& request);
 void ShareLibrary(const Request& request);
 
 // ---- transactions.cc

@@ -8,6 +8,8 @@
 #include "server/clients/monitors.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/execution/tracking.h"
+#include "server/proxy/proxy.h"
+#include "server/proxy/script_cache.h"
 
 namespace tessera::proxy {
 
@@ -24,17 +26,39 @@ void InboundLink::Push(std::string_view bytes) {
   if (first_ != nullptr) first_->session().Push(bytes);
 }
 
+void InboundLink::PushAtOnce(std::string_view bytes) {
+  if (first_ == nullptr) return;
+  Session& session = first_->session();
+  const size_t before = session.out.size();
+  session.Push(bytes);
+  session.link->SubmitReply(session.out.size() - before, 0);
+}
+
+void InboundLink::Report(const PeerState& state) {
+  if (has_synced_ && !is_local_ && std::exchange(reported_, state) != state) PushAtOnce(state.Encode());
+}
+
+void InboundLink::SetSubscribers(NameTable<size_t>& counts, std::string_view name, size_t count) {
+  constexpr size_t kEntryBytes = 80;
+  const auto [entry, is_new] = counts.insert_or_assign(std::string(name), count);
+  if (is_new) subscriber_bytes_.Add(kEntryBytes + name.size());
+  if (count != 0) return;
+  counts.erase(entry);
+  subscriber_bytes_.Subtract(kEntryBytes + name.size());
+}
+
 bool InboundLink::Obey(Directive directive, Argv arguments) {
   Services& services = links_.services();
   if (directive == Directive::kSubscribers && arguments.size() == 3 && NumberIn(arguments[0]) < PubSub::kKinds) {
-    NameTable<size_t>& counts = subscribers_[NumberIn(arguments[0])];
-    const auto entry = counts.insert_or_assign(std::string(arguments[1]), NumberIn(arguments[2])).first;
-    if (entry->second == 0) counts.erase(entry);
+    SetSubscribers(subscribers_[NumberIn(arguments[0])], arguments[1], NumberIn(arguments[2]));
   } else if (directive == Directive::kMonitor && arguments.size() == 1 && first_ != nullptr) {
     services.monitors.Remove(first_->session());
     if (arguments[0] == "1" && !is_local_) services.monitors.Add(first_->session());
   } else if (directive == Directive::kSync && arguments.size() == 1) {
-    Push(EncodePush({"synced", arguments[0]}));
+    if (!std::exchange(has_synced_, true)) links_.proxy().monitor().Report();
+    PushAtOnce(EncodePush({"synced", arguments[0]}));
+  } else if (directive == Directive::kReceipt && arguments.size() == 2) {
+    links_.receipts().OnReceipt(*this, NumberIn(arguments[0]), NumberIn(arguments[1]));
   } else if (directive == Directive::kInvalidate && arguments.size() == 3) {
     Session* receiver = services.clients.Find(NumberIn(arguments[1]));
     if (receiver != nullptr && receiver->via_proxy_port)
@@ -42,7 +66,7 @@ bool InboundLink::Obey(Directive directive, Argv arguments) {
     else
       Push(EncodePush({"gone", arguments[0], arguments[1]}));
   } else {
-    return false;
+    return links_.script_cache().Obey(*this, directive, arguments);
   }
   return true;
 }
@@ -66,6 +90,7 @@ void InboundLink::Remove(ForwardedSession& session) {
 Channel& InboundLinks::Add(const cluster::NodeId& node) {
   if (const auto former = links_.find(node); former != links_.end()) former->second->channel_->Fail("it was replaced");
   InboundLink& link = *(links_[node] = std::make_shared<InboundLink>(*this, node == services_.cluster->core().self()));
+  link.subscriber_bytes_.CountIn(loop_.link_bytes());
   link.channel_ = std::make_shared<Channel>(
       loop_, Channel::Events{.has_output = wake_,
                              .accept = [&link]() -> Channel::Stream& { return link.Accept(); },
@@ -76,6 +101,7 @@ Channel& InboundLinks::Add(const cluster::NodeId& node) {
 void InboundLinks::Remove(const cluster::NodeId& node) {
   const std::shared_ptr<InboundLink> link = std::move(links_.extract(node).mapped());
   while (!link->sessions_.empty()) link->sessions_.begin()->second->End(Frame::kClose);
+  receipts_.Forget(*link);
 }
 
 void InboundLinks::Schedule(std::shared_ptr<ForwardedSession> session) {
@@ -112,6 +138,7 @@ std::vector<std::shared_ptr<ForwardedSession>> InboundLinks::AllSessions() const
 }
 
 void InboundLinks::Cron() {
+  receipts_.Cron(loop_.now().mono_ms(), PatienceMs(services_.config.cluster_node_timeout));
   // A blocked command must not pop an element for a node that cannot pass it on.
   for (auto next = links_.begin(); next != links_.end();) {
     const auto& [id, link] = *next++;
@@ -123,11 +150,16 @@ void InboundLinks::Cron() {
   constexpr uint64_t kRunsPerRelease = 10;
   if (++cron_runs_ % kRunsPerRelease != 0 || depth_ != 0) return;
   for (ReadBuffers& buffers : buffers_) buffers.requests.ReleaseSpare();
-  for (const auto& [node, link] : links_)
-    for (const auto& [key, session] : link->sessions_) session->session().out.ReleaseSpare();
+  for (const auto& [node, link] : links_) {
+    for (const auto& [key, session] : link->sessions_) {
+      session->session().out.ReleaseSpare();
+      session->LimitWaitForLock();
+    }
+  }
 }
 
 void InboundLinks::ShutDown() {
+  for (const auto& [node, link] : links_) receipts_.Forget(*link);
   Flush();
   while (!links_.empty()) {
     const std::shared_ptr<InboundLink> link = links_.begin()->second;

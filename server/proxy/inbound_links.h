@@ -14,8 +14,11 @@
 
 #include "server/clients/pubsub.h"
 #include "server/proxy/forwarded_session.h"
+#include "server/proxy/receipts.h"
 
 namespace tessera::proxy {
+
+class ScriptCache;
 
 class InboundLink {
  public:
@@ -28,6 +31,11 @@ class InboundLink {
   size_t CountReceivers(PubSub::Kind kind, std::string_view channel) const;
   // Sends a push on the link's first stream.
   void Push(std::string_view bytes);
+  // The same for a push that shows no data, and so need not wait for a commit.
+  void PushAtOnce(std::string_view bytes);
+
+  // Sends the state if it has changed, once the entry node has sent its subscriptions.
+  void Report(const PeerState& state);
 
   // For its sessions. Obey returns false for a malformed directive.
   bool Obey(Directive directive, Argv arguments);
@@ -43,6 +51,7 @@ class InboundLink {
  private:
   friend class InboundLinks;
   ForwardedSession& Accept();
+  void SetSubscribers(NameTable<size_t>& counts, std::string_view name, size_t count);
 
   InboundLinks& links_;
   const bool is_local_;
@@ -50,16 +59,22 @@ class InboundLink {
   std::unordered_map<ForwardedSession*, std::shared_ptr<ForwardedSession>> sessions_;
   ForwardedSession* first_ = nullptr;
   std::array<NameTable<size_t>, PubSub::kKinds> subscribers_;
+  protocol::ByteShare subscriber_bytes_;
+  bool has_synced_ = false;
+  std::optional<PeerState> reported_;
 };
 
 class InboundLinks {
  public:
   // `wake` must lead to calls of Run and Flush.
-  InboundLinks(EventLoop& loop, Services& services, std::function<void()> wake)
-      : loop_(loop), services_(services), wake_(std::move(wake)) {}
+  InboundLinks(EventLoop& loop, Services& services, Proxy& proxy, ScriptCache& script_cache, std::function<void()> wake)
+      : loop_(loop), services_(services), proxy_(proxy), script_cache_(script_cache), wake_(std::move(wake)) {}
 
   EventLoop& loop() { return loop_; }
   Services& services() { return services_; }
+  Proxy& proxy() { return proxy_; }
+  ScriptCache& script_cache() { return script_cache_; }
+  Receipts& receipts() { return receipts_; }
   const std::map<cluster::NodeId, std::shared_ptr<InboundLink>>& all() const { return links_; }
 
   // Ends the node's former link, whose requests must not run after those of the new one.
@@ -86,7 +101,10 @@ class InboundLinks {
 
   EventLoop& loop_;
   Services& services_;
+  Proxy& proxy_;
+  ScriptCache& script_cache_;
   const std::function<void()> wake_;
+  Receipts receipts_;
   std::map<cluster::NodeId, std::shared_ptr<InboundLink>> links_;
   std::deque<std::shared_ptr<ForwardedSession>> scheduled_;
   std::vector<std::shared_ptr<ForwardedSession>> held_;  // their output waits at the barrier

@@ -12,17 +12,22 @@
 #include "protocol/glob.h"
 #include "protocol/number.h"
 #include "server/metrics/metrics.h"
+#include "server/status/survey.h"
 
 namespace tessera::proxy {
 namespace {
 
-enum class Total : uint8_t { kHidden, kOfEntryNode, kOfOnePrimary, kSumOfPrimaries, kSumOfNodes, kWorst };
+enum class Total : uint8_t { kHidden, kOfEntryNode, kOfOnePrimary, kSumOfPrimaries, kSumOfNodes, kWorst, kLeast };
 
 // Patterns for "Section:field". The first match applies, and kOfOnePrimary is the default.
 constexpr std::pair<std::string_view, Total> kTotals[] = {
     {"Server:*", Total::kOfEntryNode},
     {"Cluster:cluster_enabled", Total::kOfEntryNode},
     {"Cluster:*", Total::kHidden},
+    // Clients pass this number to WAIT, so every shard must reach it.
+    {"Replication:connected_slaves", Total::kLeast},
+    {"Replication:min_slaves_good_slaves", Total::kLeast},
+    // Client libraries would connect to the replicas of one shard.
     {"Replication:slave*", Total::kHidden},
     {"Errorstats:errorstat_MOVED", Total::kHidden},
     {"Errorstats:errorstat_ASK", Total::kHidden},
@@ -63,6 +68,11 @@ Total TotalOf(std::string_view section, std::string_view field) {
 }
 
 double NumberOf(std::string_view text) { return std::strtod(std::string(text).c_str(), nullptr); }
+
+bool Supersedes(Total total, std::string_view value, std::string_view former) {
+  if (total == Total::kLeast) return NumberOf(value) < NumberOf(former);
+  return total == Total::kWorst && (value == "err" || NumberOf(value) > NumberOf(former));
+}
 
 // A text stays as it is.
 std::string AddNumbers(std::string_view sum, std::string_view more) {
@@ -107,7 +117,7 @@ class Section {
     const bool counts =
         field.total == Total::kOfEntryNode ? is_entry_node : field.total == Total::kSumOfNodes || is_primary;
     if (!counts || field.total == Total::kHidden) return;
-    if (!field.value || (field.total == Total::kWorst && (value == "err" || NumberOf(value) > NumberOf(*field.value))))
+    if (!field.value || Supersedes(field.total, value, *field.value))
       field.value = value;
     else if (field.total == Total::kSumOfPrimaries || field.total == Total::kSumOfNodes)
       field.value = AddValues(*field.value, value);
@@ -166,6 +176,9 @@ std::string InfoTotals(std::span<const NodeInfo> nodes, size_t shards, int64_t p
       }
     }
   }
+  // The sums would hide a single shard that is full.
+  const auto refusing = std::ranges::count_if(
+      nodes, [](const NodeInfo& node) { return node.owns_slots && status::RefusesClients(node.text); });
   std::string text;
   for (Section& section : sections) {
     section.Replace("redis_mode", "standalone");
@@ -176,9 +189,9 @@ std::string InfoTotals(std::span<const NodeInfo> nodes, size_t shards, int64_t p
     section.Replace("connected_clients", std::to_string(section.CountOf("proxy_clients")));
     section.Replace("blocked_clients",
                     std::to_string(section.CountOf("blocked_clients") - section.CountOf("proxy_extra_waits")));
-    // Client libraries would connect to the replicas of one shard.
-    section.Replace("connected_slaves", "0");
     section.Replace("proxy_unreachable_shards", std::to_string(shards - std::min(shards, primaries)));
+    if (refusing > 0 && section.title() == "Stats")
+      section.Add("proxy_refusing_shards", std::to_string(refusing), true, true);
     section.AppendTo(text);
   }
   return text;

@@ -5,7 +5,9 @@
 #include <string>
 #include <vector>
 
+#include "protocol/number.h"
 #include "protocol/raw_reply.h"
+#include "server/proxy/statistics.h"
 
 namespace tessera::proxy {
 namespace {
@@ -63,7 +65,11 @@ void Maximum(const Replies& replies) {
 void SumOrAnySuccess(const Replies& replies) {
   const auto success = std::ranges::find_if_not(replies.all, protocol::IsRawError);
   if (success == replies.all.end()) return replies.out.Append(LongestOf(replies.all));
-  success->starts_with(':') ? Sum(replies) : replies.out.Append(*success);
+  if (success->starts_with(':')) {
+    Sum(replies);
+  } else {
+    replies.out.Append(*success);
+  }
 }
 
 void Longest(const Replies& replies) {
@@ -81,11 +87,21 @@ void JoinAggregates(const Replies& replies) {
   if (ReplyIfError(replies)) return;
   const auto first = std::ranges::find_if_not(replies.all, protocol::IsRawNull);
   if (first == replies.all.end()) return replies.out.Append(replies.all[0]);
-  std::vector<std::string_view> elements;
-  for (const std::string_view reply : replies.all) std::ranges::copy(RawElements(reply), std::back_inserter(elements));
-  const bool is_map = first->starts_with('%') && elements.size() % 2 == 0;
-  is_map ? replies.writer.Map(std::ssize(elements) / 2) : replies.writer.Array(std::ssize(elements));
-  for (const std::string_view element : elements) replies.out.Append(element);
+  int64_t count = 0;
+  std::vector<std::string_view> contents;
+  for (const std::string_view reply : replies.all) {
+    const bool is_aggregate = reply.starts_with('*') || reply.starts_with('%');
+    if (!is_aggregate || protocol::IsRawNull(reply) || reply[0] != first->front()) continue;
+    const size_t line_end = reply.find('\n');
+    count += std::max<int64_t>(protocol::ParseInt64(reply.substr(1, line_end - 2)).value_or(0), 0);
+    contents.push_back(reply.substr(line_end + 1));
+  }
+  if (first->starts_with('%')) {
+    replies.writer.Map(count);
+  } else {
+    replies.writer.Array(count);
+  }
+  for (const std::string_view elements : contents) replies.out.Append(elements);
 }
 
 void AnyValue(const Replies& replies) {
@@ -104,7 +120,11 @@ void InOrderOfKeys(const Replies& replies, std::span<const uint32_t> reply_of_ke
   replies.writer.Array(std::ssize(reply_of_key));
   for (const uint32_t index : reply_of_key) {
     const std::string_view element = unread[index].substr(0, protocol::ReplyScanner().Scan(unread[index]));
-    element.empty() ? replies.writer.Null() : replies.out.Append(element);
+    if (element.empty()) {
+      replies.writer.Null();
+    } else {
+      replies.out.Append(element);
+    }
     unread[index].remove_prefix(element.size());
   }
 }
@@ -117,6 +137,42 @@ void CombineDigests(const Replies& replies) {
     for (size_t i = 0; i < std::min(digest.size(), RawText(reply).size()); ++i)
       digest[i] = kDigits[(kDigits.find(digest[i]) ^ kDigits.find(RawText(reply)[i])) % kDigits.size()];
   replies.writer.SimpleString(digest);
+}
+
+Merge MergeFor(Merging merging) {
+  switch (merging) {
+    case Merging::kAllSucceed:
+      return AllSucceed;
+    case Merging::kSum:
+      return Sum;
+    case Merging::kSumOrAnySuccess:
+      return SumOrAnySuccess;
+    case Merging::kMinimum:
+      return Minimum;
+    case Merging::kMaximum:
+      return Maximum;
+    case Merging::kLongest:
+      return Longest;
+    case Merging::kAnyValue:
+      return AnyValue;
+    case Merging::kJoinTexts:
+      return JoinTexts;
+    case Merging::kJoinAggregates:
+      return JoinAggregates;
+    case Merging::kNewestDenials:
+      return NewestDenials;
+    case Merging::kLatestSpikes:
+      return LatestSpikes;
+    case Merging::kAllSpikes:
+      return AllSpikes;
+    case Merging::kSumHistograms:
+      return SumHistograms;
+    case Merging::kHottestKeys:
+      return HottestKeys;
+    case Merging::kInOrderOfKeys:
+      break;
+  }
+  return nullptr;
 }
 
 }  // namespace tessera::proxy

@@ -8,6 +8,7 @@
 
 #include "protocol/output_buffer.h"
 #include "protocol/reply_writer.h"
+#include "server/rows/across_slots.h"
 
 namespace tessera::proxy {
 
@@ -18,6 +19,8 @@ struct Replies {
   protocol::ReplyWriter& writer;  // to `out`
 };
 using Merge = void (*)(const Replies& replies);
+// Null for kInOrderOfKeys, which needs more than the replies.
+Merge MergeFor(Merging merging);
 
 // ---- for writing a merge
 bool ReplyIfError(const Replies& replies);

@@ -5,12 +5,15 @@
 #include <algorithm>
 #include <utility>
 
+#include "protocol/error_kind.h"
 #include "protocol/request_writer.h"
+#include "server/base/random.h"
 #include "server/cluster/forwarding.h"
 #include "server/config/config.h"
-#include "server/proxy/inbound_links.h"
+#include "server/config/wait_limit.h"
 #include "server/metrics/info.h"
 #include "server/net/peer_client.h"
+#include "server/proxy/inbound_links.h"
 #include "server/records/log.h"
 #include "server/records/stats.h"
 
@@ -38,6 +41,7 @@ void OutboundLinks::ReadSlots() {
     OutboundLink& link = *(links_[id] = std::make_shared<OutboundLink>());
     link.id = id;
     link.address = id.str();
+    link.route_share = RandomSeed();
     link.is_local = node.is(cluster::kMyself);
     link.down_since_ms = loop_.now().mono_ms();
   }
@@ -74,6 +78,10 @@ bool OutboundLinks::HasUnreachableShard() const {
                              [](const auto& link) { return link.second->owns_slots() && !link.second->is_up(); });
 }
 
+bool OutboundLinks::AllHaveVersion2() const {
+  return std::ranges::all_of(links_, [](const auto& link) { return link.second->has_version_2(); });
+}
+
 bool OutboundLinks::IsGivenUp(const OutboundLink* link) const {
   const int64_t long_ago_ms = loop_.now().mono_ms() - services_.config.proxy_timeout_ms;
   if (cluster_down_since_ms_ != 0 && cluster_down_since_ms_ < long_ago_ms && !services_.cluster->core().ok())
@@ -81,11 +89,23 @@ bool OutboundLinks::IsGivenUp(const OutboundLink* link) const {
   return link != nullptr && !link->is_up() && (link->down_since_ms < long_ago_ms || link->refusals >= kRefusalsMax);
 }
 
+bool OutboundLinks::HasMigrationStalled(int64_t& since_ms) const {
+  const config::Config& config = services_.config;
+  const int64_t now_ms = loop_.now().mono_ms();
+  if (since_ms == 0) since_ms = now_ms;
+  return now_ms - std::max(since_ms, keys_moved_ms_) >=
+         std::max<int64_t>(config.proxy_timeout_ms, WaitLimitMs(config.cluster_node_timeout));
+}
+
 void OutboundLinks::Cron() {
   const cluster::Core& core = services_.cluster->core();
   const int64_t now_ms = loop_.now().mono_ms();
   if (core.ok() || cluster_down_since_ms_ == 0) cluster_down_since_ms_ = core.ok() ? 0 : now_ms;
-  core.nodes().size() != links_.size() ? ReadSlots() : Refresh();
+  if (core.nodes().size() != links_.size()) {
+    ReadSlots();
+  } else {
+    Refresh();
+  }
   services_.stats.proxy_unreachable_shards = 0;
   for (auto next = links_.begin(); next != links_.end();) {
     const std::shared_ptr<OutboundLink> link = (next++)->second;
@@ -124,20 +144,23 @@ void OutboundLinks::Connect(OutboundLink& link, const cluster::NodeView& node) {
   }
   SendCommand(*link.handshake, {"CLUSTER", "FORWARD"});
   link.handshake->Await(1, [this, &link](protocol::Reply& reply) {
-    if (!reply.IsError()) return Prove(link, reply.text);
-    const bool is_old = reply.text.starts_with("ERR unknown");
+    if (!reply.IsError()) return Prove(link, reply.text, kForwardingVersion);
+    const bool is_old = IsErrorOf(reply.text, ErrorKind::kUnknownCommand, ErrorKind::kUnknownSubcommand);
     OnFailure(link, is_old ? std::string(OutboundLink::kTooOld) : "it refuses masteruser and masterauth: " + reply.text,
               true);
   });
 }
 
-void OutboundLinks::Prove(OutboundLink& link, const std::string& challenge) {
+void OutboundLinks::Prove(OutboundLink& link, const std::string& challenge, int version) {
   const cluster::Core& core = services_.cluster->core();
-  SendCommand(*link.handshake, {"CLUSTER", "FORWARD", kForwardingVersion, core.self().view(),
+  SendCommand(*link.handshake, {"CLUSTER", "FORWARD", std::to_string(version), core.self().view(),
                                 ForwardingProof(core, core.self().view(), link.id.view(), challenge)});
-  link.handshake->Await(1, [this, &link](protocol::Reply& reply) {
+  link.handshake->Await(1, [this, &link, challenge, version](protocol::Reply& reply) {
+    if (reply.IsError() && IsErrorOf(reply.text, ErrorKind::kNoCommonProtocol) && version > kOldestForwardingVersion)
+      return Prove(link, challenge, version - 1);
     // New members learn of each other and of the secret within moments, so this is no lasting refusal.
     if (reply.IsError()) return OnFailure(link, reply.text);
+    link.version = version;
     OpenChannel(link);
     const std::shared_ptr<Channel> channel = link.channel;
     channel->UseSocket(std::exchange(link.handshake, nullptr)->Release(), LinkTimeoutMs(services_.config));
@@ -157,7 +180,10 @@ void OutboundLinks::OpenChannel(OutboundLink& link) {
 
 void OutboundLinks::OnConnected(OutboundLink& link, const std::string& run_id) {
   link.refusals = 0;
-  events_.up(link, std::exchange(link.run_id, run_id) == run_id);
+  link.silence = {};
+  const bool was_cut_off = std::exchange(link.run_id, run_id) == run_id;
+  if (!was_cut_off) link.peer = {};
+  events_.up(link, was_cut_off);
 }
 
 void OutboundLinks::OnFailure(OutboundLink& link, const std::string& reason, bool is_refusal) {
@@ -169,7 +195,11 @@ void OutboundLinks::OnFailure(OutboundLink& link, const std::string& reason, boo
 }
 
 void OutboundLinks::Close(OutboundLink& link, const std::string& reason) {
-  link.is_up() ? link.channel->Fail(reason) : OnFailure(link, reason);
+  if (link.is_up()) {
+    link.channel->Fail(reason);
+  } else {
+    OnFailure(link, reason);
+  }
 }
 
 void OutboundLinks::CloseAll() {

@@ -12,8 +12,10 @@
 #include <vector>
 
 #include "server/cluster/cluster_shell.h"
-#include "server/proxy/channel.h"
+#include "server/cluster/forwarding.h"
 #include "server/net/peer_connection.h"
+#include "server/proxy/channel.h"
+#include "server/proxy/wire.h"
 
 namespace tessera::proxy {
 
@@ -22,17 +24,33 @@ class InboundLinks;
 struct OutboundLink : std::enable_shared_from_this<OutboundLink> {
   bool is_up() const { return channel != nullptr; }
   bool owns_slots() const { return first_slot >= 0; }
+  bool has_version_2() const { return version >= 2; }
+  bool has_version_3() const { return version >= 3; }
   bool is_too_old() const { return failure == kTooOld; }  // while it is down
+  // Whether a probe has had no answer for so long. The link must be up.
+  bool IsSilentFor(int64_t ms) const {
+    return silence.is_probed && silence.ms >= ms && silence.received_bytes == channel->received_bytes();
+  }
   static constexpr std::string_view kTooOld = "it does not support proxy-port";
 
   cluster::NodeId id, shard;
   std::string address;  // for messages
   bool is_local = false;
+  uint64_t route_share = 0;  // random, so that the sums of different sets of links differ
   cluster::SlotSet slots;
   int first_slot = -1;
 
   std::shared_ptr<Channel> channel;
-  std::string run_id;  // of the process that it last reached
+  int version = kForwardingVersion;  // of the protocol, as last agreed
+  std::string run_id;                // of the process that it last reached
+  PeerState peer;                    // as that process has last reported it
+  // ---- for LinkMonitor
+  struct Silence {
+    uint64_t received_bytes = 0;  // of the channel, when it began
+    int64_t ms = 0;               // since the probe, if there is one
+    bool is_probed = false, wants_probe = false;
+  } silence;
+  int64_t suspected_ms = 0;  // on the bus
   // ---- while it is down
   std::unique_ptr<PeerConnection> handshake;
   std::string failure = "it is not connected yet";
@@ -63,8 +81,13 @@ class OutboundLinks {
   int AnySlot(uint64_t choice) const;
 
   bool HasUnreachableShard() const;
+  bool AllHaveVersion2() const;
   // Whether a request need not wait, because the link or the cluster has been down for proxy-timeout already.
   bool IsGivenUp(const OutboundLink* link) const;
+  // Keys that a migration has split come together when it ends. A request waits for that while keys keep moving. The
+  // first call sets `since_ms`, which is 0 before.
+  bool HasMigrationStalled(int64_t& since_ms) const;
+  void OnKeysMoved() { keys_moved_ms_ = loop_.now().mono_ms(); }
 
   void Cron();
   void Flush();
@@ -75,7 +98,7 @@ class OutboundLinks {
  private:
   void ReadSlots();
   void Connect(OutboundLink& link, const cluster::NodeView& node);
-  void Prove(OutboundLink& link, const std::string& challenge);
+  void Prove(OutboundLink& link, const std::string& challenge, int version);
   void OpenChannel(OutboundLink& link);
   void OnConnected(OutboundLink& link, const std::string& run_id);
   void OnFailure(OutboundLink& link, const std::string& reason, bool is_refusal = false);
@@ -90,6 +113,7 @@ class OutboundLinks {
   std::vector<OutboundLink*> owners_ = std::vector<OutboundLink*>(cluster::kSlotCount);
   uint64_t routing_version_ = UINT64_MAX, version_ = 0;
   int64_t cluster_down_since_ms_ = 0;  // 0: it is up
+  int64_t keys_moved_ms_ = 0;
 };
 
 }  // namespace tessera::proxy

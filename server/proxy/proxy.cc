@@ -8,8 +8,10 @@
 
 #include "server/base/random.h"
 #include "server/cluster/forwarding.h"
+#include "server/cluster/shape/shape_shell.h"
 #include "server/cluster/transactions/transaction_shell.h"
 #include "server/execution/dispatcher.h"
+#include "server/records/stats.h"
 
 namespace tessera::proxy {
 
@@ -18,19 +20,24 @@ Proxy::Proxy(EventLoop& loop, Services& services, ImportPacer& import_pacer)
       services_(services),
       import_pacer_(import_pacer),
       rules_(services.commands),
-      inbound_(loop, services, [this] { Wake(); }),
+      inbound_(loop, services, *this, script_cache_, [this] { Wake(); }),
       outbound_(loop, services, inbound_,
                 {.wake = [this] { Wake(); },
                  .up = [this](OutboundLink& link, bool was_cut_off) { events_.OnLinkUp(link, was_cut_off); }}),
       events_(*this, inbound_),
       last_transaction_(RandomSeed()) {
   services.cluster->transactions().MarkUsed();
+  services.cluster->databases().OnProxyPort();
 }
 
 // In base 36 it needs no allocation.
 std::string Proxy::NextTransactionId() {
   char text[16];
   return {text, std::to_chars(text, std::end(text), ++last_transaction_, 36).ptr};
+}
+
+void Proxy::CountSlotsUsedTogether(std::span<const cluster::Slot> slots) {
+  services_.cluster->shape().CountUsedTogether(slots);
 }
 
 void Proxy::AcceptLink(const cluster::NodeId& node, OpenSocket socket) {
@@ -40,6 +47,7 @@ void Proxy::AcceptLink(const cluster::NodeId& node, OpenSocket socket) {
 void Proxy::Add(Client& client) {
   if (!std::exchange(is_entry_, true)) outbound_.Cron();
   clients_.insert(&client);
+  if (clients_.size() == 1) monitor_.Report();
 }
 
 void Proxy::Remove(Client& client) {
@@ -78,6 +86,7 @@ void Proxy::Run() {
 }
 
 void Proxy::Flush() {
+  script_cache_.FlushIfDue();
   if (has_work_) inbound_.Flush();
   if (is_entry_) events_.EndOfIteration();
   if (!has_work_) return;
@@ -89,11 +98,17 @@ void Proxy::Flush() {
 void Proxy::Cron() {
   inbound_.Cron();
   events_.Cron();
+  if (!services_.unit.under_way()) copies_.Cron();
   const bool was_entry = std::exchange(is_entry_, services_.config.proxy_port != 0 || !clients_.empty());
   if (was_entry && !is_entry_) outbound_.CloseAll();
+  if (is_entry_) outbound_.Cron();
+  monitor_.Cron();
   if (!is_entry_) return;
-  outbound_.Cron();
   ForEachClient([](Client& client) { client.Cron(); });
+  const auto waits = [](Client* client) {
+    return client->has_requests() && client->session().blocked.kind != BlockKind::kKeys;
+  };
+  services_.stats.proxy_waiting_clients = static_cast<uint64_t>(std::ranges::count_if(clients_, waits));
   spare_keys_ = std::vector<KeyPosition>();
 }
 
@@ -111,6 +126,7 @@ void Proxy::ShutDown() {
     for (const auto& [id, link] : outbound_.all())
       if (link->is_up()) link->channel->Poll();
   } while (std::ranges::any_of(clients_, waits) && MonotonicUs() < until_us);
+  if (!services_.unit.under_way()) copies_.EndAll();
 }
 
 }  // namespace tessera::proxy

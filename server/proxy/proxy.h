@@ -10,15 +10,19 @@
 #include <cstddef>
 #include <memory>
 #include <set>
+#include <span>
 #include <vector>
 
-#include "server/requests/import_pacer.h"
 #include "server/proxy/client.h"
-#include "server/proxy/cross_slot/copies.h"
+#include "server/proxy/cross_slot/copies_pool.h"
 #include "server/proxy/events.h"
 #include "server/proxy/inbound_links.h"
+#include "server/proxy/link_monitor.h"
 #include "server/proxy/outbound_links.h"
 #include "server/proxy/rules.h"
+#include "server/proxy/script_cache.h"
+#include "server/proxy/script_history.h"
+#include "server/requests/import_pacer.h"
 
 namespace tessera::proxy {
 
@@ -43,11 +47,17 @@ class Proxy {
   Services& services() { return services_; }
   OutboundLinks& links() { return outbound_; }
   Events& events() { return events_; }
+  LinkMonitor& monitor() { return monitor_; }
+  ScriptCache& script_cache() { return script_cache_; }
   const Rules& rules() const { return rules_; }
-  cross_slot::Copies& copies() { return copies_ ? *copies_ : copies_.emplace(services_); }
+  cross_slot::CopiesPool& copies() { return copies_; }
+  ScriptHistory& script_history() { return script_history_; }
   std::string NextTransactionId();
+  // The slots of one request, ascending and unique, also if they are on one shard.
+  void CountSlotsUsedTogether(std::span<const cluster::Slot> slots);
   protocol::OutputBuffer& spare_output() { return spare_output_; }
   std::vector<KeyPosition>& spare_keys() { return spare_keys_; }
+  bool has_clients() const { return !clients_.empty(); }
   void Add(Client& client);
   void Remove(Client& client);
   // Calls Client::StopGathering within a few milliseconds.
@@ -68,12 +78,15 @@ class Proxy {
   InboundLinks inbound_;
   OutboundLinks outbound_;
   Events events_;
+  ScriptCache script_cache_{services_.scripts, *services_.cluster, events_};
+  LinkMonitor monitor_{*this};
   std::set<Client*> clients_;
   std::vector<Client*> gathering_;
   std::unique_ptr<EventLoop::Timer> gathering_timer_;
   protocol::OutputBuffer spare_output_;
   std::vector<KeyPosition> spare_keys_;
-  std::optional<cross_slot::Copies> copies_;
+  cross_slot::CopiesPool copies_;
+  ScriptHistory script_history_;
   uint64_t last_transaction_;  // it starts at random, so that it differs from that of every other process
   bool is_entry_ = false;      // it has opened links
   bool has_work_ = false, run_posted_ = false;

@@ -3,12 +3,14 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cassert>
 #include <utility>
 
-#include "protocol/ascii.h"
+#include "protocol/error_kind.h"
 #include "protocol/request_writer.h"
 #include "server/clients/blocking.h"
 #include "server/clients/clients.h"
+#include "server/clients/held_requests.h"
 #include "server/config/config.h"
 #include "server/records/log.h"
 #include "server/records/stats.h"
@@ -20,15 +22,21 @@ namespace {
 constexpr int64_t kPauseMsMax = 20;
 // So many redirections are followed at once. More of them mean that the nodes disagree.
 constexpr uint32_t kRedirectionsInRow = 3;
-// A script may use keys that it has not declared, and fails halfway if one of them has migrated. So it waits for the
-// end of a key-by-key migration, but only for about a second.
+// On an older node, a script fails halfway if an undeclared key has migrated. So it waits for the end of a key-by-key
+// migration, but only for about a second.
 constexpr uint32_t kAttemptsForSettledSlot = 50;
 constexpr int64_t kPatienceMs = 2000;
 // The owners send no more replies to a client with this much unread output.
 constexpr size_t kUnreadBytesMax = 32 << 20;
+// With the stream's entry in its channel, and its small buffers.
+constexpr size_t kStreamBytes = sizeof(ClientStream) + 128;
 
 ptrdiff_t BytesOf(const Part& part) {
   return static_cast<ptrdiff_t>(sizeof part + part.request.size() + part.reply.size());
+}
+
+bool MayRead(const Part& part, const cluster::SlotSet& slots) {
+  return part.has_script || part.has_several_slots ? slots.any() : slots[static_cast<size_t>(part.slot)];
 }
 
 // The command of a request, without the directives before it.
@@ -57,6 +65,7 @@ void RequestQueue::Add(Part&& part) {
 }
 
 void RequestQueue::Add(std::vector<Part> parts, Finish finish) {
+  assert(!parts.empty());
   groups_.push_back({parts.size(), std::move(finish)});
   for (Part& part : parts) {
     part.in_group = true;
@@ -75,10 +84,39 @@ void RequestQueue::Pump() {
     added = added_;
     SendParts();
     WriteReplies();
+    if (in_flight_ == 0 && !empty() && parts_.front().needs_shards && !closed_) RepeatAcrossShards();
   }
 }
 
+void RequestQueue::MarkForShards(Part& part) {
+  part.needs_shards = true;
+  if (part.in_group) Answer(part, {});  // it runs alone, and its Finish repeats it
+}
+
+void RequestQueue::RepeatAcrossShards() {
+  assert(later_ == nullptr && !parts_.front().in_group);
+  Count(-BytesOf(parts_.front()));
+  const Part refused = std::move(parts_.front());
+  parts_.pop_front();
+  later_ = std::make_unique<LaterRequests>();
+  later_->parts.swap(parts_);
+  later_->groups.swap(groups_);
+  next_ = 0;
+  listener_.OnNeedsShards(refused);
+  assert(!empty());
+}
+
+void RequestQueue::ResumeLaterRequests() {
+  assert(empty() && groups_.empty() && next_ == 0);
+  later_->parts.swap(parts_);
+  later_->groups.swap(groups_);
+  later_.reset();
+  for (const auto& stream : streams_) stream->last_write = 0;  // the steps had higher numbers
+  ++added_;                                                    // so that Pump sends them
+}
+
 void RequestQueue::EndHold() {
+  assert(!empty() && parts_.front().request.empty() && !parts_.front().answered);
   Answer(parts_.front(), {});
   Advance();
 }
@@ -89,16 +127,20 @@ void RequestQueue::SendParts() {
     next_ = answered_;
     window_ = 1;
   }
+  assert(next_ <= parts_.size());
   if (next_ == parts_.size()) return;
   links_.Refresh();
   if (in_flight_ != 0 && map_version_ != links_.version()) return;
   map_version_ = links_.version();
-  for (auto part = parts_.begin() + static_cast<ptrdiff_t>(next_); part != parts_.end(); ++part, ++next_)
-    if (!part->answered && ((in_flight_ >= window_ && part->kind == Part::Kind::kRequest) || !Send(*part))) return;
+  for (auto part = parts_.begin() + static_cast<ptrdiff_t>(next_); part != parts_.end(); ++part, ++next_) {
+    if (part->answered) continue;
+    const bool exceeds_window = in_flight_ >= window_ && part->kind == Part::Kind::kRequest;
+    if (exceeds_window || !Send(*part)) return;
+  }
 }
 
 bool RequestQueue::Send(Part& part) {
-  if (part.request.empty()) return false;
+  if (part.request.empty() || part.needs_shards) return false;
   const bool is_redirected = part.slot >= 0 && part.node != nullptr;
   // The directives for another attempt must directly precede their request.
   if (in_flight_ != 0 && (is_redirected || part.attempts != 0)) return false;
@@ -114,24 +156,48 @@ bool RequestQueue::Send(Part& part) {
     PauseAfter(part);
     return false;
   }
+  if (!link->has_version_2() && (part.has_several_slots || part.may_delegate)) {
+    MarkForShards(part);
+    return false;
+  }
+  if (in_flight_ != 0 && MustFollowOtherShards(part, *link)) return false;
   ClientStream& stream = StreamTo(*link);
   if (std::exchange(stream.must_resume, false)) AppendDirective(stream.directives(), Directive::kResume);
   if (part.asking) AppendDirective(stream.directives(), Directive::kAsking);
   if (part.attempts >= kAttemptsForSettledSlot) AppendDirective(stream.directives(), Directive::kUnsettled);
   if (is_redirected) window_ = 1;
   if (part.is_impatient) waiting_since_ms_ = loop_.now().mono_ms();
+  if (part.silence_ms_max != 0) link->silence.wants_probe = true;
+  if (part.writes) stream.last_write = part.number;
+  const bool may_use_any_key = part.has_script && services_.config.proxy_pipeline_order != config::PipelineOrder::kKeys;
+  if (may_use_any_key || part.has_several_slots) stream.last_with_other_keys = last_with_other_keys_ = part.number;
   stream.Send(part);
   ++in_flight_;
   ++(part.attempts == 0 ? services_.stats.proxy_forwarded : services_.stats.proxy_retried);
   return true;
 }
 
+bool RequestQueue::MustFollowOtherShards(const Part& part, const OutboundLink& link) const {
+  const config::PipelineOrder order = services_.config.proxy_pipeline_order;
+  // A delegate reaches the other shards over its own links.
+  const bool follows_all = part.may_delegate || (order == config::PipelineOrder::kAll && part.has_keys);
+  if (!follows_all && !part.hands_off && last_with_other_keys_ < parts_.front().number) return false;
+  const bool follows_writes = part.hands_off && order != config::PipelineOrder::kKeys;
+  return std::ranges::any_of(streams_, [&](const auto& stream) {
+    if (stream->link().get() == &link || stream->oldest() == nullptr) return false;
+    return follows_all || stream->Awaits(stream->last_with_other_keys) ||
+           (follows_writes && stream->Awaits(stream->last_write));
+  });
+}
+
 ClientStream& RequestQueue::StreamTo(OutboundLink& link) {
+  assert(link.is_up());
   for (const auto& stream : streams_)
     if (stream->link().get() == &link) return *stream;
   ClientStream& stream =
       *streams_.emplace_back(std::make_shared<ClientStream>(link, static_cast<ClientStream::Listener&>(*this)));
   stream.SetState(state_);
+  session_.overhead.Add(kStreamBytes);
   return stream;
 }
 
@@ -165,6 +231,7 @@ void RequestQueue::PauseAfter(Part& part) {
 // ---- receiving
 
 void RequestQueue::OnReply(ClientStream& stream, Part& part, std::string_view reply, bool is_final) {
+  assert(in_flight_ != 0 && !part.answered);
   --in_flight_;
   if (protocol::IsRawError(reply) && !is_final) {
     if (const Refusal refusal = RefusalIn(protocol::RawText(reply)); refusal != Refusal::kNone) {
@@ -172,13 +239,14 @@ void RequestQueue::OnReply(ClientStream& stream, Part& part, std::string_view re
       return OnRefusal(part, refusal, reply);
     }
     // The transaction may be decided, so its client must get the reply of this step.
-    if (part.kind == Part::Kind::kStep && part.slot >= 0 && reply.starts_with("-BUSY ")) {
+    if (part.kind == Part::Kind::kStep && part.slot >= 0 && IsErrorOf(reply, ErrorKind::kBusy)) {
       recovering_ = true;
       return OnRefusal(part, Refusal::kTryAgain, reply);
     }
   }
   ++window_;
-  if (part.attempts != 0) waiting_since_ms_ = 0;
+  services_.stats.cross_slot_commands += part.has_several_slots;
+  if (part.attempts != 0) waiting_since_ms_ = migrating_since_ms_ = 0;
   if (part.writes) {
     stream.has_written = true;
     stream.confirmed.clear();
@@ -190,18 +258,20 @@ void RequestQueue::OnReply(ClientStream& stream, Part& part, std::string_view re
 }
 
 void RequestQueue::OnRefusal(Part& part, Refusal refusal, std::string_view reply) {
-  const std::string_view error = protocol::RawText(reply), reason = error.substr(error.find(' ') + 1);
+  const std::string_view error = protocol::RawText(reply), reason = ReasonIn(error);
   if (refusal == Refusal::kSkipped) return;
-  if (part.slot < 0) return part.kind == Part::Kind::kStep ? Answer(part, reply) : Fail(part, reason);
+  if (refusal == Refusal::kCrossShard) return MarkForShards(part);
+  if (part.slot < 0 && part.kind == Part::Kind::kStep) return Answer(part, reply);
+  if (refusal == Refusal::kOverdue) return Fail(part, CauseOfOverdue(error));
+  if (part.slot < 0) return Fail(part, reason);
   if (refusal == Refusal::kNoScript) return AddScript(part);
-  if (part.is_spread && error.starts_with("CLUSTERDOWN")) return Answer(part, reply);
+  if (part.is_spread && IsErrorOf(error, ErrorKind::kClusterDown)) return Answer(part, reply);
   // An abandoned MIGRATE may have sent its keys.
-  if (error.starts_with("READONLY") &&
-      protocol::EqualsIgnoreCase(protocol::RawText(protocol::RawElements(CommandIn(part.request))[0]), "migrate"))
-    return Answer(part, reply);
+  if (part.moves_keys && IsErrorOf(error, ErrorKind::kReadOnly)) return Answer(part, reply);
   part.node = nullptr;
   part.asking = false;
-  if ((refusal == Refusal::kMoved || refusal == Refusal::kAsk) && ++part.redirections <= kRedirectionsInRow) {
+  const bool is_redirection = refusal == Refusal::kMoved || refusal == Refusal::kAsk;
+  if (is_redirection && ++part.redirections <= kRedirectionsInRow) {
     if (OutboundLink* target = links_.Find(error.substr(error.rfind(' ') + 1))) {
       part.node = target->shared_from_this();
       part.asking = refusal == Refusal::kAsk;
@@ -210,10 +280,9 @@ void RequestQueue::OnRefusal(Part& part, Refusal refusal, std::string_view reply
     }
   }
   part.redirections = 0;
-  // Keys that a migration has split come together when it ends, however long that takes.
-  if ((refusal != Refusal::kTryAgain || !part.has_keys) && HasWaitedTooLong(nullptr))
-    return Fail(part,
-                refusal == Refusal::kMoved || refusal == Refusal::kAsk ? "the nodes disagree on its slot" : reason);
+  const bool awaits_migration = refusal == Refusal::kTryAgain && part.has_keys;
+  if (awaits_migration ? links_.HasMigrationStalled(migrating_since_ms_) : HasWaitedTooLong(nullptr))
+    return Fail(part, is_redirection ? "the nodes disagree on its slot" : reason);
   PauseAfter(part);
 }
 
@@ -221,7 +290,7 @@ void RequestQueue::OnRefusal(Part& part, Refusal refusal, std::string_view reply
 void RequestQueue::AddScript(Part& part) {
   const std::vector<std::string_view> command = protocol::RawElements(CommandIn(part.request));
   const std::string* code = command.size() > 1 ? services_.scripts.CodeOf(protocol::RawText(command[1])) : nullptr;
-  if (code == nullptr || std::exchange(part.has_script, true))
+  if (code == nullptr || std::exchange(part.has_code, true))
     return Answer(part, "-NOSCRIPT No matching script. Please use EVAL.\r\n");
   std::string directive;
   AppendDirective(directive, Directive::kScript, {*code});
@@ -237,6 +306,7 @@ void RequestQueue::OnPush(ClientStream& stream, std::string_view push) {
     // It must not overtake the reply that has filled the client's cache.
     Invalidate({last_answered_, std::string(elements[1]), stream.link()});
   } else if (Part* part = stream.oldest()) {
+    if (protocol::RawText(elements[0]) == "delegated") return OnDelegated(*part);
     // XREAD has replaced "$" by an ID, so that another node would miss no entry.
     if (elements.size() > 2) {
       Count(-BytesOf(*part));
@@ -245,10 +315,25 @@ void RequestQueue::OnPush(ClientStream& stream, std::string_view push) {
       for (size_t i = 2; i < elements.size(); ++i) part->request += elements[i];
       Count(BytesOf(*part));
     }
-    waiting_since_ms_ = 0;
+    waiting_since_ms_ = migrating_since_ms_ = 0;
     ++window_;
     if (part->kind == Part::Kind::kWait && (ends_waits_ || unblocked_)) return stream.Signal(Frame::kUnblock);
     listener_.OnBlocked(static_cast<int64_t>(NumberIn(protocol::RawText(elements[1]))));
+  }
+}
+
+// Other sessions have made its writes, so WAIT must cover all writes of all shards, as after a migration.
+void RequestQueue::OnDelegated(Part& part) {
+  part.has_several_slots = false;  // the delegate has counted it
+  if (!part.writes) return;
+  first_write_version_ = UINT64_MAX;
+  for (const auto& [id, link] : links_.all()) {
+    if (!link->owns_slots()) continue;
+    writes_may_be_lost_ |= !link->is_up();
+    if (!link->is_up()) continue;
+    ClientStream& stream = StreamTo(*link);
+    stream.has_written = true;
+    stream.confirmed.clear();
   }
 }
 
@@ -256,6 +341,7 @@ void RequestQueue::InvalidateLater(std::string keys) { Invalidate({added_, std::
 
 // The client gets the replies to steps only after the last one.
 bool RequestQueue::IsDue(const Invalidation& invalidation) const {
+  if (later_ != nullptr) return false;
   return empty() || (parts_.front().number > invalidation.after && parts_.front().kind != Part::Kind::kStep);
 }
 
@@ -279,6 +365,7 @@ void RequestQueue::OnReceived(ptrdiff_t buffered_bytes) {
 void RequestQueue::OnClosed(ClientStream& stream, Frame how) {
   if (how == Frame::kKill) return session_.link->CloseNow("another node has ended its session");
   const std::vector<ClientStream::Unanswered> lost = stream.TakeUnanswered();
+  assert(lost.size() <= in_flight_);
   const std::string& address = stream.link()->address;
   cluster::SlotSet written_later;
   for (auto entry = lost.rbegin(); entry != lost.rend(); ++entry) {
@@ -289,10 +376,11 @@ void RequestQueue::OnClosed(ClientStream& stream, Frame how) {
     if (!may_run_twice && entry->has_left && how != Frame::kGoodbye) {
       ++services_.stats.proxy_unknown_outcomes;
       if (part.slot >= 0) written_later.set(static_cast<size_t>(part.slot));
+      if (part.has_script || part.has_several_slots) written_later.set();
       Answer(part, fmt::format("-UNCOMMITTED The link to the shard at {} broke before it replied. The outcome is "
                                "unknown: the command may or may not have been executed\r\n",
                                address));
-    } else if (part.slot < 0 || written_later[static_cast<size_t>(part.slot)] || HasWaitedTooLong(nullptr)) {
+    } else if (part.slot < 0 || MayRead(part, written_later) || HasWaitedTooLong(nullptr)) {
       // A repeated read could show the client's later write.
       Fail(part, fmt::format("the shard at {} did not reply", address));
     } else {
@@ -304,8 +392,10 @@ void RequestQueue::OnClosed(ClientStream& stream, Frame how) {
   Count(-static_cast<ptrdiff_t>(stream.buffered_bytes()));
   // The caller may be a member function of the stream, so destroy it later.
   const auto place = std::ranges::find_if(streams_, [&](const auto& other) { return other.get() == &stream; });
+  assert(place != streams_.end());
   loop_.Post([ended = std::move(*place)] {});
   streams_.erase(place);
+  session_.overhead.Subtract(kStreamBytes);
   listener_.OnStreamLost(*stream.link());
   Advance();
 }
@@ -335,6 +425,7 @@ void RequestQueue::WriteReplies() {
       while (answered_ < count && parts_[answered_].answered) ++answered_;
       if (answered_ < count) return;
       FinishGroup();
+      if (later_ != nullptr && empty() && !closed_) ResumeLaterRequests();
     } else {
       session_.out.Append(parts_.front().reply);
       Count(-BytesOf(parts_.front()));
@@ -349,13 +440,14 @@ void RequestQueue::WriteReplies() {
     }
   }
   if (!empty()) return;
-  waiting_since_ms_ = 0;
+  waiting_since_ms_ = migrating_since_ms_ = 0;
   unblocked_.reset();
   if (when_empty_ && !closed_) SendToAll(*std::exchange(when_empty_, std::nullopt));
   if (then_ && !closed_) std::exchange(then_, nullptr)();
 }
 
 void RequestQueue::FinishGroup() {
+  assert(answered_ == groups_.front().parts && answered_ <= parts_.size());
   const Group group = std::move(groups_.front());
   groups_.pop_front();
   std::vector<Part> parts;
@@ -386,8 +478,8 @@ void RequestQueue::Advance() {
 // Replies that are not the next ones wait at their owners. Not so while the first command waits for them to return.
 [[gnu::noinline]] void RequestQueue::GrantCredit() {
   // A step holds locks, so it must not wait for a slow client.
-  if (closed_ || (session_.out.size() >= kUnreadBytesMax && (empty() || parts_.front().kind != Part::Kind::kStep)))
-    return;
+  const bool holds_locks = !empty() && parts_.front().kind == Part::Kind::kStep;
+  if (closed_ || (session_.out.size() >= kUnreadBytesMax && !holds_locks)) return;
   for (const auto& stream : streams_) {
     if (!stream->owes_credit()) continue;
     const Part* oldest = stream->oldest();
@@ -435,13 +527,33 @@ void RequestQueue::SetConfirmed(const OutboundLink& node, std::string_view condi
   }
 }
 
+// A large value may travel for longer than the lease of a lock. A node that is only slow transfers too little for this.
+void RequestQueue::RenewLocks() {
+  constexpr size_t kProgressBytes = 64 << 10;
+  if (empty()) return;
+  for (const auto& stream : streams_) transferred_bytes_ += stream->TakeTransferred();
+  if (parts_.front().kind != Part::Kind::kStep) transferred_bytes_ = 0;
+  if (transferred_bytes_ < kProgressBytes) return;
+  transferred_bytes_ = 0;
+  for (const auto& stream : streams_)
+    if (stream->link()->has_version_3()) stream->Signal(Frame::kRenew);
+}
+
+bool RequestQueue::IsOverdue(const ClientStream& stream) const {
+  const Part* part = stream.oldest();
+  if (!stream.is_open() || part == nullptr || stream.link()->is_local) return false;
+  if (part->is_impatient && loop_.now().mono_ms() - waiting_since_ms_ >= kPatienceMs) return true;
+  return part->silence_ms_max != 0 && stream.link()->is_up() && stream.link()->IsSilentFor(part->silence_ms_max);
+}
+
 void RequestQueue::Cron() {
+  RenewLocks();
   const bool is_overdue =
-      !empty() && parts_.front().is_impatient && loop_.now().mono_ms() - waiting_since_ms_ >= kPatienceMs;
+      !empty() && std::ranges::any_of(streams_, [this](const auto& stream) { return IsOverdue(*stream); });
   // If this node has stalled, the replies may be unread. So it gives up only in the next run.
   if (!std::exchange(was_overdue_, is_overdue) || !is_overdue) return;
   for (const auto& stream : std::vector(streams_)) {
-    if (!stream->is_open() || stream->oldest() == nullptr || stream->link()->is_local) continue;
+    if (!IsOverdue(*stream)) continue;
     stream->Close();
     OnClosed(*stream, Frame::kClose);
   }
@@ -452,6 +564,7 @@ void RequestQueue::Close() {
   for (const auto& stream : streams_) stream->Close();
   pause_.reset();
   parts_.clear();
+  later_.reset();
   invalidations_.clear();
   memory_.Set(0);
 }

@@ -6,6 +6,10 @@
 //   2. A redirected request travels alone.
 //   3. After a change of the slot map, nothing is sent until all requests in flight have returned.
 //
+// Requests for different shards run at the same time, with two exceptions (proxy-pipeline-order):
+//   4. A request that hands work to other clients waits for the earlier writes on other shards.
+//   5. No request overtakes one that may turn out to need other shards.
+//
 // A write is sent again only if it is known not to have run. Loop thread.
 #pragma once
 
@@ -37,6 +41,8 @@ class RequestQueue final : private ClientStream::Listener {
     // The only request in the queue waits for keys or replicas. 0: without a timeout.
     virtual void OnBlocked(int64_t timeout_ms) = 0;
     virtual void OnInvalidation(std::string_view keys, const OutboundLink* from) = 0;
+    // The queue is empty, and the parts that this adds take the place of the refused one.
+    virtual void OnNeedsShards(const Part& refused) = 0;
     // The client's watches and tracked keys on that node are gone.
     virtual void OnStreamLost(const OutboundLink& link) = 0;
   };
@@ -72,7 +78,7 @@ class RequestQueue final : private ClientStream::Listener {
   void InvalidateLater(std::string keys);
   void Unblock(WakeReason reason);
   std::optional<WakeReason> unblocked() const { return unblocked_; }  // until the queue is empty
-  bool was_repeated() const { return !empty() && parts_.front().attempts != 0; }
+  bool was_repeated() const { return !empty() && (parts_.front().attempts != 0 || later_ != nullptr); }
 
   // The nodes that have acknowledged a write of the client, and have not confirmed `condition` for it.
   struct Writes {
@@ -98,6 +104,10 @@ class RequestQueue final : private ClientStream::Listener {
     size_t parts;
     Finish finish;
   };
+  struct LaterRequests {
+    std::deque<Part> parts;
+    std::list<Group> groups;
+  };
   struct Invalidation {
     uint64_t after;  // the number of a part
     std::string keys;
@@ -107,11 +117,19 @@ class RequestQueue final : private ClientStream::Listener {
   void SendParts();
   // Returns false if the part must wait.
   bool Send(Part& part);
+  bool MustFollowOtherShards(const Part& part, const OutboundLink& link) const;
+  void MarkForShards(Part& part);
+  void OnDelegated(Part& part);
+  void RepeatAcrossShards();
+  void ResumeLaterRequests();
   ClientStream& StreamTo(OutboundLink& link);
   void OnRefusal(Part& part, Refusal refusal, std::string_view reply);
   // Counts the time from the first call. A `link` that has been down for long ends it at once.
   bool HasWaitedTooLong(const OutboundLink* link);
   void PauseAfter(Part& part);
+  void RenewLocks();
+  // Whether the client can do without the stream's next reply, and has waited long enough for it.
+  bool IsOverdue(const ClientStream& stream) const;
   void AddScript(Part& part);
   void Invalidate(Invalidation invalidation);
   bool IsDue(const Invalidation& invalidation) const;
@@ -138,19 +156,21 @@ class RequestQueue final : private ClientStream::Listener {
 
   std::deque<Part> parts_;
   std::list<Group> groups_;
+  std::unique_ptr<LaterRequests> later_;  // while the first request is repeated across shards
   std::list<Invalidation> invalidations_;
   protocol::ByteShare memory_;
-  size_t answered_ = 0;                     // so many parts of the first group have their replies
-  size_t next_ = 0;                         // the parts before this one are in flight or answered
-  uint64_t added_ = 0, last_answered_ = 0;  // numbers of parts
+  size_t answered_ = 0;  // so many parts of the first group have their replies
+  size_t next_ = 0;      // the parts before this one are in flight or answered
+  uint64_t added_ = 0, last_answered_ = 0, last_with_other_keys_ = 0;  // numbers of parts
 
   size_t in_flight_ = 0;
   size_t window_ = SIZE_MAX / 2;  // the limit of in_flight_; it starts anew after a refusal, as more may follow
   uint64_t map_version_ = 0;      // when the parts in flight were sent
   bool recovering_ = false;
   std::unique_ptr<EventLoop::Timer> pause_;
-  int64_t waiting_since_ms_ = 0;
-  bool was_overdue_ = false;  // in the last run of Cron
+  int64_t waiting_since_ms_ = 0, migrating_since_ms_ = 0;
+  size_t transferred_bytes_ = 0;  // by steps, since their locks were renewed
+  bool was_overdue_ = false;      // in the last run of Cron
   bool closed_ = false;
   bool ends_waits_ = false;  // of the first group
   std::optional<WakeReason> unblocked_;

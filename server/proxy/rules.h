@@ -1,5 +1,4 @@
-// What proxy-port does with each command: where it runs, how it splits, and how the replies merge. rules.cc has the
-// table. A command with keys needs no entry there unless it splits. A command without keys or an entry is refused.
+// Turns the Forwarding of each command's definition (rows/across_slots.h) into the function that carries it out.
 #pragma once
 
 #include <cstdint>
@@ -33,14 +32,9 @@ struct KeptRequest {
   const Request request;
 };
 
-// How a command splits into one piece for each slot. Each piece repeats the arguments before and after the keys.
-struct Splitting {
-  static constexpr size_t kRepeatedBytesMax = 4096;
-  bool Fits(Argv argv) const;
-
-  size_t step = 0;  // the arguments of each key, itself included; 0: the command does not split
-  size_t head = 1, tail = 0;
-};
+// Each piece of a command repeats some of its arguments. A command that would repeat more does not split.
+inline constexpr size_t kRepeatedBytesMax = 4096;
+bool CanSplit(Argv argv, const Splitting& splitting);
 
 struct Rule {
   // Where the command runs inside a transaction.
@@ -59,9 +53,6 @@ struct Rule {
   InTransaction in_transaction = InTransaction::kAfterwards;
   // It starts when the client's earlier commands have ended, and the later ones wait for it.
   bool alone = true;
-  Splitting splitting = {};
-  // Of the pieces, or of kAllShards. Null puts the elements of the replies into the order of the keys.
-  Merge merge = nullptr;
   const CommandRow* parent = nullptr;
 };
 
@@ -75,7 +66,6 @@ class Rules {
   }
   // Full names, for the test of the table.
   const std::vector<std::string>& commands_without_rule() const { return without_rule_; }
-  static std::vector<std::string_view> Names();
 
  private:
   std::unordered_map<const CommandRow*, Rule> rules_;

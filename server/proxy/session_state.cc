@@ -37,6 +37,16 @@ std::string EncodeState(const Session& client) {
   return directive;
 }
 
+void CopyState(const Session& from, Session& to) {
+  to.user = from.user;
+  to.peer = from.peer;
+  to.local = from.local;
+  to.name = from.name;
+  to.db = from.db;
+  to.reply.set_version(from.reply.version());
+  for (const auto& [letter, flag] : kFlagLetters) to.*flag = from.*flag;
+}
+
 bool ApplyState(Services& services, Argv state, Session& forwarded, std::string& user) {
   if (state.size() < kTrackingMode || NumberIn(state[kId]) == 0 || NumberIn(state[kDb]) > INT32_MAX) return false;
   const auto has = [state](char letter) { return state[kFlags].find(letter) != std::string_view::npos; };

@@ -15,4 +15,7 @@ std::string EncodeState(const Session& client);
 // Takes its arguments, and returns false if they are malformed. The user is not looked up, but named in `user`.
 bool ApplyState(Services& services, Argv state, Session& forwarded, std::string& user);
 
+// Without the ID and the tracking.
+void CopyState(const Session& from, Session& to);
+
 }  // namespace tessera::proxy

@@ -1,8 +1,9 @@
-// Changes of users, options, scripts and functions. One shard runs them as CLUSTER APPLY does.
+// Changes of users, options and functions. One shard runs them as CLUSTER APPLY does.
 //
-// Such a change takes several disk syncs on every node. Many programs load their scripts and functions whenever they
-// connect, so a load that would change nothing is answered without it.
+// Such a change takes several disk syncs on every node. Many programs load their functions whenever they connect, so a
+// load that would change nothing is answered without it. Scripts take the cheaper way of script_cache.h.
 #include <algorithm>
+#include <cassert>
 #include <utility>
 
 #include "protocol/ascii.h"
@@ -21,11 +22,36 @@ const std::string* SharedBody(Services& services, shared::Kind kind, std::string
   return shared::BodyOf(services.cluster->settings().state().entries, kind, name);
 }
 
+// Any node can share users and options, so they do not depend on a primary that may be slow. Functions need one.
+Part BeginPartForSetting(const Request& request) {
+  OutboundLinks& links = request.client.proxy().links();
+  links.Refresh();
+  OutboundLink* own = links.Find(request.client.services().cluster->core().self().view());
+  if (request.row.can_write() || own == nullptr || own->owns_slots()) return BeginPartForAnyShard(request);
+  Part part = BeginPart(request, -1);
+  part.node = own->shared_from_this();
+  return part;
+}
+
 void SendSetting(const Request& request, bool shares) {
-  Part part = BeginPartForAnyShard(request);
+  Part part = BeginPartForSetting(request);
   part.writes = true;
   if (shares) AppendDirective(part.request, Directive::kShare);
   SendWhole(request, std::move(part));
+}
+
+// Runs the command on this node, and calls `spread` if it succeeds. The reply waits until the other nodes have received
+// what that has sent.
+void ChangeScripts(const Request& request, const std::function<void()>& spread) {
+  Client& client = request.client;
+  assert(client.queue().empty());
+  client.queue().Add(Part());
+  const uint64_t errors = client.session().reply.error_count();
+  client.RunHereNow(request.row, request.argv);
+  if (client.session().reply.error_count() == errors) spread();
+  client.proxy().events().AfterSync([&client, alive = client.lifetime()] {
+    if (!alive.expired()) client.queue().EndHold();
+  });
 }
 
 }  // namespace
@@ -35,7 +61,8 @@ bool HasSharedLibrary(Services& services, std::string_view code) {
   const std::string name = FunctionLibraries::NameIn(code, &error);
   const std::string *own = services.scripts.functions().CodeOf(name),
                     *body = SharedBody(services, shared::kFunction, name);
-  return own != nullptr && body != nullptr && *own == *body && *body == FunctionLibraries::WithPlainName(code);
+  return own != nullptr && body != nullptr && *body == code &&
+         (*own == code || *own == FunctionLibraries::WithPlainName(code));
 }
 
 void ShareSetting(const Request& request) { SendSetting(request, true); }
@@ -54,7 +81,7 @@ void ShareOptions(const Request& request) {
     sets_masterauth |= option->name == "masterauth";
     if (option->name == "requirepass") password = argv[i + 1];
   }
-  // The nodes log in to each other with the same password.
+  // Otherwise a node that has a masterauth, or an older release, would not log in with the new password.
   if (password && !sets_masterauth && argv.size() % 2 == 0 &&
       (services.config.masteruser.empty() || services.config.masteruser == "default"))
     argv.insert(argv.end(), {"masterauth", *password});
@@ -62,14 +89,28 @@ void ShareOptions(const Request& request) {
   SendSetting({request.client, request.row, argv}, !is_shape);
 }
 
-// EVALSHA brings the script to a shard that has lost it.
 void ShareScript(const Request& request) {
-  Services& services = request.client.services();
+  Client& client = request.client;
+  Services& services = client.services();
+  ScriptCache& cache = client.proxy().script_cache();
   const std::string digest = Scripts::DigestOf(request.argv[2]);
-  if (SharedBody(services, shared::kScript, digest) == nullptr || !services.scripts.Has(digest) ||
-      services.scripts.running().active())
+  const bool is_new = !services.scripts.IsLoaded(digest);
+  // An older entry node does not request the scripts that it lacks.
+  if (!client.proxy().links().AllHaveVersion2() && (is_new || SharedBody(services, shared::kScript, digest) == nullptr))
     return ShareSetting(request);
-  request.client.RunHereNow(request.row, request.argv);
+  if (!is_new && !cache.is_spreading()) return client.RunHereNow(request.row, request.argv);
+  ChangeScripts(request, [&] {
+    if (is_new) cache.SpreadLoad(request.argv[2]);
+  });
+}
+
+void ShareScriptFlush(const Request& request) {
+  Proxy& proxy = request.client.proxy();
+  const bool has_stored_scripts =
+      std::ranges::any_of(proxy.services().cluster->settings().state().entries,
+                          [](const auto& entry) { return shared::IsOfKind(entry.first, shared::kScript); });
+  if (has_stored_scripts || !proxy.links().AllHaveVersion2()) return ShareSetting(request);
+  ChangeScripts(request, [&proxy] { proxy.script_cache().SpreadFlush(); });
 }
 
 // A command on the data port may have replaced the library on one shard, so all are asked.

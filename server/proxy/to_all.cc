@@ -4,6 +4,7 @@
 
 #include "cluster/base/slot.h"
 #include "protocol/ascii.h"
+#include "protocol/error_kind.h"
 #include "protocol/request_writer.h"
 #include "server/proxy/forwarding.h"
 #include "server/proxy/info_totals.h"
@@ -24,13 +25,24 @@ Part BeginPartForNode(const Request& request, std::shared_ptr<OutboundLink> node
   return part;
 }
 
-// This node comes first.
-std::vector<Part> BeginPartsForNodes(const Request& request, bool impatient) {
+// For Part::silence_ms_max. Only a report can do without a shard.
+uint16_t SilenceMsMax(const Request& request, const OutboundLink& link, bool is_report) {
+  constexpr uint16_t kIdleNodeMs = 100;
+  if (link.owns_slots()) return is_report ? kSilenceMsMax : 0;
+  const bool adds_little = !link.peer.has_clients && (is_report || request.row.group == Group::kConnection);
+  return adds_little ? kIdleNodeMs : kSilenceMsMax;
+}
+
+// This node comes first. A silent node still gets a command that has an effect.
+std::vector<Part> BeginPartsForNodes(const Request& request, bool is_report) {
   std::vector<Part> parts;
-  for (const auto& [id, link] : CurrentLinks(request).all())
-    if (link->is_up() || link->is_local)
-      parts.insert(link->is_local ? parts.begin() : parts.end(), BeginPartForNode(request, link))->is_impatient =
-          impatient;
+  for (const auto& [id, link] : CurrentLinks(request).all()) {
+    const uint16_t silence_ms_max = SilenceMsMax(request, *link, is_report);
+    if (!link->is_local && (!link->is_up() || (is_report && link->IsSilentFor(silence_ms_max)))) continue;
+    Part& part = *parts.insert(link->is_local ? parts.begin() : parts.end(), BeginPartForNode(request, link));
+    part.is_impatient = is_report;
+    part.silence_ms_max = silence_ms_max;
+  }
   return parts;
 }
 
@@ -49,10 +61,14 @@ std::span<Part> WithoutMissingNodes(std::span<Part> parts) {
   return end == parts.begin() ? parts : std::span<Part>(parts.begin(), end);
 }
 
-Finish Merging(const Request& request, Merge merge) {
+Finish FinishBy(const Request& request, Merge merge) {
   return [kept = std::make_shared<KeptRequest>(request), merge](std::span<Part> parts) {
     MergeParts(kept->request.client.session(), merge, kept->views, WithoutMissingNodes(parts));
   };
+}
+
+void MergeShards(const Request& request, Merge merge) {
+  SendToEach(request, BeginPartsForShards(request), FinishBy(request, merge));
 }
 
 bool IsPrimary(const Request& request, const OutboundLink& link) {
@@ -69,6 +85,17 @@ bool Satisfies(std::string_view reply, Argv command) {
   return true;
 }
 
+// A shard executes its part only if it has exactly the slots that this node expects.
+std::vector<Part> BeginPartsForSettledShards(const Request& request) {
+  std::vector<Part> parts = BeginPartsForShards(request);
+  for (Part& part : parts)
+    if (const OutboundLink* owner = CurrentLinks(request).OwnerOf(part.slot))
+      AppendDirective(part.request, Directive::kSlots, {DigestOfSlots(owner->slots)});
+  return parts;
+}
+
+bool WasSettled(const Part& part) { return protocol::RawText(part.reply) != kOtherSlotsError; }
+
 // A key may move from a primary that is not flushed yet to one that is. The second round deletes it there.
 void FlushWhileSlotsMove(const std::shared_ptr<KeptRequest>& kept, int rounds) {
   const Request& request = kept->request;
@@ -78,7 +105,11 @@ void FlushWhileSlotsMove(const std::shared_ptr<KeptRequest>& kept, int rounds) {
   SendToEach(request, std::move(parts), [kept, rounds](std::span<Part> answered) {
     Session& session = kept->request.client.session();
     if (ReplyIfPartFailed(session, WithoutMissingNodes(answered))) return;
-    rounds == 1 ? session.reply.Ok() : FlushWhileSlotsMove(kept, rounds - 1);
+    if (rounds == 1) {
+      session.reply.Ok();
+    } else {
+      FlushWhileSlotsMove(kept, rounds - 1);
+    }
   });
 }
 
@@ -92,12 +123,11 @@ std::vector<Part> BeginPartsForShards(const Request& request) {
   return parts;
 }
 
-void ToShards(const Request& request, Merge merge) {
-  SendToEach(request, BeginPartsForShards(request), Merging(request, merge));
-}
+void ToShards(const Request& request) { MergeShards(request, MergeFor(request.row.across.merging)); }
 
-void ToNodes(const Request& request, Merge merge, bool impatient) {
-  SendToEach(request, BeginPartsForNodes(request, impatient), Merging(request, merge));
+void ToNodes(const Request& request) {
+  const bool is_report = request.row.is_forwarded_as(Forwarding::kPromptNodes);
+  SendToEach(request, BeginPartsForNodes(request, is_report), FinishBy(request, MergeFor(request.row.across.merging)));
 }
 
 void ReadCommandLog(const Request& request) {
@@ -112,27 +142,41 @@ void ReadCommandLog(const Request& request) {
                                                                               : config.slowlog_max_len;
         const std::vector<std::string_view> all = RepliesOf(parts);
         const Replies replies = {kept->views, all, client.session().out, client.session().reply};
-        kept->request.row.name == "len" ? CountLogEntries(replies, most) : NewestLogEntries(replies, most);
+        if (kept->request.row.across.merging == Merging::kSum) return CountLogEntries(replies, most);
+        NewestLogEntries(replies, most);
       });
 }
 
+// One shard can ask the others, and covers each key once while slots move. But it needs several times the memory of the
+// reply. So this node joins long lists itself if it can.
+void ReadAllKeys(const Request& request) {
+  const bool is_list = request.row.across.merging == Merging::kJoinAggregates;
+  if (!is_list || !CurrentLinks(request).AllHaveVersion2()) return ToAnyShard(request);
+  SendToEach(request, BeginPartsForSettledShards(request),
+             [kept = std::make_shared<KeptRequest>(request)](std::span<Part> answered) {
+               if (!std::ranges::all_of(answered, WasSettled)) return ToAnyShard(kept->request);
+               MergeParts(kept->request.client.session(), JoinAggregates, {}, answered);
+             });
+}
+
 void FlushShards(const Request& request) {
-  std::vector<Part> parts = BeginPartsForShards(request);
-  for (Part& part : parts)
-    if (const OutboundLink* owner = CurrentLinks(request).OwnerOf(part.slot))
-      AppendDirective(part.request, Directive::kSlots, {DigestOfSlots(owner->slots)});
+  std::vector<Part> parts = BeginPartsForSettledShards(request);
   SendToEach(request, std::move(parts), [kept = std::make_shared<KeptRequest>(request)](std::span<Part> answered) {
     Session& session = kept->request.client.session();
-    const auto has_run = [](const Part& part) { return protocol::RawText(part.reply) != kOtherSlotsError; };
-    const auto end = std::stable_partition(answered.begin(), answered.end(), has_run);
+    const auto end = std::stable_partition(answered.begin(), answered.end(), WasSettled);
     if (ReplyIfPartFailed(session, std::span<Part>(answered.begin(), end))) return;
-    end == answered.end() ? session.reply.Ok() : FlushWhileSlotsMove(kept, 2);
+    if (end == answered.end()) {
+      session.reply.Ok();
+    } else {
+      FlushWhileSlotsMove(kept, 2);
+    }
   });
 }
 
 void WaitForShards(const Request& request) {
   CurrentLinks(request);
   const Argv counts = request.argv.subspan(1, request.argv.size() - 2);
+  const std::string_view none = counts.size() == 1 ? ":0\r\n" : "*2\r\n:0\r\n:0\r\n";
   std::string condition;
   protocol::AppendCommand(counts, &condition);
   const RequestQueue::Writes writes = request.client.queue().WritesWithout(condition);
@@ -150,11 +194,10 @@ void WaitForShards(const Request& request) {
   }
   SendToEach(
       request, std::move(parts),
-      [kept = std::make_shared<KeptRequest>(request), condition, writes, may_be_lost](std::span<Part> answered) {
+      [kept = std::make_shared<KeptRequest>(request), condition, writes, may_be_lost, none](std::span<Part> answered) {
         Client& client = kept->request.client;
-        const std::string_view none = kept->request.row.name == "wait" ? ":0\r\n" : "*2\r\n:0\r\n:0\r\n";
         for (Part& part : answered) {
-          const bool is_replica = part.reply.find("with replica instances") != std::string::npos;
+          const bool is_replica = IsErrorOf(part.reply, ErrorKind::kWaitOnReplica);
           const bool is_doubtful = may_be_lost || (!writes.nodes.empty() && part.attempts != 0);
           if (part.refused || is_replica || (is_doubtful && !protocol::IsRawError(part.reply))) part.reply = none;
         }
@@ -185,8 +228,8 @@ void ForwardDebug(const Request& request) {
   if (IsAmong(name,
               "loadaof pause-cron populate quicklist-packed-threshold reload set-active-expire "
               "set-skip-checksum-validation"))
-    return ToShards(request, AllSucceed);
-  if (name == "digest") return ToShards(request, CombineDigests);
+    return MergeShards(request, AllSucceed);
+  if (name == "digest") return MergeShards(request, CombineDigests);
   if (name == "replicate")
     return request.client.Refuse(request.row, "ERR This subcommand of DEBUG is not available on proxy-port");
   if (!IsAmong(name, "digest-value htstats-key object sdslen") || request.argv.size() < 3)
@@ -194,7 +237,7 @@ void ForwardDebug(const Request& request) {
   const int slot = cluster::SlotOf(request.argv[2]);
   for (const std::string_view key : request.argv.subspan(2))
     if (name == "digest-value" && cluster::SlotOf(key) != slot) return RefuseCrossSlot(request);
-  SendToEach(request, {BeginKeylessPart(request, slot)}, Merging(request, AllSucceed));
+  SendToEach(request, {BeginKeylessPart(request, slot)}, FinishBy(request, AllSucceed));
 }
 
 }  // namespace tessera::proxy

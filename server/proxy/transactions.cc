@@ -1,6 +1,6 @@
 // WATCH and EXEC. The entry node queues the commands, and sends them to their shard in one request. cross_slot/
-// executes a transaction with keys of several slots. When the shards have replied, the remaining commands follow one by
-// one: those about the connection, such as CLIENT SETNAME, and those for all nodes, such as INFO.
+// executes a transaction with keys of several shards. When the shards have replied, the remaining commands follow one
+// by one: those about the connection, such as CLIENT SETNAME, and those for all nodes, such as INFO.
 #include <algorithm>
 
 #include "protocol/ascii.h"
@@ -10,6 +10,7 @@
 #include "server/execution/execution_unit.h"
 #include "server/proxy/cross_slot/cross_slot.h"
 #include "server/proxy/forwarding.h"
+#include "server/proxy/one_shard.h"
 #include "server/proxy/proxy.h"
 #include "server/proxy/session_state.h"
 #include "server/scripting/scripts.h"
@@ -49,7 +50,7 @@ std::optional<int> SlotOfTransaction(const Request& exec) {
   bool changes_functions = false;
   for (const QueuedCommand& command : client.session().transaction.commands) {
     // It would call the old function.
-    if (changes_functions && command.row->name.starts_with("fcall")) {
+    if (changes_functions && command.row->is_forwarded_as(Forwarding::kFunction)) {
       client.Refuse(exec.row, "ERR A transaction on proxy-port cannot call a function after it has changed one");
       return std::nullopt;
     }
@@ -65,6 +66,23 @@ std::optional<int> SlotOfTransaction(const Request& exec) {
   return std::nullopt;
 }
 
+// For a transaction with keys of several slots. Returns kSeveralSlots if it cannot run in place.
+int SlotOfOnlyShard(const Request& exec, std::span<const Step> steps) {
+  OneShard shard(exec.client.proxy());
+  shard.AddKeys(exec.row, exec.argv);
+  for (const auto& [command, place] : steps) {
+    if (place == Place::kAllShards && !HasOneShard(exec.client)) return kSeveralSlots;
+    if (place == Place::kShard) shard.AddKeys(*command.row, ViewsOf(command));
+  }
+  if (const auto& watch = exec.client.watch()) {
+    for (const auto& [slot, place] : watch->slots) {
+      shard.AddSlot(static_cast<cluster::Slot>(slot));
+      if (place.asking || place.node.get() != shard.node()) return kSeveralSlots;
+    }
+  }
+  return shard.node() != nullptr ? shard.Conclude() : kSeveralSlots;
+}
+
 std::vector<Step> PlaceCommands(Client& client, std::vector<QueuedCommand> commands, bool has_one_slot) {
   std::vector<Step> steps;
   steps.reserve(commands.size());
@@ -75,10 +93,11 @@ std::vector<Step> PlaceCommands(Client& client, std::vector<QueuedCommand> comma
       place = has_one_slot && HasOneShard(client) ? Place::kShard : Place::kAfterwards;
     } else if (place == Place::kAfterwards) {
       const auto& argv = command.argv;
-      if (has_one_slot && command.row->name == "debug" && protocol::EqualsIgnoreCase(argv[1], "sleep"))
+      if (has_one_slot && command.row->is_forwarded_as(Forwarding::kDebug) &&
+          protocol::EqualsIgnoreCase(argv[1], "sleep"))
         place = Place::kEither;
       // A later EVALSHA of the transaction needs the script.
-      if (client.proxy().rules().Of(*command.row).forward == ShareScript) client.services().scripts.Remember(argv[2]);
+      if (command.row->is_forwarded_as(Forwarding::kSharedScript)) client.services().scripts.Remember(argv[2]);
     }
     steps.push_back({std::move(command), place});
   }
@@ -88,7 +107,7 @@ std::vector<Step> PlaceCommands(Client& client, std::vector<QueuedCommand> comma
 void AppendCommands(Client& client, std::span<const Step> steps, Part& part) {
   Scripts& scripts = client.services().scripts;
   const auto uses_fieldset = [&](const Step& step) {
-    return client.proxy().rules().Of(*step.command.row).forward == ToOwnerWithFieldset;
+    return step.command.row->is_forwarded_as(Forwarding::kWithFieldset);
   };
   if (client.session().fieldsets != nullptr || std::ranges::any_of(steps, uses_fieldset))
     AppendFieldsets(client.session(), std::nullopt, part.request);
@@ -98,13 +117,14 @@ void AppendCommands(Client& client, std::span<const Step> steps, Part& part) {
     if (!RunsOnShard(place)) continue;
     const CommandRow& row = *command.row;
     part.writes |= row.can_write();
+    part.has_script |= row.is_script();
     if (row.group == Group::kScripting && part.has_keys)
       AppendDirective(part.request, Directive::kSettled, {std::to_string(part.slot)});
-    if (row.name.starts_with("evalsha")) {
+    if (row.is_forwarded_as(Forwarding::kScriptDigest)) {
       const std::string* code = scripts.CodeOf(command.argv[1]);
       if (code != nullptr && sent_scripts.insert(code).second)
         AppendDirective(part.request, Directive::kScript, {*code});
-    } else if (row.name.starts_with("eval")) {
+    } else if (row.is_forwarded_as(Forwarding::kScriptCode)) {
       scripts.Remember(command.argv[1]);
     }
     AppendDirective(part.request, Directive::kQueue, ViewsOf(command));
@@ -252,8 +272,15 @@ void ForwardExec(const Request& request) {
   }
 
   std::vector<Step> steps = PlaceCommands(client, std::exchange(transaction, {}).commands, *slot != kSeveralSlots);
-  if (*slot == kSeveralSlots) return ExecAcrossSlots(request, std::move(steps));
-  Part part = *slot == kNoKeys ? BeginKeylessPart(request, 0) : BeginPart(request, *slot);
+  const int target = *slot == kSeveralSlots ? SlotOfOnlyShard(request, steps) : *slot;
+  // An attempt that is undone would break the watches of other clients.
+  const auto expects_other_shards = [&](const Step& step) {
+    return step.command.row->is_script() && client.proxy().script_history().ExpectsOtherShards(ViewsOf(step.command));
+  };
+  if (target == kSeveralSlots || std::ranges::any_of(steps, expects_other_shards))
+    return ExecAcrossSlots(request, std::move(steps));
+  Part part = target == kNoKeys ? BeginKeylessPart(request, 0) : BeginPart(request, target);
+  part.has_several_slots = *slot == kSeveralSlots;
   AppendCommands(client, steps, part);
   protocol::AppendCommand(request.argv, &part.request);
   if (!alone) return client.queue().Add(std::move(part));
@@ -266,6 +293,8 @@ void ForwardExec(const Request& request) {
   parts.push_back(std::move(part));
   client.queue().Add(std::move(parts), [&client, reply = std::make_shared<ExecReply>(client, std::move(steps))](
                                            std::span<Part> answered) {
+    if (answered[0].needs_shards)
+      return cross_slot::Repeat(client, answered[0], [reply](std::string_view replies) { reply->Begin(replies); });
     // The watched keys are on another node now, and may have changed there.
     const bool has_moved = answered[0].slot < 0 && answered[0].refused;
     reply->Begin(has_moved ? protocol::RawNullArray(client.session().reply.version()) : answered[0].reply);

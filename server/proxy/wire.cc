@@ -4,7 +4,10 @@
 #include <utility>
 
 #include "protocol/ascii.h"
+#include "protocol/error_kind.h"
 #include "protocol/request_writer.h"
+#include "server/clients/held_requests.h"
+#include "server/execution/route.h"
 #include "server/replication/copy/target_state.h"
 #include "server/shards/wire.h"
 #include "server/store/hash.h"
@@ -31,6 +34,15 @@ std::string EncodePush(Argv words) {
   return push;
 }
 
+std::string PeerState::Encode() const {
+  return EncodePush({"state", has_clients ? "1" : "0", std::to_string(publishing), std::to_string(imported_keys),
+                     std::to_string(missing_shards)});
+}
+
+PeerState PeerState::Parse(Argv numbers) {
+  return {numbers[0] != "0", NumberIn(numbers[1]), NumberIn(numbers[2]), NumberIn(numbers[3])};
+}
+
 std::string DigestOfSlots(const cluster::SlotSet& slots) {
   return std::to_string(store::HashKey(shards::EncodeSlots(slots), 0));
 }
@@ -46,19 +58,28 @@ bool IsAmong(std::string_view word, std::string_view words) {
 }
 
 Refusal RefusalIn(std::string_view error) {
-  using enum Refusal;
-  constexpr std::pair<std::string_view, Refusal> kCodes[] = {{"MOVED", kMoved},          {"ASK", kAsk},
-                                                             {"TRYAGAIN", kTryAgain},    {"CLUSTERDOWN", kUnavailable},
-                                                             {"LOADING", kUnavailable},  {"MASTERDOWN", kUnavailable},
-                                                             {"READONLY", kUnavailable}, {"NOSCRIPT", kNoScript},
-                                                             {kSkippedError, kSkipped}};
-  if (error.starts_with(copy::kReadOnlyError)) return kNone;  // no other node would accept the write
-  // The primary has become a replica.
-  if (error.starts_with("UNBLOCKED force")) return kUnavailable;
-  const std::string_view code = error.substr(0, error.find(' '));
-  for (const auto& [known, refusal] : kCodes)
-    if (code == known) return refusal;
-  return kNone;
+  if (error == kSkippedError) return Refusal::kSkipped;
+  if (error == kCrossShardError) return Refusal::kCrossShard;
+  if (IsOverdueError(error)) return Refusal::kOverdue;
+  switch (KindOfError(error)) {
+    case ErrorKind::kMoved:
+      return Refusal::kMoved;
+    case ErrorKind::kAsk:
+      return Refusal::kAsk;
+    case ErrorKind::kTryAgain:
+      return Refusal::kTryAgain;
+    case ErrorKind::kNoScript:
+      return Refusal::kNoScript;
+    case ErrorKind::kClusterDown:
+    case ErrorKind::kLoading:
+    case ErrorKind::kMasterDown:
+    case ErrorKind::kRoleChanged:
+      return Refusal::kUnavailable;
+    case ErrorKind::kReadOnly:  // no node of a read-only copy would accept the write
+      return error.starts_with(copy::kReadOnlyError) ? Refusal::kNone : Refusal::kUnavailable;
+    default:
+      return Refusal::kNone;
+  }
 }
 
 }  // namespace tessera::proxy

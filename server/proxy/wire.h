@@ -5,14 +5,19 @@
 //
 //   invalidate keys                for client-side caching
 //   blocked milliseconds argv...   the request waits, for this long or for ever (0); argv continues it on another node
+//   delegated 1                    the script may write to any shard
 //   message|smessage channel text  a keyspace event, or a message to a shard channel
 //   missed                         published messages may not have reached the entry node
 //   synced number                  the answer to kSync
+//   script flush code loaded       an answer to kFindScripts; `loaded` is 1 if it has come by SCRIPT LOAD
+//   receipts                       the entry node should send kReceipt from now on; version 1 ignores it
+//   state numbers...               version 3: a PeerState; the first one precedes the first `synced`
 //   gone client receiver           the receiver of kInvalidate does not exist
 //
 // Nodes of different versions use this during a rolling upgrade. A change needs a new kForwardingVersion.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <initializer_list>
@@ -31,26 +36,30 @@ namespace tessera::proxy {
 using Argv = std::span<const std::string_view>;
 
 enum class Directive : char {
-  kState = 's',     // the client's user, database and so on (session_state.h)
-  kResume = 'r',    // stop skipping requests (forwarded_session.h)
-  kQueue = 'q',     // argv...: opens a transaction, and adds the command if there is one
-  kUnwatch = 'u',   // as UNWATCH
-  kScript = 'l',    // code: adds it to the script cache
-  kFieldset = 'f',  // name fields...: as HIMPORT PREPARE; without arguments, as HIMPORT DISCARDALL
-  kWroteAll = 'w',  // WAIT counts all writes so far as this client's
-  kAbandon = 'b',   // the entry node no longer drives the session's transaction across slots, or ends its pause
-  kForget = 'g',    // all shards have committed that transaction
+  kState = 's',       // the client's user, database and so on (session_state.h)
+  kResume = 'r',      // stop skipping requests (forwarded_session.h)
+  kQueue = 'q',       // argv...: opens a transaction, and adds the command if there is one
+  kUnwatch = 'u',     // as UNWATCH
+  kScript = 'l',      // code: adds it to the script cache
+  kFieldset = 'f',    // name fields...: as HIMPORT PREPARE; without arguments, as HIMPORT DISCARDALL
+  kWroteAll = 'w',    // WAIT counts all writes so far as this client's
+  kAbandon = 'b',     // the entry node no longer drives the session's transaction across slots, or ends its pause
+  kForget = 'g',      // all shards have committed that transaction
+  kSpansSlots = 'v',  // version 2: see Session::spans_slots
   // These apply to the next request.
   kAsking = 'a',
   kCaching = 'c',
-  kRepeated = 'p',   // another node gets it too, and shows it to MONITOR and as a blocked client
-  kShare = 'h',      // run it as CLUSTER APPLY does
-  kCached = 'n',     // reply NOSCRIPT, without running it, unless its script is in the cache
-  kOwner = 'o',      // slot: redirect it unless this node owns the slot
-  kSettled = 'e',    // slot: reply TRYAGAIN while the slot migrates key by key
-  kUnsettled = 'x',  // ignore kSettled
-  kSlots = 'd',      // digest: reply OTHERSLOTS unless this node has exactly these slots, and none migrates
-  kLock = 'k',       // id r|w slots: it waits until this transaction across slots has locked them
+  kRepeated = 'p',    // another node gets it too, and shows it to MONITOR and as a blocked client
+  kShare = 'h',       // run it as CLUSTER APPLY does
+  kCached = 'n',      // reply NOSCRIPT, without running it, unless its script is in the cache
+  kOwner = 'o',       // slot: redirect it unless this node owns the slot
+  kSettled = 'e',     // slot: reply TRYAGAIN while the slot migrates key by key
+  kUnsettled = 'x',   // ignore kSettled
+  kSlots = 'd',       // digest: reply OTHERSLOTS unless this node has exactly these slots, and none migrates
+  kLock = 'k',        // id r|w slots [route]: it waits until this transaction has locked them; version 3 has the route
+  kTryLock = 't',     // version 2: the same, but it is refused instead of waiting
+  kExtendLock = 'T',  // version 2: as kTryLock, for further slots of a lock that is held
+  kDelegate = 'G',    // version 2: this node may run the script across shards (delegate.h)
   // These are questions (AppendQuestion). The next request is not executed, but gets the answer.
   kIsFull = 'F',      // whether it refuses commands because of maxmemory
   kHasLibrary = 'L',  // code: whether that library is shared, and in effect
@@ -59,6 +68,12 @@ enum class Directive : char {
   kMonitor = 'M',      // 0 or 1
   kSync = 'Y',         // number
   kInvalidate = 'I',   // client receiver keys: for CLIENT TRACKING REDIRECT to a client of the owner
+  kReceipt = 'R',      // on-bus pushed (receipts.h)
+  // Since version 2. `flush` is the number of the sender's latest SCRIPT FLUSH (script_cache.h).
+  kFirstFlush = 'H',   // flush: the two processes have had no link before
+  kLatestFlush = 'X',  // flush
+  kLoadScript = 'C',   // flush code
+  kFindScripts = 'D',  // flush digests...
 };
 
 void AppendDirective(std::string& out, Directive directive, Argv arguments = {});
@@ -80,12 +95,45 @@ uint64_t NumberIn(std::string_view text);
 // `words` are separated by blanks.
 bool IsAmong(std::string_view word, std::string_view words);
 
+// How long a request waits for a node that it can do without.
+inline int64_t PatienceMs(int64_t node_timeout_ms) { return std::max<int64_t>(1000, node_timeout_ms / 15); }
+
+// A node that has not answered a probe for so long does not count as reachable.
+inline constexpr int64_t kSilenceMsMax = 2000;
+
+// What a node reports of itself to the entry nodes (link_monitor.h). The defaults stand for an older node.
+struct PeerState {
+  static constexpr uint64_t kUnknown = UINT32_MAX;
+
+  std::string Encode() const;
+  static PeerState Parse(Argv numbers);
+  bool is_publishing() const { return publishing % 2 == 1; }
+  bool operator==(const PeerState&) const = default;
+
+  bool has_clients = true;             // on proxy-port
+  uint64_t publishing = 0;             // it grows when the node begins to publish, and when it has stopped
+  uint64_t imported_keys = 0;          // by MIGRATE
+  uint64_t missing_shards = kUnknown;  // that its proxy-port does not reach
+};
+
 // The most that a node buffers for one stream or client, whatever client-output-buffer-limit allows.
 inline size_t BufferLimit(int64_t proto_max_bulk_len) { return (512 << 20) + static_cast<size_t>(proto_max_bulk_len); }
 
 // Why the owner has not executed a request that may succeed later, or on another node.
-enum class Refusal : uint8_t { kNone, kSkipped, kMoved, kAsk, kTryAgain, kUnavailable, kNoScript };
+enum class Refusal : uint8_t {
+  kNone,
+  kSkipped,
+  kMoved,
+  kAsk,
+  kTryAgain,
+  kUnavailable,
+  kNoScript,
+  kCrossShard,
+  kOverdue
+};
 Refusal RefusalIn(std::string_view error);
+// Without its code.
+inline std::string_view ReasonIn(std::string_view error) { return error.substr(error.find(' ') + 1); }
 inline constexpr std::string_view kSkippedError = "SKIPPED", kOtherSlotsError = "OTHERSLOTS";
 // Precedes the reply of a script that has run, and whose error only looks like a refusal.
 inline constexpr std::string_view kFinalMark = "@";

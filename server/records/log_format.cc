@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <chrono>
+#include <cstdlib>
 #include <ctime>
 #include <iterator>
 
@@ -16,11 +17,18 @@ constexpr std::string_view kLevelName[] = {"debug", "verbose", "notice", "warnin
 
 std::string_view RoleName(char role) { return role == 'S' ? "replica" : "primary"; }
 
-std::string LegacyDate(int64_t unix_ms) {
+std::string LegacyDate(int64_t unix_ms, config::LogTimestamp format) {
+  if (format == config::LogTimestamp::kMilliseconds) return std::to_string(unix_ms);
   const auto seconds = static_cast<std::time_t>(unix_ms / 1000);
   std::tm local{};
   localtime_r(&seconds, &local);
   char date[32];
+  if (format == config::LogTimestamp::kIso8601) {
+    std::strftime(date, sizeof date, "%Y-%m-%dT%H:%M:%S", &local);
+    const int64_t zone_minutes = std::abs(local.tm_gmtoff) / 60;
+    return fmt::format("{}.{:03}{}{:02}:{:02}", date, unix_ms % 1000, local.tm_gmtoff < 0 ? '-' : '+',
+                       zone_minutes / 60, zone_minutes % 60);
+  }
   std::strftime(date, sizeof date, "%d %b %Y %H:%M:%S", &local);
   return fmt::format("{}.{:03d}", date, unix_ms % 1000);
 }
@@ -33,6 +41,11 @@ void AppendIsoDate(LineBuffer& out, int64_t unix_ms) {
   fmt::format_to(std::back_inserter(out), "{:04}-{:02}-{:02}T{:02}:{:02}:{:02}.{:03}Z", static_cast<int>(date.year()),
                  static_cast<unsigned>(date.month()), static_cast<unsigned>(date.day()), time.hours().count(),
                  time.minutes().count(), time.seconds().count(), time.subseconds().count());
+}
+
+void AppendTimestamp(LineBuffer& out, const Line& line) {
+  if (line.timestamp != config::LogTimestamp::kMilliseconds) return AppendIsoDate(out, line.unix_ms);
+  fmt::format_to(std::back_inserter(out), "{}", line.unix_ms);
 }
 
 void Append(LineBuffer& out, std::string_view text) { out.append(text.data(), text.data() + text.size()); }
@@ -107,20 +120,20 @@ void AppendFormatted(LineBuffer& out, config::LogFormat format, const Line& line
   switch (format) {
     case config::LogFormat::kLogfmt:
       fmt::format_to(end, "pid={} role={} timestamp=\"", line.pid, RoleName(line.role));
-      AppendIsoDate(out, line.unix_ms);
+      AppendTimestamp(out, line);
       fmt::format_to(end, "\" level={} message=\"", level);
       AppendEscaped(out, line.text);
       return out.push_back('"');
     case config::LogFormat::kJson:
       fmt::format_to(end, R"({{"pid":{},"role":"{}","timestamp":")", line.pid, RoleName(line.role));
-      AppendIsoDate(out, line.unix_ms);
+      AppendTimestamp(out, line);
       fmt::format_to(end, R"(","level":"{}","message":")", level);
       AppendEscaped(out, line.text);
       return Append(out, "\"}");
     case config::LogFormat::kLegacy:
       break;
   }
-  fmt::format_to(end, "{}:{} {} {} ", line.pid, line.role, LegacyDate(line.unix_ms),
+  fmt::format_to(end, "{}:{} {} {} ", line.pid, line.role, LegacyDate(line.unix_ms, line.timestamp),
                  kMark[static_cast<int>(line.level)]);
   AppendControlsEscaped(out, line.text);
 }

@@ -2,7 +2,7 @@
 //   legacy   Redis's layout: pid:role date mark text
 //   logfmt   pid=1 role=primary timestamp="..." level=notice message="..."   the names of Valkey 8.1
 //   json     an object with the same names, one per line
-// The last two have the time as UTC in ISO 8601 with milliseconds. Text is escaped so that a line is a line and, in
+// By default, the last two have the time as UTC in ISO 8601. Text is escaped so that a line is a line and, in
 // JSON, valid UTF-8 whatever a client put into a name.
 #pragma once
 
@@ -23,6 +23,7 @@ struct Line {
   int64_t unix_ms;
   Level level;
   std::string_view text;
+  config::LogTimestamp timestamp = config::LogTimestamp::kLegacy;
 };
 
 // Without the line's end.

@@ -21,9 +21,13 @@ class SlowLog {
     int64_t unix_s;
     int64_t added_unix_us;          // for merging the logs of several nodes
     int64_t amount;                 // microseconds, or bytes
-    std::vector<std::string> argv;  // shortened to 32 arguments of 128 bytes as Redis shows them
+    std::vector<std::string> argv;  // shortened to the EntryLimits
     std::string peer, client_name;
   };
+  struct EntryLimits {
+    size_t arguments = 32, argument_bytes = 128;
+  };
+  void set_entry_limits(EntryLimits limits) { limits_ = limits; }
   void Add(Kind kind, std::span<const std::string_view> argv, int64_t unix_s, int64_t amount, std::string_view peer,
            std::string_view client_name, SecretArguments secrets, int64_t max_len);
   void Clear(Kind kind) { Of(kind).entries.clear(); }
@@ -39,6 +43,7 @@ class SlowLog {
   };
   Log& Of(Kind kind) { return logs_[static_cast<size_t>(kind)]; }
   Log logs_[3];
+  EntryLimits limits_;
 };
 
 }  // namespace tessera

@@ -67,7 +67,8 @@ struct Stats {
   int64_t io_threads_used_us = 0;  // when there was last enough to do for them
   uint64_t eventloop_cycles = 0, eventloop_duration_us = 0, eventloop_commands_us = 0;
   uint64_t proxy_forwarded = 0, proxy_retried = 0, proxy_timed_out = 0, proxy_unknown_outcomes = 0;  // requests
-  uint64_t proxy_unreachable_shards = 0;
+  uint64_t proxy_unreachable_shards = 0, proxy_waiting_clients = 0;
+  std::string proxy_cut_off_reason;  // empty unless another entry node reaches more shards
   uint64_t cross_slot_commands = 0, cross_shard_commands = 0, cross_slot_copied_bytes = 0;  // on their entry node
   uint64_t cross_shard_recoveries = 0;
   uint64_t rdb_saves = 0, aof_rewrites = 0;  // that succeeded
@@ -98,6 +99,7 @@ struct Stats {
     Stats fresh;
     fresh.started_unix_ms = started_unix_ms;
     fresh.started_us = started_us;
+    fresh.proxy_cut_off_reason = proxy_cut_off_reason;
     fresh.dirty = dirty;
     fresh.peak_memory = peak_memory;
     *this = std::move(fresh);

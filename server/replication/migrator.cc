@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "persistence/rdb/dump.h"
+#include "protocol/error_kind.h"
 #include "protocol/request_writer.h"
 #include "protocol/resp_reply.h"
 #include "server/clients/blocking.h"
@@ -55,30 +56,18 @@ Migrator::Migrator(EventLoop& loop, Services& services)
 
 Migrator::~Migrator() = default;
 
-[[gnu::noinline]] bool Migrator::Concerns(const Session& session, const CommandRow& row,
-                                          std::span<const std::string_view> argv) {
-  if (session.kind != SessionKind::kNormal) return false;
-  if (row.has(kEndsTransaction)) {
-    std::vector<std::string_view> words;
-    const auto concerns = [&](const QueuedCommand& command) {
-      words.assign(command.argv.begin(), command.argv.end());
-      return Concerns(session, *command.row, words);
-    };
-    if (std::ranges::any_of(session.transaction.commands, concerns)) return true;
+std::optional<Obstacle> Migrator::ObstacleTo(const Footprint& footprint) const {
+  if (under_way_.empty()) return std::nullopt;
+  if (footprint.may_write_any_key()) return Obstacle{Obstacle::Reason::kMigrate};
+  for (const Footprint::Key& key : footprint.keys) {
+    if (key.kind != Footprint::Key::Kind::kData || !under_way_.contains(key.name)) continue;
+    const store::Database& db = services_.keyspace.db(key.db);
+    const store::EntryRef entry = db.Peek(key.name);
+    const bool would_be_redirected = services_.in_cluster() && (!entry || db.IsExpired(entry));
+    if (key.access == KeyAccess::kWrite || would_be_redirected)
+      return Obstacle{Obstacle::Reason::kMigrate, std::string(key.name)};
   }
-  const bool writes = row.has(kWrite);
-  if (row.keys.empty()) return writes;                                 // FLUSHALL, SWAPDB: all keys there are
-  if (row.group == Group::kScripting && row.can_write()) return true;  // it may write to keys that it has not named
-  FindRoutedKeys(row, argv, positions_);
-  return std::any_of(positions_.begin(), positions_.end(), [&](const KeyPosition& position) {
-    const std::string_view key = argv[static_cast<size_t>(position.index)];
-    if (!under_way_.contains(key)) return false;
-    if (writes) return true;
-    if (services_.cluster == nullptr) return false;
-    const store::Database& db = services_.keyspace.db(session.db);
-    const store::EntryRef entry = db.Peek(key);
-    return !entry || db.IsExpired(entry);
-  });
+  return std::nullopt;
 }
 
 void Migrator::Start(Session& session, Request request) {
@@ -210,7 +199,7 @@ void Migrator::OnReply(Job& job, bool is_error, std::string_view text) {
   const Job::Awaited what = job.awaited.front();
   job.awaited.pop_front();
   if (is_error && what == Job::Awaited::kRestore && job.words == persistence::FieldExpiryWords::kRedis &&
-      text.starts_with("ERR DUMP payload version")) {
+      IsErrorOf(text, ErrorKind::kDumpVersion)) {
     job.refused.push_back(job.sent[job.answered++]);
     return;
   }
@@ -219,7 +208,7 @@ void Migrator::OnReply(Job& job, bool is_error, std::string_view text) {
   if (what != Job::Awaited::kRestore) return;
   const std::string_view key = job.sent[job.answered++];
   if (!is_error) job.arrived.push_back(key);
-  job.uncommitted |= is_error && text.starts_with("UNCOMMITTED");
+  job.uncommitted |= is_error && IsErrorOf(text, ErrorKind::kUncommitted);
 }
 
 void Migrator::OnClosed(Job& job) {
@@ -262,7 +251,11 @@ void Migrator::Settle(const std::shared_ptr<Job>& job) {
     session->written_offset = services_.replication.offset();
     services_.blocking.Wake(*session, WakeReason::kReady);
   }
-  services_.clients.ReleaseHeldBack();
+  HeldRequests& held = services_.clients.held();
+  if (held.is_idle()) return;
+  // These come first, because one of the others may be the next MIGRATE.
+  if (under_way_.empty()) held.Release({Obstacle::Reason::kMigrate});
+  for (const std::string& key : job->request.keys) held.Release({Obstacle::Reason::kMigrate, key});
 }
 
 void Migrator::DeleteArrived(Job& job) {

@@ -30,7 +30,9 @@
 #include <string_view>
 #include <vector>
 
+#include "server/clients/held_requests.h"
 #include "server/clients/session.h"
+#include "server/execution/footprint.h"
 #include "server/execution/services.h"
 #include "server/net/peer_pool.h"
 #include "server/rows/command.h"
@@ -64,10 +66,8 @@ class Migrator {
 
   // Parks the session and answers it when all is done.
   void Start(Session& session, Request request);
-  // Whether this command of a client has to wait for the outcome of a MIGRATE. Asked before redirections are.
-  bool HoldsBack(const Session& session, const CommandRow& row, std::span<const std::string_view> argv) {
-    return !under_way_.empty() && Concerns(session, row, argv);
-  }
+  // Nothing unless the request must wait for the outcome of a MIGRATE.
+  std::optional<Obstacle> ObstacleTo(const Footprint& footprint) const;
   // Keys are on their way: ending now would leave them on both servers.
   bool busy() const { return !jobs_.empty(); }
   bool MovesKeysOf(uint16_t slot) const;
@@ -78,7 +78,6 @@ class Migrator {
  private:
   struct Job;
 
-  bool Concerns(const Session& session, const CommandRow& row, std::span<const std::string_view> argv);
   PeerConnection::Events EventsOf(Job& job);
   void Connect(Job& job);
   void SendPrelude(Job& job);
@@ -96,7 +95,6 @@ class Migrator {
   std::list<std::shared_ptr<Job>> jobs_;
   // By name, in whatever database: MOVE, COPY and SELECT in a transaction reach into others.
   std::set<std::string, std::less<>> under_way_;
-  std::vector<KeyPosition> positions_;  // reused
   // Not the pool of PeerClient: a client's MIGRATE must not inherit this node's login.
   PeerPool pool_;
 };

@@ -71,13 +71,14 @@ void PlannedFailover::GiveWay(const std::string& host, uint16_t port) {
 void PlannedFailover::OnAccepted() {
   state_ = State::kNone;
   clients_.Unpause(Clients::PauseReason::kFailover);
+  replication_.RedirectBlockedClients();
   log::Notice("Failover done: {}:{} is the primary", replication_.primary_host(), replication_.primary_port());
 }
 
 // Later: who reports it is the link that ends with it.
 void PlannedFailover::OnRefused(std::string_view why) {
   loop_.Post([this, why = std::string(why)] {
-    if (giving_way()) Abort(why);
+    if (giving_way()) Abort("Failover target rejected psync request: " + why);  // alerts look for Redis's text
   });
 }
 

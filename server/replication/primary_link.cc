@@ -1,14 +1,16 @@
 #include "server/replication/primary_link.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cctype>
 #include <charconv>
+#include <cstdlib>
 #include <limits>
 
 #include "protocol/args.h"
+#include "protocol/error_kind.h"
 #include "protocol/request_writer.h"
 #include "server/base/reused_buffer.h"
 #include "server/clients/clients.h"
@@ -16,7 +18,7 @@
 #include "server/config/options.h"
 #include "server/durability/durability.h"
 #include "server/execution/dispatcher.h"
-#include "server/threads/disk_thread.h"
+#include "server/memory/memory_meter.h"
 #include "server/net/event_loop.h"
 #include "server/net/peer_client.h"
 #include "server/records/log.h"
@@ -26,6 +28,7 @@
 #include "server/replication/field_expiry.h"
 #include "server/replication/replication.h"
 #include "server/store/keyspace.h"
+#include "server/threads/disk_thread.h"
 #include "server/values/types.h"
 
 namespace tessera {
@@ -49,6 +52,16 @@ template <typename N>
 bool ReadNumber(std::string_view text, N& number) {
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
   return error == std::errc() && end == text.data() + text.size() && number >= 0;
+}
+
+// Nothing is saved, so that the files keep a state from before the datasets began to differ.
+void ExitUnlessFailuresAreIgnored(const config::Config& config) {
+  using enum config::PropagationErrors;
+  const auto behavior = config.propagation_error_behavior;
+  if (behavior == kIgnore || (behavior == kPanicOnReplicas && !config.replica_read_only)) return;
+  log::Warning("A command from the primary has failed. Exiting, because of propagation-error-behavior.");
+  log::Flush();
+  std::_Exit(1);
 }
 
 }  // namespace
@@ -76,7 +89,7 @@ PrimaryLink::~PrimaryLink() {
   *alive_ = false;
   ForgetSession();
   if (link_ != nullptr) link_->Close();
-  if (state_ == State::kLoading) {
+  if (state_ == State::kLoading && !loads_aside_) {
     log::Warning("Loading the primary's snapshot was aborted halfway: the dataset is emptied");
     services_.keyspace.FlushAll();
     copy::TargetState(services_.keyspace).Clear();
@@ -93,7 +106,7 @@ void PrimaryLink::Connect() {
     state_ = State::kHandshake;
     last_refusal_.clear();
     log::Notice("MASTER <-> REPLICA sync started: connected to primary {}:{}, beginning the handshake", host_, port_);
-    NextStep(Step::kPing);
+    NextStep(std::exchange(skips_ping_, false) ? Step::kAuth : Step::kPing);
   };
   events.received = [this](std::string_view bytes) { Received(bytes); };
   events.closed = [this](const std::string& reason) { LinkClosed(reason); };
@@ -135,7 +148,10 @@ void PrimaryLink::Disconnect() {
   if (link_ != nullptr) link_->Close();
   link_.reset();
   // A dataset that has arrived is loaded to its end, whatever becomes of the primary.
-  if (state_ != State::kLoading) image_.reset();
+  if (state_ != State::kLoading) {
+    image_.reset();
+    loads_aside_ = false;
+  }
   ForgetSession();
   parser_.Reset();
   applied_.LinkEnded();
@@ -175,7 +191,8 @@ void PrimaryLink::Cron() {
     if (!resting_ && now_ms >= next_try_ms_ && !services_.durability.loading()) Connect();
     return;
   }
-  if (state_ == State::kLoading) {
+  if (state_ == State::kLoading || (state_ == State::kReceiving && image_ != nullptr && awaits_disk_)) {
+    last_io_ms_ = now_ms;
     // The primary must not take our silence for death.
     if (link_ != nullptr && now_ms - last_newline_ms_ >= 1000) {
       last_newline_ms_ = now_ms;
@@ -195,6 +212,7 @@ void PrimaryLink::Cron() {
 }
 
 bool PrimaryLink::Work() {
+  if (state_ == State::kReceiving && image_ != nullptr) return ReadImage();  // the disk thread may have caught up
   if (state_ == State::kLoading) return LoadSlice();
   if (state_ == State::kOnline && held_back_) ReadStream();
   return false;
@@ -291,14 +309,20 @@ bool PrimaryLink::OnHandshakeLine(std::string_view line) {
   const bool refused = line[0] == '-';
   switch (step_) {
     case Step::kPing:
-      if (line[0] != '+' && !line.starts_with("-NOAUTH") && !line.starts_with("-NOPERM") &&
-          !line.starts_with("-MISCONF") &&  // its disk fails: the more reason to take the data from it
-          !line.starts_with("-ERR operation not permitted"))
+      skips_ping_ = IsErrorOf(line, ErrorKind::kTooManyClients);
+      if (line[0] != '+' && !IsErrorOf(line, ErrorKind::kNoAuth) && !IsErrorOf(line, ErrorKind::kNoPerm) &&
+          !IsErrorOf(line, ErrorKind::kMisconf))  // its disk fails: the more reason to take the data from it
         return Drop(fmt::format("Error reply to PING from master: '{}'", line)), false;
       log::Notice("Master replied to PING, replication can continue...");
       NextStep(Step::kAuth);
       return true;
     case Step::kAuth:
+      // Without masterauth, a cluster node has only tried its own password. The primary may need none.
+      if (refused && services_.in_cluster() && services_.config.masterauth.empty() &&
+          !IsErrorOf(line, ErrorKind::kWrongPass)) {
+        NextStep(Step::kIdentity);
+        return true;
+      }
       if (refused) return Drop(fmt::format("Unable to AUTH to MASTER: {} (see masterauth)", line)), false;
       NextStep(Step::kIdentity);
       return true;
@@ -324,7 +348,7 @@ bool PrimaryLink::OnHandshakeLine(std::string_view line) {
       NextStep(Step::kFieldExpiry);
       return true;
     case Step::kFieldExpiry:
-      fields_live_for_ever_ = line.starts_with("-ERR unknown command");
+      fields_live_for_ever_ = IsErrorOf(line, ErrorKind::kUnknownCommand);
       NextStep(Step::kPsync);
       return true;
     case Step::kPsync:
@@ -368,7 +392,7 @@ bool PrimaryLink::OnHandshakeLine(std::string_view line) {
     link_->ReadInPieces(true);  // the image is checked as it arrives, while clients read the old data
     return true;
   }
-  const bool for_now = line.starts_with("-LOADING") || line.starts_with("-NOMASTERLINK");
+  const bool for_now = IsErrorOf(line, ErrorKind::kLoading, ErrorKind::kNoMasterLink);
   Drop(for_now ? fmt::format("Master is currently unable to PSYNC but should be in the future: {}", line)
                : fmt::format("Master does not support PSYNC or is in error state (reply: {})", line));
   return false;
@@ -411,10 +435,13 @@ bool PrimaryLink::ReadImageHeader() {
   // The RDB of a compressed dataset can be several times as large as maxmemory.
   const bool needs_file =
       services_.config.value_compression && services_.config.maxmemory != 0 && access(".", W_OK) == 0;
-  const bool in_memory = !needs_file && (diskless == DisklessLoad::kSwapDb ||
-                                         (diskless == DisklessLoad::kOnEmptyDb && services_.keyspace.size() == 0));
+  const bool wants_file =
+      diskless == DisklessLoad::kDisabled || (diskless == DisklessLoad::kOnEmptyDb && services_.keyspace.size() != 0);
+  const bool in_memory = !needs_file && !wants_file;
+  // As in Redis, only an earlier state of the same history is served during the load.
+  loads_aside_ = diskless == DisklessLoad::kSwapDb && new_id_ == replication_.replication_id();
   image_ = std::make_unique<ReceivedRdb>(
-      files_,
+      disk_, files_,
       ReceivedRdb::Options{.path = in_memory ? "" : fmt::format("temp-{}.{}.rdb", loop_.now().unix_s(), getpid()),
                            .verify_checksum = services_.config.rdbchecksum,
                            .databases = services_.keyspace.database_count(),
@@ -427,7 +454,8 @@ bool PrimaryLink::ReadImageHeader() {
 }
 
 bool PrimaryLink::ReadImage() {
-  const size_t used = image_->Receive(input_);
+  const size_t used = image_->complete() || input_.empty() ? 0 : image_->Receive(input_);
+  const ReceivedRdb::FileState file = image_->error().empty() ? image_->CheckFile() : ReceivedRdb::FileState::kFailed;
   if (!image_->error().empty()) {
     if (!image_->unreadable()) return Drop(image_->error()), false;
     Drop(fmt::format("Failed trying to load the MASTER synchronization DB from {}: {}. Our dataset stays as it is",
@@ -436,38 +464,76 @@ bool PrimaryLink::ReadImage() {
     return false;
   }
   input_.erase(0, used);
-  if (!image_->complete()) return false;
-  ReplaceDataset();
+  awaits_disk_ = file == ReceivedRdb::FileState::kFarBehind || image_->complete();
+  link_->PauseReading(awaits_disk_);
+  if (!image_->complete() || file != ReceivedRdb::FileState::kWritten) return false;
+  BeginLoading();
   return true;
 }
 
-void PrimaryLink::ReplaceDataset() {
-  log::Notice("MASTER <-> REPLICA sync: Flushing old data: replacing it with the {} bytes received", image_->bytes());
+void PrimaryLink::BeginLoading() {
   state_ = State::kLoading;
   link_->PauseReading(true);
   link_->ReadInPieces(false);
+  if (!loads_aside_) DiscardDataset();
+  log::Notice("MASTER <-> REPLICA sync: Loading DB in memory");
+  loader_ = std::make_unique<RdbLoader>(services_, image_->file(), loop_.now().mono_ms() / 1000);
+  if (loads_aside_) loader_->applier().BeginStaging();
+  LoadSlice();  // a small image is in place before anybody could be told that it is not
+}
+
+void PrimaryLink::DiscardDataset() {
+  log::Notice("MASTER <-> REPLICA sync: Flushing old data: replacing it with the {} bytes received", image_->bytes());
   services_.durability.DatasetDiscarded();
   replication_.ForsakeHistory();
   services_.keyspace.FlushAll();
   services_.keyspace.ClearSections();
-  log::Notice("MASTER <-> REPLICA sync: Loading DB in memory");
-  loader_ = std::make_unique<RdbLoader>(services_, image_->file(), loop_.now().mono_ms() / 1000);
-  LoadSlice();  // a small image is in place before anybody could be told that it is not
+}
+
+void PrimaryLink::SwapDatasets() {
+  loads_aside_ = false;
+  DiscardDataset();
+  loader_->applier().CommitStaged(loop_.now().unix_ms);
+}
+
+bool PrimaryLink::LacksMemoryForTwoDatasets() const {
+  constexpr uint64_t kUsablePercent = 80;
+  const config::Config& config = services_.config;
+  const uint64_t used = services_.memory.Estimate() + (image_->in_memory() ? image_->bytes() : 0);
+  // Staged values are not compressed, so they could take several times maxmemory.
+  const bool must_compress = config.value_compression && config.maxmemory != 0 && used > config.maxmemory;
+  return must_compress || (config.memory_limit != 0 && used > config.memory_limit / 100 * kUsablePercent);
+}
+
+void PrimaryLink::FailLoading() {
+  const std::string error = loader_->error();
+  loader_.reset();  // it may still be reading the image
+  if (!loads_aside_) {
+    services_.keyspace.FlushAll();
+    copy::TargetState(services_.keyspace).Clear();
+  }
+  state_ = State::kWaiting;
+  Drop(fmt::format("Failed trying to load the MASTER synchronization DB from {}: {}. {}",
+                   image_->in_memory() ? "socket" : "disk", error,
+                   loads_aside_ ? "Our dataset stays as it is" : "The dataset is empty now"),
+       TryAgain::kLater);
 }
 
 bool PrimaryLink::LoadSlice() {
+  if (loads_aside_ && LacksMemoryForTwoDatasets()) {
+    log::Warning(
+        "The old and the new dataset do not fit into memory together: clients get LOADING until the load ends");
+    SwapDatasets();
+  }
   if (loader_->Step(loop_.now().unix_ms)) return !loader_->resting();
-  std::unique_ptr<RdbLoader> loader = std::move(loader_);
-  if (const std::string error = loader->error(); !error.empty()) {
-    loader.reset();  // it may still be reading the image
-    services_.keyspace.FlushAll();
-    copy::TargetState(services_.keyspace).Clear();
-    state_ = State::kWaiting;
-    Drop(fmt::format("Failed trying to load the MASTER synchronization DB from {}: {}. The dataset is empty now",
-                     image_->in_memory() ? "socket" : "disk", error),
-         TryAgain::kLater);
+  if (!loader_->error().empty()) {
+    FailLoading();
     return false;
   }
+  if (loads_aside_) SwapDatasets();
+  const std::unique_ptr<RdbLoader> loader = std::move(loader_);
+  loader->applier().End();
+  loader->applier().LogKeys();
   KeepImage();
   log::Notice("MASTER <-> REPLICA sync: Finished with success: {} keys", loader->rdb().keys_loaded);
   refusals_ = 0;
@@ -489,6 +555,17 @@ bool PrimaryLink::LoadSlice() {
 void PrimaryLink::KeepImage() {
   const std::unique_ptr<ReceivedRdb> image = std::move(image_);
   if (image->in_memory()) return;
+  const config::Config& config = services_.config;
+  if (config.rdb_del_sync_files && config.save.empty() && !config.appendonly) {
+    log::Notice("Removing the RDB file of the synchronisation (rdb-del-sync-files)");
+    // The next start must not load the file of an earlier synchronisation either.
+    return disk_.Run(
+        [file = std::shared_ptr<persistence::File>(image->Take()), &files = files_,
+         paths = std::vector{image->path(), config.dbfilename}] {
+          for (const std::string& path : paths) static_cast<void>(files.Remove(path));
+        },
+        {});
+  }
   auto file = std::shared_ptr<persistence::File>(image->Take());
   disk_.Run(
       [file, &files = files_, from = image->path(), to = services_.config.dbfilename] {
@@ -535,6 +612,7 @@ void PrimaryLink::ReadStream() {
     }
     const std::string_view raw = rest.substr(0, result.consumed);
     used += result.consumed;
+    const uint64_t failures = services_.stats.unexpected_error_replies;
     const bool empty = result.status == Status::kEmpty;
     if (empty || protocol::EqualsIgnoreCase(argv_[0], "PING")) {
       applied_.PassOn(raw);
@@ -548,6 +626,7 @@ void PrimaryLink::ReadStream() {
       refusals_ = 0;
     }
     if (!*alive || state_ != State::kOnline) return;
+    if (services_.stats.unexpected_error_replies > failures) ExitUnlessFailuresAreIgnored(services_.config);
   }
   Consume(input_, used);
 }

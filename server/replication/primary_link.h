@@ -7,6 +7,7 @@
 //
 // The image is received into a file and applied from there in slices, so a primary that dies halfway, or sends what
 // cannot be loaded here, costs nothing and the loop stays responsive; the stream rests in the socket meanwhile.
+// With repl-diskless-load swapdb, the keys are staged beside the old ones, which clients read until the load ends.
 #pragma once
 
 #include <cstdint>
@@ -53,6 +54,8 @@ class PrimaryLink {
   State state() const { return state_; }
   bool online() const { return state_ == State::kOnline; }
   bool loading() const { return state_ == State::kLoading; }
+  // A snapshot is being received or loaded, and clients read the old dataset until it is complete.
+  bool loads_aside() const { return loads_aside_; }
   bool synchronised_fully() const { return synchronised_fully_; }  // at least once, with this primary
   int64_t heard_ms() const { return heard_ms_; }            // 0 never; any byte, handshakes included
   int64_t down_since_ms() const { return down_since_ms_; }  // monotonic
@@ -84,7 +87,11 @@ class PrimaryLink {
   bool OnHandshakeLine(std::string_view line);
   bool ReadImageHeader();
   bool ReadImage();
-  void ReplaceDataset();
+  void BeginLoading();
+  void DiscardDataset();
+  void SwapDatasets();
+  bool LacksMemoryForTwoDatasets() const;
+  void FailLoading();
   bool LoadSlice();
   void KeepImage();
   void GoOnline();
@@ -114,6 +121,7 @@ class PrimaryLink {
   int64_t heard_ms_ = 0, last_io_ms_ = 0, down_since_ms_ = 0;
   int64_t next_try_ms_ = 0, last_ack_ms_ = 0, last_newline_ms_ = 0;
   int refusals_ = 0;          // in a row, that will not change by themselves
+  bool skips_ping_ = false;   // a primary at maxclients takes a connection that begins with PING for a client
   std::string last_refusal_;  // logged once, not once a second
 
   // Handshake: what the next line answers.
@@ -126,6 +134,8 @@ class PrimaryLink {
   // Full synchronisation.
   std::string new_id_;
   int64_t new_offset_ = 0;
+  bool loads_aside_ = false;
+  bool awaits_disk_ = false;  // reading is paused until more of the image is written
   std::unique_ptr<ReceivedRdb> image_;
   std::unique_ptr<RdbLoader> loader_;
 

@@ -71,9 +71,6 @@ bool RdbLoader::Step(int64_t now_ms) {
   }
   if (!records_.ended() || resting()) return true;
   error_ = read_error_;
-  if (!error_.empty()) return false;
-  applier_.End();
-  applier_.LogKeys();
   return false;
 }
 

@@ -1,5 +1,5 @@
-// Puts a primary's dataset, which has arrived, in the place of ours, which has been emptied: in slices, while the loop
-// answers LOADING. Loop thread.
+// Loads the RDB that a primary has sent, in slices: into the emptied dataset, or beside the dataset that clients still
+// read. Loop thread.
 #pragma once
 
 #include <cstdint>
@@ -23,6 +23,7 @@ class RdbLoader {
   bool resting() const { return pace_.resting_us() > 0; }  // the next step is for a later loop iteration
   const std::string& error() const { return error_; }
 
+  RdbApplier& applier() { return applier_; }
   const LoadedRdb& rdb() const { return applier_.loaded(); }
   uint64_t bytes_loaded() const { return bytes_loaded_; }
   int64_t start_s() const { return start_s_; }  // unix

@@ -1,6 +1,6 @@
 #include "server/replication/received_rdb.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>
@@ -8,24 +8,57 @@
 #include "persistence/files/posix_file_system.h"
 #include "protocol/number.h"
 #include "server/durability/missing_database.h"
+#include "server/threads/disk_thread.h"
 #include "server/values/types.h"
 
 namespace tessera {
 namespace {
 
 constexpr size_t kEndMarkBytes = 40;
+constexpr size_t kUnwrittenRdbBytesMax = 8 << 20;
 
 }  // namespace
 
-ReceivedRdb::ReceivedRdb(persistence::FileSystem& files, Options options)
-    : files_(files),
+ReceivedRdb::ReceivedRdb(DiskThread& disk, persistence::FileSystem& files, Options options)
+    : disk_(disk),
+      files_(files),
       options_(std::move(options)),
       reader_({.verify_checksum = options_.verify_checksum, .skim = true}) {}
 
 ReceivedRdb::~ReceivedRdb() {
-  if (file_ == nullptr || in_memory()) return;
-  file_.reset();
-  (void)files_.Remove(options_.path).ok();
+  if (spool_ == nullptr || in_memory()) return;
+  spool_->failed = true;  // skips the waiting steps
+  const auto remove = [spool = spool_, &files = files_, path = path()] {
+    spool->file.reset();
+    (void)files.Remove(path).ok();
+  };
+  disk_.Run(remove, {});
+}
+
+std::unique_ptr<persistence::File> ReceivedRdb::Take() { return std::move(std::exchange(spool_, nullptr)->file); }
+
+void ReceivedRdb::ChangeFile(size_t bytes, std::function<persistence::Status(Spool&)> step) {
+  auto run = [spool = spool_, step = std::move(step)] {
+    if (spool->failed) return;
+    spool->status = step(*spool);
+    if (!spool->status.ok()) spool->failed = true;
+  };
+  if (in_memory()) return run();
+  ++spool_->steps;
+  spool_->bytes += bytes;
+  disk_.Run(std::move(run), [spool = spool_, bytes] {
+    --spool->steps;
+    spool->bytes -= bytes;
+  });
+}
+
+ReceivedRdb::FileState ReceivedRdb::CheckFile() {
+  if (spool_->failed) {
+    Fail(spool_->status.text());
+    return FileState::kFailed;
+  }
+  if (spool_->steps == 0) return FileState::kWritten;
+  return spool_->bytes > kUnwrittenRdbBytesMax ? FileState::kFarBehind : FileState::kWriting;
 }
 
 bool ReceivedRdb::Fail(std::string why) {
@@ -55,16 +88,18 @@ bool ReceivedRdb::Begin(std::string_view head) {
   } else {
     return Fail(fmt::format("bad RDB length '{}'", head));
   }
-  auto file =
-      in_memory() ? persistence::CreateMemoryFile() : files_.Open(options_.path, persistence::OpenMode::kCreate);
-  if (!file.ok()) return Fail(file.status().text());
-  file_ = std::move(*file);
+  spool_ = std::make_shared<Spool>();
+  ChangeFile(0, [&files = files_, path = path()](Spool& spool) {
+    auto file = path.empty() ? persistence::CreateMemoryFile() : files.Open(path, persistence::OpenMode::kCreate);
+    if (file.ok()) spool.file = std::move(*file);
+    return file.status();
+  });
   return true;
 }
 
 size_t ReceivedRdb::Receive(std::string_view bytes) {
   if (!diskless()) bytes = bytes.substr(0, total_ - read_);
-  if (auto status = file_->Append(bytes); !status.ok()) return Fail(status.text()), 0;
+  ChangeFile(bytes.size(), [copy = std::string(bytes)](Spool& spool) { return spool.file->Append(copy); });
   read_ += bytes.size();
   if (!Skim(bytes)) return 0;
   if (diskless()) {
@@ -74,7 +109,7 @@ size_t ReceivedRdb::Receive(std::string_view bytes) {
     complete_ = tail_ == end_mark_;
     if (complete_) {
       read_ -= kEndMarkBytes;
-      if (auto status = file_->Truncate(read_); !status.ok()) return Fail(status.text()), 0;
+      ChangeFile(0, [size = read_](Spool& spool) { return spool.file->Truncate(size); });
     }
   } else {
     complete_ = read_ == total_;

@@ -1,6 +1,6 @@
 #include "server/replication/replicas.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <sys/socket.h>
@@ -102,21 +102,16 @@ class Replicas::Snapshot {
       });
     } else {
       path_ = fmt::format("temp-sync-{}-{}.rdb", getpid(), owner.loop_.now().mono_us);
-      auto file = owner.files_.Open(path_, persistence::OpenMode::kCreate);
-      if (!file.ok()) {
-        error_ = file.status().text();
-        return;
-      }
-      save_ = BackgroundSave::ToFile(owner.disk_, std::move(*file), services.keyspace, options,
-                                     [this](const persistence::Status& status) {
-                                       saved_ = true;
-                                       if (!status.ok()) error_ = status.text();
-                                     });
+      save_ = BackgroundSave::ToNewFile(owner.disk_, owner.files_, path_, services.keyspace, options,
+                                        [this](const persistence::Status& status) {
+                                          saved_ = true;
+                                          if (!status.ok()) error_ = status.text();
+                                        });
     }
   }
   ~Snapshot() {
     save_.reset();
-    if (!path_.empty()) (void)owner_.files_.Remove(path_).ok();
+    if (!path_.empty()) owner_.disk_.Run([&files = owner_.files_, path = path_] { (void)files.Remove(path).ok(); }, {});
   }
 
   // A slice of work; true while more can be done at once.
@@ -345,7 +340,8 @@ void Replicas::SendImage(Session& session) {
   }
   session.link->OutputPending();
   if (side.image_sent < side.image_bytes) return;
-  side.image.reset();
+  // The file is deleted already, so closing it frees its blocks.
+  disk_.Run([file = std::shared_ptr<persistence::File>(std::move(side.image))] {}, {});
   // Whoever wanted the image alone closes the connection when it has it.
   if (side.only_image) return session.link->CloseAfterReply();
   BecomeOnline(session);

@@ -7,11 +7,13 @@
 #include "server/clients/blocking.h"
 #include "server/clients/clients.h"
 #include "server/config/options.h"
+#include "server/execution/blocked_keys.h"
 #include "server/execution/server_state.h"
 #include "server/net/event_loop.h"
 #include "server/records/log.h"
 #include "server/replication/migrator.h"
 #include "server/replication/primary_link.h"
+#include "server/replication/redirect.h"
 #include "server/replication/replicas.h"
 
 namespace tessera {
@@ -97,7 +99,7 @@ void Replication::Follow(const std::string& host, uint16_t port, std::string_vie
   }
   // The cluster core takes any later time as proof of a synchronisation with the new primary.
   if (was_primary || !services_.is_standalone()) heard_primary_ms_ = 0;
-  services_.blocking.WakeForRoleChange();
+  services_.blocking.WakeForRoleChange(services_.in_cluster());
   services_.migrator.Abandon();
   // Those who follow us stay: should our history change, they learn it when we do.
   EnsureBacklog();
@@ -107,6 +109,14 @@ void Replication::Follow(const std::string& host, uint16_t port, std::string_vie
       std::make_unique<PrimaryLink>(loop_, disk_, files_, services_, stream_, *this, host, port, std::string(node_id));
   services_.options.mutable_config().replicaof_host = services_.is_standalone() ? host : "";
   services_.options.mutable_config().replicaof_port = services_.is_standalone() ? port : 0;
+  // During FAILOVER the other server is still a replica, and would send the clients back.
+  if (!services_.in_cluster() && !failover_.giving_way()) RedirectBlockedClients();
+}
+
+void Replication::RedirectBlockedClients() {
+  services_.blocked_keys.EndWhere([this](const Session& session, const CommandRow& row, std::string_view) {
+    return NeedsPrimary(session, row.flags) ? RedirectToPrimary(*this).text() : std::string();
+  });
 }
 
 // A restarted primary may learn that it has been replaced before it has written anything. Its successor knows the data
@@ -158,6 +168,7 @@ uint16_t Replication::primary_port() const {
 }
 bool Replication::primary_link_up() const { return primary_ != nullptr && primary_->online(); }
 bool Replication::loading() const { return primary_ != nullptr && primary_->loading(); }
+bool Replication::loads_aside() const { return primary_ != nullptr && primary_->loads_aside(); }
 
 void Replication::HeardPrimary() { heard_primary_ms_ = loop_.now().mono_ms(); }
 
@@ -192,7 +203,12 @@ void Replication::ForgetReplica(Session& session) {
 }
 
 bool Replication::CanContinue(std::string_view id, int64_t offset) const {
-  if (!backlog_ || !backlog_->Holds(offset - 1) || backlog_->SkipGap(offset - 1) != offset - 1) return false;
+  if (!backlog_) return false;
+  // The bytes that are kept for a slow replica can spare another one a full synchronisation.
+  const int64_t oldest = backlog_->first() - static_cast<int64_t>(backlog_->held_for_readers());
+  const bool is_kept_for_another = offset > std::max(oldest, replicas_->UnreadFrom()) && offset <= backlog_->first();
+  if (!is_kept_for_another && !backlog_->Holds(offset - 1)) return false;
+  if (backlog_->SkipGap(offset - 1) != offset - 1) return false;
   return id == history_.id || (id == history_.second_id && offset <= history_.second_offset);
 }
 
@@ -307,11 +323,13 @@ Replication::Figures Replication::figures() const {
   for (const Session* session : replicas_->all()) {
     const Session::ReplicaSide& side = *session->replica;
     if (side.is_follower) continue;
+    // As in Redis, a diskless snapshot counts as being saved for as long as it is sent.
+    const bool awaits_snapshot = side.state == State::kWaiting || (side.state == State::kReceiving && !side.image);
     f.replicas.push_back({.ip = Replicas::AddressOf(*session),
                           .port = side.port,
-                          .state = side.state == State::kOnline    ? "online"
-                                   : side.state == State::kWaiting ? "wait_bgsave"
-                                                                   : "send_bulk",
+                          .state = side.state == State::kOnline ? "online"
+                                   : awaits_snapshot            ? "wait_bgsave"
+                                                                : "send_bulk",
                           .acknowledged_offset = side.acknowledged,
                           .lag_s = (now.mono_ms() - Replicas::HeardMs(*session)) / 1000});
   }

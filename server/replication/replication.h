@@ -55,6 +55,8 @@ class Replication : public StreamSink {
   // REPLICAOF host port; the cluster calls it too. Keeps the present data until the primary's arrives.
   // `node_id`: of the cluster node that must answer there; empty = anybody.
   void Follow(const std::string& host, uint16_t port, std::string_view node_id = {});
+  // Sends REDIRECT to the blocked clients that need the primary (redirect.h).
+  void RedirectBlockedClients();
   // A link that waits, perhaps long after a refusal, tries again at once.
   void HurryLink();
   // Takes nothing more from the primary until one of the other two; a dataset that has arrived is loaded to its end.
@@ -65,6 +67,8 @@ class Replication : public StreamSink {
   uint16_t primary_port() const;
   bool primary_link_up() const;
   bool loading() const;  // a full synchronisation is being applied
+  // During a full synchronisation, clients read the old dataset until the new one is complete.
+  bool loads_aside() const;
   // Unix ms of the last byte heard from a primary while synchronised with it; 0 never, or the data is not worth
   // anything.
   int64_t primary_last_io_ms() const { return heard_primary_ms_; }

@@ -8,6 +8,8 @@
 #include <string_view>
 #include <vector>
 
+#include "server/rows/across_slots.h"
+
 namespace tessera {
 
 struct CommandContext;
@@ -49,6 +51,12 @@ enum CommandFlag : uint64_t {
   kKeepsCaching = 1ull << 49,        // CLIENT: what CLIENT CACHING said is still to come
   kOnlyAnswers = 1ull << 50,         // reads no data and changes nothing, not even its client (execution/read_run.h)
   kShowsAnyKey = 1ull << 55,         // may show keys that it does not name (execution/commit_tracker.h)
+  kForNodes = 1ull << 56,            // only for the users of nodes and tools (acl/selector.h)
+  kWhileCatchingUp = 1ull << 57,     // allowed, with its subcommands, while the shared settings may be outdated
+  kOfCopy = 1ull << 58,              // allowed on the read-only target of a copy
+  kAssignsSlot = 1ull << 59,         // changes the owner or the marks of the slot in its first argument
+  kCarriesCommands = 1ull << 60,     // an entry node sends it for a client, whose permissions apply to those commands
+  kSetsExpiryTime = 1ull << 61,      // deletes at once if the time is now
   kInStream = 1ull << 48,  // in a primary's stream and in logs though it changes nothing itself (SELECT, MULTI, EXEC)
 };
 
@@ -190,9 +198,26 @@ struct CommandRow {
   std::string_view replaced_by = {};
   NamedChannels channels = NamedChannels::kNone;
   NamedDatabases databases = NamedDatabases::kNone;
+  AcrossSlots across = {};
 
   constexpr bool has(uint64_t flag) const { return flags & flag; }
   constexpr bool can_write() const { return has(kWrite | kMayReplicate); }
+  constexpr bool is_forwarded_as(Forwarding forwarding) const { return across.forwarding == forwarding; }
+  constexpr bool is_script() const { return group == Group::kScripting && !keys.empty(); }
+  constexpr bool selects_database() const { return databases == NamedDatabases::kOnlyFirst; }
+  constexpr bool swaps_databases() const { return databases == NamedDatabases::kOnlyBoth; }
+  // DBSIZE, FLUSHALL and the like.
+  constexpr bool uses_all_keys() const { return keys.empty() && (acl & kAclKeyspace) != 0 && has(kReadOnly | kWrite); }
 };
+
+// For definitions that a function builds.
+constexpr CommandRow With(AcrossSlots across, CommandRow row) {
+  row.across = across;
+  return row;
+}
+constexpr CommandRow WithFlag(CommandFlag flag, CommandRow row) {
+  row.flags |= flag;
+  return row;
+}
 
 }  // namespace tessera

@@ -1,6 +1,6 @@
 #include "server/scripting/debug_console.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <poll.h>
 
 #include <algorithm>
@@ -34,8 +34,7 @@ void DebugConsole::Say(std::string line) {
   if (lines_bytes_ > kAnswerMax) return;
   lines_bytes_ += line.size() + sizeof(std::string);
   if (lines_bytes_ > kAnswerMax) line = "<hint> The output was truncated.";
-  std::ranges::replace_if(
-      line, [](char c) { return c == '\r' || c == '\n'; }, ' ');
+  std::ranges::replace_if(line, [](char c) { return c == '\r' || c == '\n'; }, ' ');
   lines_.push_back(std::move(line));
 }
 

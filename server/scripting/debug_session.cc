@@ -1,7 +1,7 @@
 #include "server/scripting/debug_session.h"
 
 #include <fcntl.h>
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <sys/prctl.h>
 #include <sys/uio.h>
 #include <unistd.h>
@@ -18,9 +18,9 @@
 #include "server/execution/context.h"
 #include "server/execution/execution_unit.h"
 #include "server/execution/slice_scheduler.h"
-#include "server/threads/workers.h"
 #include "server/records/log.h"
 #include "server/scripting/debug_console.h"
+#include "server/threads/workers.h"
 
 namespace tessera {
 namespace {

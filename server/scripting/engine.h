@@ -4,6 +4,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <span>
 #include <string>
@@ -45,7 +46,7 @@ struct Debugging {
   bool outlives_client;   // the script continues if its client disconnects
 };
 
-class Engine {
+class Engine : public std::enable_shared_from_this<Engine> {
  public:
   virtual ~Engine() = default;
 
@@ -58,6 +59,7 @@ class Engine {
     std::string_view name;  // for error messages: the script's digest or the function's name
     std::span<const std::string_view> keys, args;
     const Debugging* debugging;  // usually null
+    bool may_suspend = false;
   };
   enum class Outcome : uint8_t {
     kDone,
@@ -66,6 +68,8 @@ class Engine {
   };
   // Replies with the function's result or error.
   virtual Outcome Run(const Call& call, protocol::ReplyWriter& reply) = 0;
+  // Only within ScriptHost::Call of a script with `may_suspend`. During `wait`, the engine is free for other scripts.
+  virtual void WhileSuspended(const std::function<void()>& wait) = 0;
 
   // Runs a library's chunk and returns its error, or an empty string. Even after an error, `functions` contains the
   // functions that it registered, and the caller must release them.

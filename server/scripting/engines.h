@@ -31,8 +31,9 @@ class Engines {
 
   const Purpose purpose_;
   ScriptHost& host_;
-  std::unique_ptr<Engine> lua51_;
-  std::unique_ptr<Engine> luajit_;  // created on first use
+  // A suspended script keeps its engine through SCRIPT FLUSH.
+  std::shared_ptr<Engine> lua51_;
+  std::shared_ptr<Engine> luajit_;  // created on first use
   bool logged_fallback_ = false;
 };
 

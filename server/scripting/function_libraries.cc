@@ -1,6 +1,6 @@
 #include "server/scripting/function_libraries.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <cctype>

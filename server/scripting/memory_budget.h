@@ -36,6 +36,7 @@ class MemoryBudget {
   size_t used() const { return used_; }
   // The memory in use after the last collection.
   size_t live() const { return live_; }
+  size_t limit() const { return limit_; }
   size_t ceiling() const { return 2 * limit_; }
   // How much may be allocated within the limit.
   size_t free() const { return limit_ - std::min(limit_, used_); }

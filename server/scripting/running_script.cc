@@ -1,8 +1,10 @@
 #include "server/scripting/running_script.h"
 
 #include <algorithm>
+#include <cassert>
 
 #include "cluster/base/slot.h"
+#include "protocol/ascii.h"
 #include "protocol/number.h"
 #include "server/acl/users.h"
 #include "server/clients/monitors.h"
@@ -12,6 +14,7 @@
 #include "server/execution/dispatcher.h"
 #include "server/execution/execution_unit.h"
 #include "server/execution/permissions.h"
+#include "server/execution/tentative_run.h"
 #include "server/memory/memory_meter.h"
 #include "server/records/log.h"
 #include "server/rows/command_table.h"
@@ -22,6 +25,13 @@ namespace tessera {
 namespace {
 
 constexpr int64_t kLookUs = 1000;
+
+bool MaySortByOtherKeys(const CommandRow& row, Argv argv) {
+  if (row.across.needs != Needs::kSortPatterns) return false;
+  return std::ranges::any_of(argv.subspan(2), [](std::string_view word) {
+    return protocol::EqualsIgnoreCase(word, "GET") || word.find('*') != std::string_view::npos;
+  });
+}
 
 }  // namespace
 
@@ -57,18 +67,59 @@ void RunningScript::ShowToMonitors(const CommandContext& ctx) {
 void RunningScript::Run(CommandContext& ctx, const Order& order) {
   if (order.read_only && (order.flags & (scripting::kNoWrites | scripting::kCompatible)) == 0)
     return ctx.reply.Error("ERR Can not execute a script with write flag using *_ro command.");
-  if (services_.in_cluster() && (order.flags & scripting::kNoCluster) != 0)
+  if (services_.in_cluster() && (order.flags & scripting::kNoCluster) != 0 && !ctx.session.sees_one_server())
     return ctx.reply.Error("ERR Can not run script on cluster, 'no-cluster' flag is set.");
+  if (ctx.trial != nullptr) return ExecuteOnTrial(ctx, order);
+  Session& session = ctx.session;
+  // EXEC is undone as a whole, or has waited for all locks.
+  const bool may_start_again = services_.in_cluster() && session.kind == SessionKind::kNormal &&
+                               session.transaction.running == 0 && !std::exchange(session.awaits_all_locks, false) &&
+                               order.debugging == nullptr;
+  if (may_start_again && (session.spans_slots || services_.dispatcher.gates().HasLocks()))
+    return ExecuteTentatively(ctx, order);
+  Execute(ctx, order);
+}
+
+// The script may leave the cache while it is suspended.
+[[gnu::noinline]] void RunningScript::ExecuteOnTrial(CommandContext& ctx, Order order) {
+  const std::shared_ptr<scripting::Engine> engine = order.function.engine->shared_from_this();
+  const std::string name(order.name);
+  order.name = name;
+  Execute(ctx, order);
+}
+
+[[gnu::noinline]] void RunningScript::ExecuteTentatively(CommandContext& ctx, const Order& order) {
+  const protocol::OutputBuffer::Mark before_reply = ctx.session.out.End();
+  TentativeRun tentative(services_.keyspace, services_.unit, services_.pubsub, services_.stats);
+  Execute(ctx, order);
+  if (!tentative.is_cancelled() || ctx.session.spans_slots) return;
+  ctx.reply.Discard(before_reply);
+  redirection_.clear();
+  ctx.session.awaits_all_locks = true;
+  ctx.session.blocked.kind = BlockKind::kPaused;
+}
+
+void RunningScript::StandForCaller() {
+  session_.db = caller_->db;
+  session_.user = caller_->user;
+  session_.asking = services_.dispatcher.asked();
+  session_.readonly = caller_->readonly;
+  session_.no_touch = caller_->no_touch;
+  session_.import_source = caller_->import_source;
+  session_.spans_slots = caller_->spans_slots;
+  session_.via_proxy_port = caller_->via_proxy_port;
+  session_.kind = caller_->kind;
+  session_.written_offset = caller_->written_offset;  // for WAIT and WAITAOF
+}
+
+void RunningScript::Execute(CommandContext& ctx, const Order& order) {
   const Argv rest = ctx.argv.subspan(order.first_key);
   const auto keys = static_cast<size_t>(*protocol::ParseInt64(ctx.argv[order.first_key - 1]));
 
   caller_ = &ctx.session;
   redirection_.clear();
   trial_ = ctx.trial != nullptr ? ctx.trial->script() : nullptr;
-  if (trial_ != nullptr) {
-    time_us_ = trial_->time_us();
-    random_.Seed(trial_->seed());
-  }
+  if (trial_ != nullptr) time_us_ = trial_->time_us();
   engine_ = order.function.engine;
   purpose_ = order.purpose;
   name_ = order.name;
@@ -78,26 +129,20 @@ void RunningScript::Run(CommandContext& ctx, const Order& order) {
   read_only_ = order.read_only || (order.flags & scripting::kNoWrites) != 0;
   wrote_ = false;
   may_redirect_ = keys == 0 && ctx.session.is_forwarded() && ctx.session.transaction.running == 0;
-  const auto before_reply = may_redirect_ ? ctx.session.out.End() : protocol::OutputBuffer::Mark();
+  const bool may_be_void = may_redirect_ || services_.unit.tentative_run() != nullptr;
+  const auto before_reply = may_be_void ? ctx.session.out.End() : protocol::OutputBuffer::Mark();
   was_full_ = !read_only_ && trial_ == nullptr && services_.dispatcher.gates().IsFull();
   slot_ = keys > 0 && services_.in_cluster() ? cluster::SlotOf(rest[0]) : -1;
   wall_ms_ = ctx.now.unix_ms;
-  session_.db = ctx.session.db;
-  session_.user = ctx.session.user;
-  session_.asking = services_.dispatcher.asked();
-  session_.readonly = ctx.session.readonly;
-  session_.no_touch = ctx.session.no_touch;
-  session_.import_source = ctx.session.import_source;
-  session_.kind = ctx.session.kind;
-  session_.written_offset = ctx.session.written_offset;  // for WAIT and WAITAOF
+  StandForCaller();
 
   // The effects have been propagated, command by command.
   ctx.PropagateNothing();
   using Outcome = scripting::Engine::Outcome;
   using Failure = CommandContext::Failure;
   const ExecutionUnit::Listeners everyone(services_.unit);
-  const scripting::Engine::Call call = {order.function.reference, order.name, rest.first(keys), rest.subspan(keys),
-                                        order.debugging};
+  const scripting::Engine::Call call = {order.function.reference, order.name,      rest.first(keys),
+                                        rest.subspan(keys),       order.debugging, /*may_suspend=*/trial_ != nullptr};
   switch (engine_->Run(call, ctx.reply)) {
     case Outcome::kDone:
       ctx.failure = Failure::kByReply;  // it may hold errors
@@ -120,6 +165,27 @@ void RunningScript::Run(CommandContext& ctx, const Order& order) {
   caller_ = nullptr;
   busy_ = given_up_ = killed_ = false;
   time_us_ = 0;
+}
+
+void RunningScript::WhileSuspended(const std::function<void()>& wait) {
+  assert(active() && trial_ != nullptr);
+  ScriptState& current = *this;
+  ScriptState own = std::exchange(current, {});
+  const int db = session_.db;
+  const scripting::Rand48 random = random_;  // the script may have seeded it
+  random_.Seed(static_cast<uint32_t>(services_.keyspace.RandomBelow(UINT32_MAX)));
+  suspended_.push_back(&own);
+  own.engine_->WhileSuspended(wait);
+  std::erase(suspended_, &own);
+  assert(!active());
+  current = own;
+  StandForCaller();
+  session_.db = db;
+  random_ = random;
+  redirection_.clear();
+  looked_us_ = MonotonicUs();
+  JudgeDuration();
+  if (killed_) trial_->OnKilled();
 }
 
 int64_t RunningScript::time_us() {
@@ -151,13 +217,15 @@ void RunningScript::Call(std::span<const std::string_view> argv, protocol::Reply
   if (may_redirect_) [[unlikely]]
     RedirectIfElsewhere(*row, argv);
   if (!redirection_.empty()) return reply.Error(redirection_);
-  if (const std::string refusal = Refusal(*row, argv); !refusal.empty()) return refuse(refusal);
+  if (const std::string refusal = Refusal(*row, argv); !refusal.empty())
+    return redirection_.empty() ? refuse(refusal) : reply.Error(redirection_);
   if (caller_->script_debugging != ScriptDebugging::kOff)
     services_.dispatcher.CatchUp(MonotonicUs());  // the debugger's client has thought meanwhile
   wrote_ |= row->has(kWrite) && trial_ == nullptr;
   session_.last_command = row;
   session_.last_command_parent = parent;
   if (trial_ != nullptr) [[unlikely]] {
+    if (row->has(kWrite)) trial_->OnWrite(row->has(kDenyOom) && (flags_ & scripting::kAllowOom) == 0);
     trial_->Call(session_, reply, *row, argv);
     if (trial_->MustStop()) engine_->LookSoon();
   } else {
@@ -180,14 +248,34 @@ std::string RunningScript::Refusal(const CommandRow& row, std::span<const std::s
   // Commands such as PUBLISH write nothing, but they are propagated to replicas.
   if (read_only_ && row.has(kWrite | kMayReplicate))
     return "ERR Write commands are not allowed from read-only scripts.";
-  if (trial_ != nullptr) return trial_->Refusal(session_.db, row, argv);
+  if (trial_ != nullptr) return {};
+  if (TentativeRun* tentative = services_.unit.tentative_run()) [[unlikely]] {
+    if (IsOutOfReach(row, argv)) {
+      tentative->Cancel();
+      engine_->LookSoon();
+      return redirection_ = kCrossShardError;
+    }
+    if (CannotBeUndone(row)) tentative->End();
+  }
   // A script that has already written is allowed to finish.
   if (!wrote_ && row.has(kWrite)) {
     if (caller_->kind == SessionKind::kNormal)
       if (const Error refusal = gates.WriteRefusal()) return refusal.text();
     if (was_full_ && row.has(kDenyOom) && (flags_ & scripting::kAllowOom) == 0) return std::string(kOutOfMemoryRefusal);
   }
-  return services_.in_cluster() && caller_->kind == SessionKind::kNormal ? RoutingRefusal(row, argv) : std::string();
+  if (!services_.in_cluster() || caller_->kind != SessionKind::kNormal) return {};
+  const bool is_routed = caller_->spans_slots && services_.unit.tentative_run() != nullptr;
+  return is_routed ? std::string() : RoutingRefusal(row, argv);
+}
+
+// A script that is not tentative began without locks. A transaction that has got one since has read nothing yet.
+[[gnu::noinline]] bool RunningScript::IsOutOfReach(const CommandRow& row, std::span<const std::string_view> argv) {
+  Gatekeeper& gates = services_.dispatcher.gates();
+  if (gates.IsLocked(session_, row, argv) || row.has(kMovesSlots)) return true;  // MIGRATE cannot be undone
+  if (!caller_->spans_slots) return false;
+  if (row.keys.empty()) return row.uses_all_keys() && !gates.HasAllKeys();
+  // The source of a migration has sent the script here for its declared keys, and may still have others.
+  return session_.asking || MaySortByOtherKeys(row, argv) || !gates.RouteOf(session_, row, argv).is_local();
 }
 
 void RunningScript::RedirectIfElsewhere(const CommandRow& row, std::span<const std::string_view> argv) {
@@ -196,12 +284,9 @@ void RunningScript::RedirectIfElsewhere(const CommandRow& row, std::span<const s
   may_redirect_ = keys.empty() && !row.can_write();
   if (keys.empty() || (!caller_->user->unlimited() && !MayRun(argv).value_or(false))) return;
   Gatekeeper& gates = services_.dispatcher.gates();
-  if (gates.IsLocked(row, argv)) {
-    redirection_ = "TRYAGAIN A transaction across slots has locked the key";
-  } else if (const Route route = gates.RouteOf(session_, row, argv);
-             !route.is_local() && route.kind != Route::Kind::kCrossSlot) {
+  const Route route = gates.RouteOf(session_, row, argv);
+  if (!route.is_local() && route.kind != Route::Kind::kCrossSlot)
     redirection_ = gates.Refusal(*caller_, row, argv).text();
-  }
 }
 
 std::string RunningScript::RoutingRefusal(const CommandRow& row, std::span<const std::string_view> argv) {
@@ -213,10 +298,6 @@ std::string RunningScript::RoutingRefusal(const CommandRow& row, std::span<const
         return UndeclaredKeyError(key);
     return std::string();
   };
-  // The script has waited only for the locks on its declared keys.
-  if (services_.dispatcher.gates().IsLocked(row, argv)) [[unlikely]]
-    return row.keys.empty() ? "ERR Script attempted to access all keys while a transaction across slots has locked some"
-                            : undeclared_key_error();
   if (row.keys.empty()) {
     const bool is_partial = caller_->is_forwarded() && (row.acl & kAclKeyspace) != 0 && row.has(kReadOnly | kWrite) &&
                             !services_.dispatcher.gates().HasAllKeys();
@@ -231,7 +312,7 @@ std::string RunningScript::RoutingRefusal(const CommandRow& row, std::span<const
     if (std::string error = undeclared_key_error(); !error.empty()) return error;
   if (!route.is_local()) return "ERR Script attempted to access a non local key in a cluster node";
   // Scripts without flags may use any key of this node, as they always could.
-  if ((flags_ & (scripting::kCompatible | scripting::kAllowCrossSlotKeys)) != 0) return {};
+  if ((flags_ & (scripting::kCompatible | scripting::kAllowCrossSlotKeys)) != 0 || caller_->spans_slots) return {};
   std::vector<KeyPosition> keys;
   if (!FindRoutedKeys(row, argv, keys) || keys.empty()) return {};
   const int slot = cluster::SlotOf(argv[static_cast<size_t>(keys[0].index)]);
@@ -253,7 +334,9 @@ void RunningScript::Log(int level, std::string_view text) { log::Write(static_ca
 
 std::string_view RunningScript::RedisVersion() const { return services_.config.redis_version; }
 
-void RunningScript::SetAudience(bool file, bool replicas) { services_.unit.PropagateOnlyTo(file, replicas); }
+void RunningScript::SetAudience(bool file, bool replicas) {
+  if (trial_ == nullptr) services_.unit.PropagateOnlyTo(file, replicas);
+}
 
 std::string_view RunningScript::Interrupt() {
   if (loading_until_us_ != 0) return MonotonicUs() > loading_until_us_ ? "ERR FUNCTION LOAD timeout" : "";
@@ -309,8 +392,15 @@ std::string_view RunningScript::BusyText() const {
              : "BUSY Redis is busy running a script. You can only call FUNCTION KILL or SHUTDOWN NOSAVE.";
 }
 
+bool RunningScript::KillSuspended(Purpose purpose) {
+  bool has_killed = false;
+  for (ScriptState* script : suspended_)
+    if (script->busy_ && script->purpose_ == purpose) has_killed = script->killed_ = true;
+  return has_killed;
+}
+
 std::string_view RunningScript::Kill(Purpose purpose) {
-  if (!active()) return "NOTBUSY No scripts in execution right now.";
+  if (!active()) return KillSuspended(purpose) ? "" : "NOTBUSY No scripts in execution right now.";
   if (caller_->kind != SessionKind::kNormal)
     return "UNKILLABLE The busy script was sent by a master instance in the context of replication and cannot be "
            "killed.";

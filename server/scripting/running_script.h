@@ -9,6 +9,7 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "server/base/clock.h"
 #include "server/clients/session.h"
@@ -24,7 +25,26 @@ namespace tessera {
 
 struct CommandContext;
 
-class RunningScript final : public scripting::ScriptHost {
+// The part of RunningScript that belongs to one script, and is set aside while that is suspended.
+struct ScriptState {
+  Session* caller_ = nullptr;
+  Trial::Script* trial_ = nullptr;
+  scripting::Engine* engine_ = nullptr;
+  scripting::Purpose purpose_ = scripting::Purpose::kScripts;
+  std::string_view name_;
+  std::span<const std::string_view> command_;
+  int64_t began_us_ = 0, looked_us_ = 0;
+  bool busy_ = false, given_up_ = false, killed_ = false;
+  uint32_t flags_ = 0;
+  bool read_only_ = false;
+  bool wrote_ = false;
+  bool may_redirect_ = false;
+  bool was_full_ = false;  // there was no memory when it began
+  int slot_ = -1;          // of its keys, in a cluster
+  int64_t wall_ms_ = 0, time_us_ = 0;
+};
+
+class RunningScript final : public scripting::ScriptHost, private ScriptState {
  public:
   explicit RunningScript(Services& services);
 
@@ -47,6 +67,8 @@ class RunningScript final : public scripting::ScriptHost {
   void ShowToMonitors(const CommandContext& ctx);
   // Runs it and replies.
   void Run(CommandContext& ctx, const Order& order);
+  // Only within Trial::Script::Call. No script is active during `wait`, so others can run.
+  void WhileSuspended(const std::function<void()>& wait);
 
   // ---- a script that runs on
 
@@ -86,8 +108,8 @@ class RunningScript final : public scripting::ScriptHost {
     RunningScript& running_;
   };
 
-  // A forwarded script without declared keys belongs to the owner of the first key that it uses. Returns true, once, if
-  // that is another node. The script has then had no effect, and its reply is the redirection.
+  // Returns true, once, if a forwarded script has had no effect, and its reply is a redirection or kCrossShardError.
+  // Without declared keys, it belongs to the owner of the first key that it uses.
   bool TakeWasRedirected() { return !std::exchange(redirection_, {}).empty(); }
 
   // The frozen time that TIME returns while a script runs. Otherwise 0.
@@ -104,6 +126,13 @@ class RunningScript final : public scripting::ScriptHost {
   scripting::Rand48& random() override { return random_; }
 
  private:
+  void Execute(CommandContext& ctx, const Order& order);
+  void ExecuteOnTrial(CommandContext& ctx, Order order);
+  void ExecuteTentatively(CommandContext& ctx, const Order& order);
+  void StandForCaller();
+  // Whether a tentative script must be undone, because this node cannot run the command now.
+  bool IsOutOfReach(const CommandRow& row, std::span<const std::string_view> argv);
+  bool KillSuspended(Purpose purpose);
   CommandTable::Result Find(std::span<const std::string_view> argv);
   // Why the script may not run this command; empty = it may.
   std::string Refusal(const CommandRow& row, std::span<const std::string_view> argv);
@@ -115,26 +144,11 @@ class RunningScript final : public scripting::ScriptHost {
   std::function<void(bool busy)> serve_meanwhile_;
   Session session_;  // stands for the client: a script selects databases for itself
   scripting::Rand48 random_;
-  // Of the script that runs.
-  Session* caller_ = nullptr;
-  Trial::Script* trial_ = nullptr;
-  scripting::Engine* engine_ = nullptr;
-  Purpose purpose_ = Purpose::kScripts;
-  std::string_view name_;
-  std::span<const std::string_view> command_;
-  int64_t began_us_ = 0, looked_us_ = 0;
-  bool busy_ = false, given_up_ = false, killed_ = false;
-  uint32_t flags_ = 0;
-  bool read_only_ = false;
-  bool wrote_ = false;
-  bool may_redirect_ = false;
+  std::vector<ScriptState*> suspended_;
   std::string redirection_;
   // Most scripts call the same command again and again.
   std::string latest_name_;
   CommandTable::Result latest_ = {};
-  bool was_full_ = false;  // there was no memory when it began
-  int slot_ = -1;          // of its keys, in a cluster
-  int64_t wall_ms_ = 0, time_us_ = 0;
   int64_t loading_until_us_ = 0;
 };
 

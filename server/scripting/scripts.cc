@@ -1,6 +1,6 @@
 #include "server/scripting/scripts.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <sha1.h>
 
 #include <algorithm>
@@ -82,6 +82,11 @@ Scripts::Entry* Scripts::Find(std::string_view digest) {
 
 bool Scripts::Has(std::string_view digest) const { return Find(digest) != nullptr; }
 
+bool Scripts::IsLoaded(std::string_view digest) const {
+  const Entry* entry = Find(digest);
+  return entry != nullptr && !entry->second.by_eval;
+}
+
 const std::string* Scripts::CodeOf(std::string_view digest) const {
   const Entry* entry = Find(digest);
   return entry != nullptr ? &entry->second.code : nullptr;
@@ -111,11 +116,18 @@ Scripts::Entry* Scripts::Add(std::string_view code, const std::string& digest, b
   if (!by_eval) return &entry;
   recent_.push_front(digest);
   entry.second.place = recent_.begin();
-  if (recent_.size() > kRecentMax) {
+  while (recent_.size() > 1 && IsCacheFull()) {  // the new script is about to run
     Forget(scripts_.find(recent_.back()));
     ++stats_.evicted_scripts;
   }
   return &entry;
+}
+
+bool Scripts::IsCacheFull() const {
+  const int64_t option = config_.maxmemory_scripts;
+  const uint64_t limit =
+      option < 0 ? config_.maxmemory / 100 * static_cast<uint64_t>(-option) : static_cast<uint64_t>(option);
+  return recent_.size() > kRecentMax || (limit != 0 && code_bytes_ > limit);
 }
 
 void Scripts::Forget(Cache::iterator script) {

@@ -34,6 +34,8 @@ class Scripts {
   std::string Check(std::string_view code);
   static std::string DigestOf(std::string_view code);
   bool Has(std::string_view digest) const;
+  // Whether it has come by Load, and so stays until Flush.
+  bool IsLoaded(std::string_view digest) const;
   const std::string* CodeOf(std::string_view digest) const;  // null: not in the cache
   void Flush();
 
@@ -77,6 +79,7 @@ class Scripts {
   std::string Compile(std::string_view code, Script& script);
   // Null: `error` says why.
   Entry* Add(std::string_view code, const std::string& digest, bool by_eval, std::string* error);
+  bool IsCacheFull() const;
   void Forget(Cache::iterator script);
   void EvalNow(CommandContext& ctx, Access access, const scripting::Debugging* debugging);
   void Run(CommandContext& ctx, Entry& entry, Access access, const scripting::Debugging* debugging = nullptr);

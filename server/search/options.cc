@@ -73,14 +73,27 @@ constexpr config::Option kProfileClockOption =
     config::WithSynonyms(config::Bool<kReadAsText>("search-_print-profile-clock", "yes"), kDigitsForBool)
         .Described("With no, FT.PROFILE leaves out the times and the plan, so that tests can compare its replies.");
 
+// Reasons that several ignored options share.
+constexpr std::string_view kScanPauses = "building an index pauses near maxmemory, and continues when there is room";
+constexpr std::string_view kSliced =
+    "long work always runs in slices or on search-workers, so other clients are served";
+constexpr std::string_view kNoTrimming = "documents leave an index together with their slot";
+constexpr std::string_view kNoCoordinator =
+    "queries over all shards use the connections and the slot map of the node itself";
+constexpr std::string_view kInMemory = "indexes are always in memory";
+constexpr std::string_view kNoCollector =
+    "indexes reclaim deleted documents in small steps, without a forked collector";
+constexpr std::string_view kOnePool = "search-workers alone sets the threads";
+constexpr std::string_view kOtherStructures = "it tunes data structures that Tessera's indexes do not use";
+
 // The default gives the type.
-constexpr config::Option Ignored(std::string_view name, std::string_view initial) {
-  using config::kNotYet;
-  config::Option option = config::String<kNotYet>(name, initial);
+constexpr config::Option Ignored(std::string_view name, std::string_view initial, std::string_view reason) {
+  using config::kIgnored;
+  config::Option option = config::String<kIgnored>(name, initial);
   if (initial == "yes" || initial == "no")
-    option = config::WithSynonyms(config::Bool<kNotYet>(name, initial), kDigitsForBool);
-  if (!initial.empty() && initial[0] <= '9') option = config::Int<kNotYet>(name, initial, 0, INT64_MAX);
-  return option.Described("Concerns a part of Redis's search module that Tessera does not have.");
+    option = config::WithSynonyms(config::Bool<kIgnored>(name, initial), kDigitsForBool);
+  if (!initial.empty() && initial[0] <= '9') option = config::Int<kIgnored>(name, initial, 0, INT64_MAX);
+  return option.Described("A setting of Redis's search module.").IgnoredBecause(reason);
 }
 
 struct SearchOption {
@@ -106,52 +119,55 @@ constexpr SearchOption kOptionTable[] = {
     {kPhoneticOption, "MIN_PHONETIC_TERM_LEN"},
     {kGapOption, "MULTI_TEXT_SLOP"},
     {kProfileClockOption, "_PRINT_PROFILE_CLOCK"},
-    {Ignored("search-_bg-index-mem-pct-thr", "100"), "_BG_INDEX_MEM_PCT_THR"},
-    {Ignored("search-_bg-index-oom-pause-time", "0"), "_BG_INDEX_OOM_PAUSE_TIME"},
-    {Ignored("search-_max-foreground-timeout-limit", "60000"), "_MAX_FOREGROUND_TIMEOUT_LIMIT"},
-    {Ignored("search-_max-trim-delay-ms", "5000"), "_MAX_TRIM_DELAY_MS"},
-    {Ignored("search-_min-trim-delay-ms", "2000"), "_MIN_TRIM_DELAY_MS"},
-    {Ignored("search-_numeric-ranges-parents", "0"), "_NUMERIC_RANGES_PARENTS"},
-    {Ignored("search-_trimming-state-check-delay-ms", "100"), "_TRIMMING_STATE_CHECK_DELAY_MS"},
-    {Ignored("search-bg-index-sleep-duration-us", "1"), "BG_INDEX_SLEEP_DURATION_US"},
-    {Ignored("search-bg-index-sleep-gap", "100"), "BG_INDEX_SLEEP_GAP"},
-    {Ignored("search-conn-per-shard", "0"), "CONN_PER_SHARD"},
-    {Ignored("search-connect-timeout", "10000"), "CONNECT_TIMEOUT"},
-    {Ignored("search-cursor-reply-threshold", "1"), "CURSOR_REPLY_THRESHOLD"},
-    {Ignored("search-disk-buffer-percentage", "20")},
-    {Ignored("search-disk-max-open-files", "1024")},
-    {Ignored("search-fork-gc-clean-threshold", "100"), "FORK_GC_CLEAN_THRESHOLD"},
-    {Ignored("search-fork-gc-retry-interval", "5"), "FORK_GC_RETRY_INTERVAL"},
-    {Ignored("search-fork-gc-run-interval", "30"), "FORK_GC_RUN_INTERVAL"},
-    {Ignored("search-fork-gc-sleep-before-exit", "0"), "FORKGC_SLEEP_BEFORE_EXIT"},
-    {Ignored("search-gc-scan-size", "100"), "GCSCANSIZE"},
-    {Ignored("search-indexer-yield-every-ops", "1000"), "INDEXER_YIELD_EVERY_OPS"},
-    {Ignored("search-io-threads", "1"), "SEARCH_IO_THREADS"},
-    {Ignored("search-max-doctablesize", "1000000"), "MAXDOCTABLESIZE"},
-    {Ignored("search-min-operation-workers", "4"), "MIN_OPERATION_WORKERS"},
-    {Ignored("search-threads", "20"), "SEARCH_THREADS"},
-    {Ignored("search-tiered-hnsw-buffer-limit", "1024"), "TIERED_HNSW_BUFFER_LIMIT"},
-    {Ignored("search-topology-validation-timeout", "30000"), "TOPOLOGY_VALIDATION_TIMEOUT"},
-    {Ignored("search-union-iterator-heap", "20"), "UNION_ITERATOR_HEAP"},
-    {Ignored("search-vss-max-resize", "0"), "VSS_MAX_RESIZE"},
-    {Ignored("search-workers-priority-bias-threshold", "1"), "WORKERS_PRIORITY_BIAS_THRESHOLD"},
-    {Ignored("search-_fallback-to-main-thread-when-block-client-unavailable", "yes")},
-    {Ignored("search-_free-resource-on-thread", "yes"), "_FREE_RESOURCE_ON_THREAD"},
-    {Ignored("search-_info-on-zero-indexes", "no")},
-    {Ignored("search-_numeric-compress", "no"), "_NUMERIC_COMPRESS"},
-    {Ignored("search-_prioritize-intersect-union-children", "no"), "_PRIORITIZE_INTERSECT_UNION_CHILDREN"},
-    {Ignored("search-_simulate-in-flex", "no"), "_SIMULATE_IN_FLEX"},
-    {Ignored("search-disk-drop-read-cache", "no")},
-    {Ignored("search-disk-use-direct-reads", "no")},
-    {Ignored("search-enable-unstable-features", "no"), "ENABLE_UNSTABLE_FEATURES"},
-    {Ignored("search-monitor-expiration", "yes")},
-    {Ignored("search-no-gc", "no"), "NOGC", "yes"},
-    {Ignored("search-no-mem-pools", "no"), "NO_MEM_POOLS", "yes"},
-    {Ignored("search-partial-indexed-docs", "no"), "PARTIAL_INDEXED_DOCS"},
-    {Ignored("search-raw-docid-encoding", "no"), "RAW_DOCID_ENCODING"},
-    {Ignored("search-ext-load", ""), "EXTLOAD"},
-    {Ignored("search-friso-ini", ""), "FRISOINI"},
-    {Ignored("search-on-oom", "return"), "ON_OOM"},
+    {Ignored("search-_bg-index-mem-pct-thr", "100", kScanPauses), "_BG_INDEX_MEM_PCT_THR"},
+    {Ignored("search-_bg-index-oom-pause-time", "0", kScanPauses), "_BG_INDEX_OOM_PAUSE_TIME"},
+    {Ignored("search-_max-foreground-timeout-limit", "60000", kSliced), "_MAX_FOREGROUND_TIMEOUT_LIMIT"},
+    {Ignored("search-_max-trim-delay-ms", "5000", kNoTrimming), "_MAX_TRIM_DELAY_MS"},
+    {Ignored("search-_min-trim-delay-ms", "2000", kNoTrimming), "_MIN_TRIM_DELAY_MS"},
+    {Ignored("search-_numeric-ranges-parents", "0", kOtherStructures), "_NUMERIC_RANGES_PARENTS"},
+    {Ignored("search-_trimming-state-check-delay-ms", "100", kNoTrimming), "_TRIMMING_STATE_CHECK_DELAY_MS"},
+    {Ignored("search-bg-index-sleep-duration-us", "1", kSliced), "BG_INDEX_SLEEP_DURATION_US"},
+    {Ignored("search-bg-index-sleep-gap", "100", kSliced), "BG_INDEX_SLEEP_GAP"},
+    {Ignored("search-conn-per-shard", "0", kNoCoordinator), "CONN_PER_SHARD"},
+    {Ignored("search-connect-timeout", "10000", kNoCoordinator), "CONNECT_TIMEOUT"},
+    {Ignored("search-cursor-reply-threshold", "1", kNoCoordinator), "CURSOR_REPLY_THRESHOLD"},
+    {Ignored("search-disk-buffer-percentage", "20", kInMemory)},
+    {Ignored("search-disk-max-open-files", "1024", kInMemory)},
+    {Ignored("search-fork-gc-clean-threshold", "100", kNoCollector), "FORK_GC_CLEAN_THRESHOLD"},
+    {Ignored("search-fork-gc-retry-interval", "5", kNoCollector), "FORK_GC_RETRY_INTERVAL"},
+    {Ignored("search-fork-gc-run-interval", "30", kNoCollector), "FORK_GC_RUN_INTERVAL"},
+    {Ignored("search-fork-gc-sleep-before-exit", "0", kNoCollector), "FORKGC_SLEEP_BEFORE_EXIT"},
+    {Ignored("search-gc-scan-size", "100", kNoCollector), "GCSCANSIZE"},
+    {Ignored("search-indexer-yield-every-ops", "1000", kSliced), "INDEXER_YIELD_EVERY_OPS"},
+    {Ignored("search-io-threads", "1", kNoCoordinator), "SEARCH_IO_THREADS"},
+    {Ignored("search-max-doctablesize", "1000000", kOtherStructures), "MAXDOCTABLESIZE"},
+    {Ignored("search-min-operation-workers", "4", kOnePool), "MIN_OPERATION_WORKERS"},
+    {Ignored("search-threads", "20", kNoCoordinator), "SEARCH_THREADS"},
+    {Ignored("search-tiered-hnsw-buffer-limit", "1024", kOtherStructures), "TIERED_HNSW_BUFFER_LIMIT"},
+    {Ignored("search-topology-validation-timeout", "30000", kNoCoordinator), "TOPOLOGY_VALIDATION_TIMEOUT"},
+    {Ignored("search-union-iterator-heap", "20", kOtherStructures), "UNION_ITERATOR_HEAP"},
+    {Ignored("search-vss-max-resize", "0", kOtherStructures), "VSS_MAX_RESIZE"},
+    {Ignored("search-workers-priority-bias-threshold", "1", kOnePool), "WORKERS_PRIORITY_BIAS_THRESHOLD"},
+    {Ignored("search-_fallback-to-main-thread-when-block-client-unavailable", "yes", kSliced)},
+    {Ignored("search-_free-resource-on-thread", "yes", "large indexes are always freed in the background"),
+     "_FREE_RESOURCE_ON_THREAD"},
+    {Ignored("search-_info-on-zero-indexes", "no", "it only shortens the INFO of that module")},
+    {Ignored("search-_numeric-compress", "no", kOtherStructures), "_NUMERIC_COMPRESS"},
+    {Ignored("search-_prioritize-intersect-union-children", "no", kOtherStructures),
+     "_PRIORITIZE_INTERSECT_UNION_CHILDREN"},
+    {Ignored("search-_simulate-in-flex", "no", kInMemory), "_SIMULATE_IN_FLEX"},
+    {Ignored("search-disk-drop-read-cache", "no", kInMemory)},
+    {Ignored("search-disk-use-direct-reads", "no", kInMemory)},
+    {Ignored("search-enable-unstable-features", "no", "no feature needs to be enabled"), "ENABLE_UNSTABLE_FEATURES"},
+    {Ignored("search-monitor-expiration", "yes", "indexes always follow the expiry of keys and fields")},
+    {Ignored("search-no-gc", "no", kNoCollector), "NOGC", "yes"},
+    {Ignored("search-no-mem-pools", "no", kOtherStructures), "NO_MEM_POOLS", "yes"},
+    {Ignored("search-partial-indexed-docs", "no", kOtherStructures), "PARTIAL_INDEXED_DOCS"},
+    {Ignored("search-raw-docid-encoding", "no", kOtherStructures), "RAW_DOCID_ENCODING"},
+    {Ignored("search-ext-load", "", "extensions cannot be loaded, so a query cannot use their scorers or expanders"),
+     "EXTLOAD"},
+    {Ignored("search-friso-ini", "", "the dictionary for Chinese is built in"), "FRISOINI"},
+    {Ignored("search-on-oom", "return", "a query that exceeds query-memory-limit always fails"), "ON_OOM"},
 };
 
 // Those without an option are obsolete in Redis.
@@ -227,8 +243,9 @@ void FtConfig(CommandContext& ctx) {
 }
 
 constexpr CommandRow kConfigCommands[] = {
-    SearchCommand("ft.config", -3, kAdmin | kNoScript, FtConfig, syntax::kConfig,
-                  "Gets or sets a search option by its older name."),
+    With({.forwarding = Forwarding::kAllNodes, .merging = Merging::kAllSucceed},
+         SearchCommand("ft.config", -3, kAdmin | kNoScript, FtConfig, syntax::kConfig,
+                       "Gets or sets a search option by its older name.")),
 };
 
 }  // namespace

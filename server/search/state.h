@@ -29,7 +29,7 @@ struct State : TypeState {
         dictionaries(services.keyspace),
         shared_indexes(catalog),
         shared_words(dictionaries),
-        flushes(services.keyspace, catalog, services.shards, services.shared),
+        flushes(services.keyspace, catalog, services.shards, services.catalog),
         temporaries(services, catalog) {}
   std::string NotReadyReason() override { return catalog.NotReadyReason(); }
 

@@ -7,13 +7,13 @@
 #include "server/execution/services.h"
 #include "server/execution/slice_scheduler.h"
 #include "server/memory/container_memory.h"
-#include "server/threads/workers.h"
 #include "server/replication/field_expiry.h"
 #include "server/search/commands/commands.h"
 #include "server/search/indexes/redis_indexes.h"
 #include "server/search/options.h"
 #include "server/search/state.h"
 #include "server/shards/shared_catalog.h"
+#include "server/threads/workers.h"
 #include "server/values/types.h"
 
 namespace tessera::search {
@@ -45,8 +45,8 @@ std::unique_ptr<TypeState> StartSearch(Services& services) {
   services.scheduler.workers().SetCount(
       [&config = services.config, cores = UsableCores()] { return WorkerCount(config, cores); });
   auto state = std::make_unique<State>(services);
-  services.shared.Register(state->shared_indexes);
-  services.shared.Register(state->shared_words);
+  services.catalog.Register(state->shared_indexes);
+  services.catalog.Register(state->shared_words);
   return state;
 }
 

@@ -3,9 +3,12 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <map>
 #include <utility>
 
 #include "cluster/coverage/coverage.h"
+#include "protocol/error_kind.h"
+#include "server/clients/held_requests.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/peer_request.h"
 #include "server/cluster/transactions/transaction_shell.h"
@@ -19,15 +22,12 @@ namespace {
 constexpr int64_t kConnectTimeoutMs = 5000;
 
 // The replies that come from the state of a node. A Redis or Valkey node does not know our internal commands.
-constexpr std::string_view kNodeRefusals[] = {"ERR unknown command", "NOAUTH",   "NOPERM",     "LOADING",
-                                              "MASTERDOWN",          "BUSY",     "NOREPLICAS", "MISCONF",
-                                              "CLUSTERDOWN",         "READONLY", "UNCOMMITTED"};
-
-// This is the only place that reads the text of a reply: RESP has no other form for an error's code.
 ErrorCode CodeOfReply(std::string_view text) {
-  if (text.starts_with("TRYAGAIN")) return ErrorCode::kTryAgain;
-  const auto begins = [text](std::string_view start) { return text.starts_with(start); };
-  return std::ranges::any_of(kNodeRefusals, begins) ? ErrorCode::kUnavailable : ErrorCode::kOther;
+  using enum ErrorKind;
+  if (IsErrorOf(text, kTryAgain)) return ErrorCode::kTryAgain;
+  const bool is_of_node = IsErrorOf(text, kUnknownCommand, kNoAuth, kNoPerm, kLoading, kMasterDown, kBusy, kNoReplicas,
+                                    kMisconf, kClusterDown, kReadOnly, kUncommitted);
+  return is_of_node ? ErrorCode::kUnavailable : ErrorCode::kOther;
 }
 
 }  // namespace
@@ -38,6 +38,7 @@ class Shards::Batch final : public Call {
       : shards_(shards), done_(std::move(done)), responses_(requests.size()) {
     for (size_t i = 0; i < requests.size(); ++i) Start(std::move(requests[i]), responses_[i]);
     if (pending_ == 0) timer_ = shards.loop().After(0, [this] { Finish(); });
+    if (!unanswered_.empty()) CheckNodesLater();
   }
 
  private:
@@ -63,18 +64,39 @@ class Shards::Batch final : public Call {
                                   .connect_timeout_ms = kConnectTimeoutMs,
                                   .budget = std::move(request.budget)};
     if (request.db != 0) remote.setup = {{"SELECT", std::to_string(request.db)}};
+    unanswered_[&response] = peer_calls_.size();
     peer_calls_.push_back(shards_.peers_.Call(std::move(remote), [this, &response](PeerClient::Result result) {
       Take(response, result.failure, std::move(result.replies));
     }));
   }
 
+  void CheckNodesLater() {
+    constexpr int64_t kCheckEveryMs = 250;
+    timer_ = shards_.loop().After(kCheckEveryMs, [this] { CheckNodes(); });
+  }
+
+  // A request may have no timeout, and the kernel of a frozen node keeps its connections open.
+  void CheckNodes() {
+    CheckNodesLater();
+    for (const auto& [response, index] : unanswered_) {
+      const cluster::NodeView* node = shards_.core().Find(response->node.view());
+      if (node != nullptr && !node->is(cluster::kPfail | cluster::kFail)) continue;
+      peer_calls_[index].reset();
+      return Take(*response, "it does not respond on the cluster bus", {});  // it may destroy this object
+    }
+  }
+
   void Take(Response& response, std::string_view failure, std::vector<protocol::Reply> replies) {
+    unanswered_.erase(&response);
     const auto refusal = std::ranges::find_if(replies, &protocol::Reply::IsError);
     if (!failure.empty()) {
       response.error = shards_.Unavailable(response.node, failure);
     } else if (refusal == replies.end()) {
       response.replies = std::move(replies);
-    } else if (const std::string& text = refusal->text; CodeOfReply(text) == ErrorCode::kUnavailable) {
+    } else if (const std::string& text = refusal->text; IsOverdueError(text)) {
+      // That error says that the command was not executed, but the other shards may have executed their parts.
+      response.error = shards_.Unavailable(response.node, CauseOfOverdue(text));
+    } else if (CodeOfReply(text) == ErrorCode::kUnavailable) {
       response.error = shards_.Unavailable(response.node, text.substr(0, text.find(", with args")));
     } else {
       response.error = Error(CodeOfReply(text), text);
@@ -85,6 +107,7 @@ class Shards::Batch final : public Call {
   void Finish() {
     // The calls return their bytes to the budgets.
     peer_calls_.clear();
+    timer_.reset();
     local_calls_.clear();
     std::exchange(done_, nullptr)(std::move(responses_));
   }
@@ -94,6 +117,7 @@ class Shards::Batch final : public Call {
   std::vector<Response> responses_;
   size_t pending_ = 0;
   std::vector<std::unique_ptr<PeerCall>> peer_calls_;
+  std::map<Response*, size_t> unanswered_;  // indexes into `peer_calls_`
   std::vector<std::unique_ptr<LocalCall>> local_calls_;
   std::unique_ptr<EventLoop::Timer> timer_;
 };

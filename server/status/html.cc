@@ -1,5 +1,5 @@
 // The overview as a web page.
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 
@@ -105,6 +105,7 @@ std::string SlotsSection(const Overview& overview) {
   for (const Move& move : overview.moves) out += fmt::format("<p><b>Moving</b> {}</p>", Escaped(move.text));
   if (!overview.shape.empty())
     out += fmt::format("<p><b>Shape</b> {}</p><p><b>Plan</b> {}</p>", Escaped(overview.shape), Escaped(overview.plan));
+  if (!overview.advice.empty()) out += fmt::format("<p><b>Advice</b> {}</p>", Escaped(overview.advice));
   return out + "</section>\n";
 }
 

@@ -1,12 +1,14 @@
 #include "server/status/overview.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <set>
 #include <utility>
 
 #include "cluster/base/types.h"
+#include "server/status/colocation.h"
 #include "server/status/units.h"
 
 namespace tessera::status {
@@ -16,10 +18,13 @@ using Role = Member::Role;
 using Health = Member::Health;
 
 constexpr int64_t kLagWarningBytes = 16 << 20;
+constexpr int64_t kSlowDiskMs = 1000;
 constexpr int kMemoryWarningPercent = 90;
 constexpr size_t kNoticesMax = 20, kIdCharacters = 8;
 
 uint64_t Amount(int64_t number) { return static_cast<uint64_t>(std::max<int64_t>(number, 0)); }
+
+std::string CountIfKnown(std::optional<int64_t> count) { return count ? CountText(Amount(*count)) : ""; }
 
 std::string NameOf(const Member& member) {
   return Address{member.hostname.empty() ? member.address.host : member.hostname, member.address.port}.Text();
@@ -63,6 +68,7 @@ class Assessment {
     CheckMajority();
     AddMoves();
     AddPlan();
+    AddAdvice();
     AddTotals();
     for (const auto& [reason, count] : refusals_)
       Warn(fmt::format("No metrics from {}: {}", Counted(count, "node"), reason));
@@ -117,9 +123,21 @@ class Assessment {
     overview_.title = is_group         ? "Failover group " + survey_.group_name
                       : others.empty() ? "Single server"
                                        : "Primary with replicas";
+    if (primary != nullptr && primary->report.is_proxy_port) return AddProxyPort(*primary);
     if (primary != nullptr) return AddShard({}, is_group ? "The group" : "The server", primary, others);
     Alert("The group has no primary");
     AddRows({}, nullptr, others);
+  }
+
+  // The port does not list the nodes, and they may be out of reach from here.
+  void AddProxyPort(const Member& port) {
+    overview_.title = "Cluster behind proxy-port";
+    constexpr std::string_view kAdvice = "For details, run status on a data port";
+    if (const int64_t shards = port.report.unreachable_shards)
+      Alert(fmt::format("The port cannot reach {}. {}", Counted(Amount(shards), "shard"), kAdvice));
+    if (const int64_t shards = port.report.refusing_shards)
+      Alert(fmt::format("Clients get errors from {}. {}", Counted(Amount(shards), "shard"), kAdvice));
+    AddRows({}, &port, {});
   }
 
   void AddShard(ShardRows shard, const std::string& subject, const Member* primary, const Members& others) {
@@ -136,9 +154,10 @@ class Assessment {
       electable += other->is_electable ? 1 : 0;
       zones.insert(other->report.zone);
     }
-    if (copies == 1)
+    const bool knows_replicas = survey_.kind != Survey::Kind::kServer || primary->report.lists_replicas;
+    if (copies == 1 && knows_replicas)
       Warn(subject + " has no replica");
-    else if (zones.size() == 1 && !zones.begin()->empty())
+    else if (copies > 1 && zones.size() == 1 && !zones.begin()->empty())
       Warn(fmt::format("{} has {} copies in one zone, {}", subject, copies == 2 ? "both" : "all", *zones.begin()));
     if (copies > 1 && electable == 0) Warn(subject + " has no replica that may be elected");
     expects_failover_ |= electable > 0 && survey_.kind != Survey::Kind::kServer;
@@ -175,7 +194,7 @@ class Assessment {
   }
 
   // The nodes that differ from the most others are the odd ones, unless that is true of all.
-  void AddDifference(const std::string& subject, int64_t NodeReport::*count) {
+  void AddDifference(const std::string& subject, int64_t NodeReport::* count) {
     int64_t most = 0;
     Members odd, differing;
     for (const Member& member : survey_.members) {
@@ -211,6 +230,14 @@ class Assessment {
       if (member == primary && !shard.served) {
         row.state = "down";
         row.severity = Severity::kProblem;
+      } else if (member == primary && !member->report.client_errors.empty()) {
+        Alert(row.name + " " + member->report.client_errors);
+        row.state = "refusing";
+        row.severity = Severity::kProblem;
+      } else if (!member->report.cut_off.empty()) {
+        Alert(fmt::format("{} is not ready: {}", row.name, member->report.cut_off));
+        row.state = "cut off";
+        row.severity = Severity::kProblem;
       } else {
         Judge(*member, primary, row);
       }
@@ -229,7 +256,8 @@ class Assessment {
 
   static std::optional<int64_t> LagOf(const Member& member, const Member* primary) {
     if (primary == nullptr || !HasReport(*primary) || !member.report.link_is_up) return std::nullopt;
-    return primary->report.offset - member.report.offset;
+    if (!primary->report.offset || !member.report.offset) return std::nullopt;
+    return *primary->report.offset - *member.report.offset;
   }
 
   NodeRow RowOf(const Member& member, const Member* primary) const {
@@ -239,15 +267,15 @@ class Assessment {
     if (const std::optional<int64_t> lag = LagOf(member, primary)) row.lag = BytesText(Amount(*lag));
     if (!HasReport(member) || !member.is_queried) return row;
     row.zone = report.zone;
-    row.memory = BytesText(Amount(report.memory));
-    if (report.memory_limit > 0) {
-      const double share = static_cast<double>(report.memory) / static_cast<double>(report.memory_limit);
+    if (report.memory) row.memory = BytesText(Amount(*report.memory));
+    if (report.memory && report.memory_limit > 0) {
+      const double share = static_cast<double>(*report.memory) / static_cast<double>(report.memory_limit);
       row.memory += " of " + BytesText(Amount(report.memory_limit));
       row.memory_percent = static_cast<int>(std::min(share, 1.0) * 100);
     }
-    row.keys = CountText(Amount(report.keys));
-    row.requests = CountText(Amount(report.requests_per_s));
-    row.clients = CountText(Amount(report.clients));
+    row.keys = CountIfKnown(report.keys);
+    row.requests = CountIfKnown(report.requests_per_s);
+    row.clients = CountIfKnown(report.clients);
     row.version = report.version;
     return row;
   }
@@ -265,11 +293,17 @@ class Assessment {
       ++refusals_[report.failure];
       return;
     }
+    if (!report.unknown.empty()) Warn(fmt::format("{} does not report {}", row.name, fmt::join(report.unknown, ", ")));
     if (report.loading) flag("loading", "is loading its data");
     if (member.role == Role::kReplica && report.is_replica && !report.link_is_up)
       flag("not in sync", "is not in sync with its primary");
     if (LagOf(member, primary).value_or(0) > kLagWarningBytes) flag("lagging", "lags behind its primary by " + row.lag);
-    if (report.disk_fails) flag("disk error", "cannot write to its disk");
+    if (report.disk_wait_ms >= kSlowDiskMs) {
+      flag(report.disk_problem.empty() ? "slow disk" : "disk hangs",
+           fmt::format("has been waiting for its disk for {} s", report.disk_wait_ms / 1000));
+    } else if (report.disk_fails || !report.disk_problem.empty()) {
+      flag("disk error", "cannot write to its disk");
+    }
     // A cache is meant to be full.
     if (row.memory_percent.value_or(0) >= kMemoryWarningPercent && !report.evicts)
       flag("nearly full", fmt::format("uses {}% of its maxmemory", *row.memory_percent));
@@ -312,16 +346,25 @@ class Assessment {
     if (plan.state == "done" && !plan.detail.empty()) Warn("The plan is done, but " + plan.detail);
   }
 
+  void AddAdvice() {
+    const Colocation plan = PlanColocation(survey_);
+    if (plan.migrations.empty()) return;
+    overview_.advice = fmt::format(
+        "Moving {} would speed up {} requests/s that cross shards. Run: tessera-cluster colocate {}",
+        Counted(plan.slots, "slot"), CountText(plan.requests_per_s), plan.migrations.front().target->address.Text());
+  }
+
   void AddTotals() {
     uint64_t up = 0, keys = 0, memory = 0, saved = 0, requests = 0;
     bool complete = true;
     for (const Member& member : survey_.members) {
       up += IsDown(member) || IsUnreachable(member) ? 0 : 1;
-      complete &= HasReport(member);
-      if (member.role == Role::kPrimary) keys += Amount(member.report.keys);
-      memory += Amount(member.report.memory);
+      const bool has_counts = member.report.keys && member.report.memory && member.report.requests_per_s;
+      complete &= HasReport(member) && (has_counts || !member.is_queried);
+      if (member.role == Role::kPrimary) keys += Amount(member.report.keys.value_or(0));
+      memory += Amount(member.report.memory.value_or(0));
       saved += Amount(member.report.saved_memory);
-      requests += Amount(member.report.requests_per_s);
+      requests += Amount(member.report.requests_per_s.value_or(0));
     }
     const std::string bound = complete ? "" : "at least ";
     overview_.totals = {{"Nodes up", fmt::format("{} of {}", up, survey_.members.size())},

@@ -54,6 +54,7 @@ struct Overview {
   std::vector<ShardRows> shards = {};  // in the order of their slots, and then the nodes without slots
   std::vector<Move> moves = {};
   std::string shape = {}, plan = {};  // empty unless a shape is declared
+  std::string advice = {};            // what would make a healthy cluster faster
 };
 
 Overview Assess(const Survey& survey);

@@ -1,6 +1,6 @@
 #include "server/status/replies.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 
@@ -47,6 +47,7 @@ Fields Fields::Parse(std::string_view text, char separator, char assignment) {
   Fields fields;
   for (std::string_view item : Split(text, separator, true)) {
     if (item.ends_with('\r')) item.remove_suffix(1);
+    if (item.starts_with("# ")) fields.sections_.emplace(item.substr(2));
     if (const size_t at = item.find(assignment); at != item.npos)
       fields.values_.emplace(item.substr(0, at), item.substr(at + 1));
   }
@@ -58,16 +59,19 @@ std::string Fields::Text(std::string_view name) const {
   return found == values_.end() ? std::string() : found->second;
 }
 
-int64_t Fields::Number(std::string_view name) const {
+int64_t Fields::Number(std::string_view name) const { return Find(name).value_or(0); }
+
+std::optional<int64_t> Fields::Find(std::string_view name) const {
   int64_t number = 0;
-  return ParseNumber(Text(name), number) && number > 0 ? number : 0;
+  if (!ParseNumber(Text(name), number)) return std::nullopt;
+  return std::max<int64_t>(number, 0);
 }
 
 std::vector<Fields> Fields::Numbered(std::string_view prefix) const {
   std::vector<Fields> found;
   for (auto at = values_.lower_bound(prefix); at != values_.end() && at->first.starts_with(prefix); ++at)
     if (unsigned number = 0; ParseNumber(std::string_view(at->first).substr(prefix.size()), number))
-      found.push_back(Parse(at->second, ',', '='));
+      found.push_back(OfValue(at->second));
   return found;
 }
 
@@ -75,9 +79,10 @@ Address Fields::AddressIn(std::string_view host, std::string_view port) const {
   return {Text(host), static_cast<uint16_t>(Number(port))};
 }
 
-int64_t Fields::Keys() const {
+std::optional<int64_t> Fields::Keys() const {
   uint64_t keys = 0;
   for (const Fields& database : Numbered("db")) keys += static_cast<uint64_t>(database.Number("keys"));
+  if (keys == 0 && !HasSection("Keyspace")) return std::nullopt;
   return static_cast<int64_t>(keys);
 }
 

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -24,21 +25,29 @@ struct Address {
 class Fields {
  public:
   static Fields OfInfo(std::string_view text) { return Parse(text, '\n', ':'); }
+  // A line of CLIENT LIST, and a value of the form "a=1,b=2".
+  static Fields OfClient(std::string_view line) { return Parse(line, ' ', '='); }
+  static Fields OfValue(std::string_view text) { return Parse(text, ',', '='); }
 
+  const auto& all() const { return values_; }
+  bool HasSection(std::string_view title) const { return sections_.contains(title); }
   bool Has(std::string_view name) const { return values_.contains(name); }
   std::string Text(std::string_view name) const;  // empty if absent
   int64_t Number(std::string_view name) const;    // 0 if absent or negative
+  // Managed services leave out fields and whole sections. Use this unless an absent field means 0.
+  std::optional<int64_t> Find(std::string_view name) const;
   // The values of PREFIX0, PREFIX1 and so on, which have the form "a=1,b=2".
   std::vector<Fields> Numbered(std::string_view prefix) const;
   // From the fields with these names.
   Address AddressIn(std::string_view host, std::string_view port) const;
-  // Of all databases.
-  int64_t Keys() const;
+  // Of all databases. Nothing if the server does not report them.
+  std::optional<int64_t> Keys() const;
 
  private:
   static Fields Parse(std::string_view text, char separator, char assignment);
 
   std::map<std::string, std::string, std::less<>> values_;
+  std::set<std::string, std::less<>> sections_;
 };
 
 struct SlotRange {

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "cluster/base/text.h"
+#include "protocol/error_kind.h"
 
 namespace tessera::status {
 namespace {
@@ -12,7 +13,39 @@ using protocol::Reply;
 std::string VersionIn(const Fields& info) {
   if (info.Has("tessera_version")) return "Tessera " + info.Text("tessera_version");
   if (info.Has("valkey_version")) return "Valkey " + info.Text("valkey_version");
-  return "Redis " + info.Text("redis_version");
+  return info.Has("redis_version") ? "Redis " + info.Text("redis_version") : "";
+}
+
+constexpr const char* kAtClientLimit = "has reached maxclients, and refuses new connections";
+
+bool CanEvict(const Fields& info) {
+  const std::string policy = info.Text("maxmemory_policy");
+  if (!policy.starts_with("volatile") || !info.Keys()) return policy != "noeviction";
+  return std::ranges::any_of(info.Numbered("db"), [](const Fields& db) { return db.Number("expires") > 0; });
+}
+
+bool IsOutOfMemory(const Fields& info) {
+  const int64_t limit = info.Number("maxmemory");
+  // A full node falls just below its limit whenever it frees the buffers of a refused request.
+  const int64_t margin = info.Has("errorstat_OOM") ? limit / 50 : 0;
+  return limit > 0 && !CanEvict(info) &&
+         info.Number("used_memory") - info.Number("mem_not_counted_for_evict") >= limit - margin;
+}
+
+std::string ClientErrorsIn(const Fields& info) {
+  const int64_t client_limit = info.Number("maxclients");
+  if (info.Number("loading") == 1) return "is loading its data";
+  if (IsOutOfMemory(info)) return "has reached maxmemory, and refuses writes";
+  if (client_limit > 0 && info.Number("connected_clients") >= client_limit - info.Number("cluster_connections"))
+    return kAtClientLimit;
+  if (info.Find("min_slaves_good_slaves") == 0)
+    return "has too few replicas for min-replicas-to-write, and refuses writes";
+  // INFO does not show stop-writes-on-bgsave-error, only its effect.
+  const bool cannot_save = info.Text("rdb_last_bgsave_status") == "err" && info.Has("errorstat_MISCONF");
+  if (info.Number("disk_wait_ms") != 0 && info.Text("aof_last_write_status") == "err")
+    return "has a disk that does not respond, and refuses writes";
+  if (cannot_save || info.Text("aof_last_write_status") == "err") return "cannot write to its disk, and refuses writes";
+  return {};
 }
 
 NodeReport ReportIn(const Fields& info) {
@@ -21,23 +54,37 @@ NodeReport ReportIn(const Fields& info) {
   report.zone = info.Text("availability_zone");
   report.loading = info.Number("loading") == 1;
   report.disk_fails = info.Text("aof_last_write_status") == "err" || info.Text("rdb_last_bgsave_status") == "err";
-  report.evicts = info.Text("maxmemory_policy") != "noeviction";
+  report.disk_problem = info.Text("disk_problem");
+  report.disk_wait_ms = info.Number("disk_wait_ms");
+  report.evicts = CanEvict(info);
+  report.is_proxy_port = info.Has("proxy_unreachable_shards") && info.Find("cluster_enabled") == 0;
+  if (report.is_proxy_port) {
+    report.unreachable_shards = info.Number("proxy_unreachable_shards");
+    report.refusing_shards = info.Number("proxy_refusing_shards");
+  } else {
+    report.client_errors = ClientErrorsIn(info);
+    if (info.Number("proxy_cut_off") == 1) report.cut_off = info.Text("not_ready_because");
+  }
   report.is_replica = info.Has("master_host");
   report.link_is_up = info.Text("master_link_status") == "up";
   report.refuses_writes = !report.is_replica &&
                           (info.Text("failover_group_serves_writes") == "0" || info.Text("sync_accepts_writes") == "0");
-  report.offset = info.Number(report.is_replica ? "slave_repl_offset" : "master_repl_offset");
-  report.memory = info.Number("used_memory");
+  report.offset = info.Find(report.is_replica ? "slave_repl_offset" : "master_repl_offset");
+  report.memory = info.Find("used_memory");
   report.memory_limit = info.Number("maxmemory");
   report.saved_memory = info.Number("compression_saved_bytes");
   report.keys = info.Keys();
-  report.requests_per_s = info.Number("instantaneous_ops_per_sec");
-  report.clients = info.Number("connected_clients");
+  report.requests_per_s = info.Find("instantaneous_ops_per_sec");
+  report.clients = info.Find("connected_clients");
+  report.lists_replicas = info.Has("connected_slaves");
+  for (const char* field : {"role", "maxmemory", "rdb_last_bgsave_status"})
+    if (!info.Has(field)) report.unknown.emplace_back(field);
   report.voters = info.Number("failover_group_voters");
   report.reachable_voters = info.Number("failover_group_reachable_voters");
   report.other_users = info.Number("nodes_with_other_users");
   report.other_functions = info.Number("nodes_with_other_functions");
   report.other_options = info.Number("nodes_with_other_options");
+  report.slots_used_together = info.Text("cluster_slots_used_together");
   const std::string options = info.Text("uniform_options");
   for (const std::string_view option : cluster::Split(options, ',', true)) report.uniform_options.emplace_back(option);
   const std::string warnings = info.Text("config_warnings");
@@ -96,7 +143,7 @@ void ListServer(const Address& first, const Fields& info, Survey& survey) {
          .role = Member::Role::kReplica,
          .is_queried = false,
          .report = {
-             .is_replica = true, .link_is_up = replica.Text("state") == "online", .offset = replica.Number("offset")}});
+             .is_replica = true, .link_is_up = replica.Text("state") == "online", .offset = replica.Find("offset")}});
   }
 }
 
@@ -154,16 +201,38 @@ std::vector<std::vector<std::string>> ReportCommands(const Survey& survey, const
 }
 
 NodeReport ParseReport(std::span<const Reply> replies) {
-  if (replies[0].IsError()) return {.failure = replies[0].text, .refused = true};
+  if (replies[0].IsError())
+    return {
+        .failure = replies[0].text, .refused = true, .client_errors = IsClientLimit(replies[0]) ? kAtClientLimit : ""};
   NodeReport report = ReportIn(Fields::OfInfo(replies[0].text));
   if (replies.size() == 1) return report;
   const Fields cluster = Fields::OfInfo(replies[1].text);
   report.cluster_is_down = cluster.Text("cluster_state") == "fail";
+  if (replies[1].IsError()) report.unknown.emplace_back("cluster_state");
   report.voters = cluster.Number("cluster_voters_count");
   report.reachable_voters = cluster.Number("cluster_voters_reachable");
   AddOpenSlots(replies[2].text, report);
   AddMigrations(replies[3], report);
   return report;
+}
+
+std::optional<std::string> MigrationFailure(const Reply& listed, int first_slot) {
+  for (const Reply& job : listed.elements) {
+    const std::vector<SlotRange> slots = ParseRanges(ValueIn(job, "slot_ranges").text);
+    if (slots.empty() || slots.front().first != first_slot) continue;
+    const std::string& state = ValueIn(job, "state").text;
+    if (state == "success") return "";
+    if (state != "failed" && state != "cancelled") return std::nullopt;
+    return "the migration has failed: " + ValueIn(job, "message").text;
+  }
+  return "the source no longer lists the migration";
+}
+
+bool IsClientLimit(const Reply& reply) { return reply.IsError() && IsErrorOf(reply.text, ErrorKind::kTooManyClients); }
+
+bool RefusesClients(std::string_view info_text) {
+  const NodeReport report = ReportIn(Fields::OfInfo(info_text));
+  return report.refuses_writes || !report.client_errors.empty();
 }
 
 std::optional<Plan> ParsePlan(const Reply& reply) {

@@ -29,19 +29,29 @@ struct NodeReport {
 
   std::string version = {}, zone = {};
   bool loading = false, disk_fails = false, evicts = false;
+  std::string disk_problem;
+  int64_t disk_wait_ms = 0;
   bool is_replica = false, link_is_up = false;
   bool refuses_writes = false;  // a primary without its lease or without enough in-sync replicas
   bool cluster_is_down = false;
+  std::string client_errors = {};  // why clients get errors if the node is a primary, such as "is out of memory"
+  std::string cut_off = {};        // why its proxy-port is not ready
+  bool is_proxy_port = false;      // the report covers a whole cluster
+  int64_t unreachable_shards = 0, refusing_shards = 0;
+  bool lists_replicas = true;
+  std::vector<std::string> unknown = {};     // what the node does not report, although its health depends on it
   int64_t voters = 0, reachable_voters = 0;  // 0 if the voters are the primaries with slots
   std::vector<std::string> config_warnings = {};
   // How many nodes differ from this one.
   int64_t other_users = 0, other_functions = 0, other_options = 0;
   std::vector<std::string> uniform_options = {};  // "name=value"
-  int64_t offset = 0, memory = 0, memory_limit = 0, keys = 0, requests_per_s = 0, clients = 0;
+  std::optional<int64_t> offset = {}, memory = {}, keys = {}, requests_per_s = {}, clients = {};
+  int64_t memory_limit = 0;
   int64_t saved_memory = 0;  // by value-compression
   // The other node by slot.
   std::map<int, std::string> migrating = {}, importing = {};
   std::vector<ReportedMigration> migrations = {};
+  std::string slots_used_together = {};  // the INFO field; colocation.cc reads it
 };
 
 struct Member {
@@ -85,6 +95,12 @@ Survey ListMembers(const Address& first, std::string_view info_text, std::string
 // The commands whose replies make a member's report. INFO is the first.
 std::vector<std::vector<std::string>> ReportCommands(const Survey& survey, const Member& member);
 NodeReport ParseReport(std::span<const protocol::Reply> replies);
+// How the latest migration that begins with this slot has ended, from the reply to CLUSTER GETSLOTMIGRATIONS. It is
+// empty after a success, and nothing while the migration runs.
+std::optional<std::string> MigrationFailure(const protocol::Reply& listed, int first_slot);
+bool IsClientLimit(const protocol::Reply& reply);
+// Whether the INFO of a primary shows that its clients get errors.
+bool RefusesClients(std::string_view info_text);
 // Nothing if the reply is an error, or no shape is declared.
 std::optional<Plan> ParsePlan(const protocol::Reply& reply);
 

@@ -1,5 +1,5 @@
 // The overview for a terminal.
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <array>
@@ -82,6 +82,7 @@ std::string RenderText(const Overview& overview) {
     add("Shape   " + overview.shape);
     add("Plan    " + overview.plan);
   }
+  if (!overview.advice.empty()) add("Advice  " + overview.advice);
   add("");
   for (const std::string& line : TextTable(overview)) add(line);
   return out;

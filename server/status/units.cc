@@ -1,6 +1,6 @@
 #include "server/status/units.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 namespace tessera::status {
 

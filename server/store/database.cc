@@ -11,6 +11,7 @@
 #include "server/store/keyspace_tables.h"
 #include "server/store/set_object.h"
 #include "server/store/snapshot.h"
+#include "server/store/undo_log.h"
 
 namespace tessera::store {
 namespace {
@@ -41,11 +42,12 @@ uint8_t* MutableBlock(EntryRef entry) { return const_cast<uint8_t*>(entry.block(
 }  // namespace
 
 Database::Database(Keyspace& keyspace, int index)
-    : keyspace_(keyspace),
-      index_(index),
-      tables_(std::make_shared<KeyspaceTables>(keyspace.options_.cluster ? kSlotCount : 1)),
-      stamp_(++keyspace.last_stamp_) {
-  if (keyspace.options_.slot_memory) tables_->slot_bytes.resize(kSlotCount);
+    : keyspace_(keyspace), index_(index), tables_(NewTables()), stamp_(++keyspace.last_stamp_) {}
+
+std::shared_ptr<KeyspaceTables> Database::NewTables() const {
+  auto tables = std::make_shared<KeyspaceTables>();
+  if (keyspace_.options_.cluster && index_ == 0) tables->DivideBySlot(keyspace_.options_.slot_memory);
+  return tables;
 }
 
 Database::~Database() = default;
@@ -55,9 +57,7 @@ uint64_t Database::volatile_count() const { return tables_->volatile_count; }
 
 StoreContext& Database::context() const { return keyspace_.internals_->context; }
 
-Table& Database::TableOf(const KeyRef& key) const {
-  return tables_->tables[keyspace_.options_.cluster ? key.slot() : 0];
-}
+Table& Database::TableOf(const KeyRef& key) const { return tables_->OfSlot(key.slot()); }
 
 KeyRef Database::Resolve(const KeyRef& key) const { return key.ready() ? key : keyspace_.Prepare(key.text()); }
 
@@ -72,6 +72,8 @@ bool Database::IsExpired(EntryRef entry) const {
 // ---- the door
 
 void Database::BeforeChange(const KeyRef& key) {
+  if (keyspace_.undo_log_ != nullptr) [[unlikely]]
+    keyspace_.undo_log_->Save(*this, key);
   if (keyspace_.options_.slot_memory) [[unlikely]] {
     const EntryRef entry = Find(key);
     counted_bytes_ = entry ? entry.MemoryBytes() : 0;
@@ -82,7 +84,14 @@ void Database::BeforeChange(const KeyRef& key) {
 void Database::AfterChange(const KeyRef& key, ChangeKind kind) {
   if (keyspace_.options_.slot_memory) [[unlikely]]
     CountMemory(key);
+  if (is_staged_) [[unlikely]]
+    return ReportStaged(key);
   for (ChangeObserver* observer : keyspace_.observers_) observer->OnChange(index_, key.slot(), key.text(), kind);
+}
+
+[[gnu::noinline]] void Database::ReportStaged(const KeyRef& key) const {
+  const EntryRef entry = Find(key);
+  for (ChangeObserver* observer : keyspace_.observers_) observer->OnStaged(index_, key.slot(), entry);
 }
 
 [[gnu::noinline]] void Database::CountMemory(const KeyRef& key) {
@@ -249,6 +258,8 @@ bool Database::StoreString(const KeyRef& key, EntryRef old_entry, const EntryVal
 EntryRef Database::StoreNew(const KeyRef& key, const EntryValue& value, int64_t expiry_ms, uint32_t access_bits,
                             ChangeKind kind) {
   StoreContext& context = this->context();
+  if (keyspace_.options_.cluster && !tables_->is_by_slot()) [[unlikely]]
+    tables_->DivideBySlot(keyspace_.options_.slot_memory);
   EntryKey entry_key{.text = key.text()};
   if (key.text().size() > kKeyBytesInlineMax) {
     entry_key.heap = NewHeapString(context, key.text().size(), key.text().size());
@@ -424,6 +435,11 @@ void Database::NoteFeature(const KeyRef& key, const Feature* before, const Featu
   AfterChange(KeyRef(entry.key(), ready.hash(), ready.slot()),
               edited == Edited::kYes ? ChangeKind::kModified : ChangeKind::kInternal);
   return true;
+}
+
+void Database::AnnounceWrite(const KeyRef& key, size_t offset, size_t length) {
+  if (keyspace_.undo_log_ != nullptr) [[unlikely]]
+    keyspace_.undo_log_->SaveRange(*this, Resolve(key), offset, length);
 }
 
 std::optional<std::span<char>> Database::ResizeString(const KeyRef& key, size_t length, GrowthRoom room,

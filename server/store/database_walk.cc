@@ -26,7 +26,7 @@ constexpr uint32_t kLargeTableBuckets = 4096;
 // The cursor of a whole database in cluster mode: hash position above, slot below. 0 is only ever the start, because
 // every later position or slot is greater than 0.
 uint64_t Database::Scan(uint64_t cursor, size_t count, const EntryVisitor& visit) {
-  if (!keyspace_.options_.cluster) return ScanSlot(0, cursor, count, visit);
+  if (!tables_->is_by_slot()) return ScanSlot(0, cursor, count, visit);
   uint32_t slot = static_cast<uint32_t>(cursor & (kSlotCount - 1));
   uint64_t position = cursor >> kSlotBits;
   count = std::max<size_t>(count, 1);
@@ -106,7 +106,7 @@ int64_t Database::AverageTtlMs() const {
 // ---- slots
 
 uint64_t Database::CountInSlot(uint16_t slot) const {
-  return keyspace_.options_.cluster && slot < kSlotCount ? tables_->tables[slot].size() : 0;
+  return tables_->is_by_slot() && slot < kSlotCount ? tables_->tables[slot].size() : 0;
 }
 
 std::vector<std::string> Database::KeysInSlot(uint16_t slot, size_t limit) const {
@@ -145,9 +145,8 @@ void Database::Flush() {
   const uint64_t keys = tables_->AllKeys();
   if (keys == 0) return;
   keyspace_.Doom(keys);
-  auto fresh = std::make_shared<KeyspaceTables>(tables_->tables.size());
+  auto fresh = NewTables();
   fresh->hidden = tables_->hidden;
-  fresh->slot_bytes.resize(tables_->slot_bytes.size());
   keyspace_.internals_->graveyard.push_back({.all = std::exchange(tables_, std::move(fresh))});
   RenewStamp();
 }
@@ -156,7 +155,7 @@ void Keyspace::HideSlot(uint16_t slot, bool hidden) {
   for (const auto& database : databases_) {
     KeyspaceTables& all = *database->tables_;
     if (all.hidden.contains(slot) == hidden) continue;
-    const Table& table = all.tables[slot];
+    const Table& table = all.OfSlot(slot);
     const auto keys = static_cast<int32_t>(table.size()), with_expiry = static_cast<int32_t>(table.volatile_count());
     // To clients they are gone from now on, whenever they are deleted.
     if (hidden && keys != 0)
@@ -172,6 +171,36 @@ void Keyspace::HideSlot(uint16_t slot, bool hidden) {
 const HiddenSlots& Keyspace::hidden_slots() const { return databases_.front()->tables_->hidden; }
 
 // ---- expiry
+
+size_t Database::ExpireBucket(uint16_t slot, uint64_t& position, bool force, size_t& cost) {
+  std::vector<EntryRef>& due = keyspace_.internals_->due;
+  due.clear();
+  position = tables_->tables[slot].CollectDue(context(), position, force, due, cost);
+  for (const EntryRef entry : due) {
+    const std::string_view text = entry.key();
+    EraseFound(KeyRef(text, HashKey(text, context().hash_seed), slot), entry, ChangeKind::kExpired);
+  }
+  return due.size();
+}
+
+void Keyspace::ExpireSkipped(std::span<const uint16_t> slots) {
+  constexpr size_t kCostMax = 1024;  // in cache lines
+  size_t cost = 0;
+  for (const auto& database : databases_) {
+    KeyspaceTables& all = *database->tables_;
+    if (all.skipped_slots.empty() || !active_expiry_ || expiry_mode() != ExpiryMode::kDeleteExpired) continue;
+    for (const uint16_t slot : slots) {
+      const auto skipped = all.skipped_slots.find(slot);
+      if (skipped == all.skipped_slots.end()) continue;
+      uint64_t& position = skipped->second;
+      while (position < kEndPosition && all.VolatileIn(slot) != 0) {
+        if (cost >= kCostMax) return;
+        database->ExpireBucket(slot, position, /*force=*/false, cost);
+      }
+      all.skipped_slots.erase(skipped);
+    }
+  }
+}
 
 size_t Database::ExpireStep(size_t entry_budget, size_t& cost_budget, bool force, bool* more_due) {
   KeyspaceTables& all = *tables_;
@@ -190,7 +219,6 @@ size_t Database::ExpireStep(size_t entry_budget, size_t& cost_budget, bool force
   }
   size_t expired = 0;
   size_t cost = 0;
-  std::vector<EntryRef>& due = keyspace_.internals_->due;
   const auto budget_spent = [&] { return expired >= entry_budget || cost >= cost_budget; };
   for (; pass.slot < all.tables.size() && !budget_spent(); ++pass.slot, pass.position = 0) {
     Table& table = all.tables[pass.slot];
@@ -205,19 +233,14 @@ size_t Database::ExpireStep(size_t entry_budget, size_t& cost_budget, bool force
     }
     if (keyspace_.IsLocked(static_cast<uint16_t>(pass.slot))) {
       table.AbandonExpirePass();
+      all.skipped_slots.try_emplace(static_cast<uint16_t>(pass.slot), 0);
       continue;
     }
     // At least one bucket, so that a position of 0 always means a table not begun.
     while (pass.position < kEndPosition && (pass.position == 0 || !budget_spent())) {
-      due.clear();
-      pass.position = table.CollectDue(context, pass.position, pass.force, due, cost);
-      for (const EntryRef entry : due) {
-        const std::string_view text = entry.key();
-        const KeyRef key(text, HashKey(text, context.hash_seed), static_cast<uint16_t>(pass.slot));
-        EraseFound(key, entry, ChangeKind::kExpired);
-        ++expired;
-        ++pass.expired;
-      }
+      const size_t deleted = ExpireBucket(static_cast<uint16_t>(pass.slot), pass.position, pass.force, cost);
+      expired += deleted;
+      pass.expired += deleted;
     }
     if (pass.position < kEndPosition) break;
   }

@@ -77,4 +77,10 @@ bool FieldExpiries::Clear(PackedBytes field) {
   return true;
 }
 
+void FieldExpiries::Shift(int64_t ms) {
+  std::vector<std::pair<std::string, int64_t>> shifted;
+  while (count() != 0) (void)Clear(shifted.emplace_back(FirstField(), FirstMs() + ms).first);
+  for (const auto& [field, unix_ms] : shifted) Set(field, unix_ms);
+}
+
 }  // namespace tessera::store

@@ -34,6 +34,8 @@ class FieldExpiries {
   void Set(PackedBytes field, int64_t unix_ms);
   // False when it had none.
   bool Clear(PackedBytes field);
+  // Adds to every time.
+  void Shift(int64_t ms);
 
  private:
   FieldExpiries(ElementTree by_field, ElementTree by_time)

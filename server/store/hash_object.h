@@ -66,6 +66,8 @@ class Hash final : public Object {
   void ExpectExpiries();
   void SetExpiry(std::string_view field, int64_t unix_ms);
   bool ClearExpiry(std::string_view field);
+  // Some field must have an expiry.
+  void ShiftExpiries(int64_t ms) { expiries_->Shift(ms); }
   // Takes out fields whose time has come and returns their names: those of `wanted`, and up to `limit` others, earliest
   // first.
   std::vector<std::string> EraseDue(int64_t now_ms, size_t limit, std::span<const std::string_view> wanted = {});

@@ -1,7 +1,6 @@
 #include "server/store/hyperloglog.h"
 #include "server/store/murmur.h"
 
-#include <fmt/core.h>
 #include <fmt/format.h>
 
 #include <algorithm>

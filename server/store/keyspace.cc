@@ -315,9 +315,11 @@ bool Keyspace::ResizeStep(size_t bucket_budget) {
   for (uint32_t i = 0; i < kResizeSearchTables && resize_tables_left_ > 0; ++i) {
     resize_cursor_ %= count;
     KeyspaceTables& all = *databases_[resize_cursor_ / per_database]->tables_;
-    if (all.tables[resize_cursor_ % per_database].ResizeStep(internals_->context, bucket_budget)) return true;
-    ++resize_cursor_;
-    --resize_tables_left_;
+    const uint32_t slot = resize_cursor_ % per_database;
+    if (all.OfSlot(slot).ResizeStep(internals_->context, bucket_budget)) return true;
+    const uint32_t searched = all.is_by_slot() ? 1 : per_database - slot;
+    resize_cursor_ += searched;
+    resize_tables_left_ -= std::min(searched, resize_tables_left_);
   }
   return false;
 }

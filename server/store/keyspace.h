@@ -33,6 +33,7 @@ class CompressedValues;
 class Keyspace;
 class Reclaimer;
 class Snapshot;
+class UndoLog;
 
 inline constexpr uint32_t kSlotCount = 16384;
 
@@ -74,8 +75,12 @@ class ChangeObserver {
   virtual void OnFlush(int /*db*/) {}
   // Before all keys of a slot go away at once.
   virtual void OnDropSlot(int /*db*/, uint16_t /*slot*/) {}
-  // After two databases changed places.
+  // After two databases changed places. Both are the same if staged keys have filled an empty database.
   virtual void OnSwap(int /*first*/, int /*second*/) {}
+  // Replaces OnChange for a key that no client can see yet (staged_keys.h).
+  virtual void OnStaged(int /*db*/, uint16_t /*slot*/, EntryRef /*entry*/) {}
+  // The staged keys have become the dataset, or were discarded.
+  virtual void OnStagingEnded(bool /*committed*/) {}
 };
 
 // Decides which values are compressed (compressed_values.h). Only OnCommandEnd may change the keyspace.
@@ -198,6 +203,8 @@ class Database {
   [[nodiscard]] std::optional<std::span<char>> ResizeString(const KeyRef& key, size_t length,
                                                             GrowthRoom room = GrowthRoom::kAhead,
                                                             ChangeKind kind = ChangeKind::kModified);
+  // Call it before ResizeString if only these bytes and the new ones will change. An undo log then saves no others.
+  void AnnounceWrite(const KeyRef& key, size_t offset, size_t length);
   // Takes over a value that is not a string.
   // `replacing`: what it is when the key exists.
   [[nodiscard]] bool SetObject(const KeyRef& key, std::unique_ptr<Object> object, Expiry expiry,
@@ -278,9 +285,12 @@ class Database {
   friend class CompactionPass;
   friend class Keyspace;
   friend class Snapshot;
+  friend class StagedKeys;
+  friend class UndoLog;
   Database(Keyspace& keyspace, int index);
 
   StoreContext& context() const;
+  std::shared_ptr<KeyspaceTables> NewTables() const;
   Table& TableOf(const KeyRef& key) const;
   KeyRef Resolve(const KeyRef& key) const;
   bool IsPastExpiry(EntryRef entry) const;
@@ -295,6 +305,7 @@ class Database {
   // The door.
   void BeforeChange(const KeyRef& key);
   void AfterChange(const KeyRef& key, ChangeKind kind);
+  void ReportStaged(const KeyRef& key) const;
   // Adds what the entry has grown by since this was asked last.
   void CountMemory(const KeyRef& key);
 
@@ -311,6 +322,8 @@ class Database {
   enum class ValueFate : uint8_t { kFree, kKeep };
   void EraseFound(const KeyRef& key, EntryRef entry, ChangeKind kind, ValueFate fate = ValueFate::kFree);
   size_t ExpireStep(size_t entry_budget, size_t& cost_budget, bool force, bool* more_due);
+  // Deletes the due keys of the next bucket that may have some, and returns their number.
+  size_t ExpireBucket(uint16_t slot, uint64_t& position, bool force, size_t& cost);
   // For the active expiry: the first of an object's elements expires then and no longer then (kNoExpiry: none does).
   void NoteElementExpiry(const KeyRef& key, int64_t before_ms, int64_t now_ms);
   void NoteFeature(const KeyRef& key, const Feature* before, const Feature* now);
@@ -321,6 +334,7 @@ class Database {
   uint64_t stamp_;  // never 0, and never that of another database
   // Of the entry being changed, as far as it is counted.
   size_t counted_bytes_ = 0;
+  bool is_staged_ = false;
 };
 
 // See Keyspace::HideSlot. Asked at every change.
@@ -479,6 +493,8 @@ class Keyspace {
   // Active expiry in all databases: bounded work per call (well below 1 ms with the default), resumed by the next one.
   // Only in kDeleteExpired mode. Each deletion passes the door.
   ExpireResult ExpireStep(size_t entry_budget = 500);
+  // Does a little of the work that ExpireStep has skipped because these slots were locked.
+  void ExpireSkipped(std::span<const uint16_t> slots);
   // For tests of lazy expiry: without, ExpireStep does nothing.
   void SetActiveExpiry(bool on) { active_expiry_ = on; }
   // Expiries of elements: whether there are any, and the end of all of them; the elements stay.
@@ -528,6 +544,8 @@ class Keyspace {
   friend class CompactionPass;
   friend class Database;
   friend class Snapshot;
+  friend class StagedKeys;
+  friend class UndoLog;
   struct Internals;
   size_t ExpireElementsStep(size_t budget, bool* more_due);
   // Before so many keys are cut off, to be freed later.
@@ -538,6 +556,7 @@ class Keyspace {
   uint64_t last_stamp_ = 0;  // of any database
   const KeyRef* prepared_ = nullptr;
   CompressionListener* compression_ = nullptr;
+  UndoLog* undo_log_ = nullptr;
   int64_t now_ms_ = 0;
   int64_t clock_ahead_ms_ = 0;  // of where it were if nobody had set it
   std::optional<ExpiryMode> expiry_mode_;

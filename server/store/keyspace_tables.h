@@ -18,7 +18,14 @@
 namespace tessera::store {
 
 struct KeyspaceTables {
-  explicit KeyspaceTables(size_t count) : tables(count) {}
+  // In a cluster, the tables of all slots take 640 KB. So an unused database has one empty table for all slots.
+  bool is_by_slot() const { return slot_mask != 0; }
+  void DivideBySlot(bool counts_bytes) {
+    tables.resize(kSlotCount);
+    slot_mask = kSlotCount - 1;
+    if (counts_bytes) slot_bytes.resize(kSlotCount);
+  }
+  Table& OfSlot(uint32_t slot) { return tables[slot & slot_mask]; }
 
   static constexpr uint32_t kGroupSlots = 128;
   using GroupCounts = std::array<uint32_t, kSlotCount / kGroupSlots>;
@@ -60,7 +67,8 @@ struct KeyspaceTables {
     return slot;
   }
 
-  std::vector<Table> tables;
+  std::vector<Table> tables = std::vector<Table>(1);
+  uint32_t slot_mask = 0;
   HiddenSlots hidden;
   uint64_t size = 0;
   uint64_t hidden_size = 0;
@@ -97,6 +105,8 @@ struct KeyspaceTables {
     uint32_t last_large_second = 0;
     int64_t found_nothing_ms = 0;
   } expire_pass;
+  // The slots that a pass has skipped because they were locked, each with the position where ExpireSkipped goes on.
+  std::map<uint16_t, uint64_t> skipped_slots;
 
  private:
   uint32_t CountedIn(uint32_t slot, uint32_t (Table::*count)() const) const {

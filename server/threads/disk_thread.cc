@@ -1,12 +1,11 @@
 #include "server/threads/disk_thread.h"
 
-#include <csignal>
-
+#include "server/base/thread.h"
 #include "server/net/event_loop.h"
 
 namespace tessera {
 
-DiskThread::DiskThread(Reactor& reactor) : reactor_(reactor), thread_([this] { Work(); }) {}
+DiskThread::DiskThread(Reactor& reactor) : reactor_(reactor), thread_(SpawnThread([this] { Work(); })) {}
 
 DiskThread::~DiskThread() {
   {
@@ -30,16 +29,12 @@ void DiskThread::Drain() {
   idle_.wait(lock, [this] { return jobs_.empty() && !working_; });
 }
 
-void DiskThread::DrainFor(std::chrono::microseconds limit) {
+bool DiskThread::DrainFor(std::chrono::microseconds limit) {
   std::unique_lock lock(mutex_);
-  idle_.wait_for(lock, limit, [this] { return jobs_.empty() && !working_; });
+  return idle_.wait_for(lock, limit, [this] { return jobs_.empty() && !working_; });
 }
 
 void DiskThread::Work() {
-  // Signals belong to the loop's thread.
-  sigset_t all;
-  sigfillset(&all);
-  pthread_sigmask(SIG_BLOCK, &all, nullptr);
   std::unique_lock lock(mutex_);
   while (true) {
     wake_.wait(lock, [this] { return stopping_ || !jobs_.empty(); });
@@ -49,6 +44,7 @@ void DiskThread::Work() {
     working_ = true;
     lock.unlock();
     job.work();
+    job.work = nullptr;  // It may own a file, and closing a deleted file takes long.
     if (job.done) reactor_.Post(std::move(job.done));
     lock.lock();
     working_ = false;

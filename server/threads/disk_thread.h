@@ -23,8 +23,8 @@ class DiskThread {
   void Run(std::function<void()> job, std::function<void()> done);
   // Waits until everything queued has run (completions come later, from the loop).
   void Drain();
-  // The same, but returns after `limit` at the latest.
-  void DrainFor(std::chrono::microseconds limit);
+  // The same, but returns false after `limit`.
+  bool DrainFor(std::chrono::microseconds limit);
 
  private:
   void Work();

@@ -3,9 +3,9 @@
 #include <sys/resource.h>
 
 #include <algorithm>
-#include <csignal>
 
 #include "server/base/clock.h"
+#include "server/base/thread.h"
 #include "server/net/prompt_thread.h"
 
 namespace tessera {
@@ -28,14 +28,10 @@ void IoThreads::Resize(size_t threads) {
   for (const auto& helper : helpers_) helper->thread.join();
   helpers_.clear();
   ending_ = false;
-  // Signals are the loop's.
-  sigset_t all, before;
-  sigfillset(&all);
-  pthread_sigmask(SIG_SETMASK, &all, &before);
   const int nice = getpriority(PRIO_PROCESS, 0);  // of the loop, which waits for them
   for (size_t i = 0; i < wanted; ++i) {
     Helper& helper = *helpers_.emplace_back(std::make_unique<Helper>());
-    helper.thread = std::thread([this, &helper, nice, seen = calls_.load()]() mutable {
+    helper.thread = SpawnThread([this, &helper, nice, seen = calls_.load()]() mutable {
       setpriority(PRIO_PROCESS, 0, nice);
       MakeThreadPrompt();
       while (!ending_) {
@@ -45,7 +41,6 @@ void IoThreads::Resize(size_t threads) {
       }
     });
   }
-  pthread_sigmask(SIG_SETMASK, &before, nullptr);
 }
 
 bool IoThreads::Help(size_t count) {

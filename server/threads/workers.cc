@@ -6,9 +6,9 @@
 
 #include <algorithm>
 #include <chrono>
-#include <csignal>
 #include <system_error>
 
+#include "server/base/thread.h"
 #include "server/net/event_loop.h"
 #include "server/records/log.h"
 
@@ -44,7 +44,7 @@ void Workers::Release(std::shared_ptr<const void> object) {
 
 void Workers::StartThread() {
   try {
-    threads_.emplace_back([this] { Work(); });
+    threads_.push_back(SpawnThread([this] { Work(); }));
   } catch (const std::system_error& error) {
     log::Warning("Cannot start another worker thread, so the node goes on with {}: {}", threads_.size(), error.what());
     count_ = [wanted = count_, most = threads_.size()] { return std::min(wanted(), most); };
@@ -85,11 +85,6 @@ void Workers::Stop() {
 }
 
 void Workers::Work() {
-  // Signals go to the loop, except those of a crash, which must reach the handler that reports it.
-  sigset_t blocked;
-  sigfillset(&blocked);
-  for (const int crash : {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGABRT}) sigdelset(&blocked, crash);
-  pthread_sigmask(SIG_BLOCK, &blocked, nullptr);
   pthread_setname_np(pthread_self(), "worker");
   LowerThreadPriority();
   for (std::unique_lock lock(mutex_);;) {

@@ -1,6 +1,7 @@
 #include "server/tools/arguments.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <cstdlib>
@@ -16,14 +17,21 @@ namespace {
 
 constexpr int kStatusTimeoutS = 3;
 
+// For an error. A misplaced argument may be a URL with a password.
+std::string Shown(std::string_view argument) {
+  const size_t at = argument.rfind('@');
+  return at == argument.npos ? std::string(argument) : fmt::format("***{}", argument.substr(at));
+}
+
 Error ParsePositive(std::string_view text, int& number) {
   if (cluster::ParseNumber(text, number) && number > 0) return {};
-  return fmt::format("'{}' is not a positive number", text);
+  return fmt::format("'{}' is not a positive number", Shown(text));
 }
 
 Error ParseAddress(std::string_view text, status::Address& address, bool needs_host = true) {
   address = status::Address::Parse(text).value_or(status::Address());
-  return (needs_host && address.host.empty()) || address.port == 0 ? fmt::format("'{}' is not HOST:PORT", text) : "";
+  return (needs_host && address.host.empty()) || address.port == 0 ? fmt::format("'{}' is not HOST:PORT", Shown(text))
+                                                                   : "";
 }
 
 std::string PercentDecoded(std::string_view text) {
@@ -59,6 +67,7 @@ Error ParseUrl(std::string_view text, Side& side) {
     if (colon < at) side.connection.password = PercentDecoded(text.substr(colon + 1, at - colon - 1));
     text.remove_prefix(at + 1);
   }
+  if (text.find('?') != text.npos) return "the URL must not have options after '?'";
   const size_t slash = text.find('/');
   side.location = {{}, std::string(slash == text.npos ? "" : text.substr(slash + 1))};
   if (has_sentinels == side.location.sentinel_name.empty())
@@ -68,6 +77,17 @@ Error ParseUrl(std::string_view text, Side& side) {
     const std::string address = fmt::format("{}{}", host, has_port ? "" : has_sentinels ? ":26379" : ":6379");
     if (ParseAddress(address, side.location.addresses.emplace_back())) return "the URL has no valid HOST:PORT";
   }
+  return {};
+}
+
+// HOST:PORT, or the URL of one node.
+Error ParseNode(std::string_view text, Arguments& arguments) {
+  if (text.find_first_of("/@") == text.npos) return ParseAddress(text, arguments.address);
+  Side side = {arguments.connection};
+  if (Error error = ParseUrl(text, side)) return error;
+  if (side.location.addresses.size() != 1 || !side.location.sentinel_name.empty()) return "the URL must name one node";
+  arguments.address = side.location.addresses[0];
+  arguments.connection = side.connection;
   return {};
 }
 
@@ -95,8 +115,7 @@ Error Set(const Given& given) {
       return given.connection.*kField;
     else
       return given.arguments.*kField;
-  }
-  ();
+  }();
   if constexpr (std::is_same_v<decltype(field), bool&>)
     field = true;
   else
@@ -104,15 +123,17 @@ Error Set(const Given& given) {
   return {};
 }
 
-template <int64_t Arguments::*kField>
+template <int64_t Arguments::* kField>
 Error SetDuration(const Given& given) {
   given.arguments.*kField = ParseDuration(given.value).value_or(0);
-  return given.arguments.*kField == 0 ? fmt::format("'{}' is not a duration such as 30m, 6h or 7d", given.value) : "";
+  return given.arguments.*kField == 0 ? fmt::format("'{}' is not a duration such as 30m, 6h or 7d", Shown(given.value))
+                                      : "";
 }
 
 Error SetUntil(const Given& given) {
   given.arguments.until_ms = ParseTime(given.value);
-  return given.arguments.until_ms ? "" : fmt::format("'{}' is not a time such as 2026-03-01 14:02:59", given.value);
+  return given.arguments.until_ms ? ""
+                                  : fmt::format("'{}' is not a time such as 2026-03-01 14:02:59", Shown(given.value));
 }
 
 Error AddPattern(const Given& given) {
@@ -122,14 +143,15 @@ Error AddPattern(const Given& given) {
 
 Error AddDatabase(const Given& given) {
   int db = 0;
-  if (!cluster::ParseNumber(given.value, db) || db < 0) return fmt::format("'{}' is not a database", given.value);
+  if (!cluster::ParseNumber(given.value, db) || db < 0)
+    return fmt::format("'{}' is not a database", Shown(given.value));
   given.arguments.filter.databases.insert(db);
   return {};
 }
 
 constexpr unsigned Of(Tool tool) { return 1u << static_cast<unsigned>(tool); }
 constexpr unsigned kOfBackup = Of(Tool::kBackup), kOfRestore = Of(Tool::kRestore), kOfCopy = Of(Tool::kCopy);
-constexpr unsigned kOneSided = kOfBackup | kOfRestore | Of(Tool::kStatus);
+constexpr unsigned kOneSided = kOfBackup | kOfRestore | Of(Tool::kStatus) | Of(Tool::kColocate);
 constexpr unsigned kTwoSided = kOfCopy | Of(Tool::kCompare) | Of(Tool::kCutOver);
 // Further properties of an option. With two sides, --user becomes --from-user and --to-user.
 constexpr unsigned kIsFlag = 1 << 8, kPerSide = 1 << 9, kBackupMustFollow = 1 << 10;
@@ -141,7 +163,7 @@ struct ToolOption {
 };
 
 constexpr ToolOption kToolOptions[] = {
-    {"address", kOneSided, [](const Given& given) { return ParseAddress(given.value, given.arguments.address); }},
+    {"address", kOneSided, [](const Given& given) { return ParseNode(given.value, given.arguments); }},
     {"from", kTwoSided, [](const Given& given) { return ParseUrl(given.value, given.arguments.from); }},
     {"to", kTwoSided, [](const Given& given) { return ParseUrl(given.value, given.arguments.to); }},
     {"user", kOneSided | kPerSide, Set<&ConnectionOptions::user>},
@@ -169,6 +191,8 @@ constexpr ToolOption kToolOptions[] = {
     {"follow", kOfBackup | kOfCopy | kIsFlag, Set<&Arguments::follow>},
     {"read-only", kOfCopy | kIsFlag, Set<&Arguments::read_only>},
     {"scan", kOfCopy | kIsFlag, Set<&Arguments::scan>},
+    {"watch", Of(Tool::kCutOver),
+     [](const Given& given) { return ParsePositive(given.value, given.arguments.watch_s); }},
     {"psync-command", kOfBackup | kOfCopy | kBackupMustFollow, Set<&Arguments::psync_command>},
     {"metrics-address", kOfBackup | kOfCopy | kBackupMustFollow,
      [](const Given& given) { return ParseAddress(given.value, given.arguments.metrics_address, false); }},
@@ -178,13 +202,14 @@ constexpr ToolOption kToolOptions[] = {
 
 // Removes the option and its value from `words`.
 Error TakeOption(Tool tool, std::span<const std::string_view>& words, Arguments& arguments, bool follows) {
-  const std::string_view word = words.front();
+  const std::string_view word = words.front().substr(0, words.front().find('='));
+  const bool has_value = word.size() < words.front().size();
   const bool has_sides = (Of(tool) & kTwoSided) != 0;
   Side* side = word.starts_with("--from-") ? &arguments.from : word.starts_with("--to-") ? &arguments.to : nullptr;
   const std::string_view name = word.substr(side != nullptr ? word.find('-', 2) + 1 : 2);
   const ToolOption* option = std::ranges::find(kToolOptions, name, &ToolOption::name);
   if (option == std::end(kToolOptions) || (side != nullptr && (!has_sides || (option->use & kPerSide) == 0)))
-    return fmt::format("unknown argument '{}'", word.substr(0, word.find('=')));
+    return fmt::format("unknown argument '{}'", Shown(word));
   if (side == nullptr && (option->use & Of(tool)) == 0) {
     if ((has_sides || option->use == kPerSide) && (option->use & kPerSide) != 0)
       return fmt::format("use --from-{0} or --to-{0}", name);
@@ -195,10 +220,12 @@ Error TakeOption(Tool tool, std::span<const std::string_view>& words, Arguments&
   }
   if (tool == Tool::kBackup && (option->use & kBackupMustFollow) != 0 && !follows)
     return fmt::format("{} needs --follow", word);
-  const size_t count = (option->use & kIsFlag) != 0 ? 1 : 2;
+  const bool is_flag = (option->use & kIsFlag) != 0;
+  if (is_flag && has_value) return fmt::format("{} takes no value", word);
+  const size_t count = is_flag || has_value ? 1 : 2;
   if (words.size() < count) return fmt::format("{} needs a value", word);
-  const Error error =
-      option->set({words[count - 1], arguments, side != nullptr ? side->connection : arguments.connection});
+  const std::string_view value = has_value ? words.front().substr(word.size() + 1) : words[count - 1];
+  const Error error = option->set({value, arguments, side != nullptr ? side->connection : arguments.connection});
   words = words.subspan(count);
   return error ? fmt::format("{}: {}", word, error.text()) : "";
 }
@@ -245,16 +272,19 @@ Error ParseArguments(Tool tool, std::span<const std::string_view> words, Argumen
     if (const char* password = std::getenv(connection->password_variable)) connection->password = password;
   if (tool == Tool::kStatus) arguments.connection.timeout_s = kStatusTimeoutS;
   const bool follows = std::ranges::count(words, "--follow") != 0;
+  const bool takes_paths = tool != Tool::kStatus && tool != Tool::kColocate;
   while (!words.empty()) {
     const std::string_view word = words.front();
     if (word.starts_with("--")) {
       if (Error error = TakeOption(tool, words, arguments, follows)) return error;
       continue;
     }
-    if (word.empty() || word.starts_with('-')) return fmt::format("unknown argument '{}'", word);
-    if (tool != Tool::kStatus)
+    if (word.empty() || word.starts_with('-')) return fmt::format("unknown argument '{}'", word.substr(0, 2));
+    const bool is_url = word.find("://") != word.npos;
+    if (is_url && takes_paths) return "a URL must follow --address, --from or --to";
+    if (takes_paths)
       arguments.paths.emplace_back(word);
-    else if (Error error = ParseAddress(word, arguments.address))
+    else if (Error error = ParseNode(word, arguments))
       return error;
     words = words.subspan(1);
   }

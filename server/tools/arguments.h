@@ -14,9 +14,9 @@
 
 namespace tessera::tools {
 
-enum class Tool : uint8_t { kBackup, kRestore, kStatus, kCopy, kCompare, kCutOver, kHistory };
-inline constexpr std::string_view kToolNames[] = {"backup",  "restore",  "status", "copy",
-                                                  "compare", "cut-over", "history"};
+enum class Tool : uint8_t { kBackup, kRestore, kStatus, kCopy, kCompare, kCutOver, kHistory, kColocate };
+inline constexpr std::string_view kToolNames[] = {"backup",  "restore",  "status",  "copy",
+                                                  "compare", "cut-over", "history", "colocate"};
 
 struct ConnectionOptions {
   const char *option_prefix = "--", *password_variable = "REDISCLI_AUTH";
@@ -58,6 +58,7 @@ struct Arguments {
   Side from = {{"--from-", "FROM_REDISCLI_AUTH"}}, to = {{"--to-", "TO_REDISCLI_AUTH"}};
   KeyFilter filter;
   bool follow = false, read_only = false, scan = false;
+  int watch_s = 10;
   std::string psync_command = "PSYNC";
   status::Address metrics_address;
   int64_t snapshot_every_ms = 6 * 3'600'000, retention_ms = 72 * 3'600'000;

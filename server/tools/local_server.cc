@@ -3,10 +3,12 @@
 #include "protocol/raw_reply.h"
 #include "server/base/clock.h"
 #include "server/base/one_line.h"
+#include "server/search/indexes/catalog.h"
 
 namespace tessera::tools {
 
-LocalServer::LocalServer() {
+LocalServer::LocalServer(int databases)
+    : parts(options, files, {.databases = databases, .arena_bytes_max = size_t{1} << 30}) {
   parts.clients.Add(session);
   parts.permissions.LogOut(session);  // makes it the default user
 }
@@ -20,6 +22,16 @@ std::string LocalServer::Execute(const std::vector<std::string_view>& command) {
 
 Error LocalServer::Replay(const std::vector<std::string_view>& command) {
   return parts.dispatcher.Replay(loader, command, UnixUs() / 1000);
+}
+
+uint64_t LocalServer::IndexBytes() {
+  search::Catalog& catalog = search::CatalogOf(parts.services);
+  uint64_t bytes = 0;
+  for (const auto& [name, live] : catalog.indexes()) {
+    while (!catalog.BringUpToDate(*live) || live->graph_backlog() > 0) continue;
+    bytes += live->index.statistics().total_bytes();
+  }
+  return bytes;
 }
 
 }  // namespace tessera::tools

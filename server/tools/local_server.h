@@ -12,16 +12,18 @@
 namespace tessera::tools {
 
 struct LocalServer {
-  LocalServer();
+  explicit LocalServer(int databases = 1);
 
   // As a client's command. Returns the text of an error reply, or nothing.
   std::string Execute(const std::vector<std::string_view>& command);
   // As a command of an AOF.
   Error Replay(const std::vector<std::string_view>& command);
+  // Brings the search indexes up to date, and returns their size.
+  uint64_t IndexBytes();
 
   config::Options options{AllOptionsWithTypes()};
   persistence::PosixFileSystem files;
-  Parts parts{options, files, {.databases = 1, .arena_bytes_max = size_t{1} << 30}};
+  Parts parts;
   Session session{parts.clients.NextId()}, loader{parts.clients.NextId(), SessionKind::kLoader};
 };
 

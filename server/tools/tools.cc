@@ -1,6 +1,6 @@
 #include "server/tools/tools.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <sys/resource.h>
 
 #include <algorithm>
@@ -8,6 +8,7 @@
 
 #include "server/records/log.h"
 #include "server/tools/backup/backup.h"
+#include "server/tools/colocate.h"
 #include "server/tools/copy/copy.h"
 #include "server/tools/history/history.h"
 #include "server/tools/restore/restore.h"
@@ -69,6 +70,8 @@ std::optional<int> RunTool(std::span<const std::string_view> args) {
       return conclude(run_job(RunCutOver));
     case Tool::kHistory:
       return conclude(RunHistory(arguments));
+    case Tool::kColocate:
+      return conclude(RunColocate(arguments, connector));
     case Tool::kStatus:
       break;
   }

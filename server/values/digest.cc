@@ -1,9 +1,9 @@
 #include "server/values/digest.h"
 
 #include <fmt/format.h>
+#include <sha1.h>
 
 #include <array>
-#include <boost/uuid/detail/sha1.hpp>
 #include <iterator>
 
 #include "persistence/rdb/dump.h"
@@ -31,11 +31,12 @@ class Digest {
       for (size_t i = 0; i < sizeof hash.digest; ++i) sum_[i] ^= static_cast<char>(hash.digest[i]);
       return;
     }
-    boost::uuids::detail::sha1 sha;
-    sha.process_bytes(bytes.data(), bytes.size());
-    boost::uuids::detail::sha1::digest_type words;
-    sha.get_digest(words);
-    for (size_t i = 0; i < sum_.size(); ++i) sum_[i] ^= static_cast<char>(words[i / 4] >> (24 - 8 * (i % 4)));
+    SHA1_CTX sha;
+    SHA1Init(&sha);
+    SHA1Update(&sha, reinterpret_cast<const uint8_t*>(bytes.data()), bytes.size());
+    uint8_t hash[SHA1_DIGEST_LENGTH];
+    SHA1Final(hash, &sha);
+    for (size_t i = 0; i < sum_.size(); ++i) sum_[i] ^= static_cast<char>(hash[i]);
   }
   void Mix(std::string_view bytes) {
     Join(bytes);

@@ -1,6 +1,6 @@
 #include "server/cluster/bus/bus.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>
@@ -24,10 +24,11 @@ constexpr int64_t kRefusalLifetimeUs = 10'000'000;  // longer than the pause bet
 
 }  // namespace
 
-Error ClusterBus::Listen(const std::vector<std::string>& addresses, uint16_t port, int backlog) {
+Error ClusterBus::Listen(const std::vector<std::string>& addresses, uint16_t port, int backlog,
+                         uint32_t firewall_mark) {
   const Error error = TcpAcceptor::Listen(
       reactor_, addresses, port, backlog, [this](int fd, const std::string& ip, uint16_t) { Accept(fd, ip); },
-      acceptors_);
+      acceptors_, firewall_mark);
   if (error) {
     acceptors_.clear();
     return fmt::format("Could not listen for the cluster bus: {}", error.text());
@@ -148,6 +149,8 @@ void ClusterBus::Received(cluster::LinkId id, std::string_view bytes) {
       return Lost(id, false);
     }
     if (*length == 0 || rest.size() < *length) break;
+    ++it->second.counts.received;
+    ++received_messages_;
     if (const std::string_view message = rest.substr(0, *length); !IsDropped(message))
       on_event_(cluster::MessageReceived{id, message, peer_ip, local_ip});
     it = links_.find(id);
@@ -155,20 +158,32 @@ void ClusterBus::Received(cluster::LinkId id, std::string_view bytes) {
     rest.remove_prefix(*length);
   }
   Consume(pending, pending.size() - rest.size());
+  it->second.tcp->CountKeptInput(pending.capacity() + pending.capacity() / 4);  // the allocator rounds up
   it->second.received = std::move(pending);
 }
 
-void ClusterBus::Send(cluster::LinkId id, std::string_view bytes, size_t limit) {
+// Redis has no default limit, so a node that stops reading makes the others keep all published messages.
+size_t ClusterBus::SendLimit(const Link& link) const {
+  constexpr uint64_t kDefaultMin = 32 << 20, kDefaultMax = 256 << 20, kShareOfMemory = 8;
+  if (config_.cluster_link_sendbuf_limit != 0) return config_.cluster_link_sendbuf_limit;
+  const uint64_t memory = config_.maxmemory != 0 ? config_.maxmemory : config_.memory_limit;
+  return std::clamp(memory / kShareOfMemory, kDefaultMin, kDefaultMax) + link.largest_message;
+}
+
+void ClusterBus::Send(cluster::LinkId id, std::string_view bytes) {
   auto it = links_.find(id);
-  if (it == links_.end() || it->second.handshake != nullptr) return;
-  TcpLink& tcp = *it->second.tcp;
-  if (limit != 0 && tcp.pending() + bytes.size() > limit) {
+  if (it == links_.end() || it->second.handshake != nullptr || !it->second.tcp->open()) return;
+  Link& link = it->second;
+  TcpLink& tcp = *link.tcp;
+  link.largest_message = std::max(bytes.size(), tcp.pending() == 0 ? 0 : link.largest_message);
+  if (tcp.pending() + bytes.size() > SendLimit(link)) {
     log::Warning("Cluster bus link to {} holds {} unsent bytes, more than cluster-link-sendbuf-limit; closing it",
                  tcp.peer_ip(), tcp.pending());
     tcp.Close();
     reactor_.Post([this, id] { Lost(id, true); });
     return;
   }
+  ++link.counts.sent;
   tcp.Send(bytes);
 }
 
@@ -219,6 +234,11 @@ bool ClusterBus::IsDropped(std::string_view message) const {
 
 void ClusterBus::Lost(cluster::LinkId id, bool over_limit) {
   if (links_.erase(id) != 0) on_event_(cluster::LinkClosed{id, over_limit});
+}
+
+ClusterBus::MessageCounts ClusterBus::CountsOf(cluster::LinkId id) const {
+  const auto it = links_.find(id);
+  return it == links_.end() ? MessageCounts() : it->second.counts;
 }
 
 size_t ClusterBus::pending(cluster::LinkId id) const {

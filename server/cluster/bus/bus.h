@@ -32,10 +32,10 @@ class ClusterBus {
       : reactor_(reactor), config_(config), tls_(tls), on_event_(std::move(on_event)), is_known_(std::move(is_known)) {}
 
   // Empty = listening on all addresses, otherwise why not.
-  Error Listen(const std::vector<std::string>& addresses, uint16_t port, int backlog);
+  Error Listen(const std::vector<std::string>& addresses, uint16_t port, int backlog, uint32_t firewall_mark);
   void Open(const cluster::OpenLink& open, int timeout_ms, const std::string& source_address);
-  // `limit` bytes may wait at most (0 = any number); beyond it the link is closed and the core told.
-  void Send(cluster::LinkId link, std::string_view bytes, size_t limit);
+  // Beyond cluster-link-sendbuf-limit, it closes the link and reports that to the core.
+  void Send(cluster::LinkId link, std::string_view bytes);
   void Close(cluster::LinkId link);
 
   // Links that are plain and should not be any more give way to encrypted ones. One after the other, and each first by
@@ -65,6 +65,12 @@ class ClusterBus {
   std::vector<Figures> figures() const;
   size_t pending(cluster::LinkId id) const;
   size_t links() const { return links_.size(); }
+  // The two ends of a link count the same messages, so one can report to the other how far it has read.
+  struct MessageCounts {
+    uint64_t sent = 0, received = 0;
+  };
+  MessageCounts CountsOf(cluster::LinkId id) const;
+  uint64_t received_messages() const { return received_messages_; }  // on all links
 
  private:
   struct Link {
@@ -72,7 +78,10 @@ class ClusterBus {
     std::string received;  // not yet a whole message
     std::unique_ptr<GroupHandshake> handshake;  // in a failover group, until it is done
     std::optional<Refusal> dialled;             // the other end of an outbound link
+    size_t largest_message = 0;                 // since the output was last empty
+    MessageCounts counts = {};
   };
+  size_t SendLimit(const Link& link) const;
   void NoteRefusal(const Link& link, std::string_view closing_reason);
   void ExpectHandshake(Link& link, GroupHandshake::Side side) const;
   void OnConnected(cluster::LinkId id);
@@ -93,6 +102,7 @@ class ClusterBus {
   IsKnown is_known_;
   std::vector<std::unique_ptr<TcpAcceptor>> acceptors_;
   std::map<cluster::LinkId, Link> links_;
+  uint64_t received_messages_ = 0;
   cluster::LinkId next_inbound_ = cluster::kInboundLinkBit;
   std::unique_ptr<Reactor::Timer> next_replacement_;
   cluster::LinkId replaced_last_ = 0;

@@ -1,6 +1,6 @@
 #include "server/cluster/files/cluster_files.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <cerrno>
 #include <random>
@@ -19,12 +19,14 @@ constexpr int64_t kSecretLaterMs = 1000;
 
 }  // namespace
 
-ClusterFiles::ClusterFiles(EventLoop& loop, persistence::FileSystem& files, const std::string& path)
+ClusterFiles::ClusterFiles(EventLoop& loop, persistence::FileSystem& files, const std::string& path,
+                           std::function<void()> on_durable)
     : loop_(loop),
       files_(files),
       path_(path),
-      saver_(loop, disk_, files, path, [this] { return core_->StateText(); }),
-      disk_(loop) {}
+      saver_(
+          loop, files, path, [this] { return core_->StateText(); }, std::move(on_durable)),
+      secret_thread_(loop) {}
 
 Error ClusterFiles::Open(cluster::Options options, std::unique_ptr<cluster::Core>& core) {
   lock_.reset();  // of an earlier attempt
@@ -95,7 +97,7 @@ void ClusterFiles::SaveSecretLater() {
 
 void ClusterFiles::SaveSecret() {
   secret_later_.reset();
-  disk_.Run(
+  secret_thread_.Run(
       [&files = files_, path = SecretPath(), text = core_->SecretText()] {
         // After a failure, the next change writes the file again.
         (void)persistence::ReplaceFile(files, path, text, persistence::OpenMode::kCreateSecret).ok();
@@ -109,9 +111,10 @@ void ClusterFiles::Finish() {
 }
 
 Error RefuseToLeaveGroup(persistence::FileSystem& files, const config::Config& config) {
-  const auto text = persistence::ReadFile(files, config.cluster_config_file);
-  const size_t vars = text.ok() ? text->rfind("\nvars ") : std::string::npos;
-  if (vars == std::string::npos || text->find(" group ", vars) == std::string::npos) return {};
+  const auto file = persistence::ReadFile(files, config.cluster_config_file);
+  const std::string text = file.ok() ? NormaliseNodesText(*file) : std::string();
+  const size_t vars = text.rfind("\nvars ");
+  if (vars == std::string::npos || text.find(" group ", vars) == std::string::npos) return {};
   return fmt::format(
       "This node is a member of a failover group according to {0}, but failover-group is not set. Set it, or remove "
       "{0} to run as a standalone server",

@@ -2,6 +2,7 @@
 // to write them never ends the process. Loop thread.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <string>
 
@@ -10,15 +11,16 @@
 #include "protocol/error.h"
 #include "server/cluster/files/nodes_saver.h"
 #include "server/config/config.h"
-#include "server/threads/disk_thread.h"
 #include "server/net/event_loop.h"
+#include "server/threads/disk_thread.h"
 
 namespace tessera {
 
 class ClusterFiles {
  public:
-  // `path` names nodes.conf, and must outlive this object.
-  ClusterFiles(EventLoop& loop, persistence::FileSystem& files, const std::string& path);
+  // `path` names nodes.conf, and must outlive this object. `on_durable`: see NodesSaver.
+  ClusterFiles(EventLoop& loop, persistence::FileSystem& files, const std::string& path,
+               std::function<void()> on_durable);
 
   // Locks nodes.conf, and loads the core from it or creates one. All later calls save that core. It may be repeated.
   Error Open(cluster::Options options, std::unique_ptr<cluster::Core>& core);
@@ -26,6 +28,7 @@ class ClusterFiles {
   void LoadSecret();
 
   NodesSaver& saver() { return saver_; }
+  const NodesSaver& saver() const { return saver_; }
   void SaveSecret();
   void SaveSecretLater();
   // Writes what is still waiting, before the process ends.
@@ -42,7 +45,7 @@ class ClusterFiles {
   std::unique_ptr<persistence::FileLock> lock_;
   std::unique_ptr<EventLoop::Timer> secret_later_;
   NodesSaver saver_;
-  DiskThread disk_;  // last, so that its job ends first
+  DiskThread secret_thread_;
 };
 
 // A former member of a failover group must not start as a second primary by mistake.

@@ -10,6 +10,9 @@
 namespace tessera {
 
 std::string WithNodesChecksum(std::string text);
+// Undoes the changes of text editors: a byte order mark, UTF-16, other line breaks, spacing, empty lines and comments.
+// It restores a missing last line break, unless the line may have been cut off.
+std::string NormaliseNodesText(std::string_view text);
 // Empty: it is complete and has no checksum or the right one. Otherwise what is wrong.
 std::string CheckNodesChecksum(std::string_view text);
 // Whether the text is complete and has a checksum that matches.

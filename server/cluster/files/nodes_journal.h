@@ -13,7 +13,7 @@
 //   length = of the state
 //   crc    = 16 hex digits: CRC-64 of the line up to here, continued over the state
 //
-// Earlier versions wrote only the first file, without the optional fields. Loop thread.
+// Earlier versions wrote only the first file, without the optional fields. One thread at a time may use it.
 #pragma once
 
 #include <array>

@@ -1,6 +1,7 @@
 #include "server/cluster/files/nodes_saver.h"
 
 #include <algorithm>
+#include <chrono>
 #include <utility>
 
 #include "persistence/files/atomic_file.h"
@@ -22,12 +23,21 @@ constexpr int64_t kJournalKeptMs = 100;
 // takes, the later comes the next one.
 constexpr int kPauseBetweenSaves = 4;
 constexpr int64_t kPauseMaxMs = 1000;
+constexpr std::chrono::milliseconds kBriefWait(20);
 
 }  // namespace
 
-NodesSaver::NodesSaver(EventLoop& loop, DiskThread& disk, persistence::FileSystem& files, const std::string& path,
-                       std::function<std::string()> state)
-    : loop_(loop), disk_(disk), files_(files), path_(path), state_(std::move(state)), journal_(files, path) {}
+// The completions are urgent, so that votes leave while a long script runs.
+NodesSaver::NodesSaver(EventLoop& loop, persistence::FileSystem& files, const std::string& path,
+                       std::function<std::string()> state, std::function<void()> on_durable)
+    : loop_(loop),
+      files_(files),
+      path_(path),
+      state_(std::move(state)),
+      on_durable_(std::move(on_durable)),
+      journal_(files, path),
+      nodes_thread_(loop.urgent()),
+      journal_thread_(loop.urgent()) {}
 
 persistence::Result<std::string> NodesSaver::Read() {
   auto text = persistence::ReadFile(files_, path_);
@@ -37,106 +47,164 @@ persistence::Result<std::string> NodesSaver::Read() {
   }
   stored_ = SumsOfNodes(*text);
   if (std::string newer = journal_.Read(stored_); !newer.empty()) return newer;
-  return text;
+  return NormaliseNodesText(*text);
 }
 
-persistence::Status NodesSaver::Save() {
-  disk_.Drain();  // an older state must not land on top of this one
-  ++overtaken_;
-  wanted_ = journal_current_ = false;
-  const std::string text = WithNodesChecksum(state_());
-  SupersedeOldRecords(text);
-  const persistence::Status status = persistence::ReplaceFileInItsRoom(files_, path_, text);
-  Ended(status, SumsOfNodes(text));
-  if (status.ok()) journal_.Clear();
-  return status;
+persistence::Status NodesSaver::SaveNow() {
+  OnReplaced(Replace(WithNodesChecksum(state_()), stored_, /*with_journal=*/true));
+  has_journal_ = !journal_.empty();
+  return failure_;
 }
 
-persistence::Status NodesSaver::WriteJournal(bool sync) {
-  return journal_.Write({stored_, saving_ ? storing_ : stored_}, WithNodesChecksum(state_()), sync);
+uint64_t NodesSaver::Save(Kind kind) {
+  nodes_outdated_ = true;
+  if (kind > Kind::kSoon) {
+    wanted_ = std::max(wanted_, kind);
+    ++requested_;
+  }
+  Advance();
+  return requested_;
 }
 
-// When the state returns to an earlier one, the records that continued that one would apply again. A newer record with
-// the same state as the new nodes.conf overrides them.
-void NodesSaver::SupersedeOldRecords(const std::string& text) {
-  const NodesSums sums = SumsOfNodes(text);
-  if (!journal_.HasRecordFor(sums)) return;
-  // Save has waited for a background save, but `stored_` may not know its result yet.
-  const auto in_place = persistence::ReadFile(files_, path_);
-  static_cast<void>(journal_.Write({in_place.ok() ? SumsOfNodes(*in_place) : stored_, sums}, text, /*sync=*/true));
+void NodesSaver::Resume() {
+  --pauses_;
+  Advance();
 }
 
-persistence::Status NodesSaver::SaveByJournal() {
+void NodesSaver::WaitBriefly() {
+  if (wait_ms() == 0 && journal_thread_.DrainFor(kBriefWait)) nodes_thread_.DrainFor(kBriefWait);
+}
+
+bool NodesSaver::MayTry() const { return failure_.ok() || loop_.now().mono_ms() - last_try_ms_ >= kRetryMs; }
+
+void NodesSaver::Advance() {
+  if (pauses_ != 0 || journal_busy_) return;
   // After a failure it is unknown which nodes.conf a power loss would leave. On a full disk, only nodes.conf has space.
-  if (failing_ || !WriteJournal(/*sync=*/true).ok()) return Save();
-  SaveSoon();
-  journal_current_ = true;
-  return {};
-}
-
-void NodesSaver::SaveAhead() {
-  if (journal_current_ || (!wanted_ && !failing_)) return;  // it was saved meanwhile
-  static_cast<void>(WriteJournal(/*sync=*/false));          // If the disk refuses, the save that follows reports it.
-}
-
-void NodesSaver::SaveSoon() {
-  wanted_ = true;
-  journal_current_ = false;
-  if (soon_ != nullptr) return;
+  if (wanted_ == Kind::kDurableJournal && !failure_.ok()) wanted_ = Kind::kDurable;
+  if (wanted_ == Kind::kDurable) {
+    if (!replacing_ && (MayTry() || !durable_save_fails_)) ReplaceNodes(std::exchange(wanted_, Kind::kNone));
+    return;
+  }
+  if (wanted_ != Kind::kNone) return WriteJournal(std::exchange(wanted_, Kind::kNone));
+  if (!nodes_outdated_ || replacing_ || !MayTry()) return;
+  if (std::exchange(delay_is_over_, false) || !failure_.ok()) return ReplaceNodes(Kind::kSoon);
+  if (delay_ != nullptr) return;
   const int64_t pause_ms = std::min(kPauseBetweenSaves * last_took_ms_, kPauseMaxMs);
-  soon_ = loop_.After(std::max<int64_t>(journal_.empty() ? kDelayMs : kDelayWithJournalMs, pause_ms), [this] {
-    soon_.reset();
-    if (wanted_) SaveInBackground();
+  delay_ = loop_.After(std::max<int64_t>(has_journal_ ? kDelayWithJournalMs : kDelayMs, pause_ms), [this] {
+    delay_.reset();
+    delay_is_over_ = true;
+    Advance();
   });
 }
 
-void NodesSaver::SaveInBackground() {
-  wanted_ = true;
-  if (saving_) return;
-  saving_ = true;
-  wanted_ = false;
-  auto status = std::make_shared<persistence::Status>();
+void NodesSaver::WriteJournal(Kind kind) {
+  journal_busy_ = has_journal_ = true;
+  const bool sync = kind == Kind::kDurableJournal;
+  const auto status = std::make_shared<persistence::Status>();
+  const auto write = [this, status, sync, bases = std::array{stored_, replacing_ ? storing_ : stored_},
+                      text = WithNodesChecksum(state_())] { *status = journal_.Write(bases, text, sync); };
+  journal_thread_.Run(write, [this, status, sync, request = requested_] {
+    journal_busy_ = false;
+    journal_wait_.Reset();
+    // If the disk refuses a record without a sync, the save that follows reports it.
+    if (sync && !status->ok()) {
+      wanted_ = Kind::kDurable;
+    } else {
+      completed_ = request;
+      if (sync) on_durable_();
+    }
+    Advance();
+  });
+}
+
+void NodesSaver::ReplaceNodes(Kind kind) {
   std::string text = WithNodesChecksum(state_());
-  SupersedeOldRecords(text);
   storing_ = SumsOfNodes(text);
-  disk_.Run([status, &files = files_, &path = path_,
-             text = std::move(text)] { *status = persistence::ReplaceFileInItsRoom(files, path, text); },
-            [this, status, sums = storing_, overtaken = overtaken_, begun_ms = loop_.now().mono_ms()] {
-              saving_ = false;
-              last_took_ms_ = loop_.now().mono_ms() - begun_ms;
-              if (overtaken == overtaken_) Ended(*status, sums);
-              if (wanted_ && !failing_) SaveSoon();
-            });
+  const bool is_durable = kind == Kind::kDurable;
+  const bool with_journal = is_durable || journal_.HasRecordFor(storing_);
+  replacing_ = true;
+  journal_busy_ = with_journal;
+  nodes_outdated_ = delay_is_over_ = false;
+  delay_.reset();
+  const auto outcome = std::make_shared<Outcome>();
+  const auto replace = [this, outcome, text = std::move(text), stored = stored_, with_journal] {
+    *outcome = Replace(text, stored, with_journal);
+  };
+  nodes_thread_.Run(replace, [=, this, request = requested_, begun_ms = loop_.now().mono_ms()] {
+    replacing_ = false;
+    nodes_wait_.Reset();
+    if (with_journal) {
+      journal_busy_ = false;
+      has_journal_ = !journal_.empty();
+    }
+    if (!is_durable) last_took_ms_ = loop_.now().mono_ms() - begun_ms;
+    OnReplaced(*outcome);
+    if (is_durable) durable_save_fails_ = !failure_.ok();
+    if (is_durable && failure_.ok()) {
+      completed_ = request;
+      on_durable_();
+    } else if (is_durable) {
+      wanted_ = Kind::kDurable;
+    }
+    Advance();
+  });
 }
 
-void NodesSaver::Ended(const persistence::Status& status, const NodesSums& sums) {
-  last_try_ms_ = loop_.now().mono_ms();
-  if (status.ok() && failing_) log::Notice("The cluster configuration can be written again");
-  if (!status.ok() && !failing_)
-    log::Warning(
-        "Cannot write the cluster configuration: {}. Retrying every second. If this node has to record a vote or a new "
-        "epoch meanwhile, it stops responding on the cluster bus.",
-        status.text());
-  failing_ = !status.ok();
-  if (failing_) {
-    // It may have failed after the new text was in its place.
-    if (const auto text = persistence::ReadFile(files_, path_); text.ok()) stored_ = SumsOfNodes(*text);
-    return;
+NodesSaver::Outcome NodesSaver::Replace(const std::string& text, NodesSums stored, bool with_journal) {
+  const NodesSums sums = SumsOfNodes(text);
+  // When the state returns to an earlier one, the records that continued that one would apply again. A newer record
+  // with the same state as the new nodes.conf overrides them.
+  if (with_journal && journal_.HasRecordFor(sums))
+    static_cast<void>(journal_.Write({stored, sums}, text, /*sync=*/true));
+  persistence::Status status = persistence::ReplaceFileInItsRoom(files_, path_, text);
+  if (status.ok()) {
+    if (with_journal) journal_.Clear();
+    return {status, sums};
   }
-  stored_ = sums;
+  // It may have failed after the new text was in its place.
+  const auto in_place = persistence::ReadFile(files_, path_);
+  return {std::move(status), in_place.ok() ? SumsOfNodes(*in_place) : stored};
 }
 
-bool NodesSaver::MayTry() const { return !failing_ || loop_.now().mono_ms() - last_try_ms_ >= kRetryMs; }
+void NodesSaver::OnReplaced(const Outcome& outcome) {
+  last_try_ms_ = loop_.now().mono_ms();
+  if (outcome.status.ok() && !failure_.ok()) log::Notice("The cluster configuration can be written again");
+  if (!outcome.status.ok() && failure_.ok())
+    log::Warning(
+        "Cannot write the cluster configuration: {}. Retrying every second. Votes and changes of this node's role or "
+        "slots wait meanwhile.",
+        outcome.status.text());
+  failure_ = outcome.status;
+  stored_ = outcome.stored;
+  nodes_outdated_ |= !failure_.ok();
+}
+
+void NodesSaver::ClearJournal() {
+  journal_busy_ = true;
+  journal_thread_.Run([this] { journal_.Clear(); },
+                      [this] {
+                        journal_busy_ = false;
+                        journal_wait_.Reset();
+                        has_journal_ = !journal_.empty();
+                        Advance();
+                      });
+}
 
 void NodesSaver::Cron() {
-  if (failing_ && MayTry()) SaveInBackground();
-  if (!failing_ && !wanted_ && !saving_ && !journal_.empty() && loop_.now().mono_ms() - last_try_ms_ >= kJournalKeptMs)
-    journal_.Clear();
+  const int64_t now_ms = loop_.now().mono_ms();
+  nodes_wait_.Tick(now_ms, replacing_);
+  journal_wait_.Tick(now_ms, journal_busy_ && !replacing_);
+  Advance();
+  const bool is_idle = !nodes_outdated_ && !replacing_ && !journal_busy_ && pauses_ == 0;
+  if (is_idle && has_journal_ && now_ms - last_try_ms_ >= kJournalKeptMs) ClearJournal();
 }
 
 void NodesSaver::Finish() {
-  disk_.Drain();
-  if (wanted_ || !journal_.empty()) static_cast<void>(Save());
+  nodes_thread_.Drain();
+  journal_thread_.Drain();
+  if (pauses_ != 0 || (!nodes_outdated_ && !replacing_ && journal_.empty())) return;
+  if (replacing_) stored_ = storing_;
+  static_cast<void>(SaveNow());
 }
 
 }  // namespace tessera

@@ -78,9 +78,24 @@ void SlotImports::OnReplicatedEnd(std::string_view id, bool succeeded) {
 
 // ---- keys that are not ours
 
-void SlotImports::Drop(const cluster::SlotSet& slots, const cluster::NodeId& owner) {
+uint64_t SlotImports::CountKeys(const cluster::SlotSet& slots) const {
   uint64_t keys = 0;
   ForEachSlot(slots, [&](uint16_t slot) { keys += services_.keyspace.CountInSlot(slot); });
+  return keys;
+}
+
+SlotImports::DropStatistics SlotImports::drop_statistics() const {
+  DropStatistics statistics = ended_drops_;
+  if (dropping_.empty()) return statistics;
+  const Dropping& current = dropping_.front();
+  statistics.running = dropping_.size();
+  statistics.keys = current.keys;
+  statistics.dropped_keys = current.keys - std::min(current.keys, CountKeys(current.job->slots));
+  return statistics;
+}
+
+void SlotImports::Drop(const cluster::SlotSet& slots, const cluster::NodeId& owner) {
+  const uint64_t keys = CountKeys(slots);
   if (keys <= kKeysDroppedAtOnce) {
     ForEachSlot(slots, [&](uint16_t slot) { services_.cluster->DropSlot(slot); });
     if (keys != 0) log::Notice("Dropped {} keys of slots that now belong to another node", keys);
@@ -90,6 +105,7 @@ void SlotImports::Drop(const cluster::SlotSet& slots, const cluster::NodeId& own
   Hide(slots, true);
   dropping_.push_back(
       {std::make_shared<SlotMigration>(SlotMigration{.id = RandomId(), .slots = slots, .source = owner})});
+  dropping_.back().keys = keys;
   PropagateStart(*dropping_.back().job);
 }
 
@@ -99,9 +115,11 @@ void SlotImports::DropForeign(const std::shared_ptr<SlotMigration>& job) {
   Hide(job->slots & mine, false);
   dropping_.push_back({std::make_shared<SlotMigration>(*job)});
   dropping_.back().job->slots &= ~mine;
+  dropping_.back().keys = CountKeys(dropping_.back().job->slots);
 }
 
 bool SlotImports::IsDropping(const cluster::SlotSet& slots) const {
+  if ((slots & services_.cluster->unsaved().slots).any()) return true;  // it begins after the save
   return std::ranges::any_of(dropping_, [&](const Dropping& one) { return (one.job->slots & slots).any(); });
 }
 
@@ -125,12 +143,15 @@ void SlotImports::FinishDropping(const cluster::SlotSet& slots) {
   dropping_.remove_if([&](const Dropping& one) {
     if ((one.job->slots & slots).none()) return false;
     ForEachSlot(one.job->slots, [&](uint16_t slot) { services_.cluster->DropSlot(slot); });
-    EndDropping(*one.job);
+    EndDropping(one);
     return true;
   });
 }
 
-void SlotImports::EndDropping(SlotMigration& job) {
+void SlotImports::EndDropping(const Dropping& dropping) {
+  ++ended_drops_.completed;
+  ended_drops_.keys = ended_drops_.dropped_keys = dropping.keys;
+  SlotMigration& job = *dropping.job;
   Hide(job.slots, false);
   const bool was_import = job.ended();
   if (!was_import) job.state = State::kFailed;
@@ -147,7 +168,7 @@ bool SlotImports::DropSome() {
   for (uint64_t dropped = 0; dropped < kKeysPerSlice; ++now.slot) {
     while (now.slot < now.job->slots.size() && !now.job->slots.test(now.slot)) ++now.slot;
     if (now.slot == now.job->slots.size()) {
-      EndDropping(*now.job);
+      EndDropping(now);
       dropping_.pop_front();
       WakeSources();
       return !dropping_.empty();

@@ -1,6 +1,6 @@
 #include "server/cluster/migration/migration_checksum.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <array>

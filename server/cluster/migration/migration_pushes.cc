@@ -1,21 +1,20 @@
 #include "server/cluster/migration/migration_pushes.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "server/cluster/routing/redirection.h"
 
 namespace tessera {
 
 void PushMigrating(MaintenanceNotifications& clients, const SlotMigration& migration) {
-  const std::string slots = RangesText(migration.slots, ",");
-  clients.Send("SMIGRATING", 1, [&](protocol::ReplyWriter& push, const Session& /*receiver*/) { push.Bulk(slots); });
+  clients.BeginMigration(RangesText(migration.slots, ","));
 }
 
 void PushMigrated(MaintenanceNotifications& clients, const SlotMigration& migration, const cluster::Core& core) {
   const std::string slots = RangesText(migration.slots, ",");
   const cluster::NodeView* target = core.Find(migration.target.view());
-  clients.Send("SMIGRATED", 1, [&](protocol::ReplyWriter& push, const Session& receiver) {
-    if (migration.state != SlotMigration::State::kSucceeded || target == nullptr) return push.Array(0);
+  if (migration.state != SlotMigration::State::kSucceeded || target == nullptr) return clients.EndMigration(nullptr);
+  clients.EndMigration([&](protocol::ReplyWriter& push, const Session& receiver) {
     push.Array(1);
     push.Array(3);
     const cluster::Audience audience = AudienceOf(receiver);

@@ -9,7 +9,7 @@ namespace tessera {
 
 // Writes to the slots are paused for the hand-over.
 void PushMigrating(MaintenanceNotifications& clients, const SlotMigration& migration);
-// That pause has ended. The push lists no slots if the migration has failed.
+// That pause has ended, and the migration has succeeded or failed.
 void PushMigrated(MaintenanceNotifications& clients, const SlotMigration& migration, const cluster::Core& core);
 
 }  // namespace tessera

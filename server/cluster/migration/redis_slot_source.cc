@@ -1,6 +1,6 @@
 #include "server/cluster/migration/redis_slot_source.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <utility>
 

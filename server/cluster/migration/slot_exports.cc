@@ -1,6 +1,6 @@
 #include "server/cluster/migration/slot_exports.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>
@@ -147,7 +147,7 @@ void SlotExports::SendAfterChanges(Job& job, std::string_view word) {
 
 size_t SlotExports::buffer_bytes() const {
   size_t bytes = 0;
-  for (const auto& job : jobs_) bytes += job->changes.capacity() + (job->link ? job->link->buffer_bytes() : 0);
+  for (const auto& job : jobs_) bytes += job->changes.capacity();
   return bytes;
 }
 
@@ -361,6 +361,7 @@ void SlotExports::SlotMapChanged() {
     if (job->ended()) continue;
     const cluster::SlotSet left = job->record->slots & core.me().slots;
     if (job->record->state == State::kGranted) {
+      if ((job->record->slots & services_.cluster->unsaved().slots).any()) continue;  // their keys are still here
       if (left.none())
         End(*job, State::kSucceeded, "");
       else if ((left & core.InTransit()).none())
@@ -444,7 +445,7 @@ void SlotExports::Cron() {
 }
 
 void SlotExports::HoldAnew() {
-  const cluster::SlotSet before = written_later_;
+  const cluster::SlotSet written_before = written_later_, served_before = served_later_;
   served_later_ = services_.cluster->core().InTransit();
   written_later_ = served_later_;
   for (const auto& job : jobs_)
@@ -452,30 +453,28 @@ void SlotExports::HoldAnew() {
       written_later_ |= job->record->slots & services_.cluster->core().me().slots;
   // A cluster that is down replies with an error at once.
   const bool held = std::exchange(holding_, written_later_.any() && services_.cluster->core().ok());
-  if (held && (!holding_ || (before & ~written_later_).any())) services_.clients.ReleaseHeldBack();
+  HeldRequests& requests = services_.clients.held();
+  if (!held || requests.is_idle()) return;
+  const cluster::SlotSet freed =
+      holding_ ? (written_before & ~written_later_) | (served_before & ~served_later_) : written_before;
+  if (!holding_) requests.Release({Obstacle::Reason::kHandOver});
+  if (freed.none()) return;
+  ForEachSlot(freed, [&](uint16_t slot) { requests.Release({Obstacle::Reason::kHandOver, std::to_string(slot)}); });
 }
 
-[[gnu::noinline]] bool SlotExports::Concerns(const Session& session, const CommandRow& row,
-                                             std::span<const std::string_view> argv) {
-  if (session.kind != SessionKind::kNormal) return false;
-  if (row.has(kEndsTransaction)) {
-    std::vector<std::string_view> words;
-    const auto concerns = [&](const QueuedCommand& command) {
-      words.assign(command.argv.begin(), command.argv.end());
-      return Concerns(session, *command.row, words);
-    };
-    if (std::ranges::any_of(session.transaction.commands, concerns)) return true;
+bool SlotExports::IsExporting(cluster::Slot slot) const {
+  return std::ranges::any_of(jobs_, [slot](const auto& job) { return !job->ended() && job->record->slots[slot]; });
+}
+
+std::optional<Obstacle> SlotExports::ObstacleTo(const Footprint& footprint) const {
+  if (!holding_) return std::nullopt;
+  if (footprint.may_write_any_key()) return Obstacle{Obstacle::Reason::kHandOver};
+  for (const Footprint::Key& key : footprint.keys) {
+    const cluster::SlotSet& waiting = key.access == KeyAccess::kWrite ? written_later_ : served_later_;
+    if (key.kind != Footprint::Key::Kind::kWatched && waiting[key.slot])
+      return Obstacle{Obstacle::Reason::kHandOver, std::to_string(key.slot)};
   }
-  const bool writes = row.can_write();
-  // FLUSHALL and SWAPDB concern all slots, and a script may write to keys that it has not named.
-  if (row.keys.empty()) return row.has(kWrite);
-  if (writes && row.group == Group::kScripting) return true;
-  positions_.clear();
-  FindRoutedKeys(row, argv, positions_);
-  return std::ranges::any_of(positions_, [&](const KeyPosition& position) {
-    const cluster::Slot slot = cluster::SlotOf(argv[static_cast<size_t>(position.index)]);
-    return writes ? written_later_.test(slot) : served_later_.test(slot);
-  });
+  return std::nullopt;
 }
 
 }  // namespace tessera

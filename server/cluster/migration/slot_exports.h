@@ -32,7 +32,9 @@
 #include <vector>
 
 #include "cluster/core.h"
+#include "server/clients/held_requests.h"
 #include "server/cluster/migration/slot_migration.h"
+#include "server/execution/footprint.h"
 #include "server/execution/services.h"
 #include "server/execution/stream.h"
 #include "server/rows/command_table.h"
@@ -58,10 +60,10 @@ class SlotExports final : public CommandListener {
   // Returns whether it was there to be cancelled.
   bool Cancel(const SlotMigration& record);
   void EndAll(SlotMigration::State state, std::string_view why);
-  // Whether a client's command waits for the end of a migration. Asked before redirections are.
-  bool HoldsBack(const Session& session, const CommandRow& row, std::span<const std::string_view> argv) {
-    return holding_ && Concerns(session, row, argv);
-  }
+  bool is_holding() const { return holding_; }
+  // Nothing unless the request must wait for the end of a hand-over.
+  std::optional<Obstacle> ObstacleTo(const Footprint& footprint) const;
+  bool IsExporting(cluster::Slot slot) const;
   bool IsHandingOver(cluster::Slot slot) const { return written_later_[slot]; }
   // The memory of the data that waits for the targets. Eviction does not count it.
   size_t buffer_bytes() const;
@@ -71,7 +73,6 @@ class SlotExports final : public CommandListener {
 
  private:
   struct Job;
-  bool Concerns(const Session& session, const CommandRow& row, std::span<const std::string_view> argv);
   Job& Add(SlotMigration record);
   void StartNext();
   void Connect(Job& job, const cluster::NodeView& target);

@@ -1,6 +1,7 @@
 #include "server/cluster/migration/slot_imports.h"
+#include "server/cluster/database_swap.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>
@@ -50,6 +51,7 @@ struct SlotImports::Job {
   uint64_t session_id = 0;
   int64_t heard_ms = 0, acknowledged_ms = 0;  // monotonic
   int64_t asked_ms = 0, granted_ms = 0;
+  bool has_seen_swap = false;
   // The offset of our own stream that the replicas have to confirm, and since when.
   int64_t confirm_offset = 0, confirm_since_ms = 0;
   std::unique_ptr<EventLoop::Timer> timer = nullptr;
@@ -274,7 +276,7 @@ std::string SlotImports::Admit(const Session& source, const CommandRow& row, std
     return job->redis != nullptr && row.name == "restore" ? ""
                                                           : "ERR an import may not run scripts or change functions";
   }
-  if (row.has(kInStream) && row.name != "setslot") return {};
+  if (row.has(kInStream) && !row.has(kAssignsSlot)) return {};
   positions_.clear();
   FindRoutedKeys(row, argv, positions_);
   if (positions_.empty()) return "ERR an import may change only keys of its slots";
@@ -286,7 +288,7 @@ std::string SlotImports::Admit(const Session& source, const CommandRow& row, std
 
 bool SlotImports::WaitsForScript() {
   if (!services_.unit.under_way()) return false;
-  loop_.Post([this] { services_.clients.ReleaseHeldBack(); });
+  loop_.Post([this] { services_.clients.held().Release({Obstacle::Reason::kScript}); });
   return true;
 }
 
@@ -331,6 +333,8 @@ void SlotImports::RequestPause(Job& job) {
 // This node's replicas must have every write that the source's replicas had confirmed. With appendfsync always, the
 // reply barrier also holds the request until the AOF is synced.
 void SlotImports::RequestSlots(Job& job) {
+  if (job.has_seen_swap || database_swap::IsPrepared(services_))
+    return End(job, State::kFailed, "SWAPDB changed all slots at once");
   if (!ReplicasConfirmed(job, job.confirm_since_ms + kElectableMayTakeMs, &SlotImports::RequestSlots)) return;
   if (!services_.replication.replicas().AllAcknowledge(job.confirm_offset) &&
       loop_.now().mono_ms() - job.confirm_since_ms < kReplicasMayTakeMs)
@@ -346,7 +350,16 @@ void SlotImports::Take(Job& job) {
     return core.TakeSlots(now_ms, record.slots, record.source.view(), {job.asked_ms, job.granted_ms}, effects);
   });
   if (error.code() == ErrorCode::kTryAgain) return RetryLater(job, &SlotImports::Take);
-  End(job, error ? State::kFailed : State::kSucceeded, error.text());
+  error ? End(job, State::kFailed, error.text()) : EndWhenSaved(job);
+}
+
+// The AOF and the replicas must not record the keys as this node's own before nodes.conf does.
+void SlotImports::EndWhenSaved(Job& job) {
+  if ((job.record->slots & services_.cluster->unsaved().slots).any())
+    return RetryLater(job, &SlotImports::EndWhenSaved);
+  const bool has_slots = (job.record->slots & ~cluster::KeptSlots(services_.cluster->core())).none();
+  End(job, has_slots ? State::kSucceeded : State::kFailed,
+      "The source took the slots back before this node had saved its claim");
 }
 
 void SlotImports::Fail(const Session& session, std::string_view why) {
@@ -425,6 +438,11 @@ void SlotImports::OnFlush(int) {
   });
 }
 
+// The source may have swapped its databases before it sent the keys. The keyspace must not be changed within this call.
+void SlotImports::OnSwap(int /*first*/, int /*second*/) {
+  for (const auto& job : jobs_) job->has_seen_swap = true;
+}
+
 void SlotImports::EndAll(State state, std::string_view why) {
   for (const auto& job : jobs_) End(*job, state, why);
 }
@@ -460,6 +478,7 @@ void SlotImports::BecomeReplica(std::string_view why) {
     job->record->message = why;
     Disconnect(*job);
   }
+  ended_drops_.cancelled += dropping_.size();
   for (const Dropping& one : std::exchange(dropping_, {})) replicated_.push_back(one.job);
   for (const auto& job : replicated_) job->state = State::kOnPrimary;
   loop_.Post([this] { Forget(); });

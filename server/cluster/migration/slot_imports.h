@@ -82,8 +82,17 @@ class SlotImports final : public store::ChangeObserver {
   void Cron();
   void SlotMapChanged();
   const cluster::SlotSet& foreign() const { return foreign_; }
+  // Of the jobs that drop the keys of foreign slots in the background.
+  struct DropStatistics {
+    uint64_t started() const { return running + completed + cancelled; }
+
+    uint64_t running = 0, completed = 0, cancelled = 0;
+    uint64_t keys = 0, dropped_keys = 0;  // of the current job, or else of the last
+  };
+  DropStatistics drop_statistics() const;
   void OnChange(int, uint16_t, std::string_view, store::ChangeKind) override {}
   void OnFlush(int db) override;
+  void OnSwap(int first, int second) override;
 
  private:
   struct Job;
@@ -91,6 +100,7 @@ class SlotImports final : public store::ChangeObserver {
     std::shared_ptr<SlotMigration> job;
     size_t slot = 0;      // those before it are empty
     uint64_t cursor = 0;  // within it
+    uint64_t keys = 0;    // at its start
   };
   struct Refused {  // cancelled before the source had called
     cluster::NodeId source;
@@ -106,6 +116,7 @@ class SlotImports final : public store::ChangeObserver {
   void RetryLater(Job& job, void (SlotImports::*step)(Job&));
   void Disconnect(const Job& job);
   void Take(Job& job);
+  void EndWhenSaved(Job& job);
   void End(Job& job, SlotMigration::State state, std::string_view why);
   enum class Keys : uint8_t { kNone, kPresent };  // in the job's slots, when it is announced
   void PropagateStart(const SlotMigration& job, Keys keys = Keys::kPresent);
@@ -120,10 +131,11 @@ class SlotImports final : public store::ChangeObserver {
   void Forget();  // jobs that have ended
 
   void DropForeign(const std::shared_ptr<SlotMigration>& job);
+  uint64_t CountKeys(const cluster::SlotSet& slots) const;
   bool DropSome();
   void DropSomeOf(uint16_t slot, uint64_t& cursor);
   bool ReplicasAreBehind() const;
-  void EndDropping(SlotMigration& job);
+  void EndDropping(const Dropping& dropping);
 
   EventLoop& loop_;
   Services& services_;
@@ -137,6 +149,7 @@ class SlotImports final : public store::ChangeObserver {
   bool observing_ = false;                                // the keyspace, for as long as there is something under way
   std::vector<KeyPosition> positions_;                    // reused
   int64_t dropped_ms_ = 0;                                // monotonic; when keys were last dropped
+  DropStatistics ended_drops_;
 };
 
 }  // namespace tessera

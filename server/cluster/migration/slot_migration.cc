@@ -1,6 +1,6 @@
 #include "server/cluster/migration/slot_migration.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 

@@ -2,6 +2,7 @@
 // MIGRATION STATUS. SlotExports and SlotImports do the work.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <deque>
 #include <memory>
@@ -56,6 +57,9 @@ class SlotMigrationLog {
   // Forgets the oldest that have ended.
   void Trim(size_t most);
   const Entries& entries() const { return entries_; }
+  uint64_t CountActive() const {
+    return static_cast<uint64_t>(std::ranges::count_if(entries_, [](const auto& job) { return !job->ended(); }));
+  }
   // One that is under way with any of these slots; null: none.
   const SlotMigration* Overlapping(const cluster::SlotSet& slots) const;
 

@@ -1,11 +1,12 @@
 #include "server/cluster/migration/stale_copies.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <utility>
 #include <vector>
 
 #include "cluster/bus/message.h"
+#include "protocol/error_kind.h"
 #include "protocol/request_writer.h"
 #include "protocol/split_args.h"
 #include "server/cluster/cluster_shell.h"
@@ -23,7 +24,7 @@ namespace {
 constexpr size_t kCopiesPerBatch = 500, kKeyBytesLogged = 128;
 constexpr int64_t kCopiesRetryMs = 250, kCopiesWarningPeriodMs = 30'000;
 
-std::string MigrateConnectionName(cluster::Slot slot) { return fmt::format("tessera-migrate-{}", slot); }
+std::string MigrateConnectionName(cluster::Slot slot) { return fmt::format("{}{}", kMigrateConnectionPrefix, slot); }
 
 }  // namespace
 
@@ -136,7 +137,7 @@ void StaleCopies::SendForKeys(std::string_view command, OnKeyReply on_reply, Ste
   const size_t count = 1 + 2 * keys.size();
   job_->link->Await(count, [=, this, keys = std::move(keys), index = size_t{0}](const protocol::Reply& reply) mutable {
     const bool of_key = index > 0 && index % 2 == 0;
-    const bool may_not_dump = of_key && on_reply == &StaleCopies::OnDump && reply.text.starts_with("NOPERM");
+    const bool may_not_dump = of_key && on_reply == &StaleCopies::OnDump && IsErrorOf(reply.text, ErrorKind::kNoPerm);
     if (reply.IsError() && !may_not_dump) return Fail(fmt::format("it replied -{}", reply.text));
     if (of_key) (this->*on_reply)(keys[index / 2 - 1], reply);
     if (++index == count) (this->*next)();

@@ -31,6 +31,8 @@ namespace tessera {
 
 class EventLoop;
 
+inline constexpr std::string_view kMigrateConnectionPrefix = "tessera-migrate-";
+
 class StaleCopies {
  public:
   StaleCopies(EventLoop& loop, Services& services) : loop_(loop), services_(services) {}

@@ -1,6 +1,6 @@
 #include "server/cluster/routing/redirection.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "server/config/config.h"
 
@@ -22,6 +22,8 @@ Error ReplyFor(const cluster::Core& core, const Route& route, const Session& ses
       return {ErrorCode::kKeyIsMoving, redirection("ASK")};
     case Route::Kind::kCrossSlot:
       return {ErrorCode::kNotServedHere, "CROSSSLOT Keys in request don't hash to the same slot"};
+    case Route::Kind::kCrossShard:
+      return {ErrorCode::kNotServedHere, std::string(kCrossShardError)};
     case Route::Kind::kSlotUnassigned:
       return {ErrorCode::kNotServedHere, "CLUSTERDOWN Hash slot not served"};
     case Route::Kind::kClusterDown:

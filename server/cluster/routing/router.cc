@@ -1,10 +1,16 @@
 #include "server/cluster/routing/router.h"
 
+#include <algorithm>
 #include <optional>
 
 #include "cluster/base/slot.h"
 #include "protocol/number.h"
+#include "server/cluster/cluster_shell.h"
+#include "server/cluster/databases.h"
+#include "server/cluster/transactions/admission.h"
 #include "server/execution/execution_unit.h"
+#include "server/replication/replicas.h"
+#include "server/replication/replication.h"
 #include "server/store/keyspace.h"
 
 namespace tessera {
@@ -19,9 +25,30 @@ bool WritesToOtherDatabase(const CommandRow& row, std::span<const std::string_vi
   return false;
 }
 
+// Whether its replicas may get a command with several keys that cannot be split by key.
+bool CombinesKeys(const CommandRow& row) {
+  const Needs needs = row.across.needs;
+  const bool pops_from_one_key =
+      needs == Needs::kFirstElement || needs == Needs::kLastElement || needs == Needs::kPoppedElements;
+  const bool has_one_key =
+      row.keys.size() == 1 && row.keys[0].find == KeySpec::Find::kRange && row.keys[0].last_key == 0;
+  return row.can_write() && !row.keys.empty() && !has_one_key && !row.is_script() && !pops_from_one_key &&
+         row.across.splitting.step == 0;
+}
+
+// A copy or a continuous backup would need a new snapshot for such a command when one of its slots migrates.
+bool WouldDisturbFollower(Replication& replication, const Session& session, const CommandRow& row) {
+  const auto is_follower = [](const Session* replica) { return replica->replica->is_follower; };
+  if (std::ranges::none_of(replication.replicas().all(), is_follower)) return false;
+  return CombinesKeys(row) || std::ranges::any_of(session.transaction.commands, [](const QueuedCommand& command) {
+           return CombinesKeys(*command.row);
+         });
+}
+
 }  // namespace
 
 struct Router::Query {
+  const Session& session;
   int db = 0;
   int slot = -1;                              // -1: no key seen yet
   std::optional<std::string_view> first_key;  // channels do not count
@@ -39,7 +66,7 @@ struct Router::Query {
 // A transaction may look for keys in several databases.
 void Router::SelectIn(Query& query, std::string_view index) const {
   const auto db = protocol::ParseInt64(index);
-  if (db && *db >= 0 && *db < services_.keyspace.database_count()) query.db = static_cast<int>(*db);
+  if (db && *db >= 0 && *db < DatabaseCountFor(services_, query.session)) query.db = static_cast<int>(*db);
 }
 
 Route::Kind Router::AddKeys(Query& query, const CommandRow& row, std::span<const std::string_view> argv) {
@@ -72,7 +99,7 @@ Route::Kind Router::AddKeys(Query& query, const CommandRow& row, std::span<const
       ++(entry && !db.IsExpired(entry) ? query.existing : query.missing);
     }
   }
-  if (query.moving && services_.keyspace.database_count() > 1)
+  if (query.moving && row.databases != NamedDatabases::kNone && DatabaseCountFor(services_, query.session) > 1)
     query.across_databases |= WritesToOtherDatabase(row, argv, query.db);
   return Route::Kind::kServe;
 }
@@ -102,12 +129,30 @@ void Router::Refresh(const cluster::Core& core) {
         settled_[services_.keyspace.Prepare(argv[static_cast<size_t>(spec.index)]).slot()])
       return {};
   }
-  return RouteSlowly(session, row, argv);
+  const Route route = RouteSlowly(session, row, argv);
+  if (route.kind != Route::Kind::kCrossSlot || !session.spans_slots) return route;
+  return {ServesAllSlotsOf(session, row, argv) ? Route::Kind::kServe : Route::Kind::kCrossShard};
+}
+
+[[gnu::noinline]] bool Router::ServesAllSlotsOf(const Session& session, const CommandRow& row, Argv argv) {
+  if (row.is_forwarded_as(Forwarding::kOneSlot) || row.is_forwarded_as(Forwarding::kSlotBySlot)) return false;
+  bool writes = false;
+  for (const Footprint::Key& key : footprints_.Of(session, row, argv).keys) {
+    if (!settled_[key.slot]) return false;
+    if (key.access != KeyAccess::kWrite) continue;
+    // The target of an atomic migration could not repeat the command with only some of its keys.
+    if (services_.cluster->exports().IsExporting(key.slot)) return false;
+    writes = true;
+  }
+  if (!writes) return true;
+  if (!transactions::AllReplicasFollowAcrossSlots(services_)) return false;
+  if (WouldDisturbFollower(services_.replication, session, row)) return false;
+  services_.keyspace.CountUse(store::kTransactionRecords);  // other replicas must not continue from the backlog
+  return true;
 }
 
 [[gnu::noinline]] Route Router::RouteSlowly(Session& session, const CommandRow& row, Argv argv) {
-  Query query;
-  query.db = session.db;
+  Query query = {.session = session, .db = session.db};
   if (row.has(kEndsTransaction) && session.transaction.open) {
     if (argv.size() > 1) {  // its conditions
       if (const Route route = {AddKeys(query, row, argv)}; !route.is_local()) return route;
@@ -115,14 +160,14 @@ void Router::Refresh(const cluster::Core& core) {
     std::vector<std::string_view> words;
     for (const QueuedCommand& command : session.transaction.commands) {
       words.assign(command.argv.begin(), command.argv.end());
-      if (command.row->name == "select") SelectIn(query, words[1]);
+      if (command.row->selects_database()) SelectIn(query, words[1]);
       if (const Route route = {AddKeys(query, *command.row, words)}; !route.is_local()) return route;
     }
     if (session.is_forwarded())
       if (const Route route = {AddWatchedKeys(query, session)}; !route.is_local()) return route;
   } else {
     for (const QueuedCommand& command : session.transaction.commands)
-      if (command.row->name == "select") SelectIn(query, command.argv[1]);
+      if (command.row->selects_database()) SelectIn(query, command.argv[1]);
     if (const Route route = {AddKeys(query, row, argv)}; !route.is_local()) return route;
   }
   if (query.slot < 0) return {};
@@ -150,7 +195,8 @@ Route Router::Judge(const Query& query, const Session& session) const {
   if (!core_->ok()) {
     if (query.shard_channels) {
       if (!options.allow_pubsubshard_when_down) return {Route::Kind::kClusterDown};
-    } else if (!options.allow_reads_when_down && !effects_.silenced()) {  // a failing disk does not stop reads
+    } else if (!options.allow_reads_when_down &&
+               !services_.cluster->cannot_save()) {  // a failing disk does not stop reads
       return {Route::Kind::kClusterDown};
     } else if (!query.read_only) {
       return {Route::Kind::kOnlyReads};
@@ -172,7 +218,7 @@ Route Router::Judge(const Query& query, const Session& session) const {
   if (query.moves_slots && (to != nullptr || from != nullptr)) return {};
   if (to != nullptr && mine && query.missing > 0) {
     if (query.existing > 0) return {Route::Kind::kKeysAreSplit};
-    if (to->id == core_->self()) return {};  // an operator's mistake; ASK would lead back here
+    if (to->id == core_->self()) return {};  // from an older nodes.conf; ASK would lead back here
     return {Route::Kind::kAsk, slot, to};
   }
   if (from != nullptr && session.asking) {

@@ -221,7 +221,7 @@ void LocalSettings::ApplyToFunctions(const std::string& entry, const std::string
   } else if (body.empty()) {
     functions.Delete(OwnName(entry));
   } else if (!IsInEffect(entry, body)) {
-    functions.Take({body}, /*flush=*/false);
+    functions.Take({FunctionLibraries::WithPlainName(body)}, /*flush=*/false);
   }
   if (applied_as_ == Role::kPrimary) unpropagated_.insert(entry);
 }
@@ -266,7 +266,7 @@ bool LocalSettings::IsInEffect(std::string_view entry, const std::string& body) 
   if (IsOfKind(entry, shared::kFunction)) {
     if (role() == Role::kLoading) return false;
     const std::string* code = services_.scripts.functions().CodeOf(name);
-    return (code == nullptr ? std::string_view() : *code) == body;
+    return code == nullptr ? body.empty() : !body.empty() && *code == FunctionLibraries::WithPlainName(body);
   }
   return !IsOfKind(entry, shared::kScript) || services_.scripts.Has(name);
 }

@@ -7,12 +7,14 @@
 #include <utility>
 
 #include "persistence/files/atomic_file.h"
+#include "protocol/error_kind.h"
 #include "server/base/one_line.h"
 #include "server/base/random.h"
 #include "server/clients/clients.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/config/options.h"
 #include "server/records/log.h"
+#include "server/threads/small_files.h"
 
 namespace tessera {
 namespace {
@@ -21,7 +23,6 @@ namespace settings = cluster::settings;
 
 constexpr int kSettingsTickMs = 100;
 constexpr int64_t kSettingsRequestTimeoutMs = 5000, kApplyRetryMs = 5000, kAnnounceDigestsMs = 1000;
-constexpr int64_t kAnswerExpectedMs = 500;
 // Every node is behind for a moment during a change, and must stay ready.
 constexpr int64_t kBehindToleratedMs = 3000;
 // Below the least proto-max-bulk-len.
@@ -31,7 +32,7 @@ constexpr size_t kFormerLoginsMax = 8;
 std::string SharedPathOf(const config::Config& config) { return config.cluster_config_file + ".shared"; }
 
 bool IsLoginRefused(std::string_view text) {
-  return text.starts_with("AUTH failed") || text.starts_with("NOAUTH") || text.starts_with("NOPERM");
+  return text.starts_with("AUTH failed") || IsErrorOf(text, ErrorKind::kNoAuth, ErrorKind::kNoPerm);
 }
 
 }  // namespace
@@ -97,14 +98,17 @@ void SettingsShell::Tick() {
   behind_since_ms_ = !is_behind ? 0 : behind_since_ms_ != 0 ? behind_since_ms_ : now_ms;
   const bool lags = is_behind && now_ms - behind_since_ms_ > kBehindToleratedMs;
   // An old password must not give access to the data in the meantime.
-  SetCatchingUp(lags || (!agent_->caught_up() && (state().stamp.version != 0 || is_behind)));
+  const bool knows_of_settings = state().stamp.version != 0 || is_behind || (was_member_ && agent_->pending());
+  SetCatchingUp(lags || (!agent_->caught_up() && knows_of_settings));
   Report();
 }
 
-void SettingsShell::ResumeIfCurrent() {
-  if (!agent_->caught_up() || IsBehind()) return;
-  behind_since_ms_ = 0;
-  SetCatchingUp(false);
+void SettingsShell::FollowAgent() {
+  if (agent_->caught_up() && !IsBehind()) {
+    behind_since_ms_ = 0;
+    SetCatchingUp(false);
+  }
+  Report();
 }
 
 void SettingsShell::SetCatchingUp(bool catching_up) {
@@ -119,7 +123,7 @@ void SettingsShell::NoteAppendOnly() {
   const auto last = agent_->saved().last_applied.find(shared::kAppendOnly);
   if (last == agent_->saved().last_applied.end() || last->second == value) return;
   agent_->ChangeSaved().last_applied[last->first] = value;
-  static_cast<void>(Save(agent_->saved()));  // the next tick tries again
+  agent_->SaveIfChanged();
 }
 
 void SettingsShell::Report() {
@@ -170,39 +174,42 @@ void SettingsShell::Propose(settings::Agent::Build build, settings::Agent::Done 
 
 void SettingsShell::FindLacking(std::function<void(const Lacking&)> done) {
   const settings::Members members = CurrentMembers();
-  std::vector<Request> requests;
+  std::vector<cluster::NodeId> asked = {members.self};
   for (const settings::Member& member : members.others)
-    if (member.reachable && !member.unsupported && !state().entries.empty())
-      requests.push_back({.kind = Request::Kind::kInspect, .receiver = member.id});
-  Send(std::move(requests), [this, members, done = std::move(done)](const std::vector<Answer>& answers) {
-    Lacking lacking;
-    for (const std::string& entry : local_.Lacking(state().entries)) lacking[entry].push_back(NameOf(members.self));
-    for (const settings::Member& member : members.others) {
-      // For a node that does not answer, its last report on the bus counts.
-      settings::Response known = {.stamp = member.stamp};
-      if (const auto answer = std::ranges::find(answers, member.id, &Answer::node); answer != answers.end())
-        known = answer->response.value_or(known);
-      for (const auto& [name, entry] : state().entries)
-        if (entry.version > known.stamp.version || known.stamp.era < state().stamp.era ||
-            std::ranges::binary_search(known.lacking, name))
-          lacking[name].push_back(NameOf(member.id));
-    }
-    done(lacking);
-  });
+    if (member.reachable && !member.unsupported && !state().entries.empty()) asked.push_back(member.id);
+  const auto answers = std::make_shared<std::vector<Answer>>();
+  const auto collect = [this, members, answers, count = asked.size(), done = std::move(done)](Answer answer) {
+    answers->push_back(std::move(answer));
+    if (answers->size() == count) done(LackingIn(members, *answers));
+  };
+  for (const cluster::NodeId& node : asked) Send({.kind = Request::Kind::kInspect, .receiver = node}, collect);
 }
 
-Error SettingsShell::Serve(std::string_view request_bytes, const Session& caller, std::string& response_bytes) {
-  Request request;
-  if (!Decode(request_bytes, request)) return "ERR malformed request";
-  if (request.receiver != shell_.core().self()) return "WRONGNODE The request is for another node";
-  caller_ = &caller;
-  settings::Response response = agent_->Serve(request);
+SettingsShell::Lacking SettingsShell::LackingIn(const settings::Members& members, const std::vector<Answer>& answers) {
+  Lacking lacking;
+  for (const std::string& entry : local_.Lacking(state().entries)) lacking[entry].push_back(NameOf(members.self));
+  for (const settings::Member& member : members.others) {
+    // For a node that does not answer, its last report on the bus counts.
+    settings::Response known = {.stamp = member.stamp};
+    if (const auto answer = std::ranges::find(answers, member.id, &Answer::node); answer != answers.end())
+      known = answer->response.value_or(known);
+    for (const auto& [name, entry] : state().entries)
+      if (entry.version > known.stamp.version || known.stamp.era < state().stamp.era ||
+          std::ranges::binary_search(known.lacking, name))
+        lacking[name].push_back(NameOf(member.id));
+  }
+  return lacking;
+}
+
+void SettingsShell::Serve(const Request& request, const Session* caller, settings::Agent::Respond respond) {
+  const bool inspects = request.kind == Request::Kind::kInspect;
+  caller_ = caller;
+  agent_->Serve(request, [this, inspects, respond = std::move(respond)](settings::Response response) {
+    if (inspects) response.lacking = local_.Lacking(state().entries);
+    loop_.Post([respond, response = std::move(response)] { respond(response); });
+  });
   caller_ = nullptr;
-  if (request.kind == Request::Kind::kInspect) response.lacking = local_.Lacking(state().entries);
-  response_bytes = Encode(response);
-  ResumeIfCurrent();
-  Report();
-  return {};
+  FollowAgent();
 }
 
 // ---- the agent's host ----
@@ -216,12 +223,22 @@ std::string SettingsShell::NameOf(const cluster::NodeId& id) {
   return fmt::format("{}:{}", endpoint.ip, endpoint.port != 0 ? endpoint.port : endpoint.tls_port);
 }
 
-Error SettingsShell::Save(const settings::Saved& saved) {
-  const persistence::Status status = persistence::ReplaceFile(files_, SharedPathOf(services_.config), Encode(saved),
-                                                              persistence::OpenMode::kCreateSecret);
-  if (!std::exchange(save_fails_, !status.ok()) && !status.ok())
-    log::Warning("Cannot save the shared settings: {}. Retrying", status.text());
-  return status.ok() ? Error() : fmt::format("ERR cannot save the shared settings: {}", status.reason());
+void SettingsShell::Save(const settings::Saved& saved, std::function<void(const Error&)> done) {
+  FileWorker& file = services_.small_files.shared_settings;
+  file.Run([&files = files_, path = SharedPathOf(services_.config), saved](const FileWorker::Progress& progress) {
+    const persistence::Status status =
+        persistence::ReplaceFile(files, path, Encode(saved), persistence::OpenMode::kCreateSecret, progress);
+    return status.ok() ? Error() : Error(status.reason());
+  });
+  file.Await([this, done = std::move(done)](const Error& error) {
+    const std::string reason = error.code() == ErrorCode::kUnavailable ? "the disk does not respond" : error.text();
+    if (error && !save_fails_)
+      log::Warning("Cannot save the shared settings in {}: {}. They are in effect nevertheless. Retrying",
+                   SharedPathOf(services_.config), reason);
+    if (!error && save_fails_) log::Notice("The shared settings are saved again");
+    save_fails_ = static_cast<bool>(error);
+    done(error ? "ERR cannot save the shared settings: " + reason : Error());
+  });
 }
 
 Error SettingsShell::Check(const shared::State& state, const shared::Change& change) {
@@ -254,54 +271,57 @@ Error SettingsShell::Apply(const shared::State& /*state*/) {
   return error;
 }
 
-void SettingsShell::Send(std::vector<Request> requests, std::function<void(std::vector<Answer>)> done) {
-  if (requests.empty()) return loop_.Post([done = std::move(done)] { done({}); });
+void SettingsShell::Send(const Request& request, std::function<void(Answer)> done) {
+  const auto answered = [this, done = std::move(done)](Answer answer) {
+    done(std::move(answer));
+    FollowAgent();
+  };
+  if (request.receiver == shell_.core().self()) {
+    const auto respond = [answered, self = request.receiver](settings::Response response) {
+      answered({self, std::move(response)});
+    };
+    // A change may replace the password of the nodes, so the requests to the others must leave first.
+    return loop_.Post([this, request, respond] { Serve(request, nullptr, respond); });
+  }
   std::vector<std::string> logins = agent_->saved().former_logins;
   logins.insert(logins.begin(), services_.peers.LoginCommand());
-  const auto answers = std::make_shared<std::vector<Answer>>();
-  const auto collect = [this, answers, count = requests.size(), done = std::move(done)](Answer answer) {
-    answers->push_back(std::move(answer));
-    if (answers->size() < count) return;
-    done(std::move(*answers));
-    ResumeIfCurrent();
-    Report();
-  };
-  for (const Request& request : requests) SendOne(request, logins, collect);
+  SendWithLogins(request, std::move(logins), answered);
 }
 
 // Tries the logins one after the other.
-void SettingsShell::SendOne(const Request& request, std::vector<std::string> logins, std::function<void(Answer)> done) {
+void SettingsShell::SendWithLogins(const Request& request, std::vector<std::string> logins,
+                                   std::function<void(Answer)> done) {
   const cluster::NodeView* node = shell_.core().Find(request.receiver.view());
   if (node == nullptr || node->endpoint.ip.empty())
     return loop_.Post([done = std::move(done), id = request.receiver] { done({id}); });
   PeerClient::Command command = {"CLUSTER", "SYNCSHARED"};
   const std::string bytes = Encode(request);
   for (size_t at = 0; at < bytes.size(); at += kPieceBytes) command.push_back(bytes.substr(at, kPieceBytes));
+  // A vote waits for the node's disk. The node itself replies with an error if that hangs.
+  const int64_t disk_ms = request.asks_for_vote() ? 2 * services_.config.cluster_node_timeout : 0;
   PeerClient::Request call = {.peer = ClientPortOf(node->endpoint, services_.config),
                               .commands = {std::move(command)},
-                              .timeout_ms = kSettingsRequestTimeoutMs,
+                              .timeout_ms = kSettingsRequestTimeoutMs + disk_ms,
                               .login = logins.front()};
   logins.erase(logins.begin());
   const auto place = calls_.emplace(calls_.end());
-  *place = services_.peers.Call(std::move(call), [this, place, request, logins, done,
-                                                  sent_ms = loop_.now().mono_ms()](const PeerClient::Result& result) {
-    const std::unique_ptr<PeerCall> ended = std::move(*place);
-    calls_.erase(place);
-    const bool is_error = result.ok() && result.replies.back().IsError();
-    const std::string& text = result.ok() ? result.replies.back().text : result.failure;
-    if ((is_error || !result.ok()) && IsLoginRefused(text)) {
-      if (!logins.empty()) return SendOne(request, logins, done);
-      return done({request.receiver, std::nullopt, OneLine(text) + " (see masteruser and masterauth)"});
-    }
-    Answer answer = {request.receiver};
-    const cluster::NodeView* peer = shell_.core().Find(request.receiver.view());
-    if (!result.ok() && peer != nullptr && peer->data_received_ms > sent_ms + kAnswerExpectedMs)
-      answer.refusal = "ERR it responds on the bus, but not on its client port: " + OneLine(text);
-    if (is_error && !text.starts_with("WRONGNODE")) answer.refusal = OneLine(text);
-    if (result.ok() && !is_error && !Decode(text, answer.response.emplace()))
-      answer = {request.receiver, std::nullopt, "ERR its response is malformed"};
-    done(std::move(answer));
-  });
+  *place =
+      services_.peers.Call(std::move(call), [this, place, request, logins, done](const PeerClient::Result& result) {
+        const std::unique_ptr<PeerCall> ended = std::move(*place);
+        calls_.erase(place);
+        const bool is_error = result.ok() && result.replies.back().IsError();
+        const std::string& text = result.ok() ? result.replies.back().text : result.failure;
+        if ((is_error || !result.ok()) && IsLoginRefused(text)) {
+          if (!logins.empty()) return SendWithLogins(request, logins, done);
+          return done({request.receiver, std::nullopt, OneLine(text) + " (see masteruser and masterauth)"});
+        }
+        Answer answer = {request.receiver};
+        if (is_error && !IsErrorOf(text, ErrorKind::kWrongNode)) answer.refusal = OneLine(text);
+        answer.is_busy = is_error && IsErrorOf(text, ErrorKind::kBusy, ErrorKind::kTooManyClients);
+        if (result.ok() && !is_error && !Decode(text, answer.response.emplace()))
+          answer = {request.receiver, std::nullopt, "ERR its response is malformed"};
+        done(std::move(answer));
+      });
 }
 
 }  // namespace tessera

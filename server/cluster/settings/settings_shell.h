@@ -44,6 +44,7 @@ class SettingsShell final : private cluster::settings::Host {
 
   const shared::State& state() const { return agent_->state(); }
   const Differences& differences() const { return differences_; }
+  bool is_saved() const { return agent_->is_saved(); }
   bool SharesUser(std::string_view name) const;
   // A reachable node has newer settings, so this one must not get slots.
   bool IsBehind() const { return agent_->IsBehind(); }
@@ -54,7 +55,9 @@ class SettingsShell final : private cluster::settings::Host {
   // `done` gets the addresses of the nodes that lack each entry, by its name.
   using Lacking = std::map<std::string, std::vector<std::string>, std::less<>>;
   void FindLacking(std::function<void(const Lacking&)> done);
-  Error Serve(std::string_view request, const Session& caller, std::string& response);
+  // `caller` is null for this node's own requests. `respond` is called from the loop, never within this call.
+  void Serve(const cluster::settings::Request& request, const Session* caller,
+             cluster::settings::Agent::Respond respond);
 
   void OnUsersLoaded() { local_.OnUsersLoaded(state().entries); }
   // The node has left its cluster.
@@ -69,15 +72,16 @@ class SettingsShell final : private cluster::settings::Host {
   // The agent's host.
   cluster::settings::Members CurrentMembers() override;
   std::string NameOf(const cluster::NodeId& id) override;
-  Error Save(const cluster::settings::Saved& saved) override;
+  void Save(const cluster::settings::Saved& saved, std::function<void(const Error&)> done) override;
   Error Check(const shared::State& state, const shared::Change& change) override;
   Error Apply(const shared::State& state) override;
-  void Send(std::vector<Request> requests, std::function<void(std::vector<Answer>)> done) override;
+  void Send(const Request& request, std::function<void(Answer)> done) override;
 
-  void SendOne(const Request& request, std::vector<std::string> logins, std::function<void(Answer)> done);
+  void SendWithLogins(const Request& request, std::vector<std::string> logins, std::function<void(Answer)> done);
+  Lacking LackingIn(const cluster::settings::Members& members, const std::vector<Answer>& answers);
   void Tick();
-  // Serves clients again without waiting for the next tick.
-  void ResumeIfCurrent();
+  // After an event of the agent: serves clients again and reports on the bus, without waiting for the next tick.
+  void FollowAgent();
   void SetCatchingUp(bool catching_up);
   void NoteAppendOnly();
   void Report();

@@ -1,6 +1,6 @@
 #include "server/cluster/shape/shape_shell.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <cerrno>
@@ -26,6 +26,7 @@
 #include "server/replication/replication.h"
 #include "server/scripting/scripts.h"
 #include "server/store/keyspace.h"
+#include "server/threads/small_files.h"
 
 namespace tessera {
 namespace {
@@ -92,9 +93,9 @@ Error ShapeShell::Start(cluster::Core& core) {
   }
   std::optional<shape::SavedState> saved;
   if (const auto text = persistence::ReadFile(files_, Path()); text.ok()) {
-    if (!FromText(*text, on_disk_))
+    if (!FromText(*text, last_saved_))
       return fmt::format("{} is damaged. Remove it: this node then takes the shape from the others", Path());
-    saved = on_disk_;
+    saved = last_saved_;
   } else if (text.status().code() != ENOENT) {
     return fmt::format("Cannot read the declared shape: {}", text.status().text());
   }
@@ -151,6 +152,9 @@ shape::Local ShapeShell::Describe() const {
   local.indexes = services_.keyspace.section(store::kSearchIndexesSection).digest();
   local.has_join_secret = !Secret().empty();
   local.replaces_lost_shards = config.cluster_replace_lost_shards;
+  local.colocates = config.cluster_colocate_slots;
+  local.max_imbalance_percent = static_cast<int>(config.cluster_colocate_max_imbalance);
+  local.used_together = UsedTogether();
   local.has_keys = services_.keyspace.size() != 0;
   local.loading = services_.replication.loading() || services_.durability.loading();
   // After a failover, a crash would lose what the append-only file lacks.
@@ -199,11 +203,16 @@ void ShapeShell::WarnOfMissingSecret() {
 }
 
 void ShapeShell::SaveIfChanged() {
-  if (agent_->saved() == on_disk_ && !save_fails_) return;
-  const persistence::Status status = persistence::ReplaceFile(files_, Path(), ToText(agent_->saved()));
-  if (!status.ok() && !save_fails_) log::Warning("Cannot save the declared shape: {}. Retrying", status.text());
-  save_fails_ = !status.ok();
-  on_disk_ = agent_->saved();
+  FileWorker& file = services_.small_files.shape;
+  if (agent_->saved() == last_saved_ && (!save_fails_ || file.is_busy())) return;
+  last_saved_ = agent_->saved();
+  const auto save = [&files = files_, path = Path(), text = ToText(last_saved_)](const FileWorker::Progress& progress) {
+    return Error(persistence::ReplaceFile(files, path, text, persistence::OpenMode::kCreate, progress).text());
+  };
+  file.Run(save, [this](const Error& error) {
+    if (error && !save_fails_) log::Warning("Cannot save the declared shape: {}. Retrying", error.text());
+    save_fails_ = static_cast<bool>(error);
+  });
 }
 
 // After every call that may have changed the agent.
@@ -259,8 +268,8 @@ std::string ShapeShell::Pause(bool paused) {
   return {};
 }
 
-void ShapeShell::OnConfigRewritten() {
-  agent_->OnConfigRewritten();
+void ShapeShell::OnConfigRewritten(shape::Shape shape) {
+  agent_->OnConfigRewritten(shape);
   FollowAgent();
 }
 
@@ -270,7 +279,7 @@ void ShapeShell::OnReset() {
 }
 
 void ShapeShell::DirectoryReplaced() {
-  on_disk_ = {};
+  last_saved_ = {};
   SaveIfChanged();
 }
 
@@ -286,12 +295,11 @@ ShapeShell::SignedReport ShapeShell::Serve(std::string_view request_text, std::s
     agent_->NoteCaller(loop_.now().mono_ms(), request, ParseNodeAddress(session.peer).host);
   const shape::Report report = agent_->Serve(Describe(), request, ParseNodeAddress(session.local).host);
   FollowAgent();
-  if (agent_->active() && report.owners == 0 && report.members != members_on_disk_) {
-    if (const Error error = services_.cluster->SaveNow()) return {error.text(), {}, {}};
-    members_on_disk_ = report.members;
-  }
+  const bool is_forming = agent_->active() && report.owners == 0;
+  if (is_forming && std::exchange(saved_members_, report.members) != report.members)
+    members_ticket_ = services_.cluster->RequestSave();
   const std::string text = ToText(report);
-  return {{}, text, Proof("report", nonce, text)};
+  return {{}, text, Proof("report", nonce, text), is_forming ? members_ticket_ : SaveTicket()};
 }
 
 std::string ShapeShell::TakeStep(std::string_view request_text) {
@@ -315,7 +323,9 @@ void ShapeShell::StartRound() {
   if (in_round_) return;  // a timer that was replaced after it had expired
   if (!agent_->active()) return Rest();
   in_round_ = true;
-  agent_->NeedsSeeds() ? ResolveSeeds() : RequestReports(std::nullopt);
+  const auto begin = [this](const Error&) { agent_->NeedsSeeds() ? ResolveSeeds() : RequestReports(std::nullopt); };
+  FileWorker& file = services_.small_files.shape;
+  file.is_busy() ? file.Await(begin) : begin({});
 }
 
 void ShapeShell::ResolveSeeds() {

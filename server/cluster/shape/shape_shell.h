@@ -7,19 +7,25 @@
 //
 // A proof is an HMAC-SHA256 of the nonce and the request or report, with the join secret as its key.
 //
+// The file is written in the background. Requests and replies that show a change wait for that. If the disk fails or
+// hangs, the node goes on without the file, because it must not hold up repairs. It then relies on the other nodes'.
+//
 // Without a declared shape it sends nothing and writes no file. Owned by ClusterShell; loop thread.
 #pragma once
 
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "cluster/colocation/usage.h"
 #include "cluster/shape/agent.h"
 #include "persistence/files/file_system.h"
 #include "protocol/error.h"
+#include "server/cluster/files/save_waits.h"
 #include "server/cluster/shape/shape_memory.h"
 #include "server/execution/services.h"
 #include "server/net/event_loop.h"
@@ -43,17 +49,22 @@ class ShapeShell {
   cluster::shape::Status Status() const { return agent_->CurrentStatus(Describe()); }
   bool Drained() const { return agent_->Drained(Describe()); }
 
+  // These also work without a declared shape, for `tessera-cluster status`.
+  void CountUsedTogether(std::span<const cluster::Slot> slots) { usage_.Count(loop_.now().mono_ms(), slots); }
+  cluster::colocation::Groups UsedTogether() const { return usage_.Recent(loop_.now().mono_ms()); }
+
   // Functions that return a string return an error reply, or nothing.
   std::string Drain();
   void CancelDrain();
   std::string Pause(bool paused);
-  void OnConfigRewritten();
+  void OnConfigRewritten(cluster::shape::Shape shape);
   void OnReset();
   // Writes the file again, because it is gone with its directory.
   void DirectoryReplaced();
 
   struct SignedReport {
     std::string error, text, proof;
+    SaveTicket nodes_file = {};  // the report must not leave before this save
   };
   SignedReport Serve(std::string_view request_text, std::string_view nonce, std::string_view proof,
                      const Session& session);
@@ -83,15 +94,17 @@ class ShapeShell {
   Services& services_;
   std::optional<cluster::shape::Agent> agent_;
   ShapeMemory memory_;
+  cluster::colocation::Usage usage_;
   std::unique_ptr<PeerCall> functions_call_;
   std::string functions_problem_;
   int64_t functions_failed_ms_ = 0;
   bool warned_of_secret_ = false;
   std::string secret_from_file_, boot_id_;
   bool loaded_ = false;
-  cluster::shape::SavedState on_disk_;
+  cluster::shape::SavedState last_saved_;  // on disk, or on its way there
   bool save_fails_ = false;
-  uint64_t members_on_disk_ = 0;  // Report::members, when nodes.conf was last saved for a report
+  uint64_t saved_members_ = 0;  // Report::members, when nodes.conf was last saved for a report
+  SaveTicket members_ticket_;   // of that save
 
   bool in_round_ = false;
   int64_t next_round_ms_ = 0;

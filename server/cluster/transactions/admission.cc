@@ -1,4 +1,5 @@
 #include "server/cluster/transactions/admission.h"
+#include "server/cluster/database_swap.h"
 
 #include <algorithm>
 #include <map>
@@ -7,6 +8,7 @@
 #include "server/clients/watches.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/transactions/transaction_shell.h"
+#include "server/execution/commit_tracker.h"
 #include "server/execution/dispatcher.h"
 #include "server/execution/permissions.h"
 #include "server/execution/tracking.h"
@@ -47,14 +49,15 @@ Error RouteMovingSlot(CommandContext& ctx, const Lock& lock, std::string_view wo
     const CommandRow* row = item == Item::kRun || item == Item::kPermit
                                 ? ExecutableRow(services.commands.FindInLog(argv), argv.size())
                                 : nullptr;
-    uses_all_keys |= row != nullptr && UsesAllKeys(*row);
+    uses_all_keys |= row != nullptr && row->uses_all_keys();
     if (row != nullptr && !row->has(kPubsub) && FindRoutedKeys(*row, argv, keys))
       for (const KeyPosition& key : keys) add(db, argv[static_cast<size_t>(key.index)]);
     return true;
   });
   const std::string_view exec[] = {"EXEC"};
   const CommandRow& exec_row = *services.commands.FindInLog(exec).row;
-  if (uses_all_keys || services.migrator.HoldsBack(probe, exec_row, exec)) return "TRYAGAIN A key is being migrated";
+  if (uses_all_keys || services.migrator.ObstacleTo(FootprintFinder(ctx.keyspace).Of(probe, exec_row, exec)))
+    return "TRYAGAIN A key is being migrated";
   return ReplyFor(services.cluster->core(), services.cluster->RouteOf(probe, exec_row, exec), ctx.session);
 }
 
@@ -82,33 +85,63 @@ std::optional<cluster::Slot> ChooseAnchor(ClusterShell& shell, const Lock& lock)
 }
 
 Error WriteRefusalOf(Services& services) {
-  // Such a replica would discard the changes together with the records.
-  for (const Session* replica : services.replication.replicas().all())
-    if (!replica->replica->only_image && !replica->replica->features.Knows(store::kTransactionRecords))
-      return "CROSSSLOT Keys in request don't hash to the same slot, and a replica does not support transactions "
-             "across slots";
+  if (!AllReplicasFollowAcrossSlots(services))
+    return "CROSSSLOT Keys in request don't hash to the same slot, and a replica does not support transactions "
+           "across slots";
   return services.dispatcher.gates().WriteRefusal();
 }
 
-Error RefusalOfItem(CommandContext& ctx, Item item, int db, Argv argv) {
+Error RefusalOfItem(CommandContext& ctx, Item item, int db, Argv argv, bool may_exceed_memory) {
   Services& services = ctx.services;
   Session& session = ctx.session;
   // A session that has replaced a lost one has no watches.
   if (item == Item::kWatched && (session.transaction.watched.empty() || session.transaction.watch_broken ||
                                  services.watches.AnyExpired(session, ctx.now.unix_ms)))
     return std::string(kWatchBroken);
+  if (item == Item::kTrack && session.tracking != nullptr) {
+    const std::string_view read[] = {"EXISTS", argv[0]};
+    services.tracking.OnRead(session, *services.commands.FindInLog(read).row, read);
+  }
   if (item != Item::kRun && item != Item::kEffect && item != Item::kPermit) return {};
   const CommandRow* row = ExecutableRow(services.commands.FindInLog(argv), argv.size());
   if (row == nullptr) return UnknownCommandText(argv.first(1));
+  if (database_swap::HigherDatabase(*row, argv, ctx.keyspace.database_count()))
+    if (Error error = database_swap::RefusalToPrepare(services)) return error;
+  bool uses_other_database = db != 0;
+  if (row->databases != NamedDatabases::kNone)
+    ForEachKey(*row, argv, db, ctx.keyspace.database_count(),
+               [&](int key_db, size_t) { uses_other_database |= key_db != 0; });
+  if (uses_other_database && row->can_write())
+    if (Error error = services.cluster->databases().WriteRefusal()) return error;
   if (item != Item::kEffect)
     if (Error error = services.permissions.Refusal(session, *row, argv, db, Permissions::Context::kTransaction))
       return error;
   if (item == Item::kPermit && session.tracking != nullptr && !row->has(kWrite))
     services.tracking.OnRead(session, *row, argv);
-  return row->has(kDenyOom) && services.dispatcher.gates().IsFull() ? Error(std::string(kOutOfMemoryRefusal)) : Error();
+  const bool needs_memory = row->has(kDenyOom) && !may_exceed_memory;
+  return needs_memory && services.dispatcher.gates().IsFull() ? Error(std::string(kOutOfMemoryRefusal)) : Error();
 }
 
 }  // namespace
+
+bool AllReplicasFollowAcrossSlots(Services& services) {
+  return std::ranges::all_of(services.replication.replicas().all(), [](const Session* session) {
+    return session->replica->only_image || session->replica->features.Knows(store::kTransactionRecords);
+  });
+}
+
+bool ShowsUncommitted(Services& services, std::string_view work) {
+  if (!services.commits.tracks() || !services.commits.has_pending()) return false;
+  const auto is_settled = [&](Argv read) {
+    const CommandRow* row = ExecutableRow(services.commands.FindInLog(read), read.size());
+    return row != nullptr && services.commits.DependencyOf(*row, read, /*changed=*/false) == 0;
+  };
+  return !ForEachItem(work, services.keyspace.database_count(), [&](Item item, int, Argv argv) {
+    const std::string_view fetch[] = {"EXISTS", argv[0]};
+    if (item == Item::kFetch) return is_settled(fetch);
+    return item == Item::kRun ? is_settled(argv) : item != Item::kPreview;
+  });
+}
 
 Error Admit(CommandContext& ctx, const Lock& lock, std::string_view work, bool was_routed, cluster::Slot& anchor) {
   if (Error error = RouteSlots(ctx, lock, work, was_routed)) return error;
@@ -119,7 +152,12 @@ Error Admit(CommandContext& ctx, const Lock& lock, std::string_view work, bool w
     anchor = *chosen;
   }
   Error refusal;
-  const auto passes = [&](Item item, int db, Argv argv) { return !(refusal = RefusalOfItem(ctx, item, db, argv)); };
+  bool may_exceed_memory = false;
+  const auto passes = [&](Item item, int db, Argv argv) {
+    may_exceed_memory |= item == Item::kMayExceedMemory;
+    refusal = RefusalOfItem(ctx, item, db, argv, may_exceed_memory);
+    return !refusal;
+  };
   if (ForEachItem(work, ctx.keyspace.database_count(), passes) || refusal) return refusal;
   return "ERR DB index is out of range";
 }

@@ -14,4 +14,10 @@ namespace tessera::transactions {
 Error Admit(CommandContext& ctx, const cluster::transactions::Locks::Request& lock, std::string_view work,
             bool was_routed, cluster::Slot& anchor);
 
+// Whether the reply to this work of a reader may show a change that is not committed.
+bool ShowsUncommitted(Services& services, std::string_view work);
+
+// Other replicas would discard the changes together with the records, or look for all keys in one slot.
+bool AllReplicasFollowAcrossSlots(Services& services);
+
 }  // namespace tessera::transactions

@@ -3,7 +3,6 @@
 #include "server/clients/clients.h"
 #include "server/execution/blocked_keys.h"
 #include "server/execution/dispatcher.h"
-#include "server/rows/command_table.h"
 
 namespace tessera::transactions {
 
@@ -27,8 +26,10 @@ void Claims::End(uint64_t session_id) {
   if (claimants->second.empty()) claimants_.erase(claimants);
   // The element may be left, or others may have come.
   services_.blocked_keys.Signal(claim.place.db, claim.place.key);
-  if (!claim.held_back.empty()) services_.clients.ReleaseHeldBack();
-  claims_.empty() ? has_waited_.clear() : has_waited_.merge(claim.held_back);
+  if (!claim.held_back.empty())
+    services_.clients.held().Release({Obstacle::Reason::kClaim, std::to_string(session_id)});
+  has_waited_.merge(claim.held_back);
+  if (claims_.empty()) has_waited_.clear();
 }
 
 void Claims::EndOlderThan(int64_t mono_us) {
@@ -45,26 +46,16 @@ bool Claims::AreAllTaken(int db, std::string_view key) const {
   return entry && entry.object() != nullptr && entry.object()->size() <= claimants->second.size();
 }
 
-Claims::Claim* Claims::LatestClaimAgainst(int db, const CommandRow& row, Argv argv) {
-  std::vector<KeyPosition> keys;
-  if (row.has(kWrite)) FindKeys(row, argv, keys);
-  for (const KeyPosition& position : keys) {
-    const std::string_view key = argv[static_cast<size_t>(position.index)];
-    if ((position.flags & kKeyDelete) != 0 && AreAllTaken(db, key))
-      return &claims_.at(claimants_.at({db, std::string(key), ""}).back());
+std::optional<Obstacle> Claims::ObstacleTo(const Session& session, const Footprint& footprint) {
+  if (empty() || session.is_blocked() || footprint.is_only_queued) return std::nullopt;
+  for (const Footprint::Key& key : footprint.keys) {
+    if (!key.may_lose_elements || !AreAllTaken(key.db, key.name)) continue;
+    if (has_waited_.erase(session.id) != 0) break;
+    const uint64_t latest_claimant = claimants_.at({key.db, std::string(key.name), ""}).back();
+    claims_.at(latest_claimant).held_back.insert(session.id);
+    return Obstacle{Obstacle::Reason::kClaim, std::to_string(latest_claimant)};
   }
-  return nullptr;
-}
-
-bool Claims::HoldsBack(const Session& session, const CommandRow& row, Argv argv) {
-  if (empty() || session.is_blocked() || (session.transaction.open && !row.has(kEndsTransaction))) return false;
-  Claim* claim = LatestClaimAgainst(session.db, row, argv);
-  for (const auto& [queued, words] : session.transaction.commands)
-    if (claim == nullptr)
-      claim = LatestClaimAgainst(session.db, *queued, std::vector<std::string_view>(words.begin(), words.end()));
-  if (claim == nullptr || has_waited_.erase(session.id) != 0) return false;
-  claim->held_back.insert(session.id);
-  return true;
+  return std::nullopt;
 }
 
 }  // namespace tessera::transactions

@@ -12,7 +12,9 @@
 #include <unordered_map>
 #include <vector>
 
+#include "server/clients/held_requests.h"
 #include "server/execution/context.h"
+#include "server/execution/footprint.h"
 
 namespace tessera::transactions {
 
@@ -29,9 +31,8 @@ class Claims {
   void EndOlderThan(int64_t mono_us);
 
   bool AreAllTaken(int db, std::string_view key) const;
-  // Whether the command could remove a claimed element. If so, Clients::ReleaseHeldBack is called when the present
-  // claims have ended. The command does not wait for later ones.
-  bool HoldsBack(const Session& session, const CommandRow& row, Argv argv);
+  // A request that could remove a claimed element waits for the present claims, but not for later ones.
+  std::optional<Obstacle> ObstacleTo(const Session& session, const Footprint& footprint);
 
  private:
   struct Place {
@@ -44,8 +45,6 @@ class Claims {
     int64_t since_us;
     std::set<uint64_t> held_back = {};
   };
-
-  Claim* LatestClaimAgainst(int db, const CommandRow& row, Argv argv);
 
   Services& services_;
   std::unordered_map<uint64_t, Claim> claims_;  // by session

@@ -2,18 +2,20 @@
 
 #include "protocol/raw_reply.h"
 #include "server/execution/dispatcher.h"
-#include "server/store/compressed_values.h"
 
 namespace tessera::transactions {
 
 std::string Preview::Run(const Session& client, std::string_view items, size_t limit) {
   DetachedSession detached(client);
   Session& session = detached.session;
-  const Scope scope(*this, session, services_.keyspace.now_ms());
+  const Scope scope(*this, session);
+  keyspace_.SetNow(services_.keyspace.now_ms());
+  id_.clear();
   has_failed_ = false;
   std::string result;
   const bool is_complete = ForEachItem(items, keyspace_.database_count(), [&](Item item, int db, Argv argv) {
     session.db = db;
+    if (item == Item::kOverlay) id_ = argv[0];
     if (item == Item::kSettings) session.reply.set_version(argv.back() == "3" ? 3 : 2);
     if (item == Item::kFetch) {
       Clone(db, argv[0]);
@@ -29,8 +31,23 @@ std::string Preview::Run(const Session& client, std::string_view items, size_t l
     result = RunCommand(session, *row, argv);
     return !detached.OutputFull();
   });
-  cloned_.clear();
+  outcome_ = {};
+  if (id_.empty()) DropOverlays([](const std::string& id) { return id.empty(); });
   return is_complete && !has_failed_ ? result : "";
+}
+
+void Preview::DropOverlays(const std::function<bool(const std::string& id)>& has_ended) {
+  const size_t dropped = std::erase_if(overlays_, [&](const auto& overlay) {
+    if (!has_ended(overlay.first)) return false;
+    for (const Key& key : overlay.second) {
+      const auto clone = cloned_for_.find(key);
+      if (clone == cloned_for_.end() || clone->second != overlay.first) continue;
+      cloned_for_.erase(clone);
+      keyspace_.db(key.db).Erase(key.name);
+    }
+    return true;
+  });
+  if (dropped != 0 && overlays_.empty()) Clear();
 }
 
 std::string Preview::RunCommand(Session& session, const CommandRow& row, Argv argv) {
@@ -50,14 +67,13 @@ void Preview::CloneKeysOf(int db, const CommandRow& row, Argv argv) {
 }
 
 void Preview::Clone(int db, std::string_view key) {
-  if (!cloned_.insert({db, std::string(key)}).second) return;
-  const store::ExpansionScope scope(services_.keyspace);
-  const store::EntryRef entry = services_.keyspace.db(db).Lookup(key, {.touch = store::Touch::kNo});
-  if (!entry) return;
-  const store::Expiry expiry = entry.has_expiry() ? store::Expiry::AtMs(entry.expiry_ms()) : store::Expiry::None();
-  store::IntScratch scratch;
-  has_failed_ |= entry.object() != nullptr ? !keyspace_.db(db).SetObject(key, entry.object()->Clone(), expiry)
-                                           : !keyspace_.db(db).SetString(key, entry.AsString(scratch), expiry);
+  const auto [clone, is_new] = cloned_for_.try_emplace({db, std::string(key)});
+  if (!is_new && clone->second == id_) return;
+  // The other transaction has ended, or both only read.
+  clone->second = id_;
+  overlays_[id_].push_back(clone->first);
+  keyspace_.db(db).Erase(key);
+  has_failed_ |= !LoadClone(db, key);
 }
 
 }  // namespace tessera::transactions

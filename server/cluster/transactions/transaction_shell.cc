@@ -13,9 +13,12 @@
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/transactions/preview.h"
 #include "server/config/config.h"
+#include "server/config/wait_limit.h"
+#include "server/durability/durability.h"
 #include "server/execution/blocked_keys.h"
 #include "server/execution/commit_tracker.h"
 #include "server/execution/dispatcher.h"
+#include "server/execution/eviction.h"
 #include "server/execution/server_state.h"
 #include "server/execution/slice_scheduler.h"
 #include "server/records/log.h"
@@ -27,8 +30,6 @@ using cluster::transactions::Record;
 
 // Each item is the id, a blank and the record.
 constexpr std::string_view kRecordsSection = "transactions";
-// The owner of the locks that give waiting commands their turn.
-constexpr uint64_t kWaitingCommands = UINT64_MAX;
 constexpr int64_t kForgetAfterMs = 2, kTransactionCronMs = 100;
 constexpr size_t kQuestionsMax = 64;
 constexpr int64_t kClaimsPerNodeTimeout = 16;
@@ -40,15 +41,11 @@ bool IsReachable(const cluster::NodeView* node) {
 
 }  // namespace
 
-std::vector<cluster::Slot> ListOf(const cluster::SlotSet& slots) {
-  std::vector<cluster::Slot> list;
-  for (size_t slot = slots._Find_first(); slot < slots.size(); slot = slots._Find_next(slot))
-    list.push_back(static_cast<cluster::Slot>(slot));
-  return list;
-}
-
 TransactionShell::TransactionShell(EventLoop& loop, Services& services)
-    : loop_(loop), services_(services), section_(services.keyspace.section(kRecordsSection)) {}
+    : loop_(loop),
+      services_(services),
+      section_(services.keyspace.section(kRecordsSection)),
+      turns_(loop, services.server_state, services.clients.held(), participant_) {}
 
 TransactionShell::~TransactionShell() = default;
 
@@ -61,8 +58,20 @@ void TransactionShell::MarkUsed() {
   if (std::exchange(is_used_, true)) return;
   loop_.Every(kTransactionCronMs, [this] { Cron(); });
   services_.blocked_keys.AskForClaims([this](int db, std::string_view key) { return claims_.AreAllTaken(db, key); });
-  services_.keyspace.AskForLockedSlots(
-      [this](uint16_t slot) { return !is_running_ && participant_.locks().IsHeld(Mode::kWrite, slot); });
+  services_.keyspace.AskForLockedSlots([this](uint16_t slot) { return MustKeepKeysOf(slot); });
+}
+
+bool TransactionShell::MustKeepKeysOf(cluster::Slot slot) const {
+  return !is_running_ && participant_.locks().IsHeld(Mode::kWrite, slot) &&
+         !std::ranges::binary_search(unused_slots_, slot);
+}
+
+void TransactionShell::FreeMemoryIn(std::span<const cluster::Slot> slots) {
+  if (services_.unit.under_way()) return;  // a slow script runs
+  unused_slots_ = slots;
+  services_.keyspace.ExpireSkipped(slots);
+  services_.eviction.CatchUp();
+  unused_slots_ = {};
 }
 
 Participant& TransactionShell::participant() {
@@ -125,7 +134,19 @@ void TransactionShell::DropRecords() {
 
 // ---- work
 
-std::string TransactionShell::Apply(std::string_view work) { return Run(*session_, work).value_or(""); }
+std::string TransactionShell::Apply(std::string_view work) {
+  DropEndedOverlays();  // first, because a change of a value with a clone would copy a part of it
+  std::string replies = Run(*session_, work).value_or("");
+  changes_after_work_ = services_.stats.dirty;
+  return replies;
+}
+
+bool TransactionShell::HasMadeLatestChange() const { return changes_after_work_ == services_.stats.dirty; }
+
+void TransactionShell::DropEndedOverlays() {
+  if (preview_ != nullptr)
+    preview_->DropOverlays([this](const Id& id) { return participant_.HeldLock(id) == nullptr; });
+}
 
 std::optional<std::string> TransactionShell::Run(Session& session, std::string_view work) {
   store::Keyspace& keyspace = services_.keyspace;
@@ -141,7 +162,7 @@ std::optional<std::string> TransactionShell::Run(Session& session, std::string_v
     session.db = db;
     yields |= item == Item::kYields;
     if (item == Item::kSettings) {
-      keyspace.SetNow(protocol::ParseInt64(argv[0]).value_or(now_before));
+      keyspace.SetNow(commit_time_ms_.value_or(protocol::ParseInt64(argv[0]).value_or(now_before)));
       writer.set_version(argv.back() == "3" ? 3 : 2);
     } else if ((item == Item::kEvent || (item == Item::kEventOfChange && has_changed)) && argv.size() >= 3 &&
                !argv[0].empty()) {
@@ -165,7 +186,11 @@ std::optional<std::string> TransactionShell::Run(Session& session, std::string_v
   session.db = db_before;
   keyspace.SetNow(now_before);
   std::string replies;
-  session.link->OutputFull() ? session.out.Clear() : protocol::MoveOutput(session.out, session.out.size(), replies);
+  if (session.link->OutputFull()) {
+    session.out.Clear();
+  } else {
+    protocol::MoveOutput(session.out, session.out.size(), replies);
+  }
   std::swap(session.out, other_output_);
   return complete ? std::optional(std::move(replies)) : std::nullopt;
 }
@@ -208,86 +233,24 @@ void TransactionShell::RunCommand(Session& session, protocol::ReplyWriter& write
 
 // ---- other commands
 
-std::optional<cluster::Slot> TransactionShell::LockedSlotOf(const CommandRow& row, Argv argv) {
-  const auto& locks = participant_.locks();
-  FindRoutedKeys(row, argv, keys_);
-  for (const KeyPosition& key : keys_) {
-    const cluster::Slot slot = services_.keyspace.Prepare(argv[static_cast<size_t>(key.index)]).slot();
-    if (locks.IsHeld(Mode::kWrite, slot) || (row.can_write() && locks.IsHeld(Mode::kRead, slot))) return slot;
-  }
-  return std::nullopt;
-}
-
-bool TransactionShell::NeedsLockedShard(const CommandRow& row) const {
-  // SCAN promises no snapshot. A script without keys may use any.
-  const bool uses_all_keys = row.keys.empty() ? row.has(kWrite) || (UsesAllKeys(row) && row.name != "scan")
-                                              : row.group == Group::kScripting && keys_.empty();
-  const auto& locks = participant_.locks();
-  return uses_all_keys && (locks.IsHeld(Mode::kWrite) || (row.can_write() && locks.IsHeld(Mode::kRead)));
-}
-
-bool TransactionShell::IsLocked(const CommandRow& row, Argv argv) {
-  return participant_.size() != 0 && !services_.server_state.is_replica() && !row.has(kPubsub) &&
-         (LockedSlotOf(row, argv) || NeedsLockedShard(row));
+size_t TransactionShell::CountWaitingRequests() const {
+  const HeldRequests& held = services_.clients.held();
+  return held.Count(Obstacle::Reason::kLock) + held.Count(Obstacle::Reason::kClaim) +
+         participant_.locks().CountWaitingTransactions();
 }
 
 bool TransactionShell::HasRecentWrites() const {
   return participant_.locks().IsHeld(Mode::kWrite) || loop_.now().mono_ms() < recent_until_ms_;
 }
 
-[[gnu::noinline]] bool TransactionShell::AwaitsLock(const Session& session, const CommandRow& row, Argv argv) {
-  if (session.kind != SessionKind::kNormal || session.via_proxy_port || !session.logged_in()) return false;
-  const std::optional<Turn> turn = TurnOf(session, row, argv);
-  if (turn && !IsStuck(*turn)) AwaitTurn(*turn);
-  return turn || claims_.HoldsBack(session, row, argv);
-}
-
-Error TransactionShell::RefusalInPlaceOfWaiting(const Session& session, const CommandRow& row, Argv argv) {
-  const std::optional<Turn> turn = stuck_anchors_.any() ? TurnOf(session, row, argv) : std::nullopt;
-  return turn && IsStuck(*turn) ? Error(ErrorCode::kNotServedHere, std::string(kStuck)) : Error();
-}
-
-std::optional<TransactionShell::Turn> TransactionShell::TurnOf(const Session& session, const CommandRow& row,
-                                                               Argv argv) {
-  if (session.transaction.open && !row.has(kEndsTransaction)) return std::nullopt;
-  for (const QueuedCommand& command : session.transaction.commands)
-    if (const auto turn =
-            TurnOf(own_.session, *command.row, std::vector<std::string_view>(command.argv.begin(), command.argv.end())))
-      return turn;
-  // A prepared change must break the watch.
-  for (size_t i = 0; session.transaction.open && i < session.transaction.watched.size(); ++i)
-    if (const auto slot = cluster::SlotOf(session.transaction.watched[i].key);
-        participant_.locks().IsHeld(Mode::kWrite, slot))
-      return Turn{slot};
-  if (row.group == Group::kCluster && row.name == "setslot" && !services_.server_state.is_replica()) {
-    const auto slot = static_cast<cluster::Slot>(protocol::ParseUint64(argv[2]).value_or(0) % cluster::kSlotCount);
-    const auto is_held = [&](Mode mode) { return participant_.locks().IsHeld(mode, slot); };
-    if (is_held(Mode::kRead) || is_held(Mode::kWrite) || is_held(Mode::kPin)) return Turn{slot, Mode::kDrain};
-  }
-  return IsLocked(row, argv) ? std::optional(Turn{LockedSlotOf(row, argv)}) : std::nullopt;
-}
-
-void TransactionShell::AwaitTurn(const Turn& turn) {
-  Id id = fmt::format("turn:{}:{}", static_cast<int>(turn.mode), turn.slot.value_or(cluster::kSlotCount));
-  if (participant_.Knows(id)) return;
-  participant_.Lock(id,
-                    {turn.slot ? std::vector{*turn.slot} : ListOf(~cluster::SlotSet()), turn.mode, kWaitingCommands});
-  turns_.push_back(std::move(id));
-}
-
-bool TransactionShell::IsStuck(std::span<const cluster::Slot> slots, Mode mode) const {
-  const auto is_stuck = [&](cluster::Slot slot) {
-    return stuck_slots_[slot] || (mode == Mode::kDrain && stuck_anchors_[slot]);
-  };
-  return mode != Mode::kPin && std::ranges::any_of(slots, is_stuck);
-}
-
-bool TransactionShell::IsStuck(const Turn& turn) const {
-  return turn.slot ? IsStuck({&*turn.slot, 1}, turn.mode) : has_stuck_slots();
+std::optional<Obstacle> TransactionShell::ObstacleTo(const Session& session, const Footprint& footprint) {
+  if (session.via_proxy_port || !session.logged_in()) return std::nullopt;
+  if (auto obstacle = turns_.ObstacleTo(footprint)) return obstacle;
+  return claims_.ObstacleTo(session, footprint);
 }
 
 void TransactionShell::OnGranted(const cluster::transactions::Locks::Request& request) {
-  if (request.owner == kWaitingCommands) return loop_.Post([this] { GiveTurns(); });
+  if (request.owner == Turns::kOwner) return turns_.OnGranted();
   Session* session = services_.clients.Find(request.owner);
   if (session == nullptr) {
     loop_.Post([] {});  // a migration goes on in the next loop iteration
@@ -295,22 +258,8 @@ void TransactionShell::OnGranted(const cluster::transactions::Locks::Request& re
     session->blocked = {};
     session->link->Resume();
   } else if (request.mode == Mode::kPause) {
-    services_.blocking.Wake(*session, request.is_held() ? WakeReason::kReady : WakeReason::kRoleChange);
+    services_.blocking.Wake(*session, request.is_held() ? WakeReason::kReady : WakeReason::kRoleChange, /*position=*/0);
   }
-}
-
-// The released clients run in the next loop iteration. The transactions go on in the one after it.
-void TransactionShell::GiveTurns() {
-  const auto waits = [this](const Id& id) { return participant_.Knows(id) && participant_.HeldLock(id) == nullptr; };
-  const auto first = std::partition(turns_.begin(), turns_.end(), waits);
-  if (first == turns_.end()) return;
-  const auto end_turns = [this, given = std::vector(first, turns_.end())] {
-    for (const Id& id : given)
-      if (std::ranges::count(turns_, id) == 0) participant_.Release(id);
-  };
-  turns_.erase(first, turns_.end());
-  services_.clients.ReleaseHeldBack();
-  loop_.Post([this, end_turns] { loop_.Post(end_turns); });
 }
 
 bool TransactionShell::Pause(const Session& session) {
@@ -332,26 +281,33 @@ bool TransactionShell::EndPause(const Session& session) {
 bool TransactionShell::Drain(const Id& id, const cluster::SlotSet& slots) {
   if (participant().Knows(id)) return participant_.HeldLock(id) != nullptr;
   std::vector<cluster::Slot> list = ListOf(slots);
-  return !IsStuck(list, Mode::kDrain) && participant_.Lock(id, {std::move(list), Mode::kDrain});
+  return !turns_.IsStuck(list, Mode::kDrain) && participant_.Lock(id, {std::move(list), Mode::kDrain});
 }
 
 // ---- recovery
 
-std::string_view TransactionShell::Unavailability() const {
+std::string_view TransactionShell::Unavailability(Mode mode) const {
   services_.cluster->CheckLeaseIfDue();
   const cluster::Core& core = services_.cluster->core();
   if (!ServesAsPrimary(core) || services_.server_state.is_replica() || services_.server_state.is_loading() ||
       core.ComparesWithReplicas())
     return "CLUSTERDOWN The node does not serve as a primary";
+  if (mode == Mode::kRead) return {};
   // min-sync-replicas refuses new transactions, but does not keep a prepared one locked.
   if (services_.commits.on() && (!core.in_sync().may_commit || services_.commits.timed_out()))
     return "CLUSTERDOWN The primary cannot commit";
   return {};
 }
 
+bool TransactionShell::HasLostDisk() const {
+  const config::Config& config = services_.config;
+  return config.appendonly && config.appendfsync == config::AppendFsync::kAlways &&
+         !services_.durability.holds_replies_for_syncs() && !services_.durability.WriteRefusal().empty();
+}
+
 bool TransactionShell::MayWrite() const {
   return !services_.unit.under_way() && !services_.clients.writes_paused(loop_.now().mono_ms()) &&
-         Unavailability().empty();
+         Unavailability().empty() && !HasLostDisk();
 }
 
 void TransactionShell::ForgetSoon(Id id) {
@@ -361,7 +317,13 @@ void TransactionShell::ForgetSoon(Id id) {
 
 void TransactionShell::ForgetNow() {
   const bool may_write = MayWrite();
-  for (const Id& id : std::exchange(to_forget_, {})) may_write ? participant().Forget(id) : participant().Abandon(id);
+  for (const Id& id : std::exchange(to_forget_, {})) {
+    if (may_write) {
+      participant().Forget(id);
+    } else {
+      participant().Abandon(id);
+    }
+  }
 }
 
 void TransactionShell::FindStuckSlots() {
@@ -372,27 +334,21 @@ void TransactionShell::FindStuckSlots() {
   const auto cannot_answer = [&](cluster::Slot anchor) {
     return !IsReachable(core.OwnerOf(anchor)) || now_ms - cluster_was_ok_ms_ > services_.config.cluster_node_timeout;
   };
-  stuck_slots_.reset();
-  stuck_anchors_.reset();
-  for (const auto& [id, record] : participant_.records()) {
-    if (services_.server_state.is_replica() || std::ranges::none_of(record->peers, cannot_answer)) continue;
-    stuck_anchors_.set(record->anchor);
-    for (const cluster::Slot slot : record->slots) stuck_slots_.set(slot);
-  }
-  if (stuck_anchors_.any())
-    participant_.DropWaiting([this](const auto& request) { return IsStuck(request.slots, request.mode); });
+  turns_.FindStuckSlots(cannot_answer, WaitLimitMs(services_.config.cluster_node_timeout));
 }
 
 void TransactionShell::Cron() {
   if (services_.unit.under_way() || services_.server_state.is_loading()) return;
   Refresh();
   claims_.EndOlderThan(loop_.now().mono_us - services_.config.cluster_node_timeout * 1000 / kClaimsPerNodeTimeout);
+  if (!services_.server_state.is_replica())
+    participant_.Tick(loop_.now().mono_ms(), LockLeaseMs(services_.config.cluster_node_timeout));
+  DropEndedOverlays();
   FindStuckSlots();
   to_ask_.clear();
   if (!MayWrite()) return;
   const auto earlier = std::exchange(open_since_, {});
-  for (const auto& question :
-       participant_.Tick(loop_.now().mono_ms(), LockLeaseMs(services_.config.cluster_node_timeout))) {
+  for (const auto& question : participant_.Recover()) {
     // It waits as a reply would. Otherwise another shard could commit by a decision that a failover undoes.
     const auto known = earlier.find(question);
     const uint64_t position = open_since_[question] =

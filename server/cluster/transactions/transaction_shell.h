@@ -13,18 +13,14 @@
 #include "protocol/error.h"
 #include "server/cluster/transactions/claims.h"
 #include "server/cluster/transactions/detached_session.h"
+#include "server/cluster/transactions/turns.h"
 #include "server/cluster/transactions/work.h"
 #include "server/net/event_loop.h"
 #include "server/net/peer_client.h"
 
 namespace tessera::transactions {
 
-using cluster::transactions::Id;
-using cluster::transactions::Mode;
-using cluster::transactions::Participant;
 using cluster::transactions::Verb;
-
-std::vector<cluster::Slot> ListOf(const cluster::SlotSet& slots);
 
 class Preview;
 
@@ -37,35 +33,34 @@ class TransactionShell final : private Participant::Host {
   bool is_used() const { return is_used_; }
   void MarkUsed();
   size_t open_count() const { return participant_.size(); }
+  size_t CountWaitingRequests() const;
+  bool is_running_work() const { return is_running_; }
   Participant& participant();
 
   // ---- for other commands
-  // Whether it must wait for a lock. If so, it gets its turn by Clients::ReleaseHeldBack.
-  bool HoldsBack(const Session& session, const CommandRow& row, Argv argv) {
-    return (participant_.size() != 0 || !claims_.empty()) && AwaitsLock(session, row, argv);
-  }
-  // The error for a command that HoldsBack, if its lock is stuck.
-  Error RefusalInPlaceOfWaiting(const Session& session, const CommandRow& row, Argv argv);
-  // Whether the request would wait for a transaction that cannot end, because another of its shards is down. It must
-  // not wait: it would also block all later requests that it conflicts with.
-  bool IsStuck(std::span<const cluster::Slot> slots, Mode mode) const;
-  bool has_stuck_slots() const { return stuck_slots_.any(); }
-  static constexpr std::string_view kStuck =
-      "CLUSTERDOWN A slot is locked by a transaction across shards that waits for a failed shard";
-  // For a command of a script, which cannot wait.
-  bool IsLocked(const CommandRow& row, Argv argv);
+  bool is_holding() const { return participant_.size() != 0 || !claims_.empty(); }
+  // Nothing unless the request must wait for a lock or a claim.
+  std::optional<Obstacle> ObstacleTo(const Session& session, const Footprint& footprint);
+  const Turns& turns() const { return turns_; }
   // A transaction writes here, or has done so recently enough that a running query may have missed it on another shard.
   bool HasRecentWrites() const;
+  // Whether the latest change of the dataset belongs to a transaction across shards.
+  bool HasMadeLatestChange() const;
   // Returns true once these slots may migrate, and keeps transactions from them until EndDrain.
   bool Drain(const Id& id, const cluster::SlotSet& slots);
   void EndDrain(const Id& id) { participant_.Release(id); }
 
   // ---- for CLUSTER TXN and the forwarded sessions
-  // Runs `verb` with this session as the one that the work is for.
+  // Call it when a transaction has locked these slots for writing, before its first step. A busy slot passes from one
+  // lock to the next, so this is the only moment at which its keys can expire or be evicted.
+  void FreeMemoryIn(std::span<const cluster::Slot> slots);
+  // Runs `verb` with this session as the one that the work is for. `time_ms` replaces the time of prepared work.
   template <typename Function>
-  auto For(Session& session, const Function& verb) {
+  auto For(Session& session, const Function& verb, std::optional<int64_t> time_ms = std::nullopt) {
     session_ = &session;
+    commit_time_ms_ = time_ms;
     auto result = verb(participant());
+    commit_time_ms_.reset();
     session_ = &own_.session;
     return result;
   }
@@ -75,8 +70,10 @@ class TransactionShell final : private Participant::Host {
   bool Pause(const Session& session);
   // Returns whether the pause has lasted until now. It also ends the claim of the session.
   bool EndPause(const Session& session);
-  // Empty if this node may answer for its shard.
-  std::string_view Unavailability() const;
+  // Empty if this node may answer for its shard. Reads go on while it cannot commit.
+  std::string_view Unavailability(Mode mode = Mode::kWrite) const;
+  // With appendfsync always, a failing disk holds no replies. An answer could then show a record that a crash undoes.
+  bool HasLostDisk() const;
   void ForgetSoon(Id id);
   void Erase(const Id& id) override;  // only in the replication stream
   void Replay(const Id& id, std::optional<cluster::transactions::Record> record);
@@ -94,20 +91,9 @@ class TransactionShell final : private Participant::Host {
   void DropRecords();
 
  private:
-  // The lock under which a waiting command can run.
-  struct Turn {
-    std::optional<cluster::Slot> slot;  // nothing stands for all slots
-    Mode mode = Mode::kPause;
-  };
-
-  bool AwaitsLock(const Session& session, const CommandRow& row, Argv argv);
-  std::optional<Turn> TurnOf(const Session& session, const CommandRow& row, Argv argv);
-  bool IsStuck(const Turn& turn) const;
+  bool MustKeepKeysOf(cluster::Slot slot) const;
   void FindStuckSlots();
-  std::optional<cluster::Slot> LockedSlotOf(const CommandRow& row, Argv argv);
-  bool NeedsLockedShard(const CommandRow& row) const;  // after LockedSlotOf
-  void AwaitTurn(const Turn& turn);
-  void GiveTurns();
+  void DropEndedOverlays();
   // Returns false if the reply would exceed `bytes_left`.
   bool Fetch(CommandContext& ctx, bool yields, size_t& bytes_left);
   void RunCommand(Session& session, protocol::ReplyWriter& writer, Argv argv, bool is_effect);
@@ -127,19 +113,21 @@ class TransactionShell final : private Participant::Host {
   Services& services_;
   store::Section& section_;
   uint64_t section_changes_ = 0;
+  uint64_t changes_after_work_ = 0;  // a copy of Stats::dirty
   Participant participant_{*this};
   bool is_used_ = false, is_running_ = false;
-  DetachedSession own_;  // for work whose coordinator is gone
+  std::span<const cluster::Slot> unused_slots_;  // during FreeMemoryIn; sorted
+  DetachedSession own_;                          // for work whose coordinator is gone
   Session* session_ = &own_.session;
+  std::optional<int64_t> commit_time_ms_;
   protocol::OutputBuffer other_output_;  // the output of the session while Run uses its buffer
-  std::vector<KeyPosition> keys_;
-  std::vector<Id> turns_, to_forget_;
+  std::vector<Id> to_forget_;
   std::unique_ptr<EventLoop::Timer> forget_timer_;
   std::vector<Participant::Question> to_ask_;  // when there is room in `questions_`
   std::map<Participant::Question, std::unique_ptr<PeerCall>> questions_;
   std::map<Participant::Question, uint64_t> open_since_;  // a position in the replication stream
   int64_t warned_ms_ = 0, recent_until_ms_ = 0, cluster_was_ok_ms_ = 0;
-  cluster::SlotSet stuck_slots_, stuck_anchors_;
+  Turns turns_;
   Claims claims_{services_};
   std::unique_ptr<Preview> preview_;  // from its first use
 };

@@ -1,18 +1,34 @@
 #include "server/cluster/transactions/trial_keyspace.h"
 
 #include "cluster/base/slot.h"
-#include "protocol/ascii.h"
 #include "server/execution/dispatcher.h"
 #include "server/execution/slice_scheduler.h"
+#include "server/store/compressed_values.h"
+#include "server/store/hash_object.h"
+#include "server/store/set_object.h"
 
 namespace tessera::transactions {
 namespace {
 
 constexpr size_t kTrialAddressSpaceBytes = size_t{8} << 30;
 
-bool IsValidFlush(Argv argv) {
-  return argv.size() == 1 || (argv.size() == 2 && (protocol::EqualsIgnoreCase(argv[1], "SYNC") ||
-                                                   protocol::EqualsIgnoreCase(argv[1], "ASYNC")));
+bool ShiftKeyExpiry(store::Database& db, std::string_view key, int64_t ms) {
+  const store::EntryRef entry = db.Peek(key);
+  int64_t shifted_ms = 0;
+  if (!entry || !entry.has_expiry() || __builtin_add_overflow(entry.expiry_ms(), ms, &shifted_ms)) return false;
+  db.SetExpiry(key, shifted_ms);
+  return true;
+}
+
+bool ShiftElementExpiries(store::Database& db, std::string_view key, int64_t ms) {
+  const store::Database::Editing editing = db.BeginEdit(key);
+  store::Object* value = editing.object;
+  if (value == nullptr) return false;
+  const bool has_expiries = value->FirstElementExpiryMs() != store::kNoExpiry;
+  if (has_expiries && value->type() == store::Type::kSet) static_cast<store::Set*>(value)->ShiftExpiries(ms);
+  if (has_expiries && value->type() == store::Type::kHash) static_cast<store::Hash*>(value)->ShiftExpiries(ms);
+  db.EndEdit(editing, store::Database::Edited::kNo);
+  return has_expiries;
 }
 
 }  // namespace
@@ -25,23 +41,24 @@ TrialKeyspace::TrialKeyspace(Services& services)
   keyspace_.AddObserver(this);
 }
 
-TrialKeyspace::Scope::Scope(TrialKeyspace& trial, const Session& session, int64_t now_ms)
+TrialKeyspace::Scope::Scope(TrialKeyspace& trial, const Session& session)
     : trial_(trial),
       changes_since_save_(trial.services_.stats.dirty),
       nesting_(trial.services_.unit),
       doing_(trial.services_.unit, &session, /*writes=*/false) {
-  trial.keyspace_.SetNow(now_ms);
   trial.services_.unit.Begin();
 }
 
 TrialKeyspace::Scope::~Scope() {
   trial_.services_.unit.End();
   trial_.services_.stats.dirty = changes_since_save_;
-  store::Keyspace& keyspace = trial_.keyspace_;
-  for (int db = 0; db < keyspace.database_count(); ++db)
-    if (keyspace.db(db).size() != 0) keyspace.db(db).Flush();
-  while (keyspace.FreeStep()) trial_.services_.scheduler.KeepAlive();
-  trial_.outcome_ = {};
+}
+
+void TrialKeyspace::Clear() {
+  for (int db = 0; db < keyspace_.database_count(); ++db)
+    if (keyspace_.db(db).size() != 0) keyspace_.db(db).Flush();
+  while (keyspace_.FreeStep()) services_.scheduler.KeepAlive();
+  outcome_ = {};
 }
 
 CommandContext TrialKeyspace::ContextOf(Session& session, protocol::ReplyWriter& reply, const CommandRow& row,
@@ -53,12 +70,7 @@ CommandContext TrialKeyspace::ContextOf(Session& session, protocol::ReplyWriter&
 
 void TrialKeyspace::Execute(CommandContext& ctx) {
   using Propagation = CommandContext::Propagation;
-  if (!UsesAllKeys(ctx.row)) {
-    ctx.row.handler(ctx);
-  } else if (IsValidFlush(ctx.argv)) {
-    // The handler would also save this node's dataset.
-    ctx.row.name == "flushall" ? keyspace_.FlushAll() : ctx.db().Flush();
-  }
+  ctx.row.handler(ctx);
   if (ctx.propagation == Propagation::kForced ||
       (ctx.propagation == Propagation::kAsChanged && !outcome_.changed.empty()))
     OnPropagate(ctx.session.db, ctx.argv);
@@ -86,6 +98,31 @@ bool TrialKeyspace::Load(std::string_view copy) {
       ForEachItem(copy, keyspace_.database_count(), [this](Item, int db, Argv argv) { return Repeat(db, argv); });
   keyspace_.SetExpiryMode(std::nullopt);
   return is_complete;
+}
+
+bool TrialKeyspace::LoadClone(int db, std::string_view key) {
+  const store::ExpansionScope scope(services_.keyspace);
+  const store::EntryRef entry = services_.keyspace.db(db).Peek(key);
+  if (!entry) return true;
+  const store::Expiry expiry = entry.has_expiry() ? store::Expiry::AtMs(entry.expiry_ms()) : store::Expiry::None();
+  store::IntScratch scratch;
+  is_repeating_ = true;
+  const bool is_stored = entry.object() != nullptr ? keyspace_.db(db).SetObject(key, entry.object()->Clone(), expiry)
+                                                   : keyspace_.db(db).SetString(key, entry.AsString(scratch), expiry);
+  is_repeating_ = false;
+  return is_stored;
+}
+
+bool TrialKeyspace::ConvertExpiry(const Key& key, int64_t from_ms, int64_t to_ms) {
+  if (from_ms == to_ms) return false;
+  store::Database& db = keyspace_.db(key.db);
+  keyspace_.SetNow(from_ms);
+  db.ExpireElements(key.name);
+  is_repeating_ = true;
+  const bool has_shifted_elements = ShiftElementExpiries(db, key.name, to_ms - from_ms);
+  const bool has_shifted_key = ShiftKeyExpiry(db, key.name, to_ms - from_ms);
+  is_repeating_ = false;
+  return has_shifted_elements || has_shifted_key;
 }
 
 void TrialKeyspace::OnPropagate(int db, Argv command) {

@@ -1,5 +1,5 @@
 // A keyspace of its own, in which commands run on trial (execution/trial.h). It collects what one command does. The
-// entry node fills it with copies (frontend/proxy/cross_slot/copies.h), and an owner with clones (preview.h).
+// entry node fills it with copies (proxy/cross_slot/copies.h), and an owner with clones (preview.h).
 #pragma once
 
 #include <set>
@@ -18,10 +18,10 @@ class TrialKeyspace : protected Trial, private store::ChangeObserver {
  protected:
   explicit TrialKeyspace(Services& services);
 
-  // Commands may run while it lives. Afterwards the keyspace is empty again.
+  // Commands may run while it lives.
   class Scope {
    public:
-    Scope(TrialKeyspace& trial, const Session& session, int64_t now_ms);
+    Scope(TrialKeyspace& trial, const Session& session);
     ~Scope();
     Scope(const Scope&) = delete;
 
@@ -32,6 +32,7 @@ class TrialKeyspace : protected Trial, private store::ChangeObserver {
     const ExecutionUnit::Doing doing_;
   };
 
+  void Clear();
   CommandContext ContextOf(Session& session, protocol::ReplyWriter& reply, const CommandRow& row, Argv argv);
   // Adds to `outcome_`.
   void Execute(CommandContext& ctx);
@@ -39,6 +40,11 @@ class TrialKeyspace : protected Trial, private store::ChangeObserver {
   bool Repeat(int db, Argv effect);
   // Runs the effects of AppendCopy.
   bool Load(std::string_view copy);
+  // From this node's dataset. It collects nothing, and returns false if the memory has run out.
+  bool LoadClone(int db, std::string_view key);
+  // Converts the expiry times of the key and its elements from a clock that shows `from_ms` to one that shows `to_ms`.
+  // Elements that have expired by the first clock are deleted. Returns whether a time has changed. It collects nothing.
+  bool ConvertExpiry(const Key& key, int64_t from_ms, int64_t to_ms);
   bool is_repeating() const { return is_repeating_; }
 
   struct Propagated {

@@ -154,7 +154,13 @@ uint64_t BytesThatStay(CommandContext& ctx, std::string_view key, const Excerpt&
   if (excerpt.small_bytes == UINT64_MAX) return 0;
   const store::ExpansionScope scope(ctx.keyspace);
   const store::EntryRef entry = ctx.db().Lookup(key, {.touch = store::Touch::kNo});
-  const uint64_t bytes = entry && entry.object() != nullptr ? entry.object()->MemoryBytes() : 0;
+  if (!entry) return 0;
+  // A copy is built element by element, and each takes as long as this many bytes.
+  constexpr uint64_t kBytesPerElement = 128;
+  const store::Object* object = entry.object();
+  const uint64_t bytes = object != nullptr
+                             ? std::max<uint64_t>(object->MemoryBytes(), object->size() * kBytesPerElement)
+                             : entry.string_length();
   return bytes > excerpt.small_bytes && ctx.FindForWrite(key) ? bytes : 0;
 }
 

@@ -23,11 +23,14 @@ enum class Item : char {
   kEventOfChange = 'c',  // the same, if the effect before it has changed anything
   kPreview = 'v',        // items: the reply is a string with the result of Preview::Run
   kYields = 'y',         // the fetches that follow leave out the elements that other clients have claimed
+  kOverlay = 'i',        // id: the first item of a preview, which continues the earlier ones of that transaction
   // These only state conditions.
-  kPermit = 'p',   // a command that the client's user must be permitted
-  kKey = 'k',      // key: it must be on this node
-  kAsking = 'a',   // slot: its source has replied ASK
-  kWatched = 'w',  // the client's watched keys must be unchanged
+  kPermit = 'p',           // a command that the client's user must be permitted
+  kKey = 'k',              // key: it must be on this node
+  kAsking = 'a',           // slot: its source has replied ASK
+  kWatched = 'w',          // the client's watched keys must be unchanged
+  kMayExceedMemory = 'o',  // maxmemory does not refuse the items that follow
+  kTrack = 'd',            // key: a script has used it, and the client may cache its reply
 };
 
 void AppendItem(std::string& work, Item item, int db, Argv arguments);
@@ -40,7 +43,7 @@ bool ForEachItem(std::string_view work, int databases, const std::function<bool(
 // The time at which an effect runs. A key or an element may be in its last millisecond, in which PEXPIREAT would delete
 // it.
 inline int64_t TimeOfEffect(const CommandRow& row, int64_t now_ms) {
-  return now_ms - (row.name.ends_with("pexpireat") ? 1 : 0);
+  return now_ms - (row.has(kSetsExpiryTime) ? 1 : 0);
 }
 
 struct Key {
@@ -63,7 +66,7 @@ struct Excerpt {
   uint64_t head = 0, tail = 0;               // elements at the ends of a list or a sorted set
   std::vector<std::string_view> names = {};  // members, or groups of a stream; a stream's entries are left out
   std::string_view min = {}, max = {};       // with these, `head` counts from this range of scores
-  // With `whole`: a collection or a module's value with more bytes stays at its owner, which replies with its size.
+  // With `whole`: a value with more bytes stays at its owner, which replies with its size.
   uint64_t small_bytes = UINT64_MAX;
 
   void AppendTo(std::string& work, int db, std::string_view key) const;
@@ -74,16 +77,11 @@ struct Excerpt {
 // work, if `out` would exceed `limit`.
 bool AppendCopy(CommandContext& ctx, std::string_view key, const Excerpt& excerpt, size_t limit, std::string& out);
 
-// The size of a value that stays at its owner, or 0.
+// The cost of a copy, in bytes, if the value stays at its owner. Otherwise 0.
 uint64_t BytesThatStay(CommandContext& ctx, std::string_view key, const Excerpt& excerpt);
 
 // A shard drops a lock after this time, or asks the decider.
 inline int64_t LockLeaseMs(int64_t node_timeout_ms) { return node_timeout_ms * 3 / 4; }
-
-// DBSIZE, FLUSHALL and the like.
-inline bool UsesAllKeys(const CommandRow& row) {
-  return row.keys.empty() && (row.acl & kAclKeyspace) != 0 && row.has(kReadOnly | kWrite);
-}
 
 // Empty if it has none.
 std::string ExpiryOfMember(store::EntryRef set, std::string_view member);
@@ -93,6 +91,10 @@ std::string LastIdOf(const store::Object* value);
 inline constexpr std::string_view kTooLarge =
     "ERR The values that this command must copy between slots exceed proxy-max-transfer. Give its keys a common hash "
     "tag";
+// A lock that must not wait was not granted.
+inline constexpr std::string_view kLockedByOther = "TRYAGAIN Another transaction has locked the slot";
+// The coordinator then releases its other locks. Its RELEASE for this shard waits for the end of the pause.
+inline constexpr std::string_view kShardIsPaused = "TRYAGAIN The shard is paused";
 // A watched key has changed.
 inline constexpr std::string_view kWatchBroken = "WATCHED";
 // Indexed by cluster::transactions::Verb.

@@ -1,5 +1,5 @@
 // ACL, but for what changes users: acl_changes.cc.
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <random>
 
@@ -209,7 +209,8 @@ constexpr CommandRow kAclSubcommands[] = {
      .complexity = "O(N) in the number of clients.",
      .summary = "Deletes users and disconnects their clients.",
      .args = kAclDeluserArgs,
-     .tips = kOnAllNodes},
+     .tips = kOnAllNodes,
+     .across = {.forwarding = Forwarding::kSharedSetting}},
     {.name = "digest",
      .arity = 2,
      .flags = kAdmin | kNoScript | kLoading | kStale,
@@ -269,7 +270,8 @@ constexpr CommandRow kAclSubcommands[] = {
      .group = Group::kServer,
      .since = "6.0.0",
      .complexity = "O(N) in the number of users and clients.",
-     .summary = "Reloads all users from the ACL file."},
+     .summary = "Reloads all users from the ACL file.",
+     .across = {.forwarding = Forwarding::kAllNodes, .merging = Merging::kAllSucceed}},
     {.name = "log",
      .arity = -2,
      .flags = kAdmin | kNoScript | kLoading | kStale,
@@ -278,7 +280,8 @@ constexpr CommandRow kAclSubcommands[] = {
      .since = "6.0.0",
      .complexity = "O(N) in the number of entries shown.",
      .summary = "Lists recent denied commands and failed authentications.",
-     .args = kAclLogArgs},
+     .args = kAclLogArgs,
+     .across = {.forwarding = Forwarding::kAllNodes, .merging = Merging::kNewestDenials}},
     {.name = "save",
      .arity = 2,
      .flags = kAdmin | kNoScript | kLoading | kStale,
@@ -287,7 +290,8 @@ constexpr CommandRow kAclSubcommands[] = {
      .since = "6.0.0",
      .complexity = "O(N) in the number of users.",
      .summary = "Writes all users into the ACL file.",
-     .tips = kOnAllNodes},
+     .tips = kOnAllNodes,
+     .across = {.forwarding = Forwarding::kAllNodes, .merging = Merging::kAllSucceed}},
     {.name = "setuser",
      .arity = -3,
      .flags = kAdmin | kNoScript | kLoading | kStale,
@@ -298,7 +302,8 @@ constexpr CommandRow kAclSubcommands[] = {
      .summary = "Creates a user, or changes its rules.",
      .args = kAclSetuserArgs,
      .tips = kOnAllNodes,
-     .history = kAclSetuserHistory},
+     .history = kAclSetuserHistory,
+     .across = {.forwarding = Forwarding::kSharedSetting}},
     {.name = "users",
      .arity = 2,
      .flags = kAdmin | kNoScript | kLoading | kStale,
@@ -323,7 +328,8 @@ constexpr CommandRow kAclTable[] = {
      .since = "6.0.0",
      .complexity = "Depends on the subcommand.",
      .summary = "Commands for users and their permissions.",
-     .subcommands = kAclSubcommands},
+     .subcommands = kAclSubcommands,
+     .across = {.forwarding = Forwarding::kEntryNode}},
 };
 
 }  // namespace

@@ -1,5 +1,5 @@
 // ACL SETUSER, DELUSER, LOAD and SAVE: users change, and clients go whose user is gone or may not listen any more.
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "server/acl/users.h"
 #include "server/cluster/cluster_shell.h"
@@ -8,8 +8,9 @@
 #include "server/config/config.h"
 #include "server/execution/context.h"
 #include "server/execution/outdated_clients.h"
+#include "server/execution/reply_later.h"
 #include "server/execution/user_file.h"
-#include "server/records/log.h"
+#include "server/threads/small_files.h"
 
 namespace tessera {
 namespace {
@@ -66,10 +67,9 @@ void AclLoad(CommandContext& ctx) {
 
 void AclSave(CommandContext& ctx) {
   if (ctx.config.aclfile.empty()) return ctx.reply.Error(kNoFile);
-  const std::string error = ctx.services.user_file.Save();
-  if (error.empty()) return ctx.reply.Ok();
-  log::Warning("ACL SAVE failed: {}", error);
-  ctx.reply.Error("ERR There was an error trying to save the ACLs: " + error);
+  FileWorker& file = ctx.services.small_files.users;
+  file.Run(ctx.services.user_file.PrepareSave());
+  ReplyAfterFiles(ctx, {&file}, WriteOkOrError);
 }
 
 }  // namespace tessera

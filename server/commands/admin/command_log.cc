@@ -98,7 +98,8 @@ constexpr CommandRow kSlowlogSubcommands[] = {
      .summary = "Shows the newest entries of the slow log.",
      .args = kSlowlogGetArgs,
      .tips = kSlowlogGetTips,
-     .history = kSlowlogGetHistory},
+     .history = kSlowlogGetHistory,
+     .across = {.forwarding = Forwarding::kCommandLog}},
     {.name = "help",
      .arity = 2,
      .flags = kLoading | kStale,
@@ -115,7 +116,8 @@ constexpr CommandRow kSlowlogSubcommands[] = {
      .since = "2.2.12",
      .complexity = "O(1)",
      .summary = "Counts the entries of the slow log.",
-     .tips = kSlowlogLenTips},
+     .tips = kSlowlogLenTips,
+     .across = {.forwarding = Forwarding::kCommandLog, .merging = Merging::kSum}},
     {.name = "reset",
      .arity = 2,
      .flags = kAdmin | kLoading | kStale,
@@ -124,7 +126,8 @@ constexpr CommandRow kSlowlogSubcommands[] = {
      .since = "2.2.12",
      .complexity = "O(N) in the number of entries.",
      .summary = "Empties the slow log.",
-     .tips = kSlowlogResetTips},
+     .tips = kSlowlogResetTips,
+     .across = {.forwarding = Forwarding::kAllShards, .merging = Merging::kAllSucceed}},
 };
 constexpr ArgSpec kKinds[] = {{.name = "slow", .type = ArgType::kPureToken, .token = "SLOW"},
                               {.name = "large-request", .type = ArgType::kPureToken, .token = "LARGE-REQUEST"},
@@ -148,9 +151,10 @@ constexpr CommandRow CommandlogSubcommand(std::string_view name, int arity, Comm
 }
 
 constexpr CommandRow kCommandlogSubcommands[] = {
-    CommandlogSubcommand("get", 4, CommandlogGet, "O(N) in the number of entries shown.",
-                         "Shows the newest slow commands, large requests or large replies.", kCommandlogGetArgs,
-                         kSlowlogGetTips),
+    With({.forwarding = Forwarding::kCommandLog},
+         CommandlogSubcommand("get", 4, CommandlogGet, "O(N) in the number of entries shown.",
+                              "Shows the newest slow commands, large requests or large replies.", kCommandlogGetArgs,
+                              kSlowlogGetTips)),
     {.name = "help",
      .arity = 2,
      .flags = kLoading | kStale,
@@ -159,10 +163,12 @@ constexpr CommandRow kCommandlogSubcommands[] = {
      .since = "8.1.0",
      .complexity = "O(1)",
      .summary = "Lists the subcommands."},
-    CommandlogSubcommand("len", 3, CommandlogLen, "O(1)", "Counts the entries of one of the logs.", kKindArg,
-                         kSlowlogLenTips),
-    CommandlogSubcommand("reset", 3, CommandlogReset, "O(N) in the number of entries.", "Empties one of the logs.",
-                         kKindArg, kSlowlogResetTips),
+    With({.forwarding = Forwarding::kCommandLog, .merging = Merging::kSum},
+         CommandlogSubcommand("len", 3, CommandlogLen, "O(1)", "Counts the entries of one of the logs.", kKindArg,
+                              kSlowlogLenTips)),
+    With({.forwarding = Forwarding::kAllShards, .merging = Merging::kAllSucceed},
+         CommandlogSubcommand("reset", 3, CommandlogReset, "O(N) in the number of entries.", "Empties one of the logs.",
+                              kKindArg, kSlowlogResetTips)),
 };
 
 constexpr CommandRow kCommandLogTable[] = {

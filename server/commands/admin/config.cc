@@ -1,6 +1,8 @@
 // CONFIG: the options themselves, their texts and their rewriting are in server/config/.
+#include "protocol/ascii.h"
 #include "server/base/one_line.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/databases.h"
 #include "server/cluster/shape/shape_shell.h"
 #include "server/commands/admin/config_info.h"
 #include "server/commands/admin/guard.h"
@@ -12,22 +14,44 @@
 #include "server/durability/durability.h"
 #include "server/execution/context.h"
 #include "server/execution/eviction.h"
+#include "server/execution/reply_later.h"
 #include "server/execution/user_file.h"
 #include "server/memory/lazy_free.h"
 #include "server/records/key_usage.h"
 #include "server/records/log.h"
 #include "server/records/stats.h"
+#include "server/threads/small_files.h"
 
 namespace tessera {
 namespace {
+
+std::string ValueForClient(const CommandContext& ctx, std::string_view option, const std::string& value) {
+  if (ctx.session.via_proxy_port && protocol::EqualsIgnoreCase(option, "cluster-enabled")) return "no";
+  if (protocol::EqualsIgnoreCase(option, "databases"))
+    return std::to_string(DatabaseCountFor(ctx.services, ctx.session));
+  return value;
+}
 
 void ConfigGet(CommandContext& ctx) {
   const config::Options::Pairs found = ctx.services.options.Get(ctx.argv.subspan(2));
   ctx.reply.Map(static_cast<int64_t>(found.size()));
   for (const auto& [name, value] : found) {
     ctx.reply.Bulk(name);
-    ctx.reply.Bulk(ctx.session.via_proxy_port && name == "cluster-enabled" ? "no" : std::string_view(value));
+    ctx.reply.Bulk(ValueForClient(ctx, name, value));
   }
+}
+
+// The disk thread creates the files of the AOF, so a failure shows only after the option has changed.
+void ReplyWhenAofIsOn(CommandContext& ctx) {
+  const auto reply = [&options = ctx.services.options](Session& session, bool failed) {
+    if (!failed) return session.reply.Ok();
+    constexpr std::string_view kOff[] = {"appendonly", "no"};
+    static_cast<void>(options.Set(kOff, {.local = true}));
+    session.reply.Error(
+        "ERR CONFIG SET failed (possibly related to argument 'appendonly') - Unable to turn on AOF. Check server "
+        "logs.");
+  };
+  ctx.services.durability.ReplyWhenRewriteHasBegun(ctx.session, reply);
 }
 
 void ConfigSet(CommandContext& ctx) {
@@ -36,6 +60,10 @@ void ConfigSet(CommandContext& ctx) {
     if (config::Options::IsSensitive(ctx.argv[i])) ctx.HideArgument(i + 1);
   const config::Options::Caller caller{.local = IsLocal(ctx.session), .loading = ctx.services.durability.loading()};
   const std::vector<config::OptionWarning> known = config::OptionWarnings(ctx.services.config);
+  const bool had_aof = ctx.services.config.appendonly;
+  SmallFiles& files = ctx.services.small_files;
+  const auto count_saves = [&files] { return files.shape.job_count() + files.shared_settings.job_count(); };
+  const uint64_t saves_before = count_saves();
   const std::string refusal = ctx.services.options.Set(ctx.argv.subspan(2), caller);
   if (!refusal.empty()) return ctx.reply.Error(refusal);
   for (size_t i = 2; i + 1 < ctx.argv.size(); i += 2)
@@ -43,19 +71,24 @@ void ConfigSet(CommandContext& ctx) {
       log::Warning("Option '{}' is accepted, but without effect in this version", option->name);
   for (const config::OptionWarning& warning : config::OptionWarnings(ctx.services.config))
     if (std::ranges::find(known, warning) == known.end()) log::Warning("Configuration: {}", OneLine(warning.text));
-  ctx.reply.Ok();
+  if (!had_aof && ctx.services.config.appendonly) return ReplyWhenAofIsOn(ctx);
+  if (count_saves() == saves_before) return ctx.reply.Ok();
+  // The declared shape and an override of the shared appendonly must survive a restart.
+  ReplyAfterFiles(ctx, {&files.shape, &files.shared_settings}, WriteOk);
 }
 
 void ConfigRewrite(CommandContext& ctx) {
-  ctx.services.user_file.UpdateConfiguration();
-  const std::string refusal = ctx.services.options.Rewrite();
-  if (!refusal.empty()) {
-    log::Warning("CONFIG REWRITE failed: {}", refusal);
-    return ctx.reply.Error(refusal);
-  }
-  if (ctx.services.cluster != nullptr) ctx.services.cluster->shape().OnConfigRewritten();
-  log::Notice("CONFIG REWRITE executed with success.");
-  ctx.reply.Ok();
+  Services& services = ctx.services;
+  const cluster::shape::Shape shape =
+      services.cluster != nullptr ? services.cluster->shape().agent().declaration().shape : cluster::shape::Shape();
+  services.user_file.UpdateConfiguration();
+  FileWorker& file = services.small_files.configuration;
+  file.Run(services.options.PrepareRewrite(), [&services, shape](const Error& error) {
+    if (error) return log::Warning("CONFIG REWRITE failed: {}", error.text());
+    if (services.cluster != nullptr) services.cluster->shape().OnConfigRewritten(shape);
+    log::Notice("CONFIG REWRITE executed with success.");
+  });
+  ReplyAfterFiles(ctx, {&file}, WriteOkOrError);
 }
 
 void ConfigResetstat(CommandContext& ctx) {
@@ -113,7 +146,8 @@ constexpr CommandRow kConfigSubcommands[] = {
      .since = "2.0.0",
      .complexity = "O(1)",
      .summary = "Resets the statistics of INFO.",
-     .tips = kOnAllNodesTips},
+     .tips = kOnAllNodesTips,
+     .across = {.forwarding = Forwarding::kAllNodes, .merging = Merging::kAllSucceed}},
     {.name = "rewrite",
      .arity = 2,
      .flags = kAdmin | kNoScript | kLoading | kStale,
@@ -122,7 +156,8 @@ constexpr CommandRow kConfigSubcommands[] = {
      .since = "2.8.0",
      .complexity = "O(1)",
      .summary = "Writes the options in effect to the configuration file.",
-     .tips = kOnAllNodesTips},
+     .tips = kOnAllNodesTips,
+     .across = {.forwarding = Forwarding::kAllNodes, .merging = Merging::kAllSucceed}},
     {.name = "set",
      .arity = -4,
      .flags = kAdmin | kNoScript | kLoading | kStale,
@@ -133,16 +168,19 @@ constexpr CommandRow kConfigSubcommands[] = {
      .summary = "Changes options while the server runs.",
      .args = kConfigSetArgs,
      .tips = kOnAllNodesTips,
-     .history = kConfigSetHistory},
+     .history = kConfigSetHistory,
+     .across = {.forwarding = Forwarding::kSharedOptions}},
 };
 constexpr CommandRow kConfigTable[] = {
     {.name = "config",
      .arity = -2,
+     .flags = kWhileCatchingUp,
      .group = Group::kServer,
      .since = "2.0.0",
      .complexity = "Depends on the subcommand.",
      .summary = "Commands for the configuration.",
-     .subcommands = kConfigSubcommands},
+     .subcommands = kConfigSubcommands,
+     .across = {.forwarding = Forwarding::kEntryNode}},
 };
 
 }  // namespace

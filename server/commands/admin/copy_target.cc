@@ -1,6 +1,6 @@
 #include "server/commands/admin/copy_target.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <array>
@@ -8,6 +8,7 @@
 #include "cluster/base/slot.h"
 #include "protocol/raw_reply.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/databases.h"
 #include "server/commands/data.h"
 #include "server/execution/dispatcher.h"
 #include "server/execution/execution_unit.h"
@@ -56,7 +57,8 @@ class ChangeRunner {
     if (found != CommandTable::Found::kYes || row->handler == nullptr) return UnknownCommandText(Argv(argv_).first(1));
     if (row->arity > 0 ? std::ssize(argv_) != row->arity : std::ssize(argv_) < -row->arity)
       return ctx_.services.commands.ArityError(*row);
-    if (change.db >= ctx_.keyspace.database_count()) return "ERR DB index is out of range";
+    if (change.db != 0 && change.db >= DatabaseCountFor(ctx_.services, ctx_.session))
+      return "ERR DB index is out of range";
     if (!row->has(flags) || !Fits(*row, change.slot)) return "ERR the command cannot be part of a copy";
     if (Error refusal =
             ctx_.services.permissions.Refusal(ctx_.session, *row, argv_, change.db, Permissions::Context::kNone))
@@ -83,7 +85,7 @@ class ChangeRunner {
   bool Fits(const CommandRow& row, uint16_t slot) {
     if (row.has(kMovesSlots) || row.find_flags != nullptr) return false;  // MIGRATE and scripts
     if (slot == kDefinition) return row.keys.empty() && (row.group == Group::kModule || row.group == Group::kScripting);
-    if (!ctx_.keyspace.cluster()) return !row.keys.empty() || row.name == "swapdb";
+    if (!ctx_.keyspace.cluster()) return !row.keys.empty() || row.swaps_databases();
     FindRoutedKeys(row, argv_, keys_);
     return !keys_.empty() && std::ranges::all_of(keys_, [&](const KeyPosition& key) {
       return ctx_.keyspace.Prepare(argv_[static_cast<size_t>(key.index)]).slot() == slot;
@@ -215,7 +217,7 @@ void ShowState(CommandContext& ctx) {
   ctx.reply.Bulk(state.mode());
   ctx.reply.Bulk(state.positions().Encode());
   ctx.reply.Bulk(EncodeSlots(OwnedSlots(ctx.services)));
-  ctx.reply.Integer(ctx.keyspace.database_count());
+  ctx.reply.Integer(DatabaseCountFor(ctx.services, ctx.session));
   ctx.reply.Integer(static_cast<int64_t>(ctx.services.stats.evicted_keys));
   ctx.reply.Integer(std::min(config.proto_max_bulk_len, config.client_query_buffer_limit / 4 * 3));
 }
@@ -237,11 +239,13 @@ void Record(CommandContext& ctx) {
   ctx.reply.Ok();
 }
 
+constexpr uint64_t kInternalFlags = kOfCopy | kAdmin | kSystemCommand | kNoScript;
+
 constexpr CommandRow Internal(std::string_view name, int arity, uint64_t flags, CommandHandler handler,
                               std::string_view summary, std::span<const ArgSpec> args = {}) {
   return {.name = name,
           .arity = arity,
-          .flags = flags | kAdmin | kSystemCommand | kNoScript,
+          .flags = flags | kInternalFlags,
           .acl = (flags & kInStream) != 0 ? kAclWrite : 0u,
           .handler = handler,
           .group = Group::kServer,
@@ -249,7 +253,8 @@ constexpr CommandRow Internal(std::string_view name, int arity, uint64_t flags, 
           .complexity = "O(N) in the size of the request and of the reply.",
           .summary = summary,
           .args = args,
-          .databases = NamedDatabases::kEvery};
+          .databases = NamedDatabases::kEvery,
+          .across = {.forwarding = Forwarding::kRefused}};
 }
 
 constexpr ArgSpec kApplyArgs[] = {{"mode"}, {"flags"}, {"from"}, {"to"}, {"changes"}};
@@ -258,17 +263,37 @@ constexpr ArgSpec kKeysArgs[] = {{"positions"}, {"db"}, {"slot"}, {"cursor"}};
 constexpr ArgSpec kEndArgs[] = {{.name = "source", .flags = kOptional}};
 constexpr ArgSpec kRecordArgs[] = {{"mode"}, {"positions"}};
 
+constexpr uint64_t kApplyFlags = kWrite | kNoMulti;
+
+// A full node must accept the batches that only delete, or a copy could never make room.
+uint64_t FindApplyFlags(const Services& services, Argv argv) {
+  constexpr uint64_t kFlags = kApplyFlags | kInternalFlags;
+  std::string_view changes = argv.back();
+  std::vector<std::string_view> command;
+  for (Change change; TakeChange(changes, change) && change.Arguments(command);)
+    if (const CommandRow* row = services.commands.Find(command).row; row == nullptr || row->has(kDenyOom))
+      return kFlags | kDenyOom;
+  return kFlags;
+}
+
+constexpr CommandRow ApplyCommand() {
+  CommandRow row = Internal("copy-apply", 6, kApplyFlags | kDenyOom, Apply,
+                            "Applies the changes of a copy together with their position (internal).", kApplyArgs);
+  row.find_flags = FindApplyFlags;
+  return row;
+}
+
 // As a write without keys, COPY-APPLY waits for whatever holds any slot back. COPY-RECORD must not be such a write,
 // which would end the running slot migrations.
 constexpr CommandRow kTable[] = {
-    Internal("copy-apply", 6, kWrite | kDenyOom | kNoMulti, Apply,
-             "Applies the changes of a copy together with their position (internal).", kApplyArgs),
+    ApplyCommand(),
     Internal("copy-end", -1, kWrite | kNoMulti, End, "Ends a copy on this shard (internal).", kEndArgs),
-    Internal("copy-keys", 5, kShowsAnyKey | kNoMulti, ScanKeys, "Lists keys for a copy (internal).", kKeysArgs),
+    Internal("copy-keys", 5, kForNodes | kShowsAnyKey | kNoMulti, ScanKeys, "Lists keys for a copy (internal).",
+             kKeysArgs),
     Internal("copy-read", 3, kShowsAnyKey | kNoMulti, Read, "Reads a key for a copy (internal).", kReadArgs),
     Internal("copy-record", 3, kInStream, Record, "Sends the position of a copy to another node (internal).",
              kRecordArgs),
-    Internal("copy-state", 1, kShowsAnyKey, ShowState, "Reports the position of a copy (internal)."),
+    Internal("copy-state", 1, kForNodes | kShowsAnyKey, ShowState, "Reports the position of a copy (internal)."),
 };
 
 }  // namespace

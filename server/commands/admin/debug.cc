@@ -1,5 +1,5 @@
 // DEBUG: what tests and tools need of it. One row, like the reference server's, with a table of its own words below.
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <bit>
@@ -12,15 +12,18 @@
 #include "cluster/base/slot.h"
 #include "protocol/glob.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/databases.h"
 #include "server/commands/admin/guard.h"
 #include "server/commands/data.h"
 #include "server/commands/table.h"
 #include "server/config/options.h"
 #include "server/durability/durability.h"
+#include "server/execution/reply_later.h"
 #include "server/execution/user_file.h"
 #include "server/records/log.h"
 #include "server/replication/replication.h"
 #include "server/store/compressed_values.h"
+#include "server/threads/small_files.h"
 #include "server/values/digest.h"
 
 namespace tessera {
@@ -43,7 +46,7 @@ void DebugSleep(CommandContext& ctx) {
 
 void DebugObject(CommandContext& ctx) {
   const store::EntryRef entry = ctx.db().Peek(ctx.argv[2]);
-  if (!entry || ctx.db().IsExpired(entry)) return ctx.reply.Error(kNoSuchKey);
+  if (!entry) return ctx.reply.Error(kNoSuchKey);
   const size_t length = entry.type() == store::Type::kString ? entry.string_length() + 1 : entry.MemoryBytes();
   ctx.reply.SimpleString(
       fmt::format("Value at:{:#x} refcount:1 encoding:{} serializedlength:{} lru:{} lru_seconds_idle:{}",
@@ -180,8 +183,9 @@ void DebugProtocol(CommandContext& ctx) {
 
 void DebugConfigRewriteForceAll(CommandContext& ctx) {
   ctx.services.user_file.UpdateConfiguration();
-  if (const std::string error = ctx.services.options.Rewrite(true); !error.empty()) return ctx.reply.Error(error);
-  ctx.reply.Ok();
+  FileWorker& file = ctx.services.small_files.configuration;
+  file.Run(ctx.services.options.PrepareRewrite(/*with_defaults=*/true));
+  ReplyAfterFiles(ctx, {&file}, WriteOkOrError);
 }
 
 void DebugReplicate(CommandContext& ctx) {
@@ -275,7 +279,8 @@ std::string HashTableText(uint64_t elements) {
 void DebugHtstats(CommandContext& ctx) {
   const auto number = protocol::ParseInt64(ctx.argv[2]);
   if (!number) return ctx.reply.Error(kNotAnInteger);
-  if (*number < 0 || *number >= ctx.keyspace.database_count()) return ctx.reply.Error("ERR Out of range database");
+  if (*number < 0 || *number >= DatabaseCountFor(ctx.services, ctx.session))
+    return ctx.reply.Error("ERR Out of range database");
   const store::Database& db = ctx.keyspace.db(static_cast<int>(*number));
   ctx.reply.Verbatim(
       "txt", "[Dictionary HT]\n" + HashTableText(db.size()) + "[Expires HT]\n" + HashTableText(db.volatile_count()));
@@ -379,7 +384,8 @@ constexpr CommandRow kDebugTable[] = {
      .group = Group::kServer,
      .since = "1.0.0",
      .complexity = "Depends on the subcommand.",
-     .summary = "Commands for tests of the server."},
+     .summary = "Commands for tests of the server.",
+     .across = {.forwarding = Forwarding::kDebug}},
 };
 
 }  // namespace

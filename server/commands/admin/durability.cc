@@ -14,8 +14,12 @@ using protocol::ArgReader;
 
 void Save(CommandContext& ctx) {
   ctx.PropagateNothing();
-  if (const Error error = ctx.services.durability.Save()) return ctx.reply.Error(error.text());
-  ctx.reply.Ok();
+  ctx.services.durability.SaveAndReply(ctx.session);
+}
+
+void ReplyToBackgroundSave(Session& session, bool failed) {
+  if (failed) return session.reply.Error("ERR Background saving could not be started: see the server's log");
+  session.reply.SimpleString("Background saving started");
 }
 
 void BackgroundSave(CommandContext& ctx) {
@@ -36,28 +40,33 @@ void BackgroundSave(CommandContext& ctx) {
   }
   switch (ctx.services.durability.StartBackgroundSave()) {
     case Durability::Started::kYes:
-      return ctx.reply.SimpleString("Background saving started");
+      return ctx.services.durability.ReplyWhenSaveHasBegun(ctx.session, ReplyToBackgroundSave);
     case Durability::Started::kScheduled:
       return ctx.reply.SimpleString("Background saving scheduled");
     case Durability::Started::kAlreadyRunning:
       return ctx.reply.Error("ERR Background save already in progress");
     case Durability::Started::kFailed:
-      return ctx.reply.Error("ERR Background saving could not be started: see the server's log");
+      return ReplyToBackgroundSave(ctx.session, /*failed=*/true);
   }
+}
+
+void ReplyToRewrite(Session& session, bool failed) {
+  if (failed)
+    return session.reply.Error(
+        "ERR Can't execute an AOF background rewriting. Please check the server logs for more information.");
+  session.reply.SimpleString("Background append only file rewriting started");
 }
 
 void RewriteAof(CommandContext& ctx) {
   switch (ctx.services.durability.StartRewrite()) {
     case Durability::Started::kYes:
-      return ctx.reply.SimpleString("Background append only file rewriting started");
+      return ctx.services.durability.ReplyWhenRewriteHasBegun(ctx.session, ReplyToRewrite);
     case Durability::Started::kScheduled:
       return ctx.reply.SimpleString("Background append only file rewriting scheduled");
     case Durability::Started::kAlreadyRunning:
       return ctx.reply.Error("ERR Background append only file rewriting already in progress");
     case Durability::Started::kFailed:
-      return ctx.reply.Error(
-          "ERR Can't execute an AOF background rewriting. Please check the server logs for more "
-          "information.");
+      return ReplyToRewrite(ctx.session, /*failed=*/true);
   }
 }
 
@@ -132,7 +141,8 @@ constexpr CommandRow kDurabilityTable[] = {
      .group = Group::kServer,
      .since = "1.0.0",
      .complexity = "O(N) in the number of keys.",
-     .summary = "Writes a snapshot to disk and replies when it is complete."},
+     .summary = "Writes a snapshot to disk and replies when it is complete.",
+     .across = {.forwarding = Forwarding::kAllShards, .merging = Merging::kAllSucceed}},
     {.name = "bgsave",
      .arity = -1,
      .flags = kAdmin | kNoScript | kNoAsyncLoading,
@@ -142,7 +152,8 @@ constexpr CommandRow kDurabilityTable[] = {
      .complexity = "O(1)",
      .summary = "Starts writing a snapshot to disk in the background.",
      .args = kBgsaveArgs,
-     .history = kBgsaveHistory},
+     .history = kBgsaveHistory,
+     .across = {.forwarding = Forwarding::kAllShards, .merging = Merging::kAllSucceed}},
     {.name = "lastsave",
      .arity = 1,
      .flags = kLoading | kStale | kFast,
@@ -152,7 +163,8 @@ constexpr CommandRow kDurabilityTable[] = {
      .since = "1.0.0",
      .complexity = "O(1)",
      .summary = "Returns the Unix time of the last successful snapshot.",
-     .tips = kNondeterministic},
+     .tips = kNondeterministic,
+     .across = {.forwarding = Forwarding::kAllShards, .merging = Merging::kMinimum}},
     {.name = "bgrewriteaof",
      .arity = 1,
      .flags = kAdmin | kNoScript | kNoAsyncLoading,
@@ -160,17 +172,19 @@ constexpr CommandRow kDurabilityTable[] = {
      .group = Group::kServer,
      .since = "1.0.0",
      .complexity = "O(1)",
-     .summary = "Starts rewriting the append-only file in the background."},
+     .summary = "Starts rewriting the append-only file in the background.",
+     .across = {.forwarding = Forwarding::kAllShards, .merging = Merging::kAllSucceed}},
     {.name = "shutdown",
      .arity = -1,
-     .flags = kAdmin | kNoScript | kLoading | kStale | kNoMulti | kAllowBusy | kWhilePaused,
+     .flags = kAdmin | kNoScript | kLoading | kStale | kNoMulti | kAllowBusy | kWhilePaused | kWhileCatchingUp,
      .handler = Shutdown,
      .group = Group::kServer,
      .since = "1.0.0",
      .complexity = "O(N) when saving, N being the number of keys.",
      .summary = "Saves as configured and stops the server.",
      .args = kShutdownArgs,
-     .history = kShutdownHistory},
+     .history = kShutdownHistory,
+     .across = {.forwarding = Forwarding::kRefused}},
 };
 
 }  // namespace

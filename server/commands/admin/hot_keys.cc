@@ -229,7 +229,9 @@ constexpr CommandRow Subcommand(std::string_view name, int arity, CommandHandler
 }
 
 constexpr CommandRow kSubcommands[] = {
-    Subcommand("get", 2, Get, "Reports the keys that used the most CPU time or traffic since HOTKEYS START.", kGetTips),
+    With({.forwarding = Forwarding::kAllShards, .merging = Merging::kHottestKeys},
+         Subcommand("get", 2, Get, "Reports the keys that used the most CPU time or traffic since HOTKEYS START.",
+                    kGetTips)),
     {.name = "help",
      .arity = 2,
      .flags = kLoading | kStale,
@@ -238,9 +240,13 @@ constexpr CommandRow kSubcommands[] = {
      .since = "8.6.0",
      .complexity = "O(1)",
      .summary = "Lists the subcommands."},
-    Subcommand("reset", 2, Reset, "Discards the results.", kTips),
-    Subcommand("start", -2, Start, "Starts tracking which keys use the most CPU time or traffic.", kTips, kStartArgs),
-    Subcommand("stop", 2, Stop, "Stops tracking. HOTKEYS GET still reports the results.", kTips),
+    With({.forwarding = Forwarding::kAllShards, .merging = Merging::kAllSucceed},
+         Subcommand("reset", 2, Reset, "Discards the results.", kTips)),
+    With({.forwarding = Forwarding::kAllShards, .merging = Merging::kAllSucceed},
+         Subcommand("start", -2, Start, "Starts tracking which keys use the most CPU time or traffic.", kTips,
+                    kStartArgs)),
+    With({.forwarding = Forwarding::kAllShards, .merging = Merging::kAllSucceed},
+         Subcommand("stop", 2, Stop, "Stops tracking. HOTKEYS GET still reports the results.", kTips)),
 };
 
 constexpr CommandRow kHotKeysTable[] = {

@@ -1,5 +1,5 @@
 // COMMAND and its subcommands: everything they tell is read from the rows.
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <bit>
@@ -379,7 +379,7 @@ constexpr CommandRow kCommandSubcommands[] = {
 constexpr CommandRow kIntrospectionTable[] = {
     {.name = "command",
      .arity = -1,
-     .flags = kLoading | kStale,
+     .flags = kLoading | kStale | kWhileCatchingUp,
      .acl = kAclConnection,
      .handler = CommandAll,
      .group = Group::kServer,
@@ -387,7 +387,8 @@ constexpr CommandRow kIntrospectionTable[] = {
      .complexity = "O(N) in the number of commands.",
      .summary = "Describes all commands.",
      .subcommands = kCommandSubcommands,
-     .tips = kUnordered},
+     .tips = kUnordered,
+     .across = {.forwarding = Forwarding::kEntryNode}},
 };
 
 }  // namespace

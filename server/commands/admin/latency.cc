@@ -1,5 +1,5 @@
 // LATENCY: spikes of events as LatencyMonitor keeps them, and HISTOGRAM from the durations of all commands.
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <cmath>
@@ -164,7 +164,8 @@ constexpr CommandRow kLatencySubcommands[] = {
      .complexity = "O(N) in the number of commands shown.",
      .summary = "Shows how the durations of commands are distributed.",
      .args = kLatencyHistogramArgs,
-     .tips = kLatencyDoctorTips},
+     .tips = kLatencyDoctorTips,
+     .across = {.forwarding = Forwarding::kAllShards, .merging = Merging::kSumHistograms}},
     {.name = "history",
      .arity = 3,
      .flags = kAdmin | kNoScript | kLoading | kStale,
@@ -174,7 +175,8 @@ constexpr CommandRow kLatencySubcommands[] = {
      .complexity = "O(1)",
      .summary = "Shows the spikes of an event.",
      .args = kLatencyGraphArgs,
-     .tips = kLatencyDoctorTips},
+     .tips = kLatencyDoctorTips,
+     .across = {.forwarding = Forwarding::kAllShards, .merging = Merging::kAllSpikes}},
     {.name = "latest",
      .arity = 2,
      .flags = kAdmin | kNoScript | kLoading | kStale,
@@ -183,7 +185,8 @@ constexpr CommandRow kLatencySubcommands[] = {
      .since = "2.8.13",
      .complexity = "O(1)",
      .summary = "Shows the latest spike of each event.",
-     .tips = kLatencyDoctorTips},
+     .tips = kLatencyDoctorTips,
+     .across = {.forwarding = Forwarding::kAllShards, .merging = Merging::kLatestSpikes}},
     {.name = "reset",
      .arity = -2,
      .flags = kAdmin | kNoScript | kLoading | kStale,
@@ -193,7 +196,8 @@ constexpr CommandRow kLatencySubcommands[] = {
      .complexity = "O(1)",
      .summary = "Discards the recorded spikes of events.",
      .args = kLatencyResetArgs,
-     .tips = kLatencyResetTips},
+     .tips = kLatencyResetTips,
+     .across = {.forwarding = Forwarding::kAllNodes, .merging = Merging::kMaximum}},
 };
 constexpr CommandRow kLatencyTable[] = {
     {.name = "latency",
@@ -202,7 +206,8 @@ constexpr CommandRow kLatencyTable[] = {
      .since = "2.8.13",
      .complexity = "Depends on the subcommand.",
      .summary = "Commands that diagnose latency.",
-     .subcommands = kLatencySubcommands},
+     .subcommands = kLatencySubcommands,
+     .across = {.forwarding = Forwarding::kEntryNode}},
 };
 
 }  // namespace

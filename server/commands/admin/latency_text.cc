@@ -1,6 +1,6 @@
 #include "server/commands/admin/latency_text.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <cmath>

@@ -1,5 +1,5 @@
 // TIME, INFO, SLOWLOG, LOLWUT, MODULE.
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "server/base/version.h"
 #include "server/commands/admin/guard.h"
@@ -139,7 +139,7 @@ constexpr CommandRow kModuleSubcommands[] = {
 constexpr CommandRow kServerTable[] = {
     {.name = "info",
      .arity = -1,
-     .flags = kLoading | kStale,
+     .flags = kLoading | kStale | kWhileCatchingUp,
      .acl = kAclDangerous,
      .handler = Info,
      .group = Group::kServer,
@@ -148,7 +148,8 @@ constexpr CommandRow kServerTable[] = {
      .summary = "Reports the server's state and statistics.",
      .args = kInfoArgs,
      .tips = kInfoTips,
-     .history = kInfoHistory},
+     .history = kInfoHistory,
+     .across = {.forwarding = Forwarding::kInfo}},
     {.name = "lolwut",
      .arity = -1,
      .flags = kReadOnly | kFast,
@@ -156,14 +157,16 @@ constexpr CommandRow kServerTable[] = {
      .group = Group::kServer,
      .since = "5.0.0",
      .summary = "Shows a picture and the version.",
-     .args = kLolwutArgs},
+     .args = kLolwutArgs,
+     .across = {.forwarding = Forwarding::kEntryNode}},
     {.name = "module",
      .arity = -2,
      .group = Group::kServer,
      .since = "4.0.0",
      .complexity = "Depends on the subcommand.",
      .summary = "Commands for modules.",
-     .subcommands = kModuleSubcommands},
+     .subcommands = kModuleSubcommands,
+     .across = {.forwarding = Forwarding::kEntryNode}},
     {.name = "time",
      .arity = 1,
      .flags = kLoading | kStale | kFast,
@@ -172,7 +175,8 @@ constexpr CommandRow kServerTable[] = {
      .since = "2.6.0",
      .complexity = "O(1)",
      .summary = "Returns the server's current time.",
-     .tips = kNondeterministic},
+     .tips = kNondeterministic,
+     .across = {.forwarding = Forwarding::kStateless}},
 };
 
 }  // namespace

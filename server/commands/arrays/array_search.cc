@@ -1,5 +1,5 @@
 // Commands on the contents of arrays: ARGREP finds values by text, and AROP aggregates them.
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <tre/tre.h>
 
 #include <algorithm>

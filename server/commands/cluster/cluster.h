@@ -40,9 +40,9 @@ void SyncPlan(CommandContext& ctx, ClusterShell& shell);
 
 void Forward(CommandContext& ctx, ClusterShell& shell);
 
-// CLUSTER TXN
-inline constexpr uint64_t kTransactionFlags =
-    kAdmin | kMayReplicate | kShowsAnyKey | kSystemCommand | kInStream | kNoScript | kNoMulti | kSkipSlowlog;
+// CLUSTER TXN. Each step decides whether its reply waits for uncommitted changes.
+inline constexpr uint64_t kTransactionFlags = kAdmin | kForNodes | kCarriesCommands | kMayReplicate |
+                                              kSystemCommand | kInStream | kNoScript | kNoMulti | kSkipSlowlog;
 uint64_t FindTransactionFlags(const Services& services, std::span<const std::string_view> argv);
 void TransactionStep(CommandContext& ctx);
 

@@ -1,19 +1,24 @@
 // CLUSTER subcommands that change something. What a cluster allows is the core's to judge (cluster/core.h); here the
 // arguments are checked, in Redis's order and words.
-#include <fmt/core.h>
+#include <fmt/format.h>
 
+#include <algorithm>
+#include <cerrno>
 #include <optional>
 #include <string>
 
 #include "cluster/core.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/database_swap.h"
 #include "server/cluster/settings/settings_shell.h"
 #include "server/cluster/shape/shape_shell.h"
 #include "server/commands/admin/copy_target.h"
 #include "server/commands/cluster/cluster.h"
 #include "server/commands/data.h"
 #include "server/commands/help.h"
+#include "server/execution/blocked_keys.h"
 #include "server/execution/execution_unit.h"
+#include "server/threads/small_files.h"
 
 namespace tessera::cluster_commands {
 namespace {
@@ -25,23 +30,31 @@ using protocol::ParseInt64;
 
 constexpr int kMaxPort = 65535;
 
-// `command(core, now_ms, effects)` returns an Error.
-template <typename Command>
-Error Run(ClusterShell& shell, Command command) {
-  Error error = shell.Run(command);
-  // Whoever moves a slot must not let go of it at its source before the target's disk knows.
-  if (!error && shell.silenced())
-    return "ERR The change is not on disk yet: nodes.conf cannot be written. Retrying every second";
-  return error;
+void WhenSaved(CommandContext& ctx, ClusterShell& shell, SaveWaits::Reply reply,
+               const std::function<bool()>& other_files = nullptr) {
+  const bool may_block = !ctx.services.unit.nested() && ctx.session.link != nullptr;
+  shell.save_waits().ReplyWhenSaved(ctx.session, may_block, shell.last_change(), std::move(reply), other_files);
 }
 
+// A slot must not be given up at its source before the target's disk has the change.
+void ReplyWhenSaved(CommandContext& ctx, ClusterShell& shell, std::string text = "OK",
+                    const std::function<bool()>& other_files = nullptr) {
+  const auto reply = [text = std::move(text)](Session& client, const persistence::Status& status) {
+    if (status.ok()) return client.reply.SimpleString(text);
+    client.reply.Error(status.code() == ETIMEDOUT
+                           ? "ERR The change is not on disk yet: the disk does not respond"
+                           : "ERR The change is not on disk yet: nodes.conf cannot be written. Retrying every second");
+  };
+  WhenSaved(ctx, shell, reply, other_files);
+}
+
+// `command(core, now_ms, effects)` returns an Error.
 template <typename Command>
 void RunAndReply(CommandContext& ctx, ClusterShell& shell, Command command) {
   // Keys that go away with it are propagated one by one; replicas and the AOF have no use for the command.
   ctx.PropagateNothing();
-  const Error error = Run(shell, command);
-  if (error) return ctx.reply.Error(error.text());
-  ctx.reply.Ok();
+  if (const Error error = shell.Run(command)) return ctx.reply.Error(error.text());
+  ReplyWhenSaved(ctx, shell);
 }
 
 std::optional<cluster::Slot> SlotOrReply(CommandContext& ctx, std::string_view text) {
@@ -132,7 +145,7 @@ void Meet(CommandContext& ctx, ClusterShell& shell) {
   if (!fits(*port) || (bus_port && !fits(*bus_port)))
     return ctx.reply.Error(fmt::format("ERR Invalid node address specified: {}:{}", ctx.argv[2], ctx.argv[3]));
   ctx.PropagateNothing();
-  const Error error = Run(shell, [&](Core& core, int64_t now_ms, Effects& effects) {
+  const Error error = shell.Run([&](Core& core, int64_t now_ms, Effects& effects) {
     return core.Meet(now_ms, ctx.argv[2], static_cast<int>(*port),
                      static_cast<int>(bus_port.value_or(*port + cluster::kBusPortOffset)), effects);
   });
@@ -183,12 +196,17 @@ void Reset(CommandContext& ctx, ClusterShell& shell) {
       return ctx.reply.Error(kSyntaxError);
     }
   }
-  RunAndReply(ctx, shell, [&](Core& core, int64_t now_ms, Effects& effects) {
+  ctx.PropagateNothing();
+  const Error error = shell.Run([&](Core& core, int64_t now_ms, Effects& effects) {
     return core.Reset(now_ms, mode, DatasetEmpty(ctx), effects);
   });
-  if (shell.core().nodes().size() != 1 || shell.core().me().slot_count != 0) return;
-  shell.shape().OnReset();
-  shell.settings().OnReset();
+  if (shell.core().nodes().size() == 1 && shell.core().me().slot_count == 0) {
+    shell.shape().OnReset();
+    shell.settings().OnReset();
+  }
+  if (error) return ctx.reply.Error(error.text());
+  const SmallFiles& files = ctx.services.small_files;
+  ReplyWhenSaved(ctx, shell, "OK", [&files] { return files.shape.is_settled() && files.shared_settings.is_settled(); });
 }
 
 void SetConfigEpoch(CommandContext& ctx, ClusterShell& shell) {
@@ -203,14 +221,17 @@ void SetConfigEpoch(CommandContext& ctx, ClusterShell& shell) {
 void BumpEpoch(CommandContext& ctx, ClusterShell& shell) {
   std::string reply;
   const Error error =
-      Run(shell, [&](Core& core, int64_t now_ms, Effects& effects) { return core.BumpEpoch(now_ms, reply, effects); });
+      shell.Run([&](Core& core, int64_t now_ms, Effects& effects) { return core.BumpEpoch(now_ms, reply, effects); });
   if (error) return ctx.reply.Error(error.text());
-  ctx.reply.SimpleString(reply);
+  ReplyWhenSaved(ctx, shell, reply);
 }
 
 void SaveConfig(CommandContext& ctx, ClusterShell& shell) {
-  if (const Error error = shell.SaveNow()) return ctx.reply.Error(error.text());
-  ctx.reply.Ok();
+  shell.RequestSave();
+  WhenSaved(ctx, shell, [](Session& client, const persistence::Status& status) {
+    if (status.ok()) return client.reply.Ok();
+    client.reply.Error(fmt::format("ERR error saving the cluster node config: {}", status.reason()));
+  });
 }
 
 void AddSlots(CommandContext& ctx, ClusterShell& shell) { ChangeSlots(ctx, shell, Change::kAdd); }
@@ -224,33 +245,61 @@ void FlushSlots(CommandContext& ctx, ClusterShell& shell) {
   });
 }
 
-// Valkey's TIMEOUT says how long to wait for replicas, behind the arguments of the action. Here the reply never
-// waits: replicas get the mark before the keys that move under it. Replies and returns false when it is wrong.
-bool ReadSetSlotTimeout(CommandContext& ctx, Argv& argv) {
-  const size_t at = EqualsIgnoreCase(argv[3], "stable") ? 4 : 5;
-  if (argv.size() <= at || !EqualsIgnoreCase(argv[at], "TIMEOUT")) return true;
+namespace {
+
+struct SetSlotRequest {
+  enum class Action : uint8_t { kMigrating, kImporting, kNode, kStable };
+  Action action = Action::kStable;
+  std::string_view id;
+  std::optional<int64_t> deadline_us;  // with TIMEOUT
+};
+
+// Reads the arguments after the slot. Replies and returns false if they are wrong.
+bool ReadSetSlotRequest(CommandContext& ctx, SetSlotRequest& request) {
   const auto refuse = [&ctx](std::string_view why) {
     ctx.reply.Error(why);
     return false;
   };
-  if (argv.size() == at + 1) return refuse("ERR Missing timeout value");
-  const auto timeout_ms = ParseInt64(argv[at + 1]);
-  if (!timeout_ms) return refuse("ERR timeout is not an integer or out of range");
-  if (*timeout_ms < 0) return refuse("ERR timeout is negative");
-  if (*timeout_ms > INT64_MAX - ctx.now.unix_ms) return refuse("ERR timeout is out of range");
-  if (argv.size() == at + 2) argv = argv.first(at);
+  constexpr std::string_view kActions[] = {"migrating", "importing", "node", "stable"};
+  const auto* const action =
+      std::ranges::find_if(kActions, [&](std::string_view name) { return EqualsIgnoreCase(ctx.argv[3], name); });
+  const bool has_id = !EqualsIgnoreCase(ctx.argv[3], "stable");
+  size_t end = has_id ? 5 : 4;
+  if (ctx.argv.size() > end && EqualsIgnoreCase(ctx.argv[end], "TIMEOUT")) {
+    if (ctx.argv.size() == end + 1) return refuse("ERR Missing timeout value");
+    if (!ReadTimeout(ctx, ctx.argv[end + 1], TimeoutUnit::kMilliseconds, request.deadline_us.emplace())) return false;
+    end += 2;
+  }
+  if (action == std::end(kActions) || ctx.argv.size() != end)
+    return refuse("ERR Invalid CLUSTER SETSLOT action or number of arguments. Try CLUSTER HELP");
+  request.action = static_cast<SetSlotRequest::Action>(action - kActions);
+  if (has_id) request.id = ctx.argv[4];
   return true;
 }
 
-void SetSlotNode(CommandContext& ctx, ClusterShell& shell, cluster::Slot slot, std::string_view id) {
+void ChangeSlot(CommandContext& ctx, ClusterShell& shell, cluster::Slot slot, const SetSlotRequest& request) {
+  using Action = SetSlotRequest::Action;
+  const Action action = request.action;
+  if (action == Action::kImporting && RefuseSlotsIfBehind(ctx, shell)) return;
+  if (action == Action::kImporting && database_swap::IsPrepared(ctx.services))
+    return ctx.reply.Error("TRYAGAIN The shards are executing SWAPDB");
+  const bool takes_slot = action == Action::kNode && request.id == shell.core().self().view();
+  if (action == Action::kImporting || takes_slot) ForgetCopyPosition(ctx, slot);
+  if (action == Action::kStable) shell.marks().SendStable(slot);
   ctx.PropagateNothing();
-  const Error error = Run(shell, [&](Core& core, int64_t now_ms, Effects& effects) {
-    return core.SetSlotNode(now_ms, slot, id, ctx.keyspace.CountInSlot(slot), effects);
+  const Error error = shell.Run([&](Core& core, int64_t now_ms, Effects& effects) {
+    if (action == Action::kMigrating) return core.SetSlotMigrating(now_ms, slot, request.id, effects);
+    if (action == Action::kImporting) return core.SetSlotImporting(now_ms, slot, request.id, effects);
+    if (action == Action::kStable) return core.SetSlotStable(now_ms, slot, effects);
+    return core.SetSlotNode(now_ms, slot, request.id, ctx.keyspace.CountInSlot(slot), effects);
   });
   if (error) return ctx.reply.Error(error.text());
-  if (!shell.core().in_sync().arriving.test(slot) || ctx.services.unit.nested()) return ctx.reply.Ok();
-  shell.sync().ReplyWhenClaimed(ctx.session, slot);
+  const bool awaits_voters = action == Action::kNode && shell.core().in_sync().arriving.test(slot);
+  if (awaits_voters && !ctx.services.unit.nested()) return shell.sync().ReplyWhenClaimed(ctx.session, slot);
+  if (!shell.setslot_waits().WaitAfterChange(ctx.session)) ReplyWhenSaved(ctx, shell);
 }
+
+}  // namespace
 
 void SetSlot(CommandContext& ctx, ClusterShell& shell) {
   if (IsReplay(ctx.session)) {
@@ -266,29 +315,11 @@ void SetSlot(CommandContext& ctx, ClusterShell& shell) {
   if (const SlotMigration* job = shell.migrations().Overlapping(one); job != nullptr)
     return ctx.reply.Error(job->operation == SlotMigration::Operation::kExport ? "ERR Slot export in progress."
                                                                                : "ERR Slot import in progress.");
-  Argv argv = ctx.argv;
-  if (!ReadSetSlotTimeout(ctx, argv)) return;
-  const std::string_view action = argv[3];
-  const std::string_view id = argv.size() == 5 ? argv[4] : std::string_view();
-  const bool with_node = argv.size() == 5;
-  if (with_node && EqualsIgnoreCase(action, "importing") && RefuseSlotsIfBehind(ctx, shell)) return;
-  if (EqualsIgnoreCase(action, "importing") || id == shell.core().self().view()) ForgetCopyPosition(ctx, *slot);
-  if (with_node && EqualsIgnoreCase(action, "migrating"))
-    return RunAndReply(ctx, shell, [&](Core& core, int64_t now_ms, Effects& effects) {
-      return core.SetSlotMigrating(now_ms, *slot, id, effects);
-    });
-  if (with_node && EqualsIgnoreCase(action, "importing"))
-    return RunAndReply(ctx, shell, [&](Core& core, int64_t now_ms, Effects& effects) {
-      return core.SetSlotImporting(now_ms, *slot, id, effects);
-    });
-  if (with_node && EqualsIgnoreCase(action, "node")) return SetSlotNode(ctx, shell, *slot, id);
-  if (argv.size() == 4 && EqualsIgnoreCase(action, "stable")) {
-    shell.marks().SendStable(*slot);
-    return RunAndReply(ctx, shell, [&](Core& core, int64_t now_ms, Effects& effects) {
-      return core.SetSlotStable(now_ms, *slot, effects);
-    });
-  }
-  ctx.reply.Error("ERR Invalid CLUSTER SETSLOT action or number of arguments. Try CLUSTER HELP");
+  SetSlotRequest request;
+  if (!ReadSetSlotRequest(ctx, request)) return;
+  // Without TIMEOUT the command does not wait: replicas get a mark before the keys that move under it.
+  if (request.deadline_us && shell.setslot_waits().WaitBeforeChange(ctx, *request.deadline_us)) return;
+  ChangeSlot(ctx, shell, *slot, request);
 }
 
 }  // namespace tessera::cluster_commands

@@ -4,7 +4,6 @@
 #include <algorithm>
 #include <memory>
 
-#include "server/clients/blocking.h"
 #include "server/clients/clients.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/settings/settings_shell.h"
@@ -14,29 +13,12 @@
 #include "server/commands/help.h"
 #include "server/config/options.h"
 #include "server/execution/permissions.h"
+#include "server/execution/reply_later.h"
 #include "server/execution/server_state.h"
 #include "server/rows/command_table.h"
 
 namespace tessera::cluster_commands {
 namespace {
-
-using WriteReply = std::function<void(protocol::ReplyWriter&)>;
-
-// Blocks the client. The returned function wakes it with a reply, unless it has gone or was unblocked.
-std::function<void(WriteReply)> ReplyLater(CommandContext& ctx) {
-  const auto pending = std::make_shared<WriteReply>();
-  ctx.services.blocking.Block(ctx.session, BlockKind::kExternal, 0, [pending](Session& session, WakeReason) {
-    if (*pending) return (*pending)(session.reply);
-    session.reply.Error("UNBLOCKED The client was unblocked. A change may still take effect");
-  });
-  return [&services = ctx.services, id = ctx.session.id, weak = std::weak_ptr(pending)](WriteReply write) {
-    const auto waiting = weak.lock();
-    Session* session = services.clients.Find(id);
-    if (waiting == nullptr || session == nullptr) return;
-    *waiting = std::move(write);
-    services.blocking.Wake(*session, WakeReason::kReady);
-  };
-}
 
 // A client may need the permission for a command that rename-command has disabled.
 const CommandRow& RowOf(const Services& services, Argv command) { return *services.commands.FindInLog(command).row; }
@@ -56,6 +38,7 @@ void ProposeAndReply(CommandContext& ctx, ClusterShell& shell, const std::vector
   using Type = protocol::Reply::Type;
   if (!RequirePermission(ctx, command)) return;
   const auto reply = std::make_shared<protocol::Reply>();
+  const Concerns concerns = RowOf(ctx.services, command).has(kWrite) ? Concerns::kDataset : Concerns::kSettings;
   shell.settings().Propose(
       [&services = ctx.services, id = ctx.session.id, reply, build = std::move(build),
        arguments = std::vector<std::string>(command.begin(), command.end())](const shared::State& state,
@@ -68,7 +51,7 @@ void ProposeAndReply(CommandContext& ctx, ClusterShell& shell, const std::vector
         *reply = {.type = Type::kSimple};
         return build(argv, state, change, *reply);
       },
-      [reply, wake = ReplyLater(ctx)](const Error& error) {
+      [reply, wake = ReplyLater(ctx, concerns)](const Error& error) {
         wake([&](protocol::ReplyWriter& out) {
           if (error) return out.Error(error.text());
           if (reply->type == Type::kInteger) return out.Integer(reply->integer);
@@ -142,11 +125,12 @@ void Shared(CommandContext& ctx, ClusterShell& shell) {
   if (ctx.argv.size() != 2 && !with_secrets) return RefuseSubcommandSyntax(ctx);
   if (!RequirePermission(ctx, {"CONFIG", "GET", "*"}) || (with_secrets && !RequirePermission(ctx, {"ACL", "LIST"})))
     return;
-  shell.settings().FindLacking([&shell, with_secrets, wake = ReplyLater(ctx)](const SettingsShell::Lacking& lacking) {
-    wake([&](protocol::ReplyWriter& out) {
-      ReplyWithEntries(out, shell.settings().state().entries, lacking, with_secrets);
-    });
-  });
+  shell.settings().FindLacking(
+      [&shell, with_secrets, wake = ReplyLater(ctx, Concerns::kSettings)](const SettingsShell::Lacking& lacking) {
+        wake([&](protocol::ReplyWriter& out) {
+          ReplyWithEntries(out, shell.settings().state().entries, lacking, with_secrets);
+        });
+      });
 }
 
 void Unshare(CommandContext& ctx, ClusterShell& shell) {
@@ -176,10 +160,15 @@ void SyncShared(CommandContext& ctx, ClusterShell& shell) {
   // The request can create any user, and +cluster alone must not allow that.
   if (!RequirePermission(ctx, {"ACL", "SETUSER", "-"})) return;
   ctx.PropagateNothing();
-  std::string request, response;
+  std::string request;
   for (const std::string_view piece : ctx.argv.subspan(2)) request += piece;
-  const Error error = shell.settings().Serve(request, ctx.session, response);
-  error ? ctx.reply.Error(error.text()) : ctx.reply.Bulk(response);
+  cluster::settings::Request decoded;
+  if (!Decode(request, decoded)) return ctx.reply.Error("ERR malformed request");
+  if (decoded.receiver != shell.core().self()) return ctx.reply.Error("WRONGNODE The request is for another node");
+  shell.settings().Serve(decoded, &ctx.session,
+                         [wake = ReplyLater(ctx, Concerns::kSettings)](const cluster::settings::Response& response) {
+                           wake([&](protocol::ReplyWriter& reply) { reply.Bulk(Encode(response)); });
+                         });
 }
 
 bool RefuseSlotsIfBehind(CommandContext& ctx, ClusterShell& shell) {

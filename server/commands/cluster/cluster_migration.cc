@@ -1,7 +1,7 @@
 // The CLUSTER subcommands for atomic slot migration, of both vendors. Valkey's go to the source (MIGRATESLOTS,
 // GETSLOTMIGRATIONS, CANCELSLOTMIGRATIONS), and Redis's to the target (MIGRATION). The nodes send SYNCSLOTS to each
 // other (server/cluster/migration/slot_exports.h).
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <optional>

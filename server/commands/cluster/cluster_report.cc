@@ -1,5 +1,6 @@
-// CLUSTER subcommands that only tell. Reply shapes: CLUSTER SLOTS, SHARDS and LINKS of Redis 7.2.
-#include <fmt/core.h>
+// CLUSTER subcommands that only tell. Reply shapes: CLUSTER SLOTS, SHARDS and LINKS of Redis 7.2, with the
+// fields that Valkey 9.1 has added.
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <map>
@@ -28,9 +29,14 @@ int64_t OffsetOf(CommandContext& ctx, const Core& core, const NodeView& node) {
   return IsSelf(core, node) ? ctx.services.replication.offset() : node.offset;
 }
 
+// The offset stays 0 for a while if the primary has had no writes. Other servers report nothing else.
+bool HasSynchronised(CommandContext& ctx, const Core& core, const NodeView& replica) {
+  return replica.copy.state == cluster::CopyState::kCurrent || OffsetOf(ctx, core, replica) != 0;
+}
+
 // A replica that has no data yet, or failed, is of no use to a client that reads CLUSTER SLOTS.
 bool IsUsefulReplica(CommandContext& ctx, const Core& core, const NodeView& node) {
-  return !node.is(cluster::kFail) && OffsetOf(ctx, core, node) != 0;
+  return !node.is(cluster::kFail) && HasSynchronised(ctx, core, node);
 }
 
 std::vector<const NodeView*> ReplicasOf(const Core& core, const NodeView& primary) {
@@ -62,7 +68,8 @@ void WriteSlotsNode(CommandContext& ctx, ClusterShell& shell, const NodeView& no
   ctx.reply.Bulk(node.id.view());
   const bool with_ip = type != kIpEndpoint;
   const bool with_hostname = type != kHostnameEndpoint && !node.endpoint.hostname.empty();
-  ctx.reply.Map(with_ip + with_hostname);
+  const bool with_zone = !node.zone.empty();
+  ctx.reply.Map(with_ip + with_hostname + with_zone);
   if (with_ip) {
     ctx.reply.Bulk("ip");
     ctx.reply.Bulk(cluster::IpFor(node.endpoint, who));
@@ -70,6 +77,10 @@ void WriteSlotsNode(CommandContext& ctx, ClusterShell& shell, const NodeView& no
   if (with_hostname) {
     ctx.reply.Bulk("hostname");
     ctx.reply.Bulk(node.endpoint.hostname);
+  }
+  if (with_zone) {
+    ctx.reply.Bulk("availability-zone");
+    ctx.reply.Bulk(node.zone);
   }
 }
 
@@ -81,6 +92,9 @@ void WriteSlotsRange(CommandContext& ctx, ClusterShell& shell, const NodeView& o
   WriteSlotsNode(ctx, shell, owner);
   for (const NodeView* replica : replicas) WriteSlotsNode(ctx, shell, *replica);
 }
+
+// go-redis fails on a field of CLUSTER SHARDS that it does not know.
+bool AcceptsNewFields(const Session& session) { return !session.lib_name.starts_with("go-redis"); }
 
 void WriteShardsNode(CommandContext& ctx, ClusterShell& shell, const NodeView& node) {
   const bool replica = node.is(cluster::kReplica);
@@ -106,7 +120,9 @@ void WriteShardsNode(CommandContext& ctx, ClusterShell& shell, const NodeView& n
   if (!node.endpoint.hostname.empty()) text("hostname", node.endpoint.hostname);
   text("role", replica ? "replica" : "master");
   number("replication-offset", offset);
-  text("health", node.is(cluster::kFail) ? "fail" : replica && offset == 0 ? "loading" : "online");
+  const bool loading = replica && !HasSynchronised(ctx, shell.core(), node);
+  text("health", node.is(cluster::kFail) ? "fail" : loading ? "loading" : "online");
+  if (!node.zone.empty() && AcceptsNewFields(ctx.session)) text("availability-zone", node.zone);
   ctx.reply.EndMap(map, fields);
 }
 
@@ -158,7 +174,18 @@ void Nodes(CommandContext& ctx, ClusterShell& shell) {
   ctx.reply.Verbatim("txt", shell.core().NodesText(ctx.now.mono_ms(), AudienceOf(ctx.session)));
 }
 
-void Info(CommandContext& ctx, ClusterShell& shell) { ctx.reply.Verbatim("txt", shell.core().InfoText()); }
+void Info(CommandContext& ctx, ClusterShell& shell) {
+  const SlotImports::DropStatistics drops = shell.imports().drop_statistics();
+  const std::pair<std::string_view, uint64_t> of_migrations[] = {
+      {"active_tasks", shell.migrations().CountActive()}, {"active_trim_running", drops.running},
+      {"active_trim_current_job_keys", drops.keys},       {"active_trim_current_job_trimmed", drops.dropped_keys},
+      {"stats_active_trim_started", drops.started()},     {"stats_active_trim_completed", drops.completed},
+      {"stats_active_trim_cancelled", drops.cancelled},
+  };
+  std::string text = shell.core().InfoText();
+  for (const auto& [name, value] : of_migrations) text += fmt::format("cluster_slot_migration_{}:{}\r\n", name, value);
+  ctx.reply.Verbatim("txt", text);
+}
 
 void Slots(CommandContext& ctx, ClusterShell& shell) {
   const Core& core = shell.core();
@@ -193,12 +220,16 @@ void Shards(CommandContext& ctx, ClusterShell& shell) {
     // A primary that failed may stand beside its successor for a while, without slots.
     cluster::SlotSet slots;
     for (const NodeView* node : nodes) slots |= node->slots;
-    ctx.reply.Map(2);
+    const bool has_id = AcceptsNewFields(ctx.session);
+    ctx.reply.Map(has_id ? 3 : 2);
     ctx.reply.Bulk("slots");
     WriteRanges(ctx, slots);
     ctx.reply.Bulk("nodes");
     ctx.reply.Array(static_cast<int64_t>(nodes.size()));
     for (const NodeView* node : nodes) WriteShardsNode(ctx, shell, *node);
+    if (!has_id) continue;
+    ctx.reply.Bulk("id");
+    ctx.reply.Bulk(id.view());
   }
 }
 
@@ -227,20 +258,22 @@ void Replicas(CommandContext& ctx, ClusterShell& shell) {
 
 void KeySlot(CommandContext& ctx, ClusterShell&) { ctx.reply.Integer(cluster::SlotOf(ctx.argv[2])); }
 
-void CountKeysInSlot(CommandContext& ctx, ClusterShell&) {
+void CountKeysInSlot(CommandContext& ctx, ClusterShell& shell) {
   const auto slot = ParseInt64(ctx.argv[2]);
   if (!slot) return ctx.reply.Error(kNotAnInteger);
   if (*slot < 0 || *slot >= cluster::kSlotCount) return ctx.reply.Error("ERR Invalid slot");
-  ctx.reply.Integer(static_cast<int64_t>(ctx.db().CountInSlot(static_cast<uint16_t>(*slot))));
+  const int db = shell.databases().DatabaseToMigrate(ctx.session, static_cast<uint16_t>(*slot));
+  ctx.reply.Integer(static_cast<int64_t>(ctx.keyspace.db(db).CountInSlot(static_cast<uint16_t>(*slot))));
 }
 
-void GetKeysInSlot(CommandContext& ctx, ClusterShell&) {
+void GetKeysInSlot(CommandContext& ctx, ClusterShell& shell) {
   const auto slot = ParseInt64(ctx.argv[2]);
   const auto limit = ParseInt64(ctx.argv[3]);
   if (!slot || !limit) return ctx.reply.Error(kNotAnInteger);
   if (*slot < 0 || *slot >= cluster::kSlotCount || *limit < 0)
     return ctx.reply.Error("ERR Invalid slot or number of keys");
-  const store::Database& db = ctx.db();
+  const store::Database& db =
+      ctx.keyspace.db(shell.databases().DatabaseToMigrate(ctx.session, static_cast<uint16_t>(*slot)));
   const auto wanted = std::min(static_cast<uint64_t>(*limit), db.CountInSlot(static_cast<uint16_t>(*slot)));
   const auto keys = db.KeysInSlot(static_cast<uint16_t>(*slot), wanted);
   ctx.reply.Array(static_cast<int64_t>(keys.size()));

@@ -2,7 +2,7 @@
 //   <node>-{<tag>}-<position>
 // where the tag's hash is the slot that comes next, so that a client finds the node by it as by a key's. A position
 // means something only to the node that gave it, by its hash seed; another one starts the slot again.
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <array>
@@ -138,15 +138,17 @@ void Scan(CommandContext& ctx, ClusterShell& shell) {
     return fmt::format("{}-{{{}}}-{}", node, Tags()[static_cast<size_t>(slot)].view(), position);
   };
   const std::optional<int> only = options.slot ? options.slot : SlotOfPattern(options.pattern);
-  if (ctx.argv[1] == "0") {  // this node can only redirect the client
+  const auto send_to = [&](int slot) {
     ctx.reply.Array(2);
-    ctx.reply.Bulk(cursor_at(only.value_or(0), kNoNode, "0"));
-    return ctx.reply.Array(0);
-  }
+    ctx.reply.Bulk(cursor_at(slot, kNoNode, "0"));
+    ctx.reply.Array(0);
+  };
+  if (ctx.argv[1] == "0") return send_to(only.value_or(0));
   std::optional<Place> place = ReadPlace(ctx, ctx.argv[1]);
   if (!place) return;
   if (options.slot && *options.slot != place->slot)
     return ctx.reply.Error("ERR Cursor slot mismatch with SLOT argument");
+  if (only && place->slot < *only) return send_to(*only);
 
   store::Database& db = ctx.db();
   const cluster::NodeView* const owner = shell.core().OwnerOf(static_cast<cluster::Slot>(place->slot));

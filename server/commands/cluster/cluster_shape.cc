@@ -7,14 +7,17 @@
 #include "server/commands/cluster/cluster.h"
 #include "server/commands/data.h"
 #include "server/commands/help.h"
+#include "server/execution/reply_later.h"
+#include "server/execution/slice_scheduler.h"
+#include "server/threads/small_files.h"
 
 namespace tessera::cluster_commands {
 namespace {
 
 using protocol::EqualsIgnoreCase;
 
-void OkOrError(CommandContext& ctx, const std::string& error) {
-  error.empty() ? ctx.reply.Ok() : ctx.reply.Error(error);
+void OkAfterSave(CommandContext& ctx, const std::string& error) {
+  error.empty() ? ReplyAfterFiles(ctx, {&ctx.services.small_files.shape}, WriteOk) : ctx.reply.Error(error);
 }
 
 void TextField(CommandContext& ctx, std::string_view name, std::string_view value) {
@@ -68,7 +71,7 @@ void Plan(CommandContext& ctx, ClusterShell& shell) {
   if (ctx.argv.size() == 2) return ShowPlan(ctx, shell.shape().Status());
   const bool pause = EqualsIgnoreCase(ctx.argv[2], "PAUSE");
   if (ctx.argv.size() != 3 || (!pause && !EqualsIgnoreCase(ctx.argv[2], "RESUME"))) return RefuseSubcommandSyntax(ctx);
-  OkOrError(ctx, shell.shape().Pause(pause));
+  OkAfterSave(ctx, shell.shape().Pause(pause));
 }
 
 void SyncPlan(CommandContext& ctx, ClusterShell& shell) {
@@ -81,12 +84,17 @@ void SyncPlan(CommandContext& ctx, ClusterShell& shell) {
   const bool step = ctx.argv.size() == 4 && EqualsIgnoreCase(ctx.argv[2], "STEP");
   if (!step && !(ctx.argv.size() == 6 && EqualsIgnoreCase(ctx.argv[2], "REPORT"))) return RefuseSubcommandSyntax(ctx);
   ctx.PropagateNothing();
-  if (step) return OkOrError(ctx, shell.shape().TakeStep(ctx.argv[3]));
+  if (step) return OkAfterSave(ctx, shell.shape().TakeStep(ctx.argv[3]));
   const ShapeShell::SignedReport report = shell.shape().Serve(ctx.argv[3], ctx.argv[4], ctx.argv[5], ctx.session);
   if (!report.error.empty()) return ctx.reply.Error(report.error);
-  ctx.reply.Array(2);
-  ctx.reply.Bulk(report.text);
-  ctx.reply.Bulk(report.proof);
+  const auto reply = [report](Session& client, const persistence::Status& status) {
+    if (!status.ok()) return client.reply.Error("ERR error saving the cluster node config: " + status.reason());
+    client.reply.Array(2);
+    client.reply.Bulk(report.text);
+    client.reply.Bulk(report.proof);
+  };
+  shell.save_waits().ReplyWhenSaved(ctx.session, MayBlock(ctx), report.nodes_file, reply,
+                                    [&file = ctx.services.small_files.shape] { return file.is_settled(); });
 }
 
 }  // namespace tessera::cluster_commands

@@ -1,5 +1,5 @@
 // CLUSTER subcommands about single slots: what they hold and what their keys take, and emptying one.
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <array>

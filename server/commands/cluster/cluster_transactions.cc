@@ -6,10 +6,12 @@
 //     RELEASE id                                         ->  1 or 0
 //     WAIT milliseconds type size group (key last-id)... ->  1 when a blocking command should try again
 //         `group` is empty, or ">" and the name of a consumer group.
+//         With a final WHICH, version 2 replies [microseconds, key] instead when it has claimed an element. The key is
+//         null unless a command of this shard alone has pushed the element at that Unix time.
 //   from any node:
-//     COMMIT|RESOLVE id anchor                           ->  the replies, or null
+//     COMMIT|RESOLVE id anchor [time]                    ->  the replies, or null
 //   from a backup, or for a command on all keys:
-//     PAUSE                                              ->  OK when no transaction runs any more
+//     PAUSE [WITHIN milliseconds]                        ->  OK when no transaction runs any more, or TRYAGAIN
 //     RESUME                                             ->  1 if the pause has lasted until now, or 0
 //   from a query over all shards, on any connection:
 //     PAUSE id                                           ->  1, or 0 while it waits for its turn
@@ -27,20 +29,29 @@
 #include "server/cluster/transactions/transaction_shell.h"
 #include "server/commands/cluster/cluster.h"
 #include "server/commands/data.h"
+#include "server/config/config.h"
+#include "server/config/wait_limit.h"
 #include "server/execution/blocked_keys.h"
+#include "server/execution/commit_tracker.h"
 #include "server/store/stream_object.h"
 
 namespace tessera::cluster_commands {
 namespace {
 
 using transactions::Id;
+using transactions::Mode;
 using transactions::Participant;
 using transactions::TransactionShell;
 using transactions::Verb;
 
+constexpr const char* kNodeIsReplica = "CLUSTERDOWN The node is a replica";
+
 uint64_t NumberArgument(const CommandContext& ctx, size_t index) {
   return protocol::ParseUint64(ctx.argv[index]).value_or(0);
 }
+
+// The reply then waits until all earlier writes are committed.
+void AwaitCommit(CommandContext& ctx) { ctx.services.commits.ShowOtherKey(); }
 
 void RunStep(CommandContext& ctx, TransactionShell& shell, Verb verb) {
   const Id id(ctx.argv[3]);
@@ -48,9 +59,11 @@ void RunStep(CommandContext& ctx, TransactionShell& shell, Verb verb) {
   const auto* lock = shell.participant().HeldLock(id);
   if (lock == nullptr) return ctx.reply.Error("CLUSTERDOWN The transaction has lost its locks");
   cluster::Slot anchor = 0;
-  if (const Error error = transactions::Admit(ctx, *lock, ctx.argv[6], is_computed, anchor))
-    return ctx.reply.Error(error.text());
-  if (lock->mode == transactions::Mode::kWrite) anchor = shell.participant().Pin(id, anchor);
+  const Error refusal = transactions::Admit(ctx, *lock, ctx.argv[6], is_computed, anchor);
+  // A refusal may show that a key is missing, or has changed.
+  if (refusal || transactions::ShowsUncommitted(ctx.services, ctx.argv[6])) AwaitCommit(ctx);
+  if (refusal) return ctx.reply.Error(refusal.text());
+  if (lock->mode == Mode::kWrite) anchor = shell.participant().Pin(id, anchor);
 
   std::string work;
   transactions::AppendItem(work, transactions::Item::kSettings, 0,
@@ -74,11 +87,14 @@ void AnswerForAnchor(CommandContext& ctx, TransactionShell& shell, Verb verb) {
   const cluster::Core& core = ctx.services.cluster->core();
   const auto anchor = static_cast<cluster::Slot>(NumberArgument(ctx, 4) % cluster::kSlotCount);
   if (core.OwnerOf(anchor) != &core.me()) return ctx.reply.Error("CLUSTERDOWN The node does not own that slot");
+  if (shell.HasLostDisk()) return ctx.reply.Error("CLUSTERDOWN The primary cannot write to its disk");
   const Id id(ctx.argv[3]);
-  const auto replies = shell.For(ctx.session, [&](Participant& participant) {
+  const auto answer = [&](Participant& participant) {
     return verb == Verb::kCommit ? participant.Commit(id, anchor, ctx.session.is_forwarded())
                                  : participant.Resolve(id, anchor);
-  });
+  };
+  const auto replies =
+      shell.For(ctx.session, answer, ctx.argv.size() > 5 ? protocol::ParseInt64(ctx.argv[5]) : std::nullopt);
   if (replies) return ctx.reply.Bulk(*replies);
   // A primary that was replaced unnoticed would not know the transaction either. It cannot commit this change.
   if (!shell.participant().HasRecord(id)) shell.Erase(id);
@@ -93,6 +109,19 @@ bool ClaimEntries(CommandContext& ctx, TransactionShell& shell, const store::Obj
       stream != nullptr && !group_argument.empty() ? stream->FindGroup(group_argument.substr(1)) : nullptr;
   return group == nullptr ||
          (group->last_id() < stream->last_id() && shell.claims().Add(ctx.session, key, group_argument, 1));
+}
+
+void ReplyWithClaim(CommandContext& ctx, TransactionShell& shell, std::string_view key) {
+  const bool asks_which = ctx.argv.size() % 2 == 0;
+  if (!asks_which) return ctx.reply.Integer(1);
+  ctx.reply.Array(2);
+  ctx.reply.Integer(UnixUs());
+  // The pushes of one transaction reach their shards in any order.
+  if (ctx.services.blocked_keys.IsTryingAgain(ctx.session) && !shell.HasMadeLatestChange()) {
+    ctx.reply.Bulk(key);
+  } else {
+    ctx.reply.Null();
+  }
 }
 
 void WaitForKeys(CommandContext& ctx, TransactionShell& shell) {
@@ -114,7 +143,7 @@ void WaitForKeys(CommandContext& ctx, TransactionShell& shell) {
       if (has_changed && ClaimEntries(ctx, shell, value, key, ctx.argv[6])) return ctx.reply.Integer(1);
     } else if (value != nullptr && value->size() >= wait.size_min &&
                shell.claims().Add(ctx.session, key, "", value->size())) {
-      return ctx.reply.Integer(1);
+      return ReplyWithClaim(ctx, shell, key);
     }
   }
   wait.keys = keys;
@@ -122,24 +151,34 @@ void WaitForKeys(CommandContext& ctx, TransactionShell& shell) {
 }
 
 void PauseTransactions(CommandContext& ctx, TransactionShell& shell) {
-  const auto refusal = [&core = ctx.services.cluster->core()] {
-    return core.me().is(cluster::kReplica) ? "CLUSTERDOWN The node is a replica" : TransactionShell::kStuck;
+  const auto refusal = [&core = ctx.services.cluster->core(), &shell] {
+    return core.me().is(cluster::kReplica) ? kNodeIsReplica : shell.turns().StuckError();
   };
-  if (ctx.services.cluster->core().me().is(cluster::kReplica) || shell.has_stuck_slots())
+  if (ctx.services.cluster->core().me().is(cluster::kReplica) || shell.turns().has_stuck_slots())
     return ctx.reply.Error(refusal());
   if (shell.Pause(ctx.session)) return ctx.reply.Ok();
-  ctx.services.blocking.Block(ctx.session, BlockKind::kExternal, 0, [refusal](Session& session, WakeReason reason) {
-    reason == WakeReason::kReady ? session.reply.Ok() : session.reply.Error(refusal());
-  });
+  const bool is_brief = ctx.argv.size() > 3;
+  const auto reply = [&shell, refusal, is_brief](Session& session, WakeReason reason) {
+    if (reason == WakeReason::kReady) return session.reply.Ok();
+    if (reason != WakeReason::kTimeout) return session.reply.Error(refusal());
+    shell.EndPause(session);
+    session.reply.Error(is_brief ? std::string(transactions::kLockedByOther) : OverdueError(Obstacle::Reason::kLock));
+  };
+  int64_t limit_ms = WaitLimitMs(ctx.config.cluster_node_timeout);
+  if (is_brief) limit_ms = std::clamp<int64_t>(protocol::ParseInt64(ctx.argv[4]).value_or(0), 0, limit_ms);
+  ctx.services.blocking.Block(ctx.session, BlockKind::kExternal, ctx.now.mono_us + limit_ms * 1000, reply);
 }
 
 void PauseForQuery(CommandContext& ctx, TransactionShell& shell) {
   const Id id = fmt::format("query:{}", ctx.argv[3]);
   if (ctx.argv[2] == "RESUME") return ctx.reply.Integer(shell.participant().Release(id));
+  // Leases do not end on a replica, so the lock would stay if the query's RESUME were lost.
+  if (ctx.services.cluster->core().me().is(cluster::kReplica)) return ctx.reply.Error(kNodeIsReplica);
   shell.MarkUsed();
   if (shell.participant().Knows(id)) return ctx.reply.Integer(shell.participant().HeldLock(id) != nullptr);
-  ctx.reply.Integer(!shell.has_stuck_slots() && shell.participant().Lock(id, {transactions::ListOf(~cluster::SlotSet()),
-                                                                              transactions::Mode::kPause}));
+  // Otherwise the query would keep the earlier shards paused while it asks again.
+  if (shell.turns().has_stuck_slots()) return ctx.reply.Error(shell.turns().StuckError());
+  ctx.reply.Integer(shell.participant().Lock(id, {transactions::ListOf(~cluster::SlotSet()), Mode::kPause}));
 }
 
 void ReplayRecord(CommandContext& ctx) {
@@ -158,7 +197,7 @@ uint64_t FindTransactionFlags(const Services& services, Argv argv) {
     return kTransactionFlags & ~kMayReplicate;
   // Reads go on while writes are paused.
   const auto* lock = services.cluster->transactions().participant().HeldLock(Id(argv[3]));
-  const bool only_reads = lock != nullptr && (lock->mode == transactions::Mode::kRead || argv[2] == "RELEASE");
+  const bool only_reads = lock != nullptr && (lock->mode == Mode::kRead || argv[2] == "RELEASE");
   return only_reads ? kTransactionFlags & ~kMayReplicate : kTransactionFlags;
 }
 
@@ -171,7 +210,7 @@ void TransactionStep(CommandContext& ctx) {
   const std::string_view name = ctx.argv[2];
   const size_t count = ctx.argv.size();
   const bool is_forwarded = ctx.session.is_forwarded();
-  if (name == "PAUSE" && count == 3) return PauseTransactions(ctx, shell);
+  if (name == "PAUSE" && (count == 3 || (count == 5 && ctx.argv[3] == "WITHIN"))) return PauseTransactions(ctx, shell);
   if (name == "RESUME" && count == 3) return ctx.reply.Integer(shell.EndPause(ctx.session));
   if ((name == "PAUSE" || name == "RESUME") && count == 4) return PauseForQuery(ctx, shell);
 
@@ -179,13 +218,19 @@ void TransactionStep(CommandContext& ctx) {
   const bool releases = verb == Verb::kRelease && count == 4 && is_forwarded;
   // The client has the lock, and this step ends it.
   if (verb >= Verb::kDecide && verb <= Verb::kRelease) shell.claims().End(ctx.session.id);
-  if (const std::string_view reason = shell.Unavailability(); !reason.empty()) {
+  const auto* lock = count >= 4 && verb != Verb::kCommit && verb != Verb::kResolve
+                         ? shell.participant().HeldLock(Id(ctx.argv[3]))
+                         : nullptr;
+  const bool only_reads = name == "WAIT" || (lock != nullptr && lock->mode == Mode::kRead);
+  if (const std::string_view reason = shell.Unavailability(only_reads ? Mode::kRead : Mode::kWrite); !reason.empty()) {
     if (releases) shell.participant().Abandon(Id(ctx.argv[3]));
     return ctx.reply.Error(reason);
   }
+  if (!only_reads) AwaitCommit(ctx);
   if (releases) return ctx.reply.Integer(shell.participant().Release(Id(ctx.argv[3])));
   if (verb <= Verb::kDecide && count == 7 && is_forwarded) return RunStep(ctx, shell, verb);
-  if ((verb == Verb::kCommit || verb == Verb::kResolve) && count == 5) return AnswerForAnchor(ctx, shell, verb);
+  if ((verb == Verb::kCommit || verb == Verb::kResolve) && (count == 5 || count == 6))
+    return AnswerForAnchor(ctx, shell, verb);
   if (name == "WAIT" && count >= 9 && is_forwarded) return WaitForKeys(ctx, shell);
   ctx.reply.Error(kSyntaxError);
 }

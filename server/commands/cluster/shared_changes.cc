@@ -104,7 +104,7 @@ Error PutLibrary(const Draft& draft, std::string_view code, bool replace) {
   const auto added = draft.change.bodies.find(EntryName(kFunction, name));
   const bool is_twice = added != draft.change.bodies.end() && !added->second.value_or("").empty();
   if (is_twice || (!replace && HasLibrary(draft, name))) return fmt::format("ERR Library '{}' already exists", name);
-  Put(draft, kFunction, name, FunctionLibraries::WithPlainName(code));
+  Put(draft, kFunction, name, std::string(code));
   return {};
 }
 

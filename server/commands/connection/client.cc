@@ -1,5 +1,5 @@
 // CLIENT and its subcommands; those of client-side caching are in client_tracking.cc.
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "server/clients/blocking.h"
 #include "server/clients/client_info.h"
@@ -208,7 +208,8 @@ constexpr CommandRow kClientSubcommands[] = {
      .since = "6.0.0",
      .complexity = "O(1)",
      .summary = "Sets whether the keys of the next command are tracked.",
-     .args = kClientCachingArgs},
+     .args = kClientCachingArgs,
+     .across = {.forwarding = Forwarding::kNextRequest}},
     {.name = "capa",
      .arity = -3,
      .flags = kNoScript | kLoading | kStale | kAllowBusy,
@@ -285,7 +286,8 @@ constexpr CommandRow kClientSubcommands[] = {
      .complexity = "O(N) in the number of clients.",
      .summary = "Closes the connections that match a filter.",
      .args = kClientKillArgs,
-     .history = kClientKillHistory},
+     .history = kClientKillHistory,
+     .across = {.forwarding = Forwarding::kAllNodes, .merging = Merging::kSumOrAnySuccess}},
     {.name = "list",
      .arity = -2,
      .flags = kAdmin | kNoScript | kLoading | kStale,
@@ -297,7 +299,8 @@ constexpr CommandRow kClientSubcommands[] = {
      .summary = "Describes all connections, or those that match.",
      .args = kClientListArgs,
      .tips = kNondeterministic,
-     .history = kClientListHistory},
+     .history = kClientListHistory,
+     .across = {.forwarding = Forwarding::kPromptNodes, .merging = Merging::kJoinTexts}},
     {.name = "maint_notifications",
      .arity = -3,
      .flags = kNoScript | kLoading | kStale,
@@ -338,7 +341,8 @@ constexpr CommandRow kClientSubcommands[] = {
      .complexity = "O(1)",
      .summary = "Pauses the commands of clients for a given time.",
      .args = kClientPauseArgs,
-     .history = kClientPauseHistory},
+     .history = kClientPauseHistory,
+     .across = {.forwarding = Forwarding::kAllNodes, .merging = Merging::kAllSucceed}},
     {.name = "reply",
      .arity = 3,
      .flags = kNoScript | kLoading | kStale,
@@ -399,7 +403,8 @@ constexpr CommandRow kClientSubcommands[] = {
      .since = "5.0.0",
      .complexity = "O(log N) in the number of clients.",
      .summary = "Wakes a client that is waiting in a blocking command.",
-     .args = kClientUnblockArgs},
+     .args = kClientUnblockArgs,
+     .across = {.forwarding = Forwarding::kAllNodes, .merging = Merging::kSum}},
     {.name = "unpause",
      .arity = 2,
      .flags = kAdmin | kNoScript | kLoading | kStale,
@@ -408,7 +413,8 @@ constexpr CommandRow kClientSubcommands[] = {
      .group = Group::kConnection,
      .since = "6.2.0",
      .complexity = "O(N) in the number of paused clients.",
-     .summary = "Ends a pause."},
+     .summary = "Ends a pause.",
+     .across = {.forwarding = Forwarding::kAllNodes, .merging = Merging::kAllSucceed}},
 };
 constexpr CommandRow kClientTable[] = {
     {.name = "client",
@@ -418,7 +424,8 @@ constexpr CommandRow kClientTable[] = {
      .since = "2.4.0",
      .complexity = "Depends on the subcommand.",
      .summary = "Commands for client connections.",
-     .subcommands = kClientSubcommands},
+     .subcommands = kClientSubcommands,
+     .across = {.forwarding = Forwarding::kEntryNode}},
 };
 
 }  // namespace

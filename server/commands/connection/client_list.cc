@@ -7,10 +7,15 @@
 #include "server/clients/client_filter.h"
 #include "server/clients/client_info.h"
 #include "server/clients/clients.h"
+#include "server/cluster/databases.h"
 #include "server/config/config.h"
 
 namespace tessera {
 namespace {
+
+std::string ReadFilter(const CommandContext& ctx, Argv words, ClientFilter& filter) {
+  return ReadClientFilter(words, DatabaseCountFor(ctx.services, ctx.session), ctx.services.users, filter);
+}
 
 // For argv-mem: the client that asks is the only one with a command under way.
 void NoteArguments(CommandContext& ctx) {
@@ -53,7 +58,7 @@ void ClientList(CommandContext& ctx) {
         if (IsVisible(ctx, *session)) shown.push_back(session);
   } else {
     ClientFilter filter;
-    std::string error = ReadClientFilter(words, ctx.config.databases, ctx.services.users, filter);
+    std::string error = ReadFilter(ctx, words, filter);
     if (!error.empty() && words.size() >= 2 && protocol::EqualsIgnoreCase(words[0], "ID"))
       error = "ERR Invalid client ID";
     if (!error.empty()) return ctx.reply.Error(error);
@@ -75,9 +80,7 @@ void ClientKill(CommandContext& ctx) {
   ClientFilter filter{.conditions = {}, .skip_me = !old_form};
   if (old_form) {
     filter.conditions.push_back({.trait = ClientFilter::Trait::kAddress, .text = std::string(ctx.argv[2])});
-  } else if (const std::string error =
-                 ReadClientFilter(ctx.argv.subspan(2), ctx.config.databases, ctx.services.users, filter);
-             !error.empty()) {
+  } else if (const std::string error = ReadFilter(ctx, ctx.argv.subspan(2), filter); !error.empty()) {
     return ctx.reply.Error(error);
   }
   std::vector<Session*> victims;

@@ -1,6 +1,6 @@
 #include "server/commands/connection/client_tracking.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <numeric>

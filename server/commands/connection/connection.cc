@@ -1,5 +1,5 @@
 // Commands about the connection itself: AUTH, HELLO, RESET, SELECT, PING, ECHO, QUIT.
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <limits>
 
@@ -11,6 +11,7 @@
 #include "server/clients/pubsub.h"
 #include "server/clients/watches.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/databases.h"
 #include "server/commands/data.h"
 #include "server/commands/table.h"
 #include "server/config/config.h"
@@ -142,9 +143,10 @@ void Select(CommandContext& ctx) {
   ArgReader args(ctx.argv);
   const int64_t index = args.NextIntBetween(std::numeric_limits<int32_t>::min(), std::numeric_limits<int32_t>::max());
   if (!args.ok()) return ctx.reply.Error(args.error());
-  if (ctx.services.in_cluster() && ctx.keyspace.database_count() == 1 && index != 0 && !ctx.session.sees_one_server())
+  const int count = DatabaseCountFor(ctx.services, ctx.session);
+  if (ctx.services.in_cluster() && count == 1 && index != 0 && !ctx.session.sees_one_server())
     return ctx.reply.Error("ERR SELECT is not allowed in cluster mode");
-  if (index < 0 || index >= ctx.keyspace.database_count()) return ctx.reply.Error(kDbOutOfRange);
+  if (index < 0 || index >= count) return ctx.reply.Error(kDbOutOfRange);
   ctx.session.db = static_cast<int>(index);
   ctx.reply.Ok();
 }
@@ -178,7 +180,8 @@ constexpr CommandRow kConnectionTable[] = {
      .complexity = "O(N) in the number of passwords of the user.",
      .summary = "Authenticates the connection.",
      .args = kAuthArgs,
-     .history = kAuthHistory},
+     .history = kAuthHistory,
+     .across = {.forwarding = Forwarding::kEntryNode}},
     {.name = "echo",
      .arity = 2,
      .flags = kLoading | kStale | kFast | kOnlyAnswers,
@@ -188,7 +191,8 @@ constexpr CommandRow kConnectionTable[] = {
      .since = "1.0.0",
      .complexity = "O(1)",
      .summary = "Replies with its argument.",
-     .args = kEchoArgs},
+     .args = kEchoArgs,
+     .across = {.forwarding = Forwarding::kStateless}},
     {.name = "hello",
      .arity = -1,
      .flags = kNoScript | kLoading | kStale | kFast | kNoAuth | kAllowBusy,
@@ -199,7 +203,8 @@ constexpr CommandRow kConnectionTable[] = {
      .complexity = "O(1)",
      .summary = "Chooses the protocol version; may authenticate and name the connection.",
      .args = kHelloArgs,
-     .history = kHelloHistory},
+     .history = kHelloHistory,
+     .across = {.forwarding = Forwarding::kEntryNode}},
     {.name = "ping",
      .arity = -1,
      .flags = kFast | kWhileSubscribed | kNeedsDisk | kOnlyAnswers,
@@ -210,7 +215,8 @@ constexpr CommandRow kConnectionTable[] = {
      .complexity = "O(1)",
      .summary = "Returns PONG, or the given text.",
      .args = kPingArgs,
-     .tips = kPingTips},
+     .tips = kPingTips,
+     .across = {.forwarding = Forwarding::kStateless}},
     {.name = "quit",
      .arity = -1,
      .flags = kNoScript | kLoading | kStale | kFast | kNoAuth | kAllowBusy | kTransactionControl | kWhileSubscribed,
@@ -219,7 +225,8 @@ constexpr CommandRow kConnectionTable[] = {
      .group = Group::kConnection,
      .since = "1.0.0",
      .complexity = "O(1)",
-     .summary = "Closes the connection."},
+     .summary = "Closes the connection.",
+     .across = {.forwarding = Forwarding::kEntryNode}},
     {.name = "reset",
      .arity = 1,
      .flags = kNoScript | kLoading | kStale | kFast | kNoAuth | kAllowBusy | kTransactionControl | kWhileSubscribed,
@@ -228,7 +235,8 @@ constexpr CommandRow kConnectionTable[] = {
      .group = Group::kConnection,
      .since = "6.2.0",
      .complexity = "O(1)",
-     .summary = "Resets the connection to its initial state."},
+     .summary = "Resets the connection to its initial state.",
+     .across = {.forwarding = Forwarding::kEndsWatches}},
     {.name = "select",
      .arity = 2,
      .flags = kLoading | kStale | kFast | kInStream,
@@ -239,7 +247,8 @@ constexpr CommandRow kConnectionTable[] = {
      .complexity = "O(1)",
      .summary = "Chooses the database for the commands that follow.",
      .args = kSelectArgs,
-     .databases = NamedDatabases::kOnlyFirst},
+     .databases = NamedDatabases::kOnlyFirst,
+     .across = {.forwarding = Forwarding::kSession}},
 };
 
 }  // namespace

@@ -1,7 +1,7 @@
 // Listening: SUBSCRIBE and its kin, PUBLISH, SPUBLISH, PUBSUB; MONITOR.
 #include "server/clients/pubsub.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "cluster/bus/message.h"
 #include "protocol/glob.h"
@@ -95,11 +95,23 @@ void ForEachName(const CommandContext& ctx, Kind kind, const std::function<void(
 }
 
 // In a cluster the bus carries messages, otherwise the replication stream does.
+// Returns the number of receivers on this node.
+size_t SendMessage(Services& services, Kind kind, std::string_view channel, std::string_view message,
+                   bool to_other_nodes) {
+  const bool sharded = kind == Kind::kShardChannel;
+  PubSub& pubsub = services.pubsub;
+  const size_t heard = sharded ? pubsub.PublishShard(channel, message) : pubsub.Publish(channel, message);
+  if (sharded) services.key_usage.CountShardMessage(channel, message, heard);
+  if (!to_other_nodes) return heard;
+  services.cluster->BroadcastPublish(sharded, channel, message);
+  if (PubSub::Relay* relay = pubsub.relay()) sharded ? relay->Send(kind, channel, message) : relay->OnBroadcast(channel);
+  return heard;
+}
+
 void PublishTo(CommandContext& ctx, Kind kind) {
   const std::string_view channel = ctx.argv[1], message = ctx.argv[2];
   if (ctx.services.in_cluster() && channel.size() + message.size() > cluster::kPublishBytesMax)
     return ctx.reply.Error("ERR channel and message are too long for the cluster bus, whose limit is 1 GB");
-  const bool sharded = kind == Kind::kShardChannel;
   PubSub& pubsub = ctx.services.pubsub;
   const PubSub::Relay* others = OtherNodes(ctx);
   const size_t heard_elsewhere = others != nullptr ? others->CountReceivers(kind, channel) : 0;
@@ -107,14 +119,17 @@ void PublishTo(CommandContext& ctx, Kind kind) {
     ctx.PropagateAlways();
     return ctx.reply.Integer(static_cast<int64_t>(pubsub.CountReceivers(kind, channel) + heard_elsewhere));
   }
-  const size_t heard = sharded ? pubsub.PublishShard(channel, message) : pubsub.Publish(channel, message);
-  if (sharded) ctx.services.key_usage.CountShardMessage(channel, message, heard);
-  if (ctx.services.cluster == nullptr) {
-    ctx.PropagateToReplicas();
-  } else if (ctx.session.kind == SessionKind::kNormal) {
-    ctx.services.cluster->BroadcastPublish(sharded, channel, message);
-    if (PubSub::Relay* relay = pubsub.relay()) sharded ? relay->Send(kind, channel, message) : relay->OnBroadcast();
+  const bool to_other_nodes = ctx.services.cluster != nullptr && ctx.session.kind == SessionKind::kNormal;
+  size_t heard = 0;
+  if (PubSub::Deferred* deferred = pubsub.deferred()) {
+    heard = pubsub.CountReceivers(kind, channel);
+    deferred->push_back([=, &services = ctx.services, name = std::string(channel), text = std::string(message)] {
+      SendMessage(services, kind, name, text, to_other_nodes);
+    });
+  } else {
+    heard = SendMessage(ctx.services, kind, channel, message, to_other_nodes);
   }
+  if (ctx.services.cluster == nullptr) ctx.PropagateToReplicas();
   ctx.reply.Integer(static_cast<int64_t>(heard + heard_elsewhere));
 }
 
@@ -242,7 +257,8 @@ constexpr CommandRow kPubsubTable[] = {
      .handler = Monitor,
      .group = Group::kServer,
      .since = "1.0.0",
-     .summary = "Shows every command that is executed, as it happens."},
+     .summary = "Shows every command that is executed, as it happens.",
+     .across = {.forwarding = Forwarding::kEntryNode}},
     {.name = "publish",
      .arity = 3,
      .flags = kPublishing,
@@ -252,7 +268,8 @@ constexpr CommandRow kPubsubTable[] = {
      .complexity = "O(N+M) for N subscribers of the channel and M patterns in use.",
      .summary = "Sends a message to the subscribers of a channel.",
      .args = kPublishArgs,
-     .channels = NamedChannels::kFirst},
+     .channels = NamedChannels::kFirst,
+     .across = {.forwarding = Forwarding::kAnyNode}},
     {.name = "subscribe",
      .arity = -2,
      .flags = kListening,
@@ -262,7 +279,8 @@ constexpr CommandRow kPubsubTable[] = {
      .complexity = "O(N) in the number of channels.",
      .summary = "Subscribes to channels.",
      .args = kChannelArgs,
-     .channels = NamedChannels::kAll},
+     .channels = NamedChannels::kAll,
+     .across = {.forwarding = Forwarding::kEntryNode}},
     {.name = "unsubscribe",
      .arity = -1,
      .flags = kListening,
@@ -271,7 +289,8 @@ constexpr CommandRow kPubsubTable[] = {
      .since = "2.0.0",
      .complexity = "O(N) in the number of channels.",
      .summary = "Unsubscribes from the given channels, or from all.",
-     .args = kOptionalChannelArgs},
+     .args = kOptionalChannelArgs,
+     .across = {.forwarding = Forwarding::kEntryNode}},
     {.name = "psubscribe",
      .arity = -2,
      .flags = kListening,
@@ -281,7 +300,8 @@ constexpr CommandRow kPubsubTable[] = {
      .complexity = "O(N) in the number of patterns.",
      .summary = "Subscribes to all channels that match patterns.",
      .args = kPatternArgs,
-     .channels = NamedChannels::kPatterns},
+     .channels = NamedChannels::kPatterns,
+     .across = {.forwarding = Forwarding::kEntryNode}},
     {.name = "punsubscribe",
      .arity = -1,
      .flags = kListening,
@@ -290,7 +310,8 @@ constexpr CommandRow kPubsubTable[] = {
      .since = "2.0.0",
      .complexity = "O(N) in the number of patterns.",
      .summary = "Unsubscribes from the given patterns, or from all.",
-     .args = kOptionalPatternArgs},
+     .args = kOptionalPatternArgs,
+     .across = {.forwarding = Forwarding::kEntryNode}},
     {.name = "spublish",
      .arity = 3,
      .flags = kPublishing,
@@ -312,7 +333,8 @@ constexpr CommandRow kPubsubTable[] = {
      .complexity = "O(N) in the number of shard channels.",
      .summary = "Subscribes to shard channels.",
      .args = kShardChannelArgs,
-     .channels = NamedChannels::kAll},
+     .channels = NamedChannels::kAll,
+     .across = {.forwarding = Forwarding::kEntryNode}},
     {.name = "sunsubscribe",
      .arity = -1,
      .flags = kListening,
@@ -322,14 +344,16 @@ constexpr CommandRow kPubsubTable[] = {
      .since = "7.0.0",
      .complexity = "O(N) in the number of shard channels.",
      .summary = "Unsubscribes from the given shard channels, or from all.",
-     .args = kOptionalShardChannelArgs},
+     .args = kOptionalShardChannelArgs,
+     .across = {.forwarding = Forwarding::kEntryNode}},
     {.name = "pubsub",
      .arity = -2,
      .group = Group::kPubsub,
      .since = "2.8.0",
      .complexity = "Depends on the subcommand.",
      .summary = "Commands that inspect channels and their subscribers.",
-     .subcommands = kPubsubSubcommands},
+     .subcommands = kPubsubSubcommands,
+     .across = {.forwarding = Forwarding::kAnyNode}},
 };
 
 }  // namespace

@@ -154,7 +154,8 @@ constexpr CommandRow kSubcommands[] = {
      .since = "8.10.0",
      .complexity = "O(N) for N fields.",
      .summary = "Replaces a key with a hash that has the fields of a fieldset and the given values.",
-     .args = kSetArgs},
+     .args = kSetArgs,
+     .across = {.forwarding = Forwarding::kWithFieldset, .needs = Needs::kFieldsets}},
 };
 
 constexpr CommandRow kHashImportTable[] = {
@@ -164,7 +165,8 @@ constexpr CommandRow kHashImportTable[] = {
      .since = "8.10.0",
      .complexity = "Depends on the subcommand.",
      .summary = "Commands that create many hashes with the same field names.",
-     .subcommands = kSubcommands},
+     .subcommands = kSubcommands,
+     .across = {.forwarding = Forwarding::kSession, .needs = Needs::kFieldsets}},
 };
 
 }  // namespace

@@ -76,6 +76,7 @@ void ReplyWithNames(protocol::ReplyWriter& reply, const std::vector<std::string>
 void AskForKeys(CommandContext& ctx, int slot, const ScanOptions& options,
                 std::function<void(protocol::ReplyWriter&, const KeysMerge&)> write) {
   const auto budget = std::make_shared<ByteBudget>(ctx.services.queries);
+  budget->Allow(ByteBudget::kUnlimited);  // the dataset bounds the list, as on one server
   shards::ShardTask task = {
       .name = {"CLUSTER", "SHARDKEYS"},
       .arguments = {std::string(ctx.row.name), std::to_string(slot), std::string(options.pattern)},
@@ -84,7 +85,7 @@ void AskForKeys(CommandContext& ctx, int slot, const ScanOptions& options,
       .all_keys = true,
       .budget = budget};
   if (options.type) task.arguments.emplace_back(*options.type);
-  const auto merge = std::make_shared<KeysMerge>(ctx.keyspace, ctx.row.name == "randomkey");
+  const auto merge = std::make_shared<KeysMerge>(ctx.keyspace, ctx.row.across.merging == Merging::kAnyValue);
   shards::AskShards(
       ctx, std::move(task), merge,
       [merge, budget, write = std::move(write)](protocol::ReplyWriter& reply, const shards::Outcome& outcome) {
@@ -130,7 +131,8 @@ uint64_t ScanInSlot(CommandContext& ctx, uint16_t slot, uint64_t start, const Sc
 
 bool AreNeeded(const CommandContext& ctx) {
   // A transaction runs the command on each shard.
-  return ctx.session.is_forwarded() && !ctx.services.unit.nested() && !ctx.services.shards.HasAllKeys();
+  return ctx.session.is_forwarded() && !ctx.session.is_for_own_slots && !ctx.services.unit.nested() &&
+         !ctx.services.shards.HasAllKeys();
 }
 
 void Query(CommandContext& ctx) {

@@ -1,6 +1,6 @@
 // When keys expire: the EXPIRE family, the TTL family, PERSIST.
 // In the stream every expiry is an absolute instant (PEXPIREAT), so that it means the same whenever it is replayed.
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 
@@ -144,7 +144,8 @@ constexpr CommandRow kExpiryTable[] = {
      .complexity = "O(1)",
      .summary = "Sets how many seconds a key has left to live.",
      .args = kExpireArgs,
-     .history = kConditionHistory},
+     .history = kConditionHistory,
+     .across = {.needs = Needs::kType, .owners_reply = true}},
     {.name = "pexpire",
      .arity = -3,
      .flags = kWrite | kFast,
@@ -156,7 +157,8 @@ constexpr CommandRow kExpiryTable[] = {
      .complexity = "O(1)",
      .summary = "Sets how many milliseconds a key has left to live.",
      .args = kPexpireArgs,
-     .history = kConditionHistory},
+     .history = kConditionHistory,
+     .across = {.needs = Needs::kType, .owners_reply = true}},
     {.name = "expireat",
      .arity = -3,
      .flags = kWrite | kFast,
@@ -168,10 +170,11 @@ constexpr CommandRow kExpiryTable[] = {
      .complexity = "O(1)",
      .summary = "Sets the Unix time in seconds at which a key expires.",
      .args = kExpireatArgs,
-     .history = kConditionHistory},
+     .history = kConditionHistory,
+     .across = {.needs = Needs::kType, .owners_reply = true}},
     {.name = "pexpireat",
      .arity = -3,
-     .flags = kWrite | kFast,
+     .flags = kWrite | kFast | kSetsExpiryTime,
      .acl = kAclKeyspace,
      .handler = PExpireAt,
      .keys = kUpdatesKey,
@@ -180,7 +183,8 @@ constexpr CommandRow kExpiryTable[] = {
      .complexity = "O(1)",
      .summary = "Sets the Unix time in milliseconds at which a key expires.",
      .args = kPexpireatArgs,
-     .history = kConditionHistory},
+     .history = kConditionHistory,
+     .across = {.needs = Needs::kType, .owners_reply = true}},
     {.name = "ttl",
      .arity = 2,
      .flags = kReadOnly | kFast,
@@ -239,7 +243,8 @@ constexpr CommandRow kExpiryTable[] = {
      .since = "2.2.0",
      .complexity = "O(1)",
      .summary = "Removes the expiry of a key.",
-     .args = kOneKey},
+     .args = kOneKey,
+     .across = {.needs = Needs::kType, .owners_reply = true}},
 };
 
 }  // namespace

@@ -5,6 +5,8 @@
 
 #include "server/base/slice.h"
 #include "server/clients/blocking.h"
+#include "server/cluster/database_swap.h"
+#include "server/cluster/databases.h"
 #include "server/commands/data.h"
 #include "server/commands/specs.h"
 #include "server/commands/table.h"
@@ -110,7 +112,7 @@ void Copy(CommandContext& ctx) {
 void MoveKey(CommandContext& ctx) {
   const bool replace = ctx.argv.size() == 4 && protocol::EqualsIgnoreCase(ctx.argv[3], "REPLACE");
   if (ctx.argv.size() > 3 && !replace) return RefuseArity(ctx);
-  if (ctx.keyspace.cluster() && ctx.keyspace.database_count() == 1)
+  if (ctx.keyspace.cluster() && DatabaseCountFor(ctx.services, ctx.session) == 1)
     return ctx.reply.Error("ERR MOVE is not allowed in cluster mode");
   const std::string_view key = ctx.argv[1];
   int target;
@@ -131,7 +133,8 @@ void MoveKey(CommandContext& ctx) {
 }
 
 void SwapDb(CommandContext& ctx) {
-  if (ctx.keyspace.cluster()) return ctx.reply.Error("ERR SWAPDB is not allowed in cluster mode");
+  if (ctx.keyspace.cluster())
+    if (const Error error = database_swap::Refusal(ctx)) return ctx.reply.Error(error.text());
   protocol::ArgReader args(ctx.argv);
   const int first = args.NextInt<int>("ERR invalid first DB index");
   const int second = args.NextInt<int>("ERR invalid second DB index");
@@ -163,15 +166,18 @@ std::optional<FlushReply> ReadFlushType(CommandContext& ctx) {
 }
 
 void ReplyToFlush(CommandContext& ctx, FlushReply when) {
-  const bool may_wait = when == FlushReply::kWhenFreed && ctx.session.kind == SessionKind::kNormal &&
-                        ctx.session.link != nullptr && ctx.session.reply_mode == ReplyMode::kOn &&
-                        !ctx.services.unit.nested();
-  if (!may_wait) return ctx.reply.Ok();
+  const bool may_wait = ctx.session.kind == SessionKind::kNormal && ctx.session.link != nullptr &&
+                        ctx.session.reply_mode == ReplyMode::kOn && !ctx.services.unit.nested();
+  const Durability& durability = ctx.services.durability;
+  const auto reply = [](Session& session, WakeReason) { session.reply.Ok(); };
+  if (!may_wait || (when != FlushReply::kWhenFreed && !durability.is_saving_flush())) return ctx.reply.Ok();
+  if (when != FlushReply::kWhenFreed)
+    return ctx.services.blocking.BlockUntil(
+        ctx.session, 0, [&durability] { return !durability.is_saving_flush(); }, reply);
   bool more = true;
   for (const Slice slice; more && !slice.IsOver();) more = ctx.keyspace.FreeStep();
-  if (!more && ctx.services.lazy_free.pending() == 0) return ctx.reply.Ok();
-  ctx.services.blocking.Block(ctx.session, BlockKind::kFreeing, 0,
-                              [](Session& session, WakeReason) { session.reply.Ok(); });
+  if (!more && ctx.services.lazy_free.pending() == 0 && !durability.is_saving_flush()) return ctx.reply.Ok();
+  ctx.services.blocking.Block(ctx.session, BlockKind::kFreeing, 0, reply);
 }
 
 // Returns true if a type will reply in place of the command.
@@ -247,7 +253,12 @@ constexpr CommandRow kKeysTable[] = {
      .complexity = "O(N) for N keys; large values are freed on another thread.",
      .summary = "Deletes keys.",
      .args = kSomeKeys,
-     .tips = kDelTips},
+     .tips = kDelTips,
+     .across = {.merging = Merging::kSum,
+                .splitting = {.step = 1},
+                .needs = Needs::kType,
+                .owners_reply = true,
+                .repetition = Repetition::kForEachKey}},
     {.name = "unlink",
      .arity = -2,
      .flags = kWrite | kFast,
@@ -259,7 +270,12 @@ constexpr CommandRow kKeysTable[] = {
      .complexity = "O(1) per key; the memory is freed in the background.",
      .summary = "Deletes keys and frees their memory in the background.",
      .args = kSomeKeys,
-     .tips = kDelTips},
+     .tips = kDelTips,
+     .across = {.merging = Merging::kSum,
+                .splitting = {.step = 1},
+                .needs = Needs::kType,
+                .owners_reply = true,
+                .repetition = Repetition::kForEachKey}},
     {.name = "exists",
      .arity = -2,
      .flags = kReadOnly | kFast,
@@ -272,7 +288,8 @@ constexpr CommandRow kKeysTable[] = {
      .summary = "Counts how many of the named keys exist.",
      .args = kSomeKeys,
      .tips = kDelTips,
-     .history = kExistsHistory},
+     .history = kExistsHistory,
+     .across = {.merging = Merging::kSum, .splitting = {.step = 1}, .needs = Needs::kType, .owners_reply = true}},
     {.name = "type",
      .arity = 2,
      .flags = kReadOnly | kFast,
@@ -295,7 +312,8 @@ constexpr CommandRow kKeysTable[] = {
      .complexity = "O(N) for N keys.",
      .summary = "Marks keys as used just now and counts those that exist.",
      .args = kSomeKeys,
-     .tips = kDelTips},
+     .tips = kDelTips,
+     .across = {.merging = Merging::kSum, .splitting = {.step = 1}, .needs = Needs::kType, .owners_reply = true}},
     {.name = "rename",
      .arity = 3,
      .flags = kWrite,
@@ -353,7 +371,8 @@ constexpr CommandRow kKeysTable[] = {
      .complexity = "O(N) for N clients that watch or wait for keys of either database.",
      .summary = "Exchanges the contents of two databases.",
      .args = kSwapdbArgs,
-     .databases = NamedDatabases::kOnlyBoth},
+     .databases = NamedDatabases::kOnlyBoth,
+     .across = {.forwarding = Forwarding::kAllSlots, .merging = Merging::kAllSucceed}},
     {.name = "flushdb",
      .arity = -1,
      .flags = kWrite,
@@ -365,7 +384,8 @@ constexpr CommandRow kKeysTable[] = {
      .summary = "Deletes all keys of the selected database.",
      .args = kFlushdbArgs,
      .tips = kFlushdbTips,
-     .history = kFlushHistory},
+     .history = kFlushHistory,
+     .across = {.forwarding = Forwarding::kFlush, .merging = Merging::kAllSucceed, .owners_reply = true}},
     {.name = "flushall",
      .arity = -1,
      .flags = kWrite,
@@ -378,7 +398,8 @@ constexpr CommandRow kKeysTable[] = {
      .args = kFlushdbArgs,
      .tips = kFlushdbTips,
      .history = kFlushHistory,
-     .databases = NamedDatabases::kEvery},
+     .databases = NamedDatabases::kEvery,
+     .across = {.forwarding = Forwarding::kFlush, .merging = Merging::kAllSucceed, .owners_reply = true}},
 };
 
 }  // namespace

@@ -1,5 +1,6 @@
 // MIGRATE's words; the work is done by Migrator.
 #include <string>
+#include <utility>
 
 #include "server/cluster/cluster_shell.h"
 #include "server/commands/data.h"
@@ -49,8 +50,15 @@ bool ReadRequest(CommandContext& ctx, Migrator::Request& request) {
   if (request.timeout_ms <= 0) request.timeout_ms = 1000;
   request.host = ctx.argv[1];
   request.db = ctx.session.db;
+  const bool moves_as_redis_cli = request.db == 0 && request.target_db == 0 && !request.copy;
+  if (ctx.services.cluster != nullptr && moves_as_redis_cli && first_key < end_of_keys) {
+    const uint16_t slot = ctx.keyspace.Prepare(ctx.argv[first_key]).slot();
+    request.target_db = request.db = ctx.services.cluster->databases().DatabaseToMigrate(ctx.session, slot);
+  }
+  const int selected = std::exchange(ctx.session.db, request.db);
   for (size_t i = first_key; i < end_of_keys; ++i)
     if (ctx.Find(ctx.argv[i])) request.keys.emplace_back(ctx.argv[i]);
+  ctx.session.db = selected;
   return true;
 }
 
@@ -137,7 +145,8 @@ constexpr CommandRow kMigrateTable[] = {
      .summary = "Moves keys to another server.",
      .args = kMigrateArgs,
      .tips = kNondeterministic,
-     .history = kMigrateHistory},
+     .history = kMigrateHistory,
+     .across = {.forwarding = Forwarding::kSlotBySlot}},
 };
 
 }  // namespace

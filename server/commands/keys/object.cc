@@ -1,5 +1,5 @@
 // Looking into how values are kept: OBJECT, and MEMORY for the server's memory as a whole.
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <limits>
@@ -361,7 +361,8 @@ constexpr CommandRow kMemoryRows[] = {
      .since = "4.0.0",
      .complexity = "Grows with the memory in use.",
      .summary = "Asks the allocator to give unused memory back to the system.",
-     .tips = kMemoryPurgeTips},
+     .tips = kMemoryPurgeTips,
+     .across = {.forwarding = Forwarding::kAllNodes, .merging = Merging::kAllSucceed}},
     {.name = "stats",
      .arity = 2,
      .handler = MemoryStats,
@@ -396,7 +397,8 @@ constexpr CommandRow kObjectTable[] = {
      .since = "4.0.0",
      .complexity = "Depends on the subcommand.",
      .summary = "Commands that report memory usage.",
-     .subcommands = kMemoryRows},
+     .subcommands = kMemoryRows,
+     .across = {.forwarding = Forwarding::kEntryNode}},
 };
 
 }  // namespace

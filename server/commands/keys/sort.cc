@@ -53,10 +53,8 @@ bool MayReadEveryKey(CommandContext& ctx) {
   return ctx.services.users.MayReadEveryKey(*ctx.session.user, ctx.row, ctx.argv);
 }
 
-// A node of a cluster has only some of them. proxy-port can copy them, but not for a script.
-bool HasEveryKey(CommandContext& ctx) {
-  return !ctx.services.keyspace.cluster() || (ctx.trial != nullptr && !ctx.services.scripts.running().active());
-}
+// A node of a cluster has only some of them. proxy-port can copy them.
+bool HasEveryKey(CommandContext& ctx) { return !ctx.services.keyspace.cluster() || ctx.trial != nullptr; }
 
 bool ReadRequest(CommandContext& ctx, MayStore may_store, Request& request) {
   protocol::ArgReader args(ctx.argv, 2);
@@ -370,7 +368,8 @@ constexpr CommandRow kSortTable[] = {
      .since = "1.0.0",
      .complexity = kSortComplexity,
      .summary = "Returns the elements of a list, set or sorted set in order, or stores them as a list.",
-     .args = kSortArgs},
+     .args = kSortArgs,
+     .across = {.needs = Needs::kSortPatterns}},
     {.name = "sort_ro",
      .arity = -2,
      .flags = kReadOnly | kMovableKeys | kShowsAnyKey,
@@ -381,7 +380,8 @@ constexpr CommandRow kSortTable[] = {
      .since = "7.0.0",
      .complexity = kSortComplexity,
      .summary = "Returns the elements of a list, set or sorted set in order.",
-     .args = kSortRoArgs},
+     .args = kSortRoArgs,
+     .across = {.needs = Needs::kSortPatterns}},
 };
 
 }  // namespace

@@ -1,5 +1,5 @@
 // DUMP and RESTORE: values in the portable form of RDB files. MIGRATE has a file of its own.
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <limits>

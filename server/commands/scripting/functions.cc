@@ -1,5 +1,5 @@
 // FUNCTION, FCALL. Libraries are part of the dataset; scripting/function_libraries.h compiles them.
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <bit>
 #include <optional>
@@ -8,6 +8,8 @@
 
 #include "persistence/rdb/dump.h"
 #include "protocol/glob.h"
+#include "server/cluster/cluster_shell.h"
+#include "server/cluster/settings/settings_shell.h"
 #include "server/commands/help.h"
 #include "server/commands/scripting/script_specs.h"
 #include "server/commands/specs.h"
@@ -19,6 +21,14 @@
 
 namespace tessera {
 namespace {
+
+// The dataset has a shared library with a plain first line, which every replica can read.
+std::string_view CodeAsLoaded(const CommandContext& ctx, std::string_view name, std::string_view stored) {
+  if (!ctx.session.sees_one_server()) return stored;
+  const std::string* body = shared::BodyOf(ctx.services.cluster->settings().state().entries, shared::kFunction, name);
+  const bool is_same = body != nullptr && !body->empty() && FunctionLibraries::WithPlainName(*body) == stored;
+  return is_same ? *body : stored;
+}
 
 using Libraries = std::vector<std::string>;
 
@@ -92,7 +102,7 @@ void List(CommandContext& ctx) {
     ReplyWithFunctions(ctx, library);
     if (!with_code) continue;
     ctx.reply.Bulk("library_code");
-    ctx.reply.Bulk(*library.code);
+    ctx.reply.Bulk(CodeAsLoaded(ctx, name, *library.code));
   }
   ctx.reply.EndArray(at, count);
 }
@@ -253,7 +263,7 @@ constexpr CommandRow Writer(std::string_view name, int arity, uint64_t flags, Co
 }
 
 constexpr CommandRow kSubcommands[] = {
-    Writer("delete", 3, 0, Delete, kDeleteArgs, "Deletes a library."),
+    With({.forwarding = Forwarding::kSharedSetting}, Writer("delete", 3, 0, Delete, kDeleteArgs, "Deletes a library.")),
     {.name = "dump",
      .arity = 2,
      .flags = kNoScript,
@@ -262,8 +272,10 @@ constexpr CommandRow kSubcommands[] = {
      .group = Group::kScripting,
      .since = "7.0.0",
      .complexity = "O(1)",
-     .summary = "Serialises all libraries for FUNCTION RESTORE."},
-    Writer("flush", -2, 0, Flush, kFlushArgs, "Deletes all libraries."),
+     .summary = "Serialises all libraries for FUNCTION RESTORE.",
+     .across = {.forwarding = Forwarding::kReadsSettings}},
+    With({.forwarding = Forwarding::kSharedSetting},
+         Writer("flush", -2, 0, Flush, kFlushArgs, "Deletes all libraries.")),
     ScriptHelpCommand("7.0.0"),
     ScriptKillCommand<RunningScript::Purpose::kFunctions>("7.0.0",
                                                           "Stops the running function, unless it has written."),
@@ -277,9 +289,12 @@ constexpr CommandRow kSubcommands[] = {
      .complexity = "O(1)",
      .summary = "Lists the libraries.",
      .args = kListArgs,
-     .tips = kUnordered},
-    Writer("load", -3, kDenyOom, Load, kLoadArgs, "Compiles and stores a library."),
-    Writer("restore", -3, kDenyOom, Restore, kRestoreArgs, "Loads libraries from the output of FUNCTION DUMP."),
+     .tips = kUnordered,
+     .across = {.forwarding = Forwarding::kReadsSettings}},
+    With({.forwarding = Forwarding::kSharedLibrary},
+         Writer("load", -3, kDenyOom, Load, kLoadArgs, "Compiles and stores a library.")),
+    With({.forwarding = Forwarding::kSharedSetting},
+         Writer("restore", -3, kDenyOom, Restore, kRestoreArgs, "Loads libraries from the output of FUNCTION DUMP.")),
     {.name = "stats",
      .arity = 2,
      .flags = kNoScript | kAllowBusy,
@@ -289,7 +304,8 @@ constexpr CommandRow kSubcommands[] = {
      .since = "7.0.0",
      .complexity = "O(1)",
      .summary = "Reports the running function and the number of functions.",
-     .tips = kStatsTips},
+     .tips = kStatsTips,
+     .across = {.forwarding = Forwarding::kAllShards, .merging = Merging::kLongest}},
 };
 
 constexpr ArgSpec kFunctionArgs[] = {{.name = "function"}, kScriptArgs[0], kScriptArgs[1], kScriptArgs[2]};
@@ -302,9 +318,11 @@ constexpr CommandRow kFunctionsTable[] = {
      .complexity = "Depends on the subcommand.",
      .summary = "Commands for function libraries.",
      .subcommands = kSubcommands},
-    ScriptCommand("fcall", "7.0.0", Call, FlagsOfCall, ScriptAccess::kAny, kFunctionArgs, "Calls a function."),
-    ScriptCommand("fcall_ro", "7.0.0", CallReadOnly, FlagsOfCall, ScriptAccess::kReadOnly, kFunctionArgs,
-                  "Calls a read-only function."),
+    With({.forwarding = Forwarding::kFunction},
+         ScriptCommand("fcall", "7.0.0", Call, FlagsOfCall, ScriptAccess::kAny, kFunctionArgs, "Calls a function.")),
+    With({.forwarding = Forwarding::kFunction},
+         ScriptCommand("fcall_ro", "7.0.0", CallReadOnly, FlagsOfCall, ScriptAccess::kReadOnly, kFunctionArgs,
+                       "Calls a read-only function.")),
 };
 
 }  // namespace

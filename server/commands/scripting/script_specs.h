@@ -74,7 +74,8 @@ constexpr CommandRow ScriptKillCommand(std::string_view since, std::string_view 
           .since = since,
           .complexity = "O(1)",
           .summary = summary,
-          .tips = kKillTips};
+          .tips = kKillTips,
+          .across = {.forwarding = Forwarding::kAllNodes, .merging = Merging::kSumOrAnySuccess}};
 }
 
 }  // namespace tessera

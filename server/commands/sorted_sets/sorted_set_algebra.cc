@@ -1,6 +1,6 @@
 // What several sorted sets have in common, together, or apart: ZINTER, ZUNION, ZDIFF, their STORE forms, ZINTERCARD.
 // Plain sets take part with a score of 1 for each member.
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <array>

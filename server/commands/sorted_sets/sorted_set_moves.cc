@@ -250,7 +250,8 @@ constexpr CommandRow kSortedSetMovesTable[] = {
      .since = "8.12.0",
      .complexity = kComplexity,
      .summary = "Moves the lowest or highest members, or those in a range of scores, to another sorted set.",
-     .args = kMoveArgs},
+     .args = kMoveArgs,
+     .across = {.needs = Needs::kMovedMembers}},
     {.name = "bzmove",
      .arity = -5,
      .flags = kWrite | kDenyOom | kBlocking,
@@ -261,7 +262,8 @@ constexpr CommandRow kSortedSetMovesTable[] = {
      .since = "8.12.0",
      .complexity = kComplexity,
      .summary = "Like ZMOVE with MIN or MAX, but waits for a member if there is none.",
-     .args = kBlockingMoveArgs},
+     .args = kBlockingMoveArgs,
+     .across = {.needs = Needs::kMovedMembers}},
     {.name = "zmovemember",
      .arity = -6,
      .flags = kWrite | kDenyOom,
@@ -272,7 +274,8 @@ constexpr CommandRow kSortedSetMovesTable[] = {
      .since = "8.12.0",
      .complexity = kComplexity,
      .summary = "Moves the given members to another sorted set.",
-     .args = kMoveMemberArgs},
+     .args = kMoveMemberArgs,
+     .across = {.needs = Needs::kMovedMember}},
 };
 
 }  // namespace

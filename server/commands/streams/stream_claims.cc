@@ -1,5 +1,5 @@
 // What is pending with one consumer goes to another (XCLAIM, XAUTOCLAIM), or back to the group (XNACK).
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <vector>
 

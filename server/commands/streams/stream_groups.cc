@@ -1,5 +1,5 @@
 // Consumer groups: making and changing them (XGROUP), acknowledging (XACK), looking at what is pending (XPENDING).
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "server/commands/help.h"
 #include "server/commands/specs.h"

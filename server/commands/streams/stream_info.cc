@@ -1,5 +1,5 @@
 // XINFO: what a stream, its groups and their consumers look like.
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "server/commands/help.h"
 #include "server/commands/specs.h"

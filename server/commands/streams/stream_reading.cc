@@ -1,6 +1,6 @@
 // XREAD and XREADGROUP: what is new in several streams, for a client of its own or for a member of a group, waiting for
 // it if there is nothing.
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <limits>
@@ -485,7 +485,8 @@ constexpr CommandRow kStreamReadingTable[] = {
      .since = "5.0.0",
      .complexity = "O(N) for N entries returned; an XADD that serves M waiting clients pays O(M).",
      .summary = "Reads the entries after given IDs from one or more streams, and optionally waits for them.",
-     .args = kXReadArgs},
+     .args = kXReadArgs,
+     .across = {.needs = Needs::kStreamGroups, .owners_reply = true}},
     {.name = "xreadgroup",
      .arity = -7,
      .flags = kWrite | kBlocking | kMovableKeys,
@@ -497,7 +498,8 @@ constexpr CommandRow kStreamReadingTable[] = {
      .since = "5.0.0",
      .complexity = "O(N) for N entries returned; an XADD that serves M waiting clients pays O(M).",
      .summary = "Reads as a consumer of a group: either new entries, or the consumer's pending ones.",
-     .args = kXReadGroupArgs},
+     .args = kXReadGroupArgs,
+     .across = {.needs = Needs::kStreamGroups, .owners_reply = true}},
 };
 
 }  // namespace

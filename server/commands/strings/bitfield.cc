@@ -176,6 +176,8 @@ void ReadAndWriteAll(CommandContext& ctx, const std::vector<Operation>& operatio
   const bool writes = std::any_of(operations.begin(), operations.end(),
                                   [&](const Operation& operation) { return Evaluate(old, operation).fresh; });
   const auto kind = writes ? store::ChangeKind::kModified : store::ChangeKind::kInternal;
+  constexpr size_t kBytesPerFieldMax = 9;
+  for (const Operation& operation : operations) ctx.db().AnnounceWrite(key, operation.offset / 8, kBytesPerFieldMax);
   const auto bytes = ctx.db().ResizeString(key, length, GrowthRoom::kAhead, kind);
   if (!bytes) return ctx.reply.Error(kOutOfMemory);
   size_t changes = 0;

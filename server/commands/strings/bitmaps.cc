@@ -1,5 +1,5 @@
 // Strings as rows of bits: SETBIT, GETBIT, BITCOUNT, BITPOS, BITRANGEINTARRAY, BITOP.
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <cstring>
@@ -42,6 +42,7 @@ void SetBit(CommandContext& ctx) {
     LeaveRaw(ctx, key, entry);
     return ctx.reply.Integer(old_bit);
   }
+  ctx.db().AnnounceWrite(key, offset / 8, 1);
   const auto bytes = ctx.db().ResizeString(key, std::max<size_t>(old.size(), offset / 8 + 1));
   if (!bytes) return ctx.reply.Error(kOutOfMemory);
   char& byte = (*bytes)[offset / 8];

@@ -1,6 +1,6 @@
 // Counting distinct elements approximately: PFADD, PFCOUNT, PFMERGE, and looking inside. The values are strings; their
 // format is in store/hyperloglog.h.
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <cstring>
 
@@ -244,7 +244,8 @@ constexpr CommandRow kHyperloglogTable[] = {
      .since = "2.8.9",
      .complexity = "O(1) for one key, cheap while nothing new was added; O(N) with a large constant for N keys.",
      .summary = "Estimates the number of distinct elements in the union of HyperLogLogs.",
-     .args = kSomeKeys},
+     .args = kSomeKeys,
+     .across = {.repetition = Repetition::kForEachKey}},
     {.name = "pfmerge",
      .arity = -2,
      .flags = kWrite | kDenyOom,
@@ -275,7 +276,8 @@ constexpr CommandRow kHyperloglogTable[] = {
      .group = Group::kHyperLogLog,
      .since = "2.8.9",
      .complexity = "O(1)",
-     .summary = "Runs a self-test of the HyperLogLog code."},
+     .summary = "Runs a self-test of the HyperLogLog code.",
+     .across = {.forwarding = Forwarding::kEntryNode}},
 };
 
 }  // namespace

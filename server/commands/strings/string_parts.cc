@@ -26,6 +26,7 @@ void Append(CommandContext& ctx) {
     const size_t old_length = entry.string_length();
     if (!CheckStringLength(ctx, old_length, tail.size())) return;
     length += old_length;
+    ctx.db().AnnounceWrite(key, old_length, tail.size());
     const auto bytes = ctx.db().ResizeString(key, length);
     if (!bytes) return ctx.reply.Error(kOutOfMemory);
     if (!tail.empty()) std::memcpy(bytes->data() + old_length, tail.data(), tail.size());
@@ -52,6 +53,7 @@ void SetRange(CommandContext& ctx) {
   const auto start = static_cast<size_t>(offset);
   if (!CheckStringLength(ctx, start, patch.size())) return;
   const size_t length = std::max(old_length, start + patch.size());
+  ctx.db().AnnounceWrite(key, start, patch.size());
   const auto bytes = ctx.db().ResizeString(key, length);
   if (!bytes) return ctx.reply.Error(kOutOfMemory);
   std::memcpy(bytes->data() + start, patch.data(), patch.size());

@@ -417,7 +417,8 @@ constexpr CommandRow kStringsTable[] = {
      .complexity = "O(N) for N keys.",
      .summary = "Reads the string values of several keys atomically.",
      .args = kSomeKeys,
-     .tips = kMgetTips},
+     .tips = kMgetTips,
+     .across = {.splitting = {.step = 1}}},
     {.name = "mset",
      .arity = -3,
      .flags = kWrite | kDenyOom,
@@ -429,7 +430,12 @@ constexpr CommandRow kStringsTable[] = {
      .complexity = "O(N) for N keys.",
      .summary = "Sets several keys atomically.",
      .args = kMsetArgs,
-     .tips = kMsetTips},
+     .tips = kMsetTips,
+     .across = {.merging = Merging::kAllSucceed,
+                .splitting = {.step = 2},
+                .needs = Needs::kType,
+                .owners_reply = true,
+                .repetition = Repetition::kSetForEachKey}},
     {.name = "msetnx",
      .arity = -3,
      .flags = kWrite | kDenyOom,
@@ -440,7 +446,8 @@ constexpr CommandRow kStringsTable[] = {
      .since = "1.0.1",
      .complexity = "O(N) for N keys.",
      .summary = "Sets several keys, or does nothing if any of them exists.",
-     .args = kMsetArgs},
+     .args = kMsetArgs,
+     .across = {.needs = Needs::kType, .repetition = Repetition::kSetForEachKey}},
 };
 
 }  // namespace

@@ -1,6 +1,6 @@
 #include "server/commands/strings/value_condition.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "server/store/hash.h"
 

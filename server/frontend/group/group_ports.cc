@@ -1,6 +1,6 @@
 #include "server/frontend/group/group_ports.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <utility>
 #include <vector>
@@ -15,7 +15,6 @@
 namespace tessera {
 namespace {
 
-constexpr char kTlsHandshakeRecord = 0x16;
 // As long as a handshake on tls-port may take.
 constexpr int64_t kTlsStartTimeoutMs = 10'000;
 

@@ -1,10 +1,11 @@
 #include "server/frontend/group/relay.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <utility>
 
 #include "protocol/number.h"
+#include "server/config/wait_limit.h"
 #include "server/net/socket_address.h"
 
 namespace tessera {
@@ -34,7 +35,7 @@ std::string RelayHeader::Encode() const {
   return fmt::format("{}{} {}\r\n", for_replica ? kReplicaRelayMark : kRelayMark, ip, port);
 }
 
-Relay::Relay(EventLoop& loop, PeerClient& peers, const PeerAddress& primary, int64_t connect_timeout_ms,
+Relay::Relay(EventLoop& loop, PeerClient& peers, const PeerAddress& primary, int64_t node_timeout_ms,
              const RelayHeader& header, Events events)
     : loop_(loop), events_(std::move(events)) {
   PeerConnection::Events from_primary;
@@ -45,7 +46,9 @@ Relay::Relay(EventLoop& loop, PeerClient& peers, const PeerAddress& primary, int
   };
   from_primary.closed = [this](const std::string&) { OnPrimaryClosed(); };
   from_primary.drained = [this] { client_->PauseReading(false); };
-  primary_ = peers.Connect(primary, {.timeout_ms = connect_timeout_ms}, std::move(from_primary));
+  // The bus does not notice if only this connection is cut.
+  primary_ = peers.Connect(primary, {.timeout_ms = node_timeout_ms, .silence_ms_max = WaitLimitMs(node_timeout_ms)},
+                           std::move(from_primary));
   primary_->Send(header.Encode());
 }
 

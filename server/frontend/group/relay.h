@@ -39,7 +39,7 @@ class Relay {
     // Called once. The owner destroys the relay, and may do so in the call.
     std::function<void()> ended;
   };
-  Relay(EventLoop& loop, PeerClient& peers, const PeerAddress& primary, int64_t connect_timeout_ms,
+  Relay(EventLoop& loop, PeerClient& peers, const PeerAddress& primary, int64_t node_timeout_ms,
         const RelayHeader& header, Events events);
   ~Relay();
   Relay(const Relay&) = delete;

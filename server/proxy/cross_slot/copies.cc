@@ -3,15 +3,16 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cassert>
 #include <utility>
 
 #include "cluster/base/slot.h"
-#include "protocol/ascii.h"
 #include "server/config/config.h"
 #include "server/execution/blocked_keys.h"
 #include "server/execution/dispatcher.h"
 #include "server/proxy/cross_slot/cross_slot.h"
 #include "server/proxy/cross_slot/patterns.h"
+#include "server/rows/one_slot_commands.h"
 #include "server/store/list_object.h"
 
 namespace tessera::proxy::cross_slot {
@@ -19,9 +20,6 @@ namespace {
 
 using transactions::AppendItem;
 using transactions::Item;
-
-// The commands start again for each of these.
-constexpr size_t kUndeclaredKeysMax = 100, kPreviewsMax = 1000;
 
 // Nothing if its keys are in several slots.
 std::optional<int> OnlySlotOf(const CommandTable& commands, Argv command) {
@@ -37,43 +35,63 @@ std::optional<int> OnlySlotOf(const CommandTable& commands, Argv command) {
   return slot;
 }
 
-// These depend on the client's session, or on whether a script runs.
-bool MayRunAtOwner(const CommandRow& row) {
-  return !row.has(kEndsTransaction) && !row.name.starts_with("sort") &&
-         !(row.group == Group::kHash && row.name == "set");
-}
-
 }  // namespace
 
-Copies::Result Copies::Run(Plan& plan, const Session& client, int64_t now_ms, int64_t time_us) {
-  transactions::DetachedSession detached(client);
-  const Scope scope(*this, detached.session, now_ms);
+void Copies::Begin(Plan& plan, Shards& shards, const Session& client, std::string id, int64_t time_us) {
+  assert(!shards.all().empty());
   plan_ = &plan;
+  shards_ = &shards;
+  detached_.emplace(client);
+  client_tracks_ = client.tracking != nullptr;
+  id_ = std::move(id);
   time_us_ = time_us;
-  effect_bytes_ = 0;
-  for (auto& [key, copy] : plan.copies) {
-    copy.stays() ? void(changes_[cluster::SlotOf(key.name)]) : LoadCopy(protocol::RawText(copy.reply));
-    if (!plan.may_start_again) std::string().swap(copy.reply);
-  }
+  effect_bytes_ = loaded_bytes_ = 0;
+  keyspace_.SetNow(std::ranges::min_element(shards.all(), {}, &Shard::now_ms)->now_ms);
   keyspace_.SeedRandom(static_cast<uint64_t>(time_us));
-  RunCommands(detached.session);
+  fiber_.Assign([this] { RunCommands(); });
+}
+
+std::optional<Copies::Result> Copies::Continue(Error failure) {
+  assert(!services_.unit.under_way());
+  if (failure) result_.error = std::move(failure);
+  clocks_differ_ = std::ranges::any_of(shards_->all(),
+                                       [this](const Shard& shard) { return shard.now_ms != shards_->all()[0].now_ms; });
+  {
+    const Scope scope(*this, detached_->session);
+    fiber_.Resume();
+  }
+  if (!fiber_.has_returned()) return std::nullopt;
+  Clear();
   changes_.clear();
+  replaceable_.clear();
+  first_keys_.clear();
+  flushed_.clear();
+  detached_.reset();
   return std::exchange(result_, {});
 }
 
-void Copies::RunCommands(Session& session) {
+void Copies::Fail(std::string_view error) {
+  if (!result_.error) result_.error = std::string(error);
+}
+
+void Copies::RunCommands() {
+  for (auto& [key, copy] : plan_->copies)
+    Receive(key, copy, std::exchange(copy.reply, {}), copy.excerpt.whole ? Copy::State::kWhole : Copy::State::kExcerpt);
+  Session& session = detached_->session;
   size_t reply_bytes = 0;
   for (Command& command : plan_->commands) {
     command.reply.clear();
     command.effects.clear();
+    if (!command.pieces.empty()) replaceable_.clear();  // the owners run it, and it may read these keys
     if (!command.on_copies || MustStop() || !result_.conditions_hold) continue;
     command_ = &command;
-    if (command.is_script()) seed_ = static_cast<uint32_t>(keyspace_.RandomBelow(UINT32_MAX));
     session.db = command.db;
     session.last_command = command.row;
     const bool is_exec = session.transaction.open = command.row->has(kEndsTransaction);
     Call(session, session.reply, *command.row, command.argv);
-    if (!command.pieces.empty()) command.effects.clear();
+    if (command.guesses != nullptr && !MustStop()) command.guesses->Learn(undeclared_keys_);
+    undeclared_keys_.clear();
+    if (!command.pieces.empty()) replaceable_.clear();
     reply_bytes += session.out.size();
     if (session.link->OutputFull() || reply_bytes > BufferLimit(services_.config.proto_max_bulk_len))
       result_.error = "ERR The reply is too large";
@@ -83,128 +101,93 @@ void Copies::RunCommands(Session& session) {
   }
 }
 
-void Copies::LoadCopy(std::string_view items) {
-  if (!Load(items)) result_.error = "ERR This node cannot read a value of another shard";
-}
-
-void Copies::NeedWhole(const Key& key, bool may_stay) {
-  Copy& copy = plan_->copies[key];
-  if (copy.excerpt.whole && (may_stay || !copy.stays())) return;
-  copy = {{.whole = true, .small_bytes = may_stay ? plan_->small_bytes : UINT64_MAX}};
-  result_.is_incomplete = true;
-  if (may_stay && ++plan_->undeclared_keys > kUndeclaredKeysMax)
-    result_.error =
-        fmt::format("ERR A script with keys of several slots can use at most {} undeclared keys. Pass them in KEYS",
-                    kUndeclaredKeysMax);
-}
-
-void Copies::OnOtherKey(int db, std::string_view key) {
-  constexpr size_t kBytesPerCopy = 256;
-  if (is_repeating() || result_.error) return;
-  if (command_->uses_any_slot || std::ranges::binary_search(command_->slots, cluster::SlotOf(key))) {
-    const size_t copies = plan_->copies.size();
-    NeedWhole({db, std::string(key)}, /*may_stay=*/false);
-    if (plan_->copies.size() != copies) plan_->other_key_bytes += kBytesPerCopy + key.size();
-  }
-  if (std::cmp_greater(plan_->other_key_bytes, services_.config.proxy_max_transfer))
-    result_.error = std::string(transactions::kTooLarge);
-}
-
-std::string Copies::Refusal(int db, const CommandRow& row, Argv argv) {
-  if (transactions::UsesAllKeys(row)) return "ERR Script attempted to access the keys of all shards";
+Error Copies::RefusalInScript(const CommandRow& row) const {
+  const bool is_emulated = row.is_forwarded_as(Forwarding::kAllKeys) || row.is_forwarded_as(Forwarding::kScan) ||
+                           row.is_forwarded_as(Forwarding::kFlush);
   const bool needs_node = row.keys.empty() && (row.has(kWrite | kAdmin | kShowsAnyKey) || row.group == Group::kModule);
   const bool needs_index = row.name.starts_with("ft.") && !row.name.starts_with("ft.sug");
-  if (needs_node || needs_index || !IsSupported(row))
-    return fmt::format("ERR '{}' is not allowed in a script with keys of several slots",
-                       services_.commands.FullName(row));
-  std::string refusal;
-  ForEachKey(row, argv, db, keyspace_.database_count(), [&](int key_db, size_t index) {
-    if (!std::ranges::binary_search(command_->slots, cluster::SlotOf(argv[index])))
-      refusal = UndeclaredKeyError(argv[index]);
-    else if (!row.has(kPubsub) && !result_.error)
-      NeedWhole({key_db, std::string(argv[index])}, /*may_stay=*/true);
-  });
-  return refusal;
+  if (is_emulated || (!needs_node && !needs_index && !row.uses_all_keys() && IsSupported(row))) return {};
+  return fmt::format("ERR '{}' is not allowed in a script with keys of several shards. The script has changed nothing",
+                     services_.commands.FullName(row));
 }
 
 void Copies::Call(Session& session, protocol::ReplyWriter& reply, const CommandRow& row, Argv argv) {
-  CommandContext ctx = ContextOf(session, reply, row, argv);
-  std::set<Key> keys;
-  if (!changes_.empty() && row.group != Group::kScripting && !row.has(kPubsub))
-    ForEachKey(row, argv, session.db, keyspace_.database_count(), [&](int db, size_t index) {
-      keys.insert({db, std::string(argv[index])});
-    });
-  if (keys.size() == 1 && Stays(*keys.begin()) && !MustStop() && MayRunAtOwner(row))
-    return RunAtOwner(ctx, *keys.begin());
-  std::erase_if(keys, [this](const Key& key) { return !Stays(key); });
-  for (const Key& key : keys) LoadExcerpt(ctx, key);
+  if (command_->is_script() && !row.is_script())
+    if (const Error refusal = RefusalInScript(row)) Fail(refusal.text());
   if (MustStop()) return reply.Null();
-  Execute(ctx);
-  if (command_->pieces.empty() || !changes_.empty()) AddEffects(ctx);
-  for (const Key& key : keys) keyspace_.db(key.db).Erase(key.name);
+  CommandContext ctx = ContextOf(session, reply, row, argv);
+  if (row.uses_all_keys()) {
+    RunOnAllKeys(ctx);
+  } else {
+    RunOnKeys(ctx);
+  }
   outcome_ = {};
 }
 
-bool Copies::Stays(const Key& key) const {
-  const auto copy = plan_->copies.find(key);
-  return copy != plan_->copies.end() && copy->second.stays();
-}
-
-std::optional<std::string_view> Copies::Ask(const Key& key, std::string_view question) {
-  const int slot = cluster::SlotOf(key.name);
-  const auto [preview, is_new] = plan_->previews.try_emplace({slot, std::string(changes_[slot]).append(question)});
-  if (const std::string_view result = protocol::RawText(preview->second); !result.empty()) return result;
-  result_.is_incomplete = true;
-  Copy& copy = plan_->copies.at(key);
-  const int64_t bytes = protocol::RawInteger(copy.reply);
-  const bool is_cheaper_to_copy =
-      bytes <= services_.config.proxy_max_transfer && std::cmp_greater(copy.previews++ * plan_->small_bytes, bytes);
-  if (!is_new || is_cheaper_to_copy || plan_->previews.size() > kPreviewsMax) {
-    plan_->previews.erase(preview);
-    NeedWhole(key, /*may_stay=*/false);
-  }
-  return std::nullopt;
-}
-
-void Copies::RunAtOwner(CommandContext& ctx, const Key& key) {
-  std::string question;
-  AppendItem(question, Item::kSettings, 0, {"0", ctx.reply.version() == 3 ? "3" : "2"});
-  AppendItem(question, Item::kRun, ctx.session.db, ctx.argv);
-  const std::optional<std::string_view> result = Ask(key, question);
-  const size_t length = result ? protocol::ReplyScanner().Scan(*result) : 0;
-  if (!result || length == protocol::ReplyScanner::kIncomplete || length == protocol::ReplyScanner::kInvalid) {
-    if (result) NeedWhole(key, /*may_stay=*/false);
-    return ctx.reply.Null();
-  }
+std::string Copies::ReadCopies(const CommandContext& ctx, Argv argv) {
   protocol::OutputBuffer bytes;
-  protocol::ReplyWriter writer(&bytes, ctx.reply.version());
-  bytes.Append(result->substr(0, length));
-  ctx.reply.Splice(writer);
-  if (length == result->size()) return;
-  EffectsFor(key.name) = result->substr(length);
-  CountEffects(command_->effects.size() - 1);
+  protocol::ReplyWriter writer(&bytes);
+  CommandContext reading = ContextOf(ctx.session, writer, *services_.commands.FindInLog(argv).row, argv);
+  reading.row.handler(reading);
+  return bytes.TakeAll();
 }
 
-void Copies::LoadExcerpt(const CommandContext& ctx, const Key& key) {
-  const Need need = NeedOf(ctx.row, ctx.argv);
-  const bool has_excerpt = need.extend != nullptr && ctx.row.group != Group::kStream;  // that has no entries
-  const std::set<size_t> destinations = MayRunAtOwner(ctx.row) ? DestinationsOf(ctx.row, ctx.argv) : std::set<size_t>();
-  Excerpt excerpt;
+void Copies::RunOnKeys(CommandContext& ctx) {
+  const CommandRow& row = ctx.row;
+  const bool values_may_stay = plan_->small_bytes != UINT64_MAX;
+  std::set<Key> keys;
+  if ((values_may_stay || command_->is_script()) && !row.is_script())
+    ForEachKey(row, ctx.argv, ctx.session.db, keyspace_.database_count(),
+               [&](int db, size_t index) { keys.insert({db, std::string(ctx.argv[index])}); });
+  // A shard channel is no key, but its message is an effect for the owner of its slot.
+  if (command_->is_script()) Fetch(keys, OnlyNeedsExistence(row) && row.has(kWrite) ? Use::kDeletion : Use::kAny);
+  if (row.has(kPubsub)) keys.clear();
+  for (const Key& key : keys)
+    if (Stays(key) && plan_->copies.at(key).previews_left-- <= 0) FetchWholeValue(key);
+  if (keys.size() == 1 && Stays(*keys.begin()) && MayRunAtOwner(row)) return RunAtOwner(ctx, *keys.begin());
+  for (const Key& key : keys)
+    if (Stays(key)) LoadExcerpt(ctx, key);
+  std::erase_if(keys, [this](const Key& key) { return !Stays(key); });
+  if (PatternsOf(row, ctx.argv)) FetchKeysOfPatterns(ctx);
+  if (MustStop()) return ctx.reply.Null();
+  bool has_converted_times = false;
+  if (clocks_differ_ && row.group != Group::kScripting && !row.has(kPubsub)) {
+    has_converted_times = ExecuteByOwnersClocks(ctx);
+  } else {
+    Execute(ctx);
+  }
+  // Only commands on whole values pass an expiry time on. The others may have run on excerpts.
+  const bool as_values = has_converted_times && (row.group == Group::kString || row.group == Group::kGeneric);
+  if (command_->pieces.empty() || values_may_stay) AddEffects(ctx, as_values);
+  for (const Key& key : keys) keyspace_.db(key.db).Erase(key.name);
+}
+
+// A command for one shard runs at that shard's time. Any other runs at the earliest time, with the expiry times of its
+// keys converted to that clock and back. So a time to live stays the same when a value moves to another shard.
+bool Copies::ExecuteByOwnersClocks(CommandContext& ctx) {
+  std::map<Key, int64_t> times;
   ForEachKey(ctx.row, ctx.argv, ctx.session.db, keyspace_.database_count(), [&](int db, size_t index) {
-    if (db != key.db || ctx.argv[index] != key.name) return;
-    has_excerpt ? need.extend(ctx.argv, index, excerpt) : void(excerpt.whole |= !destinations.contains(index));
+    const Key key = {db, std::string(ctx.argv[index])};
+    times[key] = TimeOf(key);
   });
-  if (excerpt.whole) return NeedWhole(key, /*may_stay=*/false);
-  std::string question;
-  excerpt.AppendTo(question, key.db, key.name);
-  if (const std::optional<std::string_view> items = Ask(key, question)) LoadCopy(*items);
+  const int64_t earliest_ms = keyspace_.now_ms();
+  const auto is_as_first = [&times](const auto& entry) { return entry.second == times.begin()->second; };
+  if (!times.empty() && std::ranges::all_of(times, is_as_first) && !PatternsOf(ctx.row, ctx.argv))
+    ctx.now.unix_ms = times.begin()->second;
+  for (const auto& [key, own_ms] : times) ConvertExpiry(key, own_ms, ctx.now.unix_ms);
+  keyspace_.SetNow(ctx.now.unix_ms);
+  Execute(ctx);
+  bool has_converted = false;
+  for (const auto& [key, own_ms] : times) has_converted |= ConvertExpiry(key, ctx.now.unix_ms, own_ms);
+  keyspace_.SetNow(earliest_ms);
+  return has_converted;
 }
 
 std::string& Copies::EffectsFor(std::string_view key) {
   return command_->effects.emplace_back(cluster::SlotOf(key), "").second;
 }
 
-void Copies::AddEffects(CommandContext& ctx) {
+void Copies::AddEffects(CommandContext& ctx, bool as_values) {
   auto& effects = command_->effects;
   const size_t first = effects.size();
   for (const auto& [db, argv] : outcome_.propagated) {
@@ -212,13 +195,17 @@ void Copies::AddEffects(CommandContext& ctx) {
     if (const std::optional<int> slot = OnlySlotOf(services_.commands, command)) {
       AppendItem(effects.emplace_back(*slot, "").second, Item::kEffect, db, command);
     } else if (!AddMove(ctx, command)) {
-      effects.resize(first);
-      AddValues(ctx);
-      break;
+      as_values = true;
     }
   }
+  if (as_values) {
+    effects.resize(first);
+    AddValues(ctx);
+  } else if (!replaceable_.empty() && effects.size() != first) {
+    NoteReplaceable(ctx, first);
+  }
   // The excerpt of the destination does not show whether it has the members already. The first effect is the ZADD.
-  if (ctx.row.name.ends_with("zmove")) {
+  if (ctx.row.across.needs == Needs::kMovedMembers) {
     const std::initializer_list<std::string_view> words = {"z", "zadd", ctx.argv[2]};
     std::string zadd;
     AppendItem(zadd, Item::kEvent, ctx.session.db, words);
@@ -229,10 +216,22 @@ void Copies::AddEffects(CommandContext& ctx) {
   CountEffects(first);
 }
 
+void Copies::NoteReplaceable(const CommandContext& ctx, size_t first) {
+  std::vector<Key> keys;
+  ForEachKey(ctx.row, ctx.argv, ctx.session.db, keyspace_.database_count(),
+             [&](int db, size_t index) { keys.push_back({db, std::string(ctx.argv[index])}); });
+  const bool changes_only_its_key = keys.size() == 1 && ctx.row.has(kWrite) && ctx.row.group != Group::kModule;
+  if (!changes_only_its_key) return replaceable_.clear();
+  const auto known = replaceable_.find(keys[0]);
+  for (size_t i = first; known != replaceable_.end() && i < command_->effects.size(); ++i)
+    known->second.push_back({command_, i});
+}
+
 void Copies::CountEffects(size_t first) {
-  for (const auto& [slot, items] : std::span(command_->effects).subspan(first)) {
+  for (size_t i = first; i < command_->effects.size(); ++i) {
+    const auto& [slot, items] = command_->effects[i];
     effect_bytes_ += items.size();
-    if (const auto changes = changes_.find(slot); changes != changes_.end()) changes->second += items;
+    if (plan_->small_bytes != UINT64_MAX && slot >= 0) changes_[slot].push_back({command_, i});
   }
   if (std::cmp_greater(effect_bytes_, services_.config.proxy_max_transfer))
     result_.error = std::string(transactions::kTooLarge);
@@ -240,29 +239,20 @@ void Copies::CountEffects(size_t first) {
 
 // The copies are only excerpts, so a move becomes a removal and an insertion.
 bool Copies::AddMove(const CommandContext& ctx, const Words& command) {
-  const std::string_view name = services_.commands.FindInLog(command).row->name;
-  if (!IsAmong(name, "smove lmove rpoplpush")) return false;
-  const auto add = [&](std::initializer_list<std::string_view> effect) {
-    AppendItem(EffectsFor(effect.begin()[1]), Item::kEffect, ctx.session.db, effect);
-  };
-  const std::string_view from = command[1], to = command[2];
-  const store::EntryRef destination = keyspace_.db(ctx.session.db).Peek(to);
-  if (name == "smove") {
-    const std::string_view member = command[3];
-    const std::string expiry = transactions::ExpiryOfMember(destination, member);
-    add({"SREM", from, member});
-    add({"SADD", to, member});
-    expiry.empty() ? add({"SPERSIST", to, "MEMBERS", "1", member})
-                   : add({"SPEXPIREAT", to, expiry, "MEMBERS", "1", member});
+  const Repetition repetition = services_.commands.FindInLog(command).row->across.repetition;
+  if (repetition != Repetition::kSetMove && repetition != Repetition::kListMove) return false;
+  const auto add = [&](Argv effect) { AppendItem(EffectsFor(effect[1]), Item::kEffect, ctx.session.db, effect); };
+  const store::EntryRef destination = keyspace_.db(ctx.session.db).Peek(command[2]);
+  if (repetition == Repetition::kSetMove) {
+    const SetMove move(command);
+    move.Repeat(transactions::ExpiryOfMember(destination, move.member), add);
     return true;
   }
   using Side = store::List::Side;
-  const bool from_head = name == "lmove" && protocol::EqualsIgnoreCase(command[3], "LEFT");
-  const bool to_head = name != "lmove" || protocol::EqualsIgnoreCase(command[4], "LEFT");
+  const ListMove move(command);
   const auto& list = static_cast<const store::List&>(*destination.object());
   store::IntScratch scratch;
-  add({to_head ? "LPUSH" : "RPUSH", to, list.Last(to_head ? Side::kHead : Side::kTail).value().Text(scratch)});
-  add({from_head ? "LPOP" : "RPOP", from});
+  move.Repeat(list.Last(move.to_head ? Side::kHead : Side::kTail).value().Text(scratch), add);
   return true;
 }
 
@@ -270,6 +260,11 @@ void Copies::AddValues(CommandContext& ctx) {
   const int selected = ctx.session.db;
   for (const auto& [db, key] : std::exchange(outcome_.changed, {})) {
     ctx.session.db = db;
+    if (plan_->small_bytes != UINT64_MAX && !Stays({db, key})) {
+      const Effect value = {command_, command_->effects.size()};
+      for (const Effect& earlier : std::exchange(replaceable_[{db, key}], {value}))
+        effect_bytes_ -= std::exchange(earlier.items(), {}).size();
+    }
     if (!transactions::AppendCopy(ctx, key, {.whole = true}, static_cast<size_t>(ctx.config.proxy_max_transfer),
                                   EffectsFor(key)))
       result_.error = std::string(transactions::kTooLarge);

@@ -3,10 +3,16 @@
 //
 // A script or a transaction often uses only a few elements of a large value, so such a value stays at its owner. The
 // owner previews each command on it (server/cluster/transactions/preview.h), or sends the elements that a move needs.
-// A script cannot wait for that. The run ends instead, and starts again when the plan has the owner's reply. A value
-// travels after all when its previews have cost as much as a copy.
+// A value travels after all when its previews have cost as much as a copy. A value of this node is cloned at its first
+// use.
 //
-// Owned by Proxy; loop thread.
+// The commands run on a fiber, which pauses when they need a reply: a preview, or a key that they have not declared.
+//
+//   copies.cc          runs the commands, and collects their effects
+//   remote_values.cc   gets values and replies from the owners
+//   all_keys.cc        KEYS, SCAN, FLUSHDB and the like
+//
+// Owned by CopiesPool; loop thread.
 #pragma once
 
 #include <map>
@@ -14,11 +20,17 @@
 #include <string>
 #include <vector>
 
+#include "cluster/base/slot.h"
 #include "protocol/error.h"
 #include "server/cluster/transactions/trial_keyspace.h"
 #include "server/proxy/cross_slot/plan.h"
+#include "server/proxy/cross_slot/shards.h"
+#include "server/threads/fiber.h"
 
 namespace tessera::proxy::cross_slot {
+
+// The plan has changed, so that another attempt can succeed.
+inline constexpr std::string_view kPlanHasChanged = "TRYAGAIN The command needs more than it has asked for";
 
 // A blocking command has found nothing.
 struct Wait {
@@ -34,30 +46,76 @@ class Copies final : private transactions::TrialKeyspace, private Trial::Script 
   explicit Copies(Services& services) : TrialKeyspace(services) {}
 
   struct Result {
-    Error error = {};
-    bool is_incomplete = false;  // the plan has new copies or previews to fetch; the replies and effects are void
+    Error error = {};  // the replies and effects are void
     std::optional<Wait> wait = {};
-    bool conditions_hold = true;  // of EXEC; otherwise nothing else has run
+    bool conditions_hold = true;                        // of EXEC; otherwise nothing else has run
+    std::optional<bool> first_write_needs_memory = {};  // of a script
   };
-  // Sets the replies and effects of the commands. `client` may be destroyed during a slow script. Keys expire by
-  // `now_ms`. TIME and random choices follow from `time_us`.
-  Result Run(Plan& plan, const Session& client, int64_t now_ms, int64_t time_us);
+
+  bool has_stack() const { return fiber_.has_stack(); }
+  // The run sets the replies and effects of the plan's commands. Keys expire by the times of their shards, and TIME
+  // returns `time_us`. `client` may be destroyed at any moment afterwards.
+  void Begin(Plan& plan, Shards& shards, const Session& client, std::string id, int64_t time_us);
+  // Returns nothing if the questions need their replies first. With a `failure` instead of these, the run ends.
+  std::optional<Result> Continue(Error failure = {});
+  std::span<Question> questions() { return questions_; }
 
  private:
-  void RunCommands(Session& session);
-  void LoadCopy(std::string_view items);
-  void NeedWhole(const Key& key, bool may_stay);
+  void RunCommands();
+  Error RefusalInScript(const CommandRow& row) const;
+  void RunOnKeys(CommandContext& ctx);
+  void Fail(std::string_view error);
+  // The reply in RESP 2, of a command that changes nothing.
+  std::string ReadCopies(const CommandContext& ctx, Argv argv);
 
-  // ---- values that stay at their owners
+  // ---- remote_values.cc
+  // Pauses until they have their replies. Returns none if the run must stop.
+  std::vector<Question> Await(std::vector<Question> questions);
+  Question QuestionAbout(const Key& key);
+  void LoadCopy(std::string_view items);
+  void Receive(const Key& key, Copy& copy, std::string_view reply, Copy::State state);
+  enum class Use : uint8_t { kAny, kWholeValue, kDeletion };
+  // Afterwards the keys have copies, or are known to stay at their owners.
+  void Fetch(const std::set<Key>& keys, Use use);
+  void OnFirstUse(const Key& key, Copy& copy);
+  std::vector<std::string> GuessNextKeys(const Key& latest) const;
+  void FetchKeysOfPatterns(const CommandContext& ctx);
   bool Stays(const Key& key) const;
-  // Returns the owner's result. Without one, the run is incomplete.
-  std::optional<std::string_view> Ask(const Key& key, std::string_view question);
+  bool IsOfThisNode(const Key& key) { return shards_->Of(cluster::SlotOf(key.name)).node->is_local; }
+  // Returns the owner's result. Empty if the run must stop.
+  std::string Preview(const Key& key, std::string_view items);
+  void FetchWholeValue(const Key& key);
   void RunAtOwner(CommandContext& ctx, const Key& key);
   void LoadExcerpt(const CommandContext& ctx, const Key& key);
 
-  void AddEffects(CommandContext& ctx);
+  // ---- all_keys.cc
+  void RunOnAllKeys(CommandContext& ctx);
+  void Flush(CommandContext& ctx);
+  void Scan(CommandContext& ctx);
+  std::vector<std::string> ListKeys(const CommandContext& ctx, std::string_view pattern);
+  int64_t CountKeys(const CommandContext& ctx);
+  std::string RunOnShards(int slot, int db, Argv argv);
+  bool Exists(const Key& key);
+  // These take an array of names: from an owner, and from the copies.
+  void AddRemainingKeys(int db, std::string_view array, std::vector<std::string>& names);
+  void AddCreatedKeys(int db, std::string_view array, std::vector<std::string>& names) const;
+
+  // ---- shards whose clocks differ
+  int64_t TimeOf(const Key& key) { return shards_->Of(cluster::SlotOf(key.name)).now_ms; }
+  // Returns true if it has converted an expiry time between two clocks, so that the command cannot be repeated as it
+  // is.
+  bool ExecuteByOwnersClocks(CommandContext& ctx);
+
+  // ---- effects
+  struct Effect {
+    Command* command;
+    size_t index;
+    std::string& items() const { return command->effects[index].second; }
+  };
+  void AddEffects(CommandContext& ctx, bool as_values);
   bool AddMove(const CommandContext& ctx, const Words& command);
   void AddValues(CommandContext& ctx);
+  void NoteReplaceable(const CommandContext& ctx, size_t first);
   std::string& EffectsFor(std::string_view key);
   void CountEffects(size_t first);
 
@@ -66,20 +124,34 @@ class Copies final : private transactions::TrialKeyspace, private Trial::Script 
   Trial::Script* script() override { return this; }
 
   int64_t time_us() const override { return time_us_; }
-  uint32_t seed() const override { return seed_; }
-  std::string Refusal(int db, const CommandRow& row, Argv argv) override;
+  void OnWrite(bool needs_memory) override {
+    if (!result_.first_write_needs_memory) result_.first_write_needs_memory = needs_memory;
+  }
   void Call(Session& session, protocol::ReplyWriter& reply, const CommandRow& row, Argv argv) override;
-  bool MustStop() const override { return result_.is_incomplete || result_.error; }
+  bool MustStop() const override { return static_cast<bool>(result_.error); }
   void OnKilled() override { result_.error = "ERR Script killed by user with SCRIPT KILL..."; }
 
-  // ---- of the current Run
+  Fiber fiber_;
+
+  // ---- of the current run
+  std::optional<transactions::DetachedSession> detached_;
+  std::string id_;  // of the transaction
   Plan* plan_ = nullptr;
+  Shards* shards_ = nullptr;
+  bool clocks_differ_ = false, client_tracks_ = false;
   Command* command_ = nullptr;
   Result result_;
   int64_t time_us_ = 0;
-  uint32_t seed_ = 0;
-  size_t effect_bytes_ = 0;
-  std::map<int, std::string> changes_;  // the effects so far, for each slot that has a value that stays
+  size_t effect_bytes_ = 0, loaded_bytes_ = 0;
+  std::vector<Question> questions_;
+  std::map<int, std::vector<Effect>> changes_;  // by slot: the effects that the owner's overlay lacks
+  // The effects on a key since its last whole value, if no other command depends on them. The next whole value replaces
+  // them, so a temporary key travels only once.
+  std::map<Key, std::vector<Effect>> replaceable_;
+  std::map<int, const Key*> first_keys_;           // by slot
+  std::vector<std::string> undeclared_keys_;       // the first ones of the running script
+  std::set<int> flushed_;                          // databases whose keys are all among the copies
+  std::optional<std::set<Key>> keys_of_patterns_;  // while FetchKeysOfPatterns collects them
 };
 
 }  // namespace tessera::proxy::cross_slot

@@ -1,52 +1,71 @@
 // Runs a plan: one attempt after the other, each with the steps that its coordinator asks for.
+//
+//   kBetweenAttempts --> kStepping <--> kOnCopies
+//          ^                 |              |
+//          +-----------------+--------------+   a refusal that can pass
+//          +-- kBlocked <----+--------------+   a blocking command has found nothing
+//
+// kFinished can follow any of them.
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cassert>
 #include <numeric>
 #include <utility>
 
 #include "cluster/base/slot.h"
-#include "cluster/transactions/participant.h"
-#include "protocol/request_writer.h"
+#include "protocol/error_kind.h"
+#include "protocol/resp_parser.h"
 #include "server/clients/clients.h"
 #include "server/config/config.h"
 #include "server/config/options.h"
-#include "server/execution/dispatcher.h"
 #include "server/execution/server_state.h"
+#include "server/proxy/cross_slot/accounting.h"
 #include "server/proxy/cross_slot/copies.h"
 #include "server/proxy/cross_slot/cross_slot.h"
+#include "server/proxy/cross_slot/key_waits.h"
+#include "server/proxy/cross_slot/long_reply.h"
 #include "server/proxy/cross_slot/operation.h"
-#include "server/records/slowlog.h"
+#include "server/proxy/cross_slot/steps.h"
+#include "server/proxy/cross_slot/wake_order.h"
+#include "server/proxy/forwarding.h"
 
 namespace tessera::proxy::cross_slot {
 namespace {
 
-using cluster::transactions::Coordinator;
-using cluster::transactions::EncodeSlots;
-using cluster::transactions::Verb;
 using Outcome = Coordinator::Outcome;
 using Result = Coordinator::Result;
 
-// XREADGROUP CLAIM also returns entries because time has passed.
-constexpr int64_t kClaimEveryMs = 100;
-constexpr size_t kLoggedKeysMax = 8;
-// Of a request, without its anchors and its work. Spare capacity of a large request would count as data.
-constexpr size_t kStepBytesMax = 160;
+constexpr int kConflictsMax = 3;
 
 constexpr std::string_view kOutcomeUnknown =
     "UNCOMMITTED A shard did not confirm the command. The outcome is unknown: it is applied on all shards or on none";
 constexpr std::string_view kRepliesLost = "APPLIED The command is applied on all shards, but the reply of one was lost";
 
+// A shard that has only a guessed key may refuse, or be down. Other errors can be the script's own, such as a kill.
+bool MayBeDueToGuess(std::string_view error) {
+  return WithoutGenericCode(error) == error || error == transactions::kTooLarge;
+}
+
 class Driver final : public Operation {
  public:
   // `finish` is empty for a single command.
-  Driver(const Request& request, std::vector<QueuedCommand> commands, std::function<void(std::string_view)> finish)
-      : Operation(request), finish_(std::move(finish)) {
+  Driver(Client& client, Part prototype, std::vector<QueuedCommand> commands,
+         std::function<void(std::string_view)> finish)
+      : Operation(client, std::move(prototype)), finish_(std::move(finish)) {
     memory_.CountIn(services_.clients.buffer_bytes());
     SetPlan(std::move(commands));
   }
 
  private:
+  enum class State : uint8_t { kBetweenAttempts, kStepping, kOnCopies, kBlocked, kFinished };
+
+  void Enter(State next, [[maybe_unused]] std::initializer_list<State> from) {
+    assert(std::ranges::count(from, state_) != 0);
+    state_ = next;
+  }
+
+  Coordinator& coordinator() { return steps_->coordinator(); }
   bool is_exec() const { return finish_ != nullptr; }
   bool is_watching() { return is_exec() && client_.watch(); }
   int databases() const { return services_.keyspace.database_count(); }
@@ -54,13 +73,15 @@ class Driver final : public Operation {
   void SetPlan(std::vector<QueuedCommand> commands) {
     plan_.emplace(proxy_.rules(), client_.session().db, databases(), services_.options.debug.cross_slot_small_bytes,
                   std::move(commands));
+    for (Command& command : plan_->commands)
+      if (command.is_script() && client_.session().tracking == nullptr)
+        command.guesses = proxy_.script_history().GuessesFor(command.argv);
     CountMemory();
   }
 
   // As a client's buffers, it does not cause eviction.
   void CountMemory() {
-    size_t bytes = plan_->bytes + plan_->other_key_bytes + received_bytes_;
-    for (const auto& [question, reply] : plan_->previews) bytes += question.second.size();
+    size_t bytes = plan_->bytes + plan_->other_key_bytes + (steps_ ? steps_->received_bytes() : 0);
     for (const Shard& shard : shards_.all()) bytes += shard.work.capacity();
     memory_.Set(bytes);
   }
@@ -68,25 +89,22 @@ class Driver final : public Operation {
   // ---- one attempt
 
   void Attempt() override {
+    Enter(State::kStepping, {State::kBetweenAttempts});
     if (began_us_ == 0) began_us_ = proxy_.loop().now().mono_us;
     if (plan_->has_script && services_.server_state.is_loading())
       return Retry("LOADING this node is loading its functions");
+    if (plan_->UsesCopiesAfterSwap())
+      return Fail("ERR A transaction on proxy-port cannot run a script or combine keys of several slots after SWAPDB");
     if (const Error error = AssignShards()) return Retry(error.text());
     // A client that may block does not overtake those that have waited.
-    for (Shard& shard : shards_.all())
-      if (!is_exec() && plan_->commands[0].row->has(kBlocking) && !deadline_us_)
-        AppendItem(shard.conditions, transactions::Item::kYields, 0, {""});
+    const bool is_new_and_may_block = !is_exec() && plan_->commands[0].row->has(kBlocking) && !deadline_us_;
+    if (is_new_and_may_block)
+      for (Shard& shard : shards_.all()) AppendItem(shard.conditions, transactions::Item::kYields, 0, {""});
     shards_.SetFirstWork(*plan_, databases());
     if (const Error error = SizeRefusal()) return Fail(error.text());
-    kind_ = plan_->may_need_other_keys || (plan_->uses_copies && plan_->writes) ? Coordinator::Kind::kComputed
-            : plan_->writes                                                     ? Coordinator::Kind::kWrites
-                                                                                : Coordinator::Kind::kReads;
-    coordinator_.emplace(kind_, shards_.all().size());
-    id_ = proxy_.NextTransactionId();
-    refusal_.clear();
+    steps_.emplace(proxy_, client_.session(), *plan_, shards_);
     trial_ = {};
-    now_ms_ = time_us_ = trial_us_ = 0;
-    received_bytes_ = copied_bytes_ = 0;
+    trial_us_ = 0;
     Continue();
   }
 
@@ -98,12 +116,12 @@ class Driver final : public Operation {
       slots.resize(cluster::kSlotCount);
       std::iota(slots.begin(), slots.end(), 0);
     }
+    if (slots.empty() && !is_watching()) return AssignAnyShard();
     if (!is_watching()) return shards_.Assign(links, slots, asked_);
     // The watches are in the sessions on these nodes.
     for (const auto& [slot, place] : client_.watch()->slots) {
-      if (client_.watch()->broken ||
-          (!place.asking && (links.OwnerOf(slot) != place.node.get() || asked_.contains(slot))))
-        return std::string(transactions::kWatchBroken);
+      const bool has_moved = !place.asking && (links.OwnerOf(slot) != place.node.get() || asked_.contains(slot));
+      if (client_.watch()->broken || has_moved) return std::string(transactions::kWatchBroken);
       slots.push_back(static_cast<cluster::Slot>(slot));
       if (place.asking) asked_[slot] = place.node;
     }
@@ -112,6 +130,14 @@ class Driver final : public Operation {
     std::set<Shard*> watching;
     for (const auto& [slot, place] : client_.watch()->slots) watching.insert(&shards_.Of(slot));
     for (Shard* shard : watching) AppendItem(shard->conditions, transactions::Item::kWatched, 0, {""});
+    return {};
+  }
+
+  // A script without declared keys needs a shard for its time and its messages, but no lock yet.
+  Error AssignAnyShard() {
+    const auto slot = static_cast<cluster::Slot>(proxy_.links().AnySlot(client_.session().id));
+    if (Error error = shards_.Assign(proxy_.links(), {&slot, 1}, {})) return error;
+    shards_.all()[0].slots.clear();
     return {};
   }
 
@@ -125,92 +151,73 @@ class Driver final : public Operation {
   }
 
   void Continue() {
-    if (coordinator_->steps().empty()) return OnOutcome();
+    Enter(State::kStepping, {State::kStepping, State::kOnCopies});
+    if (coordinator().steps().empty()) return OnOutcome();
+    if (SendSliceOfRead()) return;
+    if (steps_->HasCommonTime() && coordinator().steps()[0].verb == Verb::kDecide)
+      shards_.AlignLaterTimes(1, steps_->ElapsedMs());
     std::vector<Part> parts;
-    for (const Coordinator::Step& step : coordinator_->steps()) parts.push_back(PartOf(step));
+    for (const Coordinator::Step& step : coordinator().steps()) parts.push_back(PartOf(step));
     CountMemory();
     Send(std::move(parts), [this](std::span<Part> answered) {
+      assert(answered.size() == coordinator().steps().size());
       std::vector<Result> results;
-      for (const Coordinator::Step& step : coordinator_->steps())
-        results.push_back(ResultOf(step, answered[results.size()]));
-      coordinator_->Advance(results);
+      for (const Coordinator::Step& step : coordinator().steps())
+        results.push_back(steps_->ResultOf(step, answered[results.size()]));
+      coordinator().Advance(results);
       Continue();
     });
   }
 
-  // commands/cluster/cluster_transactions.cc describes the requests.
-  Part PartOf(const Coordinator::Step& step) {
-    Shard& shard = shards_.all()[step.shard];
-    const std::string_view verb = transactions::kVerbNames[static_cast<size_t>(step.verb)];
-    Part part = BeginStep(shard);
-    part.writes = step.verb == Verb::kDecide || step.verb == Verb::kCommit || step.verb == Verb::kResolve;
-    if (step.locks)
-      AppendDirective(part.request, Directive::kLock, {id_, plan_->writes ? "w" : "r", EncodeSlots(shard.slots)});
-    if (step.verb == Verb::kRelease) {
-      protocol::AppendCommand({"CLUSTER", "TXN", verb, id_}, &part.request);
-    } else if (step.verb == Verb::kCommit || step.verb == Verb::kResolve) {
-      part.slot = shard.anchor;  // so that it follows a failover
-      part.node = nullptr;
-      protocol::AppendCommand({"CLUSTER", "TXN", verb, id_, std::to_string(shard.anchor)}, &part.request);
-    } else {
-      const bool has_effects = kind_ == Coordinator::Kind::kComputed && step.verb != Verb::kRead;
-      const bool only_locks = kind_ == Coordinator::Kind::kWrites && step.verb == Verb::kRead;
-      std::string work = only_locks ? "" : std::exchange(shard.work, {});
-      if (!has_effects) work.insert(0, shard.conditions);
-      const std::string anchors = AnchorsFor(step.verb);
-      part.request.reserve(part.request.size() + anchors.size() + work.size() + kStepBytesMax);
-      protocol::AppendCommand({"CLUSTER", "TXN", verb, id_, std::to_string(has_effects ? now_ms_ : 0), anchors, work},
-                              &part.request);
-    }
-    return part;
+  // A read of many keys takes several requests under one lock, so that no node stalls or buffers all values twice. The
+  // last slice goes with the coordinator's step. A single command has one piece for each slot, so no slot is divided.
+  bool SendSliceOfRead() {
+    const Coordinator::Step step = coordinator().steps()[0];
+    if (steps_->kind() != Coordinator::Kind::kReads || plan_->uses_copies || plan_->commands.size() != 1 || !step.locks)
+      return false;
+    Shard::Rest rest = shards_.all()[step.shard].CutWork();
+    if (rest.work.empty()) return false;
+    CountMemory();
+    const Coordinator::Step slice = {step.shard, Verb::kRead, true};
+    Send({PartOf(slice)}, [this, slice, rest = std::move(rest)](std::span<Part> answered) {
+      Shard& shard = shards_.all()[slice.shard];
+      if (steps_->ResultOf(slice, answered[0]) == Result::kYes && shard.awaited.empty()) {
+        shard.work = rest.work;
+        shard.awaited = rest.awaited;
+      } else {
+        coordinator().Advance(std::vector{Result::kNo});
+      }
+      Continue();
+    });
+    return true;
   }
 
-  std::string AnchorsFor(Verb verb) {
-    if (verb != Verb::kPrepare && verb != Verb::kDecide) return {};
-    const std::span<const size_t> writers = coordinator_->writers();
-    std::vector<cluster::Slot> anchors;
-    for (const size_t writer : verb == Verb::kPrepare ? writers.first(1) : writers.subspan(1))
-      anchors.push_back(shards_.all()[writer].anchor);
-    return EncodeSlots(anchors);
-  }
-
-  Result ResultOf(const Coordinator::Step& step, const Part& part) {
-    Shard& shard = shards_.all()[step.shard];
-    const bool is_by_anchor = part.slot >= 0;
-    received_bytes_ += part.reply.size();
-    if (protocol::IsRawError(part.reply)) {
-      if (refusal_.empty()) refusal_ = protocol::RawText(part.reply);
-      return is_by_anchor || part.reply.starts_with("-UNCOMMITTED") ? Result::kLost : Result::kNo;
-    }
-    if (is_by_anchor) {
-      shard.Deliver(protocol::RawText(part.reply));
-      return protocol::IsRawNull(part.reply) ? Result::kNo : Result::kYes;
-    }
-    if (step.verb == Verb::kRelease) return protocol::RawInteger(part.reply) == 1 ? Result::kYes : Result::kNo;
-    const Words reply = protocol::RawElements(part.reply);
-    if (reply.size() != 3) return Result::kLost;
-    shard.anchor =
-        static_cast<cluster::Slot>(static_cast<uint64_t>(protocol::RawInteger(reply[0])) % cluster::kSlotCount);
-    if (step.verb <= Verb::kReadLast) now_ms_ = std::max(now_ms_, protocol::RawInteger(reply[1]));
-    shard.Deliver(protocol::RawText(reply[2]));
-    return Result::kYes;
-  }
+  Part PartOf(const Coordinator::Step& step) { return steps_->PartOf(step, BeginStep(shards_.all()[step.shard])); }
 
   void OnOutcome() {
-    const Outcome outcome = coordinator_->outcome();
-    if (outcome == Outcome::kNeedsWriters) return RunOnCopies([this] { OnEffects(); });
-    const std::vector<size_t>& writers = coordinator_->writers();
-    if (!refusal_.empty()) client_.queue().SendToAll(Directive::kAbandon);
-    if (coordinator_->is_complete()) client_.queue().SendTo(*shards_.all()[writers[0]].node, Directive::kForget);
+    assert(coordinator().steps().empty());
+    const Outcome outcome = coordinator().outcome();
+    if (outcome == Outcome::kNeedsWriters) return RunOnCopies();
+    const std::vector<size_t>& writers = coordinator().writers();
+    if (!steps_->refusal().empty()) client_.queue().SendToAll(Directive::kAbandon);
+    if (coordinator().is_complete()) client_.queue().SendTo(*shards_.all()[writers[0]].node, Directive::kForget);
     if (outcome == Outcome::kUnknown) return Fail(kOutcomeUnknown);
     if (trial_.error) return Retry(std::exchange(trial_.error, {}).text());
-    if (outcome != Outcome::kCommitted) return Retry(refusal_.empty() ? "CLUSTERDOWN it has lost its locks" : refusal_);
-    if (kind_ != Coordinator::Kind::kReads || !plan_->uses_copies) return Conclude();
-    RunOnCopies([this] { trial_.error ? Fail(trial_.error.text()) : Conclude(); });
+    if (outcome != Outcome::kCommitted)
+      return Retry(steps_->refusal().empty() ? "CLUSTERDOWN it has lost its locks" : steps_->refusal());
+    if (steps_->kind() != Coordinator::Kind::kReads || !plan_->uses_copies) return Conclude();
+    RunOnCopies();
   }
 
   void Retry(const std::string& error) {
+    Enter(State::kBetweenAttempts, {State::kStepping, State::kOnCopies});
     if (HasStoppedWaiting()) return EndWaiting();
+    if (std::exchange(has_guessed_, false)) {
+      plan_->StopGuessing();
+      if (MayBeDueToGuess(error)) return RetryOrFail(kPlanHasChanged);
+    }
+    // The next attempt waits for the slots that this one has found. With all slots, it cannot fail in this way.
+    if (error == transactions::kLockedByOther && ++conflicts_ >= kConflictsMax) plan_->uses_all_slots = true;
     // ASK slot node
     OutboundLink* target =
         RefusalIn(error) == Refusal::kAsk ? proxy_.links().Find(error.substr(error.rfind(' ') + 1)) : nullptr;
@@ -226,177 +233,206 @@ class Driver final : public Operation {
 
   // ---- commands on copies
 
-  void RunOnCopies(std::function<void()> then) {
+  void RunOnCopies() {
+    Enter(State::kOnCopies, {State::kStepping});
+    for (const auto& [key, copy] : plan_->copies) services_.stats.cross_slot_copied_bytes += copy.reply.size();
+    shards_.AlignTimes(steps_->ElapsedMs());
+    copies_ = proxy_.copies().Take(services_, shared_from_this(), client_.lifetime());
+    if (copies_ == nullptr) {
+      trial_.error = "TRYAGAIN Too many commands wait for other shards";
+      return OnEndOfRun();
+    }
+    copies_->Begin(*plan_, shards_, client_.session(), steps_->id(), UnixUs());
+    ContinueOnCopies({});
+  }
+
+  void ContinueOnCopies(const Error& failure) {
+    assert(state_ == State::kOnCopies && copies_ != nullptr);
     CountMemory();
-    size_t bytes = 0;
-    for (const auto& [key, copy] : plan_->copies) bytes += copy.reply.size();
-    for (const auto& [question, reply] : plan_->previews) bytes += question.second.size() + reply.size();
-    services_.stats.cross_slot_copied_bytes += bytes - std::min(bytes, std::exchange(copied_bytes_, bytes));
-    if (std::cmp_less_equal(bytes, services_.config.proxy_max_transfer))
-      return RunAside([this] { RunTrial(); }, std::move(then));
-    trial_ = {.error = std::string(transactions::kTooLarge)};
-    then();
+    const auto run = [this, failure] {
+      const int64_t begin_us = ThreadUs();
+      if (std::optional<Copies::Result> result = copies_->Continue(failure)) {
+        trial_ = *std::move(result);
+        proxy_.copies().Return(*std::exchange(copies_, nullptr));
+      }
+      trial_us_ += ThreadUs() - begin_us;
+    };
+    RunAside(run, [this] {
+      if (copies_ == nullptr) return OnEndOfRun();
+      AskShards();
+    });
   }
 
-  // The shards drop the locks of a slow one, so it would be tried again and again. Only CPU time counts: after a
+  // The shards drop the locks of a slow run, so it would be tried again and again. Only CPU time counts: after a
   // stall of this node, another attempt will succeed.
-  void RunTrial() {
-    const int64_t begin_us = ThreadUs();
-    if (time_us_ == 0) time_us_ = UnixUs();
-    trial_ = proxy_.copies().Run(*plan_, client_.session(), now_ms_, time_us_);
-    trial_us_ += ThreadUs() - begin_us;
-    if (trial_us_ / 1000 >= transactions::LockLeaseMs(services_.config.cluster_node_timeout) && !trial_.error)
-      trial_ = {.error =
-                    "ERR The command was not executed: with keys of several slots it must end well within "
-                    "cluster-node-timeout"};
+  Error DurationRefusal() const {
+    if (trial_us_ / 1000 < transactions::LockLeaseMs(services_.config.cluster_node_timeout)) return {};
+    return "ERR The command was not executed: with keys of several shards it must end well within cluster-node-timeout";
   }
 
-  void OnEffects() {
-    if (trial_.is_incomplete && !trial_.error) return FetchMissing();
+  void AskShards() {
+    if (const Error error = DurationRefusal()) return ContinueOnCopies(error);
+    for (const Question& question : copies_->questions()) {
+      has_guessed_ |= question.is_guess;
+      if (question.slot >= 0 && !question.is_guess)
+        InsertSorted(plan_->slots, static_cast<cluster::Slot>(question.slot));
+    }
+    const size_t known = shards_.all().size();
+    proxy_.links().Refresh();
+    if (const Error error = shards_.SetQuestions(proxy_.links(), copies_->questions(), asked_))
+      return ContinueOnCopies(error);
+    coordinator().SetShardCount(shards_.all().size());
+    has_added_shards_ |= shards_.all().size() != known;
+
+    const int64_t renewal_due_ms =
+        proxy_.loop().now().mono_ms() - transactions::LockLeaseMs(services_.config.cluster_node_timeout) / 3;
+    std::vector<size_t> asked;
+    std::vector<Part> parts;
+    for (size_t i = 0; i < shards_.all().size(); ++i) {
+      if (shards_.all()[i].work.empty() && shards_.all()[i].renewed_ms > renewal_due_ms) continue;
+      asked.push_back(i);
+      parts.push_back(PartOf({i, Verb::kRead}));
+      parts.back().request.insert(0, steps_->ExtendLock(shards_.all()[i]));
+    }
+    Send(std::move(parts), [this, asked, known](std::span<Part> answered) {
+      for (size_t i = 0; i < asked.size(); ++i) steps_->ResultOf({asked[i], Verb::kRead}, answered[i]);
+      shards_.AlignLaterTimes(known, steps_->ElapsedMs());
+      for (const Question& question : copies_->questions())
+        services_.stats.cross_slot_copied_bytes += question.items.size() + question.reply.size();
+      ContinueOnCopies(steps_->refusal());
+    });
+  }
+
+  void OnEndOfRun() {
+    assert(state_ == State::kOnCopies && copies_ == nullptr);
+    if (!trial_.error) trial_.error = DurationRefusal();
+    if (steps_->kind() == Coordinator::Kind::kReads)
+      return trial_.error ? Retry(std::exchange(trial_.error, {}).text()) : Conclude();
+    assert(coordinator().outcome() == Outcome::kNeedsWriters);
     std::vector<size_t> writers;
     if (!trial_.error && trial_.conditions_hold && plan_->writes) {
       writers = shards_.SetEffects(*plan_);
       trial_.error = SizeRefusal();
     }
-    coordinator_->SetWriters(trial_.error ? std::vector<size_t>() : std::move(writers));
+    steps_->set_may_exceed_memory(!is_exec() && trial_.first_write_needs_memory == false);
+    coordinator().SetWriters(trial_.error ? std::vector<size_t>() : std::move(writers));
     Continue();
-  }
-
-  // Under the same locks, so that the commands come to the same point again.
-  void FetchMissing() {
-    const std::vector<size_t> asked = shards_.SetMissingWork(*plan_, now_ms_);
-    std::vector<Part> parts;
-    for (const size_t shard : asked) parts.push_back(PartOf({shard, Verb::kRead}));
-    trial_ = {};
-    Send(std::move(parts), [this, asked, now_ms = now_ms_](std::span<Part> answered) {
-      for (size_t i = 0; i < asked.size(); ++i) ResultOf({asked[i], Verb::kRead}, answered[i]);
-      now_ms_ = now_ms;
-      trial_.error = refusal_;
-      trial_.error ? OnEffects() : OnOutcome();
-    });
   }
 
   // ---- the reply
 
   void Conclude() {
+    assert(coordinator().outcome() == Outcome::kCommitted);
     if (!trial_.conditions_hold) return Finish(plan_->commands[0].reply);
     if (std::ranges::any_of(shards_.all(), [](const Shard& shard) { return !shard.awaited.empty(); }))
       return Fail(kRepliesLost);
-    protocol::OutputBuffer& out = proxy_.spare_output();
+    const bool is_final = !is_exec() && !trial_.wait;
+    if (is_final && LongReply::Suits(plan_->commands[0]))
+      return WriteInSlices(std::make_shared<LongReply>(plan_->commands[0]));
+    protocol::OutputBuffer& out = is_final ? client_.session().out : proxy_.spare_output();
     protocol::ReplyWriter writer(&out, client_.session().reply.version());
     std::span<const Command> commands = plan_->commands;
     if (!commands.empty() && commands[0].row->has(kEndsTransaction)) commands = commands.subspan(1);
     if (is_exec()) writer.Array(std::ssize(commands));
     for (const Command& command : commands) Plan::WriteReply(command, out, writer);
+    if (is_final) return Finish({});
     std::string reply;
+    reply.reserve(out.size());
     MoveOutput(out, out.size(), reply);
-    trial_.wait && !is_exec() && protocol::IsRawNull(reply) ? Block(*std::exchange(trial_.wait, std::nullopt))
-                                                            : Finish(reply);
+    if (trial_.wait && !is_exec() && protocol::IsRawNull(reply)) {
+      Block(*std::exchange(trial_.wait, std::nullopt));
+    } else {
+      Finish(reply);
+    }
+  }
+
+  void WriteInSlices(const std::shared_ptr<LongReply>& reply) {
+    client_.HoldPushes();
+    if (!reply->WriteSlice(client_.session())) return RunAside([] {}, [this, reply] { WriteInSlices(reply); });
+    client_.queue().CallWhenEmpty([&client = client_] { client.ReleasePushes(); });
+    Finish({});
   }
 
   void Fail(std::string_view error) override {
     if (error == transactions::kWatchBroken) return Finish(NullArray());
-    const std::string_view code = error.substr(0, error.find(' '));
-    const bool aborts = is_exec() && !IsAmong(code, "CLUSTERDOWN CROSSSLOT UNCOMMITTED APPLIED");
-    if (aborts && code == "ERR") error.remove_prefix(code.size() + 1);
-    Finish(fmt::format("-{}{}\r\n", aborts ? "EXECABORT Transaction discarded because of: " : "", error));
+    using enum ErrorKind;
+    const bool keeps_its_code = !is_exec() || IsErrorOf(error, kClusterDown, kCrossSlot, kUncommitted, kApplied);
+    if (keeps_its_code) return Finish(fmt::format("-{}\r\n", error));
+    Finish(fmt::format("-EXECABORT Transaction discarded because of: {}\r\n", WithoutGenericCode(error)));
   }
 
   std::string_view NullArray() { return protocol::RawNullArray(client_.session().reply.version()); }
 
   void Finish(std::string_view reply) {
-    Stats& stats = services_.stats;
-    ++stats.cross_slot_commands;
-    stats.cross_shard_commands += shards_.all().size() > 1;
-    for (const Command& command : plan_->commands) {
-      if (!command.pieces.empty() || command.reply.empty()) continue;
-      ++stats.Of(*command.row).calls;
-      if (!protocol::IsRawError(command.reply)) continue;
-      ++stats.Of(*command.row).failed_calls;
-      const std::string_view error = protocol::RawText(command.reply);
-      services_.dispatcher.CountError(error.substr(0, error.find(' ')), command.is_script());
-    }
-    LogIfSlow();
-    is_exec() ? finish_(reply) : client_.session().out.Append(reply);
-  }
-
-  void LogIfSlow() {
-    const config::Config& config = services_.config;
-    const Now& now = proxy_.loop().now();
-    const int64_t duration_us = began_us_ == 0 ? 0 : std::max(now.mono_us, services_.dispatcher.last_us()) - began_us_;
-    if (config.slowlog_log_slower_than < 0 || duration_us < config.slowlog_log_slower_than) return;
-    const std::string note = fmt::format("(slots: {}, shards: {})", plan_->slots.size(), shards_.all().size());
-    Words words = {is_exec() ? "EXEC" : plan_->commands[0].argv[0], note};
+    assert(state_ != State::kFinished);
+    state_ = State::kFinished;
+    CountCommands(services_, *plan_, shards_.all().size());
+    LogIfSlow(client_, is_exec() ? "EXEC" : plan_->commands[0].argv[0], *plan_, shards_.all().size(), began_us_);
+    proxy_.CountSlotsUsedTogether(plan_->slots);
     for (const Command& command : plan_->commands)
-      ForEachKey(*command.row, command.argv, command.db, databases(), [&](int, size_t index) {
-        if (words.size() < 2 + kLoggedKeysMax) words.push_back(command.argv[index]);
-      });
-    const Session& session = client_.session();
-    services_.slowlog.Add(SlowLog::Kind::kSlow, words, now.unix_ms / 1000, duration_us, session.peer, session.name, {},
-                          config.slowlog_max_len);
+      if (command.is_script()) proxy_.script_history().Note(command.argv, has_added_shards_ || plan_->uses_all_slots);
+    if (is_exec()) {
+      finish_(reply);
+    } else {
+      client_.session().out.Append(reply);
+    }
   }
 
-  // ---- blocking: the shards only report that another attempt may succeed, so no element is taken in vain
+  // ---- blocking
 
   bool HasStoppedWaiting() {
     return deadline_us_ && (client_.queue().unblocked() || (*deadline_us_ != 0 && MonotonicUs() >= *deadline_us_));
   }
 
   void EndWaiting() {
-    client_.queue().unblocked() == WakeReason::kUnblockError ? Fail("UNBLOCKED client unblocked via CLIENT UNBLOCK")
-                                                             : Finish(NullArray());
+    if (client_.queue().unblocked() == WakeReason::kUnblockError) {
+      Fail("UNBLOCKED client unblocked via CLIENT UNBLOCK");
+    } else {
+      Finish(NullArray());
+    }
   }
 
   void Block(Wait wait) {
+    Enter(State::kBlocked, {State::kStepping, State::kOnCopies});
     if (!deadline_us_) deadline_us_ = wait.deadline_us;
     began_us_ = 0;
     if (HasStoppedWaiting()) return EndWaiting();
+    if (in_clients_order_) SetPlan({*std::exchange(in_clients_order_, std::nullopt)});
     if (!wait.argv.empty()) SetPlan({{plan_->commands[0].row, std::move(wait.argv)}});
-    int64_t wait_ms = *deadline_us_ == 0 ? 0 : std::max<int64_t>(*deadline_us_ - MonotonicUs(), 0) / 1000 + 1;
-    if (wait.type == store::Type::kStream && HasStreamOption(plan_->commands[0].argv, "CLAIM"))
-      wait_ms = wait_ms == 0 ? kClaimEveryMs : std::min(wait_ms, kClaimEveryMs);
-    const std::string timeout = std::to_string(wait_ms), type = std::to_string(static_cast<int>(wait.type)),
-                      size = std::to_string(wait.size_min);
-    const std::optional<std::string_view> name = ConsumerGroupOf(*plan_->commands[0].row, plan_->commands[0].argv);
-    const std::string group = name ? fmt::format(">{}", *name) : "";
-    std::map<const Shard*, Words> requests;
-    for (const auto& [key, last_id] : wait.keys) {
-      Words& request = requests[&shards_.Of(cluster::SlotOf(key))];
-      if (request.empty()) request = {"CLUSTER", "TXN", "WAIT", timeout, type, size, group};
-      request.insert(request.end(), {key, last_id});
-    }
-    std::vector<Part> parts;
-    for (const auto& [shard, request] : requests)
-      protocol::AppendCommand(request,
-                              &parts.emplace_back(Part{.kind = Part::Kind::kWait, .node = shard->node}).request);
-    Send(std::move(parts), [this](std::span<Part> answered) {
+    Send(WaitsForKeys(plan_->commands[0], wait, *deadline_us_, shards_), [this](std::span<Part> answered) {
+      Enter(State::kBetweenAttempts, {State::kBlocked});
       asked_.clear();
       ResetTimeout();
+      if (const std::optional<std::string_view> key = FirstPushedKey(answered)) TryFirst(*key);
       if (!HasStoppedWaiting()) return Attempt();
-      const auto has_claim = [](const Part& part) { return protocol::RawInteger(part.reply) == 1; };
+      const auto has_claim = [](const Part& part) { return part.reply == kYes || part.reply.starts_with("*2"); };
       if (std::ranges::any_of(answered, has_claim)) client_.queue().SendToAll(Directive::kAbandon);
       EndWaiting();
     });
+  }
+
+  void TryFirst(std::string_view key) {
+    const Command& command = plan_->commands[0];
+    in_clients_order_ = {command.row, {command.argv.begin(), command.argv.end()}};
+    SetPlan({WithKeyFirst(*in_clients_order_, key)});
   }
 
   const std::function<void(std::string_view)> finish_;
   std::optional<Plan> plan_;
   protocol::ByteShare memory_;
   std::map<int, Node> asked_;
-  int undeclared_keys_ = 0;
-  int64_t began_us_ = 0;                // without the time that it was blocked
-  std::optional<int64_t> deadline_us_;  // once it has blocked; 0: never
+  State state_ = State::kBetweenAttempts;
+  int64_t began_us_ = 0;                           // without the time that it was blocked
+  std::optional<int64_t> deadline_us_;             // once it has blocked; 0: never
+  std::optional<QueuedCommand> in_clients_order_;  // after TryFirst
+  int conflicts_ = 0;
+  bool has_added_shards_ = false, has_guessed_ = false;
 
   // ---- of the attempt
-  Coordinator::Kind kind_ = {};
-  std::optional<Coordinator> coordinator_;
-  std::string id_;
-  std::string refusal_;  // the first error of a step
-  int64_t now_ms_ = 0;   // the latest time at which a copy was made
-  int64_t time_us_ = 0;  // of the first run on the copies
+  std::optional<Steps> steps_;
+  Copies* copies_ = nullptr;  // during their run
   Copies::Result trial_;
   int64_t trial_us_ = 0;
-  size_t received_bytes_ = 0, copied_bytes_ = 0;
 };
 
 QueuedCommand Queued(const Request& request) { return {&request.row, {request.argv.begin(), request.argv.end()}}; }
@@ -406,13 +442,37 @@ QueuedCommand Queued(const Request& request) { return {&request.row, {request.ar
 void RunCommand(const Request& request) {
   std::vector<QueuedCommand> commands;
   commands.push_back(Queued(request));
-  std::make_shared<Driver>(request, std::move(commands), nullptr)->Start();
+  std::make_shared<Driver>(request.client, BeginPart(request, -1), std::move(commands), nullptr)->Start();
 }
 
 void RunTransaction(const Request& exec, std::vector<QueuedCommand> commands,
                     std::function<void(std::string_view reply)> finish) {
   if (exec.argv.size() > 1) commands.insert(commands.begin(), Queued(exec));
-  std::make_shared<Driver>(exec, std::move(commands), std::move(finish))->Start();
+  std::make_shared<Driver>(exec.client, BeginPart(exec, -1), std::move(commands), std::move(finish))->Start();
+}
+
+void Repeat(Client& client, const Part& refused, std::function<void(std::string_view reply)> finish) {
+  Part prototype = {.muted = refused.muted};
+  std::vector<QueuedCommand> commands;
+  const auto add = [&](Argv argv) {
+    commands.push_back({FindExecutable(client.services().commands, argv), {argv.begin(), argv.end()}});
+  };
+  protocol::RequestParser parser({.max_bulk = INT64_MAX});
+  Words words;
+  for (std::string_view rest = refused.request; !rest.empty();) {
+    rest.remove_prefix(parser.Parse(rest, words).consumed);
+    if (!words[0].empty()) break;
+    const auto directive = static_cast<Directive>(words[1][0]);
+    if (directive == Directive::kQueue && words.size() > 2) add(Argv(words).subspan(2));
+    if (directive == Directive::kCaching) AppendDirective(prototype.request, directive);
+  }
+  add(words);
+  if (commands.back().row->has(kEndsTransaction)) {
+    std::ranges::rotate(commands, commands.end() - 1);
+    if (words.size() == 1) commands.erase(commands.begin());  // it has no conditions
+    if (finish == nullptr) finish = [&client](std::string_view reply) { client.session().out.Append(reply); };
+  }
+  std::make_shared<Driver>(client, std::move(prototype), std::move(commands), std::move(finish))->Start();
 }
 
 }  // namespace tessera::proxy::cross_slot

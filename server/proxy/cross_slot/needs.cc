@@ -25,12 +25,12 @@ uint64_t FinalCount(Argv argv, size_t first, uint64_t otherwise) {
 
 void OnlyType(Argv /*argv*/, size_t /*index*/, Excerpt& /*excerpt*/) {}
 
-template <uint64_t Excerpt::*kEnd>
+template <uint64_t Excerpt::* kEnd>
 void OneElement(Argv /*argv*/, size_t /*index*/, Excerpt& excerpt) {
   ++(excerpt.*kEnd);
 }
 
-template <uint64_t Excerpt::*kEnd>
+template <uint64_t Excerpt::* kEnd>
 void CountedElements(Argv argv, size_t /*index*/, Excerpt& excerpt) {
   excerpt.*kEnd += argv.size() > 2 ? CountIn(argv[2]) : 1;
 }
@@ -80,30 +80,42 @@ bool SplitsByStream(const CommandRow& row, Argv argv) {
   std::vector<KeyPosition> keys;
   return FindRoutedKeys(row, argv, keys) && !keys.empty() && !HasStreamOption(argv, "MAXCOUNT") &&
          !HasStreamOption(argv, "MAXSIZE") &&
-         protocol::RequestBytes(argv.first(static_cast<size_t>(keys[0].index))) <= Splitting::kRepeatedBytesMax;
+         protocol::RequestBytes(argv.first(static_cast<size_t>(keys[0].index))) <= kRepeatedBytesMax;
 }
 
-constexpr std::pair<std::string_view, Need> kNeeds[] = {
-    {"blpop bzpopmin", {OneElement<&Excerpt::head>}},
-    {"brpop bzpopmax", {OneElement<&Excerpt::tail>}},
-    {"lmove blmove lmovem blmovem", {MovedElements}},
-    {"rpoplpush brpoplpush", {TailOfSource}},
-    {"lmpop zmpop", {PoppedElements<1>}},
-    {"blmpop bzmpop", {PoppedElements<2>}},
-    {"zmove bzmove", {MovedMembers}},
-    {"smove zmovemember", {NamedMembers<3>}},
-    {"msetnx msetex", {OnlyType}},
-    // The copies show whether the command as a whole is valid.
-    {"xread xreadgroup", {NamedGroups, true}},
-    {"json.mset", {nullptr, true}},
-    // These run on copies only because a later command of their transaction does.
-    {"lpop", {CountedElements<&Excerpt::head>, true}},
-    {"rpop", {CountedElements<&Excerpt::tail>, true}},
-    {"sadd srem", {NamedMembers<2>, true}},
-    {"lpush rpush lpushx rpushx del unlink exists touch mset expire pexpire expireat pexpireat persist",
-     {OnlyType, true}},
-    {"ts.madd flushdb flushall", {nullptr, true}},
-};
+ExtendExcerpt ExtensionFor(const CommandRow& row) {
+  switch (row.across.needs) {
+    case Needs::kType:
+      return OnlyType;
+    case Needs::kFirstElement:
+      return OneElement<&Excerpt::head>;
+    case Needs::kLastElement:
+      return OneElement<&Excerpt::tail>;
+    case Needs::kFirstElements:
+      return CountedElements<&Excerpt::head>;
+    case Needs::kLastElements:
+      return CountedElements<&Excerpt::tail>;
+    case Needs::kPoppedElements:
+      return row.has(kBlocking) ? &PoppedElements<2> : &PoppedElements<1>;  // a timeout comes first
+    case Needs::kLastOfSource:
+      return TailOfSource;
+    case Needs::kMovedElements:
+      return MovedElements;
+    case Needs::kMovedMembers:
+      return MovedMembers;
+    case Needs::kMembers:
+      return NamedMembers<2>;
+    case Needs::kMovedMember:
+      return NamedMembers<3>;
+    case Needs::kStreamGroups:
+      return NamedGroups;
+    case Needs::kWholeValues:
+    case Needs::kSortPatterns:
+    case Needs::kFieldsets:
+      break;
+  }
+  return nullptr;
+}
 
 }  // namespace
 
@@ -111,15 +123,13 @@ bool HasStreamOption(Argv argv, std::string_view option) { return FindStreamOpti
 
 std::optional<std::string_view> ConsumerGroupOf(const CommandRow& row, Argv argv) {
   Excerpt excerpt;
-  if (row.name == "xreadgroup") NamedGroups(argv, 0, excerpt);
+  if (row.across.needs == Needs::kStreamGroups) NamedGroups(argv, 0, excerpt);
   return excerpt.names.empty() ? std::nullopt : std::optional(excerpt.names.back());
 }
 
 Need NeedOf(const CommandRow& row, Argv argv) {
-  if (row.name.starts_with("xread") && !SplitsByStream(row, argv)) return {};
-  for (const auto& [names, need] : kNeeds)
-    if (IsAmong(row.name, names)) return need;
-  return {};
+  if (row.across.needs == Needs::kStreamGroups && !SplitsByStream(row, argv)) return {};
+  return {ExtensionFor(row), row.across.owners_reply};
 }
 
 }  // namespace tessera::proxy::cross_slot

@@ -1,4 +1,4 @@
-// What a command needs of its keys when it runs on copies. Without an entry in needs.cc, it needs the whole values.
+// What a command needs of its keys when it runs on copies. It follows from the Needs of the command's definition.
 #pragma once
 
 #include <optional>
@@ -9,9 +9,11 @@ namespace tessera::proxy::cross_slot {
 
 using transactions::Excerpt;
 
+// Extends the excerpt of the key at argv[index]. The arguments may be invalid.
+using ExtendExcerpt = void (*)(Argv argv, size_t index, Excerpt& excerpt);
+
 struct Need {
-  // Extends the excerpt of the key at argv[index]. The arguments may be invalid. Null: the whole value.
-  void (*extend)(Argv argv, size_t index, Excerpt& excerpt) = nullptr;
+  ExtendExcerpt extend = nullptr;  // null: the whole value
   // The copy does not give the true reply, so the owners execute the command as well.
   bool runs_twice = false;
 };
@@ -22,5 +24,16 @@ Need NeedOf(const CommandRow& row, Argv argv);
 bool HasStreamOption(Argv argv, std::string_view option);
 // Of a valid XREADGROUP.
 std::optional<std::string_view> ConsumerGroupOf(const CommandRow& row, Argv argv);
+
+// DEL, EXISTS and the like.
+inline bool OnlyNeedsExistence(const CommandRow& row) {
+  return row.group == Group::kGeneric && row.across.splitting.step == 1;
+}
+
+// The others depend on the client's session, or on whether a script runs.
+inline bool MayRunAtOwner(const CommandRow& row) {
+  return !row.has(kEndsTransaction) && row.across.needs != Needs::kSortPatterns &&
+         row.across.needs != Needs::kFieldsets;
+}
 
 }  // namespace tessera::proxy::cross_slot

@@ -3,16 +3,20 @@
 #include <algorithm>
 #include <utility>
 
+#include "protocol/error_kind.h"
+#include "server/clients/held_requests.h"
 #include "server/config/config.h"
 #include "server/proxy/forwarding.h"
 
 namespace tessera::proxy::cross_slot {
 
-Operation::Operation(const Request& request)
-    : client_(request.client),
+Operation::Operation(const Request& request) : Operation(request.client, BeginPart(request, -1)) {}
+
+Operation::Operation(Client& client, Part prototype)
+    : client_(client),
       proxy_(client_.proxy()),
       services_(client_.services()),
-      prototype_(BeginPart(request, -1)),
+      prototype_(std::move(prototype)),
       client_lifetime_(client_.lifetime()) {}
 
 void Operation::Start() {
@@ -36,21 +40,28 @@ void Operation::RunAside(std::function<void()> work, std::function<void()> then)
   });
 }
 
+bool Operation::HasWaitedTooLong(Refusal refusal) {
+  if (refusal == Refusal::kOverdue) return true;
+  const int64_t now_ms = proxy_.loop().now().mono_ms();
+  if (failing_since_ms_ == 0 || refusal == Refusal::kTryAgain) failing_since_ms_ = now_ms;
+  if (refusal == Refusal::kTryAgain || refusal == Refusal::kAsk)
+    return proxy_.links().HasMigrationStalled(migrating_since_ms_);
+  return shards_.is_given_up() || now_ms - failing_since_ms_ >= services_.config.proxy_timeout_ms;
+}
+
 void Operation::RetryOrFail(std::string_view error) {
   constexpr int64_t kRetryMsMax = 20;
   // The reply to a step was not confirmed, but the attempt is known to be aborted.
-  const Refusal refusal = error.starts_with("UNCOMMITTED") ? Refusal::kUnavailable : RefusalIn(error);
+  const Refusal refusal = IsErrorOf(error, ErrorKind::kUncommitted) ? Refusal::kUnavailable : RefusalIn(error);
   if (refusal == Refusal::kNone) return Fail(error);
-  const int64_t now_ms = proxy_.loop().now().mono_ms();
-  // Keys that a migration has split come together when it ends, however long that takes.
-  if (failing_since_ms_ == 0 || refusal == Refusal::kTryAgain) failing_since_ms_ = now_ms;
-  const bool is_migrating = refusal == Refusal::kTryAgain || refusal == Refusal::kAsk;
-  if (!is_migrating && (shards_.is_given_up() || now_ms - failing_since_ms_ >= services_.config.proxy_timeout_ms)) {
+  if (error == transactions::kShardIsPaused) ResetTimeout();
+  if (HasWaitedTooLong(refusal)) {
     ++services_.stats.proxy_timed_out;
     if (error.starts_with(kNotExecuted)) return Fail(error);
-    return Fail(std::string(kNotExecuted)
-                    .append(error.starts_with("UNCOMMITTED") ? "a shard did not confirm it"
-                                                             : error.substr(error.find(' ') + 1)));
+    std::string_view reason =
+        IsErrorOf(error, ErrorKind::kUncommitted) ? "a shard did not confirm it" : ReasonIn(error);
+    if (refusal == Refusal::kOverdue) reason = CauseOfOverdue(error);
+    return Fail(std::string(kNotExecuted).append(reason));
   }
   ++services_.stats.proxy_retried;
   Hold(Part::Kind::kRequest, [this] { Attempt(); });

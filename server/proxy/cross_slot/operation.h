@@ -14,6 +14,8 @@ namespace tessera::proxy::cross_slot {
 class Operation : public std::enable_shared_from_this<Operation> {
  public:
   explicit Operation(const Request& request);
+  // `prototype` has the directives and the properties of its steps.
+  Operation(Client& client, Part prototype);
   virtual ~Operation() = default;
   // Calls Attempt when the client's earlier commands have ended.
   void Start();
@@ -32,7 +34,7 @@ class Operation : public std::enable_shared_from_this<Operation> {
   void RetryOrFail(std::string_view error);
   // Runs `work` from the event loop, where it may serve other clients. The client may be gone afterwards.
   void RunAside(std::function<void()> work, std::function<void()> then);
-  void ResetTimeout() { failing_since_ms_ = attempts_ = 0; }
+  void ResetTimeout() { failing_since_ms_ = migrating_since_ms_ = attempts_ = 0; }
 
   Client& client_;
   Proxy& proxy_;
@@ -42,11 +44,12 @@ class Operation : public std::enable_shared_from_this<Operation> {
  private:
   // `then` is called after RequestQueue::EndHold.
   void Hold(Part::Kind kind, std::function<void()> then);
+  bool HasWaitedTooLong(Refusal refusal);
 
   const Part prototype_;
   const std::weak_ptr<void> client_lifetime_;
   std::unique_ptr<EventLoop::Timer> timer_;
-  int64_t failing_since_ms_ = 0, attempts_ = 0;
+  int64_t failing_since_ms_ = 0, migrating_since_ms_ = 0, attempts_ = 0;
 };
 
 }  // namespace tessera::proxy::cross_slot

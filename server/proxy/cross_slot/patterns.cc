@@ -8,7 +8,7 @@ namespace tessera::proxy::cross_slot {
 std::optional<Patterns> PatternsOf(const CommandRow& row, Argv argv) {
   using protocol::EqualsIgnoreCase;
   std::optional<Patterns> patterns;
-  if (!row.name.starts_with("sort")) return patterns;
+  if (row.across.needs != Needs::kSortPatterns) return patterns;
   for (size_t i = 2; i + 1 < argv.size(); ++i) {
     const bool is_get = EqualsIgnoreCase(argv[i], "GET");
     if (!is_get && !EqualsIgnoreCase(argv[i], "BY")) {

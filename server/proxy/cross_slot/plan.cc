@@ -5,6 +5,7 @@
 
 #include "cluster/base/slot.h"
 #include "protocol/ascii.h"
+#include "server/cluster/database_swap.h"
 #include "server/proxy/cross_slot/cross_slot.h"
 #include "server/proxy/cross_slot/patterns.h"
 #include "server/proxy/forwarding.h"
@@ -25,7 +26,7 @@ void SplitStreamRead(Command& command) {
   }
 }
 
-// A script may use any key of its slots, and so may the rules of a time series.
+// A script may use any key, and the rules of a time series those of its slot.
 bool MayNeedOtherKeys(const Command& command) {
   return command.is_script() || command.has_patterns || (command.on_copies && command.row->name.starts_with("ts."));
 }
@@ -33,7 +34,9 @@ bool MayNeedOtherKeys(const Command& command) {
 }  // namespace
 
 // MIGRATE talks to another server. A compaction rule would make every later TS.ADD a transaction.
-bool IsSupported(const CommandRow& row) { return !IsAmong(row.name, "migrate ts.createrule ts.deleterule"); }
+bool IsSupported(const CommandRow& row) {
+  return !row.is_forwarded_as(Forwarding::kSlotBySlot) && !row.is_forwarded_as(Forwarding::kOneSlot);
+}
 
 std::set<size_t> DestinationsOf(const CommandRow& row, Argv argv) {
   std::vector<KeyPosition> keys;
@@ -49,6 +52,18 @@ void SortUnique(std::vector<cluster::Slot>& slots) {
   slots.erase(std::unique(slots.begin(), slots.end()), slots.end());
 }
 
+bool InsertSorted(std::vector<cluster::Slot>& slots, cluster::Slot slot) {
+  const auto place = !slots.empty() && slots.back() < slot ? slots.end() : std::ranges::lower_bound(slots, slot);
+  if (place != slots.end() && *place == slot) return false;
+  slots.insert(place, slot);
+  return true;
+}
+
+void AppendReplies(std::string_view bytes, Words& replies) {
+  for (; !bytes.empty(); bytes.remove_prefix(replies.back().size()))
+    replies.push_back(bytes.substr(0, protocol::ReplyScanner().Scan(bytes)));
+}
+
 Plan::Plan(const Rules& rules, int db, int databases, uint64_t small_bytes_max, std::vector<QueuedCommand> queued)
     : small_bytes(small_bytes_max), databases_(databases), queued_(std::move(queued)) {
   commands.reserve(queued_.size());
@@ -56,10 +71,10 @@ Plan::Plan(const Rules& rules, int db, int databases, uint64_t small_bytes_max, 
     Command& command = commands.emplace_back(Command{row, db, {argv.begin(), argv.end()}});
     ForEachKey(*row, command.argv, db, databases,
                [&command](int, size_t index) { command.slots.push_back(cluster::SlotOf(command.argv[index])); });
-    const bool only_sorts = row->name == "sort" && command.slots.size() == 1;
+    const bool only_sorts = row->across.needs == Needs::kSortPatterns && command.slots.size() == 1;
     if (const std::optional<Patterns> patterns = PatternsOf(*row, command.argv)) {
       command.has_patterns = true;
-      uses_all_slots |= command.uses_any_slot = patterns->match_any_slot;
+      uses_all_slots |= patterns->match_any_slot;
       command.slots.insert(command.slots.end(), patterns->slots.begin(), patterns->slots.end());
     }
     SortUnique(command.slots);
@@ -72,39 +87,45 @@ Plan::Plan(const Rules& rules, int db, int databases, uint64_t small_bytes_max, 
     uses_copies |= command.on_copies;
     has_script |= command.is_script();
     may_need_other_keys |= MayNeedOtherKeys(command);
-    if (row->name == "select") db = transactions::DatabaseIn(argv[1], databases, db);
+    if (row->selects_database()) db = transactions::DatabaseIn(argv[1], databases, db);
   }
   SortUnique(slots);
   if (!uses_copies) return;
   ChooseCopies();
-  may_start_again = may_need_other_keys || (writes && commands.size() > 1);
+  const bool may_ask_owners = may_need_other_keys || (writes && commands.size() > 1);
   // A preview knows only the changes of its own slot.
-  const auto flushes = [](const Command& command) { return command.row->name.starts_with("flush"); };
+  const auto flushes = [](const Command& command) { return command.row->is_forwarded_as(Forwarding::kFlush); };
   const bool only_sorts = commands.size() == 1 && commands[0].has_patterns;
-  if (!may_start_again || only_sorts || std::ranges::any_of(commands, flushes)) small_bytes = UINT64_MAX;
-  for (auto& [key, copy] : copies) copy.excerpt.small_bytes = small_bytes;
+  if (!may_ask_owners || only_sorts || std::ranges::any_of(commands, flushes)) small_bytes = UINT64_MAX;
+  for (auto& [key, copy] : copies) {
+    copy.excerpt.small_bytes = small_bytes;
+    // A script could read the key after another command has changed its excerpt.
+    copy.excerpt.whole |= may_need_other_keys && commands.size() > 1;
+  }
 }
 
 void Plan::Divide(const Rule& rule, Command& command) {
   const CommandRow& row = *command.row;
   // The primary that applies prepared work may have neither the script nor the client's fieldsets.
   if (command.is_script() || command.has_patterns || row.has(kEndsTransaction) ||
-      (rule.parent != nullptr && rule.parent->name == "himport")) {
+      (rule.parent != nullptr && rule.parent->across.needs == Needs::kFieldsets)) {
     command.on_copies = true;
   } else if (rule.in_transaction == Rule::InTransaction::kAllShards) {
     uses_all_slots = true;
-    command.merge = rule.merge;
+    // A shard that lacks one of the two databases then refuses the whole transaction.
+    command.db = database_swap::HigherDatabase(row, command.argv, databases_).value_or(command.db);
+    command.merge = MergeFor(row.across.merging);
     command.pieces.push_back({kEveryShard, command.argv});
   } else if (command.slots.empty()) {
-    command.pieces.push_back({row.name == "caching" ? kEveryShard : kAnyShard, command.argv});
+    command.pieces.push_back({row.is_forwarded_as(Forwarding::kNextRequest) ? kEveryShard : kAnyShard, command.argv});
   } else if (command.slots.size() == 1) {
     command.pieces.push_back({command.slots[0], command.argv});
-  } else if (rule.splitting.Fits(command.argv)) {
-    Split split = SplitBySlot(command.argv, rule.splitting);
+  } else if (CanSplit(command.argv, row.across.splitting)) {
+    Split split = SplitBySlot(command.argv, row.across.splitting);
     for (auto& [slot, argv] : split.pieces) command.pieces.push_back({slot, std::move(argv)});
     command.piece_of_key = std::move(split.piece_of_key);
-    command.merge = rule.merge;
-    command.on_copies = row.name == "json.mset";  // it sets all or nothing
+    command.merge = MergeFor(row.across.merging);
+    command.on_copies = row.across.is_all_or_nothing;
   } else {
     command.on_copies = true;
     if (row.group == Group::kStream && NeedOf(row, command.argv).runs_twice) SplitStreamRead(command);
@@ -117,7 +138,7 @@ void Plan::ChooseCopies() {
   for (auto command = commands.rbegin(); command != commands.rend(); ++command) {
     const CommandRow& row = *command->row;
     if (row.can_write() && !row.has(kPubsub)) {
-      command->on_copies |= row.name.starts_with("flush") && !copies.empty();
+      command->on_copies |= row.is_forwarded_as(Forwarding::kFlush) && (!copies.empty() || whole_slots.any());
       ForEachKey(row, command->argv, command->db, databases_, [&](int db, size_t index) {
         const std::string_view key = command->argv[index];
         command->on_copies |= copies.contains({db, std::string(key)}) || whole_slots[cluster::SlotOf(key)];
@@ -125,9 +146,9 @@ void Plan::ChooseCopies() {
     }
     if (!command->on_copies) continue;
     const Need need = NeedOf(row, command->argv);
-    if (!need.runs_twice) command->pieces.clear();
+    if (!need.runs_twice || OnlyNeedsExistence(row)) command->pieces.clear();
     AddCopies(*command, need);
-    if (command->uses_any_slot) whole_slots.set();
+    if (command->is_script() || command->has_patterns) whole_slots.set();
     if (MayNeedOtherKeys(*command))
       for (const cluster::Slot slot : command->slots) whole_slots.set(slot);
   }
@@ -143,13 +164,25 @@ void Plan::AddCopies(Command& command, const Need& need) {
     if (need.extend != nullptr) need.extend(command.argv, index, excerpt);
     excerpt.whole |= need.extend == nullptr && !destinations.contains(index);
     // A move changes the order of a sorted set, so the ends that a later command needs are not known.
-    excerpt.whole |= !is_new && (!excerpt.min.empty() || (index == 2 && IsAmong(command.row->name, "zmove bzmove")));
+    excerpt.whole |=
+        !is_new && (!excerpt.min.empty() || (index == 2 && command.row->across.needs == Needs::kMovedMembers));
   });
 }
 
+bool Plan::UsesCopiesAfterSwap() const {
+  const auto swap = std::ranges::find_if(commands, [this](const Command& command) {
+    return database_swap::HigherDatabase(*command.row, command.argv, databases_).has_value();
+  });
+  return std::ranges::any_of(swap, commands.end(), &Command::on_copies);
+}
+
+void Plan::StopGuessing() {
+  std::erase_if(copies, [](const auto& copy) { return copy.second.is_guess; });
+  for (Command& command : commands) command.guesses.reset();
+}
+
 void Plan::ClearReplies() {
-  for (auto& [key, copy] : copies) copy = {std::move(copy.excerpt)};
-  previews.clear();
+  for (auto& [key, copy] : copies) copy = {std::move(copy.excerpt), copy.is_tracked};
   for (Command& command : commands) {
     command.reply.clear();
     command.effects.clear();
@@ -160,11 +193,13 @@ void Plan::ClearReplies() {
 void Plan::WriteReply(const Command& command, protocol::OutputBuffer& out, protocol::ReplyWriter& writer) {
   if (!command.runs_pieces()) return out.Append(command.reply);
   Words replies;
-  for (const Piece& piece : command.pieces)
-    for (std::string_view rest = piece.reply; !rest.empty(); rest.remove_prefix(replies.back().size()))
-      replies.push_back(rest.substr(0, protocol::ReplyScanner().Scan(rest)));
+  for (const Piece& piece : command.pieces) AppendReplies(piece.reply, replies);
   const Replies all = {command.argv, replies, out, writer};
-  command.merge != nullptr ? command.merge(all) : InOrderOfKeys(all, command.piece_of_key);
+  if (command.merge != nullptr) {
+    command.merge(all);
+  } else {
+    InOrderOfKeys(all, command.piece_of_key);
+  }
 }
 
 }  // namespace tessera::proxy::cross_slot

@@ -6,10 +6,12 @@
 #pragma once
 
 #include <map>
+#include <memory>
 #include <set>
 #include <string>
 #include <vector>
 
+#include "server/proxy/cross_slot/key_guesses.h"
 #include "server/proxy/cross_slot/needs.h"
 #include "server/proxy/rules.h"
 
@@ -34,25 +36,39 @@ struct Command {
   Words argv;
   std::vector<cluster::Slot> slots = {};  // ascending
   bool on_copies = false;
-  bool has_patterns = false, uses_any_slot = false;
+  bool has_patterns = false;
   std::vector<Piece> pieces = {};  // that the owners execute
   Merge merge = AllSucceed;        // null: by `piece_of_key`
   std::vector<uint32_t> piece_of_key = {};
+  std::shared_ptr<KeyGuesses> guesses = {};  // for a script
 
   // ---- from the copies
   std::string reply = {};
   std::vector<std::pair<int, std::string>> effects = {};  // a slot, and items for its owner
 
-  bool is_script() const { return row->group == Group::kScripting && !row->keys.empty(); }
+  bool is_script() const { return row->is_script(); }
   bool runs_pieces() const { return !pieces.empty() && !protocol::IsRawError(reply); }
 };
 
 struct Copy {
-  Excerpt excerpt = {};
-  std::string reply = {};  // of its owner; empty until it has been fetched
-  uint64_t previews = 0;   // of this value, if it stays
+  enum class State : uint8_t { kUnknown, kExcerpt, kWhole, kStaysAtOwner };
 
-  bool stays() const { return reply.starts_with(':'); }
+  Excerpt excerpt = {};
+  bool is_tracked = false;  // an undeclared key, for client-side caching
+  // ---- of one attempt
+  std::string reply = {};  // of its owner, until it is loaded
+  State state = State::kUnknown;
+  bool is_guess = false;      // no command has used it yet
+  bool is_at_owner = false;   // the key existed before the commands
+  int64_t previews_left = 0;  // until a copy of a value that stays would have been cheaper
+};
+
+// A request to a shard while the commands run on the copies.
+struct Question {
+  int slot;                // or kEveryShard, whose replies come one after the other
+  std::string items = {};  // exactly one has a reply
+  std::string reply = {};
+  bool is_guess = false;
 };
 
 class Plan {
@@ -61,20 +77,20 @@ class Plan {
   Plan(const Rules& rules, int db, int databases, uint64_t small_bytes_max, std::vector<QueuedCommand> queued);
   Plan(const Plan&) = delete;
 
+  // The copies would come from the wrong database.
+  bool UsesCopiesAfterSwap() const;
   void ClearReplies();
+  // A key that no command needs must not make another attempt fail.
+  void StopGuessing();
   static void WriteReply(const Command& command, protocol::OutputBuffer& out, protocol::ReplyWriter& writer);
 
   std::vector<Command> commands;
   std::map<Key, Copy> copies;
-  // By the slot and the items of Item::kPreview. A reply is empty until the owner has sent it.
-  std::map<std::pair<int, std::string>, std::string> previews;
   uint64_t small_bytes;              // larger values stay
-  std::vector<cluster::Slot> slots;  // ascending
-  size_t undeclared_keys = 0;        // among the copies
+  std::vector<cluster::Slot> slots;  // ascending; with those that earlier attempts have found
   size_t other_key_bytes = 0;        // for the copies of keys that no command names
   size_t bytes = 0;                  // about the memory of the commands
   bool writes = false, uses_copies = false, has_script = false, may_need_other_keys = false, uses_all_slots = false;
-  bool may_start_again = false;  // the commands on copies
 
  private:
   void Divide(const Rule& rule, Command& command);
@@ -88,5 +104,9 @@ class Plan {
 // The arguments whose keys the command replaces without reading them.
 std::set<size_t> DestinationsOf(const CommandRow& row, Argv argv);
 void SortUnique(std::vector<cluster::Slot>& slots);
+// Returns false if the ascending list has the slot already.
+bool InsertSorted(std::vector<cluster::Slot>& slots, cluster::Slot slot);
+// Splits replies that follow each other.
+void AppendReplies(std::string_view bytes, Words& replies);
 
 }  // namespace tessera::proxy::cross_slot

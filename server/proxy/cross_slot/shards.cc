@@ -13,6 +13,8 @@ namespace tessera::proxy::cross_slot {
 using transactions::AppendItem;
 using transactions::Item;
 
+constexpr int64_t kRoundingMs = 2;
+
 void Shard::Deliver(std::string_view replies) {
   for (std::string* reply : awaited) {
     const size_t length = protocol::ReplyScanner().Scan(replies);
@@ -23,37 +25,78 @@ void Shard::Deliver(std::string_view replies) {
   awaited.clear();
 }
 
+Shard::Rest Shard::CutWork() {
+  constexpr size_t kSliceBytes = 64 << 10;
+  if (work.size() <= kSliceBytes) return {};
+  // Long work has larger slices, so that its round trips end well within the lease of the lock.
+  const size_t slice_bytes = std::max(kSliceBytes, work.size() / 8);
+  size_t bytes = 0, items = 0;
+  for (; bytes < slice_bytes; ++items) bytes += protocol::ReplyScanner().Scan(std::string_view(work).substr(bytes));
+  Rest rest = {work.substr(bytes), {awaited.begin() + static_cast<ptrdiff_t>(items), awaited.end()}};
+  work.resize(bytes);
+  awaited.resize(items);
+  return rest;
+}
+
+Error Shards::AddSlot(const OutboundLinks& links, cluster::Slot slot, const std::map<int, Node>& asked) {
+  const auto target = asked.find(slot);
+  OutboundLink* node = target != asked.end() ? target->second.get() : links.OwnerOf(slot);
+  if (node == nullptr) return fmt::format("{}no node serves its slot", kNotExecuted);
+  if (!node->is_up()) {
+    is_given_up_ = node->is_too_old() || links.IsGivenUp(node);
+    if (node->is_too_old())
+      return fmt::format(
+          "CROSSSLOT Keys in request don't hash to the same slot, and the node at {} does not support "
+          "transactions across slots",
+          node->address);
+    return fmt::format("{}the shard at {} is unavailable: {}", kNotExecuted, node->address, node->failure);
+  }
+  const auto known = std::ranges::find_if(shards_, [node](const Shard& shard) { return shard.node.get() == node; });
+  Shard& shard = known != shards_.end() ? *known : shards_.emplace_back(Shard{node->shared_from_this()});
+  InsertSorted(shard.slots, slot);
+  if (target != asked.end()) AppendItem(shard.conditions, Item::kAsking, 0, {std::to_string(slot)});
+  return {};
+}
+
 Error Shards::Assign(const OutboundLinks& links, std::span<const cluster::Slot> slots,
                      const std::map<int, Node>& asked) {
   shards_.clear();
   is_given_up_ = links.IsGivenUp(nullptr);
-  for (const cluster::Slot slot : slots) {
-    const auto target = asked.find(slot);
-    OutboundLink* node = target != asked.end() ? target->second.get() : links.OwnerOf(slot);
-    if (node == nullptr) return fmt::format("{}no node serves its slot", kNotExecuted);
-    if (!node->is_up()) {
-      is_given_up_ = node->is_too_old() || links.IsGivenUp(node);
-      if (node->is_too_old())
-        return fmt::format(
-            "CROSSSLOT Keys in request don't hash to the same slot, and the node at {} does not support "
-            "transactions across slots",
-            node->address);
-      return fmt::format("{}the shard at {} is unavailable: {}", kNotExecuted, node->address, node->failure);
-    }
-    const auto known = std::ranges::find_if(shards_, [node](const Shard& shard) { return shard.node.get() == node; });
-    Shard& shard = known != shards_.end() ? *known : shards_.emplace_back(Shard{node->shared_from_this()});
-    shard.slots.push_back(slot);
-    if (target != asked.end()) AppendItem(shard.conditions, Item::kAsking, 0, {std::to_string(slot)});
-  }
+  for (const cluster::Slot slot : slots)
+    if (Error error = AddSlot(links, slot, asked)) return error;
   // A shard keeps its ID in a failover.
   std::ranges::sort(shards_, {}, [](const Shard& shard) { return std::tie(shard.node->shard, shard.node->id); });
   return {};
 }
 
-Shard& Shards::Of(int slot) {
+Shard* Shards::Find(int slot) {
   for (Shard& shard : shards_)
-    if (std::ranges::binary_search(shard.slots, slot)) return shard;
-  return shards_[0];
+    if (std::ranges::binary_search(shard.slots, slot)) return &shard;
+  return nullptr;
+}
+
+Shard& Shards::Of(int slot) {
+  Shard* shard = Find(slot);
+  return shard != nullptr ? *shard : shards_[0];
+}
+
+uint32_t Shards::Route() const {
+  size_t route = 0;
+  for (const Shard& shard : shards_) route += shard.node->route_share;
+  return static_cast<uint32_t>(route);
+}
+
+void Shards::AlignTimes(int64_t elapsed_ms) {
+  const int64_t latest_ms = std::ranges::max_element(shards_, {}, &Shard::now_ms)->now_ms;
+  for (Shard& shard : shards_)
+    if (latest_ms - shard.now_ms <= elapsed_ms + kRoundingMs) shard.now_ms = latest_ms;
+}
+
+void Shards::AlignLaterTimes(size_t first, int64_t elapsed_ms) {
+  for (Shard& shard : std::span(shards_).subspan(first)) {
+    const int64_t ahead_ms = shard.now_ms - shards_[0].now_ms;
+    if (ahead_ms >= -kRoundingMs && ahead_ms <= elapsed_ms + kRoundingMs) shard.now_ms = shards_[0].now_ms;
+  }
 }
 
 void Shards::ClearWork() {
@@ -88,14 +131,20 @@ void Shards::SetFirstWork(Plan& plan, int databases) {
   plan.ClearReplies();
   for (auto& [key, copy] : plan.copies) {
     Shard& shard = Of(cluster::SlotOf(key.name));
-    copy.excerpt.AppendTo(shard.work, key.db, key.name);
+    // A value of this node needs no copy, because the commands can use a clone.
+    if (shard.node->is_local && copy.excerpt.whole && copy.excerpt.small_bytes != UINT64_MAX) {
+      Excerpt{.whole = true, .small_bytes = 0}.AppendTo(shard.work, key.db, key.name);
+    } else {
+      copy.excerpt.AppendTo(shard.work, key.db, key.name);
+    }
     shard.awaited.push_back(&copy.reply);
+    if (copy.is_tracked) AppendItem(shard.work, Item::kTrack, key.db, {key.name});
   }
   for (Command& command : plan.commands) {
     if (command.on_copies) AddPermit(command);
     if (!plan.uses_copies || !plan.writes) {
       AddPieces(command);
-    } else if (transactions::UsesAllKeys(*command.row)) {
+    } else if (command.row->uses_all_keys()) {
       for (Shard& shard : shards_) AppendItem(shard.work, Item::kPermit, command.db, command.argv);
     } else if (!command.on_copies && !command.row->has(kPubsub)) {
       ForEachKey(*command.row, command.argv, command.db, databases, [&](int db, size_t index) {
@@ -108,31 +157,33 @@ void Shards::SetFirstWork(Plan& plan, int databases) {
 std::vector<size_t> Shards::SetEffects(Plan& plan) {
   ClearWork();
   for (Command& command : plan.commands) {
-    for (const auto& [slot, items] : std::exchange(command.effects, {})) Of(slot).work += items;
+    if (!command.pieces.empty()) command.effects.clear();  // its owners run it themselves
+    for (const auto& [slot, items] : std::exchange(command.effects, {}))
+      for (Shard& shard : AllOf(slot)) shard.work += items;
     if (command.runs_pieces()) AddPieces(command);
   }
   return WithWork();
 }
 
-std::vector<size_t> Shards::SetMissingWork(Plan& plan, int64_t now_ms) {
+Error Shards::SetQuestions(const OutboundLinks& links, std::span<Question> questions,
+                           const std::map<int, Node>& asked) {
   ClearWork();
-  std::set<int> slots;
-  const auto work_for = [&](int slot, std::string& reply) -> std::string& {
-    Shard& shard = Of(slot);
-    if (shard.work.empty()) AppendItem(shard.work, Item::kSettings, 0, {std::to_string(now_ms)});
-    slots.insert(slot);
-    shard.awaited.push_back(&reply);
-    return shard.work;
-  };
-  for (auto& [key, copy] : plan.copies)
-    if (copy.reply.empty()) copy.excerpt.AppendTo(work_for(cluster::SlotOf(key.name), copy.reply), key.db, key.name);
-  for (auto& [question, reply] : plan.previews)
-    if (reply.empty()) AppendItem(work_for(question.first, reply), Item::kPreview, 0, {question.second});
-  // While a slot migrates key by key, all its keys must be on one node.
-  for (const auto& [key, copy] : plan.copies)
-    if (const int slot = cluster::SlotOf(key.name); slots.contains(slot))
-      AppendItem(Of(slot).work, Item::kKey, key.db, {key.name});
-  return WithWork();
+  for (Question& question : questions) {
+    if (question.slot != kEveryShard && Find(question.slot) == nullptr) {
+      const auto slot = static_cast<cluster::Slot>(question.slot);
+      if (Error error = AddSlot(links, slot, asked)) return error;
+      // An older node can lock the slot only in the next attempt.
+      if (!Of(slot).node->has_version_2()) return std::string(transactions::kLockedByOther);
+      InsertSorted(Of(slot).new_slots, slot);
+    }
+    for (Shard& shard : AllOf(question.slot)) {
+      if (shard.work.empty() && shard.now_ms != 0)
+        AppendItem(shard.work, Item::kSettings, 0, {std::to_string(shard.now_ms)});
+      shard.work += question.items;
+      shard.awaited.push_back(&question.reply);
+    }
+  }
+  return {};
 }
 
 std::vector<size_t> Shards::WithWork() const {

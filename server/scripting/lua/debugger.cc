@@ -1,6 +1,7 @@
 #include "server/scripting/lua/debugger.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <utility>

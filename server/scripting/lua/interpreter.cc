@@ -3,8 +3,10 @@
 #include <sys/resource.h>
 
 #include <algorithm>
+#include <cassert>
 #include <cstdlib>
 #include <memory>
+#include <tuple>
 #include <utility>
 
 #include "server/scripting/lua/debugger.h"
@@ -93,7 +95,7 @@ std::unique_ptr<Engine> NewEngine(Purpose purpose, ScriptHost& host) {
 }
 
 Interpreter::Interpreter(lua_State* lua, Purpose purpose, ScriptHost& host)
-    : purpose_(purpose), host_(host), lua_(lua), thread_(lua), stack_bytes_(StackForScripts()) {
+    : purpose_(purpose), host_(host), main_(lua), lua_(lua), thread_(lua), stack_bytes_(StackForScripts()) {
   allocate_ = lua_getallocf(lua_, &allocator_);
   budget_.OnResized(0, static_cast<size_t>(lua_gc(lua_, LUA_GCCOUNT, 0)) * 1024 + lua_gc(lua_, LUA_GCCOUNTB, 0));
   lua_setallocf(lua_, Allocate, this);
@@ -385,10 +387,57 @@ bool Interpreter::CallProtected(int arguments, int results) {
 }
 
 Engine::Outcome Interpreter::Run(const Call& call, protocol::ReplyWriter& reply) {
+  if (call.may_suspend) [[unlikely]]
+    return RunOnOwnThread(call, reply);
   if (call.debugging == nullptr) [[likely]]
     return RunCall(call, reply);
   const Debugger debugger(*this, *call.debugging);
   return RunCall(call, reply);
+}
+
+Engine::Outcome Interpreter::RunOnOwnThread(const Call& call, protocol::ReplyWriter& reply) {
+  lua_ = lua_newthread(main_);
+  const int thread = luaL_ref(main_, LUA_REGISTRYINDEX);
+  SwitchTo(lua_);
+  const Outcome outcome = RunCall(call, reply);
+  lua_ = main_;
+  SwitchTo(main_);
+  luaL_unref(main_, LUA_REGISTRYINDEX, thread);
+  return outcome;
+}
+
+void Interpreter::WhileSuspended(const std::function<void()>& wait) {
+  assert(lua_ != main_ && !limited_);
+  auto own = std::tuple(lua_, version_, stack_end_, std::exchange(argv_, {}), std::exchange(ended_by_, {}), collected_,
+                        collector_changed_);
+  lua_State* const thread = thread_;
+  const size_t limit = budget_.limit();
+  lua_ = main_;
+  SwitchTo(main_);
+  const int keys = SaveGlobal("KEYS"), arguments = SaveGlobal("ARGV");
+  wait();
+  RestoreGlobal("KEYS", keys);
+  RestoreGlobal("ARGV", arguments);
+  budget_.set_limit(limit);
+  std::tie(lua_, version_, stack_end_, argv_, ended_by_, collected_, collector_changed_) = std::move(own);
+  SwitchTo(thread);
+}
+
+int Interpreter::SaveGlobal(const char* name) {
+  lua_rawgeti(main_, LUA_REGISTRYINDEX, globals_);
+  lua_pushstring(main_, name);
+  lua_rawget(main_, -2);
+  lua_remove(main_, -2);
+  return luaL_ref(main_, LUA_REGISTRYINDEX);
+}
+
+void Interpreter::RestoreGlobal(const char* name, int reference) {
+  if (reference == LUA_REFNIL) return;
+  lua_rawgeti(main_, LUA_REGISTRYINDEX, globals_);
+  lua_rawgeti(main_, LUA_REGISTRYINDEX, reference);
+  lua_setfield(main_, -2, name);
+  lua_pop(main_, 1);
+  luaL_unref(main_, LUA_REGISTRYINDEX, reference);
 }
 
 Engine::Outcome Interpreter::RunCall(const Call& call, protocol::ReplyWriter& reply) {

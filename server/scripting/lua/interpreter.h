@@ -30,6 +30,7 @@ class Interpreter final : public Engine {
   Function Compile(std::string_view code, std::string* error) override;
   void Release(int reference) override;
   Outcome Run(const Call& call, protocol::ReplyWriter& reply) override;
+  void WhileSuspended(const std::function<void()>& wait) override;
   std::string LoadLibrary(int reference, std::vector<RegisteredFunction>* functions) override;
   void LookSoon() override;
   size_t memory() const override { return budget_.used(); }
@@ -98,6 +99,10 @@ class Interpreter final : public Engine {
   void StopIfKilled(lua_State* lua);
   static int DescribeError(lua_State* lua);
   Outcome RunCall(const Call& call, protocol::ReplyWriter& reply);
+  Outcome RunOnOwnThread(const Call& call, protocol::ReplyWriter& reply);
+  // The first returns a reference to the value, and the second releases it.
+  int SaveGlobal(const char* name);
+  void RestoreGlobal(const char* name, int reference);
   // As lua_pcall. An uncaught error becomes a table {err, source, line}.
   bool CallProtected(int arguments, int results);
   std::string ErrorOnTop();
@@ -110,7 +115,8 @@ class Interpreter final : public Engine {
 
   const Purpose purpose_;
   ScriptHost& host_;
-  lua_State* const lua_;
+  lua_State* const main_;
+  lua_State* lua_;     // main_, or the thread of a script that may suspend
   lua_State* thread_;  // the running coroutine, or lua_
 
   lua_Alloc allocate_ = nullptr;  // the state's own allocator, which Allocate wraps

@@ -54,14 +54,14 @@ void AccessSwitch(lua_State* lua, int index, int& setting, bool allows_null) {
   }
 }
 
-template <int JsonSettings::*kSetting, int kMax>
+template <int JsonSettings::* kSetting, int kMax>
 int IntegerSetting(lua_State* lua) {
   PadArguments(lua, 1);
   AccessInteger(lua, 1, Settings(lua).*kSetting, 1, kMax);
   return 1;
 }
 
-template <int JsonSettings::*kSetting, bool kAllowsNull>
+template <int JsonSettings::* kSetting, bool kAllowsNull>
 int SwitchSetting(lua_State* lua) {
   PadArguments(lua, 1);
   AccessSwitch(lua, 1, Settings(lua).*kSetting, kAllowsNull);

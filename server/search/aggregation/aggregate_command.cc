@@ -329,8 +329,9 @@ std::span<const CommandRow> AggregateCommands() {
   static constexpr CommandRow kCommands[] = {
       SearchCommand("ft.aggregate", -3, kReadOnly, Aggregate, syntax::kAggregate,
                     "Groups, transforms and sorts the matches of a query."),
-      SearchCommand("ft.cursor", -4, kReadOnly, FtCursor, syntax::kCursor,
-                    "Reads or deletes a cursor of an aggregation."),
+      With({.forwarding = Forwarding::kFirstShardOnce},
+           SearchCommand("ft.cursor", -4, kReadOnly, FtCursor, syntax::kCursor,
+                         "Reads or deletes a cursor of an aggregation.")),
   };
   return kCommands;
 }

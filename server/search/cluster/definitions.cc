@@ -106,18 +106,18 @@ uint64_t SharedWords::Hash(std::string_view name) { return dictionaries_.entries
 
 void ShareIndex(CommandContext& ctx, std::string_view name, DropDocuments documents) {
   const bool deletes = documents == DropDocuments::kYes;
-  ctx.services.shared.Share(ctx, {kIndexLetter + std::string(name)}, deletes,
-                            [deletes](protocol::ReplyWriter& reply, bool complete) {
-                              deletes ? ReplyToDeletion(reply, complete) : reply.Ok();
-                            });
+  ctx.services.catalog.Share(ctx, {kIndexLetter + std::string(name)}, deletes,
+                             [deletes](protocol::ReplyWriter& reply, bool complete) {
+                               deletes ? ReplyToDeletion(reply, complete) : reply.Ok();
+                             });
 }
 
 void ShareWords(CommandContext& ctx, std::vector<std::string> names) {
   CatalogOf(ctx.services);  // so that it clears new dictionaries at the next FLUSHALL
   const int64_t count = std::ssize(names);
   for (std::string& name : names) name.insert(name.begin(), kWordLetter);
-  ctx.services.shared.Share(ctx, std::move(names), /*cascades=*/false,
-                            [count](protocol::ReplyWriter& reply, bool /*complete*/) { reply.Integer(count); });
+  ctx.services.catalog.Share(ctx, std::move(names), /*cascades=*/false,
+                             [count](protocol::ReplyWriter& reply, bool /*complete*/) { reply.Integer(count); });
 }
 
 void ReplyToDeletion(protocol::ReplyWriter& reply, bool complete) {

@@ -133,7 +133,7 @@ void FtApply(CommandContext& ctx) {
   if (!CheckWholeIndex(ctx, {.prefixes = {""}}, KeyUse::kDelete)) return;  // it can change any index
   if (ctx.argv[kShardTask] == kDeleteTask) return RunTask(ctx, {.run = DeleteShard, .may_run_at_once = false});
   if (ctx.argv[kShardTask] == kSynonymsTask) return ApplySynonyms(ctx);
-  ctx.services.shared.OnApply(ctx, [&ctx](const shards::Change& change, Error& failure) {
+  ctx.services.catalog.OnApply(ctx, [&ctx](const shards::Change& change, Error& failure) {
     if (DeleteDocumentsFirst(ctx, change, failure)) return true;
     CallAgainSoon(ctx, ctx.argv, nullptr);
     return false;
@@ -146,7 +146,7 @@ void FtVersions(CommandContext& ctx) {
   if (ctx.argv[2].starts_with(kIsIdleQuestion))
     return ctx.reply.Integer(StateOf(ctx.services).temporaries.IsIdle(ctx.argv[2].substr(kIsIdleQuestion.size())) ? 1
                                                                                                                   : 0);
-  ctx.services.shared.OnVersions(ctx);
+  ctx.services.catalog.OnVersions(ctx);
 }
 
 }  // namespace
@@ -154,13 +154,16 @@ void FtVersions(CommandContext& ctx) {
 std::span<const CommandRow> ShardCommands() {
   constexpr uint64_t kInternal = kAdmin | kNoScript | kSystemCommand;
   static constexpr CommandRow kCommands[] = {
-      SearchCommand("ft._shard", -(kShardTaskArguments + 1), kReadOnly | kInternal, FtShard, syntax::kShard,
-                    "Runs a part of a query for another node of the cluster."),
+      With({.forwarding = Forwarding::kRefused},
+           SearchCommand("ft._shard", -(kShardTaskArguments + 1), kReadOnly | kForNodes | kInternal, FtShard,
+                         syntax::kShard, "Runs a part of a query for another node of the cluster.")),
       // It has no flag kWrite, because a node must take definitions also while it refuses writes to keys.
-      InCategory(kAclWrite, SearchCommand("ft._apply", -5, kMayReplicate | kInternal, FtApply, syntax::kApply,
-                                          "Takes definitions from another node of the cluster.")),
-      SearchCommand("ft._versions", 3, kReadOnly | kInternal, FtVersions, syntax::kVersions,
-                    "Compares definitions with another node of the cluster."),
+      InCategory(kAclWrite, With({.forwarding = Forwarding::kRefused},
+                                 SearchCommand("ft._apply", -5, kMayReplicate | kInternal, FtApply, syntax::kApply,
+                                               "Takes definitions from another node of the cluster."))),
+      With({.forwarding = Forwarding::kRefused},
+           SearchCommand("ft._versions", 3, kReadOnly | kForNodes | kInternal, FtVersions, syntax::kVersions,
+                         "Compares definitions with another node of the cluster.")),
   };
   return kCommands;
 }

@@ -28,7 +28,7 @@ class IndexMerge : public shards::Merge {
  public:
   IndexMerge(const Services& services, std::string_view command, std::string task, std::string index)
       : indexes_(StateOf(services).shared_indexes),
-        shared_(services.shared),
+        shared_(services.catalog),
         config_(services.options.config()),
         command_(command),
         task_(std::move(task)),
@@ -181,7 +181,7 @@ class ClusterDeletion final : public shards::Call {
   using Done = std::function<void(Error error, bool complete)>;
 
   ClusterDeletion(const CommandContext& ctx, std::shared_ptr<LiveIndex> live, Done done)
-      : state_(StateOf(ctx.services)), shared_(ctx.services.shared), live_(std::move(live)), done_(std::move(done)) {
+      : state_(StateOf(ctx.services)), shared_(ctx.services.catalog), live_(std::move(live)), done_(std::move(done)) {
     call_ = shards::StartQuery(ctx, {.arguments = {""}, .timeout_ms = kDeletionTimeoutMs, .allow_partial = true},
                                std::make_shared<DeletionMerge>(ctx.services, live_),
                                [this](const shards::Outcome& outcome) { DropIndex(outcome); });

@@ -21,7 +21,7 @@ void Amend(CommandContext& ctx, LiveIndex& live, Arguments update, Version versi
   protocol::ArgReader args(update, 1);
   const bool scan = !args.Check(kSkipScan);
   CatalogOf(ctx.services).AddSynonyms(live, std::string(update[0]), update.subspan(args.index()), scan);
-  ctx.services.shared.RecordAmendment(EntryOf(live), version, own);
+  ctx.services.catalog.RecordAmendment(EntryOf(live), version, own);
   ++ctx.services.stats.dirty;
   std::vector<std::string_view> command = {"FT.SYNUPDATE", live.schema().name};
   command.insert(command.end(), update.begin(), update.end());
@@ -40,7 +40,7 @@ std::optional<Version> ReplayedVersion(const CommandContext& ctx) {
 
 bool AmendSynonyms(CommandContext& ctx, LiveIndex& live) {
   if (!ctx.services.in_cluster() || live.schema().synonyms.size() < kAmendedTermsMin) return false;
-  shards::SharedCatalog& shared = ctx.services.shared;
+  shards::SharedCatalog& shared = ctx.services.catalog;
   if (const std::optional<Version> replayed = ReplayedVersion(ctx)) {
     // A copy brings the versions of another cluster.
     if (ctx.session.kind != SessionKind::kSlotSource) {
@@ -75,7 +75,7 @@ void ApplySynonyms(CommandContext& ctx) {
   const Indexes& indexes = CatalogOf(ctx.services).indexes();
   const auto found = indexes.find(ctx.argv[kIndex]);
   if (found == indexes.end()) return ctx.reply.Error(kOtherVersion);
-  const std::optional<Version> present = ctx.services.shared.AmendableVersion(EntryOf(*found->second));
+  const std::optional<Version> present = ctx.services.catalog.AmendableVersion(EntryOf(*found->second));
   if (present && *present >= version) return ctx.reply.Ok();
   if (!present || present != protocol::ParseUint64(ctx.argv[kPrevious])) return ctx.reply.Error(kOtherVersion);
   Amend(ctx, *found->second, ctx.argv.subspan(kGroup), version, /*own=*/false);

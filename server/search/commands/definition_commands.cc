@@ -156,7 +156,7 @@ void SetAlias(CommandContext& ctx, bool may_move, IfDone if_done) {
   if (std::optional<Schema> previous = WithoutAlias(catalog, alias)) {
     if (!may_move) return ReplyAlreadyDone(ctx, if_done, "Alias already exists");
     if (!MayChange(ctx, *previous)) return;
-    ctx.services.shared.HashAmended();
+    ctx.services.catalog.HashAmended();
     catalog.Put(std::move(*previous));
   }
   Schema schema = target->second->schema();

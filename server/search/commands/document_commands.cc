@@ -188,8 +188,9 @@ constexpr CommandRow kDocumentCommands[] = {
     WithKeys(kReadsDocument,
              SearchCommand("ft.get", 3, kReadOnly, FtGet, syntax::kGet, "Returns the fields of a document.")),
     WithKeys(kReadsDocuments,
-             SearchCommand("ft.mget", -3, kReadOnly, FtMGet, syntax::kMGet, "Returns the fields of several documents.",
-                           "O(N), where N is the number of documents")),
+             With({.splitting = {.step = 1, .head = 2}}, SearchCommand("ft.mget", -3, kReadOnly, FtMGet, syntax::kMGet,
+                                                                       "Returns the fields of several documents.",
+                                                                       "O(N), where N is the number of documents"))),
     WithKeys(kDeletesDocument, SearchCommand("ft.del", -3, kWrite, FtDel, syntax::kDel, "Deletes a document's key.")),
 };
 

@@ -79,6 +79,7 @@ void AddVectorOptions(OpenMap& map, const VectorOptions& vector) {
   const bool vamana = vector.vamana_degree != 0, compressed = !vector.compression.empty();
   map.Count(vamana ? "graph_max_degree" : "M", vamana ? vector.vamana_degree : vector.m);
   map.Count(vamana ? "construction_window_size" : "ef_construction", vector.ef_construction);
+  if (!vamana) map.Count("ef_runtime", vector.ef_runtime);
   if (vamana || compressed) map.Key("compression").SimpleString(compressed ? vector.compression : "NO_COMPRESSION");
   if (compressed) map.Count("training_threshold", vector.training_threshold.value_or(kTrainingThresholdByDefault));
   if (vector.compression.starts_with("LeanVec"))

@@ -68,8 +68,9 @@ void FtExplainCli(CommandContext& ctx) {
 constexpr std::string_view kByCandidates = "O(N), where N is the number of documents that the rarest condition matches";
 
 constexpr CommandRow kQueryCommands[] = {
-    SearchCommand("ft.search", -3, kReadOnly, FtSearch, syntax::kSearch, "Returns the documents that match a query.",
-                  kByCandidates),
+    With({.forwarding = Forwarding::kAnyShard},
+         SearchCommand("ft.search", -3, kReadOnly, FtSearch, syntax::kSearch,
+                       "Returns the documents that match a query.", kByCandidates)),
     SearchCommand("ft.profile", -5, kReadOnly, FtProfile, syntax::kProfile,
                   "Runs a query and reports the work and time of its parts.", kByCandidates),
     SearchCommand("ft.explain", -3, kReadOnly, FtExplain, syntax::kExplain, "Returns the parsed form of a query."),

@@ -33,7 +33,7 @@ struct QueryProfile {
   aggregate::Value iterators = {};                                  // missing until the run has ended
 };
 
-inline Meter* MeterOf(const Query& query, Meter QueryProfile::*meter) {
+inline Meter* MeterOf(const Query& query, Meter QueryProfile::* meter) {
   return query.options.profile != nullptr ? &(*query.options.profile.*meter) : nullptr;
 }
 

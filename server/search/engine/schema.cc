@@ -23,7 +23,7 @@ constexpr std::string_view kDefaultStopWords[] = {
 
 struct SchemaFlag {
   std::string_view name;
-  bool Schema::*member;
+  bool Schema::* member;
 };
 constexpr SchemaFlag kSchemaFlags[] = {{"NOOFFSETS", &Schema::no_offsets},
                                        {"NOHL", &Schema::no_highlight},
@@ -34,7 +34,7 @@ constexpr SchemaFlag kSchemaFlags[] = {{"NOOFFSETS", &Schema::no_offsets},
 
 struct SchemaText {
   std::string_view name;
-  std::string Schema::*member;
+  std::string Schema::* member;
 };
 constexpr SchemaText kSchemaTexts[] = {{"FILTER", &Schema::filter},
                                        {"LANGUAGE", &Schema::language},
@@ -48,7 +48,7 @@ constexpr unsigned kScalarTypes = ~BitOf(FieldType::kVector);
 
 struct FieldFlag {
   std::string_view name;
-  bool Field::*member;
+  bool Field::* member;
   unsigned types;
 };
 constexpr FieldFlag kFieldFlags[] = {{"NOSTEM", &Field::no_stem, BitOf(FieldType::kText)},
@@ -169,7 +169,7 @@ void AppendFieldArguments(const Field& field, std::vector<std::string>& out) {
 
 // With `base`, it leaves out the fields of attributes that FT.ADD may have added to that definition.
 std::vector<std::string> OptionArguments(const Schema& schema, const Schema* base = nullptr) {
-  const auto is_added = [&](std::string Schema::*field) {
+  const auto is_added = [&](std::string Schema::* field) {
     return base != nullptr && (base->*field).empty() &&
            std::ranges::any_of(
                std::array{kScoreAttribute, kLanguageAttribute, kPayloadAttribute},

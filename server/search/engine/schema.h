@@ -79,7 +79,7 @@ struct Schema {
 
 // A property of a document that one of its fields may hold. FT.ADD uses `default_field` if the definition names none.
 struct DocumentAttribute {
-  std::string Schema::*field;
+  std::string Schema::* field;
   std::string_view default_field;
 };
 inline constexpr DocumentAttribute kScoreAttribute = {&Schema::score_field, "__score"},

@@ -14,6 +14,7 @@
 #include <boost/geometry/io/wkt/read.hpp>
 #include <cmath>
 #include <stdexcept>
+#include <utility>
 
 #include "protocol/args.h"
 #include "server/search/engine/shape_cost.h"
@@ -79,6 +80,24 @@ std::string CompletePolygon(Shape& shape) {
   return {};
 }
 
+// Boost reads a missing coordinate as 0. It also accepts points without commas between them, and a trailing comma.
+bool LacksCoordinate(std::string_view text) {
+  char opener = ')';
+  size_t numbers = 0;
+  bool in_number = false;
+  for (const char c : text) {
+    const bool is_delimiter = c == '(' || c == ',' || c == ')';
+    const bool was_in_number = std::exchange(in_number, !is_delimiter && c != ' ');
+    if (in_number && !was_in_number) ++numbers;
+    if (!is_delimiter) continue;
+    const bool ends_point = opener != ')' && c != '(', may_be_empty = opener == ',' && c == ')';
+    if (ends_point && (numbers % 2 != 0 || (numbers == 0 && !may_be_empty))) return true;
+    opener = c;
+    numbers = 0;
+  }
+  return false;
+}
+
 std::string ReadShape(const std::string& text, Shape& shape) {
   // Products of coordinates must not overflow.
   const auto is_valid = [&shape](const Shape::Point& point) {
@@ -89,10 +108,11 @@ std::string ReadShape(const std::string& text, Shape& shape) {
     FlatPoint point(NAN, NAN);
     bg::read_wkt(text, point);
     shape.box = {FromBoost(point), FromBoost(point)};
-    return is_valid(shape.box.min) ? "" : kBadCoordinate;
+    return is_valid(shape.box.min) && !LacksCoordinate(text) ? "" : kBadCoordinate;
   }
   bg::model::polygon<FlatPoint> polygon;
   bg::read_wkt(text, polygon);
+  if (LacksCoordinate(text)) return kBadCoordinate;
   SetRings(polygon, shape);
   for (const std::vector<Shape::Point>& ring : shape.rings)
     if (!std::ranges::all_of(ring, is_valid)) return kBadCoordinate;

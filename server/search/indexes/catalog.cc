@@ -29,8 +29,7 @@ Catalog::Catalog(Services& services)
     : services_(services),
       section_(services.keyspace.section(kIndexesSection)),
       dictionaries_(services.keyspace.section(kDictionariesSection)),
-      indexer_(
-          services, indexes_, [this] { OnFlush(); }, [this] { EmptyAll(true); }) {
+      indexer_(services, indexes_, [this] { OnFlush(); }, [this] { EmptyAll(true); }) {
   constexpr int kCheckMs = 100;
   indexer_.Observe(true);
   services.keyspace.set_derived_data(&stored_graphs_);

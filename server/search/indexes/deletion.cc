@@ -5,6 +5,8 @@
 #include <vector>
 
 #include "server/clients/blocking.h"
+#include "server/clients/clients.h"
+#include "server/config/wait_limit.h"
 #include "server/execution/dispatcher.h"
 #include "server/net/event_loop.h"
 #include "server/search/queries/index_task.h"
@@ -12,6 +14,9 @@
 
 namespace tessera::search {
 namespace {
+
+constexpr std::string_view kKeysStayBusy =
+    "ERR Keys stay locked or in migration. The index was not dropped, but some of its documents may be deleted";
 
 // Stands for a deletion at the gates: a write that may concern any key.
 constexpr CommandRow kWriteToAnyKey = {.name = "ft.dropindex", .flags = kWrite};
@@ -43,6 +48,9 @@ struct RepeatedCall : std::enable_shared_from_this<RepeatedCall> {
     const Now now = LoopOf(services).now();
     services.dispatcher.CatchUp(now.mono_us);
     if (services.dispatcher.IsHeldBack(session, kWriteToAnyKey, argv)) {
+      if (held_since_ms == 0 || services.clients.any_pause()) held_since_ms = now.mono_ms();
+      if (now.mono_ms() - held_since_ms >= WaitLimitMs(services.config.cluster_node_timeout))
+        return services.blocking.WakeWith(session, kKeysStayBusy);
       timer = LoopOf(services).After(kPausedPollMs, [this] { Schedule(); });
       return;
     }
@@ -58,6 +66,7 @@ struct RepeatedCall : std::enable_shared_from_this<RepeatedCall> {
   const std::vector<std::string> arguments;
   const std::shared_ptr<LiveIndex> required;
   std::unique_ptr<EventLoop::Timer> timer;
+  int64_t held_since_ms = 0;
 };
 
 // Returns false after a pause.

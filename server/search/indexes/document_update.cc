@@ -1,8 +1,8 @@
 #include "server/search/indexes/document_update.h"
 
-#include "server/threads/workers.h"
 #include "server/search/indexes/documents.h"
 #include "server/store/compressed_values.h"
+#include "server/threads/workers.h"
 
 namespace tessera::search {
 namespace {

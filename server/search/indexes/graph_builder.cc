@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "server/threads/workers.h"
 #include "server/records/log.h"
+#include "server/threads/workers.h"
 #include "server/vectors/batch.h"
 #include "server/vectors/stored_links.h"
 

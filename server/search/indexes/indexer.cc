@@ -125,7 +125,7 @@ void Indexer::OnSwap(int first, int second) {
 
 // ---- scheduling
 
-void Indexer::Schedule(LiveIndex& live, Rotation& rotation, bool LiveIndex::*is_member) {
+void Indexer::Schedule(LiveIndex& live, Rotation& rotation, bool LiveIndex::* is_member) {
   has_new_work_ = true;
   if (!std::exchange(live.*is_member, true)) rotation.push_back(live.shared_from_this());
 }
@@ -158,7 +158,7 @@ bool Indexer::RunSlices() {
   return more;
 }
 
-bool Indexer::Rotate(Rotation& rotation, bool LiveIndex::*is_member, const Slice& slice,
+bool Indexer::Rotate(Rotation& rotation, bool LiveIndex::* is_member, const Slice& slice,
                      Work (Indexer::*run)(LiveIndex&, const Slice&)) {
   bool more = false;
   for (size_t left = rotation.size(); left > 0; --left) {

@@ -60,10 +60,10 @@ class Indexer final : private store::ChangeObserver {
   bool TryRemove(LiveIndex& live, std::string_view key, bool frees_memory);
   void Queue(LiveIndex& live, std::string_view key, bool value_changed);
 
-  void Schedule(LiveIndex& live, Rotation& rotation, bool LiveIndex::*is_member);
+  void Schedule(LiveIndex& live, Rotation& rotation, bool LiveIndex::* is_member);
   void ScheduleWrites(LiveIndex& live) { Schedule(live, written_, &LiveIndex::scheduled_for_writes); }
   void ScheduleUpkeep(LiveIndex& live) { Schedule(live, in_upkeep_, &LiveIndex::scheduled_for_upkeep); }
-  bool Rotate(Rotation& rotation, bool LiveIndex::*is_member, const Slice& slice,
+  bool Rotate(Rotation& rotation, bool LiveIndex::* is_member, const Slice& slice,
               Work (Indexer::*run)(LiveIndex&, const Slice&));
 
   Work WritesOf(const LiveIndex& live) const;

@@ -1,6 +1,6 @@
 #include "server/tools/backup/backup.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -13,9 +13,9 @@
 #include "server/status/units.h"
 #include "server/tools/backup/backup_directory.h"
 #include "server/tools/backup/download.h"
-#include "server/tools/progress.h"
 #include "server/tools/backup/shared_settings.h"
 #include "server/tools/deployment/transaction_pause.h"
+#include "server/tools/progress.h"
 
 namespace tessera::tools {
 namespace {
@@ -90,7 +90,8 @@ class Backup {
     }
     if (files_.empty()) {
       expected_keys_ = 0;
-      for (const Primary& primary : primaries.reached) expected_keys_ += static_cast<uint64_t>(primary.info.Keys());
+      for (const Primary& primary : primaries.reached)
+        expected_keys_ += static_cast<uint64_t>(primary.info.Keys().value_or(0));
     }
 
     SlotSet postponed;
@@ -167,8 +168,10 @@ class Backup {
         bytes += part.download->bytes();
       }
       if (running == nullptr) return {};
-      progress_.Update(files_.empty() ? fmt::format("Received {} of about {}, {}", CountText(keys),
-                                                    Counted(expected_keys_, "key"), BytesText(bytes))
+      const std::string count = expected_keys_ == 0
+                                    ? Counted(keys, "key")
+                                    : fmt::format("{} of about {}", CountText(keys), Counted(expected_keys_, "key"));
+      progress_.Update(files_.empty() ? fmt::format("Received {}, {}", count, BytesText(bytes))
                                       : fmt::format("Fetching slots that were moving: {}", BytesText(bytes)));
       running->WaitForEnd(kDownloadPoll);
     }

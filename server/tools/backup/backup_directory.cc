@@ -1,7 +1,7 @@
 #include "server/tools/backup/backup_directory.h"
 
 #include <fcntl.h>
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -14,6 +14,7 @@
 #include "persistence/files/atomic_file.h"
 #include "persistence/files/posix_file_system.h"
 #include "server/config/text_file.h"
+#include "server/tools/history/times.h"
 
 namespace tessera::tools {
 namespace {
@@ -107,6 +108,10 @@ std::string TimeOfBackup(const std::string& path) {
                                                  : std::filesystem::path(path).filename().string();
   const std::string time = SeriesName(text.substr(0, kTimePattern.size()));
   return IsTime(time) ? time : "";
+}
+
+std::string BackupTimeOf(int64_t unix_ms) {
+  return SeriesName(TimeText(unix_ms).substr(0, kTimePattern.size() - 1)) + "Z";
 }
 
 std::vector<std::string> NamesIn(const std::string& directory) {

@@ -17,8 +17,8 @@
 #include <vector>
 
 #include "protocol/error.h"
-#include "server/tools/progress.h"
 #include "server/tools/backup/rdb_file.h"
+#include "server/tools/progress.h"
 
 namespace tessera::tools {
 
@@ -29,6 +29,8 @@ bool IsCompleteBackup(const std::string& directory);
 bool IsInterrupted(const std::string& directory);
 // From its MANIFEST, or else from the beginning of its name. Empty if neither has it. Later times sort higher.
 std::string TimeOfBackup(const std::string& path);
+// The same form for any time, which is rounded down to a second.
+std::string BackupTimeOf(int64_t unix_ms);
 // Sorted. Empty if the directory cannot be read.
 std::vector<std::string> NamesIn(const std::string& directory);
 // Whether a backup writes files of this name before its MANIFEST.

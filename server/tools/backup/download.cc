@@ -1,16 +1,18 @@
 #include "server/tools/backup/download.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <utility>
 
 #include "cluster/base/slot.h"
+#include "server/base/thread.h"
 
 namespace tessera::tools {
 
 Download::Download(const Connector& connector, const Primary& node, std::string path)
     : connection_(connector, node.connection->address()), file_{.path = std::move(path)} {
-  error_ = std::async(std::launch::async, &Download::Run, this, node.info.Has("valkey_version"));
+  HideFromSentinels(node, connection_);
+  error_ = SpawnTask([this, of_valkey = node.info.Has("valkey_version")] { return Run(of_valkey); });
 }
 
 bool Download::WaitForStart(std::chrono::milliseconds timeout) const {

@@ -8,8 +8,8 @@
 #include <future>
 #include <string>
 
-#include "server/tools/deployment/primaries.h"
 #include "server/tools/backup/rdb_file.h"
+#include "server/tools/deployment/primaries.h"
 
 namespace tessera::tools {
 

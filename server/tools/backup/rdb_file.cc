@@ -1,6 +1,6 @@
 #include "server/tools/backup/rdb_file.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <openssl/evp.h>
 
 #include <algorithm>

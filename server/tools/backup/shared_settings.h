@@ -9,8 +9,8 @@
 #include <vector>
 
 #include "protocol/error.h"
-#include "server/tools/progress.h"
 #include "server/tools/backup/rdb_file.h"
+#include "server/tools/progress.h"
 #include "server/tools/restore/restore_target.h"
 
 namespace tessera::tools {

@@ -8,7 +8,6 @@
 #include "cluster/base/slot.h"
 #include "cluster/catalog/ledger.h"
 #include "server/shards/shared_catalog.h"
-#include "server/tools/feed/key_reader.h"
 #include "server/tools/feed/metrics.h"
 
 namespace tessera::tools {
@@ -30,6 +29,7 @@ void MoveToFile(std::vector<uint64_t>& hashes, TemporaryFile& file) {
 void Applier::Write(const Batch& batch) {
   if (error()) return;
   if (keep_alive) keep_alive();
+  MakeRoomFor(batch);
   switch (batch.kind) {
     case Batch::Kind::kChanges:
       return Apply(batch);
@@ -50,6 +50,20 @@ void Applier::Write(const Batch& batch) {
       }
       if (!error()) complete_ms_ = batch.number;
   }
+}
+
+void Applier::MakeRoomFor(const Batch& batch) {
+  // A value can take many times the size of its command. A reading waits for the target, so it must be rare.
+  constexpr int64_t kGrowthMax = 16, kUsualGrowth = 2, kReserveBytes = 1 << 20;
+  if (replacements_.empty() || batch.changes.empty()) return;
+  const int64_t bytes = std::ssize(batch.changes);
+  if (free_bytes_ < kGrowthMax * bytes + kReserveBytes) free_bytes_ = target_.FreeBytes();
+  if (free_bytes_ < kUsualGrowth * bytes + kReserveBytes) {
+    progress_.Note("The target is nearly full. Deleting its old keys before the new ones arrive");
+    DeleteOldKeys();
+  }
+  free_bytes_ -= kGrowthMax * bytes;
+  target_.set_fails_when_full(!replacements_.empty());
 }
 
 void Applier::Apply(const Batch& batch) {
@@ -111,11 +125,11 @@ void Applier::DropIndexesExcept(const std::set<std::string>& names) {
   DropExcept(IndexesOf(target_.primaries().reached), names, {"FT.DROPINDEX", ""});
 }
 
-void Applier::DropExcept(const std::optional<std::set<std::string>>& present, const std::set<std::string>& names,
-                         Words drop) {
-  if (!present || !filter_.empty()) return;
+void Applier::DropExcept(const NameList& present, const std::set<std::string>& names, Words drop) {
+  if (!filter_.empty()) return;
+  if (present.refusal) progress_.Note("Warning: old functions or indexes may remain: " + present.refusal.text());
   std::string changes;
-  for (const std::string& name : *present) {
+  for (const std::string& name : present.names) {
     drop.back() = name;
     if (!names.contains(name)) copy::AppendChange(changes, copy::kDefinition, 0, drop);
   }
@@ -126,6 +140,7 @@ void Applier::BeginReplace(const SlotSet& slots) {
   replacements_.remove_if([&](Replacement& unfinished) { return (unfinished.slots &= ~slots).none(); });
   if ((slots & ~empty_).any()) replacements_.emplace_back().slots = slots;
   empty_ &= ~slots;
+  free_bytes_ = 0;
   rewriter_.ClearKept(slots, kAllDatabases);
   target_.Send(slots, kBusyPosition, {}, false);
 }
@@ -157,6 +172,7 @@ void Applier::EndReplace(const SlotSet& slots) {
     DeleteKeys(replacement.slots & slots, kAllDatabases, kept);
     return true;
   });
+  if (replacements_.empty()) target_.set_fails_when_full(false);
 }
 
 void Applier::DeleteKeys(const SlotSet& slots, int only_db, std::span<const uint64_t> kept) {

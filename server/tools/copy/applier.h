@@ -1,26 +1,33 @@
 // The sink that applies batches to a target.
 //
 // The target stays readable while slots are replaced. Their keys are overwritten one by one, and the others are deleted
-// at the end.
+// at the end. If the memory runs short before that, all keys that have not been overwritten yet are deleted at once.
 #pragma once
 
 #include <list>
-#include <optional>
 #include <set>
 
 #include "server/base/random.h"
 #include "server/tools/copy/rewriter.h"
+#include "server/tools/deployment/inventory.h"
 #include "server/tools/feed/temporary_file.h"
 
 namespace tessera::tools {
 
 class Applier final : public Sink {
  public:
-  Applier(CopyTarget& target, Rewriter& rewriter, const KeyFilter& filter, bool target_is_empty)
-      : target_(target), rewriter_(rewriter), filter_(filter), empty_(target_is_empty ? ~SlotSet() : SlotSet()) {}
+  Applier(CopyTarget& target, Rewriter& rewriter, const KeyFilter& filter, Progress& progress, bool target_is_empty)
+      : target_(target),
+        rewriter_(rewriter),
+        filter_(filter),
+        progress_(progress),
+        empty_(target_is_empty ? ~SlotSet() : SlotSet()) {}
 
   void Write(const Batch& batch) override;
   const Error& error() const override { return target_.error(); }
+
+  // Deletes the keys that the unfinished replacements have not written yet.
+  void DeleteOldKeys() { EndReplace(~SlotSet()); }
 
   // Both do nothing with a filter, because the target may then have other data.
   void DropLibrariesExcept(const std::set<std::string>& names);
@@ -36,9 +43,10 @@ class Applier final : public Sink {
     TemporaryFile file;
   };
 
+  void MakeRoomFor(const Batch& batch);
   void Apply(const Batch& batch);
   void Define(const Batch& batch);
-  void DropExcept(const std::optional<std::set<std::string>>& present, const std::set<std::string>& names, Words drop);
+  void DropExcept(const NameList& present, const std::set<std::string>& names, Words drop);
   void BeginReplace(const SlotSet& slots);
   void NoteKey(const KeyUse& key);
   void EndReplace(const SlotSet& slots);
@@ -48,8 +56,10 @@ class Applier final : public Sink {
   CopyTarget& target_;
   Rewriter& rewriter_;
   const KeyFilter& filter_;
+  Progress& progress_;
   SlotSet empty_;  // replacing these needs no deletions
   std::list<Replacement> replacements_;
+  int64_t free_bytes_ = 0;  // on the target; a low estimate
   const uint64_t seed_ = RandomSeed();
   int64_t complete_ms_ = 0, version_ms_ = 0;
   Deadline next_check_{0};

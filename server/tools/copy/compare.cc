@@ -1,6 +1,6 @@
 // A key that differs at first sight is only a suspect. It is reported if it stays the same on the source, and still
 // differs after a running copy has caught up.
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <utility>
 
@@ -11,6 +11,7 @@
 #include "server/tools/copy/copy.h"
 #include "server/tools/copy/drift.h"
 #include "server/tools/copy/fingerprint.h"
+#include "server/tools/deployment/inventory.h"
 #include "server/tools/feed/key_reader.h"
 
 namespace tessera::tools {
@@ -145,16 +146,19 @@ class Comparison {
 
   template <typename NamesOf>
   void CompareNames(std::string_view kind, const NamesOf& names_of) {
-    const std::optional<std::set<std::string>> source = names_of(source_.primaries());
-    std::optional<std::set<std::string>> target = names_of(target_.primaries());
-    if (!source || !target || source == target) return;
-    WaitForCopyIfAny();
-    target = names_of(target_.primaries());
-    if (!target) return;
-    for (const std::string& name : *source)
-      if (!target->contains(name)) Report(kind, name, "only on the source");
-    for (const std::string& name : *target)
-      if (!source->contains(name)) Report(kind, name, "only on the target");
+    const NameList source = names_of(source_.primaries());
+    if (!source.is_supported) return;  // the target's own definitions are no difference then
+    NameList target = names_of(target_.primaries());
+    if (!source.refusal && !target.refusal && source.names != target.names) {
+      WaitForCopyIfAny();
+      target = names_of(target_.primaries());
+    }
+    if (const Error& refusal = source.refusal ? source.refusal : target.refusal)
+      return job_.progress.Note(fmt::format("Warning: no {} is compared: {}", kind, refusal.text()));
+    for (const std::string& name : source.names)
+      if (!target.names.contains(name)) Report(kind, name, "only on the source");
+    for (const std::string& name : target.names)
+      if (!source.names.contains(name)) Report(kind, name, "only on the target");
   }
 
   void Report(std::string_view kind, std::string_view name, std::string_view difference) {

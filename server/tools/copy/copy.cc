@@ -1,6 +1,6 @@
 #include "server/tools/copy/copy.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>
@@ -8,7 +8,8 @@
 #include "server/replication/copy/target_state.h"
 #include "server/status/units.h"
 #include "server/tools/copy/applier.h"
-#include "server/tools/feed/key_reader.h"
+#include "server/tools/deployment/inventory.h"
+#include "server/tools/deployment/shared_functions.h"
 #include "server/tools/feed/scan_feed.h"
 
 namespace tessera::tools {
@@ -75,9 +76,35 @@ class Copy {
       return "the target has been cut over from this source. To replace its data again, add --overwrite --force";
     Error has_data = target_.CheckEmpty();
     if (has_data && !claim_.resumes && !arguments_.overwrite) return has_data;
+    if (has_data && !claim_.resumes && !arguments_.force)
+      if (Error error = CheckDirection(source)) return error;
     is_empty_ = !has_data && survey.stamps.At("").all();
     job_.progress.Note(fmt::format("Copying {} into {}", source.Description(), target_.primaries().Description()));
+    if (Error error = UnshareFunctions(source)) return error;
     return survey.HasMode(copy::kCutOver) ? target_.End() : Error();
+  }
+
+  // With a filter, the target keeps the libraries that the source does not have.
+  Error UnshareFunctions(const Primaries& source) {
+    SharedFunctions shared(job_.target.connector(), job_.progress);
+    if (arguments_.filter.empty()) return shared.Unshare(target_.primaries());
+    const NameList copied = LibrariesOf(source.reached);
+    return shared.Unshare(target_.primaries(),
+                          [&](const std::string& name) { return copied.refusal || copied.names.contains(name); });
+  }
+
+  // A copy that would only delete keys is most likely a mistake.
+  Error CheckDirection(const Primaries& source) const {
+    bool source_has_keys = false, target_has_keys = false;
+    if (Error error = FindAnyKey(job_.source.connector(), source, arguments_.filter, source_has_keys)) return error;
+    if (source_has_keys) return {};
+    if (Error error = FindAnyKey(job_.target.connector(), target_.primaries(), arguments_.filter, target_has_keys))
+      return error;
+    if (!target_has_keys) return {};
+    return fmt::format(
+        "the source has no keys to copy, so --overwrite would only delete those of {}. Check that --from and --to are "
+        "not swapped. To delete the keys, add --force",
+        target_.primaries().Description());
   }
 
   // Two copies in opposite directions would repeat each change without end. Other servers refuse the survey.
@@ -98,7 +125,12 @@ class Copy {
   Error Attempt() {
     const Positions positions = target_.Begin(claim_);
     Rewriter rewriter(arguments_.filter, target_.is_cluster(), job_.progress);
-    Applier applier(target_, rewriter, arguments_.filter, is_empty_);
+    Applier applier(target_, rewriter, arguments_.filter, job_.progress, is_empty_);
+    // The first shard to send its snapshot may need the memory of the other shards' old keys.
+    SlotSet outdated;
+    for (const auto& [position, slots] : positions.groups())
+      if (!SourcePosition::Decode(position)) outdated |= slots;
+    if (!is_empty_) applier.Write({Batch::Kind::kBeginReplace, outdated});
     if (target_.error()) return target_.error();
     const FeedJob feed = {.source = job_.source,
                           .sink = applier,
@@ -141,9 +173,15 @@ class Copy {
   // A snapshot does not show what the source has dropped.
   void DropOldDefinitions(Applier& applier) {
     const Primaries source = lister_.Find();
-    if (!SlotsOf(source).all()) return;
-    if (const auto names = LibrariesOf(source.reached)) applier.DropLibrariesExcept(*names);
-    if (const auto names = IndexesOf(source.reached)) applier.DropIndexesExcept(*names);
+    if (!SlotsOf(source).all() || !arguments_.filter.empty()) return;
+    // If the source lacks the feature, the user may add definitions to the target while the copy runs.
+    const bool overwrites = arguments_.overwrite && metrics_.complete_ms == 0;
+    const auto applies = [&](const NameList& list) {
+      if (list.refusal) job_.progress.Note("Warning: old functions or indexes may remain: " + list.refusal.text());
+      return !list.refusal && (list.is_supported || overwrites);
+    };
+    if (const NameList list = LibrariesOf(source.reached); applies(list)) applier.DropLibrariesExcept(list.names);
+    if (const NameList list = IndexesOf(source.reached); applies(list)) applier.DropIndexesExcept(list.names);
   }
 
   CopyJob& job_;

@@ -1,40 +1,73 @@
-#include <fmt/core.h>
+#include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
+#include <climits>
 
 #include "server/replication/copy/target_state.h"
 #include "server/tools/copy/copy.h"
 #include "server/tools/copy/target.h"
+#include "server/tools/copy/write_watch.h"
 #include "server/tools/feed/scan_feed.h"
 
 namespace tessera::tools {
 namespace {
 
-// Unlike the offsets, these counts do not move with PINGs.
-Error CountWrites(Endpoint& source, std::map<std::string, int64_t>& writes) {
-  Primaries primaries;
-  if (Error error = source.FindAll(primaries)) return error;
-  for (const Primary& node : primaries.reached)
-    if (node.view.owned.any()) writes[node.info.Text("run_id")] = node.info.Number("rdb_changes_since_last_save");
-  return {};
-}
+class CutOverCheck {
+ public:
+  explicit CutOverCheck(CopyJob& job) : job_(job) {}
 
-Error CheckReadyForCutOver(CopyJob& job) {
-  std::map<std::string, int64_t> before, after;
-  if (Error error = CountWrites(job.source, before)) return error;
-  // The comparison of a small dataset is too short to notice a writer.
-  const auto watch_until = std::chrono::steady_clock::now() + std::chrono::milliseconds(500);
-  if (Error error = WaitForCopy(job)) return error;
-  if (Error error = RunCompare(job)) return error;
-  std::this_thread::sleep_until(watch_until);
-  if (Error error = WaitForCopy(job)) return error;
-  if (Error error = CountWrites(job.source, after)) return error;
-  // A save sets the count back to 0.
-  for (const auto& [node, writes] : after)
-    if (writes != 0 && writes != before[node])
-      return "clients still write to the source. Stop them first, and let slot migrations finish";
-  return {};
-}
+  Error Run() {
+    if (Error error = source_.Read()) return error;
+    // A client may write only now and then. One that has written and is still connected gets more time.
+    const int patience_s = 3 * std::min(job_.arguments.watch_s, INT_MAX / 3);
+    const Deadline shortest(job_.arguments.watch_s), longest(patience_s);
+    if (Error error = WaitForCopy(job_)) return error;
+    if (Error error = CheckNoWrites()) return error;
+    // Without counters, only a comparison at the end can show the writes that a scan has missed.
+    const bool compares_first = source_.sees_all_writes();
+    if (compares_first)
+      if (Error error = RunCompare(job_)) return error;
+    while (!longest.passed()) {
+      const std::vector<std::string> writers = source_.FindWriters(patience_s);
+      if (shortest.passed() && writers.empty()) break;
+      job_.progress.Update("Watching the source for writes" +
+                           (writers.empty() ? "" : "; still connected: " + writers[0]));
+      std::this_thread::sleep_for(std::chrono::milliseconds(500));
+      if (Error error = CheckNoWrites()) return error;
+    }
+    if (!compares_first)
+      if (Error error = RunCompare(job_)) return error;
+    if (Error error = WaitForCopy(job_)) return error;
+    return CheckNoWrites();
+  }
+
+ private:
+  Error CheckNoWrites() {
+    if (Error error = source_.Read()) return error;
+    if (source_.has_writes()) return Refusal(source_.write_commands());
+    if (source_.sees_all_writes()) return {};
+    // The copy repeats the source's writes on the target, which counts them.
+    if (Error error = target_.Read()) return error;
+    if (target_.write_commands().empty()) return {};
+    return Refusal({}) +
+           "\nThe source's INFO does not count writes, so every change of the target counts, also an expiry.";
+  }
+
+  std::string Refusal(const std::set<std::string>& commands) const {
+    constexpr size_t kWritersShown = 20;
+    std::string text = "clients still write to the source. Stop them first, and let slot migrations finish";
+    if (!commands.empty()) text += fmt::format("\nCommands: {}", fmt::join(commands, ", "));
+    const std::vector<std::string> writers = source_.FindWriters((MonotonicUs() - start_us_) / 1'000'000 + 1);
+    for (size_t i = 0; i < std::min(writers.size(), kWritersShown); ++i) text += "\nClient: " + writers[i];
+    if (writers.size() > kWritersShown) text += fmt::format("\nand {} more", writers.size() - kWritersShown);
+    return text;
+  }
+
+  CopyJob& job_;
+  const int64_t start_us_ = MonotonicUs();
+  WriteWatch source_{job_.source}, target_{job_.target};
+};
 
 }  // namespace
 
@@ -46,7 +79,7 @@ Error WaitForCopy(CopyJob& job) {
   for (const Deadline deadline(job.target.connector().options.timeout_s);; PauseBeforeRetry()) {
     const Primaries source = job.source.Find();
     for (const Primary& node : source.reached)
-      goals.try_emplace(node.info.Text("master_replid"), node.info.Number("master_repl_offset"));
+      goals.try_emplace(node.info.Text("master_replid"), node.info.Find("master_repl_offset").value_or(INT64_MAX));
     TargetSurvey survey;
     if (survey.Read(job.target.Find()).code() != ErrorCode::kTryAgain &&
         !std::ranges::any_of(survey.modes, copy::IsActive))
@@ -89,7 +122,7 @@ Error RunCutOver(CopyJob& job) {
 
   if (!has_begun && !job.arguments.force) {
     if (last.filter != Stamp::NameOf(job.arguments.filter)) return "give the same --match and --db as to the copy";
-    if (const Error error = CheckReadyForCutOver(job))
+    if (const Error error = CutOverCheck(job).Run())
       return error.text() + "\nThe copy goes on. With --force, it ends without these checks.";
   } else if (!has_begun && partial.any()) {
     job.progress.Note(fmt::format("Warning: the copy of {} is incomplete", SlotsText(partial)));

@@ -1,6 +1,6 @@
 #include "server/tools/copy/rewriter.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <deque>
 
@@ -9,6 +9,7 @@
 #include "persistence/rdb/null_visitor.h"
 #include "protocol/ascii.h"
 #include "protocol/split_args.h"
+#include "server/rows/one_slot_commands.h"
 #include "server/tools/local_server.h"
 #include "server/tools/restore/split_rules.h"
 #include "server/values/value_walk.h"
@@ -76,33 +77,34 @@ void Rewriter::ClearKept(const SlotSet& slots, int db) {
 }
 
 Error Rewriter::Rewrite(CopyTarget& target, std::string& out) {
-  const std::string_view name = command_.row->name;
+  const CommandRow& row = *command_.row;
   const std::vector<KeyUse>& keys = command_.keys;
-  if (name == "ts.createrule" || (name == "restore" && IsOnTarget(keys[0])))
+  if (row.name == "ts.createrule" || (row.name == "restore" && IsOnTarget(keys[0])))
     progress_.Note(fmt::format("Warning: {} loses a compaction rule, whose other key is filtered or in another slot",
                                protocol::Quoted(keys[0].key.substr(0, 128))));
-  if (name == "ts.createrule" || name == "ts.deleterule") return {};
+  if (row.is_forwarded_as(Forwarding::kOneSlot)) return {};
   // Queues use these commands all the time, so they must not copy whole values.
-  if (keys.size() == 2 && IsOnTarget(keys[0]) && IsOnTarget(keys[1])) {
-    if (name == "lmove" || name == "rpoplpush") return MoveListElement(target, out);
-    if (name == "smove") {
-      AppendFor(keys[0], {"SREM", keys[0].key, command_.argv[3]}, out);
-      AppendFor(keys[1], {"SADD", keys[1].key, command_.argv[3]}, out);
-      return {};
-    }
-  }
+  const bool is_move = row.across.repetition == Repetition::kListMove || row.across.repetition == Repetition::kSetMove;
+  if (is_move && IsOnTarget(keys[0]) && IsOnTarget(keys[1])) return RepeatMove(target, out);
   return Evaluate(target, out);
 }
 
-Error Rewriter::MoveListElement(CopyTarget& target, std::string& out) {
-  const KeyUse &from = command_.keys[0], &to = command_.keys[1];
-  const bool has_sides = command_.row->name == "lmove";
-  const bool from_left = has_sides && protocol::EqualsIgnoreCase(command_.argv[3], "LEFT");
-  const bool to_left = !has_sides || protocol::EqualsIgnoreCase(command_.argv[4], "LEFT");
-  const Reply element = target.Read(from.db, {"LINDEX", from.key, from_left ? "0" : "-1"});
-  if (element.type != Reply::Type::kBulk) return "the target lacks the list " + protocol::Quoted(from.key);
-  AppendFor(from, {from_left ? "LPOP" : "RPOP", from.key}, out);
-  AppendFor(to, {to_left ? "LPUSH" : "RPUSH", to.key, element.text}, out);
+Error Rewriter::RepeatMove(CopyTarget& target, std::string& out) {
+  const int db = command_.keys[0].db;
+  const auto add = [&](std::span<const std::string_view> command) {
+    copy::AppendChange(out, cluster::SlotOf(command[1]), db, command);
+  };
+  if (command_.row->across.repetition == Repetition::kSetMove) {
+    const SetMove move(command_.argv);
+    const Reply expiry = target.Read(db, {"SPEXPIRETIME", move.from, "MEMBERS", "1", move.member});
+    const bool expires = expiry.elements.size() == 1 && expiry.elements[0].integer > 0;
+    move.Repeat(expires ? std::to_string(expiry.elements[0].integer) : "", add);
+    return {};
+  }
+  const ListMove move(command_.argv);
+  const Reply element = target.Read(db, {"LINDEX", move.from, move.from_head ? "0" : "-1"});
+  if (element.type != Reply::Type::kBulk) return "the target lacks the list " + protocol::Quoted(move.from);
+  move.Repeat(element.text, add);
   return {};
 }
 
@@ -149,8 +151,8 @@ Error Rewriter::Evaluate(CopyTarget& target, std::string& out) {
     if (Error error = FetchSortKeys(target, used)) return error;
   for (const KeyPattern& pattern : command_.patterns)
     command[pattern.index] = names.emplace_back(fmt::format("{} {}", command_.keys[0].db, pattern.text));
-  if (command_.row->name == "move") command = {"RENAME", names[0], names[1]};
-  if (command_.row->name == "copy") command = {"COPY", names[0], names[1], "REPLACE"};
+  if (command_.row->databases == NamedDatabases::kSecond) command = {"RENAME", names[0], names[1]};
+  if (command_.row->databases == NamedDatabases::kOptionDb) command = {"COPY", names[0], names[1], "REPLACE"};
   if (const Error error = server_->Replay(command))
     return fmt::format("{} has failed on the target's keys: {}", command[0], error.text());
 

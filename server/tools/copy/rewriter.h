@@ -38,7 +38,7 @@ class Rewriter {
   bool IsKnown(const KeyUse& key) const { return IsOnTarget(key) || IsKept(key); }
   Error Fetch(CopyTarget& target, const KeyUse& key);
   Error FetchSortKeys(CopyTarget& target, std::set<std::string>& names);
-  Error MoveListElement(CopyTarget& target, std::string& out);
+  Error RepeatMove(CopyTarget& target, std::string& out);
   Error Evaluate(CopyTarget& target, std::string& out);
 
   const KeyFilter& filter_;

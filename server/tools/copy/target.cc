@@ -1,6 +1,6 @@
 #include "server/tools/copy/target.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <array>
@@ -8,9 +8,10 @@
 
 #include "cluster/base/slot.h"
 #include "protocol/ascii.h"
+#include "protocol/error_kind.h"
 #include "server/replication/copy/target_state.h"
 #include "server/status/units.h"
-#include "server/tools/feed/key_reader.h"
+#include "server/tools/deployment/inventory.h"
 #include "server/tools/feed/metrics.h"
 
 namespace tessera::tools {
@@ -64,13 +65,16 @@ Error CopyTarget::Open() {
 }
 
 Error CopyTarget::CheckEmpty() const {
-  int64_t keys = 0, libraries = 0;
+  int64_t keys = 0;
+  uint64_t definitions = 0;
   for (const Primary& node : primaries_.reached) {
-    keys += node.info.Keys();
-    libraries += node.info.Number("number_of_libraries");
+    const std::optional<int64_t> count = node.info.Keys();
+    if (!count)
+      return node.connection->address().Text() + " does not report its keys. To replace them, add --overwrite";
+    keys += *count;
+    definitions += CountLibraries(node) + (node.view.owned.any() ? CountIndexes(node) : 0);
   }
-  if (const auto indexes = IndexesOf(primaries_.reached); keys + libraries == 0 && (!indexes || indexes->empty()))
-    return {};
+  if (keys == 0 && definitions == 0) return {};
   return fmt::format("{} is not empty: it has {}. To replace its data, add --overwrite", primaries_.Description(),
                      keys > 0 ? status::Counted(static_cast<uint64_t>(keys), "key") : "functions or search indexes");
 }
@@ -99,6 +103,7 @@ Positions CopyTarget::Begin(const Claim& claim) {
   recent_.clear();
   recent_bytes_ = 0;
   confirmed_ = {};
+  fails_when_full_ = false;
   // These steps are never repeated. A slot that has lost its position would look as if it were still before them.
   Retry([this] {
     const SlotSet rest = ~confirmed_.slots();
@@ -199,15 +204,19 @@ void CopyTarget::ReadReplies() {
 
 void CopyTarget::OnRefusal(const Connection& node, const Reply& reply) {
   obstacle_ = node.Describe(reply);
-  if (reply.text.starts_with("ERR") || reply.text.starts_with("NOPERM")) Fail(obstacle_);
+  if (reply.text.starts_with("ERR") || IsErrorOf(reply.text, ErrorKind::kNoPerm)) Fail(obstacle_);
+  if (fails_when_full_ && IsErrorOf(reply.text, ErrorKind::kOutOfMemory)) {
+    was_full_ = true;
+    Fail({ErrorCode::kTryAgain, obstacle_});
+  }
 }
 
 void CopyTarget::OnFailedCommand(const Step& step, const std::string& text) {
   constexpr uint64_t kFailuresShown = 100;
   const std::string message = "a change has failed on the target: " + text;
-  if (text.starts_with("ERR DB index"))
+  if (IsErrorOf(text, ErrorKind::kNoSuchDatabase))
     return Fail("the target has too few databases. Raise databases or cluster-databases, or choose some with --db");
-  if (step.loads || text.starts_with("NOPERM") || text.starts_with("ERR unknown command")) return Fail(message);
+  if (step.loads || IsErrorOf(text, ErrorKind::kNoPerm, ErrorKind::kUnknownCommand)) return Fail(message);
   if (!step.defines && !claim_.skips_failures) return Fail({ErrorCode::kTryAgain, message});
   if (!(step.defines && IsRepetition(text)) && ++failures_ <= kFailuresShown) progress_.Note("Warning: " + message);
 }
@@ -226,6 +235,20 @@ void CopyTarget::Verify() {
     return Drain();
   }
   NoteEvictions(now.evicted_keys);
+}
+
+int64_t CopyTarget::FreeBytes() {
+  Drain();
+  int64_t least = INT64_MAX;
+  for (const Primary& node : primaries_.reached) {
+    if (error_ || node.view.owned.none()) continue;
+    const Reply reply = node.connection->Call({"INFO", "memory"});
+    const status::Fields info = reply.IsError() ? node.info : status::Fields::OfInfo(reply.text);
+    const int64_t used = info.Number("used_memory") - info.Number("mem_not_counted_for_evict");
+    for (const char* field : {"maxmemory", "container_memory_limit"})
+      if (const int64_t limit = info.Number(field); limit > 0) least = std::min(least, limit - used);
+  }
+  return was_full_ ? 0 : least;
 }
 
 void CopyTarget::NoteEvictions(int64_t evicted_keys) {
@@ -279,7 +302,7 @@ Reply CopyTarget::Read(int db, std::initializer_list<std::string_view> command) 
   const auto read = [&] {
     Connection& node = *primaries_.reached[owners_[slot]].connection;
     reply = node.Call({"COPY-READ", sent_.Within(SlotSet().set(slot)).Encode(), change});
-    if (reply.IsError() && !reply.text.starts_with("WRONGTYPE")) OnRefusal(node, reply);
+    if (reply.IsError() && !IsErrorOf(reply.text, ErrorKind::kWrongType)) OnRefusal(node, reply);
     return obstacle_.empty();
   };
   Drain();

@@ -75,6 +75,11 @@ class CopyTarget {
   void Drain();
   // Also checks that it has not lost any of them since.
   void Verify();
+  // The least free memory of any primary after all batches. INT64_MAX without a limit.
+  int64_t FreeBytes();
+  // Normally the functions wait while the target is full. That is futile if the caller has yet to delete keys. After
+  // such a failure, FreeBytes always returns 0.
+  void set_fails_when_full(bool fails) { fails_when_full_ = fails; }
   // Both see the effect of all batches, and keys that have expired.
   Reply Read(int db, std::initializer_list<std::string_view> command);
   void ScanKeys(SlotSet slots, int db, const std::function<void(const std::vector<Reply>& keys)>& on_keys);
@@ -121,7 +126,7 @@ class CopyTarget {
   Primaries primaries_;
   TargetSurvey survey_;
   std::vector<size_t> owners_ = std::vector<size_t>(cluster::kSlotCount);
-  bool is_cluster_ = false;
+  bool is_cluster_ = false, fails_when_full_ = false, was_full_ = false;
 
   Claim claim_;
   Positions sent_, confirmed_;

@@ -1,9 +1,10 @@
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 
 #include "cluster/base/text.h"
 #include "persistence/crc64.h"
+#include "protocol/error_kind.h"
 #include "server/tools/copy/target.h"
 
 namespace tessera::tools {
@@ -37,7 +38,7 @@ Error TargetSurvey::Read(const Primaries& primaries) {
     if (node.info.Has("master_host") && !node.in_cluster() && !node.in_group())
       return {ErrorCode::kTryAgain, name + " is a replica"};
     const Reply reply = node.connection->Call({"COPY-STATE"});
-    if (IsTemporary(reply) || IsConnectionFailure(reply) || reply.text.starts_with("UNCOMMITTED"))
+    if (IsTemporary(reply) || IsConnectionFailure(reply) || IsErrorOf(reply.text, ErrorKind::kUncommitted))
       return {ErrorCode::kTryAgain, node.connection->Describe(reply)};
     if (reply.elements.size() < 5)
       return "the target must be the data port of a Tessera that knows COPY-STATE: " + node.connection->Describe(reply);

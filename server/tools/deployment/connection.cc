@@ -1,6 +1,6 @@
 #include "server/tools/deployment/connection.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -14,6 +14,7 @@
 #include <system_error>
 #include <utility>
 
+#include "protocol/error_kind.h"
 #include "protocol/request_writer.h"
 #include "server/base/one_line.h"
 
@@ -54,9 +55,9 @@ Error Connector::Prepare() {
 }
 
 bool IsTemporary(const Reply& reply) {
-  constexpr std::string_view kCodes[] = {"LOADING ",    "CLUSTERDOWN ", "TRYAGAIN ",    "BUSY ",
-                                         "MASTERDOWN ", "NOREPLICAS ",  "NOMASTERLINK "};
-  return reply.IsError() && std::ranges::any_of(kCodes, [&](auto code) { return reply.text.starts_with(code); });
+  using enum ErrorKind;
+  return reply.IsError() &&
+         IsErrorOf(reply.text, kLoading, kClusterDown, kTryAgain, kBusy, kMasterDown, kNoReplicas, kNoMasterLink);
 }
 
 bool IsConnectionFailure(const Reply& reply) { return reply.IsError() && reply.text.starts_with(kIoError); }
@@ -228,7 +229,7 @@ std::string Connection::Reason(const Reply& error) {
 
 std::string Connection::Describe(const Reply& error) const {
   std::string text = Reason(error);
-  if (text.starts_with("NOAUTH"))
+  if (IsErrorOf(text, ErrorKind::kNoAuth))
     text += fmt::format(" Put the password into {}, or use {}password-file.", password_variable_, option_prefix_);
   if (IsConnectionFailure(error) && fd_ >= 0 && tls_ == nullptr && !has_replied_)
     text += fmt::format(" (does it need {}tls?)", option_prefix_);

@@ -1,6 +1,6 @@
 #include "server/tools/deployment/primaries.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>
@@ -8,6 +8,32 @@
 #include "server/status/units.h"
 
 namespace tessera::tools {
+
+Reply ReadInfo(Connection& connection) {
+  Reply reply = connection.Call({"INFO"});
+  const status::Fields info = status::Fields::OfInfo(reply.text);
+  if (reply.IsError() || info.Has("cluster_enabled")) return reply;
+  const std::string mode = info.Text(info.Has("server_mode") ? "server_mode" : "redis_mode");
+  bool in_cluster = mode == "cluster";
+  if (mode.empty()) {
+    Reply nodes = connection.Call({"CLUSTER", "NODES"});
+    if (nodes.IsError() && !nodes.text.starts_with("ERR")) return nodes;
+    in_cluster = !nodes.IsError();
+  }
+  reply.text += fmt::format("\r\ncluster_enabled:{:d}\r\n", in_cluster);
+  return reply;
+}
+
+void HideFromSentinels(const Primary& node, Connection& link) {
+  if (node.in_cluster() || node.info.Has("tessera_version")) return;
+  if (!node.is_named_by_sentinel) {
+    const Reply sentinels = link.Call({"PUBSUB", "NUMSUB", "__sentinel__:hello"});
+    if (sentinels.elements.size() != 2 || sentinels.elements[1].integer == 0) return;
+  }
+  // Sentinels skip a replica with an invalid port. Without them, clients may look for replicas in INFO themselves, and
+  // might fail on it.
+  link.Call({"REPLCONF", "listening-port", "-1"});
+}
 
 SlotView OwnView(const std::vector<status::ListedNode>& nodes) {
   const auto me = std::ranges::find(nodes, true, &status::ListedNode::myself);
@@ -92,7 +118,7 @@ void FindInGroup(const Connector& connector, const Address& given, const status:
 
 Reply Primary::Refresh() {
   view = {};
-  Reply reply = connection->Call({"INFO"});
+  Reply reply = ReadInfo(*connection);
   if (reply.IsError()) return reply;
   info = status::Fields::OfInfo(reply.text);
   if (info.Number("loading") == 1) return {.type = Reply::Type::kError, .text = "LOADING it is loading its data"};
@@ -101,7 +127,7 @@ Reply Primary::Refresh() {
     if (reply.IsError()) return reply;
     view = OwnView(status::ParseClusterNodes(reply.text));
   } else if (!in_group() || info.Text("failover_group_role") == "primary") {
-    view = {.id = "run " + info.Text("run_id"),
+    view = {.id = info.Has("run_id") ? "run " + info.Text("run_id") : connection->address().Text(),
             .epoch = static_cast<uint64_t>(info.Number("failover_group_epoch")),
             .owned = ~SlotSet()};
   }
@@ -120,7 +146,7 @@ std::string Primaries::Description() const {
 Primaries FindPrimaries(const Connector& connector, const Address& any_node) {
   Primaries primaries;
   Connection first(connector, any_node);
-  const Reply reply = first.Call({"INFO"});
+  const Reply reply = ReadInfo(first);
   const status::Fields info = status::Fields::OfInfo(reply.text);
   if (IsTemporary(reply)) {
     primaries.missing = first.Describe(reply);

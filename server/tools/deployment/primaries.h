@@ -5,8 +5,8 @@
 #include <string>
 #include <vector>
 
-#include "server/tools/deployment/connection.h"
 #include "server/tools/backup/coverage.h"
+#include "server/tools/deployment/connection.h"
 
 namespace tessera::tools {
 
@@ -21,6 +21,7 @@ struct Primary {
   std::unique_ptr<Connection> connection;
   status::Fields info = {};
   SlotView view = {};
+  bool is_named_by_sentinel = false;
 };
 
 struct Primaries {
@@ -32,6 +33,12 @@ struct Primaries {
   // "a cluster of 3 shards", for example. At least one must have been reached.
   std::string Description() const;
 };
+
+// The reply to INFO. If it lacks `cluster_enabled`, this finds that out and adds it.
+Reply ReadInfo(Connection& connection);
+
+// Call it before PSYNC on `link`. A Sentinel would otherwise list the tool as a dead replica of the node for ever.
+void HideFromSentinels(const Primary& node, Connection& link);
 
 // Empty if the node that has listed these is no primary.
 SlotView OwnView(const std::vector<status::ListedNode>& nodes);

@@ -1,11 +1,12 @@
 #include "server/tools/deployment/router.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>
 
 #include "cluster/base/slot.h"
+#include "protocol/error_kind.h"
 #include "protocol/request_writer.h"
 #include "protocol/split_args.h"
 
@@ -90,11 +91,11 @@ Reply Router::ReadOutcome(Connection& connection, const Queued& queued) {
 }
 
 Error Router::Settle(Node& node, Request request, const Reply& reply) {
-  const bool moved = reply.IsError() && reply.text.starts_with("MOVED ");
-  const bool asked = reply.IsError() && reply.text.starts_with("ASK ");
+  const bool moved = reply.IsError() && IsErrorOf(reply.text, ErrorKind::kMoved);
+  const bool asked = reply.IsError() && IsErrorOf(reply.text, ErrorKind::kAsk);
   // With synchronous replication, a slow replica causes this reply.
-  const bool uncommitted = request.replies == 1 && reply.IsError() && reply.text.starts_with("UNCOMMITTED ");
-  const bool full = waits_for_memory_ && reply.IsError() && reply.text.starts_with("OOM ");
+  const bool uncommitted = request.replies == 1 && reply.IsError() && IsErrorOf(reply.text, ErrorKind::kUncommitted);
+  const bool full = waits_for_memory_ && reply.IsError() && IsErrorOf(reply.text, ErrorKind::kOutOfMemory);
   const bool may_repeat = moved || asked || uncommitted || full || IsTemporary(reply);
   if (may_repeat ? request.deadline && request.deadline->passed() : !on_reply_(request, reply))
     return fmt::format("key {}: {}", protocol::Quoted(request.key.substr(0, kKeyBytesShown)),

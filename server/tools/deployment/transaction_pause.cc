@@ -4,12 +4,14 @@
 #include <map>
 #include <utility>
 
+#include "protocol/error_kind.h"
+
 namespace tessera::tools {
 
 Error TransactionPause::Begin(Primaries& primaries, std::string& obstacle) {
   const auto failure = [&](const Connection& node, const Reply& reply) -> Error {
     // A backup without this promise is better than none.
-    if (reply.text.starts_with("NOPERM")) {
+    if (IsErrorOf(reply.text, ErrorKind::kNoPerm)) {
       End();
       warning_ = "the backup may contain a part of a transaction across shards: " + node.Describe(reply);
       return {};

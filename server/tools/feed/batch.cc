@@ -1,6 +1,6 @@
 #include "server/tools/feed/batch.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "cluster/base/text.h"
 

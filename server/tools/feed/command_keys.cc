@@ -1,9 +1,8 @@
 #include "server/tools/feed/command_keys.h"
 
-#include <algorithm>
-
 #include "cluster/base/slot.h"
 #include "cluster/base/text.h"
+#include "server/rows/one_slot_commands.h"
 
 namespace tessera::tools {
 
@@ -30,16 +29,15 @@ bool CommandKeys::Parse(int db, const Words& command) {
     keys.push_back({db, argv[index], index, (key.flags & kKeyRO) == 0, (key.flags & (kKeyRO | kKeyAccess)) != 0});
   }
 
-  const std::string_view name = row->name;
-  if (name == "swapdb") patterns.push_back({"*", 0});
-  if (name == "move") {
+  if (row->swaps_databases()) patterns.push_back({"*", 0});
+  if (row->databases == NamedDatabases::kSecond) {
     keys = {{db, argv[1], 1, true, true}, {db, argv[1], 1, true, false}};
     db_argument = 2;
   }
-  for (size_t i = 3; name == "copy" && keys.size() == 2 && i + 1 < argv.size(); ++i)
+  for (size_t i = 3; row->databases == NamedDatabases::kOptionDb && keys.size() == 2 && i + 1 < argv.size(); ++i)
     if (EqualsIgnoreCase(argv[i], "DB")) db_argument = i + 1;
   if (db_argument != 0) return cluster::ParseNumber(argv[db_argument], keys[1].db);
-  for (size_t i = 2; name == "sort" && i + 1 < argv.size(); ++i) {
+  for (size_t i = 2; row->across.needs == Needs::kSortPatterns && i + 1 < argv.size(); ++i) {
     const bool has_pattern = EqualsIgnoreCase(argv[i], "BY") || EqualsIgnoreCase(argv[i], "GET");
     if (has_pattern || EqualsIgnoreCase(argv[i], "STORE")) ++i;
     if (has_pattern && argv[i].find('*') != std::string_view::npos) patterns.push_back({argv[i], i});
@@ -59,24 +57,9 @@ uint16_t CommandKeys::Slot() const {
 }
 
 std::vector<Words> CommandKeys::Split() const {
-  struct Rule {
-    std::string_view name, single;
-    size_t step;
-  };
-  // A stream has a conditional command only if it has written all its keys.
-  constexpr Rule kRules[] = {{"del", "DEL", 1},         {"unlink", "UNLINK", 1},      {"mset", "SET", 2},
-                             {"msetnx", "SET", 2},      {"msetex", "SET", 2},         {"ts.madd", "TS.MADD", 3},
-                             {"pfcount", "PFCOUNT", 1}, {"json.mset", "JSON.MSET", 3}};
-  if (keys.size() < 2) return {};
-  const Rule* rule = std::ranges::find(kRules, row->name, &Rule::name);
-  if (rule == std::end(kRules) || keys.back().index + rule->step > argv.size()) return {};
   std::vector<Words> commands;
-  for (const KeyUse& key : keys) {
-    Words& command = commands.emplace_back(1, rule->single);
-    for (size_t i = 0; i < rule->step; ++i) command.push_back(argv[key.index + i]);
-    for (size_t i = keys.back().index + rule->step; i < argv.size(); ++i)
-      if (!EqualsIgnoreCase(argv[i], "NX") && !EqualsIgnoreCase(argv[i], "XX")) command.push_back(argv[i]);
-  }
+  if (keys.size() < 2) return commands;
+  RepeatForEachKey(*row, argv, [&](auto command) { commands.emplace_back(command.begin(), command.end()); });
   return commands;
 }
 

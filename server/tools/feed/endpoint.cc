@@ -1,6 +1,6 @@
 #include "server/tools/feed/endpoint.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>
@@ -43,7 +43,10 @@ Error Endpoint::FindAll(Primaries& primaries) {
 }
 
 Primaries Endpoint::FindFrom(const Address& seed) {
-  return location_.sentinel_name.empty() ? FindPrimaries(connector_, seed) : AskSentinel(seed);
+  if (location_.sentinel_name.empty()) return FindPrimaries(connector_, seed);
+  Primaries found = AskSentinel(seed);
+  for (Primary& primary : found.reached) primary.is_named_by_sentinel = true;
+  return found;
 }
 
 Primaries Endpoint::AskSentinel(const Address& sentinel) {

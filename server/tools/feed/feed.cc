@@ -1,6 +1,6 @@
 #include "server/tools/feed/feed.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <poll.h>
 
 #include <deque>
@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "cluster/base/text.h"
+#include "server/base/thread.h"
 #include "server/replication/capabilities.h"
 #include "server/status/units.h"
 #include "server/tools/feed/mark_pause.h"
@@ -25,6 +26,7 @@ constexpr int64_t kSearchEveryUs = 5'000'000, kUrgentSearchEveryUs = 250'000;
 class Feed {
  public:
   Feed(const FeedJob& job, const Positions& positions) : job_(job) {
+    shared_.read_expiries = [this](ShardId id, Expiries& expiries) { ReadExpiriesOf(shards_.at(id), expiries); };
     for (const auto& [text, slots] : positions.groups()) {
       const std::optional<SourcePosition> position = SourcePosition::Decode(text);
       if (!position) continue;
@@ -63,10 +65,11 @@ class Feed {
     std::unique_ptr<Connection> link;  // null while the shard has no primary
     std::string name = "a shard", reply;
     bool has_replied = false, is_dropped = false, retracts_version = false;
+    int64_t read_up_to_ms = 0;         // the stream's remaining commands ran after this time
     Deadline silence{0}, idleness{1};  // of the link, and of the primary's connection
   };
   struct Mark {
-    int64_t unix_ms = 0;
+    int64_t begin_ms = 0, unix_ms = 0;  // before and after the offsets were read
     std::map<ShardId, int64_t> offsets = {};
     ShardViews views = {};
     bool is_exact = true;             // no key can have moved unseen between the offsets
@@ -94,7 +97,7 @@ class Feed {
   void Search() {
     if (!search_.valid()) {
       if (MonotonicUs() - searched_us_ > (lacks_primary_ ? kUrgentSearchEveryUs : kSearchEveryUs))
-        search_ = std::async(std::launch::async, [this] { return job_.source.Find(); });
+        search_ = SpawnTask([this] { return job_.source.Find(); });
     } else if (search_.wait_for(std::chrono::seconds(0)) == std::future_status::ready) {
       Adopt(search_.get());
     }
@@ -123,6 +126,12 @@ class Feed {
   }
 
   void Connect(Primary primary) {
+    if (!primary.info.Has("master_replid") || !primary.info.Has("master_repl_offset")) {
+      error_ = {ErrorCode::kUnavailable,
+                fmt::format("PSYNC cannot be used, because the INFO of {} lacks the replication ID or offset",
+                            primary.connection->address().Text())};
+      return;
+    }
     Shard* known = WithHistory(primary.info.Text("master_replid"));
     int64_t last_offset = INT64_MAX;
     if (known == nullptr) {
@@ -151,6 +160,7 @@ class Feed {
     for (const std::string_view capability : OwnCapabilities(AllTypes()))
       offer.insert(offer.end(), {"capa", capability});
     shard.link->Call(offer);
+    HideFromSentinels(shard.primary, *shard.link);
     if (shard.primary.info.Has("valkey_version")) AnnounceVersion(shard);
     const SourcePosition& position = shard.stream.position();
     shard.link->SendCommand(
@@ -255,8 +265,10 @@ class Feed {
 
   void OnPsyncReply(Shard& shard, std::string_view line) {
     const Primary& primary = shard.primary;
+    const int version = std::atoi(primary.info.Text("redis_version").c_str());
     const ShardStream::Node node = {.is_valkey = primary.info.Has("valkey_version"),
-                                    .shares_indexes = primary.in_cluster() && primary.info.Has("tessera_version")};
+                                    .shares_indexes = primary.in_cluster() && primary.info.Has("tessera_version"),
+                                    .is_before_redis_7 = version > 0 && version < 7};
     const Words words = cluster::Split(line, ' ', false);
     int64_t offset = 0;
     if (words[0] == "+CONTINUE" && !shard.stream.position().history.empty()) {
@@ -264,9 +276,9 @@ class Feed {
       shard.stream.Continue(words.size() > 1 ? words[1] : "", node);
     } else if (words[0] == "+FULLRESYNC" && words.size() == 3 && cluster::ParseNumber(words[2], offset)) {
       ReportRestart(shard, "it no longer has the missing changes. A larger repl-backlog-size keeps more");
-      if (primary.view.owned.any())
-        job_.progress.Note(fmt::format("Reading a snapshot of {} with about {}", shard.name,
-                                       status::Counted(static_cast<uint64_t>(primary.info.Keys()), "key")));
+      const std::optional<int64_t> keys = primary.info.Keys();
+      const std::string size = keys ? " with about " + status::Counted(static_cast<uint64_t>(*keys), "key") : "";
+      if (primary.view.owned.any()) job_.progress.Note(fmt::format("Reading a snapshot of {}{}", shard.name, size));
       shard.stream.BeginSnapshot(words[1], offset, primary.view.owned, node);
     } else {
       const Reply refusal = {.type = Reply::Type::kError, .text = std::string(line.substr(line.empty() ? 0 : 1))};
@@ -296,6 +308,14 @@ class Feed {
     shard.idleness = Deadline(1);
   }
 
+  void ReadExpiriesOf(Shard& shard, Expiries& expiries) {
+    if (shard.link == nullptr) return;
+    RenewIdleConnection(shard);
+    const Error error = ReadExpiries(*shard.primary.connection, expiries);
+    if (error && !std::exchange(has_warned_of_expiries_, true))
+      job_.progress.Note("Warning: some keys may expire later than on the source: " + error.text());
+  }
+
   void Query(std::initializer_list<std::string_view> command, const std::function<bool(const Primary&)>& is_wanted,
              const std::function<void(Shard&, const std::string&)>& on_reply) {
     std::vector<Shard*> queried;
@@ -314,6 +334,7 @@ class Feed {
       const status::Fields info = status::Fields::OfInfo(text);
       const SlotView& view = shard.primary.view;
       if (info.Text("master_replid") != shard.stream.position().history) return Disconnect(shard, "its history ended");
+      if (!info.Has("master_repl_offset")) return Disconnect(shard, "it does not report its offset");
       mark.offsets[shard.id] = info.Number("master_repl_offset");
       mark.views[shard.id] = view;
       mark.is_exact &= info.Text("master_link_status") != "down" && (view.importing.empty() || view.migrating.empty());
@@ -329,12 +350,10 @@ class Feed {
     // Without all primaries, the mark gives no tick anyway.
     if (job_.keeps_ticks && !lacks_primary_) pause_.Begin(UnixMs());
     for (int attempt = 0; attempt < kMarkAttempts; ++attempt) {
-      mark = {};
+      mark = {.begin_ms = UnixMs()};
       // A key that has left its node before the first offsets is on the importer before the second.
-      Query(
-          {"INFO", "replication"}, [](const Primary& node) { return node.view.importing.empty(); }, on_info);
-      Query(
-          {"INFO", "replication"}, [](const Primary& node) { return !node.view.importing.empty(); }, on_info);
+      Query({"INFO", "replication"}, [](const Primary& node) { return node.view.importing.empty(); }, on_info);
+      Query({"INFO", "replication"}, [](const Primary& node) { return !node.view.importing.empty(); }, on_info);
       mark.unix_ms = UnixMs() + 1;
       Query({"CLUSTER", "NODES"}, &Primary::in_cluster, on_nodes);
       if (mark.is_exact) break;
@@ -353,12 +372,16 @@ class Feed {
     bool has_ended = true;
     for (auto& [id, shard] : shards_) {
       if (!mark.offsets.contains(id)) continue;
+      shard.stream.SetPeriod(shard.read_up_to_ms, mark.unix_ms);
       Check(shard, shard.stream.ReadUpTo(mark.offsets[id]));
       has_ended &= !NeedsBytes(shard);
     }
     if (!has_ended || error_) return false;
 
-    for (const auto& [id, offset] : mark.offsets) shards_.at(id).stream.Checkpoint();
+    for (const auto& [id, offset] : mark.offsets) {
+      shards_.at(id).stream.Checkpoint();
+      shards_.at(id).read_up_to_ms = mark.begin_ms;
+    }
     const SlotTracker::Outcome outcome = shared_.tracker.EndRound(mark.views);
     if (shared_.tracker.error()) return false;
     for (const auto& [id, offset] : mark.offsets) shards_.at(id).stream.Checkpoint();
@@ -398,7 +421,7 @@ class Feed {
   std::string obstacle_, last_failure_;
   Deadline deadline_{timeout_s()};
   Error error_;
-  bool lacks_primary_ = false, allows_psync_ = false, is_done_ = false;
+  bool lacks_primary_ = false, allows_psync_ = false, is_done_ = false, has_warned_of_expiries_ = false;
   std::future<Primaries> search_;
 };
 

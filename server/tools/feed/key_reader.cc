@@ -1,8 +1,8 @@
 #include "server/tools/feed/key_reader.h"
 
-#include "cluster/base/text.h"
 #include "protocol/request_writer.h"
 #include "server/replication/copy/positions.h"
+#include "server/tools/deployment/inventory.h"
 #include "server/tools/feed/metrics.h"
 
 namespace tessera::tools {
@@ -12,31 +12,11 @@ std::string ShapeOf(const Primaries& primaries) {
   std::string shape;
   for (const Primary& node : primaries.reached)
     if (node.view.owned.any() || !node.view.importing.empty())
-      shape.append(node.info.Text("run_id")).append(copy::EncodeSlots(node.view.owned));
+      shape.append(node.view.id).append(node.info.Text("run_id")).append(copy::EncodeSlots(node.view.owned));
   return shape;
 }
 
-std::optional<std::set<std::string>> NamesFrom(const std::vector<Primary>& primaries,
-                                               std::initializer_list<std::string_view> command) {
-  std::set<std::string> names;
-  for (const Primary& node : primaries) {
-    if (node.view.owned.none()) continue;
-    const Reply reply = node.connection->Call(command);
-    if (reply.IsError()) return std::nullopt;
-    for (const Reply& item : reply.elements) names.insert(item.elements.size() > 1 ? item.elements[1].text : item.text);
-  }
-  return names;
-}
-
 }  // namespace
-
-std::optional<std::set<std::string>> LibrariesOf(const std::vector<Primary>& primaries) {
-  return NamesFrom(primaries, {"FUNCTION", "LIST"});
-}
-
-std::optional<std::set<std::string>> IndexesOf(const std::vector<Primary>& primaries) {
-  return NamesFrom(primaries, {"FT._LIST"});
-}
 
 Error ForEachGroup(DumpedKeys& keys, const std::function<Error(DumpedKeys& group)>& visit) {
   constexpr size_t kGroupKeysMax = 250, kGroupBytes = 4 << 20;
@@ -60,30 +40,13 @@ Error KeyReader::Open() {
 bool KeyReader::HasShapeChanged() { return ShapeOf(endpoint_.Find()) != shape_; }
 
 Error KeyReader::Scan(const KeyFilter& filter, const std::function<Error(DumpedKeys& keys)>& on_keys) {
-  const std::string pattern = filter.patterns.size() == 1 ? filter.patterns[0] : "*";
-  for (const Primary& node : primaries()) {
-    Connection connection(endpoint_.connector(), node.connection->address());
-    const Reply info = connection.Call({"INFO", "keyspace"});
-    if (info.IsError()) return connection.Describe(info);
-    for (const std::string_view line : cluster::Split(info.text, '\n', true)) {
-      int db = 0;
-      if (!line.starts_with("db") || !cluster::ParseNumber(line.substr(2, line.find(':') - 2), db) || !filter.Has(db))
-        continue;
-      if (db != 0)
-        if (const Reply reply = connection.Call({"SELECT", std::to_string(db)}); reply.IsError())
-          return connection.Describe(reply);
-      std::string cursor = "0";
-      do {
-        const Reply page = connection.Call({"SCAN", cursor, "MATCH", pattern, "COUNT", "250"});
-        if (page.elements.size() != 2) return connection.Describe(page);
-        cursor = page.elements[0].text;
-        DumpedKeys keys;
-        for (const Reply& key : page.elements[1].elements)
-          if (filter.Has(db, key.text)) keys[{db, key.text}];
-        if (Error error = on_keys(keys)) return error;
-      } while (cursor != "0");
-    }
-  }
+  const auto pass_on = [&](int db, const std::vector<std::string>& names) {
+    DumpedKeys keys;
+    for (const std::string& name : names) keys[{db, name}];
+    return on_keys(keys);
+  };
+  for (const Primary& node : primaries())
+    if (Error error = ScanKeyNames(endpoint_.connector(), node, filter, pass_on)) return error;
   return {};
 }
 

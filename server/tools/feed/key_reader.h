@@ -3,11 +3,9 @@
 
 #include <functional>
 #include <map>
-#include <optional>
-#include <set>
 
-#include "server/tools/feed/endpoint.h"
 #include "server/tools/deployment/router.h"
+#include "server/tools/feed/endpoint.h"
 
 namespace tessera::tools {
 
@@ -53,9 +51,5 @@ class KeyReader {
   bool has_expiry_times_ = true;  // PEXPIRETIME needs Redis 7
   bool reports_sizes_ = true;
 };
-
-// The names of the function libraries and of the search indexes. Nothing if a primary refuses to list them.
-std::optional<std::set<std::string>> LibrariesOf(const std::vector<Primary>& primaries);
-std::optional<std::set<std::string>> IndexesOf(const std::vector<Primary>& primaries);
 
 }  // namespace tessera::tools

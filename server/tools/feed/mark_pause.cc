@@ -4,6 +4,8 @@
 
 #include <utility>
 
+#include "protocol/error_kind.h"
+
 namespace tessera::tools {
 namespace {
 
@@ -19,7 +21,7 @@ bool MarkPause::Call(Node& node, std::initializer_list<std::string_view> command
   pollfd socket = {node.connection->fd(), POLLIN, 0};
   const bool has_reply = node.connection->failed() || poll(&socket, 1, kPauseWaitMs) == 1;
   if (has_reply && !(reply = node.connection->Read()).IsError()) return true;
-  if (has_reply && reply.text.starts_with("NOPERM") && !std::exchange(is_forbidden_, true))
+  if (has_reply && IsErrorOf(reply.text, ErrorKind::kNoPerm) && !std::exchange(is_forbidden_, true))
     progress_.Note("Warning: the backup may contain a part of a transaction across shards: " +
                    node.connection->Describe(reply));
   node.connection.reset();

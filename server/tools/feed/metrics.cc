@@ -1,9 +1,10 @@
 #include "server/tools/feed/metrics.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <thread>
 
+#include "server/base/thread.h"
 #include "server/metrics/http_server.h"
 #include "server/net/event_loop.h"
 #include "server/status/units.h"
@@ -15,9 +16,12 @@ double FeedMetrics::LagSeconds() const {
          1000;
 }
 
+std::string FeedMetrics::Counts() const {
+  return fmt::format("Received {} and {}", status::Counted(keys, "key"), status::Counted(changes, "change"));
+}
+
 std::string FeedMetrics::Line() const {
-  return fmt::format("Received {} and {}{}", status::Counted(keys, "key"), status::Counted(changes, "change"),
-                     complete_ms != 0 ? fmt::format(", lag {:.1f} s", LagSeconds()) : "");
+  return Counts() + (complete_ms != 0 ? fmt::format(", lag {:.1f} s", LagSeconds()) : "");
 }
 
 struct MetricsServer::Thread {
@@ -46,7 +50,7 @@ Error MetricsServer::Start(const status::Address& address) {
   using Hosts = std::vector<std::string>;
   const Hosts hosts = address.host.empty() ? Hosts{"*", "-::*"} : Hosts{address.host};
   if (Error error = thread_->server.Listen(hosts, address.port, kBacklog)) return error;
-  thread_->runner = std::thread([this] { thread_->loop.Run(); });
+  thread_->runner = SpawnThread([this] { thread_->loop.Run(); });
   return {};
 }
 

@@ -14,7 +14,8 @@ inline int64_t UnixMs() { return UnixUs() / 1000; }
 
 struct FeedMetrics {
   double LagSeconds() const;
-  std::string Line() const;
+  std::string Counts() const;
+  std::string Line() const;  // also the lag
 
   const int64_t start_ms = UnixMs();
   std::atomic<int64_t> complete_ms = 0;  // the output has all of the source up to this time

@@ -1,6 +1,6 @@
 #include "server/tools/feed/scan_feed.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <list>
@@ -8,6 +8,9 @@
 
 #include "cluster/base/slot.h"
 #include "cluster/base/text.h"
+#include "server/all_types.h"
+#include "server/tools/deployment/inventory.h"
+#include "server/tools/feed/event_audit.h"
 #include "server/tools/feed/key_reader.h"
 
 namespace tessera::tools {
@@ -30,10 +33,17 @@ class ScanFeed {
   }
 
  private:
+  struct Subscription {
+    Subscription(const FeedJob& job, const Address& node, const CommandTable& commands)
+        : connection(job.source.connector(), node), audit(job.source.connector(), node, commands, job.progress) {}
+    Connection connection;
+    EventAudit audit;
+  };
+
   Error ScanAndFollow() {
     if (Error error = reader_.Open()) return error;
     if (Error error = Subscribe()) return error;
-    if (const auto indexes = IndexesOf(reader_.primaries()); indexes && !indexes->empty())
+    if (const NameList indexes = IndexesOf(reader_.primaries()); indexes.refusal || !indexes.names.empty())
       job_.progress.Note("Warning: a scan does not copy search indexes. Create them on the target after the copy");
     flushes_ = CountFlushes();
     job_.sink.Write({Batch::Kind::kBeginReplace, ~SlotSet()});
@@ -53,8 +63,12 @@ class ScanFeed {
   Error Follow() {
     for (Deadline next_check(0); !job_.sink.error() && !job_.is_done(); PauseBeforeRetry()) {
       const int64_t begin_ms = UnixMs();
+      for (Subscription& node : subscriptions_)
+        if (Error error = node.audit.BeginRound()) return error;
       if (Error error = ReadEvents()) return error;
       if (CountFlushes() != flushes_) return "the source has been flushed";
+      for (Subscription& node : subscriptions_)
+        if (Error error = node.audit.EndRound()) return error;
       if (next_check.passed()) {
         if (Error error = CheckShape()) return error;
         CopyFunctions();
@@ -74,15 +88,10 @@ class ScanFeed {
     subscriptions_.clear();
     if (!job_.waits_forever) return {};
     for (const Primary& node : reader_.primaries()) {
-      Connection& connection = subscriptions_.emplace_back(job_.source.connector(), node.connection->address());
-      const std::string name = connection.address().Text();
-      const Reply option = connection.Call({"CONFIG", "GET", "notify-keyspace-events"});
-      if (option.elements.size() != 2)
-        job_.progress.Note(fmt::format("Warning: cannot check that notify-keyspace-events is EA on {}", name));
-      else if (std::ranges::count_if(option.elements[1].text, [](char flag) { return flag == 'E' || flag == 'A'; }) < 2)
-        return fmt::format("{} does not report its changes. Set its notify-keyspace-events to EA", name);
+      auto& [connection, audit] = subscriptions_.emplace_back(job_, node.connection->address(), commands_);
       if (const Reply reply = connection.Call({"PSUBSCRIBE", "__keyevent@*__:*"}); reply.IsError())
         return connection.Describe(reply);
+      if (Error error = audit.Start()) return error;
     }
     return {};
   }
@@ -91,14 +100,17 @@ class ScanFeed {
   Error ReadEvents() {
     constexpr size_t kKeysAtOnce = 250, kPrefixBytes = std::string_view("__keyevent@").size();
     DumpedKeys keys;
-    for (Connection& connection : subscriptions_) connection.SendCommand({"PING"});
-    for (Connection& connection : subscriptions_) {
+    for (Subscription& node : subscriptions_) node.connection.SendCommand({"PING"});
+    for (auto& [connection, audit] : subscriptions_) {
+      if (Error error = audit.CheckOption()) return error;
       Reply event;
       while ((event = connection.Read()).elements.size() == 4) {
         const std::string &channel = event.elements[2].text, &key = event.elements[3].text;
         const int db = std::atoi(channel.c_str() + std::min(kPrefixBytes, channel.size()));
         // Reading a deleted key would cause the next miss.
-        if (db < 0 || channel.ends_with(":keymiss") || !filter_.Has(db, key)) continue;
+        if (db < 0 || channel.ends_with(":keymiss")) continue;
+        audit.OnEvent();
+        if (!filter_.Has(db, key)) continue;
         ++job_.metrics.changes;
         keys[{db, key}];
         if (keys.size() >= kKeysAtOnce)
@@ -113,8 +125,16 @@ class ScanFeed {
   Error Copy(DumpedKeys& keys) {
     if (Error error = reader_.Measure(keys)) return error;
     if (Error error = ForEachGroup(keys, [this](DumpedKeys& group) { return CopyGroup(group); })) return error;
-    if (job_.progress.due()) job_.progress.Update(job_.metrics.Line());
+    if (job_.progress.due()) job_.progress.Update(ProgressLine());
     return {};
+  }
+
+  std::string ProgressLine() const {
+    for (const auto& [connection, audit] : subscriptions_)
+      if (audit.is_in_doubt())
+        return fmt::format("{}; the lag is unknown, because {} sends no keyspace events", job_.metrics.Counts(),
+                           connection.address().Text());
+    return job_.metrics.Line();
   }
 
   Error CopyGroup(DumpedKeys& keys) {
@@ -147,22 +167,29 @@ class ScanFeed {
 
   void CopyFunctions() {
     Batch batch = {Batch::Kind::kDefinitions};
-    if (const auto names = LibrariesOf(reader_.primaries()))
-      for (const std::string& name : std::exchange(libraries_, *names))
-        if (!names->contains(name))
+    const NameList list = LibrariesOf(reader_.primaries());
+    if (!list.refusal)
+      for (const std::string& name : std::exchange(libraries_, list.names))
+        if (!list.names.contains(name))
           copy::AppendChange(batch.changes, copy::kDefinition, 0, {"FUNCTION", "DELETE", name});
-    for (const Primary& node : reader_.primaries())
-      if (const Reply dump = node.connection->Call({"FUNCTION", "DUMP"}); !dump.IsError())
+    for (const Primary& node : reader_.primaries()) {
+      const Reply dump = node.connection->Call({"FUNCTION", "DUMP"});
+      if (!dump.IsError())
         copy::AppendChange(batch.changes, copy::kDefinition, 0, {"FUNCTION", "RESTORE", dump.text, "REPLACE"});
+      else if ((list.refusal || !list.names.empty()) && !std::exchange(has_warned_of_functions_, true))
+        job_.progress.Note("Warning: the function libraries are not copied: " + node.connection->Describe(dump));
+    }
     if (std::exchange(functions_, batch.changes) != batch.changes) job_.sink.Write(batch);
   }
 
   const FeedJob& job_;
   const KeyFilter& filter_;
   KeyReader reader_{job_.source};
-  std::list<Connection> subscriptions_;
+  const CommandTable commands_ = AllCommands();
+  std::list<Subscription> subscriptions_;
   std::string flushes_, functions_;
   std::set<std::string> libraries_;
+  bool has_warned_of_functions_ = false;
   bool has_scanned_ = false;  // so the source allows all commands
 };
 

@@ -1,6 +1,6 @@
 #include "server/tools/feed/shard_stream.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <utility>
 
@@ -122,6 +122,12 @@ Error ShardStream::FindEndOfUnit(size_t& size) {
   return {};
 }
 
+void ShardStream::SetPeriod(int64_t begin_ms, int64_t end_ms) {
+  constexpr int64_t kExpiryErrorMaxMs = 250;
+  period_end_ms_ = end_ms;
+  is_period_short_ = end_ms - begin_ms <= kExpiryErrorMaxMs;
+}
+
 Error ShardStream::ReadUpTo(int64_t offset) {
   while (position_.offset < offset) {
     size_t size = 0;
@@ -137,6 +143,7 @@ Error ShardStream::ReadUpTo(int64_t offset) {
     position_.db = db_;
     batch_.changes += unit_;
     unit_.clear();
+    doubtful_in_batch_.merge(std::exchange(doubtful_in_unit_, {}));
     AdmitSlots();
     if (batch_.changes.size() >= kFullBatchBytes) Checkpoint();
   }
@@ -155,12 +162,13 @@ Error ShardStream::ReadCommand() {
   if (!is_known || (command.row->group == Group::kScripting && !command.row->keys.empty()))
     return fmt::format("it has sent the command {}, which cannot be copied", protocol::Quoted(words_[0].substr(0, 64)));
   const CommandRow& row = *command.row;
-  if (row.name == "select") return cluster::ParseNumber(words_[1], db_) && db_ >= 0 ? "" : "it selects no database";
+  if (row.selects_database()) return cluster::ParseNumber(words_[1], db_) && db_ >= 0 ? "" : "it selects no database";
   if (!row.can_write() || row.has(kPubsub | kInStream) || EqualsIgnoreCase(words_[0], "SCRIPT")) return {};
 
   ++shared_.metrics.changes;
-  if (row.name == "flushall" || row.name == "flushdb") {
-    Flush(row.name == "flushall" ? kAllDatabases : db_);
+  ConvertExpiry();
+  if (row.is_forwarded_as(Forwarding::kFlush)) {
+    Flush(row.databases == NamedDatabases::kEvery ? kAllDatabases : db_);
   } else if (command.keys.empty() && command.patterns.empty()) {
     // The stream has the deletions of an index's documents too.
     Define(row.name.find("drop") != row.name.npos && words_.size() > 1 ? Words{"FT.DROPINDEX", words_[1]} : words_);
@@ -168,11 +176,44 @@ Error ShardStream::ReadCommand() {
     for (const Words& part : parts) Add(cluster::SlotOf(part[1]), part);
   } else if (const uint16_t slot = command.Slot(); slot != copy::kSeveralSlots) {
     if (row.has(kAsking) && !ahead_[slot]) shared_.tracker.OnKeyArrival(id_, slot);
-    Add(slot, words_);
+    const bool is_claim = row.name == "xclaim" && words_[words_.size() - 2] == "LASTID";
+    if (node_.is_before_redis_7 && is_claim)
+      AddOldClaim(slot);
+    else
+      Add(slot, words_);
   } else {
     return AddAcrossSlots();
   }
   return {};
+}
+
+void ShardStream::ConvertExpiry() {
+  const CommandKeys& command = shared_.command;
+  const bool is_estimated = MakeExpiryAbsolute(command.row->name, words_, period_end_ms_, expiry_argument_);
+  // RENAME, MOVE and COPY pass an estimate on, and the source may no longer have the first key to correct it.
+  const bool passes_expiry_on = node_.is_before_redis_7 && command.row->group == Group::kGeneric &&
+                                command.keys.size() == 2 && command.keys[0].is_input;
+  if ((is_estimated && !is_period_short_) || passes_expiry_on)
+    doubtful_in_unit_[{command.keys.back().db, std::string(command.keys.back().key)}];
+}
+
+// The source may already report the result of a later command. That command then sets the expiry again.
+void ShardStream::CorrectExpiries() {
+  if (doubtful_in_batch_.empty()) return;
+  Expiries expiries = std::exchange(doubtful_in_batch_, {});
+  shared_.read_expiries(id_, expiries);
+  const SlotSet active = ActiveSlots();
+  for (const auto& [name, expiry_ms] : expiries)
+    if (const cluster::Slot slot = cluster::SlotOf(name.second); expiry_ms && active[slot])
+      copy::AppendChange(batch_.changes, slot, name.first,
+                         {"PEXPIREAT", name.second, std::to_string(*expiry_ms), "XX"});
+}
+
+// Redis 6 also claims an entry that was deleted, where later versions drop it from the group. The target keeps such an
+// entry only if the claim has no LASTID, so a second claim, of no entry, carries that.
+void ShardStream::AddOldClaim(uint16_t slot) {
+  Add(slot, {words_.begin(), words_.end() - 2});
+  Add(slot, {"XCLAIM", words_[1], words_[2], words_[3], "0", "0-0", "LASTID", words_.back()});
 }
 
 // Returns false for other commands. A node has no keys in the slots that it begins to import. When Tessera announces
@@ -200,6 +241,9 @@ void ShardStream::Add(uint16_t slot, const Words& command) {
 }
 
 Error ShardStream::AddAcrossSlots() {
+  // A sink would swap the keys of the other shards too. The swap also concerns the slots that this one imports.
+  if (shared_.command.row->swaps_databases() && !shared_.tracker.Direct(id_).all() && !ahead_.all())
+    return {ErrorCode::kTryAgain, "SWAPDB has changed all keys of the shard"};
   SlotSet slots = shared_.command.patterns.empty() ? SlotSet() : shared_.tracker.Direct(id_);
   for (const KeyUse& key : shared_.command.keys) slots.set(cluster::SlotOf(key.key));
   if ((slots & ~ahead_).none()) return {};
@@ -229,6 +273,7 @@ void ShardStream::Flush(int db) {
 }
 
 void ShardStream::Checkpoint() {
+  CorrectExpiries();
   position_.used = shared_.tracker.Used(id_);
   WriteBatch(position_.Encode());
 }

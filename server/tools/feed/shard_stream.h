@@ -7,6 +7,7 @@
 #include <optional>
 
 #include "protocol/resp_parser.h"
+#include "server/tools/feed/expiries.h"
 #include "server/tools/feed/metrics.h"
 #include "server/tools/feed/slot_tracker.h"
 #include "server/tools/progress.h"
@@ -23,10 +24,12 @@ class ShardStream {
     Progress& progress;
     SlotTracker tracker{sink};
     CommandKeys command = {};
+    std::function<void(ShardId, Expiries&)> read_expiries = {};  // from the shard's primary
   };
   struct Node {
     bool is_valkey = false;
     bool shares_indexes = false;  // a flush of one shard does not drop them
+    bool is_before_redis_7 = false;
   };
 
   ShardStream(ShardId id, Shared& shared);
@@ -44,6 +47,8 @@ class ShardStream {
 
   // Reads a snapshot at once, and keeps the changes for ReadUpTo.
   Error Receive(std::string_view bytes);
+  // The source has run the commands of the next ReadUpTo between these Unix times.
+  void SetPeriod(int64_t begin_ms, int64_t end_ms);
   // Stops early if it needs more bytes. After an error with the code kTryAgain, the shard needs a new snapshot.
   Error ReadUpTo(int64_t offset);
   // Writes the changes that have been read, with their position.
@@ -58,6 +63,9 @@ class ShardStream {
   Error FindEndOfUnit(size_t& size);
   Error ReadCommand();
   bool ReadSlotCommand();
+  void ConvertExpiry();
+  void CorrectExpiries();
+  void AddOldClaim(uint16_t slot);
   Error AddAcrossSlots();
   void Add(uint16_t slot, const Words& command);
   void Define(const Words& command);
@@ -81,6 +89,11 @@ class ShardStream {
   int db_ = 0;
   std::string unit_;
   Batch batch_;
+
+  int64_t period_end_ms_ = 0;
+  bool is_period_short_ = true;
+  std::string expiry_argument_;
+  Expiries doubtful_in_unit_, doubtful_in_batch_;  // their expiry times may be too late
 
   std::unique_ptr<SnapshotReader> snapshot_;
   std::optional<size_t> end_mark_bytes_;  // known after the line that precedes the snapshot

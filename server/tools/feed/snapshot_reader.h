@@ -6,8 +6,8 @@
 #include <utility>
 
 #include "server/config/options.h"
-#include "server/tools/restore/definitions.h"
 #include "server/tools/feed/command_keys.h"
+#include "server/tools/restore/definitions.h"
 #include "server/values/value_builder.h"
 
 namespace tessera::tools {

@@ -1,11 +1,12 @@
 // For each snapshot, a second feed starts a new file. The first one goes on until the new file is complete, so a
 // snapshot leaves no gap.
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <filesystem>
 #include <utility>
 
 #include "persistence/files/posix_file_system.h"
+#include "server/base/thread.h"
 #include "server/tools/feed/feed.h"
 #include "server/tools/history/history.h"
 #include "server/tools/history/log_file.h"
@@ -49,7 +50,7 @@ class Recorder final : public Sink {
   }
 
   void Start(const Endpoint& source, const std::string& psync_command) {
-    thread_ = std::thread([this, endpoint = Endpoint(source), psync_command]() mutable {
+    thread_ = SpawnThread([this, endpoint = Endpoint(source), psync_command]() mutable {
       const FeedJob job = {.source = endpoint,
                            .sink = *this,
                            .metrics = metrics_,
@@ -71,7 +72,7 @@ class Recorder final : public Sink {
     error_ = file_->Append(record).text();
     size_ += record.size();
     has_changed_ |= ChangesData(batch);
-    if (size_ - synced_size_ >= kUnsyncedBytesMax || next_sync_.passed() || (is_tick && first_ms == 0)) Sync();
+    if (size_ - synced_size_ >= kUnsyncedBytesMax || next_sync_.passed() || (is_tick && !has_reported_start_)) Sync();
     if (!is_tick || error_) return;
     // Another file may cover the time before this tick.
     const int64_t covered_ms = metrics_.complete_ms;
@@ -81,7 +82,8 @@ class Recorder final : public Sink {
       progress_.Note(
           fmt::format("Warning: the backup has a gap from {} to {}", TimeText(covered_ms), TimeText(batch.number)));
     }
-    if (first_ms == 0) progress_.Note(fmt::format("{} covers the time from {} on", path_, TimeText(batch.number)));
+    if (!std::exchange(has_reported_start_, true))
+      progress_.Note(fmt::format("{} covers the time from {} on", path_, TimeText(batch.number)));
     NoteTick(batch.number);
   }
 
@@ -119,6 +121,7 @@ class Recorder final : public Sink {
   Deadline next_sync_{1};
   Positions positions_;
   bool has_changed_ = false;  // since the last tick
+  bool has_reported_start_ = false;
   Progress progress_;
   Error error_;
   std::atomic<bool> must_stop_ = false;

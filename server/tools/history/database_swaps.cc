@@ -6,7 +6,7 @@ namespace tessera::tools {
 
 std::optional<std::pair<int, int>> DatabaseSwaps::SwapIn(const Change& change) {
   std::pair<int, int> databases;
-  if (change.slot == copy::kSeveralSlots && command_.Parse(change) && command_.row->name == "swapdb" &&
+  if (change.slot == copy::kSeveralSlots && command_.Parse(change) && command_.row->swaps_databases() &&
       cluster::ParseNumber(command_.argv[1], databases.first) &&
       cluster::ParseNumber(command_.argv[2], databases.second))
     return databases;

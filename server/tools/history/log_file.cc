@@ -1,6 +1,6 @@
 #include "server/tools/history/log_file.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <bit>

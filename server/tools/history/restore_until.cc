@@ -1,14 +1,22 @@
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
+#include "cluster/base/slot.h"
 #include "persistence/files/posix_file_system.h"
 #include "server/replication/copy/target_state.h"
+#include "server/status/units.h"
 #include "server/tools/backup/backup_directory.h"
 #include "server/tools/copy/applier.h"
+#include "server/tools/deployment/inventory.h"
+#include "server/tools/deployment/shared_functions.h"
+#include "server/tools/feed/key_reader.h"
 #include "server/tools/history/database_swaps.h"
 #include "server/tools/history/history.h"
 #include "server/tools/history/log_file.h"
+#include "server/tools/history/memory_forecast.h"
 #include "server/tools/history/timeline.h"
 #include "server/tools/history/times.h"
+#include "server/tools/restore/target_checks.h"
 
 namespace tessera::tools {
 namespace {
@@ -31,9 +39,15 @@ class RestoreUntil {
     if (Error error = OpenTarget()) return error;
     if (last_db_ >= target_.survey().databases)
       return fmt::format("the backup has keys in database {}. Raise databases or cluster-databases", last_db_);
+    if (Error error = CheckHasKeys()) return error;
     if (Error error = target_.CheckSize(largest_change_bytes_)) return error;
+    if (const Error error = CheckMemory()) return error.text() + "\nThe target is unchanged.";
+    SharedFunctions shared(endpoint_.connector(), progress_);
+    if (arguments_.filter.empty())
+      if (Error error = shared.Unshare(target_.primaries())) return error;
     if (const Error error = Write(rewriter))
       return error.text() + "\nThe restore is incomplete. Repeat it with --overwrite, or end it with cut-over --force.";
+    shared.ShareAgain(target_.primaries());
     progress_.Conclude(
         fmt::format("Restored the state of {} into {}", TimeText(tick_ms_), target_.primaries().Description()));
     return target_.failures() == 0 ? "" : "the target differs from the backup; see the warnings above";
@@ -48,6 +62,12 @@ class RestoreUntil {
                                           : timeline.Read(directory, progress_))
       return error;
     const int64_t until_ms = arguments_.until_ms.value_or(timeline.last_ms());
+    const std::vector<std::string> series = CompleteBackupsIn(directory);
+    if (!arguments_.until_ms && !series.empty() && TimeOfBackup(series.back()) > BackupTimeOf(until_ms))
+      return fmt::format(
+          "{} is newer than the changes of backup --follow, but cannot be filtered. To restore the older changes, add "
+          "--until {}",
+          series.back(), TimeText(until_ms));
     path_ = timeline.FileFor(until_ms);
     if (path_.empty())
       return fmt::format("the backup does not cover {}\n{}", TimeText(until_ms),
@@ -101,8 +121,11 @@ class RestoreUntil {
         if (need == Rewriter::Need::kPass)
           largest_change_bytes_ = std::max(largest_change_bytes_, change.encoded.size());
         if (need == Rewriter::Need::kImpossible || need == Rewriter::Need::kRewrite) rewriter.KeepInputs();
-        for (const KeyUse& key : rewriter.command().keys)
-          if (key.db > last_db_ && arguments_.filter.Has(key.db, key.key)) last_db_ = key.db;
+        for (const KeyUse& key : rewriter.command().keys) {
+          if (!arguments_.filter.Has(key.db, key.key)) continue;
+          has_keys_ = true;
+          last_db_ = std::max(last_db_, key.db);
+        }
       }
       return {};
     };
@@ -118,6 +141,63 @@ class RestoreUntil {
     return {};
   }
 
+  // A restore that would only delete keys is most likely a mistake.
+  Error CheckHasKeys() {
+    if (has_keys_ || arguments_.force) return {};
+    bool target_has_keys = false;
+    if (Error error = FindAnyKey(endpoint_.connector(), target_.primaries(), arguments_.filter, target_has_keys))
+      return error;
+    if (!target_has_keys) return {};
+    return fmt::format(
+        "the backup has no keys to restore, so --overwrite would only delete those of {}. To delete them, add --force",
+        target_.primaries().Description());
+  }
+
+  Error CheckMemory() {
+    constexpr int kUsualDatabases = 16;  // a key may come from one outside the filter
+    const std::vector<Primary>& nodes = target_.primaries().reached;
+    const auto has_limit = [](const Primary& node) { return MemoryLimitOf(node).bytes != 0; };
+    if (arguments_.force || std::ranges::none_of(nodes, has_limit)) return {};
+    MemoryForecast forecast(target_.survey().owned, arguments_.filter, std::max(last_db_ + 1, kUsualDatabases));
+    const auto add = [&](const Batch& batch) {
+      forecast.Add(batch);
+      return Error();
+    };
+    if (Error error = ForEachUnswapped("Measuring", add)) return error;
+    const std::vector<uint64_t> peaks = forecast.Peaks();
+    std::vector<int64_t> staying(nodes.size());
+    if (!arguments_.filter.empty())
+      if (Error error = MeasureOtherKeys(staying)) return error;
+    for (size_t i = 0; i < nodes.size(); ++i) {
+      const MemoryLimit limit = MemoryLimitOf(nodes[i]);
+      const uint64_t bytes =
+          MemoryNeededFor(peaks[i], nodes[i]) + static_cast<uint64_t>(std::max<int64_t>(staying[i], 0));
+      // A close case is worth a try if there is nothing to lose.
+      if (limit.bytes == 0 || (is_empty_ ? peaks[i] : bytes) <= limit.bytes) continue;
+      return fmt::format(
+          "{} would need about {} of memory while it replays the history, but {} is {}. Raise it for the restore. With "
+          "--force, the restore is tried anyway",
+          nodes[i].connection->address().Text(), status::BytesText(bytes), limit.name, status::BytesText(limit.bytes));
+    }
+    return OpenTarget();  // the connections have been idle
+  }
+
+  // The memory of each primary's keys outside the filter.
+  Error MeasureOtherKeys(std::vector<int64_t>& bytes) {
+    for (size_t i = 0; i < bytes.size(); ++i)
+      bytes[i] = target_.primaries().reached[i].info.Number("used_memory_dataset");
+    KeyReader reader(endpoint_);
+    if (Error error = reader.Open()) return error;
+    return reader.Scan(arguments_.filter, [&](DumpedKeys& keys) {
+      Error error = reader.Measure(keys);
+      for (const auto& [name, value] : keys)
+        for (size_t i = 0; i < bytes.size(); ++i)
+          if (target_.survey().owned[i][cluster::SlotOf(name.second)])
+            bytes[i] -= static_cast<int64_t>(value.expected_bytes);
+      return error;
+    });
+  }
+
   Error Write(Rewriter& rewriter) {
     // The mark of a cut-over must outlast the restore, because it keeps the old copy away.
     std::string cut_over_from;
@@ -126,11 +206,14 @@ class RestoreUntil {
     if (!cut_over_from.empty())
       if (Error error = target_.End()) return error;
     target_.Begin({.stamp = {kRestoreSource, kRestoreSource}, .skips_failures = true});
-    Applier applier(target_, rewriter, arguments_.filter, is_empty_);
+    Applier applier(target_, rewriter, arguments_.filter, progress_, /*target_is_empty=*/true);
+    // Old keys go first, because they may not fit beside the restored ones.
+    if (!is_empty_) applier.Write({.kind = Batch::Kind::kFlush, .slots = ~SlotSet(), .number = kAllDatabases});
     applier.DropLibrariesExcept({});
     applier.DropIndexesExcept({});
     const auto apply = [&](const Batch& batch) {
       if (batch.kind != Batch::Kind::kDefinitions || arguments_.filter.empty()) applier.Write(batch);
+      if (batch.kind == Batch::Kind::kBeginReplace) applier.DeleteOldKeys();
       return applier.error();
     };
     if (Error error = ForEachUnswapped("Restoring", apply)) return error;
@@ -150,7 +233,8 @@ class RestoreUntil {
   uint64_t end_ = 0;
   size_t largest_change_bytes_ = 0;
   int last_db_ = 0;
-  bool is_empty_ = false;
+  bool has_keys_ = false;  // the history, within the filter
+  bool is_empty_ = false;  // the target
 };
 
 }  // namespace

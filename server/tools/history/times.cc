@@ -1,6 +1,6 @@
 #include "server/tools/history/times.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <ctime>
 

@@ -1,6 +1,6 @@
 #include "server/tools/restore/definitions.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <optional>
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "protocol/error_kind.h"
 #include "protocol/request_writer.h"
 
 namespace tessera::tools {
@@ -15,8 +16,8 @@ KeyWriter::KeyWriter(const Connector& connector, const std::vector<Primary>& pri
 
 // Only EXISTS replies with an integer.
 bool KeyWriter::OnReply(const Router::Request& request, const Reply& reply) {
-  if (request.may_have_run && reply.text.starts_with("BUSYKEY")) return true;
-  const bool exists = reply.IsError() ? reply.text.starts_with("BUSYKEY") : reply.integer > 0;
+  if (request.may_have_run && IsErrorOf(reply.text, ErrorKind::kBusyKey)) return true;
+  const bool exists = reply.IsError() ? IsErrorOf(reply.text, ErrorKind::kBusyKey) : reply.integer > 0;
   skipped_ += exists ? 1 : 0;
   return exists || !reply.IsError();
 }

@@ -7,8 +7,8 @@
 
 #include "persistence/rdb/rdb_reader.h"
 #include "server/store/entry.h"
-#include "server/tools/restore/key_encoder.h"
 #include "server/tools/deployment/router.h"
+#include "server/tools/restore/key_encoder.h"
 
 namespace tessera::tools {
 

@@ -1,6 +1,6 @@
 #include "server/tools/restore/overlaps.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <functional>

@@ -1,8 +1,7 @@
 #include "server/tools/restore/rehearsal.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
-#include "server/search/indexes/catalog.h"
 #include "server/tools/local_server.h"
 
 namespace tessera::tools {
@@ -12,7 +11,7 @@ Rehearsal::Rehearsal(const Definitions& definitions) : server_(std::make_unique<
     for (const Command& command : commands)
       if (const std::string error = server_->Execute({command.begin(), command.end()}); !error.empty())
         refusals_.push_back(fmt::format("{} cannot be restored: {}", Definitions::SubjectOf(command), error));
-  empty_index_bytes_ = IndexBytes();
+  empty_index_bytes_ = server_->IndexBytes();
 }
 
 Rehearsal::~Rehearsal() = default;
@@ -28,18 +27,8 @@ void Rehearsal::AddDocument(std::string_view key, std::string_view payload, uint
 
 double Rehearsal::IndexBytesPerDocumentByte() {
   if (document_bytes_ == 0) return 0;
-  return static_cast<double>(std::max(IndexBytes(), empty_index_bytes_) - empty_index_bytes_) /
+  return static_cast<double>(std::max(server_->IndexBytes(), empty_index_bytes_) - empty_index_bytes_) /
          static_cast<double>(document_bytes_);
-}
-
-uint64_t Rehearsal::IndexBytes() {
-  search::Catalog& catalog = search::CatalogOf(server_->parts.services);
-  uint64_t bytes = 0;
-  for (const auto& [name, live] : catalog.indexes()) {
-    while (!catalog.BringUpToDate(*live) || live->graph_backlog() > 0) continue;
-    bytes += live->index.statistics().total_bytes();
-  }
-  return bytes;
 }
 
 }  // namespace tessera::tools

@@ -28,8 +28,6 @@ class Rehearsal {
   double IndexBytesPerDocumentByte();
 
  private:
-  uint64_t IndexBytes();
-
   const std::unique_ptr<LocalServer> server_;
   std::vector<std::string> refusals_;
   uint64_t empty_index_bytes_ = 0, document_bytes_ = 0;

@@ -1,6 +1,6 @@
 #include "server/tools/restore/restore.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <fmt/ranges.h>
 
 #include <algorithm>
@@ -11,11 +11,12 @@
 #include "server/base/clock.h"
 #include "server/config/options.h"
 #include "server/status/units.h"
+#include "server/tools/backup/rdb_file.h"
+#include "server/tools/backup/shared_settings.h"
+#include "server/tools/deployment/shared_functions.h"
 #include "server/tools/restore/key_writer.h"
 #include "server/tools/restore/overlaps.h"
-#include "server/tools/backup/rdb_file.h"
 #include "server/tools/restore/rehearsal.h"
-#include "server/tools/backup/shared_settings.h"
 #include "server/tools/restore/split_rules.h"
 #include "server/tools/restore/target_checks.h"
 #include "server/values/value_builder.h"
@@ -42,8 +43,11 @@ class Restore {
     if (arguments_.only_check) return ConcludeCheck();
 
     if (const Error error = CheckTarget()) return error.text() + "\nThe target is unchanged.";
+    SharedFunctions shared(connector_, progress_);
+    if (Error error = shared.Unshare(target_.primaries())) return error;
     if (const Error error = Write())
       return error.text() + "\nThe restore is incomplete. Remove the cause, then repeat it with --overwrite.";
+    shared.ShareAgain(target_.primaries());
     // They come last, because they may take permissions away from this tool's user.
     if (!settings_.empty())
       if (Error error = settings_.Restore(target_, progress_)) return error;
@@ -177,6 +181,12 @@ class Restore {
     for (std::string& risk : checks.FindRisks(rehearsal_ ? rehearsal_->IndexBytesPerDocumentByte() : 0))
       risks_.push_back(std::move(risk));
     rehearsal_.reset();
+    for (const Primary& node : target_.primaries().reached)
+      if (!node.info.Has("maxmemory"))
+        findings_.warnings.push_back(node.connection->address().Text() +
+                                     " does not report its maxmemory, so the data may not fit");
+    if (deletes_data_ && contents_.keys == 0 && definitions_.size() == 0)
+      findings_.objections.emplace_back("the backup has no keys to restore. With --force, the target is only emptied");
     into_cluster_ = target_.primaries().reached.front().in_cluster();
     if (const std::string rules = split_rules_.Objection(); into_cluster_ && !rules.empty())
       findings_.objections.push_back(rules);

@@ -1,11 +1,13 @@
 #include "server/tools/restore/restore_target.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 
+#include "protocol/error_kind.h"
 #include "protocol/number.h"
 #include "server/status/units.h"
+#include "server/tools/deployment/inventory.h"
 
 namespace tessera::tools {
 namespace {
@@ -62,22 +64,18 @@ std::string RestoreTarget::WhyNotReady() {
 }
 
 std::string RestoreTarget::DescribeData() {
-  int64_t keys = 0, libraries = 0;
+  int64_t keys = 0;
+  uint64_t libraries = 0;
   for (const Primary& node : primaries_.reached) {
-    keys += node.info.Keys();
-    libraries = std::max(libraries, node.info.Number("number_of_libraries"));
+    keys += node.info.Keys().value_or(0);
+    libraries = std::max(libraries, CountLibraries(node));
   }
   if (keys > 0) return status::Counted(static_cast<uint64_t>(keys), "key");
-  if (libraries > 0) return status::Counted(static_cast<uint64_t>(libraries), "function library", "function libraries");
-  const uint64_t indexes = CountIndexes();
+  if (bool has_keys = false; FindAnyKey(connector_, primaries_, {}, has_keys) || has_keys)
+    return "an unknown number of keys";
+  if (libraries > 0) return status::Counted(libraries, "function library", "function libraries");
+  const uint64_t indexes = CountIndexes(primaries_.reached.front());
   return indexes > 0 ? status::Counted(indexes, "search index", "search indexes") : "";
-}
-
-// The user may lack FT._LIST.
-uint64_t RestoreTarget::CountIndexes() {
-  if (const Reply list = Call(first(), {"FT._LIST"}); !list.IsError()) return list.elements.size();
-  const status::Fields info = status::Fields::OfInfo(Call(first(), {"INFO", "search"}).text);
-  return static_cast<uint64_t>(info.Number("search_number_of_indexes"));
 }
 
 Error RestoreTarget::DeleteEverything() {
@@ -87,7 +85,7 @@ Error RestoreTarget::DeleteEverything() {
   // Keys may have moved meanwhile to a node that was flushed already, or that had no slots.
   if (Error error = Connect()) return error;
   for (const Primary& node : primaries_.reached)
-    if (node.info.Keys() > 0)
+    if (node.info.Keys() != 0)
       if (Error error = Run(*node.connection, {"FLUSHALL", "ASYNC"})) return error;
   DeleteDefinitions();
   // Until the old keys are freed, they count against maxmemory. So the evictions count from here.
@@ -106,10 +104,11 @@ Error RestoreTarget::DeleteEverything() {
 // The keys are gone now, so a failure here must not keep the new ones away.
 void RestoreTarget::DeleteDefinitions() {
   for (const Primary& node : primaries_.reached)
-    if (node.info.Number("number_of_libraries") > 0) NoteFailure(Run(*node.connection, {"FUNCTION", "FLUSH"}));
+    if (CountLibraries(node) > 0) NoteFailure(Run(*node.connection, {"FUNCTION", "FLUSH"}));
   // A cluster drops the indexes some time after the flush, and the new ones may have the same names.
   for (const Reply& index : Call(first(), {"FT._LIST"}).elements) Call(first(), {"FT.DROPINDEX", index.text});
-  if (CountIndexes() > 0) NoteFailure("The old search indexes could not be dropped with FT._LIST and FT.DROPINDEX");
+  if (CountIndexes(primaries_.reached.front()) > 0)
+    NoteFailure("The old search indexes could not be dropped with FT._LIST and FT.DROPINDEX");
 }
 
 void RestoreTarget::NoteFailure(const Error& error) {
@@ -129,8 +128,7 @@ void RestoreTarget::Define(const Definitions& definitions) {
 void RestoreTarget::CopyFunctionsToSpares(const Definitions& definitions) {
   for (const Primary& spare : primaries_.spares) {
     std::vector<Command> commands = definitions.FunctionCommands();
-    if (has_deleted_ && spare.info.Number("number_of_libraries") > 0)
-      commands.insert(commands.begin(), Command{"FUNCTION", "FLUSH"});
+    if (has_deleted_ && CountLibraries(spare) > 0) commands.insert(commands.begin(), Command{"FUNCTION", "FLUSH"});
     // The plan of a declared shape copies the functions itself.
     const std::string plan = spare.info.Text("cluster_plan_state");
     for (const Command& command : commands) {
@@ -152,7 +150,9 @@ Error RestoreTarget::Confirm(const std::vector<Connection*>& written) {
     if (reply.IsError()) return connection->Describe(reply);
     const status::Fields info = status::Fields::OfInfo(reply.text);
     const std::string name = connection->address().Text();
-    if (info.Text("role") != "master") return name + " has failed over, which may have lost keys";
+    if (!info.Has("role") || !info.Has("evicted_keys"))
+      progress_.Note(fmt::format("Warning: {} does not report whether it has failed over or evicted keys", name));
+    if (info.Has("role") && info.Text("role") != "master") return name + " has failed over, which may have lost keys";
     for (const Primary& before : primaries_.reached)
       if (before.connection.get() == connection && info.Number("evicted_keys") > before.info.Number("evicted_keys"))
         return name + " has evicted keys. Raise its maxmemory";
@@ -168,7 +168,8 @@ Reply RestoreTarget::Call(Connection& connection, const Command& command) {
   for (const Deadline deadline(connector_.options.timeout_s);; PauseBeforeRetry()) {
     Reply reply = connection.Call(std::vector<std::string_view>(command.begin(), command.end()));
     // After UNCOMMITTED the command has run, but a failover may undo it. Only FT.CREATE cannot run twice.
-    const bool uncommitted = reply.IsError() && reply.text.starts_with("UNCOMMITTED ") && command[0] != "FT.CREATE";
+    const bool uncommitted =
+        reply.IsError() && IsErrorOf(reply.text, ErrorKind::kUncommitted) && command[0] != "FT.CREATE";
     if (!(IsTemporary(reply) || uncommitted) || deadline.passed()) return reply;
   }
 }

@@ -5,10 +5,10 @@
 #include <string>
 #include <vector>
 
-#include "server/tools/restore/definitions.h"
-#include "server/tools/restore/key_encoder.h"
 #include "server/tools/deployment/primaries.h"
 #include "server/tools/progress.h"
+#include "server/tools/restore/definitions.h"
+#include "server/tools/restore/key_encoder.h"
 
 namespace tessera::tools {
 
@@ -38,7 +38,6 @@ class RestoreTarget {
 
  private:
   std::string WhyNotReady();
-  uint64_t CountIndexes();
   void DeleteDefinitions();
   void NoteFailure(const Error& error);
   void CopyFunctionsToSpares(const Definitions& definitions);

@@ -1,6 +1,6 @@
 #include "server/tools/restore/sources.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <cerrno>
@@ -11,6 +11,8 @@
 #include "server/config/text_file.h"
 #include "server/tools/backup/backup_directory.h"
 #include "server/tools/backup/file_reader.h"
+#include "server/tools/history/timeline.h"
+#include "server/tools/history/times.h"
 #include "server/types/json/parser.h"
 #include "server/types/json/text.h"
 
@@ -148,9 +150,13 @@ class SourceFinder {
   }
 
   Error AddDirectory(const std::string& path, const std::vector<std::string>& names) {
-    if (IsCompleteBackup(path)) return AddListed(path, ListBackup);
+    if (IsCompleteBackup(path)) {
+      LookForNewerChanges(path, path);
+      return AddListed(path, ListBackup);
+    }
     if (const std::vector<std::string> series = CompleteBackupsIn(path); !series.empty()) {
       LookForNewer(path, names, series.back());
+      LookForNewerChanges(path, series.back());
       return AddListed(series.back(), ListBackup);
     }
     if (std::ranges::any_of(names, IsShardFile))
@@ -168,6 +174,17 @@ class SourceFinder {
                          kNodesJson);
     for (const std::string& name : rdb_names) sources_.push_back({JoinPath(path, name)});
     return {};
+  }
+
+  // `backup --follow` may write to the same directory.
+  void LookForNewerChanges(const std::string& directory, const std::string& backup) {
+    Timeline timeline;
+    Progress progress;
+    if (timeline.Read(directory, progress) || BackupTimeOf(timeline.last_ms()) < TimeOfBackup(backup)) return;
+    findings_.objections.push_back(
+        fmt::format("{} also has changes of backup --follow that are newer than the backup {}. To restore them, add "
+                    "--until {}. With --force, the older backup is restored",
+                    directory, backup, TimeText(timeline.last_ms())));
   }
 
   // A series does not count the backups that the user has renamed or packed.

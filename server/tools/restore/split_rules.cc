@@ -1,6 +1,6 @@
 #include "server/tools/restore/split_rules.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "cluster/base/slot.h"
 #include "protocol/split_args.h"

@@ -1,6 +1,6 @@
 #include "server/tools/restore/target_checks.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <set>
@@ -9,6 +9,7 @@
 #include "protocol/request_writer.h"
 #include "protocol/split_args.h"
 #include "server/status/units.h"
+#include "server/tools/deployment/inventory.h"
 
 namespace tessera::tools {
 namespace {
@@ -45,17 +46,20 @@ uint64_t InfoBytes(const Primary& node, std::string_view field) {
   return static_cast<uint64_t>(node.info.Number(field));
 }
 
-struct MemoryLimit {
-  uint64_t bytes = 0;  // 0: none
-  std::string_view name;
-};
+}  // namespace
+
 MemoryLimit MemoryLimitOf(const Primary& node) {
   if (node.compresses()) return {};  // nobody knows how much will fit
   if (const uint64_t bytes = InfoBytes(node, "maxmemory")) return {bytes, "its maxmemory"};
   return {InfoBytes(node, "container_memory_limit"), "the memory limit of its container"};
 }
 
-}  // namespace
+uint64_t MemoryNeededFor(uint64_t data_bytes, const Primary& node) {
+  uint64_t bytes = data_bytes;
+  for (const auto* field : {"used_memory_startup", "mem_replication_backlog", "mem_cluster_links"})
+    bytes += InfoBytes(node, field);
+  return bytes + bytes / 16;  // an estimate can be a few percent too low
+}
 
 bool TargetChecks::MayRestoreAnyKey() {
   bool allowed = true;
@@ -122,7 +126,7 @@ Error TargetChecks::CheckRights(const Primary& node, bool overwrite) {
   Connection& connection = *node.connection;
   std::vector<Command> probes;
   if (overwrite) probes.push_back({"FLUSHALL", "probe"});
-  if (overwrite && node.info.Number("number_of_libraries") > 0) probes.push_back({"FUNCTION", "FLUSH", "probe"});
+  if (overwrite && CountLibraries(node) > 0) probes.push_back({"FUNCTION", "FLUSH", "probe"});
   if (definitions_.libraries() > 0) probes.push_back({"FUNCTION", "LOAD", ""});
   if (definitions_.indexes() > 0) probes.push_back({"FT.CREATE", "index", "SCHEMA", "field", "no type"});
   if (!contents_.part_commands.empty()) probes.push_back({"EXEC"});
@@ -190,9 +194,7 @@ std::vector<std::string> TargetChecks::FindRisks(double index_bytes_per_document
     // A value is in memory twice while it arrives.
     uint64_t bytes = load.allocated_bytes + index_bytes + std::min(contents_.largest_value, load.data_bytes);
     if (!node.info.Has("tessera_version")) bytes += load.keys * kRedisBytesPerKey;
-    for (const auto* field : {"used_memory_startup", "mem_replication_backlog", "mem_cluster_links"})
-      bytes += InfoBytes(node, field);
-    bytes += bytes / 16;  // the estimate can be a few percent too low
+    bytes = MemoryNeededFor(bytes, node);
     if (const MemoryLimit limit = MemoryLimitOf(node); limit.bytes != 0 && bytes > limit.bytes)
       risks.push_back(fmt::format("{} would need about {} of memory{}, but {} is {}", node.connection->address().Text(),
                                   status::BytesText(bytes), index_bytes > 0 ? " with the search indexes" : "",

@@ -8,11 +8,19 @@
 #include <string_view>
 #include <vector>
 
+#include "server/tools/deployment/router.h"
 #include "server/tools/restore/contents.h"
 #include "server/tools/restore/restore_target.h"
-#include "server/tools/deployment/router.h"
 
 namespace tessera::tools {
+
+struct MemoryLimit {
+  uint64_t bytes = 0;  // 0: none
+  std::string_view name;
+};
+MemoryLimit MemoryLimitOf(const Primary& node);
+// Adds the memory of the empty node, and a margin.
+uint64_t MemoryNeededFor(uint64_t data_bytes, const Primary& node);
 
 class TargetChecks {
  public:

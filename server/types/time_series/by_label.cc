@@ -14,6 +14,7 @@
 #include "server/execution/server_state.h"
 #include "server/execution/slice_scheduler.h"
 #include "server/execution/staged_reply.h"
+#include "server/replication/replication.h"
 #include "server/shards/query.h"
 #include "server/store/background_free.h"
 #include "server/types/long_read.h"
@@ -112,7 +113,8 @@ class LocalQuery final : public SlicedTask {
   }
 
   void CheckHasAllKeys() {
-    if (services_.server_state.is_loading() || services_.shards.AwaitsFirstCopy()) budget_.Fail(kNoCopyYet);
+    const bool is_incomplete = services_.server_state.is_loading() && !services_.replication.loads_aside();
+    if (is_incomplete || services_.shards.AwaitsFirstCopy()) budget_.Fail(kNoCopyYet);
     if (!services_.shards.HasAllKeys()) budget_.Fail(shards::kSlotsMovedError);
   }
 

@@ -4,7 +4,7 @@
 //   rule   = aggregator ":" bucket ":" retention [":" alignment]
 //
 // Each duration is a number with a unit: m for milliseconds, s, M for minutes, h or d.
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <vector>
 

@@ -19,6 +19,13 @@ LabelIndex::~LabelIndex() {
   if (observing_) keyspace_.RemoveObserver(this);
 }
 
+void LabelIndex::Database::Add(Key key, store::EntryRef stored) {
+  const Series* added = ValueIf<Series>(stored);
+  if (added == nullptr || added->labels().empty()) return;
+  const auto& entry = *series.emplace(std::move(key), added->labels()).first;
+  for (const auto& label : entry.second) by_label[label].insert(&entry);
+}
+
 void LabelIndex::Database::Erase(std::map<Key, Labels>::iterator entry) {
   for (const auto& label : entry->second) {
     const auto found = by_label.find(label);
@@ -32,10 +39,7 @@ void LabelIndex::Update(int db, std::string_view key) {
   Database& database = databases_[db];
   Key place = {prepared.slot(), std::string(key)};
   if (const auto old = database.series.find(place); old != database.series.end()) database.Erase(old);
-  const Series* series = ValueIf<Series>(keyspace_.db(db).Peek(prepared));
-  if (series == nullptr || series->labels().empty()) return;
-  const auto& entry = *database.series.emplace(std::move(place), series->labels()).first;
-  for (const auto& label : entry.second) database.by_label[label].insert(&entry);
+  database.Add(std::move(place), keyspace_.db(db).Peek(prepared));
 }
 
 void LabelIndex::OnChange(int db, uint16_t /*slot*/, std::string_view key, store::ChangeKind kind) {
@@ -43,11 +47,25 @@ void LabelIndex::OnChange(int db, uint16_t /*slot*/, std::string_view key, store
   if (kind != kModified && kind != kInternal && kind != kForm && kind != kExpiry) Update(db, key);
 }
 
-void LabelIndex::OnFlush(int db) {
+void LabelIndex::OnFlush(int db) { Clear(databases_[db]); }
+
+void LabelIndex::OnStaged(int db, uint16_t slot, store::EntryRef entry) {
+  staged_[db].Add({slot, std::string(entry.key())}, entry);
+}
+
+void LabelIndex::OnStagingEnded(bool committed) {
+  for (auto& [db, staged] : staged_) {
+    if (committed) std::swap(databases_[db], staged);
+    Clear(staged);
+  }
+  staged_.clear();
+}
+
+void LabelIndex::Clear(Database& database) {
   constexpr size_t kSeriesBytesMin = 200;
-  const size_t count = databases_[db].series.size();
-  store::FreeInBackground(keyspace_, databases_[db], count, count * kSeriesBytesMin);
-  databases_[db] = {};
+  const size_t count = database.series.size();
+  store::FreeInBackground(keyspace_, database, count, count * kSeriesBytesMin);
+  database = {};
 }
 
 void LabelIndex::OnDropSlot(int db, uint16_t slot) {

@@ -33,6 +33,7 @@ class LabelIndex final : public TypeState, private store::ChangeObserver {
   using Key = std::pair<uint16_t, std::string>;  // with its slot in front, so that a slot is one range
   struct Database {
     using Entry = std::pair<const Key, Labels>;
+    void Add(Key key, store::EntryRef stored);  // if it is a series with labels
     void Erase(std::map<Key, Labels>::iterator entry);
 
     std::map<Key, Labels> series;
@@ -48,10 +49,13 @@ class LabelIndex final : public TypeState, private store::ChangeObserver {
   void OnFlush(int db) override;
   void OnDropSlot(int db, uint16_t slot) override;
   void OnSwap(int first, int second) override { std::swap(databases_[first], databases_[second]); }
+  void OnStaged(int db, uint16_t slot, store::EntryRef entry) override;
+  void OnStagingEnded(bool committed) override;
+  void Clear(Database& database);
 
   store::Keyspace& keyspace_;
   bool observing_ = false;
-  std::map<int, Database> databases_;
+  std::map<int, Database> databases_, staged_;
 };
 
 }  // namespace tessera::time_series

@@ -130,7 +130,8 @@ void DeleteRule(CommandContext& ctx) {
 
 std::string_view RenameRefusal(CommandContext& ctx, std::string_view from) {
   const Series* series = ValueIf<Series>(ctx.db().Peek(from));
-  if (ctx.trial != nullptr && series != nullptr && (!series->rules.empty() || series->source))
+  const bool changes_slot = ctx.keyspace.Prepare(from).slot() != ctx.keyspace.Prepare(ctx.argv[2]).slot();
+  if ((ctx.trial != nullptr || changes_slot) && series != nullptr && (!series->rules.empty() || series->source))
     return "CROSSSLOT A time series with a compaction rule cannot be renamed by a command with keys of several slots";
   return series != nullptr && HasLinkInTransit(ctx, from, *series) ? kLinkInTransit : "";
 }

@@ -39,20 +39,24 @@ constexpr config::Option kIgnoredDifferenceOption =
     config::String<kReadAsText>("ts-ignore-max-val-diff", "0", 0, {}, RefuseDifference)
         .Described("The second value of IGNORE for a new series.");
 constexpr config::Option kThreadsOption =
-    config::Int<config::kNotYet>("ts-num-threads", "3", 1, INT32_MAX, config::kImmutable)
-        .Described("Redis's threads for queries over all shards.");
-constexpr config::Option kOptions[] = {kRetentionOption,
-                                       kPolicyOption,
-                                       kEncodingOption,
-                                       kChunkOption,
-                                       kIgnoredTimeOption,
-                                       kIgnoredDifferenceOption,
-                                       kCompactionOption,
-                                       kThreadsOption,
-                                       config::String<config::kNotYet>("ts-libmr-protocol", "INTERNAL")
-                                           .Described("Redis's protocol for queries over all shards."),
-                                       config::Bool<config::kNotYet>("ts-topology-events", "yes")
-                                           .Described("How Redis's module learns of changes of the cluster.")};
+    config::Int<config::kIgnored>("ts-num-threads", "3", 1, INT32_MAX, config::kImmutable)
+        .Described("Redis's threads for queries over all shards.")
+        .IgnoredBecause("these queries need no threads of their own");
+constexpr config::Option kOptions[] = {
+    kRetentionOption,
+    kPolicyOption,
+    kEncodingOption,
+    kChunkOption,
+    kIgnoredTimeOption,
+    kIgnoredDifferenceOption,
+    kCompactionOption,
+    kThreadsOption,
+    config::String<config::kIgnored>("ts-libmr-protocol", "INTERNAL")
+        .Described("Redis's protocol for queries over all shards.")
+        .IgnoredBecause("the nodes use Tessera's own internal commands"),
+    config::Bool<config::kIgnored>("ts-topology-events", "yes")
+        .Described("How Redis's module learns of changes of the cluster.")
+        .IgnoredBecause("time series are built in, and always see the current cluster")};
 constexpr config::ModuleArgument kModuleArguments[] = {{"RETENTION_POLICY", &kRetentionOption},
                                                        {"DUPLICATE_POLICY", &kPolicyOption},
                                                        {"ENCODING", &kEncodingOption},
@@ -101,7 +105,7 @@ Labels NextLabels(protocol::ArgReader& args) {
 // given before. A wrong value is an error only for a name in capitals: `retention 30d` is a plausible label.
 void ReadOptionsInLabels(const CommandContext& ctx, Argv labels, protocol::ArgReader& args, GivenSettings& given) {
   for (size_t i = 0; i + 1 < labels.size(); i += 2) {
-    const auto read = [&]<typename T>(std::string_view name, std::optional<T> GivenSettings::*option) {
+    const auto read = [&]<typename T>(std::string_view name, std::optional<T> GivenSettings::* option) {
       if (given.*option || !EqualsIgnoreCase(labels[i], name)) return;
       protocol::ArgReader label(labels.subspan(i, 2), 0);
       GivenSettings found;

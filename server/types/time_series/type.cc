@@ -96,7 +96,8 @@ constexpr std::string_view kPerSeries = "O(N) in the number of series that match
 
 constexpr CommandRow ByLabel(std::string_view name, int arity, std::span<const ArgSpec> args, std::string_view since,
                              std::string_view summary) {
-  return WithKeys({}, KeyCommand(name, arity, kReadOnly, QueryByLabel, args, since, kPerSeries, summary));
+  return With({.forwarding = Forwarding::kAnyShard},
+              WithKeys({}, KeyCommand(name, arity, kReadOnly, QueryByLabel, args, since, kPerSeries, summary)));
 }
 
 constexpr CommandRow kCommands[] = {
@@ -105,21 +106,25 @@ constexpr CommandRow kCommands[] = {
     KeyCommand("ts.alter", -2, kWrites, Alter, kCreateArgs, "1.0.0", "O(N) in the number of labels.",
                "Changes the settings or labels of a time series."),
     KeyCommand("ts.create", -2, kWrites, Create, kCreateArgs, "1.0.0", "O(1)", "Creates an empty time series."),
-    WithKeys(kTwoKeys, KeyCommand("ts.createrule", -6, kWrites, CreateRule, kCreateRuleArgs, "1.0.0", "O(1)",
-                                  "Aggregates the future samples of one series into another.")),
+    WithKeys(kTwoKeys, With({.forwarding = Forwarding::kOneSlot},
+                            KeyCommand("ts.createrule", -6, kWrites, CreateRule, kCreateRuleArgs, "1.0.0", "O(1)",
+                                       "Aggregates the future samples of one series into another."))),
     KeyCommand("ts.decrby", -3, kWrites, DecrementBy, kIncrementArgs, "1.0.0", kPerRule,
                "Adds a sample that is lower than the last one by a given value."),
     KeyCommand("ts.del", 4, kWrite, Delete, kDeleteArgs, "1.6.0", kPerSample,
                "Deletes the samples in a range of time."),
-    WithKeys(kTwoKeys, KeyCommand("ts.deleterule", 3, kWrite, DeleteRule, kDeleteRuleArgs, "1.0.0", "O(1)",
-                                  "Deletes a compaction rule.")),
+    WithKeys(kTwoKeys, With({.forwarding = Forwarding::kOneSlot},
+                            KeyCommand("ts.deleterule", 3, kWrite, DeleteRule, kDeleteRuleArgs, "1.0.0", "O(1)",
+                                       "Deletes a compaction rule."))),
     KeyCommand("ts.get", -2, kReadOnly | kFast, Get, kGetArgs, "1.0.0", "O(1)", "Returns the last sample."),
     KeyCommand("ts.incrby", -3, kWrites, IncrementBy, kIncrementArgs, "1.0.0", kPerRule,
                "Adds a sample that is higher than the last one by a given value."),
     KeyCommand("ts.info", -2, kReadOnly, Info, kInfoArgs, "1.0.0", "O(1)",
                "Returns the size, settings, labels and rules of a time series."),
-    WithKeys(kEveryThirdKey, KeyCommand("ts.madd", -4, kWrites, AddMany, kAddManyArgs, "1.0.0", kPerRule,
-                                        "Adds samples to time series that exist.")),
+    WithKeys(kEveryThirdKey,
+             With({.splitting = {.step = 3}, .owners_reply = true, .repetition = Repetition::kForEachKey},
+                  KeyCommand("ts.madd", -4, kWrites, AddMany, kAddManyArgs, "1.0.0", kPerRule,
+                             "Adds samples to time series that exist."))),
     ByLabel("ts.mget", -3, kGetManyArgs, "1.0.0", "Returns the last sample of each series that matches a filter."),
     ByLabel("ts.mrange", -5, kRangeManyArgs, "1.0.0", "Returns a range of each series that matches a filter."),
     ByLabel("ts.mrevrange", -5, kRangeManyArgs, "1.4.0", "Like TS.MRANGE, with the latest samples first."),
@@ -135,8 +140,9 @@ constexpr CommandRow kCommands[] = {
                "Returns the samples from a timestamp on, and can wait for them."),
     KeyCommand("ts.revrange", -4, kReadOnly, ReverseRange, kRangeArgs, "1.4.0", kPerSample,
                "Like TS.RANGE, with the latest samples first."),
-    WithKeys({}, KeyCommand("ts._shard", -3, kReadOnly | kNoScript | kSystemCommand, QueryShard, kShardArgs, "8.8.0",
-                            kPerSeries, "Runs a query by labels on one shard (internal).")),
+    WithKeys({}, With({.forwarding = Forwarding::kRefused},
+                      KeyCommand("ts._shard", -3, kReadOnly | kForNodes | kNoScript | kSystemCommand, QueryShard,
+                                 kShardArgs, "8.8.0", kPerSeries, "Runs a query by labels on one shard (internal)."))),
 };
 
 constexpr std::string_view kFiles[] = {"redistimeseries.so"};

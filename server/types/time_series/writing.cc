@@ -60,6 +60,11 @@ bool IsTooLate(CommandContext& ctx, std::string_view key, const Series& series, 
 // Adds a sample to a series that exists, and replies. Returns whether the series changed.
 bool AddSample(CommandContext& ctx, std::string_view key, const Series& stored, Sample sample,
                std::optional<DuplicatePolicy> policy, std::string_view event) {
+  // IGNORE also applies if only the command has the policy LAST. An older node stored and propagated such a sample.
+  if (policy == DuplicatePolicy::kLast && stored.IsInsignificant(sample) && !IsReplay(ctx.session)) {
+    ctx.reply.Integer(stored.samples().last().time);
+    return false;
+  }
   const bool too_late = IsTooLate(ctx, key, stored, sample.time);
   std::vector<Compaction> compactions;
   Edit<Series> series(ctx, key);
@@ -132,9 +137,6 @@ void Add(CommandContext& ctx) {
   if (!args.ok()) return ctx.reply.Error(args.error());
   const Series* series = FindOrCreate(ctx, given);
   if (series == nullptr) return;
-  // An older node stored and propagated such a sample.
-  if (given.on_duplicate == DuplicatePolicy::kLast && series->IsInsignificant(sample) && !IsReplay(ctx.session))
-    return ctx.reply.Integer(series->samples().last().time);
   if (!AddSample(ctx, ctx.argv[1], *series, sample, given.on_duplicate, "ts.add")) return;
   if (given.on_duplicate)
     ctx.Propagate(

@@ -99,7 +99,6 @@ class CollectedRows final : public Accumulator {
 
 Reducer ParseCollect(std::span<const std::string> arguments, const std::function<size_t(std::string_view)>& column,
                      const std::function<std::vector<NamedColumn>()>& all_columns, std::string& error) {
-  constexpr uint64_t kSortedRowsByDefault = 10;
   const std::vector<std::string_view> words(arguments.begin(), arguments.end());
   protocol::ArgReader args(words, 0);
   const auto options = std::make_shared<CollectOptions>();

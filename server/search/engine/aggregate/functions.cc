@@ -146,7 +146,7 @@ Value ParseTime(Arguments in, std::string& /*error*/) {
   return Value::Number(static_cast<double>(timegm(&calendar)));
 }
 
-Value CalendarField(const Value& time, int std::tm::*field, int base = 0) {
+Value CalendarField(const Value& time, int std::tm::* field, int base = 0) {
   const double seconds = NumberOrNan(time);
   std::tm calendar{};
   return seconds >= 0 && ToCalendar(seconds, calendar) ? Value::Number(calendar.*field + base) : Value::Null();

@@ -38,7 +38,6 @@ class Pipeline::Builder {
   }
 
  private:
-  static constexpr uint64_t kSortedRowsByDefault = 10;
   static constexpr size_t kColumnsMax = 8192;
 
   std::optional<size_t> Find(std::string_view name) const {

@@ -70,8 +70,13 @@ void ParseGroup(ArgReader& args, Step& step) {
 void ParseSort(ArgReader& args, Step& step) {
   step.kind = Step::Kind::kSort;
   step.properties = ReadSortOrder(args);
-  if (!args.Check("MAX")) return;
-  if (const uint64_t max = ReadCount(args, "MAX"); max > 0) step.count = max;
+  if (args.Check("MAX")) step.count = ReadCount(args, "MAX");
+}
+
+// The MAX of a SORTBY replaces the count of the LIMIT before it, unless that LIMIT requests only the total.
+void MoveMaxToLimit(Step& sort, Step& limit) {
+  const std::optional<uint64_t> max = std::exchange(sort.count, std::nullopt);
+  if (max && limit.count != 0) limit.count = *max == 0 ? kSortedRowsByDefault : *max;
 }
 
 }  // namespace
@@ -131,7 +136,8 @@ bool Steps::ParseNext(ArgReader& args) {
   }
   // As in Redis, LIMIT and SORTBY next to each other mean the same in both orders.
   const bool after_limit = step.kind == Step::Kind::kSort && !list.empty() && list.back().kind == Step::Kind::kLimit;
-  if (after_limit && step.count) list.back().count = std::exchange(step.count, std::nullopt);  // the later one counts
+  if (after_limit) MoveMaxToLimit(step, list.back());
+  if (step.kind == Step::Kind::kSort && step.count == 0) step.count.reset();  // MAX 0 means the default
   list.insert(list.end() - (after_limit ? 1 : 0), std::move(step));
   if (list.size() > kStepsMax) args.Fail("The aggregation has too many steps");
   return true;

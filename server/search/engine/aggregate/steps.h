@@ -10,6 +10,8 @@
 
 namespace tessera::search::aggregate {
 
+inline constexpr uint64_t kSortedRowsByDefault = 10;
+
 struct Step {
   enum class Kind : uint8_t { kApply, kFilter, kGroup, kSort, kLimit };
   struct Property {

@@ -1,0 +1,85 @@
+#include "cluster/saving/unsaved.h"
+
+#include <algorithm>
+#include <iterator>
+#include <vector>
+
+#include "cluster/base/invariant.h"
+
+namespace tessera::cluster {
+namespace {
+
+// The keys that only one of the maps has, or that have different values.
+template <typename Map>
+std::vector<typename Map::key_type> KeysThatDiffer(const Map& one, const Map& other) {
+  std::vector<typename Map::key_type> keys;
+  for (const auto& [key, value] : one)
+    if (const auto found = other.find(key); found == other.end() || found->second != value) keys.push_back(key);
+  for (const auto& [key, value] : other)
+    if (!one.contains(key)) keys.push_back(key);
+  return keys;
+}
+
+SlotSet OwnSlotsOf(const Promises& promises) { return promises.primary.empty() ? promises.slots : SlotSet(); }
+
+void UseSavedClaim(Message& message, const Promises& saved) {
+  Header& header = message.header;
+  const uint16_t role = saved.primary.empty() ? kPrimary : kReplica;
+  header.flags = static_cast<uint16_t>((header.flags & ~(kPrimary | kReplica)) | role);
+  header.primary = saved.primary;
+  header.config_epoch = saved.config_epoch;
+  header.slots = saved.slots;
+  auto* gossip = std::get_if<GossipBody>(&message.body);
+  if (gossip != nullptr && gossip->extensions.shard_id) gossip->extensions.shard_id = saved.shard;
+}
+
+void RemoveUnsaved(VoterReport& report, const NodeId& peer, const Promises& saved, const Unsaved& unsaved) {
+  if (unsaved.voters) report = {.agreement = saved.agreement, .request = report.request};
+  if (unsaved.peers.contains(peer)) report.grant.reset();
+  if (OwnSlotsOf(saved).none()) report.request.reset();
+}
+
+}  // namespace
+
+Unsaved Unsaved::Between(const Promises& before, const Promises& after) {
+  Unsaved unsaved;
+  unsaved.slots = OwnSlotsOf(before) ^ OwnSlotsOf(after);
+  const bool changes_role = before.primary.empty() != after.primary.empty();
+  const bool changes_epoch = after.primary.empty() && before.config_epoch != after.config_epoch;
+  unsaved.claim =
+      before.id != after.id || before.shard != after.shard || changes_role || changes_epoch || unsaved.slots.any();
+  for (const Slot slot : KeysThatDiffer(before.marks, after.marks)) unsaved.slots.set(slot);
+  unsaved.own_state = unsaved.claim || unsaved.slots.any() || before.primary != after.primary ||
+                      before.own_record_version != after.own_record_version;
+  unsaved.voters = before.voters_version != after.voters_version || before.agreement != after.agreement;
+  unsaved.records = before.records_digest != after.records_digest;
+  const auto peers = std::inserter(unsaved.peers, unsaved.peers.end());
+  std::ranges::copy(KeysThatDiffer(before.config_epochs, after.config_epochs), peers);
+  std::ranges::copy(KeysThatDiffer(before.grants_ms, after.grants_ms), peers);
+  return unsaved;
+}
+
+void Unsaved::Add(const Unsaved& later) {
+  claim |= later.claim;
+  own_state |= later.own_state;
+  voters |= later.voters;
+  records |= later.records;
+  slots |= later.slots;
+  peers.insert(later.peers.begin(), later.peers.end());
+}
+
+void MakeStandIn(Message& message, const NodeId& peer, const Promises& saved, const Unsaved& unsaved) {
+  Header& header = message.header;
+  CLUSTER_INVARIANT(header.type != MessageType::kFailoverAuthAck && header.type != MessageType::kFailoverAuthRequest);
+  CLUSTER_INVARIANT(header.sender == saved.id);
+  header.current_epoch = saved.current_epoch;
+  header.voters_version = saved.voters_version;
+  // A replica claims nothing for itself. A primary whose disk hangs can thus report that it has stepped down.
+  if (header.primary.empty()) UseSavedClaim(message, saved);
+  auto* gossip = std::get_if<GossipBody>(&message.body);
+  if (gossip == nullptr) return;
+  if (unsaved.records) gossip->extensions.in_sync.reset();
+  if (gossip->extensions.voters) RemoveUnsaved(*gossip->extensions.voters, peer, saved, unsaved);
+}
+
+}  // namespace tessera::cluster

@@ -1,0 +1,33 @@
+#include "server/execution/tentative_run.h"
+
+#include <cassert>
+
+namespace tessera {
+
+TentativeRun::TentativeRun(store::Keyspace& keyspace, ExecutionUnit& unit, PubSub& pubsub, Stats& stats)
+    : unit_(unit),
+      pubsub_(pubsub),
+      stats_(stats),
+      propagated_before_(unit.pending_count()),
+      changes_before_(stats.dirty),
+      log_(std::in_place, keyspace) {
+  assert(unit.under_way() && unit.tentative_run() == nullptr);
+  unit.set_tentative_run(this);
+  pubsub.set_deferred(&messages_);
+}
+
+void TentativeRun::End() {
+  if (!log_) return;
+  if (is_cancelled_) {
+    log_->Undo();
+    unit_.DropPendingFrom(propagated_before_);
+    stats_.dirty = changes_before_;
+    messages_.clear();
+  }
+  log_.reset();
+  unit_.set_tentative_run(nullptr);
+  pubsub_.set_deferred(nullptr);
+  for (const auto& send : messages_) send();
+}
+
+}  // namespace tessera

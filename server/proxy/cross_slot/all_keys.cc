@@ -1,0 +1,139 @@
+// Commands on all keys among the commands on copies. All slots are locked. The owners list their keys as they were
+// before the transaction, and the copies show which of them it has deleted, and which it has created.
+#include "protocol/ascii.h"
+#include "server/proxy/cross_slot/copies.h"
+
+namespace tessera::proxy::cross_slot {
+namespace {
+
+using transactions::AppendItem;
+using transactions::Item;
+
+bool IsValidFlush(Argv argv) {
+  return argv.size() == 1 || (argv.size() == 2 && (protocol::EqualsIgnoreCase(argv[1], "SYNC") ||
+                                                   protocol::EqualsIgnoreCase(argv[1], "ASYNC")));
+}
+
+void ReplyWithNames(protocol::ReplyWriter& reply, const std::vector<std::string>& names) {
+  reply.Array(std::ssize(names));
+  for (const std::string& name : names) reply.Bulk(name);
+}
+
+}  // namespace
+
+void Copies::RunOnAllKeys(CommandContext& ctx) {
+  if (!std::exchange(plan_->uses_all_slots, true)) {
+    Fail(kPlanHasChanged);
+    return ctx.reply.Null();
+  }
+  if (ctx.row.has(kWrite)) return Flush(ctx);
+  if (flushed_.contains(ctx.session.db)) return Execute(ctx);
+  if (ctx.row.is_forwarded_as(Forwarding::kScan)) return Scan(ctx);
+  if (ctx.row.across.merging == Merging::kSum) return ctx.reply.Integer(CountKeys(ctx));
+  if (ctx.row.across.merging == Merging::kJoinAggregates) return ReplyWithNames(ctx.reply, ListKeys(ctx, ctx.argv[1]));
+
+  // RANDOMKEY
+  const std::string of_shards = RunOnShards(kEveryShard, ctx.session.db, ctx.argv);
+  Words replies;
+  AppendReplies(of_shards, replies);
+  std::vector<std::string> names;
+  for (const std::string_view reply : replies) {
+    const std::string name(protocol::RawText(reply));
+    if (!protocol::IsRawNull(reply) && Exists({ctx.session.db, name})) names.push_back(name);
+  }
+  if (names.empty()) names = ListKeys(ctx, "*");
+  if (names.empty()) return ctx.reply.Null();
+  ctx.reply.Bulk(names[keyspace_.RandomBelow(names.size())]);
+}
+
+// The handler would also save this node's dataset.
+void Copies::Flush(CommandContext& ctx) {
+  if (!IsValidFlush(ctx.argv)) return ctx.reply.Error(kSyntaxError);
+  for (int db = 0; db < keyspace_.database_count(); ++db) {
+    if (db != ctx.session.db && ctx.row.databases != NamedDatabases::kEvery) continue;
+    flushed_.insert(db);
+    keyspace_.db(db).Flush();
+  }
+  for (auto& [key, copy] : plan_->copies) {
+    if (flushed_.contains(key.db)) copy.state = Copy::State::kWhole;
+    if (Stays(key)) FetchWholeValue(key);
+  }
+  AppendItem(command_->effects.emplace_back(kEveryShard, "").second, Item::kEffect, ctx.session.db, ctx.argv);
+  CountEffects(command_->effects.size() - 1);
+  ctx.reply.Ok();
+}
+
+// commands/keys/all_shards.h describes the cursor and the reply. The created keys come in the last step.
+void Copies::Scan(CommandContext& ctx) {
+  const auto slot = static_cast<int>(NumberIn(ctx.argv[1]) % cluster::kSlotCount);
+  const std::string reply = RunOnShards(slot, ctx.session.db, ctx.argv);
+  if (MustStop()) return ctx.reply.Null();
+  if (protocol::IsRawError(reply)) return ctx.reply.Error(protocol::RawText(reply));
+  const std::string_view cursor = protocol::RawText(ElementAt(reply, 0));
+  std::vector<std::string> names;
+  AddRemainingKeys(ctx.session.db, ElementAt(reply, 1), names);
+  if (cursor == "0") {
+    Words whole_scan = {"SCAN", "0"};
+    whole_scan.insert(whole_scan.end(), ctx.argv.begin() + 2, ctx.argv.end());
+    whole_scan.insert(whole_scan.end(), {"COUNT", "1000000000"});
+    AddCreatedKeys(ctx.session.db, ElementAt(ReadCopies(ctx, whole_scan), 1), names);
+  }
+  ctx.reply.Array(2);
+  ctx.reply.Bulk(cursor);
+  ReplyWithNames(ctx.reply, names);
+}
+
+std::vector<std::string> Copies::ListKeys(const CommandContext& ctx, std::string_view pattern) {
+  const Words command = {"KEYS", pattern};
+  const std::string of_shards = RunOnShards(kEveryShard, ctx.session.db, command);
+  Words replies;
+  AppendReplies(of_shards, replies);
+  std::vector<std::string> names;
+  for (const std::string_view reply : replies) AddRemainingKeys(ctx.session.db, reply, names);
+  AddCreatedKeys(ctx.session.db, ReadCopies(ctx, command), names);
+  return names;
+}
+
+int64_t Copies::CountKeys(const CommandContext& ctx) {
+  const std::string of_shards = RunOnShards(kEveryShard, ctx.session.db, ctx.argv);
+  Words replies;
+  AppendReplies(of_shards, replies);
+  int64_t count = SumOf(replies);
+  for (const auto& [key, copy] : plan_->copies)
+    if (key.db == ctx.session.db) count += int{Exists(key)} - int{copy.is_at_owner};
+  return count;
+}
+
+// Empty if the run must stop.
+std::string Copies::RunOnShards(int slot, int db, Argv argv) {
+  std::vector<Question> questions = {{slot}};
+  AppendItem(questions[0].items, Item::kRun, db, argv);
+  std::vector<Question> answered = Await(std::move(questions));
+  return answered.empty() ? std::string() : std::move(answered[0].reply);
+}
+
+// Without a copy, its owner must have listed it.
+bool Copies::Exists(const Key& key) {
+  if (!plan_->copies.contains(key)) return true;
+  if (!Stays(key)) return static_cast<bool>(keyspace_.db(key.db).Peek(key.name));
+  std::string exists;
+  AppendItem(exists, Item::kRun, key.db, {"EXISTS", key.name});
+  return Preview(key, exists) == kYes;
+}
+
+void Copies::AddRemainingKeys(int db, std::string_view array, std::vector<std::string>& names) {
+  for (const std::string_view element : protocol::RawElements(array)) {
+    Key key = {db, std::string(protocol::RawText(element))};
+    if (Exists(key)) names.push_back(std::move(key.name));
+  }
+}
+
+void Copies::AddCreatedKeys(int db, std::string_view array, std::vector<std::string>& names) const {
+  for (const std::string_view element : protocol::RawElements(array)) {
+    Key key = {db, std::string(protocol::RawText(element))};
+    const auto copy = plan_->copies.find(key);
+    if (copy == plan_->copies.end() || !copy->second.is_at_owner) names.push_back(std::move(key.name));
+  }
+}
+
+}  // namespace tessera::proxy::cross_slot

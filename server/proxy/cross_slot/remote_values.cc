@@ -1,0 +1,224 @@
+// How the commands on copies get values and replies from the owners of their keys.
+#include <utility>
+
+#include "server/config/config.h"
+#include "server/execution/gatekeeper.h"
+#include "server/proxy/cross_slot/copies.h"
+#include "server/scripting/scripts.h"
+
+namespace tessera::proxy::cross_slot {
+
+using transactions::AppendItem;
+using transactions::Item;
+
+std::vector<Question> Copies::Await(std::vector<Question> questions) {
+  if (MustStop() || questions.empty()) return {};
+  questions_ = std::move(questions);
+  RunningScript& script = services_.scripts.running();
+  if (script.active()) {
+    script.WhileSuspended([this] { fiber_.Pause(); });
+  } else {
+    fiber_.Pause();
+  }
+  for (const Question& question : questions_)
+    if (question.reply.empty()) Fail("ERR The reply is too large");
+  if (MustStop()) questions_.clear();
+  return std::exchange(questions_, {});
+}
+
+// While a slot migrates key by key, all its keys must be on one node. So each must be where the first one is.
+Question Copies::QuestionAbout(const Key& key) {
+  Question question = {cluster::SlotOf(key.name)};
+  if (const auto first = first_keys_.find(question.slot); first != first_keys_.end())
+    AppendItem(question.items, Item::kKey, first->second->db, {first->second->name});
+  return question;
+}
+
+// ---- copies
+
+void Copies::LoadCopy(std::string_view items) {
+  loaded_bytes_ += items.size();
+  if (std::cmp_greater(loaded_bytes_, services_.config.proxy_max_transfer)) Fail(transactions::kTooLarge);
+  if (!MustStop() && !Load(items)) Fail("ERR This node cannot read a value of another shard");
+}
+
+void Copies::Receive(const Key& key, Copy& copy, std::string_view reply, Copy::State state) {
+  if (plan_->may_need_other_keys) first_keys_.try_emplace(cluster::SlotOf(key.name), &key);
+  if (flushed_.contains(key.db)) {
+    copy.state = Copy::State::kWhole;
+  } else if (reply.starts_with(':')) {
+    const int64_t bytes = protocol::RawInteger(reply);
+    const bool may_travel = plan_->small_bytes != 0 && bytes <= services_.config.proxy_max_transfer / 4;
+    copy.previews_left = may_travel ? bytes / static_cast<int64_t>(plan_->small_bytes) + 1 : INT64_MAX;
+    if (IsOfThisNode(key)) copy.previews_left = 0;
+    copy.state = Copy::State::kStaysAtOwner;
+    copy.is_at_owner = true;
+  } else {
+    LoadCopy(protocol::RawText(reply));
+    copy.state = state;
+    copy.is_at_owner = static_cast<bool>(keyspace_.db(key.db).Peek(key.name));
+  }
+}
+
+void Copies::Fetch(const std::set<Key>& keys, Use use) {
+  constexpr size_t kBytesPerCopy = 256;
+  // An overlay knows nothing of a flush.
+  const bool may_stay = use == Use::kAny && flushed_.empty();
+  std::vector<Question> questions;
+  std::vector<std::pair<const Key, Copy>*> fetched;
+  for (const Key& key : keys) {
+    const auto [place, is_new] = plan_->copies.try_emplace(key);
+    Copy& copy = place->second;
+    if (is_new) plan_->other_key_bytes += kBytesPerCopy + key.name.size();
+    if (is_new || copy.is_guess) OnFirstUse(key, copy);
+    if (copy.state == Copy::State::kStaysAtOwner && use == Use::kWholeValue) FetchWholeValue(key);
+    if (copy.state == Copy::State::kStaysAtOwner || copy.state == Copy::State::kWhole) continue;
+    // An excerpt is as good as the value if it is about to be deleted.
+    if (use == Use::kDeletion && copy.state == Copy::State::kExcerpt) {
+      copy.state = Copy::State::kWhole;
+      continue;
+    }
+    if (use != Use::kDeletion && !flushed_.contains(key.db))
+      copy.excerpt = {.whole = true, .small_bytes = may_stay ? plan_->small_bytes : UINT64_MAX};
+    copy.excerpt.AppendTo(questions.emplace_back(QuestionAbout(key)).items, key.db, key.name);
+    copy.is_tracked = client_tracks_ && command_->is_script();
+    if (copy.is_tracked) AppendItem(questions.back().items, Item::kTrack, key.db, {key.name});
+    fetched.push_back(&*place);
+  }
+  if (fetched.empty()) return;
+  const Key& latest = fetched.back()->first;
+  for (std::string& name : GuessNextKeys(latest)) {
+    const Copy guess = {.excerpt = {.whole = true, .small_bytes = plan_->small_bytes}, .is_guess = true};
+    const auto [place, is_new] = plan_->copies.try_emplace({latest.db, std::move(name)}, guess);
+    if (!is_new) continue;
+    Question& question = questions.emplace_back(QuestionAbout(place->first));
+    question.is_guess = true;
+    guess.excerpt.AppendTo(question.items, latest.db, place->first.name);
+    fetched.push_back(&*place);
+  }
+  if (std::cmp_greater(plan_->other_key_bytes, services_.config.proxy_max_transfer)) Fail(transactions::kTooLarge);
+  const std::vector<Question> answered = Await(std::move(questions));
+  for (size_t i = 0; i < answered.size(); ++i)
+    Receive(fetched[i]->first, fetched[i]->second, answered[i].reply, Copy::State::kWhole);
+}
+
+void Copies::OnFirstUse(const Key& key, Copy& copy) {
+  if (std::exchange(copy.is_guess, false)) InsertSorted(plan_->slots, cluster::SlotOf(key.name));
+  if (undeclared_keys_.size() < KeyGuesses::kKeysMax && key.name.size() <= KeyGuesses::kKeyBytesMax)
+    undeclared_keys_.push_back(key.name);
+}
+
+std::vector<std::string> Copies::GuessNextKeys(const Key& latest) const {
+  const bool is_recorded = !undeclared_keys_.empty() && undeclared_keys_.back() == latest.name;
+  if (command_->guesses == nullptr || !is_recorded || !flushed_.empty()) return {};
+  return command_->guesses->After(undeclared_keys_.size() - 1, latest.name);
+}
+
+void Copies::OnOtherKey(int db, std::string_view name) {
+  if (is_repeating() || MustStop()) return;
+  const Key key = {db, std::string(name)};
+  const auto copy = plan_->copies.find(key);
+  if (copy != plan_->copies.end() && copy->second.state == Copy::State::kWhole) return;
+  if (keys_of_patterns_) {
+    keys_of_patterns_->insert(key);
+  } else if (plan_->may_need_other_keys) {
+    Fetch({key}, Use::kWholeValue);
+  }
+}
+
+// A run of SORT without STORE shows the keys, so they take one round trip. Those of GET can depend on those of BY.
+void Copies::FetchKeysOfPatterns(const CommandContext& ctx) {
+  Words argv(ctx.argv.begin(), ctx.argv.end());
+  argv[0] = ctx.row.name;
+  for (std::vector<KeyPosition> keys; FindKeys(ctx.row, argv, keys) && keys.size() > 1; keys.clear())
+    argv.erase(argv.begin() + keys[1].index - 1, argv.begin() + keys[1].index + 1);
+  while (!MustStop()) {
+    keys_of_patterns_.emplace();
+    ReadCopies(ctx, argv);
+    const std::set<Key> missing = *std::exchange(keys_of_patterns_, std::nullopt);
+    if (missing.empty()) return;
+    Fetch(missing, Use::kWholeValue);
+  }
+}
+
+// ---- values that stay at their owners
+
+bool Copies::Stays(const Key& key) const {
+  const auto copy = plan_->copies.find(key);
+  return copy != plan_->copies.end() && copy->second.state == Copy::State::kStaysAtOwner;
+}
+
+std::string Copies::Preview(const Key& key, std::string_view items) {
+  std::vector<Question> questions = {QuestionAbout(key)};
+  const int slot = questions[0].slot;
+  // An older owner keeps no overlay, and needs all changes each time.
+  const bool has_overlay = shards_->Of(slot).node->has_version_2();
+  std::string preview;
+  if (has_overlay) AppendItem(preview, Item::kOverlay, 0, {id_});
+  for (const Effect& effect : changes_[slot]) preview += effect.items();
+  preview += items;
+  if (has_overlay) changes_.erase(slot);
+  AppendItem(questions[0].items, Item::kPreview, 0, {preview});
+  const std::vector<Question> answered = Await(std::move(questions));
+  if (answered.empty()) return {};
+  const std::string_view result = protocol::RawText(answered[0].reply);
+  if (result.empty()) {
+    plan_->copies.at(key).excerpt.small_bytes = UINT64_MAX;
+    Fail(kPlanHasChanged);
+  }
+  return std::string(result);
+}
+
+void Copies::FetchWholeValue(const Key& key) {
+  plan_->copies.at(key).state = Copy::State::kWhole;
+  // No preview has changed it. If the lock has been dropped meanwhile, the transaction will fail.
+  if (IsOfThisNode(key)) {
+    if (!LoadClone(key.db, key.name)) Fail(kOutOfMemoryRefusal);
+    return;
+  }
+  std::string fetch;
+  Excerpt{.whole = true}.AppendTo(fetch, key.db, key.name);
+  LoadCopy(Preview(key, fetch));
+}
+
+void Copies::RunAtOwner(CommandContext& ctx, const Key& key) {
+  std::string items;
+  AppendItem(items, Item::kSettings, 0, {"0", ctx.reply.version() == 3 ? "3" : "2"});
+  AppendItem(items, Item::kRun, ctx.session.db, ctx.argv);
+  const std::string result = Preview(key, items);
+  const size_t length = protocol::ReplyScanner().Scan(result);
+  if (length == protocol::ReplyScanner::kIncomplete || length == protocol::ReplyScanner::kInvalid) {
+    Fail("ERR This node cannot read a reply of another shard");
+    return ctx.reply.Null();
+  }
+  protocol::OutputBuffer bytes;
+  protocol::ReplyWriter writer(&bytes, ctx.reply.version());
+  bytes.Append(std::string_view(result).substr(0, length));
+  ctx.reply.Splice(writer);
+  if (length == result.size()) return;
+  EffectsFor(key.name) = result.substr(length);
+  CountEffects(command_->effects.size() - 1);
+  const int slot = cluster::SlotOf(key.name);
+  if (shards_->Of(slot).node->has_version_2()) changes_.erase(slot);  // they come from its overlay
+}
+
+void Copies::LoadExcerpt(const CommandContext& ctx, const Key& key) {
+  const Need need = NeedOf(ctx.row, ctx.argv);
+  const bool has_excerpt = need.extend != nullptr && ctx.row.group != Group::kStream;  // that has no entries
+  const std::set<size_t> destinations = MayRunAtOwner(ctx.row) ? DestinationsOf(ctx.row, ctx.argv) : std::set<size_t>();
+  Excerpt excerpt;
+  ForEachKey(ctx.row, ctx.argv, ctx.session.db, keyspace_.database_count(), [&](int db, size_t index) {
+    if (db != key.db || ctx.argv[index] != key.name) return;
+    if (has_excerpt) {
+      need.extend(ctx.argv, index, excerpt);
+    } else {
+      excerpt.whole |= !destinations.contains(index) && !OnlyNeedsExistence(ctx.row);
+    }
+  });
+  if (excerpt.whole) return FetchWholeValue(key);
+  std::string fetch;
+  excerpt.AppendTo(fetch, key.db, key.name);
+  LoadCopy(Preview(key, fetch));
+}
+
+}  // namespace tessera::proxy::cross_slot

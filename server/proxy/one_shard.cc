@@ -1,0 +1,35 @@
+#include "server/proxy/one_shard.h"
+
+#include <cassert>
+
+#include "server/proxy/cross_slot/patterns.h"
+#include "server/proxy/proxy.h"
+
+namespace tessera::proxy {
+
+OneShard::OneShard(Proxy& proxy) : proxy_(proxy) { proxy.links().Refresh(); }
+
+void OneShard::AddKeys(const CommandRow& row, Argv argv) {
+  needs_several_ |= row.has(kShowsAnyKey) && cross_slot::PatternsOf(row, argv);
+  std::vector<KeyPosition>& keys = proxy_.spare_keys();
+  FindRoutedKeys(row, argv, keys);
+  for (size_t i = 0; i < keys.size() && !needs_several_; ++i)
+    AddSlot(cluster::SlotOf(argv[static_cast<size_t>(keys[i].index)]));
+}
+
+void OneShard::AddSlot(cluster::Slot slot) {
+  const OutboundLink* owner = proxy_.links().OwnerOf(slot);
+  if (slots_.empty()) node_ = owner;
+  needs_several_ |=
+      owner == nullptr || owner != node_ || !owner->has_version_2() || (!owner->is_up() && owner->is_too_old());
+  slots_.push_back(slot);
+}
+
+int OneShard::Conclude() {
+  assert(node() != nullptr);
+  cross_slot::SortUnique(slots_);
+  proxy_.CountSlotsUsedTogether(slots_);
+  return slots_[0];
+}
+
+}  // namespace tessera::proxy

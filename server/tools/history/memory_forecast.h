@@ -1,0 +1,44 @@
+// Estimates the most memory that each node of a target needs while it replays a history. That can be far more than the
+// final data needs. The history runs on a server inside the tool. Whenever that server gets too large, it goes on with
+// half of its keys, chosen by their hashes, and each of those counts twice.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <vector>
+
+#include "server/tools/arguments.h"
+#include "server/tools/feed/command_keys.h"
+
+namespace tessera::tools {
+
+struct LocalServer;
+
+class MemoryForecast {
+ public:
+  // `owned` has the slots of each node. Only the keys within the filter count.
+  MemoryForecast(const std::vector<SlotSet>& owned, const KeyFilter& filter, int databases);
+  ~MemoryForecast();
+
+  void Add(const Batch& batch);
+  // For each node, in bytes.
+  std::vector<uint64_t> Peaks();
+
+ private:
+  void Run(const Change& change);
+  bool IsSampled(std::string_view key) const;
+  // Adds the key's present size to the sums, or subtracts it if `sign` is -1.
+  void Count(int db, std::string_view key, int64_t sign);
+  void EraseIf(const std::function<bool(int db, std::string_view key)>& is_erased);
+
+  const KeyFilter& filter_;
+  const std::unique_ptr<LocalServer> server_;
+  CommandKeys command_;
+  std::vector<size_t> owners_ = std::vector<size_t>(cluster::kSlotCount);
+  std::vector<int64_t> bytes_;  // of each node's sampled keys
+  std::vector<uint64_t> peaks_;
+  int64_t sample_bytes_ = 0;  // also outside the filter
+  uint64_t weight_ = 1;       // a sampled key stands for this many
+};
+
+}  // namespace tessera::tools
