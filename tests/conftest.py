@@ -6,6 +6,7 @@ import os
 import sys
 import types
 from collections.abc import Generator, Iterator
+from pathlib import Path
 from typing import Any
 from xml.etree import ElementTree
 
@@ -14,7 +15,12 @@ import pytest
 from support import containers, ports, process
 from support.scenario import DEFAULT_SERVER, program_from, resolve
 
-_PEER_VARIABLES = {"redis-7.2": "TESSERA_REDIS_7_2", "redis-8": "TESSERA_REDIS_8", "valkey": "TESSERA_VALKEY"}
+_PEER_VARIABLES = {
+    "redis-6.2": "TESSERA_REDIS_6_2",
+    "redis-7.2": "TESSERA_REDIS_7_2",
+    "redis-8": "TESSERA_REDIS_8",
+    "valkey": "TESSERA_VALKEY",
+}
 # The settings of a long form that --scale changes.
 _AMOUNTS = {"backups", "batches", "damages", "entries", "keys", "loops", "megabytes", "moves", "programs", "rounds", "seconds", "seeds"}
 # Set in the process of a test with the marker in_child. It holds the test's options.
@@ -103,11 +109,18 @@ def options(request: pytest.FixtureRequest, reference: str) -> types.SimpleNames
 @pytest.fixture(autouse=True)
 def _clean_up() -> Iterator[None]:
     environment = dict(os.environ)
+    # A test that kills servers itself would not notice one that a sanitizer has stopped. So the reports go to files.
+    reports = Path(process.temporary_directory())
+    for sanitizer in ("ASAN", "UBSAN", "TSAN"):
+        os.environ[f"{sanitizer}_OPTIONS"] = f"{environment.get(f'{sanitizer}_OPTIONS', '')}:log_path={reports}/report"
     yield
+    findings = "".join(report.read_text(errors="replace") for report in reports.glob("*"))
     process.end_all()
     ports.release_old_ports()
     os.environ.clear()
     os.environ.update(environment)
+    if findings:
+        pytest.fail(findings, pytrace=False)
 
 
 @pytest.fixture(autouse=True, scope="session")

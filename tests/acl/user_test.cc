@@ -1,7 +1,7 @@
 // The meaning of rules, and their normal form. The texts are those of Redis 7.2.
 #include "server/acl/user.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <gtest/gtest.h>
 
 #include <string>

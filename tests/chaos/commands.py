@@ -1,8 +1,8 @@
 """The generators: one template for each write command.
 
-    (a|b)   one of these          [a|b]   one of these, or nothing
-    $name   a key or a value (arguments.py). Within one template a key's name always means the same key
-    a; b    commands that prepare the last one, which is the command that the template is for
+(a|b)   one of these          [a|b]   one of these, or nothing
+$name   a key or a value (arguments.py). Within one template a key's name always means the same key
+a; b    commands that prepare the last one, which is the command that the template is for
 """
 
 from support.samples import SAMPLES

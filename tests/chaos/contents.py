@@ -40,7 +40,9 @@ def read_contents(server, databases, exact, read_only):
             requests = [("HPEXPIRETIME", key, "FIELDS", len(pairs), *(field for field, _ in pairs)) for key, pairs in hashes.items()]
             expiries = dict(zip(hashes, client.pipeline(requests)))
             sets = {key: sorted(value.content[1]) for key, value in held.items() if value.content[0] == "set"}
-            member_expiries = dict(zip(sets, client.pipeline(("SPEXPIRETIME", key, "MEMBERS", len(all), *all) for key, all in sets.items())))
+            member_expiries = dict(
+                zip(sets, client.pipeline(("SPEXPIRETIME", key, "MEMBERS", len(all), *all) for key, all in sets.items()))
+            )
             for key, value in held.items():
                 if key in sets:
                     # Redis and Valkey do not know the command.
@@ -66,7 +68,9 @@ def differences(expected, expected_name, found, found_name):
     for place in sorted(expected.keys() | found.keys(), key=repr):
         if expected.get(place) != found.get(place):
             left, right = _around_difference(repr(expected.get(place)), repr(found.get(place)))
-            texts.append(f"{place[1].decode(errors='replace')} in database {place[0]}:\n      {expected_name}: {left}\n      {found_name}: {right}")
+            texts.append(
+                f"{place[1].decode(errors='replace')} in database {place[0]}:\n      {expected_name}: {left}\n      {found_name}: {right}"
+            )
     return texts
 
 

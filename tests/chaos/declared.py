@@ -18,6 +18,7 @@ class Declared(Cluster):
                 "cluster-seeds": [seed.address for seed in self.nodes[:3]],
                 "cluster-announce-human-nodename": node.name,
                 "cluster-join-secret": "chaos",
+                "cluster-colocate-slots": "no",  # events rely on the owners that they have read, and the bank must cross shards
                 "availability-zone": f"zone-{number % setup.zones}" if setup.zones else None,
             }
 
@@ -69,7 +70,9 @@ class Declared(Cluster):
         entries = sorted(self.view(self.nodes[0]).values(), key=lambda entry: entry.port)
         if len(entries) != len(self.nodes) or {entry.port for entry in entries} != set(by_port):
             return f"{self.nodes[0]} knows other nodes than those that run"
-        self.shards = [[by_port[entry.port] for entry in entries if owner.id in (entry.id, entry.primary_id)] for owner in entries if owner.ranges]
+        self.shards = [
+            [by_port[entry.port] for entry in entries if owner.id in (entry.id, entry.primary_id)] for owner in entries if owner.ranges
+        ]
         if [len(shard) for shard in self.shards] != [1 + self.shape[1]] * self.shape[0]:
             return f"the plan is done, but the shards are {[list(map(str, shard)) for shard in self.shards]}"
         return super()._disorder()

@@ -19,7 +19,10 @@ class Deployment:
         # The peer begins as the primary of the first shard and as a replica in the second.
         peers = {(0, 0), (1, 1)} if setup.peer else ()
         self.shards = [
-            [Node(f"{'abcd'[shard]}{member}", setup, logs, next(places, None), (shard, member) in peers) for member in range(1 + setup.replicas)]
+            [
+                Node(f"{'abcd'[shard]}{member}", setup, logs, next(places, None), (shard, member) in peers)
+                for member in range(1 + setup.replicas)
+            ]
             for shard in range(setup.shards)
         ]
         self.nodes = [node for shard in self.shards for node in shard]
@@ -135,7 +138,9 @@ class Deployment:
 
     def _describe(self, node):
         info = node.info("replication")
-        return " ".join(f"{name}={info[name]}" for name in ("role", "master_port", "master_link_status", "master_repl_offset") if name in info)
+        return " ".join(
+            f"{name}={info[name]}" for name in ("role", "master_port", "master_link_status", "master_repl_offset") if name in info
+        )
 
 
 class Standalone(Deployment):

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from support.slots import key_slot
 
-from . import bulk, faults, reshaping, shared
+from . import bulk, faults, lasting, reshaping, shared
 from .migration import AtomicMove, KeyMove
 from .node import wait_for
 from .workload import TAGS
@@ -318,13 +318,26 @@ EVENTS = {
     "full-disk": Event(full_disk, isolation=True),
     "hand-over-from-full-disk": Event(hand_over_from_full_disk, elections=True, isolation=True),
     "hand-over-to-full-disk": Event(hand_over_to_full_disk, isolation=True, synchronous=False),
+    "lasting-slow-syncs": Event(lasting.event(lasting.slow_syncs)),
+    "lasting-slow-writes": Event(lasting.event(lasting.slow_writes)),
+    "lasting-hung-syncs": Event(lasting.event(lasting.hung_syncs)),
+    "lasting-hung-disk": Event(lasting.event(lasting.hung_disk)),
+    "lasting-full-disk": Event(lasting.event(lasting.full_disk), isolation=True),
+    "lasting-one-way-cut": Event(lasting.event(lasting.one_way_cut), isolation=True),
+    "lasting-stutter": Event(lasting.event(lasting.stuttering)),
+    "lasting-wrong-clock": Event(lasting.event(lasting.wrong_clock)),
+    "lasting-dead-replica": Event(lasting.event(lasting.dead_replica)),
     "eviction": Event(eviction, peers="also"),
     "flush": Event(flush, peers="also"),
     "fault-in-atomic-migration": Event(fault_in_atomic_migration, cluster_only=True, declared="without"),
     "fault-after-atomic-migration": Event(fault_after_atomic_migration, cluster_only=True, declared="without"),
     "source-dies-after-migration": Event(source_dies_after_migration, cluster_only=True, declared="without"),
-    "migration-from-cut-source": Event(_migration_with_cut("source"), cluster_only=True, isolation=True, synchronous=False, declared="without"),
-    "migration-to-cut-target": Event(_migration_with_cut("target"), cluster_only=True, isolation=True, synchronous=False, declared="without"),
+    "migration-from-cut-source": Event(
+        _migration_with_cut("source"), cluster_only=True, isolation=True, synchronous=False, declared="without"
+    ),
+    "migration-to-cut-target": Event(
+        _migration_with_cut("target"), cluster_only=True, isolation=True, synchronous=False, declared="without"
+    ),
     "eviction-in-atomic-migration": Event(eviction_in_atomic_migration, cluster_only=True),
     "fault-in-key-migration": Event(fault_in_key_migration, cluster_only=True),
     "fault-after-key-migration": Event(fault_after_key_migration, cluster_only=True),
@@ -338,6 +351,7 @@ EVENTS = {
     "fault-in-change-of-shape": Event(reshaping.fault_in_change_of_shape, declared="only"),
     "lost-replica-in-shrink": Event(reshaping.lost_replica_in_shrink, declared="only"),
     "shrink-without-memory": Event(reshaping.shrink_without_memory, declared="only"),
+    "slots-move-together": Event(reshaping.slots_move_together, declared="only"),
     "drain": Event(reshaping.drain, declared="only"),
     "replicas-of-one-shard-die": Event(reshaping.replicas_of_one_shard_die, declared="only"),
 }

@@ -58,7 +58,9 @@ class Judge:
     def _may_be_lost(self, write):
         if write.node is None:
             return True
-        return not write.confirmed and any(write.node is node and since <= write.acknowledged <= until for node, since, until in self._spans)
+        return not write.confirmed and any(
+            write.node is node and since <= write.acknowledged <= until for node, since, until in self._spans
+        )
 
     def violations(self, key, found):
         """What is wrong with a key that now holds `found`: a list of numbers, or a number or None."""

@@ -122,7 +122,9 @@ class Invariants:
         return texts
 
     def _count_keys(self, node, slot):
-        commands = [command for number in range(self._setup.databases) for command in (("SELECT", number), ("CLUSTER", "COUNTKEYSINSLOT", slot))]
+        commands = [
+            command for number in range(self._setup.databases) for command in (("SELECT", number), ("CLUSTER", "COUNTKEYSINSLOT", slot))
+        ]
         with node.client() as client:
             return sum(count for count in client.pipeline(commands)[1::2] if not isinstance(count, Error))
 
@@ -172,7 +174,13 @@ class Invariants:
         shutil.rmtree(directory)
         os.mkdir(directory)
         copy(node, directory)
-        options |= self._setup.data_options() | self._setup.options | {"cluster-require-full-coverage": "no", "cluster-allow-reads-when-down": "yes"}
+        options |= (
+            self._setup.data_options()
+            | self._setup.options
+            | {"cluster-require-full-coverage": "no", "cluster-allow-reads-when-down": "yes"}
+        )
+        if self._setup.cluster and self._setup.databases > 1:
+            options["cluster-databases"] = self._setup.databases  # it has no proxy-port
         server = Server(node.binary, directory, self._scratch_port, **options)
         try:
             return self._read(server.start(PATIENCE_S))
@@ -182,7 +190,9 @@ class Invariants:
     def _changes_of_resting_keys(self, data, allowances):
         def resting(contents):
             prefixes = tuple(f"{tag}{half}:".encode() for tag in TAGS for half in {"even", "odd"} - {self._workload.active_half})
-            return {place: value for place, value in contents.items() if place[0] not in SCRATCH_DATABASES and place[1].startswith(prefixes)}
+            return {
+                place: value for place, value in contents.items() if place[0] not in SCRATCH_DATABASES and place[1].startswith(prefixes)
+            }
 
         before, after = resting(self._previous), resting(data)
         for place, old in list(before.items()):

@@ -61,7 +61,11 @@ class AtomicMove(Move):
         at_target = self.world.chance.random() < 0.5
         if self.source.is_peer or self.target.is_peer:
             at_target = self.world.setup.peer == "redis"
-        self.world.note(f"move slot {self.slot} atomically from {{}} to {{}}, asking the {'target' if at_target else 'source'}", self.source, self.target)
+        self.world.note(
+            f"move slot {self.slot} atomically from {{}} to {{}}, asking the {'target' if at_target else 'source'}",
+            self.source,
+            self.target,
+        )
         if at_target:
             self.target.call("CLUSTER", "MIGRATION", "IMPORT", self.slot, self.slot)
         else:

@@ -87,7 +87,9 @@ class Node(Server):
         """A spare is none."""
         if self.info("replication")["role"] != "master":
             return False
-        return not self.setup.declared or any("myself" in entry.flags and entry.ranges for entry in parse_nodes(self.call("CLUSTER", "NODES")).values())
+        return not self.setup.declared or any(
+            "myself" in entry.flags and entry.ranges for entry in parse_nodes(self.call("CLUSTER", "NODES")).values()
+        )
 
     def id(self):
         return self.call("CLUSTER", "MYID").decode()

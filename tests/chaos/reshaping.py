@@ -1,6 +1,9 @@
 """Events of a declared shape. Each ends with the plan at `done`, because the nodes must settle afterwards."""
 
+import contextlib
 import time
+
+from support.slots import key_slot
 
 from . import faults
 from .node import wait_for
@@ -18,7 +21,9 @@ def _declare(world, shape):
 
 def _declare_another_shape(world):
     deployment = world.deployment
-    _declare(world, world.chance.choice([shape for shape in deployment.shapes_that_fit() if shape != deployment.shape] or [deployment.shape]))
+    _declare(
+        world, world.chance.choice([shape for shape in deployment.shapes_that_fit() if shape != deployment.shape] or [deployment.shape])
+    )
 
 
 def _grow(world):
@@ -50,7 +55,9 @@ def lost_replica_in_shrink(world):
     if not (smaller := _grow(world)):
         return
     deployment = world.deployment
-    replica = [node for node in deployment.nodes if len(deployment.shard_of(node)) > 1 and not node.is_primary()][-world.chance.randint(1, 2)]
+    replica = [node for node in deployment.nodes if len(deployment.shard_of(node)) > 1 and not node.is_primary()][
+        -world.chance.randint(1, 2)
+    ]
     deployment.nodes[0].call("CLUSTER", "PLAN", "PAUSE")
     _declare(world, smaller)
     faults.lose_volume(world, replica)
@@ -86,6 +93,35 @@ def shrink_without_memory(world):
     deployment.settle()
     for key in keys.values():
         assert deployment.owner_of_key(key).call("DEL", key) == 1, f"{key} is lost"
+
+
+def slots_move_together(world):
+    """The group has a slot that is being written. Its owner fails when the moves begin."""
+    deployment = world.deployment
+    keys = [f"{{{world.any_tag()}}}group", *(f"group:{world.chance.random()}" for _ in range(5))]
+
+    def switch(value):
+        for node in deployment.nodes:
+            node.configure(cluster_colocate_slots=value)
+
+    def use_keys():
+        # In parallel, so that the group is busy enough on a slow machine.
+        with contextlib.ExitStack() as stack:
+            clients = [stack.enter_context(deployment.nodes[0].client(proxy=True)) for _ in range(10)] * 10
+            for client in clients:
+                client.send("EXISTS", *keys)
+            for client in clients:
+                client.read()
+        return [deployment.owner(key_slot(key)) for key in keys]
+
+    before = use_keys()
+    switch("yes")
+    wait_for(lambda: use_keys() != before or len(set(before)) == 1, "a slot of the group moves")
+    world.chance.choice((faults.crash, faults.terminate))(world, deployment.owner(key_slot(keys[0])))
+    deployment.settle()
+    switch("yes")
+    wait_for(lambda: len(set(use_keys())) == 1, "the group is on one shard")
+    switch("no")
 
 
 def drain(world):

@@ -20,8 +20,23 @@ _ALL_KEYS = ("NOCONTENT", "LIMIT", 0, 1000, "TIMEOUT", 0, "DIALECT", 2)
 # Each query, and the keys in its reply.
 QUERIES = {
     ("FT.SEARCH", "residents", "@kind:{resident}", "NOCONTENT", "LIMIT", 0, 1000, "TIMEOUT", 0): lambda reply: reply[1:],
-    ("FT.SEARCH", "residents", "@at:[WITHIN $area]", "NOCONTENT", "LIMIT", 0, 1000, "TIMEOUT", 0, "DIALECT", 2,
-     "PARAMS", 2, "area", "POLYGON((0 -1, 2 -1, 1 20000, 0 -1))"): lambda reply: reply[1:],
+    (
+        "FT.SEARCH",
+        "residents",
+        "@at:[WITHIN $area]",
+        "NOCONTENT",
+        "LIMIT",
+        0,
+        1000,
+        "TIMEOUT",
+        0,
+        "DIALECT",
+        2,
+        "PARAMS",
+        2,
+        "area",
+        "POLYGON((0 -1, 2 -1, 1 20000, 0 -1))",
+    ): lambda reply: reply[1:],
     ("FT.SEARCH", "residents", LONG_QUERY, *_ALL_KEYS): lambda reply: reply[1:],
     # It follows the links of the graph, and must reach every node.
     ("FT.SEARCH", "residents", "@v:[VECTOR_RANGE 1000 $v]", "PARAMS", 2, "v", bytes(8), *_ALL_KEYS): lambda reply: reply[1:],
@@ -56,15 +71,38 @@ class Residents:
     def create(self):
         """Also after a flush, which may have left a part."""
         first = self._primaries()[0]
-        index = ("FT.CREATE", "residents", "PREFIX", 1, "resident:", "TEMPORARY", 10**6, "SCHEMA", "kind", "TAG", "at", "GEOSHAPE", "FLAT")
+        index = (
+            "FT.CREATE",
+            "residents",
+            "PREFIX",
+            1,
+            "resident:",
+            "TEMPORARY",
+            10**6,
+            "SCHEMA",
+            "kind",
+            "TAG",
+            "at",
+            "GEOSHAPE",
+            "FLAT",
+        )
         index += ("text", "TEXT", "v", "VECTOR", "HNSW", 6, "TYPE", "FLOAT32", "DIM", 2, "DISTANCE_METRIC", "L2")
         wait_for(lambda: b"residents" in first.call("FT._LIST") or first.call(*index), f"{first} creates the index")
         commands = [("HSET", key, "kind", "resident", "slot", key_slot(key), "at", f"POINT(1 {key_slot(key)})") for key in DOCUMENTS]
         commands += [("HSET", key, "text", LONG_TEXT if key == DOCUMENTS[0] else "resident", "v", VECTORS[key]) for key in DOCUMENTS]
         for tag in SERIES:
-            commands += [("DEL", f"{tag}raw", f"{tag}sums"), ("TS.CREATE", f"{tag}raw", "LABELS", "kind", "resident"), ("TS.CREATE", f"{tag}sums")]
-            commands += [("TS.CREATERULE", f"{tag}raw", f"{tag}sums", "AGGREGATION", "sum", 10), ("TS.MADD", f"{tag}raw", 1, 2, f"{tag}raw", 11, 3)]
-        wait_for(lambda: not any(reply is None or isinstance(reply, Error) for reply in self._run(commands)), "the resident keys are written")
+            commands += [
+                ("DEL", f"{tag}raw", f"{tag}sums"),
+                ("TS.CREATE", f"{tag}raw", "LABELS", "kind", "resident"),
+                ("TS.CREATE", f"{tag}sums"),
+            ]
+            commands += [
+                ("TS.CREATERULE", f"{tag}raw", f"{tag}sums", "AGGREGATION", "sum", 10),
+                ("TS.MADD", f"{tag}raw", 1, 2, f"{tag}raw", 11, 3),
+            ]
+        wait_for(
+            lambda: not any(reply is None or isinstance(reply, Error) for reply in self._run(commands)), "the resident keys are written"
+        )
         self.load_functions()
 
     def load_functions(self):
@@ -72,7 +110,10 @@ class Residents:
         if self._deployment.setup.declared:
             self._version += 1
             for primary in self._primaries():
-                wait_for(lambda: primary.call("FUNCTION", "LOAD", "REPLACE", library("resident", self._version)), f"{primary} loads the functions")
+                wait_for(
+                    lambda: primary.call("FUNCTION", "LOAD", "REPLACE", library("resident", self._version)),
+                    f"{primary} loads the functions",
+                )
 
     def findings(self):
         texts = [f"{key} holds {reply}" for key, reply in zip(DOCUMENTS, self._run([("HGET", key, "slot") for key in DOCUMENTS]))

@@ -34,9 +34,13 @@ def parse_options():
     parser.add_argument("--set", nargs="+", default=[], metavar="FIELD=NUMBER",
                         help="fix a part of the setup: shards, replicas, spares, zones, megabits or min_sync_replicas; `none` is allowed too")  # fmt: skip
     parser.add_argument("--peer", choices=PEER_VARIABLES, help="some nodes are Redis 8 ($TESSERA_REDIS_8) or Valkey 9 ($TESSERA_VALKEY)")
-    parser.add_argument("--events", nargs="+", choices=EVENTS, default=list(EVENTS), metavar="EVENT", help=f"default: all of {', '.join(EVENTS)}")
+    parser.add_argument(
+        "--events", nargs="+", choices=EVENTS, default=list(EVENTS), metavar="EVENT", help=f"default: all of {', '.join(EVENTS)}"
+    )
     parser.add_argument("--rounds", type=int, help="number of events; default: each once. None comes again before all have come")
-    parser.add_argument("--loose-streams", action="store_true", help="for older versions: do not compare idle consumers, delivery counts and times")
+    parser.add_argument(
+        "--loose-streams", action="store_true", help="for older versions: do not compare idle consumers, delivery counts and times"
+    )
     parser.add_argument("--logs", help="folder that keeps the logs and files of a failed run (default: a new one)")
     options = parser.parse_args()
     if options.shape in ("group", "all-voters", "declared") and options.peer:

@@ -10,6 +10,7 @@ import time
 import pytest
 
 from chaos.run import SKIPPED
+from support.builds import build_server
 from support.scenario import ROOT, Skip
 
 SETTINGS = {
@@ -60,6 +61,14 @@ def test_many_events_in_a_group(options):
 @pytest.mark.long_form(10, seed=7, rounds=70)
 def test_many_events_with_all_voters(options):
     check(run(options, f"--shape all-voters --seed {options.seed} --rounds {options.rounds}"))
+
+
+@pytest.mark.long_only
+@pytest.mark.long_form(15)
+@pytest.mark.parametrize("name", ["cluster", "standalone"])
+def test_run_under_thread_sanitizer(options, name):
+    options.server = build_server("tsan")
+    check(run(options, RUNS[name]))
 
 
 @pytest.mark.long_only

@@ -141,7 +141,8 @@ class Setup:
         """The options that a server needs to load the files of this run."""
         if not self.cluster:
             return {"databases": self.databases}
-        return {"cluster-enabled": "yes", **({"cluster-databases": self.databases} if self.databases > 1 else {})}
+        # Without a peer, proxy-port gives the cluster its databases.
+        return {"cluster-enabled": "yes", **({"databases": self.databases} if self.databases > 1 else {})}
 
     def tool_arguments(self):
         """For tessera-cluster. It reads the password from its environment."""

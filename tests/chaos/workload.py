@@ -185,7 +185,9 @@ class Workload:
 
     def _wait_for(self, count, clients, what):
         for client, goal in [(client, client.acknowledged + count) for client in clients]:
-            wait_for(lambda: self._raise_errors() or client.acknowledged >= goal, f"slot {key_slot(client.tag)} accepts {what}", interval_s=0.02)
+            wait_for(
+                lambda: self._raise_errors() or client.acknowledged >= goal, f"slot {key_slot(client.tag)} accepts {what}", interval_s=0.02
+            )
 
     def take_history(self):
         """The recorded keys. The clients, which must be paused, go on with new ones."""

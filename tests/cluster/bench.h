@@ -12,7 +12,7 @@
 
 #include "cluster/bus/message.h"
 #include "cluster/core.h"
-#include "fmt/core.h"
+#include "fmt/format.h"
 
 namespace tessera {
 inline void PrintTo(const Error& error, std::ostream* out) { *out << '"' << error.text() << '"'; }

@@ -28,7 +28,7 @@ class DiskFailoverTest : public ::testing::Test {
   std::string AskedIn(int timeouts) {
     std::string asked;
     for (const Millis end = now + timeouts * kTimeout; now < end; now += 100) {
-      failover.Observe(now, kTimeout, a, nodes);
+      failover.Observe(now, kTimeout, a, nodes, hung_since == 0 ? 0 : now - hung_since);
       if (const NodeView* node = failover.NextSuccessor(now, kTimeout, a, nodes)) asked += node->id.view()[0];
     }
     return asked;
@@ -38,6 +38,7 @@ class DiskFailoverTest : public ::testing::Test {
   const std::vector<NodeView*> nodes = {&a, &b, &c};
   DiskFailover failover;
   Millis now = 1'000'000;
+  Millis hung_since = 0;
 };
 
 TEST_F(DiskFailoverTest, ToleratesFailuresShorterThanTheNodeTimeout) {
@@ -67,6 +68,19 @@ TEST_F(DiskFailoverTest, DistrustsADiskThatHasFailedRecently) {
   c.copy.disk_fails = false;
   EXPECT_EQ(AskedIn(DiskFailover::kDistrustTimeouts - 1), "");
   EXPECT_EQ(AskedIn(1), "c");
+}
+
+TEST_F(DiskFailoverTest, CountsTheTimeoutFromTheStartOfAHungWrite) {
+  hung_since = now - kTimeout;
+  a.copy.disk_fails = true;
+  EXPECT_EQ(AskedIn(1), "b");
+}
+
+TEST_F(DiskFailoverTest, AsksASlowReplicaOnlyIfItsOwnDiskIsMuchWorse) {
+  hung_since = now;
+  a.copy.disk_fails = b.copy.disk_slow = c.copy.disk_slow = true;
+  EXPECT_EQ(AskedIn(DiskFailover::kHungTimeouts), "");
+  EXPECT_EQ(AskedIn(1), "b");
 }
 
 TEST_F(DiskFailoverTest, CountsTheTimeoutFromThePromotion) {

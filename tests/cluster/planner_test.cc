@@ -40,6 +40,16 @@ class PlannerTest : public testing::Test {
     observation_.members[index].report.reset();
   }
 
+  void AddGroup(const std::vector<Slot>& slots) {
+    observation_.groups.push_back({slots});
+    size_t next = 0;
+    for (Member& member : observation_.members) {
+      for (int i = 0; i < member.slots; ++i) member.owned.set(next++);
+      member.report->colocates = true;
+      member.report->max_imbalance_percent = 10;
+    }
+  }
+
   Plan PlanFor(int shards) const { return MakePlan(observation_, {.shape = {shards, 1}}); }
 
   Observation observation_;
@@ -52,6 +62,28 @@ TEST_F(PlannerTest, ToleratesASmallImbalance) {
   observation_.members[0].slots = ReportOf(0).slots += 50;
   observation_.members[1].slots = ReportOf(1).slots -= 50;
   EXPECT_EQ(PlanFor(3).detail, "moving 99 slots from node-0 to node-1");
+}
+
+TEST_F(PlannerTest, GathersAGroupIfAllNodesAgree) {
+  AddGroup({1, 6000, 6001});
+  EXPECT_EQ(PlanFor(3).step, (Step{Step::Kind::kMigrate, IdOf(0), IdOf(1), 1, 0, {1}}));
+  ReportOf(5).colocates = false;
+  EXPECT_EQ(PlanFor(3).state, State::kDone);
+}
+
+TEST_F(PlannerTest, DoesNotWaitForAGroup) {
+  AddGroup({1, 6000, 6001});
+  ReportOf(0).defers_gathering = true;
+  EXPECT_EQ(PlanFor(3).state, State::kDone);
+  ReportOf(0).defers_gathering = false;
+  ReportOf(4).out_of_memory = true;
+  EXPECT_EQ(PlanFor(3).state, State::kDone);
+}
+
+TEST_F(PlannerTest, ADissolvedShardPassesOnItsGroupsFirst) {
+  for (const Slot first : {0, 5461, 10923}) AddGroup({first, static_cast<Slot>(first + 5000)});
+  EXPECT_EQ(PlanFor(3).state, State::kDone);
+  EXPECT_EQ(PlanFor(2).step.chosen.size(), 2u);
 }
 
 TEST_F(PlannerTest, MovesFewerSlotsAtOnceIfTheyAreLarge) {

@@ -11,7 +11,7 @@ TEST(Strangers, HoldOnlySoManyLinksTheOldestOfThemGo) {
   b.Settle();
   b.Deliver(b.From('b'));
   const LinkId known = kInboundLinkBit | 'b';
-  EXPECT_TRUE(b.core->IsOfKnownNode(known));
+  EXPECT_NE(b.core->NodeOfLink(known), nullptr);
   for (size_t i = 0; i < kStrangersMax; ++i)
     EXPECT_FALSE(Has<CloseLink>(b.core->Handle(b.now + static_cast<Millis>(i), LinkAccepted{Inbound(i)}))) << i;
   b.now += 1000;
@@ -19,9 +19,9 @@ TEST(Strangers, HoldOnlySoManyLinksTheOldestOfThemGo) {
     const auto closed = All<CloseLink>(b.core->Handle(b.now, LinkAccepted{Inbound(kStrangersMax + i)}));
     ASSERT_EQ(closed.size(), 1u);
     EXPECT_EQ(closed[0].link, Inbound(i));
-    EXPECT_FALSE(b.core->IsOfKnownNode(Inbound(i)));
+    EXPECT_EQ(b.core->NodeOfLink(Inbound(i)), nullptr);
   }
-  EXPECT_TRUE(b.core->IsOfKnownNode(known));
+  EXPECT_NE(b.core->NodeOfLink(known), nullptr);
   EXPECT_FALSE(b.SentOf(b.Deliver(b.From('b')), MessageType::kPong).empty());
 }
 

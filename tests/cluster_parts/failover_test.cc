@@ -59,6 +59,33 @@ TEST_F(ReplicaPart, AManualFailoverWaitsForTheFinalOffset) {
   EXPECT_TRUE(Decides<decide::EndManualFailover>(manual.OnTick()));
 }
 
+TEST_F(ReplicaPart, ThePriorityDecidesOnlyBetweenEqualCopies) {
+  Node('b').flags |= kFail;
+  AddReplica('e', 'b').failover = FailoverOptions{.priority = 1};
+  view.options.failover.priority = 2;
+  EXPECT_TRUE(Logs(election.Advance(), "rank #1"));
+  election.Cancel();
+  view.replication.data_offset = 1;
+  EXPECT_TRUE(Logs(election.Advance(), "rank #0"));
+}
+
+TEST_F(ReplicaPart, WithIfEmptyItStandsOnlyOnceItHasData) {
+  view.options.no_failover_if_empty = true;
+  EXPECT_FALSE(election.MayStand(Node('b')));
+  view.replication.data_offset = 1;
+  EXPECT_TRUE(election.MayStand(Node('b')));
+}
+
+TEST_F(ReplicaPart, AManualFailoverDoesNotOutlastThePauseOfItsPrimary) {
+  view.options.failover.manual_timeout_ms = 60000;
+  static_cast<void>(manual.Start(FailoverMode::kPlain, false));
+  static_cast<void>(manual.OnHeader({.sender = IdOf('b'), .offset = 5, .paused = true}));
+  Pass(kManualFailoverTimeoutMs + 1);
+  EXPECT_TRUE(Decides<decide::EndManualFailover>(manual.OnTick()));
+  Node('b').failover = view.options.failover;
+  EXPECT_FALSE(Decides<decide::EndManualFailover>(manual.OnTick()));
+}
+
 TEST_F(ReplicaPart, MovesToAnOrphanIfItsPrimaryHasAnotherReplica) {
   ReplicaMigration migration(view, in_sync);
   Node('c').flags |= kMigrateTo;

@@ -17,6 +17,8 @@ A script is a list of cases; each starts with an empty keyspace and fresh connec
     %sleep 20                          milliseconds
     b: %until TEXT CLUSTER NODES       the command is repeated until its reply on either side has this (a regular expression)
     %scan MATCH a*                     SCAN until the cursor is 0; the sets of keys are compared
+    %unlike 8.0 TEXT GET key           Redis differs from this version on. Against such a reference, only Tessera gets the command (or
+                                       %read 1), and its reply must contain TEXT. Against an older one, they are compared as usual
     %resp2  %resp3                     at the top of a case: only in this protocol
     %deaf                              at the top of the script: nobody listens to keyspace events
 """
@@ -25,7 +27,7 @@ import os
 import re
 import time
 
-from compat import normalise
+from compat import newer_redis, normalise
 from compat.events import Listeners
 from support.resp import encode, frame_value
 from support.wait import eventually
@@ -142,11 +144,18 @@ class Runner:
         connection, hook = "main", None
         if words[0].endswith(b":"):
             connection = words.pop(0)[:-1].decode()
+        required = None
+        if words[0] == b"%unlike":
+            _, since, reply, *words = words
+            if self.pair.version >= tuple(map(int, since.split(b"."))):
+                required = reply.decode()
         if words[0].startswith(b"?"):
             hook = normalise.HOOKS[words.pop(0)[1:].decode()]
         clients = self.clients(connection)
         directive = words[0].decode(errors="replace")
-        if directive == "%sleep":
+        if required is not None:
+            self.check_alone(where, clients[0], words, required)
+        elif directive == "%sleep":
             time.sleep(int(words[1]) / 1000)
         elif directive == "%until":
             for client in clients:
@@ -175,6 +184,16 @@ class Runner:
                 for _ in words[2:]:
                     self.compare(where, words, hook, [client.read_any_frame() for client in clients])
 
+    def check_alone(self, where, client, words, required):
+        self.commands += 1
+        if words == [b"%read", b"1"]:
+            reply = normalise.text(client.read_any_frame())
+        else:
+            client.send(*words)
+            reply = normalise.text(client.read_frame())
+        if required not in reply:
+            self.differences.append(f"{where}\n    A {reply[:600]}")
+
     def with_client_ids(self, word, side):
         return re.sub(
             rb"\$\{CLIENT:(\w+)\}",
@@ -195,7 +214,10 @@ class Runner:
         a, b = self.pair.a.blank_out(frames[0]), self.pair.b.blank_out(frames[1])
         if a == b or (hook or normalise.hook_for(words))(a, b):
             return
-        name = normalise.expected_difference(words, a, b)
+        if self.script.against:  # Tessera follows that very server
+            name = normalise.expected_difference(words, a, b)
+        else:
+            name = newer_redis.expected_difference(self.pair.version, words, a, b)
         if name:
             self.expected[name] = self.expected.get(name, 0) + 1
             self.comparable &= "unknown " not in normalise.text(a) + normalise.text(b)

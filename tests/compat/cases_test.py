@@ -11,7 +11,9 @@ from compat.pair import Pair
 def scripts():
     for path in sorted(Path(__file__).parent.glob("*cases/*.txt")):
         script = Script(str(path))
-        yield pytest.param(script, script.against, id=f"{path.parent.name}/{path.stem}", marks=[pytest.mark.extended] if script.against else [])
+        yield pytest.param(
+            script, script.against, id=f"{path.parent.name}/{path.stem}", marks=[pytest.mark.extended] if script.against else []
+        )
 
 
 @pytest.mark.parametrize("script, reference", scripts(), indirect=["reference"])

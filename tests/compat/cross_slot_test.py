@@ -66,17 +66,19 @@ class Requests:
         return [self.word(word, family) for word in template.split()]
 
     def script(self, family):
-        """Some of its keys are not declared, but have the hash tag of one that is."""
-        family = "list" if family == "sort" else family  # a script cannot use patterns
-        commands = [command for _ in range(3) if (command := self.command(family))[0] not in ("SUNION", "SINTER", "SDIFF")]
-        keys = [f"{{{tag}}}{self.chance.choice([family, family, 'unused'])}" for tag in TAGS]
-        return ["EVAL", SCRIPT, len(keys), *keys, *(word for command in commands for word in (len(command), *command))]
+        """It declares any number of keys. With a new text, it starts on their shard, and may have to be undone."""
+        commands = [self.command(family, in_multi=True) for _ in range(3)]
+        commands = [command for command in commands if command[0] not in ("SUNION", "SINTER", "SDIFF", "KEYS")]  # their order differs
+        tags = self.chance.sample(TAGS, self.chance.randint(0, len(TAGS)))
+        keys = [f"{{{tag}}}{self.chance.choice([family, family, 'unused'])}" for tag in tags]
+        code = f"{SCRIPT} -- {self.chance.choice([0, self.id])}"
+        return ["EVAL", code, len(keys), *keys, *(word for command in commands for word in (len(command), *command))]
 
     def draw(self):
         family, kind = self.chance.choice([*FAMILIES, "list", "zset"]), self.chance.random()
         if kind < 0.6:
-            return [self.command(family) if kind < 0.5 else self.script(family)]
-        body = [self.command(family, True) if self.chance.random() < 0.95 else self.script(family) for _ in range(self.chance.randint(1, 5))]
+            return [self.command(family) if kind < 0.4 else self.script(family)]
+        body = [self.command(family, True) if self.chance.random() < 0.9 else self.script(family) for _ in range(self.chance.randint(1, 5))]
         watch = [["WATCH", self.word("k", family), self.word("k", family)], self.command(family)] if kind < 0.66 else []
         return [*watch, ["MULTI"], *body, ["EXEC", *(["XX", self.word("k", family)] if kind > 0.96 else [])]]
 
@@ -103,7 +105,10 @@ def events_by_key(client, subscriber):
 @pytest.mark.parametrize("protocol", [2, 3])
 def test_random_requests(options, protocol):
     shared = {"notify_keyspace_events": "KA", "enable_debug_command": "yes"}
-    cluster, single = ProxiedShards(options.server, cluster_databases=2, appendonly="yes", **shared), Server(options.server, **shared).start()
+    cluster, single = (
+        ProxiedShards(options.server, cluster_databases=2, appendonly="yes", **shared),
+        Server(options.server, **shared).start(),
+    )
     entry = cluster.add_replica(cluster.source) if protocol == 3 else cluster.target
     if protocol == 3:  # every collection stays at its owner
         entry.call("DEBUG", "CROSS-SLOT-SMALL-BYTES", 0)

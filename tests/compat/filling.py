@@ -1,6 +1,7 @@
 """A server filled with every type: by hand, with each encoding that a file or a stream may carry, and by the generator."""
 
 from compat.generator import FAMILIES, Generator, learn_families
+from compat.newer_redis import without_traps
 from compat.rows import read_rows
 from support.resp import Error
 
@@ -79,9 +80,12 @@ def known_families(servers):
 UNDOING = {"FLUSHALL", "FLUSHDB", "SWAPDB", "PUBSUB", "KEYS", "SCAN", "RESTORE"}
 
 
-def random_units(seed, rows, families, count=500):
+def random_units(seed, rows, families, count=500, version=(7, 0)):
+    """`version` is that of the Redis that runs or replays the commands."""
     generator = Generator(seed, rows, families=families, muted=UNDOING)
     units = [generator.unit() for _ in range(count)]
+    for unit in units:
+        unit.commands = [without_traps(version, command) for command in unit.commands]
     return [unit for unit in units if not any(_untold(command) for command in unit.commands)]
 
 
@@ -90,11 +94,11 @@ def _untold(command):
     return command[0].upper() == b"BITFIELD" and b"FAIL" in [word.upper() for word in command]
 
 
-def fill_at_random(server, seed, rows, families, rounds=8, count=500):
+def fill_at_random(server, seed, rows, families, rounds=8, count=500, version=(7, 0)):
     """Rounds of random commands, each in its own database."""
     with server.client() as client:
         for round in range(rounds):
             client.ok("SELECT", round % 16)
-            units = random_units(f"{seed}/{round}", rows, families, count)
+            units = random_units(f"{seed}/{round}", rows, families, count, version)
             client.pipeline([command for unit in units for command in unit.commands])
             client("DISCARD")

@@ -134,9 +134,9 @@ class Generator:
             return self._unit(commands + ([("MULTI",), self._endless(words), ("EXEC",)] if in_transaction else [words]))
         if name in ("SORT", "SORT_RO"):
             # A number out of range in an earlier command, or among the scores of a small sorted set that becomes a large
-            # one, makes the reference refuse a SORT by numbers until something clears its errno: reading a cursor does.
+            # one, makes the reference refuse a SORT by numbers until something clears its errno: reading a large cursor does.
             first = [("SORT", words[1], "BY", "nothing", "LIMIT", 0, 0)] if len(words) > 1 else []
-            return self._unit([*first, ("HSCAN", self.key_format.format("none"), 0), words])
+            return self._unit([*first, ("HSCAN", self.key_format.format("none"), 1 << 63), words])
         if name == "XSETID" and len(words) > 1:
             # 7.2 refuses an id below one that was deleted.
             return self._unit([words, ("DEL", words[1])])

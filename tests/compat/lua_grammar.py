@@ -228,13 +228,37 @@ _DEPTH_MAX = 4
 _NUMBERS = """0 1 2 3 10 100 255 256 65535 65536 0.1 0.2 0.5 1.5 2.5 0.125 10.125 2.675 1e-5 1e-4 1e14 1e15 1e16 1e21 1e100 1e308 5e-324
 123456789012345 999999999999999 99999999999999.5 0.30000000000000004 2147483647 2147483648 4294967295 4294967296 9007199254740991
 9007199254740993 9223372036854775807 18446744073709551616 0xff 0x7fffffff 0XABCDEF012 3. .25 1E+2 math.pi math.huge (1/3) (0/0)""".split()
-_FAR_INDEXES = "100 -100 31 32 33 2147483647 2147483648 -2147483648 -2147483649 4294967298 9999999999 -9999999999 1e18 1e300 2.9 -1.9 0.5".split()
+_FAR_INDEXES = (
+    "100 -100 31 32 33 2147483647 2147483648 -2147483648 -2147483649 4294967298 9999999999 -9999999999 1e18 1e300 2.9 -1.9 0.5".split()
+)
 _WORDS = ["", "a", "b", "ab", "abc", "hello", "world", "Hello", "KEY", "x1", "42", "3.14", " ", "  ", ",", ":", "-", "_", ".", "=", "%", "(a)",
           "((b)c)", "[x]", "a.b", "\t", "\n", "\0", "\xe9", "^", "$", '"', "\\", "/"]  # fmt: skip
 _NAMES = "a b c x y id name queue args retry jid class created_at data priority tags state ttl user:1000 n".split()
 _LITERALS = [r"'\a\b\f\n\r\t\v'", r"'\65\066\0671'", r"'\-\.\q'", r"'\x41\z \u{41}'", r'"\"\'\\"', "[[a\\n]]", "[==[a]]b]==]", r"'\255\0'"]
 _CLASSES = r". %a %a %d %d %w %w %s %l %u %p %x %c %z %A %D %S %W %. %% %- %( a b l o e 1 = , [ab] [^ab] [a-m] [%w_] [^%s,] [%a-z] []] [^]] [a-]".split()
-_PATTERN_ODDITIES = ["()", "%b()", "%b[]", '%b""', "%f[%w]", "%f[%W]", "%f[%z]", "%1", "%2", "%0", "(", ")", "[", "[a", "%", "%b", "%f", "^", "$", "*", "\0"]
+_PATTERN_ODDITIES = [
+    "()",
+    "%b()",
+    "%b[]",
+    '%b""',
+    "%f[%w]",
+    "%f[%W]",
+    "%f[%z]",
+    "%1",
+    "%2",
+    "%0",
+    "(",
+    ")",
+    "[",
+    "[a",
+    "%",
+    "%b",
+    "%f",
+    "^",
+    "$",
+    "*",
+    "\0",
+]
 _SOURCES = ["return 1 + 2", "return ...", "local a, b = ... return b, a", "return 'a' .. \"b\"", "return {1, x = 2; [3] = 4}", "return 0x1F, 1e2, .5",
             "if true then return 1 else return 2 end", "for i = 1, 2 do break end", "local function f(a, ...) return arg end return f(1, 2)",
             "return [=[x]=] --[[ c ]]", "return '\\300'", "goto a ::a::", "x = 1", "return 1;;", "local t = {f = type}\nt.f\n(1)", "return #'abc' % 2 ^ -1",
@@ -344,7 +368,11 @@ class Generator:
         """A pattern."""
         items = []
         for _ in range(self.pick([1, 1, 2, 2, 3, 4])):
-            item = self.pick(_PATTERN_ODDITIES) if self.chance(0.12) else self.pick(_CLASSES) + self.pick(["", "", "+", "+", "*", "*", "-", "?"])
+            item = (
+                self.pick(_PATTERN_ODDITIES)
+                if self.chance(0.12)
+                else self.pick(_CLASSES) + self.pick(["", "", "+", "+", "*", "*", "-", "?"])
+            )
             items.append(f"({item})" if self.chance(0.3) else item)
         text = f"({''.join(items)})" if self.chance(0.1) else "".join(items)
         return quoted("^" * self.chance(0.15) + text + "$" * self.chance(0.1))
@@ -368,7 +396,10 @@ class Generator:
 
     def _small(self):
         """Arguments that make no function run long."""
-        return ", ".join(self.fill(self.pick(["$K", "$K", "$w", "$w", "nil", "true", "{}", "{3, 1, 2}", "id"])) for _ in range(self.pick([1, 1, 2, 3, 4])))
+        return ", ".join(
+            self.fill(self.pick(["$K", "$K", "$w", "$w", "nil", "true", "{}", "{3, 1, 2}", "id"]))
+            for _ in range(self.pick([1, 1, 2, 3, 4]))
+        )
 
     def _list(self):
         return "{" + self.several(self.pick(["$n", "$K", "$w", "$NAME"]), [0, 1, 2, 3, 5, 9, 17]) + "}"

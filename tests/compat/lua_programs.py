@@ -214,7 +214,9 @@ class Programs:
             return self.pick("0", "1", "-1", "2", "10", "'3'", "9007199254740993")
         if word == "f":
             return self.pick("1", "1.5", "'2.25'", "-3", "0.25", "1e10", "3.0")
-        return self.pick("ARGV[1]", "ARGV[2]", "'v'", "'12'", "#kept", self.string(), self.pick("5", "1.5", "-0.25", "1e15", "123456789012"))
+        return self.pick(
+            "ARGV[1]", "ARGV[2]", "'v'", "'12'", "#kept", self.string(), self.pick("5", "1.5", "-0.25", "1e15", "123456789012")
+        )
 
     def statement(self):
         draw = self.random.random()
@@ -233,7 +235,14 @@ class Programs:
         if draw < 0.72:
             return f"tell(pcall(function() error({self.value()}{self.pick('', '', ', 0', ', 2')}) end))"
         if draw < 0.74:
-            return self.pick("undefined = 1", "tell(undefined)", "KEYS[3] = 'x' ARGV[1] = 'changed'", "redis.call = nil", "math.x = 1", "local x = nil; x.y = 1")
+            return self.pick(
+                "undefined = 1",
+                "tell(undefined)",
+                "KEYS[3] = 'x' ARGV[1] = 'changed'",
+                "redis.call = nil",
+                "math.x = 1",
+                "local x = nil; x.y = 1",
+            )
         return f"tell(pcall(function() tell({self.library_call()}) end))"
 
     def ending(self):
@@ -242,7 +251,9 @@ class Programs:
             return "return kept"
         if draw < 0.65:
             # A table without a text in it ends some versions of the reference.
-            return self.pick("error({err='MY fault'})", "error({err='fault', x=1})", "error('fault')", "error('A b', 0)", "error(12)", "error(nil)")
+            return self.pick(
+                "error({err='MY fault'})", "error({err='fault', x=1})", "error('fault')", "error('A b', 0)", "error(12)", "error(nil)"
+            )
         if draw < 0.75:
             return f"return redis.{self.pick('call', 'pcall')}({self.command()})"
         if draw < 0.85:

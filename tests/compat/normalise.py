@@ -208,11 +208,16 @@ def cluster_text(a, b):
     return lines(a) == lines(b)
 
 
+_NEWER_CLUSTER_FIELD = re.compile(rb"cluster_((voting_)?nodes_p?fail|stats_(pubsub_|module_)?bytes_\w+|slot_migration_\w+):\d+\r\n")
+
+
 def fields(a, b):
-    """`name:value` lines: the same names, whatever the values."""
+    """CLUSTER INFO: the same names, whatever the values. scenarios/cluster/topology_reports.py tests those that Redis 7 lacks."""
 
     def names(frame):
-        return frame[0], {line.split(b":")[0] for line in frame[1].split(b"\r\n")} if isinstance(frame[1], bytes) else frame[1]
+        if not isinstance(frame[1], bytes):
+            return frame
+        return frame[0], {line.split(b":")[0] for line in _NEWER_CLUSTER_FIELD.sub(b"", frame[1]).split(b"\r\n")}
 
     return names(a) == names(b)
 

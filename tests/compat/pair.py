@@ -6,6 +6,7 @@ import select
 from support.cluster import info_of, node_id, nodes_seen_by
 from support.process import Server
 from support.resp import Client
+from support.scenario import version_of
 from support.wait import eventually
 
 # Node 1 owns the first range, node 2 the second, nobody the last slots: MOVED, ASK and "slot not served" are all in reach.
@@ -62,6 +63,7 @@ class Side:
 class Pair:
     def __init__(self, server, reference, options=None, cluster=False):
         self.cluster = cluster
+        self.version = version_of(reference)
         self.a = Side("A", server, options or {}, cluster)
         self.b = Side("B", reference, options or {}, cluster)
 

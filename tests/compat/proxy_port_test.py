@@ -20,10 +20,7 @@ from support.resp import encode
 SETTINGS = {"seed": 1, "rounds": 4}
 
 # The refusals that docs/guides/proxy-port.md lists. The single server does not get such a command.
-REFUSED = re.compile(
-    "CROSSSLOT|on proxy-port|[cC]luster mode|undeclared key|keys of all shards|'no-cluster'"
-    "|belongs to one node|could not log in|needs other shards"
-)
+REFUSED = re.compile("CROSSSLOT|on proxy-port|[cC]luster mode|belongs to one node|could not log in|needs other shards")
 NEED_ONE_SLOT = (b"MIGRATE", b"TS.CREATERULE", b"TS.DELETERULE", b"DEBUG", b"EXEC")
 
 
@@ -42,7 +39,7 @@ class EntryNode:
 
 class ProxiedSide(Side):
     def __init__(self, binary, options):
-        cluster = ProxiedShards(binary, **{"appendonly": "no", "cluster_databases": 16, **options})
+        cluster = ProxiedShards(binary, **{"appendonly": "no", **options})
         self.name, self.servers, self.variables = "A", [EntryNode(cluster)], {}
 
 
@@ -50,6 +47,7 @@ class ProxiedPair(Pair):
     def __init__(self, binary, options):
         options = {"repl_diskless_sync_delay": 5, "repl_ping_replica_period": 10, **options}
         self.cluster, self.a, self.b = False, ProxiedSide(binary, options), Side("B", binary, options, cluster=False)
+        self.version = ()  # both sides are Tessera, so no difference of a newer Redis applies
 
 
 def ask_both(clients, words):
@@ -127,7 +125,9 @@ def scripts():
     for path in sorted(Path(__file__).parent.glob("*cases/*.txt")):
         script = Script(str(path))
         if not script.cluster and "cluster-enabled" not in script.options and any(case[0] not in EXCEPTIONS for case in script.cases):
-            yield pytest.param(script, id=f"{path.parent.name}/{path.stem}", marks=[] if path.stem == "transactions" else [pytest.mark.extended])
+            yield pytest.param(
+                script, id=f"{path.parent.name}/{path.stem}", marks=[] if path.stem == "transactions" else [pytest.mark.extended]
+            )
 
 
 @pytest.mark.parametrize("script", scripts())
@@ -151,7 +151,9 @@ NOT_DRAWN = re.compile(
     r"|CLIENT (KILL|PAUSE|REPLY|TRACKING|CAPA|UNBLOCK))$"
 )
 # These depend on chance or on the clock. Both sides must fail or succeed, and the keys are deleted afterwards.
-UNREPEATABLE = re.compile(r"SPOP|EXPIRE|SETEX|\b[EP]X(AT)?\b|RESTORE|CLAIM|XNACK|(XADD|TS\.\w*ADD).* \*|TS\.(IN|DE)CRBY|TOPK\.(ADD|INCRBY)", re.I)
+UNREPEATABLE = re.compile(
+    r"SPOP|EXPIRE|SETEX|\b[EP]X(AT)?\b|RESTORE|CLAIM|XNACK|(XADD|TS\.\w*ADD).* \*|TS\.(IN|DE)CRBY|TOPK\.(ADD|INCRBY)", re.I
+)
 # The same, but they change no keys.
 DIFFER = re.compile(
     r"RAND|SCAN|TTL|DUMP|INFO|DEBUG|DIGEST|XPENDING|PROFILE|VLINKS|^(TIME|LASTSAVE|ROLE|LOLWUT|MEMORY|LATENCY|SLOWLOG|COMMANDLOG|HOTKEYS)"

@@ -14,7 +14,26 @@ SETTINGS = {"seed": 1, "rounds": 400}
 
 LAST = 2**64 - 2
 SHRINKING_S = 60
-WORDS = ["", "x", "7", "-7", "3.5", "3.0", "007", "1e3", "apple", "Banana", "banana split", "x" * 70, "y" * 900, 2**61, -(2**63), "0.1", "1e-7", "12345678"]
+WORDS = [
+    "",
+    "x",
+    "7",
+    "-7",
+    "3.5",
+    "3.0",
+    "007",
+    "1e3",
+    "apple",
+    "Banana",
+    "banana split",
+    "x" * 70,
+    "y" * 900,
+    2**61,
+    -(2**63),
+    "0.1",
+    "1e-7",
+    "12345678",
+]
 
 
 class Arguments:
@@ -40,12 +59,18 @@ class Arguments:
     def values(self, most=6):
         if self.chance.random() < 0.05:
             most = 200
-        return [self.chance.choice(WORDS) if self.chance.random() < 0.5 else self.chance.randint(-300, 300) for _ in range(self.chance.randint(1, most))]
+        return [
+            self.chance.choice(WORDS) if self.chance.random() < 0.5 else self.chance.randint(-300, 300)
+            for _ in range(self.chance.randint(1, most))
+        ]
 
     def command(self):
         chance = self.chance
         key = chance.choice("aaab")
-        search = [chance.choice(["EXACT", "MATCH", "GLOB", "RE"]), chance.choice(["7", "an", "BAN", "*an*", "^[0-9]+$", "a|7", "x{3}", "\\d", "(", ""])]
+        search = [
+            chance.choice(["EXACT", "MATCH", "GLOB", "RE"]),
+            chance.choice(["7", "an", "BAN", "*an*", "^[0-9]+$", "a|7", "x{3}", "\\d", "(", ""]),
+        ]
         commands = [
             (5, lambda: ["ARSET", key, self.index(), *self.values()]),
             (3, lambda: ["ARMSET", key, *(w for v in self.values() for w in (self.index(), v))]),

@@ -9,7 +9,7 @@ commands.
 
 import time
 
-from compat import normalise
+from compat import newer_redis, normalise
 from compat.events import Listeners
 from compat.generator import DEFAULT_SETTINGS, FAMILIES, Unit, learn_families
 from compat.normalise import show
@@ -164,7 +164,7 @@ class Tester:
         # A key past its time counts until somebody happens to look at it.
         if command[0].upper() in (b"DBSIZE", b"RANDOMKEY") and "-" not in (a[0], b[0]):
             return None
-        name = normalise.expected_difference(command, a, b)
+        name = newer_redis.expected_difference(self.pair.version, command, a, b)
         if name:
             self.expected[name] = self.expected.get(name, 0) + 1
             self.comparable &= command[0].upper() == b"OBJECT"
@@ -191,7 +191,7 @@ class Tester:
             return f"A holds {str(a.content)[:600]}, B {str(b.content)[:600]}"
         if a.encoding != b.encoding:
             frames = ("$", bytes(a.encoding)), ("$", bytes(b.encoding))
-            name = normalise.expected_difference([b"OBJECT", b"ENCODING", key], *frames)
+            name = newer_redis.expected_difference(self.pair.version, [b"OBJECT", b"ENCODING", key], *frames)
             if not name:
                 return f"encoding {a.encoding!r} in A, {b.encoding!r} in B"
             self.expected[name] = self.expected.get(name, 0) + 1

@@ -7,6 +7,7 @@ import time
 import pytest
 
 from compat.generator import Generator
+from compat.newer_redis import without_traps
 from compat.normalise import show
 from compat.pair import Pair
 from compat.random_commands import ROUND_SETTINGS, Tester, both_know, payloads_for_restore
@@ -60,6 +61,8 @@ def compare(options, round_count, cluster):
         generator = Generator(f"{seed}/{number}", tables[number // 2 % 2], payloads, cluster, options.only, muted)
         protocol = 2 + number % 2
         units = [generator.unit() for _ in range(options.commands)]
+        for unit in units:
+            unit.commands = [without_traps(pair.version, command) for command in unit.commands]
         rounds += 1
         sent += sum(len(unit.commands) for unit in units)
         found = tester.difference(protocol, units, generator.settings)

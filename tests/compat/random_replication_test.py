@@ -16,6 +16,7 @@ from compat.normalise import show
 from compat.shrinking import shortest
 from support.dataset import Held, read_all
 from support.process import Server
+from support.scenario import version_of
 from support.wait import eventually
 
 pytestmark = pytest.mark.extended
@@ -88,7 +89,7 @@ def test_replicas_hold_the_same(options):
             number = options.first + rounds
             rounds += 1
             chosen = options.only or random.Random(f"{seed}/{number}").sample(families, min(2, len(families)))
-            units = random_units(f"{seed}/{number}", rows, chosen, options.commands)
+            units = random_units(f"{seed}/{number}", rows, chosen, options.commands, version_of(theirs))
             found = pair.difference(units)
             if not found:
                 continue

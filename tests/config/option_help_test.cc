@@ -10,6 +10,11 @@ TEST(OptionHelp, EveryOptionHasADescription) {
     EXPECT_TRUE(option.description.ends_with('.')) << option.name << " needs .Described(\"A sentence.\")";
 }
 
+TEST(OptionHelp, ExactlyTheIgnoredOptionsHaveAReason) {
+  for (const Option& option : AllOptions())
+    EXPECT_EQ(Changeability(option) == "no effect", !option.reason_ignored.empty()) << option.name;
+}
+
 TEST(OptionHelp, SaysWhenAChangeTakesEffect) {
   EXPECT_EQ(Changeability(*FindOption("maxmemory")), "run time");
   EXPECT_EQ(Changeability(*FindOption("crash-log-enabled")), "run time");

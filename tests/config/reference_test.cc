@@ -97,7 +97,13 @@ class Reference {
     std::vector<std::string_view> words = {"CONFIG", "SET"};
     words.insert(words.end(), pairs.begin(), pairs.end());
     const Reply reply = Ask(words);
-    return reply.IsError() ? reply.text : std::string();
+    if (!reply.IsError()) return {};
+    // Redis 8 has lowered this limit. Tessera keeps that of 7.2.
+    std::string error = reply.text;
+    constexpr std::string_view kLowered = "'maxmemory-samples') - argument must be between 1 and 64";
+    if (const size_t at = error.find(kLowered); at != std::string::npos)
+      error.replace(at + kLowered.size() - 2, 2, "2147483647");
+    return error;
   }
   Options::Pairs Get(std::string_view glob) {
     Options::Pairs pairs;
@@ -168,7 +174,10 @@ TEST(ReferenceServer, AnswersConfigSetAlike) {
     for (const std::string_view value : values) {
       if (name == "maxmemory" && value == "5%") continue;  // of the container's limit, here only
       // Would break nodes.conf; Redis finds out at its next start.
-      if (name == "cluster-announce-ip" && value.find(' ') != std::string_view::npos) continue;
+      const bool is_announced = name == "cluster-announce-ip" || name == "cluster-announce-human-nodename";
+      if (is_announced && value.find(' ') != std::string_view::npos) continue;
+      // An integer since Redis 7.2. Here it also takes units, like the limits of the other types.
+      if (name == "set-max-listpack-value" && value != "0" && value != "1" && value != "2147483648") continue;
       EXPECT_EQ(options.Set(std::vector<std::string_view>{name, value}, {}), reference.Set({name, value}))
           << name << " '" << value << "'";
       EXPECT_EQ(GetOne(options, name), reference.Get(name).at(0).second) << name << " '" << value << "'";

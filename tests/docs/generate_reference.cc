@@ -40,7 +40,7 @@ See [Configuration](../guides/configuration.md).
 | run time | CONFIG SET can change the option. |
 | run time, protected | CONFIG SET can change it only if `enable-protected-configs` allows that. |
 | startup only | Changing it needs a restart. |
-| no effect | Tessera accepts the option and ignores its value. |
+| no effect | Tessera accepts the option and ignores its value. The description gives the reason. |
 
 The configuration also accepts three directives that are not options:
 
@@ -124,7 +124,7 @@ std::string OptionsPage() {
     if (!option.heading.empty())
       page += fmt::format("\n## {}\n{}", option.heading,
                           TableHead({"option", "values", "default", "changes", "description"}));
-    std::string description = Prose(option.description);
+    std::string description = Prose(config::FullDescription(option));
     if (!option.alias.empty()) description += fmt::format(" Alias: {}.", Code(option.alias));
     page += TableRow({Code(option.name), config::ValueSyntax(option), Code(option.initial),
                       std::string(config::Changeability(option)), description});

@@ -13,7 +13,7 @@
 #include <memory>
 #include <set>
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "cluster/bus/message.h"
 #include "cluster/core.h"

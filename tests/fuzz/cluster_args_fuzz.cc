@@ -12,7 +12,7 @@
 #include <cstdlib>
 #include <limits>
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "cluster/base/slot.h"
 #include "server/cluster/files/nodes_file.h"

@@ -61,6 +61,7 @@ std::vector<std::string> FuzzCorpus() {
           "history:100:0:0-16383",
           "2026-03-01T14:02:59.5+01:00",
           "SELECT 1\nMULTI\nMSETEX 2 b 1 f 2 NX PXAT 5\nMOVE b 2\nCOPY f {f}2 DB 3\nFLUSHDB\nEXEC\nDEL b f\n",
+          "SET b 1 NX EX 5\nSETEX b 5 1\nPEXPIRE b 5\nRESTORE b 5 x REPLACE\n",
           "SORT b BY {b}* STORE {b}2\nZUNIONSTORE f 1 f\nFT.DROP i\nRESTORE-ASKING f 0 x\nSWAPDB 0 1\nRENAME b f\n",
           "CLUSTER SYNCSLOTS ESTABLISH SOURCE a NAME n SLOTSRANGE 3168 3168\nINCR f\nTRIMSLOTS RANGES 1 3300 3300\n"};
 }

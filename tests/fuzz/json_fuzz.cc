@@ -4,7 +4,7 @@
 //
 // The text's two readers agree, and printing loses nothing. Edits have the same effect as on a plain tree, and leave
 // earlier copies of the document unchanged.
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <cstdlib>
 #include <random>

@@ -40,7 +40,7 @@ std::vector<std::string> FuzzCorpus() {
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const std::string_view text(reinterpret_cast<const char*>(data), size);
-  (void)CheckNodesChecksum(text);
+  (void)CheckNodesChecksum(NormaliseNodesText(text));
   std::string error;
   const auto core = Load(text, &error);
   if ((core == nullptr) != !error.empty()) std::abort();

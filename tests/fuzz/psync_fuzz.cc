@@ -15,7 +15,7 @@
 #include <filesystem>
 #include <fstream>
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "persistence/rdb/rdb_writer.h"
 #include "server/records/log.h"

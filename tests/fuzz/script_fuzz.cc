@@ -10,7 +10,7 @@
 #include <random>
 #include <span>
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "server/records/log.h"
 #include "server/scripting/memory_budget.h"

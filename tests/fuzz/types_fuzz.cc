@@ -5,7 +5,7 @@
 //
 // Each command gives exactly one reply. A replica that applies the propagated commands ends with the same data, and the
 // key survives DUMP and RESTORE.
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <cstdlib>
 #include <filesystem>

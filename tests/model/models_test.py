@@ -9,7 +9,7 @@ import pytest
 
 pytestmark = pytest.mark.long_form(3)
 SETTINGS = {"bounds": []}  # such as ["WRITES=3", "ELECTIONS=2", "CHANGES=2"]
-SMALL = {"transaction"}  # compiling these takes longer than searching them
+SMALL = {"script_locks", "transaction"}  # compiling these takes longer than searching them
 MODELS = [
     pytest.param(path, id=path.stem, marks=pytest.mark.extended if path.stem in SMALL else pytest.mark.long_only)
     for path in sorted(Path(__file__).parent.glob("*.pml"))

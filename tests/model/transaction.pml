@@ -29,6 +29,12 @@ bit read_lock, first_read;
 #else
 #define MAY_ANSWER(s) (state[s] == replicated[s])
 #endif
+/* A reader waits only for the changes of its keys, not for records. */
+#ifdef WITHOUT_WAITING_FOR_READ_KEYS
+#define MAY_SHOW(s) true
+#else
+#define MAY_SHOW(s) (IS_APPLIED(s) == (replicated[s] >= DECIDED))
+#endif
 #ifdef WITHOUT_LOCKING_THE_DECIDER_FIRST
 #define MAY_PREPARE(s) true
 #else
@@ -115,8 +121,8 @@ end:
   :: d_step { !outcome && answered_yes -> outcome = YES }
   :: outcome == YES && !IS_APPLIED(0) || outcome == NO && IS_APPLIED(0) -> assert(false)
   /* the reader */
-  :: d_step { reads == 0 && !locked[0] && MAY_ANSWER(0) -> reads = 1; read_lock = 1; first_read = IS_APPLIED(0) }
+  :: d_step { reads == 0 && !locked[0] && MAY_SHOW(0) -> reads = 1; read_lock = 1; first_read = IS_APPLIED(0) }
   :: read_lock = 0
-  :: d_step { reads == 1 && !locked[2] && MAY_ANSWER(2) && READ_IS_VALID -> reads = 2; assert(first_read == IS_APPLIED(2)) }
+  :: d_step { reads == 1 && !locked[2] && MAY_SHOW(2) && READ_IS_VALID -> reads = 2; assert(first_read == IS_APPLIED(2)) }
   od
 }

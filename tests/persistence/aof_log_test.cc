@@ -8,7 +8,7 @@
 #include <random>
 #include <thread>
 
-#include "fmt/core.h"
+#include "fmt/format.h"
 #include "persistence/aof/aof_reader.h"
 #include "persistence/aof/aof_writer.h"
 #include "persistence/aof/recovery.h"
@@ -97,6 +97,7 @@ class Counter {
   uint64_t counter = 0;
   uint64_t promised = 0;  // what must be there after a crash
   std::optional<AofLog> log;
+  std::optional<AofIncrement> increment, previous;  // the previous one is kept until it is synced
 
   bool Start() {
     LoadedCounter loaded = Load(disk_);
@@ -104,39 +105,72 @@ class Counter {
     Result<AofLog> opened = AofLog::Open(disk_, {});
     if (!opened.ok()) return false;
     log.emplace(std::move(*opened));
-    if (!log->StartAppending(Image(loaded.counter), AofBaseFormat::kRdb).ok()) return false;
+    Result<AofIncrement> last = log->StartAppending(Image(loaded.counter), AofBaseFormat::kRdb);
+    if (!last.ok()) return false;
+    increment = std::move(*last);
     counter = loaded.counter;
     return true;
   }
   void Count(int times) {
     for (int i = 0; i < times; ++i) {
-      if (log->appending() && !log->Append(NextCommand(counter + 1)).ok()) continue;
+      if (increment && !increment->Append(NextCommand(counter + 1)).ok()) continue;
       ++counter;
     }
   }
-  void Sync() {
-    if (log->appending() && log->Sync().ok() && !log->rewriting()) promised = counter;
-    if (attached_rewrite_ && log->appending() && log->synced_offset() == log->appended_offset()) promised = counter;
+  bool Sync() {
+    if (!increment) return false;
+    if (previous && !previous->file()->Sync().ok()) return false;
+    if (previous) log->EndPreviousIncrement(std::exchange(previous, std::nullopt)->bytes());
+    if (!increment->Close().ok()) return false;
+    if (!detached_) promised = counter;
+    return true;
+  }
+  void Stop() {
+    Sync();
+    increment.reset();
+    previous.reset();
+  }
+  // Returns the file of the base, or null. Commands are logged while the new increment is being created.
+  std::shared_ptr<File> StartRewrite() {
+    using Appending = AofLog::Appending;
+    if (previous && !Sync()) return nullptr;
+    const Appending appending = !increment                ? Appending::kNo
+                                : increment->bytes() == 0 ? Appending::kToEmptyIncrement
+                                                          : Appending::kYes;
+    Result<AofLog::Rewrite> files = log->StartRewrite(appending);
+    if (!files.ok()) return nullptr;
+    if (appending == Appending::kYes) {
+      Count(2);
+      // The server retries until the disk works again. Here the log is given up instead.
+      if (!increment->HandOverTo(*files->increment).ok()) {
+        increment.reset();
+        log->AbortRewrite();
+        return nullptr;
+      }
+      previous = std::move(increment);
+    }
+    if (files->increment) increment = std::move(files->increment);
+    detached_ = appending == Appending::kNo;
+    return files->base;
+  }
+  void EndRewrite(std::optional<AofBaseFormat> format) {
+    if (!format) log->AbortRewrite();
+    const bool finished = format && log->FinishRewrite(*format).ok();
+    if (finished) log->DeleteHistory();
+    if (std::exchange(detached_, false) && !finished) increment.reset();
   }
   void Rewrite(AofBaseFormat format, bool finish) {
-    attached_rewrite_ = log->appending();
-    auto file = log->StartRewrite();
-    if (file.ok()) {
-      std::string image = format == AofBaseFormat::kRdb ? Image(counter) : ImageAsCommands(counter);
-      Count(2);
-      bool written = true;
-      for (size_t at = 0; at < image.size() && written; at += 40) {
-        written = (*file)->Append(std::string_view(image).substr(at, 40)).ok();
-      }
-      Sync();
-      Count(1);
-      if (written && finish) {
-        if (log->FinishRewrite(format).ok()) log->DeleteHistory();
-      } else {
-        log->AbortRewrite();
-      }
+    const std::shared_ptr<File> base = StartRewrite();
+    if (base == nullptr) return;
+    std::string image = format == AofBaseFormat::kRdb ? Image(counter) : ImageAsCommands(counter);
+    Count(2);
+    bool written = true;
+    for (size_t at = 0; at < image.size() && written; at += 40) {
+      written = base->Append(std::string_view(image).substr(at, 40)).ok();
     }
-    attached_rewrite_ = false;
+    Sync();
+    Count(1);
+    EndRewrite(written && finish ? std::optional(format) : std::nullopt);
   }
   void Life() {
     Count(3);
@@ -150,8 +184,7 @@ class Counter {
     Count(1);
     Sync();
     // Off, changes that nobody logs, and on again.
-    const bool was_on = log->appending();
-    if (log->StopAppending().ok() && was_on) promised = counter;
+    Stop();
     Count(5);
     Rewrite(AofBaseFormat::kRdb, true);
     Count(1);
@@ -161,7 +194,7 @@ class Counter {
 
  private:
   FileSystem& disk_;
-  bool attached_rewrite_ = false;
+  bool detached_ = false;
 };
 
 using Prepare = std::function<void(MemoryFileSystem&)>;
@@ -296,11 +329,11 @@ TEST(AofLog, CutsBackAPartialAppend) {
   counter.Count(2);
   std::string before = disk.Contents("appendonlydir/appendonly.aof.1.incr.aof");
   faulty.faults.bytes_left = 7;
-  EXPECT_EQ(counter.log->Append(NextCommand(3)).code(), ENOSPC);
+  EXPECT_EQ(counter.increment->Append(NextCommand(3)).code(), ENOSPC);
   EXPECT_EQ(disk.Contents("appendonlydir/appendonly.aof.1.incr.aof"), before);
-  EXPECT_EQ(counter.log->appended_offset(), before.size());
+  EXPECT_EQ(counter.increment->bytes(), before.size());
   faulty.faults.bytes_left = Faults::kNever;
-  EXPECT_TRUE(counter.log->Append(NextCommand(3)).ok());
+  EXPECT_TRUE(counter.increment->Append(NextCommand(3)).ok());
   EXPECT_EQ(Load(disk).counter, 3u);
 }
 
@@ -311,10 +344,10 @@ TEST(AofLog, CutsBackLaterWhenTheDiskWasGoneEntirely) {
   ASSERT_TRUE(counter.Start());
   counter.Count(2);
   faulty.faults.stop_at_operation = faulty.operations();
-  EXPECT_FALSE(counter.log->Append(NextCommand(3)).ok());
-  EXPECT_FALSE(counter.log->Append(NextCommand(3)).ok());
+  EXPECT_FALSE(counter.increment->Append(NextCommand(3)).ok());
+  EXPECT_FALSE(counter.increment->Append(NextCommand(3)).ok());
   faulty.faults.stop_at_operation = Faults::kNever;
-  EXPECT_TRUE(counter.log->Append(NextCommand(3)).ok());
+  EXPECT_TRUE(counter.increment->Append(NextCommand(3)).ok());
   EXPECT_EQ(Load(disk).error, "");
   EXPECT_EQ(Load(disk).counter, 3u);
 }
@@ -329,38 +362,19 @@ TEST(AofLog, AppendsThroughShortWrites) {
   EXPECT_EQ(Load(disk).counter, counter.counter);
 }
 
-TEST(AofLog, CountsSyncedBytesOnlyAfterASuccessfulSync) {
-  MemoryFileSystem disk;
-  FaultyFileSystem faulty(disk);
-  Counter counter(faulty);
-  ASSERT_TRUE(counter.Start());
-  counter.Count(1);
-  faulty.faults.syncs_to_fail = 1;
-  EXPECT_FALSE(counter.log->Sync().ok());
-  EXPECT_EQ(counter.log->synced_offset(), 0u);
-  AofSyncPoint point = counter.log->SyncPoint();
-  counter.Count(1);
-  EXPECT_TRUE(point.file->Sync().ok());
-  counter.log->MarkSynced(point);
-  EXPECT_EQ(counter.log->synced_offset(), NextCommand(1).size());
-  EXPECT_EQ(counter.log->appended_offset(), 2 * NextCommand(1).size());
-}
-
 TEST(AofLog, LetsAnotherThreadSyncWhileItAppends) {
   MemoryFileSystem disk;
   Counter counter(disk);
   ASSERT_TRUE(counter.Start());
   for (int round = 0; round < 50; ++round) {
     counter.Count(1);
-    AofSyncPoint point = counter.log->SyncPoint();
     uint64_t covered = counter.counter;
     Status status;
-    std::thread helper([&] { status = point.file->Sync(); });
+    std::thread helper([&status, file = counter.increment->file()] { status = file->Sync(); });
     counter.Count(3);
     if (round == 25) counter.Rewrite(AofBaseFormat::kRdb, true);
     helper.join();
     ASSERT_TRUE(status.ok());
-    counter.log->MarkSynced(point);
     counter.promised = std::max(counter.promised, covered);
   }
   disk.Crash(CrashKeeps::kOnlySynced);
@@ -371,21 +385,58 @@ TEST(AofLog, KnowsItsSizes) {
   MemoryFileSystem disk;
   Counter counter(disk);
   ASSERT_TRUE(counter.Start());
-  uint64_t base = Image(0).size();
   counter.Count(4);
-  EXPECT_EQ(counter.log->base_bytes(), base);
-  EXPECT_EQ(counter.log->total_bytes(), base + 4 * NextCommand(1).size());
-  ASSERT_TRUE(counter.log->StartRewrite().ok());  // ends the increment with a checksum line
-  const uint64_t sealed = disk.Contents("appendonlydir/appendonly.aof.1.incr.aof").size();
-  EXPECT_GT(sealed, 4 * NextCommand(1).size());
+  EXPECT_EQ(counter.log->base_bytes(), Image(0).size());
+  EXPECT_EQ(counter.increment->bytes(), 4 * NextCommand(1).size());
+  ASSERT_NE(counter.StartRewrite(), nullptr);
   counter.Count(1);
-  EXPECT_EQ(counter.log->total_bytes(), base + sealed + NextCommand(1).size());
-  EXPECT_EQ(counter.log->appended_offset(), 5 * NextCommand(1).size()) << "checksum lines do not count";
-  counter.log->AbortRewrite();
+  counter.EndRewrite(std::nullopt);
+  const uint64_t bytes = disk.Contents("appendonlydir/appendonly.aof.1.incr.aof").size() +
+                         disk.Contents("appendonlydir/appendonly.aof.2.incr.aof").size();
+  EXPECT_EQ(counter.previous->bytes() + counter.increment->bytes(), bytes);
   Result<AofLog> again = AofLog::Open(disk, {});
-  EXPECT_EQ(again->total_bytes(), base + sealed + NextCommand(1).size());
+  EXPECT_EQ(again->increment_bytes(), bytes);
   ASSERT_TRUE(again->StartAppending("", AofBaseFormat::kRdb).ok());
-  EXPECT_EQ(again->total_bytes(), base + sealed + NextCommand(1).size());
+  EXPECT_EQ(again->increment_bytes(), bytes);
+}
+
+// A power loss can keep the new increment and take the end of the previous one, at any byte.
+TEST(AofLog, DropsAnIncrementThatFollowsALostEnd) {
+  const std::string first = "appendonlydir/appendonly.aof.1.incr.aof";
+  for (size_t kept = 0;; ++kept) {
+    MemoryFileSystem disk;
+    Counter counter(disk);
+    ASSERT_TRUE(counter.Start());
+    counter.Count(1);
+    ASSERT_NE(counter.StartRewrite(), nullptr);
+    counter.Count(2);
+    const std::string whole = disk.Contents(first);
+    if (kept == whole.size()) {
+      EXPECT_EQ(Load(disk).counter, 5u);
+      break;
+    }
+    disk.Put(first, whole.substr(0, kept));
+    const LoadedCounter loaded = Load(disk);
+    ASSERT_EQ(loaded.error, "") << kept;
+    EXPECT_EQ(loaded.counter, std::min<size_t>(kept / NextCommand(1).size(), 3));
+    EXPECT_EQ(loaded.notes.size(), 1u);
+    EXPECT_EQ(Load(disk).notes.size(), 0u);
+  }
+}
+
+TEST(AofLog, TakesALostEndForDamageOnceItWasSynced) {
+  const std::string first = "appendonlydir/appendonly.aof.1.incr.aof";
+  for (const bool restarts : {false, true}) {
+    MemoryFileSystem disk;
+    Counter counter(disk);
+    ASSERT_TRUE(counter.Start());
+    counter.Count(1);
+    ASSERT_NE(counter.StartRewrite(), nullptr);
+    counter.Count(2);
+    ASSERT_TRUE(restarts ? Counter(disk).Start() : counter.Sync());
+    disk.Put(first, NextCommand(1));
+    EXPECT_NE(Load(disk).error.find("but it had"), std::string::npos);
+  }
 }
 
 TEST(AofLog, CoversWhatItAppendsWithChecksumLines) {
@@ -394,7 +445,7 @@ TEST(AofLog, CoversWhatItAppendsWithChecksumLines) {
     Counter counter(disk);
     ASSERT_TRUE(counter.Start());
     counter.Count(500);
-    if (life != 1) counter.log->Seal();  // the second life ends without
+    if (life != 1) counter.increment->Seal();  // the second life ends without
   }
   const std::string text = disk.Contents("appendonlydir/appendonly.aof.1.incr.aof");
   AofReader reader;
@@ -413,11 +464,11 @@ TEST(AofLog, GoesOnWithoutAChecksumLineThatFoundNoRoom) {
   ASSERT_TRUE(counter.Start());
   counter.Count(2);
   faulty.faults.bytes_left = 10;
-  counter.log->Seal();
+  counter.increment->Seal();
   EXPECT_EQ(disk.Contents("appendonlydir/appendonly.aof.1.incr.aof").find('#'), std::string::npos);
   faulty.faults.bytes_left = Faults::kNever;
   counter.Count(1);
-  counter.log->Seal();
+  counter.increment->Seal();
   EXPECT_NE(disk.Contents("appendonlydir/appendonly.aof.1.incr.aof").find('#'), std::string::npos);
   EXPECT_EQ(Load(disk).counter, 3u);
 }
@@ -451,9 +502,9 @@ TEST(AofLog, NoticesWhenItsFileIsRemoved) {
   MemoryFileSystem disk;
   Counter counter(disk);
   ASSERT_TRUE(counter.Start());
-  EXPECT_TRUE(counter.log->StillThere().ok());
+  EXPECT_TRUE(counter.increment->CheckExists().ok());
   ASSERT_TRUE(disk.Remove("appendonlydir/appendonly.aof.1.incr.aof").ok());
-  EXPECT_EQ(counter.log->StillThere().code(), ENOENT);
+  EXPECT_EQ(counter.increment->CheckExists().code(), ENOENT);
 }
 
 TEST(AofLog, DoesNotPileUpEmptyIncrements) {
@@ -461,7 +512,7 @@ TEST(AofLog, DoesNotPileUpEmptyIncrements) {
   Counter counter(disk);
   ASSERT_TRUE(counter.Start());
   for (int i = 0; i < 5; ++i) {
-    ASSERT_TRUE(counter.log->StartRewrite().ok());
+    ASSERT_NE(counter.StartRewrite(), nullptr);
     counter.log->AbortRewrite();
   }
   EXPECT_EQ(counter.log->manifest().increments.size(), 1u);
@@ -497,9 +548,8 @@ TEST(AofLog, TellsThatTheProcessBeforeDiedWithoutItsNewBase) {
   Counter counter(disk);
   ASSERT_TRUE(counter.Start());
   counter.Count(1);
-  ASSERT_TRUE(counter.log->StopAppending().ok());
-  ASSERT_TRUE(counter.log->StartRewrite().ok());
-  EXPECT_TRUE(counter.log->detached());
+  counter.Stop();
+  ASSERT_NE(counter.StartRewrite(), nullptr);
   counter.Count(1);
   disk.Crash(CrashKeeps::kEverything);
   EXPECT_TRUE(AofLog::Open(disk, {})->died_detached());
@@ -515,8 +565,8 @@ TEST(AofLog, TellsThatTheProcessBeforeDidNotGetItsNewBaseToDisk) {
   Counter counter(disk);
   ASSERT_TRUE(counter.Start());
   counter.Count(1);
-  ASSERT_TRUE(counter.log->StopAppending().ok());
-  ASSERT_TRUE(counter.log->StartRewrite().ok());
+  counter.Stop();
+  ASSERT_NE(counter.StartRewrite(), nullptr);
   counter.Count(1);
   counter.log->AbortRewrite();
   disk.Crash(CrashKeeps::kEverything);
@@ -530,15 +580,13 @@ TEST(AofLog, DeletesHistoryThatACrashLeft) {
   Counter counter(disk);
   ASSERT_TRUE(counter.Start());
   counter.Count(1);
-  auto file = counter.log->StartRewrite();
-  ASSERT_TRUE((*file)->Append(Image(1)).ok());
+  ASSERT_TRUE(counter.StartRewrite()->Append(Image(3)).ok());
   ASSERT_TRUE(counter.log->FinishRewrite(AofBaseFormat::kRdb).ok());
-  EXPECT_EQ(counter.log->HistoryPaths(), (std::vector<std::string>{"appendonlydir/appendonly.aof.1.base.rdb",
-                                                                   "appendonlydir/appendonly.aof.1.incr.aof"}));
+  EXPECT_EQ(counter.log->manifest().history.size(), 2u);
   disk.Crash(CrashKeeps::kEverything);
   ASSERT_TRUE(AofLog::Open(disk, {}).ok());
   EXPECT_EQ(disk.List("appendonlydir")->size(), 3u);
-  EXPECT_EQ(Load(disk).counter, 1u);
+  EXPECT_EQ(Load(disk).counter, 3u);
 }
 
 }  // namespace

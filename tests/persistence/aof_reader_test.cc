@@ -4,7 +4,7 @@
 
 #include <random>
 
-#include "fmt/core.h"
+#include "fmt/format.h"
 #include "persistence/aof/aof_writer.h"
 #include "tests/persistence/samples.h"
 

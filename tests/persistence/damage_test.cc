@@ -6,7 +6,7 @@
 #include <cstdlib>
 #include <functional>
 
-#include "fmt/core.h"
+#include "fmt/format.h"
 #include "persistence/aof/aof_sum.h"
 #include "persistence/aof/recovery.h"
 #include "persistence/rdb/rdb_writer.h"

@@ -7,7 +7,7 @@
 #include <random>
 #include <vector>
 
-#include "fmt/core.h"
+#include "fmt/format.h"
 #include "persistence/crc64.h"
 #include "persistence/rdb/rdb_writer.h"
 #include "tests/persistence/samples.h"

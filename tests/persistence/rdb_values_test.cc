@@ -4,7 +4,7 @@
 #include <memory>
 #include <random>
 
-#include "fmt/core.h"
+#include "fmt/format.h"
 #include "persistence/rdb/rdb_reader.h"
 #include "persistence/rdb/rdb_writer.h"
 #include "tests/persistence/crafted_values.h"

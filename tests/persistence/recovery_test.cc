@@ -4,7 +4,7 @@
 
 #include <cerrno>
 
-#include "fmt/core.h"
+#include "fmt/format.h"
 #include "persistence/rdb/rdb_writer.h"
 #include "tests/persistence/samples.h"
 #include "tests/support/memory_file_system.h"

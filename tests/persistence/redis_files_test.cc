@@ -4,7 +4,7 @@
 #include <map>
 #include <random>
 
-#include "fmt/core.h"
+#include "fmt/format.h"
 #include "persistence/aof/aof_log.h"
 #include "persistence/aof/aof_writer.h"
 #include "persistence/aof/recovery.h"
@@ -235,21 +235,23 @@ TEST_F(RedisFiles, OurLogPassesTheCheckLoadsInRedisAndComesBack) {
     }
     Result<AofLog> log = AofLog::Open(files_, options_.aof);
     ASSERT_TRUE(log.ok()) << log.status().text();
-    ASSERT_TRUE(log->StartAppending(base, format).ok());
+    Result<AofIncrement> first = log->StartAppending(base, format);
+    ASSERT_TRUE(first.ok());
     std::string bytes;
     for (std::vector<std::string_view> argv : std::vector<std::vector<std::string_view>>{
              {"SELECT", "3"}, {"MULTI"}, {"SET", "new", "1"}, {"SET", "new2", "2"}, {"EXEC"}, {"DEL", "new2"}}) {
       protocol::AppendCommand(argv, &bytes);
     }
-    ASSERT_TRUE(log->Append(bytes).ok());
-    auto file = log->StartRewrite();  // a second increment
-    ASSERT_TRUE(file.ok()) << file.status().text();
+    ASSERT_TRUE(first->Append(bytes).ok());
+    auto files = log->StartRewrite(AofLog::Appending::kYes);  // a second increment
+    ASSERT_TRUE(files.ok()) << files.status().text();
+    ASSERT_TRUE(first->HandOverTo(*files->increment).ok());
     bytes.clear();
     protocol::AppendCommand({"SELECT", "3"}, &bytes);
     protocol::AppendCommand({"SET", "new3", "3"}, &bytes);
-    ASSERT_TRUE(log->Append(bytes).ok());
+    ASSERT_TRUE(files->increment->Append(bytes).ok());
     log->AbortRewrite();
-    ASSERT_TRUE(log->StopAppending().ok());
+    ASSERT_TRUE(files->increment->Close().ok());
     data[3]["new"] = {"1"};
     data[3]["new3"] = {"3"};
 

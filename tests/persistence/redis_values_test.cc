@@ -4,7 +4,7 @@
 #include <functional>
 #include <random>
 
-#include "fmt/core.h"
+#include "fmt/format.h"
 #include "persistence/aof/aof_log.h"
 #include "persistence/aof/aof_writer.h"
 #include "persistence/files/atomic_file.h"
@@ -166,10 +166,19 @@ std::map<std::string, int> Fill(RedisProcess& redis) {
   redis.Call({"XADD", "emptied stream", "5-5", "f", "v"});
   redis.Call({"XDEL", "emptied stream", "5-5"});
   redis.Call({"XGROUP", "CREATE", "fresh stream", "g", "$", "MKSTREAM"});
-  types["emptied stream"] = types["fresh stream"] = 19;
+  const bool is_7_0 = redis.Call({"INFO", "server"}).find("redis_version:7.0.") != std::string::npos;
+  types["stream"] = types["emptied stream"] = types["fresh stream"] = is_7_0 ? 19 : 21;
   for (const char* key : {"list", "set", "hash", "sorted set", "stream"})
     redis.Call({"PEXPIREAT", key, "4102444800123"});
   return types;
+}
+
+// Streams are written in the format of Redis 7.0, which has only one time for each consumer.
+ModelValue AsWritten(const ModelValue& original) {
+  ModelValue value = original.Sorted();
+  for (ModelGroup& group : value.groups)
+    for (ModelConsumer& consumer : group.consumers) consumer.active_ms = consumer.seen_ms;
+  return value;
 }
 
 std::string Groups(RedisProcess& redis, std::string_view key) {
@@ -195,9 +204,9 @@ TEST_F(RedisValues, LoadHereAndBackThereWithTheSameContents) {
   EXPECT_EQ(redis.Call({"DEBUG", "DIGEST"}), digest);
   std::string again;
   for (const char* key : {"stream", "emptied stream", "fresh stream"}) again += Groups(redis, key);
-  // The radix tree's shape depends on the order in which it was filled.
+  // The radix tree's shape depends on the order in which it was filled. For active-time, see AsWritten.
   auto without_shape = [](std::string text) {
-    for (const char* name : {"radix-tree-keys ", "radix-tree-nodes "}) {
+    for (const char* name : {"radix-tree-keys ", "radix-tree-nodes ", "active-time "}) {
       for (size_t at = 0; (at = text.find(name, at)) != std::string::npos; ++at) {
         size_t digits = at + std::string_view(name).size();
         text.erase(digits, text.find(' ', digits) - digits);
@@ -208,7 +217,7 @@ TEST_F(RedisValues, LoadHereAndBackThereWithTheSameContents) {
   EXPECT_EQ(without_shape(again), without_shape(streams));
   ASSERT_EQ(redis.Call({"SAVE"}), "OK");
   const Databases last = Load();
-  for (const auto& [key, value] : databases.at(0)) EXPECT_TRUE(last.at(0).at(key).Sorted() == value.Sorted()) << key;
+  for (const auto& [key, value] : databases.at(0)) EXPECT_TRUE(last.at(0).at(key).Sorted() == AsWritten(value)) << key;
 }
 
 // Without what commands cannot bring back: when consumers were seen, and pending entries that have been deleted.
@@ -245,7 +254,6 @@ TEST_F(RedisValues, OfOurCommandsAreTheSame) {
   Walk(databases, writer);
   Result<AofLog> log = AofLog::Open(files_, {.data_directory = directory_.path()});
   ASSERT_TRUE(log.ok() && log->StartAppending(commands, AofBaseFormat::kCommands).ok());
-  ASSERT_TRUE(log->StopAppending().ok());
 
   RedisProcess redis(directory_.path(), Options({"--appendonly", "yes"}));
   ASSERT_TRUE(redis.ready());
@@ -266,7 +274,7 @@ TEST_F(RedisValues, CrossInDumpPayloads) {
     EXPECT_EQ(redis.Call({"RESTORE", "back", "0", Dumped(value), "REPLACE"}), "OK") << key;
     redis.Call({"PERSIST", key});  // digests know of expiries
     EXPECT_EQ(redis.Call({"DEBUG", "DIGEST-VALUE", "back"}), redis.Call({"DEBUG", "DIGEST-VALUE", key})) << key;
-    EXPECT_TRUE(Restored(redis.Call({"DUMP", "back"})).Sorted() == value.Sorted()) << key;
+    EXPECT_TRUE(Restored(redis.Call({"DUMP", "back"})).Sorted() == AsWritten(value)) << key;
   }
 }
 

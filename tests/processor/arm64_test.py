@@ -65,7 +65,9 @@ def test_unit_tests(options):
         return subprocess.run(command).returncode == 0
 
     assert passes("store", [], NEEDS_ALL_ADDRESSES)
-    equal([name for name in UNIT_TESTS if not passes(name, FEW_ADDRESSES, f"-{NEEDS_ALL_ADDRESSES}:{NEEDS_SECCOMP}")], [], "failed programs")
+    equal(
+        [name for name in UNIT_TESTS if not passes(name, FEW_ADDRESSES, f"-{NEEDS_ALL_ADDRESSES}:{NEEDS_SECCOMP}")], [], "failed programs"
+    )
 
 
 def test_tutorial_on_arm64(options):

@@ -76,7 +76,7 @@ TEST(Processor, SystemCallsPassArgumentsResultsAndErrors) {
 TEST(Processor, FindsTheInstructionThatCrashed) {
   constexpr uintptr_t kUnmapped = 0x1230;
   const auto crash = [] {
-    struct sigaction action {};
+    struct sigaction action{};
     action.sa_flags = SA_SIGINFO;
     action.sa_sigaction = [](int, siginfo_t*, void* context) {
       _exit(InstructionOf(*static_cast<const ucontext_t*>(context)) == kUnmapped ? 0 : 1);

@@ -26,7 +26,7 @@ double ValueOf(T element) {
 
 // Returns a checksum of the results.
 template <typename T, typename Draw>
-uint64_t CheckKernels(VectorKernels::Pair VectorKernels::*pair, size_t block, Draw draw) {
+uint64_t CheckKernels(VectorKernels::Pair VectorKernels::* pair, size_t block, Draw draw) {
   std::mt19937 random(1);
   uint64_t checksum = 0;
   for (size_t count = block; count <= 9 * block; count += block) {

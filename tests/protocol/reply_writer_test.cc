@@ -202,19 +202,19 @@ TEST(OutputBuffer, GivesMemoryBackWhenDrained) {
 TEST(OutputBuffer, CountsItsOwnMemoryInATotal) {
   const ByteShare::Total total = std::make_shared<size_t>(0);
   const std::string bytes(100'000, 'x');
-  const size_t beyond_first_chunk = bytes.size() - (16 << 10);
   {
     OutputBuffer buffer;
     buffer.CountIn(total);
     buffer.AppendKept(bytes, {.release = [](void*, const void*) {}});
     buffer.Append("+OK\r\n");
-    EXPECT_EQ(*total, 0u);
+    EXPECT_GT(*total, 0u);
+    EXPECT_LT(*total, 1024u);
     buffer.Append(bytes);
-    EXPECT_GT(*total, beyond_first_chunk);
+    EXPECT_GE(*total, bytes.size());
     const OutputBuffer moved = std::exchange(buffer, {});
     EXPECT_EQ(*total, 0u);
     buffer.Append(bytes);
-    EXPECT_GT(*total, beyond_first_chunk);
+    EXPECT_GE(*total, bytes.size());
   }
   EXPECT_EQ(*total, 0u);
 }

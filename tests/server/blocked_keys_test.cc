@@ -326,7 +326,7 @@ TEST(BlockedKeys, ARoleChangeEndsTheWaitingAndTheConnection) {
   Server server;
   Client a(server);
   EXPECT_EQ(a("BTAKE k 0"), "waits");
-  server.blocking.WakeForRoleChange();
+  server.blocking.WakeForRoleChange(/*in_cluster=*/false);
   EXPECT_EQ(a.state(), "-UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)");
   EXPECT_TRUE(a.closing);
 }

@@ -6,6 +6,7 @@
 #include <csignal>
 #include <stdexcept>
 
+#include "server/base/thread.h"
 #include "server/records/last_command.h"
 #include "server/rows/command_table.h"
 
@@ -34,6 +35,15 @@ TEST(CrashReport, TellsOfAStackThatHasRunOut) {
   };
   EXPECT_EXIT(fail(), testing::KilledBySignal(SIGSEGV),
               "crashed by signal: 11.*Accessing address: 0x.*Recurse.*REDIS BUG REPORT END");
+}
+
+TEST(CrashReport, ReportsAStackOverflowOfAnotherThread) {
+  const auto fail = [] {
+    Report();
+    volatile int left = 1 << 30;
+    SpawnThread([&left] { Recurse(&left); }).join();
+  };
+  EXPECT_EXIT(fail(), testing::KilledBySignal(SIGSEGV), "crashed by signal: 11");
 }
 
 TEST(CrashReport, NamesTheExceptionThatNobodyCaught) {

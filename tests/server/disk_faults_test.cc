@@ -5,7 +5,7 @@
 #include <cerrno>
 #include <deque>
 
-#include "fmt/core.h"
+#include "fmt/format.h"
 #include "server/records/log.h"
 #include "tests/support/command_fixture.h"
 #include "tests/support/faulty_file_system.h"
@@ -140,7 +140,8 @@ TEST(DiskFaults, AnyOperationMayFailAndTheServerRecoversByItself) {
         server.Settle();
         EXPECT_TRUE(server.AllWell()) << server.Refusal();
         EXPECT_EQ(server.Count(), "");
-        server.Settle();
+        // The sync that covers it may begin only after that of the rewrite.
+        for (int i = 0; i < 10'000 && server.promised() != server.counted(); ++i) server.Wait(0);
         EXPECT_EQ(server.promised(), server.counted()) << "everything counted is promised in the end";
         EXPECT_EQ(server.Do("PING"), "+PONG");
         ExpectRecovery(disk, CrashKeeps::kOnlySynced, failing, server.promised(), server.counted());

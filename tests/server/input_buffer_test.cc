@@ -6,8 +6,8 @@
 #include <random>
 #include <string>
 
-#include "server/requests/request_reader.h"
 #include "server/processor/streaming_copy.h"
+#include "server/requests/request_reader.h"
 
 namespace tessera {
 namespace {

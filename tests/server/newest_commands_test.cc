@@ -1,5 +1,5 @@
 // The commands and options of Redis 8.10, Redis 8.12 and Valkey 9.2. The expected replies come from their documents.
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <gtest/gtest.h>
 
 #include <deque>

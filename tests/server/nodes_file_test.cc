@@ -29,7 +29,8 @@ std::string WithoutAddresses(const std::string& text) {
 }
 
 // As the server loads it; empty when it refuses.
-std::string Loaded(const std::string& text) {
+std::string Loaded(const std::string& file) {
+  const std::string text = NormaliseNodesText(file);
   if (!CheckNodesChecksum(text).empty()) return {};
   std::string error;
   const auto core = cluster::Core::Load({}, 1, 1700000000000, text, &error);

@@ -1,6 +1,6 @@
 #include "server/cluster/files/nodes_journal.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <gtest/gtest.h>
 
 #include <random>

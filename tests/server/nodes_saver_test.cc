@@ -3,7 +3,10 @@
 
 #include <gtest/gtest.h>
 
-#include "fmt/core.h"
+#include <atomic>
+#include <future>
+
+#include "fmt/format.h"
 #include "server/records/log.h"
 #include "tests/support/faulty_file_system.h"
 #include "tests/support/memory_file_system.h"
@@ -18,104 +21,116 @@ std::string State(int epoch) {
          fmt::format("vars currentEpoch {} lastVoteEpoch 0\n", epoch);
 }
 
+// A process with its saver.
+struct Process {
+  explicit Process(persistence::FileSystem& files)
+      : saver(loop, files, path, [this] { return State(epoch); }, [this] { ++durable_saves; }) {}
+
+  void SaveAndWait(NodesSaver::Kind kind) {
+    const uint64_t request = saver.Save(kind);
+    RunUntil([&] { return saver.completed() >= request; });
+  }
+  void RunUntil(const std::function<bool()>& done) {
+    loop.RunUntil([&] {
+      saver.Cron();
+      return done();
+    });
+  }
+
+  const std::string path = "nodes.conf";
+  EventLoop loop;
+  int epoch = 1, durable_saves = 0;
+  NodesSaver saver;
+};
+
+bool HasEpoch(const persistence::Result<std::string>& text, int epoch) {
+  return text.ok() && text->find(fmt::format("currentEpoch {} ", epoch)) != std::string::npos;
+}
+
+// Lets a background save run until it has replaced nodes.conf or has failed.
+void SaveInBackground(Process& process, persistence::FileSystem& files) {
+  process.saver.Save(NodesSaver::Kind::kSoon);
+  process.loop.RunUntil([&] {
+    const bool has_ended =
+        !process.saver.failure().ok() || HasEpoch(persistence::ReadFile(files, process.path), process.epoch);
+    process.loop.Post([] {});
+    return has_ended;
+  });
+}
+
 TEST(NodesSaver, WhatACommandChangedOutlivesTheProcessAfterASaveThatFailed) {
   log::SetLevel(log::Level::kNothing);
-  uint64_t steps = 0;
-  for (uint64_t step = 0; step <= steps; ++step) {
+  constexpr uint64_t kOperationsPerSave = 5;
+  for (uint64_t step = 0; step < kOperationsPerSave; ++step) {
     persistence::MemoryFileSystem memory;
     persistence::FaultyFileSystem files(memory);
-    const std::string path = "nodes.conf";
-    EventLoop loop;
-    DiskThread disk(loop);
-    int epoch = 1;
-    NodesSaver saver(loop, disk, files, path, [&epoch] { return State(epoch); });
-    ASSERT_TRUE(saver.Save().ok());
-
-    const uint64_t before = files.operations();
-    files.faults.fail_operation = before + step;
-    epoch = 2;
-    bool ended = false;
-    saver.SaveSoon();
-    auto later = loop.After(30, [&] { disk.Run([] {}, [&ended] { ended = true; }); });  // behind the save
-    loop.RunUntil([&ended] { return ended; });
-    steps = files.operations() - before;
-    files.faults.fail_operation = persistence::Faults::kNever;
+    Process process(files);
+    ASSERT_TRUE(process.saver.SaveNow().ok());
+    files.faults.fail_operation = files.operations() + step;
+    process.epoch = 2;
+    process.saver.Save(NodesSaver::Kind::kSoon);
+    process.loop.RunUntil([&] { return !process.saver.failure().ok(); });
 
     // A command changes something, is answered, and the process is killed.
-    epoch = 3;
-    saver.SaveSoon();
-    saver.SaveAhead();
-    NodesSaver next(loop, disk, memory, path, [] { return std::string(); });
-    const auto text = next.Read();
-    ASSERT_TRUE(text.ok());
-    if (step < steps) {
-      EXPECT_NE(text->find("currentEpoch 3 "), std::string::npos)
-          << "after the failure of step " << step << ": " << *text;
-    }
+    process.epoch = 3;
+    process.SaveAndWait(NodesSaver::Kind::kBeforeReply);
+    EXPECT_TRUE(HasEpoch(Process(memory).saver.Read(), 3)) << "after the failure of step " << step;
   }
-  EXPECT_GT(steps, 3u);
 }
 
 TEST(NodesSaver, AnOldRecordDoesNotApplyWhenTheStateReturnsToItsBase) {
   persistence::MemoryFileSystem files;
-  const std::string path = "nodes.conf";
-  EventLoop loop;
-  DiskThread disk(loop);
-  int epoch = 1;
-  NodesSaver saver(loop, disk, files, path, [&epoch] { return State(epoch); });
-  ASSERT_TRUE(saver.Save().ok());
-  for (const int next : {2, 1}) {
-    epoch = next;
-    saver.SaveSoon();
-    saver.SaveAhead();
-    loop.RunUntil([&] {
-      disk.Drain();
-      return persistence::ReadFile(files, path)->find(fmt::format("currentEpoch {} ", epoch)) != std::string::npos;
-    });
-    bool ended = false;
-    disk.Run([] {}, [&ended] { ended = true; });
-    loop.RunUntil([&ended] { return ended; });
+  {
+    Process process(files);
+    ASSERT_TRUE(process.saver.SaveNow().ok());
+    for (const int next : {2, 1}) {
+      process.epoch = next;
+      const uint64_t request = process.saver.Save(NodesSaver::Kind::kBeforeReply);
+      process.loop.RunUntil([&] { return process.saver.completed() >= request; });
+      SaveInBackground(process, files);
+    }
   }
-  const auto text = NodesSaver(loop, disk, files, path, [] { return std::string(); }).Read();
-  ASSERT_TRUE(text.ok());
-  EXPECT_NE(text->find("currentEpoch 1 "), std::string::npos) << *text;
+  EXPECT_TRUE(HasEpoch(Process(files).saver.Read(), 1));
 }
 
 // One operation fails, either in the background save or in the journal.
 TEST(NodesSaver, ASaveByTheJournalSurvivesAPowerLoss) {
   log::SetLevel(log::Level::kNothing);
   for (uint64_t step = 0; step < 12; ++step) {
-    for (const bool background_ends : {false, true}) {
-      persistence::MemoryFileSystem memory;
+    persistence::MemoryFileSystem memory;
+    {
       persistence::FaultyFileSystem files(memory);
-      const std::string path = "nodes.conf";
-      EventLoop loop;
-      DiskThread disk(loop);
-      int epoch = 1;
-      NodesSaver saver(loop, disk, files, path, [&epoch] { return State(epoch); });
-      ASSERT_TRUE(saver.Save().ok());
+      Process process(files);
+      ASSERT_TRUE(process.saver.SaveNow().ok());
       files.faults.fail_operation = files.operations() + step;
-
-      // The background save runs. The loop may not have seen its end when the next slot moves.
-      epoch = 2;
-      saver.SaveSoon();
-      const uint64_t before = files.operations();
-      loop.RunUntil([&] {
-        disk.Drain();
-        return files.operations() != before;
-      });
-      bool ended = !background_ends;
-      disk.Run([] {}, [&ended] { ended = true; });
-      loop.RunUntil([&ended] { return ended; });
-
-      epoch = 3;
-      ASSERT_TRUE(saver.SaveByJournal().ok());
-      memory.Crash(persistence::CrashKeeps::kOnlySynced);
-      const auto text = NodesSaver(loop, disk, memory, path, [] { return std::string(); }).Read();
-      ASSERT_TRUE(text.ok());
-      EXPECT_NE(text->find("currentEpoch 3 "), std::string::npos) << step << " " << background_ends << ": " << *text;
+      // The loop may not have seen the end of the background save when the next slot moves.
+      process.epoch = 2;
+      SaveInBackground(process, memory);
+      process.epoch = 3;
+      process.SaveAndWait(NodesSaver::Kind::kDurableJournal);
+      EXPECT_EQ(process.durable_saves, 1);
     }
+    memory.Crash(persistence::CrashKeeps::kOnlySynced);
+    EXPECT_TRUE(HasEpoch(Process(memory).saver.Read(), 3)) << step;
   }
+}
+
+TEST(NodesSaver, RequestsDuringASlowSaveAreMergedIntoOne) {
+  persistence::MemoryFileSystem memory;
+  persistence::FaultyFileSystem files(memory);
+  std::promise<void> disk_returns;
+  std::atomic<int> syncs = 0;
+  files.before_sync = [&syncs, returned = disk_returns.get_future().share()] {
+    ++syncs;
+    returned.wait();
+  };
+  Process process(files);
+  for (process.epoch = 1; process.epoch < 10; ++process.epoch) process.saver.Save(NodesSaver::Kind::kDurable);
+  EXPECT_EQ(process.saver.completed(), 0U);
+  disk_returns.set_value();
+  process.SaveAndWait(NodesSaver::Kind::kDurable);
+  EXPECT_EQ(syncs, 2);
+  EXPECT_TRUE(HasEpoch(persistence::ReadFile(memory, process.path), 10));
 }
 
 }  // namespace

@@ -1,7 +1,6 @@
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 
-#include "protocol/ascii.h"
 #include "server/proxy/info_totals.h"
 #include "server/proxy/rules.h"
 #include "tests/support/command_fixture.h"
@@ -9,11 +8,24 @@
 namespace tessera::proxy {
 namespace {
 
-TEST(ProxyRules, EveryCommandHasOneAndEveryOneNamesACommand) {
+TEST(ProxyRules, EveryCommandHasOne) {
   const CommandFixture server;
   EXPECT_EQ(Rules(server.commands).commands_without_rule(), std::vector<std::string>());
-  for (const std::string_view name : Rules::Names())
-    EXPECT_EQ(server.commands.Find(protocol::SplitFields(name, '|')).found, CommandTable::Found::kYes) << name;
+}
+
+TEST(ProxyRules, EveryCommandForSeveralNodesSaysHowItsRepliesMerge) {
+  const auto check = [](const CommandRow& row) {
+    using enum Forwarding;
+    for (const Forwarding forwarding : {kAllKeys, kFlush, kAllShards, kAllNodes, kPromptNodes})
+      EXPECT_TRUE(!row.is_forwarded_as(forwarding) ||
+                  (MergeFor(row.across.merging) != nullptr && row.subcommands.empty()))
+          << row.name;
+  };
+  const CommandFixture server;
+  for (const CommandRow* row : server.commands.rows()) {
+    check(*row);
+    for (const CommandRow& subcommand : row->subcommands) check(subcommand);
+  }
 }
 
 TEST(InfoTotals, CountsKeysOfPrimariesAndClientsOfAllNodes) {

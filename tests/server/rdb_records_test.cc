@@ -37,8 +37,7 @@ class RdbRecordsTest : public ::testing::TestWithParam<bool> {
 
   void Begin() {
     writer.End();
-    records.emplace(
-        config, TypeList(), keyspace, [this](ValueBuilder& values) { return Read(values); }, GetParam());
+    records.emplace(config, TypeList(), keyspace, [this](ValueBuilder& values) { return Read(values); }, GetParam());
   }
 
   const persistence::RdbReader* Read(ValueBuilder& values) {

@@ -6,6 +6,8 @@
 #include <string_view>
 
 #include "persistence/rdb/rdb_writer.h"
+#include "server/net/event_loop.h"
+#include "server/threads/disk_thread.h"
 #include "tests/support/memory_file_system.h"
 
 namespace tessera {
@@ -25,7 +27,12 @@ class ReceivedRdbTest : public ::testing::Test {
  protected:
   // Feeds `bytes` after `head` in pieces, and returns the first error.
   std::string Receive(std::string_view head, std::string_view bytes, size_t piece = 100) {
-    ReceivedRdb image(files, {.path = "temp.rdb", .databases = 16});
+    const std::string error = ReceiveAndDrop(head, bytes, piece);
+    disk.Drain();
+    return error;
+  }
+  std::string ReceiveAndDrop(std::string_view head, std::string_view bytes, size_t piece) {
+    ReceivedRdb image(disk, files, {.path = "temp.rdb", .databases = 16});
     if (!image.Begin(head)) return image.error();
     std::string input;
     taken = 0;
@@ -37,6 +44,7 @@ class ReceivedRdbTest : public ::testing::Test {
       input.erase(0, used);
       taken += used;
     }
+    loop.RunUntil([&] { return image.CheckFile() == ReceivedRdb::FileState::kWritten; });
     complete = image.complete();
     unreadable = image.unreadable();
     EXPECT_EQ(files.Contents("temp.rdb").size(), image.bytes());
@@ -45,6 +53,8 @@ class ReceivedRdbTest : public ::testing::Test {
   }
 
   persistence::MemoryFileSystem files;
+  EventLoop loop;
+  DiskThread disk{loop};
   size_t taken = 0;
   bool complete = false, unreadable = false;
   std::string rest;

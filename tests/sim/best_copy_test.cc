@@ -36,6 +36,64 @@ TEST_F(Scenario, AReplicaThatNeverCaughtUpWaitsForABetterCopy) {
   }
 }
 
+// Stops in the millisecond in which `replica` learns of its new primary.
+bool RunUntilItFollows(World& w, int replica, int primary) {
+  for (Millis waited = 0; waited < 10 * kTimeout; ++waited) {
+    if (w.core(replica).me().primary == w.core(primary).self() && !w.server(replica).saving()) return true;
+    w.Run(1);
+  }
+  return false;
+}
+
+TEST_F(Scenario, TheOldPrimaryIsElectedIfItsSuccessorFreezesRightAfterAManualFailover) {
+  for (const Millis delay_ms : {0, 30, 100}) {
+    World& w = Cluster();
+    ASSERT_EQ(w.Failover(3, FailoverMode::kPlain), "");
+    w.Run(3 * kTimeout);
+    ASSERT_EQ(w.Failover(0, FailoverMode::kPlain), "");
+    ASSERT_TRUE(RunUntilItFollows(w, 3, 0));
+    w.Run(delay_ms);
+    w.Pause(0);
+    ASSERT_TRUE(w.RunUntil(10 * kTimeout, [&] { return OwnsSlots(3); })) << delay_ms;
+    w.Resume(0);
+    ASSERT_TRUE(Agreement());
+    w.history().CheckAtEnd();
+    EXPECT_EQ(Counted("confirmed writes lost"), 0u);
+  }
+}
+
+TEST_F(Scenario, AReplicaWithEqualDataIsElectedIfTheNewPrimaryDiesAtOnce) {
+  World& w = Cluster(3, 6);  // 3 and 6 are the replicas of 0
+  w.mutable_config().write_every_ms = 1000 * kTimeout;
+  w.Run(kTimeout);
+  w.Crash(0, World::Death::kProcess);
+  const int first = w.core(3).self() < w.core(6).self() ? 3 : 6, second = 9 - first;
+  ASSERT_TRUE(RunUntilItFollows(w, second, first));
+  w.Crash(first, World::Death::kProcess);
+  EXPECT_TRUE(w.RunUntil(10 * kTimeout, [&] { return OwnsSlots(second); }));
+}
+
+TEST_F(Scenario, TheOldPrimaryStandsOnlyIfNoOtherReplicaIsMissing) {
+  for (const bool is_missing : {false, true}) {
+    World& w = Cluster(3, 6);  // 3 and 6 are the replicas of 0
+    ASSERT_EQ(w.Failover(3, FailoverMode::kPlain), "");
+    ASSERT_TRUE(RunUntilItFollows(w, 0, 3));
+    w.Pause(3);
+    if (is_missing) w.Pause(6);
+    EXPECT_NE(w.RunUntil(6 * kTimeout, [&] { return OwnsSlots(0) || OwnsSlots(6); }), is_missing);
+  }
+}
+
+TEST_F(Scenario, AnOldPrimaryThatFailsToCatchUpForLongIsNotElected) {
+  World& w = Cluster();
+  ASSERT_EQ(w.Failover(3, FailoverMode::kPlain), "");
+  ASSERT_TRUE(RunUntilItFollows(w, 0, 3));
+  w.DelaySynchronisation(0, 100 * kTimeout);
+  w.Run(3 * kTimeout);
+  w.Crash(3, World::Death::kProcess);
+  EXPECT_FALSE(w.RunUntil(10 * kTimeout, [&] { return OwnsSlots(0); }));
+}
+
 TEST_F(Scenario, AReplicaRemembersAcrossPowerLossesThatItsDataIsAnotherShards) {
   World& w = Cluster(3, 3, 0, false, 0);
   ASSERT_EQ(w.Replicate(3, 1), "");
@@ -170,9 +228,11 @@ TEST_F(Scenario, ANodeThatMovesAndIsResetJoinsAgainByOneMeet) {
   w.Crash(3, World::Death::kProcess);
   w.Isolate(3);
   w.Restart(3, World::Moving::kNewAddress);
+  ASSERT_TRUE(w.RunUntil(10 * kTimeout, [&] { return w.Serves(3); }));
   ASSERT_EQ(w.Reset(3, ResetMode::kSoft), "");
   w.Crash(3, World::Death::kProcess);
   w.Restart(3);
+  ASSERT_TRUE(w.RunUntil(10 * kTimeout, [&] { return w.Serves(3); }));
   w.MendNetwork();
   ASSERT_EQ(w.Meet(3, 0), "");
   ASSERT_TRUE(Agreement());

@@ -1,6 +1,6 @@
 #include "tests/sim/blips.h"
 
-#include "fmt/core.h"
+#include "fmt/format.h"
 #include "tests/sim/world.h"
 
 namespace tessera::sim {

@@ -250,8 +250,7 @@ class CatalogWorld {
     const auto done = [this, n, id = node(peer).id](bool ok) {
       ok ? node(n).repair->OnSent(scheduler_.now(), id) : node(n).repair->OnFailure(scheduler_.now(), id);
     };
-    Deliver(
-        n, peer, [this, peer, changes] { return Apply(peer, changes); }, done);
+    Deliver(n, peer, [this, peer, changes] { return Apply(peer, changes); }, done);
   }
 
   Random random_;

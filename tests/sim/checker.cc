@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "cluster/bus/message.h"
-#include "fmt/core.h"
+#include "fmt/format.h"
 #include "tests/sim/history.h"
 #include "tests/sim/world.h"
 

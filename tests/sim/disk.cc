@@ -1,12 +1,16 @@
-// nodes.conf on a disk that is slow, full, fails to sync, or loses its power in the middle. The order of things is the
-// server's (server/cluster/cluster_shell.h): a durable save blocks the process, others are done by a helper thread; a
-// node whose durable save failed sends nothing until a retry succeeds, and serves its clients meanwhile.
+// nodes.conf on a disk that is slow, hangs, is full, fails to sync, or loses its power in the middle. As in the server,
+// one save runs at a time beside the process, a failed one is repeated, and cluster::HeldEffects decides what waits.
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
 #include "tests/sim/world.h"
 
 namespace tessera::sim {
 namespace {
 
 constexpr Millis kRetryMs = 1000;
+constexpr Millis kLookAgainMs = 50;
 
 }  // namespace
 
@@ -15,7 +19,15 @@ void World::SetDisk(int node, bool full, bool sync_fails, Millis slow_ms) {
   d.full = full;
   d.sync_fails = sync_fails;
   d.slow_ms = slow_ms;
+  d.hung_since_ms = 0;
+  if (slow_ms == 0) d.ends_at_ms = 0;
   Trace(node, full ? "disk is full" : sync_fails ? "syncs fail" : slow_ms > 0 ? "disk is slow" : "disk is well");
+}
+
+void World::HangDisk(int node) {
+  if (servers_[node].disk.hung_since_ms == 0) servers_[node].disk.hung_since_ms = now();
+  Trace(node, "disk hangs");
+  Count("disks that hung");
 }
 
 // One replacement of nodes.conf as a whole; false = failed, and said so.
@@ -66,93 +78,74 @@ bool World::LosePowerDuringSave(int node, const std::string& text) {
   return true;
 }
 
-bool World::SaveDurably(int node) {
+void World::WantSave(int node, Disk::Save save) {
+  Disk& d = servers_[node].disk;
+  d.wanted = std::max(d.wanted, save);
+  StartSave(node);
+}
+
+void World::StartSave(int node) {
   Server& s = servers_[node];
   Disk& d = s.disk;
-  if (d.saving) {  // an older state must not land on top of this one
-    ++d.save_number;
-    d.saving = false;
+  if (d.wanted == Disk::Save::kNone || (d.failing && now() - d.last_try_ms < kRetryMs)) return;
+  const bool is_healthy = d.slow_ms == 0 && d.hung_since_ms == 0;
+  const bool is_durable = d.wanted == Disk::Save::kDurable;
+  if (d.running == Disk::Save::kBackground && is_durable && is_healthy) {
+    // The server's background save ends within moments. Here its time includes the server's pause before it.
+    d.running = Disk::Save::kNone;
     WriteOut(node, d.in_flight);
   }
-  d.save_wanted = false;
-  std::string text = s.core->StateText();
-  d.in_flight = text;
-  Mix(text.size());
-  if (LosePowerDuringSave(node, text)) return false;
-  if (d.slow_ms > 0) {
-    Millis takes = random_.Between(1, d.slow_ms);
-    Count("slow saves");
-    s.busy_until_ms = now() + takes + 1;
-    EndSlowSaveLater(node, std::move(text));
-    return true;
-  }
-  const bool ok = WriteOut(node, text);
-  d.in_flight.clear();
-  SaveEnded(node, ok);
-  if (!ok && !d.silenced) Count("nodes silenced by their disk");
-  d.silenced = !ok;
-  return ok;
-}
-
-void World::EndSlowSaveLater(int node, std::string text) {
-  // Just before: what else happens in that instant must find it busy still.
-  scheduler_.At(servers_[node].busy_until_ms - 1, [this, node, life = servers_[node].life, text = std::move(text)] {
-    if (servers_[node].life == life) EndSlowSave(node, text);
-  });
-}
-
-// The process goes on; events that came meanwhile are waiting.
-void World::EndSlowSave(int node, const std::string& text) {
-  Server& s = servers_[node];
-  const uint32_t life = s.life;
-  if (s.paused) {
-    s.busy_until_ms = now() + 50;
-    return EndSlowSaveLater(node, text);
-  }
-  s.busy_until_ms = 0;
-  s.undisturbed_since_ms = now();
-  checker_.RestartWaiting();
-  const bool ok = WriteOut(node, text);
-  s.disk.in_flight.clear();
-  SaveEnded(node, ok);
-  if (!ok && !s.disk.silenced) Count("nodes silenced by their disk");
-  s.disk.silenced = !ok;
-  if (!ok) s.queued.push_front(cluster::SaveState{true});
-  CarryOutQueued(node);
-  if (s.life == life && !s.paused) network_.Pump(node);
-}
-
-void World::SaveInBackground(int node) {
-  Server& s = servers_[node];
-  Disk& d = s.disk;
-  d.save_wanted = true;
-  if (d.saving) return;
-  d.saving = true;
-  d.save_wanted = false;
+  if (d.running != Disk::Save::kNone) return;
+  d.running = std::exchange(d.wanted, Disk::Save::kNone);
   d.in_flight = s.core->StateText();
   Mix(d.in_flight.size());
-  Millis takes = d.slow_ms > 0 ? random_.Between(1, d.slow_ms) : random_.Below(random_.Chance(0.2) ? 2000 : 10);
-  scheduler_.After(takes, [this, node, life = s.life, number = ++d.save_number] {
+  if (is_durable && LosePowerDuringSave(node, d.in_flight)) return;
+  if (is_durable && is_healthy && (client_awaits_save_ || random_.Chance(0.5))) return EndSave(node);
+  if (is_durable && !is_healthy) Count("slow saves");
+  const Millis healthy_ms = is_durable ? 3 : random_.Chance(0.2) ? 2000 : 10;
+  d.ends_at_ms = now() + random_.Between(1, d.slow_ms > 0 ? d.slow_ms : healthy_ms);
+  AwaitSave(node);
+}
+
+// The disk may recover or hang at any time.
+void World::AwaitSave(int node) {
+  const Server& s = servers_[node];
+  const bool is_stuck = s.paused || s.disk.hung_since_ms != 0;
+  const Millis wait_ms = is_stuck ? kLookAgainMs : std::clamp<Millis>(s.disk.ends_at_ms - now(), 1, kLookAgainMs);
+  scheduler_.After(wait_ms, [this, node, life = s.life, number = ++servers_[node].disk.looks] {
     const Server& server = servers_[node];
-    if (server.life == life && server.disk.save_number == number) EndBackgroundSave(node);
+    if (server.life != life || server.disk.looks != number || server.disk.running == Disk::Save::kNone) return;
+    if (server.paused || server.disk.hung_since_ms != 0 || now() < server.disk.ends_at_ms) return AwaitSave(node);
+    EndSave(node);
   });
 }
 
-void World::EndBackgroundSave(int node) {
-  Disk& d = servers_[node].disk;
-  d.saving = false;
-  std::string text = std::move(d.in_flight);
-  d.in_flight.clear();
-  const bool ok = WriteOut(node, text);
-  if (d.silenced) return;
+void World::EndSave(int node) {
+  Server& s = servers_[node];
+  Disk& d = s.disk;
+  const uint32_t life = s.life;
+  const Disk::Save save = std::exchange(d.running, Disk::Save::kNone);
+  const bool ok = WriteOut(node, std::exchange(d.in_flight, {}));
   SaveEnded(node, ok);
-  if (d.save_wanted && ok) SaveInBackground(node);
+  if (!ok) {
+    if (save == Disk::Save::kDurable) Count("durable saves that failed");
+    d.wanted = std::max(d.wanted, save);
+    return;
+  }
+  if (save == Disk::Save::kDurable && dies_after_save_ == node) {
+    Count("takers killed before they told of a slot");
+    return Crash(node, Death::kProcess);
+  }
+  if (save == Disk::Save::kDurable) CarryOutReleased(node, s.held_effects->OnSaved(LocalTime(node)));
+  if (s.life == life) StartSave(node);
 }
 
-void World::RetrySave(int node) {
-  const Disk& d = servers_[node].disk;
-  if ((!d.failing && !d.silenced) || now() - d.last_try_ms < kRetryMs) return;
-  d.silenced ? CarryOutQueued(node) : SaveInBackground(node);
+void World::TickDisk(int node) {
+  Server& s = servers_[node];
+  const uint32_t life = s.life;
+  if (s.held_effects->IsSlow(LocalTime(node))) Count("ticks of a node that sends stand-ins");
+  CarryOutReleased(node, s.held_effects->OnTick(LocalTime(node)));
+  if (s.life == life) WantSave(node, s.disk.failing ? Disk::Save::kBackground : Disk::Save::kNone);
 }
 
 // What is left of nodes.conf when the process or the power goes.
@@ -168,60 +161,38 @@ void World::DiskDies(int node, Death death) {
   else
     d.durable = d.written;  // the page cache outlives the process
   d.in_flight.clear();
-  d.saving = d.save_wanted = d.failing = d.silenced = false;
+  d.running = d.wanted = Disk::Save::kNone;
+  d.failing = false;
 }
 
 // ---- effects ----
 
 void World::CarryOut(int node, Effects effects) {
-  Server& s = servers_[node];
-  const uint32_t life = s.life;
-  for (cluster::Effect& effect : effects) {
-    Mix(effect.index());
-    if (s.disk.silenced && CarryOutSilenced(node, effect)) continue;
-    s.queued.push_back(std::move(effect));
-  }
-  if (s.life == life) CarryOutQueued(node);
+  for (const cluster::Effect& effect : effects) Mix(effect.index());
+  CarryOutReleased(node, servers_[node].held_effects->Add(LocalTime(node), std::move(effects)));
 }
 
-void World::CarryOutQueued(int node) {
+bool World::CarryOutCommand(int node, Effects effects) {
+  const bool saves = std::ranges::any_of(effects, cluster::IsEffect<cluster::SaveState>);
+  // An operator's next step comes after the reply. On a healthy disk, the wait for it takes no virtual time.
+  const bool outer = std::exchange(client_awaits_save_, saves);
+  CarryOut(node, std::move(effects));
+  const Disk& d = servers_[node].disk;
+  if (saves && d.running == Disk::Save::kDurable && d.slow_ms == 0 && d.hung_since_ms == 0) EndSave(node);
+  client_awaits_save_ = outer;
+  return !saves || !servers_[node].saving();
+}
+
+// An effect may cause an event, and so another call. The queue keeps the order.
+void World::CarryOutReleased(int node, Effects effects) {
   Server& s = servers_[node];
   const uint32_t life = s.life;
-  if (s.disk.silenced && now() - s.disk.last_try_ms < kRetryMs) return;
-  while (s.life == life && s.core && !s.queued.empty() && !Busy(node)) {
+  std::ranges::move(effects, std::back_inserter(s.queued));
+  while (s.life == life && !s.queued.empty()) {
     cluster::Effect effect = std::move(s.queued.front());
     s.queued.pop_front();
-    const auto* save = std::get_if<cluster::SaveState>(&effect);
-    if (save == nullptr || !save->must_sync) {
-      CarryOutOne(node, effect);
-    } else if (!SaveDurably(node)) {
-      if (s.life == life) s.queued.push_front(std::move(effect));
-      return;
-    } else if (dies_after_save_ == node) {
-      Count("takers killed before they told of a slot");
-      return Crash(node, Death::kProcess);
-    }
-  }
-}
-
-bool World::CarryOutSilenced(int node, cluster::Effect& effect) {
-  if (std::holds_alternative<cluster::Send>(effect)) {
-    Count("messages withheld by a silenced node");
-    return true;
-  }
-  if (std::holds_alternative<cluster::SaveState>(effect)) return true;
-  if (std::holds_alternative<cluster::StopFollowing>(effect) &&
-      std::erase_if(servers_[node].queued, [](const cluster::Effect& older) {
-        return std::holds_alternative<cluster::FollowPrimary>(older);
-      }) > 0)
-    Count("orders to follow overtaken by a promotion");
-  if (std::holds_alternative<cluster::OpenLink>(effect) || std::holds_alternative<cluster::CloseLink>(effect) ||
-      std::holds_alternative<cluster::StopFollowing>(effect) || std::holds_alternative<cluster::EmptyDataset>(effect) ||
-      std::holds_alternative<cluster::Note>(effect)) {
     CarryOutOne(node, effect);
-    return true;
   }
-  return false;
 }
 
 }  // namespace tessera::sim

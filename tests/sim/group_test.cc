@@ -79,28 +79,24 @@ TEST(Group, AForcedFailoverWaitsForTheOldLease) {
   EXPECT_EQ(world->violation(), "");
 }
 
-// Replaces member 1 by a new node, whose disk fails when it begins to follow. Returns null if it was no voter by then,
-// because it could not save that later.
-std::unique_ptr<World> GroupWithANewMemberOnAFullDisk(uint64_t seed) {
-  auto world = StartGroup(seed, 3, 1, 1000);
+// Replaces member 1 by a new node, whose disk fails after it has become a voter and before it has synchronised.
+std::unique_ptr<World> GroupWithANewMemberOnAFullDisk() {
+  auto world = StartGroup(1, 3, 1, 1000);
   world->Crash(1, World::Death::kProcess);
   world->history().LosesData(1);
   world->LoseVolume(1);
   world->Restart(1);
-  world->after_step = [&self = *world](int n) {
-    if (n == 1 && self.server(1).following) self.SetDisk(1, true, false, 0);
-  };
-  world->Run(1000);
-  return world->server(1).disk.silenced ? nullptr : std::move(world);
+  world->after_step = [&self = *world](int) { self.DelaySynchronisation(1, 500); };
+  world->Run(2000);
+  world->after_step = nullptr;
+  world->SetDisk(1, true, false, 0);
+  return world;
 }
 
 // The nodes.conf of the new member never records that it has synchronised.
 TEST(Group, AnEmptyPrimaryGivesWayToAMemberThatCrashedJustAfterJoining) {
-  std::unique_ptr<World> world;
-  for (uint64_t seed = 1; seed <= 50 && world == nullptr; ++seed) world = GroupWithANewMemberOnAFullDisk(seed);
-  ASSERT_NE(world, nullptr);
+  const std::unique_ptr<World> world = GroupWithANewMemberOnAFullDisk();
   ASSERT_TRUE(world->RunUntil(10000, [&] { return world->server(1).link_up && world->Converged(); }));
-  world->after_step = nullptr;
   const ReplicationOffset held = world->server(1).offset();
   ASSERT_NE(world->server(1).disk.durable.find(" copy foreign"), std::string::npos);
   for (const int n : {0, 1}) world->Crash(n, World::Death::kProcess);
@@ -130,12 +126,14 @@ TEST(Group, AnEmptyPrimaryWaitsForAMemberThatNeverFollowedIt) {
 
 // Every answer takes longer than an ordinary probe waits and than a name is resolved again, as with TLS on a starved
 // machine, but less than the node timeout.
-TEST(Group, FormsOverVerySlowLinks) {
+void FormOverVerySlowLinks(uint64_t seed) {
+  SCOPED_TRACE(seed);
   WorldConfig config;
   config.primaries = 1;
   config.replicas = 2;
   config.options.group.name = "g";
   config.write_every_ms = 0;
+  config.seed = seed;
   World world(config);
   for (int from = 0; from < 3; ++from)
     for (int to = 0; to < 3; ++to) world.DelayNetwork(from, to, 0, 1600);
@@ -143,6 +141,10 @@ TEST(Group, FormsOverVerySlowLinks) {
   const auto knows_all = [&](int n) { return !world.core(0).MemberName(world.core(n).self()).empty(); };
   EXPECT_TRUE(world.RunUntil(15000, [&] { return knows_all(0) && knows_all(1) && knows_all(2); }));
   EXPECT_TRUE(world.RunUntil(120000, [&] { return WritableMember(world) == 0; })) << world.violation();
+}
+
+TEST(Group, FormsOverVerySlowLinks) {
+  for (uint64_t seed = 1; seed <= 10; ++seed) FormOverVerySlowLinks(seed);
 }
 
 TEST(Group, AnEmptyPrimaryDoesNotWaitForAWitness) {

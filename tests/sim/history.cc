@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "fmt/core.h"
+#include "fmt/format.h"
 #include "tests/sim/world.h"
 
 namespace tessera::sim {
@@ -168,7 +168,7 @@ void History::AfterStep(int node) {
   stored = is;
   if (was.id != is.id) return;  // a hard reset made a new node of it
   // A TAKEOVER begins for the others when the node's disk lets it send again.
-  if (world_.server(node).disk.silenced)
+  if (world_.server(node).saves_own_state())
     for (auto& [tracked, reign] : reigns_)
       if (reign.node == node) reign.since_ms = world_.now();
   const bool resumes = was.restarts && !is.restarts && is.slots != 0;

@@ -4,7 +4,7 @@
 #include <set>
 #include <utility>
 
-#include "fmt/core.h"
+#include "fmt/format.h"
 #include "tests/sim/world.h"
 
 namespace tessera::sim {
@@ -185,8 +185,8 @@ class Life {
   int OwnerOtherThan(int node) {
     for (int tries = 0; tries < 10; ++tries) {
       int n = AnyNode();
-      // A silenced node may own its slots only in memory, and the others do not list it as their owner.
-      if (n != node && world_.Running(n) && world_.core(n).me().slot_count > 0 && !world_.server(n).disk.silenced)
+      // A node may own its slots only in memory, and the others do not list it as their owner.
+      if (n != node && world_.Running(n) && world_.core(n).me().slot_count > 0 && !world_.server(n).saves_own_state())
         return n;
     }
     return -1;
@@ -231,6 +231,7 @@ class Life {
           for (int i = 0; i < world_.size(); ++i) world_.Crash(i, World::Death::kPower);
         break;
       case kPauses:
+        if (random_.Chance(0.2)) return world_.Stutter(n, random_.Between(50, timeout()), AWhile());
         world_.Pause(n, random_.Chance(0.4) ? World::Clocks::kStandStill : World::Clocks::kGoOn);
         world_.scheduler().After(AWhile(), [this, n] { world_.Resume(n); });
         break;
@@ -279,6 +280,7 @@ class Life {
       }
       case kSlowDisks:
         world_.SetDisk(n, false, false, random_.Between(10, random_.Chance(0.5) ? timeout() / 4 : 3 * timeout()));
+        if (random_.Chance(0.3)) world_.HangDisk(n);
         WellLater(n);
         break;
       case kFullDisks:
@@ -431,7 +433,7 @@ class Life {
       newcomers_.erase(n);
       if (calm_) CheckJoined(n);
       if (world_.core(n).ok()) world_.Count("newcomers that served at once");
-      if (!world_.ReshardRunning() && world_.Running(owner)) Reshard(owner, n);
+      if (!world_.ReshardRunning() && world_.Running(owner) && !(calm_ && AnyManualFailover())) Reshard(owner, n);
     });
   }
 

@@ -10,11 +10,12 @@
 #include <string>
 #include <string_view>
 
-#include "fmt/core.h"
+#include "fmt/format.h"
 #include "tests/sim/blips.h"
 #include "tests/sim/coverage.h"
 #include "tests/sim/life.h"
 #include "tests/sim/shape/run.h"
+#include "tests/sim/sickness.h"
 #include "tests/sim/sync_run.h"
 
 namespace {
@@ -22,7 +23,7 @@ namespace {
 // Fewer may well miss a branch.
 constexpr uint64_t kLivesForBranches = 200;
 
-enum class Kind { kCluster, kAllVoters, kGroup, kDeclared, kSync, kBlips, kAny };
+enum class Kind { kCluster, kAllVoters, kGroup, kDeclared, kSync, kBlips, kSick, kAny };
 
 tessera::sim::LifeResult RunOne(Kind kind, uint64_t seed, bool trace, uint32_t troubles) {
   using tessera::sim::Shape;
@@ -40,6 +41,8 @@ tessera::sim::LifeResult RunOne(Kind kind, uint64_t seed, bool trace, uint32_t t
       return tessera::sim::RunWithSyncReplication(seed, trace);
     case Kind::kBlips:
       return tessera::sim::LiveWithBlips(seed, trace);
+    case Kind::kSick:
+      return tessera::sim::RunWithSickNode(seed, trace);
     default:
       return tessera::sim::Live(seed, trace, troubles, Shape::kCluster);
   }
@@ -66,6 +69,9 @@ int main(int argc, char** argv) {
     } else if (!std::strcmp(argv[i], "--blips")) {
       kind = Kind::kBlips;
       repeated_options += " --blips";
+    } else if (!std::strcmp(argv[i], "--sick")) {
+      kind = Kind::kSick;
+      repeated_options += " --sick";
     } else if (!std::strcmp(argv[i], "--sync")) {
       kind = Kind::kSync;
       repeated_options += " --sync";
@@ -84,7 +90,7 @@ int main(int argc, char** argv) {
     } else {
       fmt::print(stderr,
                  "usage: sim [--seed N] [--seeds N] [--seconds N] [--with FAULT]... [--blips] [--trace] [--keep-going] "
-                 "[--require-branches] [--sync] [--shape group|all-voters|declared|any]\n");
+                 "[--require-branches] [--sync] [--sick] [--shape group|all-voters|declared|any]\n");
       return 2;
     }
   }

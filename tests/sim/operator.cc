@@ -4,7 +4,7 @@
 #include <tuple>
 #include <utility>
 
-#include "fmt/core.h"
+#include "fmt/format.h"
 #include "tests/sim/world.h"
 
 namespace tessera::sim {
@@ -108,6 +108,14 @@ struct World::Dance {
   int source, target;
   NodeId source_id, target_id;
   int steps_left;
+  // The node whose reply waits for its disk, if any.
+  struct Reply {
+    int node;
+    uint32_t life;
+    uint64_t save;
+    Millis until;
+  };
+  std::optional<Reply> awaited;
 };
 
 void World::Reshard(std::vector<Slot> slots, int source, int target, int steps_max) {
@@ -134,6 +142,8 @@ std::string World::BumpEpoch(int node) {
 std::string World::MigrateKeys(Slot slot, int source, int target) {
   Server &from = servers_[source], &to = servers_[target];
   if (!core(target).me().is(cluster::kPrimary) || !core(target).ImportingFrom(slot)) return "target refuses";
+  for (const Server* s : {&from, &to})
+    if (s->held_effects->unsaved().slots.test(slot)) return "the slot waits for a save";
   auto values = from.data.find(slot);
   if (values == from.data.end()) return "";
   if (from.following || to.following) return "no longer a primary";
@@ -151,6 +161,19 @@ void World::DanceStep(std::shared_ptr<Dance> d) {
     if (d->step > 0 && d->next < d->slots.size()) history_.Moving(d->slots[d->next], kNever);
     Count(how);
   };
+  if (const std::optional<Dance::Reply>& reply = d->awaited) {
+    const Server& s = servers_[reply->node];
+    if (s.life != reply->life || s.disk.failing || now() > reply->until) return stop("reshards broken off");
+    if (s.held_effects->completed() < reply->save) return scheduler_.After(10, [this, d] { DanceStep(d); });
+    d->awaited.reset();
+  }
+  const auto admin = [&](int node, auto command) {
+    std::string error = Admin(node, command);
+    if (error != kNotOnDiskYet) return error;
+    const Server& s = servers_[node];
+    d->awaited = {node, s.life, s.held_effects->last_requested(), now() + config_.options.node_timeout_ms};
+    return std::string();
+  };
   if (d->next == d->slots.size()) return stop("reshards finished");
   if (d->steps_left-- == 0 || violated()) return stop("reshards abandoned");
   if (!Serves(d->source) || !Serves(d->target) || core(d->source).self() != d->source_id ||
@@ -161,12 +184,12 @@ void World::DanceStep(std::shared_ptr<Dance> d) {
   std::string error;
   switch (d->step++) {
     case 0:
-      error = Admin(d->target, [&](Core& c, Millis at, Effects& e) {
+      error = admin(d->target, [&](Core& c, Millis at, Effects& e) {
         return c.SetSlotImporting(at, slot, d->source_id.view(), e);
       });
       break;
     case 1:
-      error = Admin(d->source, [&](Core& c, Millis at, Effects& e) {
+      error = admin(d->source, [&](Core& c, Millis at, Effects& e) {
         return c.SetSlotMigrating(at, slot, d->target_id.view(), e);
       });
       break;
@@ -206,7 +229,7 @@ void World::DanceStep(std::shared_ptr<Dance> d) {
       auto values = servers_[node].data.find(slot);
       size_t keys = values == servers_[node].data.end() ? 0 : values->second.size();
       if (order == 0 && random_.Chance(config_.taker_killed)) dies_after_save_ = node;
-      std::string refused = Admin(
+      std::string refused = admin(
           node, [&](Core& c, Millis at, Effects& e) { return c.SetSlotNode(at, slot, d->target_id.view(), keys, e); });
       dies_after_save_ = -1;
       if (refused.starts_with("TRYAGAIN") && d->retries_left-- > 0) {

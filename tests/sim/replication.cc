@@ -78,7 +78,9 @@ cluster::ReplicationStatus World::ReplicationStatusOf(int node) const {
           .disk_fails = s.disk.full || s.disk.sync_fails,
           .keys = s.data.empty() ? cluster::Keys::kNone
                   : s.following  ? cluster::Keys::kCopied
-                                 : cluster::Keys::kOwn};
+                                 : cluster::Keys::kOwn,
+          .disk_wait_ms = s.disk.hung_since_ms != 0 ? now() - s.disk.hung_since_ms : 0,
+          .withheld_ms = s.held_effects->WithheldMs(LocalTime(node))};
 }
 
 void World::StopSynchronising(Server& s) {
@@ -111,13 +113,12 @@ void World::Follow(int node, const cluster::FollowPrimary& whom) {
 void World::ReplicationLoop(int node, uint32_t life) {
   Server& s = servers_[node];
   if (s.life != life || s.paused || violated()) return;
-  if (!Busy(node)) {
-    ReplicationStep(node);
-    if (after_replication) after_replication(node);
-    if (s.life != life) return;
-    std::erase_if(s.waits, [&](const Server::Wait& w) { return w.until < now() || s.following; });
-  }
-  if (random_.Chance(config_.log_sync) && s.dataset == cluster::Dataset::kWhole) s.log_synced = s.log.size();
+  ReplicationStep(node);
+  if (after_replication) after_replication(node);
+  if (s.life != life) return;
+  std::erase_if(s.waits, [&](const Server::Wait& w) { return w.until < now() || s.following; });
+  const bool may_sync = s.dataset == cluster::Dataset::kWhole && s.disk.hung_since_ms == 0;
+  if (may_sync && random_.Chance(config_.log_sync)) s.log_synced = s.log.size();
   scheduler_.After(kStepMs + random_.Below(60), [this, node, life] { ReplicationLoop(node, life); });
 }
 
@@ -272,6 +273,7 @@ int World::Route(Slot slot, bool* asking) {
       continue;
     }
     if (servers_[node].following) return give_up("requests to a replica");
+    if (servers_[node].held_effects->unsaved().slots.test(slot)) return give_up("requests held back by a save");
     if (core.InTransit().test(slot)) return give_up("requests held back: the slot is given away");
     if (!mine || !core.MigratingTo(slot)) return node;
     // The key is new, so it is not here.
@@ -289,6 +291,7 @@ void World::ClientWrite() {
   if (node < 0) return;
   Server& s = servers_[node];
   if (WritesPaused(node)) return Count("writes held back by a pause");
+  if (s.disk.hung_since_ms != 0) return Count("writes held back by a hung disk");
   if (s.held.test(slot)) return Count("writes held back by an atomic slot migration");
   const uint64_t value = next_uid_;
   Append(node, LogEntry::Op::kWrite, slot, value);

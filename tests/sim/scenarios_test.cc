@@ -1,6 +1,6 @@
 // Stories of whole clusters, each small and told step by step: the promises of the walkthrough, and one for every fault
 // that random lives found.
-#include "fmt/core.h"
+#include "fmt/format.h"
 #include "tests/sim/scenario.h"
 
 namespace tessera::sim {
@@ -352,7 +352,7 @@ TEST_F(Scenario, ANodeThatSwallowedPingsIsAskedAgain) {
   w.SetDisk(1, true, false, 0);
   EXPECT_EQ(w.BumpEpoch(1), "not on disk yet");
   w.Run(kTimeout * 3 / 2);
-  EXPECT_GT(Counted("messages withheld by a silenced node"), 0u);
+  EXPECT_GT(Counted("ticks of a node that sends stand-ins"), 0u);
   w.SetDisk(1, false, false, 0);
   Agreement();
 }

@@ -1,6 +1,8 @@
 // The promise of CLUSTER APPLY on virtual time. Each node runs the real settings::Agent, with a file, a clock that
 // drifts, and a node table of its own. The voters change as failovers and reshards change them: without any agreement.
 //
+// A disk may be full, slow or hung. A save that is under way at a crash may or may not reach the file.
+//
 // Every change appends its number to one entry, so a node's state shows its whole history.
 #include <fmt/format.h>
 #include <gtest/gtest.h>
@@ -19,7 +21,7 @@ namespace {
 namespace settings = cluster::settings;
 using cluster::NodeId;
 
-constexpr Millis kSettingsTimeoutMs = 1000;
+constexpr Millis kSettingsTimeoutMs = 1000, kHungMs = 1'000'000'000;
 
 class SettingsWorld {
  public:
@@ -30,13 +32,16 @@ class SettingsWorld {
       bool pending = false;
     };
 
+    struct Write {
+      settings::Saved contents;
+      std::vector<std::function<void(const Error&)>> waiters;
+    };
+
     Node(SettingsWorld& world, int number) : world(world), number(number) {}
     settings::Members CurrentMembers() override { return world.MembersSeenBy(*this); }
     std::string NameOf(const NodeId& node) override { return node.str(); }
-    Error Save(const settings::Saved& saved) override {
-      if (disk_full) return "ERR the disk is full";
-      file = saved;
-      return {};
+    void Save(const settings::Saved& saved, std::function<void(const Error&)> done) override {
+      world.Save(*this, saved, std::move(done));
     }
     Error Check(const settings::State& /*state*/, const settings::Change& change) override {
       return change.bodies.contains(fmt::format("invalid on {}", number)) ? "ERR invalid" : "";
@@ -45,9 +50,8 @@ class SettingsWorld {
       world.OnApplied(*this, state);
       return {};
     }
-    void Send(std::vector<settings::Request> requests,
-              std::function<void(std::vector<settings::Answer>)> done) override {
-      world.Send(*this, std::move(requests), std::move(done));
+    void Send(const settings::Request& request, std::function<void(settings::Answer)> done) override {
+      world.Send(*this, request, std::move(done));
     }
     bool Has(int change) const { return history.find(fmt::format("<{}>", change)) != std::string::npos; }
 
@@ -56,6 +60,10 @@ class SettingsWorld {
     NodeId id;
     std::unique_ptr<settings::Agent> agent;  // null while it is down
     settings::Saved file;
+    std::optional<Write> writing, next_write;
+    Millis save_ms = 2;    // how long a save takes
+    Millis answer_ms = 0;  // how long a request waits for the node
+    int unanswered = 0;    // requests to it
     std::string history;
     std::map<int, Peer> peers;
     cluster::VoterList voters;
@@ -125,6 +133,8 @@ class SettingsWorld {
   void Kill(Node& self) {
     NoteFault();
     self.agent.reset();
+    if (self.writing && !self.disk_full && random_.Chance(0.5)) self.file = self.writing->contents;
+    self.writing = self.next_write = std::nullopt;
     ++self.incarnation;
   }
 
@@ -166,7 +176,7 @@ class SettingsWorld {
 
   void RandomEvent() {
     Node& self = node(static_cast<int>(random_.Below(std::ssize(nodes_))));
-    const int64_t event = random_.Below(40);
+    const int64_t event = random_.Below(44);
     if (self.gone) return;
     if (event < 16 && self.agent) {
       Apply(self, random_.Chance(0.1) ? static_cast<int>(random_.Below(std::ssize(nodes_))) : -1);
@@ -198,6 +208,15 @@ class SettingsWorld {
         Kill(one);
         scheduler_.After(random_.Below(2000), [this, &one] { Start(one); });
       }
+    } else if (event >= 40 && event < 43) {
+      NoteFault();
+      self.save_ms = event == 40 ? kHungMs : random_.Between(50, 900);
+      ++counts_["slow and hung disks"];
+      scheduler_.After(random_.Below(8000), [this, &self] { NoteFault(), self.save_ms = 2; });
+    } else if (event == 43) {
+      NoteFault();
+      self.answer_ms = random_.Between(100, 2 * kSettingsTimeoutMs);
+      scheduler_.After(random_.Below(5000), [this, &self] { NoteFault(), self.answer_ms = 0; });
     }
   }
 
@@ -254,7 +273,11 @@ class SettingsWorld {
     ++faults_;
     last_fault_ms_ = scheduler_.now();
   }
-  bool IsCalm() const { return loss_ == 0 && scheduler_.now() - last_fault_ms_ > 2 * kSettingsTimeoutMs; }
+  // Disks do not matter.
+  bool IsCalm() const {
+    const bool all_answer = std::ranges::count(nodes_, 0, &Node::answer_ms) == std::ssize(nodes_);
+    return loss_ == 0 && all_answer && scheduler_.now() - last_fault_ms_ > 2 * kSettingsTimeoutMs;
+  }
   void Violate(const std::string& text) {
     if (violation_.empty()) violation_ = fmt::format("at {} ms: {}", scheduler_.now(), text);
   }
@@ -338,34 +361,70 @@ class SettingsWorld {
 
   Millis Delay() { return 1 + random_.Below(random_.Chance(0.03) ? 2 * kSettingsTimeoutMs * (loss_ > 0) + 1 : 10); }
 
-  void Send(Node& from, std::vector<settings::Request> requests,
-            std::function<void(std::vector<settings::Answer>)> done) {
-    struct Batch {
-      std::vector<settings::Answer> answers;
-      std::function<void(std::vector<settings::Answer>)> done;
-      size_t missing;
+  // As FileWorker does it: one write at a time, and newer contents replace those that wait.
+  void Save(Node& self, const settings::Saved& saved, std::function<void(const Error&)> done) {
+    if (!self.next_write) self.next_write.emplace();
+    self.next_write->contents = saved;
+    self.next_write->waiters.push_back(std::move(done));
+    if (!self.writing) StartWrite(self);
+  }
+
+  void StartWrite(Node& self) {
+    self.writing = std::exchange(self.next_write, std::nullopt);
+    if (self.writing) ContinueWrite(self, scheduler_.now());
+  }
+
+  void ContinueWrite(Node& self, Millis start_ms) {
+    scheduler_.After(std::clamp<Millis>(self.save_ms, 1, 50), [this, &self, start_ms, incarnation = self.incarnation] {
+      if (self.incarnation != incarnation) return;
+      const Millis elapsed_ms = scheduler_.now() - start_ms;
+      if (elapsed_ms < self.save_ms) {
+        ContinueWrite(self, start_ms);
+        if (elapsed_ms < kSettingsTimeoutMs) return;
+        for (std::optional<Node::Write>* write : {&self.writing, &self.next_write})
+          if (*write)
+            for (const auto& waiter : std::exchange((*write)->waiters, {})) waiter("ERR the disk hangs");
+        return;
+      }
+      const Node::Write ended = std::move(*self.writing);
+      if (!self.disk_full) self.file = ended.contents;
+      StartWrite(self);
+      for (const auto& waiter : ended.waiters) waiter(self.disk_full ? "ERR the disk is full" : "");
+    });
+  }
+
+  void CheckVoteIsOnDisk(const Node& voter, const settings::Response& response) {
+    const settings::Saved& file = voter.file;
+    if (response.vote == settings::Vote() || file.state.stamp > response.stamp) return;
+    if (file.state.stamp < response.stamp || file.vote.promised < response.vote.promised ||
+        file.vote.accepted_in < response.vote.accepted_in)
+      Violate(fmt::format("node {} has sent a vote that is not on its disk", voter.number));
+  }
+
+  void Send(Node& from, const settings::Request& request, std::function<void(settings::Answer)> done) {
+    Node& to = ById(request.receiver);
+    const bool is_own = &from == &to;
+    ++to.unanswered;
+    const auto finish = [&from, &to, done = std::move(done), answered = std::make_shared<bool>(),
+                         incarnation = from.incarnation](const std::optional<settings::Response>& response) {
+      if (std::exchange(*answered, true)) return;
+      --to.unanswered;
+      if (from.incarnation == incarnation) done({to.id, response});
     };
-    const auto batch = std::make_shared<Batch>(Batch{{}, std::move(done), requests.size()});
-    const auto finish = [&from, batch, incarnation = from.incarnation] {
-      if (batch->done && from.incarnation == incarnation) std::exchange(batch->done, nullptr)(batch->answers);
-    };
-    scheduler_.After(requests.empty() ? 0 : kSettingsTimeoutMs, finish);
-    for (settings::Request& request : requests) {
-      const size_t index = batch->answers.size();
-      batch->answers.push_back({request.receiver});
-      scheduler_.After(Delay(), [this, &from, request = std::move(request), batch, index, finish] {
-        Node& to = ById(request.receiver);
-        if (from.side != to.side || random_.Chance(loss_)) return;
-        std::optional<settings::Response> response;
-        if (to.agent) response = to.agent->Serve(request);
-        CheckIfNewlyReady(to);
-        scheduler_.After(Delay(), [this, &from, &to, response, batch, index, finish] {
-          if (from.side != to.side || random_.Chance(loss_)) return;
-          batch->answers[index].response = response;
-          if (--batch->missing == 0) finish();
-        });
+    const auto transmit = [this, &from, &to, is_own](Millis extra_ms, const std::function<void()>& arrive) {
+      scheduler_.After(is_own ? 0 : Delay() + extra_ms, [this, &from, &to, is_own, arrive] {
+        if (is_own || (from.side == to.side && !random_.Chance(loss_))) arrive();
       });
-    }
+    };
+    if (!is_own) scheduler_.After((request.asks_for_vote() ? 4 : 2) * kSettingsTimeoutMs, [finish] { finish({}); });
+    transmit(to.answer_ms, [this, &to, request, finish, transmit, is_own, incarnation = to.incarnation] {
+      if (!to.agent || (is_own && to.incarnation != incarnation)) return transmit(0, [finish] { finish({}); });
+      to.agent->Serve(request, [this, &to, finish, transmit](const settings::Response& response) {
+        CheckVoteIsOnDisk(to, response);
+        transmit(0, [finish, response] { finish(response); });
+      });
+      CheckIfNewlyReady(to);
+    });
   }
 
   Random random_;
@@ -396,7 +455,8 @@ TEST(SharedSettings, KeepThePromiseUnderFaults) {
     EXPECT_EQ(world.violation(), "") << "seed " << seed;
     for (const auto& [what, count] : world.counts()) counts[what] += count;
   }
-  for (const char* what : {"OK", "CLUSTERDOWN", "UNCOMMITTED", "ERR", "changes of the voters", "new eras"})
+  for (const char* what :
+       {"OK", "CLUSTERDOWN", "UNCOMMITTED", "ERR", "changes of the voters", "new eras", "slow and hung disks"})
     EXPECT_GT(counts[what], 0) << what;
   if (wanted != nullptr)
     for (const auto& [what, count] : counts) fmt::print("{:>8}  {}\n", count, what);
@@ -425,6 +485,64 @@ TEST(SharedSettings, AMajorityOfNewVotersCannotUndoAChangeThatItHasMissed) {
   EXPECT_EQ(world.violation(), "");
 }
 
+TEST(SharedSettings, AMinorityOfSickDisksDoesNotDelayAChange) {
+  for (const Millis save_ms : {Millis{0}, Millis{900}, kHungMs}) {
+    SettingsWorld world(1, /*nodes=*/5, /*voters=*/3);
+    world.Run(1000);
+    for (const int sick : {0, 4}) {
+      world.node(sick).disk_full = save_ms == 0;
+      world.node(sick).save_ms = save_ms;
+    }
+    for (int change = 1; change <= 30; ++change) {
+      const auto result = world.Apply(world.node(change % 5));
+      world.Run(400);
+      ASSERT_EQ(*result, Error()) << "change " << change << " with saves of " << save_ms << " ms";
+      for (int n = 0; n < 5; ++n) EXPECT_TRUE(world.node(n).Has(change));
+    }
+    world.Kill(world.node(4));
+    for (const int sick : {0, 4}) world.node(sick).disk_full = false, world.node(sick).save_ms = 2;
+    world.Start(world.node(4));
+    world.HealAndCheck();
+    EXPECT_EQ(world.violation(), "");
+    for (int n = 0; n < 5; ++n) EXPECT_EQ(world.node(n).file.state, world.node(1).agent->state());
+  }
+}
+
+TEST(SharedSettings, ANodeThatDoesNotAnswerDelaysOneChangeAndGetsFewRequests) {
+  SettingsWorld world(1, /*nodes=*/4, /*voters=*/3);
+  world.Run(1000);
+  world.node(2).answer_ms = kHungMs;
+  const auto first = world.Apply(world.node(0));
+  world.Run(1400);
+  ASSERT_EQ(*first, Error());
+  for (int change = 0; change < 100; ++change) {
+    const auto result = world.Apply(world.node(0));
+    world.Run(150);
+    ASSERT_EQ(*result, Error()) << change;
+    ASSERT_LE(world.node(2).unanswered, 20);
+  }
+  world.node(2).answer_ms = 0;
+  world.HealAndCheck();
+  EXPECT_EQ(world.violation(), "");
+}
+
+TEST(SharedSettings, AMajorityOfSlowDisksDecidesAndOneOfHungDisksSaysSo) {
+  SettingsWorld world(1, /*nodes=*/3, /*voters=*/3);
+  world.Run(1000);
+  for (const int n : {0, 1, 2}) world.node(n).save_ms = 900;
+  const auto slow = world.Apply(world.node(0));
+  world.Run(4000);
+  ASSERT_EQ(*slow, Error());
+  world.Run(10'000);
+  for (const int n : {1, 2}) world.node(n).save_ms = kHungMs;
+  const auto hung = world.Apply(world.node(0));
+  world.Run(kSettingsTimeoutMs + 200);
+  EXPECT_TRUE(hung->value_or(Error()).text().ends_with("refuses: ERR the disk hangs"));
+  for (const int n : {0, 1, 2}) world.node(n).save_ms = 2;
+  world.HealAndCheck();
+  EXPECT_EQ(world.violation(), "");
+}
+
 TEST(SharedSettings, AChangeThatOneNodeRefusesAppliesNowhere) {
   SettingsWorld world(1, /*nodes=*/4, /*voters=*/3);
   world.Run(1000);
@@ -438,9 +556,10 @@ TEST(SharedSettings, ANodeThatTakesPartInAChangeBeforeItsNextTickHasCaughtUp) {
   SettingsWorld world(1, /*nodes=*/3, /*voters=*/3);
   world.Run(1000);
   settings::Agent agent(world.node(0), {}, /*seed=*/1);
-  agent.Serve({.kind = settings::Request::Kind::kPrepare, .base = {.version = 1}, .ballot = {1, world.node(1).id}});
+  const auto ignore = [](const settings::Response&) {};
+  agent.Serve({.kind = settings::Request::Kind::kPrepare, .base = {.version = 1}}, ignore);
   EXPECT_FALSE(agent.caught_up()) << "the proposer has a newer state";
-  agent.Serve({.kind = settings::Request::Kind::kPrepare, .ballot = {2, world.node(1).id}});
+  agent.Serve({.kind = settings::Request::Kind::kPrepare}, ignore);
   EXPECT_TRUE(agent.caught_up());
 }
 

@@ -22,7 +22,7 @@ void World::MigrateAtomically(const SlotSet& slots, int source, int target) {
   // Keys that an operator moves one by one are at both.
   bool open = false;
   ForEachSlot(slots, [&](Slot slot) { open |= core(source).MigratingTo(slot) || core(target).ImportingFrom(slot); });
-  if (open) return;
+  if (open || (slots & servers_[target].held_effects->unsaved().slots).any()) return;
   auto job = std::make_shared<SlotMigration>(
       SlotMigration{.slots = slots,
                     .source = source,

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "fmt/format.h"
+#include "fmt/ranges.h"
 #include "tests/sim/sync_run.h"
 
 namespace tessera::sim {

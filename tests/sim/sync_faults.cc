@@ -69,6 +69,7 @@ void SyncRun::Cause(int n) {
       return world_.DelayNetwork(n, AnyNode(), random_.Between(1, 2 * kTimeoutMs), 0);
     case 9:
       world_.SetDisk(n, random_.Chance(0.3), false, random_.Between(10, kTimeoutMs));
+      if (random_.Chance(0.3)) world_.HangDisk(n);
       return world_.scheduler().After(AWhile(), [this, n] { world_.SetDisk(n, false, false, 0); });
     case 10:
     case 11:

@@ -126,7 +126,7 @@ ReplicationOffset SyncRun::SyncedOffset(const Server& s) {
 void SyncRun::SendConfirmation(int replica) {
   const Server& s = world_.server(replica);
   if (!world_.Serves(replica) || !s.following || !s.link_up || s.resting || !s.core->in_sync().confirms ||
-      s.disk.silenced)
+      s.saves_own_state())
     return;
   const int primary = s.link_node;
   const Server& p = world_.server(primary);
@@ -166,7 +166,7 @@ void SyncRun::ReportConfirmations(int n) {
 ReplicationOffset SyncRun::CommitOffset(int n) {
   const Server& s = world_.server(n);
   if (asynchronous_) return s.offset();
-  if (!s.core->in_sync().may_commit || s.core->in_sync().delays_commits || s.disk.silenced) return -1;
+  if (!s.core->in_sync().may_commit || s.core->in_sync().delays_commits || s.saves_own_state()) return -1;
   ReplicationOffset offset = always_ ? SyncedOffset(s) : s.offset();
   for (const NodeId& id : s.core->in_sync().required) {
     ReplicationOffset confirmed = -1;

@@ -2,7 +2,7 @@
 // changes, and when the voters are in order.
 #include <algorithm>
 
-#include "fmt/core.h"
+#include "fmt/format.h"
 #include "tests/sim/world.h"
 
 namespace tessera::sim {

@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "cluster/bus/message.h"
-#include "fmt/core.h"
+#include "fmt/format.h"
 #include "tests/sim/coverage.h"
 
 namespace tessera::sim {
@@ -123,13 +123,13 @@ void World::Crash(int node, Death death) {
   Trace(node, death == Death::kPower ? "loses power" : "is killed");
   if (resharding_.contains(node)) Count("deaths of a party to a reshard");
   if (s.core->ManualFailoverInProgress()) Count("deaths of a party to a manual failover");
-  if (Busy(node)) Count("deaths of a process that waits for its disk");
+  if (s.saving()) Count("deaths of a process that waits for its disk");
   network_.ProcessDied(node, death == Death::kPower);
+  s.held_effects.reset();
   s.core.reset();
   ++s.life;
   s.paused = s.starting = false;
   s.stands_still_since_ms = 0;
-  s.busy_until_ms = 0;
   s.queued.clear();
   s.waits.clear();
   StopSynchronising(s);
@@ -174,6 +174,7 @@ void World::Restart(int node, Moving moving) {
   s.secret = s.core->SecretText();
   Trace(node, "starts as " + s.core->self().str());
   SaveEnded(node, WriteOut(node, s.core->StateText()));
+  s.held_effects.emplace(*s.core);
   s.last_primary = s.core->me().primary;
   checker_.Started(node);
   history_.Started(node);
@@ -193,17 +194,16 @@ void World::Restart(int node, Moving moving) {
 void World::DatasetLoaded(int node, uint32_t life) {
   Server& s = servers_[node];
   if (s.life != life || !s.starting || s.paused || violated()) return;
-  if (Busy(node)) return scheduler_.At(s.busy_until_ms + 1, [this, node, life] { DatasetLoaded(node, life); });
   s.starting = false;
   const ReplicationOffset loaded = s.offset();
-  // The core gets these events together, before the node can wait for its disk or lose power.
+  // The core gets these events together, before the node can lose power.
   std::vector<cluster::Event> events;
   const auto report_keys = [&] {
     events.emplace_back(cluster::SlotsWithKeys{.slots = SlotsWithKeys(s), .offset = loaded});
     Deliver(node, events);
   };
   const auto tick = [&] {
-    if (s.life == life && !Busy(node)) HandleTick(node);
+    if (s.life == life) HandleTick(node);
   };
   cluster::FinishStart(core(node), {.drop_imports = [&] { DropLeftovers(node); },
                                     .report_replication = [&] { events.emplace_back(ReplicationStatusOf(node)); },
@@ -267,6 +267,18 @@ void World::Resume(int node) {
   s.starting ? DatasetLoaded(node, life) : StartTimers(node);
 }
 
+void World::Stutter(int node, Millis period, Millis duration) {
+  constexpr Millis kRunsMs = 2;
+  if (duration <= 0 || !Running(node)) return;
+  Pause(node);
+  Count("stutters");
+  scheduler_.After(period, [=, this, life = servers_[node].life] {
+    if (servers_[node].life != life || !servers_[node].paused) return;  // healed meanwhile
+    Resume(node);
+    scheduler_.After(kRunsMs, [=, this] { Stutter(node, period, duration - period); });
+  });
+}
+
 void World::JumpClock(int node, Millis by) {
   Trace(node, fmt::format("wall clock jumps by {} ms", by));
   servers_[node].wall_offset_ms += by;
@@ -313,7 +325,6 @@ void World::Heal() {
 void World::TickLoop(int node, uint32_t life) {
   Server& s = servers_[node];
   if (s.life != life || s.paused || violated()) return;
-  if (Busy(node)) return scheduler_.At(s.busy_until_ms + 1, [this, node, life] { TickLoop(node, life); });
   HandleTick(node);
   if (s.life != life || !s.core) return;
   Millis wait = std::clamp<Millis>(s.core->NextTick() - LocalTime(node), 1, kTickEvery);
@@ -325,7 +336,7 @@ void World::HandleTick(int node) {
   const Server& s = servers_[node];
   uint32_t life = s.life;
   Deliver(node, {ReplicationStatusOf(node), cluster::Tick{.wall_ahead_ms = s.wall_offset_ms - s.clock_offset_ms}});
-  if (servers_[node].life == life && !Busy(node)) RetrySave(node);
+  if (servers_[node].life == life && servers_[node].core) TickDisk(node);
   if (servers_[node].life == life && servers_[node].core) checker_.AfterTick(node);
 }
 
@@ -333,7 +344,7 @@ void World::HandleTick(int node) {
 
 void World::Deliver(int node, const std::vector<cluster::Event>& events) {
   Server& s = servers_[node];
-  if (!s.core || Busy(node) || violated()) return;
+  if (!s.core || violated()) return;
   Mix(static_cast<uint64_t>(now()) * 64 + static_cast<uint64_t>(node));
   Effects effects;
   for (const cluster::Event& event : events) {
@@ -368,7 +379,6 @@ void World::SendOne(int node, cluster::Send& send) {
   network_.Send(node, send.link, std::move(send.bytes));
 }
 
-// All but saves (disk.cc).
 void World::CarryOutOne(int node, cluster::Effect& effect) {
   Server& s = servers_[node];
   std::visit(Overloaded{
@@ -378,7 +388,9 @@ void World::CarryOutOne(int node, cluster::Effect& effect) {
                    network_.Dial(node, e.link, e.ip, e.bus_port);
                  },
                  [&](cluster::CloseLink& e) { network_.Close(node, e.link); },
-                 [&](cluster::SaveState&) { SaveInBackground(node); },
+                 [&](cluster::SaveState& e) {
+                   WantSave(node, e.must_sync ? Disk::Save::kDurable : Disk::Save::kBackground);
+                 },
                  [&](cluster::DropKeysInSlots& e) {
                    if (s.starting) return Violate(fmt::format("n{} drops keys that it has not loaded yet", node));
                    DropKeys(node, e.slots);

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "cluster/core.h"
+#include "cluster/saving/held_effects.h"
 #include "cluster/start.h"
 #include "tests/sim/checker.h"
 #include "tests/sim/history.h"
@@ -78,14 +79,15 @@ struct Disk {
   // faults
   bool full = false;
   bool sync_fails = false;
-  Millis slow_ms = 0;  // the longest a sync takes
+  Millis slow_ms = 0;        // the longest a save takes
+  Millis hung_since_ms = 0;  // 0 unless it hangs; then the log of writes waits too
   // the process's dealings with it
   std::string in_flight;  // being written: power loss may find it there or not
-  bool saving = false;    // by the helper thread
-  bool save_wanted = false;
-  uint32_t save_number = 0;
+  enum class Save { kNone, kBackground, kDurable };
+  Save running = Save::kNone, wanted = Save::kNone;
+  Millis ends_at_ms = 0;  // the running save
+  uint32_t looks = 0;     // whether it has ended; only the last one that was scheduled counts
   bool failing = false;   // the last save failed
-  bool silenced = false;  // a save that must be durable failed: nothing is sent until it succeeds
   Millis last_try_ms = 0;
 };
 
@@ -103,18 +105,18 @@ struct Server {
   bool all_vote = true;   // if the world's options say so too
   // the process
   std::unique_ptr<Core> core;
+  std::optional<cluster::HeldEffects> held_effects;  // while there is a core
   uint32_t life = 0;
   uint32_t demotions = 0;
   Millis clock_offset_ms = 0;  // its own clock runs forward from what the wall clock said at its start
   bool paused = false;
   Millis stands_still_since_ms = 0;  // its clocks as well; 0 = they go on
   bool starting = false;             // loads its data: on the bus already, but without ticks, clients and replicas
-  Millis busy_until_ms = 0;          // waits for its disk
   Millis undisturbed_since_ms = 0;   // neither stopped nor restarted
   SlotSet held;                      // writes wait for the end of an atomic migration
   SlotSet importing;                 // of what `data` holds, as the log tells
   uint64_t next_inbound = 1;
-  std::deque<cluster::Effect> queued;
+  std::deque<cluster::Effect> queued;                           // not held, and to be carried out in this step
   Millis writes_paused_until_ms = 0;                            // own clock
   cluster::FailoverMode asked = cluster::FailoverMode::kPlain;  // the last manual failover asked of it
   Millis asked_at_ms = -1;
@@ -154,6 +156,8 @@ struct Server {
   };
   std::vector<Wait> waits;
 
+  bool saving() const { return held_effects && held_effects->saving(); }
+  bool saves_own_state() const { return held_effects && held_effects->unsaved().own_state; }
   ReplicationOffset offset() const { return log.empty() ? 0 : log.back().end; }
 };
 
@@ -199,7 +203,12 @@ class World : private Hosts {
   void JumpClock(int node, Millis by);
   // Replication reaches `node` late, or only a few writes at a time.
   void HoldReplication(int node, Millis duration, size_t at_once);
+  // The node, which has no link to its primary yet, connects only after that time.
+  void DelaySynchronisation(int node, Millis duration) { servers_[node].sync_at = now() + duration; }
   void SetDisk(int node, bool full, bool sync_fails, Millis slow_ms);
+  void HangDisk(int node);  // until SetDisk
+  // The process runs for 2 ms in each period.
+  void Stutter(int node, Millis period, Millis duration);
   void SwapAddresses(int a, int b);  // both dead
   void DelayNetwork(int from, int to, Millis stall, Millis extra_ms);
   void Block(int from, int to);
@@ -218,8 +227,8 @@ class World : private Hosts {
     operator_acts_ = true;
     AfterStep(node, effects);
     operator_acts_ = false;
-    CarryOut(node, std::move(effects));
-    return error.empty() && servers_[node].disk.silenced ? kNotOnDiskYet : error;
+    const bool saved = CarryOutCommand(node, std::move(effects));
+    return error.empty() && !saved ? kNotOnDiskYet : error;
   }
   static constexpr char kNotYet[] = "TRYAGAIN";               // from the steps of an atomic migration
   static constexpr char kNotOnDiskYet[] = "not on disk yet";  // the order is obeyed all the same
@@ -288,7 +297,7 @@ class World : private Hosts {
   // Hosts
   bool Powered(int node) const override { return servers_[node].powered; }
   bool Alive(int node) const override { return servers_[node].core != nullptr; }
-  bool Paused(int node) const override { return servers_[node].paused || Busy(node); }
+  bool Paused(int node) const override { return servers_[node].paused; }
   uint32_t Life(int node) const override { return servers_[node].life; }
   int NodeAt(const std::string& ip, uint16_t bus_port) const override;
   const std::string& Address(int node) const override { return servers_[node].ip; }
@@ -304,7 +313,6 @@ class World : private Hosts {
   static std::string MemberName(int node);
   void ResolveMembers(int node);
   std::string DisorderOfVoters() const;
-  bool Busy(int node) const { return servers_[node].busy_until_ms > now(); }  // its disk makes it wait
   void DatasetLoaded(int node, uint32_t life);
   void StartTimers(int node);
   void TickLoop(int node, uint32_t life);
@@ -313,22 +321,21 @@ class World : private Hosts {
   void AfterStep(int node, const Effects& effects);
   // effects
   void CarryOut(int node, Effects effects);
-  void CarryOutQueued(int node);
-  bool CarryOutSilenced(int node, cluster::Effect& effect);  // true = done with
+  bool CarryOutCommand(int node, Effects effects);  // false = its change is not on disk yet
+  void CarryOutReleased(int node, Effects effects);
   void CarryOutOne(int node, cluster::Effect& effect);
   void SendOne(int node, cluster::Send& send);
   void DropKeys(int node, const SlotSet& slots);
   void Follow(int node, const cluster::FollowPrimary& whom);
   // the disk
-  bool SaveDurably(int node);  // false = the effects behind it must wait
-  void EndSlowSaveLater(int node, std::string text);
-  void EndSlowSave(int node, const std::string& text);
-  void SaveInBackground(int node);
-  void EndBackgroundSave(int node);
+  void WantSave(int node, Disk::Save save);
+  void StartSave(int node);
+  void AwaitSave(int node);
+  void EndSave(int node);
   bool WriteOut(int node, const std::string& text);
   bool LosePowerDuringSave(int node, const std::string& text);
   void SaveEnded(int node, bool ok);
-  void RetrySave(int node);
+  void TickDisk(int node);
   void DiskDies(int node, Death death);
   // the data
   cluster::ReplicationStatus ReplicationStatusOf(int node) const;
@@ -378,6 +385,7 @@ class World : private Hosts {
   int address_changes_ = 0;
   int reshards_running_ = 0;
   int dies_after_save_ = -1;  // which node
+  bool client_awaits_save_ = false;
   std::set<int> resharding_;  // nodes that a reshard in flight concerns
   uint64_t hash_ = 0xcbf29ce484222325ull;
   std::string violation_;

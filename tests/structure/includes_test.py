@@ -34,10 +34,24 @@ def test_a_part_of_the_cluster_includes_only_lower_parts():
 
 
 def test_only_the_core_sees_its_private_state():
-    outside = [path for folder in ("cluster", "server", "tests", "bench") for path in sources(folder) if not path.startswith("cluster/core")]
+    outside = [
+        path for folder in ("cluster", "server", "tests", "bench") for path in sources(folder) if not path.startswith("cluster/core")
+    ]
     assert [path for path in outside if re.search(r'"cluster/core/|Core::Impl', read(path))] == []
 
 
 def test_types_and_search_call_no_other_node_themselves():
     paths = sources("server/types") + sources("server/search")
     assert [path for path in paths if re.search(r"PeerClient|PeerCall|\.peers\b|net/peer_|peer_request", read(path))] == []
+
+
+def test_threads_start_in_one_place():
+    starts = re.compile(r"std::(async|jthread)\b|std::thread( \w+)?[({]|thread\w*(\.emplace_back)?[({]\[|pthread_create")
+    assert [path for path in sources("server") if starts.search(read(path))] == ["server/base/thread.h"]
+
+
+def test_no_header_that_newer_libraries_have_changed():
+    """fmt/core.h of fmt 12 lacks fmt::format, so include fmt/format.h. Boost changes its private headers without notice."""
+    paths = [path for folder in ("protocol", "persistence", "cluster", "server", "conf", "tests", "bench") for path in sources(folder)]
+    assert [path for path in paths if re.search(r"#include .(fmt/core\.h|boost/.*detail/)", read(path))] == []
+    assert [path for path in paths if "fmt::join" in read(path) and "fmt/ranges.h" not in read(path)] == []

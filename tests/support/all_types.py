@@ -9,6 +9,7 @@ from .background import Background
 from .dataset import Held, not_expired, read_all
 from .process import Server
 from .resp import Client, Error
+from .scenario import version_of
 from .wait import eventually
 
 
@@ -18,6 +19,7 @@ class Families:
     def __init__(self, *binaries):
         servers = [Server(binary).start() for binary in dict.fromkeys(binaries)]
         self.rows, self.names = known_families(servers)
+        self.version = max(map(version_of, binaries))
         for server in servers:
             server.kill()
 
@@ -77,7 +79,7 @@ class Load(Background):
     def work(self):
         with Client(self.server.port, timeout_s=60) as client:
             for turn in itertools.count():
-                units = random_units(f"{self.seed}/{turn}", self.families.rows, self.only, 300)
+                units = random_units(f"{self.seed}/{turn}", self.families.rows, self.only, 300, self.families.version)
                 for unit in units:
                     if self.stopping.is_set():
                         client("DISCARD")

@@ -54,7 +54,9 @@ def digest(*servers):
             for database in (int(name[2:]) for name in server.info("keyspace")):
                 client.ok("SELECT", database)
                 keys = client.ok("KEYS", "*")
-                views = zip(client.pipeline(("DEBUG", "DIGEST-VALUE", key) for key in keys), client.pipeline(("PEXPIRETIME", key) for key in keys))
+                views = zip(
+                    client.pipeline(("DEBUG", "DIGEST-VALUE", key) for key in keys), client.pipeline(("PEXPIRETIME", key) for key in keys)
+                )
                 held.update({(database, key): view for key, view in zip(keys, views)})
     return held
 

@@ -18,6 +18,9 @@ from .wait import eventually
 _TOKENS = [b"%d" % i for i in range(6)]
 _TRANSFER = """redis.call('DECRBY', KEYS[1], ARGV[1]) redis.call('INCRBY', KEYS[2], ARGV[1])
 return {redis.call('APPEND', KEYS[3], ARGV[2]), redis.call('APPEND', KEYS[4], ARGV[2])}"""
+# It runs on the shard of its first key until it meets another.
+_UNDECLARED_TRANSFER = "local KEYS = {KEYS[1], unpack(ARGV, 3)} " + _TRANSFER
+_READ_UNDECLARED = "local values = {} for i, key in ipairs(ARGV) do values[i] = redis.call('GET', key) end return values"
 # The errors that faults may cause. All but the first two mean that nothing was applied.
 _ERRORS = ("UNCOMMITTED", "APPLIED", "CLUSTERDOWN", "EXECABORT", "LOADING", "MISCONF", "NOREPLICAS", "OOM")
 APPLIED, REFUSED, UNKNOWN = "applied", "refused", "unknown"
@@ -80,7 +83,8 @@ class _Teller(_Client):
 
     def step(self, client):
         (source, target), amount = self.chance.sample(self.bank.accounts, 2), self.chance.randint(1, 9)
-        form, number = self.chance.choice(("multi", "watch", "script")), len(self.transfers)
+        form = self.chance.choice(("multi", "watch", "script", "undeclared" if self.bank.undeclared_keys else "script"))
+        number = len(self.transfers)
         changes = [("DECRBY", source, amount), ("INCRBY", target, amount)]
         if form == "watch":
             replies = client.pipeline([("WATCH", source, target), ("GET", source), ("GET", target)])
@@ -93,6 +97,9 @@ class _Teller(_Client):
         self.outcomes[number] = UNKNOWN
         if form == "script":
             reply = client("EVAL", _TRANSFER, 4, source, target, *self.journals, amount, f"{number} ")
+        elif form == "undeclared":
+            code = f"{_UNDECLARED_TRANSFER} -- {self.chance.choice((0, number))}"  # the entry node has not seen some of them
+            reply = client("EVAL", code, 1, source, amount, f"{number} ", target, *self.journals)
         else:
             reply = _transaction(client, [*changes, *(("APPEND", journal, f"{number} ") for journal in self.journals)])
         self.outcomes[number] = self.outcome(reply)
@@ -130,7 +137,8 @@ class _Courier(_Client):
 
 class _Auditor(_Client):
     def step(self, client):
-        if self.has_value(balances := client("MGET", *self.bank.accounts)):
+        read = self.chance.choice((["MGET"], ["EVAL_RO", _READ_UNDECLARED, 0])) if self.bank.undeclared_keys else ["MGET"]
+        if self.has_value(balances := client(*read, *self.bank.accounts)):
             _require(sum(_numbers(balances)) == 0, f"the total is wrong: {balances}")
         if self.has_value(lists := _transaction(client, [("LRANGE", name, 0, -1) for name in self.bank.lists])):
             _require(sorted(sum(lists, [])) == _TOKENS, f"the tokens are wrong: {lists}")
@@ -144,7 +152,8 @@ class _Auditor(_Client):
 class Bank:
     """`connect(chance)` returns a client of some proxy-port. The keys begin with the `tags` in turn, and then with `name`."""
 
-    def __init__(self, connect, tellers=3, pause_s=0.002, name="bank", tags=("",)):
+    def __init__(self, connect, tellers=3, pause_s=0.002, name="bank", tags=("",), undeclared_keys=True):
+        self.undeclared_keys = undeclared_keys
         self.connect, self.pause_s, self.name, self.errors = connect, pause_s, name, collections.Counter()
         self._tags, self.keys = itertools.cycle(tags), []
         self.accounts, self.lists, self.queues = self.new_keys("account", 8), self.new_keys("tokens", 3), self.new_keys("queue", 3)

@@ -2,10 +2,13 @@
 
 import os
 import ssl
+import time
 
 from .process import run, temporary_directory
 
 _EXTENSIONS = "subjectAltName=DNS:localhost,IP:127.0.0.1"
+# Python 3.13 verifies strictly, and rejects an authority that does not state what its key is for.
+_AUTHORITY_USAGE = "keyUsage=critical,keyCertSign,cRLSign"
 
 
 class Authority:
@@ -14,9 +17,26 @@ class Authority:
         self.directory = temporary_directory()
         self.certificate, self._key = self._path("ca.crt"), self._path("ca.key")
         _new_key(self._key)
-        run(["openssl", "req", "-x509", "-new", "-key", self._key, "-days", 30, "-subj", f"/CN={name}", "-out", self.certificate])
+        run(
+            [
+                "openssl",
+                "req",
+                "-x509",
+                "-new",
+                "-key",
+                self._key,
+                "-days",
+                30,
+                "-subj",
+                f"/CN={name}",
+                "-out",
+                self.certificate,
+                "-addext",
+                _AUTHORITY_USAGE,
+            ]
+        )
         if issuer is not None:
-            issuer.issue(name, extensions="basicConstraints=critical,CA:TRUE", into=(self.certificate, self._key))
+            issuer.issue(name, extensions=f"basicConstraints=critical,CA:TRUE\n{_AUTHORITY_USAGE}", into=(self.certificate, self._key))
 
     def _path(self, name):
         return os.path.join(self.directory, name)
@@ -31,7 +51,7 @@ class Authority:
         with open(wanted, "w") as file:
             file.write(extensions)
         signing = ["openssl", "x509", "-req", "-in", request, "-CA", self.certificate, "-CAkey", self._key, "-CAcreateserial"]
-        run([*signing, "-extfile", wanted, "-days", days, "-out", fresh[0]])
+        run([*signing, "-extfile", wanted, *_validity(days), "-out", fresh[0]])
         os.replace(fresh[1], key)
         os.replace(fresh[0], certificate)
         return certificate, key
@@ -52,6 +72,14 @@ class Authority:
     def arguments(self, issued):
         """For redis-cli and redis-benchmark."""
         return ["--tls", "--cacert", self.certificate, "--cert", issued[0], "--key", issued[1]]
+
+
+def _validity(days):
+    """The versions of OpenSSL that take dates refuse a negative number of days."""
+    if days >= 0 or "-not_after" not in run(["openssl", "x509", "-help"]):
+        return ["-days", days]
+    start, end = (time.strftime("%Y%m%d%H%M%SZ", time.gmtime(time.time() + day * 86400)) for day in (days - 1, days))
+    return ["-not_before", start, "-not_after", end]
 
 
 def _new_key(path):

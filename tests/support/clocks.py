@@ -1,7 +1,7 @@
 """Server processes whose clocks a test sets, without touching the machine's: a library between them and the C library (clocks.c).
 
-    Server(binary, prefix=settable_clocks()).start()
-    shift_clocks(server, wall_s=20)
+Server(binary, prefix=settable_clocks()).start()
+shift_clocks(server, wall_s=20)
 """
 
 import os

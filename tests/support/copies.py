@@ -10,6 +10,7 @@ import time
 
 from .all_types import differences
 from .background import Background
+from .backups import new_path
 from .cluster import Cluster, node_id, nodes_seen_by
 from .cluster_client import ClusterClient
 from .cluster_tool import tool
@@ -45,7 +46,9 @@ class Follower:
 
     def start(self):
         with open(self.path, "a") as file:
-            self.process = subprocess.Popen(["setpriv", "--pdeathsig", "KILL", *self.command], stdin=subprocess.DEVNULL, stdout=file, stderr=file)
+            self.process = subprocess.Popen(
+                ["setpriv", "--pdeathsig", "KILL", *self.command], stdin=subprocess.DEVNULL, stdout=file, stderr=file
+            )
         return self
 
     def kill(self):
@@ -68,12 +71,21 @@ class Follower:
         equal(self.reports(text).process.wait(60), exit_code)
 
 
+def copy(options, source, target, *arguments, **expected):
+    return tool(options.server, "copy", *sides(source, target), *arguments, **expected)
+
+
+def back_up(options, node, *arguments):
+    path = new_path()
+    return path, Follower(options.server, "backup", path, "--address", node.address, *arguments).reports("covers the time")
+
+
 def follow(options, source, target, *arguments):
     return Follower(options.server, "copy", *sides(source, target), *arguments).reports()
 
 
 def cut_over(options, source, target, *arguments, **expected):
-    return tool(options.server, "cut-over", *sides(source, target), *arguments, **expected)
+    return tool(options.server, "cut-over", *sides(source, target), "--watch", 1, *arguments, **expected)
 
 
 class EqualShards(Shards):
@@ -124,7 +136,9 @@ class EqualShards(Shards):
 
 
 def primaries_of(deployment):
-    return [node for node in getattr(deployment, "servers", [deployment]) if node.running() and node.info("replication")["role"] == "master"]
+    return [
+        node for node in getattr(deployment, "servers", [deployment]) if node.running() and node.info("replication")["role"] == "master"
+    ]
 
 
 def contents(deployment):
@@ -188,7 +202,9 @@ def covered_now(options, path, whole_second=False):
     """A time at which the backup has the present state. Call it while nothing writes."""
 
     def after(moment):
-        return eventually(lambda: (last := covered_ranges(options, path)[-1][1]) > moment and last, 60, "the backup goes on", interval_s=0.2)
+        return eventually(
+            lambda: (last := covered_ranges(options, path)[-1][1]) > moment and last, 60, "the backup goes on", interval_s=0.2
+        )
 
     def second_after(moment):
         first, last = covered_ranges(options, path)[-1]  # a stall may have left a gap

@@ -32,7 +32,7 @@ class FaultyFileSystem final : public FileSystem {
   explicit FaultyFileSystem(FileSystem& base) : base_(base) {}
 
   Faults faults;
-  std::function<void()> before_sync;  // of a file, on the thread that syncs; it may block
+  std::function<void()> before_sync, before_write;  // of a file, on the calling thread; they may block
   uint64_t operations() const { return operations_; }
   bool stopped() const { return operations_ > faults.stop_at_operation; }
 
@@ -69,6 +69,7 @@ class FaultyFileSystem final : public FileSystem {
 
     Result<size_t> ReadAt(uint64_t offset, std::span<char> out) override { return base_->ReadAt(offset, out); }
     Result<size_t> Write(std::string_view bytes) override {
+      if (owner_->before_write) owner_->before_write();
       bool was_stopped = owner_->stopped();
       if (owner_->Fails()) {
         if (!was_stopped) static_cast<void>(base_->Append(bytes.substr(0, bytes.size() / 2)));

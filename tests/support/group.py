@@ -80,7 +80,10 @@ class Group:
         def settled():
             infos = {node: self.info(node) for node in self._running(among)}
             primaries = [node for node, info in infos.items() if info["role"] == "master"]
-            if len(primaries) != 1 or len({(info["failover_group_epoch"], info["failover_group_voters_version"]) for info in infos.values()}) != 1:
+            if (
+                len(primaries) != 1
+                or len({(info["failover_group_epoch"], info["failover_group_voters_version"]) for info in infos.values()}) != 1
+            ):
                 return None
             for node, info in infos.items():
                 if info["failover_group_state"] != "ok" or int(info["failover_group_reachable_voters"]) < len(infos):
@@ -89,7 +92,10 @@ class Group:
                 current = sum("role=replica" in str(line) and "synchronised=1" in str(line) for line in seen)
                 if current < sum(other["failover_group_role"] == "replica" for other in infos.values()):
                     return None
-                if info["failover_group_role"] == "replica" and int(info["master_port"]) not in (primaries[0].port, primaries[0].options.get("tls-port")):
+                if info["failover_group_role"] == "replica" and int(info["master_port"]) not in (
+                    primaries[0].port,
+                    primaries[0].options.get("tls-port"),
+                ):
                     return None
             return primaries[0]
 

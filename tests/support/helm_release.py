@@ -281,6 +281,8 @@ class Writer(threading.Thread):
         eventually(lambda: len(self.acknowledged) >= count + 40, 180, f"{step}: writes are acknowledged", interval_s=0.5)
         numbers = list(self.acknowledged)
         equal(self.missing(numbers), [], f"{step}: lost writes")
-        report = f"{len(numbers)} writes so far, none lost; in this step {len(self.errors)} failed, longest pause {self.longest_pause_s:.1f} s"
+        report = (
+            f"{len(numbers)} writes so far, none lost; in this step {len(self.errors)} failed, longest pause {self.longest_pause_s:.1f} s"
+        )
         print(f"  {time.strftime('%X')} {step}: {report}", flush=True)
         self.errors, self.longest_pause_s = [], 0.0

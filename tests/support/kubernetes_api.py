@@ -58,7 +58,9 @@ def api_with(objects: list[dict[str, Any]], namespace: str) -> Iterator[str]:
         path = os.path.join(temporary_directory(), "kubeconfig")
         cluster = {"name": "test", "cluster": {"server": f"http://127.0.0.1:{server.server_port}"}}
         with open(path, "w") as file:
-            json.dump({"clusters": [cluster], "contexts": [{"name": "test", "context": {"cluster": "test"}}], "current-context": "test"}, file)
+            json.dump(
+                {"clusters": [cluster], "contexts": [{"name": "test", "context": {"cluster": "test"}}], "current-context": "test"}, file
+            )
         try:
             yield path
         finally:

@@ -63,7 +63,9 @@ def mount_cgroups() -> None:
     if os.path.exists("/sys/fs/cgroup/cgroup.controllers"):
         run(["umount", "/sys/fs/cgroup"])
         run(["mount", "-t", "cgroup2", "cgroup2", "/sys/fs/cgroup"])
-        script = "mkdir init; xargs -n 1 <cgroup.procs >init/cgroup.procs; sed 's/[a-z_]\\+/+&/g' cgroup.controllers >cgroup.subtree_control"
+        script = (
+            "mkdir init; xargs -n 1 <cgroup.procs >init/cgroup.procs; sed 's/[a-z_]\\+/+&/g' cgroup.controllers >cgroup.subtree_control"
+        )
         run(["sh", "-c", f"cd /sys/fs/cgroup; {script}"])
         return
     run(["umount", "--recursive", "/sys/fs/cgroup"])
@@ -124,7 +126,11 @@ def start_control_plane() -> None:
     start("kube-scheduler", *common)
     zone = f"kubernetes cluster.local in-addr.arpa {{\nkubeconfig {path('kubeconfig')} test\nttl 30\n}}"
     # Names outside the cluster do not exist.
-    start("coredns", "-conf", write("Corefile", f"cluster.local in-addr.arpa {{\n{zone}\ncache 30\n}}\n. {{\ntemplate ANY ANY {{\nrcode NXDOMAIN\n}}\n}}\n"))
+    start(
+        "coredns",
+        "-conf",
+        write("Corefile", f"cluster.local in-addr.arpa {{\n{zone}\ncache 30\n}}\n. {{\ntemplate ANY ANY {{\nrcode NXDOMAIN\n}}\n}}\n"),
+    )
 
 
 def start_runtime() -> None:

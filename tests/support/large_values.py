@@ -18,7 +18,9 @@ def _collections(prefix, element):
 
 def write_large_values(client, prefix, string_bytes, element_bytes):
     """Replaces the keys, and returns them. The values are blanks, which a server ignores if it takes them for a command."""
-    keys = [prefix + name for name in ("empty", "string", "list", "set", "hash", "zset", "array", "stream", *(sample.KEY for sample in SAMPLES))]
+    keys = [
+        prefix + name for name in ("empty", "string", "list", "set", "hash", "zset", "array", "stream", *(sample.KEY for sample in SAMPLES))
+    ]
     commands = [("DEL", *keys), ("SET", f"{prefix}empty", ""), ("SET", f"{prefix}string", b" " * string_bytes)]
     commands += _collections(prefix, b" " * element_bytes)
     commands += [command for sample in SAMPLES for command in sample.large(prefix + sample.KEY)]

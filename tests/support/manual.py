@@ -54,3 +54,11 @@ def workplace(options):
         for pid in processes_in(root):
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)
+
+
+def tool_user(guide, name, server="Tessera"):
+    """The ACL SETUSER command of docs/guides/GUIDE.md, with the rules that its table adds for this kind of server."""
+    with open(os.path.join(ROOT, "docs/guides", f"{guide}.md")) as file:
+        text = file.read()
+    added = [rules for servers, rules in re.findall(rf"^\| `{name}` \| (.*?) \| `(.*?)`", text, flags=re.M) if server in servers]
+    return " ".join([*re.findall(rf"^    (ACL SETUSER {name} .*)", text, flags=re.M), *added]).replace("\\|", "|").split()

@@ -120,6 +120,12 @@ class Network:
             table = f"table inet lab {{\nchain input {{ type filter hook input priority 0; policy accept;\n{rule}\n}}\n}}\n"
             run([*here.prefix, "nft", "-f", "-"], input=table)
 
+    def close_port(self, host, port):
+        """The host silently drops the packets for one of its TCP ports."""
+        self._refusing.add(host)
+        table = f"table inet lab {{\nchain input {{ type filter hook input priority 0; policy accept;\ntcp dport {port} drop\n}}\n}}\n"
+        run([*host.prefix, "nft", "-f", "-"], input=table)
+
     def lose(self, per_mille, hosts=None):
         """Every host (or these), from and to everybody, loses a share of its packets."""
         lossy = {(h.address, o) for h in hosts or self.hosts for o in self._addresses() if o != h.address}

@@ -1,8 +1,11 @@
 """Server processes under test: each in a directory of its own, on a free port, ended with the test whatever happens."""
 
 import atexit
+import contextlib
+import glob
 import os
 import pty
+import re
 import select
 import shutil
 import signal
@@ -172,7 +175,18 @@ class Server:
                 self.process.kill()
             self.process.wait()
 
+    def _is_writing_log(self):
+        """A reply waits only briefly for the thread that writes the log, and a busy machine may take longer."""
+        for path in glob.glob(f"/proc/{self.pid}/task/*/stat"):
+            with contextlib.suppress(OSError), open(path) as file:
+                if re.search(r"\(log\) [RD]", file.read()):
+                    return True
+        return False
+
     def log(self):
+        deadline = time.monotonic() + 10
+        while self.running() and self._is_writing_log() and time.monotonic() < deadline:
+            time.sleep(0.002)
         text = ""
         paths = [self.log_path]
         if self.options.get("logfile"):

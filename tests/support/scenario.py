@@ -1,7 +1,10 @@
 """The programs that a test runs, and its assertions. conftest.py has the fixture `options`."""
 
+import functools
 import os
+import re
 import shutil
+import subprocess
 import unittest
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
@@ -25,18 +28,30 @@ def program_from(variable):
     return resolve(os.environ[variable])
 
 
+@functools.cache
+def version_of(program):
+    """(major, minor) of a server or of redis-cli. Debian 12 has Redis 7.0, and Debian 13 has 8.0."""
+    found = re.search(rb"(\d+)\.(\d+)\.\d+", subprocess.check_output([program, "--version"]))
+    return int(found[1]), int(found[2])
+
+
+def like_redis_7(reference):
+    """The options with which a replica of this server introduces itself to its primary as Redis 7 does."""
+    return {"repl_rdb_channel": "no"} if version_of(reference) >= (8, 0) else {}
+
+
 def newer_servers():
     return [program_from("TESSERA_REDIS_8"), program_from("TESSERA_VALKEY")]
 
 
 def equal(actual, expected, what=""):
     if actual != expected:
-        raise AssertionError(f"{what + ': ' if what else ''}got {_short(actual)}, expected {_short(expected)}")
+        raise AssertionError(f"{str(what) + ': ' if what else ''}got {_short(actual)}, expected {_short(expected)}")
 
 
 def contains(text, part, what=""):
     if part not in text:
-        raise AssertionError(f"{what + ': ' if what else ''}no {part!r} in:\n{_short(text, 4000)}")
+        raise AssertionError(f"{str(what) + ': ' if what else ''}no {part!r} in:\n{_short(text, 4000)}")
 
 
 def _short(value, limit=600):

@@ -134,7 +134,9 @@ def check_random_query(chance, client, index, documents):
     expected = {key: document for key, document in documents.items() if matches(document)}
 
     def search(query, *arguments):
-        total, *keys = client.ok("FT.SEARCH", index, query, "NOCONTENT", *arguments, "TIMEOUT", 0, "DIALECT", 2, "PARAMS", 2, "origin", bytes(8))
+        total, *keys = client.ok(
+            "FT.SEARCH", index, query, "NOCONTENT", *arguments, "TIMEOUT", 0, "DIALECT", 2, "PARAMS", 2, "origin", bytes(8)
+        )
         keys = [key.decode() for key in keys]
         assert len(set(keys)) == len(keys) and set(keys) <= set(expected), (query, keys, sorted(expected))
         return total, keys

@@ -56,10 +56,47 @@ TEST(Locks, ExpireUnlessTheyHaveARecord) {
   participant.Lock("prepared", {{2}, Mode::kWrite});
   participant.Pin("prepared", 2);
   ASSERT_TRUE(participant.Prepare("prepared", 9, ""));
-  for (const Millis now : {0, 99}) EXPECT_TRUE(participant.Tick(now, 100).empty() && participant.Knows("plain"));
-  EXPECT_EQ(participant.Tick(100, 100), (std::vector<Participant::Question>{{"prepared", 9, Verb::kResolve}}));
+  for (const Millis now : {0, 99}) participant.Tick(now, 100);
+  EXPECT_TRUE(participant.Recover().empty() && participant.Knows("plain"));
+  participant.Tick(100, 100);
+  EXPECT_EQ(participant.Recover(), (std::vector<Participant::Question>{{"prepared", 9, Verb::kResolve}}));
   EXPECT_FALSE(participant.locks().IsHeld(Mode::kWrite, 1));
   EXPECT_TRUE(participant.locks().IsHeld(Mode::kWrite, 2));
+  EXPECT_FALSE(participant.IsOverdue("prepared"));
+  participant.Tick(134, 100);
+  EXPECT_TRUE(participant.IsOverdue("prepared"));
+}
+
+TEST(Locks, ALateTurnWaitsOnlyForTheHolder) {
+  Locks locks;
+  Locks::Request holder = {{1}, Mode::kWrite}, next = holder;
+  Locks::Request turn = {.slots = {1}, .mode = Mode::kPause, .is_turn = true};
+  for (auto* request : {&holder, &next, &turn}) locks.Add(*request);
+  EXPECT_EQ(locks.SetLate(Granted{&next, &turn}), Granted{});
+  EXPECT_EQ(locks.Remove(holder), Granted{&turn});
+  EXPECT_EQ(locks.Remove(turn), Granted{&next});
+}
+
+TEST(Locks, TheRouteOfASlowHolderGoesLast) {
+  Locks locks;
+  Locks::Request fast = {.slots = {1}, .mode = Mode::kWrite, .route = 7}, slow = fast, same = fast, other = fast;
+  other.route = 8;
+  for (auto* request : {&fast, &slow, &same, &other}) locks.Add(*request);
+  EXPECT_EQ(locks.Remove(fast), Granted{&slow});
+  locks.SetLate(Granted{&slow});
+  EXPECT_EQ(locks.Remove(slow), Granted{&other});
+  EXPECT_EQ(locks.Remove(other), Granted{&same});
+}
+
+TEST(Locks, ARequestBehindASlowHolderLeavesItsOtherSlotsToOthersAndDoesNotStarve) {
+  Locks locks;
+  Locks::Request slow = {{1}}, all = {{1, 2}, Mode::kWrite}, reader = {{1}}, other = {{2}}, last = {{2}};
+  for (auto* request : {&slow, &all, &reader, &other}) locks.Add(*request);
+  EXPECT_EQ(locks.SetLate(Granted{&slow}), Granted{&other});
+  locks.SetLate(Granted{&slow, &other});
+  EXPECT_EQ(locks.Remove(slow), Granted{});
+  locks.Add(last);
+  EXPECT_EQ(locks.Remove(other), Granted{&all});
 }
 
 TEST(Records, KeepTheirStoredFormAndRefuseAShortOne) {

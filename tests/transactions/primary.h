@@ -50,8 +50,9 @@ class Primary final : public Participant::Host {
     });
   }
   // The lock may be lost again when `then` runs.
-  void Lock(const Id& id, std::vector<Slot> slots, Mode mode, Task then) {
-    if (participant.Lock(id, {std::move(slots), mode, ++last_owner_})) return then();
+  void Lock(const Id& id, Locks::Request request, Task then) {
+    request.owner = ++last_owner_;
+    if (participant.Lock(id, std::move(request))) return then();
     waiters_[last_owner_] = std::move(then);
   }
   void WhenReplicated(Task task) {

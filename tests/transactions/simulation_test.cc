@@ -22,12 +22,14 @@ using Task = Primary::Task;
 enum class Duty : uint8_t {
   kNone,
   kWaitForReplicas,
+  kWaitForReadKeys,
   kAskAfterReplicas,
   kPause,
   kLockInOrder,
   kHoldBackCommands,
   kDrain,
   kFence,
+  kExtendOnlyHeldLocks,
   kRecover
 };
 
@@ -50,7 +52,7 @@ class Simulation {
     Repeat(60, [this] { RunCommand(); });
     Repeat(200, [this] { Migrate(); });
     Repeat(800, [this] { BackUp("backup:" + std::to_string(scheduler_.now()), {}); });
-    if (has_faults_) Repeat(random_.Between(100, 800), [this] { FailOver(); });
+    if (has_faults_) Repeat(random_.Between(100, 800), [this] { FailOver(Pick(shards_.size())); });
     while (scheduler_.HasTaskBefore(kWorkMs + kRecoveryMs)) scheduler_.RunOne();
     if (open_ != 0) Fail("a transaction has not ended");
     for (const auto& shard : shards_)
@@ -79,7 +81,7 @@ class Simulation {
     Slot number;
     Kind kind;
     Mode mode;
-    std::vector<Part> parts;
+    std::deque<Part> parts;
     Coordinator coordinator;
     std::vector<Result> results = {};
   };
@@ -88,6 +90,7 @@ class Simulation {
     Slot anchor = 0;
     Values reads = {};
     std::optional<std::string> reply = {};
+    bool awaits_replicas = true;
   };
   using OnAnswer = std::function<void(const Answer&)>;
 
@@ -125,7 +128,7 @@ class Simulation {
       if (node->role == Primary::Role::kDown) return finish({Result::kLost});
       serve(*node, [=, this](const Answer& answer) {
         const Task send = [=, this] { Send([=] { finish(answer); }); };
-        Does(Duty::kWaitForReplicas) ? node->WhenReplicated(send) : send();
+        Does(Duty::kWaitForReplicas) && answer.awaits_replicas ? node->WhenReplicated(send) : send();
       });
     });
   }
@@ -137,8 +140,7 @@ class Simulation {
   }
 
   // A restart from the AOF looks the same. The unconfirmed changes may or may not survive.
-  void FailOver() {
-    const size_t shard = Pick(shards_.size());
+  void FailOver(size_t shard) {
     Primary& old = shards_[shard].back();
     if (Happens(0.2)) return old.participant.DropLocks();  // it hands over its role, and gets it back
     old.role = Happens(0.5) ? Primary::Role::kDown : Primary::Role::kReplacedUnnoticed;
@@ -147,7 +149,8 @@ class Simulation {
   }
 
   void Tick(Primary& node) {
-    for (const Participant::Question& question : node.participant.Tick(scheduler_.now(), lease_ms_)) {
+    node.participant.Tick(scheduler_.now(), lease_ms_);
+    for (const Participant::Question& question : node.participant.Recover()) {
       if (!Does(Duty::kRecover)) break;
       const Task ask = [this, &node, question] {
         Ask(question, /*by_coordinator=*/false, [&node, question](const Answer& answer) {
@@ -183,7 +186,7 @@ class Simulation {
       target.data.values[slot] = target.replicated.values[slot] = source->data.values[slot];
       owners_[slot] = to;
     };
-    source->Lock(id, {slot}, Does(Duty::kDrain) ? Mode::kDrain : Mode::kPause,
+    source->Lock(id, {{slot}, Does(Duty::kDrain) ? Mode::kDrain : Mode::kPause},
                  [=] { source->WhenReplicated(hand_over); });
   }
 
@@ -196,7 +199,9 @@ class Simulation {
     const Id& id = transaction.id;
     // A replaced primary has lost its lease, so it serves no reads.
     if (node.role != Primary::Role::kServing && verb != Verb::kPrepare && verb != Verb::kDecide) return {};
-    if (verb == Verb::kRelease) return {participant.Release(id) ? Result::kYes : Result::kNo};
+    const bool only_reads = transaction.mode == Mode::kRead;
+    if (verb == Verb::kRelease)
+      return {.result = participant.Release(id) ? Result::kYes : Result::kNo, .awaits_replicas = !only_reads};
     if (participant.HeldLock(id) == nullptr || Happens(0.02)) return {};
     if (std::ranges::any_of(part.slots, [&](Slot slot) { return owners_[slot] != part.shard; })) return {};
     Answer answer = {Result::kYes};
@@ -211,6 +216,12 @@ class Simulation {
       return answer.reply ? answer : Answer();
     }
     for (const Slot slot : part.slots) answer.reads[slot] = node.data.values[slot];
+    const auto is_settled = [&](Slot slot) { return node.data.values[slot] == node.replicated.values[slot]; };
+    // Otherwise a failover would rarely follow such a read in time.
+    if (only_reads && !std::ranges::all_of(part.slots, is_settled) && Happens(0.2))
+      node.After(0, [this, shard = part.shard] { FailOver(shard); });
+    answer.awaits_replicas =
+        !only_reads || (Does(Duty::kWaitForReadKeys) && !std::ranges::all_of(part.slots, is_settled));
     if (verb == Verb::kReadLast) participant.Release(id);
     return answer;
   }
@@ -244,7 +255,8 @@ class Simulation {
       }
       node->participant.Release(std::to_string(number));
     };
-    must_wait() ? node->Lock(std::to_string(number), {slot}, Mode::kPause, run) : run();
+    must_wait() ? node->Lock(std::to_string(number), {.slots = {slot}, .mode = Mode::kPause, .is_turn = true}, run)
+                : run();
   }
 
   // It pauses the shards in their order, and is valid if all pauses last until it has its copy.
@@ -254,7 +266,7 @@ class Simulation {
       std::iota(slots.begin(), slots.end(), 0);
       Primary* node = paused.emplace_back(&shards_[paused.size()].back());
       node->After(lease_ms_, [=] { node->participant.Abandon(id); });  // the tool gives up
-      return node->Lock(id, slots, Does(Duty::kPause) ? Mode::kPause : Mode::kPin,
+      return node->Lock(id, {slots, Does(Duty::kPause) ? Mode::kPause : Mode::kPin},
                         [=, this] { Send([=, this] { BackUp(id, paused); }); });
     }
     Values copy;
@@ -269,7 +281,7 @@ class Simulation {
     if (!IsWorking()) return;
     const auto kind = static_cast<Kind>(Pick(3));
     const size_t certain = Pick(kSlots);
-    std::vector<Part> parts;
+    std::deque<Part> parts;
     for (size_t shard = 0; shard < shards_.size(); ++shard) parts.push_back({shard});
     for (Slot slot = 0; slot < kSlots; ++slot)
       if (slot == certain || random_.Chance(0.3)) parts[owners_[slot]].slots.push_back(slot);
@@ -289,6 +301,7 @@ class Simulation {
   void Advance(Transaction& transaction) {
     Coordinator& coordinator = transaction.coordinator;
     if (coordinator.steps().empty() && coordinator.outcome() == Outcome::kNeedsWriters) {
+      if (random_.Chance(0.4)) return UseUndeclaredSlot(transaction, static_cast<Slot>(Pick(kSlots)));
       std::vector<size_t> writers(transaction.parts.size());
       std::iota(writers.begin(), writers.end(), 0);
       std::erase_if(writers, [this](size_t) { return random_.Chance(0.3); });
@@ -299,6 +312,29 @@ class Simulation {
     const Millis stall_ms = Happens(0.02) ? random_.Below(3 * lease_ms_) : 0;
     for (const Coordinator::Step& step : coordinator.steps())
       scheduler_.After(stall_ms, [this, &transaction, step] { SendStep(transaction, step); });
+  }
+
+  // As a script does. If the slot is not free, the attempt ends without a write.
+  void UseUndeclaredSlot(Transaction& transaction, Slot slot) {
+    if (attempts_[transaction.number].reads.contains(slot)) return Advance(transaction);
+    const auto known = std::ranges::find(transaction.parts, owners_[slot], &Part::shard);
+    const bool is_new = known == transaction.parts.end();
+    Part& part = is_new ? transaction.parts.emplace_back(Part{owners_[slot]}) : *known;
+    part.slots.push_back(slot);
+    transaction.coordinator.SetShardCount(transaction.parts.size());
+    const auto serve = [=, this, &transaction, &part](Primary& node, const OnAnswer& answer) {
+      Participant& participant = node.participant;
+      const bool locks_anew = is_new || (!Does(Duty::kExtendOnlyHeldLocks) && !participant.Knows(transaction.id));
+      const bool is_granted = locks_anew ? participant.TryLock(transaction.id, {{slot}, transaction.mode})
+                                         : participant.TryExtend(transaction.id, {slot});
+      answer(is_granted ? RunStep(node, transaction, part, Verb::kRead) : Answer());
+    };
+    Call(part.shard, serve, [this, &transaction, &part](const Answer& answer) {
+      part.anchor = answer.anchor;
+      attempts_[transaction.number].reads.insert(answer.reads.begin(), answer.reads.end());
+      if (answer.result != Result::kYes) transaction.coordinator.SetWriters({});
+      Advance(transaction);
+    });
   }
 
   void SendStep(Transaction& transaction, Coordinator::Step step) {
@@ -321,7 +357,9 @@ class Simulation {
       const Task run = [this, &node, &transaction, &part, step, answer] {
         answer(RunStep(node, transaction, part, step.verb));
       };
-      step.locks ? node.Lock(transaction.id, part.slots, transaction.mode, run) : run();
+      const Locks::Request lock = {.slots = part.slots, .mode = transaction.mode, .route = Pick(3)};
+      step.locks ? node.Lock(transaction.id, lock, run) : run();
+      if (Happens(0.2)) node.After(random_.Below(2 * lease_ms_), [&] { node.participant.Renew(transaction.id); });
       // The shard notices that the coordinator's link is cut.
       if (Happens(0.05)) node.After(random_.Below(10), [&] { node.participant.Abandon(transaction.id); });
     };
@@ -377,8 +415,9 @@ TEST(Simulation, TransactionsAreAtomicIsolatedAndEnd) {
 
 TEST(Simulation, FailsWithoutEachDutyOfTheServer) {
   constexpr uint64_t kSeedsMax = 2000;
-  for (const Duty duty : {Duty::kWaitForReplicas, Duty::kAskAfterReplicas, Duty::kPause, Duty::kLockInOrder,
-                          Duty::kHoldBackCommands, Duty::kDrain, Duty::kFence, Duty::kRecover}) {
+  for (const Duty duty :
+       {Duty::kWaitForReplicas, Duty::kWaitForReadKeys, Duty::kAskAfterReplicas, Duty::kPause, Duty::kLockInOrder,
+        Duty::kHoldBackCommands, Duty::kDrain, Duty::kFence, Duty::kExtendOnlyHeldLocks, Duty::kRecover}) {
     uint64_t seed = 1;
     while (seed < kSeedsMax && Simulation(seed, duty).Run().empty()) ++seed;
     EXPECT_LT(seed, kSeedsMax) << "duty " << static_cast<int>(duty);

@@ -97,7 +97,13 @@ def test_bull(options):
 def primary_and_replica(options, **more):
     """A cluster of these two, and what makes them change roles."""
     primary, replica = (
-        Server(options.server, cluster_enabled="yes", appendonly="yes", repl_diskless_sync_delay=0, **{name: value() if callable(value) else value for name, value in more.items()}).start()
+        Server(
+            options.server,
+            cluster_enabled="yes",
+            appendonly="yes",
+            repl_diskless_sync_delay=0,
+            **{name: value() if callable(value) else value for name, value in more.items()},
+        ).start()
         for _ in range(2)
     )
     primary.call("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
@@ -121,9 +127,10 @@ def test_bullmq(options):
 def test_clients_with_tls(options):
     authority = Authority()
     for program in (python, node):
-        *servers, hand_over = primary_and_replica(options, tls_port=free_port, tls_cluster="yes", tls_replication="yes", **authority.server_options())
+        *servers, hand_over = primary_and_replica(
+            options, tls_port=free_port, tls_cluster="yes", tls_replication="yes", **authority.server_options()
+        )
         arguments = [authority.certificate, *authority.issue("client"), *(server.options["tls-port"] for server in servers)]
-
 
         def change_roles():
             hand_over()

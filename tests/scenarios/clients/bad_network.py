@@ -107,8 +107,7 @@ def test_maxclients_is_exact(options):
         clients += [server.client() for _ in range(29)]
         for client in clients:
             equal(client("PING"), b"PONG")
-        for _ in range(20):
-            refused = server.client()
+        for refused in [server.client() for _ in range(20)]:
             equal(refused.read(), b"ERR max number of clients reached", binary)
             assert refused.at_end()
         equal(clients[0].info("clients")["connected_clients"], "30")

@@ -11,7 +11,7 @@ import pytest
 from support.cluster import Cluster
 from support.process import Server, run
 from support.resp import encode
-from support.scenario import Skip, contains, equal
+from support.scenario import Skip, contains, equal, version_of
 
 
 def until_written(arguments, pattern, limit_s=60):
@@ -77,10 +77,11 @@ def skip_without_types(server):
 
 
 def test_redis_benchmark_default_list(options):
+    titles = [*TITLES, "XADD"] if version_of("redis-benchmark") >= (7, 2) else TITLES
     for extra in (["-n", 1000], ["-n", 10_000, "-P", 16, "-r", 500], ["-n", 1000, "-3", "-d", 300, "-c", 7]):
         server = Server(options.server).start()
         skip_without_types(server)
-        equal(benchmark(server, *extra), TITLES, f"redis-benchmark {extra}")
+        equal(benchmark(server, *extra), titles, f"redis-benchmark {extra}")
         server.kill()
 
 
@@ -105,7 +106,7 @@ def test_redis_cli_modes(options):
     port = server.port
     with server.client() as client:
         client.pipeline([("SET", f"key:{i}", "x" * (i + 1)) for i in range(500)])
-    contains(run(["redis-cli", "-p", port, "--bigkeys"]), 'Biggest string found \'"key:499"\' has 500 bytes')
+    contains(run(["redis-cli", "-p", port, "--bigkeys"]).replace("'", ""), 'Biggest string found "key:499" has 500 bytes')
     contains(run(["redis-cli", "-p", port, "--memkeys"]), "Biggest string found")
     keys = run(["redis-cli", "-p", port, "--scan", "--pattern", "key:4??"]).split()
     equal(len(keys), 100)
@@ -144,7 +145,7 @@ def test_redis_cli_as_replica(options):
     """redis-cli --replica asks for the stream like a replica does and prints what arrives."""
     server = Server(options.server, repl_diskless_sync_delay=0).start()
     server.call("SET", "before", 1)
-    until_written(["redis-cli", "-p", server.port, "--replica"], "SYNC with master, discarding")
+    until_written(["redis-cli", "-p", server.port, "--replica"], "(SYNC|Full resync) with master, discarding")
 
 
 def test_redis_cli_with_a_password(options):

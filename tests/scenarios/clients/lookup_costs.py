@@ -26,9 +26,7 @@ def test_many(options, subject):
     for _ in range(ATTEMPTS):
         small, large = (costs_on_new_server(options, subject, n) for n in (subject.large // SIZE_RATIO, subject.large))
         growing = {
-            label: f"{small[label]:.1f} -> {large[label]:.1f} us"
-            for label in growing or small
-            if large[label] > GROWTH_MAX * small[label]
+            label: f"{small[label]:.1f} -> {large[label]:.1f} us" for label in growing or small if large[label] > GROWTH_MAX * small[label]
         }
         if not growing:
             break

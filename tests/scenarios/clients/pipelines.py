@@ -19,8 +19,30 @@ Command = Sequence[object]
 
 KEYS = [f"key:{number}" for number in range(12)]
 EXPIRED = [f"expired:{number}" for number in range(60)]
-READS = ("GET K", "get K", "STRLEN K", "EXISTS K", "EXISTS K K", "MGET K K", "HGET K field", "TYPE K", "ECHO K", "PING", "OBJECT ENCODING K")
-CHANGES = ("SET K V", "SET K V", "SET K V", "APPEND K V", "DEL K", "HSET K field V", "RENAME K K", "PEXPIREAT K 99999999999999", "PERSIST K")
+READS = (
+    "GET K",
+    "get K",
+    "STRLEN K",
+    "EXISTS K",
+    "EXISTS K K",
+    "MGET K K",
+    "HGET K field",
+    "TYPE K",
+    "ECHO K",
+    "PING",
+    "OBJECT ENCODING K",
+)
+CHANGES = (
+    "SET K V",
+    "SET K V",
+    "SET K V",
+    "APPEND K V",
+    "DEL K",
+    "HSET K field V",
+    "RENAME K K",
+    "PEXPIREAT K 99999999999999",
+    "PERSIST K",
+)
 SELDOM = ("SELECT 0", "SELECT 1", "SWAPDB 0 1", "MOVE K 1")
 COUNTERS = ("keyspace_hits", "keyspace_misses", "expired_keys", "total_error_replies", "total_commands_processed", "acl_access_denied_key")
 
@@ -72,7 +94,9 @@ def records_of(server: Server) -> dict[str, object]:
         info = client.info("everything")
         records |= {name: info[name] for name in COUNTERS}
         records |= {name: text for name, text in info.items() if name.startswith("errorstat")}
-        records |= {name: [part for part in text.split(",") if "usec" not in part] for name, text in info.items() if name.startswith("cmdstat")}
+        records |= {
+            name: [part for part in text.split(",") if "usec" not in part] for name, text in info.items() if name.startswith("cmdstat")
+        }
         records["histogram"] = client.ok("LATENCY", "HISTOGRAM", "GET")[1][-1][-1]
     with open(glob.glob(server.path("appendonlydir", "*.incr.aof"))[0], "rb") as file:
         # Behind the key `last`, for the instants of expiry differ. So do the places of checksum lines.

@@ -46,7 +46,9 @@ def test_each_gets_its_own_replies(options: argparse.Namespace) -> None:
             for number in range(len(clients)):
                 size, count = draw.choice([(1, 1), (10, 8), (10, 32), (10, 33), (10, 100), (5000, 3), (30_000, 1)])
                 values = [draw.randbytes(size) for _ in range(count)]
-                requests = b"".join(encode(["SET", f"{number}:{i}", value]) + encode(["GET", f"{number}:{i}"]) for i, value in enumerate(values))
+                requests = b"".join(
+                    encode(["SET", f"{number}:{i}", value]) + encode(["GET", f"{number}:{i}"]) for i, value in enumerate(values)
+                )
                 cut = draw.randrange(1, len(requests))
                 plans.append((values, requests[:cut], requests[cut:]))
             for part in (1, 2):

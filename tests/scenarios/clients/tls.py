@@ -1,5 +1,6 @@
 """TLS on every link: clients with good and bad certificates, replication with Redis, clusters, and the way from plain to TLS."""
 
+import contextlib
 import os
 import re
 import shutil
@@ -53,8 +54,9 @@ def test_who_is_let_in(options):
         with socket.create_connection(("127.0.0.1", tls_port(server))) as plain:
             plain.sendall(b"PING\r\n")
             plain.settimeout(30)
-            while plain.recv(100):  # an alert, and the end
-                pass
+            with contextlib.suppress(ConnectionResetError):  # if OpenSSL has not read the whole request
+                while plain.recv(100):  # an alert, and the end
+                    pass
         equal(client("PING"), b"PONG")
         eventually(lambda: "does not use TLS" in server.log(), 30, "the log tells of the plain text")
         contains(server.log(), "peer did not return a certificate")
@@ -248,7 +250,9 @@ def test_a_cluster(options):
         equal(moved(encrypted, key), tls_port(owner))
         equal(moved(plain, key), owner.port)
         all_ports = {tls_port(server) for server in cluster.servers}
-        eventually(lambda: {node[1] for slots in encrypted("CLUSTER", "SLOTS") for node in slots[2:]} == all_ports, 30, "replicas are told as well")
+        eventually(
+            lambda: {node[1] for slots in encrypted("CLUSTER", "SLOTS") for node in slots[2:]} == all_ports, 30, "replicas are told as well"
+        )
     # Keys travel by TLS as well: the plain ports are closed meanwhile.
     owner.call("SET", key, "1")
     for server in cluster.servers:
@@ -317,14 +321,18 @@ def test_a_certificate_of_another_algorithm_waits_for_its_key(options):
     server = server_with(authority, options.server, tls_auth_clients="no")
     certificate, key = (os.path.join(authority.directory, name) for name in ("rsa.crt", "rsa.key"))
     run(["openssl", "req", "-new", "-newkey", "rsa:2048", "-nodes", "-keyout", key, "-subj", "/CN=rsa", "-days", 5, "-out", certificate,
-         "-CA", authority.certificate, "-CAkey", os.path.join(authority.directory, "ca.key")])  # fmt: skip
+         "-CA", authority.certificate, "-CAkey", os.path.join(authority.directory, "ca.key"),
+         "-addext", "basicConstraints=CA:FALSE"])  # fmt: skip
 
     def subject():
         with Client(tls_port(server), tls=authority.client()) as client:
             return client.socket.getpeercert()["subject"][0][0][1]
 
     with server.client() as client:
-        for option in (["tls-cert-file", certificate], ["tls-client-cert-file", certificate, "tls-client-key-file", server.options["tls-key-file"]]):
+        for option in (
+            ["tls-cert-file", certificate],
+            ["tls-client-cert-file", certificate, "tls-client-key-file", server.options["tls-key-file"]],
+        ):
             contains(client("CONFIG", "SET", *option), b"Unable to update TLS configuration")
     os.replace(certificate, server.options["tls-cert-file"])
     eventually(lambda: "The TLS files have changed" in server.log(), 30, "the change is noticed")

@@ -208,11 +208,16 @@ def test_a_cluster_with_default_off(options):
         key = next(f"k{n}" for n in range(10000) if admin("CLUSTER", "KEYSLOT", f"k{n}") < 100)
         admin.ok("SET", key, "v")
         source, target = (cluster.ask(server, "CLUSTER", "MYID").decode() for server in cluster.servers[:2])
-        cluster.redis_cli("--cluster", "reshard", first.address, "--cluster-from", source, "--cluster-to", target, "--cluster-slots", 100, "--cluster-yes")
+        cluster.redis_cli(
+            "--cluster", "reshard", first.address, "--cluster-from", source, "--cluster-to", target, "--cluster-slots", 100, "--cluster-yes"
+        )
         contains(admin("GET", key), b"MOVED")
     with cluster.admin(cluster.servers[1]) as admin:
         equal(admin("GET", key), b"v")
-    contains(eventually(lambda: cluster.redis_cli("--cluster", "check", first.address), 60, "check", ignore=AssertionError), "[OK] All 16384 slots covered.")
+    contains(
+        eventually(lambda: cluster.redis_cli("--cluster", "check", first.address), 60, "check", ignore=AssertionError),
+        "[OK] All 16384 slots covered.",
+    )
 
     # A primary that ends has its replica take over, to which it logs in.
     first.signal(signal.SIGTERM)

@@ -94,7 +94,8 @@ def test_a_primary_stands_still_and_no_clock_shows_it(options):
         replica = cluster.by_id(next(node.id for node in nodes if node.primary_id == id))
         acknowledged = {}
         clients = [
-            threading.Thread(target=write_until_refused, args=(primary.port, f"{{still}}:{i}", acknowledged), daemon=True) for i in range(20)
+            threading.Thread(target=write_until_refused, args=(primary.port, f"{{still}}:{i}", acknowledged), daemon=True)
+            for i in range(20)
         ]
         for client in clients:
             client.start()

@@ -125,4 +125,7 @@ def test_no_key_of_an_open_slot_gets_a_second_value_through_another_database(opt
         contains(asking(["EVAL", "redis.call('SELECT', 1) return redis.call('SET', KEYS[1], 1)", 1, "{b}k"]), b"non local key")
         shards.migrate("{b}k", database=1)
         shards.close_slot()
-        equal(target.pipeline([["GET", "{b}k"], ["SELECT", 1], ["GET", "{b}k"], ["COPY", "{b}k", "{b}copy", "DB", 0]]), [b"in 0", b"OK", b"in 1", 1])
+        equal(
+            target.pipeline([["GET", "{b}k"], ["SELECT", 1], ["GET", "{b}k"], ["COPY", "{b}k", "{b}copy", "DB", 0]]),
+            [b"in 0", b"OK", b"in 1", 1],
+        )

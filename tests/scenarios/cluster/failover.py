@@ -38,6 +38,7 @@ def reports_are_sound(cluster):
                 assert fields[b"direction"] in (b"to", b"from") and fields[b"send-buffer-used"] >= 0, fields
 
 
+@pytest.mark.sanitized
 def test_by_hand_under_load(options):
     cluster = built(options)
     writer = Writer([s.port for s in cluster.servers]).start()
@@ -81,6 +82,7 @@ def offsets_agree(cluster):
         eventually(lambda: primary.call("DBSIZE") == server.call("DBSIZE"), 30, "as many keys")
 
 
+@pytest.mark.sanitized
 def test_by_kill_under_load(options):
     cluster = built(options, appendfsync="always")
     writer = Writer([s.port for s in cluster.servers]).start()

@@ -48,7 +48,9 @@ def redis_cli(*arguments):
 
 def complaint_in(output):
     found = COMPLAINT.search(output)
-    return found and re.sub(r"\033\[[\d;]*m|[0-9a-f]{40}|\d+(\.\d+){3}:\d+|\d+", lambda m: "" if m[0][0] == "\033" else "#", found[0]).strip()
+    return (
+        found and re.sub(r"\033\[[\d;]*m|[0-9a-f]{40}|\d+(\.\d+){3}:\d+|\d+", lambda m: "" if m[0][0] == "\033" else "#", found[0]).strip()
+    )
 
 
 class Growth:

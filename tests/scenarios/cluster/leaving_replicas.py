@@ -63,7 +63,8 @@ def test_killed_before_nodes_conf_tells(options):
 
 def test_a_file_that_cannot_be_replaced_is_removed(options):
     _, replica = primary_and_replica(options, {"appendonly": "no"}).servers
-    os.mkdir(replica.path(f"temp-{replica.pid}.rdb"))  # where the new file would be written
+    for number in range(1, 10):
+        os.mkdir(replica.path(f"temp-bg-{replica.pid}.{number}.rdb"))  # where the new file would be written
     equal(replica.call("CLUSTER", "RESET"), b"OK")
     equal(os.path.exists(replica.path("dump.rdb")), False, "the old file is there")
     contains(replica.log(), "dump.rdb is removed instead")

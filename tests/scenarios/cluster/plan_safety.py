@@ -80,7 +80,9 @@ def test_a_shrink_counts_the_search_indexes(options):
     cluster.servers[0].call("FT.CREATE", "texts", "SCHEMA", "text", "TEXT")
     for server in cluster.servers:
         with server.client() as client:
-            client.pipeline(("HSET", f"text:{number}", "text", " ".join(f"w{number}x{word}" for word in range(20))) for number in range(8000))
+            client.pipeline(
+                ("HSET", f"text:{number}", "text", " ".join(f"w{number}x{word}" for word in range(20))) for number in range(8000)
+            )
     # The other shard's keys take about 1 MB, and their index several times that.
     assert_shrink_waits_for_memory(cluster, 3_000_000)
 
@@ -213,7 +215,12 @@ def test_a_spare_takes_definitions_without_replicas(options):
             for key in KEYS:
                 client("HSET", key, "field", "value")
             for server in cluster.servers:
-                eventually(lambda: server.call("FT.SEARCH", "index", "*", "LIMIT", 0, 0) == [len(KEYS)], 10, f"{server} finds all", ignore=(ReplyError,))
+                eventually(
+                    lambda: server.call("FT.SEARCH", "index", "*", "LIMIT", 0, 0) == [len(KEYS)],
+                    10,
+                    f"{server} finds all",
+                    ignore=(ReplyError,),
+                )
             drop_at.call("FT.DROPINDEX", "index", "DD")
             equal([primary.call("DBSIZE") for primary in cluster.primaries()], [0, 0])
         for server in cluster.servers:

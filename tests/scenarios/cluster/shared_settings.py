@@ -65,7 +65,15 @@ def entries(server, *arguments):
 
 def wait_until_ready(*servers, login=()):
     for server in servers:
-        eventually(lambda: b"not_ready_because:\r" in ask(server, "INFO", "server", login=login), 60, f"{server} is ready", interval_s=0.005)
+        eventually(
+            lambda: b"not_ready_because:\r" in ask(server, "INFO", "server", login=login), 60, f"{server} is ready", interval_s=0.005
+        )
+
+
+def wait_until_saved(*servers):
+    """The reply to a change waits only for the disks of a majority."""
+    for server in servers:
+        eventually(lambda: server.info("cluster")["shared_settings_unsaved"] == "0", 60, f"{server} has saved the settings")
 
 
 def test_every_command_reaches_every_node_and_survives_a_restart_of_all(options):
@@ -131,6 +139,7 @@ def test_a_node_that_was_down_catches_up_before_it_serves(options):
     wait_until_ready(late.start())
     assert logs_in(late, "shop", "first-secret") and libraries(late) == ["price"]
 
+    wait_until_saved(late)
     late.kill()
     apply(cluster.target, "ACL", "SETUSER", "shop", "resetpass", ">second-secret")
     apply(cluster.target, "ACL", "DELUSER", "leaver")
@@ -183,7 +192,7 @@ def test_an_invalid_change_applies_nowhere(options):
         (("CONFIG", "SET", "maxmemory", "1gb", "hz", "often"), "argument 'hz'"),
         (("CONFIG", "SET", "maxmemory", "1gb", "hz"), "syntax error"),
         (("CONFIG", "SET", "maxmemory", "1gb", "maxclients", 4_000_000_000), "not able to handle"),
-        (("CONFIG", "SET", "requirepass", "x"), "the nodes could not log in to each other"),
+        (("CONFIG", "SET", "requirepass", "x", "masterauth", "y"), "the nodes could not log in to each other"),
         (("ACL", "SETUSER", "default", "-@admin"), "the nodes could not log in to each other"),
         (("FUNCTION", "LOAD", "#!lua name=broken\nreturn ("), "Error compiling function"),
         (("FUNCTION", "LOAD", library("price", 2)), f"node {cluster.third.address} refuses: ERR Function price already exists"),
@@ -232,6 +241,7 @@ def test_shared_entries_win_over_files_until_they_are_unshared(options):
         equal(client("ACL", "USERS"), [b"default", b"own", b"shop"])
     node.call("CONFIG", "SET", "hz", 40)
     equal(entries(cluster.third)["option", "hz"][b"lacking"], [node.address.encode()])
+    wait_until_saved(node)
     node.kill()
     wait_until_ready(node.start())
     equal((option(node, "hz"), logs_in(node, "shop", "file-secret"), logs_in(node, "leaver", "x")), ("30", False, False))
@@ -239,6 +249,7 @@ def test_shared_entries_win_over_files_until_they_are_unshared(options):
 
     equal([node.call("CLUSTER", "UNSHARE", *entry) for entry in (("OPTION", "HZ"), ("OPTION", "hz"), ("USER", "shop"))], [1, 0, 1])
     equal((list(entries(node)), option(node, "hz")), ([("user", "leaver")], "30"))
+    wait_until_saved(node)
     node.kill()
     wait_until_ready(node.start())
     equal((option(node, "hz"), logs_in(node, "shop", "file-secret")), ("20", True))
@@ -254,6 +265,7 @@ def test_a_shared_appendonly_loses_no_key(options):
     wait_until_ready(late.start())
     eventually(lambda: late.info("persistence")["aof_rewrites"] == "1" and late.info("persistence")["aof_rewrite_in_progress"] == "0")
     eventually(lambda: ask(late, "SET", "{b}logged", 2) == b"OK")
+    wait_until_saved(late)
     late.kill()
     wait_until_ready(late.start())
     equal(late.call("MGET", "{b}saved", "{b}logged"), [b"1", b"2"])
@@ -276,6 +288,7 @@ def test_a_shard_keeps_one_set_of_functions(options):
     apply(cluster.target, "FUNCTION", "LOAD", library("price", 1))
     primary.call("FUNCTION", "LOAD", "REPLACE", library("price", 2))
     cluster.wait_until_replicas_have_all()
+    wait_until_saved(primary, *replicas)
     replicas[0].kill()
     wait_until_ready(replicas[0].start())
     equal((libraries(replicas[0]), replicas[0].call("FCALL_RO", "price", 0)), (["price"], 2))
@@ -310,6 +323,7 @@ def test_secrets_stay_private(options):
         refusal(node, "ACL", "SETUSER", "shop", ">first-secret", "+nothing")
         cluster.target.call("ECHO", "the end")
         seen = [monitor.read_until(b'the end"\r\n'), node.call("CLUSTER", "SHARED"), *(http.get(port, path) for path in ("/", "/metrics"))]
+    wait_until_saved(*cluster.servers)
     for server in cluster.servers:
         seen += [server.log(), server.call("SLOWLOG", "GET", 1000), server.call("INFO", "everything")]
         equal(stat.S_IMODE(os.stat(server.path("nodes.conf.shared")).st_mode), 0o600)
@@ -464,6 +478,7 @@ def test_a_damaged_file_stops_the_start_and_can_be_removed(options):
     cluster = Shards(options.server)
     node = cluster.source
     apply(node, *SHOP)
+    wait_until_saved(node)
     node.kill()
     os.truncate(node.path("nodes.conf.shared"), 100)
     node.launch()

@@ -2,7 +2,6 @@
 
 import os
 import random
-import shlex
 import socket
 import ssl
 
@@ -10,13 +9,13 @@ import pytest
 
 from chaos.mix import Mix, Vocabulary
 from support.all_types import differences
-from support.backups import LIBRARY, digest, fill_with_everything, has_everything, new_server, send
+from support.backups import FAR_MS, LIBRARY, digest, fill_with_everything, has_everything, new_server, send
 from support.certificates import Authority
 from support.cluster_tool import finish_tool, start_tool, tool
-from support.copies import SOURCE, EqualShards, Follower, Writes, assert_same, contents, cut_over, follow, sides
+from support.copies import SOURCE, EqualShards, Follower, Writes, assert_same, contents, copy, cut_over, follow, sides
 from support.group import Group
 from support.http import metrics, value
-from support.manual import recipe
+from support.manual import tool_user
 from support.ports import free_port
 from support.process import Server
 from support.resp import Client
@@ -30,14 +29,11 @@ def two_servers(options, **of_source):
     return new_server(options, **SOURCE, **of_source), new_server(options)
 
 
-def copy(options, source, target, *arguments, **expected):
-    return tool(options.server, "copy", *sides(source, target), *arguments, **expected)
-
-
 def arrives(server, key, expected):
     eventually(lambda: server.call("GET", key) == expected, 60, f"{key} arrives")
 
 
+@pytest.mark.sanitized
 def test_everything_goes_from_a_server_through_a_cluster_to_a_group(options):
     server, cluster = new_server(options), EqualShards(options.server, 2, cluster_databases=4)
     group = Group(options.server, enable_debug_command="yes", cluster_node_timeout=30_000, target_sync_replicas=-1).start()
@@ -50,7 +46,14 @@ def test_everything_goes_from_a_server_through_a_cluster_to_a_group(options):
     second.ends()
     has_everything([group.primary()], expected)
 
-    send(server, [("SET", "stale", 1), ("FUNCTION", "LOAD", LIBRARY.replace("lib", "old").replace("answer", "old")), ("FT.CREATE", "old", "SCHEMA", "a", "TAG")])
+    send(
+        server,
+        [
+            ("SET", "stale", 1),
+            ("FUNCTION", "LOAD", LIBRARY.replace("lib", "old").replace("answer", "old")),
+            ("FT.CREATE", "old", "SCHEMA", "a", "TAG"),
+        ],
+    )
     copy(options, group.nodes[0], server, exit_code=1, says="is not empty")
     copy(options, group.nodes[0], server, "--overwrite")
     has_everything([server], expected)
@@ -73,13 +76,26 @@ def test_every_write_command_reaches_a_server_and_a_cluster(options):
             client.pipeline(mix.draw("k:").commands)
     for target, follower in zip((server, cluster), followers):
         tool(options.server, "compare", *sides(source, target), says="are equal")
-        eventually(lambda: not differences(digest(*getattr(target, "servers", [target])), digest(source)), 30, "the digests are equal", interval_s=0.5)
+        eventually(
+            lambda: not differences(digest(*getattr(target, "servers", [target])), digest(source)),
+            30,
+            "the digests are equal",
+            interval_s=0.5,
+        )
         assert "again" not in follower.output() and "Warning" not in follower.output()
 
 
 def test_definitions_flushes_and_swaps_are_followed(options):
     source, cluster = new_server(options), EqualShards(options.server, 2, cluster_databases=4)
-    send(source, [("TS.CREATE", "raw"), ("TS.CREATE", "sum"), ("TS.CREATERULE", "raw", "sum", "AGGREGATION", "sum", 10), ("FT.CREATE", "old", "SCHEMA", "a", "TAG")])
+    send(
+        source,
+        [
+            ("TS.CREATE", "raw"),
+            ("TS.CREATE", "sum"),
+            ("TS.CREATERULE", "raw", "sum", "AGGREGATION", "sum", 10),
+            ("FT.CREATE", "old", "SCHEMA", "a", "TAG"),
+        ],
+    )
     follower = follow(options, source, cluster)
     contains(follower.output(), '"raw" loses a compaction rule')
     send(source, [("MULTI",), ("SET", "before", 1), ("FLUSHALL",), ("SET", "after", 1), ("EXEC",)])
@@ -100,7 +116,10 @@ def test_definitions_flushes_and_swaps_are_followed(options):
 
 def test_filters(options):
     source, target = two_servers(options)
-    send(source, [("MSET", "a:1", 1, "a:2", 2, "b:1", 3, "c:1", 4, "c:2", 5), ("COPY", "a:1", "a:1", "DB", 1), ("COPY", "a:1", "a:1", "DB", 2)])
+    send(
+        source,
+        [("MSET", "a:1", 1, "a:2", 2, "b:1", 3, "c:1", 4, "c:2", 5), ("COPY", "a:1", "a:1", "DB", 1), ("COPY", "a:1", "a:1", "DB", 2)],
+    )
     send(target, [("MSET", "own", 1, "a:stale", 1), ("FUNCTION", "LOAD", LIBRARY)])
     chosen = ("--match", "a:*", "--match", "b:*", "--db", 0, "--db", 2)
     follower = follow(options, source, target, "--overwrite", *chosen)
@@ -183,12 +202,24 @@ def test_compare_names_the_differences(options):
     source, target = two_servers(options, hash_max_listpack_entries=0)
     for server in (source, target):
         send(server, [("HSET", "same", "a", 1, "b", 2), ("HSET", "field", "a", 1), ("SET", "expiry", 1), ("XADD", "stream", "1-1", "a", 1)])
-    send(source, [("RPUSH", "order", 1, 2), ("SADD", "type", 1), ("SET", "left", 1), ("FUNCTION", "LOAD", LIBRARY), ("XGROUP", "CREATE", "stream", "g", 0)])
+    send(
+        source,
+        [
+            ("RPUSH", "order", 1, 2),
+            ("SADD", "type", 1),
+            ("SET", "left", 1),
+            ("FUNCTION", "LOAD", LIBRARY),
+            ("XGROUP", "CREATE", "stream", "g", 0),
+        ],
+    )
     send(target, [("RPUSH", "order", 2, 1), ("RPUSH", "type", 1), ("EXPIRE", "expiry", 9999), ("HEXPIRE", "field", 9999, "FIELDS", 1, "a")])
     send(target, [("SET", "right\n", 1)], database=2)
     for server, order in ((source, 1), (target, -1)):
         send(server, [("VADD", "graph", "VALUES", 2, 1, i + order / 1e4, i, "NOQUANT") for i in range(20)[::order]])
-        send(server, [("VADD", "vector", "VALUES", 2, 1, order, "a"), ("VADD", "attribute", "VALUES", 1, 1, "a", "SETATTR", f'{{"a":{order}}}')])
+        send(
+            server,
+            [("VADD", "vector", "VALUES", 2, 1, order, "a"), ("VADD", "attribute", "VALUES", 1, 1, "a", "SETATTR", f'{{"a":{order}}}')],
+        )
     writes = Writes(source)
     writes.command = lambda: ("INCR", "busy")
     with writes:
@@ -204,13 +235,22 @@ def test_compare_names_the_differences(options):
 
 def test_each_side_has_its_own_user_and_certificates(options):
     arguments, servers = [], []
-    for side, user in zip(("from", "to"), recipe("copy", "Options")[0].splitlines()):
+    for side, user in zip(("from", "to"), ("copy-source", "copy-target")):
         authority, port = Authority(), free_port()
         servers.append(new_server(options, tls_port=port, rename_command=["PSYNC", "xpsync"], **authority.server_options()))
-        servers[-1].call(*shlex.split(user.replace("PASSWORD", f"{side}@secret")))
+        servers[-1].call(*tool_user("copy", user), f">{side}@secret")
         certificate, key = authority.issue("client")
         login = "copy-source:from%40secret" if side == "from" else "copy-target"
-        arguments += [f"--{side}", f"rediss://{login}@127.0.0.1:{port}", f"--{side}-cacert", authority.certificate, f"--{side}-cert", certificate, f"--{side}-key", key]
+        arguments += [
+            f"--{side}",
+            f"rediss://{login}@127.0.0.1:{port}",
+            f"--{side}-cacert",
+            authority.certificate,
+            f"--{side}-cert",
+            certificate,
+            f"--{side}-key",
+            key,
+        ]
     source, target = servers
     fill_with_everything(source)
     target.call("SET", "stale", 1)
@@ -218,7 +258,7 @@ def test_each_side_has_its_own_user_and_certificates(options):
     os.environ["TO_REDISCLI_AUTH"] = "to@secret"
     tool(options.server, "copy", *arguments, "--overwrite", "--psync-command", "wrong", exit_code=1, says="refuses PSYNC")
     follower = Follower(options.server, "copy", *arguments, "--overwrite", "--psync-command", "xpsync").reports()
-    tool(options.server, "cut-over", *arguments)
+    assert "Warning" not in tool(options.server, "cut-over", *arguments, "--watch", 1) + follower.output()
     follower.ends()  # before the next copy removes the mark of the cut-over
     has_everything([target], digest(source))
 
@@ -231,7 +271,11 @@ def test_the_name_of_the_host_is_sent_with_tls(options):
     context.sni_callback = lambda connection, name, context: names.append(name)
     with socket.create_server(("127.0.0.1", 0)) as listener:
         for host in ("localhost", "127.0.0.1"):
-            process = start_tool(options.server, "compare", *sides(f"rediss://{host}:{listener.getsockname()[1]}", f"redis://127.0.0.1:{listener.getsockname()[1]}"))
+            process = start_tool(
+                options.server,
+                "compare",
+                *sides(f"rediss://{host}:{listener.getsockname()[1]}", f"redis://127.0.0.1:{listener.getsockname()[1]}"),
+            )
             with pytest.raises(ssl.SSLError):  # it has no certificate
                 context.wrap_socket(listener.accept()[0], server_side=True)
             finish_tool(process, exit_code=1, says="TLS handshake")
@@ -285,6 +329,19 @@ def test_a_scan_and_a_comparison_read_few_large_values_at_once(options):
     source.call("CONFIG", "SET", "client-output-buffer-limit", "normal 16mb 0 0")
     copy(options, source, target, "--scan", "--timeout", 10)
     tool(options.server, "compare", *sides(source, target), says="40 keys compared")
+
+
+def test_a_member_keeps_its_expiry_when_it_moves_to_another_slot(options):
+    source, target = new_server(options, **SOURCE), EqualShards(options.server, 1).source
+    follower = follow(options, source, target)
+    send(
+        source,
+        [("SADD", "a", 1, 2), ("SADD", "b", 2), ("SPEXPIREAT", "a", FAR_MS, "MEMBERS", 1, 1), ("SPEXPIREAT", "b", FAR_MS, "MEMBERS", 1, 2)],
+    )
+    send(source, [("SMOVE", "a", "b", 1), ("SMOVE", "a", "b", 2), ("SET", "end", 1)])
+    arrives(target, "end", b"1")
+    equal(target.call("SPEXPIRETIME", "b", "MEMBERS", 2, 1, 2), [FAR_MS, -1])
+    assert "again" not in follower.output()
 
 
 def test_refusals(options):

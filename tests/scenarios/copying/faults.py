@@ -9,7 +9,19 @@ import pytest
 from support.all_types import link_is_up
 from support.backups import new_path, new_server, restore, send
 from support.cluster import node_id, redis_cli
-from support.copies import SOURCE, EqualShards, Follower, Writes, assert_same, covered_ranges, cut_over, follow, primaries_of, sides, time_text
+from support.copies import (
+    SOURCE,
+    EqualShards,
+    Follower,
+    Writes,
+    assert_same,
+    covered_ranges,
+    cut_over,
+    follow,
+    primaries_of,
+    sides,
+    time_text,
+)
 from support.group import Group
 from support.process import Server, end_all
 from support.scenario import equal

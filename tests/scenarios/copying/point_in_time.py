@@ -6,9 +6,9 @@ import re
 import time
 
 from support.all_types import differences
-from support.backups import digest, fill_with_everything, has_everything, new_path, new_server, restore, send
+from support.backups import backup, digest, fill_with_everything, has_everything, new_server, restore, send
 from support.cluster_tool import tool
-from support.copies import SOURCE, EqualShards, Follower, Writes, contents, covered_now, covered_ranges, time_text
+from support.copies import SOURCE, EqualShards, Writes, back_up, contents, covered_now, covered_ranges, time_text
 from support.http import metrics, value
 from support.ports import free_port
 from support.proxy_port import KEYS, ProxiedShards, connect
@@ -16,11 +16,6 @@ from support.scenario import contains, equal
 from support.shards import SLOT
 from support.slots import key_slot
 from support.wait import eventually
-
-
-def back_up(options, node, *arguments):
-    path = new_path()
-    return path, Follower(options.server, "backup", path, "--address", node.address, *arguments).reports("covers the time")
 
 
 def files_in(path):
@@ -59,6 +54,17 @@ def test_the_second_before_a_flush_of_a_cluster(options):
             equal(len(server.call("KEYS", "*fixed*")), 40, "keys while slots were moving")
 
 
+def test_an_empty_history_deletes_keys_only_by_force(options):
+    source, server = new_server(options), new_server(options)
+    path, _ = back_up(options, source)
+    arguments = ["--until", covered_now(options, path), "--overwrite"]
+    server.call("SET", "key", 1)
+    tool(options.server, "restore", path, "--address", server.address, *arguments, exit_code=1, says="no keys to restore")
+    equal(server.call("DBSIZE"), 1)
+    restore(options, path, server, *arguments, "--force")
+    equal(server.call("DBSIZE"), 0)
+
+
 def test_a_transaction_across_shards_is_restored_wholly(options):
     source, server = ProxiedShards(options.server, node_timeout_ms=120_000), new_server(options)
     (first, slow, last), keys = zip(*sorted(zip(source.servers, KEYS), key=lambda pair: pair[0].call("CLUSTER", "MYSHARDID")))
@@ -72,7 +78,11 @@ def test_a_transaction_across_shards_is_restored_wholly(options):
     pause.ok("CLUSTER", "TXN", "RESUME")
     eventually(lambda: first.call("GET", keys[0]), 60, "it is decided")
     first.call("CONFIG", "RESETSTAT")
-    eventually(lambda: not re.match("calls=[0-3],", first.info("commandstats").get("cmdstat_cluster|nodes", "calls=0,")), 60, "the backup reads offsets")
+    eventually(
+        lambda: not re.match("calls=[0-3],", first.info("commandstats").get("cmdstat_cluster|nodes", "calls=0,")),
+        60,
+        "the backup reads offsets",
+    )
     restore(options, path, server)
     equal(server.call("DBSIZE"), 0)
     slow.call("CLIENT", "UNPAUSE")
@@ -81,14 +91,50 @@ def test_a_transaction_across_shards_is_restored_wholly(options):
     equal(server.call("DBSIZE"), 3)
 
 
+def test_swapdb_on_all_shards(options):
+    source, server = ProxiedShards(options.server), new_server(options)
+    client = connect(source.source)
+    client.pipeline([("SET", key, 1) for key in KEYS])
+    path, _ = back_up(options, source.source)
+    before = covered_now(options, path)
+    equal(client.pipeline([("SWAPDB", 0, 1), *(("SET", key, 2) for key in KEYS)]), [b"OK"] * 4)
+    for moment, values in ((covered_now(options, path), (b"2", b"1")), (before, (b"1", None))):
+        restore(options, path, server, "--until", moment, "--overwrite")
+        equal(server.client().pipeline([("MGET", *KEYS), ("SELECT", 1), ("MGET", *KEYS)])[::2], [[each] * 3 for each in values])
+
+
 def test_everything_or_a_pattern(options):
     source, cluster = new_server(options), EqualShards(options.server, 2, cluster_databases=4)
     path, _ = back_up(options, source)
     fill_with_everything(source)
-    send(source, [("SADD", "draft", 1, 2), ("SUNIONSTORE", "next", "draft"), ("SADD", "next", 3), ("RENAME", "next", "user:1"), ("SET", "user:2", 1)])
-    send(source, [("MSET", "name:1", "c", "name:2", "b", "name:3", "a"), ("SORT", "user:1", "BY", "name:*", "GET", "name:*", "ALPHA", "STORE", "user:names")])
+    send(
+        source,
+        [
+            ("SADD", "draft", 1, 2),
+            ("SUNIONSTORE", "next", "draft"),
+            ("SADD", "next", 3),
+            ("RENAME", "next", "user:1"),
+            ("SET", "user:2", 1),
+        ],
+    )
+    send(
+        source,
+        [
+            ("MSET", "name:1", "c", "name:2", "b", "name:3", "a"),
+            ("SORT", "user:1", "BY", "name:*", "GET", "name:*", "ALPHA", "STORE", "user:names"),
+        ],
+    )
     moment, expected = covered_now(options, path), digest(source)
-    send(source, [("FLUSHDB",), ("MSET", "user:3", 1, "other", 1, "moved", 1), ("MOVE", "moved", 1), ("SWAPDB", 1, 2), ("COPY", "other", "a", "DB", 2)])
+    send(
+        source,
+        [
+            ("FLUSHDB",),
+            ("MSET", "user:3", 1, "other", 1, "moved", 1),
+            ("MOVE", "moved", 1),
+            ("SWAPDB", 1, 2),
+            ("COPY", "other", "a", "DB", 2),
+        ],
+    )
     send(source, [("SET", "flushed", 1), ("FLUSHDB",), ("SET", "swapped", 1), ("SWAPDB", 1, 3), ("SWAPDB", 2, 1)], database=1)
     last, at_last = covered_now(options, path), digest(source)
     equal(len(re.findall("FLUSHDB of database 0 by", tool(options.server, "history", path))), 1)
@@ -154,3 +200,30 @@ def test_snapshots_leave_no_gap_and_old_ones_are_deleted(options):
     assert first <= time.time() - 2
     restore(options, path, target, "--until", time_text(first))
     equal(contents(target), contents(source))
+
+
+def test_a_resumed_backup_reports_that_it_covers_the_time(options):
+    _, follower = back_up(options, new_server(options, **SOURCE))
+    follower.kill()
+    follower.start().reports("Resuming").reports("covers the time")
+
+
+def test_a_series_and_the_changes_share_a_directory(options):
+    source, target = new_server(options, **SOURCE), new_server(options)
+    path, follower = back_up(options, source)
+    source.call("SET", "key", 1)
+    backup(options, source, "--keep", 2, path=path)
+    source.call("SET", "key", 2)
+    covered_now(options, path)
+    follower.kill()
+    advice = re.search(r"--until (\S+Z)", restore(options, path, target, exit_code=1, says="newer than the backup"))[1]
+    restore(options, path, target, "--until", advice)
+    equal(target.call("GET", "key"), b"2")
+
+    source.call("SET", "key", 3)
+    last = covered_ranges(options, path)[-1][1]
+    eventually(lambda: time.time() > int(last) + 1.1, 30, "the next second begins")
+    backup(options, source, "--keep", 2, path=path)
+    restore(options, path, target, "--overwrite", "--match", "key", exit_code=1, says="newer than the changes")
+    restore(options, path, target, "--overwrite")
+    equal(target.call("GET", "key"), b"3")

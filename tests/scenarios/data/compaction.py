@@ -89,7 +89,9 @@ def test_scripts_do_not_overfill_a_container(options):
 
 
 def test_large_values_replace_small_ones_in_a_container(options):
-    server = Server(options.server, prefix=MemoryGroup(100 * MB).prefix(), maxmemory="75%", maxmemory_policy="allkeys-random", **DEBUG).start()
+    server = Server(
+        options.server, prefix=MemoryGroup(100 * MB).prefix(), maxmemory="75%", maxmemory_policy="allkeys-random", **DEBUG
+    ).start()
     with server.client(timeout_s=120) as client:
         client.ok("DEBUG", "POPULATE", 550_000, "small", 100)
         assert refusals(client, (("SET", i, "v" * MB) for i in range(150))) < 150
@@ -97,7 +99,9 @@ def test_large_values_replace_small_ones_in_a_container(options):
 
 
 def test_a_stalled_replica_does_not_overfill_a_container(options):
-    server = Server(options.server, prefix=MemoryGroup(100 * MB).prefix(), maxmemory_policy="allkeys-lru", repl_diskless_sync_delay=0).start()
+    server = Server(
+        options.server, prefix=MemoryGroup(100 * MB).prefix(), maxmemory_policy="allkeys-lru", repl_diskless_sync_delay=0
+    ).start()
     with server.client(timeout_s=120) as client:
         refusals(client, (("SET", i, "v" * 20_000) for i in range(5000)))
         replica = Server(options.server, replicaof=["127.0.0.1", server.port]).start()
@@ -134,7 +138,9 @@ def random_writes(chance, count):
 
 def test_moving_every_block_changes_nothing(options):
     stress = {"compaction_stress": "yes", "list_compress_depth": 1, **DEBUG}
-    primary = Server(options.server, appendonly="yes", repl_diskless_sync_delay=0, io_threads=2, io_threads_always_active="yes", **stress).start()
+    primary = Server(
+        options.server, appendonly="yes", repl_diskless_sync_delay=0, io_threads=2, io_threads_always_active="yes", **stress
+    ).start()
     replica = Server(options.server, replicaof=["127.0.0.1", primary.port], **DEBUG).start()
     chance = random.Random(1)
     big = chance.randbytes(4 * MB)

@@ -46,6 +46,7 @@ def wait_for_saving(server, values, share):
     eventually(lambda: is_done() and not figure(server, "running"), 120, "the values are compressed")
 
 
+@pytest.mark.sanitized
 def test_on_and_off(options):
     port, count = free_port(), 9000
     server, values = new_server(options, metrics_port=port), records(count)

@@ -41,7 +41,12 @@ class Prometheus:
         job = {"job_name": "tessera", "scrape_interval": "1s", "static_configs": [{"targets": targets}]}
         with open(os.path.join(directory, "prometheus.yml"), "w") as file:
             json.dump({"scrape_configs": [job]}, file)
-        options = ["--config.file=prometheus.yml", "--storage.tsdb.path=data", f"--web.listen-address=127.0.0.1:{self.port}", "--log.level=error"]
+        options = [
+            "--config.file=prometheus.yml",
+            "--storage.tsdb.path=data",
+            f"--web.listen-address=127.0.0.1:{self.port}",
+            "--log.level=error",
+        ]
         self.process = subprocess.Popen(["setpriv", "--pdeathsig", "KILL", "prometheus", *options], cwd=directory)
 
     def __enter__(self):
@@ -79,10 +84,17 @@ def test_every_query_finds_data(options):
         node_options=lambda _: {"metrics-port": free_port()},
     ).start()  # fmt: skip
     node = Server(
-        options.server, cluster_enabled="yes", cluster_shards=3, metrics_port=free_port(), tls_port=free_port(), **Authority().server_options()
+        options.server,
+        cluster_enabled="yes",
+        cluster_shards=3,
+        metrics_port=free_port(),
+        tls_port=free_port(),
+        **Authority().server_options(),
     ).start()
     dashboard = json.loads(read(DASHBOARD))
-    queries = {with_variables(target["expr"]): target.get("legendFormat", "") for panel in dashboard["panels"] for target in panel["targets"]}
+    queries = {
+        with_variables(target["expr"]): target.get("legendFormat", "") for panel in dashboard["panels"] for target in panel["targets"]
+    }
     for variable in dashboard["templating"]["list"]:
         if variable["type"] == "query":
             queries[with_variables(re.fullmatch(r"label_values\((.*), \w+\)", variable["query"])[1])] = ""

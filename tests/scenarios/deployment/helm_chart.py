@@ -60,7 +60,11 @@ def helm(*arguments, values, **options):
 def render(values, *flags):
     """The text of each object, by (kind, name)."""
     texts = helm("template", "tessera", "--namespace", "space", *flags, values=values).split("\n---\n")
-    return {re.search(r"^kind: (\w+)\nmetadata:\n  name: (\S+?)(?:-[0-9a-f]{8})?$", text, re.M).groups(): text for text in texts if "\nkind: " in text}
+    return {
+        re.search(r"^kind: (\w+)\nmetadata:\n  name: (\S+?)(?:-[0-9a-f]{8})?$", text, re.M).groups(): text
+        for text in texts
+        if "\nkind: " in text
+    }
 
 
 def labels_in(text):
@@ -82,7 +86,9 @@ def test_each_architecture_lints_and_has_its_objects(options):
         helm("lint", "--strict", values={"architecture": architecture})
         helm("lint", "--strict", values=values)
         objects = render(values)
-        own = {f"Service tessera-{name}" for name in services[architecture]} | ({"PodDisruptionBudget tessera"} if services[architecture] else set())
+        own = {f"Service tessera-{name}" for name in services[architecture]} | (
+            {"PodDisruptionBudget tessera"} if services[architecture] else set()
+        )
         equal(sorted(map(" ".join, objects)), sorted(common | own))
         assert 'job="tessera"' not in objects["PrometheusRule", "tessera"]
         contains(objects["PrometheusRule", "tessera"], 'job="tessera-nodes",namespace="space"')
@@ -101,12 +107,19 @@ def test_the_commands_of_the_copy_and_of_the_continuous_backup_work(options):
     source.call("MSET", "a:1", 1, "b:1", 1)
     source.call("CONFIG", "SET", "requirepass", "old")
     target.call("ACL", "SETUSER", "tessera-node", "on", ">tessera-nodes", "~*", "+@all")
-    copy = {"from": f"redis://{source.address}", "existingSecret": "old", "psyncCommand": "psync", "extraArguments": ["--match", "a:*", "--db", 0]}
+    copy = {
+        "from": f"redis://{source.address}",
+        "existingSecret": "old",
+        "psyncCommand": "psync",
+        "extraArguments": ["--match", "a:*", "--db", 0],
+    }
+    copy["extraArguments"] += ["--force", "--overwrite", "--psync-command", "PSYNC", "--watch=1"]
     values = merged(COMMON, {"backup": {"follow": {"enabled": True}}, "copy": copy})
     helm("lint", "--strict", values=values)
     contains(render(values)["Job", "tessera-copy"], '"--to-tls","--to-cacert","/certificates/ca.crt"')
     values = merged(values, {"tls": {"enabled": False}})
     objects = render(values)
+    equal(["--force" in objects[name] for name in (("Job", "tessera-copy"), ("CronJob", "tessera-cutover"))], [True, False])
 
     def start(text, port=None):
         spec = yaml.safe_load(text)["spec"]
@@ -148,7 +161,10 @@ def test_the_proxy_service_leads_to_proxy_port(options):
 
 def test_only_changes_that_a_pod_cannot_apply_restart_it(options):
     def pod(**changes):
-        values = merged({"architecture": "cluster", "auth": {"password": "one", "nodesExistingSecret": "nodes", "usersExistingSecret": "users"}}, changes)
+        values = merged(
+            {"architecture": "cluster", "auth": {"password": "one", "nodesExistingSecret": "nodes", "usersExistingSecret": "users"}},
+            changes,
+        )
         return render(values)["StatefulSet", "tessera"].partition("\n  template:")[2]
 
     before = pod()
@@ -168,7 +184,11 @@ def test_pods_can_apply_every_option_that_does_not_restart_them(options):
     server = Server(options.server).start()
     with open(os.path.join(ROOT, "docs/reference/options.md")) as file:
         text = file.read()
-    names = {*re.findall(r"^\| `([-\w]+)` \|", text, re.M), *re.findall(r"Alias: `(.*?)`", text), *(row[1].decode() for row in server.call("CONFIG", "INFO", "*"))}
+    names = {
+        *re.findall(r"^\| `([-\w]+)` \|", text, re.M),
+        *re.findall(r"Alias: `(.*?)`", text),
+        *(row[1].decode() for row in server.call("CONFIG", "INFO", "*")),
+    }
     with open(f"{CHART}/templates/_configuration.tpl") as file:
         restart = "|".join(re.findall(r'^\{\{- \$\w+ := "(.*\|.*)" -\}\}$', file.read(), re.M))
     values = {name: server.call("CONFIG", "GET", name) for name in names if not re.fullmatch(restart, name)}
@@ -216,7 +236,12 @@ def test_values_for_particular_platforms(options):
     equal(ids(render({"podSecurityContext": {"runAsUser": 1000700}}, *openshift)), {"1000700"})
     equal(ids(render({"adaptToOpenShift": "never"}, *openshift)), {"999"})
 
-    changes = {"externalAccess": {"minServices": 10}, "backup": {"timeZone": "Europe/Dublin"}, "jobAnnotations": {"mesh": "none"}, "jobLabels": {"a": "b"}}
+    changes = {
+        "externalAccess": {"minServices": 10},
+        "backup": {"timeZone": "Europe/Dublin"},
+        "jobAnnotations": {"mesh": "none"},
+        "jobLabels": {"a": "b"},
+    }
     objects = render(merged(cluster, changes))
     equal({name for _, name in objects if "external" in name}, {f"tessera-external-{n}" for n in range(10)})
     contains(objects["CronJob", "tessera-backup"], 'timeZone: "Europe/Dublin"')
@@ -229,11 +254,16 @@ def test_an_installation_needs_a_pod_for_each_claim_with_data(options):
     def install(shards, claims, recorded=None, **values):
         objects = [{"kind": "PersistentVolumeClaim", "metadata": {"name": f"data-{name}"}} for name in claims]
         if recorded:
-            owner = {"labels": {"app.kubernetes.io/managed-by": "Helm"}, "annotations": {"meta.helm.sh/release-name": "tessera", "meta.helm.sh/release-namespace": "space"}}
+            owner = {
+                "labels": {"app.kubernetes.io/managed-by": "Helm"},
+                "annotations": {"meta.helm.sh/release-name": "tessera", "meta.helm.sh/release-namespace": "space"},
+            }
             objects.append({"kind": "ConfigMap", "metadata": {"name": "tessera-volumes", **owner}, "data": {"pods": recorded}})
         with api_with(objects, "space") as kubeconfig:
             flags = ["--namespace", "space", "--kubeconfig", kubeconfig, "--dry-run=server", "--disable-openapi-validation"]
-            return helm("template", "tessera", *flags, values={"architecture": "cluster", "cluster": {"shards": shards}, **values}, check=False)
+            return helm(
+                "template", "tessera", *flags, values={"architecture": "cluster", "cluster": {"shards": shards}, **values}, check=False
+            )
 
     ten = [f"tessera-{n}" for n in range(10)]
     for output in (install(3, ten), install(3, ten, recorded="10")):
@@ -254,7 +284,14 @@ class Pod:
         os.symlink(os.path.abspath(server), f"{self.root}/bin/tessera-server")
         self.write("bin/redis-cli", f'#!/bin/sh\nexec {shutil.which("redis-cli")} -p {self.port} "$@"\n')
         os.chmod(f"{self.root}/bin/redis-cli", 0o755)
-        pod = {"RELEASE": "tessera", "DOMAIN": "space.svc", "POD_NAME": "tessera-1", "MACHINE": "machine", "ZONE": "", "NODE_SECRET": "nodes"}
+        pod = {
+            "RELEASE": "tessera",
+            "DOMAIN": "space.svc",
+            "POD_NAME": "tessera-1",
+            "MACHINE": "machine",
+            "ZONE": "",
+            "NODE_SECRET": "nodes",
+        }
         self.environment = {"PATH": f"{self.root}/bin:{os.environ['PATH']}", "TESSERA_PORT": str(self.port), **pod, **variables}
 
     def write(self, name, content):
@@ -269,7 +306,11 @@ class Pod:
         self.environment["ARCHITECTURE"] = values.get("architecture", "standalone")
         text = render(values)["ConfigMap", "tessera"]
         text = re.sub(r"/(etc|run)/tessera|/(data)", lambda found: f"{self.root}/{found[1] or found[2]}", text)
-        text = text.replace("exec tessera-server", f"exec {self.command}").replace("follow_shape &", "true").replace("metrics-port 9121", "bind 127.0.0.1")
+        text = (
+            text.replace("exec tessera-server", f"exec {self.command}")
+            .replace("follow_shape &", "true")
+            .replace("metrics-port 9121", "bind 127.0.0.1")
+        )
         for name, content in {"default/password": "secret", **(passwords or {})}.items():
             self.write(f"etc-secrets/{name}", content)
         # The kubelet replaces all files at once. In this order, users-secret comes before the files that it guards.
@@ -279,7 +320,9 @@ class Pod:
 
     def launch(self, script="start.sh"):
         with open(f"{self.root}/log", "w") as log:
-            process = subprocess.Popen(["bash", f"{self.root}/etc/{script}"], env=self.environment, start_new_session=True, stdout=log, stderr=log)
+            process = subprocess.Popen(
+                ["bash", f"{self.root}/etc/{script}"], env=self.environment, start_new_session=True, stdout=log, stderr=log
+            )
 
         def kill():
             with contextlib.suppress(ProcessLookupError):
@@ -319,14 +362,20 @@ def test_the_server_accepts_the_configuration(options):
     for has_volumes, replaces in ((True, "no"), (False, "yes")):
         values = {"architecture": "cluster", "persistence": {"enabled": has_volumes}}
         equal(start_pod(options.server, values, {}, "cluster-replace-lost-shards"), replaces)
-    contains(start_pod(options.server, {}, {}, "port", {"default/password": ""}), "failed: chart: the password of the default user is empty")
+    contains(
+        start_pod(options.server, {}, {}, "port", {"default/password": ""}), "failed: chart: the password of the default user is empty"
+    )
 
 
 def test_pods_announce_their_addresses(options):
     cluster = merged(EVERYTHING["cluster"], {"externalAccess": {"addresses": [f"fd00::{n}" for n in range(6)]}})
     pod = {"EXTERNAL_ADDRESSES": "", "MACHINE_ADDRESS": "fd00::9", "POD_IP": "fd01::1"}
     contains(render(cluster)["StatefulSet", "tessera"], "{name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}")
-    for option, value in {"cluster-announce-client-ipv6": "fd00::9", "cluster-announce-ip": "fd01::1", "replica-announce-ip": "fd01::1"}.items():
+    for option, value in {
+        "cluster-announce-client-ipv6": "fd00::9",
+        "cluster-announce-ip": "fd01::1",
+        "replica-announce-ip": "fd01::1",
+    }.items():
         equal(start_pod(options.server, cluster, pod, option), value)
 
 
@@ -357,7 +406,9 @@ def test_a_running_pod_gets_the_users_and_options_of_a_new_one(options):
 
     def state(node):
         reply = node("CONFIG", "GET", "*")
-        return node("ACL", "LIST"), {name: value for name, value in zip(reply[::2], reply[1::2]) if name not in (b"dir", b"port", b"tls-port")}
+        return node("ACL", "LIST"), {
+            name: value for name, value in zip(reply[::2], reply[1::2]) if name not in (b"dir", b"port", b"tls-port")
+        }
 
     # With so little memory, the server refuses writes and MULTI.
     lines = "maxmemory 1\nhz 20\nsave 900 1\nsave 60 5\nclient-output-buffer-limit pubsub 1mb 1mb 1\nlua-time-limit 9\nuser inline on >pass +ping"
@@ -367,7 +418,13 @@ def test_a_running_pod_gets_the_users_and_options_of_a_new_one(options):
 
     lines = 'notify-keyspace-events "Ex"\nacl-pubsub-default allchannels\nUSER "more" on ">a b" (+get ~a*)\nbusy-reply-threshold 7'
     auth = {**users_with(changed="~a:*\n+get", added="+@read", keyless="+ping nopass"), "permissions": "~* +@all -flushall"}
-    passwords = {"default/password": ODD_PASSWORD, "default/previous-password": "secret", "users/changed": "four", "users/added": "five\n", "users/keyless": ""}
+    passwords = {
+        "default/password": ODD_PASSWORD,
+        "default/previous-password": "secret",
+        "users/changed": "four",
+        "users/added": "five\n",
+        "users/keyless": "",
+    }
     new = ({"auth": auth, "extraConfig": lines}, passwords)
     wanted = state(start(*new)[1])
     pod.mount(*new)
@@ -380,7 +437,10 @@ def test_a_running_pod_gets_the_users_and_options_of_a_new_one(options):
         pod.login("keyless", "three", tls=tls)
 
     # A change that is invalid in part is applied as far as possible, and taking it back undoes that.
-    pod.mount({"auth": users_with(brief="+ping", bad=">hidden +bogus"), "extraConfig": "hz hidden"}, {**passwords, "users/brief": "six", "users/bad": "seven"})
+    pod.mount(
+        {"auth": users_with(brief="+ping", bad=">hidden +bogus"), "extraConfig": "hz hidden"},
+        {**passwords, "users/brief": "six", "users/bad": "seven"},
+    )
     eventually(lambda: "cannot apply the user bad" in pod.log(), 60, "the pod logs the refusal")
     equal(sorted(node("ACL", "USERS")), [b"brief", b"default", b"tessera-node"])
     pod.mount(*new)
@@ -388,7 +448,9 @@ def test_a_running_pod_gets_the_users_and_options_of_a_new_one(options):
     assert "hidden" not in pod.log()
 
     # The pod does not mount this Secret, so it keeps its users until it is replaced.
-    pod.mount({"auth": {"usersExistingSecret": "other", "aclUsers": {"added": {"permissions": "+@read", "passwordKey": "moved"}}}}, passwords)
+    pod.mount(
+        {"auth": {"usersExistingSecret": "other", "aclUsers": {"added": {"permissions": "+@read", "passwordKey": "moved"}}}}, passwords
+    )
     time.sleep(3)
     equal(state(node), wanted)
 
@@ -416,7 +478,9 @@ def test_the_hook_refuses_invalid_users_and_options_without_printing_them(option
 
 def test_a_server_that_ignores_sigterm_is_killed(options):
     def exit_code(handler):
-        pod = Pod(options.server, f"""bash -c 'trap "{handler}" TERM; echo ready; while sleep 0.1; do :; done'""", STOP_TIMEOUT="2").mount({})
+        pod = Pod(options.server, f"""bash -c 'trap "{handler}" TERM; echo ready; while sleep 0.1; do :; done'""", STOP_TIMEOUT="2").mount(
+            {}
+        )
         process = pod.launch()
         eventually(lambda: pod.log() == "ready\n", 30)
         with open(f"/proc/{process.pid}/status") as status:
@@ -448,7 +512,9 @@ def stop_pod(keyspace="db0:keys=1", **variables):
         script = stop.read().replace(". /etc/tessera/common.sh", common.read() + _SURROUNDINGS).replace("exec >/proc/1/fd/1", ":")
     script = script.replace("/run/tessera/tessera.conf", root).replace("/data", root)
     pod = {"RELEASE": "tessera", "DOMAIN": "space.svc", "POD_NAME": "tessera-3", "ARCHITECTURE": "cluster", "NODE_SECRET": "nodes"}
-    return run(["env", f"KEYSPACE={keyspace}", *map("=".join, {**pod, **variables}.items()), "bash", "-c", script]).strip().rpartition("\n")[2]
+    return (
+        run(["env", f"KEYSPACE={keyspace}", *map("=".join, {**pod, **variables}.items()), "bash", "-c", script]).strip().rpartition("\n")[2]
+    )
 
 
 def test_a_pod_that_may_be_leaving_does_not_stop_with_its_keys(options):

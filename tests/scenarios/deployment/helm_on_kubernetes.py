@@ -47,8 +47,12 @@ def with_backups(release):
 
 def with_certificates(release):
     authority = Authority()
-    certificate, key = authority.issue("tessera", extensions=f"subjectAltName=DNS:{release.host('tessera')},DNS:*.{release.host('tessera-nodes')}")
-    files = [f"--from-file={name}={path}" for name, path in {"tls.crt": certificate, "tls.key": key, "ca.crt": authority.certificate}.items()]
+    certificate, key = authority.issue(
+        "tessera", extensions=f"subjectAltName=DNS:{release.host('tessera')},DNS:*.{release.host('tessera-nodes')}"
+    )
+    files = [
+        f"--from-file={name}={path}" for name, path in {"tls.crt": certificate, "tls.key": key, "ca.crt": authority.certificate}.items()
+    ]
     release.kubectl("create", "secret", "generic", "certificates", *files)
     release.tls = authority.client((certificate, key))
     return {"enabled": True, "existingSecret": "certificates"}
@@ -81,7 +85,9 @@ def upgrade_everything(release, writer):
     image = kubernetes.IMAGE + "-next"
     run(["ctr", "--namespace", "k8s.io", "images", "tag", "--force", kubernetes.IMAGE, image])
     old = release.password
-    release.upgrade(image={"tag": image.split(":")[1]}, extraConfig="slowlog-max-len 77", auth={"password": ODD_PASSWORD, "previousPassword": old})
+    release.upgrade(
+        image={"tag": image.split(":")[1]}, extraConfig="slowlog-max-len 77", auth={"password": ODD_PASSWORD, "previousPassword": old}
+    )
     assert accepts(release, old)
     equal([error for error in writer.errors if b"WRONGPASS" in error], [], "refused logins")
     release.password = ODD_PASSWORD
@@ -300,7 +306,9 @@ def check_monitoring(release):
 def check_group(release, size):
     def settled():
         states = [node.info("cluster") for node in release.nodes().values()]
-        return [(int(state["failover_group_voters"]), int(state["failover_group_reachable_voters"])) for state in states] == [(size, size)] * size
+        return [(int(state["failover_group_voters"]), int(state["failover_group_reachable_voters"])) for state in states] == [
+            (size, size)
+        ] * size
 
     eventually(settled, 120, f"the group has {size} voters", interval_s=2)
 
@@ -359,7 +367,9 @@ def test_replication_with_tls_and_a_secret(options):
         auth = {"existingSecret": "own", "existingSecretPasswordKey": "secret", "nodesExistingSecret": "nodes"}
         define_monitoring_kinds()
         metrics = {"serviceMonitor": {"enabled": True}, "prometheusRule": {"enabled": True}}
-        release.upgrade(architecture="replication", auth=auth, tls=with_certificates(release), persistence={"enabled": False}, metrics=metrics)
+        release.upgrade(
+            architecture="replication", auth=auth, tls=with_certificates(release), persistence={"enabled": False}, metrics=metrics
+        )
         release.helm("test")
         check_monitoring(release)
         contains(release.refusal(tls={"enabled": False}), "loses all data")
@@ -399,7 +409,14 @@ def test_users_and_options_change_without_a_restart(options, architecture):
             release.apply("Secret", "users", stringData={"kept": "three", "added": "four"})
             auth = {"password": ODD_PASSWORD, "previousPassword": old, "aclUsers": {"gone": None, "added": {"permissions": "+ping"}}}
             release.upgrade(auth=auth, extraConfig="maxmemory 50mb", nodeTimeoutMilliseconds=9000)
-            logins = {(old,): True, (ODD_PASSWORD,): True, ("kept", "one"): False, ("kept", "three"): True, ("gone", "two"): False, ("added", "four"): True}
+            logins = {
+                (old,): True,
+                (ODD_PASSWORD,): True,
+                ("kept", "one"): False,
+                ("kept", "three"): True,
+                ("gone", "two"): False,
+                ("added", "four"): True,
+            }
             wait_for_logins(release, logins)
             equal(values_of("hz", "maxmemory", "cluster-node-timeout"), {("10", str(50 << 20), "9000")})
             equal(release.kubectl("exec", "tessera-0", "--", "redis-cli", "config", "get", "hz").split(), ["hz", "10"])
@@ -436,7 +453,13 @@ def scale_in_during_a_rollout(release, writer):
     """From four shards to three. The pods that leave have restarted, and a remaining one is about to."""
     pods = release.pod_ids()
     release.start_upgrade(extraConfig="tcp-backlog 512")
-    eventually(lambda: "deletionTimestamp" in release.get("pod", "tessera-5")["metadata"], 300, "the rollout reaches tessera-5", 1, (AssertionError,))
+    eventually(
+        lambda: "deletionTimestamp" in release.get("pod", "tessera-5")["metadata"],
+        300,
+        "the rollout reaches tessera-5",
+        1,
+        (AssertionError,),
+    )
     release.start_upgrade(cluster={"shards": 3})
     release.wait_until_replaced({name: pods[name] for name in sorted(pods)[:6]})
     check_cluster(release, 3, 1)
@@ -483,7 +506,12 @@ def test_cluster_from_outside_with_too_much_data_to_shrink(options):
 
             def shrink_in_vain():
                 release.start_upgrade(cluster={"shards": 3})
-                eventually(lambda: "maxmemory" in release.kubectl("logs", "tessera-3").partition("chart: waiting")[2], 120, "the pod logs why it waits", 3)
+                eventually(
+                    lambda: "maxmemory" in release.kubectl("logs", "tessera-3").partition("chart: waiting")[2],
+                    120,
+                    "the pod logs why it waits",
+                    3,
+                )
 
             shrink_in_vain()
             writer.check("a scale-in waits for memory")

@@ -163,7 +163,18 @@ def test_six_pods_in_a_real_kubernetes(options):
         kubectl = pods.kubectl
         kubectl("apply", "-k", FOLDER)
         pods.wait_until_ready("six nodes are ready")
-        kubectl("run", "client", "--image=tessera", "--image-pull-policy=IfNotPresent", "--restart=Never", "--command", "--", "sh", "-c", _CLIENT)
+        kubectl(
+            "run",
+            "client",
+            "--image=tessera",
+            "--image-pull-policy=IfNotPresent",
+            "--restart=Never",
+            "--command",
+            "--",
+            "sh",
+            "-c",
+            _CLIENT,
+        )
         kubectl("wait", "--for=condition=ready", "pod/client", "--timeout=60s")
 
         kubectl("rollout", "restart", "statefulset/tessera")

@@ -1,5 +1,4 @@
-"""The image in the place of other images: Bitnami's, redis-stack, Harbor's, Valkey's, and the one of OT-Container-Kit's operator.
-"""
+"""The image in the place of other images: Bitnami's, redis-stack, Harbor's, Valkey's, and the one of OT-Container-Kit's operator."""
 
 import os
 import re
@@ -195,13 +194,20 @@ def test_data_goes_to_the_volume(options):
 
 def test_valkeys_tools(options):
     with Container(options, {"VALKEY_PASSWORD": "secret"}, "--port", "{port}", "--appendonly", "yes", password="secret") as server:
-        replies = server.shell(f"""
+        replies = server.shell(
+            f"""
             VALKEYCLI_AUTH=secret valkey-cli -p {server.port} set 'a key' valkey://value
             valkey-cli --no-auth-warning -u valkey://default:secret@127.0.0.1:{server.port} get 'a key'
-            VALKEYCLI_AUTH=secret valkey-cli -p {server.port} save""")
+            VALKEYCLI_AUTH=secret valkey-cli -p {server.port} save"""
+        )
         equal(replies.split(), ["OK", "valkey://value", "OK"])
         contains(server.shell("valkey-check-aof appendonlydir/appendonly.aof.manifest"), "valid")
-        equal(server.shell("valkey-check-rdb dump.rdb >/dev/null; head -c -9 dump.rdb >cut; valkey-check-rdb cut >/dev/null 2>&1 || echo bad"), "bad\n")
+        equal(
+            server.shell(
+                "valkey-check-rdb dump.rdb >/dev/null; head -c -9 dump.rdb >cut; valkey-check-rdb cut >/dev/null 2>&1 || echo bad"
+            ),
+            "bad\n",
+        )
 
 
 def test_backups_by_a_scheduled_job(options):

@@ -60,11 +60,13 @@ def test_the_life_of_a_package(options):
     contains(machine("tessera-cluster up --data /tmp/cluster && tessera-cluster wipe --data /tmp/cluster"), "the cluster is up: 6 nodes")
 
     # A primary and its replica, as instances beside the first server.
-    machine(r"""
+    machine(
+        r"""
         for port in 7001 7002; do printf 'port %s\ncluster-enabled yes\nrepl-diskless-sync-delay 0\n' $port >/etc/tessera/$port.conf; done
         systemctl start tessera@7001 tessera@7002
         redis-cli -p 7001 cluster addslotsrange 0 16383
-        redis-cli -p 7002 cluster meet 127.0.0.1 7001""")
+        redis-cli -p 7002 cluster meet 127.0.0.1 7001"""
+    )
     replicate = "redis-cli -p 7002 cluster replicate $(redis-cli -p 7001 cluster myid)"
     eventually(lambda: machine(replicate, check=False) == "OK\n", 30, "7002 knows 7001")
     eventually(lambda: "state=online" in machine("redis-cli -p 7001 info replication"), 30, "the replica is in sync")

@@ -110,7 +110,12 @@ def programs(group, balancer):
         for name, command in commands.items():
             with open(os.path.join(logs, name), "w") as log:
                 running[name] = subprocess.Popen(
-                    ["setpriv", "--pdeathsig", "KILL", *command], cwd=HERE, env=environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log
+                    ["setpriv", "--pdeathsig", "KILL", *command],
+                    cwd=HERE,
+                    env=environment,
+                    stdin=subprocess.DEVNULL,
+                    stdout=log,
+                    stderr=log,
                 )
         yield running
     except Exception:
@@ -160,7 +165,9 @@ def test_keep_working(options):
             try:
                 eventually(all_grow, 120, f"all programs work after {after}", interval_s=0.2, ignore=(OSError, ReplyError))
             finally:
-                print(f"  {after}: {f'{stuck} make no progress' if stuck else 'all work'} after {time.monotonic() - start:.1f} s", flush=True)
+                print(
+                    f"  {after}: {f'{stuck} make no progress' if stuck else 'all work'} after {time.monotonic() - start:.1f} s", flush=True
+                )
 
         def kill(primary, others):
             primary.kill()

@@ -1,5 +1,4 @@
-"""A failover group on hosts of its own (support/namespaces.py): names that lead to new addresses, and a partition.
-"""
+"""A failover group on hosts of its own (support/namespaces.py): names that lead to new addresses, and a partition."""
 
 import os
 

@@ -227,3 +227,17 @@ def test_a_relay_does_not_make_a_client_local(options):
 
         primary.call("ACL", "SETUSER", "default", ">secret")
         equal(remote(primary, "sentinel-port")("SENTINEL", "FAILOVER", NAME).code, "NOPERM")
+
+
+@pytest.mark.in_child(launch=namespaces.run_inside)
+@pytest.mark.extended
+def test_a_relay_that_is_cut_closes_its_client(options):
+    """The bus goes on, so the primary does not count as failed."""
+    with namespaces.Network(3) as network:
+        group = GroupWithPorts(options.server, hosts=network.hosts, protected_mode="no", cluster_node_timeout=5000)
+        primary, relay = group.primary(), group.replicas()[0]
+        client = relay.via_primary_port()
+        client.ok("PING")
+        network.close_port(network.hosts[group.nodes.index(primary)], primary.options["primary-port"])
+        client.send("PING")
+        assert client.at_end(60)

@@ -10,6 +10,7 @@ from support.cluster import node_id, nodes_seen_by
 from support.dataset import Held, read_all
 from support.resp import Error, encode
 from support.scenario import ROOT, contains, equal, newer_servers, program_from
+
 from support.shards import (SLOT, Shards, cut_replication, ended_migration, keys_in_slot, last_migration, owner_seen_by,
                             restore_replication)  # fmt: skip
 from support.wait import eventually
@@ -31,7 +32,13 @@ def write_rewritten(server, suffix, database):
         client.ok("SELECT", database)
         for command in REWRITTEN:
             client.ok(*[word + suffix if word.startswith("{b}") else word for word in command.split()])
-        client.ok("EVAL", "redis.call('SET', KEYS[1], 1, 'EX', 1000) redis.call('SET', KEYS[2], 2, 'PX', 999999)", 2, "{b}1" + suffix, "{b}2" + suffix)
+        client.ok(
+            "EVAL",
+            "redis.call('SET', KEYS[1], 1, 'EX', 1000) redis.call('SET', KEYS[2], 2, 'PX', 999999)",
+            2,
+            "{b}1" + suffix,
+            "{b}2" + suffix,
+        )
 
 
 def contents(server, databases):
@@ -58,7 +65,11 @@ def has_begun(source):
         status = client("CLUSTER", "GETSLOTMIGRATIONS")
         if isinstance(status, Error):  # Redis
             status = client.ok("CLUSTER", "MIGRATION", "STATUS", "ALL")
-    return any(state in job for job in status for state in (b"snapshotting", b"replicating", b"waiting-to-pause", b"send-bulk-and-stream", b"send-stream"))
+    return any(
+        state in job
+        for job in status
+        for state in (b"snapshotting", b"replicating", b"waiting-to-pause", b"send-bulk-and-stream", b"send-stream")
+    )
 
 
 def check_copies_of_import(options, source, databases=1, redis=False):
@@ -172,7 +183,11 @@ def test_a_cancelled_import_leaves_nothing_in_replica_and_aof(options):
 
     def holds_nothing(server):
         with server.client() as client:
-            return client.pipeline([["CLUSTER", "COUNTKEYSINSLOT", SLOT], ["SELECT", 1], ["CLUSTER", "COUNTKEYSINSLOT", SLOT]]) == [0, b"OK", 0]
+            return client.pipeline([["CLUSTER", "COUNTKEYSINSLOT", SLOT], ["SELECT", 1], ["CLUSTER", "COUNTKEYSINSLOT", SLOT]]) == [
+                0,
+                b"OK",
+                0,
+            ]
 
     eventually(lambda: holds_nothing(replica), 30, "the replica drops the keys")
     shards.target.kill()

@@ -35,8 +35,11 @@ def source_and_target(cluster, slot=SLOT):
 def move(source, target, *ranges):
     with source.client() as client:
         client.ok("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", *ranges, "NODE", node_id(target))
-    return eventually(lambda: next((job for job in migrations(source)[:1] if job[b"state"] in (b"success", b"failed", b"cancelled")), None),
-                      60, "the migration ends")
+    return eventually(
+        lambda: next((job for job in migrations(source)[:1] if job[b"state"] in (b"success", b"failed", b"cancelled")), None),
+        60,
+        "the migration ends",
+    )
 
 
 def test_all_keys_move_and_replicas_have_them(options):
@@ -105,8 +108,11 @@ def test_whoever_dies_no_write_is_lost_and_no_slot_open(options):
         cluster.wait_until_replicas_online()
         for server in cluster.servers:
             assert "[" not in server.call("CLUSTER", "NODES").decode(), "a slot is open"
-        eventually(lambda: sum(server.call("CLUSTER", "COUNTKEYSINSLOT", SLOT) != 0 for server in cluster.servers) == 2, 60,
-                   "the keys are with one primary and its replica")
+        eventually(
+            lambda: sum(server.call("CLUSTER", "COUNTKEYSINSLOT", SLOT) != 0 for server in cluster.servers) == 2,
+            60,
+            "the keys are with one primary and its replica",
+        )
         with eventually(lambda: cluster.primary_of(SLOT), 60, "an owner").client() as client:
             equal(client("CLUSTER", "COUNTKEYSINSLOT", SLOT), 200_000)
     equal(writer.verify(), [])
@@ -161,8 +167,16 @@ def test_slots_move_while_clients_keep_both_ends_busy(options):
     cluster.create(replicas=0)
     source, target = source_and_target(cluster)
     source.call("EVAL", f"for i = 1, 100000 do redis.call('SET', '{{{TAG}}}' .. i, i) end", 1, TAG)
-    loads = [[source.port, "-P", 16, "-r", 1000, "SET", f"{{{TAG}}}__rand_int__", "v" * 10], [target.port, "-c", 1, "EVAL", "for i = 1, 50000 do end", 0]]
-    clients = [subprocess.Popen(["redis-benchmark", "-n", "100000000", "-p", *map(str, load)], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) for load in loads]
+    loads = [
+        [source.port, "-P", 16, "-r", 1000, "SET", f"{{{TAG}}}__rand_int__", "v" * 10],
+        [target.port, "-c", 1, "EVAL", "for i = 1, 50000 do end", 0],
+    ]
+    clients = [
+        subprocess.Popen(
+            ["redis-benchmark", "-n", "100000000", "-p", *map(str, load)], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
+        )
+        for load in loads
+    ]
     try:
         eventually(lambda: source.call("DBSIZE") == 101_000, 20, "the load has begun")
         job = move(source, target, SLOT, SLOT)
@@ -305,8 +319,12 @@ def test_the_makers_words_are_refused_as_they_refuse_them(options):
             first.call("CLUSTER", "ADDSLOTSRANGE", 0, SLOTS - 1)
             second.call("CLUSTER", "SET-CONFIG-EPOCH", 5)
             first.call("CLUSTER", "MEET", "127.0.0.1", second.port)
-            eventually(lambda: len(cluster.nodes()) == 2 and all("cluster_state:ok" in s.call("CLUSTER", "INFO").decode() for s in cluster.servers),
-                       30, "both know each other")
+            eventually(
+                lambda: len(cluster.nodes()) == 2
+                and all("cluster_state:ok" in s.call("CLUSTER", "INFO").decode() for s in cluster.servers),
+                30,
+                "both know each other",
+            )
             names = {"self": node_id(first), "other": node_id(second), "unknown": "0123456789" * 4}
             with first.client() as client:
                 replies = [str(client("CLUSTER", *command.format(**names).split())) for command in commands]

@@ -343,7 +343,8 @@ def test_options_of_newer_servers_can_be_set_and_rewritten(options):
 
 def test_invalid_values_of_newer_servers_options_do_not_stop_the_start(options):
     server = with_file(options, "cluster-blacklist-ttl -1\nhide-user-data-from-log true\navailability-zone us east\n").start()
-    contains(server.log(), "Ignored, because the value is invalid: cluster-blacklist-ttl, hide-user-data-from-log, availability-zone")
+    contains(server.log(), "Ignored, because the value is invalid: cluster-blacklist-ttl, availability-zone")
+    equal(server.call("CONFIG", "GET", "hide-user-data-from-log")[1], b"yes")
     equal(server.call("CONFIG", "GET", "cluster-blacklist-ttl"), [b"cluster-blacklist-ttl", b"60"])
 
 

@@ -47,14 +47,20 @@ def test_lists_of_nodes_add_up_within_a_file(options):
 
 
 def test_lines_that_are_overwritten_or_dropped(options):
-    text = "hz 20\nhz 30\nsave 10 1\nsave 20 2\ninclude /nonexistent/*.conf\ngopher-enabled yes\nhide-user-data-from-log true\ndatabases 32\n"
+    text = "hz 20\nhz 30\nsave 10 1\nsave 20 2\ninclude /nonexistent/*.conf\ngopher-enabled yes\nlog-timestamp-format unix\ndatabases 32\n"
     server = Server(options.server, config_file=file_with(text), cluster_enabled="yes").start()
     warnings = [line.partition("Configuration: ")[2] for line in server.log().splitlines() if "Configuration: " in line]
-    expected = ["hz is set twice, and line 2 replaces line 1", "matches no file", "gopher-enabled has no effect", "line 7: hide-user-data", "use cluster-databases"]
+    expected = [
+        "hz is set twice, and line 2 replaces line 1",
+        "matches no file",
+        "gopher-enabled has no effect",
+        "line 7: log-timestamp-format",
+        "use cluster-databases",
+    ]
     equal(len(warnings), len(expected), str(warnings))
     for warning, part in zip(warnings, expected):
         contains(warning, part)
-    contains(server.info("server")["config_warnings"], "hide-user-data-from-log is ignored")
+    contains(server.info("server")["config_warnings"], "log-timestamp-format is ignored")
 
     equal(value_of(options, "availability-zone", "availability-zone eu-1a # Dublin"), "eu-1a")
     equal(value_of(options, "availability-zone", 'availability-zone "#1"'), "#1")
@@ -84,9 +90,15 @@ def test_options_without_their_prerequisites(options):
 
 def test_addresses_with_bad_ports(options):
     seeds = ["a.invalid:70000", "a.invalid:63x9", "a.invalid:7000@0", "good.invalid:7000@17000"]
-    server = Server(options.server, cluster_enabled="yes", cluster_seeds=seeds, replica_announce_ip="10.0.0.1:6379", replica_priority=0).start()
+    server = Server(
+        options.server, cluster_enabled="yes", cluster_seeds=seeds, replica_announce_ip="10.0.0.1:6379", replica_priority=0
+    ).start()
     for text in (server.log(), server.info("server")["config_warnings"]):
-        for part in (*(f"cluster-seeds has {seed}," for seed in seeds[:3]), "10.0.0.1:6379, which must not", "use cluster-replica-no-failover"):
+        for part in (
+            *(f"cluster-seeds has {seed}," for seed in seeds[:3]),
+            "10.0.0.1:6379, which must not",
+            "use cluster-replica-no-failover",
+        ):
             contains(text, part)
         assert "has good.invalid" not in text
 

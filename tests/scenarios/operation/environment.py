@@ -178,11 +178,17 @@ def test_variables_set_their_options(options):
         ({"REDIS_TLS_PORT_NUMBER": "6380"}, {"tls-port": "0"}),
         ({**replica, "VALKEY_PRIMARY_PORT_NUMBER": "7000"}, {"replicaof": "primary 7000", "masterauth": "own"}),
         ({**replica, "ALLOW_EMPTY_PASSWORD": "yes"}, {"replicaof": "primary 6379", "masterauth": ""}),
-        ({"REDIS_NODES": "a,b:7000; c", "REDIS_CLUSTER_ANNOUNCE_IP": "10.0.0.1"}, {"cluster-seeds": "a b:7000 c", "cluster-announce-ip": ""}),
+        (
+            {"REDIS_NODES": "a,b:7000; c", "REDIS_CLUSTER_ANNOUNCE_IP": "10.0.0.1"},
+            {"cluster-seeds": "a b:7000 c", "cluster-announce-ip": ""},
+        ),
         ({"REDIS_CLUSTER_DYNAMIC_IPS": "no", "REDIS_CLUSTER_ANNOUNCE_IP": "10.0.0.1"}, {"cluster-announce-ip": "10.0.0.1"}),
         ({"PERSISTENCE_ENABLED": "true"}, {"appendonly": "no"}),
         ({**operator, "PERSISTENCE_ENABLED": "true", "REDIS_PORT": "7000"}, {"appendonly": "yes", "port": "7000"}),
-        ({"SETUP_MODE": "cluster", "TLS_MODE": "true", "REDIS_TLS_CERT": "/c"}, {"cluster-enabled": "yes", "port": "0", "tls-cert-file": "/c"}),
+        (
+            {"SETUP_MODE": "cluster", "TLS_MODE": "true", "REDIS_TLS_CERT": "/c"},
+            {"cluster-enabled": "yes", "port": "0", "tls-cert-file": "/c"},
+        ),
         ({**operator, "EXTERNAL_CONFIG_FILE": file_with("maxclients 77\ndaemonize yes")}, {"maxclients": "77", "daemonize": "no"}),
     ):
         for option, value in expected.items():
@@ -327,6 +333,11 @@ def test_module_arguments_set_options(options):
         server.start()
     server.call("FT.CREATE", "i", "SCHEMA", "t", "TEXT")
     equal(server.call("FT.SEARCH", "i", "*", "LIMIT", 0, 2_000_000, "TIMEOUT", 0), [0])
-    for warning in ("redisgears.so is not loaded", "OSS_GLOBAL_PASSWORD has no effect", "ts-chunk-size-bytes is ignored", "ERROR_RATE has no value"):
+    for warning in (
+        "redisgears.so is not loaded",
+        "OSS_GLOBAL_PASSWORD has no effect",
+        "ts-chunk-size-bytes is ignored",
+        "ERROR_RATE has no value",
+    ):
         contains(server.log(), warning)
     assert "hunter2" not in server.log()

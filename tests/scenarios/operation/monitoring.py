@@ -207,6 +207,7 @@ def test_exporter(options):
         own = names(metrics(server.http))
         print(f"  cluster {mode}: {len(found[reference])} names from {options.reference}, {len(found[server])} from the server, "
               f"{len(own)} on its own page")
+        found[reference].discard("redis_db0_distrib_strings_sizes")  # from the section Keysizes, which Redis 8 has in its default INFO
         equal(sorted(found[reference] - found[server]), [], "names the exporter finds in Redis only")
         # Old exporters take `subexpiry`, also that of Redis 8, for the count of cached keys that KeyDB has in this place.
         found[server].discard("redis_db_keys_cached")

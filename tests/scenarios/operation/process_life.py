@@ -2,6 +2,7 @@
 background, pid files, the image's health check."""
 
 import json
+import ctypes
 import os
 import re
 import signal
@@ -30,6 +31,26 @@ def crash(server, *command):
     except (OSError, EOFError):
         pass  # the connection ends with the server
     return server.wait()
+
+
+def test_every_thread_reports_a_crash(options):
+    def threads_of(server):
+        return sorted({int(name) for name in os.listdir(f"/proc/{server.pid}/task")} - {server.pid})
+
+    def blocks_only_ordinary_signals(thread):
+        with open(f"/proc/{thread}/status") as status:
+            mask = int(re.search(r"SigBlk:\s*(\w+)", status.read())[1], 16)
+        blocked = {number for number in signal.Signals if mask >> (number - 1) & 1}
+        return signal.SIGTERM in blocked and not blocked & {signal.SIGSEGV, signal.SIGBUS, signal.SIGFPE, signal.SIGILL, signal.SIGSYS}
+
+    # The replica starts the threads that resolve names.
+    primary = Server(options.server, repl_diskless_sync_delay=0).start()
+    server = Server(options.server, io_threads=2, replicaof=["localhost", primary.port]).start()
+    eventually(lambda: server.info("replication")["master_link_status"] == "up")
+    eventually(lambda: all(map(blocks_only_ordinary_signals, threads_of(server))), 30, "all threads have the right signal mask")
+    equal(ctypes.CDLL(None).tgkill(server.pid, threads_of(server)[0], signal.SIGSEGV), 0)
+    equal(server.wait(), -signal.SIGSEGV)
+    contains(report_of(server), "crashed by signal: 11")
 
 
 def test_a_signal_leaves_a_report(options):

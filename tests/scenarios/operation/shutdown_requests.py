@@ -89,7 +89,9 @@ def test_a_shutdown_joins_a_signal_and_a_second_signal_ends_the_wait(options):
 
 
 def test_requests_join_a_hand_over(options):
-    primary, replica = (Server(options.server, cluster_enabled="yes", shutdown_timeout=600, repl_diskless_sync_delay=0).start() for _ in range(2))
+    primary, replica = (
+        Server(options.server, cluster_enabled="yes", shutdown_timeout=600, repl_diskless_sync_delay=0).start() for _ in range(2)
+    )
     primary.call("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
     replica.call("CLUSTER", "MEET", primary.host, primary.port)
     for server in (primary, replica):

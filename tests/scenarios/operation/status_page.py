@@ -17,7 +17,8 @@ from support.group import Group
 from support.http import get
 from support.ports import free_port
 from support.process import Server, run, temporary_directory
-from support.scenario import ROOT, contains, equal
+from support.proxy_port import ProxiedShards
+from support.scenario import ROOT, contains, equal, version_of
 from support.shaped_cluster import ShapedCluster
 from support.shards import SLOT, Shards
 from support.wait import eventually
@@ -222,11 +223,51 @@ def test_a_server_and_its_replica(options):
     tool(options.server, "status", replica.address, exit_code=1, says=f"The server is down: its primary {server.address}")
 
 
+def test_a_primary_that_refuses_clients_is_a_problem(options):
+    cluster = ProxiedShards(options.server, node_timeout_ms=120_000, appendonly="no")
+    data_port, proxy_port = cluster.source.address, f"{cluster.source.host}:{cluster.source.options['proxy-port']}"
+
+    def status(address, exit_code, says):
+        # The port leaves out a node that a busy machine has stalled.
+        eventually(
+            lambda: tool(options.server, "status", address, "--timeout", 60, exit_code=exit_code, says=says),
+            30,
+            says,
+            1,
+            ignore=(AssertionError,),
+        )
+
+    with cluster.third.client() as client:
+        for option, usual in (("maxmemory", 0), ("min-replicas-to-write", 0), ("maxclients", 100)):
+            client.ok("CONFIG", "SET", option, 1)
+            status(data_port, 1, option)
+            status(cluster.third.address, 1, "")
+            status(proxy_port, 1, "Clients get errors from 1 shard")
+            client.ok("CONFIG", "SET", option, usual)
+    status(proxy_port, 0, "Cluster behind proxy-port: Healthy")
+    cluster.third.kill()
+    status(proxy_port, 1, "cannot reach 1 shard")
+
+
+def test_a_server_that_has_filled_up_is_a_problem_unless_it_can_evict(options):
+    server = Server(options.server, maxmemory_policy="volatile-lru").start()
+    server.call("CONFIG", "SET", "maxmemory", int(server.info()["used_memory"]) + (4 << 20))
+    with server.client() as client:
+        contains([client("SET", i, "x" * 10_000) for i in range(600)][-1], b"OOM")
+    tool(options.server, "status", server.address, "--timeout", 60, exit_code=1, says="has reached maxmemory")
+    server.call("CONFIG", "SET", "maxmemory-policy", "allkeys-lru")
+    tool(options.server, "status", server.address, "--timeout", 60)
+
+
 def test_a_cluster_of_redis(options):
     cluster = Shards(options.reference, appendonly="no")
     cluster.open_slot()
     text = tool(options.server, "status", cluster.third.address, "--timeout", 60)
-    for part in ("Cluster of 3 shards: 3 warnings", "Redis 7.", f"Slot {SLOT} from {cluster.source.address} to"):
+    for part in (
+        "Cluster of 3 shards: 3 warnings",
+        "Redis %d.%d." % version_of(options.reference),
+        f"Slot {SLOT} from {cluster.source.address} to",
+    ):
         contains(text, part)
 
 

@@ -74,7 +74,10 @@ def fill_disk(volume, primary, replica):
 
 def has_complete_aof(server):
     persistence = server.info("persistence")
-    return server.info("replication")["master_link_status"] == "up" and persistence["aof_rewrite_in_progress"] == persistence["aof_rewrite_scheduled"] == "0"
+    return (
+        server.info("replication")["master_link_status"] == "up"
+        and persistence["aof_rewrite_in_progress"] == persistence["aof_rewrite_scheduled"] == "0"
+    )
 
 
 def test_a_replica_with_a_full_disk_exits_unless_it_has_the_last_copy(options):
@@ -109,7 +112,9 @@ def test_a_member_with_a_full_disk_exits_although_it_cannot_synchronise(options)
     offset = int(primary.info("replication")["master_repl_offset"])
 
     def knows_that_it_lacks_data():
-        members = [line for name, line in group.info(replica).items() if name.startswith("failover_group_member") and "role=primary" in line]
+        members = [
+            line for name, line in group.info(replica).items() if name.startswith("failover_group_member") and "role=primary" in line
+        ]
         return replica.info("replication")["master_link_status"] == "down" and int(members[0].split("offset=")[1].split(",")[0]) >= offset
 
     eventually(knows_that_it_lacks_data, 60)

@@ -58,7 +58,9 @@ def secured_shards_and_spare(binary, timeout_ms=15_000):
     """All nodes require TLS and the password "pw". Only the spare has a proxy-port."""
     authority = Authority()
     tls = authority.client(authority.issue("client"))
-    cluster = ShapedCluster(binary, 3, 0, tls, requirepass="pw", masterauth="pw", cluster_node_timeout=timeout_ms, **authority.server_options())
+    cluster = ShapedCluster(
+        binary, 3, 0, tls, requirepass="pw", masterauth="pw", cluster_node_timeout=timeout_ms, **authority.server_options()
+    )
     for _ in range(3):
         cluster.add()
     cluster.wait_for("done")
@@ -106,3 +108,45 @@ def test_shards_resolve_a_transaction_over_tls(options):
 def test_the_port_needs_a_cluster(options):
     with pytest.raises(StartFailed, match="proxy-port needs cluster-enabled"):
         Server(options.server, proxy_port=free_port()).start()
+
+
+def test_internal_commands_are_for_nodes_and_tools(options):
+    server = Server(options.server, cluster_enabled="yes").start()
+
+    def is_allowed(rules, command):
+        server.call("ACL", "SETUSER", "someone", "reset", "on", "nopass", *rules.split())
+        with server.client() as client:
+            client.ok("AUTH", "someone", "")
+            return "NOPERM" not in str(client(*command.split()))
+
+    internal = [
+        "CLUSTER SHARDKEYS 1 2 3 4 5 6 7",
+        "CLUSTER TXN PAUSE",
+        "CLUSTER SYNCPLAN x",
+        "TS._SHARD a b",
+        "FT._VERSIONS a b",
+        "COPY-STATE",
+    ]
+    for command in internal:
+        for rules in ("db=1 +cluster -keys", "db=1 ~* +@all", "~* +cluster +@read", "~* +@all -psync"):
+            assert not is_allowed(rules, command), (rules, command)
+        assert is_allowed("~* +@all -flushall", command), command
+    assert is_allowed("+cluster|txn", "CLUSTER TXN PAUSE") and is_allowed("+cluster +psync", "CLUSTER TXN PAUSE")
+
+
+def test_requirepass_is_enough_for_the_nodes(options):
+    cluster = ShapedCluster(options.server, 2, 1, requirepass="pw")
+    entry = cluster.add(proxy_port=free_port())
+    for _ in range(3):
+        cluster.add()
+    cluster.wait_for("done")
+    commands = [("AUTH", "pw"), ("MSET", KEYS[0], 1, KEYS[2], 1), ("WAIT", 1, 0), ("DBSIZE",), ("CONFIG", "SET", "hz", 11)]
+    equal(connect(entry).pipeline(commands), [b"OK", b"OK", 1, 2, b"OK"])
+
+
+def test_a_replica_with_a_password_follows_a_primary_without_one(options):
+    cluster = ProxiedShards(options.server)
+    replica = cluster.add_replica(cluster.source).client()
+    replica.pipeline([("CONFIG", "SET", "requirepass", "pw"), ("CLIENT", "KILL", "TYPE", "master")])
+    cluster.source.call("SET", "b", 1)
+    eventually(lambda: replica("DBSIZE") == 1)

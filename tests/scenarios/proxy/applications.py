@@ -3,10 +3,11 @@
 Each program in applications/ submits a job for every number on its input, and writes "accepted N" or "failed N". The job writes "done N".
 """
 
+import base64
 import contextlib
+import json
 import os
 import re
-import signal
 import subprocess
 from pathlib import Path
 
@@ -23,6 +24,7 @@ from support.wait import eventually
 
 PYTHON = "/usr/bin/python3 -B"  # the one that has Debian's packages
 BACKLOG = 4
+CONCURRENT_POPS = {"Sidekiq": 2, "Celery": 1}  # RQ pops only the IDs of its jobs
 # The producer and the worker.
 PROGRAMS = {
     "Sidekiq": ["ruby with_sidekiq.rb", "sidekiq -r ./with_sidekiq.rb -c 2 -q default -q mail -q images"],
@@ -30,17 +32,6 @@ PROGRAMS = {
     "RQ": [f"{PYTHON} with_rq.py", f"{PYTHON} -m rq.cli worker --quiet default mail images"],
     "django-redis": [f"{PYTHON} with_django.py"],
 }
-
-
-def is_in_state(pid, state):
-    return f") {state} " in Path(f"/proc/{pid}/stat").read_text()
-
-
-def wait_for_earlier_requests(entry):
-    """DBSIZE waits for the running transactions. The reply to a write on every shard follows the replies that wait for a replica."""
-    with connect(entry) as client:
-        eventually(lambda: isinstance(client("DBSIZE"), int), 120, "the running transactions end")
-        eventually(lambda: client("MSET", *range(200)) == b"OK", 120, "all shards confirm a write")
 
 
 def primary_with_successor(cluster, entry):
@@ -61,20 +52,20 @@ class Application(Background):
     def __init__(self, name, url):
         super().__init__()
         self.name, self.log = name, Path(temporary_directory(), "output")
-        environment = {**os.environ, "REDIS_URL": url, "RQ_REDIS_URL": url}
-        # The programs get their own session. A process group with a stopped worker receives SIGHUP and SIGCONT when its shell exits.
+        self.environment = {**os.environ, "REDIS_URL": url, "RQ_REDIS_URL": url}
+        self.processes = [self.launch(command) for command in PROGRAMS[name]]
+        self.pause_s, self.is_supervised = 0.15, False
+
+    def launch(self, command):
         with self.log.open("a") as log:
-            self.processes = [
-                subprocess.Popen(["setpriv", "--pdeathsig", "KILL", *command.split()], cwd=Path(__file__).with_suffix(""), env=environment,
-                                 stdin=subprocess.PIPE, stdout=log, stderr=log, bufsize=0, start_new_session=True)
-                for command in PROGRAMS[name]
-            ]  # fmt: skip
+            arguments, folder = ["setpriv", "--pdeathsig", "KILL", *command.split()], Path(__file__).with_suffix("")
+            return subprocess.Popen(arguments, cwd=folder, env=self.environment, stdin=subprocess.PIPE, stdout=log, stderr=log, bufsize=0)
 
     def work(self):
         sent = 0
-        while not self.stopping.wait(0.15):
+        while not self.stopping.wait(self.pause_s):
             # A worker that falls behind would never come to its last queue.
-            if sent - len(self.jobs("done") | self.jobs("failed")) < BACKLOG:
+            if sent - len(self.jobs("done") | self.jobs("failed")) < BACKLOG * (1 + self.lost_replies()):
                 self.processes[0].stdin.write(b"%d\n" % sent)
                 sent += 1
 
@@ -89,34 +80,42 @@ class Application(Background):
     def jobs(self, state):
         return set(re.findall(rf"^{state} (\d+)", self.log.read_text(), re.MULTILINE))
 
-    @contextlib.contextmanager
-    def with_waiting_jobs(self):
-        """The worker sends nothing meanwhile. It may exit if one of its own writes gets UNCOMMITTED, as when a single server crashes."""
-        for worker in self.processes[1:]:
-            worker.send_signal(signal.SIGSTOP)
-            self.wait_until(lambda: is_in_state(worker.pid, "T"), "stops")  # it may be in fork()
-            self.wait_until(lambda: len(self.jobs("accepted") - self.jobs("done")) >= BACKLOG, "has jobs that wait")
-            children = Path(f"/proc/{worker.pid}/task/{worker.pid}/children")
-            for child in children.read_text().split() if children.exists() else []:  # RQ runs each job in one
-                eventually(lambda: is_in_state(child, "Z"), 120, "the running job ends")
-        yield
-        for worker in self.processes[1:]:
-            worker.send_signal(signal.SIGCONT)
+    def lost_replies(self):
+        """How often the worker has reported that it does not know the result of a write."""
+        return len(re.findall(r"^(?!failed ).*\b(UNCOMMITTED|APPLIED) ", self.log.read_text(), re.MULTILINE))
+
+    def stored_jobs(self, client):
+        """The jobs that a worker has taken, and that the program keeps until it has finished them."""
+        if self.name == "Celery":
+            return {str(json.loads(base64.b64decode(json.loads(entry)[0]["body"]))[0][0]) for entry in client.ok("HVALS", "unacked")}
+        if self.name == "RQ":
+            descriptions = client.pipeline([("HGET", key, "description") for key in client.ok("KEYS", "rq:job:*")])
+            return set(re.findall(r"(\d+)\)", str(descriptions)))
+        return set()
+
+    def has_accounted_for(self, jobs, client):
+        """Each job is done, unless its worker has got an error. As on one server, a pop whose reply is lost takes its job with it."""
+        missing = jobs - self.jobs("done")
+        if missing and self.lost_replies():
+            missing -= self.stored_jobs(client)
+        return len(missing) <= min(self.lost_replies(), CONCURRENT_POPS.get(self.name, 0))
 
     def wait_until(self, condition, what):
         def holds():
             assert not self.error, self.error
+            if self.is_supervised and self.processes[-1].poll() is not None and self.lost_replies():
+                self.processes[-1] = self.launch(PROGRAMS[self.name][-1])
             for process in self.processes:
                 assert process.poll() is None, f"{process.args} has ended with {process.returncode}"
             return condition()
 
         eventually(holds, 120, f"{self.name} {what}")
 
-    def goes_on(self):
-        goal = len(self.jobs("accepted")) + 5
-        self.wait_until(lambda: len(self.jobs("accepted")) >= goal, "accepts jobs")
+    def goes_on(self, client):
+        goal = len(self.jobs("done")) + 5
+        self.wait_until(lambda: len(self.jobs("done")) >= goal, "does jobs")
         accepted = self.jobs("accepted")
-        self.wait_until(lambda: accepted <= self.jobs("done"), "does all accepted jobs")
+        self.wait_until(lambda: self.has_accounted_for(accepted, client), "accounts for all accepted jobs")
 
 
 @pytest.mark.extended
@@ -126,13 +125,14 @@ def test_no_job_is_lost(options):
     for _ in range(7):
         cluster.add()
     cluster.wait_for("done")
+    client = connect(entry)
     with contextlib.ExitStack() as stack:
         applications = [stack.enter_context(Application(name, f"redis://127.0.0.1:{entry.options['proxy-port']}")) for name in PROGRAMS]
 
         def all_go_on():
             try:
                 for application in applications:
-                    application.goes_on()
+                    application.goes_on(client)
             except AssertionError:
                 print_queues_and_clients(entry)
                 raise
@@ -141,11 +141,14 @@ def test_no_job_is_lost(options):
         entry.call("CONFIG", "SET", "cluster-shards", 4)
         cluster.wait_for("done", shape=(4, 1))
         all_go_on()
-        assert not any(application.jobs("failed") for application in applications)
-        with contextlib.ExitStack() as waiting:
-            for application in applications:
-                waiting.enter_context(application.with_waiting_jobs())
-            wait_for_earlier_requests(entry)
-            primary_with_successor(cluster, entry).kill()
-            eventually(lambda: "lost its link" in entry.log(), 60, "the entry node notices")
+        assert not any(application.jobs("failed") or application.lost_replies() for application in applications)
+
+        # The workers now get jobs as fast as they can do them.
+        for application in applications:
+            application.pause_s, application.is_supervised = 0.005, True
+        all_go_on()
+        primary_with_successor(cluster, entry).kill()
+        for application in applications:
+            application.pause_s = 0.15
+        eventually(lambda: client("MSET", *range(200)) == b"OK", 120, "all shards accept writes again")
         all_go_on()

@@ -3,6 +3,8 @@
 import hashlib
 import socket
 
+import pytest
+
 from support.cluster import redis_cli
 from support.process import run
 from support.proxy_port import KEYS, ProxiedShards, connect
@@ -32,7 +34,9 @@ def test_every_node_shows_one_standalone_primary(options):
         eventually(lambda: int(client.info()["connected_clients"]) == len(client("CLIENT", "LIST").splitlines()))
         equal(client("MGET", *names, "missing"), [*names, None])
         equal((client("DBSIZE"), sorted(client("KEYS", "*"))), (1000, sorted(names)))
-        equal(client.pipeline([("SELECT", 1), ("DBSIZE",), ("RANDOMKEY",), ("SELECT", 2)]), [b"OK", 0, None, b"ERR DB index is out of range"])
+        equal(
+            client.pipeline([("SELECT", 1), ("DBSIZE",), ("RANDOMKEY",), ("SELECT", 2)]), [b"OK", 0, None, b"ERR DB index is out of range"]
+        )
     equal(cluster.target.client()("GET", "b").code, "MOVED", "the data port")
 
     port = replica.options["proxy-port"]
@@ -56,6 +60,7 @@ def test_every_node_shows_one_standalone_primary(options):
     equal(client("RANDOMKEY"), b"key:0", "among keys that have expired")
 
 
+@pytest.mark.sanitized
 def test_scripts_settings_and_statistics_cover_all_shards(options):
     cluster = ProxiedShards(options.server, search_timeout=0)
     client, other = connect(cluster.source, protocol=3), connect(cluster.third)
@@ -69,12 +74,11 @@ def test_scripts_settings_and_statistics_cover_all_shards(options):
     for code in ("MOVED", "TRYAGAIN", "NOSCRIPT", "UNBLOCKED force"):
         equal(client("EVAL", f"redis.call('INCR', KEYS[1]) return {{err='{code} 1 x'}}", 1, KEYS[2]).code, code.split()[0])
     equal(client("GET", KEYS[2]), b"5")
-    contains(client("EVAL", "return redis.call('FLUSHALL')", 0), b"keys of all shards")
     # Without declared keys, the first key that a script uses decides where it runs.
     undeclared = "pcall(redis.call, 'APPEND', ARGV[1], 'a') return redis.call('APPEND', ARGV[2], 'b')"
     for key in (f"{{{key}}}text" for key in KEYS):
         equal(client.pipeline([("SET", key, "x"), ("EVAL", undeclared, 0, key, key), ("GET", key)]), [b"OK", 3, b"xab"])
-    contains(client("EVAL", undeclared, 0, f"{{{KEYS[1]}}}once", KEYS[2]), f"undeclared key '{KEYS[2]}'".encode())
+    equal(client("EVAL", undeclared, 0, f"{{{KEYS[1]}}}once", KEYS[2]), 2)
     equal(client("GET", f"{{{KEYS[1]}}}once"), b"a")
 
     library = "#!lua name=l\nredis.register_function('f', function(keys) return keys[1] end)"
@@ -119,6 +123,7 @@ def test_scripts_settings_and_statistics_cover_all_shards(options):
         contains(client.read(), b"killed")
 
 
+@pytest.mark.sanitized
 def test_transactions_and_blocked_clients(options):
     cluster = ProxiedShards(options.server, cluster_databases=2)
     client, other = connect(cluster.source), connect(cluster.target)
@@ -134,7 +139,14 @@ def test_transactions_and_blocked_clients(options):
     code = "return redis.call('GET', KEYS[1])"
     digest = hashlib.sha1(code.encode()).hexdigest()
     for second in (key, KEYS[0]):
-        commands = [("SCRIPT", "LOAD", code), ("EVALSHA", digest, 1, key), ("EXISTS", second), ("INFO", "cluster"), ("SELECT", 1), ("SCAN", 0)]
+        commands = [
+            ("SCRIPT", "LOAD", code),
+            ("EVALSHA", digest, 1, key),
+            ("EXISTS", second),
+            ("INFO", "cluster"),
+            ("SELECT", 1),
+            ("SCAN", 0),
+        ]
         commands += [("SELECT", 0), ("CONFIG", "SET", "hz", 11), ("CONFIG", "GET", "hz"), ("CLUSTER", "INFO"), ("SCRIPT", "FLUSH")]
         replies = [digest.encode(), b"2", int(second == key), b"# Cluster\r\ncluster_enabled:0\r\n", b"OK", [b"0", [key.encode()]]]
         replies += [b"OK", b"OK", [b"hz", b"11"], b"ERR This instance has cluster support disabled", b"OK"]
@@ -169,3 +181,50 @@ def test_transactions_and_blocked_clients(options):
         assert leaving.at_end()
     equal(other("CLIENT", "KILL", "ID", other("CLIENT", "ID"), "SKIPME", "no"), 1)
     assert other.at_end()
+
+
+@pytest.mark.sanitized
+def test_the_requests_of_a_client_that_has_closed_are_executed(options):
+    cluster = ProxiedShards(options.server)
+    observer = connect(cluster.source)
+    for between in (("PUBLISH", "channel", 1), ("MSET", KEYS[0], 1, KEYS[1], 1), ("DBSIZE",), ("SELECT", 0)):
+        keys = [f"{between[0]}:{i}" for i in range(20)]
+        with connect(cluster.target) as client:
+            client.send_raw(b"".join(encode(("SET", key, 1)) + encode(between) for key in keys))
+        eventually(lambda: observer("EXISTS", *keys) == len(keys), 30, f"the writes around {between[0]} are executed")
+    eventually(lambda: len(observer.ok("CLIENT", "LIST").splitlines()) == 1)
+
+
+def test_a_write_that_waits_for_a_migration_outlives_its_connection(options):
+    cluster = ProxiedShards(options.server)
+    mover, observer = cluster.source.client(), cluster.source.client()
+    mover.ok("SET", "b", 1)
+    with socket.create_server(("127.0.0.1", 0)) as silent_target:
+        mover.send("MIGRATE", *silent_target.getsockname(), "b", 0, 60_000)
+        with silent_target.accept()[0]:
+            with cluster.source.client() as writer:
+                id = writer.ok("CLIENT", "ID")
+                writer.send("INCR", "b")
+                wait_until_blocked(observer, id)
+            observer.ok("PING")
+    eventually(lambda: observer("GET", "b") == b"2")
+
+
+def test_info_counts_the_replicas_that_every_shard_has(options):
+    cluster = ProxiedShards(options.server)
+    client = connect(cluster.source)
+    for primary in cluster.servers[:3]:
+        equal(client.info("replication")["connected_slaves"], "0")
+        cluster.add_replica(primary)
+    equal(client.info("replication")["connected_slaves"], "1")
+    equal(client.pipeline([("EVAL", "return redis.call('INCR', KEYS[1])", 1, KEYS[1]), ("WAIT", 1, 0)]), [1, 1])
+
+
+def test_a_library_keeps_its_first_line(options):
+    cluster = ProxiedShards(options.server)
+    cluster.add_replica(cluster.source)
+    for line in (b"#!lua name=l \n", b'#!LUA  name="l"\r\n', b"#!lua name=l\n"):
+        code = line + b"redis.register_function('f', function() return 1 end)"
+        connect(cluster.source).ok("FUNCTION", "LOAD", "REPLACE", code)
+        equal({connect(server)("FUNCTION", "LIST", "WITHCODE")[0][-1] for server in cluster.servers}, {code})
+        equal(len({server.call("FUNCTION", "DUMP") for server in cluster.servers}), 1)

@@ -5,7 +5,8 @@ import shutil
 
 import pytest
 
-from support.cluster import node_id, nodes_seen_by
+from support.cluster import nodes_seen_by
+from support.halted import Halted, execute, wait_for_field
 from support.proxy_port import KEYS, ProxiedShards, connect, next_message
 from support.scenario import contains, equal
 from support.shards import SLOT, Shards, cut_replication, restore_replication
@@ -15,44 +16,18 @@ from support.wait import eventually
 A, B, C = KEYS
 
 
-def wait_for_field(server, field, value):
-    eventually(lambda: server.info()[field] == str(value), 60, f"{field} of {server} is {value}")
-
-
-def execute(client, *commands):
-    return client.pipeline([("MULTI",), *commands, ("EXEC",)])[-1]
-
-
-class Halted:
-    """Three shards, in the order in which they are locked. A transaction stops before the last, until `go_on`."""
-
-    def __init__(self, binary, **options):
-        self.cluster = ProxiedShards(binary, node_timeout_ms=120_000, **options)
-        self.servers, self.keys = zip(*sorted(zip(self.cluster.servers, KEYS), key=lambda pair: pair[0].call("CLUSTER", "MYSHARDID")))
-        self.ids = [node_id(server) for server in self.servers]
-        self.client, self.pause = connect(self.servers[2]), self.servers[2].client()
-
-    def begin(self, *command):
-        for server in self.servers:
-            wait_for_field(server, "proxy_open_transactions", 0)
-        self.pause.ok("CLUSTER", "TXN", "PAUSE")
-        self.client.send(*command)
-        wait_for_field(self.servers[2], "proxy_open_transactions", 3)  # the pause has two locks
-
-    def begin_mset(self, value):
-        self.begin("MSET", *(word for key in self.keys for word in (key, value)))
-
-    def go_on(self):
-        equal(self.pause("CLUSTER", "TXN", "RESUME"), 1)
-        return self.client.read()
-
-
 def test_other_commands_wait_for_the_locks(options):
     halted = Halted(options.server)
     server, key = halted.servers[1], halted.keys[1]
     other, slot = server.client(), server.call("CLUSTER", "KEYSLOT", key)
     script = ("EVAL", "return redis.call('GET', ARGV[1])", 0, key)
-    cases = [(("DBSIZE",), 1), (("GET", key), b"1"), (script, b"2"), (("CLUSTER", "SETSLOT", slot, "STABLE"), b"OK"), (("FLUSHALL",), b"OK")]
+    cases = [
+        (("DBSIZE",), 1),
+        (("GET", key), b"1"),
+        (script, b"2"),
+        (("CLUSTER", "SETSLOT", slot, "STABLE"), b"OK"),
+        (("FLUSHALL",), b"OK"),
+    ]
     for value, (command, reply) in enumerate(cases):
         halted.begin_mset(value)
         other.send(*command)
@@ -105,6 +80,7 @@ def test_prepared_work_survives_a_restart(options, rewritten):
         wait_for_field(server, "proxy_open_transactions", 0)
 
 
+@pytest.mark.sanitized
 def test_the_shards_abort_without_the_entry_node(options):
     halted = Halted(options.server)
     halted.begin_mset("new")
@@ -194,14 +170,10 @@ def test_limits_and_figures(options):
     equal({client("CMS.MERGE", key, 2, A).code for key in (B, C)}, {"WRONGTYPE"}, "the error of one server, although no keys are found")
 
 
+@pytest.mark.sanitized
 def test_scripts_and_functions(options):
     cluster = ProxiedShards(options.server, busy_reply_threshold=10)
     client, other = connect(cluster.target), connect(cluster.target)
-    for keys in ([A], [A, B]):
-        reply = client("EVAL", "return redis.call('GET', ARGV[1])", len(keys), *keys, C)
-        contains(reply, f"undeclared key '{C}' of another slot. Pass it in KEYS".encode())
-    contains(client("EVAL", "for i = 1, 101 do redis.call('SET', '{b}' .. i, 1) end", 2, A, B), b"at most 100 undeclared keys")
-    equal(client("DBSIZE"), 0)
     swap = "function(k) return redis.call('SET', k[1], redis.call('GETSET', k[2], redis.call('GET', k[1]))) end"
     client.ok("FUNCTION", "LOAD", f"#!lua name=library\nredis.register_function('swap', {swap})")
     equal(client.pipeline([("MSET", A, 1, C, 2), ("FCALL", "swap", 2, A, C), ("MGET", A, C)])[1:], [b"OK", [b"2", b"1"]])
@@ -211,6 +183,7 @@ def test_scripts_and_functions(options):
     equal(other("MGET", A, C), [b"2", b"1"])
 
 
+@pytest.mark.sanitized
 def test_blocked_clients(options):
     cluster = ProxiedShards(options.server)
     client, waiters = connect(cluster.third), [connect(server) for server in cluster.servers[1:]]
@@ -271,6 +244,31 @@ def test_blocked_clients_are_served_in_their_order(options):
     equal([waiter.read().code for waiter in waiters[2:]], ["NOGROUP"] * 3)
 
 
+@pytest.mark.sanitized
+def test_a_blocked_client_gets_the_element_that_came_first(options):
+    cluster = ProxiedShards(options.server, node_timeout_ms=120_000)
+    client = connect(cluster.target)
+    pops = [(("BLPOP", A, B, C, 0), "RPUSH"), (("BLMPOP", 0, 3, A, B, C, "LEFT"), "RPUSH"), (("BZPOPMIN", A, B, C, 0), "ZADD")]
+    for pop, push in pops:
+        for pushes in ([(cluster.third, C), (cluster.source, A)], [(cluster.source, A), (cluster.third, C)]):
+            client.send(*pop)
+            for server in cluster.servers:
+                wait_for_field(server, "blocked_clients", 1)
+            cluster.target.stop()
+            for server, key in pushes:
+                server.call(push, key, 1, 1)
+            cluster.target.cont()
+            equal(client.read()[0].decode(), pushes[0][1])
+            client.ok("DEL", A, C)
+    for first, second in ((A, C), (C, A)):
+        client.send("BLPOP", first, second, 0)
+        for server in (cluster.source, cluster.third):
+            wait_for_field(server, "blocked_clients", 1)
+        execute(connect(cluster.source), ("RPUSH", first, 1), ("RPUSH", second, 1))
+        equal((client.read()[0].decode(), client("DEL", A, C)), (first, 1), "after one transaction")
+
+
+@pytest.mark.sanitized
 def test_a_slot_that_migrates_key_by_key(options):
     cluster = ProxiedShards(options.server)
     client = connect(cluster.third)
@@ -305,7 +303,9 @@ def test_a_key_that_migrate_is_sending(options):
 
 def test_commands_that_need_more_than_their_keys(options):
     client = connect(ProxiedShards(options.server).target)
-    client.pipeline([("TS.CREATE", A), ("TS.CREATE", "{b}sum"), ("TS.CREATERULE", A, "{b}sum", "AGGREGATION", "sum", 10), ("TS.ADD", A, 1, 5)])
+    client.pipeline(
+        [("TS.CREATE", A), ("TS.CREATE", "{b}sum"), ("TS.CREATERULE", A, "{b}sum", "AGGREGATION", "sum", 10), ("TS.ADD", A, 1, 5)]
+    )
     equal(client("EVAL", "return redis.call('TS.GET', KEYS[1], 'LATEST')", 2, "{b}sum", C), [0, b"5"])
     equal(client("RENAME", A, C).code, "CROSSSLOT")
     client.pipeline([("XGROUP", "CREATE", key, "g", 0, "MKSTREAM") for key in (B, C)])

@@ -1,5 +1,7 @@
 """Messages, keyspace events and invalidations on proxy-port."""
 
+import pytest
+
 from support.cluster import node_id
 from support.proxy_port import KEYS, ProxiedShards, connect, next_message
 from support.scenario import contains, equal
@@ -12,6 +14,7 @@ def subscriber(server, *command):
     return client
 
 
+@pytest.mark.sanitized
 def test_counts_and_messages_cover_all_nodes(options):
     cluster = ProxiedShards(options.server, enable_debug_command="yes")
     replica = cluster.add_replica(cluster.source)
@@ -84,6 +87,7 @@ def test_each_keyspace_event_arrives_once_or_the_client_is_disconnected(options)
     equal((client("PUBLISH", "news", "on"), plain.read()[-1]), (1, b"on"))
 
 
+@pytest.mark.sanitized
 def test_client_side_caching(options):
     cluster = ProxiedShards(options.server)
     cluster.add_replica(cluster.source)

@@ -48,6 +48,7 @@ def scan_some(client, cursor, found, steps):
 
 
 @pytest.mark.parametrize("synchronous", [False, True])
+@pytest.mark.sanitized
 def test_no_request_fails_during_maintenance(options, synchronous):
     cluster = ProxiedShards(options.server, **({"target_sync_replicas": -1, "min_sync_replicas": 0} if synchronous else {}))
     first, replica = cluster.source, cluster.add_replica(cluster.source)
@@ -112,6 +113,7 @@ def test_a_slot_that_stays_half_migrated(options):
     equal((client("FLUSHALL"), [server.call("DBSIZE") for server in cluster.servers]), (b"OK", [0, 0, 0]))
 
 
+@pytest.mark.sanitized
 def test_requests_wait_for_the_next_primary_and_no_write_runs_twice(options):
     cluster = ProxiedShards(options.server, target_sync_replicas=-1, min_sync_replicas=0, proxy_timeout=120_000)
     replica = cluster.add_replica(cluster.source)

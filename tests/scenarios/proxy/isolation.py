@@ -146,6 +146,7 @@ def test_a_busy_script_only_delays_a_decided_transaction(options):
     equal(halted.client.read(), b"OK")
 
 
+@pytest.mark.sanitized
 def test_a_delayed_pop_ends_when_its_client_leaves(options):
     halted = Halted(options.server)
     server, keys = halted.servers[0], halted.keys

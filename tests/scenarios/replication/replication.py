@@ -312,6 +312,7 @@ def test_waitaof_counts_the_base_of_a_full_synchronisation(options):
     with primary.client(timeout_s=90) as client:
         equal(client("WAITAOF", 1, 1, 60000), [1, 1], "what the first one brought")
         client.ok("SET", "a", 1)
+        equal(client("WAITAOF", 1, 0, 60000)[0], 1)
         equal(client("WAITAOF", 1, 1, 100), [1, 0], "nobody syncs that")
         replica.call("REPLICAOF", "NO", "ONE")
         replica.call("SET", "a history", "of its own")

@@ -17,7 +17,7 @@ from support.dataset import Held
 from support.process import Server
 from support.proxy import Proxy
 from support.resp import Client, ReplyError
-from support.scenario import contains, equal
+from support.scenario import contains, equal, like_redis_7, version_of
 from support.wait import eventually
 
 pytestmark = pytest.mark.long_form(30, long=True, rounds=30, seed=1)
@@ -554,7 +554,7 @@ def test_field_expiry_and_a_redis_that_does_not_know_it(options):
             between = replica_of(options.server, primary.port, repl_diskless_sync=diskless)
             wait_for_link(between)
             with Proxy(primary.port) as proxy:
-                direct, behind = replica_of(options.reference, proxy.port), replica_of(options.reference, between.port)
+                direct, behind = (replica_of(options.reference, port, **like_redis_7(options.reference)) for port in (proxy.port, between.port))
                 for server in (direct, behind):
                     wait_for_link(server)
                 contains(primary.log(), "do not support field expiry")
@@ -584,8 +584,13 @@ def test_field_expiry_and_a_redis_that_does_not_know_it(options):
                 assert "CRITICAL" not in server.log() and "sending an error to its master" not in server.log(), server.log()[-2000:]
             # To move such a key there is refused rather than its expiry lost without a word.
             target = Server(options.reference).start()
-            reply = client("MIGRATE", "127.0.0.1", target.port, "large", 0, 25000)
-            contains(reply, b"ERR Target instance replied with error: ERR DUMP payload version or checksum are wrong")
+            if version_of(options.reference) < (7, 4):
+                reply = client("MIGRATE", "127.0.0.1", target.port, "large", 0, 25000)
+                contains(reply, b"ERR Target instance replied with error: ERR DUMP payload version or checksum are wrong")
+            else:
+                client.ok("MIGRATE", "127.0.0.1", target.port, "large", 0, 25000, "COPY")
+                assert target.call("HTTL", "large", "FIELDS", 1, "f2")[0] > 90_000
+                target.call("DEL", "large")
             equal(client.ok("HLEN", "large"), 298)
             client.ok("HPERSIST", "large", "FIELDS", 1, "f2")
             equal(client("MIGRATE", "127.0.0.1", target.port, "large", 0, 25000), b"OK")

@@ -45,9 +45,7 @@ def test_an_image_that_cannot_be_loaded_costs_nothing(options):
 
 def test_what_fails_here_goes_on_to_replicas_and_not_into_the_log(options):
     with ScriptedPrimary(GOOD, ("SELECT", 0), ("SET", "a", 1)) as primary:
-        server = Server(
-            options.server, appendonly="yes", repl_diskless_sync_delay=0, replicaof=["127.0.0.1", primary.port]
-        ).start()
+        server = Server(options.server, appendonly="yes", repl_diskless_sync_delay=0, replicaof=["127.0.0.1", primary.port]).start()
         follower = Server(options.server, replicaof=["127.0.0.1", server.port]).start()
         eventually(lambda: link_is_up(server) and link_is_up(follower), 60, "links up")
         for command in (

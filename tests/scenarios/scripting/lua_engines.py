@@ -81,7 +81,10 @@ def test_the_engine_can_be_changed_while_the_server_runs(options):
 
 def test_a_syntax_error_is_worded_by_lua_5_1(options):
     with Server(options.server).start().client() as client:
-        equal(client("EVAL", r"return '\300'", 0), b"ERR Error compiling script (new function): user_script:1: escape sequence too large near '''")
+        equal(
+            client("EVAL", r"return '\300'", 0),
+            b"ERR Error compiling script (new function): user_script:1: escape sequence too large near '''",
+        )
 
 
 def test_the_script_cache_holds_both_kinds(options):
@@ -97,7 +100,9 @@ def test_the_script_cache_holds_both_kinds(options):
 def test_the_fallback_obeys_transactions_and_users(options):
     with Server(options.server).start().client() as client:
         increment = "return redis.call('incr', KEYS[1])"
-        replies = client.pipeline([["MULTI"], ["EVAL", increment, 1, "n"], ["EVAL", GOTO + increment, 1, "n"], ["EVAL", increment, 1, "n"], ["EXEC"]])
+        replies = client.pipeline(
+            [["MULTI"], ["EVAL", increment, 1, "n"], ["EVAL", GOTO + increment, 1, "n"], ["EVAL", increment, 1, "n"], ["EXEC"]]
+        )
         equal(replies[-1], [1, 2, 3])
         is_error(client("EVAL_RO", GOTO + increment, 1, "n"), "Write commands are not allowed")
         client.ok("ACL", "SETUSER", "reader", "on", "nopass", "~*", "+eval", "+get")
@@ -126,7 +131,9 @@ def test_libraries_reach_replicas_of_either_engine(options):
     primary = Server(options.server, repl_diskless_sync_delay=0).start()
 
     def replicas():
-        started = {engine: Server(options.server, replicaof=["127.0.0.1", primary.port], lua_engine=engine).start() for engine in ("lua", "luajit")}
+        started = {
+            engine: Server(options.server, replicaof=["127.0.0.1", primary.port], lua_engine=engine).start() for engine in ("lua", "luajit")
+        }
         eventually(lambda: all(map(link_is_up, started.values())), 90, "the links are up")
         return list(started.items())
 

@@ -202,7 +202,11 @@ def test_a_full_sync_arrives_during_a_slow_function(options):
             caller.send("FCALL_RO", "f", 0)
             wait_until_busy(client)
             primary.call("CONFIG", "SET", "repl-diskless-sync-delay", 0)
-            eventually(lambda: not replica_waits(primary) and primary.info("persistence")["rdb_bgsave_in_progress"] == "0", 60, "the snapshot is sent")
+            eventually(
+                lambda: not replica_waits(primary) and primary.info("persistence")["rdb_bgsave_in_progress"] == "0",
+                60,
+                "the snapshot is sent",
+            )
             wait_until_busy(client)
             client.ok("FUNCTION", "KILL")
             is_error(caller.read(), "killed by user")

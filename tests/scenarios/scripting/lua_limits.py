@@ -81,7 +81,11 @@ def test_the_arguments_of_resume_overflow_a_coroutine(options):
 def test_encoding_a_large_value_evicts_nothing(options):
     for _, client in each_engine(options, maxmemory="100mb", maxmemory_policy="allkeys-lru"):
         store_keys(client, 20)
-        for call, length in (("cjson.encode({ARGV[1]})", 12_000_004), ("cmsgpack.pack(ARGV[1])", 12_000_005), ("struct.pack('s', ARGV[1])", 12_000_001)):
+        for call, length in (
+            ("cjson.encode({ARGV[1]})", 12_000_004),
+            ("cmsgpack.pack(ARGV[1])", 12_000_005),
+            ("struct.pack('s', ARGV[1])", 12_000_001),
+        ):
             returns(client, f"return #{call}", length, "x" * 12_000_000)
         keys_are_kept(client, 20)
         eventually(lambda: script_memory(client) < 8 * MB, 30, "the scripts' memory is released")
@@ -179,8 +183,12 @@ def test_scripts_fit_inside_the_container(options):
     with server.client(timeout_s=120) as client:
         store_keys(client, 20)
         # The reply needs memory too, while the script's data is still there.
-        fails(client, BLOCK + "local t = {} pcall(function() for i = 1, 900 do t[i] = block(i) end end) "
-                              "t[#t] = nil t[#t] = nil for i = #t + 1, 900 do t[i] = base end return t", NO_MEMORY)
+        fails(
+            client,
+            BLOCK + "local t = {} pcall(function() for i = 1, 900 do t[i] = block(i) end end) "
+            "t[#t] = nil t[#t] = nil for i = #t + 1, 900 do t[i] = base end return t",
+            NO_MEMORY,
+        )
         for name, head in (("plain", ""), ("jumps", GOTO)):
             fill = head + BLOCK + "for i = 1, 900 do held[i] = block(i) end"
             fails(client, "local held = {} " + fill, NO_MEMORY)

@@ -87,14 +87,25 @@ def test_pulled_plug(options):
 def test_replicas_of_both_kinds(options):
     primary = Server(options.server, repl_diskless_sync_delay=0).start()
     primary.call("FUNCTION", "LOAD", LIBRARY)
-    replicas = [Server(binary, replicaof=["127.0.0.1", primary.port], appendonly="yes").start() for binary in (options.server, options.reference)]
+    replicas = [
+        Server(binary, replicaof=["127.0.0.1", primary.port], appendonly="yes").start() for binary in (options.server, options.reference)
+    ]
     for replica in replicas:
         eventually(lambda: link_is_up(replica), 90, f"{replica} has its link up")
     with primary.client() as client:
         equal(client.ok("EVAL", STEP, 2, "s", "h", 7), b"7")
         equal(client.ok("FCALL", "bump", 1, "n", 5), 5)
-        client.ok("EVAL", "redis.set_repl(redis.REPL_AOF) redis.call('SET', 'here', 1) redis.set_repl(redis.REPL_ALL) redis.call('SET', 'there', 1)", 0)
-        client.ok("EVAL", "redis.call('SET', 'late', 1, 'PX', 60000) redis.call('SPOP', KEYS[1]) redis.call('INCRBYFLOAT', 'float', 0.1)", 1, "none")
+        client.ok(
+            "EVAL",
+            "redis.set_repl(redis.REPL_AOF) redis.call('SET', 'here', 1) redis.set_repl(redis.REPL_ALL) redis.call('SET', 'there', 1)",
+            0,
+        )
+        client.ok(
+            "EVAL",
+            "redis.call('SET', 'late', 1, 'PX', 60000) redis.call('SPOP', KEYS[1]) redis.call('INCRBYFLOAT', 'float', 0.1)",
+            1,
+            "none",
+        )
         client.ok("FUNCTION", "LOAD", "#!lua name=gone\nredis.register_function('gone', function() end)")
         client.ok("FUNCTION", "LOAD", "REPLACE", LIBRARY.replace("INCRBY", "DECRBY"))
         client.ok("FUNCTION", "DELETE", "gone")
@@ -102,7 +113,9 @@ def test_replicas_of_both_kinds(options):
     for replica in replicas:
         wait_until_caught_up(primary, replica)
         # Redis ignores SIGTERM while it writes its first AOF.
-        eventually(lambda: (info := replica.info())["aof_rewrite_in_progress"] == info["aof_rewrite_scheduled"] == "0", 60, "the AOF is written")
+        eventually(
+            lambda: (info := replica.info())["aof_rewrite_in_progress"] == info["aof_rewrite_scheduled"] == "0", 60, "the AOF is written"
+        )
         for _ in range(2):
             with replica.client() as client:
                 equal(client.ok("FCALL_RO", "peek", 1, "n"), b"-2", str(replica))
@@ -182,7 +195,11 @@ def test_readers_at_replicas(options):
     wait_until_caught_up(primary, replica)
     with replica.client() as client:
         client.ok("READONLY")
-        for command in (("EVAL", "return redis.call('GET', KEYS[1])"), ("EVAL", "#!lua flags=no-writes\nreturn redis.call('GET', KEYS[1])"), ("FCALL", "peek")):
+        for command in (
+            ("EVAL", "return redis.call('GET', KEYS[1])"),
+            ("EVAL", "#!lua flags=no-writes\nreturn redis.call('GET', KEYS[1])"),
+            ("FCALL", "peek"),
+        ):
             equal(client(*command, 1, "n"), b"7", str(command))
         for command in (("EVAL", "#!lua\nreturn redis.call('GET', KEYS[1])"), ("FCALL", "bump")):
             equal(client(*command, 1, "n").split()[0], b"MOVED", str(command))

@@ -18,7 +18,7 @@ from support.cluster import node_id, nodes_seen_by, redis_cli
 from support.cluster_tool import finish_tool, start_tool, tool
 from support.dataset import read_all
 from support.group import Group
-from support.manual import recipe
+from support.manual import tool_user
 from support.ports import free_port
 from support.process import Server, temporary_directory
 from support.rdb import encode_text
@@ -60,7 +60,9 @@ def test_everything_survives_from_server_to_cluster_to_group(options):
 
     cluster = new_cluster(options.server, cluster_databases=4, enable_debug_command="yes")
     primaries, replica = list(cluster.servers), cluster.add_replica(cluster.source)
-    restore(options, of_server, replica, says=f"Restored {len(expected)} keys, 1 function library, 1 search index into a cluster of 3 shards")
+    restore(
+        options, of_server, replica, says=f"Restored {len(expected)} keys, 1 function library, 1 search index into a cluster of 3 shards"
+    )
     has_everything(primaries, expected)
     equal(digest(replica), digest(cluster.source))
 
@@ -147,7 +149,9 @@ def test_half_an_atomic_migration(options):
     replica = cluster.add_replica(cluster.target)
     replica.stop()
     cluster.begin_move()
-    eventually(lambda: int(cluster.target.info("commandstats").get("cmdstat_set", "calls=0").split(",")[0][6:]) == 100, 30, "the keys arrive")
+    eventually(
+        lambda: int(cluster.target.info("commandstats").get("cmdstat_set", "calls=0").split(",")[0][6:]) == 100, 30, "the keys arrive"
+    )
     path = backup(options, cluster.third)
     replica.cont()
     equal(strings_in(options, path), expected)
@@ -178,7 +182,9 @@ def start_backup(options, cluster, delayed):
 def move_and_wait(cluster):
     """Until the source has deleted the keys. Then the two change their roles."""
     cluster.move()
-    eventually(lambda: keys_in_slot(cluster.source) == 0 and owner_seen_by(cluster.source) == node_id(cluster.target), 60, "the keys are gone")
+    eventually(
+        lambda: keys_in_slot(cluster.source) == 0 and owner_seen_by(cluster.source) == node_id(cluster.target), 60, "the keys are gone"
+    )
     cluster.source, cluster.target = cluster.target, cluster.source
 
 
@@ -382,7 +388,10 @@ def test_an_interrupted_backup_is_never_restored(options):
 
 def test_a_function_that_does_not_load_costs_no_keys(options):
     server, path = new_server(options), os.path.join(temporary_directory(), "dump.rdb")
-    for code, says, keys in ((b"#!js name=lib\n", "is not written in Lua", []), (b"#!lua name=lib\nend", "the keys are restored", [b"key"])):
+    for code, says, keys in (
+        (b"#!js name=lib\n", "is not written in Lua", []),
+        (b"#!lua name=lib\nend", "the keys are restored", [b"key"]),
+    ):
         with open(path, "wb") as file:
             file.write(rdb_file(b"\xf5" + encode_text(code) + b"\0" + encode_text(b"key") + encode_text(b"value")))
         restore(options, path, server, exit_code=1, says=says)
@@ -403,7 +412,9 @@ def test_through_a_primary_that_was_replaced(options):
 def test_a_shard_is_down(options):
     cluster, path = new_cluster(options.server), new_path()
     cluster.target.kill()
-    backup(options, cluster.source, *SHORT_TIMEOUT, path=path, exit_code=1, says=f"cannot back up slots 5461-10921: {cluster.target.address}")
+    backup(
+        options, cluster.source, *SHORT_TIMEOUT, path=path, exit_code=1, says=f"cannot back up slots 5461-10921: {cluster.target.address}"
+    )
     equal(os.listdir(path), [])
 
 
@@ -419,9 +430,8 @@ def test_users_passwords_and_tls(options):
     server = new_server(options, tls_port=tls_port, **authority.server_options())
     fill_with_everything(server)
     expected = digest(server)
-    (users,) = recipe("backup", "Passwords, users and TLS")
-    for command, password in zip(users.splitlines(), ("one", "two")):
-        server.call(*command.replace("PASSWORD", password).split())
+    for name, password in (("backup", "one"), ("restore", "two")):
+        server.call(*tool_user("backup", name), f">{password}")
     tls = ["--address", f"{server.host}:{tls_port}", *authority.arguments(authority.issue("client"))]
     password_file, path = os.path.join(temporary_directory(), "password"), new_path()
     with open(password_file, "w") as file:

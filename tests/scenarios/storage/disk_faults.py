@@ -300,8 +300,8 @@ def test_volume_disappears(options):
         eventually(lambda: client("GET", "k") == b"1", 60)
 
 
-def test_a_node_that_cannot_save_its_epoch_is_read(options):
-    """Two of three fall silent, so that none has a majority."""
+def test_nodes_that_cannot_save_their_epochs_go_on(options):
+    """They keep announcing what they have saved."""
     servers = [Server(options.server, cluster_enabled="yes", cluster_node_timeout=1000).start() for _ in range(3)]
     for i, server in enumerate(servers):
         server.call("CLUSTER", "ADDSLOTSRANGE", i * 5462, min(i * 5462 + 5461, 16383))
@@ -309,21 +309,24 @@ def test_a_node_that_cannot_save_its_epoch_is_read(options):
         server.call("CLUSTER", "MEET", "127.0.0.1", servers[0].port)
     states = lambda: {server.call("CLUSTER", "INFO").split()[0] for server in servers}
     eventually(lambda: states() == {b"cluster_state:ok"}, 60)
-    silent = [(server.client(), tag, os.path.join(server.directory, "nodes.conf.spare")) for server, tag in zip(servers, ("{b}", "{c}"))]
-    for client, tag, spare in silent:
-        client.ok("SET", tag, "1")
-        client.ok("CLUSTER", "SAVECONFIG")  # a save in progress would exchange the directory with nodes.conf
+    broken = [(server, tag, server.path("nodes.conf.spare")) for server, tag in zip(servers, ("{b}", "{c}"))]
+    epoch_of = lambda server: int(next(line for line in servers[2].call("CLUSTER", "NODES").decode().splitlines() if node_id(server) in line).split()[6])
+    for saved_epoch, (server, tag, spare) in enumerate(broken, 1):
+        server.call("CLUSTER", "SAVECONFIG")  # a save in progress would exchange the directory with nodes.conf
         os.remove(spare)
         os.mkdir(spare)  # nothing can be written there
-        contains(client("CLUSTER", "BUMPEPOCH"), b"not on disk yet")
-    eventually(lambda: states() == {b"cluster_state:fail"}, 60, "nobody has a majority")
-    for client, tag, spare in silent:
-        equal(client("GET", tag), b"1")
-        equal(client("SET", tag, "2").code, "CLUSTERDOWN")
+        with server.client() as client:
+            contains(client("CLUSTER", "BUMPEPOCH"), b"not on disk yet")
+            for number in range(25):  # longer than two node timeouts
+                eventually(lambda: client("SET", tag, number) == b"OK", 60, "the node serves")
+                time.sleep(0.05)
+        equal(epoch_of(server), saved_epoch, "no other node learns an epoch that is not saved")
+        if server is servers[0]:
+            eventually(lambda: states() == {b"cluster_state:ok"}, 60, "one bad disk takes no node down")
+    for _, _, spare in broken:
         os.rmdir(spare)
+    eventually(lambda: all(epoch_of(server) > 3 for server in servers[:2]), 60, "the new epochs are announced")
     eventually(lambda: states() == {b"cluster_state:ok"}, 60, "the disks are well again")
-    for client, tag, _ in silent:
-        client.ok("SET", tag, "2")
 
 
 def test_a_demoted_primary_that_cannot_save_feeds_no_replica(options):

@@ -165,7 +165,12 @@ def test_released_entries(options):
     """XNACK answers as there, and what it leaves pending is the same but for how long it has been idle."""
     old = Server(options.reference).start()
     new = Server(options.server).start()
-    setting = ["SET str 1", *(f"XADD x {i}-1 f {i}" for i in range(1, 6)), "XGROUP CREATE x g 0", "XREADGROUP GROUP g c COUNT 3 STREAMS x >"]
+    setting = [
+        "SET str 1",
+        *(f"XADD x {i}-1 f {i}" for i in range(1, 6)),
+        "XGROUP CREATE x g 0",
+        "XREADGROUP GROUP g c COUNT 3 STREAMS x >",
+    ]
     steps = [
         "x g fail ids 1 1-1", "x g FAIL IDS 2 1-1 2-1", "x g silent ids 1 3-1", "x g silent ids 1 3-1", "x g fatal ids 1 3-1", "x g fail ids 1 4-1",
         "x g fail ids 1 4-1 force", "x g silent ids 1 5-1 retrycount 7 force", "x g fail ids 1 9-1 force", "x nog fail ids 1 1-1", "no g bad ids 1 1-1",
@@ -179,7 +184,13 @@ def test_released_entries(options):
             ours.ok(*command.split())
         for step in steps:
             equal(ours("XNACK", *step.split()), theirs("XNACK", *step.split()), step)
-            equal(*([(id, owner, count) for id, owner, _, count in client.ok("XPENDING", "x", "g", "-", "+", 9)] for client in (ours, theirs)), step)
+            equal(
+                *(
+                    [(id, owner, count) for id, owner, _, count in client.ok("XPENDING", "x", "g", "-", "+", 9)]
+                    for client in (ours, theirs)
+                ),
+                step,
+            )
         for command in ("XCLAIM x g d 1000 3-1 JUSTID", "XCLAIM x g d 0 3-1", "XAUTOCLAIM x g d 1000 0 JUSTID"):
             equal(ours(*command.split()), theirs(*command.split()), command)
         replica = Server("redis-server").start()

@@ -178,7 +178,12 @@ def test_a_full_sync_loads_or_keeps_the_old_data_in_every_mode(options):
         for what, image in good:
             server.call("REPLICAOF", "NO", "ONE")
             server.call("FLUSHALL")
-            stream = [("SELECT", 0), ("RESTORE", "imported", 0, UNSUMMED_USER, "REPLACE"), ("ZADD", "a", 1, "m"), ("ZMOVE", "a", "b", "MIN")]
+            stream = [
+                ("SELECT", 0),
+                ("RESTORE", "imported", 0, UNSUMMED_USER, "REPLACE"),
+                ("ZADD", "a", 1, "m"),
+                ("ZMOVE", "a", "b", "MIN"),
+            ]
             with ScriptedPrimary(image, *stream, end_mark=what in ("Redis 8.12", "lz4")) as primary:
                 server.call("REPLICAOF", "127.0.0.1", primary.port)
                 eventually(lambda: link_is_up(server) and server.call("EXISTS", "b"), 30, what)

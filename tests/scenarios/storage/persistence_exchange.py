@@ -12,7 +12,7 @@ from support.dataset import Held, not_expired, read_all
 from support.process import Server, StartFailed, run, temporary_directory
 from support.rdb import crc64
 from support.resp import Error, encode
-from support.scenario import contains, equal
+from support.scenario import contains, equal, version_of
 from support.wait import eventually
 
 
@@ -131,7 +131,7 @@ def test_every_type_in_an_rdb(options):
         for settings in ({}, {"rdbcompression": "no", **SMALL_PACKED}):
             first = Server(writer, **settings).start()
             fill_every_encoding(first, families)
-            fill_at_random(first, seed, rows, families)
+            fill_at_random(first, seed, rows, families, version=version_of(options.reference))
             equal(first.call("SAVE"), b"OK")
             expected = read_all(first)
             contains(run(["redis-check-rdb", first.path("dump.rdb")]), "\\o/ RDB looks OK! \\o/")
@@ -149,11 +149,11 @@ def test_every_type_in_an_aof(options):
         for preamble in ("yes", "no"):
             first = Server(writer, appendonly="yes", aof_use_rdb_preamble=preamble).start()
             fill_every_encoding(first, families)
-            fill_at_random(first, f"before {seed}", rows, families, 4)
+            fill_at_random(first, f"before {seed}", rows, families, 4, version=version_of(options.reference))
             with first.client() as client:
                 client.ok("BGREWRITEAOF")
                 wait_for_rewrite(first)
-            fill_at_random(first, f"after {seed}", rows, families, 6)
+            fill_at_random(first, f"after {seed}", rows, families, 6, version=version_of(options.reference))
             expected = read_all(first, view=Held.rewritten)
             first.terminate()
             contains(run(["redis-check-aof", first.path("appendonlydir", "appendonly.aof.manifest")]), "All AOF files and manifest are valid")
@@ -196,7 +196,7 @@ def test_every_type_dumped_and_restored(options):
         for settings in ({}, SMALL_PACKED):
             first, second = Server(writer, **settings).start(), Server(reader, sanitize_dump_payload="yes").start()
             fill_every_encoding(first, families)
-            fill_at_random(first, f"dumped {seed}", rows, families, 6)
+            fill_at_random(first, f"dumped {seed}", rows, families, 6, version=version_of(options.reference))
             with first.client() as source, second.client() as target:
                 for database in range(16):
                     source.ok("SELECT", database)

@@ -237,7 +237,9 @@ def test_parts_of_a_backup(options):
     refused(options, first, target, "it was interrupted", third)
 
     path = temporary_directory()
-    subprocess.run(["redis-cli", "--cluster", "backup", cluster.source.address, path], check=True, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+    subprocess.run(
+        ["redis-cli", "--cluster", "backup", cluster.source.address, path], check=True, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
+    )
     first, second, third = glob.glob(f"{path}/*.rdb")
     os.remove(second)
     refused(options, first, target, "is missing", third)
@@ -277,4 +279,6 @@ def test_files_as_other_systems_save_them(options):
     for name, content in (("._dump.rdb", b"\x00\x05\x16\x07"), ("password", b"\xef\xbb\xbfsecret\r\n")):
         with open(f"{directory}/{name}", "wb") as file:
             file.write(content)
-    restore(options, directory, new_server(options, requirepass="secret"), "--password-file", f"{directory}/password", says="Restored 1 key")
+    restore(
+        options, directory, new_server(options, requirepass="secret"), "--password-file", f"{directory}/password", says="Restored 1 key"
+    )

@@ -128,7 +128,9 @@ def test_every_query_is_complete_or_fails(options):
             for _ in range(options.moves):
                 next(moves)
             for server, asker in askers.items():
-                eventually(lambda: asker.error or (asker.complete if server in answering else asker.refused) == everything, 60, f"{server} replies")
+                eventually(
+                    lambda: asker.error or (asker.complete if server in answering else asker.refused) == everything, 60, f"{server} replies"
+                )
         finally:
             for asker in askers.values():
                 asker.end()
@@ -298,7 +300,9 @@ def test_dropindex_goes_on_without_its_client(options):
     eventually(lambda: calls_of("ft._apply", cluster.target) > 1, 10, "the deletion has begun")
     cluster.third.call("CLIENT", "KILL", "ID", client_id)
     cluster.source.cont()
-    eventually(lambda: all((server.call("FT._LIST"), server.call("DBSIZE")) == ([], 0) for server in cluster.servers), 30, "the index is gone")
+    eventually(
+        lambda: all((server.call("FT._LIST"), server.call("DBSIZE")) == ([], 0) for server in cluster.servers), 30, "the index is gone"
+    )
 
 
 def test_deletions_without_clients_are_limited(options):

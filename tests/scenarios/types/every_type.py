@@ -11,7 +11,7 @@ from support.process import Server, run
 from support.rdb import sign_dump
 from support.resp import Error
 from support.samples import SAMPLES
-from support.scenario import contains, equal
+from support.scenario import contains, equal, like_redis_7
 from support.shards import SLOT, Shards
 from support.wait import eventually
 
@@ -60,7 +60,9 @@ def digest(server):
 
 def test_every_write_command_has_a_template(options):
     with Server(options.server).start().client(protocol=3) as client:
-        names = [name for module in client.ok("MODULE", "LIST") for name in client.ok("COMMAND", "LIST", "FILTERBY", "MODULE", module[b"name"])]
+        names = [
+            name for module in client.ok("MODULE", "LIST") for name in client.ok("COMMAND", "LIST", "FILTERBY", "MODULE", module[b"name"])
+        ]
         writes = {entry[0].decode().lower() for entry in client.ok("COMMAND", "INFO", *names) if b"write" in entry[2]}
     writes = {name for name in writes if not defines_an_index(name)}
     assert writes
@@ -146,7 +148,7 @@ def test_replicas_hold_the_same_while_memory_is_compacted(options):
 
 def test_a_replica_without_the_type_cannot_follow(options):
     primary = Server(options.server, repl_diskless_sync_delay=0).start()
-    replica = Server(options.reference, replicaof=[primary.host, primary.port]).start()
+    replica = Server(options.reference, replicaof=[primary.host, primary.port], **like_redis_7(options.reference)).start()
     eventually(lambda: link_is_up(replica), 60, "the replica follows")
     for sample in samples(options):
         create(primary, sample.small(sample.KEY))

@@ -88,11 +88,19 @@ class Requests:
         return before * depth + inner + after * depth
 
     def path(self):
-        selector = self.one_of("'s'", "'a'", "'o'", "*", "0:", "?@", "?concat(" + self.joined(",", "$.s") + ")=='x'", "?count($..*)>0", "?@=~'(t*)*x'")
-        return "$" + self.one_of("", ".a", ".o", ".d") + (self.one_of("", "..") + "[" + self.joined(",", selector) + "]") * self.one_of(1, 1, 2, 5)
+        selector = self.one_of(
+            "'s'", "'a'", "'o'", "*", "0:", "?@", "?concat(" + self.joined(",", "$.s") + ")=='x'", "?count($..*)>0", "?@=~'(t*)*x'"
+        )
+        return (
+            "$"
+            + self.one_of("", ".a", ".o", ".d")
+            + (self.one_of("", "..") + "[" + self.joined(",", selector) + "]") * self.one_of(1, 1, 2, 5)
+        )
 
     def query(self):
-        term = self.one_of("tea", "water", "w1*", "%w10%", "*ea*", "$p", "@g:{$p}", "@g:{g1*}", "@n:[0 inf]", "@v:[VECTOR_RANGE 1e9 $v]", self.name)
+        term = self.one_of(
+            "tea", "water", "w1*", "%w10%", "*ea*", "$p", "@g:{$p}", "@g:{g1*}", "@n:[0 inf]", "@v:[VECTOR_RANGE 1e9 $v]", self.name
+        )
         return self.one_of("*", "*", "tea", lambda: self.joined(self.one_of(" ", "|"), term), lambda: '"' + self.joined(" ", "tea") + '"',
                            lambda: self.nested(self.one_of("(milk ", "-(", "(w1|"), self.joined("|", term), ")"),
                            lambda: f"*=>[KNN {self.number()} @v $v AS {self.name()}]")  # fmt: skip
@@ -103,7 +111,9 @@ class Requests:
                            lambda: self.nested("format('%s%s',@big,", operand, ")"), lambda: f"contains(@big,{operand})", operand)  # fmt: skip
 
     def steps(self):
-        reducer = self.one_of(["TOLIST", 1, "@big"], ["RANDOM_SAMPLE", 2, "@t", 1000], ["QUANTILE", 2, "@n", 0.5], ["FIRST_VALUE", 1, "@big"])
+        reducer = self.one_of(
+            ["TOLIST", 1, "@big"], ["RANDOM_SAMPLE", 2, "@t", 1000], ["QUANTILE", 2, "@n", 0.5], ["FIRST_VALUE", 1, "@big"]
+        )
         step = self.one_of(
             lambda: ["LOAD", "*"], lambda: ["LOAD", *self.counted(self.one_of("big", "__key", self.path), "AS", self.name() + "#")],
             lambda: self.repeated("APPLY", self.expression(), "AS", self.name() + "#"), lambda: ["FILTER", self.expression()],

@@ -1,5 +1,5 @@
 """Public test data: JSONTestSuite, the compliance suite of RFC 9535, and an RDB file that RedisJSON wrote. The data is not part of
-this repository. The cases are skipped unless the setting `samples` names its folder."""
+this repository. The cases are skipped unless the variable TESSERA_SAMPLES names its folder."""
 
 import json
 import os
@@ -7,7 +7,6 @@ import re
 import shutil
 import tarfile
 
-ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../..")
 import pytest
 
 from support.process import Server
@@ -15,7 +14,7 @@ from support.resp import Error
 from support.scenario import Skip, equal
 
 pytestmark = pytest.mark.extended
-SETTINGS = {"samples": os.path.join(ROOT, "../shared/samples")}
+SETTINGS = {"samples": os.environ.get("TESSERA_SAMPLES", "")}
 
 # Where Redis's paths differ from the RFC: the names of the cases, and how many they are.
 DIFFERENCES = {
@@ -29,8 +28,8 @@ DIFFERENCES = {
 
 def sample(options, name):
     path = os.path.join(options.samples, name)
-    if not os.path.exists(path):
-        raise Skip(f"the shared samples lack {name}")
+    if not options.samples or not os.path.exists(path):
+        raise Skip(f"TESSERA_SAMPLES names no folder with {name}")
     return path
 
 

@@ -146,7 +146,11 @@ def test_results_of_other_shards_count(options):
         cluster("TS.CREATE", f"series:{n}", "LABELS", "kind", "a", "note", "n" * 20_000)
     client = shards.source.client(timeout_s=120)
     leave_free(client, MB)
-    queries = [("FT.SEARCH", "i", "*", "LIMIT", 0, 300), ("FT.AGGREGATE", "i", "*", "LOAD", "*"), ("TS.MGET", "WITHLABELS", "FILTER", "kind=a")]
+    queries = [
+        ("FT.SEARCH", "i", "*", "LIMIT", 0, 300),
+        ("FT.AGGREGATE", "i", "*", "LOAD", "*"),
+        ("TS.MGET", "WITHLABELS", "FILTER", "kind=a"),
+    ]
     with shards.source.client() as other:
         for query, length in zip(queries, (601, 301, 300)):
             client.send_raw(encode(query) + encode(["CLIENT", "SETNAME", query[0]]))
@@ -212,7 +216,9 @@ def test_documents_that_are_too_expensive_count_as_failures(options):
     deep = "$..*..*..*..*..n"
     client.ok("FT.CREATE", "i", "ON", "JSON", "PREFIX", 1, "deep", "SCHEMA", deep, "AS", "n", "NUMERIC")
     client.ok("FT.CREATE", "all", "ON", "JSON", "PREFIX", 1, "deep", "SCHEMA", "$.m", "AS", "m", "NUMERIC")
-    client.ok("FT.CREATE", "filtered", "ON", "JSON", "PREFIX", 1, "deep", "FILTER", "@n > 0", "SCHEMA", deep, "AS", "n", "NUMERIC", "NOINDEX")
+    client.ok(
+        "FT.CREATE", "filtered", "ON", "JSON", "PREFIX", 1, "deep", "FILTER", "@n > 0", "SCHEMA", deep, "AS", "n", "NUMERIC", "NOINDEX"
+    )
     client.ok("JSON.SET", "deep", "$", '{"a":' * 100 + '{"n":1}' + "}" * 100)
     for index in ("i", "filtered"):
         errors = index_errors(client, index)

@@ -72,7 +72,15 @@ def test_a_query_by_label_shows_one_moment(options):
 
 def test_many_items_and_words(options):
     client = Server(options.server).start().client()
-    for command in ("BF.RESERVE b 0.01 2000000", "BF.ADD b x", "CF.ADD c x", "CMS.INITBYDIM m 99 3", "CMS.INCRBY m x 1", "TOPK.RESERVE t 1", "TOPK.ADD t x"):
+    for command in (
+        "BF.RESERVE b 0.01 2000000",
+        "BF.ADD b x",
+        "CF.ADD c x",
+        "CMS.INITBYDIM m 99 3",
+        "CMS.INCRBY m x 1",
+        "TOPK.RESERVE t 1",
+        "TOPK.ADD t x",
+    ):
         client.ok(*command.split())
     for command in ("BF.MEXISTS b", "CF.MEXISTS c", "CMS.QUERY m", "TOPK.QUERY t", "TOPK.COUNT t"):
         check(client, [*command.split(), *"xy" * 1100], [1, 0] * 1100)
@@ -87,7 +95,9 @@ def test_many_items_and_words(options):
 def test_a_large_vector_set(options):
     client = Server(options.server).start().client()
     names = [b"%04d" % n for n in range(8300)]
-    client.pipeline([("VADD", "v", "VALUES", 2, n % 91, n % 97, name, "M", 4, "EF", 4, "SETATTR", f'{{"n":{n}}}') for n, name in enumerate(names)])
+    client.pipeline(
+        [("VADD", "v", "VALUES", 2, n % 91, n % 97, name, "M", 4, "EF", 4, "SETATTR", f'{{"n":{n}}}') for n, name in enumerate(names)]
+    )
     check(client, ["VSIM", "v", "ELE", names[1], "TRUTH", "FILTER", "0 + " * 50 + ".n == 8299"], names[-1:])
     check(client, ["VRANGE", "v", "(0000", "+", 8250], names[1:8251])
     equal(sorted(client("VRANDMEMBER", "v", 9000)), names)

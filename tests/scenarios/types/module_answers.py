@@ -70,6 +70,8 @@ def test_values_and_aggregates_of_a_series(options):
             ("TS.MADD s 1 2000000001 s 2 2000000002", [1, 2]), ("DEBUG RELOAD", OK), ("TS.MADD s 3 2000000003 s 10 0", [3, 10]),
             ("TS.REVRANGE s 0 9 AGGREGATION std.s 10", [[0, b"1"]]), ("TS.GET spread", [0, b"1"]),
             ("TS.ADD i 1000 7 IGNORE 50 3", 1000), ("TS.ADD i 1010 8 ON_DUPLICATE LAST", 1000), ("TS.ADD i 1010 8", 1010),
+            ("TS.INCRBY n 2 TIMESTAMP 50 IGNORE 1000 9", 50), ("TS.INCRBY n 4 TIMESTAMP 50", 50), ("TS.DECRBY n 9 TIMESTAMP 60", 50),
+            ("TS.GET n", [50, b"2"]), ("TS.INCRBY n 10 TIMESTAMP 60", 60), ("TS.INCRBY n 1 TIMESTAMP 1061", 1061), ("TS.GET n", [1061, b"13"]),
             ("TS.ADD g 3 1", 3), ("TS.ADD g 95 500", 95),
             ("TS.RANGE g - + FILTER_BY_VALUE 0 10 AGGREGATION sum 30 EMPTY", [[0, b"1"]]),
             ("TS.REVRANGE g - + FILTER_BY_TS 95 AGGREGATION sum 30 EMPTY", [[90, b"500"]]),
@@ -92,7 +94,10 @@ def test_the_compaction_policy(options):
         ])  # fmt: skip
         equal(info(client, "t_MAX_1000", "retentionTime", "sourceKey"), [3_600_000, b"t"])
     (node,) = cluster_shard(options.server, 1, ts_compaction_policy="min:1s:0")
-    check(node.client(), [("TS.ADD a 1 1", 1), ("TS.ADD {a}b 1 1", 1), ("EXISTS {a}_MIN_1000 {a}b_MIN_1000", 2), ("TS.ADD a} 1 1", "hash tag")])
+    check(
+        node.client(),
+        [("TS.ADD a 1 1", 1), ("TS.ADD {a}b 1 1", 1), ("EXISTS {a}_MIN_1000 {a}b_MIN_1000", 2), ("TS.ADD a} 1 1", "hash tag")],
+    )
 
 
 def series_payload(version, *items):
@@ -113,8 +118,13 @@ def test_series_of_the_oldest_versions_load_with_their_rules(options):
         for version, header, data in ((0, [8], samples), (1, [8, 0], samples), (2, [128, 1, 2, 3.0, 2, 0], chunk)):
             client.ok("RESTORE", "s", 0, series_payload(version, b"s", 900, *header, *labels_and_rules, *data), "REPLACE")
             client.ok("RESTORE", "top", 0, series_payload(0, b"top", 0, 8, 0, 0, 0), "REPLACE")
-            check(client, [("DEBUG RELOAD", OK), ("TS.RANGE s - +", [[1, b"5"], [2, b"3"]]), ("TS.ADD s 10 1", 10), ("TS.GET top", [0, b"5"])])
-            equal(info(client, "s", "retentionTime", "chunkSize", "labels") + info(client, "top", "sourceKey"), [900, 128, [[b"room", b"hall"]], b"s"])
+            check(
+                client, [("DEBUG RELOAD", OK), ("TS.RANGE s - +", [[1, b"5"], [2, b"3"]]), ("TS.ADD s 10 1", 10), ("TS.GET top", [0, b"5"])]
+            )
+            equal(
+                info(client, "s", "retentionTime", "chunkSize", "labels") + info(client, "top", "sourceKey"),
+                [900, 128, [[b"room", b"hall"]], b"s"],
+            )
         equal(client("RESTORE", "bad", 0, series_payload(0, b"", 0, 8, 0, 0, 2**60, 1, 1.0)).code, "ERR")
 
 

@@ -102,7 +102,10 @@ def test_scores_and_highlights(options):
     search = ("FT.SEARCH", "idx", "fox", "INKEYS", 1, "d", "HIGHLIGHT")
     equal(client.ok(*search)[2], [b"t", b"one two three <b>Foxes</b>, four five six"])
     equal(client.ok(*search, "TAGS", "[", "]", "SUMMARIZE", "LEN", 3)[2], [b"t", b"three [Foxes], four... "])
-    equal(client.ok("FT.SEARCH", "idx", "*ive | %thre%", "HIGHLIGHT", "SUMMARIZE")[2], [b"t", b"one two <b>three</b> Foxes, four <b>five</b> ... "])
+    equal(
+        client.ok("FT.SEARCH", "idx", "*ive | %thre%", "HIGHLIGHT", "SUMMARIZE")[2],
+        [b"t", b"one two <b>three</b> Foxes, four <b>five</b> ... "],
+    )
 
 
 def test_documents_by_key(options):
@@ -231,7 +234,9 @@ def count_iterations(client, *command):
 
 def test_every_long_step_is_sliced(options):
     """Each command has one step of 20 ms or more on a fast machine, and little other work."""
-    _, client = start(options, "SCHEMA t TEXT NOSTEM n NUMERIC v VECTOR HNSW 10 TYPE FLOAT32 DIM 1 DISTANCE_METRIC L2 M 4 EF_CONSTRUCTION 8")
+    _, client = start(
+        options, "SCHEMA t TEXT NOSTEM n NUMERIC v VECTOR HNSW 10 TYPE FLOAT32 DIM 1 DISTANCE_METRIC L2 M 4 EF_CONSTRUCTION 8"
+    )
     stem = "w" * 200
     client.pipeline([("HSET", i, "n", i, "v", floats(i), "t", " ".join(f"{stem}{i}x{j}" for j in range(4))) for i in range(2500)])
     costly = " ".join(f"-@n:[{-i} {-i}]" for i in range(1, 2500))
@@ -311,7 +316,11 @@ def check_defined(client):
 
 
 def test_restarts(options):
-    for settings, save in [({}, "SAVE"), ({"appendonly": "yes"}, "PING"), ({"appendonly": "yes", "aof_use_rdb_preamble": "no"}, "BGREWRITEAOF")]:
+    for settings, save in [
+        ({}, "SAVE"),
+        ({"appendonly": "yes"}, "PING"),
+        ({"appendonly": "yes", "aof_use_rdb_preamble": "no"}, "BGREWRITEAOF"),
+    ]:
         server, client = start(options, "STOPWORDS 1 small SCHEMA t TEXT", **settings)
         define(client)
         client.ok(save)

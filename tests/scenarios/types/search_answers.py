@@ -71,6 +71,29 @@ class Deployment:
         return self.resp3("FT.INFO i")["attributes"][0]
 
 
+def check_search_width_in_info(db):
+    db.define("SCHEMA v VECTOR HNSW 8 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2 EF_RUNTIME 33")
+    equal(db.attribute()["ef_runtime"], 33)
+
+
+def check_max_after_limit(db):
+    db.define("SCHEMA n NUMERIC", a={"n": 1}, b={"n": 2}, c={"n": 3})
+    for limit, most, rows in (("0 1", 0, "321"), ("1 1", 0, "21"), ("0 1", 2, "32"), ("0 0", 1, "")):
+        equal(db(f"FT.AGGREGATE i * LIMIT {limit} SORTBY 2 @n DESC MAX {most}")[1:], [["n", n] for n in rows], (limit, most))
+
+
+def check_missing_coordinates(db):
+    for shape in ("POINT(5)", "POINT( )", "POLYGON((1 1, 1 9, 9 9, 9, 1 1))", "POLYGON((1 2, 1 9, 9 9, 9 1, , 1 2))"):
+        db.define("SCHEMA s GEOSHAPE FLAT", a={"s": shape}, b={"s": "POINT ( 5  0 )"})
+        db.finds("*", "b")
+        db.refuses(f"FT.SEARCH i '@s:[WITHIN $s]' PARAMS 2 s '{shape}' DIALECT 2", "invalid coordinate")
+
+
+def check_chinese_is_independent_of_the_build(db):
+    db.define("LANGUAGE chinese SCHEMA t TEXT", a={"t": "麴"}, b={"t": "麹"})  # ICU 76 simplifies the first, and ICU 72 does not
+    db.finds("麹", "b")
+
+
 def check_syntax(db):
     db.define("SCHEMA t TEXT f TAG n NUMERIC",
               a={"t": r"gardening ann\@home", "f": "ann@example.org,42", "n": 5},
@@ -184,7 +207,9 @@ def check_aggregation(db):
     equal(db("FT.AGGREGATE i * SORTBY 1 @n MAX 1 LIMIT 0 2"), [3, ["n", "1"], ["n", "2"]])
     equal(db("FT.AGGREGATE i * LIMIT 0 1 SORTBY 1 @n MAX 2"), [3, ["n", "1"], ["n", "2"]])
     equal(db("FT.AGGREGATE i * WITHSCORES SCORER DOCSCORE WITHSORTKEYS SORTBY 1 @n MAX 1"), [3, "1", "#1", ["n", "1"]])
-    equal(db.resp3("FT.AGGREGATE i * WITHSCORES WITHSORTKEYS NOCONTENT GROUPBY 0")["results"], [{"score": 0, "sortkey": None, "values": []}])
+    equal(
+        db.resp3("FT.AGGREGATE i * WITHSCORES WITHSORTKEYS NOCONTENT GROUPBY 0")["results"], [{"score": 0, "sortkey": None, "values": []}]
+    )
     equal(db("FT.AGGREGATE i * WITHCOUNT WITHCURSOR COUNT 2")[0], [3, [], []])
     for arguments, rows in {
         "FIELDS 2 @n @none SORTBY 2 @n DESC LIMIT 1 5": [{"n": "2"}, {"n": "1"}],
@@ -261,7 +286,9 @@ def check_sounds_and_spelling(db):
           [4, ["TERM", "zeer", [["1", "deer"]]], ["TERM", "eer", [["1", "aeer"], ["1", "beer"], ["1", "ceer"]]]])  # fmt: skip
     equal([type(part) for part in db("FT.SEARCH i thomas WITHRAWIDS NOCONTENT")], [int, str, int])
     db.refuses("FT.DROPINDEX i DD now", "wrong number of arguments")
-    db.define("ON JSON TEMPORARY 1000 SCHEMA $.v AS v VECTOR FLAT 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC L2 $.s AS s GEOSHAPE", a={"v": []}, b={})
+    db.define(
+        "ON JSON TEMPORARY 1000 SCHEMA $.v AS v VECTOR FLAT 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC L2 $.s AS s GEOSHAPE", a={"v": []}, b={}
+    )
     db.finds("*", "b")
     assert 900 < db("FT.DEBUG TTL i") <= 1000
     equal([db("FT.DEBUG GC_FORCEINVOKE i"), db("FT.CURSOR GC i 0")], ["DONE", 0])

@@ -92,7 +92,9 @@ def test_queries_beside_writes(options):
         with server.client(timeout_s=120) as writer:
             for i in range(100):
                 moved = [("MULTI",), ("COPY", f"a{i}", f"b{i}"), ("HINCRBY", "a299", "n", 1), ("DEL", f"a{i}"), ("EXEC",)]
-                writer.pipeline([*moved, ("FT.SYNUPDATE", "i", "g", "SKIPINITIALSCAN", f"w{i}"), ("CONFIG", "SET", "search-workers", i // 10 % 4)])
+                writer.pipeline(
+                    [*moved, ("FT.SYNUPDATE", "i", "g", "SKIPINITIALSCAN", f"w{i}"), ("CONFIG", "SET", "search-workers", i // 10 % 4)]
+                )
                 equal(writer.ok(*nearest(i, 1, WIDE, among="word")), [1, b"b%d" % i])
                 with server.client() as leaving:
                     leaving.send(*nearest(i, 300, WIDE))

@@ -409,7 +409,9 @@ def check_random_query(rng, client, documents):
         reply = client.ok("FT.SEARCH", "i", query, "NOCONTENT", "SORTBY", "n", "LIMIT", offset, count, "DIALECT", 2)
         equal(reply, [len(keys), *keys[offset : offset + count]], query)
     elif kind == 1:
-        reply = client.ok("FT.SEARCH", "i", f"({query})=>[KNN 9 @v $v AS d]", "NOCONTENT", "SORTBY", "d", "PARAMS", 2, "v", bytes(4), "DIALECT", 2)
+        reply = client.ok(
+            "FT.SEARCH", "i", f"({query})=>[KNN 9 @v $v AS d]", "NOCONTENT", "SORTBY", "d", "PARAMS", 2, "v", bytes(4), "DIALECT", 2
+        )
         equal(reply, [len(keys[:9]), *keys[:9]], query)
     else:
         reply = client.ok("FT.AGGREGATE", "i", query, "LOAD", 2, "__key", "n", "DIALECT", 2)

@@ -141,7 +141,11 @@ def test_t_digest_replies(options):
 def test_t_digest_quantiles_err_within_the_size_of_a_centroid(options):
     chance, count = random.Random(1), 20_000
     with connect(options, protocol=3) as client:
-        for name, draw in (("uniform", chance.random), ("skewed", lambda: chance.lognormvariate(0, 3)), ("rising", iter(range(count)).__next__)):
+        for name, draw in (
+            ("uniform", chance.random),
+            ("skewed", lambda: chance.lognormvariate(0, 3)),
+            ("rising", iter(range(count)).__next__),
+        ):
             values = [draw() for _ in range(count)]
             for part in (0, 1):
                 client.ok("TDIGEST.CREATE", f"{name}{part}")
@@ -157,6 +161,11 @@ def test_t_digest_quantiles_err_within_the_size_of_a_centroid(options):
 
 def test_sizes_are_checked_against_maxmemory(options):
     with connect(options, maxmemory="20mb") as client:
-        for command in ("CF.RESERVE k 100000000", "CMS.INITBYDIM k 10000000 5", "CMS.INITBYPROB k 1e-12 0.1", "TOPK.RESERVE k 5 9999999 4 0.9"):
+        for command in (
+            "CF.RESERVE k 100000000",
+            "CMS.INITBYDIM k 10000000 5",
+            "CMS.INITBYPROB k 1e-12 0.1",
+            "TOPK.RESERVE k 5 9999999 4 0.9",
+        ):
             assert b"Insufficient memory" in client(*command.split()), command
         equal(client("DBSIZE"), 0)

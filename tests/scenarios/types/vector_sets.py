@@ -59,7 +59,12 @@ def hold_the_same(one, other):
         names = one.call("VRANGE", key, "-", "+")
         equal(other.call("VRANGE", key, "-", "+"), names)
         query = ("VSIM", key, "FP32", blob(random.Random(7), dimensions), "WITHSCORES", "COUNT", 5)
-        commands = [("VINFO", key), (*query, "TRUTH"), (*query, "EF", 40), *((verb, key, name) for name in names for verb in ("VEMB", "VGETATTR"))]
+        commands = [
+            ("VINFO", key),
+            (*query, "TRUTH"),
+            (*query, "EF", 40),
+            *((verb, key, name) for name in names for verb in ("VEMB", "VGETATTR")),
+        ]
         ours, theirs = (send(server, commands, protocol=3) for server in (one, other))
         for field in (b"max-level", b"vset-uid", b"hnsw-max-node-uid"):
             del ours[0][field], theirs[0][field]

@@ -1,7 +1,7 @@
 // Processes, their effects, and replication.
 #include "tests/sim/shape/fleet.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <utility>
 

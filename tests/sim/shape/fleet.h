@@ -51,6 +51,7 @@ struct Host {
   bool in_round = false;
   Millis next_round_ms = 0;
   int migrations = 0;
+  cluster::colocation::Groups used_together;  // as counted on its proxy-port
 
   NodeId follows;
   int linked_to = -1;
@@ -100,7 +101,8 @@ class Fleet : private Hosts {
   void Trace(int node, const std::string& text) const;
   std::string violation;
   std::map<std::string, uint64_t> counters;
-  uint64_t slots_moved = 0;
+  cluster::colocation::Groups groups;                 // that must end on one shard each
+  uint64_t slots_moved = 0, grouped_slots_moved = 0;  // outside and inside those groups
   bool functions_may_differ = false;  // they were loaded between a step's reports and its end, or lost with all data
   Millis disturbed_ms = 0;  // the last fault or change of options; a step cannot know of one after its reports
 

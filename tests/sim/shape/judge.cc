@@ -1,6 +1,6 @@
 #include "tests/sim/shape/judge.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <cstdlib>
@@ -51,7 +51,7 @@ int FewestPairsOfPrimaries(const std::vector<HostList>& shards, HostList& chosen
 }
 
 // If no place has more nodes than there are shards, no shard needs two nodes in one place.
-bool SharesNeedlessly(const std::vector<HostList>& shards, std::string Host::*place) {
+bool SharesNeedlessly(const std::vector<HostList>& shards, std::string Host::* place) {
   std::map<std::string, size_t> nodes;
   bool shared = false;
   for (const HostList& shard : shards) {
@@ -92,6 +92,11 @@ std::string DifferenceFromShape(const Fleet& fleet, shape::Shape wanted) {
       return shard[0]->name + " has other functions";
     if (std::abs(shard[0]->core->me().slot_count - share) > share / 100 + 1) return "the slots are unbalanced";
     placed.insert(placed.end(), shard.begin(), shard.end());
+  }
+  for (const cluster::colocation::Group& group : fleet.groups) {
+    const SlotSet slots = cluster::colocation::SlotsOf({group});
+    const auto has_all = [&slots](const Host* host) { return (slots & ~host->core->me().slots).none(); };
+    if (std::ranges::none_of(members, has_all)) return "slots that are used together are on several shards";
   }
   const bool names_decide =
       fleet.config.announces_names && fleet.config.has_secret && std::ranges::all_of(members, &Host::sync_eligible);

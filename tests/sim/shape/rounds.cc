@@ -1,5 +1,5 @@
 // What the server's ShapeShell does around the agent, and atomic slot migrations.
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>
@@ -31,6 +31,9 @@ shape::Local Fleet::Describe(int node) const {
   local.functions = host.volume.functions;
   local.has_join_secret = config.has_secret;
   local.replaces_lost_shards = config.replaces_lost_shards;
+  local.colocates = true;
+  local.max_imbalance_percent = 10;
+  local.used_together = host.used_together;
   local.has_keys = host.volume.data.any();
   local.link_up = host.linked_to >= 0;
   if (host.migrations > 0) local.busy = "is migrating slots";
@@ -235,7 +238,9 @@ void Fleet::TakeSlots(const std::shared_ptr<Migration>& job) {
   if (error.code() == ErrorCode::kTryAgain) return Later(job->target, 5, [this, job] { TakeSlots(job); });
   EndImport(*job);
   if (error) return;
-  slots_moved += job->slots.count();
+  const SlotSet grouped = cluster::colocation::SlotsOf(groups);
+  slots_moved += (job->slots & ~grouped).count();
+  grouped_slots_moved += (job->slots & grouped).count();
   MaybeDie(job->target);
 }
 

@@ -1,6 +1,6 @@
 #include "tests/sim/shape/run.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <cstdlib>
@@ -42,6 +42,7 @@ class ShapeRun {
     }
     config.replaces_lost_shards = config.announces_names && random_.Chance(0.2);
     DrawDurability();
+    if (seed % 2 == 0) DrawGroups();
     description_ = fmt::format("declared shape {} x {}, {} zones, target-sync-replicas {}, min-sync-replicas {}{}{}",
                                shape_.shards, shape_.copies(), zones, in_sync_.target, in_sync_.min,
                                config.options.all_vote ? ", all vote" : "", config.has_secret ? ", join secret" : "");
@@ -68,6 +69,9 @@ class ShapeRun {
     Heal();
     Converge();
     if (!reshaped_ && fleet_.slots_moved != 0) fleet_.Violate("slots have moved without a change of shape");
+    if (!reshaped_ && fleet_.grouped_slots_moved > 3 * fleet_.groups.size())
+      fleet_.Violate("slots have moved back and forth");
+    host(0).used_together.clear();
     if (fleet_.violation.empty() && random_.Chance(0.1)) StartStranger();
     if (fleet_.violation.empty() && random_.Chance(0.3)) ChangeShapeInPeace();
     return fleet_;
@@ -89,6 +93,23 @@ class ShapeRun {
       if (!random_.Chance(asynchronous)) each.in_sync = in_sync_;
       each.sync_eligible = in_sync_.target == 0 || !random_.Chance(ineligible);
       if (random_.Chance(limited)) each.capacity_slots = random_.Chance(0.5) ? 6000 : 9000;
+    }
+  }
+
+  // If the hosts differ, the plan may have to leave a group split.
+  void DrawGroups() {
+    const auto differs = [this](const Host& each) {
+      return each.capacity_slots != 0 || each.in_sync.target != in_sync_.target;
+    };
+    if (std::ranges::any_of(fleet_.hosts, differs)) return;
+    ++fleet_.counters["runs with groups of slots"];
+    constexpr int kGroups = 4;
+    for (int group = 0; group < kGroups; ++group) {
+      std::vector<cluster::Slot> slots;
+      for (int first = 0; first < cluster::kSlotCount; first += 4096)
+        slots.push_back(static_cast<cluster::Slot>(first + random_.Below(4096 / kGroups) * kGroups + group));
+      host(0).used_together.push_back({slots, 100});
+      fleet_.groups.push_back({slots});
     }
   }
 
@@ -362,7 +383,7 @@ class ShapeRun {
   // Without faults, no more slots move than the new number of shards requires. Then the spares stop.
   void ChangeShapeInPeace() {
     const int shards_before = shape_.shards;
-    const uint64_t moved_before = fleet_.slots_moved;
+    const uint64_t moved_before = fleet_.slots_moved, grouped_before = fleet_.grouped_slots_moved;
     healed_ = false;
     if (random_.Chance(0.5)) fleet_.LoadFunctions();
     const uint64_t corrections = fleet_.counters["operator: changes of options"];
@@ -378,6 +399,8 @@ class ShapeRun {
     const int allowed = needed + (needed == 0 ? 0 : cluster::kSlotCount / 100);
     if (moved > static_cast<uint64_t>(allowed) && corrections == fleet_.counters["operator: changes of options"])
       fleet_.Violate(fmt::format("{} slots have moved where {} were enough", moved, needed));
+    if (shape_.shards >= shards_before && fleet_.grouped_slots_moved != grouped_before)
+      fleet_.Violate("growth has moved a group");
     fleet_.counters["slots moved in peace"] += moved;
     fleet_.counters["slots that had to move in peace"] += static_cast<uint64_t>(needed);
     if (!fleet_.violation.empty()) return;

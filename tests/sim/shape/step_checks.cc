@@ -1,5 +1,5 @@
 // What no step of the plan may do. The checks read the hosts themselves, and not their reports.
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "tests/sim/shape/fleet.h"
 

@@ -1,0 +1,270 @@
+"""Disks that are slow or hang. A call that hangs until the test ends it shows who waits for it, without any timing."""
+
+import random
+import signal
+import time
+
+import pytest
+
+from support import http
+from support.cluster import node_id, nodes_seen_by
+from support.one_shard import cluster_shard, group_shard, is_primary, primary_of, wait_until_in_sync
+from support.ports import free_port
+from support.process import Server
+from support.resp import Error, ReplyError
+from support.scenario import contains, equal
+from support.shards import SLOT, Shards, ended_migration, owner_seen_by
+from support.slots import key_slot
+from support.slow_disk import HUNG, SlowDisks
+from support.volume import Volume
+from support.wait import eventually
+from support.writer import Writer, check
+
+pytestmark = pytest.mark.long_form(10, rounds=150, seed=7)
+SETTINGS = {"rounds": 6, "seed": 1}  # of the power losses
+
+NOT_READY = (OSError, ReplyError)
+# Which calls hang, and the setting with which replies depend on them.
+HANGS = {"sync": ("always", {"sync_s": HUNG}), "write": ("everysec", {"write_s": HUNG})}
+
+
+@pytest.fixture
+def disks():
+    return SlowDisks()
+
+
+def standalone(options, disks, **settings):
+    return Server(options.server, prefix=disks.prefix, **{"appendonly": "yes", "metrics_port": free_port(), **settings}).start()
+
+
+def readiness(server):
+    return http.get(int(server.options["metrics-port"]), "/readyz")
+
+
+def wait_for_call(disks, server):
+    eventually(lambda: disks.waiting_calls(server) > 0, 60, "a call waits for the disk")
+
+
+def persistence_is_idle(server):
+    info = server.info("persistence")
+    return info["aof_rewrite_in_progress"] == info["aof_rewrite_scheduled"] == info["rdb_bgsave_in_progress"] == "0"
+
+
+@pytest.mark.parametrize("call", HANGS)
+def test_only_writers_wait_for_a_hung_disk(options, disks, call):
+    appendfsync, delays = HANGS[call]
+    server = standalone(options, disks, appendfsync=appendfsync, cluster_node_timeout=600_000)
+    server.call("SET", "settled", "old")
+    disks.slow_down(server, **delays)
+    with server.client(timeout_s=60) as writer:
+        writer.send("SET", "waiting", "new")
+        wait_for_call(disks, server)
+        equal(server.call("PING"), b"PONG")
+        equal(server.call("GET", "settled"), b"old")
+        eventually(lambda: int(server.info("persistence")["disk_wait_ms"]) > 300, 60, "INFO shows the wait")
+        assert not writer.at_end(0.1) and not writer._buffer, "the write is acknowledged too early"
+        disks.heal(server)
+        writer.socket.settimeout(60)
+        equal(writer.read(), b"OK")
+    server.kill()
+    equal(server.start().call("GET", "waiting"), b"new")
+
+
+@pytest.mark.parametrize("call", HANGS)
+def test_writers_get_an_error_if_the_disk_stays_hung(options, disks, call):
+    appendfsync, delays = HANGS[call]
+    server = standalone(options, disks, appendfsync=appendfsync, cluster_node_timeout=60_000)
+    server.call("SET", "settled", "old")
+    server.call("CONFIG", "SET", "cluster-node-timeout", 500)
+    disks.slow_down(server, **delays)
+    with server.client(timeout_s=60) as client:
+        equal(client("SET", "executed", 1).code, "UNCOMMITTED")
+        equal(client("SET", "refused", 1).code, "MISCONF")
+        equal(client("GET", "settled"), b"old")
+        status, text = readiness(server)
+        equal(status, 503)
+        contains(text, "the disk does not respond")
+        contains(server.log(), "This node is not ready: the disk does not respond")
+        equal(http.value(http.metrics(int(server.options["metrics-port"])), "redis_disk_stalled"), 1)
+        server.call("CONFIG", "SET", "cluster-node-timeout", 60_000)
+        disks.heal(server)
+        eventually(lambda: client("SET", "later", 1) == b"OK", 60, "writes are accepted again")
+    eventually(lambda: readiness(server)[0] == 200, 60, "the node is ready again")
+    server.kill()
+    equal(server.start().call("MGET", "settled", "refused", "later"), [b"old", None, b"1"])
+
+
+def shard_of_cluster(binary, cluster_node_timeout, **settings):
+    """The other shards vote, because a node with a hung disk cannot."""
+    cluster = Shards(binary, node_timeout_ms=cluster_node_timeout, enable_debug_command="yes", **settings)
+    primary = cluster.primary_of(key_slot("w0"))
+    return [primary, cluster.add_replica(primary)]
+
+
+@pytest.mark.parametrize(
+    "shard, call",
+    [
+        (shard_of_cluster, "sync"),
+        (group_shard, "write"),
+        pytest.param(shard_of_cluster, "write", marks=pytest.mark.extended),
+        pytest.param(group_shard, "sync", marks=pytest.mark.extended),
+    ],
+)
+def test_a_primary_with_a_hung_disk_hands_over(options, disks, shard, call):
+    servers = shard(options.server, prefix=disks.prefix, appendonly="yes", appendfsync=HANGS[call][0], cluster_node_timeout=2000)
+    old = primary_of(servers)
+    writer = Writer(old.port, 0)
+    writer.start()
+    eventually(lambda: writer.acknowledged, 60, "writes are acknowledged")
+    disks.hang(old)
+    others = [server for server in servers if server is not old]
+    new = primary_of(others)
+    eventually(lambda: new.call("SET", "{w0}after", 1), 60, "the new primary accepts writes", ignore=NOT_READY)
+    writer.join(60)
+    assert not writer.is_alive(), "the writer still waits for its replies"
+    writer.error = None
+    check(new, [writer], "after the hand-over")
+    contains(old.log(), "This node's disk does not respond")
+    disks.heal(old)
+    wait_until_in_sync(servers)
+    equal(old.call("DEBUG", "DIGEST"), primary_of(servers).call("DEBUG", "DIGEST"))
+
+
+@pytest.mark.extended
+def test_roles_stay_if_all_disks_are_slow(options, disks):
+    servers = cluster_shard(options.server, prefix=disks.prefix, appendonly="yes", appendfsync="always", cluster_node_timeout=2000)
+    primary = primary_of(servers)
+    for server in servers:
+        disks.slow_down(server, sync_s=2.5)
+    with primary.client(timeout_s=60) as client:
+        for number in range(5):
+            reply = client("SET", "k", number)
+            assert reply == b"OK" or reply.code in ("UNCOMMITTED", "MISCONF"), reply
+    equal([is_primary(server) for server in servers], [server is primary for server in servers])
+
+
+def test_saves_and_rewrites_do_not_stop_clients(options, disks):
+    server = standalone(options, disks, save="3600 1")
+    server.call("SET", "k", 0)
+    before = disks.calls_of_main_thread(server)
+    for number, command in enumerate(["BGREWRITEAOF", "BGSAVE", "SAVE", "FLUSHALL"], 1):
+        disks.slow_down(server, sync_s=HUNG, change_s=HUNG if number % 2 else 0)
+        with server.client(timeout_s=60) as operator:
+            operator.send(command)
+            wait_for_call(disks, server)
+            equal(server.call("SET", "k", number), b"OK", command)
+            equal(server.call("GET", "k"), str(number).encode(), command)
+            disks.heal(server)
+            assert not isinstance(operator.read(), Error), command
+        eventually(lambda: persistence_is_idle(server), 60)
+    for value in ("no", "yes"):
+        server.call("CONFIG", "SET", "appendonly", value)
+        eventually(lambda: persistence_is_idle(server), 60)
+    equal(disks.calls_of_main_thread(server), before)
+    server.kill()
+    equal(server.start().call("GET", "k"), b"4")
+
+
+def test_writes_during_a_rewrite_that_never_ends_survive(options, disks):
+    server = standalone(options, disks)
+    server.call("SET", "before", 1)
+    server.call("BGREWRITEAOF")
+    disks.slow_down(server, sync_s=HUNG)
+    server.call("SET", "during", 1)
+    server.kill()
+    equal(server.start().call("MGET", "before", "during"), [b"1", b"1"])
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("appendfsync", ["always", "everysec"])
+def test_power_fails_during_a_rewrite_on_a_slow_disk(options, disks, appendfsync):
+    """What remains is a prefix of the writes. With `always`, it has all that were acknowledged."""
+    volume, chance = Volume("ext4", 64), random.Random(options.seed)
+    server = standalone(options, disks, directory=volume.path, appendfsync=appendfsync)
+    for _ in range(options.rounds):
+        acknowledged = server.call("LLEN", "log")
+        disks.slow_down(server, sync_s=0.05)
+        with server.client() as client:
+            client.ok("BGREWRITEAOF")
+            end = time.monotonic() + chance.uniform(0, 0.5)
+            while time.monotonic() < end:
+                acknowledged = client.ok("RPUSH", "log", acknowledged)
+        with volume.without_power():
+            server.kill()
+        log = server.start().call("LRANGE", "log", 0, -1)
+        equal(log, [str(number).encode() for number in range(acknowledged if appendfsync == "always" else len(log))])
+
+
+def test_the_loop_of_a_cluster_node_leaves_files_to_other_threads(options, disks):
+    cluster = Shards(options.server, prefix=disks.prefix, save="3600 1")
+    before = {server: disks.calls_of_main_thread(server) for server in cluster.servers}
+    cluster.source.call("SET", "b", 1)
+    replica = cluster.add_server(options.server)
+    before[replica] = disks.calls_of_main_thread(replica)
+    for server in cluster.servers[:-1]:
+        replica.call("CLUSTER", "MEET", server.host, server.port)
+    eventually(lambda: replica.call("CLUSTER", "REPLICATE", node_id(cluster.target)), 60, ignore=NOT_READY)
+    cluster.wait_until_agreed()
+    cluster.wait_until_replicas_online()
+    cluster.move()
+    eventually(lambda: is_primary(replica) or replica.call("CLUSTER", "FAILOVER") and False, 60, interval_s=1, ignore=NOT_READY)
+    cluster.wait_until_agreed()
+    cluster.wait_until_replicas_online()
+    cluster.target.call("CLUSTER", "RESET")
+    equal({server: disks.calls_of_main_thread(server) for server in cluster.servers}, before)
+
+
+def test_a_node_serves_while_its_configuration_cannot_be_saved(options, disks):
+    cluster = Shards(options.server, prefix=disks.prefix)
+    bystander = cluster.third
+    bystander.call("SET", "a", 1)
+    disks.slow_down(bystander, sync_s=HUNG, change_s=HUNG)
+    cluster.source.call("SET", "b", 1)
+    cluster.move()
+    eventually(lambda: owner_seen_by(bystander) == node_id(cluster.target), 60, "the node learns the new owner")
+    wait_for_call(disks, bystander)
+    equal(bystander.call("INCR", "a"), 2)
+    with bystander.client() as client:
+        contains(client("GET", "b").decode(), f"MOVED {SLOT} {cluster.target.address}")
+    # Its pongs keep arriving.
+    pong_ms = lambda: nodes_seen_by(cluster.source)[node_id(bystander)].pong_received_ms
+    first_ms = pong_ms()
+    eventually(lambda: pong_ms() > first_ms, 60, "another pong")
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("slow_end", ["source", "target"])
+@pytest.mark.parametrize("kind", ["atomic", "key by key"])
+def test_slots_move_from_and_to_a_slow_disk(options, disks, slow_end, kind):
+    cluster = Shards(options.server, prefix=disks.prefix)
+    cluster.source.call("SET", "b", "value")
+    disks.slow_down(getattr(cluster, slow_end), sync_s=0.7)
+    if kind == "atomic":
+        cluster.begin_move()
+        equal(ended_migration(cluster.source), ("success", ""))
+    else:
+        cluster.open_slot()
+        cluster.migrate("b")
+        cluster.close_slot()
+    for server in cluster.servers:
+        server.kill()
+    cluster.start()
+    eventually(lambda: cluster.target.call("GET", "b") == b"value", 60, ignore=NOT_READY)
+    eventually(lambda: {owner_seen_by(server) for server in cluster.servers} == {node_id(cluster.target)}, 60)
+
+
+@pytest.mark.parametrize("call", HANGS)
+def test_a_server_with_a_hung_disk_can_be_stopped(options, disks, call):
+    appendfsync, delays = HANGS[call]
+    server = standalone(options, disks, appendfsync=appendfsync, cluster_node_timeout=60_000)
+    server.call("SET", "settled", "old")
+    server.call("CONFIG", "SET", "cluster-node-timeout", 500)
+    disks.slow_down(server, **delays)
+    with server.client(timeout_s=60) as client:
+        equal(client("SET", "k", 1).code, "UNCOMMITTED")
+        server.signal(signal.SIGTERM)
+        eventually(lambda: "the disk does not respond" in server.log().rpartition("SIGTERM")[2], 60, "the server refuses")
+        equal(client("GET", "settled"), b"old")
+        client.send("SHUTDOWN", "NOSAVE", "FORCE")
+        server.wait()
+    equal(server.start().call("GET", "settled"), b"old")

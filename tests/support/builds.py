@@ -1,0 +1,25 @@
+"""Other builds of the server, for the long tests. They stay in build/."""
+
+import os
+
+from .process import run
+from .scenario import ROOT, Skip
+
+PREVIOUS_RELEASE = "40f79c9e"
+
+
+def build_server(preset, source=ROOT):
+    folder = os.path.join(source, "build", preset)
+    run(["cmake", "-S", source, "--preset", preset, "-Wno-dev"])
+    run(["cmake", "--build", folder, "-j", os.cpu_count(), "--target", "tessera-server"], timeout_s=7200)
+    return os.path.join(folder, "server/tessera-server")
+
+
+def previous_release():
+    source = os.path.join(ROOT, "build", PREVIOUS_RELEASE)
+    if not os.path.exists(os.path.join(source, "CMakeLists.txt")):
+        if run(["git", "-C", ROOT, "cat-file", "-t", PREVIOUS_RELEASE], check=False).strip() != "commit":
+            raise Skip(f"the Git history lacks the commit {PREVIOUS_RELEASE}")
+        run(["git", "clone", "--quiet", "--shared", "--no-checkout", ROOT, source])
+        run(["git", "-C", source, "checkout", "--quiet", PREVIOUS_RELEASE])
+    return build_server("quick", source)
