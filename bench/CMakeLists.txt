@@ -31,6 +31,12 @@ add_dependencies(benchmarks bench_newcomers)
 add_executable(bench_batches batches.cc)
 add_dependencies(benchmarks bench_batches)
 
+# The clients and the network of bench/queues.
+add_executable(bench_workers workers.cc)
+target_link_libraries(bench_workers PRIVATE tessera_protocol)
+add_executable(bench_distant_loopback distant_loopback.cc)
+add_dependencies(benchmarks bench_workers bench_distant_loopback)
+
 # The floor for bench/defaults.
 add_executable(bench_bare_loop bare_loop.cc)
 target_compile_options(bench_bare_loop PRIVATE -O3)  # counts requests by vectors

@@ -6,7 +6,7 @@
 // own: growth of the resident set divided by the number of keys. Then the slowest single insert, overwrite, erase,
 // expiry step and free step while growing to --growth-keys and shrinking again; context switches of the machine show up
 // there as well, so the counts above some limits are printed beside the maximum.
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <sys/wait.h>
 #include <unistd.h>
 

@@ -302,7 +302,9 @@ SERIES = [
 
 
 def set_document(target: Target) -> list[Command]:
-    items = [{"id": i, "name": f"item number {i}", "price": i / 4, "count": i % 7, "sold": False, "tags": ["a"]} for i in target.range(500_000)]
+    items = [
+        {"id": i, "name": f"item number {i}", "price": i / 4, "count": i % 7, "sold": False, "tags": ["a"]} for i in target.range(500_000)
+    ]
     return [("JSON.SET", "d", "$", json.dumps({"items": items}, separators=(",", ":")))]
 
 
