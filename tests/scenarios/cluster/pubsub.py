@@ -136,6 +136,7 @@ def test_replicas_hear_their_primary(options):
         primary = Server(primary_binary, appendonly="yes", appendfsync="always").start()
         replica = Server(replica_binary, appendonly="yes", replicaof=f"127.0.0.1 {primary.port}").start()
         eventually(lambda: replica.info("replication")["master_link_status"] == "up", 60, "the link is up")
+        eventually(lambda: replica.info("persistence")["aof_rewrite_in_progress"] == "0", 60, "the replica has a new AOF")
         clients = [listener(server, "SUBSCRIBE", "c") for server in (primary, replica)]
         shards = [listener(server, "SSUBSCRIBE", "s") for server in (primary, replica)]
         primary.call("PUBLISH", "c", "x")
