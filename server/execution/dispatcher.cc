@@ -133,10 +133,12 @@ inline Dispatcher::ReplyStart Dispatcher::StartReply(const Session& session) con
 
 [[gnu::noinline]] void Dispatcher::SubmitReply(Session& session, const ReplyStart& start, const CommandRow* row,
                                                std::span<const std::string_view> argv) {
-  if (session.link == nullptr || session.out.size() <= start.output_bytes) return;
   CommitTracker& commits = services_.commits;
-  const StreamPosition position =
-      row != nullptr ? commits.DependencyOf(*row, argv, commits.change_count() != start.changes) : 0;
+  const bool changed = commits.change_count() != start.changes;
+  // A command that replies later, for example after a save, still acknowledges its change with that reply.
+  if (changed && session.is_blocked()) session.blocked.awaits_commit = true;
+  if (session.link == nullptr || session.out.size() <= start.output_bytes) return;
+  const StreamPosition position = row != nullptr ? commits.DependencyOf(*row, argv, changed) : 0;
   session.link->SubmitReply(session.out.size() - start.output_bytes, position);
 }
 

@@ -8,6 +8,7 @@ import pytest
 
 from support import http
 from support.cluster import node_id, nodes_seen_by
+from support.in_sync import held_back, wait_for_in_sync
 from support.one_shard import cluster_shard, group_shard, is_primary, primary_of, wait_until_in_sync
 from support.ports import free_port
 from support.process import Server
@@ -92,6 +93,22 @@ def test_writers_get_an_error_if_the_disk_stays_hung(options, disks, call):
     eventually(lambda: readiness(server)[0] == 200, 60, "the node is ready again")
     server.kill()
     equal(server.start().call("MGET", "settled", "refused", "later"), [b"old", None, b"1"])
+
+
+@pytest.mark.parametrize("command", ["FLUSHALL ASYNC", "CLUSTER SETSLOT 10000 IMPORTING {target}"], ids=["flush", "setslot"])
+def test_a_reply_that_waits_for_the_disk_also_waits_for_the_replicas(options, disks, command):
+    cluster = Shards(options.server, prefix=disks.prefix, node_timeout_ms=60_000, save="3600 1", target_sync_replicas=-1, min_sync_replicas=0)
+    primary = cluster.source
+    replica = cluster.add_replica(primary)
+    wait_for_in_sync(primary, [replica])
+    with primary.client(timeout_s=60) as client:
+        with held_back(replica):
+            disks.slow_down(primary, sync_s=HUNG)
+            client.send(*command.format(target=node_id(cluster.target)).split())
+            eventually(lambda: primary.info("clients")["blocked_clients"] == "1", 30, "the command waits for the disk")
+            disks.heal(primary)
+            eventually(lambda: primary.info("replication")["sync_held_replies"] == "1", 30, "its reply waits for the replica")
+        equal(client.read(), b"OK")
 
 
 def shard_of_cluster(binary, cluster_node_timeout, **settings):
