@@ -4,6 +4,8 @@
 #include <bit>
 #include <cstring>
 
+#include "persistence/processor/crc_folding.h"
+
 namespace tessera::persistence {
 namespace {
 
@@ -32,12 +34,10 @@ constexpr Tables kTables = MakeTables();
 
 static_assert(std::endian::native == std::endian::little, "the eight-byte step reads words in memory order");
 
-}  // namespace
-
-uint64_t Crc64(uint64_t crc, std::string_view bytes) {
+uint64_t Crc64ByTables(uint64_t crc, std::string_view bytes) {
   const char* next = bytes.data();
-  size_t left = bytes.size();
-  for (; left >= 8; next += 8, left -= 8) {
+  size_t left = bytes.size() % 8;
+  for (size_t words = bytes.size() / 8; words > 0; --words, next += 8) {
     uint64_t word;
     std::memcpy(&word, next, 8);
     crc ^= word;
@@ -49,6 +49,16 @@ uint64_t Crc64(uint64_t crc, std::string_view bytes) {
   uint64_t tail = 0;
   for (; left > 0; ++next, --left, crc >>= 8) tail ^= kTables[left - 1][(crc ^ static_cast<uint8_t>(*next)) & 0xff];
   return crc ^ tail;
+}
+
+}  // namespace
+
+uint64_t Crc64(uint64_t crc, std::string_view bytes) {
+  if (bytes.size() >= kCrcFoldingBytesMin && CanFoldCrc()) {
+    const auto folded = FoldCrc<kReflectedPolynomial>(crc, bytes);
+    crc = Crc64ByTables(0, {folded.data(), folded.size()});
+  }
+  return Crc64ByTables(crc, bytes);
 }
 
 }  // namespace tessera::persistence

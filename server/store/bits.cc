@@ -5,6 +5,7 @@
 #include <cstring>
 
 #include "server/processor/bit_count.h"
+#include "server/processor/wide_words.h"
 
 namespace tessera::store {
 namespace {
@@ -24,21 +25,47 @@ uint8_t ByteMask(unsigned first, unsigned last) {
   return static_cast<uint8_t>((0xffu >> first) & (0xffu << (7 - last)));
 }
 
+// Combines the whole words of the first `size` bytes, and returns their bytes.
+template <typename Word, typename Operation>
+size_t CombineWords(char* target, const char* source, size_t size, Operation operation) {
+  const size_t end = size / sizeof(Word) * sizeof(Word);
+#pragma GCC unroll 4
+  for (size_t at = 0; at != end; at += sizeof(Word)) {
+    Word a, b;
+    std::memcpy(&a, target + at, sizeof a);
+    std::memcpy(&b, source + at, sizeof b);
+    operation(a, b);
+    std::memcpy(target + at, &a, sizeof a);
+  }
+  return end;
+}
+
 template <typename Operation>
 void Combine(char* target, const char* source, size_t size, Operation operation) {
-  for (; size >= 32; target += 32, source += 32, size -= 32) {
-    uint64_t words[4];
-    for (int i = 0; i < 4; ++i) words[i] = operation(LoadWord(target + 8 * i), LoadWord(source + 8 * i));
-    std::memcpy(target, words, sizeof(words));
-  }
-  uint64_t a = 0, b = 0;
-  for (size_t part; size > 0; target += part, source += part, size -= part) {
-    part = std::min<size_t>(size, 8);
-    std::memcpy(&a, target, part);
-    std::memcpy(&b, source, part);
-    a = operation(a, b);
-    std::memcpy(target, &a, part);
-  }
+  const size_t done =
+      processor::WithWidestWords([=]<typename Word>() { return CombineWords<Word>(target, source, size, operation); });
+  CombineWords<uint8_t>(target + done, source + done, size - done, operation);
+}
+
+// The bytes of the blocks at the beginning that hold nothing but this word.
+size_t SkipBlocksOf(uint64_t word, std::string_view bytes) {
+  return processor::WithWidestWords([=]<typename Word>() {
+    constexpr size_t kBlockBytes = 256;
+    size_t at = 0;
+    for (; bytes.size() - at >= kBlockBytes; at += kBlockBytes) {
+      Word differences = {};
+#pragma GCC unroll 16
+      for (size_t i = 0; i != kBlockBytes; i += sizeof(Word)) {
+        Word next;
+        std::memcpy(&next, bytes.data() + at + i, sizeof next);
+        differences |= next ^ word;
+      }
+      uint64_t any = 0;
+      for (size_t lane = 0; lane < sizeof(Word) / sizeof any; ++lane) any |= differences[lane];
+      if (any != 0) break;
+    }
+    return at;
+  });
 }
 
 }  // namespace
@@ -62,8 +89,11 @@ std::optional<uint64_t> FindBit(std::string_view bytes, bool wanted, uint64_t fi
   uint64_t at = first / 8;
   unsigned first_in_byte = first % 8;
   while (at <= last_byte) {
-    if (first_in_byte == 0)
-      while (last_byte - at >= 8 && LoadWord(bytes.data() + at) == dull_word) at += 8;
+    const auto is_dull = [&] { return last_byte - at >= 8 && LoadWord(bytes.data() + at) == dull_word; };
+    if (first_in_byte == 0 && is_dull()) {
+      at += SkipBlocksOf(dull_word, bytes.substr(at, last_byte - at));
+      while (is_dull()) at += 8;
+    }
     const uint8_t mask = ByteMask(first_in_byte, at == last_byte ? last % 8 : 7);
     const uint8_t found = static_cast<uint8_t>((ByteAt(bytes, at) ^ flip) & mask);
     if (found != 0) return at * 8 + static_cast<uint64_t>(std::countl_zero(found));
@@ -76,20 +106,38 @@ std::optional<uint64_t> FindBit(std::string_view bytes, bool wanted, uint64_t fi
 void CombineBits(std::span<char> target, std::string_view source, BitOperation operation) {
   switch (operation) {
     case BitOperation::kAnd:
-      Combine(target.data(), source.data(), source.size(), [](uint64_t a, uint64_t b) { return a & b; });
+      Combine(target.data(), source.data(), source.size(), [](auto& a, const auto& b) { a &= b; });
       std::fill(target.begin() + static_cast<ptrdiff_t>(source.size()), target.end(), '\0');
       return;
     case BitOperation::kOr:
-      return Combine(target.data(), source.data(), source.size(), [](uint64_t a, uint64_t b) { return a | b; });
+      return Combine(target.data(), source.data(), source.size(), [](auto& a, const auto& b) { a |= b; });
     case BitOperation::kXor:
-      return Combine(target.data(), source.data(), source.size(), [](uint64_t a, uint64_t b) { return a ^ b; });
+      return Combine(target.data(), source.data(), source.size(), [](auto& a, const auto& b) { a ^= b; });
     case BitOperation::kAndNot:
-      return Combine(target.data(), source.data(), source.size(), [](uint64_t a, uint64_t b) { return a & ~b; });
+      return Combine(target.data(), source.data(), source.size(), [](auto& a, const auto& b) { a &= ~b; });
   }
 }
 
+void AccumulateBits(std::span<char> seen, std::span<char> seen_again, std::string_view source) {
+  const auto accumulate = [=]<typename Word>(size_t at = 0) {
+    char *const first = seen.data(), *const second = seen_again.data();
+    for (const std::string_view bits = source; bits.size() - at >= sizeof(Word); at += sizeof(Word)) {
+      Word once, again, added;
+      std::memcpy(&once, first + at, sizeof once);
+      std::memcpy(&again, second + at, sizeof again);
+      std::memcpy(&added, bits.data() + at, sizeof added);
+      again |= once & added;
+      once |= added;
+      std::memcpy(first + at, &once, sizeof once);
+      std::memcpy(second + at, &again, sizeof again);
+    }
+    return at;
+  };
+  accumulate.operator()<uint8_t>(processor::WithWidestWords(accumulate));
+}
+
 void InvertBits(std::span<char> bytes) {
-  Combine(bytes.data(), bytes.data(), bytes.size(), [](uint64_t a, uint64_t) { return ~a; });
+  Combine(bytes.data(), bytes.data(), bytes.size(), [](auto& a, const auto&) { a = ~a; });
 }
 
 uint64_t ReadBits(std::string_view bytes, uint64_t offset, unsigned width) {

@@ -1,4 +1,5 @@
 #include "server/store/hyperloglog.h"
+#include "server/processor/register_kernels.h"
 #include "server/store/murmur.h"
 
 #include <fmt/format.h>
@@ -8,6 +9,7 @@
 #include <cmath>
 #include <cstring>
 #include <iterator>
+#include <utility>
 
 namespace tessera::store::hyperloglog {
 namespace {
@@ -56,16 +58,6 @@ void WriteDense(std::span<char> value, size_t index, unsigned run) {
   };
   put(place.byte, kRegisterMax << place.shift & 0xff, run << place.shift);
   if (place.shift > 2) put(place.byte + 1, kRegisterMax >> (8 - place.shift), run >> (8 - place.shift));
-}
-
-// Calls visit(index, register) for all of them; four registers fill three bytes.
-template <typename Visit>
-void ForEachDense(std::string_view value, Visit visit) {
-  const char* at = value.data() + kHeaderBytes;
-  for (size_t index = 0; index < kRegisters; index += 4, at += 3) {
-    const auto group = static_cast<uint32_t>(LoadLittleEndian(at, 3));
-    for (size_t i = 0; i < 4; ++i) visit(index + i, static_cast<uint8_t>(group >> (6 * i) & kRegisterMax));
-  }
 }
 
 // ---- sparse
@@ -149,15 +141,50 @@ Change Promote(std::string& value, Observation seen) {
   return Change::kRaised;
 }
 
-Change RaiseSparse(std::string& value, Observation seen, size_t sparse_bytes_max) {
+// The beginning of a run, and its first register.
+struct RunPlace {
+  size_t at = kHeaderBytes, first = 0;
+};
+
+// Returns a place shortly before the run of the register. It passes the bytes without a branch on their kinds, which
+// could not be predicted.
+RunPlace ApproachRun(std::string_view value, size_t index) {
+  constexpr size_t kStep = 8;
+  static constexpr auto kRegistersByFirstByte = [] {
+    std::array<uint16_t, 256> counts{};
+    for (unsigned byte = 0; byte < counts.size(); ++byte)
+      counts[byte] = static_cast<uint16_t>(1 + (byte & 0x80 ? byte & 0x03 : byte & 0x40 ? (byte & 0x3f) << 8 : byte));
+    return counts;
+  }();
+  RunPlace found, next;
+  size_t first = 0, is_second = 0;  // whether the next byte is the second of a run
+  for (size_t at = kHeaderBytes; at + kStep < value.size(); at += kStep) {
+#pragma GCC unroll 8
+    for (size_t i = 0; i != kStep; ++i) {
+      const size_t byte = ByteAt(value, at + i);
+      first += (byte & -is_second) | (kRegistersByFirstByte[byte] & (is_second - 1));
+      is_second = (byte >> 6 == 1) & ~is_second;
+    }
+    const RunPlace reached = {at + kStep + is_second, first + is_second * ByteAt(value, at + kStep)};
+    if (reached.first > index) break;
+    found = std::exchange(next, reached);
+  }
+  return found;
+}
+
+// The search begins at `start`, which must be the first run, or lie before the register's. `start` then moves to where
+// a search for a later register may begin.
+Change RaiseSparse(std::string& value, Observation seen, size_t sparse_bytes_max, RunPlace& start) {
   if (seen.run > kSparseValueMax) return Promote(value, seen);
-  size_t at = kHeaderBytes, before = kHeaderBytes, first = 0;
+  size_t at = start.at, first = start.first;
+  RunPlace before = start, second_before = start;
   Run run{};
-  for (;; before = at, at += run.bytes, first += run.registers) {
+  for (;; second_before = before, before = {at, first}, at += run.bytes, first += run.registers) {
     if (at >= value.size()) return Change::kCorrupt;
     run = ReadRun(value, at);
     if (seen.index < first + run.registers) break;
   }
+  start = second_before;  // the run before may be joined with later ones
   if (at + run.bytes > value.size()) return Change::kCorrupt;
   if (run.value >= seen.run) return Change::kNone;
 
@@ -168,7 +195,7 @@ Change RaiseSparse(std::string& value, Observation seen, size_t sparse_bytes_max
   const size_t new_size = value.size() - run.bytes + split.text().size();
   if (new_size > value.size() && new_size > sparse_bytes_max) return Promote(value, seen);
   value.replace(at, run.bytes, split.text());
-  JoinRuns(value, before);
+  JoinRuns(value, before.at);
   MarkCacheOutOfDate(value);
   return Change::kRaised;
 }
@@ -237,8 +264,16 @@ std::string Empty() {
 }
 
 Change Raise(std::string& value, Observation seen, size_t sparse_bytes_max) {
-  if (!IsDense(value)) return RaiseSparse(value, seen, sparse_bytes_max);
-  return RaiseDense(value, seen) ? Change::kRaised : Change::kNone;
+  if (IsDense(value)) return RaiseDense(value, seen) ? Change::kRaised : Change::kNone;
+  RunPlace start = ApproachRun(value, seen.index);
+  return RaiseSparse(value, seen, sparse_bytes_max, start);
+}
+
+void RaiseWhileSparse(std::string& value, const Registers& registers, size_t sparse_bytes_max) {
+  RunPlace start;
+  ForEachRaised(registers, [&](size_t index, uint8_t run) {
+    if (!IsDense(value)) RaiseSparse(value, {static_cast<uint16_t>(index), run}, sparse_bytes_max, start);
+  });
 }
 
 bool WouldRaiseDense(std::string_view value, Observation seen) { return ReadDense(value, seen.index) < seen.run; }
@@ -263,17 +298,14 @@ bool MakeDense(std::string& value) {
 }
 
 void StoreDense(std::span<char> value, const Registers& registers) {
-  char* at = value.data() + kHeaderBytes;
-  for (size_t index = 0; index < kRegisters; index += 4) {
-    uint32_t group = 0;
-    for (size_t i = 0; i < 4; ++i) group |= uint32_t{registers[index + i]} << (6 * i);
-    for (int shift = 0; shift < 24; shift += 8) *at++ = static_cast<char>(group >> shift & 0xff);
-  }
+  auto* const packed = reinterpret_cast<uint8_t*>(value.data() + kHeaderBytes);
+  processor::FastestRegisterKernels().pack(registers.data(), packed, kRegisters);
 }
 
 bool MergeInto(Registers& registers, std::string_view value) {
   if (IsDense(value)) {
-    ForEachDense(value, [&](size_t index, uint8_t run) { registers[index] = std::max(registers[index], run); });
+    const auto* const packed = reinterpret_cast<const uint8_t*>(value.data() + kHeaderBytes);
+    processor::FastestRegisterKernels().merge(registers.data(), packed, kRegisters);
     return true;
   }
   return ForEachRun(value, [&](size_t first, const Run& run) {
@@ -284,24 +316,19 @@ bool MergeInto(Registers& registers, std::string_view value) {
 
 uint64_t Count(const Registers& registers) {
   Histogram histogram{};
-  uint32_t others = 0;
-  ForEachRaised(registers, [&](size_t, uint8_t run) {
-    ++histogram[run];
-    ++others;
-  });
-  histogram[0] = static_cast<uint32_t>(kRegisters) - others;
+  processor::FastestRegisterKernels().tally(registers.data(), histogram.data(), kRegisters);
   return Estimate(histogram);
 }
 
 std::optional<uint64_t> Count(std::string_view value) {
-  Histogram histogram{};
   if (IsDense(value)) {
-    ForEachDense(value, [&](size_t, uint8_t run) { ++histogram[run]; });
-  } else if (!ForEachRun(value, [&](size_t, const Run& run) {
-               histogram[run.value] += static_cast<uint32_t>(run.registers);
-             })) {
-    return std::nullopt;
+    Registers registers{};
+    MergeInto(registers, value);
+    return Count(registers);
   }
+  Histogram histogram{};
+  const auto tally = [&](size_t, const Run& run) { histogram[run.value] += static_cast<uint32_t>(run.registers); };
+  if (!ForEachRun(value, tally)) return std::nullopt;
   return Estimate(histogram);
 }
 

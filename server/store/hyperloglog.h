@@ -53,7 +53,9 @@ enum class Change : uint8_t { kNone, kRaised, kCorrupt };
 // Raises a register to `run` unless it is there already. A sparse value becomes dense when it cannot hold the run or
 // would grow beyond `sparse_bytes_max` (header included). Sparse values that change have their cache marked.
 Change Raise(std::string& value, Observation seen, size_t sparse_bytes_max);
-// The same on the bytes of a dense value. The cache is the caller's to mark.
+// Raises one register after the other, in one pass, until the value becomes dense.
+void RaiseWhileSparse(std::string& value, const Registers& registers, size_t sparse_bytes_max);
+// Raise on the bytes of a dense value. The cache is the caller's to mark.
 bool WouldRaiseDense(std::string_view value, Observation seen);
 bool RaiseDense(std::span<char> value, Observation seen);
 

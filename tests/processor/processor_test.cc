@@ -5,10 +5,13 @@
 #include <limits>
 #include <random>
 #include <string>
+#include <vector>
 
+#include "persistence/processor/crc_folding.h"
 #include "server/net/socket_calls.h"
 #include "server/processor/bit_count.h"
 #include "server/processor/byte_match.h"
+#include "server/processor/register_kernels.h"
 #include "server/processor/signal_context.h"
 #include "server/processor/ticks.h"
 
@@ -26,7 +29,7 @@ TEST(Processor, MatchesEveryCombinationOfBytes) {
 
 TEST(Processor, CountsBitsAtEveryLengthAndAlignment) {
   std::mt19937 random(1);
-  std::string bytes(300, '\xff');  // the first half has the largest possible sums
+  std::string bytes(600, '\xff');  // the first half has the largest possible sums
   for (size_t i = bytes.size() / 2; i < bytes.size(); ++i) bytes[i] = static_cast<char>(random());
   for (size_t first = 0; first < 16; ++first) {
     uint64_t expected = 0;
@@ -35,6 +38,50 @@ TEST(Processor, CountsBitsAtEveryLengthAndAlignment) {
       ASSERT_EQ(CountBitsByWord(&bytes[first], size), expected) << first << " " << size;
       for (int bit = 0; bit < 8; ++bit) expected += bytes[first + size] >> bit & 1;
     }
+  }
+}
+
+TEST(Processor, RegisterKernelsAgreeWithTheScalarOnes) {
+  const RegisterKernels kernels = FastestRegisterKernels();
+  std::mt19937 random(2);
+  for (const size_t count : {4, 32, 36, 40, 64, 68, 1028, 16384}) {
+    std::vector<uint8_t> registers(count), packed(count / 4 * 3), expected_packed(packed.size());
+    for (uint8_t& value : registers) value = random() % 64;
+    for (uint8_t& byte : packed) byte = static_cast<uint8_t>(random());
+    std::vector<uint8_t> expected = registers;
+    kernels.merge(registers.data(), packed.data(), count);
+    ScalarRegisters::Merge(expected.data(), packed.data(), count);
+    ASSERT_EQ(registers, expected);
+    kernels.pack(registers.data(), packed.data(), count);
+    ScalarRegisters::Pack(registers.data(), expected_packed.data(), count);
+    ASSERT_EQ(packed, expected_packed);
+    std::fill_n(registers.begin(), count / 2, 7);  // the largest possible sums
+    std::vector<uint32_t> histogram(64), expected_histogram(64);
+    kernels.tally(registers.data(), histogram.data(), count);
+    ScalarRegisters::Tally(registers.data(), expected_histogram.data(), count);
+    ASSERT_EQ(histogram, expected_histogram);
+  }
+}
+
+TEST(Processor, FoldingKeepsTheChecksum) {
+  if (!persistence::CanFoldCrc()) GTEST_SKIP() << "no carry-less multiplication";
+  constexpr uint64_t kPolynomial = 0x95ac9329ac4bc9b5;
+  const auto bit_by_bit = [](uint64_t crc, std::string_view bytes) {
+    for (const char byte : bytes) {
+      crc ^= static_cast<uint8_t>(byte);
+      for (int bit = 0; bit < 8; ++bit) crc = crc >> 1 ^ (crc & 1) * kPolynomial;
+    }
+    return crc;
+  };
+  std::mt19937_64 random(3);
+  for (size_t size = persistence::kCrcFoldingBytesMin; size < 300; ++size) {
+    std::string bytes(size, 0);
+    for (char& byte : bytes) byte = static_cast<char>(random());
+    const uint64_t start = random();
+    std::string_view rest = bytes;
+    const auto folded = persistence::FoldCrc<kPolynomial>(start, rest);
+    ASSERT_EQ(rest.size(), size % folded.size());
+    ASSERT_EQ(bit_by_bit(bit_by_bit(0, {folded.data(), folded.size()}), rest), bit_by_bit(start, bytes)) << size;
   }
 }
 

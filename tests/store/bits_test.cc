@@ -35,7 +35,7 @@ std::string RandomText(std::mt19937_64& random, size_t size) {
 TEST(Bits, CountAndSearchAgreeWithLookingAtEachBit) {
   std::mt19937_64 random(7);
   for (int round = 0; round < 3000; ++round) {
-    const Block block(RandomText(random, 1 + random() % 90));
+    const Block block(RandomText(random, 1 + random() % (round % 8 == 0 ? 1500 : 90)));
     uint64_t first = random() % (block.size * 8), last = random() % (block.size * 8);
     if (first > last) std::swap(first, last);
     uint64_t count = 0;
@@ -66,6 +66,12 @@ TEST(Bits, CombineAgreesWithCombiningEachByte) {
                                                               : before[i] ^ b;
         ASSERT_EQ(target.view()[i], static_cast<char>(expected)) << i;
       }
+    }
+    Block seen(before), seen_again(std::string(before.size(), 1));
+    AccumulateBits(seen.span(), seen_again.span(), source.view());
+    for (size_t i = 0; i < source.size; ++i) {
+      ASSERT_EQ(seen.view()[i], before[i] | source.view()[i]);
+      ASSERT_EQ(seen_again.view()[i], 1 | (before[i] & source.view()[i]));
     }
     Block target(before);
     InvertBits(target.span());

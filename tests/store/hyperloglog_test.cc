@@ -166,5 +166,25 @@ TEST(HyperLogLog, SurvivesDamage) {
 
 TEST(HyperLogLog, PassesItsOwnTest) { EXPECT_EQ(SelfTest(), ""); }
 
+TEST(HyperLogLog, OnePassGivesTheBytesOfRaisingEachRegister) {
+  std::mt19937 random(3);
+  for (int round = 0; round < 200; ++round) {
+    const size_t span = round % 2 == 0 ? 150 : kRegisters, bytes_max = round % 5 == 0 ? 300 : 3000;
+    std::string in_one_pass = Empty();
+    Registers registers{};
+    for (int i = 0; i < 200; ++i) {
+      const Observation seen = {static_cast<uint16_t>(random() % span), static_cast<uint8_t>(1 + random() % 2)};
+      if (i % 3 == 0) Raise(in_one_pass, seen, bytes_max);
+      registers[seen.index] = std::max(registers[seen.index], seen.run);
+    }
+    std::string one_by_one = in_one_pass;
+    ForEachRaised(registers, [&](size_t index, uint8_t run) {
+      if (!IsDense(one_by_one)) Raise(one_by_one, {static_cast<uint16_t>(index), run}, bytes_max);
+    });
+    RaiseWhileSparse(in_one_pass, registers, bytes_max);
+    ASSERT_EQ(in_one_pass, one_by_one) << round;
+  }
+}
+
 }  // namespace
 }  // namespace tessera::store::hyperloglog

@@ -143,12 +143,8 @@ void PfMerge(CommandContext& ctx) {
   const EntryRef entry = ctx.FindForWrite(key);
   IntScratch scratch;
   std::string value = entry ? std::string(entry.AsString(scratch)) : hll::Empty();
-  hll::ForEachRaised(registers, [&](size_t index, uint8_t run) {
-    if (dense) return;
-    hll::Raise(value, {static_cast<uint16_t>(index), run}, SparseBytesMax(ctx));
-    dense = hll::IsDense(value);
-  });
-  if (dense) {
+  if (!dense) hll::RaiseWhileSparse(value, registers, SparseBytesMax(ctx));
+  if (dense || hll::IsDense(value)) {
     if (!hll::MakeDense(value)) return ctx.reply.Error(kCorrupt);
     hll::StoreDense(value, registers);
   }
