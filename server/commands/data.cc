@@ -2,10 +2,10 @@
 
 #include <fmt/format.h>
 
+#include <boost/unordered/unordered_flat_set.hpp>
 #include <cerrno>
 #include <cstdlib>
 #include <limits>
-#include <unordered_set>
 
 #include "server/cluster/databases.h"
 #include "server/commands/table.h"
@@ -72,7 +72,7 @@ bool ReadDatabase(CommandContext& ctx, std::string_view text, int& db) {
 std::vector<uint64_t> ChooseIndexes(store::Keyspace& keyspace, uint64_t size, uint64_t count) {
   std::vector<uint64_t> chosen;
   chosen.reserve(count);
-  std::unordered_set<uint64_t> seen;
+  boost::unordered_flat_set<uint64_t> seen(count);
   for (uint64_t i = size - count; i < size; ++i) {
     uint64_t index = keyspace.RandomBelow(i + 1);
     if (!seen.insert(index).second) seen.insert(index = i);

@@ -326,6 +326,26 @@ EntryRef Database::StoreNew(const KeyRef& key, const EntryValue& value, int64_t 
                      kind);
 }
 
+bool Database::BuildString(const KeyRef& key, size_t length, const std::function<void(std::span<char>)>& write) {
+  if (length <= kEntryBytesMax) {
+    char text[kEntryBytesMax];
+    write({text, length});
+    return SetString(key, {text, length}, Expiry::None(), StringForm::kPlain);
+  }
+  HeapString* string = NewHeapString(context(), length, length);
+  if (string == nullptr) return false;
+  write({string->data(), length});
+  const KeyRef ready = Resolve(key);
+  const EntryRef old_entry = FindLive(ready);
+  const bool keeps_count = old_entry && keyspace_.access_policy_ == AccessPolicy::kLfu;
+  if (keeps_count) TouchEntry(old_entry);
+  const bool stored(Store(ready, old_entry, {.encoding = Encoding::kHeap, .pointer = string}, kNoExpiry,
+                          keeps_count ? old_entry.access_bits() : InitialAccessBits(),
+                          old_entry ? ChangeKind::kOverwritten : ChangeKind::kCreated));
+  if (!stored) FreeHeapString(context(), string);
+  return stored;
+}
+
 [[gnu::flatten]] bool Database::SetInteger(const KeyRef& key, int64_t integer, Expiry expiry) {
   const KeyRef ready = Resolve(key);
   const EntryRef old_entry = FindLive(ready);
@@ -354,9 +374,7 @@ bool Database::SetObject(const KeyRef& key, std::unique_ptr<Object> object, Expi
 
 void Database::NoteElementExpiry(const KeyRef& key, int64_t before_ms, int64_t now_ms) {
   if (before_ms == now_ms) return;
-  auto& expiries = tables_->element_expiries;
-  if (before_ms != kNoExpiry) expiries.erase({before_ms, std::string(key.text())});
-  if (now_ms != kNoExpiry) expiries.emplace(now_ms, key.text());
+  tables_->element_expiries.MoveText(key.text(), before_ms, now_ms);
   auto& counts = tables_->element_expiry_counts;
   if (before_ms == kNoExpiry) {
     ++counts[key.slot()];

@@ -20,8 +20,9 @@ const ElementTree::Layout ElementTree::kLayouts[] = {
     {Order::kRank,   1 /* value */,               8192 - kLeafHeaderBytes,  64, nullptr},                // kList
     {Order::kHash,   1 /* member */,              1024 - kLeafHeaderBytes,  32, nullptr},                // kSet
     {Order::kHash,   2 /* field, value */,        1024 - kLeafHeaderBytes,  64, nullptr},                // kHash
-    {Order::kHash,   2 /* field, time */,         1024,                     64, nullptr},                // kFieldExpiriesByField
-    {Order::kSorted, 2 /* time, field */,         1024,                     64, Integer},                // kFieldExpiriesByTime
+    {Order::kHash,   3 /* field, value, time */,  1024 - kLeafHeaderBytes,  64, nullptr},                // kHashWithTimes
+    {Order::kHash,   2 /* field, time */,         512 - kLeafHeaderBytes,   64, nullptr},                // kFieldExpiriesByField
+    {Order::kSorted, 2 /* time, name */,          512 - kLeafHeaderBytes,   64, Integer},                // kExpiryQueue
     {Order::kSorted, 2 /* score, member */,       512 - kLeafHeaderBytes,  64, SortedSet::SortedKey},   // kSortedSet
     {Order::kHash,   3 /* hash, score, locator */, 512 - kLeafHeaderBytes, 20, SortedSet::IndexKey},    // kSortedSetIndex
     {Order::kSorted, 1 /* block of entries */,       0,                      1, Stream::FirstMs},        // kStream

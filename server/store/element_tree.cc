@@ -7,22 +7,12 @@
 #include <cstdlib>
 #include <vector>
 
+#include "server/store/ending.h"
 #include "server/store/hash.h"
 #include "server/store/prefetch_line.h"
 #include "server/store/relocator.h"
 
 namespace tessera::store {
-namespace {
-
-uint64_t Load64(const uint8_t* bytes) {
-  uint64_t word;
-  memcpy(&word, bytes, sizeof(word));
-  return word;
-}
-
-const uint8_t* AsBytes(PackedBytes text) { return reinterpret_cast<const uint8_t*>(text.data()); }
-
-}  // namespace
 
 // ---- nodes
 
@@ -273,17 +263,14 @@ ElementTree::Cursor ElementTree::At(uint64_t rank) const {
 
 uint32_t ElementTree::FindInLeaf(const Leaf& leaf, PackedBytes first_value) const {
   const uint8_t* const begin = leaf.data();
-  const uint8_t* const end = begin + leaf.used;
-  const auto wanted = static_cast<uint8_t>(first_value[0]);
   const size_t size = first_value.size();
-  // Names mostly differ at their ends.
-  const uint64_t tail = size >= 8 ? Load64(AsBytes(first_value) + size - 8) : 0;
+  if (size > leaf.used) return UINT32_MAX;
+  const uint8_t* const last = begin + leaf.used - size;
+  const Ending ending(first_value);
   Stepper stepper(*this);
-  for (const uint8_t* p = begin; p < end; p = stepper.Next(p)) {
-    if (*p == wanted && static_cast<size_t>(end - p) >= size && (size < 8 || Load64(p + size - 8) == tail) &&
-        memcmp(p, first_value.data(), size) == 0)
-      return static_cast<uint32_t>(p - begin);
-  }
+  // The ending comes first, because the processor could not predict whether the lengths are equal.
+  for (const uint8_t* p = begin; p <= last; p = stepper.Next(p))
+    if (ending.IsAt(p + size) && EqualPacked(p, first_value)) return static_cast<uint32_t>(p - begin);
   return UINT32_MAX;
 }
 
@@ -291,13 +278,11 @@ uint32_t ElementTree::FindWholeInLeaf(const Leaf& leaf, PackedBytes element) con
   const uint8_t* const begin = leaf.data();
   const uint8_t* const end = begin + leaf.used;
   const size_t size = element.size();
-  const uint64_t tail = size >= 8 ? Load64(AsBytes(element) + size - 8) : 0;
+  const Ending ending(element);
   Stepper stepper(*this);
   for (const uint8_t* p = begin; p < end;) {
     const uint8_t* const next = stepper.Next(p);
-    // Of a short element that reads something of what stands before it.
-    if ((Load64(next - 8) == tail || size < 8) && static_cast<size_t>(next - p) == size &&
-        memcmp(p, element.data(), size) == 0)
+    if (ending.IsAt(next) && static_cast<size_t>(next - p) == size && memcmp(p, element.data(), size) == 0)
       return static_cast<uint32_t>(p - begin);
     p = next;
   }
@@ -424,7 +409,11 @@ uint64_t ElementTree::Cursor::rank() const {
     for (uint32_t k = 0; k < path_.steps[i].index; ++k) rank += children[k].count;
   }
   const uint8_t* const stop = element();
-  for (const uint8_t* p = path_.leaf->data(); p < stop; p = tree_->Skip(p)) ++rank;
+  Stepper stepper(*tree_);
+  for (const uint8_t* p = path_.leaf->data(); p < stop; ++rank) {
+    p = stepper.Next(p);
+    for (int i = Stepper::kValuesMax; i < tree_->layout().values; ++i) p = SkipPacked(p);
+  }
   return rank;
 }
 
@@ -439,11 +428,6 @@ void ElementTree::Cursor::Normalise() {
     offset_ = 0;
     return;
   }
-}
-
-void ElementTree::Cursor::Next() {
-  offset_ = static_cast<uint32_t>(tree_->Skip(element()) - path_.leaf->data());
-  Normalise();
 }
 
 bool ElementTree::Cursor::Previous() {
@@ -466,6 +450,7 @@ bool ElementTree::Cursor::Previous() {
 
 void ElementTree::BackwardCursor::Collect() {
   const uint8_t* const data = cursor_.path_.leaf->data();
+  offsets_.reserve(cursor_.path_.leaf->count);
   for (const uint8_t* p = data; p <= data + cursor_.offset_; p = cursor_.tree_->Skip(p)) {
     offsets_.push_back(static_cast<uint32_t>(p - data));
   }

@@ -39,8 +39,9 @@ class ElementTree {
     kList,
     kSet,
     kHash,
+    kHashWithTimes,
     kFieldExpiriesByField,
-    kFieldExpiriesByTime,
+    kExpiryQueue,
     kSortedSet,
     kSortedSetIndex,
     kStream,
@@ -65,6 +66,7 @@ class ElementTree {
     uint64_t (*key)(const uint8_t* element) = nullptr;
   };
 
+  class Appender;
   class Cursor;
   class BackwardCursor;
   class Finder;
@@ -79,6 +81,7 @@ class ElementTree {
   ElementTree& operator=(ElementTree&& other) noexcept;
   ElementTree Clone() const;
 
+  Use use() const { return use_; }
   uint32_t seed() const { return seed_; }
   uint64_t count() const;
   bool empty() const { return root_ == nullptr; }
@@ -106,6 +109,9 @@ class ElementTree {
   // where Insert takes it.
   Cursor Find(PackedBytes first_value) const;
   uint64_t HashOf(PackedBytes first_value) const;
+  // The first element for which `fits(begin, end)` holds, or the end. O(n).
+  template <typename Fits>
+  Cursor FindIf(Fits fits) const;
   // kHash: of the elements near the order key `key` the one that `rate` rates highest; not valid() if all rate 0.
   template <typename Rate>
   Cursor FindBest(uint64_t key, Rate rate) const;
@@ -154,6 +160,8 @@ class ElementTree {
   // Makes the element `bytes` long and hands it out for rewriting: what it held stays, up to the shorter length. It
   // must be a whole element again, of the same place, before anything else happens to the tree.
   uint8_t* Resize(const Cursor& at, size_t bytes);
+  // Returns the element for a change that keeps its size and its place.
+  uint8_t* Overwrite(const Cursor& at);
   void Erase(const Cursor& at);
   // Leaf by leaf: O(log n) and the leaves concerned.
   void EraseRange(uint64_t rank, uint64_t count);
@@ -267,6 +275,7 @@ class ElementTree {
   static uint64_t KeyBehind(const Path& path);  // where the next leaf begins; 0 = there is none
   bool SplitLeaf(Path& path, uint32_t offset, uint32_t replaced, PackedBytes element);
   void AddLeaf(Path& path, PackedBytes element, uint64_t key, bool after);
+  void AppendLeaf(PackedBytes elements, uint32_t count, uint64_t key);
   void AddSibling(Path& path, int level, Node* sibling, uint64_t key, bool after);
   void SplitInner(Path& path, int level, bool appending);
   void RemoveChild(Path& path, int level);
@@ -285,6 +294,22 @@ class ElementTree {
   friend class Cursor;
   friend class BackwardCursor;
   friend class Finder;
+};
+
+// Fills an empty tree with elements whose order keys ascend. It allocates each leaf once, and searches nothing.
+class ElementTree::Appender {
+ public:
+  explicit Appender(ElementTree& tree) : tree_(tree) { STORE_CHECK(tree.empty()); }
+  // kHash: `key` may be rounded down, as long as it is above the hashes of all elements with a lower `key`.
+  void Add(uint64_t key, PackedBytes element);
+  // The tree lacks the last elements until this call.
+  void Flush();
+
+ private:
+  ElementTree& tree_;
+  PackBuffer leaf_;
+  uint32_t count_ = 0;
+  uint64_t first_key_ = 0, last_key_ = 0;
 };
 
 // A place in a tree: an element, or the end.
@@ -430,6 +455,29 @@ inline const uint8_t* ElementTree::BackwardCursor::element() const {
 inline PackedBytes ElementTree::Cursor::bytes() const {
   const uint8_t* begin = element();
   return {reinterpret_cast<const char*>(begin), static_cast<size_t>(tree_->Skip(begin) - begin)};
+}
+
+inline void ElementTree::Cursor::Next() {
+  offset_ = static_cast<uint32_t>(tree_->Skip(element()) - path_.leaf->data());
+  if (offset_ >= used()) Normalise();
+}
+
+template <typename Fits>
+ElementTree::Cursor ElementTree::FindIf(Fits fits) const {
+  Stepper stepper(*this);
+  Cursor cursor = Begin();
+  for (; cursor.valid(); cursor.Normalise()) {
+    const uint8_t* const begin = cursor.element();
+    const uint8_t* const end = begin + cursor.used();
+    const uint8_t* p = begin;
+    for (const uint8_t* next; p < end; p = next) {
+      next = stepper.Next(p);
+      if (fits(p, next)) break;
+    }
+    cursor.offset_ = static_cast<uint32_t>(p - begin);
+    if (p < end) break;
+  }
+  return cursor;
 }
 
 template <typename Rate>

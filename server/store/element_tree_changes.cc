@@ -139,6 +139,7 @@ void ElementTree::Add(PackedBytes element) {
   Path path = at.path_;
   const uint32_t offset = at.offset_;
   const auto old_size = static_cast<uint32_t>(at.bytes().size());
+  if (element.size() == old_size) return void(memcpy(Overwrite(at), element.data(), old_size));
   const size_t new_used = size_t{path.leaf->used} - old_size + element.size();
   if (Full(*path.leaf, new_used, path.leaf->count) && SplitLeaf(path, offset, old_size, element)) return;
   Own(path, OwnLeaf::kYes);
@@ -163,6 +164,12 @@ uint8_t* ElementTree::Resize(const Cursor& at, size_t bytes) {
   path.leaf->used = static_cast<uint32_t>(new_used);
   if (bytes < old_size) Fit(path, new_used);
   return path.leaf->data() + offset;
+}
+
+uint8_t* ElementTree::Overwrite(const Cursor& at) {
+  Path path = at.path_;
+  Own(path, OwnLeaf::kYes);
+  return path.leaf->data() + at.offset_;
 }
 
 [[gnu::flatten]] void ElementTree::Erase(const Cursor& at) {

@@ -37,16 +37,8 @@ std::string_view ElementTree::Restore(std::string_view flat) {
   limited_ = take() != 0;
   for (const uint64_t total = take(); count() < total;) {
     const uint64_t key = take(), elements = take(), bytes = take();
-    Leaf* leaf = NewLeaf(PackedBytes(reinterpret_cast<const char*>(std::exchange(next, next + bytes)), bytes));
-    leaf->count = static_cast<uint32_t>(elements);
-    if (root_ == nullptr) {
-      root_ = leaf;
-      continue;
-    }
-    Path path;
-    DescendToLast(path, root_);
-    Adjust(path, path.depth, leaf->count, static_cast<int64_t>(BytesOf(leaf)));
-    AddSibling(path, path.depth - 1, leaf, key, /*after=*/true);
+    AppendLeaf({reinterpret_cast<const char*>(next), bytes}, static_cast<uint32_t>(elements), key);
+    next += bytes;
   }
   return flat.substr(flat.size() - static_cast<size_t>(end - next));
 }

@@ -8,6 +8,7 @@
 #include <memory>
 #include <utility>
 
+#include "protocol/number.h"
 #include "server/store/check.h"
 #include "server/store/compressed_values.h"
 #include "server/store/entry_block.h"
@@ -84,16 +85,8 @@ std::string_view TypeName(Type type) {
 }
 
 std::optional<int64_t> ParseCanonicalInteger(std::string_view text) {
-  if (text.empty() || text.size() > 20) return std::nullopt;
-  const bool negative = text[0] == '-';
-  if (negative && text.size() == 1) return std::nullopt;
-  const char first = text[negative ? 1 : 0];
-  if (first < '0' || first > '9') return std::nullopt;
-  if (first == '0' && text.size() > 1) return std::nullopt;  // "01", "-0", "-01"
-  int64_t value = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
-  if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
-  return value;
+  if (text.empty() || text[0] > '9') return std::nullopt;
+  return protocol::ParseInt64(text);
 }
 
 std::string_view RenderInteger(int64_t value, IntScratch& scratch) {

@@ -9,6 +9,7 @@
 
 #include "server/store/element_tree.h"
 #include "server/store/entry.h"
+#include "server/store/expiry_queue.h"
 
 namespace tessera::store {
 
@@ -18,19 +19,19 @@ class FieldExpiries {
   FieldExpiries Clone() const;
   void Relocate(Relocator& relocator);
   void Flatten(std::string& out) const;
-  void Restore(std::string_view flat) { by_time_.Restore(by_field_.Restore(flat)); }
+  void Restore(std::string_view flat) { by_time_.tree().Restore(by_field_.Restore(flat)); }
 
   uint64_t count() const { return by_field_.count(); }
-  size_t MemoryBytes() const { return by_field_.MemoryBytes() + by_time_.MemoryBytes(); }
-  size_t FreeEffort() const { return by_field_.FreeEffort() + by_time_.FreeEffort(); }
+  size_t MemoryBytes() const { return by_field_.MemoryBytes() + by_time_.tree().MemoryBytes(); }
+  size_t FreeEffort() const { return by_field_.FreeEffort() + by_time_.tree().FreeEffort(); }
 
   // Unix milliseconds; kNoExpiry when the field has none.
   int64_t Of(PackedBytes field) const;
-  int64_t FirstMs() const;
+  int64_t FirstMs() const { return by_time_.FirstMs(); }
   // Fields that expire before this instant. O(log n).
-  uint64_t CountBefore(int64_t unix_ms) const;
+  uint64_t CountBefore(int64_t unix_ms) const { return by_time_.CountBefore(unix_ms); }
   // The field that expires first, packed; valid until the next change.
-  PackedBytes FirstField() const;
+  PackedBytes FirstField() const { return by_time_.FirstName(); }
   void Set(PackedBytes field, int64_t unix_ms);
   // False when it had none.
   bool Clear(PackedBytes field);
@@ -38,11 +39,11 @@ class FieldExpiries {
   void Shift(int64_t ms);
 
  private:
-  FieldExpiries(ElementTree by_field, ElementTree by_time)
+  FieldExpiries(ElementTree by_field, ExpiryQueue by_time)
       : by_field_(std::move(by_field)), by_time_(std::move(by_time)) {}
 
   ElementTree by_field_;  // field, time
-  ElementTree by_time_;   // time, field
+  ExpiryQueue by_time_;
 };
 
 // Removes expired fields or members from the owner of `expiries`, and returns them: those in `wanted`, and up to `limit`

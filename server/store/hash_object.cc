@@ -6,35 +6,51 @@
 
 namespace tessera::store {
 
+Hash::Hash(Hash&& other) noexcept : tree_(std::move(other.tree_)) {
+  if (has_inline_times()) {
+    first_ms_ = other.first_ms_;
+  } else {
+    expiries_ = std::exchange(other.expiries_, nullptr);
+  }
+}
+
 std::unique_ptr<Object> Hash::Clone() const {
   auto copy = std::make_unique<Hash>(0);
   copy->tree_ = tree_.Clone();
-  if (expiries_ != nullptr) copy->expiries_ = std::make_unique<FieldExpiries>(expiries_->Clone());
+  if (has_inline_times()) copy->first_ms_ = FirstElementExpiryMs();
+  if (separate_times() != nullptr) copy->expiries_ = new FieldExpiries(expiries_->Clone());
   return copy;
 }
 
 Object* Hash::Relocate(Relocator& relocator) {
   relocator.MoveTree(tree_);
-  if (expiries_ != nullptr) expiries_->Relocate(relocator);
-  relocator.MoveObject(expiries_);
+  if (separate_times() != nullptr) {
+    expiries_->Relocate(relocator);
+    expiries_ = relocator.MoveObject(expiries_);
+  }
   return relocator.MoveObject(this);
 }
 
 const FlatForm* Hash::flat_form() const {
-  static constexpr FlatForm kForm = {Type::kHash, "hash", nullptr,
-                                     [](const Object& object, std::string& out) {
-                                       const auto& hash = static_cast<const Hash&>(object);
-                                       hash.tree_.Flatten(out);
-                                       if (hash.expiries_ != nullptr) hash.expiries_->Flatten(out);
-                                     },
-                                     [](std::string_view flat) -> std::unique_ptr<Object> {
-                                       auto hash = std::make_unique<Hash>(0);
-                                       if (const std::string_view rest = hash->tree_.Restore(flat); !rest.empty()) {
-                                         hash->ExpectExpiries();
-                                         hash->expiries_->Restore(rest);
-                                       }
-                                       return hash;
-                                     }};
+  constexpr auto kFlatten = [](const Object& object, std::string& out) {
+    const auto& hash = static_cast<const Hash&>(object);
+    out.push_back(hash.has_inline_times());
+    hash.tree_.Flatten(out);
+    if (hash.separate_times() != nullptr) hash.expiries_->Flatten(out);
+  };
+  constexpr auto kRestore = [](std::string_view flat) -> std::unique_ptr<Object> {
+    auto hash = std::make_unique<Hash>(0);
+    if (flat[0] != 0) {
+      hash->ExpectExpiries();
+      hash->first_ms_ = kUnknownMs;
+    }
+    if (const std::string_view rest = hash->tree_.Restore(flat.substr(1)); !rest.empty()) {
+      hash->ExpectExpiries();
+      hash->expiries_->Restore(rest);
+    }
+    return hash;
+  };
+  static constexpr FlatForm kForm = {Type::kHash, "hash", nullptr, kFlatten, kRestore};
   return &kForm;
 }
 
@@ -44,76 +60,61 @@ ElementTree::Cursor Hash::Find(std::string_view field) const {
   return tree_.Find(packed);
 }
 
-[[gnu::flatten]] Hash::SetResult Hash::Update(std::string_view field, std::string_view value,
-                                              const HashLimits& limits) {
+// Saves one of the two copies of a long value, if the old one has the same length.
+bool Hash::OverwriteLongValue(const ElementTree::Cursor& field, std::string_view value) {
+  constexpr size_t kLongBytes = 128;
+  if (value.size() < kLongBytes || !field.valid() || !tree_.limited()) return false;
+  const std::string_view old = ValueOf(field.element()).text;
+  if (old.size() != value.size()) return false;
+  const ptrdiff_t offset = reinterpret_cast<const uint8_t*>(old.data()) - field.element();
+  memcpy(tree_.Overwrite(field) + offset, value.data(), value.size());
+  return true;
+}
+
+[[gnu::flatten]] Hash::SetResult Hash::Set(std::string_view field, std::string_view value, const HashLimits& limits,
+                                           int64_t expiry_ms) {
   if (!tree_.limited() && (field.size() > limits.value_bytes_max || value.size() > limits.value_bytes_max ||
                            tree_.Outgrows(field.size() + value.size()))) {
-    tree_.SetLimited();
+    BecomeLarge();
   }
+  const bool gets_expiry = expiry_ms != kNoExpiry && expiry_ms != kKeepExpiry;
+  if (gets_expiry) ExpectExpiries();
   PackBuffer element;
   AppendPacked(field, &element);
   const ElementTree::Cursor found = tree_.Find(element);
-  AppendPacked(value, &element);
   const bool is_new = !found.valid();
+  if (separate_times() != nullptr) {
+    if (gets_expiry) expiries_->Set(element, expiry_ms);
+    if (expiry_ms == kNoExpiry && !is_new) (void)expiries_->Clear(element);
+  }
+  if (OverwriteLongValue(found, value)) return SetResult::kUpdated;
+  AppendPacked(value, &element);
+  if (has_inline_times()) {
+    const int64_t old_ms = is_new ? kNoExpiry : ExpiryOf(found.element());
+    if (expiry_ms == kKeepExpiry) expiry_ms = old_ms;
+    AppendPackedInteger(expiry_ms, &element);
+    OnInlineTimeChanged(old_ms, expiry_ms);
+  }
   if (is_new) {
     tree_.Insert(found, element);
   } else {
     tree_.Replace(found, element);
   }
-  if (!tree_.limited() && tree_.count() > limits.entries_max) tree_.SetLimited();
+  Expect(tree_.count(), limits);
   return is_new ? SetResult::kAdded : SetResult::kUpdated;
 }
 
 void Hash::Expect(uint64_t count, const HashLimits& limits) {
-  if (count > limits.entries_max) tree_.SetLimited();
-}
-
-Hash::SetResult Hash::Set(std::string_view field, std::string_view value, const HashLimits& limits) {
-  const SetResult result = Update(field, value, limits);
-  if (expiries_ != nullptr && result == SetResult::kUpdated) (void)ClearExpiry(field);
-  return result;
+  if (!tree_.limited() && count > limits.entries_max) BecomeLarge();
 }
 
 bool Hash::Erase(std::string_view field) {
   const ElementTree::Cursor found = Find(field);
   if (!found.valid()) return false;
+  if (has_inline_times()) OnInlineTimeChanged(ExpiryOf(found.element()), kNoExpiry);
+  if (separate_times() != nullptr) (void)expiries_->Clear(PackedAt(found.element()));
   tree_.Erase(found);
-  if (expiries_ != nullptr) (void)ClearExpiry(field);
   return true;
-}
-
-int64_t Hash::ExpiryOf(std::string_view field) const {
-  if (expiries_ == nullptr) return kNoExpiry;
-  PackBuffer packed;
-  AppendPacked(field, &packed);
-  return expiries_->Of(packed);
-}
-
-int64_t Hash::ExpiryOf(const uint8_t* element) const {
-  if (expiries_ == nullptr) return kNoExpiry;
-  return expiries_->Of({reinterpret_cast<const char*>(element), static_cast<size_t>(SkipPacked(element) - element)});
-}
-
-void Hash::ExpectExpiries() {
-  if (expiries_ == nullptr) expiries_ = std::make_unique<FieldExpiries>(tree_.seed());
-}
-
-void Hash::SetExpiry(std::string_view field, int64_t unix_ms) {
-  ExpectExpiries();
-  PackBuffer packed;
-  AppendPacked(field, &packed);
-  expiries_->Set(packed, unix_ms);
-}
-
-bool Hash::ClearExpiry(std::string_view field) {
-  if (expiries_ == nullptr) return false;
-  PackBuffer packed;
-  AppendPacked(field, &packed);
-  return expiries_->Clear(packed);
-}
-
-std::vector<std::string> Hash::EraseDue(int64_t now_ms, size_t limit, std::span<const std::string_view> wanted) {
-  return EraseDueElements(*this, expiries_.get(), now_ms, limit, wanted);
 }
 
 }  // namespace tessera::store

@@ -1,6 +1,7 @@
 // Hashes. Fields and values are packed pairs in an element tree: in order of insertion while the hash is small
 // ("listpack"), by hash beyond that ("hashtable"). As in Redis, a hash that became large stays a hashtable. Fields may
-// expire one by one (Redis 7.4).
+// expire one by one (Redis 7.4). A small hash then has a time after each value ("listpackex"), and a large one keeps
+// the times in FieldExpiries.
 #pragma once
 
 #include <memory>
@@ -23,21 +24,23 @@ struct HashLimits {
 class Hash final : public Object {
  public:
   explicit Hash(uint32_t seed) : tree_(ElementTree::Use::kHash, seed) {}
+  Hash(Hash&& other) noexcept;
+  ~Hash() override { delete separate_times(); }
 
   Type type() const override { return Type::kHash; }
   std::string_view encoding() const override {
-    return tree_.limited() ? "hashtable" : expiries_ != nullptr ? "listpackex" : "listpack";
+    return tree_.limited() ? "hashtable" : has_inline_times() ? "listpackex" : "listpack";
   }
   uint64_t size() const override { return tree_.count(); }
   size_t MemoryBytes() const override {
-    return sizeof(*this) + tree_.MemoryBytes() +
-           (expiries_ == nullptr ? 0 : sizeof(*expiries_) + expiries_->MemoryBytes());
+    const FieldExpiries* times = separate_times();
+    return sizeof(*this) + tree_.MemoryBytes() + (times == nullptr ? 0 : sizeof(*times) + times->MemoryBytes());
   }
   void Prefetch(std::span<const std::string_view> elements) const override { tree_.Prefetch(elements); }
   size_t FreeEffort() const override {
-    return tree_.FreeEffort() + (expiries_ == nullptr ? 0 : expiries_->FreeEffort());
+    return tree_.FreeEffort() + (separate_times() == nullptr ? 0 : expiries_->FreeEffort());
   }
-  int64_t FirstElementExpiryMs() const override { return expiries_ == nullptr ? kNoExpiry : expiries_->FirstMs(); }
+  int64_t FirstElementExpiryMs() const override;
   std::unique_ptr<Object> Clone() const override;
   Object* Relocate(Relocator& relocator) override;
   const FlatForm* flat_form() const override;
@@ -48,33 +51,52 @@ class Hash final : public Object {
   const ElementTree& elements() const { return tree_; }
 
   enum class SetResult : uint8_t { kAdded, kUpdated };
-  // The field then has no expiry of its own.
-  SetResult Set(std::string_view field, std::string_view value, const HashLimits& limits);
+  SetResult Set(std::string_view field, std::string_view value, const HashLimits& limits,
+                int64_t expiry_ms = kNoExpiry);
+  // The same, but an expiry stays.
+  SetResult Update(std::string_view field, std::string_view value, const HashLimits& limits) {
+    return Set(field, value, limits, kKeepExpiry);
+  }
   // Takes the large form at once if that many fields to come ask for it.
   void Expect(uint64_t count, const HashLimits& limits);
-  // The same, but an expiry stays.
-  SetResult Update(std::string_view field, std::string_view value, const HashLimits& limits);
   bool Erase(std::string_view field);
 
-  // ---- expiry of single fields, in unix milliseconds; the field must exist
-  void ForgetExpiries() { expiries_.reset(); }
-  uint64_t expiring_count() const { return expiries_ == nullptr ? 0 : expiries_->count(); }
+  // ---- expiry of single fields, in Unix milliseconds (hash_times.cc)
+  void ForgetExpiries();
   int64_t ExpiryOf(std::string_view field) const;
   int64_t ExpiryOf(const uint8_t* element) const;
-  uint64_t CountDue(int64_t now_ms) const { return expiries_ == nullptr ? 0 : expiries_->CountBefore(now_ms); }
+  uint64_t CountDue(int64_t now_ms) const;
   // Before fields are to get an expiry: as in Redis a small hash is a "listpackex" from then on, even if none does.
+  // It is a change, so it invalidates cursors.
   void ExpectExpiries();
-  void SetExpiry(std::string_view field, int64_t unix_ms);
-  bool ClearExpiry(std::string_view field);
+  // After ExpectExpiries.
+  void SetExpiry(const ElementTree::Cursor& field, int64_t unix_ms);
+  // False if the field had none.
+  bool ClearExpiry(const ElementTree::Cursor& field);
   // Some field must have an expiry.
-  void ShiftExpiries(int64_t ms) { expiries_->Shift(ms); }
+  void ShiftExpiries(int64_t ms);
   // Takes out fields whose time has come and returns their names: those of `wanted`, and up to `limit` others, earliest
   // first.
   std::vector<std::string> EraseDue(int64_t now_ms, size_t limit, std::span<const std::string_view> wanted = {});
 
  private:
+  static constexpr int64_t kKeepExpiry = INT64_MIN, kUnknownMs = INT64_MIN;
+
+  bool has_inline_times() const { return tree_.use() == ElementTree::Use::kHashWithTimes; }
+  FieldExpiries* separate_times() const { return has_inline_times() ? nullptr : expiries_; }
+  static const uint8_t* InlineTimeAt(const uint8_t* element) { return SkipPacked(SkipPacked(element)); }
+  void OnInlineTimeChanged(int64_t old_ms, int64_t new_ms);
+  void BecomeLarge();
+  bool OverwriteLongValue(const ElementTree::Cursor& field, std::string_view value);
+
   ElementTree tree_;
-  std::unique_ptr<FieldExpiries> expiries_;  // null until a field gets an expiry
+  union {
+    FieldExpiries* expiries_ = nullptr;  // owned; null until a field of a large hash gets an expiry
+    // With inline times, the earliest of them. A command that changes many of them searches it only once, at its end.
+    mutable int64_t first_ms_;
+  };
 };
+
+static_assert(sizeof(Hash) == 32);
 
 }  // namespace tessera::store

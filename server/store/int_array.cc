@@ -16,6 +16,20 @@ uint32_t WidthOf(int64_t value) {
   return value == static_cast<int32_t>(value) ? 4 : 8;
 }
 
+// The last number is not below `value`. The search has no branch on the numbers, which could not be predicted.
+template <typename Number>
+size_t LowerBoundOf(const uint8_t* numbers, size_t count, int64_t value) {
+  size_t low = 0;
+  while (count > 1) {
+    const size_t half = count / 2;
+    Number last_of_half;
+    memcpy(&last_of_half, numbers + (low + half - 1) * sizeof(Number), sizeof(Number));
+    low += half * (last_of_half < value);
+    count -= half;
+  }
+  return low;
+}
+
 }  // namespace
 
 int64_t IntArray::Read(const Block& block, size_t index) {
@@ -60,16 +74,10 @@ void IntArray::Relocate(Relocator& relocator) {
 int64_t IntArray::At(size_t index) const { return Read(*block_, index); }
 
 size_t IntArray::LowerBound(int64_t value) const {
-  size_t low = 0, high = size();
-  while (low < high) {
-    const size_t middle = low + (high - low) / 2;
-    if (Read(*block_, middle) < value) {
-      low = middle + 1;
-    } else {
-      high = middle;
-    }
-  }
-  return low;
+  if (size() == 0 || value > At(size() - 1)) return size();
+  if (block_->width == 2) return LowerBoundOf<int16_t>(block_->data(), size(), value);
+  if (block_->width == 4) return LowerBoundOf<int32_t>(block_->data(), size(), value);
+  return LowerBoundOf<int64_t>(block_->data(), size(), value);
 }
 
 bool IntArray::Contains(int64_t value) const {
@@ -77,11 +85,19 @@ bool IntArray::Contains(int64_t value) const {
   return index < size() && At(index) == value;
 }
 
+[[gnu::flatten]] bool IntArray::Contains(int64_t value, size_t& hint) const {
+  const bool is_lower_bound = (hint == size() || value <= At(hint)) && (hint == 0 || At(hint - 1) < value);
+  if (!is_lower_bound) hint = LowerBound(value);
+  const bool found = hint < size() && At(hint) == value;
+  hint += found;
+  return found;
+}
+
 void IntArray::Reserve(size_t count) {
   const size_t needed = sizeof(Block) + count * block_->width;
   const size_t held = malloc_usable_size(block_);
   if (needed <= held && (held <= 64 || needed > held / 2)) return;
-  block_ = static_cast<Block*>(realloc(block_, needed > held ? needed + count / 8 * block_->width : needed));
+  block_ = static_cast<Block*>(realloc(block_, needed));  // the allocator's size classes leave room to grow
   STORE_CHECK(block_ != nullptr);
 }
 

@@ -25,6 +25,8 @@ class IntArray {
   size_t size() const { return block_ == nullptr ? 0 : block_->count; }
   int64_t At(size_t index) const;
   bool Contains(int64_t value) const;
+  // Faster for values that ascend. `hint` starts at 0, and is kept between the calls.
+  bool Contains(int64_t value, size_t& hint) const;
   // False when it was there already.
   bool Insert(int64_t value);
   // False when it was not there.

@@ -173,20 +173,18 @@ size_t Keyspace::ExpireElementsStep(size_t budget, bool* more_due) {
   size_t deleted = 0;
   for (const auto& database : databases_) {
     auto& expiries = database->tables_->element_expiries;
-    while (!expiries.empty() && expiries.begin()->first < now_ms_) {
+    while (!expiries.empty() && expiries.FirstMs() < now_ms_) {
       if (deleted >= budget) {
         *more_due = true;
         return deleted;
       }
       // Out of the index first: of a slot that was dropped nothing else would take it.
-      auto due = expiries.extract(expiries.begin());
-      const int64_t due_ms = due.value().first;
-      const auto& key = due.value().second;  // Clang before 16 cannot capture a structured binding
+      const int64_t due_ms = expiries.FirstMs();
+      const std::string key = expiries.Pop();
       if (const auto& hidden = database->tables_->hidden;
           (hidden.any() && hidden.contains(Prepare(key).slot())) || IsLocked(key)) {
         constexpr int64_t kLookAgainMs = 1000;
-        due.value().first = now_ms_ + kLookAgainMs;
-        expiries.insert(std::move(due));
+        expiries.MoveText(key, kNoExpiry, now_ms_ + kLookAgainMs);
         continue;
       }
       const auto count = [&] {
@@ -200,7 +198,7 @@ size_t Keyspace::ExpireElementsStep(size_t budget, bool* more_due) {
       deleted += 1 + before - std::min(before, count());
       const EntryRef entry = database->Peek(key);
       const bool more = entry && CompressedValues::FirstElementExpiryMs(entry) == due_ms;
-      if (more) expiries.insert(std::move(due));
+      if (more) expiries.MoveText(key, kNoExpiry, due_ms);
       EndCommand();  // a full server compresses the hash again
     }
   }
@@ -232,7 +230,7 @@ void Keyspace::ForgetElementExpiries() {
   for (const auto& database : databases_) {
     auto& expiries = database->tables_->element_expiries;
     while (!expiries.empty()) {
-      const std::string key = std::move(expiries.extract(expiries.begin()).value().second);
+      const std::string key = expiries.Pop();
       const Database::Editing editing = database->BeginEdit(key);
       if (editing.object == nullptr) continue;
       if (auto* hash = dynamic_cast<Hash*>(editing.object)) hash->ForgetExpiries();
@@ -266,7 +264,7 @@ bool Keyspace::FreeStep(size_t entry_budget) {
       if (budget > 0 && free_some(*grave.one, grave.progress)) return true;
     } else {
       auto& expiries = grave.all->element_expiries;
-      for (; budget > 0 && !expiries.empty(); --budget) expiries.erase(expiries.begin());
+      for (; budget > 0 && !expiries.empty(); --budget) expiries.tree().Erase(expiries.tree().Begin());
       for (; budget > 0 && grave.slot < grave.all->tables.size(); ++grave.slot, grave.progress = 0) {
         if (!free_some(grave.all->tables[grave.slot], grave.progress)) break;
       }

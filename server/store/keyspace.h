@@ -195,6 +195,8 @@ class Database {
   // ---- writing; a key past its expiry counts as missing in kDeleteExpired mode (it is deleted first)
   [[nodiscard]] bool SetString(const KeyRef& key, std::string_view value, Expiry expiry,
                                StringForm form = StringForm::kTryInteger);
+  // As SetString without an expiry, but `write` fills the string in its final place. It may read keys, this one too.
+  [[nodiscard]] bool BuildString(const KeyRef& key, size_t length, const std::function<void(std::span<char>)>& write);
   [[nodiscard]] bool SetInteger(const KeyRef& key, int64_t value, Expiry expiry = Expiry::Keep());
   // Makes the string `length` bytes long, keeping what fits and filling the rest with zeros, and returns its bytes for
   // writing: fill them before calling anything else of the keyspace. Growth of an existing string is amortised, unless

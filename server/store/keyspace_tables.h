@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "server/store/context.h"
+#include "server/store/expiry_queue.h"
 #include "server/store/keyspace.h"
 #include "server/store/table.h"
 
@@ -81,7 +82,7 @@ struct KeyspaceTables {
 
   // When the first element of an object expires, and its key: one for each object that has such elements. (Those of a
   // slot that was dropped stay until their time has come.)
-  std::set<std::pair<int64_t, std::string>> element_expiries;
+  ExpiryQueue element_expiries;
   // The number of such objects in each slot that has any. Unlike the set above it leaves out dropped slots.
   std::map<uint16_t, uint64_t> element_expiry_counts;
   uint64_t element_expiry_total = 0;  // their sum

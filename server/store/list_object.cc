@@ -31,10 +31,6 @@ uint64_t ListpackEntryBytes(PackedBytes element) {
   return bytes + (bytes <= 127 ? 1 : bytes < 16383 ? 2 : bytes < 2097151 ? 3 : bytes < 268435455 ? 4 : 5);
 }
 
-PackedBytes Bytes(const uint8_t* element) {
-  return {reinterpret_cast<const char*>(element), static_cast<size_t>(SkipPacked(element) - element)};
-}
-
 }  // namespace
 
 ListLimits::ListLimits(int64_t max_listpack_size, int64_t compress_depth)
@@ -76,7 +72,7 @@ void List::Count(PackedBytes element, int sign) {
 uint64_t List::ListpackBytes() const {
   if (entry_bytes_ == kUnknown) {
     uint64_t bytes = 0;
-    for (Reader at(*this, 0); at.valid(); at.Next()) bytes += ListpackEntryBytes(Bytes(at.element()));
+    for (Reader at(*this, 0); at.valid(); at.Next()) bytes += ListpackEntryBytes(PackedAt(at.element()));
     entry_bytes_ = bytes;
   }
   return kListpackFrameBytes + entry_bytes_;
@@ -175,7 +171,7 @@ void List::EraseRange(uint64_t first, uint64_t count) {
   } else if (entry_bytes_ != kUnknown) {
     Forwards(first, [this, end = first + count](uint64_t index, const uint8_t* element) {
       if (index == end) return false;
-      Count(Bytes(element), -1);
+      Count(PackedAt(element), -1);
       return true;
     });
   }
@@ -223,7 +219,7 @@ uint64_t List::Remove(std::string_view value, Side side, uint64_t count) {
       if (next != found.rend() && *next == index) {
         ++next;
       } else {
-        kept.InsertPacked(kept.size(), Bytes(element));
+        kept.InsertPacked(kept.size(), PackedAt(element));
       }
       return true;
     });

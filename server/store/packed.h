@@ -46,6 +46,10 @@ inline const uint8_t* SkipPacked(const uint8_t* p) {
   return p + 5 + length;
 }
 
+inline PackedBytes PackedAt(const uint8_t* p) {
+  return {reinterpret_cast<const char*>(p), static_cast<size_t>(SkipPacked(p) - p)};
+}
+
 // All but strings of 128 bytes and more.
 inline bool PackedHeadTellsSize(uint8_t head) { return head < 0x80 || (head >= 0xc0 && head <= kPackedDecimalMax); }
 
@@ -64,8 +68,10 @@ inline const uint8_t* SkipPacked(const uint8_t* p, uint64_t count) {
 
 // Whether a value is this one. `wanted` may be longer than what is left of the leaf.
 inline bool EqualPacked(const uint8_t* value, PackedBytes wanted) {
-  return *value == static_cast<uint8_t>(wanted[0]) && static_cast<size_t>(SkipPacked(value) - value) == wanted.size() &&
-         memcmp(value, wanted.data(), wanted.size()) == 0;
+  constexpr size_t kWord = 8;  // compared without a call
+  if (*value != static_cast<uint8_t>(wanted[0])) return false;
+  if (wanted.size() >= kWord && memcmp(value, wanted.data(), kWord) != 0) return false;
+  return PackedAt(value) == wanted;
 }
 
 // A value, read. `text` is set for strings, `integer` for integers.
@@ -243,6 +249,13 @@ template <typename Out>
 void AppendPackedBytes(std::string_view text, Out* out) {
   AppendPackedLength(text.size(), out);
   out->append(text);
+}
+
+// A string or an integer.
+template <typename Out>
+void AppendRepacked(const Unpacked& value, Out* out) {
+  if (value.is_integer()) return AppendPackedInteger(value.integer, out);
+  AppendPackedBytes(value.text, out);
 }
 
 // What clients hand in.

@@ -14,11 +14,6 @@ size_t TextLength(int64_t value) {
   return RenderInteger(value, scratch).size();
 }
 
-// What was packed as a text is no number.
-void Pack(const Unpacked& member, PackBuffer* packed) {
-  member.is_integer() ? AppendPackedInteger(member.integer, packed) : AppendPackedBytes(member.text, packed);
-}
-
 }  // namespace
 
 Set::Set(Set&& other) noexcept : tree_(std::move(other.tree_)), form_(other.form_), has_expiries_(other.has_expiries_) {
@@ -81,7 +76,7 @@ bool Set::Contains(const Unpacked& member) const {
   if (form_ == Form::kIntset) return member.is_integer() && ints_.Contains(member.integer);
   if (tree_.empty()) return false;
   PackBuffer packed;
-  Pack(member, &packed);
+  AppendRepacked(member, &packed);
   return tree_.Find(packed).valid();
 }
 
@@ -95,7 +90,7 @@ Unpacked Set::Walk::value() const {
   return {.form = Unpacked::Form::kInteger, .integer = set_.ints_.At(index_)};
 }
 
-Set::Some::Some(Walk& walk) {
+[[gnu::flatten]] Set::Some::Some(Walk& walk) {
   for (; count_ < ElementTree::kTogether && walk.valid(); ++count_, walk.Next()) {
     if (walk.set_.form_ == Form::kIntset) {
       AppendPackedInteger(walk.set_.ints_.At(walk.index_), &numbers_[count_]);
@@ -111,7 +106,8 @@ uint32_t Set::Finder::Contains(const Some& members, uint32_t wanted) {
   uint32_t found = 0;
   for (uint32_t left = wanted; left != 0; left &= left - 1) {
     const int i = std::countr_zero(left);
-    found |= uint32_t{set_->Contains(members[i])} << i;
+    const Unpacked member = members[i];
+    found |= uint32_t{member.is_integer() && set_->ints_.Contains(member.integer, intset_hint_)} << i;
   }
   return found;
 }
@@ -163,7 +159,7 @@ bool Set::Add(const Unpacked& member, const SetLimits& limits) {
     return true;
   }
   PackBuffer packed;
-  Pack(member, &packed);
+  AppendRepacked(member, &packed);
   const ElementTree::Cursor found = tree_.Find(packed);
   if (found.valid()) return false;
   form_ == Form::kHashtable ? tree_.Insert(found, packed) : AddPacked(member, packed, limits);
@@ -173,7 +169,7 @@ bool Set::Add(const Unpacked& member, const SetLimits& limits) {
 void Set::AddNew(const Unpacked& member, const SetLimits& limits) {
   if (form_ == Form::kIntset && member.is_integer()) return static_cast<void>(Add(member, limits));
   PackBuffer packed;
-  Pack(member, &packed);
+  AppendRepacked(member, &packed);
   AddPacked(member, packed, limits);
 }
 

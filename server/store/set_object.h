@@ -84,6 +84,7 @@ class Set final : public Object {
    private:
     const Set* set_;
     ElementTree::Finder tree_;
+    size_t intset_hint_ = 0;
   };
   // SSCAN: visits members from `position` on and returns the next one, 0 at the end; small sets are visited whole.
   template <typename Visit>

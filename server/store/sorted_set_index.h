@@ -17,7 +17,13 @@
 namespace tessera::store {
 
 inline size_t CommonPrefix(std::string_view a, std::string_view b) {
-  return static_cast<size_t>(std::mismatch(a.begin(), a.end(), b.begin(), b.end()).first - a.begin());
+  constexpr size_t kBlock = 256, kWord = 8;
+  const size_t size = std::min(a.size(), b.size());
+  size_t same = 0;
+  while (same + kBlock <= size && memcmp(&a[same], &b[same], kBlock) == 0) same += kBlock;
+  while (same + kWord <= size && memcmp(&a[same], &b[same], kWord) == 0) same += kWord;
+  while (same < size && a[same] == b[same]) ++same;
+  return same;
 }
 
 class IndexedMember {
@@ -57,14 +63,22 @@ class IndexedMember {
   std::string_view rest;
 };
 
-// The locator of a member, of which the first `length` bytes are enough.
-inline void AppendLocator(std::string_view member, size_t length, std::string_view sample, PackBuffer* out) {
-  const std::string_view beginning = member.substr(0, length);
-  const size_t shared = CommonPrefix(beginning, sample);
-  PackBuffer locator;
-  AppendPackedInteger(static_cast<int64_t>(shared * 2 + (beginning.size() < member.size())), &locator);
-  locator.append(beginning.substr(shared));
-  AppendPackedBytes(locator, out);
+// The locator of a member. `shared_with_neighbours()` is the longest beginning that a member of the same score has too.
+template <typename SharedWithNeighbours>
+void AppendLocator(std::string_view member, std::string_view sample, SharedWithNeighbours shared_with_neighbours,
+                   PackBuffer* out) {
+  // A locator repeats at most so many bytes to hold its member whole. Finding the member then ends in the index.
+  constexpr size_t kWholeBytesMax = 40;
+  // With these, a locator still tells its member from the neighbours when more members have come between.
+  constexpr size_t kSpareBytes = 3;
+  size_t shared = CommonPrefix(member, sample), length = member.size();
+  if (length - shared > kWholeBytesMax) length = std::min(length, shared_with_neighbours() + 1 + kSpareBytes);
+  shared = std::min(shared, length);
+  PackBuffer head;
+  AppendPackedInteger(static_cast<int64_t>(shared * 2 + (length < member.size())), &head);
+  AppendPackedLength(head.size() + length - shared, out);
+  out->append(head);
+  out->append(member.substr(shared, length - shared));
 }
 
 }  // namespace tessera::store

@@ -7,17 +7,12 @@
 #include <utility>
 #include <vector>
 
+#include "server/store/ending.h"
 #include "server/store/relocator.h"
+#include "server/store/text_order.h"
 
 namespace tessera::store {
 namespace {
-
-// How much of a member beyond what tells it from its neighbours goes into a locator, so that it still does when more
-// members have come between.
-constexpr size_t kLocatorSpareBytes = 3;
-
-// What a locator repeats of a member at most, to hold it whole: then finding it ends in the index.
-constexpr size_t kLocatorWholeMax = 40;
 
 std::string_view MemberText(const uint8_t* element, IntScratch& scratch) {
   return SortedSet::MemberOf(element).Text(scratch);
@@ -25,41 +20,6 @@ std::string_view MemberText(const uint8_t* element, IntScratch& scratch) {
 
 // As in Redis a zero loses its sign in a small sorted set, and keeps it in a large one.
 double WithoutSignOfZero(double score) { return score + 0.0; }
-
-void AppendMember(const Unpacked& member, PackBuffer* out) {
-  if (member.is_integer()) {
-    AppendPackedInteger(member.integer, out);
-  } else {
-    AppendPackedBytes(member.text, out);
-  }
-}
-
-// The last bytes of a member, in which members mostly differ.
-class Ending {
- public:
-  Ending() = default;
-  explicit Ending(PackedBytes member) {
-    if (member.size() >= sizeof bytes_) {
-      memcpy(&bytes_, member.data() + member.size() - sizeof bytes_, sizeof bytes_);
-      mask_ = UINT64_MAX;
-      return;
-    }
-    bytes_ = mask_ = 0;
-    for (const char byte : member) {
-      bytes_ = bytes_ >> 8 | uint64_t{static_cast<uint8_t>(byte)} << 56;
-      mask_ = mask_ >> 8 | uint64_t{0xff} << 56;
-    }
-  }
-  // `end` is that of an element in a leaf, whose header stands before the first.
-  bool IsAt(const uint8_t* end) const {
-    uint64_t bytes;
-    memcpy(&bytes, end - sizeof bytes, sizeof bytes);
-    return (bytes & mask_) == bytes_;
-  }
-
- private:
-  uint64_t bytes_, mask_;
-};
 
 bool IsBeforeMin(std::string_view member, const LexBound& min) {
   if (min.kind != LexBound::Kind::kMember) return min.kind == LexBound::Kind::kLast;
@@ -88,11 +48,6 @@ uint64_t SortedSet::OrderKey(double score) {
   return bits >> 63 != 0 ? ~bits : bits | uint64_t{1} << 63;
 }
 
-PackedBytes SortedSet::PackedMember(const uint8_t* element) {
-  const uint8_t* const member = SkipPacked(element);
-  return {reinterpret_cast<const char*>(member), static_cast<size_t>(SkipPacked(member) - member)};
-}
-
 std::unique_ptr<Object> SortedSet::Clone() const {
   auto copy = std::make_unique<SortedSet>(sorted_.seed());
   copy->sorted_ = sorted_.Clone();
@@ -112,35 +67,40 @@ Object* SortedSet::Relocate(Relocator& relocator) {
 }
 
 ElementTree::Cursor SortedSet::LowerBound(double score, std::string_view member) const {
-  const uint64_t target = OrderKey(score);
-  return sorted_.LowerBound(target, [target, member](const uint8_t* element) {
-    const uint64_t key = SortedKey(element);
-    if (key != target) return key < target;
-    IntScratch scratch;
-    return MemberText(element, scratch) < member;
+  const Unpacked wanted = UnpackedText(member);
+  return sorted_.LowerBound(OrderKey(score), [score, &wanted](const uint8_t* element) {
+    const double other = ScoreOf(element);
+    return other != score ? other < score : IsTextBefore(MemberOf(element), wanted);
   });
 }
 
 ElementTree::Cursor SortedSet::Behind(double score, bool or_equal) const {
-  const uint64_t target = OrderKey(score);
-  return sorted_.LowerBound(target, [target, or_equal](const uint8_t* element) {
-    const uint64_t key = SortedKey(element);
-    return key < target || (or_equal && key == target);
+  return sorted_.LowerBound(OrderKey(score), [score, or_equal](const uint8_t* element) {
+    return or_equal ? ScoreOf(element) <= score : ScoreOf(element) < score;
   });
 }
 
-ElementTree::Cursor SortedSet::FindInOrder(double score, std::string_view member, PackedBytes packed) const {
-  const uint64_t target = OrderKey(score);
+uint64_t SortedSet::CountBelow(double score, bool or_equal) const {
+  if (or_equal && score == INFINITY) return size();
+  return Behind(score, or_equal).rank();
+}
+
+ElementTree::Cursor SortedSet::FindInOrder(double score, PackedBytes member) const {
   PackBuffer wanted;
   AppendPackedDouble(score, &wanted);
-  wanted.append(packed);
-  const auto not_after = [target, member](const uint8_t* element) {
-    const uint64_t key = SortedKey(element);
-    if (key != target) return key < target;
-    IntScratch scratch;
-    return MemberText(element, scratch) <= member;
+  wanted.append(member);
+  const auto not_after = [score, member](const uint8_t* element) {
+    const double other = ScoreOf(element);
+    if (other != score) return other < score;
+    return !IsTextBefore(Unpack(reinterpret_cast<const uint8_t*>(member.data())), MemberOf(element));
   };
-  return sorted_.FindSorted(target, not_after, wanted);
+  return sorted_.FindSorted(OrderKey(score), not_after, wanted);
+}
+
+[[gnu::flatten]] bool SortedSet::HasScore(std::string_view member, double score) const {
+  PackBuffer packed;
+  AppendPacked(member, &packed);
+  return FindInOrder(score, packed).valid();
 }
 
 SortedSet::Place::Place(const SortedSet& set, std::string_view member) : member_(member) {
@@ -149,18 +109,17 @@ SortedSet::Place::Place(const SortedSet& set, std::string_view member) : member_
 }
 
 SortedSet::Place::Place(const SortedSet& set, const Unpacked& member) : member_(member.Text(scratch_)) {
-  AppendMember(member, &packed_);
+  AppendRepacked(member, &packed_);
   Locate(set);
 }
 
 [[gnu::noinline, gnu::flatten]] void SortedSet::Place::Locate(const SortedSet& set) {
   const PackedBytes packed = packed_;
   if (set.index_ == nullptr) {
-    for (in_order_ = set.sorted_.Begin(); in_order_.valid(); in_order_.Next()) {
-      if (PackedMember(in_order_.element()) != packed) continue;
-      score_ = ScoreOf(in_order_.element());
-      return;
-    }
+    in_order_ = set.sorted_.FindIf([packed, ending = Ending(packed)](const uint8_t* element, const uint8_t* end) {
+      return ending.IsAt(end) && EqualPacked(SkipPacked(element), packed);
+    });
+    if (in_order_.valid()) score_ = ScoreOf(in_order_.element());
     return;
   }
   hash_ = set.HashOf(packed);
@@ -172,7 +131,7 @@ SortedSet::Place::Place(const SortedSet& set, const Unpacked& member) : member_(
     if (fits == 0) return 0;
     if (candidate.holds != IndexedMember::Holds::kMember) {
       // Only a candidate: the member itself stands in the other tree.
-      const auto at = set.FindInOrder(candidate.score, member_, packed);
+      const auto at = set.FindInOrder(candidate.score, packed);
       if (!at.valid()) return 0;
       in_order_ = at;
     }
@@ -182,7 +141,7 @@ SortedSet::Place::Place(const SortedSet& set, const Unpacked& member) : member_(
 }
 
 ElementTree::Cursor SortedSet::InOrder(const Place& place) const {
-  return place.in_order_.valid() ? place.in_order_ : LowerBound(place.score_, place.member_);
+  return place.in_order_.valid() ? place.in_order_ : FindInOrder(place.score_, place.packed_);
 }
 
 std::optional<double> SortedSet::Score(std::string_view member) const {
@@ -211,7 +170,7 @@ std::optional<double> SortedSet::Score(const Unpacked& member) const {
   IntScratch scratch;
   PackBuffer packed[kMax];
   uint64_t hashes[kMax];
-  for (size_t i = 0; i < members.size(); ++i) AppendMember(members[i], &packed[i]);
+  for (size_t i = 0; i < members.size(); ++i) AppendRepacked(members[i], &packed[i]);
   for (size_t i = 0; i < members.size(); ++i) {
     hashes[i] = uint64_t{HashOf(packed[i])} << 32;
     scores[i].reset();
@@ -303,40 +262,15 @@ RankRange SortedSet::InMembersOfSmall(const LexRange& range, From from) const {
   });
 }
 
-void SortedSet::BecomeLarge() {
-  if (index_ != nullptr) return;
-  index_ = std::make_unique<Index>(ElementTree::Use::kSortedSetIndex, sorted_.seed());
-  index_->SetLimited();
-  uint64_t ties = 0;
-  double last_score = 0;
-  for (auto at = sorted_.Begin(); at.valid(); at.Next()) {
-    const double score = ScoreOf(at.element());
-    ties = ties > 0 && score == last_score ? ties + 1 : 1;
-    last_score = score;
-    PackBuffer indexed;
-    AppendIndexed(HashOf(PackedMember(at.element())), score, {}, Located::kNo, &indexed);
-    index_->Add(indexed);
-  }
-  // Separately, since locators are found through the whole index.
-  ties = 0;
-  for (auto at = sorted_.Begin(); at.valid(); at.Next()) {
-    const double score = ScoreOf(at.element());
-    ties = ties > 0 && score == last_score ? ties + 1 : 1;
-    last_score = score;
-    if (ties == kTiesMax + 1) GiveLocators(score);
-  }
-}
-
 void SortedSet::AppendIndexed(uint32_t hash, double score, std::string_view member, Located located,
                               PackBuffer* out) const {
   AppendPackedInteger(static_cast<int32_t>(hash), out);  // as a signed number it takes a byte less
   AppendPackedDouble(score, out);
   if (located == Located::kNo) return AppendPackedBytes({}, out);
-  const bool whole = member.size() - CommonPrefix(member, index_->sample) <= kLocatorWholeMax;
-  AppendLocator(member, whole ? member.size() : TellingBytes(score, member), index_->sample, out);
+  AppendLocator(member, index_->sample, [&] { return SharedWithNeighbours(score, member); }, out);
 }
 
-size_t SortedSet::TellingBytes(double score, std::string_view member) const {
+size_t SortedSet::SharedWithNeighbours(double score, std::string_view member) const {
   const auto at = LowerBound(score, member);
   IntScratch scratch;
   size_t shared = 0;
@@ -349,7 +283,7 @@ size_t SortedSet::TellingBytes(double score, std::string_view member) const {
   if (neighbour.valid() && ScoreOf(neighbour.element()) == score) {
     shared = std::max(shared, CommonPrefix(MemberText(neighbour.element(), scratch), member));
   }
-  return shared + 1 + kLocatorSpareBytes;
+  return shared;
 }
 
 // Too many members share a score: from now on each of them can be found by its beginning.
@@ -403,20 +337,19 @@ void SortedSet::EraseFromIndex(ElementTree::Cursor& at, uint64_t count) {
   AppendPackedDouble(large ? score : WithoutSignOfZero(score), &element);
   element.append(place.packed_.view());
   const uint64_t target = OrderKey(score);
+  const Unpacked member = Unpack(reinterpret_cast<const uint8_t*>(place.packed_.view().data()));
   // The way there leads past both neighbours, if they have this score, and past all that come before in the leaf.
   // Mostly that and a few steps further say whether there are many; only otherwise they are counted by their ranks.
   uint64_t ties = 0;
   bool tied = false, seen_first = false, seen_last = false;
   const uint8_t* last = nullptr;
   const auto at = sorted_.Seek(target, [&](const uint8_t* other) {
-    const uint64_t key = SortedKey(other);
-    if (key != target) {
-      seen_first |= key < target;
-      return key < target;
+    if (const double other_score = ScoreOf(other); other_score != score) {
+      seen_first |= other_score < score;
+      return other_score < score;
     }
     tied = true;
-    IntScratch scratch;
-    if (MemberText(other, scratch) >= place.member_) return false;
+    if (!IsTextBefore(MemberOf(other), member)) return false;
     ties += other != last;
     last = other;
     return true;
@@ -508,30 +441,6 @@ void SortedSet::EraseRange(RankRange range) {
     }
   }
   sorted_.EraseRange(range.first, range.count());
-}
-
-void SortedSet::Builder::PushBack(const Unpacked& member, double score) {
-  IntScratch scratch;
-  longest_bytes_ = std::max(longest_bytes_, member.Text(scratch).size());
-  signed_zeros_ |= score == 0 && std::signbit(score);
-  PackBuffer element;
-  AppendPackedDouble(score, &element);
-  AppendMember(member, &element);
-  set_.sorted_.PushBack(element);
-}
-
-void SortedSet::Builder::Finish(const SortedSetLimits& limits) {
-  set_.Expect(set_.size(), longest_bytes_, limits);
-  if (set_.index_ != nullptr || !signed_zeros_) return;
-  ElementTree& sorted = set_.sorted_;
-  for (uint64_t rank = set_.FromScore(0).rank(); rank < sorted.count(); ++rank) {
-    const auto at = sorted.At(rank);
-    if (ScoreOf(at.element()) != 0) return;
-    PackBuffer element;
-    AppendPackedDouble(0, &element);
-    element.append(PackedMember(at.element()));
-    sorted.Replace(at, element);
-  }
 }
 
 void SortedSet::CheckInvariants() const {

@@ -73,6 +73,8 @@ class SortedSet final : public Object {
 
   std::optional<double> Score(std::string_view member) const;
   std::optional<double> Score(const Unpacked& member) const;
+  // Whether the member has this very score. It takes about half the time of Score.
+  bool HasScore(std::string_view member, double score) const;
   // Of several members, in less time than one by one; `scores` has as many places.
   void Scores(std::span<const Unpacked> members, std::optional<double>* scores) const;
   struct Ranked {
@@ -114,6 +116,7 @@ class SortedSet final : public Object {
 
   // Fills an empty set with elements that come in order.
   class Builder;
+  std::unique_ptr<SortedSet> CopyOfRange(RankRange range, const SortedSetLimits& limits) const;
 
   // Aborts when tree and index contradict each other; for tests.
   void CheckInvariants() const;
@@ -126,6 +129,7 @@ class SortedSet final : public Object {
 
  private:
   static constexpr uint64_t kTiesMax = 16;
+  class IndexBuilder;
   struct Index : ElementTree {
     using ElementTree::ElementTree;
     std::string sample;  // chosen with the first locator, and then for good
@@ -136,16 +140,16 @@ class SortedSet final : public Object {
     return count > limits.entries_max || longest_bytes > limits.value_bytes_max;
   }
   uint32_t HashOf(PackedBytes member) const { return static_cast<uint32_t>(sorted_.HashOf(member) >> 32); }
-  static PackedBytes PackedMember(const uint8_t* element);
+  static PackedBytes PackedMember(const uint8_t* element) { return PackedAt(SkipPacked(element)); }
 
   ElementTree::Cursor LowerBound(double score, std::string_view member) const;
   // Behind all elements of lower scores, and of this one.
   ElementTree::Cursor Behind(double score, bool or_equal) const;
-  uint64_t CountBelow(double score, bool or_equal) const { return Behind(score, or_equal).rank(); }
+  uint64_t CountBelow(double score, bool or_equal) const;
   RankRange InMembersOfSmall(const LexRange& range, From from) const;
   ElementTree::Cursor InOrder(const Place& place) const;
   // This member, if it has this score; the sign of a zero counts.
-  ElementTree::Cursor FindInOrder(double score, std::string_view member, PackedBytes packed) const;
+  ElementTree::Cursor FindInOrder(double score, PackedBytes member) const;
   void PrefetchIndexAtEnd(uint64_t rank) const;
   void ScoresOfSome(std::span<const Unpacked> members, std::optional<double>* scores) const;
   // The index's entry for a member of this score.
@@ -156,8 +160,8 @@ class SortedSet final : public Object {
   enum class Located : uint8_t { kNo, kYes };
   // What the index is to hold of a member that is in order already.
   void AppendIndexed(uint32_t hash, double score, std::string_view member, Located located, PackBuffer* out) const;
-  // How many bytes of the member tell it from its neighbours.
-  size_t TellingBytes(double score, std::string_view member) const;
+  // The longest beginning that the member has in common with a neighbour of the same score.
+  size_t SharedWithNeighbours(double score, std::string_view member) const;
   void GiveLocators(double score);
   void EraseFromIndex(ElementTree::Cursor& at, uint64_t count);  // of `sorted_`, from there on
   template <typename Visit>
@@ -191,15 +195,16 @@ class SortedSet::Place {
 
 class SortedSet::Builder {
  public:
-  explicit Builder(SortedSet& set) : set_(set) {}
+  explicit Builder(SortedSet& set) : set_(set), appender_(set.sorted_) {}
   void PushBack(const Unpacked& member, double score);
+  // An element of another sorted set.
+  void PushBack(const ElementTree::Cursor& at) { appender_.Add(SortedKey(at.element()), at.bytes()); }
   // Chooses the form.
   void Finish(const SortedSetLimits& limits);
 
  private:
   SortedSet& set_;
-  size_t longest_bytes_ = 0;
-  bool signed_zeros_ = false;
+  ElementTree::Appender appender_;
 };
 
 inline SortedSet::Place SortedSet::Find(std::string_view member) { return Place(*this, member); }

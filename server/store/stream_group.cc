@@ -100,6 +100,7 @@ StreamGroup::~StreamGroup() = default;
 std::unique_ptr<StreamGroup> StreamGroup::Clone(StreamGroups* owner) const {
   auto copy = std::make_unique<StreamGroup>(name_, last_id_, owner);
   copy->entries_read = entries_read;
+  copy->highest_put_ = highest_put_;
   copy->pending_ = pending_.Clone();
   if (by_time_) copy->by_time_ = by_time_->Clone();
   copy->by_number_.reserve(by_number_.size());
@@ -201,13 +202,20 @@ void StreamGroup::Put(const PendingEntry& entry) {
   AppendPackedInteger(static_cast<int64_t>(entry.deliveries), &element);
   StreamConsumer* consumer = entry.consumer == kNobody ? nullptr : &ConsumerAt(entry.consumer);
 
-  const auto at = From(pending_, entry.id);
+  // A first delivery belongs at the end of both trees, so nothing has to be searched.
+  const bool is_last = entry.id > highest_put_;
+  if (is_last) highest_put_ = entry.id;
+  const auto at = is_last ? ElementTree::Cursor::None() : From(pending_, entry.id);
   if (!Holds(at, entry.id)) {
+    const auto insert = [&](ElementTree& tree, PackedBytes bytes) {
+      if (is_last) return tree.PushBack(bytes);
+      InsertId(tree, entry.id, bytes);
+    };
     const Measured measured(*this, consumer);
-    InsertId(pending_, entry.id, element);
+    insert(pending_, element);
     AddDeliveryTime(entry);
     owner_->OnPending(entry.id, this);
-    if (consumer != nullptr) InsertId(consumer->pending_, entry.id, element.view().substr(0, id_bytes));
+    if (consumer != nullptr) insert(consumer->pending_, element.view().substr(0, id_bytes));
     return;
   }
   const PendingEntry before = Read(at.element());

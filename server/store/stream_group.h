@@ -125,6 +125,7 @@ class StreamGroup {
 
   std::string name_;
   StreamId last_id_;
+  StreamId highest_put_;  // no pending entry is above it
   ElementTree pending_;
   std::optional<ElementTree> by_time_;
   std::vector<std::unique_ptr<StreamConsumer>> by_number_;  // null: a free number

@@ -54,6 +54,7 @@ void ValueBuilder::String(const EntryHeader& header, std::string_view value) {
 }
 
 void ValueBuilder::BeginHash(const EntryHeader& header, uint64_t, bool) {
+  static_assert(persistence::kNoExpiry == store::kNoExpiry);
   Begin(header, std::make_unique<store::Hash>(seed_));
 }
 
@@ -67,10 +68,9 @@ void ValueBuilder::Pair(std::string_view field, std::string_view value, int64_t 
   if (!error().empty() || !Fits(field) || !Fits(value)) return;
   // Of duplicates the first one stays: Redis finds that one.
   if (!flaw_.empty() && As<store::Hash>().Find(field).valid()) return;
-  if (As<store::Hash>().Set(field, value, HashLimitsOf(config_)) != store::Hash::SetResult::kAdded) {
+  if (As<store::Hash>().Set(field, value, HashLimitsOf(config_), expiry_ms) != store::Hash::SetResult::kAdded) {
     Fail("a hash field occurs twice");
   }
-  if (expiry_ms != persistence::kNoExpiry) As<store::Hash>().SetExpiry(field, expiry_ms);
 }
 
 void ValueBuilder::BeginList(const EntryHeader& header, uint64_t) {

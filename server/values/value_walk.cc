@@ -44,12 +44,12 @@ class TreeWalk final : public ValueWalk {
 struct HashShape {
   static store::ElementTree::Cursor First(const store::Hash& hash) { return hash.elements().Begin(); }
   static void Begin(const store::Hash& hash, const EntryHeader& header, SnapshotVisitor& visitor) {
-    visitor.BeginHash(header, hash.size(), hash.expiring_count() > 0);
+    visitor.BeginHash(header, hash.size(), hash.FirstElementExpiryMs() != store::kNoExpiry);
   }
   static void Tell(const store::Hash& hash, const uint8_t* element, SnapshotVisitor& visitor) {
     store::IntScratch field_scratch, value_scratch;
     const std::string_view field = store::Unpack(element).Text(field_scratch);
-    visitor.Pair(field, store::Hash::ValueOf(element).Text(value_scratch), hash.ExpiryOf(field));
+    visitor.Pair(field, store::Hash::ValueOf(element).Text(value_scratch), hash.ExpiryOf(element));
   }
 };
 

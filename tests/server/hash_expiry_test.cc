@@ -2,6 +2,7 @@
 
 #include <map>
 #include <random>
+#include <set>
 
 #include "server/store/hash_object.h"
 #include "tests/support/command_fixture.h"
@@ -168,7 +169,7 @@ TEST(HashObject, AgreesWithAMapThroughFormsExpiriesAndClones) {
     using Model = std::map<std::string, Value>;
     Model model;
     std::vector<std::pair<std::unique_ptr<store::Object>, Model>> clones;
-    const store::HashLimits limits = {.entries_max = seed * 3, .value_bytes_max = 40};
+    const store::HashLimits limits = {.entries_max = seed * 3, .value_bytes_max = seed % 3 == 0 ? 40u : 50u};
     int64_t now = 1000;
     const auto all = [](const store::Hash& of) {
       Model found;
@@ -181,7 +182,7 @@ TEST(HashObject, AgreesWithAMapThroughFormsExpiriesAndClones) {
     };
     for (int step = 0; step < 1500; ++step) {
       const std::string field = "f" + std::to_string(random() % 120);
-      switch (random() % 6) {
+      switch (random() % 8) {
         case 0:
         case 1: {
           const std::string text(random() % 50, 'v');
@@ -200,7 +201,17 @@ TEST(HashObject, AgreesWithAMapThroughFormsExpiriesAndClones) {
         case 4:
           if (!model.contains(field)) break;
           model[field].expiry = now + static_cast<int64_t>(random() % 50);
-          hash.SetExpiry(field, model[field].expiry);
+          hash.ExpectExpiries();
+          hash.SetExpiry(hash.Find(field), model[field].expiry);
+          break;
+        case 5:
+          if (!model.contains(field)) break;
+          EXPECT_EQ(hash.ClearExpiry(hash.Find(field)), model[field].expiry != store::kNoExpiry);
+          model[field].expiry = store::kNoExpiry;
+          break;
+        case 6:
+          model[field] = {std::string(seed % 5 == 0 ? 200 : 20, static_cast<char>('a' + step % 26)), now + step % 90};
+          (void)hash.Set(field, model[field].text, limits, model[field].expiry);
           break;
         default: {
           now += random() % 5;
@@ -211,6 +222,13 @@ TEST(HashObject, AgreesWithAMapThroughFormsExpiriesAndClones) {
         }
       }
       ASSERT_EQ(hash.size(), model.size());
+      if (random() % 4 == 0) {
+        std::multiset<int64_t> times;
+        for (const auto& [name, value] : model)
+          if (value.expiry != store::kNoExpiry) times.insert(value.expiry);
+        ASSERT_EQ(hash.FirstElementExpiryMs(), times.empty() ? store::kNoExpiry : *times.begin());
+        ASSERT_EQ(hash.CountDue(now + 20), std::distance(times.begin(), times.lower_bound(now + 20)));
+      }
       if (step % 300 == 0) clones.emplace_back(hash.Clone(), model);
     }
     EXPECT_EQ(all(hash), model);

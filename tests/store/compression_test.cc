@@ -54,8 +54,8 @@ void ChangeAtRandom(Database& db, std::mt19937 random) {
   auto& hash = static_cast<Hash&>(*editing.object);
   for (int i = 0; i < 20; ++i) {
     const std::string field = std::to_string(random() % 500);
-    hash.Set(field, text.substr(0, 300), {});
-    if (choice > 7) hash.SetExpiry(field, 1000 + static_cast<int64_t>(random() % 1000));
+    const int64_t expiry_ms = choice > 7 ? 1000 + static_cast<int64_t>(random() % 1000) : kNoExpiry;
+    hash.Set(field, text.substr(0, choice % 2 == 0 ? 60 : 300), {}, expiry_ms);
   }
   db.EndEdit(editing, Database::Edited::kYes);
 }

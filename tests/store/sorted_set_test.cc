@@ -282,5 +282,37 @@ TEST(BackwardCursor, WalksFromAnywhereToTheBeginning) {
   EXPECT_FALSE(ElementTree::BackwardCursor(set.elements().End()).valid());
 }
 
+TEST(SortedSet, ACopyOfARangeAgreesWithAMapAndCanBeChanged) {
+  std::mt19937_64 random(1);
+  for (uint32_t round = 0; round < 24; ++round) {
+    const auto any_member = [&] {
+      const std::string number = std::to_string(static_cast<int64_t>(random()) >> random() % 64);
+      return round % 2 == 0 ? number : std::string(random() % 3 * 300, 'x') + number + std::string(random() % 60, 'y');
+    };
+    const auto any_score = [&] { return static_cast<double>(random() % (1 + round / 2 % 3 * 30)) / 4; };
+    SortedSet source(round);
+    SortedSetModel whole, part;
+    for (int i = 0; i < 600; ++i) {
+      const std::string member = any_member();
+      source.Set(member, whole[member] = any_score(), {});
+    }
+    const uint64_t margin = round < 12 ? 20 : source.size() / 2;
+    const RankRange range = {random() % margin, source.size() - random() % margin};
+    const Ordered ordered = InOrder(whole);
+    for (uint64_t rank = range.first; rank < range.last; ++rank) part[ordered[rank].second] = ordered[rank].first;
+    const std::unique_ptr<SortedSet> copy = source.CopyOfRange(range, {});
+    ExpectEqual(*copy, part);
+    for (int i = 0; i < 100; ++i) {
+      const std::string added = any_member(), erased = ordered[random() % ordered.size()].second;
+      copy->Set(added, part[added] = any_score(), {});
+      EXPECT_TRUE(copy->HasScore(added, part[added]));
+      EXPECT_FALSE(copy->HasScore(added, part[added] + 0.25));
+      EXPECT_EQ(copy->Erase(erased), part.erase(erased) == 1);
+    }
+    ExpectEqual(*copy, part);
+    ExpectEqual(source, whole);
+  }
+}
+
 }  // namespace
 }  // namespace tessera::store

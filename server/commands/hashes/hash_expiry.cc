@@ -100,19 +100,21 @@ void Expire(CommandContext& ctx, int64_t unit_ms, int64_t base_ms) {
 
   const bool in_the_past = IsAlreadyExpired(ctx, expiry_ms);
   FieldExpiryChange change;
+  change.set.reserve(fields.size());
   Edit<Hash> hash(ctx, key, entry);
   hash->ExpectExpiries();
   for (std::string_view field : fields) {
-    if (!hash->Find(field).valid()) {
+    const auto found = hash->Find(field);
+    if (!found.valid()) {
       ctx.reply.Integer(kNoField);
-    } else if (!conditions.Met(hash->ExpiryOf(field), expiry_ms)) {
+    } else if (conditions.count() != 0 && !conditions.Met(hash->ExpiryOf(found.element()), expiry_ms)) {
       ctx.reply.Integer(kConditionNotMet);
     } else if (in_the_past) {
       (void)hash->Erase(field);
       change.deleted.push_back(field);
       ctx.reply.Integer(kFieldDeleted);
     } else {
-      hash->SetExpiry(field, expiry_ms);
+      hash->SetExpiry(found, expiry_ms);
       change.set.push_back(field);
       ctx.reply.Integer(kExpirySet);
     }
@@ -161,9 +163,10 @@ void HPersist(CommandContext& ctx) {
   Edit<Hash> hash(ctx, key, entry);
   std::vector<std::string_view> changed;
   for (std::string_view field : fields) {
-    if (!hash->Find(field).valid()) {
+    const auto found = hash->Find(field);
+    if (!found.valid()) {
       ctx.reply.Integer(kNoField);
-    } else if (!hash->ClearExpiry(field)) {
+    } else if (!hash->ClearExpiry(found)) {
       ctx.reply.Integer(kFieldWithoutExpiry);
     } else {
       changed.push_back(field);

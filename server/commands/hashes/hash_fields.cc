@@ -150,15 +150,16 @@ void HSetEx(CommandContext& ctx) {
 
   const bool in_the_past = options.expires() && IsAlreadyExpired(ctx, options.expiry_ms);
   const store::HashLimits limits = HashLimitsOf(ctx.config);
+  const int64_t expiry_ms = options.expires() && !in_the_past ? options.expiry_ms : store::kNoExpiry;
   std::vector<std::string_view> names;
+  names.reserve(options.fields.size() / 2);
   std::vector<int64_t> kept_ms;  // KEEPTTL: HSET would take the expiry off at the replicas
   Edit<Hash> hash(ctx, key, entry);
   hash->Expect(options.fields.size() / 2, limits);
   if (options.expires()) hash->ExpectExpiries();
   for (size_t i = 0; i < options.fields.size(); i += 2) {
     const std::string_view field = options.fields[i], value = options.fields[i + 1];
-    (void)(options.stays() ? hash->Update(field, value, limits) : hash->Set(field, value, limits));
-    if (options.expires() && !in_the_past) hash->SetExpiry(field, options.expiry_ms);
+    (void)(options.stays() ? hash->Update(field, value, limits) : hash->Set(field, value, limits, expiry_ms));
     names.push_back(field);
     if (options.stays()) kept_ms.push_back(hash->ExpiryOf(field));
   }
@@ -176,8 +177,7 @@ void HSetEx(CommandContext& ctx) {
 // ---- HGETEX, HGETDEL
 
 // The value or null; whether there is one.
-bool ReplyField(CommandContext& ctx, const Hash& hash, std::string_view field) {
-  const auto found = hash.Find(field);
+bool ReplyField(CommandContext& ctx, const store::ElementTree::Cursor& found) {
   if (!found.valid()) return ctx.reply.Null(), false;
   store::IntScratch scratch;
   ctx.reply.Bulk(Hash::ValueOf(found.element()).Text(scratch));
@@ -200,24 +200,26 @@ void HGetEx(CommandContext& ctx) {
     return;
   }
   if (!options.expires() && !options.stays()) {
-    for (std::string_view field : options.fields) (void)ReplyField(ctx, *ValueOf<Hash>(entry), field);
+    for (std::string_view field : options.fields) (void)ReplyField(ctx, ValueOf<Hash>(entry)->Find(field));
     return;
   }
 
   const bool in_the_past = options.expires() && IsAlreadyExpired(ctx, options.expiry_ms);
   FieldExpiryChange change;
+  change.set.reserve(options.fields.size());
   std::vector<std::string_view> persisted;
   Edit<Hash> hash(ctx, key, entry);
   hash->ExpectExpiries();
   for (std::string_view field : options.fields) {
-    if (!ReplyField(ctx, *hash, field)) continue;
+    const auto found = hash->Find(field);
+    if (!ReplyField(ctx, found)) continue;
     if (options.stays()) {
-      if (hash->ClearExpiry(field)) persisted.push_back(field);
+      if (hash->ClearExpiry(found)) persisted.push_back(field);
     } else if (in_the_past) {
       (void)hash->Erase(field);
       change.deleted.push_back(field);
     } else {
-      hash->SetExpiry(field, options.expiry_ms);
+      hash->SetExpiry(found, options.expiry_ms);
       change.set.push_back(field);
     }
   }
@@ -241,7 +243,7 @@ void HGetDel(CommandContext& ctx) {
   FieldExpiryChange change;
   Edit<Hash> hash(ctx, key, entry);
   for (std::string_view field : fields) {
-    if (!ReplyField(ctx, *hash, field)) continue;
+    if (!ReplyField(ctx, hash->Find(field))) continue;
     (void)hash->Erase(field);
     change.deleted.push_back(field);
   }

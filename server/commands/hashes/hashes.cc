@@ -23,6 +23,8 @@ using store::IntScratch;
 
 // HRANDFIELD among fields that wait for their deletion.
 constexpr int kDrawsMax = 100;
+// Finding a field by its rank costs about as much as stepping over so many.
+constexpr uint64_t kStepsPerSearch = 16;
 
 void ReplyField(CommandContext& ctx, const HashView& view, std::string_view field) {
   const auto found = view.Find(field);
@@ -267,7 +269,7 @@ void HRandField(CommandContext& ctx) {
   } else if (told == size) {
     view.ForEach(tell);
   } else {
-    if (!view.shows_all()) gather();
+    if (!view.shows_all() || told * kStepsPerSearch > size) gather();
     for (uint64_t index : ChooseIndexes(ctx.keyspace, size, told))
       tell(shown.empty() ? elements.At(index).element() : shown[index]);
   }

@@ -57,7 +57,10 @@ Result Unite(CommandContext& ctx, const std::vector<const Set*>& sets) {
   const store::SetLimits limits = SetLimitsOf(ctx.config);
   for (const Set* set : sets) {
     if (set == nullptr) continue;
-    if (result->size() == 0) {
+    const bool is_large = set->size() > std::max(limits.intset_entries_max, limits.listpack_entries_max);
+    if (result->size() == 0 && is_large && set->encoding() == "hashtable" && !set->some_expire()) {
+      result.reset(static_cast<Set*>(set->Clone().release()));
+    } else if (result->size() == 0) {
       for (Set::Walk walk(*set); walk.valid(); walk.Next()) result->AddNew(walk.value(), limits);
     } else {
       for (Set::Walk walk(*set); walk.valid(); walk.Next()) (void)result->Add(walk.value(), limits);

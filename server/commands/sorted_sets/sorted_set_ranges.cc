@@ -24,7 +24,9 @@ constexpr std::string_view kBadLexRange = "ERR min or max not valid string range
 // a zero byte.
 std::optional<double> ReadBound(std::string_view text, bool& exclusive) {
   exclusive = !text.empty() && text[0] == '(';
-  const std::string terminated(text.substr(exclusive ? 1 : 0));
+  text.remove_prefix(exclusive ? 1 : 0);
+  if (const auto usual = protocol::ParseDouble(text)) return usual;
+  const std::string terminated(text);
   char* end;
   const double value = std::strtod(terminated.c_str(), &end);
   if (*end != '\0' || std::isnan(value)) return std::nullopt;
@@ -189,19 +191,9 @@ void ZRangeStore(CommandContext& ctx) {
   if (!ReadQuery(ctx, 3, true, query)) return;
   const EntryRef entry = ctx.Find(ctx.argv[2]);
   if (!CheckType(ctx, entry, store::Type::kZset)) return;
-  auto result = std::make_unique<SortedSet>(ctx.keyspace.object_seed());
-  if (entry) {
-    const SortedSet& set = *ValueOf<SortedSet>(entry);
-    const RankRange range = query.Select(set);
-    if (!range.empty()) {
-      SortedSet::Builder builder(*result);
-      auto at = set.elements().At(range.first);
-      for (uint64_t left = range.count(); left > 0; --left, at.Next()) {
-        builder.PushBack(SortedSet::MemberOf(at.element()), SortedSet::ScoreOf(at.element()));
-      }
-      builder.Finish(SortedSetLimitsOf(ctx.config));
-    }
-  }
+  const SortedSet* set = ValueOf<SortedSet>(entry);
+  auto result = set != nullptr ? set->CopyOfRange(query.Select(*set), SortedSetLimitsOf(ctx.config))
+                               : std::make_unique<SortedSet>(0);
   StoreSortedSet(ctx, ctx.argv[1], std::move(result), "zrangestore");
 }
 

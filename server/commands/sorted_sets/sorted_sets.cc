@@ -2,8 +2,8 @@
 #include "server/commands/sorted_sets/sorted_sets.h"
 
 #include <algorithm>
+#include <charconv>
 #include <cmath>
-#include <cstdio>
 #include <limits>
 #include <memory>
 #include <string>
@@ -12,6 +12,7 @@
 #include "server/commands/element_scan.h"
 #include "server/commands/specs.h"
 #include "server/commands/table.h"
+#include "server/store/text_order.h"
 
 namespace tessera {
 
@@ -30,9 +31,13 @@ bool AddToSortedSet(CommandContext& ctx, const AddOptions& options, std::span<co
     Edit<SortedSet> set(ctx, key, entry);
     const store::SortedSetLimits limits = SortedSetLimitsOf(ctx.config);
     set->Expect(scores.size(), set.creates() ? members[0].size() : 0, limits);
+    bool last_had_its_score = false;
     for (size_t i = 0; i < scores.size(); ++i) {
-      const SortedSet::Place place = set->Find(members[i * member_step]);
       score = scores[i];
+      // A program that writes a whole ranking again changes few of its scores.
+      if (last_had_its_score && set->HasScore(members[i * member_step], score)) continue;
+      const SortedSet::Place place = set->Find(members[i * member_step]);
+      last_had_its_score = place.there() && place.score() == score;
       if (!place.there()) {
         if (options.xx) continue;
         set->Insert(place, score, limits);
@@ -70,9 +75,7 @@ bool AddToSortedSet(CommandContext& ctx, const AddOptions& options, std::span<co
 
 void SortScored(std::vector<Scored>& members) {
   std::sort(members.begin(), members.end(), [](const Scored& a, const Scored& b) {
-    if (a.score != b.score) return a.score < b.score;
-    store::IntScratch x, y;
-    return a.member.Text(x) < b.member.Text(y);
+    return a.score != b.score ? a.score < b.score : store::IsTextBefore(a.member, b.member);
   });
 }
 
@@ -216,6 +219,7 @@ void ZMScore(CommandContext& ctx) {
   const EntryRef entry = ctx.Find(ctx.argv[1]);
   if (!CheckType(ctx, entry, store::Type::kZset)) return;
   std::vector<store::Unpacked> members;
+  members.reserve(ctx.argv.size());
   for (std::string_view member : ctx.argv.subspan(2)) members.push_back(store::UnpackedText(member));
   std::vector<std::optional<double>> scores(members.size());
   if (entry) ValueOf<SortedSet>(entry)->Scores(members, scores.data());
@@ -285,7 +289,7 @@ void ReplyScannedScore(CommandContext& ctx, double score, bool large) {
   char text[64];
   size_t length;
   if (large && std::isfinite(score)) {
-    length = static_cast<size_t>(std::snprintf(text, sizeof(text), "%.17Lg", static_cast<long double>(score)));
+    length = static_cast<size_t>(std::to_chars(text, std::end(text), score, std::chars_format::general, 17).ptr - text);
   } else {
     length = protocol::WriteDouble(score, text);
   }

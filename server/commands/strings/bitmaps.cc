@@ -250,13 +250,8 @@ void CombinePieces(const store::Keyspace& keyspace, Combination combination, std
     case Combination::kAndOr:  // in the first and in one of the others
       return store::CombineBits(result, view(in_others()), BitOperation::kAnd);
     case Combination::kOne: {  // in exactly one
-      std::vector<char> several(result.size()), both(result.size());
-      read(others, [&](std::string_view source) {
-        std::memcpy(both.data(), result.data(), both.size());
-        store::CombineBits(both, source, BitOperation::kAnd);
-        store::CombineBits(several, view(both), BitOperation::kOr);
-        store::CombineBits(result, source, BitOperation::kOr);
-      });
+      std::vector<char> several(result.size());
+      read(others, [&](std::string_view source) { store::AccumulateBits(result, several, source); });
       return store::CombineBits(result, view(several), BitOperation::kAndNot);
     }
   }
@@ -288,17 +283,16 @@ void BitOp(CommandContext& ctx) {
     EraseTarget(ctx, target);
     return ctx.reply.Integer(0);
   }
-  const std::unique_ptr<char[]> memory(new (std::nothrow) char[length]);
-  if (memory == nullptr) return ctx.reply.Error(kOutOfMemory);
-  const std::span<char> result(memory.get(), length);
-  for (size_t at = 0; at < length; at += kPieceBytes)
-    CombinePieces(ctx.keyspace, *combination, sources, at, result.subspan(at, std::min(kPieceBytes, length - at)));
-  if (!ctx.db().SetString(target, {result.data(), length}, store::Expiry::None(), store::StringForm::kPlain))
-    return ctx.reply.Error(kOutOfMemory);
+  const auto combine = [&](std::span<char> result) {
+    for (size_t at = 0; at < length; at += kPieceBytes)
+      CombinePieces(ctx.keyspace, *combination, sources, at, result.subspan(at, std::min(kPieceBytes, length - at)));
+  };
+  if (!ctx.db().BuildString(target, length, combine)) return ctx.reply.Error(kOutOfMemory);
   // "raw" also when short, as everything built in place.
   if (length <= store::kEmbstrLengthMax) LeaveRaw(ctx, target, ctx.db().Peek(target));
   ctx.Notify('$', "set", target);
-  if (is_new) ctx.Propagate({"SET", target, {result.data(), length}});
+  store::IntScratch scratch;
+  if (is_new) ctx.Propagate({"SET", target, ctx.db().Peek(target).AsString(scratch)});
   ctx.reply.Integer(static_cast<int64_t>(length));
 }
 
