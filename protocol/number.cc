@@ -85,6 +85,7 @@ std::optional<double> ParseDouble(std::string_view text) {
   if (error == std::errc() && end == text.data() + text.size() && text.size() < kMaxLongDoubleChars &&
       std::isfinite(value))
     return value;
+  if (text == "+inf" || text == "-inf") return text[0] == '+' ? HUGE_VAL : -HUGE_VAL;
   return ParseFloat<double>(text, std::strtod);
 }
 
@@ -146,7 +147,13 @@ std::string LongDoubleText(long double value) {
   if (std::isnan(value)) return "nan";
   if (std::isinf(value)) return value < 0 ? "-inf" : "inf";
   std::array<char, kMaxLongDoubleChars> text;
-  const int length = std::snprintf(text.data(), text.size(), "%.17Lf", value);
+  // The digits are the same, but printf takes several times as long.
+  const bool is_double = std::abs(value) < 1e18 && static_cast<double>(value) == value;
+  const ptrdiff_t length =
+      is_double
+          ? std::to_chars(text.begin(), text.end(), static_cast<double>(value), std::chars_format::fixed, 17).ptr -
+                text.data()
+          : std::snprintf(text.data(), text.size(), "%.17Lf", value);
   std::string_view view(text.data(), static_cast<size_t>(length));
   view = view.substr(0, view.find_last_not_of('0') + 1);
   if (view.back() == '.') view.remove_suffix(1);

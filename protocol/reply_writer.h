@@ -144,6 +144,9 @@ class ReplyWriter {
     *p++ = type;
     if (static_cast<uint64_t>(n) < 10) {
       *p++ = static_cast<char>('0' + n);
+    } else if (static_cast<uint64_t>(n) < 100) {
+      *p++ = static_cast<char>('0' + static_cast<uint8_t>(n) / 10);
+      *p++ = static_cast<char>('0' + static_cast<uint8_t>(n) % 10);
     } else {
       p += WriteInt64(n, p);
     }

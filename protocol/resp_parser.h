@@ -54,6 +54,14 @@ class RequestParser {
   // unknown.
   size_t needed_hint() const { return needed_hint_; }
 
+  // After kNeedMore: the bytes of the arguments after the current one, if they are like those before it.
+  size_t later_bytes_guess() const {
+    constexpr size_t kSampleMin = 3;  // more than the name and the key
+    return remaining_ > 1 && words_.size() >= kSampleMin
+               ? position_ / words_.size() * static_cast<size_t>(remaining_ - 1)
+               : 0;
+  }
+
   // Forgets a half-read command.
   void Reset();
 

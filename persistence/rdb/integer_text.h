@@ -10,7 +10,7 @@ namespace tessera::persistence {
 
 template <std::signed_integral Integer>
 std::optional<Integer> ExactInteger(std::string_view text) {
-  if (text.empty() || text.size() > 20) return std::nullopt;
+  if (text.empty() || text.size() > 20 || text[0] > '9') return std::nullopt;
   Integer number = 0;
   auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
   if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;

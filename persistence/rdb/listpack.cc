@@ -69,6 +69,7 @@ void ListpackWriter::AppendInteger(int64_t number) {
 
 void ListpackWriter::AppendBackLength(size_t body_bytes) {
   ++count_;
+  if (body_bytes <= 127) return bytes_.push_back(static_cast<char>(body_bytes));
   int bytes = ListpackBackLengthBytes(body_bytes);
   for (int i = bytes - 1; i >= 0; --i) {
     uint8_t bits = (body_bytes >> (7 * i)) & 0x7f;

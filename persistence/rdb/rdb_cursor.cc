@@ -121,7 +121,7 @@ bool RdbCursor::Decode(const RdbString& string, std::string* scratch, std::strin
       *out = string.stored;
       return true;
     case RdbString::Form::kInteger:
-      *scratch = fmt::format("{}", string.number);
+      *scratch = fmt::format_int(string.number).c_str();
       break;
     case RdbString::Form::kCompressed:
       if (!LzfDecompress(string.stored, string.length, scratch)) return false;

@@ -45,6 +45,7 @@ void RdbValueWriter::AppendLittleEndian(uint64_t number, int bytes) {
 }
 
 void RdbValueWriter::AppendLength(uint64_t length) {
+  if (length < 64) return AppendByte(static_cast<uint8_t>(length));
   char bytes[9];
   out_->append(bytes, static_cast<size_t>(WriteLength(length, bytes)));
 }

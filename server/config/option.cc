@@ -169,6 +169,9 @@ Config::Config() {
     std::string error;
     [[maybe_unused]] const bool set = SetOptionFromText(*this, option, option.initial, error);
     assert(set);
+    // CONFIG SET copies this map, so it holds only what OptionText cannot take from the definition.
+    if (const auto text = inert.find(option.name); text != inert.end() && text->second == option.initial)
+      inert.erase(text);
   }
 }
 

@@ -25,6 +25,22 @@ struct Named {
 
 }  // namespace
 
+Options::Options(std::span<const Option> definitions) : definitions_(definitions) {
+  for (const Option& option : definitions) {
+    for (const std::string_view name : {option.name, option.alias}) {
+      if (name.size() >= by_name_length_.size()) by_name_length_.resize(name.size() + 1);
+      if (!name.empty()) by_name_length_[name.size()].push_back(&option);
+    }
+  }
+}
+
+const Option* Options::Find(std::string_view name) const {
+  if (name.size() >= by_name_length_.size()) return nullptr;
+  for (const Option* option : by_name_length_[name.size()])
+    if (FindOption(name, {option, 1}) != nullptr) return option;
+  return nullptr;
+}
+
 void Options::Subscribe(std::initializer_list<std::string_view> names, Apply apply) {
   Subscription subscription;
   subscription.names.assign(names.begin(), names.end());
@@ -39,15 +55,18 @@ void Options::SubscribeReversible(std::initializer_list<std::string_view> names,
 
 Options::Pairs Options::Get(std::span<const std::string_view> globs) const {
   Pairs pairs;
-  const auto known = [&pairs](std::string_view name) {
-    return std::any_of(pairs.begin(), pairs.end(),
+  ptrdiff_t named = 0;  // the first pairs, which the client has named without a pattern
+  const auto known = [&](std::string_view name) {
+    return std::any_of(pairs.begin(), pairs.begin() + named,
                        [name](const auto& pair) { return protocol::EqualsIgnoreCase(pair.first, name); });
   };
   for (const std::string_view glob : globs) {
     if (!protocol::IsLiteralGlob(glob)) continue;
     const Option* option = Find(glob);
     if (option != nullptr && !known(glob)) pairs.emplace_back(glob, OptionText(config_, *option));
+    named = std::ssize(pairs);
   }
+  if (std::ranges::all_of(globs, protocol::IsLiteralGlob)) return pairs;
   for (const Option& option : definitions_) {
     if ((option.flags & kHidden) != 0) continue;
     if ((option.flags & kListedIfSet) != 0 && OptionText(config_, option) == option.initial) continue;

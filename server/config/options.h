@@ -31,9 +31,9 @@ struct DebugSwitches {
 // Owns the values. Used on the execution thread only.
 class Options {
  public:
-  explicit Options(std::span<const Option> definitions = AllOptions()) : definitions_(definitions) {}
+  explicit Options(std::span<const Option> definitions = AllOptions());
   std::span<const Option> definitions() const { return definitions_; }
-  const Option* Find(std::string_view name) const { return FindOption(name, definitions_); }
+  const Option* Find(std::string_view name) const;
 
   // The values in effect; the reference stays good as long as the object, also across CONFIG SET.
   const Config& config() const { return config_; }
@@ -95,6 +95,7 @@ class Options {
   };
 
   std::span<const Option> definitions_;
+  std::vector<std::vector<const Option*>> by_name_length_;  // of names and aliases
   Config config_;
   Config defaults_;
   std::string config_file_;

@@ -1,5 +1,7 @@
 #include "server/memory/memory_meter.h"
 
+#include "server/base/clock.h"
+
 namespace tessera {
 namespace {
 
@@ -13,9 +15,20 @@ MemoryMeter::MemoryMeter(const store::Keyspace& keyspace)
   MarkStartup();
 }
 
-size_t MemoryMeter::Measure() {
+size_t MemoryMeter::Measure() { return RestartEstimate(AllocatedBytes()); }
+
+const MemoryUsage& MemoryMeter::RecentUsage() {
+  constexpr int64_t kKeptUs = 1000;
+  if (exact_ && MonotonicUs() - usage_read_us_ < kKeptUs) return usage_;
+  usage_ = ReadMemoryUsage();
+  usage_read_us_ = MonotonicUs();
+  RestartEstimate(usage_.allocated);
+  return usage_;
+}
+
+size_t MemoryMeter::RestartEstimate(size_t allocated) {
   estimates_left_ = kEstimates;
-  measured_ = AllocatedBytes() + keyspace_.mapped_bytes();
+  measured_ = allocated + keyspace_.mapped_bytes();
   known_ = Known();
   return measured_;
 }

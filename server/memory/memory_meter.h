@@ -18,6 +18,9 @@ class MemoryMeter {
   explicit MemoryMeter(const store::Keyspace& keyspace);
 
   size_t Measure();
+  // The statistics of the allocator and the system, at most a millisecond old. Collecting them takes longer than all
+  // the rest of INFO. It also renews the estimate.
+  const MemoryUsage& RecentUsage();
   // Another thread runs the loop from now on, and calls this.
   void FollowThread() {
     thread_ = AllocationsOfThisThread();
@@ -44,6 +47,7 @@ class MemoryMeter {
   size_t script_growth() const { return script_bytes_ > script_startup_ ? script_bytes_ - script_startup_ : 0; }
 
  private:
+  size_t RestartEstimate(size_t allocated);
   // A running figure whose difference tells what happened since; it may start anywhere.
   uint64_t Known() const {
     return exact_ ? keyspace_.mapped_bytes() + *thread_.allocated - *thread_.freed
@@ -56,6 +60,8 @@ class MemoryMeter {
   int estimates_left_ = 0;
   size_t measured_ = 0;
   uint64_t known_ = 0;
+  MemoryUsage usage_;
+  int64_t usage_read_us_ = 0;
   size_t startup_ = 0;
   size_t script_bytes_ = 0, script_startup_ = 0;
 };

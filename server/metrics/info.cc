@@ -6,6 +6,7 @@
 #include <set>
 
 #include "protocol/args.h"
+#include "protocol/number.h"
 #include "server/base/one_line.h"
 #include "server/base/random.h"
 #include "server/metrics/metrics.h"
@@ -15,13 +16,24 @@
 namespace tessera {
 namespace {
 
+void AppendValue(const MetricValue& value, std::string& out) {
+  char digits[protocol::kMaxIntegerChars];
+  if (const auto* number = std::get_if<int64_t>(&value)) {
+    out.append(digits, protocol::WriteInt64(*number, digits));
+  } else if (const auto* count = std::get_if<uint64_t>(&value)) {
+    out.append(digits, protocol::WriteUint64(*count, digits));
+  } else {
+    out += OneLine(MetricText(value));
+  }
+}
+
 void RenderRows(const MetricSources& sources, std::span<const MetricRow> rows, std::string& out) {
   for (const MetricRow& row : rows) {
     const MetricValue value = row.get(sources);
     if (std::holds_alternative<std::monostate>(value)) continue;
     out += row.name;
     out += ':';
-    out += OneLine(MetricText(value));
+    AppendValue(value, out);
     out += "\r\n";
   }
 }
@@ -59,7 +71,9 @@ std::string RenderInfo(const Services& services, Now now, std::span<const std::s
         if (protocol::EqualsIgnoreCase(name, section.name)) wanted.insert(section.name);
     }
   }
-  const MetricSources sources(services, now);
+  using WithMemory = MetricSources::WithMemory;
+  const bool shows_memory = all || by_default || wanted.contains("memory");
+  const MetricSources sources(services, now, shows_memory ? WithMemory::kYes : WithMemory::kNo);
   std::string out;
   for (const MetricSection& section : MetricSections()) {
     if (section.shown == MetricSection::Shown::kElsewhere) continue;

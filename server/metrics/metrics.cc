@@ -35,12 +35,12 @@ std::span<const MetricSection> MetricSections() {
   return kSections;
 }
 
-MetricSources::MetricSources(const Services& services, Now now)
+MetricSources::MetricSources(const Services& services, Now now, WithMemory with_memory)
     : services(services),
       now(now),
-      memory(ReadMemoryUsage()),
+      memory(with_memory == WithMemory::kYes ? services.memory.RecentUsage() : MemoryUsage()),
       keyspace_memory(services.keyspace.memory()),
-      used_memory(services.memory.Measure()),
+      used_memory(services.memory.Estimate()),
       persistence(services.durability.figures()),
       replication(services.replication.figures()) {
   if (services.cluster != nullptr) cluster = services.cluster->core().Figures();

@@ -25,7 +25,9 @@ namespace tessera {
 
 // What getters read: the parts of the node, and figures that are dear enough to be gathered once for all rows.
 struct MetricSources {
-  MetricSources(const Services& services, Now now);
+  // Without the memory section, `memory` is empty and `used_memory` is an estimate.
+  enum class WithMemory : uint8_t { kNo, kYes };
+  MetricSources(const Services& services, Now now, WithMemory with_memory = WithMemory::kYes);
 
   const Services& services;
   Now now;

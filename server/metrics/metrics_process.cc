@@ -69,6 +69,13 @@ std::string ExecutablePath() {
   return length > 0 ? std::string(path, static_cast<size_t>(length)) : std::string();
 }
 
+// Saves a system call in each INFO.
+template <std::string (*Read)()>
+Value Unchanging(Source) {
+  static const std::string text = Read();
+  return text;
+}
+
 Value Cpu(int who, timeval rusage::*part) {
   rusage usage{};
   getrusage(who, &usage);
@@ -97,7 +104,7 @@ constexpr MetricRow kServer[] = {
     {"redis_git_dirty", kGauge, Zero},
     {"redis_build_id", kText, [](Source) { return Text("0"); }},
     {"redis_mode", kText, [](Source s) { return Text(s.services.in_cluster() ? "cluster" : "standalone"); }},
-    {"os", kText, [](Source) -> Value { return OperatingSystem(); }},
+    {"os", kText, Unchanging<OperatingSystem>},
     {"arch_bits", kGauge, [](Source) { return Int(sizeof(void*) * 8); }},
     {"monotonic_clock", kText, [](Source) { return Text("POSIX clock_gettime"); }},
     {"multiplexing_api", kText, [](Source) { return Text("epoll"); }},
@@ -120,7 +127,7 @@ constexpr MetricRow kServer[] = {
      [](Source s) { return Int(Config(s).hz); },
      {"configured_hz", "The value of the option hz."}},
     {"lru_clock", kGauge, [](Source s) { return Int(s.now.unix_s() & 0xffffff); }},
-    {"executable", kText, [](Source) -> Value { return ExecutablePath(); }},
+    {"executable", kText, Unchanging<ExecutablePath>},
     {"config_file", kText, [](Source s) { return Text(s.services.options.config_file()); }},
     {"availability_zone", kText, [](Source s) { return Text(Config(s).availability_zone); }},
     {"not_ready_because", kText, [](Source s) -> Value { return NotReadyReason(s.services); }},

@@ -22,7 +22,7 @@ class LatencyHistogram {
   double Percentile(double percent) const {
     const auto wanted = std::max<uint64_t>(1, static_cast<uint64_t>(percent / 100 * static_cast<double>(total_) + 0.5));
     uint64_t seen = 0;
-    for (size_t i = 0; i < counts_.size(); ++i)
+    for (size_t i = ClassOf(0); i < counts_.size(); i = NextUsedClass(i))
       if ((seen += counts_[i]) >= wanted) return static_cast<double>(TopNs(i)) / 1000;
     return 0;
   }
@@ -54,6 +54,11 @@ class LatencyHistogram {
   static int64_t TopNs(size_t at) {
     const size_t shift = at < 256 ? 0 : at / 128 - 1;
     return static_cast<int64_t>(((at - shift * 128 + 1) << shift) - 1);
+  }
+  // Durations are whole microseconds, so most of the low classes stay empty.
+  static size_t NextUsedClass(size_t at) {
+    constexpr size_t kAllUsedFrom = 11 * 128;  // 131 microseconds
+    return at >= kAllUsedFrom ? at + 1 : ClassOf((TopNs(at) / 1000 + 1) * 1000);
   }
 
   std::vector<uint64_t> counts_;

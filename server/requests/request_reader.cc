@@ -39,6 +39,13 @@ size_t RequestReader::BytesExpected() const {
   return awaits_argument() ? parser_.needed_hint() + kAfterArgumentBytes : 0;
 }
 
+// A command with many long arguments would otherwise take a read for each, and often a larger buffer too.
+size_t RequestReader::BytesGuessed() const {
+  constexpr size_t kGuessMax = 1 << 20, kGuessPerReceivedByteMax = 16;
+  const size_t guess = parser_.later_bytes_guess();
+  return std::min({guess + guess / 4, kGuessMax, kGuessPerReceivedByteMax * kept_});
+}
+
 std::span<char> RequestReader::PrepareRead(std::span<char> shared, size_t max_bytes, InputBlock& spare) {
   kept_ = buffer_.size();
   size_t size = std::min(shared.size(), max_bytes);
@@ -47,8 +54,11 @@ std::span<char> RequestReader::PrepareRead(std::span<char> shared, size_t max_by
     return {shared_, size};
   }
   const size_t missing = BytesExpected();
-  if (missing != 0 && kept_ + missing > size) size = std::min(missing, kLargeReadMax);
-  if (buffer_.capacity() - kept_ < size) buffer_.Reserve(GrownCapacity(kept_, std::max(size, missing)), spare);
+  const bool is_large = missing != 0 && kept_ + missing > size;
+  if (is_large) size = std::min(missing, kLargeReadMax);
+  const size_t later = is_large ? BytesGuessed() : 0;
+  if (buffer_.capacity() - kept_ < size) buffer_.Reserve(GrownCapacity(kept_, std::max(size, missing) + later), spare);
+  size = std::max(size, std::min({size + later, buffer_.Unused().size(), shared.size(), max_bytes}));
   return buffer_.Unused().first(size);
 }
 

@@ -83,6 +83,7 @@ class RequestReader {
 
  private:
   size_t BytesExpected() const;
+  size_t BytesGuessed() const;
 
   protocol::RequestParser parser_;
   InputBuffer buffer_;

@@ -180,6 +180,9 @@ using Collation = std::unique_ptr<std::remove_pointer_t<locale_t>, FreeLocale>;
 
 Collation CollationFor(const Request& request, const config::Config& config) {
   if (!request.alpha || request.store) return nullptr;
+  // The C library reads the files of a locale again unless something holds it.
+  static const Collation kOfEnvironment(newlocale(LC_COLLATE_MASK, "", nullptr));
+  if (config.locale_collate.empty() && kOfEnvironment != nullptr) return Collation(duplocale(kOfEnvironment.get()));
   return Collation(newlocale(LC_COLLATE_MASK, config.locale_collate.c_str(), nullptr));
 }
 
@@ -188,7 +191,7 @@ int Compare(const std::string& a, const std::string& b, const Collation& collati
   return order != 0 ? order : a.compare(b);
 }
 
-// The first `wanted` are in order afterwards.
+// Only the first `wanted` are left afterwards.
 void Order(const Request& request, const Collation& collation, std::vector<Element>& elements, size_t wanted) {
   const auto compare = [&](const Element& a, const Element& b) {
     if (!request.alpha) {
@@ -199,15 +202,23 @@ void Order(const Request& request, const Collation& collation, std::vector<Eleme
     if (!a.weight || !b.weight) return a.weight ? 1 : b.weight ? -1 : 0;
     return Compare(*a.weight, *b.weight, collation);
   };
-  const auto before = [&](const Element& a, const Element& b) {
-    return request.descending ? compare(b, a) < 0 : compare(a, b) < 0;
+  const auto before = [&](const Element* a, const Element* b) {
+    return request.descending ? compare(*b, *a) < 0 : compare(*a, *b) < 0;
   };
+  // Moving an element costs more than comparing it.
+  std::vector<Element*> order;
+  order.reserve(elements.size());
+  for (Element& element : elements) order.push_back(&element);
   // By their own text and value only elements that look alike are equal.
-  if ((!request.by || !request.alpha) && wanted < elements.size() / 2) {
-    std::partial_sort(elements.begin(), elements.begin() + static_cast<ptrdiff_t>(wanted), elements.end(), before);
+  if ((!request.by || !request.alpha) && wanted < order.size() / 2) {
+    std::partial_sort(order.begin(), order.begin() + static_cast<ptrdiff_t>(wanted), order.end(), before);
   } else {
-    std::stable_sort(elements.begin(), elements.end(), before);
+    std::stable_sort(order.begin(), order.end(), before);
   }
+  std::vector<Element> sorted;
+  sorted.reserve(wanted);
+  for (Element* element : std::span(order).first(wanted)) sorted.push_back(std::move(*element));
+  elements = std::move(sorted);
 }
 
 void SortInto(CommandContext& ctx, MayStore may_store) {
