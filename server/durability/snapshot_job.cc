@@ -13,9 +13,6 @@ namespace {
 
 constexpr size_t kChunkBytes = 64 << 10;
 constexpr size_t kUnconsumedMax = 8 << 20;
-// A slice takes a quarter of the time that others took before it. Under load the snapshot so ends before what clients
-// write meanwhile outgrows the buffer of a replica.
-constexpr SliceBudget kSnapshotBudget = {.min_us = 10, .max_us = kSliceUs, .own_share = 1, .others_share = 4};
 constexpr size_t kEntriesPerStep = 16;
 constexpr size_t kPartsPerStep = 512;
 // Larger values are told in slices of about this size.
@@ -38,7 +35,8 @@ SnapshotJob::SnapshotJob(store::Keyspace& keyspace, const Options& options, Sink
       commands_(&buffer_),
       writer_(format_ == Format::kRdb ? static_cast<persistence::SnapshotVisitor*>(&rdb_) : &commands_),
       announced_(static_cast<size_t>(keyspace.database_count())),
-      pace_(options.key_delay_us) {
+      pace_(options.key_delay_us),
+      budget_(options.budget) {
   if (format_ == Format::kRdb) {
     rdb_.Header(options.info);
     for (const auto& [name, section] : keyspace.sections()) {
@@ -206,7 +204,7 @@ bool SnapshotJob::Step() {
   if (complete_) return false;
   const int64_t now_us = MonotonicUs();
   const int64_t others_us = interrupted_us_ == 0 ? 0 : now_us - std::exchange(interrupted_us_, 0);
-  const Slice slice(now_us, kSnapshotBudget.LengthUs(others_us));
+  const Slice slice(now_us, budget_.LengthUs(others_us));
   while (unconsumed_ < kUnconsumedMax) {
     if (pace_.on() && pace_.WaitUs(MonotonicUs()) > 0) {
       if (!buffer_.empty()) HandOver();

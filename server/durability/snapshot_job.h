@@ -36,6 +36,9 @@ class SnapshotJob final : public store::SnapshotVisitor {
     persistence::RdbInfo info;  // its views are used during construction only
     bool functions = true;
     std::function<bool(uint16_t)> slot_filter = {};
+    // A slice takes a quarter of the time that others took before it. Under load the snapshot so ends before what
+    // clients write meanwhile outgrows the buffer of a replica.
+    SliceBudget budget = {.min_us = 10, .max_us = kSliceUs, .own_share = 1, .others_share = 4};
     bool checksums = true;     // in lines between commands
     int64_t key_delay_us = 0;  // rdb-key-save-delay, as it is at the beginning
   };
@@ -105,6 +108,7 @@ class SnapshotJob final : public store::SnapshotVisitor {
   int database_ = -1;
   std::vector<bool> announced_;
   KeyPace pace_;
+  const SliceBudget budget_;
   size_t unconsumed_ = 0;
   size_t expanded_bytes_ = 0;  // of the compressed values that have come since the walk last advanced
   bool complete_ = false, between_commands_ = true;

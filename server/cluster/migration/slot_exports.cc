@@ -227,6 +227,7 @@ void SlotExports::StartSnapshot(Job& job) {
   options.format = SnapshotJob::Format::kCommands;
   options.checksums = false;
   options.functions = false;
+  options.budget.others_share = 1;  // a node that is busy gets relief only when the slots have left
   options.slot_filter = [&job](uint16_t slot) { return job.record->slots.test(slot); };
   job.snapshot = std::make_unique<SnapshotJob>(services_.keyspace, options, [this, &job](const std::string& chunk) {
     job.snapshot->Consumed(chunk.size());
