@@ -9,6 +9,7 @@
 
 #include "server/base/clock.h"
 #include "server/base/reused_buffer.h"
+#include "server/durability/disk_watch.h"
 #include "server/net/event_loop.h"
 #include "server/records/log.h"
 
@@ -110,7 +111,7 @@ bool AofFeed::Write(Caller caller) {
   bool switched = false;
   do {
     BeginWrite();
-    if (caller == Caller::kEndOfIteration)
+    if (caller == Caller::kEndOfIteration && !standby_.serving())
       standby_.Call([this] { attempt_.Run(); }, [this] { UpdateWaits(); });
     else
       attempt_.Run();
@@ -170,6 +171,8 @@ void AofFeed::EndWrite() {
   loop_.Post([] {});  // more may have been fed meanwhile
 }
 
+bool AofFeed::DrainUnlessHung() { return sync_thread_.DrainFor(DiskState::HungAfter(config_.cluster_node_timeout)); }
+
 Error AofFeed::WriteAndSync() {
   const std::chrono::milliseconds limit(std::max<int64_t>(config_.cluster_node_timeout - blocked_ms(), 0));
   if (writing_ && !standby_.AwaitCall(limit)) return "a write to the append-only file has not returned";
@@ -179,11 +182,11 @@ Error AofFeed::WriteAndSync() {
   WantChecksum();
   if (!Write(Caller::kCommand)) return last_error();
   // A failure is reported only once, to the first sync that meets it. The running one counts as well.
-  sync_thread_.Drain();
+  if (!DrainUnlessHung()) return std::string(DiskState::kHangs);
   if (syncing_) SyncEnded(*in_flight_, synced_);
   if (sync_broken_) return last_error();
   StartSync();
-  sync_thread_.Drain();
+  if (!DrainUnlessHung()) return std::string(DiskState::kHangs);
   SyncEnded(*in_flight_, written_);
   return sync_broken_ ? Error(last_error()) : Error();
 }
@@ -316,7 +319,7 @@ void AofFeed::ReportProgress() {
 
 void AofFeed::Cron() {
   const int64_t now_ms = loop_.now().mono_ms();
-  write_wait_.Tick(now_ms, writing_ && attempt_.generation == generation_);
+  write_wait_.Tick(now_ms, awaits_write());
   sync_wait_.Tick(now_ms, syncing_);
   failure_wait_.Tick(now_ms, disk_failing_ && !checkpoints_.empty());
   if (sync_wait_.waited_ms() > kSlowSyncMs && !std::exchange(delay_counted_, true)) {
@@ -336,8 +339,7 @@ void AofFeed::Cron() {
 
 void AofFeed::UpdateWaits() {
   timed_out_ = blocked_ms() >= config_.cluster_node_timeout + kHandOverTakesMs;
-  const bool write_is_slow = writing_ && attempt_.generation == generation_;
-  delays_writes_ = !timed_out_ && (write_is_slow || blocked_ms() >= kDelayWritesAfterMs);
+  delays_writes_ = !timed_out_ && (awaits_write() || blocked_ms() >= kDelayWritesAfterMs);
   ReportProgress();
 }
 

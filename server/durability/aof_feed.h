@@ -68,8 +68,8 @@ class AofFeed {
 
   // Blocks until all is written and synced; error text or empty.
   Error WriteAndSync();
-  // Blocks until nothing is in progress on another thread.
-  void Drain() { sync_thread_.Drain(); }
+  // Blocks until nothing is in progress on another thread. Returns false if that takes too long.
+  [[nodiscard]] bool DrainUnlessHung();
   void PolicyChanged() { Refresh(); }
   // A sync failed: what it covered may be lost to the disk though later syncs succeed. Only a new base, complete on
   // disk, makes the log whole; the owner rewrites and then says so with the offset at which the rewrite began.
@@ -120,6 +120,8 @@ class AofFeed {
   };
 
   bool has_work() const { return !buffer_.empty() || wants_checksum_ || switch_ == Switch::kWritingRest; }
+  // A write to a file that was closed meanwhile also holds up the writes to the new one.
+  bool awaits_write() const { return writing_ && increment_ != nullptr; }
   void BeginWrite();
   void EndWrite();
   void StartSync();

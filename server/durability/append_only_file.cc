@@ -13,6 +13,7 @@
 #include "server/base/clock.h"
 #include "server/config/config.h"
 #include "server/config/options.h"
+#include "server/durability/disk_watch.h"
 #include "server/durability/rdb_options.h"
 #include "server/execution/server_state.h"
 #include "server/net/event_loop.h"
@@ -244,9 +245,9 @@ std::string AppendOnlyFile::WriteRefusal() const {
   return {};
 }
 
-void AppendOnlyFile::Drain() {
-  disk_.Drain();
-  feed_.Drain();
+Error AppendOnlyFile::Drain() {
+  if (disk_.DrainFor(DiskState::HungAfter(config_.cluster_node_timeout)) && feed_.DrainUnlessHung()) return {};
+  return std::string(DiskState::kHangs);
 }
 
 // ---- what is on disk
@@ -424,7 +425,7 @@ void AppendOnlyFile::RewriteEnded(const persistence::Result<uint64_t>& base_byte
 Error AppendOnlyFile::RewriteNow() {
   if (attached_) Abandon(feed_.failure());
   Detach();
-  Drain();
+  if (Error error = Drain()) return error;
   rewrite_started_s_ = loop_.now().mono_ms() / 1000;
   RewriteFiles files = StartRewriteOf(*log_, files_, PathsOf(config_), persistence::AofLog::Appending::kNo);
   if (!files.ok()) {

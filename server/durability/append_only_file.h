@@ -66,7 +66,7 @@ class AppendOnlyFile final : private StreamSink {
   std::string WriteRefusal() const;
   const AofFeed& feed() const { return feed_; }
   // Blocks until the files are as this object has left them.
-  void Drain();
+  Error Drain();
 
   // ---- what is on disk: see Durability. Nothing is promised before the base is complete that makes it loadable.
   uint64_t LoggedUpTo() const { return feed_.fed(); }

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <algorithm>
+#include <chrono>
 #include <cstdint>
 #include <string_view>
 
@@ -12,7 +13,10 @@ namespace tessera {
 
 struct DiskState {
   // A sync or a save in the background that has taken so long is taken to hang.
-  static constexpr int64_t kHungMs = 30'000;
+  static std::chrono::milliseconds HungAfter(int64_t node_timeout_ms) {
+    return std::chrono::milliseconds(std::max<int64_t>(30'000, node_timeout_ms));
+  }
+  static constexpr std::string_view kHangs = "the disk does not respond";
 
   bool has_error = false;          // the last attempt to write the AOF, a required RDB file or nodes.conf has failed
   int64_t blocked_ms = 0;          // the running write or sync of the AOF, if replies wait for it
@@ -20,7 +24,7 @@ struct DiskState {
 
   int64_t wait_ms() const { return std::max(blocked_ms, background_wait_ms); }
   bool hangs_in_background(int64_t node_timeout_ms) const {
-    return background_wait_ms >= std::max(kHungMs, node_timeout_ms);
+    return background_wait_ms >= HungAfter(node_timeout_ms).count();
   }
 };
 

@@ -172,7 +172,7 @@ void Durability::SpareUnreadRdb() {
 Error Durability::Reload(Source source, Room room) {
   if (source == Source::kAof && standby_.serving()) return "a write to the append-only file has not returned";
   if (source == Source::kAof) WriteLog();
-  aof_.Drain();
+  if (Error error = aof_.Drain()) return error;
   persistence::RecoveryOptions options = RecoveryOptionsNow();
   options.append_only = source == Source::kAof;
   auto plan = persistence::PlanRecovery(files_, options);
@@ -219,6 +219,7 @@ void Durability::EndOfTurn() {
 
 void Durability::Cron() {
   aof_.WatchAndSync(save_ != nullptr);
+  delayed_writes_ |= delays_writes();  // the sync may end before this iteration does
   if (!services_.server_state.is_replica()) discarded_ = false;
   if (dataset_incomplete() || services_.options.debug.pause_cron) return;
   SaveIfDue();
@@ -413,6 +414,17 @@ void Durability::ReplyWhenRewriteHasBegun(Session& session, const StartReply& re
       [this, reply](Session& client, WakeReason) { reply(client, aof_.last_start_failed()); });
 }
 
+// Until the files exist, a start with appendonly would not load the RDB file.
+void Durability::ReplyWhenAofExists(Session& session, const StartReply& reply) {
+  if (!aof_.is_starting_rewrite() || services_.unit.nested() || session.link == nullptr) return reply(session, false);
+  const std::chrono::microseconds limit = DiskState::HungAfter(config_.cluster_node_timeout);
+  services_.blocking.BlockUntil(
+      session, loop_.now().mono_us + limit.count(), [this] { return !aof_.is_starting_rewrite(); },
+      [this, reply](Session& client, WakeReason) {
+        reply(client, aof_.is_starting_rewrite() || aof_.last_start_failed());
+      });
+}
+
 Error Durability::SetAppendOnly(bool on) {
   if (!on) {
     aof_.TurnOff();
@@ -428,8 +440,8 @@ Error Durability::ChangeDirectory(const std::function<Error()>& change) {
   const bool was_saving = save_ != nullptr;
   save_.reset();
   aof_.LeaveOldLog();
-  disk_.Drain();  // what is under way there uses relative names
-  Error error = change();
+  Error error = aof_.Drain();  // what is under way there uses relative names
+  if (!error) error = change();
   if (was_saving) StartBackgroundSave();
   if (config_.appendonly)
     if (Error own = SetAppendOnly(true); !error) error = std::move(own);
@@ -499,8 +511,13 @@ void Durability::DatasetReplaced() {
 
 Error Durability::FinishForShutdown(LastFiles wanted) {
   // Every further step would hang too, and with it the loop.
-  if (disk_watch_.hangs()) return "the disk does not respond";
+  if (disk_watch_.hangs()) return std::string(DiskState::kHangs);
   // The keys from before a FLUSHALL must not come back, even with NOSAVE.
+  if (save_ != nullptr && save_reason_ == SaveReason::kFlush) {
+    while (save_->Step()) {
+    }
+    if (Error error = aof_.Drain()) return error;
+  }
   wanted.rdb |= flushed_ms_ != 0 && save_ != nullptr && services_.keyspace.size() == 0;
   if (save_ != nullptr) log::Notice("Aborting the running background save");
   save_.reset();
@@ -508,7 +525,7 @@ Error Durability::FinishForShutdown(LastFiles wanted) {
     log::Notice("Aborting the running AOF rewrite");
     aof_.GiveUpRewrite();
   }
-  disk_.Drain();  // what was given up must not come into force after the last save
+  if (Error error = aof_.Drain()) return error;  // what was given up must not come into force after the last save
   if (Error error = aof_.FinishForShutdown(wanted.missing_aof_base && !dataset_incomplete())) return error;
   if (!wanted.rdb) return {};
   if (!dataset_incomplete()) {

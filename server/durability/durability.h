@@ -103,6 +103,8 @@ class Durability {
   using StartReply = std::function<void(Session&, bool failed)>;
   void ReplyWhenSaveHasBegun(Session& session, const StartReply& reply);
   void ReplyWhenRewriteHasBegun(Session& session, const StartReply& reply);
+  // The same for the first rewrite, which fails if the disk hangs.
+  void ReplyWhenAofExists(Session& session, const StartReply& reply);
   // CONFIG SET appendonly.
   Error SetAppendOnly(bool on);
   // CONFIG SET dir: `change` of the working directory. The files there begin anew, with all data. Returns its error, or

@@ -72,6 +72,7 @@ void Standby::Serve() {
   serving_ = true;
   on_thread_change_();
   (*on_delay_)();
+  loop_.Post([] {});  // the interrupted iteration has replies to send
   loop_.RunUntil([this] {
     TakePendingStopSignals();
     return returned_.load();

@@ -200,8 +200,8 @@ void NodesSaver::Cron() {
 }
 
 void NodesSaver::Finish() {
-  nodes_thread_.Drain();
-  journal_thread_.Drain();
+  constexpr std::chrono::seconds kExitWait(30);
+  if (!nodes_thread_.DrainFor(kExitWait) || !journal_thread_.DrainFor(kExitWait)) return;
   if (pauses_ != 0 || (!nodes_outdated_ && !replacing_ && journal_.empty())) return;
   if (replacing_) stored_ = storing_;
   static_cast<void>(SaveNow());

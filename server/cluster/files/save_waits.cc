@@ -68,6 +68,7 @@ void SaveWaits::Update() {
 
 bool SaveWaits::MustWait(const Footprint& footprint, bool writes) const {
   if ((holds_all_ && !overdue_) || (awaits_promotion_ && writes)) return true;
+  if (footprint.script == KeyAccess::kWrite && slots_.any()) return true;  // it may write to undeclared keys
   return std::ranges::any_of(footprint.keys, [this](const Footprint::Key& key) { return slots_[key.slot]; });
 }
 

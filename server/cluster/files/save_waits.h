@@ -45,6 +45,7 @@ class SaveWaits {
   // Call it after each change of the held effects, and at each tick.
   void Update();
   bool is_holding() const { return is_holding_; }
+  bool AwaitsSave(cluster::Slot slot) const { return slots_[slot]; }
   bool MustWait(const Footprint& footprint, bool writes) const;
   // Empty unless the requests that must wait are to be refused.
   Error Refusal() const;

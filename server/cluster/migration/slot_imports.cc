@@ -371,6 +371,10 @@ void SlotImports::End(Job& job, State state, std::string_view why) {
   SlotMigration& record = *job.record;
   // With synchronous replication the slots are taken in two steps, and the first cannot be undone.
   if (job.granted_ms != 0 && (record.slots & ~cluster::KeptSlots(services_.cluster->core())).none()) {
+    if ((record.slots & services_.cluster->unsaved().slots).any()) {
+      Hide(record.slots, false);  // snapshots and queries go by the slots that this node reports
+      return RetryLater(job, &SlotImports::EndWhenSaved);
+    }
     state = State::kSucceeded;
     why = {};
   }

@@ -65,6 +65,7 @@ Error RouteSlots(CommandContext& ctx, const Lock& lock, std::string_view work, b
   const cluster::Core& core = ctx.services.cluster->core();
   for (const cluster::Slot slot : lock.slots) {
     if (ctx.services.cluster->exports().IsHandingOver(slot)) return "TRYAGAIN The slot is being handed over";
+    if (ctx.services.cluster->save_waits().AwaitsSave(slot)) return "TRYAGAIN The slot's new owner is not saved yet";
     // MIGRATE can also take a key out of a slot that stays.
     if (IsStable(core, slot) && !ctx.services.migrator.MovesKeysOf(slot)) continue;
     if (!core.me().slots[slot] && core.ImportingFrom(slot) == nullptr) return "CLUSTERDOWN The slot has another owner";

@@ -51,13 +51,15 @@ void ReplyWhenAofIsOn(CommandContext& ctx) {
         "ERR CONFIG SET failed (possibly related to argument 'appendonly') - Unable to turn on AOF. Check server "
         "logs.");
   };
-  ctx.services.durability.ReplyWhenRewriteHasBegun(ctx.session, reply);
+  ctx.services.durability.ReplyWhenAofExists(ctx.session, reply);
 }
 
 void ConfigSet(CommandContext& ctx) {
   if (ctx.argv.size() % 2 != 0) return ctx.reply.Error(kSyntaxError);
-  for (size_t i = 2; i + 1 < ctx.argv.size(); i += 2)
-    if (config::Options::IsSensitive(ctx.argv[i])) ctx.HideArgument(i + 1);
+  for (size_t i = 2; i + 1 < ctx.argv.size(); i += 2) {
+    const config::Option* option = ctx.services.options.Find(ctx.argv[i]);
+    if (option != nullptr && (option->flags & config::kSensitive) != 0) ctx.HideArgument(i + 1);
+  }
   const config::Options::Caller caller{.local = IsLocal(ctx.session), .loading = ctx.services.durability.loading()};
   const std::vector<config::OptionWarning> known = config::OptionWarnings(ctx.services.config);
   const bool had_aof = ctx.services.config.appendonly;

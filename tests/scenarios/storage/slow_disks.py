@@ -12,6 +12,7 @@ from support.in_sync import held_back, wait_for_in_sync
 from support.one_shard import cluster_shard, group_shard, is_primary, primary_of, wait_until_in_sync
 from support.ports import free_port
 from support.process import Server
+from support.proxy_port import KEYS, ProxiedShards, connect
 from support.resp import Error, ReplyError
 from support.scenario import contains, equal
 from support.shards import SLOT, Shards, ended_migration, owner_seen_by
@@ -97,7 +98,9 @@ def test_writers_get_an_error_if_the_disk_stays_hung(options, disks, call):
 
 @pytest.mark.parametrize("command", ["FLUSHALL ASYNC", "CLUSTER SETSLOT 10000 IMPORTING {target}"], ids=["flush", "setslot"])
 def test_a_reply_that_waits_for_the_disk_also_waits_for_the_replicas(options, disks, command):
-    cluster = Shards(options.server, prefix=disks.prefix, node_timeout_ms=60_000, save="3600 1", target_sync_replicas=-1, min_sync_replicas=0)
+    cluster = Shards(
+        options.server, prefix=disks.prefix, node_timeout_ms=60_000, save="3600 1", target_sync_replicas=-1, min_sync_replicas=0
+    )
     primary = cluster.source
     replica = cluster.add_replica(primary)
     wait_for_in_sync(primary, [replica])
@@ -285,3 +288,53 @@ def test_a_server_with_a_hung_disk_can_be_stopped(options, disks, call):
         client.send("SHUTDOWN", "NOSAVE", "FORCE")
         server.wait()
     equal(server.start().call("GET", "settled"), b"old")
+
+
+def test_a_write_that_hangs_in_a_closed_file_is_noticed(options, disks):
+    server = standalone(options, disks, cluster_node_timeout=60_000)
+    disks.slow_down(server, write_s=HUNG)
+    with server.client(timeout_s=60) as client:
+        client.send("SET", "k", 1)
+        wait_for_call(disks, server)
+        server.call("CONFIG", "SET", "appendonly", "no")
+        server.call("CONFIG", "SET", "appendonly", "yes", "cluster-node-timeout", 500)
+        eventually(lambda: server.info("persistence")["disk_stalled"] == "1", 60, "the server reports its disk")
+        assert server.client(timeout_s=60)("SET", "k", 2).code in ("MISCONF", "UNCOMMITTED")
+
+
+def test_a_flush_survives_a_shutdown_without_a_save(options, disks):
+    server = standalone(options, disks, appendonly="no", save="3600 1")
+    server.client().pipeline([("SET", "old", 1), ("SAVE",)])
+    disks.slow_down(server, change_s=0.3)
+    with server.client() as client:
+        client.pipeline([("MULTI",), ("FLUSHALL",), ("SET", "new", 1), ("EXEC",)])
+        client.send("SHUTDOWN", "NOSAVE")
+        server.wait()
+    equal(server.start().call("GET", "old"), None)
+
+
+def test_an_import_succeeds_only_when_its_claim_is_saved(options, disks):
+    cluster = Shards(options.server, prefix=disks.prefix, node_timeout_ms=60_000)
+    cluster.source.call("SET", "b", "value")
+    cluster.target.call("CLUSTER", "SAVECONFIG")
+    disks.slow_down(cluster.target, sync_s=HUNG)
+    cluster.begin_move()
+    eventually(lambda: owner_seen_by(cluster.target) == node_id(cluster.target), 60)
+    assert "owns the slots now" not in cluster.target.log()
+    disks.heal(cluster.target)
+    eventually(lambda: "owns the slots now" in cluster.target.log(), 60)
+    equal(cluster.target.call("GET", "b"), b"value")
+
+
+def test_a_transaction_waits_until_its_slot_is_saved(options, disks):
+    cluster = ProxiedShards(options.server, prefix=disks.prefix, node_timeout_ms=60_000)
+    cluster.open_slot()
+    disks.slow_down(cluster.target, sync_s=HUNG)
+    operator, client = cluster.target.client(timeout_s=60), connect(cluster.target)
+    operator.send("CLUSTER", "SETSLOT", SLOT, "NODE", node_id(cluster.target))
+    eventually(lambda: owner_seen_by(cluster.target) == node_id(cluster.target), 60)
+    client.send("MSET", KEYS[0], 1, KEYS[2], 2)
+    assert not client.at_end(0.3) and not client._buffer, "the write is acknowledged too early"
+    disks.heal(cluster.target)
+    client.socket.settimeout(60)
+    equal((operator.read(), client.read()), (b"OK", b"OK"))
