@@ -42,6 +42,8 @@ namespace {
 
 // What a key that somebody waits for takes in the queues, beside its name.
 constexpr size_t kPlaceBytes = 128;
+// The queue of a key, and its entry in the table. They count for the first client that waits.
+constexpr size_t kQueueBytes = 144;
 // A wait and its entries in the tables of blocked clients.
 constexpr size_t kWaitBytes = 400;
 
@@ -121,6 +123,7 @@ void BlockedKeys::Block(CommandContext& ctx, const KeyWait& wanted) {
       it->second->db = session.db;
       it->second->key = key;
       ++key_count_;
+      wait->bytes += kQueueBytes + 2 * key.size();
     }
     Queue& queue = *it->second;
     // The same key twice is one wait; it would be our own that was added last.
@@ -135,7 +138,7 @@ void BlockedKeys::Block(CommandContext& ctx, const KeyWait& wanted) {
   const int64_t deadline_us = wait->deadline_us;
   session.argv_bytes = wanted.keys.size() * kPlaceBytes;
   for (std::string_view word : argv) session.argv_bytes += word.size();
-  wait->bytes = kWaitBytes + session.argv_bytes;
+  wait->bytes += kWaitBytes + session.argv_bytes;
   session.overhead.Add(wait->bytes);
   waits_[&session] = std::move(wait);
   blocking_.Block(session, BlockKind::kKeys, deadline_us, [this, row = &ctx.row](Session& waiting, WakeReason reason) {

@@ -82,7 +82,10 @@ class Driver final : public Operation {
   // As a client's buffers, it does not cause eviction.
   void CountMemory() {
     size_t bytes = plan_->bytes + plan_->other_key_bytes + (steps_ ? steps_->received_bytes() : 0);
-    for (const Shard& shard : shards_.all()) bytes += shard.work.capacity();
+    // Thousands of workers may wait at once, so the fixed parts matter too.
+    constexpr size_t kSmallBlocksPerShardBytes = 384;
+    bytes += sizeof(*this) + plan_->commands.size() * sizeof(Command);
+    for (const Shard& shard : shards_.all()) bytes += sizeof shard + kSmallBlocksPerShardBytes + shard.work.capacity();
     memory_.Set(bytes);
   }
 
@@ -399,6 +402,7 @@ class Driver final : public Operation {
     if (HasStoppedWaiting()) return EndWaiting();
     if (in_clients_order_) SetPlan({*std::exchange(in_clients_order_, std::nullopt)});
     if (!wait.argv.empty()) SetPlan({{plan_->commands[0].row, std::move(wait.argv)}});
+    CountMemory();
     Send(WaitsForKeys(plan_->commands[0], wait, *deadline_us_, shards_), [this](std::span<Part> answered) {
       Enter(State::kBetweenAttempts, {State::kBlocked});
       asked_.clear();

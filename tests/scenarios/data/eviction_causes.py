@@ -59,6 +59,17 @@ def test_connections_to_the_proxy_port_evict_nothing(options):
     equal(evicted_keys(cache), 0)
 
 
+@pytest.mark.parametrize("port", ["port", "proxy-port"])
+def test_blocked_clients_evict_nothing(options, port):
+    server = Server(options.server).start() if port == "port" else ProxiedShards(options.server).source
+    cache = nearly_full_cache(server, 3 * MB // 2)
+    clients = [server.client() if port == "port" else connect(server) for _ in range(CONNECTIONS)]
+    for number, client in enumerate(clients):
+        client.send("BRPOP", *([f"queue:{number}:{i}" for i in range(50)] if port == "port" else KEYS), 0)
+    eventually(lambda: int(cache.info("clients")["blocked_clients"]) >= CONNECTIONS, 60)
+    equal(evicted_keys(cache), 0)
+
+
 @pytest.mark.parametrize("command", ["WATCH", "SUBSCRIBE", "GET"])
 def test_the_state_of_a_client_evicts_nothing(options, command):
     server = Server(options.server).start()
