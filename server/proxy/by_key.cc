@@ -70,9 +70,10 @@ std::optional<int> SlotOfDelegate(const Request& script) {
 
 // A worker may wait for it, and then read what the client has written before.
 bool HandsOff(const CommandRow& row) {
-  constexpr uint64_t kOfQueues = kAclList | kAclSet | kAclSortedSet | kAclStream;
-  return ((row.acl & kOfQueues) != 0 && row.has(kDenyOom)) || row.has(kPubsub | kEndsTransaction) ||
-         row.group == Group::kScripting;
+  constexpr uint64_t kOfQueues = kAclList | kAclSet | kAclSortedSet | kAclGeo | kAclStream;
+  const bool adds_to_queue = (row.acl & kOfQueues) != 0 && row.has(kDenyOom);
+  const bool has_destination = row.keys.size() > 1 && row.has(kWrite);  // as SMOVE and RENAME have
+  return adds_to_queue || has_destination || row.has(kPubsub | kEndsTransaction) || row.group == Group::kScripting;
 }
 
 [[gnu::noinline]] void ToOwners(const Request& request) {

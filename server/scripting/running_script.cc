@@ -273,6 +273,10 @@ std::string RunningScript::Refusal(const CommandRow& row, std::span<const std::s
   Gatekeeper& gates = services_.dispatcher.gates();
   if (gates.IsLocked(session_, row, argv) || row.has(kMovesSlots)) return true;  // MIGRATE cannot be undone
   if (!caller_->spans_slots) return false;
+  // A script cannot wait for such a query. It is undone, so that the error does not stop it halfway.
+  const bool queries_all_shards =
+      row.is_forwarded_as(Forwarding::kAnyShard) || row.is_forwarded_as(Forwarding::kFirstShardOnce);
+  if (queries_all_shards && wrote_ && !gates.HasAllKeys()) return true;
   if (row.keys.empty()) return row.uses_all_keys() && !gates.HasAllKeys();
   // The source of a migration has sent the script here for its declared keys, and may still have others.
   return session_.asking || MaySortByOtherKeys(row, argv) || !gates.RouteOf(session_, row, argv).is_local();

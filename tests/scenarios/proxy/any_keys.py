@@ -192,6 +192,7 @@ def test_other_scripts_run_while_one_waits_for_a_shard(options, engine):
     clients[0].send("EVAL", endless, 0, keys[0][0])
     eventually(lambda: "cmdstat_dbsize" in slow.info("commandstats"))
     equal(direct("CLIENT", "KILL", "ID", victim), 1)
+    equal(clients[1]("GET", keys[0][0]), b"1", "the script ends with its client, and frees its locks")
     direct.ok("CONFIG", "SET", "busy-reply-threshold", 10)
     clients[1].send("EVAL", endless, 0, keys[0][0])
     eventually(lambda: direct("SCRIPT", "KILL") == b"OK", 60, "the script is killed")
@@ -283,3 +284,13 @@ def test_permissions_cover_undeclared_keys(options):
     for command in [("GET", C), ("KEYS", "*")] * 2:  # the entry node runs the first, and a delegate the others
         contains(client("EVAL", script, 1, A, *command).lower(), b"no permissions")
     equal(client("EVAL", script, 1, A, "GET", B), b"5")
+
+
+def test_a_query_over_all_shards_does_not_stop_a_script_halfway(options):
+    client = connect(ProxiedShards(options.server).target)
+    client.ok("FT.CREATE", "index", "SCHEMA", "title", "TEXT")
+    client.ok("SET", A, 100)
+    for query in ("FT.SEARCH index *", "FT.AGGREGATE index *", "TS.MGET FILTER a=b", "TS.QUERYINDEX a=b"):
+        reply = client("EVAL", "redis.call('DECRBY', KEYS[1], 10) return redis.call(unpack(ARGV))", 1, A, *query.split())
+        contains(reply, b"has changed nothing")
+        equal(client("GET", A), b"100", query)

@@ -15,6 +15,9 @@ HAND_OFFS = [
     [("LPUSH", B, 1)],
     [("SADD", B, 1)],
     [("ZADD", B, 1, 1)],
+    [("GEOADD", B, 1, 1, 1)],
+    [("SMOVE", f"{{{B}}}source", B, 1)],
+    [("RENAME", f"{{{B}}}source", B)],
     [("XADD", B, "*", 1, 1)],
     [("EVAL", "redis.call('SET', KEYS[1], 1)", 1, B)],
     [("MULTI",), ("SET", B, 1), ("EXEC",)],
@@ -27,6 +30,7 @@ def test_which_commands_wait_for_an_earlier_write(options, order, waiting):
     cluster = ProxiedShards(options.server, **({"proxy_pipeline_order": order} if order else {}))
     client, other = connect(cluster.third), connect(cluster.third)
     for commands in HAND_OFFS + PLAIN:
+        other.ok("SADD", f"{{{B}}}source", 1)
         cluster.source.call("CLIENT", "PAUSE", 120_000, "WRITE")
         client.send_raw(b"".join(map(encode, [("SET", A, "job"), *commands])))
         wait_for_field(cluster.source, "blocked_clients", 1)
