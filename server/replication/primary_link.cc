@@ -479,7 +479,10 @@ void PrimaryLink::BeginLoading() {
   log::Notice("MASTER <-> REPLICA sync: Loading DB in memory");
   loader_ = std::make_unique<RdbLoader>(services_, image_->file(), loop_.now().mono_ms() / 1000);
   if (loads_aside_) loader_->applier().BeginStaging();
-  LoadSlice();  // a small image is in place before anybody could be told that it is not
+  // No client gets LOADING because of a small snapshot, even if other processes have used up the slice.
+  constexpr uint64_t kSmallBytes = 64 << 10;
+  const bool is_small = image_->bytes() <= kSmallBytes;
+  for (bool more = true; more;) more = LoadSlice() && is_small;
 }
 
 void PrimaryLink::DiscardDataset() {
