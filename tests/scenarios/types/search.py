@@ -12,10 +12,8 @@ from support.group import Group
 from support.in_sync import held_back, wait_for_in_sync
 from support.process import Server, run
 from support.resp import Error, parse_info
-from support.scenario import ROOT, Skip, contains, equal
+from support.scenario import Skip, contains, equal
 from support.wait import eventually
-
-SHARED = os.environ.get("TESSERA_SHARED", os.path.join(ROOT, "../shared"))
 
 
 def start(options, schema, **settings):
@@ -394,28 +392,29 @@ def test_in_a_synchronous_group(options):
     equal(found(group.primary(among=replicas).client(), "@n:[1 1]"), "a")
 
 
-def shared_file(path):
-    if not os.path.exists(os.path.join(SHARED, path)):
-        raise Skip(f"the shared samples lack {path}")
-    return os.path.join(SHARED, path)
+def outside_file(variable, name):
+    folder = os.environ.get(variable)
+    if not folder or not os.path.exists(os.path.join(folder, name)):
+        raise Skip(f"{variable} names no folder with {name}")
+    return os.path.join(folder, name)
 
 
 @pytest.mark.extended
 def test_definitions_in_a_file_of_redis(options):
     server = Server(options.server)
-    shutil.copyfile(shared_file("samples/rdb/search-8.0-vectors.rdb"), server.path("dump.rdb"))
+    shutil.copyfile(outside_file("TESSERA_SAMPLES", "rdb/search-8.0-vectors.rdb"), server.path("dump.rdb"))
     client = server.start().client()
     equal(count(client, "*"), client.ok("DBSIZE"))
     for field in ("hnsw_vec", "flat_vec"):
         equal(len(found(client, f"*=>[KNN 3 @{field} $q]", "PARAMS", 2, "q", floats(0, 0)).split()), 3)
     server.kill()
-    shutil.copyfile(shared_file("samples/rdb/search-2.10.7-dictionary.rdb"), server.path("dump.rdb"))
+    shutil.copyfile(outside_file("TESSERA_SAMPLES", "rdb/search-2.10.7-dictionary.rdb"), server.path("dump.rdb"))
     equal(server.start().call("FT.DICTDUMP", "dict"), [b"hello", b"hola"])
     assert "skipped" not in server.log()
 
 
 @pytest.mark.extended
 def test_replies_recorded_from_redis(options):
-    replay, server = shared_file("search-answers/replay.py"), Server(options.server, search_timeout=0).start()
+    replay, server = outside_file("TESSERA_SEARCH_ANSWERS", "replay.py"), Server(options.server, search_timeout=0).start()
     for family in ("search_sortby", "tag_escaped_special_chars", "bad_numeric_data", "text_search_fuzzy"):
         run([sys.executable, replay, str(server.port), "--family", family], timeout_s=300)
