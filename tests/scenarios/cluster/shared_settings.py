@@ -273,6 +273,7 @@ def test_a_shared_appendonly_loses_no_key(options):
     eventually(lambda: ask(late, "SET", "{b}saved", 3) == b"OK")
     late.call("SAVE")
     apply(late, *SHOP)
+    wait_until_saved(late)
     late.kill()
     wait_until_ready(late.start())
     equal((late.call("GET", "{b}saved"), option(late, "appendonly")), (b"3", "yes"))
@@ -336,6 +337,9 @@ def test_the_password_of_the_nodes_changes_while_one_is_down(options):
     cluster = Shards(options.server)
     replica = cluster.add_replica(cluster.source)
     apply(replica, "CONFIG", "SET", "requirepass", "old", "masterauth", "old")
+    with replica.client() as client:
+        client.ok("AUTH", "old")
+        eventually(lambda: client.info("cluster")["shared_settings_unsaved"] == "0", 60)
     replica.kill()
     apply(cluster.source, "ACL", "SETUSER", "default", ">new", login=["old"])
     apply(cluster.source, "CONFIG", "SET", "masterauth", "new", login=["old"])

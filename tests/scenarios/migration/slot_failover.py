@@ -30,6 +30,7 @@ def check_promoted_replica_drops_moved_keys(options, keys, restart):
     else:
         shards.fail_over(shards.source, replica)
     eventually(lambda: keys_in_slot(replica) == 0, 20, "the promoted replica drops the keys")
+    eventually(lambda: replica.info("persistence")["aof_rewrite_in_progress"] == "0", 60)
     replica.kill()
     replica.start()
     shards.wait_until_agreed()
@@ -129,6 +130,7 @@ def test_redis_cli_finishes_a_move_after_a_failover(options):
 def test_replicas_know_open_slots_after_a_full_sync_and_a_restart(options):
     shards = Shards(options.server, node_timeout_ms=2000, appendonly="no")
     of_source, of_target = shards.add_replica(shards.source), shards.add_replica(shards.target)
+    eventually(lambda: os.path.exists(of_source.path("dump.rdb")))
     of_source.kill()
     os.remove(of_source.path("dump.rdb"))
     half_move(shards)
@@ -165,6 +167,7 @@ def test_replicas_redirect_reads_and_forget_closed_slots(options):
     of_source.start()
     shards.wait_until_agreed()
     for server in shards.servers:
+        server.kill()  # a rewrite would rename and delete files
         for name in os.listdir(server.path("appendonlydir")):
             with open(server.path("appendonlydir", name), "rb") as file:
                 assert b"SETSLOT" not in file.read(), "other servers could not load this AOF"

@@ -363,6 +363,7 @@ def test_only_an_in_sync_replica_is_elected(options):
     # All nodes stop, and the primary comes back without its data.
     wait_for_in_sync(inside, [outside])
     inside.call("SET", "key", "later")
+    eventually(lambda: outside.info("persistence")["aof_rewrite_in_progress"] == "0", 60)
     inside.kill()
     outside.kill()
     shutil.rmtree(inside.path("appendonlydir"))

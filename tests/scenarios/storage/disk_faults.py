@@ -269,6 +269,7 @@ def test_volume_disappears(options):
         client.ok("SET", "k", "3")
         client("BGREWRITEAOF")
         equal(client("GET", "k"), b"3")
+        eventually(lambda: client.info("persistence")["aof_rewrite_in_progress"] == "0", 60)
         os.rename(os.path.join(volume.path, "elsewhere"), os.path.join(volume.path, "appendonlydir"))
         client.ok("BGREWRITEAOF")
         recovered(server)
