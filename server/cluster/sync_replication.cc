@@ -37,8 +37,12 @@ void SyncReplication::EndIteration(const cluster::Core& core) {
   const bool saved = !services_.bus->unsaved().own_state;
   if (PrimaryLink* link = services_.replication.primary()) {
     const bool confirms =
-        state.confirms && saved && services_.config.sync_eligible && link->node_id() == core.me().primary.view();
-    link->Confirm(confirms ? core.self().view() : std::string_view(), state.incarnation);
+        state.confirms && services_.config.sync_eligible && link->node_id() == core.me().primary.view();
+    if (confirms && !saved) {
+      link->HoldConfirmation();
+    } else {
+      link->Confirm(confirms ? core.self().view() : std::string_view(), state.incarnation);
+    }
   }
   CommitTracker& commits = services_.commits;
   if (!claimers_.empty()) WakeClaimers(core);

@@ -230,7 +230,7 @@ void PrimaryLink::SendAcknowledgement() {
   const std::string processed = std::to_string(stream_.offset());
   const int64_t synced = services_.durability.SyncedStreamOffset();
   if (!own_id_.empty()) {
-    confirmed_ = ConfirmedOffset();
+    if (!holds_confirmation_) confirmed_ = ConfirmedOffset();
     return SendCommand({"REPLCONF", "ACK", processed, "FACK", std::to_string(std::max<int64_t>(synced, 0)), "NODE",
                         own_id_, "INCARNATION", std::to_string(incarnation_), "CONFIRM", std::to_string(confirmed_)});
   }
@@ -245,6 +245,7 @@ int64_t PrimaryLink::ConfirmedOffset() const {
 }
 
 void PrimaryLink::Confirm(std::string_view own_id, uint64_t incarnation) {
+  holds_confirmation_ = false;
   if (own_id == own_id_ && (own_id.empty() || (incarnation == incarnation_ && ConfirmedOffset() == confirmed_))) return;
   own_id_ = own_id;
   incarnation_ = incarnation;
@@ -595,6 +596,7 @@ void PrimaryLink::GoOnline() {
   parser_.Reset();
   parser_.limits().max_bulk = std::numeric_limits<int64_t>::max();  // what the primary took, its replicas take
   replication_.HeardPrimary();
+  confirmed_ = -1;        // the last one may belong to another history
   SendAcknowledgement();  // after a diskless image the primary waits for it
 }
 

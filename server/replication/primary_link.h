@@ -71,6 +71,9 @@ class PrimaryLink {
   void Hurry() { next_try_ms_ = 0; }
   // Synchronous replication: acknowledges any progress at once, as node `own_id`. An empty id switches that off.
   void Confirm(std::string_view own_id, uint64_t incarnation);
+  // Until the next Confirm, acknowledgements repeat the last confirmation. Without one, the primary would take this
+  // replica for failed.
+  void HoldConfirmation() { holds_confirmation_ = true; }
   void Cron();
   // A slice of applying the image, or what came while clients were paused; true while there is more to do.
   bool Work();
@@ -163,6 +166,7 @@ class PrimaryLink {
   std::string own_id_;
   uint64_t incarnation_ = 0;
   int64_t confirmed_ = -1;
+  bool holds_confirmation_ = false;
 };
 
 }  // namespace tessera

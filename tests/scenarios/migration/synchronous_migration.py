@@ -8,7 +8,8 @@ from support.cluster import info_of, node_id
 from support.in_sync import held_back, wait_for_in_sync
 from support.resp import Error, ReplyError
 from support.scenario import contains, equal
-from support.shards import SLOT, Shards, ended_migration, keys_in_slot, last_migration, owner_seen_by
+from support.shards import SLOT, Shards, ended_migration, keys_in_slot, last_migration, marks, owner_seen_by
+from support.slow_disk import SlowDisks
 from support.wait import eventually
 
 NOT_READY = (OSError, ReplyError)
@@ -167,6 +168,24 @@ def test_a_demoted_source_that_takes_over_again_still_leads_to_the_moved_keys(op
     replica.start()
     eventually(lambda: source.info("replication")["role"] == "master", 60, "the source takes over again")
     equal(call(cluster, "GET", "{b}key"), b"acknowledged")
+
+
+def test_a_replica_stays_in_sync_while_it_saves_an_open_slot(options):
+    disks = SlowDisks()
+    cluster = start(options, min_sync_replicas=1, node_timeout_ms=30_000, prefix=disks.prefix)
+    replica, _ = (add_in_sync_replica(cluster, primary) for primary in (cluster.source, cluster.target))
+    disks.slow_down(replica, sync_s=1)
+    cluster.target.call("CLUSTER", "SETSLOT", SLOT, "IMPORTING", node_id(cluster.source))
+    operator = cluster.source.client()
+    operator.send("CLUSTER", "SETSLOT", SLOT, "MIGRATING", node_id(cluster.target))
+    eventually(lambda: marks(replica), 60, "the replica knows that the slot is open")
+
+    def has_saved():
+        equal(cluster.source.info("replication")["sync_accepts_writes"], "1")
+        return disks.waiting_calls(replica) == 0
+
+    eventually(has_saved, 60, "the replica has saved the open slot")
+    equal(operator.read(), b"OK")
 
 
 def test_a_slot_that_opens_fails_no_read_of_another_slot(options):
