@@ -124,7 +124,7 @@ void RunningScript::Execute(CommandContext& ctx, const Order& order) {
   purpose_ = order.purpose;
   name_ = order.name;
   command_ = ctx.argv;
-  began_us_ = looked_us_ = MonotonicUs();
+  began_us_ = resumed_us_ = looked_us_ = MonotonicUs();
   flags_ = order.flags;
   read_only_ = order.read_only || (order.flags & scripting::kNoWrites) != 0;
   wrote_ = false;
@@ -183,7 +183,7 @@ void RunningScript::WhileSuspended(const std::function<void()>& wait) {
   session_.db = db;
   random_ = random;
   redirection_.clear();
-  looked_us_ = MonotonicUs();
+  resumed_us_ = looked_us_ = MonotonicUs();
   JudgeDuration();
   if (killed_) trial_->OnKilled();
 }
@@ -347,7 +347,9 @@ std::string_view RunningScript::Interrupt() {
   if (caller_ == nullptr) return {};
   if (MonotonicUs() - looked_us_ >= kLookUs) {
     JudgeDuration();
-    if (serve_meanwhile_) serve_meanwhile_(busy_);
+    // Other clients were served while the script waited for a shard, so that time gives them no BUSY error.
+    const int64_t running_ms = (MonotonicUs() - resumed_us_) / 1000;
+    if (serve_meanwhile_) serve_meanwhile_(busy_ && running_ms >= services_.config.busy_reply_threshold);
     looked_us_ = MonotonicUs();
     services_.dispatcher.CatchUp(looked_us_);  // the next command did not take that time
   }

@@ -33,7 +33,7 @@ struct ScriptState {
   scripting::Purpose purpose_ = scripting::Purpose::kScripts;
   std::string_view name_;
   std::span<const std::string_view> command_;
-  int64_t began_us_ = 0, looked_us_ = 0;
+  int64_t began_us_ = 0, resumed_us_ = 0, looked_us_ = 0;
   bool busy_ = false, given_up_ = false, killed_ = false;
   uint32_t flags_ = 0;
   bool read_only_ = false;

@@ -193,11 +193,22 @@ def test_other_scripts_run_while_one_waits_for_a_shard(options, engine):
     eventually(lambda: "cmdstat_dbsize" in slow.info("commandstats"))
     equal(direct("CLIENT", "KILL", "ID", victim), 1)
     equal(clients[1]("GET", keys[0][0]), b"1", "the script ends with its client, and frees its locks")
-    direct.ok("CONFIG", "SET", "busy-reply-threshold", 10)
+    direct.ok("CONFIG", "SET", "busy-reply-threshold", 1000)
     clients[1].send("EVAL", endless, 0, keys[0][0])
     eventually(lambda: direct("SCRIPT", "KILL") == b"OK", 60, "the script is killed")
     contains(clients[1].read(), b"killed")
     equal(clients[1]("GET", keys[0][0]), b"1")
+
+
+def test_the_time_that_a_script_waits_gives_no_client_a_busy_error(options):
+    cluster = ProxiedShards(options.server, busy_reply_threshold=3000)
+    entry = cluster.target
+    client, direct = connect(entry), entry.client()
+    client.send("EVAL", "while true do redis.call('DBSIZE') for i = 1, 1e6 do end end", 0)
+    eventually(lambda: "Slow script detected" in entry.log(), 60, "the script is slow")
+    equal({direct("PING") for _ in range(30)}, {b"PONG"})
+    direct.ok("SCRIPT", "KILL")
+    contains(client.read(), b"killed")
 
 
 def test_undeclared_keys_of_a_slot_that_migrates_key_by_key(options):
