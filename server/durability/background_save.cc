@@ -59,12 +59,18 @@ BackgroundSave::BackgroundSave(DiskThread& disk, std::shared_ptr<Target> target,
 
 BackgroundSave::~BackgroundSave() {
   *self_ = nullptr;
-  target_->given_up = true;
+  target_->given_up = !is_detached_;
   const auto close = [target = target_] {
     target->replacing.reset();  // removes an incomplete file
     target->file.reset();
   };
   disk_.Run(close, {});
+}
+
+void BackgroundSave::Detach() {
+  while (job_->Step()) {
+  }
+  is_detached_ = job_->complete();
 }
 
 void BackgroundSave::Target::Write(const std::string& chunk, bool is_last) {

@@ -35,6 +35,8 @@ class BackgroundSave {
                                                 Ended ended);
   // A slice of work on the loop; true while more can be done at once.
   bool Step() { return job_->Step(); }
+  // Hands a small snapshot to the disk thread at once. The file is then completed even if this object is destroyed.
+  void Detach();
   bool has_file() const { return has_file_; }
   uint64_t keys_done() const { return job_->keys_done(); }
   uint64_t field_expiries_left_out() const { return job_->field_expiries_left_out(); }
@@ -62,6 +64,7 @@ class BackgroundSave {
   std::shared_ptr<Target> target_;
   Ended ended_;
   bool has_file_ = true;
+  bool is_detached_ = false;
   std::shared_ptr<BackgroundSave*> self_;  // null inside once destroyed: late completions then do nothing
   std::unique_ptr<SnapshotJob> job_;
 

@@ -336,6 +336,7 @@ void Durability::ReplyWhenSaveHasBegun(Session& session, const StartReply& reply
 }
 
 void Durability::BeginSave(SaveReason reason) {
+  if (save_ != nullptr && save_reason_ == SaveReason::kFlush) save_->Detach();  // the new save may never end
   save_.reset();
   SpareUnreadRdb();
   save_reason_ = reason;
@@ -513,11 +514,7 @@ Error Durability::FinishForShutdown(LastFiles wanted) {
   // Every further step would hang too, and with it the loop.
   if (disk_watch_.hangs()) return std::string(DiskState::kHangs);
   // The keys from before a FLUSHALL must not come back, even with NOSAVE.
-  if (save_ != nullptr && save_reason_ == SaveReason::kFlush) {
-    while (save_->Step()) {
-    }
-    if (Error error = aof_.Drain()) return error;
-  }
+  if (save_ != nullptr && save_reason_ == SaveReason::kFlush) save_->Detach();
   wanted.rdb |= flushed_ms_ != 0 && save_ != nullptr && services_.keyspace.size() == 0;
   if (save_ != nullptr) log::Notice("Aborting the running background save");
   save_.reset();
