@@ -26,6 +26,7 @@ namespace {
 
 // Only string values may exceed kPackedStringBytesMax.
 bool HasOverlongElement(const CommandRow& row, std::span<const std::string_view> argv) {
+  const auto is_overlong = [](std::string_view arg) { return arg.size() > store::kPackedStringBytesMax; };
   switch (row.group) {
     case Group::kList:
     case Group::kSet:
@@ -34,7 +35,11 @@ bool HasOverlongElement(const CommandRow& row, std::span<const std::string_view>
     case Group::kGeo:
     case Group::kStream:
     case Group::kArray:
-      return std::ranges::any_of(argv, [](std::string_view arg) { return arg.size() > store::kPackedStringBytesMax; });
+      return std::ranges::any_of(argv, is_overlong);
+    case Group::kGeneric:
+      // RENAME, COPY and RESTORE can name a collection, and the queue of expiries keeps that name as an element.
+      if (row.has(kWrite) && row.keys.size() == 2) return is_overlong(argv[2]);
+      return row.has(kDenyOom) && is_overlong(argv[1]);
     default:
       return false;
   }
