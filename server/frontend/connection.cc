@@ -108,9 +108,15 @@ size_t Connection::BytesPerRead() {
   return frontend_.import_pacer_.NextReadBytes(frontend_.loop().now().mono_us, client_time_seen_us_);
 }
 
+std::span<char> Connection::PrepareRead(std::span<char> shared) {
+  // A wrong guess must not get a client evicted by maxmemory-clients.
+  const bool may_guess = reader_.capacity() != 0 && session_.logged_in() && !frontend_.services().client_limits.on();
+  return reader_.PrepareRead(shared, BytesPerRead(), may_guess, frontend_.spare_input_);
+}
+
 bool Connection::BeginReadAhead(ReadBuffers& input, std::span<char> buffer) {
   if (closed_ || input_ended_ || session_.executing || read_ahead_ != nullptr) return false;
-  input.destination = reader_.PrepareRead(buffer, BytesPerRead(), frontend_.spare_input_);
+  input.destination = PrepareRead(buffer);
   if (reader_.capacity() != 0) CountInput();
   read_ahead_ = &input;
   return true;
@@ -135,7 +141,7 @@ void Connection::OnReadable() {
   ++stats.total_reads_processed;
   ReadBuffers& input = read_ahead_ != nullptr ? *read_ahead_ : frontend_.read_buffers_;
   if (std::exchange(read_ahead_, nullptr) == nullptr) {
-    input.destination = reader_.PrepareRead(frontend_.read_buffer_, BytesPerRead(), frontend_.spare_input_);
+    input.destination = PrepareRead(frontend_.read_buffer_);
     Read(input);
     input.parsed = false;
   }

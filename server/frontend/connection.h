@@ -95,6 +95,7 @@ class Connection final : public SessionLink,
   // Closes the connection if it exceeds its input limit, or if its input has ended and is fully executed.
   void AfterProcessing();
   size_t BytesPerRead();
+  std::span<char> PrepareRead(std::span<char> shared);
   void Read(ReadBuffers& input);
   void Parse(ReadBuffers& input, size_t from);
   // Executes as much of the input as is allowed now, and buffers the rest.

@@ -46,7 +46,8 @@ size_t RequestReader::BytesGuessed() const {
   return std::min({guess + guess / 4, kGuessMax, kGuessPerReceivedByteMax * kept_});
 }
 
-std::span<char> RequestReader::PrepareRead(std::span<char> shared, size_t max_bytes, InputBlock& spare) {
+std::span<char> RequestReader::PrepareRead(std::span<char> shared, size_t max_bytes, bool may_guess,
+                                           InputBlock& spare) {
   kept_ = buffer_.size();
   size_t size = std::min(shared.size(), max_bytes);
   if (kept_ == 0) {
@@ -56,7 +57,7 @@ std::span<char> RequestReader::PrepareRead(std::span<char> shared, size_t max_by
   const size_t missing = BytesExpected();
   const bool is_large = missing != 0 && kept_ + missing > size;
   if (is_large) size = std::min(missing, kLargeReadMax);
-  const size_t later = is_large ? BytesGuessed() : 0;
+  const size_t later = is_large && may_guess ? BytesGuessed() : 0;
   if (buffer_.capacity() - kept_ < size) buffer_.Reserve(GrownCapacity(kept_, std::max(size, missing) + later), spare);
   size = std::max(size, std::min({size + later, buffer_.Unused().size(), shared.size(), max_bytes}));
   return buffer_.Unused().first(size);

@@ -56,7 +56,8 @@ struct ReadBuffers {
 class RequestReader {
  public:
   // Returns the buffer for the next read. A large argument may need several reads.
-  std::span<char> PrepareRead(std::span<char> shared, size_t max_bytes, InputBlock& spare);
+  // With `may_guess`, the buffer also has room for arguments whose length has not arrived yet.
+  std::span<char> PrepareRead(std::span<char> shared, size_t max_bytes, bool may_guess, InputBlock& spare);
   // Records that `bytes` were read. Returns all unexecuted input, which is valid until Consume().
   std::string_view CommitRead(size_t bytes);
   // The unexecuted input that earlier reads have left.

@@ -46,7 +46,7 @@ TEST(RequestReader, ReadsALargeValueAndItsOptionsWithoutMovingThem) {
   ParsedRequests requests;
   std::string_view unread = request;
   for (size_t commands : {0u, 1u}) {
-    const std::span<char> into = reader.PrepareRead(shared, SIZE_MAX, spare);
+    const std::span<char> into = reader.PrepareRead(shared, SIZE_MAX, /*may_guess=*/true, spare);
     const size_t got = unread.copy(into.data(), into.size());
     unread.remove_prefix(got);
     const std::string_view bytes = reader.CommitRead(got);

@@ -147,6 +147,11 @@ def test_a_large_argument_takes_a_buffer_of_its_length(options):
         equal(other("STRLEN", "k"), 70_000_000)
 
 
+def test_long_arguments_before_short_ones_get_no_client_evicted(options):
+    server = Server(options.server, maxmemory_clients="1mb").start()
+    equal(server.call("RPUSH", "list", *["x" * 70_000] * 3, *range(50)), 53)
+
+
 def test_what_a_client_registers_counts_as_its_memory(options):
     server = Server(options.server, maxmemory_clients=200_000).start()
     with server.client() as client:
