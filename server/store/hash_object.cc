@@ -45,7 +45,7 @@ const FlatForm* Hash::flat_form() const {
       hash->first_ms_ = kUnknownMs;
     }
     if (const std::string_view rest = hash->tree_.Restore(flat.substr(1)); !rest.empty()) {
-      hash->ExpectExpiries();
+      hash->expiries_ = new FieldExpiries(hash->tree_.seed());
       hash->expiries_->Restore(rest);
     }
     return hash;
@@ -106,6 +106,7 @@ bool Hash::OverwriteLongValue(const ElementTree::Cursor& field, std::string_view
 
 void Hash::Expect(uint64_t count, const HashLimits& limits) {
   if (!tree_.limited() && count > limits.entries_max) BecomeLarge();
+  if (has_inline_times() && count > kInlineTimesMax) SeparateInlineTimes();
 }
 
 bool Hash::Erase(std::string_view field) {

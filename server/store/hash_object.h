@@ -1,7 +1,7 @@
 // Hashes. Fields and values are packed pairs in an element tree: in order of insertion while the hash is small
 // ("listpack"), by hash beyond that ("hashtable"). As in Redis, a hash that became large stays a hashtable. Fields may
-// expire one by one (Redis 7.4). A small hash then has a time after each value ("listpackex"), and a large one keeps
-// the times in FieldExpiries.
+// expire one by one (Redis 7.4). A small hash is then a "listpackex". With few fields it has a time after each value.
+// Every other hash keeps the times in FieldExpiries.
 #pragma once
 
 #include <memory>
@@ -29,7 +29,7 @@ class Hash final : public Object {
 
   Type type() const override { return Type::kHash; }
   std::string_view encoding() const override {
-    return tree_.limited() ? "hashtable" : has_inline_times() ? "listpackex" : "listpack";
+    return tree_.limited() ? "hashtable" : has_inline_times() || expiries_ != nullptr ? "listpackex" : "listpack";
   }
   uint64_t size() const override { return tree_.count(); }
   size_t MemoryBytes() const override {
@@ -81,17 +81,20 @@ class Hash final : public Object {
 
  private:
   static constexpr int64_t kKeepExpiry = INT64_MIN, kUnknownMs = INT64_MIN;
+  // Finding the earliest of the inline times takes a pass over all fields.
+  static constexpr uint64_t kInlineTimesMax = 128;
 
   bool has_inline_times() const { return tree_.use() == ElementTree::Use::kHashWithTimes; }
   FieldExpiries* separate_times() const { return has_inline_times() ? nullptr : expiries_; }
   static const uint8_t* InlineTimeAt(const uint8_t* element) { return SkipPacked(SkipPacked(element)); }
   void OnInlineTimeChanged(int64_t old_ms, int64_t new_ms);
+  void SeparateInlineTimes();
   void BecomeLarge();
   bool OverwriteLongValue(const ElementTree::Cursor& field, std::string_view value);
 
   ElementTree tree_;
   union {
-    FieldExpiries* expiries_ = nullptr;  // owned; null until a field of a large hash gets an expiry
+    FieldExpiries* expiries_ = nullptr;  // owned; null until a field gets an expiry
     // With inline times, the earliest of them. A command that changes many of them searches it only once, at its end.
     mutable int64_t first_ms_;
   };

@@ -1,4 +1,4 @@
-// The expiry times of a hash's fields, in their two forms: inline in a small hash, and separate for a large one.
+// The expiry times of a hash's fields, in their two forms: inline for few fields, and otherwise separate.
 #include <algorithm>
 
 #include "server/store/hash_object.h"
@@ -34,7 +34,7 @@ bool IsEarlier(int64_t a_ms, int64_t b_ms) { return static_cast<uint64_t>(a_ms) 
 
 [[gnu::noinline]] void Hash::ExpectExpiries() {
   if (has_inline_times() || expiries_ != nullptr) return;
-  if (tree_.limited()) {
+  if (tree_.limited() || size() > kInlineTimesMax) {
     expiries_ = new FieldExpiries(tree_.seed());
     return;
   }
@@ -48,14 +48,16 @@ void Hash::ForgetExpiries() {
   expiries_ = nullptr;
 }
 
+[[gnu::noinline]] void Hash::SeparateInlineTimes() {
+  auto times = std::make_unique<FieldExpiries>(tree_.seed());
+  for (auto at = tree_.Begin(); at.valid(); at.Next())
+    if (const int64_t ms = ExpiryOf(at.element()); ms != kNoExpiry) times->Set(PackedAt(at.element()), ms);
+  ForgetExpiries();
+  expiries_ = times.release();
+}
+
 [[gnu::noinline]] void Hash::BecomeLarge() {
-  if (has_inline_times()) {
-    auto times = std::make_unique<FieldExpiries>(tree_.seed());
-    for (auto at = tree_.Begin(); at.valid(); at.Next())
-      if (const int64_t ms = ExpiryOf(at.element()); ms != kNoExpiry) times->Set(PackedAt(at.element()), ms);
-    ForgetExpiries();
-    expiries_ = times.release();
-  }
+  if (has_inline_times()) SeparateInlineTimes();
   tree_.SetLimited();
 }
 

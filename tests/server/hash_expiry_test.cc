@@ -169,7 +169,9 @@ TEST(HashObject, AgreesWithAMapThroughFormsExpiriesAndClones) {
     using Model = std::map<std::string, Value>;
     Model model;
     std::vector<std::pair<std::unique_ptr<store::Object>, Model>> clones;
-    const store::HashLimits limits = {.entries_max = seed * 3, .value_bytes_max = seed % 3 == 0 ? 40u : 50u};
+    const uint32_t scale = seed % 2 == 0 ? 1 : 5;  // a small hash with many fields has separate times
+    const store::HashLimits limits = {.entries_max = uint64_t{seed} * 3 * scale,
+                                      .value_bytes_max = seed % 3 == 0 ? 40u : 50u};
     int64_t now = 1000;
     const auto all = [](const store::Hash& of) {
       Model found;
@@ -181,7 +183,7 @@ TEST(HashObject, AgreesWithAMapThroughFormsExpiriesAndClones) {
       return found;
     };
     for (int step = 0; step < 1500; ++step) {
-      const std::string field = "f" + std::to_string(random() % 120);
+      const std::string field = "f" + std::to_string(random() % (uint64_t{120} * scale));
       switch (random() % 8) {
         case 0:
         case 1: {
@@ -234,6 +236,17 @@ TEST(HashObject, AgreesWithAMapThroughFormsExpiriesAndClones) {
     EXPECT_EQ(all(hash), model);
     for (const auto& [clone, frozen] : clones) EXPECT_EQ(all(static_cast<store::Hash&>(*clone)), frozen);
   }
+}
+
+TEST(HashObject, ManyFieldsKeepTheSmallEncodingAndTheirTimesThroughTheFlatForm) {
+  store::Hash hash(1);
+  for (int i = 1; i <= 300; ++i) (void)hash.Set(std::to_string(i), "v", {.entries_max = 512}, i);
+  EXPECT_EQ(hash.EraseDue(291, 1000).size(), 290U);
+  std::string flat;
+  hash.flat_form()->flatten(hash, flat);
+  const std::unique_ptr<store::Object> restored = hash.flat_form()->restore(flat);
+  EXPECT_EQ(restored->encoding(), "listpackex");
+  EXPECT_EQ(restored->FirstElementExpiryMs(), 291);
 }
 
 }  // namespace
