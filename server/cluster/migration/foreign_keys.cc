@@ -113,6 +113,7 @@ void SlotImports::Drop(const cluster::SlotSet& slots, const cluster::NodeId& own
 void SlotImports::DropForeign(const std::shared_ptr<SlotMigration>& job) {
   const cluster::SlotSet mine = cluster::KeptSlots(services_.cluster->core());
   Hide(job->slots & mine, false);
+  Hide(job->slots & ~mine, true);  // they were visible if this node had begun to save its claim
   dropping_.push_back({std::make_shared<SlotMigration>(*job)});
   dropping_.back().job->slots &= ~mine;
   dropping_.back().keys = CountKeys(dropping_.back().job->slots);

@@ -477,6 +477,7 @@ void SlotImports::Cron() {
 void SlotImports::BecomeReplica(std::string_view why) {
   for (const auto& job : jobs_) {
     if (job->ended()) continue;
+    if (job->granted_ms != 0) Hide(job->record->slots, true);  // they are visible while the claim is being saved
     if (job->record->state != State::kConnecting) replicated_.push_back(std::make_shared<SlotMigration>(*job->record));
     job->record->state = State::kFailed;
     job->record->message = why;
