@@ -71,7 +71,8 @@ template <uint64_t kPolynomial>
   };
   // Four sums, so that the multiplications need not wait for each other.
   CrcBlock sums[] = {take() ^ CrcBlock{crc, 0}, take(), take(), take()};
-  while (rest.size() >= sizeof sums) {
+  static_assert(sizeof sums == kCrcFoldingBytesMin);
+  while (rest.size() >= kCrcFoldingBytesMin) {
 #pragma GCC unroll 4
     for (CrcBlock& sum : sums) sum = SumOfProducts(sum, kFourAhead) ^ take();
   }
