@@ -84,9 +84,13 @@ class Node {
   }
   ~Node() { server.services.bus = server.services.cluster = nullptr; }
 
+  // After a change of role, requests wait for the loop to learn that nodes.conf is saved.
+  bool is_held() const { return server.session.blocked.kind == BlockKind::kPaused; }
+
   void Run(const std::vector<std::string>& words, std::string_view line) {
     const std::string before = shell->core().StateText();
     protocol::Reply reply = server.Execute(server.session, words);
+    if (is_held()) return Require(shell->unsaved().own_state, "a request waits only for a save", line);
     if (server.session.is_blocked()) {
       // MEET waits for the other node. Nobody is dialled here, so its time runs out.
       server.blocking.WakeExpired(std::numeric_limits<int64_t>::max());
@@ -199,7 +203,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   if (size == 0 || !kQuiet) return 0;
   Node node(data[0] % 2 == 0 ? 'a' : 'd');
   std::string_view rest(reinterpret_cast<const char*>(data) + 1, size - 1);
-  for (int lines = 0; lines < 6 && !rest.empty(); ++lines) {
+  for (int lines = 0; lines < 6 && !rest.empty() && !node.is_held(); ++lines) {
     const std::string_view line = rest.substr(0, rest.find('\n'));
     rest.remove_prefix(std::min(rest.size(), line.size() + 1));
     auto words = protocol::SplitArgs(line);
