@@ -35,6 +35,10 @@ class Vocabulary:
             # Redis 8.8 does not propagate a VADD that replaces a vector, and each server builds a graph of its own.
             names -= {"vadd", "vrem", "vsetattr"}
         self.templates = {name: template for name, template in TEMPLATES.items() if name in names} | TEMPLATES_WITHOUT_FLAG
+        if peer and "valkey_version" not in peer.info("server"):
+            # A Redis 8.8 replica ignores an HPERSIST that arrives after the field's time, also from a Redis primary.
+            self.templates["hpersist"] = "HSETEX $hash EX 3000000 FIELDS 1 lasting $value; HPERSIST $hash FIELDS 1 lasting"
+            self.templates["hgetex"] = TEMPLATES["hgetex"].replace("|PERSIST", "")
         self.databases = databases
         self.payloads = Payloads(server)
         # The generator of tests/compat adds extreme and wrong arguments. Servers of other vendors differ in some of those.
