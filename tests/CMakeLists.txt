@@ -1,6 +1,6 @@
 # The tests that are written in C++. pytest finds those in Python (pytest.ini).
-# tests/run runs those without the label `extended` in the preset quick. With --all, it also runs those without the label `seeds`
-# in the preset asan. COST says which tests start first.
+# tests/run runs those without the label `extended` in the preset quick. With --all, it runs those with the label `seeds` in the
+# preset release, and all others in the preset asan. COST says which tests start first.
 
 # The tests' own code takes longer to compile than to run. With sanitizers, -O0 compiles no faster, and its copies of inline functions
 # would replace the optimised ones of the shared libraries.

@@ -10,6 +10,9 @@ permissions:
 
 jobs:
   test:
+    strategy:
+      matrix:
+        command: [tests/run, .ci/run] # only the first uses the build of `conf/cluster up`
     runs-on: ubuntu-latest
     timeout-minutes: 90
     container:
@@ -20,4 +23,4 @@ jobs:
       - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git
       - uses: actions/checkout@v4
       - run: git config --global --add safe.directory "$PWD"
-      - run: .ci/run
+      - run: ${{ matrix.command }}

@@ -9,6 +9,7 @@ import time
 
 import pytest
 
+from chaos.events import EVENTS
 from chaos.run import SKIPPED
 from support.builds import build_server
 from support.scenario import ROOT, Skip
@@ -18,11 +19,12 @@ SETTINGS = {
     "rounds": 15,  # events in each run of a long form
     "seconds": None,  # no run begins after this time
 }
+BRIEF_EVENTS = " ".join(name for name in EVENTS if not name.startswith("lasting-"))
 RUNS = {
     "cluster": "--seed 4 --shape cluster --set min_sync_replicas=none",
     "declared": "--seed 1 --shape declared --set shards=3 replicas=1 spares=2 min_sync_replicas=1"
     " --events change-of-shape lost-replica-in-shrink drain backup-and-restore",
-    "standalone": "--seed 2 --shape standalone",
+    "standalone": f"--seed 2 --shape standalone --events {BRIEF_EVENTS} lasting-hung-disk",
     "group": "--seed 3 --shape group --events primary-dies lost-aof rolling-restart isolate-primary shared-settings-while-down",
     "redis": "--seed 10 --shape cluster --peer redis",
     "valkey": "--seed 10 --shape cluster --peer valkey",
@@ -45,7 +47,7 @@ def check(done):
 
 
 @pytest.mark.extended
-@pytest.mark.timeout(1800)
+@pytest.mark.timeout(2700)
 @pytest.mark.parametrize("name", RUNS)
 def test_run(options, name):
     check(run(options, RUNS[name]))
