@@ -4,12 +4,18 @@ namespace tessera {
 
 void ByteBudget::Detach() {
   detached_ = {pool_, PoolShare(), held_};
+  granted_ = held_;  // so that Grant sees all growth
   pool_ = nullptr;
 }
 
 void ByteBudget::Attach() {
   pool_ = detached_.pool;
-  if (pool_ != nullptr) pool_->held_ += held_ - detached_.held;
+  if (pool_ != nullptr) {
+    const size_t lent = granted_ - detached_.held;
+    pool_->held_ += held_ - detached_.held;
+    pool_->lent_ -= lent;
+    pool_->OnLoanEnded(lent);
+  }
   detached_ = {};
 }
 
@@ -22,7 +28,11 @@ size_t ByteBudget::PoolShare() const {
 bool ByteBudget::Grant(size_t bytes) {
   const size_t most = extra_ + PoolShare();
   if (bytes > most - std::min(most, held_)) return false;
-  granted_ = held_ + bytes + std::min(kGuaranteedBytes, most - held_ - bytes);
+  constexpr size_t kLoanStepBytes = 16 << 10;
+  const size_t step = detached_.pool != nullptr ? kLoanStepBytes : kGuaranteedBytes;
+  const size_t granted = held_ + bytes + std::min(step, most - held_ - bytes);
+  if (detached_.pool != nullptr) detached_.pool->lent_ += granted - granted_;
+  granted_ = granted;
   return true;
 }
 

@@ -6,6 +6,7 @@
 #pragma once
 
 #include <algorithm>
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <string_view>
@@ -24,10 +25,16 @@ class ByteBudget {
     // Of one budget. All budgets together may hold twice as much.
     virtual size_t limit() const = 0;
     size_t held() const { return held_; }
+    // The most that the detached budgets have needed beyond held().
+    size_t lent() const { return lent_; }
 
    private:
     friend class ByteBudget;
+    // Another thread has used so many bytes, and may have freed them again.
+    virtual void OnLoanEnded(size_t /*bytes*/) {}
+
     size_t held_ = 0;
+    std::atomic<size_t> lent_ = 0;
   };
 
   // Every budget may hold this much, so that large queries cannot make small ones fail.
@@ -86,8 +93,8 @@ class ByteBudget {
     const size_t held_;
   };
 
-  // Between these two calls the budget does not use its pool, so another thread may use the budget. It keeps the limit
-  // that it has at the first call. Both calls are for the pool's thread.
+  // Between these two calls another thread may use the budget. It keeps the limit that it has at the first call.
+  // Both calls are for the pool's thread.
   void Detach();
   void Attach();
 

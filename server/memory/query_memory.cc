@@ -19,4 +19,10 @@ size_t QueryMemory::limit() const {
   return std::min(wanted, std::max((usable - std::min(usable, data)) / 4, usable / 32));
 }
 
+// The last measurement may include these bytes, which would now count as data and cause eviction.
+void QueryMemory::OnLoanEnded(size_t bytes) {
+  constexpr size_t kWorthMeasuringBytes = 256 << 10;
+  if (bytes >= kWorthMeasuringBytes && (config_.maxmemory != 0 || config_.memory_limit != 0)) meter_.Measure();
+}
+
 }  // namespace tessera

@@ -19,9 +19,14 @@ class QueryMemory final : public ByteBudget::Pool {
 
   size_t limit() const override;
   // An upper estimate of what the budgets hold, because the allocator rounds sizes up.
-  size_t heap_bytes() const { return held() + held() / 4; }
+  size_t heap_bytes() const {
+    const size_t bytes = held() + lent();
+    return bytes + bytes / 4;
+  }
 
  private:
+  void OnLoanEnded(size_t bytes) override;
+
   const config::Config& config_;
   MemoryMeter& meter_;
 };

@@ -37,7 +37,7 @@ class LongReadTask final : public SlicedTask {
 bool MayReadOnWorker(const CommandContext& ctx) {
   // An invalidation must not overtake the reply.
   if (!MayBlock(ctx) || ctx.session.tracking != nullptr || ctx.services.scheduler.workers().count() == 0) return false;
-  // A worker's memory counts as data, so near the limit the writes of other clients would evict keys for it.
+  // A worker's memory beyond its budget counts as data, so near the limit other clients would evict keys for it.
   const uint64_t limit = ctx.services.eviction.limit();
   return limit == 0 || ctx.services.memory.Estimate() + ctx.services.queries.limit() <= limit;
 }

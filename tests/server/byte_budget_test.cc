@@ -41,5 +41,18 @@ TEST(ByteBudget, APoolLimitsEachBudgetAndTheirSum) {
   EXPECT_EQ(pool.held(), 0u);
 }
 
+TEST(ByteBudget, ThePoolSeesThePeakOfADetachedBudget) {
+  TenMegabytes pool;
+  ByteBudget budget(pool);
+  budget.Detach();
+  EXPECT_EQ(pool.lent(), 0U);
+  ASSERT_TRUE(budget.Take(500'000));
+  budget.Return(400'000);
+  EXPECT_GE(pool.lent(), 500'000U);
+  budget.Attach();
+  EXPECT_EQ(pool.lent(), 0U);
+  EXPECT_EQ(pool.held(), 100'000U);
+}
+
 }  // namespace
 }  // namespace tessera

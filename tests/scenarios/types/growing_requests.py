@@ -231,6 +231,21 @@ def test_reads(options):
     run(options, "allkeys-lru", send_one)
 
 
+def test_a_search_on_a_worker_evicts_no_key(options):
+    server = Server(options.server, maxmemory_policy="allkeys-lru", search_workers=1).start()
+    client, other = server.client(), server.client()
+    fill(client)
+    # The first slice of a query runs on the loop.
+    client.pipeline([*(("COPY", "h:big", f"h:big{n}") for n in range(4)), ("FT.SEARCH", "i", "*", "NOCONTENT", "TIMEOUT", 0)])
+    leave_free(client, 2 * MB)
+    for _ in range(5):
+        client.send("FT.SEARCH", "i", f'"{"tea " * 30}"', "TIMEOUT", 0)
+        while not select.select([client.socket], [], [], 0)[0]:
+            other.info("memory")  # measures the memory of all threads
+        equal(client.read(), [0])
+    equal(evicted_keys(client), 0)
+
+
 def test_writes(options):
     def send_one(client, _, requests):
         source, command = requests.write()
