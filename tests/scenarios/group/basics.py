@@ -204,6 +204,7 @@ def test_bad_options_are_refused(options):
         node = group.primary()
         contains(refusal(group, node, "CONFIG", "SET", "failover-group", "other"), "cannot be changed")
         contains(refusal(group, node, "FAILOVER"), "NOGOODSLAVE")
+        node.call("SET", "key", 1)  # waits until nodes.conf says that this node is the primary
     start_fails("failover-group is not set", node.directory)
     start_fails("belongs to the failover group mymaster", node.directory, cluster_enabled="yes")
     start_fails("not to a witness", node.directory, failover_group="mymaster", failover_group_members=node.address, failover_witness="yes")

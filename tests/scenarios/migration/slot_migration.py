@@ -220,7 +220,8 @@ def test_what_is_dropped_stays_dropped(options):
     source, target = source_and_target(cluster)
     replica = cluster.by_id(next(id for id, node in cluster.nodes().items() if node.primary_id == node_id(source)))
     with source.client(timeout_s=60) as client:
-        client.ok("EVAL", f"for i = 1, 500000 do redis.call('SET', '{{{TAG}}}' .. i, i) end", 1, TAG)
+        for first in range(0, 500_000, 50_000):  # on a busy machine, a single script would count as stuck
+            client.ok("EVAL", f"for i = {first + 1}, {first + 50_000} do redis.call('SET', '{{{TAG}}}' .. i, i) end", 1, TAG)
         cluster.wait_until_replicas_have_all()
         replica.stop()  # keeps the source from dropping all keys before the pause
         client.ok("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", SLOT, SLOT, "NODE", node_id(target))

@@ -305,10 +305,11 @@ def test_a_write_that_hangs_in_a_closed_file_is_noticed(options, disks):
 @pytest.mark.parametrize("next_command", ["PING", "BGSAVE"])
 def test_a_flush_survives_a_shutdown_without_a_save(options, disks, next_command):
     server = standalone(options, disks, appendonly="no", save="3600 1")
-    server.client().pipeline([("SET", "old", 1), ("SAVE",)])
+    server.client().pipeline([("SET", "old", 1), ("SAVE",), ("CONFIG", "SET", "rdb-key-save-delay", 2_000_000)])
     disks.slow_down(server, change_s=0.3)
     with server.client() as client:
-        client.pipeline([("MULTI",), ("FLUSHALL",), ("SET", "new", 1), ("EXEC",), (next_command,)])
+        client.pipeline([("MULTI",), ("FLUSHALL",), ("SET", "new", 1), (next_command,), ("EXEC",)])
+        eventually(lambda: next_command == "PING" or "Background saving started" in server.log())
         client.send("SHUTDOWN", "NOSAVE")
         server.wait()
     equal(server.start().call("GET", "old"), None)
