@@ -26,6 +26,13 @@ def migrations(server):
         return [dict(zip(flat[::2], flat[1::2])) for flat in client.ok("CLUSTER", "GETSLOTMIGRATIONS")]
 
 
+def fill_slot(client, keys, padding=0):
+    """In steps, because one large script can keep a node silent for its node timeout on a busy machine."""
+    for first in range(1, keys, 50_000):
+        script = f"for i = {first}, {min(first + 49_999, keys)} do redis.call('SET', ARGV[1] .. i, i) end"
+        client.ok("EVAL", script, 1, TAG, f"{{{TAG}}}" + "x" * padding)
+
+
 def source_and_target(cluster, slot=SLOT):
     source = cluster.primary_of(slot)
     ids = [id for id, node in cluster.nodes().items() if node.is_primary and node.ranges]
@@ -131,7 +138,7 @@ def test_slots_that_come_back_at_once_wait_until_their_old_keys_are_dropped(opti
         replica.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 18)
         replica.send("SYNC")
         eventually(lambda: "state=online" in source.info("replication").get("slave0", ""), 20)
-        client.ok("EVAL", f"for i = 1, 300000 do redis.call('SET', '{{{TAG}}}' .. i, i) end", 1, TAG)
+        fill_slot(client, 300_000)
         equal(move(source, target, SLOT, SLOT)[b"state"], b"success")
         other.ok("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", SLOT, SLOT, "NODE", node_id(source))
         counts = [client("CLUSTER", "COUNTKEYSINSLOT", SLOT)]
@@ -193,7 +200,7 @@ def test_half_moved_keys_are_nobodys(options):
     source, target = source_and_target(cluster)
     replica = cluster.add_replica(target)
     with source.client() as client, target.client() as other:
-        client.ok("EVAL", f"for i = 1, 300000 do redis.call('SET', '{{{TAG}}}' .. i, i) end", 1, TAG)
+        fill_slot(client, 300_000)
         contains(str(client("CLUSTER", "CANCELSLOTMIGRATIONS")), "No migrations ongoing")
         replica.stop()  # the migration cannot end without it
         id = other.ok("CLUSTER", "MIGRATION", "IMPORT", SLOT, SLOT)
@@ -220,8 +227,7 @@ def test_what_is_dropped_stays_dropped(options):
     source, target = source_and_target(cluster)
     replica = cluster.by_id(next(id for id, node in cluster.nodes().items() if node.primary_id == node_id(source)))
     with source.client(timeout_s=60) as client:
-        for first in range(0, 500_000, 50_000):  # on a busy machine, a single script would count as stuck
-            client.ok("EVAL", f"for i = {first + 1}, {first + 50_000} do redis.call('SET', '{{{TAG}}}' .. i, i) end", 1, TAG)
+        fill_slot(client, 500_000)
         cluster.wait_until_replicas_have_all()
         replica.stop()  # keeps the source from dropping all keys before the pause
         client.ok("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", SLOT, SLOT, "NODE", node_id(target))
@@ -249,7 +255,7 @@ def test_replicas_are_waited_for_while_keys_are_dropped(options):
     source, target = source_and_target(cluster)
     replica = cluster.by_id(next(id for id, node in cluster.nodes().items() if node.primary_id == node_id(source)))
     with source.client(timeout_s=60) as client:
-        client.ok("EVAL", f"for i = 1, 500000 do redis.call('SET', '{{{TAG}}}' .. string.rep('x', 100) .. i, i) end", 1, TAG)
+        fill_slot(client, 500_000, padding=100)
         cluster.wait_until_replicas_have_all()
         client.ok("CONFIG", "SET", "client-output-buffer-limit", "replica 32mb 0 0")
         full_synchronisations = client.info("stats")["sync_full"]
