@@ -73,7 +73,8 @@ void ClusterShell::DatasetLoaded() {
                                 .report_keys = report_keys,
                                 .tick = [this] { Tick(); }});
   // Whose primary cannot be found yet belongs to no history: what happens here meanwhile is not the primary's.
-  if (core_->me().is(cluster::kReplica) && !services_.replication.is_replica()) services_.replication.ForgetPast();
+  const bool has_found_primary = services_.replication.is_replica() || awaits_demotion();
+  if (core_->me().is(cluster::kReplica) && !has_found_primary) services_.replication.ForgetPast();
   loop_.urgent().Every(kTickMs, [this] { Tick(); });
   settings_->DatasetLoaded();
   if (has_slots()) shape_->DatasetLoaded();

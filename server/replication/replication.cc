@@ -138,6 +138,7 @@ void Replication::StopFollowing() {
 }
 
 void Replication::BecomePrimary() {
+  if (primary_ == nullptr && stream_.following()) ForgetPast();  // a restarted replica that has not connected yet
   if (primary_ == nullptr) return;
   primary_.reset();
   own_keys_.reset();

@@ -315,6 +315,19 @@ def test_a_flush_survives_a_shutdown_without_a_save(options, disks, next_command
     equal(server.start().call("GET", "old"), None)
 
 
+def test_a_replica_that_starts_during_a_save_continues_its_stream(options, disks):
+    cluster = Shards(options.server, prefix=disks.prefix, appendonly="yes", target_sync_replicas=-1, min_sync_replicas=0)
+    primary, replica = cluster.source, cluster.add_replica(cluster.source)
+    wait_for_in_sync(primary, [replica])
+    primary.call("SET", "b", "value")
+    eventually(lambda: "AOF rewrite finished" in replica.log(), 60)
+    replica.terminate()
+    replica.launch()
+    eventually(lambda: disks.slow_down(replica, sync_s=0.3) is None, 60, ignore=(FileNotFoundError,), interval_s=0.001)
+    wait_for_in_sync(primary, [replica])
+    equal(primary.info("stats")["sync_full"], "1")
+
+
 def test_an_import_succeeds_only_when_its_claim_is_saved(options, disks):
     cluster = Shards(options.server, prefix=disks.prefix, node_timeout_ms=60_000)
     cluster.source.call("SET", "b", "value")
