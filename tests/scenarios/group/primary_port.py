@@ -170,10 +170,20 @@ def test_limits_and_back_pressure(options):
         primary.cont()
     fast.close()
 
-    for node, client in ((primary, admin), (relay, relay_admin)):
-        client.ok("CONFIG", "SET", "maxclients", 1)
-        contains(raw(relay)("PING"), b"max number of clients", str(node))
-        client.ok("CONFIG", "SET", "maxclients", 100)
+    # If the primary closes before the relay has sent the request, the relay's write fails and the refusal is lost.
+    admin.ok("CONFIG", "SET", "maxclients", 1)
+    primary.stop()
+    refused = raw(relay)
+    refused.send("PING")
+    for _ in range(20):  # each takes an iteration of the relay's loop
+        relay_admin.ok("PING")
+    primary.cont()
+    contains(refused.read(), b"max number of clients")
+    admin.ok("CONFIG", "SET", "maxclients", 100)
+
+    relay_admin.ok("CONFIG", "SET", "maxclients", 1)
+    contains(raw(relay)("PING"), b"max number of clients")
+    relay_admin.ok("CONFIG", "SET", "maxclients", 100)
     relay_admin.ok("CONFIG", "SET", "timeout", 1)
     assert raw(relay).at_end()
 
