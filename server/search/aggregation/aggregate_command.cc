@@ -106,7 +106,10 @@ class Aggregation : public HitConsumer {
       const ByteBudget::Scope scope(budget());  // the stage that keeps the row takes it again
       const Stopwatch watch(MeterOf(request_.query, &QueryProfile::loader));
       ++loaded_;
-      LoadRow(keyspace_, index_->schema(), *pipeline_, hit.key, request_.query.options.dialect, row);
+      if (!LoadRow(keyspace_, index_->schema(), *pipeline_, hit.key, request_.query.options.dialect, row)) {
+        --matches_;
+        return;
+      }
     }
     if (!budget().exceeded()) Take(hit.key, std::move(row));
   }

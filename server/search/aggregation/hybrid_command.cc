@@ -205,9 +205,13 @@ class HybridSearch final : public SlicedTask {
     const auto [place, added] = row_of_key_.try_emplace(entry.mapped().key, rows.size());
     if (added) {
       pipeline_->budget().Take(pipeline_->width(), sizeof(Value));
-      rows.push_back({entry.mapped().key, Row(pipeline_->width())});
-      LoadRow(keyspace_, index_->schema(), *pipeline_, entry.mapped().key, request_.text.query.options.dialect,
-              rows.back().values);
+      Row loaded(pipeline_->width());
+      if (!LoadRow(keyspace_, index_->schema(), *pipeline_, entry.mapped().key, request_.text.query.options.dialect,
+                   loaded)) {
+        row_of_key_.erase(place);
+        return true;
+      }
+      rows.push_back({entry.mapped().key, std::move(loaded)});
     }
     Row& row = rows[place->second].values;
     row[text ? kTextColumn : kVectorColumn] = Value::Number(text ? -entry.key().first : entry.key().first);

@@ -107,7 +107,7 @@ std::shared_ptr<aggregate::Pipeline> NewPipeline(store::Keyspace& keyspace, cons
   return {new aggregate::Pipeline(steps, source), discard};
 }
 
-void LoadRow(store::Keyspace& keyspace, const Schema& schema, const aggregate::Pipeline& pipeline, std::string_view key,
+bool LoadRow(store::Keyspace& keyspace, const Schema& schema, const aggregate::Pipeline& pipeline, std::string_view key,
              int dialect, aggregate::Row& row) {
   std::unique_ptr<Document> document;
   const auto open = [&] {
@@ -119,9 +119,12 @@ void LoadRow(store::Keyspace& keyspace, const Schema& schema, const aggregate::P
       row[input.column] = pipeline.budget().Take(key.size()) ? Value::String(std::string(key)) : Value();
     else if (open())
       row[input.column] = LoadValue(*document, schema, input, dialect, pipeline.expands());
+    else
+      return false;
   }
   const std::optional<size_t> column = pipeline.all_fields_column();
-  if (!column || !open()) return;
+  if (!column) return true;
+  if (!open()) return false;
   NamedValues fields;
   document->LoadAll(dialect, fields);
   std::vector<Value> all;
@@ -132,6 +135,7 @@ void LoadRow(store::Keyspace& keyspace, const Schema& schema, const aggregate::P
     all.push_back(Value::String(std::move(text)));
   }
   row[*column] = Value::List(std::move(all));
+  return true;
 }
 
 void ReplyRow(protocol::ReplyWriter& reply, const aggregate::Pipeline& pipeline, const aggregate::Row& row) {

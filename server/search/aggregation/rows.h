@@ -22,8 +22,9 @@ std::shared_ptr<aggregate::Pipeline> NewPipeline(store::Keyspace& keyspace, cons
                                                  const aggregate::Pipeline::Source& source);
 
 // Fills the columns that the pipeline takes from the document. `row` has the pipeline's width. The values stay in
-// the pipeline's budget.
-void LoadRow(store::Keyspace& keyspace, const Schema& schema, const aggregate::Pipeline& pipeline, std::string_view key,
+// the pipeline's budget. Returns false if the row needs the document, and that was deleted or migrated during the
+// query.
+bool LoadRow(store::Keyspace& keyspace, const Schema& schema, const aggregate::Pipeline& pipeline, std::string_view key,
              int dialect, aggregate::Row& row);
 
 // As a map of names and values.

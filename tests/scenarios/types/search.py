@@ -261,6 +261,21 @@ def test_every_long_step_is_sliced(options):
             equal(late, b"Timeout limit was reached")
 
 
+def test_documents_that_are_deleted_during_a_query_give_no_empty_rows(options):
+    server, client = start(options, "SCHEMA n NUMERIC")
+    other, documents = server.client(), range(5000)
+    client.pipeline([("HSET", i, "n", i) for i in documents])
+    equal(count(client, "*"), len(documents))
+    costly = " ".join(f"-@n:[{-i} {-i}]" for i in range(1, 2500))
+    client.send("FT.AGGREGATE", "idx", costly, "LOAD", 2, "__key", "n", "TIMEOUT", 0)
+    for first in range(0, len(documents), 100):
+        other.ok("DEL", *documents[first : first + 100 : 2])
+    total, *rows = client.read()
+    equal([row for row in rows if row != [b"__key", row[1], b"n", row[1]]], [])
+    equal(total, len(rows))
+    assert {int(row[1]) for row in rows} >= set(documents[1::2])
+
+
 def test_many_documents_go_in_slices(options):
     server, client = start(options, "PREFIX 1 d SCHEMA n NUMERIC", appendonly="yes")
     other = server.client()
