@@ -21,7 +21,8 @@
 //   2216  8     zero; from Tessera, the version of its voters (voters.h)
 //   2224  8     unused, zero
 //   2232  10    zero; from Tessera, its copy of the data (copy.h): offset u64, state u8,
-//               flags u8 (bit 0 its disk fails, bit 1 leftover, bit 2 its disk is slow, bit 3 saving)
+//               flags u8 (bit 0 its disk fails, bit 1 leftover, bit 2 its disk is slow, bit 3 saving,
+//               bit 4 provisional)
 //   2242  4     zero; from Tessera: "Ts", abilities u16 (enum Ability)
 //   2246  u16   plain-text port when the client port is TLS
 //   2248  u16   bus port
@@ -60,7 +61,13 @@ constexpr size_t kModuleFixedSize = 13;
 constexpr uint32_t kLengthMax = 1u << 30;
 
 enum MessageFlag : uint8_t { kPausedFlag = 1, kForceAckFlag = 2, kExtensionsFlag = 4 };
-enum CopyFlag : uint8_t { kDiskFailsFlag = 1, kLeftoverFlag = 2, kDiskSlowFlag = 4, kSavingFlag = 8 };
+enum CopyFlag : uint8_t {
+  kDiskFailsFlag = 1,
+  kLeftoverFlag = 2,
+  kDiskSlowFlag = 4,
+  kSavingFlag = 8,
+  kProvisionalFlag = 16
+};
 
 bool CarriesGossip(MessageType type) {
   return type == MessageType::kPing || type == MessageType::kPong || type == MessageType::kMeet;
@@ -126,7 +133,8 @@ void WriteHeader(FieldWriter& w, const Header& h, uint16_t count, uint16_t exten
   w.U64(static_cast<uint64_t>(h.copy.offset));
   w.U8(static_cast<uint8_t>(h.copy.state));
   w.U8((h.copy.disk_fails ? kDiskFailsFlag : 0) | (h.copy.leftover ? kLeftoverFlag : 0) |
-       (h.copy.disk_slow ? kDiskSlowFlag : 0) | (h.copy.saving ? kSavingFlag : 0));
+       (h.copy.disk_slow ? kDiskSlowFlag : 0) | (h.copy.saving ? kSavingFlag : 0) |
+       (h.provisional ? kProvisionalFlag : 0));
   w.U16(h.abilities ? kTesseraMark : 0);
   w.U16(h.abilities);
   w.U16(h.pport);
@@ -242,6 +250,7 @@ std::variant<Message, DecodeError> Decode(std::string_view bytes) {
   const uint16_t abilities = r.U16();
   h.abilities = mark == kTesseraMark ? abilities : 0;
   if (h.abilities != 0 && copy.state <= CopyState::kCurrent) h.copy = copy;
+  h.provisional = h.abilities != 0 && (copy_flags & kProvisionalFlag) != 0;
   if ((h.abilities & kListsVoters) != 0) h.voters_version = voters_version;
   h.pport = r.U16();
   h.bus_port = r.U16();

@@ -55,6 +55,7 @@ struct Header {
   uint16_t abilities = 0;       // Ability bits; 0 = a node of another make
   Copy copy;                    // only with abilities
   uint64_t voters_version = 0;  // likewise
+  bool provisional = false;     // likewise; this pong renews a lease, and confirms nothing (saving/held_effects.h)
 };
 
 // What a Tessera node can do beyond Redis's bus, told in bytes of the header that Redis leaves zero and ignores. A peer
@@ -74,9 +75,10 @@ enum Ability : uint16_t {
   kHasSettings = 4096,         // a state: see SettingsReport::in_use
   kAbstains = 8192,            // a state: see Options::abstains
   kHasDatabases = 16384,       // a state: see Options::has_databases
+  kReadsProvisional = 32768,   // understands Header::provisional
 };
-inline constexpr uint16_t kOwnAbilities =
-    kTakesOverWhenAsked | kProvesItself | kVotesAgain | kListsVoters | kKeepsInSyncRecords | kReadsSlotTransfers;
+inline constexpr uint16_t kOwnAbilities = kTakesOverWhenAsked | kProvesItself | kVotesAgain | kListsVoters |
+                                          kKeepsInSyncRecords | kReadsSlotTransfers | kReadsProvisional;
 
 // What a ping, pong or meet tells of a third node.
 struct GossipEntry {

@@ -177,8 +177,10 @@ void Core::Impl::AssignSlot(Slot slot, NodeView* node) {
   // The lease rests on voters that cannot have reported this node as failing. What a new voter answered earlier says
   // nothing about the voter that it replaces.
   if (const NodeView* old = owner[slot];
-      old != nullptr && !old->is(kMyself) && node->slot_count == 0 && node->votes_with_slots)
+      old != nullptr && !old->is(kMyself) && node->slot_count == 0 && node->votes_with_slots) {
     node->answered_ms = std::min(node->answered_ms, old->answered_ms);
+    node->provisionally_answered_ms = std::min(node->provisionally_answered_ms, LastAnswerMs(*old));
+  }
   UnassignSlot(slot);
   owner[slot] = node;
   const bool to_our_primary = nodes.has_me() && node->id == me().primary;

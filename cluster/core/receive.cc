@@ -226,7 +226,8 @@ void Core::Impl::ReceiveGossipMessage(Received& r) {
     peer->pong_received_ms = now;
     // Who does not believe that it is this node, and says so by leaving out its shard, may elect a successor.
     const bool believes = (h.abilities == 0 || body.extensions.shard_id) && h.voters_version <= voters().version;
-    if (peer->ping_sent_ms && believes) peer->answered_ms = peer->ping_sent_ms;
+    if (peer->ping_sent_ms && believes)
+      (h.provisional ? peer->provisionally_answered_ms : peer->answered_ms) = peer->ping_sent_ms;
     if (peer->id == me().primary && h.copy.state != CopyState::kStarting)
       copy.OnPrimaryOffset(peer->ping_sent_ms, h.offset);
     if (peer->answered_ms >= peer->hung_up_ms) peer->hung_up_ms = 0;

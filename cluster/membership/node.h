@@ -26,11 +26,12 @@ struct NodeView {
   Millis created_ms = 0, ping_sent_ms = 0, pong_received_ms = 0, data_received_ms = 0, outbound_created_ms = 0;
   // When the last ping that it answered was sent. It cannot suspect this node until a node timeout later.
   Millis answered_ms = 0;
-  Millis hung_up_ms = 0;     // when it closed its link to this node; 0 once it has answered again
-  bool gone = false;         // the link to it was closed or refused, with no message or new link since
-  Millis introduced_ms = 0;  // when it last got a MEET because it had not connected
-  Millis lost_since_ms = 0;  // since when there is no link to it
-  Millis claim_ms = 0;       // when `claim` was set
+  Millis provisionally_answered_ms = 0;  // likewise, for a provisional pong
+  Millis hung_up_ms = 0;                 // when it closed its link to this node; 0 once it has answered again
+  bool gone = false;                     // the link to it was closed or refused, with no message or new link since
+  Millis introduced_ms = 0;              // when it last got a MEET because it had not connected
+  Millis lost_since_ms = 0;              // since when there is no link to it
+  Millis claim_ms = 0;                   // when `claim` was set
 
   NodeId id;
   NodeId shard_id;

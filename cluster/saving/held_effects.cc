@@ -32,9 +32,11 @@ HeldEffects::HeldEffects(Core& core) : core_(core), saved_(core.Promised()) {
   saved_.records_digest = saved_.own_record_version = 0;
 }
 
-bool HeldEffects::IsSlow(Millis now) const {
-  return saving() && WaitedMs(now) >= std::min(core_.options().node_timeout_ms / kSlowSaveDivisor, kSlowSaveMsMax);
+Millis HeldEffects::SlowSaveMs() const {
+  return std::min(core_.options().node_timeout_ms / kSlowSaveDivisor, kSlowSaveMsMax);
 }
+
+bool HeldEffects::IsSlow(Millis now) const { return saving() && WaitedMs(now) >= SlowSaveMs(); }
 
 bool HeldEffects::holds_promotion() const {
   return holds_change_of_data() &&
@@ -135,7 +137,7 @@ void HeldEffects::SendStandIns(Millis now, Effects& out) {
       return send != nullptr && TypeOf(send->bytes) == MessageType::kFailoverAuthAck;
     });
   for (auto held = held_.begin(); held != held_.end();) {
-    const bool may_leave = !held->type && KeepsOrderWithMessages(held->effect);
+    const bool may_leave = !held->type && now >= held->not_before_ms && KeepsOrderWithMessages(held->effect);
     held = may_leave && SendStandIn(now, *held, out) ? held_.erase(held) : std::next(held);
   }
 }
@@ -144,8 +146,14 @@ bool HeldEffects::SendStandIn(Millis now, Held& held, Effects& out) {
   if (auto* send = std::get_if<Send>(&held.effect)) {
     Message message = std::get<Message>(Decode(send->bytes));
     if (!HasStandIn(message.header, held)) {
-      held.type = message.header.type;
-      return false;
+      if (!MayBeProvisional(message.header, held)) {
+        held.type = message.header.type;
+        return false;
+      }
+      // A peer that needs a confirmation pings again at once. The delay limits that traffic.
+      held.not_before_ms = held.since_ms + SlowSaveMs();
+      if (now < held.not_before_ms) return false;
+      message.header.provisional = true;
     }
     MakeStandIn(message, held.peer, saved_, unsaved_);
     message.header.copy.saving = IsAboutToAnnounce(now);
@@ -162,9 +170,19 @@ bool HeldEffects::HasStandIn(const Header& header, const Held& held) const {
   const bool hides_claim = unsaved_.claim && (IsPrimary(core_.me()) || header.primary.empty());
   if (header.type == MessageType::kUpdate) return !hides_claim;
   if (!IsAnswerToPing(header.type, std::get<Send>(held.effect).link)) return true;
-  const bool confirms_unsaved = unsaved_.voters || unsaved_.peers.contains(held.peer);
+  const bool confirms_unsaved =
+      unsaved_.voters || unsaved_.epochs.contains(held.peer) || unsaved_.grants.contains(held.peer);
   const bool is_counted = Votes(core_.me()) || IsPrimary(core_.me()) || unsaved_.voters;
   return !hides_claim && !(confirms_unsaved && is_counted);
+}
+
+bool HeldEffects::MayBeProvisional(const Header& header, const Held& held) const {
+  if (header.sender != saved_.id || unsaved_.voters) return false;
+  if (!IsAnswerToPing(header.type, std::get<Send>(held.effect).link)) return false;
+  const NodeView* peer = core_.Find(held.peer.view());
+  if (peer == nullptr || (peer->abilities & kReadsProvisional) == 0) return false;
+  // A replaced primary must not get a lease while the UPDATE about its successor waits for the save.
+  return ServesSlots(*peer) && !peer->is(kPfail | kFail);
 }
 
 bool HeldEffects::Holds(MessageType type) const {

@@ -9,6 +9,9 @@
 //   - Answers to pings that the peer may take as a confirmation of something unsaved: its own config epoch, this node's
 //     claim, or the voters.
 //
+// A primary's lease may depend on such an answer. So a primary in good standing gets it as a provisional pong, which
+// only says that this node does not suspect it.
+//
 // Each call returns the effects to carry out now. A SaveState with `must_sync` among them starts a durable save of the
 // core's present state. The shell repeats that save until it succeeds, and then calls OnSaved. Only one runs at a time.
 #pragma once
@@ -58,6 +61,7 @@ class HeldEffects {
     Effect effect;
     uint64_t save = 0;  // the number of the save that it waits for
     Millis since_ms = 0;
+    Millis not_before_ms = 0;              // for its stand-in
     NodeId peer = {};                      // of a message, if its link has a known node
     std::optional<MessageType> type = {};  // set once a message was found to have no stand-in
   };
@@ -68,6 +72,8 @@ class HeldEffects {
   // Returns whether the message has left the queue.
   bool SendStandIn(Millis now, Held& held, Effects& out);
   bool HasStandIn(const Header& header, const Held& held) const;
+  bool MayBeProvisional(const Header& header, const Held& held) const;
+  Millis SlowSaveMs() const;
   bool Holds(MessageType type) const;
   bool WithholdsOwnNews() const;
   bool IsAboutToAnnounce(Millis now) const;

@@ -1,9 +1,5 @@
 #include "cluster/saving/unsaved.h"
 
-#include <algorithm>
-#include <iterator>
-#include <vector>
-
 #include "cluster/base/invariant.h"
 
 namespace tessera::cluster {
@@ -11,12 +7,12 @@ namespace {
 
 // The keys that only one of the maps has, or that have different values.
 template <typename Map>
-std::vector<typename Map::key_type> KeysThatDiffer(const Map& one, const Map& other) {
-  std::vector<typename Map::key_type> keys;
+std::set<typename Map::key_type> KeysThatDiffer(const Map& one, const Map& other) {
+  std::set<typename Map::key_type> keys;
   for (const auto& [key, value] : one)
-    if (const auto found = other.find(key); found == other.end() || found->second != value) keys.push_back(key);
+    if (const auto found = other.find(key); found == other.end() || found->second != value) keys.insert(key);
   for (const auto& [key, value] : other)
-    if (!one.contains(key)) keys.push_back(key);
+    if (!one.contains(key)) keys.insert(key);
   return keys;
 }
 
@@ -35,7 +31,7 @@ void UseSavedClaim(Message& message, const Promises& saved) {
 
 void RemoveUnsaved(VoterReport& report, const NodeId& peer, const Promises& saved, const Unsaved& unsaved) {
   if (unsaved.voters) report = {.agreement = saved.agreement, .request = report.request};
-  if (unsaved.peers.contains(peer)) report.grant.reset();
+  if (unsaved.grants.contains(peer)) report.grant.reset();
   if (OwnSlotsOf(saved).none()) report.request.reset();
 }
 
@@ -53,9 +49,8 @@ Unsaved Unsaved::Between(const Promises& before, const Promises& after) {
                       before.own_record_version != after.own_record_version;
   unsaved.voters = before.voters_version != after.voters_version || before.agreement != after.agreement;
   unsaved.records = before.records_digest != after.records_digest;
-  const auto peers = std::inserter(unsaved.peers, unsaved.peers.end());
-  std::ranges::copy(KeysThatDiffer(before.config_epochs, after.config_epochs), peers);
-  std::ranges::copy(KeysThatDiffer(before.grants_ms, after.grants_ms), peers);
+  unsaved.epochs = KeysThatDiffer(before.config_epochs, after.config_epochs);
+  unsaved.grants = KeysThatDiffer(before.grants_ms, after.grants_ms);
   return unsaved;
 }
 
@@ -65,7 +60,8 @@ void Unsaved::Add(const Unsaved& later) {
   voters |= later.voters;
   records |= later.records;
   slots |= later.slots;
-  peers.insert(later.peers.begin(), later.peers.end());
+  epochs.insert(later.epochs.begin(), later.epochs.end());
+  grants.insert(later.grants.begin(), later.grants.end());
 }
 
 void MakeStandIn(Message& message, const NodeId& peer, const Promises& saved, const Unsaved& unsaved) {

@@ -14,12 +14,13 @@ namespace tessera::cluster {
 
 // Changes add up. A value that has changed back still counts, because a save may have written the value in between.
 struct Unsaved {
-  bool claim = false;      // this node's ID or role, or its slots or config epoch as a primary
-  bool own_state = false;  // whatever this node's writes and confirmations rely on
-  bool voters = false;     // their list, or the agreement on the next one
-  bool records = false;    // of synchronous replication
-  SlotSet slots;           // gained, lost or marked
-  std::set<NodeId> peers;  // whose config epoch or lease grant has changed
+  bool claim = false;       // this node's ID or role, or its slots or config epoch as a primary
+  bool own_state = false;   // whatever this node's writes and confirmations rely on
+  bool voters = false;      // their list, or the agreement on the next one
+  bool records = false;     // of synchronous replication
+  SlotSet slots;            // gained, lost or marked
+  std::set<NodeId> epochs;  // the peers whose config epoch has changed
+  std::set<NodeId> grants;  // the peers whose lease grant has changed
 
   static Unsaved Between(const Promises& before, const Promises& after);
   void Add(const Unsaved& later);

@@ -30,7 +30,8 @@ std::optional<Note> ClusterState::Check(bool joined_recently) {
     if (ServesSlots(*node)) ++size_;
   }
   const Tally reachable = view_.quorum().Count([&](const NodeView& voter) {
-    const bool answers = !primary || &voter == &view_.me() || now - voter.answered_ms <= view_.options.node_timeout_ms;
+    const bool answers =
+        !primary || &voter == &view_.me() || now - LastAnswerMs(voter) <= view_.options.node_timeout_ms;
     return answers && !voter.is(kFail | kPfail);
   });
   lease_.Refresh();

@@ -22,10 +22,12 @@ bool IsListedVoter(const NodeView& node) { return node.in_voter_list || node.in_
 
 }  // namespace
 
-Millis Lease::AnswersEndMs() const {
+Millis Lease::AnswersEndMs(bool with_provisional) const {
   if (view_.quorum().empty()) return earlier_answers_until_ms_;
-  const Millis answered_ms = view_.quorum().MajorityValue([this](const NodeView& voter) {
-    return &voter == &view_.me() ? view_.now : voter.is(kFail | kPfail) ? 0 : voter.answered_ms;
+  const Millis answered_ms = view_.quorum().MajorityValue([&](const NodeView& voter) -> Millis {
+    if (&voter == &view_.me()) return view_.now;
+    if (voter.is(kFail | kPfail)) return 0;
+    return with_provisional ? LastAnswerMs(voter) : voter.answered_ms;
   });
   return std::max(answered_ms + view_.options.node_timeout_ms, earlier_answers_until_ms_);
 }
@@ -53,7 +55,7 @@ Millis Lease::GrantsEndMs() const {
   return term_ == 0 ? 0 : std::max({MajorityGrantEndMs(), earlier_grants_until_ms_, paused_until_ms_});
 }
 
-void Lease::Refresh() { until_ms_ = std::min(AnswersEndMs(), GrantsEndMs()); }
+void Lease::Refresh() { until_ms_ = std::min(AnswersEndMs(/*with_provisional=*/true), GrantsEndMs()); }
 
 bool Lease::MayBeReplaced() const {
   return !MajorityAnswers() || doubt_until_ms_ != 0 || view_.now - minority_ms_ < kNewsAfterMinorityMs;

@@ -13,6 +13,7 @@
 // for as long as news of a successor takes.
 #pragma once
 
+#include <algorithm>
 #include <map>
 #include <optional>
 #include <random>
@@ -29,6 +30,11 @@ inline constexpr Millis kNewsAfterMinorityMs = 500;
 // A lease is renewed at most so often in a node timeout.
 inline constexpr int kLeaseRenewalsMax = 4;
 
+// When the last ping was sent that the voter has answered, also provisionally.
+inline Millis LastAnswerMs(const NodeView& voter) {
+  return std::max(voter.answered_ms, voter.provisionally_answered_ms);
+}
+
 class Lease {
  public:
   Lease(const ClusterView& view, const Grantor& grantor, uint64_t seed)
@@ -39,6 +45,7 @@ class Lease {
   void Refresh();
   // False if the voters must grant the lease and have not done so.
   bool IsGranted() const { return view_.now <= GrantsEndMs(); }
+  // Provisional answers extend the lease, but do not count for these three.
   bool MajorityAnsweredSince(Millis instant) const { return AnswersEndMs() - view_.options.node_timeout_ms >= instant; }
   bool MajorityAnswers() const { return view_.now <= AnswersEndMs(); }
   // Whether a successor may exist that this node does not know of.
@@ -69,7 +76,7 @@ class Lease {
   bool HasGrantsOfEarlierVoters() const { return view_.now <= earlier_grants_until_ms_; }
 
  private:
-  Millis AnswersEndMs() const;
+  Millis AnswersEndMs(bool with_provisional = false) const;
   Millis GrantsEndMs() const;
   Millis MajorityGrantEndMs() const;
   Millis GrantEndMs(const NodeView& voter) const;

@@ -74,6 +74,21 @@ TEST_F(HeldEffectsTest, AnUnsavedClaimIsAnnouncedOnlyAfterItsSave) {
   EXPECT_EQ(pongs.back().message.header.config_epoch, 11U);
 }
 
+TEST_F(HeldEffectsTest, OnlyAHealthyPrimaryThatUnderstandsItGetsAProvisionalPong) {
+  const auto provisional_pongs = [this](char sender, uint16_t abilities) {
+    Message ping = b.From(sender);
+    ping.header.abilities = abilities;
+    EXPECT_TRUE(b.SentOf(Deliver(ping), MessageType::kPong).empty());
+    return std::ranges::count_if(b.SentOf(Wait(kSlowMs), MessageType::kPong),
+                                 [](const auto& pong) { return pong.message.header.provisional; });
+  };
+  BumpEpoch();
+  EXPECT_EQ(provisional_pongs('b', kReadsProvisional), 1);
+  EXPECT_EQ(provisional_pongs('c', kVotesAgain), 0);
+  held->Add(b.now, b.DeclareFailed('b', 'c'));
+  EXPECT_EQ(provisional_pongs('b', kReadsProvisional), 0);
+}
+
 TEST_F(HeldEffectsTest, RequestsDuringASaveShareTheNextOne) {
   for (int i = 0; i < 5; ++i) EXPECT_EQ(Has<SaveState>(held->Add(b.now, {SaveState{.must_sync = true}})), i == 0);
   EXPECT_EQ(held->last_requested(), 2U);

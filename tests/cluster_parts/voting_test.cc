@@ -21,6 +21,14 @@ TEST_F(VotingPart, TheLeaseEndsANodeTimeoutAfterTheAnswerOfAMajority) {
   EXPECT_TRUE(lease.InDoubt() && lease.MayBeReplaced());
 }
 
+TEST_F(VotingPart, AProvisionalAnswerRenewsTheLeaseAndConfirmsNothing) {
+  Node('b').answered_ms = Node('c').answered_ms = view.now - 900;
+  Node('c').provisionally_answered_ms = view.now - 100;
+  lease.Refresh();
+  EXPECT_EQ(lease.until_ms(), view.now + 900);
+  EXPECT_FALSE(lease.MajorityAnsweredSince(view.now - 100));
+}
+
 TEST_F(VotingPart, ListedVotersMustAlsoGrantTheLease) {
   ListVoters("abc");
   static_cast<void>(lease.TrackRole());
