@@ -74,7 +74,14 @@ void BackgroundSave::Detach() {
 }
 
 void BackgroundSave::Target::Write(const std::string& chunk, bool is_last) {
+  // One sync of a large file could take so long that the disk would seem to hang.
+  constexpr size_t kBytesPerSync = 256 << 20;
   if (status.ok()) status = file->Append(chunk);
+  unsynced_bytes += chunk.size();
+  if (status.ok() && unsynced_bytes >= kBytesPerSync) {
+    unsynced_bytes = 0;
+    status = file->Sync();
+  }
   if (is_last && status.ok() && !given_up) status = replacing ? replacing->Commit() : file->Sync();
   if (status.ok()) return;
   replacing.reset();

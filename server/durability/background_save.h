@@ -50,6 +50,7 @@ class BackgroundSave {
     std::shared_ptr<persistence::File> file;
     std::optional<persistence::AtomicFile> replacing;
     persistence::Status status;  // disk thread only, until the end or `failed`
+    size_t unsynced_bytes = 0;   // disk thread only
     std::atomic<bool> failed = false, given_up = false;
 
     void Write(const std::string& chunk, bool is_last);

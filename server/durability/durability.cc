@@ -34,6 +34,7 @@ namespace {
 constexpr int64_t kRetryAfterFailedSaveS = 5;
 constexpr int64_t kStartWaitUs = 1'000'000;
 constexpr std::string_view kSaveInProgress = "ERR Background save already in progress";
+constexpr std::string_view kSaveHangs = "ERR The save has not ended, because the disk does not respond";
 constexpr std::string_view kIncomplete = "ERR The dataset is not complete yet";
 
 }  // namespace
@@ -171,6 +172,7 @@ void Durability::SpareUnreadRdb() {
 
 Error Durability::Reload(Source source, Room room) {
   if (source == Source::kAof && standby_.serving()) return "a write to the append-only file has not returned";
+  if (disk_hangs()) return std::string(DiskState::kHangs);
   if (source == Source::kAof) WriteLog();
   if (Error error = aof_.Drain()) return error;
   persistence::RecoveryOptions options = RecoveryOptionsNow();
@@ -217,7 +219,21 @@ void Durability::EndOfTurn() {
   if (on_emptied_ && looks_for_rdb_ == 0 && save_ == nullptr && !aof_.rewriting()) FinishEmptying();
 }
 
+void Durability::WatchDiskThread() {
+  const bool hung_before = disk_thread_hangs();
+  const uint64_t job = disk_.RunningJob();
+  if (std::exchange(disk_job_, job) != job) disk_job_wait_.Reset();
+  disk_job_wait_.Tick(loop_.now().mono_ms(), job != 0);
+  if (disk_thread_hangs() && !hung_before)
+    log::Warning("Saves and AOF rewrites make no progress: {}", DiskState::kHangs);
+}
+
+bool Durability::disk_thread_hangs() const {
+  return disk_job_wait_.waited_ms() >= DiskState::HungAfter(config_.cluster_node_timeout).count();
+}
+
 void Durability::Cron() {
+  WatchDiskThread();
   aof_.WatchAndSync(save_ != nullptr);
   delayed_writes_ |= delays_writes();  // the sync may end before this iteration does
   if (!services_.server_state.is_replica()) discarded_ = false;
@@ -231,7 +247,8 @@ DiskState Durability::disk_state() const {
   const bool is_refusal_for_waiting = feed.timed_out() && feed.last_write_ok();
   return {.has_error = !is_refusal_for_waiting && !WriteRefusal().empty(),
           .blocked_ms = feed.blocked_ms(),
-          .background_wait_ms = feed.sync_wait_ms()};
+          .background_wait_ms = feed.sync_wait_ms(),
+          .snapshot_wait_ms = disk_job_wait_.waited_ms()};
 }
 
 std::string Durability::WriteRefusal() const {
@@ -268,6 +285,7 @@ void Durability::SaveIfDue() {
 Error Durability::Save() {
   if (save_ != nullptr && save_reason_ == SaveReason::kBackground) return std::string(kSaveInProgress);
   if (dataset_incomplete()) return std::string(kIncomplete);
+  if (disk_hangs()) return std::string(kSaveHangs);
   save_.reset();
   SpareUnreadRdb();
   disk_.Drain();  // what was given up, or received before, must not come into force after this save
@@ -302,9 +320,12 @@ void Durability::SaveAndReply(Session& session) {
   // The running snapshot may lack this client's writes. Starting it again could keep the other client waiting for ever.
   save_again_ = save_ != nullptr && save_reason_ == SaveReason::kCommand;
   if (!save_again_) BeginSave(SaveReason::kCommand);
-  const auto has_ended = [this, wanted] { return last_ended_save_ >= wanted || save_ == nullptr; };
+  const auto has_ended = [this, wanted] {
+    return last_ended_save_ >= wanted || save_ == nullptr || disk_thread_hangs();
+  };
   services_.blocking.BlockUntil(session, 0, has_ended, [this, wanted](Session& client, WakeReason) {
-    if (last_ended_save_ < wanted) return client.reply.Error("ERR The save was cancelled");
+    if (last_ended_save_ < wanted)
+      return client.reply.Error(disk_thread_hangs() ? kSaveHangs : "ERR The save was cancelled");
     last_save_error_ ? client.reply.Error(last_save_error_.text()) : client.reply.Ok();
   });
 }
@@ -438,6 +459,7 @@ Error Durability::SetAppendOnly(bool on) {
 }
 
 Error Durability::ChangeDirectory(const std::function<Error()>& change) {
+  if (disk_hangs()) return std::string(DiskState::kHangs);
   const bool was_saving = save_ != nullptr;
   save_.reset();
   aof_.LeaveOldLog();
@@ -512,7 +534,7 @@ void Durability::DatasetReplaced() {
 
 Error Durability::FinishForShutdown(LastFiles wanted) {
   // Every further step would hang too, and with it the loop.
-  if (disk_watch_.hangs()) return std::string(DiskState::kHangs);
+  if (disk_hangs()) return std::string(DiskState::kHangs);
   // The keys from before a FLUSHALL must not come back, even with NOSAVE.
   if (save_ != nullptr && save_reason_ == SaveReason::kFlush) save_->Detach();
   wanted.rdb |= flushed_ms_ != 0 && save_ != nullptr && services_.keyspace.size() == 0;

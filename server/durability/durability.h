@@ -163,6 +163,9 @@ class Durability {
   // What is on disk and was not loaded must not be saved over: it may be all there is.
   void SpareUnreadRdb();
   bool Work();
+  void WatchDiskThread();
+  bool disk_thread_hangs() const;
+  bool disk_hangs() const { return disk_watch_.hangs() || disk_thread_hangs(); }
   void SaveIfDue();
   void BeginSave(SaveReason reason);
   void FinishEmptying();
@@ -181,6 +184,8 @@ class Durability {
   AppendOnlyFile aof_;
   bool delayed_writes_ = false;
   DiskWatch disk_watch_;
+  uint64_t disk_job_ = 0;  // as of the last Cron
+  WaitTimer disk_job_wait_;
   std::unique_ptr<DatasetApplier> loader_;
   bool load_busy_ = false;
   std::optional<Past> past_;

@@ -34,6 +34,11 @@ bool DiskThread::DrainFor(std::chrono::microseconds limit) {
   return idle_.wait_for(lock, limit, [this] { return jobs_.empty() && !working_; });
 }
 
+uint64_t DiskThread::RunningJob() {
+  std::lock_guard lock(mutex_);
+  return working_ ? jobs_started_ : 0;
+}
+
 void DiskThread::Work() {
   std::unique_lock lock(mutex_);
   while (true) {
@@ -42,6 +47,7 @@ void DiskThread::Work() {
     Job job = std::move(jobs_.front());
     jobs_.pop_front();
     working_ = true;
+    ++jobs_started_;
     lock.unlock();
     job.work();
     job.work = nullptr;  // It may own a file, and closing a deleted file takes long.

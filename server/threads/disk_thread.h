@@ -4,6 +4,7 @@
 
 #include <chrono>
 #include <condition_variable>
+#include <cstdint>
 #include <deque>
 #include <functional>
 #include <mutex>
@@ -25,6 +26,8 @@ class DiskThread {
   void Drain();
   // The same, but returns false after `limit`.
   bool DrainFor(std::chrono::microseconds limit);
+  // Jobs are numbered from 1. Returns 0 while none runs.
+  uint64_t RunningJob();
 
  private:
   void Work();
@@ -38,6 +41,7 @@ class DiskThread {
   std::deque<Job> jobs_;
   bool stopping_ = false;
   bool working_ = false;
+  uint64_t jobs_started_ = 0;
   std::thread thread_;
 };
 

@@ -185,6 +185,23 @@ def test_saves_and_rewrites_do_not_stop_clients(options, disks):
     equal(server.start().call("GET", "k"), b"4")
 
 
+@pytest.mark.extended
+def test_save_gets_an_error_if_the_disk_stays_hung(options, disks, tmp_path):
+    server = standalone(options, disks, appendonly="no", enable_debug_command="yes", enable_protected_configs="yes")
+    server.call("SET", "k", 1)
+    disks.hang(server)
+    with server.client(timeout_s=120) as operator:
+        for command in (["SAVE"], ["CONFIG", "SET", "dir", str(tmp_path)]):
+            contains(operator(*command), b"the disk does not respond")
+        assert isinstance(operator("DEBUG", "RELOAD"), Error)
+        assert int(server.info("persistence")["disk_wait_ms"]) >= 30_000
+        equal(operator("INCR", "k"), 2)
+        disks.heal(server)
+        eventually(lambda: operator("SAVE") == b"OK", 60, "SAVE works again")
+    server.kill()
+    equal(server.start().call("GET", "k"), b"2")
+
+
 def test_writes_during_a_rewrite_that_never_ends_survive(options, disks):
     server = standalone(options, disks)
     server.call("SET", "before", 1)
