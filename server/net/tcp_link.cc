@@ -135,7 +135,11 @@ void TcpLink::Impl::Flush() {
     const ssize_t n = stream->Write(parts, static_cast<size_t>(Shorten(parts, out.Peek(parts, 64), budget)));
     if (n < 0 && errno == EINTR) continue;
     if (n < 0 && errno == EAGAIN) break;
-    if (n < 0) return Die(stream->Why());
+    if (n < 0) {
+      const std::string reason = stream->Why();
+      if (!paused && !input_ended) OnReadable();  // the peer may have sent an error before it closed
+      return Die(reason);
+    }
     out.Consume(static_cast<size_t>(n));
     budget -= static_cast<size_t>(n);
   }

@@ -170,15 +170,9 @@ def test_limits_and_back_pressure(options):
         primary.cont()
     fast.close()
 
-    # If the primary closes before the relay has sent the request, the relay's write fails and the refusal is lost.
+    # The primary may close before or after the relay has sent the request.
     admin.ok("CONFIG", "SET", "maxclients", 1)
-    primary.stop()
-    refused = raw(relay)
-    refused.send("PING")
-    for _ in range(20):  # each takes an iteration of the relay's loop
-        relay_admin.ok("PING")
-    primary.cont()
-    contains(refused.read(), b"max number of clients")
+    contains(raw(relay)("PING"), b"max number of clients")
     admin.ok("CONFIG", "SET", "maxclients", 100)
 
     relay_admin.ok("CONFIG", "SET", "maxclients", 1)
