@@ -25,9 +25,18 @@ _REDIRECTIONS = ("MOVED", "READONLY")
 
 
 @contextlib.contextmanager
+def _answered(request: object, place: object) -> Iterator[None]:
+    try:
+        yield
+    except TimeoutError:
+        raise Violation({"unanswered": [f"{request} at {place}"]}) from None
+
+
+@contextlib.contextmanager
 def _short_proxy_timeout(node: Node) -> Iterator[None]:
-    _, usual = node.call("CONFIG", "GET", "proxy-timeout")
-    node.call("CONFIG", "SET", "proxy-timeout", _PROXY_TIMEOUT_MS)
+    with _answered("CONFIG", node):  # the fault has begun already
+        _, usual = node.call("CONFIG", "GET", "proxy-timeout")
+        node.call("CONFIG", "SET", "proxy-timeout", _PROXY_TIMEOUT_MS)
     yield
     node.call("CONFIG", "SET", "proxy-timeout", usual)
 
@@ -64,10 +73,8 @@ class _Probe(Background):
     def _send_all(self) -> None:
         with self._node.client(self._proxy, timeout_s=ANSWER_S) as client:
             for request, must_succeed in self._requests():
-                try:
+                with _answered(request, self):
                     reply = client(*request)
-                except TimeoutError:
-                    raise Violation({"unanswered": [f"{request} at {self}, for {ANSWER_S} s"]}) from None
                 if must_succeed and isinstance(reply, Error) and reply.code not in _REDIRECTIONS:
                     self._note_failure(f"{request}: {reply}")
 
