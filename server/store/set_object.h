@@ -108,6 +108,12 @@ class Set final : public Object {
   void Begin(std::string_view first, uint64_t count, const SetLimits& limits);
   // Takes the large form at once if `count` members to come ask for it.
   void Expect(uint64_t count, const SetLimits& limits);
+  bool is_large() const { return form_ == Form::kHashtable; }
+  // For an ElementTree::Appender. The set must be large and empty.
+  ElementTree& TreeToFill() {
+    STORE_CHECK(is_large() && tree_.empty());
+    return tree_;
+  }
 
   // ---- expiry of single members, in Unix milliseconds
   bool some_expire() const { return has_expiries_ && expiries_->count() > 0; }

@@ -27,10 +27,12 @@ bool BuiltValue::Store(store::Database& db, const store::KeyRef& key, store::Exp
 
 BuiltValue ValueBuilder::Take() {
   complete_ = false;
+  batch_.reset();
   return std::exchange(value_, {});
 }
 
 void ValueBuilder::Begin(const EntryHeader& header, std::unique_ptr<store::Object> object) {
+  batch_.reset();
   key_ = header.key;
   value_ = {.header = header, .text = {}, .object = std::move(object), .error = {}, .repaired = {}};
   value_.header.key = key_;
@@ -82,10 +84,24 @@ void ValueBuilder::BeginSet(const EntryHeader& header, uint64_t count) {
   auto set = std::make_unique<store::Set>(seed_);
   if (count != persistence::kCountUnknown) set->Expect(count, SetLimitsOf(config_));
   Begin(header, std::move(set));
+  if (As<store::Set>().is_large()) batch_ = std::make_unique<MemberBatch>(count);
+}
+
+bool ValueBuilder::AddToBatch(std::string_view member, double score) {
+  if (batch_ != nullptr && !batch_->Add(member, score)) EndBatch();
+  return batch_ != nullptr;
+}
+
+void ValueBuilder::EndBatch() {
+  const std::unique_ptr<MemberBatch> batch = std::move(batch_);
+  if (batch == nullptr) return;
+  const bool is_set = value_.object->type() == store::Type::kSet;
+  if (is_set ? batch->Fill(As<store::Set>()) : batch->Fill(As<store::SortedSet>())) return;
+  batch->ForEach([&](std::string_view member, double score) { is_set ? Item(member) : Scored(member, score); });
 }
 
 void ValueBuilder::Item(std::string_view value) {
-  if (!error().empty() || !Fits(value)) return;
+  if (!error().empty() || !Fits(value) || AddToBatch(value)) return;
   if (value_.object->type() == store::Type::kSet) {
     if (!As<store::Set>().Add(value, SetLimitsOf(config_)) && flaw_.empty()) Fail("a set member occurs twice");
     return;
@@ -95,18 +111,19 @@ void ValueBuilder::Item(std::string_view value) {
 }
 
 void ValueBuilder::ExpiringItem(std::string_view member, int64_t expiry_ms) {
+  EndBatch();
   Item(member);
   if (error().empty()) As<store::Set>().SetExpiry(member, expiry_ms, SetLimitsOf(config_));
 }
 
 void ValueBuilder::BeginSortedSet(const EntryHeader& header, uint64_t count) {
-  auto set = std::make_unique<store::SortedSet>(seed_);
-  if (count != persistence::kCountUnknown) set->Expect(count, 0, SortedSetLimitsOf(config_));
-  Begin(header, std::move(set));
+  Begin(header, std::make_unique<store::SortedSet>(seed_));
+  const bool is_large = count != persistence::kCountUnknown && count > SortedSetLimitsOf(config_).entries_max;
+  if (is_large) batch_ = std::make_unique<MemberBatch>(count);
 }
 
 void ValueBuilder::Scored(std::string_view member, double score) {
-  if (!error().empty() || !Fits(member)) return;
+  if (!error().empty() || !Fits(member) || AddToBatch(member, score)) return;
   if (!flaw_.empty() && As<store::SortedSet>().Score(member)) return;
   if (!As<store::SortedSet>().Set(member, score, SortedSetLimitsOf(config_))) Fail("a sorted set member occurs twice");
 }
@@ -234,6 +251,7 @@ void ValueBuilder::LoadModuleValue() {
 
 void ValueBuilder::EndValue() {
   if (payload_ != nullptr) return LoadModuleValue();
+  EndBatch();
   if (value_.object->type() == store::Type::kList) As<store::List>().ChooseEncoding(ListLimitsOf(config_));
   if (value_.object->type() == store::Type::kStream) {
     SetStreamState();

@@ -16,6 +16,7 @@
 #include "server/store/keyspace.h"
 #include "server/store/stream_group.h"
 #include "server/store/stream_producers.h"
+#include "server/values/member_batch.h"
 #include "server/values/type_descriptor.h"
 
 namespace tessera {
@@ -82,6 +83,9 @@ class ValueBuilder final : public persistence::SnapshotVisitor {
   T& As() {
     return static_cast<T&>(*value_.object);
   }
+  // Returns false if the caller must add the member to the value itself.
+  bool AddToBatch(std::string_view member, double score = 0);
+  void EndBatch();
   void SetStreamState();
   void LoadModuleValue();
 
@@ -92,6 +96,7 @@ class ValueBuilder final : public persistence::SnapshotVisitor {
   std::string flaw_;  // of the value that is being read
   std::string key_;
   BuiltValue value_;
+  std::unique_ptr<MemberBatch> batch_;  // the value is empty until this ends
   // Of a stream: where its parts go just now.
   persistence::StreamInfo stream_info_;
   store::StreamGroup* group_ = nullptr;
