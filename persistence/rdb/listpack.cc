@@ -26,7 +26,7 @@ void ListpackWriter::Start() {
   count_ = 0;
 }
 
-void ListpackWriter::Append(std::string_view text) {
+[[gnu::flatten]] void ListpackWriter::Append(std::string_view text) {
   if (std::optional<int64_t> number = ExactInteger<int64_t>(text)) return AppendInteger(*number);
   size_t begin = bytes_.size();
   if (text.size() < 64) {
@@ -42,7 +42,7 @@ void ListpackWriter::Append(std::string_view text) {
   AppendBackLength(bytes_.size() - begin);
 }
 
-void ListpackWriter::AppendInteger(int64_t number) {
+[[gnu::flatten]] void ListpackWriter::AppendInteger(int64_t number) {
   size_t begin = bytes_.size();
   auto fits = [number](int bits) { return number >= -(int64_t{1} << (bits - 1)) && number < int64_t{1} << (bits - 1); };
   auto append = [&](char mark, int bytes) {

@@ -47,7 +47,7 @@ uint64_t PackedReader::Number(size_t at, int bytes) const {
   return number;
 }
 
-PackedReader::Got PackedReader::Next(PackedElement* element) {
+[[gnu::noinline]] PackedReader::Got PackedReader::NextOfAnyKind(PackedElement* element) {
   if (position_ == 0) {
     if (Got got = ReadHeader(); got != Got::kElement) return got;
   }

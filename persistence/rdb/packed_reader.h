@@ -38,7 +38,7 @@ class PackedReader {
   PackedReader(PackedFormat format, std::string_view bytes) : format_(format), bytes_(bytes) {}
 
   // A zipmap's fields and values alternate. kEnd only when everything was in order up to the last byte.
-  Got Next(PackedElement* element);
+  Got Next(PackedElement* element) { return TakeShortElement(element) ? Got::kElement : NextOfAnyKind(element); }
   uint64_t count() const { return count_; }  // elements read so far
   // The reason for an intset that is not sorted. After AllowAnyOrder, Next goes on with the number that it refused.
   static constexpr std::string_view kNotAscending = "its numbers are not in ascending order";
@@ -51,6 +51,8 @@ class PackedReader {
   Got Bad(std::string_view reason);
   uint64_t Number(size_t at, int bytes) const;
   bool Has(uint64_t bytes) const { return bytes_.size() - position_ >= bytes; }
+  bool TakeShortElement(PackedElement* element);
+  Got NextOfAnyKind(PackedElement* element);
   Got ReadHeader();
   Got NextOfListpack(PackedElement* element);
   Got NextOfZiplist(PackedElement* element);
@@ -66,5 +68,27 @@ class PackedReader {
   bool any_order_ = false;
   std::string_view reason_;
 };
+
+// Most elements of a listpack are numbers below 128 or texts below 64 bytes. Anything else, and any damage, is left to
+// NextOfAnyKind.
+[[gnu::always_inline]] inline bool PackedReader::TakeShortElement(PackedElement* element) {
+  if (format_ != PackedFormat::kListpack || position_ == 0 || !Has(1)) return false;
+  const char* const begin = bytes_.data() + position_;
+  const auto first = static_cast<uint8_t>(*begin);
+  if (first >= 0xc0) return false;
+  const bool is_number = first < 0x80;
+  const size_t body_bytes = is_number ? 1 : 1 + (first & 0x3f);
+  // The back-length and at least the end mark must follow.
+  if (!Has(body_bytes + 2) || static_cast<uint8_t>(begin[body_bytes]) != body_bytes) return false;
+  element->is_number = is_number;
+  if (is_number) {
+    element->number = first;
+  } else {
+    element->text = {begin + 1, body_bytes - 1};
+  }
+  position_ += body_bytes + 1;
+  ++count_;
+  return true;
+}
 
 }  // namespace tessera::persistence

@@ -222,8 +222,8 @@ std::string_view RdbStreamReader::ReadEntries(StreamId first_id, std::string_vie
   return visitor.Tolerate(sum_fits ? Flaw::kSummary : Flaw::kStructure, kMiscounted) ? std::string_view() : kMiscounted;
 }
 
-std::string_view RdbStreamReader::ReadEntry(PackedReader& reader, int64_t flags, StreamId first_id,
-                                            SnapshotVisitor& visitor) {
+[[gnu::flatten]] std::string_view RdbStreamReader::ReadEntry(PackedReader& reader, int64_t flags, StreamId first_id,
+                                                             SnapshotVisitor& visitor) {
   const uint64_t begin = reader.count() - 1;
   PackedElement element;
   auto next = [&] { return reader.Next(&element) == PackedReader::Got::kElement; };
@@ -241,9 +241,8 @@ std::string_view RdbStreamReader::ReadEntry(PackedReader& reader, int64_t flags,
   elements_.clear();
   if (same_fields) {
     for (const PackedElement& name : names_) {
-      if (!next()) return kNodeCutShort;
       elements_.push_back(name);
-      elements_.push_back(element);
+      if (reader.Next(&elements_.emplace_back()) != PackedReader::Got::kElement) return kNodeCutShort;
     }
   } else {
     if (!number(&fields)) return kNodeCutShort;

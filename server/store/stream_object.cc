@@ -161,7 +161,8 @@ bool Stream::HasRoom(const Head& head, size_t text_bytes, const StreamLimits& li
 
 // ---- changes
 
-void Stream::Append(StreamId id, std::span<const std::string_view> fields_and_values, const StreamLimits& limits) {
+[[gnu::flatten]] void Stream::Append(StreamId id, std::span<const std::string_view> fields_and_values,
+                                     const StreamLimits& limits) {
   STORE_CHECK(id > last_id_ || (id.is_zero() && entries_added_ == 0));
   const size_t field_count = fields_and_values.size() / 2;
   size_t text_bytes = 0;
