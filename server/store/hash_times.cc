@@ -81,6 +81,11 @@ void Hash::OnInlineTimeChanged(int64_t old_ms, int64_t new_ms) {
 
 int64_t Hash::ExpiryOf(std::string_view field) const {
   if (!has_inline_times() && expiries_ == nullptr) return kNoExpiry;
+  if (separate_times() != nullptr) {
+    PackBuffer packed;
+    AppendPacked(field, &packed);
+    return expiries_->Of(packed);
+  }
   const ElementTree::Cursor found = Find(field);
   return found.valid() ? ExpiryOf(found.element()) : kNoExpiry;
 }

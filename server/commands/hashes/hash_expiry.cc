@@ -134,14 +134,12 @@ void TellExpiries(CommandContext& ctx, int64_t unit_ms, int64_t base_ms) {
   if (!CheckKeyAndArguments(ctx, check_key, [&] { return ReadFields(ctx, fields, kSyntaxError); })) return;
   ctx.reply.Array(static_cast<int64_t>(fields.size()));
   for (std::string_view field : fields) {
-    const auto found = view->Find(field);
-    if (!found.valid()) {
-      ctx.reply.Integer(kNoField);
-      continue;
+    const int64_t expiry_ms = view->ExpiryOf(field);
+    if (expiry_ms != store::kNoExpiry) {
+      ctx.reply.Integer((expiry_ms - base_ms + unit_ms - 1) / unit_ms);
+    } else {
+      ctx.reply.Integer(view->Find(field).valid() ? kFieldWithoutExpiry : kNoField);
     }
-    const int64_t expiry_ms = view->hash().ExpiryOf(found.element());
-    ctx.reply.Integer(expiry_ms == store::kNoExpiry ? kFieldWithoutExpiry
-                                                    : (expiry_ms - base_ms + unit_ms - 1) / unit_ms);
   }
 }
 

@@ -43,6 +43,11 @@ store::ElementTree::Cursor HashView::Find(std::string_view field) const {
   return found.valid() && !Shows(found.element()) ? store::ElementTree::Cursor::None() : found;
 }
 
+int64_t HashView::ExpiryOf(std::string_view field) const {
+  const bool is_shown = size() > 0 && (shows_all() || Find(field).valid());
+  return is_shown ? hash_->ExpiryOf(field) : store::kNoExpiry;
+}
+
 bool HashView::IsDue(const uint8_t* element) const {
   const int64_t expiry_ms = hash_->ExpiryOf(element);
   return expiry_ms != store::kNoExpiry && expiry_ms < now_ms_;

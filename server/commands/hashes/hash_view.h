@@ -22,6 +22,8 @@ class HashView {
   // Of what is shown; 0 when there is no such hash.
   uint64_t size() const { return hash_ == nullptr ? 0 : hash_->size() - hidden_; }
   store::ElementTree::Cursor Find(std::string_view field) const;
+  // kNoExpiry also for a field that is not shown.
+  int64_t ExpiryOf(std::string_view field) const;
 
   // All elements that are shown, in their order: visit(element).
   template <typename Visit>
