@@ -104,6 +104,15 @@ constexpr Dependency kDependencies[] = {
     {"oom-score-adj-values", kOomScore, kMinor},
 };
 
+// It avoids building the option's text where it can.
+bool HasDefault(const Config& config, const Option& option) {
+  static const Config kDefaults;
+  if (option.kind == Kind::kSpecial) return OptionText(config, option) == option.initial;
+  if (option.get_text != nullptr) return option.get_text(config) == option.initial;
+  if (option.get_number != nullptr) return option.get_number(config) == option.get_number(kDefaults);
+  return OptionText(config, option) == option.initial;
+}
+
 void AddUnmetNeeds(const Config& config, std::vector<OptionWarning>& warnings) {
   // INFO calls this, so the names are looked up only once.
   static const std::vector<const Option*> kOptions = [] {
@@ -116,7 +125,7 @@ void AddUnmetNeeds(const Config& config, std::vector<OptionWarning>& warnings) {
     const Option* option = kOptions[i];
     const auto& [name, need, weight] = kDependencies[i];
     if (option == nullptr || option == reported || need.is_met(config)) continue;
-    if (OptionText(config, *option) == option->initial) continue;
+    if (HasDefault(config, *option)) continue;
     warnings.push_back({fmt::format("{} has no effect {}", name, need.text), weight == kSerious});
     reported = option;
   }
