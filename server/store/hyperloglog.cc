@@ -69,7 +69,7 @@ struct Run {
 };
 
 // A long run of zeros cut off at the end of the value counts as if a zero byte followed.
-Run ReadRun(std::string_view value, size_t at) {
+[[gnu::always_inline]] inline Run ReadRun(std::string_view value, size_t at) {
   const uint8_t byte = ByteAt(value, at);
   if (byte & 0x80) return {1, (byte & 0x03u) + 1, static_cast<uint8_t>((byte >> 2 & 0x1f) + 1)};
   if (byte & 0x40) return {2, ((byte & 0x3fu) << 8 | (at + 1 < value.size() ? ByteAt(value, at + 1) : 0u)) + 1, 0};
@@ -174,7 +174,8 @@ RunPlace ApproachRun(std::string_view value, size_t index) {
 
 // The search begins at `start`, which must be the first run, or lie before the register's. `start` then moves to where
 // a search for a later register may begin.
-Change RaiseSparse(std::string& value, Observation seen, size_t sparse_bytes_max, RunPlace& start) {
+[[gnu::always_inline]] inline Change RaiseSparse(std::string& value, Observation seen, size_t sparse_bytes_max,
+                                                 RunPlace& start) {
   if (seen.run > kSparseValueMax) return Promote(value, seen);
   size_t at = start.at, first = start.first;
   RunPlace before = start, second_before = start;
@@ -265,7 +266,9 @@ std::string Empty() {
 
 Change Raise(std::string& value, Observation seen, size_t sparse_bytes_max) {
   if (IsDense(value)) return RaiseDense(value, seen) ? Change::kRaised : Change::kNone;
-  RunPlace start = ApproachRun(value, seen.index);
+  // In a short value, long runs of zeros and single registers alternate. The processor predicts that.
+  constexpr size_t kShortBytesMax = 128;
+  RunPlace start = value.size() > kShortBytesMax ? ApproachRun(value, seen.index) : RunPlace();
   return RaiseSparse(value, seen, sparse_bytes_max, start);
 }
 
