@@ -20,6 +20,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -82,6 +83,7 @@ struct Promises {
   AgreementState agreement;
   std::map<NodeId, Millis> grants_ms;     // the duration of each lease that this node has granted, by its holder
   std::map<NodeId, Epoch> config_epochs;  // of the other nodes, unless it is 0
+  std::set<NodeId> primaries;             // those that own slots
   uint64_t records_digest = 0, own_record_version = 0;
 };
 

@@ -55,7 +55,7 @@ struct Header {
   uint16_t abilities = 0;       // Ability bits; 0 = a node of another make
   Copy copy;                    // only with abilities
   uint64_t voters_version = 0;  // likewise
-  bool provisional = false;     // likewise; this pong renews a lease, and confirms nothing (saving/held_effects.h)
+  bool provisional = false;     // likewise; this pong renews a lease, but confirms no change (saving/held_effects.h)
 };
 
 // What a Tessera node can do beyond Redis's bus, told in bytes of the header that Redis leaves zero and ignores. A peer

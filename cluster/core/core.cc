@@ -197,8 +197,10 @@ Promises Core::Promised() const {
                        .grants_ms = impl_->grantor.Durations(),
                        .records_digest = impl_->in_sync.records_digest(),
                        .own_record_version = impl_->in_sync.own_record_version()};
-  for (const auto& [id, node] : nodes())
+  for (const auto& [id, node] : nodes()) {
     if (id != self() && node.config_epoch != 0) promises.config_epochs.emplace(id, node.config_epoch);
+    if (ServesSlots(node)) promises.primaries.insert(id);
+  }
   return promises;
 }
 

@@ -230,7 +230,7 @@ void Core::Impl::ReceiveGossipMessage(Received& r) {
       (h.provisional ? peer->provisionally_answered_ms : peer->answered_ms) = peer->ping_sent_ms;
     if (peer->id == me().primary && h.copy.state != CopyState::kStarting)
       copy.OnPrimaryOffset(peer->ping_sent_ms, h.offset);
-    if (peer->answered_ms >= peer->hung_up_ms) peer->hung_up_ms = 0;
+    if (LastAnswerMs(*peer) >= peer->hung_up_ms) peer->hung_up_ms = 0;
     peer->claim_answered_ms = now;
     peer->ping_sent_ms = 0;
     if (!state_ok) state_check_wanted = true;

@@ -181,8 +181,20 @@ bool HeldEffects::MayBeProvisional(const Header& header, const Held& held) const
   if (!IsAnswerToPing(header.type, std::get<Send>(held.effect).link)) return false;
   const NodeView* peer = core_.Find(held.peer.view());
   if (peer == nullptr || (peer->abilities & kReadsProvisional) == 0) return false;
-  // A replaced primary must not get a lease while the UPDATE about its successor waits for the save.
-  return ServesSlots(*peer) && !peer->is(kPfail | kFail);
+  // After a crash, this node would support the predecessor of a primary whose promotion it has not saved.
+  if (!saved_.primaries.contains(peer->id)) return false;
+  return ServesSlots(*peer) && !peer->is(kPfail | kFail) && !HoldsUpdateFor(peer->id);
+}
+
+// A primary must lose its lease while it cannot learn that another node serves some of its slots. An UPDATE about this
+// node does not count, because this node serves new slots only after the save.
+bool HeldEffects::HoldsUpdateFor(const NodeId& peer) const {
+  return std::ranges::any_of(held_, [&](const Held& held) {
+    const auto* send = std::get_if<Send>(&held.effect);
+    if (send == nullptr || held.peer != peer || TypeOf(send->bytes) != MessageType::kUpdate) return false;
+    const Message update = std::get<Message>(Decode(send->bytes));
+    return std::get<UpdateBody>(update.body).node != saved_.id;
+  });
 }
 
 bool HeldEffects::Holds(MessageType type) const {

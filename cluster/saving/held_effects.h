@@ -9,8 +9,8 @@
 //   - Answers to pings that the peer may take as a confirmation of something unsaved: its own config epoch, this node's
 //     claim, or the voters.
 //
-// A primary's lease may depend on such an answer. So a primary in good standing gets it as a provisional pong, which
-// only says that this node does not suspect it.
+// A primary's lease may depend on such an answer. So the primary gets it as a provisional pong, if this node does not
+// suspect it and holds back no news of slots that it has lost.
 //
 // Each call returns the effects to carry out now. A SaveState with `must_sync` among them starts a durable save of the
 // core's present state. The shell repeats that save until it succeeds, and then calls OnSaved. Only one runs at a time.
@@ -73,6 +73,7 @@ class HeldEffects {
   bool SendStandIn(Millis now, Held& held, Effects& out);
   bool HasStandIn(const Header& header, const Held& held) const;
   bool MayBeProvisional(const Header& header, const Held& held) const;
+  bool HoldsUpdateFor(const NodeId& peer) const;
   Millis SlowSaveMs() const;
   bool Holds(MessageType type) const;
   bool WithholdsOwnNews() const;

@@ -83,7 +83,8 @@ Decisions Lease::Renew(Millis fresh_since_ms) {
   const Millis period = std::clamp(timeout * needed / (kLeaseRenewalsMax * kVotersAtFullPace),
                                    timeout / kLeaseRenewalsMax, timeout / kLeaseRenewalsMin);
   const Millis since = std::max(now - period, fresh_since_ms);
-  const Millis answered = until_ms_ - timeout;
+  // Provisional answers do not count here, so that the other voters are asked too.
+  const Millis answered = std::min(until_ms_, AnswersEndMs()) - timeout;
   const bool unsettled = doubt_until_ms_ != 0 || paused_until_ms_ != 0 || earlier_answers_until_ms_ != 0;
   if (answered >= since && !unsettled) return out;
 

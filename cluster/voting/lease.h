@@ -30,7 +30,7 @@ inline constexpr Millis kNewsAfterMinorityMs = 500;
 // A lease is renewed at most so often in a node timeout.
 inline constexpr int kLeaseRenewalsMax = 4;
 
-// When the last ping was sent that the voter has answered, also provisionally.
+// The send time of the last answered ping, including provisional answers.
 inline Millis LastAnswerMs(const NodeView& voter) {
   return std::max(voter.answered_ms, voter.provisionally_answered_ms);
 }
@@ -45,7 +45,7 @@ class Lease {
   void Refresh();
   // False if the voters must grant the lease and have not done so.
   bool IsGranted() const { return view_.now <= GrantsEndMs(); }
-  // Provisional answers extend the lease, but do not count for these three.
+  // MajorityAnsweredSince, MajorityAnswers and MayBeReplaced ignore provisional answers.
   bool MajorityAnsweredSince(Millis instant) const { return AnswersEndMs() - view_.options.node_timeout_ms >= instant; }
   bool MajorityAnswers() const { return view_.now <= AnswersEndMs(); }
   // Whether a successor may exist that this node does not know of.

@@ -89,6 +89,16 @@ TEST_F(HeldEffectsTest, OnlyAHealthyPrimaryThatUnderstandsItGetsAProvisionalPong
   EXPECT_EQ(provisional_pongs('b', kReadsProvisional), 0);
 }
 
+TEST_F(HeldEffectsTest, APrimaryThatClaimsALostSlotGetsNoProvisionalPong) {
+  BumpEpoch();
+  Message ping = b.From('b');
+  ping.header.abilities = kReadsProvisional;
+  ping.header.slots.set(16383);  // c owns it, with a greater epoch
+  Deliver(ping);
+  for (const auto& pong : b.SentOf(Wait(kSlowMs), MessageType::kPong)) EXPECT_FALSE(pong.message.header.provisional);
+  EXPECT_EQ(b.SentOf(EndSaves(), MessageType::kUpdate).size(), 1U);
+}
+
 TEST_F(HeldEffectsTest, RequestsDuringASaveShareTheNextOne) {
   for (int i = 0; i < 5; ++i) EXPECT_EQ(Has<SaveState>(held->Add(b.now, {SaveState{.must_sync = true}})), i == 0);
   EXPECT_EQ(held->last_requested(), 2U);
