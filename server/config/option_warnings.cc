@@ -104,7 +104,7 @@ constexpr Dependency kDependencies[] = {
     {"oom-score-adj-values", kOomScore, kMinor},
 };
 
-// It avoids building the option's text where it can.
+// Building an option's text is slower than comparing its value.
 bool HasDefault(const Config& config, const Option& option) {
   static const Config kDefaults;
   if (option.kind == Kind::kSpecial) return OptionText(config, option) == option.initial;

@@ -34,7 +34,7 @@ namespace {
 constexpr int64_t kRetryAfterFailedSaveS = 5;
 constexpr int64_t kStartWaitUs = 1'000'000;
 constexpr std::string_view kSaveInProgress = "ERR Background save already in progress";
-constexpr std::string_view kSaveHangs = "ERR The save has not ended, because the disk does not respond";
+constexpr std::string_view kSaveHangs = "ERR Cannot save: the disk does not respond";
 constexpr std::string_view kIncomplete = "ERR The dataset is not complete yet";
 
 }  // namespace
@@ -229,7 +229,8 @@ void Durability::WatchDiskThread() {
 }
 
 bool Durability::disk_thread_hangs() const {
-  return disk_job_wait_.waited_ms() >= DiskState::HungAfter(config_.cluster_node_timeout).count();
+  return disk_job_wait_.waited_ms() >= DiskState::HungAfter(config_.cluster_node_timeout).count() &&
+         disk_.RunningJob() == disk_job_;
 }
 
 void Durability::Cron() {
@@ -247,8 +248,7 @@ DiskState Durability::disk_state() const {
   const bool is_refusal_for_waiting = feed.timed_out() && feed.last_write_ok();
   return {.has_error = !is_refusal_for_waiting && !WriteRefusal().empty(),
           .blocked_ms = feed.blocked_ms(),
-          .background_wait_ms = feed.sync_wait_ms(),
-          .snapshot_wait_ms = disk_job_wait_.waited_ms()};
+          .background_wait_ms = feed.sync_wait_ms()};
 }
 
 std::string Durability::WriteRefusal() const {
@@ -534,7 +534,7 @@ void Durability::DatasetReplaced() {
 
 Error Durability::FinishForShutdown(LastFiles wanted) {
   // Every further step would hang too, and with it the loop.
-  if (disk_hangs()) return std::string(DiskState::kHangs);
+  if (disk_watch_.hangs()) return std::string(DiskState::kHangs);
   // The keys from before a FLUSHALL must not come back, even with NOSAVE.
   if (save_ != nullptr && save_reason_ == SaveReason::kFlush) save_->Detach();
   wanted.rdb |= flushed_ms_ != 0 && save_ != nullptr && services_.keyspace.size() == 0;

@@ -194,7 +194,7 @@ def test_save_gets_an_error_if_the_disk_stays_hung(options, disks, tmp_path):
         for command in (["SAVE"], ["CONFIG", "SET", "dir", str(tmp_path)]):
             contains(operator(*command), b"the disk does not respond")
         assert isinstance(operator("DEBUG", "RELOAD"), Error)
-        assert int(server.info("persistence")["disk_wait_ms"]) >= 30_000
+        eventually(lambda: "Saves and AOF rewrites make no progress" in server.log())
         equal(operator("INCR", "k"), 2)
         disks.heal(server)
         eventually(lambda: operator("SAVE") == b"OK", 60, "SAVE works again")
