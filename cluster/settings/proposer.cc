@@ -39,7 +39,7 @@ void Agent::Propose(Build build, Done done) {
 void Agent::StartRound() {
   Job& job = jobs_.front();
   if (job.deadline_ms == 0) job.deadline_ms = now_ + kRetriesEndAfterMs;
-  Round& round = round_.emplace();
+  Round& round = round_.emplace(Round());
   round.members = CurrentMembers();
   const Members& members = round.members;
   round.base = state().stamp;

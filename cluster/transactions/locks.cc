@@ -89,7 +89,8 @@ std::vector<Locks::Request*> Locks::Remove(Request& request) {
   if (std::erase(slow_, &request) != 0) {
     FindSlowSlots();
     if (request.route != 0)
-      std::ranges::stable_partition(queue_, [&](const Request* other) { return other->route != request.route; });
+      std::stable_partition(queue_.begin(), queue_.end(),
+                            [&](const Request* other) { return other->route != request.route; });
   }
   return LineUpAgain();
 }

@@ -472,7 +472,7 @@ void Repeat(Client& client, const Part& refused, std::function<void(std::string_
   }
   add(words);
   if (commands.back().row->has(kEndsTransaction)) {
-    std::ranges::rotate(commands, commands.end() - 1);
+    std::rotate(commands.begin(), commands.end() - 1, commands.end());
     if (words.size() == 1) commands.erase(commands.begin());  // it has no conditions
     if (finish == nullptr) finish = [&client](std::string_view reply) { client.session().out.Append(reply); };
   }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <span>
 
 namespace tessera::search {
 namespace {
@@ -187,8 +188,10 @@ std::string PhoneticKey(std::string_view word) {
   const bool slavic = word.find_first_of("wk") != std::string_view::npos || word.find("cz") != std::string_view::npos;
   std::string key;
   for (ptrdiff_t at = 0; at < std::ssize(word) && key.size() < kKeyBytesMax;) {
-    const auto rules = std::ranges::equal_range(kSoundRules, word[static_cast<size_t>(at)], {},
-                                                [](const SoundRule& rule) { return rule.letters[0]; });
+    const char letter = word[static_cast<size_t>(at)];
+    const auto initial = [](const SoundRule& rule) { return rule.letters[0]; };
+    const std::span rules(std::ranges::lower_bound(kSoundRules, letter, {}, initial),
+                          std::ranges::upper_bound(kSoundRules, letter, {}, initial));
     const auto rule = std::ranges::find_if(rules, [&](const SoundRule& one) {
       return FitsAt(one.letters, word, at) && AnyFits(one.before, word, at, true) &&
              AnyFits(one.after, word, at + std::ssize(one.letters)) && AnyFits(one.start, word, 0) &&
