@@ -77,7 +77,7 @@ void Core::Impl::LearnHeader(Received& r) {
   NodeView* sender = r.sender;
   const Header& h = r.header;
   AttachInbound(r.link_id, *r.link, sender);
-  if (election.scheduled() && sender->primary == me().primary) failover_check_wanted = true;  // it tells its offset
+  if (election.DependsOn(*sender)) failover_check_wanted = true;
   if (h.extensions) sender->flags |= kExtensionsSupported;
   sender->abilities = h.abilities;
   sender->data_received_ms = now;

@@ -12,8 +12,9 @@ constexpr Millis kElectionDelayMs = 500;
 constexpr Millis kElectionJitterMs = 500;
 constexpr Millis kRankDelayMs = 1000;
 constexpr Millis kOffsetsReportedMs = 50;
-constexpr Millis kRivalFirstMs = 100;
-constexpr int kRivalDoublingsMax = 4;
+constexpr int kCollisionsWithoutSkip = 3;
+constexpr Epoch kSkipChoices = 4;
+constexpr int kAskAgainDoublingsMax = 4;
 constexpr Millis kAskVotersAgainMs = 1000;
 constexpr Millis kElectionTimeoutMsMin = 2000;
 constexpr Millis kObstacleLogPeriodMs = 10000;
@@ -22,18 +23,22 @@ constexpr Millis kObstacleLogPeriodMs = 10000;
 
 // ---- whether to stand ----
 
-int Election::Rank() const {
+bool Election::IsBetterSibling(const NodeView& node) const {
   const NodeView& me = view_.me();
+  if (&node == &me || !IsReplica(node) || node.primary != me.primary || node.is(kNoFailover) || node.volume_lost ||
+      in_sync_.MembershipOf(node) == InSync::Membership::kOutside)
+    return false;
+  // Each sibling remembers another offset of a failed node. Two of them could get the same rank, and split the votes.
+  if (Failed(node)) return false;
   const Copy own = copy_.Current();
-  const auto comes_first = [&](const NodeView& node) {
-    const bool wins_tie = std::pair(PriorityOf(node), node.id) < std::pair(view_.options.failover.priority, me.id);
-    if (node.copy.state != CopyState::kUnknown) return wins_tie ? !IsBetter(own, node.copy) : IsBetter(node.copy, own);
-    return node.offset > view_.replication.offset || (node.offset == view_.replication.offset && wins_tie);
-  };
-  return static_cast<int>(std::ranges::count_if(view_.nodes.all(), [&](const NodeView* node) {
-    return node != &me && IsReplica(*node) && node->primary == me.primary && !node->is(kNoFailover) &&
-           !node->volume_lost && in_sync_.MembershipOf(*node) != InSync::Membership::kOutside && comes_first(*node);
-  }));
+  const bool wins_tie = std::pair(PriorityOf(node), node.id) < std::pair(view_.options.failover.priority, me.id);
+  if (node.copy.state != CopyState::kUnknown) return wins_tie ? !IsBetter(own, node.copy) : IsBetter(node.copy, own);
+  return node.offset > view_.replication.offset || (node.offset == view_.replication.offset && wins_tie);
+}
+
+int Election::Rank() const {
+  return static_cast<int>(
+      std::ranges::count_if(view_.nodes.all(), [this](const NodeView* node) { return IsBetterSibling(*node); }));
 }
 
 // The time that it took to notice the failure does not count.
@@ -115,6 +120,8 @@ Note Election::Describe(Obstacle obstacle) const {
       return refuse("this node is not in the in-sync set, or has restarted since it was admitted");
     case Obstacle::kWaitingDelay:
       return Verbose("Waiting {} ms before asking for votes", attempt_.at_ms - view_.now);
+    case Obstacle::kWaitingRival:
+      return Verbose("Another replica asks for votes first");
     case Obstacle::kExpired:
       return Notice("The election for epoch {} got {} of {} votes and expired; trying again later", attempt_.epoch,
                     attempt_.votes.size(), attempt_.needed);
@@ -143,17 +150,50 @@ InSync::Candidacy Election::Candidacy() const {
   return attempt_.epoch;
 }
 
+bool Election::Elects(const std::set<NodeId>& votes) const {
+  return view_.rule().elects(view_.quorum(), votes, std::max(attempt_.needed, view_.quorum().majority()));
+}
+
 // This node's request, or a vote for it, waits for a save. A new attempt would need the same saves again, and so would
 // never get its votes in time.
 bool Election::AwaitsSlowDisk() const {
-  const bool is_open = attempt_.requested && attempt_.epoch == view_.current_epoch;
-  if (!is_open || view_.now - attempt_.at_ms > TimeoutMs()) return false;
-  const auto is_about_to_vote = [this](const NodeView* node) {
-    const bool responds = !node->gone && view_.now - node->data_received_ms <= view_.options.node_timeout_ms;
-    return Votes(*node) && node->copy.saving && responds && !attempt_.votes.contains(node->id);
-  };
-  return view_.replication.withheld_ms > attempt_.requested_ms ||
-         std::ranges::any_of(view_.nodes.all(), is_about_to_vote);
+  const bool is_latest = attempt_.epoch == view_.current_epoch || rivals_.OtherShardHasCurrentEpoch();
+  if (!attempt_.requested || !is_latest || view_.now - attempt_.at_ms > TimeoutMs()) return false;
+  if (view_.replication.withheld_ms > attempt_.requested_ms) return true;
+  std::set<NodeId> expected;
+  for (const NodeView* node : view_.nodes.all())
+    if (Votes(*node) && IsSaving(view_, *node)) expected.insert(node->id);
+  if (expected.empty()) return false;
+  expected.insert(attempt_.votes.begin(), attempt_.votes.end());
+  return Elects(expected);
+}
+
+bool Election::YieldsToRival(bool manual) const {
+  const auto is_better = [this](const NodeView& node) { return IsBetterSibling(node); };
+  if (attempt_.queued && rivals_.AnyIsAheadInQueue(is_better)) return true;
+  if (manual) return false;
+  const bool has_asked = attempt_.epoch != 0;
+  return rivals_.BetterSiblingStands(is_better) || (has_asked && rivals_.BetterSiblingKeepsAsking(is_better));
+}
+
+// A request that has collided may still win, so its votes count for as long as this node waits in the queue.
+void Election::GiveUpLostRequest(bool yields) {
+  const bool has_won = attempt_.requested && Elects(attempt_.votes);
+  const bool may_ask_again = !yields && !has_won;
+  if (attempt_.queued) {
+    if (!may_ask_again && view_.now - attempt_.at_ms <= TimeoutMs()) return;
+    attempt_.requested = false;
+    attempt_.at_ms = std::max(attempt_.at_ms, view_.now);
+    return;
+  }
+  // Some voters may have missed the request, or could not vote yet. The others repeat their votes.
+  const Millis patience_ms = kAskVotersAgainMs << std::min(attempt_.late_votes, kAskAgainDoublingsMax);
+  if (may_ask_again && attempt_.prompt && attempt_.requested && view_.now - attempt_.requested_ms > patience_ms) {
+    attempt_.requested = false;
+    attempt_.timed_out_epoch = attempt_.epoch;
+    // A sibling's voters deny this node for as long as an attempt lasts, so this attempt must last longer.
+    if (view_.now - attempt_.sibling_asked_ms < 3 * patience_ms) attempt_.at_ms = view_.now;
+  }
 }
 
 Decisions Election::Advance() {
@@ -175,20 +215,29 @@ Decisions Election::Advance() {
     return Report(obstacle);
 
   if (AwaitsSlowDisk()) attempt_.at_ms = attempt_.requested_ms = view_.now;
-  const Millis age = view_.now - attempt_.at_ms;
-  if (!scheduled() || age > TimeoutMs() * 2) return Schedule(*primary, manual);
+  if (!scheduled() || view_.now - attempt_.at_ms > TimeoutMs() * 2) return Schedule(*primary, manual);
+  rivals_.Refresh();
+  const bool yields = YieldsToRival(manual);
+  GiveUpLostRequest(yields);
   Decisions out = attempt_.requested || manual ? Decisions() : Reschedule();
-  if (view_.now < attempt_.at_ms)
+  if (view_.now < attempt_.at_ms) {
     out.Append(Report(Obstacle::kWaitingDelay));
-  else if (age > TimeoutMs())
+  } else if (view_.now - attempt_.at_ms > TimeoutMs()) {
     out.Append(Report(Obstacle::kExpired));
-  else
-    out.Append(attempt_.requested ? CountVotes(manual) : RequestVotes(*primary, manual));
+  } else if (attempt_.requested) {
+    out.Append(CountVotes(manual));
+  } else if (yields) {
+    attempt_.at_ms = view_.now;
+    out.Append(Report(Obstacle::kWaitingRival));
+  } else {
+    out.Append(RequestVotes(*primary, manual));
+  }
   return out;
 }
 
 Decisions Election::Schedule(const NodeView& primary, bool manual) {
   attempt_ = {.at_ms = view_.now};
+  rivals_.OnElectionScheduled();
   if (!manual) {
     attempt_.rank = Rank();
     attempt_.prompt = VotersVoteAgain(view_.nodes.all());
@@ -229,6 +278,9 @@ Decisions Election::RequestVotes(const NodeView& primary, bool manual) {
   attempt_.votes.clear();
   attempt_.needed = view_.quorum().majority();
   attempt_.epoch = view_.current_epoch + 1;
+  // Older versions know no queue, and repeat each request at once. Only another epoch breaks the tie with them.
+  if (std::exchange(attempt_.queued, false) && ++attempt_.collisions > kCollisionsWithoutSkip)
+    attempt_.epoch += random_() % kSkipChoices;
   // Replicas that passed on the failure of a primary that responds again could keep it failed for ever, in turns.
   const bool responds = primary.outbound_connected && primary.ping_sent_ms == 0;
   Decisions out = {
@@ -243,11 +295,7 @@ Decisions Election::RequestVotes(const NodeView& primary, bool manual) {
 
 Decisions Election::CountVotes(bool manual) {
   attempt_.needed = std::max(attempt_.needed, view_.quorum().majority());
-  if (!view_.rule().elects(view_.quorum(), attempt_.votes, attempt_.needed)) {
-    // Some voters may have missed the request, or could not vote yet. The others repeat their votes.
-    if (attempt_.prompt && view_.now - attempt_.requested_ms > kAskVotersAgainMs) attempt_.requested = false;
-    return Report(Obstacle::kWaitingVotes);
-  }
+  if (!Elects(attempt_.votes)) return Report(Obstacle::kWaitingVotes);
   const bool forced = manual && manual_.forced();
   if (!forced && !in_sync_.MayWin(attempt_.epoch, manual_.primary_restarted())) return Report(Obstacle::kWaitingVotes);
 
@@ -261,31 +309,34 @@ Decisions Election::CountVotes(bool manual) {
 
 // ---- messages ----
 
+bool Election::DependsOn(const NodeView& sender) const {
+  return scheduled() && (sender.primary == view_.me().primary || rivals_.Contains(sender.id));
+}
+
 Decisions Election::OnVote(const NodeView& voter, Epoch epoch) {
+  // The votes take longer than this node has waited for them.
+  if (epoch <= attempt_.timed_out_epoch) {
+    attempt_.timed_out_epoch = 0;
+    ++attempt_.late_votes;
+  }
   if (!attempt_.requested || !Votes(voter) || epoch < attempt_.epoch || !attempt_.votes.insert(voter.id).second)
     return {};
   return {decide::Recheck::kElection};
 }
 
 Decisions Election::OnRival(const NodeView& rival, Epoch epoch) {
-  const NodeView& me = view_.me();
-  if (!scheduled() || epoch != attempt_.epoch) return {};
-  if (Votes(me)) {
-    // Rivals that vote may need each other's votes. They go in the order of their IDs, further apart each time.
-    if (std::exchange(attempt_.requested, false)) ++attempt_.collisions;
-    const Millis delay = rival.id < me.id ? kRivalFirstMs << std::min(attempt_.collisions, kRivalDoublingsMax) : 0;
-    attempt_.at_ms = attempt_.yields_until_ms = std::max(attempt_.yields_until_ms, view_.now) + delay;
-  } else {
-    if (!attempt_.requested || !attempt_.prompt || rival.primary == me.primary) return {};
-    attempt_.requested = false;
-    attempt_.at_ms = view_.now + (rival.id < me.id ? kRivalFirstMs : 0);
-  }
+  if (!IsReplica(view_.me())) return {};
+  rivals_.OnRequest(rival, epoch, attempt_.epoch);
+  if (!scheduled()) return {};
+  if (rival.primary == view_.me().primary && !IsBetterSibling(rival)) attempt_.sibling_asked_ms = view_.now;
+  const bool may_repeat = Votes(view_.me()) || VotersVoteAgain(view_.nodes.all());
+  attempt_.queued |= attempt_.requested && epoch == attempt_.epoch && may_repeat;
   return {decide::Recheck::kElection};
 }
 
 void Election::OnVotedFor(const NodeView& candidate) {
   if (candidate.primary != view_.me().primary || !scheduled()) return;
-  attempt_.requested = false;
+  attempt_.requested = attempt_.queued = false;
   attempt_.at_ms = attempt_.yields_until_ms = view_.now + kRankDelayMs;
 }
 

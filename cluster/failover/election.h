@@ -6,9 +6,9 @@
 // The replica with the most data stands as soon as it knows its siblings' offsets. Each of the others stands a second
 // after the one before it. A candidate requests votes in a new epoch, and takes over with a majority.
 //
-// If replicas of two shards request votes in the same epoch, both may fail. So when one learns of the other, both ask
-// again, one after the other. Redis relies on a random delay of half a second or more instead. That delay is also used
-// here if a Redis node votes, because it gives no second vote for a long time.
+// If several replicas request votes in the same epoch, all may fail. So they ask again, one after the other (rivals.h).
+// Redis relies on a random delay of half a second or more instead. That delay is also used here if a Redis node votes,
+// because it gives no second vote for a long time.
 #pragma once
 
 #include <optional>
@@ -17,6 +17,7 @@
 
 #include "cluster/copies/own_copy.h"
 #include "cluster/failover/manual_failover.h"
+#include "cluster/failover/rivals.h"
 #include "cluster/membership/decisions.h"
 #include "cluster/membership/view.h"
 #include "cluster/sync/in_sync.h"
@@ -37,6 +38,8 @@ class Election {
   bool requested() const { return attempt_.requested; }
   // When the votes are to be requested. 0 if that is not planned, or has happened.
   Millis due_ms() const { return attempt_.requested ? 0 : attempt_.at_ms; }
+  // Whether a message from `sender` may allow the next step.
+  bool DependsOn(const NodeView& sender) const;
   // Whether this replica's data allows it to replace `primary` without an operator.
   bool MayStand(const NodeView& primary) const { return ReasonNotToStand(primary) == Obstacle::kNone; }
   InSync::Candidacy Candidacy() const;
@@ -62,6 +65,7 @@ class Election {
     kBetterCopy,
     kNotInSync,
     kWaitingDelay,
+    kWaitingRival,
     kExpired,
     kWaitingVotes
   };
@@ -74,16 +78,24 @@ class Election {
     int rank = 0;
     Epoch epoch = 0;
     std::set<NodeId> votes;
-    int collisions = 0;          // with rivals that are voters
-    Millis yields_until_ms = 0;  // to such rivals
+    bool queued = false;  // the request has collided, and is to be repeated
+    int collisions = 0;
+    Millis yields_until_ms = 0;   // to a sibling that has this node's vote
+    Millis sibling_asked_ms = 0;  // one of a worse rank
+    Epoch timed_out_epoch = 0;    // of the last request that was given up for lack of votes
+    int late_votes = 0;           // how often such a request was granted after all
   };
 
   Obstacle ReasonNotToStand(const NodeView& primary) const;
+  bool IsBetterSibling(const NodeView& node) const;
   int Rank() const;
   bool SiblingsHaveReported() const;
   Millis DataAgeMs(const NodeView& primary) const;
   Millis TimeoutMs() const;
+  bool Elects(const std::set<NodeId>& votes) const;
   bool AwaitsSlowDisk() const;
+  bool YieldsToRival(bool manual) const;
+  void GiveUpLostRequest(bool yields);
   Decisions Schedule(const NodeView& primary, bool manual);
   Decisions Reschedule();
   Decisions RequestVotes(const NodeView& primary, bool manual);
@@ -96,6 +108,7 @@ class Election {
   const InSync& in_sync_;
   const ManualFailover& manual_;
   std::mt19937_64& random_;
+  Rivals rivals_{view_};
   Attempt attempt_;
   Obstacle reported_ = Obstacle::kNone;
   Millis reported_ms_ = 0;
