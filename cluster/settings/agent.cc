@@ -42,6 +42,7 @@ bool Agent::IsForeign(const Members& members) {
 
 Saved& Agent::ChangeSaved() {
   if (is_saved()) unsaved_since_ms_ = now_;
+  changed_ms_ = now_;
   ++changes_;
   return saved_;
 }
@@ -59,7 +60,7 @@ void Agent::SaveIfChanged() {
 void Agent::OnSaved(uint64_t changes, const Error& error) {
   if (!error) {
     saved_changes_ = std::max(saved_changes_, changes);
-    unsaved_since_ms_ = now_;
+    save_duration_ms_ = now_ - std::exchange(unsaved_since_ms_, now_);
   } else if (submitted_changes_ == changes) {
     submitted_changes_ = saved_changes_;
   }
@@ -68,6 +69,16 @@ void Agent::OnSaved(uint64_t changes, const Error& error) {
 }
 
 bool Agent::IsDiskSlow() const { return !is_saved() && now_ - unsaved_since_ms_ >= kSlowDiskMs; }
+
+// A new ballot would end that round, whose proposer would then do the same. Each step of a round takes a few saves, so
+// no fixed delay is long enough for every disk.
+bool Agent::IsOtherRoundUnderWay() const {
+  constexpr Millis kSavesPerStep = 4, kStepMsMax = 4000;
+  const Ballot& promised = saved_.vote.promised;
+  if (promised.round == 0 || promised.proposer == proposer_) return false;
+  const Millis step_ms = is_saved() ? std::min(kSavesPerStep * save_duration_ms_, kStepMsMax) : kStepMsMax;
+  return now_ - changed_ms_ < step_ms;
+}
 
 void Agent::Release(const std::function<bool(const HeldResponse&)>& is_due, const Error& error) {
   std::vector<HeldResponse> due;
@@ -145,7 +156,7 @@ void Agent::Tick(Millis now) {
     });
     EndStepIfComplete();
   }
-  if (!round_ && !jobs_.empty() && now >= next_round_ms_) StartRound();
+  if (!round_ && !jobs_.empty() && now >= next_round_ms_ && !IsOtherRoundUnderWay()) StartRound();
 }
 
 void Agent::Reset() {
@@ -195,7 +206,7 @@ void Agent::ScheduleUpkeep(const Members& members) {
   const auto is_unsupported = [&](const NodeId& id) { return members.Find(id) && members.Find(id)->unsupported; };
   const bool keepers_differ = !state().keepers.empty() && state().keepers != members.voters &&
                               !members.voters.empty() && std::ranges::none_of(members.voters, is_unsupported);
-  if (!jobs_.empty() || IsBehind(members) || !(pending() || keepers_differ)) {
+  if (!jobs_.empty() || IsBehind(members) || IsOtherRoundUnderWay() || !(pending() || keepers_differ)) {
     upkeep_ms_ = 0;
   } else if (upkeep_ms_ == 0) {
     upkeep_ms_ = now_ + kUpkeepDelayMs + kStaggerMs * static_cast<Millis>(Rank(members));

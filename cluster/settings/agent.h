@@ -141,6 +141,7 @@ class Agent {
   Response Execute(const Request& request);
   void OnSaved(uint64_t changes, const Error& error);
   bool IsDiskSlow() const;
+  bool IsOtherRoundUnderWay() const;
   // Sends the held responses that pass the test. After an error, a vote is replaced by that error.
   void Release(const std::function<bool(const HeldResponse&)>& is_due, const Error& error);
   void ScheduleUpkeep(const Members& members);
@@ -187,8 +188,9 @@ class Agent {
   std::set<NodeId> late_;                              // they have not answered a request promptly since they were late
   std::map<std::pair<NodeId, bool>, int> unanswered_;  // by node, and by whether the requests ask for a vote
   Millis next_round_ms_ = 0;
-  Millis upkeep_ms_ = 0;                    // 0: none is needed
-  std::map<NodeId, Millis> next_sends_ms_;  // for the nodes that are behind
+  Millis changed_ms_ = 0, save_duration_ms_ = 0;  // of the last change, and of the last save
+  Millis upkeep_ms_ = 0;                          // 0: none is needed
+  std::map<NodeId, Millis> next_sends_ms_;        // for the nodes that are behind
 };
 
 }  // namespace tessera::cluster::settings

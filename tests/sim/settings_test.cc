@@ -440,6 +440,20 @@ class SettingsWorld {
   std::string violation_;
 };
 
+// The proposers outbid each other unless their delays grow with the time of a round.
+TEST(SharedSettings, ProposersWithEquallySlowDisksAllSucceed) {
+  for (uint64_t seed = 1; seed <= 30; ++seed) {
+    SettingsWorld world(seed, 5, 5);
+    world.Run(2000);
+    const auto save_ms = static_cast<Millis>(150 + seed * 10);
+    for (int n = 0; n < 5; ++n) world.node(n).save_ms = save_ms;
+    const auto results = {world.Apply(world.node(0)), world.Apply(world.node(1)), world.Apply(world.node(2))};
+    world.Run(30'000);
+    for (const auto& result : results) EXPECT_EQ(result->value_or(Error("no reply")).text(), "") << seed;
+    EXPECT_EQ(world.violation(), "");
+  }
+}
+
 TEST(SharedSettings, KeepThePromiseUnderFaults) {
   const char* const wanted = std::getenv("TESSERA_SETTINGS_SEEDS");
   const uint64_t seeds = wanted != nullptr ? std::stoull(wanted) : 100;
