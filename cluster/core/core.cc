@@ -147,7 +147,7 @@ Effects Core::Handle(Millis now, const Event& event) {
                    d.OnSlotsWithKeys(e);
                  },
                  [&](const TakeOverRefused& e) { d.Apply(d.hand_over.OnRefused(e)); },
-                 [&](const Confirmations& e) { d.in_sync.OnConfirmations(e); },
+                 [&](const Confirmations& e) { d.Apply(d.in_sync.OnConfirmations(e)); },
                  [&](const OwnAddress& e) { d.OnOwnAddress(e); },
                  [&](const SeedsResolved& e) { d.options.in_group() ? d.Apply(d.group.OnResolved(e)) : d.OnSeeds(e); },
              },

@@ -166,7 +166,7 @@ bool Core::Impl::CheckRestart(bool about_to_serve) {
         "over",
         NodeName(*replica), restart->offset.value_or(0), replica->copy.offset));
     if (in_sync.state().on) {
-      in_sync.BeforeAskingToTakeOver(*replica);
+      Apply(in_sync.BeforeAskingToTakeOver(*replica));
       UpdateInSync();
     }
     Apply({decide::RequestManualFailover{replica}});

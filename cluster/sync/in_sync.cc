@@ -41,6 +41,7 @@ InSyncRecord InSync::WantedRecord(Candidacy candidacy, Decisions& out) {
   if (IsReplica(me)) {
     set_ = {};
     inherited_.clear();
+    history_ = {};
     state_.has_all_writes = false;
     transfers_.Reset({});
     const InSyncRecord* primary = records_.Find(me.primary);
@@ -76,12 +77,19 @@ InSyncRecord InSync::WantedRecord(Candidacy candidacy, Decisions& out) {
 
 void InSync::Inherit(const NodeId& predecessor) {
   inherited_.clear();
+  history_ = {};
   const InSyncRecord* record = records_.Find(predecessor);
   if (record == nullptr || !record->on || record->shard != view_.me().shard_id) return;
   promoted_at_ = view_.replication.data_offset;
   inherited_.push_back(predecessor);
   for (const auto& [id, incarnation] : record->members)
     if (id != view_.me().id) inherited_.push_back(id);
+  for (const NodeView* node : view_.nodes.all()) {
+    const bool was_following = node->primary == predecessor && node->copy.caught_up() && !node->is(kPfail | kFail);
+    if (!was_following && std::ranges::count(inherited_, node->id) == 0) continue;
+    history_.OnFollows(node->id);
+    history_.PartAt(node->id, view_.replication.data_offset);
+  }
 }
 
 // If this primary fails before its first write, its successor must know the inherited copies.
@@ -110,6 +118,7 @@ Decisions InSync::RefreshState() {
   DeriveState();
   Decisions out;
   if (!view_.loading && !view_.restart && std::exchange(restarted_at_, std::nullopt)) out.Add(decide::Save::kDurably);
+  if (resumes_at_ && !view_.loading && !view_.restart) OnResumed(*resumes_at_, out);
   // From the first write on, the predecessor's copy belongs to another history.
   if (state_.may_write && !inherited_.empty()) {
     inherited_.clear();
@@ -132,15 +141,28 @@ void InSync::FollowSuccessorWithoutSlots(Decisions& out) const {
   out.Add(decide::PongToAll{});
 }
 
-void InSync::OnConfirmations(const Confirmations& confirmations) {
+Decisions InSync::OnConfirmations(const Confirmations& confirmations) {
   const Millis elapsed_ms = std::min(view_.now - std::exchange(confirmations_ms_, view_.now), kConfirmationGapMsMax);
   // A primary that is cut off keeps its set, so that its replicas stay electable.
-  if (!state_.on || view_.loading || view_.restart || (!view_.quorum().empty() && !lease_.MajorityAnswers())) return;
+  if (!state_.on || view_.loading || view_.restart || (!view_.quorum().empty() && !lease_.MajorityAnswers())) return {};
   set_.Update(elapsed_ms, view_.options.node_timeout_ms, view_.options.in_sync, confirmations,
               [this](const NodeId& id) {
                 const NodeView* node = view_.nodes.Find(id);
                 return node != nullptr && node->primary == view_.me().id;
               });
+  Decisions out;
+  for (const Confirmations::Replica& replica : confirmations.replicas)
+    if (records_.Find(replica.id) != nullptr && history_.OnFollows(replica.id)) out.Add(decide::Save::kDurably);
+  return out;
+}
+
+// A replica with sync-eligible no confirms nothing, so only the bus shows that it receives the stream.
+void InSync::NoticeProgress(const NodeView& sender, Decisions& out) {
+  const bool is_current = sender.primary == view_.me().id && sender.copy.state == CopyState::kCurrent;
+  const ReplicationOffset offset = is_current ? sender.offset : -1;
+  const bool has_advanced = offset > std::exchange(peers_[sender.id].offset, offset).value_or(offset);
+  if (has_advanced && state_.on && !view_.loading && !view_.restart && history_.OnFollows(sender.id))
+    out.Add(decide::Save::kDurably);
 }
 
 // ---- recording ----
@@ -251,6 +273,7 @@ void InSync::DropRecordsOfForgottenNodes(Decisions& out) {
           id.view()));
     records_.Erase(id);
     peers_.erase(id);
+    history_.Erase(id);
     out.Add(decide::Save::kSoon);
   }
 }
@@ -302,6 +325,7 @@ std::optional<InSyncReport> InSync::ReportFor(const NodeView& peer) const {
 
 Decisions InSync::OnReport(const NodeView& sender, Epoch epoch, const InSyncReport& report, Candidacy candidacy) {
   Decisions out;
+  NoticeProgress(sender, out);
   Peer& peer = peers_[sender.id];
   peer.digest = report.digest;
   uint64_t own_version = 0;
@@ -343,8 +367,23 @@ InSync::Membership InSync::MembershipOf(const NodeView& replica) const {
   if (!primary->on) return Membership::kNotNeeded;
   const auto member = primary->members.find(replica.id);
   const InSyncRecord* record = records_.Find(replica.id);
-  if (member == primary->members.end() || member->second == kLeavingMember) return Membership::kOutside;
+  if (member == primary->members.end() || member->second == kLeavingMember)
+    return IsLongerThanDamagedMembers(replica, *primary) ? Membership::kRestarted : Membership::kOutside;
   return record != nullptr && record->incarnation == member->second ? Membership::kMember : Membership::kRestarted;
+}
+
+// Whether the primary's data is gone, no member is intact, and this replica has more than they. A group needs no
+// election for that case, because its best copy founds it again.
+bool InSync::IsLongerThanDamagedMembers(const NodeView& replica, const InSyncRecord& primary) const {
+  const NodeView* lost = view_.nodes.Find(primary.node);
+  if (view_.options.in_group() || lost == nullptr || !lost->volume_lost || !replica.copy.caught_up()) return false;
+  return !primary.members.empty() && std::ranges::all_of(primary.members, [&](const auto& member) {
+    const NodeView* node = view_.nodes.Find(member.first);
+    const InSyncRecord* record = records_.Find(member.first);
+    if (node == nullptr || node == &replica || node->volume_lost) return true;
+    const bool has_restarted = record != nullptr && record->incarnation != member.second;
+    return has_restarted && node->primary == primary.node && node->copy.offset < replica.copy.offset;
+  });
 }
 
 bool InSync::MayWin(Epoch epoch, bool primary_restarted) const {
@@ -457,7 +496,8 @@ Decisions InSync::CompareWithMembers(const LoadedFiles& files, CopyComparison& c
   comparison.answer_expected |= view_.options.in_group() && IsOutdated(view_.me());
   std::vector<NodeId> required = set_.Required();
   required.insert(required.end(), inherited_.begin(), inherited_.end());
-  if (view_.options.in_sync.target == 0 || required.empty()) return out;
+  resumes_at_ = files.offset.value_or(0);
+  if (view_.options.in_sync.target == 0) return out;
   const NodeView *best = nullptr, *missing = nullptr;
   const auto worth = [this](const NodeView& node) {
     const bool has_all = MembershipOf(node) == Membership::kMember && node.copy.state == CopyState::kCurrent;
@@ -477,10 +517,14 @@ Decisions InSync::CompareWithMembers(const LoadedFiles& files, CopyComparison& c
   }
   if (best != nullptr && ComparableOffset(*best) > files.offset.value_or(0)) {
     comparison.longer = best;
-  } else if (!files.blank()) {  // any replica is better than nothing
+  } else if (!files.blank() && !required.empty()) {  // any replica is better than nothing
     comparison.longer = nullptr;
   }
-  if (best != nullptr && std::get<0>(worth(*best))) missing = nullptr;
+  if (best != nullptr && std::get<0>(worth(*best))) {
+    missing = nullptr;
+  } else {
+    CompareWithOutsiders(files, /*has_members=*/!required.empty(), comparison);
+  }
   comparison.answer_expected |= missing != nullptr;
   const NodeView* awaited = missing != nullptr ? missing : comparison.longer;
   if (awaited != nullptr && awaited->is(kPfail | kFail))
@@ -491,12 +535,47 @@ Decisions InSync::CompareWithMembers(const LoadedFiles& files, CopyComparison& c
   return out;
 }
 
+// No in-sync copy is known to be intact, so any replica may be the last one with some committed writes.
+void InSync::CompareWithOutsiders(const LoadedFiles& files, bool has_members, CopyComparison& comparison) const {
+  ReplicationOffset longest =
+      comparison.longer != nullptr ? ComparableOffset(*comparison.longer) : files.offset.value_or(0);
+  for (const NodeView* node : view_.nodes.all()) {
+    if (history_.EndFor(node->id) <= longest || node->shard_id != view_.me().shard_id) continue;
+    // A primary that was the only in-sync copy does not delay its clients for a process that has ended.
+    if (node->is(kNoFailover | kPfail | kFail) || (node->gone && !has_members)) continue;
+    const bool loads = node->copy.state == CopyState::kStarting || node->copy.state == CopyState::kLoading;
+    if (node->data_received_ms == 0 || node->gone || loads || node->primary != view_.me().id) {
+      comparison.answer_expected = true;
+    } else if (node->copy.of_this_shard() && ComparableOffset(*node) > longest) {
+      comparison.longer = node;
+      longest = std::min(ComparableOffset(*node), history_.EndFor(node->id));
+    }
+  }
+}
+
+void InSync::OnResumed(ReplicationOffset offset, Decisions& out) {
+  resumes_at_.reset();
+  bool has_parted = false;
+  for (const NodeView* node : view_.nodes.all()) {
+    const bool has_no_more = IsReachable(*node) && node->copy.of_this_shard() && node->copy.offset <= offset;
+    if (!has_no_more) has_parted |= history_.PartAt(node->id, offset);
+  }
+  // A new version of the record makes commits wait for the save.
+  if (has_parted) Publish(*own(), out);
+}
+
 // The request may arrive after this primary has resumed writes. The replica must not win without those writes.
-void InSync::BeforeAskingToTakeOver(const NodeView& replica) {
+Decisions InSync::BeforeAskingToTakeOver(const NodeView& replica) {
   InSyncMembers members = set_.Published();
-  members[replica.id] = peers_[replica.id].incarnation;
   AddInherited(members);
+  const bool was_outside = !members.contains(replica.id);
+  members[replica.id] = peers_[replica.id].incarnation;
   set_ = InSyncSet(members);
+  if (!was_outside) return {};
+  return {
+      Warning("No in-sync copy is intact, and replica {} has the longest copy. Its promotion gives up the promise of "
+              "synchronous replication: acknowledged writes may be lost",
+              NodeName(replica))};
 }
 
 // ---- nodes.conf ----
@@ -506,6 +585,7 @@ void InSync::AppendVariables(std::string& text) const {
   for (const NodeId& id : inherited_) text += " inSyncInherited " + id.str();
   if (!inherited_.empty() && promoted_at_) text += fmt::format(" inSyncPromotedAt {}", *promoted_at_);
   if (restarted_at_) text += fmt::format(" inSyncRestartedAt {}", *restarted_at_);
+  history_.AppendVariables(text);
 }
 
 Decisions InSync::OnLoaded() {
@@ -539,7 +619,7 @@ bool InSync::ParseVariable(std::string_view name, std::string_view value) {
     }
     records_.Store(*record);
   }
-  return true;
+  return history_.ParseVariable(name, value);
 }
 
 }  // namespace tessera::cluster

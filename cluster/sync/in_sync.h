@@ -12,7 +12,8 @@
 //      its present incarnation.
 //   4. A primary that restarts may have lost data. It serves only after it has compared itself with its members.
 //      Until a new primary has members of its own, those are its predecessor and the predecessor's members. If it asks
-//      a replica to take over, it makes that replica a member, and rules 2 and 3 apply.
+//      a replica to take over, it makes that replica a member, and rules 2 and 3 apply. If all members have restarted
+//      too, the longest reachable copy of its history wins, member or not (shared_history.h).
 //   5. Within a shard, slots go to the greater term, whatever the config epochs are.
 //   6. Slots change their shard only when that is recorded (slot_transfers.h).
 //
@@ -31,6 +32,7 @@
 #include "cluster/membership/decisions.h"
 #include "cluster/membership/view.h"
 #include "cluster/sync/in_sync_set.h"
+#include "cluster/sync/shared_history.h"
 #include "cluster/sync/slot_transfers.h"
 #include "cluster/voting/lease.h"
 
@@ -55,7 +57,7 @@ class InSync {
   // At each tick, in this order.
   Decisions CheckRecords();
   Decisions RequestReplies();
-  void OnConfirmations(const Confirmations& confirmations);
+  Decisions OnConfirmations(const Confirmations& confirmations);
   // After each event while in_use(), in this order. Advance publishes this node's record if it has changed, and acts on
   // what is recorded.
   Decisions Advance(Candidacy candidacy);
@@ -68,7 +70,7 @@ class InSync {
   enum class Membership : uint8_t {
     kNotNeeded,  // the primary replicates asynchronously
     kMember,
-    kRestarted,  // a member that may have lost data since it was admitted
+    kRestarted,  // a member that may have lost data since it was admitted, or a longer copy if no member is intact
     kOutside,
   };
   Membership MembershipOf(const NodeView& replica) const;
@@ -104,7 +106,7 @@ class InSync {
   Decisions OnRestart(LoadedFiles& files);
   Decisions CompareWithMembers(const LoadedFiles& files, CopyComparison& comparison);
   // While state().on. The new record must be published before the request is sent.
-  void BeforeAskingToTakeOver(const NodeView& replica);
+  Decisions BeforeAskingToTakeOver(const NodeView& replica);
 
   // nodes.conf
   uint64_t records_digest() const { return records_.digest(); }
@@ -121,6 +123,8 @@ class InSync {
     // The version of this node's record that the peer has stored, and the peer's current epoch when it reported that.
     uint64_t version = 0;
     Epoch epoch = 0;
+    // As last reported; -1 unless the peer was a replica of this node that had caught up.
+    std::optional<ReplicationOffset> offset;
   };
 
   const InSyncRecord* own() const;
@@ -128,6 +132,10 @@ class InSync {
   void Inherit(const NodeId& predecessor);
   void AddInherited(InSyncMembers& members) const;
   ReplicationOffset ComparableOffset(const NodeView& node) const;
+  void NoticeProgress(const NodeView& sender, Decisions& out);
+  void CompareWithOutsiders(const LoadedFiles& files, bool has_members, CopyComparison& comparison) const;
+  void OnResumed(ReplicationOffset offset, Decisions& out);
+  bool IsLongerThanDamagedMembers(const NodeView& replica, const InSyncRecord& primary) const;
   void Publish(InSyncRecord record, Decisions& out);
   bool HasStored(const NodeView& node) const;
   bool CountsAsVoter(const NodeView& voter) const;
@@ -149,6 +157,8 @@ class InSync {
   SlotTransfers transfers_;
   std::map<NodeId, Peer> peers_;
   InSyncSet set_;
+  SharedHistory history_;
+  std::optional<ReplicationOffset> resumes_at_;    // after a restart, until this primary resumes
   std::vector<NodeId> inherited_;                  // see rule 4
   std::optional<ReplicationOffset> promoted_at_;   // the offset of this node's data when it inherited them
   std::optional<ReplicationOffset> restarted_at_;  // until the comparison has ended

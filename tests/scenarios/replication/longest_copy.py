@@ -1,0 +1,74 @@
+"""With synchronous replication, every in-sync copy loses data. A replica outside the set still has it, and must not be overwritten."""
+
+import os
+import shutil
+
+import pytest
+
+from support.in_sync import wait_for_in_sync
+from support.one_shard import cluster_shard, group_shard, is_primary, primary_of, wait_until_in_sync
+from support.resp import ReplyError
+from support.scenario import contains, equal
+from support.shards import Shards
+from support.wait import eventually
+
+OPTIONS = {"appendonly": "no", "save": "3600 1", "target_sync_replicas": 1, "min_sync_replicas": 0}
+KEY = "b"  # in the first of three shards
+WARNING = "gives up the promise of synchronous replication"
+
+
+def write_after_a_snapshot(servers, eligible="yes"):
+    """Returns the primary, its in-sync replica, and the other replica."""
+    primary = primary_of(servers)
+    member, outsider = (server for server in servers if server is not primary)
+    outsider.call("CONFIG", "SET", "sync-eligible", "no")
+    wait_for_in_sync(primary, [member])
+    outsider.call("CONFIG", "SET", "sync-eligible", eligible)
+    primary.call("SET", KEY, 0)
+    wait_until_in_sync(servers)
+    for server in servers:
+        server.call("SAVE")
+    with primary.client() as client:
+        equal(client.pipeline([("INCR", KEY)] * 1000)[-1], 1000)
+    wait_until_in_sync(servers)
+    return primary, member, outsider
+
+
+def served_value(servers):
+    return eventually(lambda: primary_of(servers).call("GET", KEY), 60, "a primary serves", ignore=(OSError, ReplyError))
+
+
+@pytest.mark.parametrize(
+    "start, case",
+    [(group_shard, "runs"), (group_shard, "restarts"), (group_shard, "is not eligible"), (cluster_shard, "runs")],
+)
+def test_the_outsider_takes_over_from_a_restarted_primary(options, start, case):
+    servers = start(options.server, **OPTIONS, cluster_node_timeout=5000)
+    primary, member, outsider = write_after_a_snapshot(servers, eligible="no" if case == "is not eligible" else "yes")
+    primary.stop()
+    member.kill()
+    primary.kill()
+    if case == "restarts":
+        equal(outsider.terminate(), 0)
+        outsider.start()
+    member.start()
+    primary.start()
+    equal(served_value(servers), b"1000")
+    assert is_primary(outsider)
+    contains(primary.log(), WARNING)
+    wait_until_in_sync(servers)
+
+
+def test_the_outsider_is_elected_if_the_primary_has_lost_its_volume(options):
+    cluster = Shards(options.server, node_timeout_ms=2000, cluster_allow_replica_migration="no", **OPTIONS)
+    first = cluster.servers[0]
+    primary, member, outsider = write_after_a_snapshot([first, cluster.add_replica(first), cluster.add_replica(first)])
+    primary.stop()
+    member.kill()
+    primary.kill()
+    shutil.rmtree(primary.directory)
+    os.mkdir(primary.directory)
+    member.start()
+    primary.start()
+    equal(served_value([member, outsider]), b"1000")
+    contains(outsider.log(), WARNING)
