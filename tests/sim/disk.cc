@@ -90,7 +90,7 @@ void World::StartSave(int node) {
   if (d.wanted == Disk::Save::kNone || (d.failing && now() - d.last_try_ms < kRetryMs)) return;
   const bool is_healthy = d.slow_ms == 0 && d.hung_since_ms == 0;
   const bool is_durable = d.wanted == Disk::Save::kDurable;
-  if (d.running == Disk::Save::kBackground && is_durable && is_healthy) {
+  if (d.running == Disk::Save::kBackground && is_durable && is_healthy && (!steady_ || client_awaits_save_)) {
     // The server's background save ends within moments. Here its time includes the server's pause before it.
     d.running = Disk::Save::kNone;
     WriteOut(node, d.in_flight);
@@ -100,10 +100,11 @@ void World::StartSave(int node) {
   d.in_flight = s.core->StateText();
   Mix(d.in_flight.size());
   if (is_durable && LosePowerDuringSave(node, d.in_flight)) return;
-  if (is_durable && is_healthy && (client_awaits_save_ || random_.Chance(0.5))) return EndSave(node);
+  if (is_durable && is_healthy && (client_awaits_save_ || (!steady_ && random_.Chance(0.5)))) return EndSave(node);
   if (is_durable && !is_healthy) Count("slow saves");
   const Millis healthy_ms = is_durable ? 3 : random_.Chance(0.2) ? 2000 : 10;
   d.ends_at_ms = now() + random_.Between(1, d.slow_ms > 0 ? d.slow_ms : healthy_ms);
+  if (steady_ && is_healthy) d.ends_at_ms = now() + steady_->save_ms;
   AwaitSave(node);
 }
 

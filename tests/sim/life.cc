@@ -195,12 +195,19 @@ class Life {
   void Suffer() {
     world_.mutable_config().save_failure = quiet_save_failure_;
     world_.mutable_config().effect_crash = quiet_effect_crash_;
+    if (!calm_ && random_.Chance(0.25)) {
+      world_.SetSteadyDelays(
+          SteadyDelays{.link_ms = random_.Between(1, 5), .save_ms = random_.Between(1, timeout() / 10)});
+      shape_ += ", steady delays";
+    }
     Millis end = world_.now() + trouble_ms_;
     while (!world_.violated() && world_.now() < end) {
       world_.Run(random_.Between(1, 2 * pace_ms_));
       uint32_t kind = 0;
       for (int tries = 0; tries < 20 && !(troubles_ & kind); ++tries) kind = 1u << random_.Below(TroubleCount());
       if (troubles_ & kind) Cause(kind);
+      // The other nodes of the same host.
+      while ((troubles_ & kind & (kKills | kPowerLosses | kPauses)) && random_.Chance(0.3)) Cause(kind);
       RestartTheDead();
     }
   }

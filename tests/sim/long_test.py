@@ -20,6 +20,7 @@ MODES = [
     mode("groups", "--shape group", 8, seeds=14_000),
     mode("all_voters", "--shape all-voters", 8, seeds=6000),
     mode("sync", "--sync", 25, seeds=50_000),
+    mode("hosts", "--hosts", 15, seeds=5000),
     mode("declared", "--shape declared", 10, seeds=10_000),
     mode("any", "--shape any", 10, seed=100_001, seeds=10_000),
 ]

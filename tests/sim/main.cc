@@ -1,5 +1,5 @@
 // sim [--seed N] [--seeds N] [--seconds N] [--shape group|all-voters|declared|any] [--with FAULT]... [--blips] [--sync]
-//     [--trace] [--keep-going] [--require-branches]
+//     [--sick] [--hosts] [--trace] [--keep-going] [--require-branches]
 //
 // Simulates one random cluster for each seed, for at most so many seconds of CPU. --with adds a kind of fault to those
 // that each seed draws. The exit status is 1 when a rule was broken, or when a rare branch was never reached.
@@ -13,6 +13,7 @@
 #include "fmt/format.h"
 #include "tests/sim/blips.h"
 #include "tests/sim/coverage.h"
+#include "tests/sim/host_loss.h"
 #include "tests/sim/life.h"
 #include "tests/sim/shape/run.h"
 #include "tests/sim/sickness.h"
@@ -23,7 +24,7 @@ namespace {
 // Fewer may well miss a branch.
 constexpr uint64_t kLivesForBranches = 200;
 
-enum class Kind { kCluster, kAllVoters, kGroup, kDeclared, kSync, kBlips, kSick, kAny };
+enum class Kind { kCluster, kAllVoters, kGroup, kDeclared, kSync, kBlips, kSick, kHosts, kAny };
 
 tessera::sim::LifeResult RunOne(Kind kind, uint64_t seed, bool trace, uint32_t troubles) {
   using tessera::sim::Shape;
@@ -43,6 +44,8 @@ tessera::sim::LifeResult RunOne(Kind kind, uint64_t seed, bool trace, uint32_t t
       return tessera::sim::LiveWithBlips(seed, trace);
     case Kind::kSick:
       return tessera::sim::RunWithSickNode(seed, trace);
+    case Kind::kHosts:
+      return tessera::sim::RunWithLostHosts(seed, trace);
     default:
       return tessera::sim::Live(seed, trace, troubles, Shape::kCluster);
   }
@@ -72,6 +75,9 @@ int main(int argc, char** argv) {
     } else if (!std::strcmp(argv[i], "--sick")) {
       kind = Kind::kSick;
       repeated_options += " --sick";
+    } else if (!std::strcmp(argv[i], "--hosts")) {
+      kind = Kind::kHosts;
+      repeated_options += " --hosts";
     } else if (!std::strcmp(argv[i], "--sync")) {
       kind = Kind::kSync;
       repeated_options += " --sync";
@@ -90,7 +96,7 @@ int main(int argc, char** argv) {
     } else {
       fmt::print(stderr,
                  "usage: sim [--seed N] [--seeds N] [--seconds N] [--with FAULT]... [--blips] [--trace] [--keep-going] "
-                 "[--require-branches] [--sync] [--sick] [--shape group|all-voters|declared|any]\n");
+                 "[--require-branches] [--sync] [--sick] [--hosts] [--shape group|all-voters|declared|any]\n");
       return 2;
     }
   }

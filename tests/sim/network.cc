@@ -86,8 +86,9 @@ void Network::EndClosed(const ConnectionPtr& c, int side) {
 
 void Network::Push(const ConnectionPtr& c, int side, Kind kind, std::string bytes) {
   Stream& s = c->from[side];
-  Millis latency = base_latency_ms_ + random_.Below(3) + path(c->node[side], c->node[1 - side]).extra_ms;
+  Millis latency = base_latency_ms_ + random_.Below(3);
   if (random_.Chance(0.01)) latency += random_.Below(200);
+  latency = steady_latency_ms_.value_or(latency) + path(c->node[side], c->node[1 - side]).extra_ms;
   s.last_at = std::max(s.last_at, scheduler_.now() + latency);
   s.queue.push_back({s.last_at, kind, std::move(bytes)});
   scheduler_.At(s.last_at, [this, weak = std::weak_ptr<Connection>(c), side] {

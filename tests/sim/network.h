@@ -9,6 +9,7 @@
 #include <deque>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -59,6 +60,8 @@ class Network {
   bool Blocked(int from, int to) const { return paths_[from * node_count_ + to].blocked; }
   void Stall(int from, int to, Millis duration);
   void Slow(int from, int to, Millis extra_ms) { path(from, to).extra_ms = extra_ms; }
+  // Every path takes exactly this long, without jitter. Faults still add to it.
+  void SetSteadyLatency(std::optional<Millis> latency_ms) { steady_latency_ms_ = latency_ms; }
   // Resets one open connection of `node`, chosen at random, with part of a message already delivered. False if none.
   bool CutOne(int node);
 
@@ -108,6 +111,7 @@ class Network {
   std::vector<Path> paths_;
   uint64_t next_id_ = 1;
   Millis base_latency_ms_;
+  std::optional<Millis> steady_latency_ms_;
   std::map<uint64_t, ConnectionPtr> connections_;
   std::map<std::pair<int, LinkId>, std::pair<uint64_t, int>> ends_;  // (node, link) -> (connection, side)
 };

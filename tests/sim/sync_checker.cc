@@ -29,6 +29,30 @@ void SyncRun::Check(int n, Slot slot, Part& part, const char* when) {
                              n, value, slot, when, fmt::join(part.in_sync, " "), fmt::join(kept, " ")));
 }
 
+// From now on, the node would overwrite the other copies of its shard.
+void SyncRun::CheckLongestCopyLeads(int n) {
+  const Core& core = world_.core(n);
+  const bool leads = ServesSlots(core.me()) && !world_.server(n).starting && !core.ComparesWithReplicas();
+  if (std::exchange(At(n).leads, leads) || !leads || forced_ || asynchronous_) return;
+  const std::vector<LogEntry>& own = world_.server(n).log;
+  const auto was_visible = [&](const LogEntry& entry) {
+    return entry.op == LogEntry::Op::kWrite && seen_.contains(entry.value) && core.me().slots.test(entry.slot);
+  };
+  for (const auto& [id, view] : core.nodes()) {
+    const int other = world_.IndexOf(id);
+    if (other < 0 || !world_.Running(other) || !IsReachable(view) || !world_.server(other).following) continue;
+    // A winner was chosen before its election, when a node that has just returned was not reachable.
+    const bool is_promoted = world_.server(n).following;
+    if (is_promoted && world_.now() - world_.server(other).undisturbed_since_ms < kTimeoutMs) continue;
+    const std::vector<LogEntry>& copy = world_.server(other).log;
+    const bool extends_own = copy.size() > own.size() && (own.empty() || copy[own.size() - 1].uid == own.back().uid);
+    if (view.shard_id == core.me().shard_id && extends_own &&
+        std::any_of(copy.begin() + std::ssize(own), copy.end(), was_visible))
+      world_.Violate(fmt::format("n{} goes on with {} entries, although it reaches n{} with {} of the same history", n,
+                                 own.size(), other, copy.size()));
+  }
+}
+
 // A new primary commits the uncommitted end of its predecessor's log. The predecessor's other members need not have it.
 void SyncRun::MakeVisible(int primary, const LogEntry& entry, Part& part) {
   part.visible.insert(entry.value);

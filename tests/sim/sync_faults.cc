@@ -39,6 +39,7 @@ void SyncRun::Cause(int n) {
     case 0:
       return world_.Crash(n, World::Death::kProcess);
     case 1:
+      if (random_.Chance(0.3)) return CutPowerOfInSyncCopies(owner);
       for (int i = 0, all = random_.Chance(0.3) ? 1 : 0; i < world_.size(); ++i)
         if (i == n || all != 0) world_.Crash(i, World::Death::kPower);
       return;
@@ -115,6 +116,14 @@ void SyncRun::AfterStepInCluster(int n) {
       random_.Chance(0.3) && (!always_ || files_lost_) ? LoseData(victim) : world_.Crash(victim, World::Death::kPower);
     });
   });
+}
+
+void SyncRun::CutPowerOfInSyncCopies(int primary) {
+  if (!world_.IsAlive(primary)) return;
+  for (const NodeId& id : world_.core(primary).in_sync().required)
+    if (const int n = world_.IndexOf(id); n >= 0) world_.Crash(n, World::Death::kPower);
+  world_.Crash(primary, World::Death::kPower);
+  world_.Count("sync: power losses of every in-sync copy");
 }
 
 void SyncRun::LoseData(int n) {

@@ -18,6 +18,7 @@ LifeResult SyncRun::Run() {
     At(n).members = state.members;
     if (recorded) TrackInSyncCopies(n, /*just_recorded=*/true);
     if (world_.server(n).founds) OnGroupFounded(n);
+    CheckLongestCopyLeads(n);
     if (strikes_new_primaries_) StrikeNewPrimary(n);
     if (!world_.config().options.in_group())
       AfterStepInCluster(n);
@@ -145,7 +146,7 @@ void SyncRun::SendConfirmation(int replica) {
 SyncRun::Node& SyncRun::Refreshed(int n) {
   Node& node = At(n);
   if (const uint64_t reign = world_.core(n).in_sync().reign; node.reign != reign)
-    node = {.life = node.life, .reign = reign, .imported = node.imported};
+    node = {.life = node.life, .reign = reign, .imported = node.imported, .leads = node.leads};
   return node;
 }
 

@@ -3,6 +3,8 @@
 // A value is "visible" once a primary has committed it in a slot that it serves: from then on it may have been
 // acknowledged or read. Every later commit in that slot, and the owner at the end, must have it. A loss is excused only
 // if every in-sync copy has lost the value with its data, or after CLUSTER FAILOVER FORCE or TAKEOVER.
+//
+// Even then, no primary may go on with a shorter copy while it reaches a longer one of the same history.
 #pragma once
 
 #include <cstdint>
@@ -51,6 +53,7 @@ class SyncRun {
     std::vector<NodeId> members;            // after its last step
     std::set<NodeId> awaited_members = {};  // members and former members that writes still wait for
     bool may_write = false;
+    bool leads = false;  // it has slots, and lets replicas synchronise
   };
   struct Part {
     std::set<uint64_t> visible;
@@ -84,6 +87,7 @@ class SyncRun {
   bool Has(int n, Slot slot, uint64_t value) const;
   bool HasAllVisible(int n, Slot slot, const Part& part) const;
   void Check(int n, Slot slot, Part& part, const char* when);
+  void CheckLongestCopyLeads(int n);
   void MakeVisible(int primary, const LogEntry& entry, Part& part);
   void Track(int n, Slot slot, Part& part, bool is_new, bool just_recorded);
   void TrackInSyncCopies(int n, bool just_recorded = false);
@@ -104,6 +108,7 @@ class SyncRun {
   void Cause(int n = -1);  // -1: to any node
   void StrikeNewPrimary(int n);
   void AfterStepInCluster(int n);
+  void CutPowerOfInSyncCopies(int primary);
   void LoseData(int n);
   void LoseVolume(int n);
   void ChangeVoters(int n);

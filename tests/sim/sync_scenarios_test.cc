@@ -1,4 +1,4 @@
-// Scripted faults with synchronous replication. In each, an in-sync copy survives, so nothing may be lost.
+// Scripted faults with synchronous replication. The checks are those of sync_run.h.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -134,6 +134,45 @@ TEST(SyncScenario, AGroupIsFoundedAgainByTheCopyThatItsLastPrimaryInherited) {
     w.Run(10);
     w.Crash(0, World::Death::kProcess);
     w.LoseVolume(0);
+  });
+}
+
+// Of the two replicas of node 0.
+int InSyncReplica(World& w) { return w.IndexOf(w.core(0).in_sync().members.at(0)); }
+
+TEST(SyncScenario, AReplicaOutsideTheSetWinsIfEveryInSyncCopyHasLostData) {
+  for (const bool restarts_too : {false, true})
+    RunInGroup(2, {.target = 1, .min = 1}, [&](World& w) {
+      w.mutable_config().log_sync = 0;
+      w.Run(2 * kNodeTimeoutMs);
+      const int member = InSyncReplica(w), outsider = 3 - member;
+      for (const int n : {0, member}) w.Crash(n, World::Death::kPower);
+      if (restarts_too) w.Crash(outsider, World::Death::kProcess);
+      for (const int n : {0, member}) w.Restart(n);
+      w.Run(kNodeTimeoutMs / 2);
+      w.Restart(outsider);
+      EXPECT_TRUE(AwaitPromotion(w, outsider));
+    });
+}
+
+TEST(SyncScenario, ALongerCopyOfAnAbandonedHistoryDoesNotWin) {
+  RunInGroup(2, {.target = 1, .min = 1}, [](World& w) {
+    w.mutable_config().log_sync = 0;
+    w.Run(20 * kNodeTimeoutMs);
+    const int member = InSyncReplica(w), outsider = 3 - member;
+    const auto restart_in_sync_copies = [&] {
+      for (const int n : {0, member}) w.Crash(n, World::Death::kPower);
+      for (const int n : {0, member}) w.Restart(n);
+    };
+    w.Crash(outsider, World::Death::kProcess);
+    restart_in_sync_copies();
+    w.mutable_config().log_sync = 1;
+    w.Run(8 * kNodeTimeoutMs);
+    ASSERT_TRUE(w.core(0).in_sync().may_write);
+    ASSERT_GT(w.server(outsider).offset(), w.server(0).offset());
+    restart_in_sync_copies();
+    w.Restart(outsider);
+    EXPECT_FALSE(AwaitPromotion(w, outsider));
   });
 }
 

@@ -303,6 +303,12 @@ void World::DelayNetwork(int from, int to, Millis stall, Millis extra_ms) {
   max_network_delay_ms_ = std::max({max_network_delay_ms_, stall, extra_ms});
 }
 
+void World::SetSteadyDelays(std::optional<SteadyDelays> delays) {
+  steady_ = delays;
+  network_.SetSteadyLatency(delays ? std::optional(delays->link_ms) : std::nullopt);
+  if (delays) max_network_delay_ms_ = std::max(max_network_delay_ms_, delays->link_ms);
+}
+
 void World::MendNetwork() {
   Trace(0, "network mended");
   checker_.RestartWaiting();
@@ -328,7 +334,7 @@ void World::TickLoop(int node, uint32_t life) {
   HandleTick(node);
   if (s.life != life || !s.core) return;
   Millis wait = std::clamp<Millis>(s.core->NextTick() - LocalTime(node), 1, kTickEvery);
-  if (random_.Chance(0.05)) wait += random_.Below(30);  // a busy loop
+  if (!steady_ && random_.Chance(0.05)) wait += random_.Below(30);  // a busy loop
   scheduler_.After(wait, [this, node, life] { TickLoop(node, life); });
 }
 

@@ -49,6 +49,11 @@ struct WorldConfig {
   bool trace = false;           // print every step
 };
 
+// The same for all healthy links and disks. Random delays would separate nodes that retry in step.
+struct SteadyDelays {
+  Millis link_ms = 0, save_ms = 1;
+};
+
 // The values a node holds of one slot, in order.
 class Values {
  public:
@@ -207,6 +212,7 @@ class World : private Hosts {
   void DelaySynchronisation(int node, Millis duration) { servers_[node].sync_at = now() + duration; }
   void SetDisk(int node, bool full, bool sync_fails, Millis slow_ms);
   void HangDisk(int node);  // until SetDisk
+  void SetSteadyDelays(std::optional<SteadyDelays> delays);
   // The process runs for 2 ms in each period.
   void Stutter(int node, Millis period, Millis duration);
   void SwapAddresses(int a, int b);  // both dead
@@ -381,6 +387,7 @@ class World : private Hosts {
   std::array<int8_t, cluster::kSlotCount> tracked_index_;
   bool operator_acts_ = false;
   Millis max_network_delay_ms_ = 0;
+  std::optional<SteadyDelays> steady_;
   uint64_t next_uid_ = 1;
   int address_changes_ = 0;
   int reshards_running_ = 0;
