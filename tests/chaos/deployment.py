@@ -3,6 +3,8 @@
 A shard is a fixed list of nodes, except with a declared shape (declared.py). Roles change, also by surprise on a busy machine, so they are always read from the nodes.
 """
 
+import string
+
 from support.cluster import parse_nodes
 from support.resp import ReplyError
 from support.slots import SLOTS, key_slot
@@ -20,7 +22,7 @@ class Deployment:
         peers = {(0, 0), (1, 1)} if setup.peer else ()
         self.shards = [
             [
-                Node(f"{'abcd'[shard]}{member}", setup, logs, next(places, None), (shard, member) in peers)
+                Node(f"{string.ascii_lowercase[shard]}{member}", setup, logs, next(places, None), (shard, member) in peers)
                 for member in range(1 + setup.replicas)
             ]
             for shard in range(setup.shards)

@@ -1,9 +1,11 @@
 """The events: one function and one table entry each. The clients write all the while, and the invariants are checked afterwards."""
 
+import signal
 import time
 from dataclasses import dataclass
 
 from support.slots import key_slot
+from support.slow_disk import SlowDisks
 
 from . import bulk, faults, lasting, reshaping, shared
 from .migration import AtomicMove, KeyMove
@@ -122,6 +124,44 @@ def crash_of_all_with_lost_volume(world):
     crash_of_all(world)
     world.deployment.replace_dead_primary(primary)
     world.deployment.rejoin(primary)
+
+
+def _draw_host(world):
+    """One node of each shard: as many primaries as the majority can spare, and replicas where they have no vote."""
+    deployment, setup = world.deployment, world.setup
+    shards = world.chance.sample(deployment.shards, len(deployment.shards))
+    all_vote = setup.all_voters or setup.group
+    spare_votes = (len(deployment.nodes if all_vote else shards) - 1) // 2
+    primaries = [deployment.primary(shard) for shard in shards[:spare_votes]]
+    return primaries, [] if all_vote else [world.chance.choice(deployment.replicas(shard)) for shard in shards[spare_votes:]]
+
+
+def lost_host(world):
+    """The other nodes have equally slow disks, which keeps the candidates in step. They restart first to get these disks."""
+    deployment, disks = world.deployment, SlowDisks()
+    usual_prefixes = {node: node.prefix for node in deployment.nodes}
+    for node in deployment.nodes:
+        node.prefix = node.prefix + disks.prefix
+    crash_of_all(world)
+    for node, prefix in usual_prefixes.items():
+        node.prefix = prefix
+    deployment.settle()
+    world.workload.wait_for_writes(20)
+    primaries, replicas = _draw_host(world)
+    host, sync_s = primaries + replicas, world.chance.choice((0, 0.01, 0.05, 0.1, 0.2))
+    others = [node for node in deployment.nodes if node not in host]
+    world.note("kill -9 " + ", ".join("{}" for _ in host) + f" at once; the others' syncs take {sync_s} s", *host)
+    for node in host:
+        node.signal(signal.SIGKILL)
+    for node in others:
+        disks.slow_down(node, sync_s=sync_s)
+    for node in primaries:
+        deployment.replace_dead_primary(node)
+    for node in others:
+        disks.heal(node)
+    for node in host:
+        node.kill()
+        deployment.restart(node)
 
 
 # Disks and memory
@@ -304,6 +344,7 @@ EVENTS = {
     "crash": Event(_at("any_node", faults.crash)),
     "crash-of-all": Event(crash_of_all),
     "crash-of-all-with-lost-volume": Event(crash_of_all_with_lost_volume, elections=True, declared="without"),
+    "lost-host": Event(lost_host, elections=True),
     "lost-aof": Event(_at("any_primary", faults.lose_aof), elections=True),
     "shared-settings-while-down": Event(shared.change_while_a_node_is_down, elections=True),
     "freeze": Event(_at("any_node", faults.freeze)),

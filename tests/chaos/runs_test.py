@@ -26,6 +26,7 @@ RUNS = {
     " --events change-of-shape lost-replica-in-shrink drain backup-and-restore",
     "standalone": f"--seed 2 --shape standalone --events {BRIEF_EVENTS} lasting-hung-disk",
     "group": "--seed 3 --shape group --events primary-dies lost-aof rolling-restart isolate-primary shared-settings-while-down",
+    "hosts": "--seed 5 --shape cluster --set shards=5 replicas=1 --events lost-host",
     "redis": "--seed 10 --shape cluster --peer redis",
     "valkey": "--seed 10 --shape cluster --peer valkey",
 }
