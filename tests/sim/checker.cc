@@ -69,7 +69,7 @@ void Checker::OnSend(int node, int peer, std::string_view bytes) {
   if (p.durable_current < epoch)
     world_.Violate(fmt::format("n{} tells epoch {} in a {} while its disk says {}", node, epoch,
                                cluster::MessageTypeName(type), p.durable_current));
-  if (type == cluster::MessageType::kFailoverAuthRequest) world_.Count("vote requests sent");
+  if (type == cluster::MessageType::kFailoverAuthRequest) CheckPaceOfRequests(node, epoch);
   if (type == cluster::MessageType::kUpdate) world_.Count("updates sent");
   if (type == cluster::MessageType::kFail) world_.Count("fail messages sent");
   if (type != cluster::MessageType::kFailoverAuthAck) return;
@@ -83,6 +83,17 @@ void Checker::OnSend(int node, int peer, std::string_view bytes) {
   if (p.durable_vote < epoch)
     world_.Violate(
         fmt::format("n{} sends its vote of epoch {} before it is on disk ({})", node, epoch, p.durable_vote));
+}
+
+void Checker::CheckPaceOfRequests(int node, Epoch epoch) {
+  constexpr cluster::Millis kRequestMs = 500;
+  constexpr int kRequestsAtOnce = 10;
+  world_.Count("vote requests sent");
+  Process& p = process(node);
+  if (std::exchange(p.requested, epoch) == epoch) return;
+  p.requests_paid_ms = std::max(p.requests_paid_ms, world_.now()) + kRequestMs;
+  if (p.requests_paid_ms > world_.now() + kRequestsAtOnce * kRequestMs)
+    world_.Violate(fmt::format("n{} asks for votes in one epoch after the other, now in {}", node, epoch));
 }
 
 void Checker::ForgetGroup() {

@@ -6,6 +6,7 @@
 //   epochs      a node's current epoch never goes back; no message tells an epoch that is not on the sender's disk;
 //               a primary's config epoch never exceeds its current epoch
 //   elections   an epoch is won by one node, and with votes of a majority of the primaries that have slots
+//   outbidding  a candidate asks in no more epochs than a few, plus two for each second
 //   cut off     a primary that for longer than a node timeout has no path to and from a majority of primaries
 //               refuses writes
 //   voters      all nodes have the same voters under one version
@@ -59,8 +60,11 @@ class Checker {
     bool took_over = false;               // an operator has made it a primary, or has raised its epoch
     cluster::Epoch durable_current = 0, durable_vote = 0;
     cluster::Millis cut_since_ms = -1;
+    cluster::Epoch requested = 0;
+    cluster::Millis requests_paid_ms = 0;  // each request uses up some time
     std::vector<cluster::NodeId> electorate;  // at its last tick
   };
+  void CheckPaceOfRequests(int node, cluster::Epoch epoch);
   void CheckVoters(int node);
   bool HoldsLease(int node) const;
   void CheckOnePrimary(int node);

@@ -326,6 +326,8 @@ class Life {
         break;
       case kTakeovers:
         AskForFailover(n, cluster::FailoverMode::kTakeover);
+        // The new voter is asked for a vote before its predecessor has answered.
+        if (random_.Chance(0.5)) AskForFailover(AnyNode(), cluster::FailoverMode::kForce);
         break;
       case kReplicates:
         if (int owner = OwnerOtherThan(n); owner >= 0 && world_.Replicate(n, owner).empty())
