@@ -5,7 +5,7 @@ import os
 from .process import run
 from .scenario import ROOT, Skip
 
-PREVIOUS_RELEASE = "40f79c9e"
+RELEASES = {"0.2.0": "40f79c9e", "0.3.0": "c98852b2"}
 
 
 def build_server(preset, source=ROOT):
@@ -15,11 +15,12 @@ def build_server(preset, source=ROOT):
     return os.path.join(folder, "server/tessera-server")
 
 
-def previous_release():
-    source = os.path.join(ROOT, "build", PREVIOUS_RELEASE)
+def build_release(version):
+    commit = RELEASES[version]
+    source = os.path.join(ROOT, "build", commit)
     if not os.path.exists(os.path.join(source, "CMakeLists.txt")):
-        if run(["git", "-C", ROOT, "cat-file", "-t", PREVIOUS_RELEASE], check=False).strip() != "commit":
-            raise Skip(f"the Git history lacks the commit {PREVIOUS_RELEASE}")
+        if run(["git", "-C", ROOT, "cat-file", "-t", commit], check=False).strip() != "commit":
+            raise Skip(f"the Git history lacks the commit {commit}")
         run(["git", "clone", "--quiet", "--shared", "--no-checkout", ROOT, source])
-        run(["git", "-C", source, "checkout", "--quiet", PREVIOUS_RELEASE])
+        run(["git", "-C", source, "checkout", "--quiet", commit])
     return build_server("quick", source)
