@@ -32,6 +32,7 @@ class Request {
   size_t command() const { return command_; }
   const CommandRow& row() const { return *row_; }
   Argv argv() const { return argv_; }
+  int db() const { return db_; }
 
   // None if the command will refuse the request as malformed.
   const std::vector<KeyPosition>& keys();

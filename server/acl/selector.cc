@@ -228,8 +228,10 @@ bool Selector::AllowsChannel(std::string_view name, bool is_pattern) const {
          });
 }
 
+bool Selector::AllowsDatabase(int db) const { return all_databases_ || std::ranges::binary_search(databases_, db); }
+
 bool Selector::ReadsKey(int db, std::string_view name) const {
-  return (all_databases_ || std::ranges::binary_search(databases_, db)) && (all_keys_ || AllowsKey(name, kReads));
+  return AllowsDatabase(db) && (all_keys_ || AllowsKey(name, kReads));
 }
 
 bool Selector::ReadsEveryKey() const {

@@ -32,6 +32,7 @@ class Selector {
   Verdict Judge(Request& request) const;
   bool AllowsCommand(const Request& request) const;
   bool AllowsChannel(std::string_view name, bool is_pattern) const;
+  bool AllowsDatabase(int db) const;
   bool ReadsKey(int db, std::string_view name) const;
   bool ReadsEveryKey() const;
   bool AllowsAll() const { return all_commands_ && rules_.empty() && all_keys_ && all_channels_ && all_databases_; }

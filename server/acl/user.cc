@@ -175,7 +175,7 @@ bool User::AllowsChannel(std::string_view name, bool is_pattern) const {
 
 bool User::AllowsEveryKey(const Request& request) const {
   return unlimited_ || std::ranges::any_of(selectors_, [&request](const Selector& selector) {
-           return selector.AllowsCommand(request) && selector.ReadsEveryKey();
+           return selector.AllowsCommand(request) && selector.AllowsDatabase(request.db()) && selector.ReadsEveryKey();
          });
 }
 

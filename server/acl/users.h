@@ -63,8 +63,8 @@ class Users {
     return user.Judge(Begin(row, argv, db));
   }
   // Whether the command may read whatever key it finds.
-  bool MayReadEveryKey(const User& user, const CommandRow& row, Request::Argv argv) {
-    return user.unlimited() || user.AllowsEveryKey(Begin(row, argv, 0));
+  bool MayReadEveryKey(const User& user, const CommandRow& row, Request::Argv argv, int db) {
+    return user.unlimited() || user.AllowsEveryKey(Begin(row, argv, db));
   }
   size_t NumberOf(const CommandRow& row) const { return commands_.Of(row); }
 

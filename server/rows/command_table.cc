@@ -185,6 +185,8 @@ bool FindRoutedKeys(const CommandRow& row, Argv argv, std::vector<KeyPosition>& 
 }
 
 bool FindKeys(const CommandRow& row, Argv argv, std::vector<KeyPosition>& keys) {
+  // A specification takes the first word that looks like its keyword. The command may use another one.
+  if (row.find_keys != nullptr && FindRoutedKeys(row, argv, keys)) return true;
   constexpr uint16_t kUnreliable = kKeyIncomplete | kKeyVariableFlags;
   const bool reliable = std::ranges::none_of(row.keys, [](const KeySpec& spec) {
     return (spec.flags & kUnreliable) != 0 || spec.find == KeySpec::Find::kUnknown;

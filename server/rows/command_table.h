@@ -85,8 +85,8 @@ inline const CommandRow* ExecutableRow(const CommandTable::Result& result, size_
   return (arity > 0 ? count == arity : count >= -arity) ? result.row : nullptr;
 }
 
-// The keys of a request as COMMAND GETKEYS reports them: by the command's key specifications, or as routing finds them
-// if those fail. Both functions return false and no keys if the request is malformed.
+// The keys of a request as ACLs check them and COMMAND GETKEYS reports them. For a request that its command accepts,
+// both functions find the same keys. They return false and no keys if the request is malformed.
 bool FindKeys(const CommandRow& row, std::span<const std::string_view> argv, std::vector<KeyPosition>& keys);
 // As redirections find them, and in the order in which they are judged: keys that are counted come first (the target of
 // ZUNIONSTORE after its sources), and a count is whatever digits it starts with.

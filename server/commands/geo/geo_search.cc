@@ -333,8 +333,8 @@ bool FindRadiusKeys(Argv argv, std::vector<KeyPosition>& keys) {
   for (size_t i = 5; i + 1 < argv.size(); ++i)
     if (protocol::EqualsIgnoreCase(argv[i], "STORE") || protocol::EqualsIgnoreCase(argv[i], "STOREDIST"))
       target = static_cast<int>(++i);
-  keys.push_back({1});
-  if (target != 0) keys.push_back({target});
+  keys.push_back({1, kKeyRO | kKeyAccess});
+  if (target != 0) keys.push_back({target, kKeyOW | kKeyUpdate});
   return true;
 }
 constexpr KeySpec kMayStore[] = {

@@ -93,8 +93,11 @@ bool FindMigratedKeys(Argv argv, std::vector<KeyPosition>& keys) {
       for (++i; i < argv.size(); ++i) keys.push_back({static_cast<int>(i), kFlags});
       return true;
     }
-    if (protocol::EqualsIgnoreCase(argv[i], "AUTH")) i += 1;
-    if (protocol::EqualsIgnoreCase(argv[i], "AUTH2")) i += 2;
+    if (protocol::EqualsIgnoreCase(argv[i], "AUTH")) {
+      i += 1;
+    } else if (protocol::EqualsIgnoreCase(argv[i], "AUTH2")) {
+      i += 2;
+    }
   }
   keys.push_back({3, kFlags});
   return true;

@@ -50,7 +50,7 @@ enum class MayStore : uint8_t { kNo, kYes };
 
 // The patterns of BY and GET name keys that only the elements tell.
 bool MayReadEveryKey(CommandContext& ctx) {
-  return ctx.services.users.MayReadEveryKey(*ctx.session.user, ctx.row, ctx.argv);
+  return ctx.services.users.MayReadEveryKey(*ctx.session.user, ctx.row, ctx.argv, ctx.session.db);
 }
 
 // A node of a cluster has only some of them. proxy-port can copy them.
@@ -325,7 +325,7 @@ bool FindSortKeys(Argv argv, std::vector<KeyPosition>& keys) {
     } else if (protocol::EqualsIgnoreCase(argv[i], "BY") || protocol::EqualsIgnoreCase(argv[i], "GET")) {
       i += 1;
     } else if (protocol::EqualsIgnoreCase(argv[i], "STORE") && i + 1 < argv.size()) {
-      at = static_cast<int>(i + 1);
+      at = static_cast<int>(++i);
     }
   }
   keys.push_back({1, kKeyRO | kKeyAccess});

@@ -457,7 +457,7 @@ bool FindStreams(Argv argv, std::vector<KeyPosition>& keys) {
   for (size_t i = 1; i < argv.size(); ++i) {
     if (EqualsIgnoreCase(argv[i], "STREAMS")) {
       const size_t words = argv.size() - i - 1;
-      for (size_t at = i + 1; at <= i + words / 2; ++at) keys.push_back({static_cast<int>(at)});
+      for (size_t at = i + 1; at <= i + words / 2; ++at) keys.push_back({static_cast<int>(at), kKeyRO | kKeyAccess});
       return words != 0 && words % 2 == 0;
     }
     if (EqualsIgnoreCase(argv[i], "BLOCK") || EqualsIgnoreCase(argv[i], "COUNT") ||
