@@ -173,6 +173,11 @@ bool User::AllowsChannel(std::string_view name, bool is_pattern) const {
          });
 }
 
+bool User::ReadsKey(int db, std::string_view name) const {
+  return unlimited_ ||
+         std::ranges::any_of(selectors_, [db, name](const Selector& selector) { return selector.ReadsKey(db, name); });
+}
+
 bool User::AllowsEveryKey(const Request& request) const {
   return unlimited_ || std::ranges::any_of(selectors_, [&request](const Selector& selector) {
            return selector.AllowsCommand(request) && selector.AllowsDatabase(request.db()) && selector.ReadsEveryKey();

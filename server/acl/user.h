@@ -48,6 +48,8 @@ class User {
 
   Verdict Judge(Request& request) const;
   bool AllowsChannel(std::string_view name, bool is_pattern) const;
+  // By its key patterns and databases, whichever commands it may run.
+  bool ReadsKey(int db, std::string_view name) const;
   // Whether the command may read whatever key it finds (SORT BY).
   bool AllowsEveryKey(const Request& request) const;
 

@@ -81,6 +81,11 @@ void Users::Put(User user) {
   }
 }
 
+std::shared_ptr<const User> Users::FindOrPowerless(std::string_view name) const {
+  if (auto user = Find(name)) return user;
+  return std::make_shared<User>(std::string(name), commands_, /*all_channels=*/false);
+}
+
 bool Users::Delete(std::string_view name) {
   const auto found = by_name_.find(name);
   if (found == by_name_.end()) return false;

@@ -32,6 +32,8 @@ class Users {
 
   const ByName& all() const { return by_name_; }
   std::shared_ptr<const User> Find(std::string_view name) const;
+  // For an unknown name, a user without any permission.
+  std::shared_ptr<const User> FindOrPowerless(std::string_view name) const;
   const CommandNumbers& command_numbers() const { return commands_; }
   const std::shared_ptr<User>& default_user() const { return default_; }
 

@@ -11,6 +11,7 @@ namespace tessera {
 
 void Monitors::Add(Session& session) {
   session.monitoring = true;
+  session.monitor_user = session.user;
   sessions_.push_back(&session);
 }
 

@@ -56,7 +56,7 @@ uint32_t FlagOfClass(char event_class) {
 }
 
 // The entries in the tables, without the name.
-constexpr size_t kMembershipBytes = 96, kTopicBytes = 128;
+constexpr size_t kMembershipBytes = 112, kTopicBytes = 128;
 
 size_t& CountOf(Session& session, PubSub::Kind kind) {
   switch (kind) {
@@ -82,7 +82,7 @@ bool PubSub::Subscribe(Session& session, Kind kind, std::string_view name) {
     topic_bytes_ += kTopicBytes + 2 * name.size();
   }
   Topic& topic = it->second;
-  mine.emplace(topic.name, Membership{&topic, topic.listeners.size()});
+  mine.emplace(topic.name, Membership{&topic, topic.listeners.size(), session.user});
   topic.listeners.push_back(&session);
   if (relay_ != nullptr) relay_->OnCountChanged(kind, topic.name, topic.listeners.size());
   ++CountOf(session, kind);
@@ -128,6 +128,17 @@ std::vector<std::string> PubSub::NamesOf(const Session& session, Kind kind) cons
   if (auto mine = all.find(&session); mine != all.end())
     for (const auto& [name, membership] : mine->second) names.emplace_back(name);
   return names;
+}
+
+bool PubSub::AnySubscription(const Session& session, const SubscriptionTest& test) const {
+  if (!session.subscribed.any()) return false;
+  for (Kind kind : {Kind::kChannel, Kind::kPattern, Kind::kShardChannel}) {
+    const auto& all = memberships_[static_cast<int>(kind)];
+    if (auto mine = all.find(&session); mine != all.end())
+      for (const auto& [name, membership] : mine->second)
+        if (test(membership.user, kind, name)) return true;
+  }
+  return false;
 }
 
 void PubSub::Forget(Session& session) {

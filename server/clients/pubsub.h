@@ -57,6 +57,9 @@ class PubSub {
   bool Unsubscribe(Session& session, Kind kind, std::string_view name);
   // What the session listens to, by name.
   std::vector<std::string> NamesOf(const Session& session, Kind kind) const;
+  // Whether `test` holds for one of them. It gets the user that has subscribed, which AUTH may have replaced since.
+  using SubscriptionTest = std::function<bool(const std::shared_ptr<const acl::User>&, Kind, std::string_view name)>;
+  bool AnySubscription(const Session& session, const SubscriptionTest& test) const;
   // The connection is gone, or starts afresh (RESET): nobody is told.
   void Forget(Session& session);
 
@@ -94,6 +97,7 @@ class PubSub {
   struct Membership {
     Topic* topic;
     size_t index;  // in topic->listeners
+    std::shared_ptr<const acl::User> user;  // at the time of subscribing
   };
   using Topics = NameTable<Topic>;
   using Memberships = std::map<std::string_view, Membership>;  // by Topic::name

@@ -184,6 +184,7 @@ class Session {
     size_t count() const { return channels + patterns + shard_channels; }
     bool any() const { return count() != 0; }
   } subscribed;
+  std::shared_ptr<const acl::User> monitor_user;  // the one that sent MONITOR; valid while `monitoring`
   bool monitoring = false;                   // MONITOR
   std::unique_ptr<ClientTracking> tracking;  // null: off
   std::unique_ptr<Fieldsets> fieldsets;      // null: none

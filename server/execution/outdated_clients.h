@@ -8,17 +8,14 @@ namespace tessera {
 
 namespace acl {
 class User;
-class Users;
 }  // namespace acl
-class Clients;
-class PubSub;
 class Session;
+struct Services;
 
 using ChangedUsers = std::unordered_set<std::shared_ptr<const acl::User>>;
 
-// A client goes if its user is deleted, or may no longer listen on one of its channels. `caller` may be null. It still
-// gets its reply.
-void EndOutdatedClients(const Clients& clients, const acl::Users& users, const PubSub& pubsub,
-                        const ChangedUsers& changed, const Session* caller);
+// A client goes if its user is deleted, or may no longer listen on one of its channels. A subscription and MONITOR also
+// depend on the user that began them. `caller` may be null. It still gets its reply.
+void EndOutdatedClients(const Services& services, const ChangedUsers& changed, const Session* caller);
 
 }  // namespace tessera

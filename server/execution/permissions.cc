@@ -85,6 +85,7 @@ std::string Permissions::Explanation(const acl::User& user, const CommandRow& ro
 bool Permissions::LogIn(Session& client, std::string_view user, std::string_view password, std::string_view command) {
   if (const auto found = users_.Find(user); found != nullptr && found->MayEnter(password)) {
     client.authenticated = true;
+    client.of_node = false;
     client.user = found;
     return true;
   }
@@ -107,6 +108,7 @@ void Permissions::LogInByCertificate(Session& client, std::span<const std::strin
 }
 
 void Permissions::LogOut(Session& client) const {
+  client.of_node = false;
   client.user = users_.default_user();
   client.authenticated = client.user->enters_freely();
 }

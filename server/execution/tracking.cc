@@ -123,7 +123,7 @@ void Tracking::ForEachPrefixOf(std::string_view key, const Visit& visit) {
   }
 }
 
-void Tracking::OnChange(int, uint16_t, std::string_view key, store::ChangeKind kind) {
+void Tracking::OnChange(int db, uint16_t, std::string_view key, store::ChangeKind kind) {
   if (kind == store::ChangeKind::kInternal || kind == store::ChangeKind::kForm) return;
   // What is loaded was told of by the flush before.
   if (!prefixes_.empty() && !server_state_.is_loading()) {
@@ -131,8 +131,8 @@ void Tracking::OnChange(int, uint16_t, std::string_view key, store::ChangeKind k
     const bool by_itself = kind == store::ChangeKind::kExpired || kind == store::ChangeKind::kEvicted;
     ForEachPrefixOf(key, [&](std::string_view prefix) {
       const uint64_t by = client == nullptr || by_itself ? 0 : client->id;
-      const auto [place, added] = changed_[prefix].insert_or_assign(std::string(key), by);
-      if (added) unsent_bytes_ += kChangedKeyBytes + place->first.capacity();
+      const auto [place, added] = changed_[prefix].insert_or_assign({std::string(key), db}, by);
+      if (added) unsent_bytes_ += kChangedKeyBytes + place->first.first.capacity();
     });
   }
   Invalidate(key);
@@ -190,24 +190,30 @@ void Tracking::EndOfTurn() {
 }
 
 void Tracking::Broadcast(const std::vector<uint64_t>& clients, const Changes& changed) {
-  const auto changed_by_others = [&changed](uint64_t id) {
+  const auto keys_for = [&changed](const Session& session) {
     size_t count = 0;
     std::string names;
-    for (const auto& [key, client] : changed) {
-      if (client == id) continue;
+    const std::string* previous = nullptr;
+    for (const auto& [place, client] : changed) {
+      const auto& [key, db] = place;
+      if ((session.tracking->no_loop && client == session.id) || !session.user->ReadsKey(db, key)) continue;
+      if (previous != nullptr && *previous == key) continue;
+      previous = &key;
       ++count;
       names += Bulk(key);
     }
     return count == 0 ? std::string() : fmt::format("*{}\r\n", count) + names;
   };
-  const std::string all = changed_by_others(UINT64_MAX);
+  // The clients of one user share a message, unless they have NOLOOP.
+  std::map<std::pair<const acl::User*, uint64_t>, std::vector<Session*>> groups;
   for (const uint64_t id : clients) {
-    Session& session = *clients_.Find(id);
-    if (!session.tracking->no_loop) {
-      Send(session, all);
-    } else if (const std::string others = changed_by_others(id); !others.empty()) {
-      Send(session, others);
-    }
+    Session* session = clients_.Find(id);
+    groups[{session->user.get(), session->tracking->no_loop ? id : 0}].push_back(session);
+  }
+  for (const auto& [group, sessions] : groups) {
+    const std::string keys = keys_for(*sessions.front());
+    if (keys.empty()) continue;
+    for (Session* session : sessions) Send(*session, keys);
   }
 }
 

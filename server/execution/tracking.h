@@ -2,8 +2,8 @@
 //
 // A client hears once of each key it has read, as soon as the key changes, expires or is evicted, and again after it
 // has read it again. In broadcast mode nothing is remembered: at the end of each turn it hears of all changes under its
-// prefixes. Messages go to the client itself (RESP3) or to one it redirects them to. Names count without their
-// database, as in Redis.
+// prefixes that its user may read. Messages go to the client itself (RESP3) or to one it redirects them to. Names count
+// without their database, as in Redis.
 //
 // As an observer it is told of changes only while somebody tracks. Sessions are not owned: whoever ends one calls Stop.
 // Loop thread.
@@ -15,6 +15,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "server/clients/session.h"
@@ -63,7 +64,8 @@ class Tracking final : private store::ChangeObserver {
 
  private:
   using Readers = std::vector<uint64_t>;            // ids of clients, in order; some may be gone
-  using Changes = std::map<std::string, uint64_t>;  // keys, with the client who did it (0: none)
+  // Keys and their databases, with the client that changed them (0: none).
+  using Changes = std::map<std::pair<std::string, int>, uint64_t>;
   using Prefixes = std::map<std::string, std::vector<uint64_t>, std::less<>>;  // with the clients that want them
 
   void OnChange(int db, uint16_t slot, std::string_view key, store::ChangeKind kind) override;

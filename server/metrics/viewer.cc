@@ -21,12 +21,7 @@ Viewer::Viewer(const Services& services, std::shared_ptr<const acl::User> user) 
   measures_memory_ = may_run("memory", "prefixes");
 }
 
-bool Viewer::SeesKey(int db, std::string_view key) const {
-  if (user_ == nullptr) return false;
-  return user_->unlimited() || std::ranges::any_of(user_->selectors(), [&](const acl::Selector& selector) {
-           return selector.ReadsKey(db, key);
-         });
-}
+bool Viewer::SeesKey(int db, std::string_view key) const { return user_ != nullptr && user_->ReadsKey(db, key); }
 
 bool Viewer::SeesEveryKey() const {
   if (user_ == nullptr) return false;

@@ -381,7 +381,10 @@ bool ForwardedSession::Obey(Directive directive, Argv arguments) {
     case Directive::kState:
       has_user_ = false;
       session_.user = acl::User::Unjudged();  // deleting the former user must not end the session
-      return ApplyState(services_, arguments, session_, user_);
+      if (!ApplyState(services_, arguments, session_, user_)) return false;
+      // Invalidations depend on the user, and begin before the first request.
+      if (session_.tracking != nullptr) session_.user = services_.users.FindOrPowerless(user_);
+      break;
     case Directive::kResume:
       skipping_ = false;
       break;

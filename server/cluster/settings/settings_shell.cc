@@ -251,7 +251,7 @@ Error SettingsShell::Apply(const shared::State& /*state*/) {
   const bool is_late = !agent_->caught_up() || shell_.catching_up();
   Error error = local_.Apply(*agent_, is_late, changed);
   retry_ms_ = error ? loop_.now().mono_ms() + kApplyRetryMs : 0;
-  EndOutdatedClients(services_.clients, services_.users, services_.pubsub, changed, caller_);
+  EndOutdatedClients(services_, changed, caller_);
   // These clients may have logged in with a password that was revoked before. A new node has never had that password.
   std::vector<Session*> doubtful;
   for (const auto& [id, session] : services_.clients.all())

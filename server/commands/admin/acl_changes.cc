@@ -22,7 +22,7 @@ constexpr std::string_view kNoFile =
     "in the Redis configuration.";
 
 void EndOutdatedClients(CommandContext& ctx, const ChangedUsers& changed) {
-  EndOutdatedClients(ctx.services.clients, ctx.services.users, ctx.services.pubsub, changed, &ctx.session);
+  EndOutdatedClients(ctx.services, changed, &ctx.session);
 }
 
 }  // namespace
