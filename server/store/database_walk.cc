@@ -46,6 +46,14 @@ uint64_t Database::Scan(uint64_t cursor, size_t count, const EntryVisitor& visit
   return position << kSlotBits | slot;
 }
 
+uint64_t Database::ScanOnly(uint16_t slot, uint64_t cursor, size_t count, const EntryVisitor& visit) {
+  if (!tables_->is_by_slot()) return Scan(cursor, count, visit);
+  const uint64_t reached = cursor & (kSlotCount - 1);
+  if (reached > slot || tables_->KeysIn(slot) == 0) return 0;
+  const uint64_t position = ScanSlot(slot, reached == slot ? cursor >> kSlotBits : 0, count, visit);
+  return position == 0 ? 0 : position << kSlotBits | slot;
+}
+
 uint64_t Database::ScanSlot(uint16_t slot, uint64_t cursor, size_t count, const EntryVisitor& visit) {
   if (slot >= tables_->tables.size() || cursor >= kEndPosition) return 0;
   const Table& table = tables_->tables[slot];

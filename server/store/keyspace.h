@@ -269,6 +269,8 @@ class Database {
   // present throughout a whole walk is visited, also when the table grows or shrinks meanwhile; some may be seen twice.
   // Expired entries are visited as well.
   uint64_t Scan(uint64_t cursor, size_t count, const EntryVisitor& visit);
+  // The same with the same cursors, but it skips all other slots.
+  uint64_t ScanOnly(uint16_t slot, uint64_t cursor, size_t count, const EntryVisitor& visit);
   // The same within one slot (cluster mode); its cursors are its own.
   uint64_t ScanSlot(uint16_t slot, uint64_t cursor, size_t count, const EntryVisitor& visit);
   // All entries, expired ones included, in one go (KEYS, DEBUG).

@@ -15,6 +15,7 @@
 #include "server/cluster/cluster_shell.h"
 #include "server/commands/cluster/cluster.h"
 #include "server/commands/element_scan.h"
+#include "server/commands/pattern_slot.h"
 #include "server/store/hash.h"
 #include "server/values/types.h"
 
@@ -73,14 +74,6 @@ bool IsTypeName(TypeList types, std::string_view text) {
   using enum store::Type;
   constexpr store::Type kAll[] = {kString, kList, kSet, kZset, kHash, kStream, kArray};
   return std::ranges::any_of(kAll, [text](store::Type type) { return EqualsIgnoreCase(text, store::TypeName(type)); });
-}
-
-// The slot of all keys that can match, where the pattern is plain text to the end of its hash tag.
-std::optional<int> SlotOfPattern(std::string_view pattern) {
-  const size_t tag_end = pattern.find('}', std::min(pattern.find('{'), pattern.size()));
-  const bool has_tag = tag_end != std::string_view::npos && pattern[tag_end - 1] != '{';
-  if (!protocol::IsLiteralGlob(has_tag ? pattern.substr(0, tag_end) : pattern)) return std::nullopt;
-  return cluster::SlotOf(pattern);
 }
 
 bool ReadOptions(CommandContext& ctx, Options& options) {

@@ -6,6 +6,7 @@
 
 #include "cluster/core.h"
 #include "protocol/glob.h"
+#include "server/commands/pattern_slot.h"
 #include "server/config/config.h"
 #include "server/execution/execution_unit.h"
 #include "server/memory/query_memory.h"
@@ -136,7 +137,8 @@ bool AreNeeded(const CommandContext& ctx) {
 }
 
 void Query(CommandContext& ctx) {
-  AskForKeys(ctx, -1, {.pattern = ctx.argv.size() > 1 ? ctx.argv[1] : "*"},
+  const std::string_view pattern = ctx.argv.size() > 1 ? ctx.argv[1] : "*";
+  AskForKeys(ctx, SlotOfPattern(pattern).value_or(-1), {.pattern = pattern},
              [command = ctx.row.name](protocol::ReplyWriter& reply, const KeysMerge& keys) {
                if (command == "dbsize") return reply.Integer(keys.count());
                if (command == "keys") return ReplyWithNames(reply, keys.names());
@@ -148,13 +150,22 @@ void Scan(CommandContext& ctx, const ScanOptions& options) {
   if (!ctx.services.shards.core().ok()) return ctx.reply.Error("CLUSTERDOWN The cluster is down");
   shards::ShardPart own;
   if (const Error error = own.Begin(ctx.services.shards, shards::Envelope())) return ctx.reply.Error(error.text());
-  const uint64_t cursor = std::strtoull(std::string(ctx.argv[1]).c_str(), nullptr, 10);
+  uint64_t cursor = std::strtoull(std::string(ctx.argv[1]).c_str(), nullptr, 10);
   uint64_t slot = cursor % cluster::kSlotCount;
+  const auto count_left = [&ctx](int64_t count) {
+    return ctx.session.transaction.running != 0 ? std::nullopt : std::optional(count);
+  };
+  const std::optional<int> only = SlotOfPattern(options.pattern);
+  const auto first = static_cast<uint64_t>(only.value_or(0));
+  const uint64_t end = only ? first + 1 : cluster::kSlotCount;
+  if (slot < first && own.slots()[first]) cursor = slot = first;
+  if (slot < first || slot >= end)
+    return ReplyToScan(ctx.reply, slot < first ? first : 0, {}, count_left(options.count));
   // The keys of a migrating slot are on two nodes, so it is read in one step.
   if (!own.slots()[slot])
     return AskForKeys(ctx, static_cast<int>(slot), options,
-                      [slot](protocol::ReplyWriter& reply, const KeysMerge& keys) {
-                        ReplyToScan(reply, (slot + 1) % cluster::kSlotCount, keys.names(), 0);
+                      [slot, end](protocol::ReplyWriter& reply, const KeysMerge& keys) {
+                        ReplyToScan(reply, (slot + 1) % end, keys.names(), 0);
                       });
 
   const uint64_t tag = store::HashKey("scan", ctx.keyspace.hash_seed()) % (1 << kTagBits);
@@ -163,10 +174,9 @@ void Scan(CommandContext& ctx, const ScanOptions& options) {
   std::vector<std::string> names;
   do {
     position = ScanInSlot(ctx, static_cast<uint16_t>(slot), position, options, left, names);
-  } while (position == 0 && ++slot < cluster::kSlotCount && left > 0 && own.slots()[slot]);
+  } while (position == 0 && ++slot < end && left > 0 && own.slots()[slot]);
   const uint64_t place = position == 0 ? 0 : tag << kPositionBits | position;
-  ReplyToScan(ctx.reply, place << kSlotBits | slot % cluster::kSlotCount, names,
-              ctx.session.transaction.running != 0 ? std::nullopt : std::optional(position == 0 ? left : 0));
+  ReplyToScan(ctx.reply, place << kSlotBits | slot % end, names, count_left(position == 0 ? left : 0));
 }
 
 void AnswerPart(CommandContext& ctx) {

@@ -6,6 +6,7 @@
 #include "protocol/glob.h"
 #include "server/commands/element_scan.h"
 #include "server/commands/keys/all_shards.h"
+#include "server/commands/pattern_slot.h"
 #include "server/commands/table.h"
 
 namespace tessera {
@@ -22,12 +23,16 @@ void Keys(CommandContext& ctx) {
     int64_t found = 0;
   } walk{ctx, ctx.argv[1], ctx.argv[1] == "*"};
   const auto mark = ctx.reply.Defer();
-  ctx.db().ForEach([&walk](EntryRef entry) {
+  const auto visit = [&walk](EntryRef entry) {
     if (!walk.all && !protocol::GlobMatch(walk.pattern, entry.key())) return;
     if (walk.ctx.db().IsExpired(entry)) return;
     walk.ctx.reply.Bulk(entry.key());
     ++walk.found;
-  });
+  };
+  if (const std::optional<int> slot = SlotOfPattern(walk.pattern))
+    ctx.db().ScanOnly(static_cast<uint16_t>(*slot), 0, SIZE_MAX, visit);
+  else
+    ctx.db().ForEach(visit);
   ctx.reply.EndArray(mark, walk.found);
 }
 
@@ -62,7 +67,7 @@ void Scan(CommandContext& ctx) {
 
   ctx.reply.Array(2);
   const auto mark = ctx.reply.Defer();
-  const uint64_t cursor = ctx.db().Scan(*start, static_cast<size_t>(count), [&walk](EntryRef entry) {
+  const auto visit = [&walk](EntryRef entry) {
     if (walk.pattern != "*" && !protocol::GlobMatch(walk.pattern, entry.key())) return;
     if (!walk.any_type && !protocol::EqualsIgnoreCase(walk.type, entry.type_name())) return;
     if (walk.ctx.db().IsExpired(entry)) {
@@ -71,7 +76,11 @@ void Scan(CommandContext& ctx) {
     }
     walk.ctx.reply.Bulk(entry.key());
     ++walk.found;
-  });
+  };
+  const std::optional<int> slot = SlotOfPattern(walk.pattern);
+  const auto batch = static_cast<size_t>(count);
+  const uint64_t cursor = slot ? ctx.db().ScanOnly(static_cast<uint16_t>(*slot), *start, batch, visit)
+                               : ctx.db().Scan(*start, batch, visit);
   EndScan(ctx, mark, cursor, walk.found);
   // Looking at them deletes them where that is allowed; the walk itself must not change the keyspace.
   for (const std::string& key : walk.expired) ctx.db().Lookup(key, {.touch = store::Touch::kNo});

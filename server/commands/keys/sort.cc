@@ -12,7 +12,10 @@
 #include <vector>
 
 #include "server/acl/users.h"
+#include "server/cluster/cluster_shell.h"
+#include "server/cluster/routing/redirection.h"
 #include "server/commands/edit.h"
+#include "server/commands/pattern_slot.h"
 #include "server/commands/sets/live_members.h"
 #include "server/commands/table.h"
 #include "server/execution/trial.h"
@@ -36,6 +39,7 @@ struct Request {
   std::string_view target;
   bool store = false, descending = false, alpha = false;
   bool as_it_is = false;  // a BY without an asterisk, whatever the others say
+  bool has_patterns = false;  // a GET, or a BY with an asterisk
   int64_t offset = 0, count = -1;
 };
 
@@ -56,6 +60,22 @@ bool MayReadEveryKey(CommandContext& ctx) {
 // A node of a cluster has only some of them. proxy-port can copy them.
 bool HasEveryKey(CommandContext& ctx) { return !ctx.services.keyspace.cluster() || ctx.trial != nullptr; }
 
+bool HasKeysOf(CommandContext& ctx, std::string_view pattern) {
+  return HasEveryKey(ctx) || pattern == "#" || SlotOfPattern(pattern) == cluster::SlotOf(ctx.argv[1]);
+}
+
+// While a slot migrates key by key, a key that is missing here may be on the other node.
+bool RefuseIfKeysAreSplit(CommandContext& ctx, const Request& request) {
+  if (HasEveryKey(ctx) || ctx.services.cluster == nullptr || IsReplay(ctx.session)) return false;
+  const auto names_keys = [](std::string_view pattern) { return pattern.find('*') != std::string_view::npos; };
+  if ((!request.by || request.as_it_is) && std::ranges::none_of(request.get, names_keys)) return false;
+  const cluster::Core& core = ctx.services.cluster->core();
+  const cluster::Slot slot = cluster::SlotOf(ctx.argv[1]);
+  if (core.MigratingTo(slot) == nullptr && core.ImportingFrom(slot) == nullptr) return false;
+  ctx.reply.Error(ReplyFor(core, {Route::Kind::kKeysAreSplit}, ctx.session).text());
+  return true;
+}
+
 bool ReadRequest(CommandContext& ctx, MayStore may_store, Request& request) {
   protocol::ArgReader args(ctx.argv, 2);
   while (args.HasNext()) {
@@ -73,14 +93,16 @@ bool ReadRequest(CommandContext& ctx, MayStore may_store, Request& request) {
       request.target = args.Next();
     } else if (args.Check("BY", 1)) {
       request.by = args.Next();
+      request.has_patterns |= request.by->find('*') != std::string_view::npos;
       request.as_it_is |= request.by->find('*') == std::string_view::npos;
-      if (!HasEveryKey(ctx) && request.by->find('*') != std::string_view::npos)
+      if (!HasKeysOf(ctx, *request.by) && request.by->find('*') != std::string_view::npos)
         args.Fail("ERR BY option of SORT denied in Cluster mode.");
       if (request.by->find('*') != std::string_view::npos && !MayReadEveryKey(ctx))
         args.Fail("ERR BY option of SORT denied due to insufficient ACL permissions.");
     } else if (args.Check("GET", 1)) {
       request.get.push_back(args.Next());
-      if (!HasEveryKey(ctx)) args.Fail("ERR GET option of SORT denied in Cluster mode.");
+      request.has_patterns = true;
+      if (!HasKeysOf(ctx, request.get.back())) args.Fail("ERR GET option of SORT denied in Cluster mode.");
       if (!MayReadEveryKey(ctx)) args.Fail("ERR GET option of SORT denied due to insufficient ACL permissions.");
     } else {
       args.SyntaxError();
@@ -223,9 +245,21 @@ void Order(const Request& request, const Collation& collation, std::vector<Eleme
   elements = std::move(sorted);
 }
 
+void PropagateElements(CommandContext& ctx, std::string_view key, const store::List& list) {
+  constexpr size_t kBatchElements = 1024, kBatchBytes = 1 << 20;
+  IntScratch scratch;
+  store::List::Reader at(list, 0);
+  for (uint64_t left = list.size(); left > 0;) {
+    std::vector<std::string> command = {"RPUSH", std::string(key)};
+    for (size_t bytes = 0; left > 0 && command.size() < kBatchElements && bytes < kBatchBytes; --left, at.Next())
+      bytes += command.emplace_back(store::Unpack(at.element()).Text(scratch)).size();
+    ctx.PropagateIn(ctx.session.db, std::vector<std::string_view>(command.begin(), command.end()));
+  }
+}
+
 void SortInto(CommandContext& ctx, MayStore may_store) {
   Request request;
-  if (!ReadRequest(ctx, may_store, request)) return;
+  if (!ReadRequest(ctx, may_store, request) || RefuseIfKeysAreSplit(ctx, request)) return;
   EntryRef entry = ctx.Find(ctx.argv[1]);
   if (entry && entry.type() != store::Type::kList && entry.type() != store::Type::kSet &&
       entry.type() != store::Type::kZset)
@@ -288,8 +322,13 @@ void SortInto(CommandContext& ctx, MayStore may_store) {
     }
     return;
   }
+  // In a cluster, Redis 7 and Tessera 0.3 refuse patterns even from their primary, so the result is propagated.
+  const bool propagates_result = request.has_patterns && !HasEveryKey(ctx);
+  const bool propagates_deletion = propagates_result && ctx.db().Peek(request.target);
   if (chosen.empty()) {
     EraseTarget(ctx, request.target);
+    if (propagates_result) ctx.PropagateNothing();
+    if (propagates_deletion) ctx.Propagate({"DEL", request.target});
     return ctx.reply.Integer(0);
   }
   auto list = std::make_unique<store::List>(ctx.keyspace.object_seed());
@@ -305,7 +344,10 @@ void SortInto(CommandContext& ctx, MayStore may_store) {
     }
   }
   list->ChooseEncoding(ListLimitsOf(ctx.config));
+  const store::List& stored = *list;
   if (!ctx.db().SetObject(request.target, std::move(list), store::Expiry::None())) return ctx.reply.Error(kOutOfMemory);
+  if (propagates_deletion) ctx.Propagate({"DEL", request.target});
+  if (propagates_result) PropagateElements(ctx, request.target, stored);
   ctx.CountAs(static_cast<size_t>(told));
   ctx.Notify('l', "sortstore", request.target);
   ctx.reply.Integer(told);

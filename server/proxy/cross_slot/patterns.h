@@ -14,7 +14,7 @@ struct Patterns {
   bool match_any_slot = false;
 };
 
-// Nothing unless the command is a SORT that a node of a cluster would refuse.
+// Nothing unless the command is a SORT with patterns.
 std::optional<Patterns> PatternsOf(const CommandRow& row, Argv argv);
 
 }  // namespace tessera::proxy::cross_slot
