@@ -36,7 +36,22 @@ std::string DescribeEntry(std::string_view entry) {
   return fmt::format("{} {}", kind == std::end(shared::kKindNames) ? "entry" : kind->name, OneLine(OwnName(entry)));
 }
 
+std::optional<acl::User> DefaultUserWith(const acl::Users& users, std::string_view rules) {
+  std::optional<acl::User> user;
+  shared::ParseUser(users, kDefaultUser, rules, user);
+  return user;
+}
+
 }  // namespace
+
+// LocalSettings::Check refuses rules that lock the nodes out. If these do, the configuration has changed after them.
+bool HasOutdatedPassword(const Services& services, const acl::User& user) {
+  const acl::User& local = *services.users.default_user();
+  const std::string& password = services.config.requirepass;
+  return services.bus->core().nodes().size() > 1 && user.name() == local.name() &&
+         PeerClient::LoginOf(services.config) == PeerClient::Command{"AUTH", password} && user.is_on() &&
+         !user.MayEnter(password) && local.MayEnter(password);
+}
 
 LocalSettings::Role LocalSettings::role() const {
   if (starting_ || services_.server_state.is_loading()) return Role::kLoading;
@@ -126,6 +141,35 @@ bool LocalSettings::MayLogIn(const shared::Change& change) const {
   return may_run({"CLUSTER", "SYNCSHARED", "-"}) && may_run({"ACL", "SETUSER", "-"});
 }
 
+// An entry from the file or from catching up may be older than the configuration. And any change of the default user
+// shares all its rules, including a `nopass` that nobody has typed.
+bool LocalSettings::UndoesOwnPassword(const shared::Entries& entries, const std::string& entry, bool is_late) const {
+  if (starts_open_ == true || services_.users.default_user()->enters_freely()) return false;
+  const std::string& body = entries.at(entry).body;
+  const std::string* password = shared::BodyOf(entries, shared::kOption, "requirepass");
+  if (entry == "orequirepass" || entry == "omasterauth")
+    return is_late && body.empty() && password != nullptr && password->empty();
+  if (!IsOfKind(entry, shared::kUser) || OwnName(entry) != kDefaultUser) return false;
+  const std::optional<acl::User> user = DefaultUserWith(services_.users, body);
+  if (!user) return false;
+  if (!user->enters_freely()) return is_late && password == nullptr && HasOutdatedPassword(services_, *user);
+  const auto before = applied_.find(entry);
+  const auto former = DefaultUserWith(services_.users, before != applied_.end() ? before->second.body : "");
+  return is_late || (former && former->enters_freely());
+}
+
+Error LocalSettings::ApplyWithOwnPassword(const std::string& entry, std::string body) {
+  log::Warning(
+      "This node keeps its configured password despite the shared {}. Run CLUSTER APPLY CONFIG SET requirepass to give "
+      "all nodes the same",
+      DescribeEntry(entry));
+  if (!IsOfKind(entry, shared::kUser)) return {};
+  const acl::User& present = *services_.users.default_user();
+  body += present.is_on() ? " resetpass" : " resetpass off";
+  for (const std::string& hash : present.password_hashes()) body.append(" #").append(hash);
+  return ApplyUser(kDefaultUser, body);
+}
+
 bool LocalSettings::MustWait(std::string_view entry) const {
   if (role() != Role::kLoading) return false;
   const config::Option* option = IsOfKind(entry, shared::kOption) ? services_.options.Find(OwnName(entry)) : nullptr;
@@ -136,6 +180,7 @@ bool LocalSettings::HasNewWork() const { return role() != applied_as_ || (!unpro
 
 Error LocalSettings::Apply(cluster::settings::Agent& agent, bool is_late, ChangedUsers& changed) {
   const shared::Entries& entries = agent.state().entries;
+  if (!starts_open_) starts_open_ = services_.users.default_user()->enters_freely();
   const bool has_new_role = std::exchange(applied_as_, role()) != role();
   if (applied_as_ != Role::kPrimary) unpropagated_.clear();
   std::erase_if(applied_, [&](const auto& applied) {
@@ -147,13 +192,15 @@ Error LocalSettings::Apply(cluster::settings::Agent& agent, bool is_late, Change
     const auto known = applied_.find(name);
     if ((known != applied_.end() && known->second == entry) || MustWait(name)) continue;
     const bool concerns_user = IsOfKind(name, shared::kUser) || name == "orequirepass";
+    const bool keeps_password = UndoesOwnPassword(entries, name, is_late || starting_);
     if ((concerns_user || starting_) && !IsInEffect(name, entry.body)) {
       const auto user = services_.users.Find(IsOfKind(name, shared::kUser) ? OwnName(name) : kDefaultUser);
       if (concerns_user && user != nullptr) changed.insert(user);
-      if (starting_ && (IsOfKind(name, shared::kOption) || (concerns_user && user != nullptr)))
+      if (starting_ && !keeps_password && (IsOfKind(name, shared::kOption) || (concerns_user && user != nullptr)))
         log::Notice("The shared {} overrides this node's configuration", DescribeEntry(name));
     }
-    const Error error = ApplyEntry(agent, is_late || has_new_role, name, entry.body);
+    const Error error = keeps_password ? ApplyWithOwnPassword(name, entry.body)
+                                       : ApplyEntry(agent, is_late || has_new_role, name, entry.body);
     if (!error) {
       applied_[name] = entry;
       logged_failures_.erase(name);
@@ -246,7 +293,7 @@ void LocalSettings::PropagateFunctions() {
 
 void LocalSettings::OnUsersLoaded(const shared::Entries& entries) {
   const std::string* password = shared::BodyOf(entries, shared::kOption, "requirepass");
-  if (password != nullptr && shared::BodyOf(entries, shared::kUser, kDefaultUser) == nullptr)
+  if (password != nullptr && !password->empty() && shared::BodyOf(entries, shared::kUser, kDefaultUser) == nullptr)
     services_.users.default_user()->SetOnlyPassword(*password);
 }
 

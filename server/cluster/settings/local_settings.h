@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <string_view>
@@ -17,6 +18,9 @@
 #include "server/execution/services.h"
 
 namespace tessera {
+
+// Whether this shared user is the default user, and lacks the configured password with which the nodes log in.
+bool HasOutdatedPassword(const Services& services, const acl::User& user);
 
 class LocalSettings {
  public:
@@ -49,6 +53,9 @@ class LocalSettings {
   bool MayPropagate() const;
   bool IsInEffect(std::string_view entry, const std::string& body);
   bool MustWait(std::string_view entry) const;
+  // The own password is the one that this node's configuration gives to the default user.
+  bool UndoesOwnPassword(const shared::Entries& entries, const std::string& entry, bool is_late) const;
+  Error ApplyWithOwnPassword(const std::string& entry, std::string body);
   bool MayLogIn(const shared::Change& change) const;
   config::Config ConfigAfter(const shared::Change& change) const;
   Error ApplyEntry(cluster::settings::Agent& agent, bool is_late, const std::string& entry, const std::string& body);
@@ -62,6 +69,7 @@ class LocalSettings {
   std::map<std::string, std::string> logged_failures_;
   std::set<std::string> unpropagated_;  // entries of functions
   Role applied_as_ = Role::kLoading;
+  std::optional<bool> starts_open_;  // by its own configuration; known from the first Apply on
   bool starting_ = true, skips_missed_flush_ = false;
 };
 

@@ -6,6 +6,7 @@
 
 #include "persistence/rdb/dump.h"
 #include "protocol/args.h"
+#include "server/cluster/settings/local_settings.h"
 #include "server/config/options.h"
 #include "server/scripting/scripts.h"
 
@@ -24,6 +25,7 @@ std::optional<acl::User> CurrentUser(const Draft& draft, std::string_view name) 
   std::optional<acl::User> user;
   if (const std::string* body = BodyOf(draft.state.entries, kUser, name)) {
     if (!ParseUser(draft.services.users, name, *body, user).empty()) user.reset();
+    if (user && HasOutdatedPassword(draft.services, *user)) user.emplace(*draft.services.users.default_user());
   } else if (const auto local = draft.services.users.Find(name)) {
     user.emplace(*local);
   }

@@ -44,7 +44,8 @@ Error NodeClient::Connect(int number) {
   Connector connector;
   if (setup_.uses_tls())
     if (Error error = PrepareTls(connector)) return error;
-  connector.options.password = directory_.SharedOption("requirepass").value_or(setup_.config.requirepass);
+  connector.options.password = directory_.SharedOption("requirepass").value_or("");
+  if (connector.options.password.empty()) connector.options.password = setup_.config.requirepass;
   const Reply reply = connections_.try_emplace(number, connector, address, kCallTimeoutS).first->second.Call({"PING"});
   if (!reply.IsError() || IsConnectionFailure(reply) || IsTemporary(reply)) return {};
   connections_.erase(number);

@@ -498,3 +498,17 @@ def test_it_is_refused_beside_other_servers(options):
     cluster = Shards(options.server, target=options.reference)
     equal(refusal(cluster.source, *SHOP), f"ERR node {cluster.target.address} does not support CLUSTER APPLY")
     wait_until_ready(cluster.source)
+
+
+def test_catching_up_does_not_remove_a_configured_password(options):
+    cluster = Shards(options.server, masterauth="secret")
+    cluster.third.kill()
+    apply(cluster.source, "ACL", "SETUSER", "default", "-flushall")
+    cluster.third.start(requirepass="secret")
+    cluster.options["requirepass"] = "secret"
+    new = cluster.add_server(options.server)
+    cluster.source.call("CLUSTER", "MEET", new.host, new.port)
+    for server in (cluster.third, new):
+        eventually(lambda: "-flushall" in repr(ask(server, "ACL", "LIST", login=("default", "secret"))), 60, "the node has caught up")
+        equal(ask(server, "PING"), b"NOAUTH Authentication required.")
+        contains(server.log(), "keeps its configured password despite the shared user default")

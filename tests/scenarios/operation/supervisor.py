@@ -197,3 +197,29 @@ def test_a_cluster_that_cannot_start_reports_why(options):
     cluster = Supervisor(options)
     (cluster.directory / "node-6381").mkdir()
     cluster.start().ends_with(1, "has not created")
+
+
+@pytest.mark.parametrize(
+    "former, change",
+    [("", "ACL SETUSER default -flushall"), ("old", "ACL SETUSER default -flushall"), ("old", "CONFIG SET requirepass ")],
+)
+def test_shared_settings_do_not_undo_a_new_password(options, former, change):
+    cluster = Supervisor(options, TESSERA_PASSWORD=former)
+    cluster.password = former
+    cluster.start("--shards", 2).wait_for_shape(2)
+    cluster.connect().ok(*change.split(" "))
+    cluster.stop()
+    cluster.variables["TESSERA_PASSWORD"], cluster.password = "new", None
+    cluster.start("--shards", 2)
+    for node in (1, 2, None):
+        client = cluster.connect(node)
+        equal(client("PING"), b"NOAUTH Authentication required.")
+        contains(client("AUTH", "old"), b"WRONGPASS")
+        client.ok("AUTH", "new")
+    cluster.wait_for_shape(2)
+    write_data(client)
+    equal(client("FLUSHALL").startswith(b"NOPERM"), "-flushall" in change)
+    client.ok("ACL", "SETUSER", "default", "-keys")
+    equal([cluster.connect(node)("PING").code for node in (1, 2)], ["NOAUTH"] * 2)
+    client.ok("CONFIG", "SET", "requirepass", "")
+    equal([cluster.connect(node)("PING") for node in (1, 2)], [b"PONG"] * 2)
