@@ -56,11 +56,11 @@ void ReplyWhenAofIsOn(CommandContext& ctx) {
 }
 
 void ConfigSet(CommandContext& ctx) {
-  if (ctx.argv.size() % 2 != 0) return ctx.reply.Error(kSyntaxError);
-  for (size_t i = 2; i + 1 < ctx.argv.size(); i += 2) {
+  for (size_t i = 2; i + 1 < ctx.argv.size(); ++i) {  // a missing word may have shifted the pairs
     const config::Option* option = ctx.services.options.Find(ctx.argv[i]);
     if (option != nullptr && (option->flags & config::kSensitive) != 0) ctx.HideArgument(i + 1);
   }
+  if (ctx.argv.size() % 2 != 0) return ctx.reply.Error(kSyntaxError);
   const config::Options::Caller caller{.local = IsLocal(ctx.session), .loading = ctx.services.durability.loading()};
   const std::vector<config::OptionWarning> known = config::OptionWarnings(ctx.services.config);
   const bool had_aof = ctx.services.config.appendonly;

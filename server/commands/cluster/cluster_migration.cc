@@ -11,6 +11,7 @@
 #include "cluster/core.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/commands/cluster/cluster.h"
+#include "server/commands/credentials.h"
 #include "server/commands/data.h"
 #include "server/commands/help.h"
 #include "server/execution/execution_unit.h"
@@ -296,6 +297,7 @@ void AnswerRedis(CommandContext& ctx, ClusterShell& shell) {
 }  // namespace
 
 void MigrateSlots(CommandContext& ctx, ClusterShell& shell) {
+  HideCredentials(ctx);  // of Valkey 9.2, which are refused here
   if (!shell.core().me().is(cluster::kPrimary)) return ctx.reply.Error(kOnlyOnPrimaries);
   std::vector<Group> groups;
   if (std::string error = ReadGroups(ctx.argv, shell.core(), groups); !error.empty()) return ctx.reply.Error(error);

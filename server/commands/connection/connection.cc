@@ -12,6 +12,7 @@
 #include "server/clients/watches.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/databases.h"
+#include "server/commands/credentials.h"
 #include "server/commands/data.h"
 #include "server/commands/table.h"
 #include "server/config/config.h"
@@ -47,6 +48,7 @@ void Auth(CommandContext& ctx) {
 }
 
 void Hello(CommandContext& ctx) {
+  HideCredentials(ctx);
   int64_t version = 0;
   if (ctx.argv.size() >= 2) {
     const auto wanted = protocol::ParseInt64(ctx.argv[1]);
@@ -59,8 +61,6 @@ void Hello(CommandContext& ctx) {
   ArgReader args(ctx.argv, 2);
   while (args.HasNext()) {
     if (args.Check("AUTH", 2)) {
-      ctx.HideArgument(args.index());
-      ctx.HideArgument(args.index() + 1);
       const std::string_view user = args.Next();
       credentials = {user, args.Next()};
     } else if (args.Check("SETNAME", 1)) {

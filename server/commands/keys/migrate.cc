@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "server/cluster/cluster_shell.h"
+#include "server/commands/credentials.h"
 #include "server/commands/data.h"
 #include "server/commands/specs.h"
 #include "server/commands/table.h"
@@ -42,6 +43,7 @@ bool ReadRequest(CommandContext& ctx, Migrator::Request& request) {
     }
   }
   if (!args.ok()) {
+    HideCredentials(ctx);
     ctx.reply.Error(args.error());
     return false;
   }

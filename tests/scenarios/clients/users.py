@@ -10,6 +10,7 @@ import subprocess
 import pytest
 
 from support.http import get, parse_metrics, value
+from support.one_shard import cluster_shard
 from support.ports import free_port
 from support.process import Server, StartFailed, run, temporary_directory
 from support.resp import Error, encode, parse_info
@@ -334,3 +335,20 @@ def test_input_is_limited_until_the_client_has_logged_in(options):
             pass
         assert unknown.at_end(10), "the server keeps what the client sends"
         equal(server.log().count("unexecuted input exceeds"), 1, "only that client is closed")
+
+
+def test_refused_commands_show_no_password_in_the_slow_log(options):
+    client = cluster_shard(options.server, size=1, slowlog_log_slower_than=0)[0].client()
+    for text in (
+        "HELLO 4 AUTH ann secret",
+        "HELLO 3 TYPO AUTH ann secret",
+        "HELLO 3 AUTH secret",
+        "MIGRATE 127.0.0.1 0 key 0 1 TYPO AUTH secret",
+        "MIGRATE 127.0.0.1 0 key 0 1 AUTH2 secret",
+        "CONFIG SET masterauth secret timeout",
+        "CONFIG SET timeout masterauth secret",
+        "CLUSTER MIGRATESLOTS SLOTSRANGE 0 0 NODE none AUTH ann secret",
+    ):
+        assert isinstance(client(*text.split()), Error), text
+        logged = client.ok("SLOWLOG", "GET", 1)[0][3]
+        assert b"(redacted)" in logged and b"secret" not in logged, logged
