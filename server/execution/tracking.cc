@@ -91,6 +91,7 @@ void Tracking::Stop(Session& session) {
 void Tracking::OnRead(const Session& session, const CommandRow& row, std::span<const std::string_view> argv) {
   if (!IsRemembered(*session.tracking) || !FindKeys(row, argv, positions_)) return;
   for (const KeyPosition& position : positions_) {
+    if ((position.flags & kKeyNotKey) != 0) continue;
     const std::string_view key = argv[static_cast<size_t>(position.index)];
     auto found = readers_.find(key);
     if (found == readers_.end()) {

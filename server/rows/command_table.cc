@@ -178,7 +178,9 @@ bool FindRoutedKeys(const CommandRow& row, Argv argv, std::vector<KeyPosition>& 
   const int at = counted->index + counted->keynum_index;
   if (at >= static_cast<int>(argv.size())) return false;
   const int count = LeadingDigits(argv[at]);
-  if (!AddCountedKeys(*counted, argv, at, count, 0, keys)) return false;
+  // CMS.MERGE and TDIGEST.MERGE look at their target before they refuse a wrong count.
+  const bool uses_target_first = row.group == Group::kModule && row.keys.size() > 1;
+  if (!AddCountedKeys(*counted, argv, at, count, 0, keys) && !uses_target_first) return false;
   for (const KeySpec& spec : row.keys)
     if (&spec != &*counted) keys.push_back({spec.index});
   return true;

@@ -48,10 +48,6 @@ def _each(is_near):
     return lambda a, b: a[0] == b[0] == "*" and len(a[1]) == len(b[1]) and all(map(is_near, a[1], b[1]))
 
 
-def _same_first_and_last(a, b):
-    return a[0] == b[0] == "*" and len(a[1]) == 3 and a[1][::2] == b[1]
-
-
 # (version, what Redis changed, a pattern of the command line, a test of Tessera's reply and the reference's)
 CHANGES = [
     ((7, 2), "a small set can inherit the order of a hash table", r"^SSCAN ", normalise.any_order),
@@ -61,7 +57,6 @@ CHANGES = [
     ((8, 0), "a cursor cannot be negative", r"^(SCAN|[HSZ]SCAN .*) -\d", _replies(r"^[*-]", r"^-ERR invalid cursor")),
     ((8, 0), "vector sets are a built-in module", r"^HELLO\b", _same_but_for_vector_sets),
     ((8, 0), "coordinates have the shortest form, not 17 decimals", r"^GEO", _same_coordinates),
-    ((8, 0), "only the last STORE names a key", r"^COMMAND GETKEYS\w* GEORADIUS", _same_first_and_last),
     ((8, 0), "the key specifications of STORE are incomplete", r"^COMMAND INFO GEORADIUS", _same_but_for_incomplete),
     ((8, 0), "SINTERSTORE overwrites its key", r"^COMMAND GETKEYSANDFLAGS SINTERSTORE ", _same_after(r"\+OW", "+RW")),
     ((8, 0), "the offset can grow without replicas", r"^ROLE$", _same_after(r":\d+", "")),

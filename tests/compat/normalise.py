@@ -605,6 +605,8 @@ def expected_difference(arguments, a, b):
     command = b" ".join(arguments).decode(errors="replace").upper()
     if command.startswith("XINFO ") and stream_info(_without_entries_read(a), _without_entries_read(b)):
         return ENTRIES_READ
+    if re.match(r"COMMAND GETKEYS\w* GEORADIUS", command) and a[0] == b[0] == "*" and len(b[1]) == 3 and b[1][::2] == a[1]:
+        return "only the last STORE names a key, as in Redis 8"
     for name, _, command_pattern, a_pattern, b_pattern in EXPECTED:
         if re.search(command_pattern, command, re.S) and re.search(a_pattern, text(a)) and re.search(b_pattern, text(b)):
             return name

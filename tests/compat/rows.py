@@ -47,8 +47,8 @@ def _argument(fields):
     )
 
 
-def _tokens(arguments):
-    return {a.token for a in arguments if a.token} | {token for a in arguments for token in _tokens(a.inner)}
+def tokens_of(arguments):
+    return {a.token for a in arguments if a.token} | {token for a in arguments for token in tokens_of(a.inner)}
 
 
 def _known(arguments, tokens):
@@ -65,7 +65,7 @@ def _known(arguments, tokens):
 
 def without_news(row, reference):
     """A row of a newer server without the options that the reference's row does not have."""
-    return replace(row, arguments=_known(row.arguments, _tokens(reference.arguments)))
+    return replace(row, arguments=_known(row.arguments, tokens_of(reference.arguments)))
 
 
 def read_all_rows(server):

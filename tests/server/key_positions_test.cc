@@ -28,11 +28,14 @@ TEST(FindKeys, ReadsMigratesListOnlyBehindAnEmptyKey) {
 
 TEST(FindKeys, FollowsTheSpecificationsWhereTheyAreExact) {
   EXPECT_EQ(KeysOf({"ZUNIONSTORE", "t", "2", "a", "b", "WEIGHTS", "1", "2"}), "t,a,b,");
-  EXPECT_EQ(KeysOf({"GEORADIUS", "k", "1", "1", "1", "m", "STORE", "a", "STOREDIST", "b"}), "k,a,b,");
   EXPECT_EQ(KeysOf({"ZUNION", "2x", "a", "b"}), "a,b,");
   EXPECT_EQ(KeysOf({"ZUNION", "3", "a", "b"}), "malformed");
   EXPECT_EQ(KeysOf({"ZUNIONSTORE", "t", "0", "a"}), "malformed");
-  EXPECT_EQ(KeysOf({"XREAD", "COUNT", "STREAMS", "STREAMS", "a", "0"}), "STREAMS,");
+}
+
+TEST(FindKeys, ReadsKeywordsAsTheCommandDoes) {
+  EXPECT_EQ(KeysOf({"GEORADIUS", "k", "1", "1", "1", "m", "STORE", "a", "STOREDIST", "b"}), "k,b,");
+  EXPECT_EQ(KeysOf({"XREAD", "COUNT", "STREAMS", "STREAMS", "a", "0"}), "a,");
 }
 
 // A cluster redirects by these, in this order; all of it as redis-server does.
