@@ -172,7 +172,10 @@ class Generator:
             context.keys = self.random.choice((1, 1, 1, 1, 2, 3))
         words = [word.decode() for word in row.words]
         words += [word(context) if callable(word) else word for word in self._sequence(row.arguments, context)]
-        return _without_traps(row, self._spoilt(row, self._tamed(row, words)))
+        words = _without_traps(row, self._spoilt(row, self._tamed(row, words)))
+        if self.cluster and row.name in ("SORT", "SORT_RO"):  # Redis 7 refuses even the patterns that stay in the key's slot
+            words = ["k*" if str(before).upper() == "GET" else word for before, word in zip(["", *words], words)]
+        return words
 
     def _sequence(self, arguments, context):
         """Words of all arguments; neighbouring optional ones in any order."""
