@@ -24,6 +24,7 @@
 #include "persistence/files/posix_file_system.h"
 #include "server/acl/users.h"
 #include "server/all_types.h"
+#include "server/base/thread.h"
 #include "server/base/version.h"
 #include "server/cluster/settings/settings_shell.h"
 #include "server/config/config_file.h"
@@ -258,7 +259,6 @@ int main(int argc, char** argv) {
   if (pidfile.empty() && config.daemonize) pidfile = "/var/run/redis.pid";
   // CONFIG SET dir must not change what is removed in the end.
   if (!pidfile.empty()) pidfile = std::filesystem::absolute(pidfile).string();
-  tessera::Node node(options);
   const auto check = [&](bool open) {
     for (const std::string& line : environment.Warnings(config, open)) tessera::log::Warning("{}", line);
     return environment.Refusal(config, open);
@@ -272,5 +272,13 @@ int main(int argc, char** argv) {
     if (aof_after_loading) TurnOnAof(options);
     if (const auto& plan = environment.cluster_plan()) tessera::StartClusterCreator(*plan, config, first_start);
   };
-  node.Exit(node.Run({check, listening, loaded}));
+  std::optional<tessera::Node> node;
+  int exit_code = 1;
+  try {
+    exit_code = node.emplace(options).Run({check, listening, loaded});
+  } catch (const tessera::ThreadError& error) {
+    tessera::log::Warning("The server {}. Exiting.", error.what());
+  }
+  if (node) node->Exit(exit_code);
+  return exit_code;
 }

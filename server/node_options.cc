@@ -6,6 +6,7 @@
 #include <cstring>
 #include <filesystem>
 
+#include "server/base/thread.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/config/options.h"
 #include "server/config/special_options.h"
@@ -113,8 +114,13 @@ void Node::Shell::WireTlsOptions(config::Options& options) {
 
 void Node::Shell::WireNetworkOptions(config::Options& options) {
   const auto use_io_threads = [this](const Config& now, const Config&) {
-    io_threads.Resize(static_cast<size_t>(now.io_threads));
     io_threads.HelpAlways(now.io_threads_always_active);
+    try {
+      io_threads.Resize(static_cast<size_t>(now.io_threads));
+    } catch (const ThreadError& error) {
+      log::Warning("Only {} of {} io-threads run: {}", io_threads.helpers().size() + 1, now.io_threads, error.what());
+      return std::string(error.what());
+    }
     return std::string();
   };
   use_io_threads(config, config);

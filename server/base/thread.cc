@@ -2,7 +2,14 @@
 
 #include <sys/mman.h>
 
-namespace tessera::thread_internal {
+namespace tessera {
+
+ThreadError::ThreadError(const std::system_error& cause)
+    : std::runtime_error(
+          "cannot start a thread: " + cause.code().message() +
+          ". Check 'ulimit -u', systemd's TasksMax, and the container's pids limit and seccomp profile") {}
+
+namespace thread_internal {
 
 InheritedMask::InheritedMask() {
   sigset_t blocked;
@@ -33,4 +40,5 @@ CrashStack::~CrashStack() {
   munmap(memory_, kCrashStackBytes);
 }
 
-}  // namespace tessera::thread_internal
+}  // namespace thread_internal
+}  // namespace tessera

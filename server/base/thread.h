@@ -4,6 +4,8 @@
 
 #include <csignal>
 #include <future>
+#include <stdexcept>
+#include <system_error>
 #include <thread>
 #include <utility>
 
@@ -11,6 +13,13 @@ namespace tessera {
 
 inline constexpr int kCrashSignals[] = {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGABRT, SIGSYS};
 inline constexpr size_t kCrashStackBytes = 512 << 10;
+
+// The system allows no more threads. The text is for the operator. A running server catches this where it starts the
+// thread, and continues. During the start of a server, and in a tool, main reports it and exits.
+class ThreadError : public std::runtime_error {
+ public:
+  explicit ThreadError(const std::system_error& cause);
+};
 
 namespace thread_internal {
 
@@ -39,15 +48,19 @@ class CrashStack {
 template <typename Work, typename Start>
 auto Spawn(Work work, Start start) {
   const InheritedMask mask;
-  return start([work = std::move(work)]() mutable {
-    const CrashStack stack;
-    return work();
-  });
+  try {
+    return start([work = std::move(work)]() mutable {
+      const CrashStack stack;
+      return work();
+    });
+  } catch (const std::system_error& error) {
+    throw ThreadError(error);
+  }
 }
 
 }  // namespace thread_internal
 
-// Throws std::system_error if the system allows no more threads.
+// Throws ThreadError.
 template <typename Work>
 std::thread SpawnThread(Work work) {
   return thread_internal::Spawn(std::move(work), [](auto body) { return std::thread(std::move(body)); });

@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <chrono>
-#include <system_error>
 #include <utility>
 
 #include "protocol/split_args.h"
@@ -139,7 +138,7 @@ void RdbRecords::StartThread() {
       AllocateFromArena(arena);
       ReadOn();
     });
-  } catch (const std::system_error&) {
+  } catch (const ThreadError&) {
     // The system has no thread to give: the loop's thread reads on.
   }
 }

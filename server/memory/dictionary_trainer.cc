@@ -5,7 +5,6 @@
 #include <zdict.h>
 
 #include <algorithm>
-#include <system_error>
 #include <utility>
 
 #include "server/base/thread.h"
@@ -62,7 +61,7 @@ void DictionaryTrainer::TrainIfDue(const std::string& current, bool is_complete,
   ratio_at_training_ = recent_ratio_;
   try {
     result_ = SpawnTask([samples = std::exchange(samples_, {}), current] { return Train(samples, current); });
-  } catch (const std::system_error&) {
+  } catch (const ThreadError&) {
     next_training_us_ = now_us + kTrainEveryUs;  // the process may start no more threads
   }
 }

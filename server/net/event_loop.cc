@@ -169,7 +169,11 @@ void EventLoop::Wake() {
 
 boost::asio::thread_pool& EventLoop::helper() {
   if (helper_ == nullptr) helper_ = std::make_unique<boost::asio::thread_pool>(0);
-  while (helper_threads_.size() < kHelpers) helper_threads_.push_back(SpawnThread([this] { helper_->attach(); }));
+  try {
+    while (helper_threads_.size() < kHelpers) helper_threads_.push_back(SpawnThread([this] { helper_->attach(); }));
+  } catch (const ThreadError&) {
+    if (helper_threads_.empty()) throw;
+  }
   return *helper_;
 }
 

@@ -149,7 +149,7 @@ class EventLoop : public Reactor {
   // Somebody has set the wall clock. Told before anybody else reads the new time.
   void OnClockSet(std::function<void(int64_t forward_ms)> told) { clock_set_ = std::move(told); }
   // Some threads for calls that wait for others, such as asking for names: one that takes long holds up nobody else.
-  // What they find comes back by Post.
+  // What they find comes back by Post. Throws ThreadError if not even one can be started.
   boost::asio::thread_pool& helper();
   // The memory of all links to other servers. It causes no eviction.
   const protocol::ByteShare::Total& link_bytes() const { return link_bytes_; }

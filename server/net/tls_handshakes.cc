@@ -157,20 +157,28 @@ struct TlsHandshakes::Job : std::enable_shared_from_this<Job> {
 TlsHandshakes::TlsHandshakes(Priority priority) : priority_(priority) {}
 
 TlsHandshakes::~TlsHandshakes() {
-  if (io_ == nullptr) return;
+  if (!thread_.joinable()) return;
   io_->stop();
   thread_.join();
 }
 
+void TlsHandshakes::StartThread() {
+  if (io_ == nullptr) io_ = std::make_unique<boost::asio::io_context>(1);
+  thread_ = SpawnThread([io = io_.get(), priority = priority_] {
+    // On Linux this concerns the calling thread alone.
+    if (priority == Priority::kLow) setpriority(PRIO_PROCESS, static_cast<id_t>(gettid()), kNiceness);
+    const auto stays = boost::asio::make_work_guard(*io);
+    io->run();
+  });
+}
+
 void TlsHandshakes::Begin(Reactor& reactor, TlsHandshake handshake) {
-  if (io_ == nullptr) {
-    io_ = std::make_unique<boost::asio::io_context>(1);
-    thread_ = SpawnThread([io = io_.get(), priority = priority_] {
-      // On Linux this concerns the calling thread alone.
-      if (priority == Priority::kLow) setpriority(PRIO_PROCESS, static_cast<id_t>(gettid()), kNiceness);
-      const auto stays = boost::asio::make_work_guard(*io);
-      io->run();
-    });
+  try {
+    if (!thread_.joinable()) StartThread();
+  } catch (const ThreadError& error) {
+    close(handshake.fd);
+    return reactor.Post(
+        [ended = std::move(handshake.ended), error] { ended({.fd = -1, .stream = nullptr, .error = error.what()}); });
   }
   UseSocket(handshake.session, handshake.fd);
   handshake.side == TlsSide::kAnswers ? SSL_set_accept_state(handshake.session.get())

@@ -52,6 +52,8 @@ class TlsHandshakes {
 
  private:
   struct Job;
+  void StartThread();
+
   const Priority priority_;
   std::unique_ptr<boost::asio::io_context> io_;
   std::thread thread_;

@@ -89,7 +89,7 @@ void StartClusterCreator(const config::ClusterPlan& plan, const config::Config& 
   }
   log::Notice("{} starts create-cluster for {} nodes, with {} replicas for each primary", plan.variable,
               plan.nodes.size(), plan.replicas);
-  SpawnThread([child] {
+  const auto report_result = [child] {
     int status = 0;
     pid_t ended = 0;
     while ((ended = waitpid(child, &status, 0)) < 0 && errno == EINTR) {
@@ -100,7 +100,12 @@ void StartClusterCreator(const config::ClusterPlan& plan, const config::Config& 
     } else {
       log::Warning("create-cluster failed, and its output has the reason. It runs again when this node restarts");
     }
-  }).detach();
+  };
+  try {
+    SpawnThread(report_result).detach();
+  } catch (const ThreadError& error) {
+    log::Warning("The result of create-cluster will not be logged: {}", error.what());
+  }
 }
 
 }  // namespace tessera

@@ -2,10 +2,10 @@
 
 #include <cassert>
 #include <chrono>
-#include <system_error>
 #include <utility>
 
 #include "server/base/clock.h"
+#include "server/base/thread.h"
 #include "server/net/event_loop.h"
 #include "server/records/log.h"
 #include "server/threads/disk_thread.h"
@@ -39,8 +39,8 @@ void FileWorker::StartThread() {
   try {
     thread_ = std::make_unique<DiskThread>(loop_);
     loop_.Every(kHangCheckMs, [this] { FailWaitersIfHung(); });
-  } catch (const std::system_error& error) {
-    log::Verbose("Cannot start a thread for a file, so the main thread does its work: {}", error.what());
+  } catch (const ThreadError& error) {
+    log::Verbose("The main thread does the work on a file: {}", error.what());
   }
 }
 

@@ -30,8 +30,8 @@ void IoThreads::Resize(size_t threads) {
   ending_ = false;
   const int nice = getpriority(PRIO_PROCESS, 0);  // of the loop, which waits for them
   for (size_t i = 0; i < wanted; ++i) {
-    Helper& helper = *helpers_.emplace_back(std::make_unique<Helper>());
-    helper.thread = SpawnThread([this, &helper, nice, seen = calls_.load()]() mutable {
+    auto added = std::make_unique<Helper>();
+    added->thread = SpawnThread([this, &helper = *added, nice, seen = calls_.load()]() mutable {
       setpriority(PRIO_PROCESS, 0, nice);
       MakeThreadPrompt();
       while (!ending_) {
@@ -40,6 +40,7 @@ void IoThreads::Resize(size_t threads) {
         Run(helper);
       }
     });
+    helpers_.push_back(std::move(added));
   }
 }
 

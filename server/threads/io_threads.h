@@ -22,7 +22,8 @@ class IoThreads {
   ~IoThreads();
   IoThreads(const IoThreads&) = delete;
 
-  // So many threads in all, the loop's own included: one means none beside it.
+  // So many threads in all, the loop's own included: one means none beside it. After a ThreadError, those that have
+  // started do the work.
   void Resize(size_t threads);
   bool on() const { return !helpers_.empty(); }
   // Whether a list of this length is currently worth waking a thread for.

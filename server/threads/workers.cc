@@ -6,7 +6,6 @@
 
 #include <algorithm>
 #include <chrono>
-#include <system_error>
 
 #include "server/base/thread.h"
 #include "server/net/event_loop.h"
@@ -45,8 +44,8 @@ void Workers::Release(std::shared_ptr<const void> object) {
 void Workers::StartThread() {
   try {
     threads_.push_back(SpawnThread([this] { Work(); }));
-  } catch (const std::system_error& error) {
-    log::Warning("Cannot start another worker thread, so the node goes on with {}: {}", threads_.size(), error.what());
+  } catch (const ThreadError& error) {
+    log::Warning("The node goes on with {} worker threads: {}", threads_.size(), error.what());
     count_ = [wanted = count_, most = threads_.size()] { return std::min(wanted(), most); };
   }
 }

@@ -4,6 +4,7 @@
 
 #include <csignal>
 
+#include "server/base/thread.h"
 #include "server/records/log.h"
 #include "server/tools/cli/command_line.h"
 
@@ -26,6 +27,14 @@ void PrepareProcess(const Arguments& arguments) {
   log::Open("", log::Level::kWarning);
 }
 
+Exit RunCommand(CommandLine& line, Report& report) {
+  try {
+    return line.command->run(line.arguments, report);
+  } catch (const ThreadError& error) {
+    return Error(error.what());
+  }
+}
+
 int Main(std::vector<std::string> words) {
   CommandLine line;
   const Error mistake = line.Parse(std::move(words));
@@ -35,7 +44,7 @@ int Main(std::vector<std::string> words) {
   }
   PrepareProcess(line.arguments);
   Report report(line.arguments.json);
-  const Exit exit = mistake ? Exit(kExitUsage, mistake) : line.command->run(line.arguments, report);
+  const Exit exit = mistake ? Exit(kExitUsage, mistake) : RunCommand(line, report);
   report.Finish(exit);
   const std::string name = line.command != nullptr ? line.command->FullName() : kProgramName;
   if (exit.error) std::fprintf(stderr, "%s: %s\n", name.c_str(), exit.error.text().c_str());

@@ -125,12 +125,12 @@ class PsyncFeed final : public Feed {
     return nullptr;
   }
 
-  // On another thread, because a dead node makes it slow.
+  // On another thread, because a dead node makes it slow. If no thread can be started, get() does the search.
   void Search() {
     if (!search_.valid()) {
       if (MonotonicUs() - searched_us_ > (lacks_primary_ ? kUrgentSearchEveryUs : kSearchEveryUs))
-        search_ = SpawnTask([this] { return job_.source.Find(); });
-    } else if (search_.wait_for(std::chrono::seconds(0)) == std::future_status::ready) {
+        search_ = SpawnTask([this] { return job_.source.Find(); }, std::launch::async | std::launch::deferred);
+    } else if (search_.wait_for(std::chrono::seconds(0)) != std::future_status::timeout) {
       Adopt(search_.get());
     }
   }
