@@ -24,6 +24,7 @@
 #include <memory>
 #include <span>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "server/store/element_tree.h"
@@ -76,7 +77,10 @@ class Stream final : public Object {
   StreamId front_id() const;
   void SetLastId(StreamId id) { last_id_ = id; }
   void SetMaxDeletedId(StreamId id) { max_deleted_id_ = id; }
-  void SetEntriesAdded(uint64_t count) { entries_added_ = count; }
+  void SetEntriesAdded(uint64_t count) {
+    entries_added_ = count;
+    for (const auto& group : groups_) group->entries_read = LimitEntriesRead(group->entries_read);
+  }
 
   // `id` must be above last_id(), and the fields and values together no longer than kEntryBytesMax.
   static constexpr size_t kEntryBytesMax = size_t{1} << 30;
@@ -102,6 +106,10 @@ class Stream final : public Object {
   StreamGroups& groups() { return groups_; }
   StreamGroup* FindGroup(std::string_view name) const { return groups_.Find(name); }
   // Null when it exists.
+  // A group cannot have read more entries than were ever added. Its lag would be negative.
+  int64_t LimitEntriesRead(int64_t entries_read) const {
+    return std::cmp_greater(entries_read, entries_added_) ? static_cast<int64_t>(entries_added_) : entries_read;
+  }
   StreamGroup* AddGroup(std::string_view name, StreamId last_id, int64_t entries_read) {
     return groups_.Add(name, last_id, entries_read);
   }

@@ -27,6 +27,8 @@ def _stream(entries, info):
     for group in fields.get(b"groups", []):
         group = dict(_pairs(group))
         del group[b"lag"]  # follows from the rest, in 7.0 otherwise than in 7.2
+        if group.get(b"entries-read"):  # Redis can hold an impossible count, which Tessera lowers when it loads the stream
+            group[b"entries-read"] = min(group[b"entries-read"], fields[b"entries-added"])
         group.pop(b"nacked-count", None)
         consumers = []
         for consumer in group.pop(b"consumers"):

@@ -61,13 +61,6 @@ bool ReadGroupOptions(CommandContext& ctx, bool* make_stream, int64_t& entries_r
   return true;
 }
 
-// Redis 8 lowers ENTRIESREAD to the number of entries ever added; 7.2 and Valkey take it as it is. Replicas and the AOF
-// get the lowered number, because they may run with another redis-version.
-int64_t LimitEntriesRead(const CommandContext& ctx, const Stream& stream, int64_t entries_read) {
-  const auto added = static_cast<int64_t>(stream.entries_added());
-  return entries_read > added && !IsReplay(ctx.session) && ClaimsRedis(ctx.config, 8, 0) ? added : entries_read;
-}
-
 void XGroupCreate(CommandContext& ctx) {
   bool make_stream = false;
   int64_t entries_read = store::kEntriesReadUnknown;
@@ -84,11 +77,11 @@ void XGroupCreate(CommandContext& ctx) {
     return;
   }
   Edit<Stream> stream(ctx, key, entry);
-  const int64_t limited = LimitEntriesRead(ctx, *stream, entries_read);
+  const int64_t limited = stream->LimitEntriesRead(entries_read);
   const bool added = stream->AddGroup(name, id, limited) != nullptr;
   if (!stream.CommitInternal(added)) return;
   if (!added) return ctx.reply.Error("BUSYGROUP Consumer Group name already exists");
-  if (limited != entries_read)
+  if (limited != entries_read)  // older replicas would keep the higher number
     ctx.Propagate({"XGROUP", "CREATE", key, name, StreamIdText(id), "MKSTREAM", "ENTRIESREAD", NumberText(limited)});
   ctx.Notify('t', "xgroup-create", key);
   ctx.reply.Ok();
@@ -107,7 +100,7 @@ void XGroupSetId(CommandContext& ctx) {
   Edit<Stream> stream(ctx, key, entry);
   StreamGroup& group = *stream->FindGroup(ctx.argv[3]);
   group.SetLastId(id);
-  group.entries_read = LimitEntriesRead(ctx, *stream, entries_read);
+  group.entries_read = stream->LimitEntriesRead(entries_read);
   if (group.entries_read != entries_read) PropagateGroupPosition(ctx, key, group);
   if (!stream.CommitInternal()) return;
   ctx.Notify('t', "xgroup-setid", key);

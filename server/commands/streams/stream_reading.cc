@@ -357,7 +357,7 @@ void ReplyWithNew(CommandContext& ctx, ReadOptions& options, std::string_view ke
     // One more than before, unless some between were deleted or trimmed unread.
     const bool follows = group.last_id() >= stream.first_id() && !stream.MayHaveGapsFrom(group.last_id());
     if (follows && group.entries_read != store::kEntriesReadUnknown) {
-      ++group.entries_read;
+      if (static_cast<uint64_t>(group.entries_read) < stream.entries_added()) ++group.entries_read;
     } else if (stream.entries_added() != 0) {
       group.entries_read = stream.CountEverAddedUpTo(id);
     }

@@ -186,20 +186,24 @@ def test_a_stream_from_redis_8_has_idmp_fields_only_if_it_uses_them(options):
         equal(b"idmp-duration" in ours.call("XINFO", "STREAM", key), bool(idmp), key)
 
 
-def test_entries_read_is_limited_as_in_the_claimed_version(options):
+def test_a_group_has_never_read_more_entries_than_were_added(options):
     def positions(server):
         return [(group[b"entries-read"], group[b"lag"]) for group in map(fields, server.call("XINFO", "GROUPS", "s"))]
 
-    for version, expected in (("7.2.4", (5, -3)), ("8.8.0", (2, 0))):
-        server = Server(options.server, redis_version=version, appendonly="yes").start()
-        server.call("XADD", "s", "1-0", "f", "v")
-        server.call("XADD", "s", "2-0", "f", "v")
-        server.call("XGROUP", "CREATE", "s", "created", "1-0", "ENTRIESREAD", 5)
-        server.call("XGROUP", "CREATE", "s", "set", "$")
-        server.call("XGROUP", "SETID", "s", "set", "1-0", "ENTRIESREAD", 5)
-        equal(positions(server), [expected] * 2, version)
-        server.terminate()
-        for other in ("7.2.4", "8.8.0"):
-            again = Server(options.server, directory=server.directory, redis_version=other, appendonly="yes").start()
-            equal(positions(again), [expected] * 2, f"the AOF of {version} under {other}")
-            again.terminate()
+    server, reference = Server(options.server, appendonly="yes").start(), Server(options.reference).start()
+    for each in (server, reference):
+        each.call("XADD", "s", "1-0", "f", "v")
+        each.call("XADD", "s", "2-0", "f", "v")
+        each.call("XSETID", "s", "2-0", "ENTRIESADDED", 9)
+        each.call("XGROUP", "CREATE", "s", "lowered", "1-0", "ENTRIESREAD", 8)
+        each.call("XSETID", "s", "2-0", "ENTRIESADDED", 2)
+        each.call("XGROUP", "CREATE", "s", "created", "1-0", "ENTRIESREAD", 5)
+        each.call("XGROUP", "CREATE", "s", "set", "$")
+        each.call("XGROUP", "SETID", "s", "set", "1-0", "ENTRIESREAD", 5)
+        each.call("XGROUP", "CREATE", "s", "reading", "1-0", "ENTRIESREAD", 2)
+        each.call("XREADGROUP", "GROUP", "reading", "c", "STREAMS", "s", ">")
+    equal(positions(server), [(2, 0)] * 4)
+    server.terminate()
+    equal(positions(server.start()), [(2, 0)] * 4, "from the AOF")
+    server.call("RESTORE", "s", 0, reference.call("DUMP", "s"), "REPLACE")
+    equal(positions(server), [(2, 0)] * 4, "from a server that keeps the higher numbers")
