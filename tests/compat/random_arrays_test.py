@@ -114,6 +114,8 @@ def difference(pair, protocol, commands):
         for client in clients:
             client("FLUSHALL")
         for command in commands:
+            if command[0] == "ARLASTITEMS":  # Redis 8.8 stops after as many indexes as the array has values
+                command = [*command[:2], min(int(command[2]), clients[1]("ARCOUNT", command[1])), *command[3:]]
             replies = [ask(client, command) for client in clients]
             if replies[0] != replies[1]:
                 return f"{command}\n    A {str(replies[0])[:300]}\n    B {str(replies[1])[:300]}"

@@ -13,12 +13,12 @@ using store::Array;
 using store::EntryRef;
 
 // Visits the most recently inserted indexes, newest first. It goes backwards from before `next`, and wraps from index 0
-// to the end of the array. It stops after as many as the array has values, or when `visit` returns false.
+// to the end of the array. It stops after `count` indexes, or when `visit` returns false.
 template <typename Visit>
 void VisitLastInserted(const Array& array, uint64_t next, uint64_t count, Visit visit) {
   const uint64_t length = array.length();
   uint64_t at = next;
-  for (count = std::min(count, array.size()); count > 0; --count) {
+  for (; count > 0; --count) {
     if (at == 0) at = length;
     if (!visit(--at)) return;
   }
@@ -48,7 +48,7 @@ void ResizeRing(Array& array, uint64_t size) {
   std::vector<std::string> kept;
   // A place beyond the end is meant to have come round.
   const uint64_t next = array.next_insert == 0 ? length : (array.next_insert - 1) % length + 1;
-  VisitLastInserted(array, next, size, [&](uint64_t index) {
+  VisitLastInserted(array, next, std::min(size, length), [&](uint64_t index) {
     store::IntScratch scratch;
     const uint8_t* value = array.Find(index);
     if (value != nullptr) kept.emplace_back(store::Unpack(value).Text(scratch));
@@ -114,8 +114,11 @@ void ArLastItems(CommandContext& ctx) {
   if (!CheckType(ctx, entry, store::Type::kArray)) return;
   if (!entry || *count <= 0) return ctx.reply.Array(0);
   const Array& array = *ValueOf<Array>(entry);
+  // Gaps count, including one between the last value and the place of the next insertion.
+  const uint64_t positions = std::min(static_cast<uint64_t>(*count), std::max(array.length(), array.next_insert));
+  if (positions > array.size() + kArrayRangeMax) return ctx.reply.Error(kArrayRangeTooLong);
   std::vector<uint64_t> indexes;
-  VisitLastInserted(array, array.next_insert, static_cast<uint64_t>(*count), [&](uint64_t index) {
+  VisitLastInserted(array, array.next_insert, positions, [&](uint64_t index) {
     indexes.push_back(index);
     return true;
   });

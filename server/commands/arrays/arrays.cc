@@ -58,8 +58,6 @@ bool ReadLimit(CommandContext& ctx, std::string_view text, uint64_t& limit) {
 
 namespace {
 
-constexpr uint64_t kRangeMax = 1000000;
-
 // ---- reading
 
 void ArGet(CommandContext& ctx) {
@@ -85,7 +83,7 @@ void ArGetRange(CommandContext& ctx) {
   const EntryRef entry = ctx.Find(ctx.argv[1]);
   if (!CheckType(ctx, entry, store::Type::kArray)) return;
   const uint64_t distance = from < to ? to - from : from - to;
-  if (distance >= kRangeMax) return ctx.reply.Error("ERR range exceeds maximum of 1000000 items");
+  if (distance >= kArrayRangeMax) return ctx.reply.Error(kArrayRangeTooLong);
   ctx.reply.Array(static_cast<int64_t>(distance + 1));
   uint64_t told = 0;
   const auto reply_holes_up_to = [&](uint64_t place) {

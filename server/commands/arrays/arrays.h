@@ -10,6 +10,10 @@
 
 namespace tessera {
 
+// Limits the replies that have a null for each missing value, because an array can have 2^64 of those.
+inline constexpr uint64_t kArrayRangeMax = 1000000;
+inline constexpr std::string_view kArrayRangeTooLong = "ERR range exceeds maximum of 1000000 items";
+
 // Replies and returns false when it is none.
 bool ReadIndex(CommandContext& ctx, std::string_view text, uint64_t& index);
 // An integer; beyond its range a big number, which RESP2 has only as text.
