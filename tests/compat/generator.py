@@ -340,7 +340,17 @@ def _without_traps(row, words):
         return words[:3]
     if row.name in ("MOVE", "SISMEMBER"):  # they have an option here, so MULTI queues a fourth word instead of refusing it
         return words[:3]
+    if row.name in ("ZINTER", "ZINTERSTORE"):  # Redis counts zero times infinity as 0 only in the first input
+        weights_at = next((at for at, word in enumerate(words) if str(word).upper() == "WEIGHTS"), len(words))
+        return [2 if at > weights_at and _is_zero_or_infinite(word) else word for at, word in enumerate(words)]
     return words
+
+
+def _is_zero_or_infinite(word):
+    try:
+        return abs(float(word)) in (0, float("inf"))
+    except ValueError:
+        return False
 
 
 def learn_families(rows):

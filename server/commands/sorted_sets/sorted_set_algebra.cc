@@ -85,6 +85,10 @@ struct Query {
   Scores with_scores = Scores::kNo;
   int64_t limit = 0;       // ZINTERCARD
   uint64_t hash_seed = 0;  // members come from users
+  // Zero times infinity counts as 0. Redis and older versions apply this only to the first input of an intersection.
+  // Their logged commands must keep that result, and they cannot compute ours.
+  bool keeps_nan_products = false;
+  bool had_nan_product = false;
 };
 
 enum class Form : uint8_t { kReply, kStore, kCount };
@@ -230,13 +234,16 @@ std::vector<Scored> Unite(const Query& query) {
   return result;
 }
 
-std::vector<Scored> Intersect(const Query& query) {
+std::vector<Scored> Intersect(Query& query) {
   std::vector<Scored> members = MembersOf(query.inputs.front());
   for (auto input = query.inputs.begin() + 1; input != query.inputs.end() && !members.empty(); ++input) {
     std::vector<Scored> common;
     common.reserve(members.size());
     ForEachIn(*input, members, query.hash_seed, [&](size_t i, double score) {
-      common.push_back({Combine(query.aggregate, members[i].score, score * input->weight), members[i].member});
+      const double product = score * input->weight;
+      query.had_nan_product |= std::isnan(product);
+      const double weighted = query.keeps_nan_products ? product : Weighted(score, input->weight);
+      common.push_back({Combine(query.aggregate, members[i].score, weighted), members[i].member});
     });
     members = std::move(common);
   }
@@ -258,7 +265,7 @@ std::vector<Scored> Subtract(const Query& query) {
 }
 
 // In the order of a sorted set.
-std::vector<Scored> Compute(const Query& query, Operation operation) {
+std::vector<Scored> Compute(Query& query, Operation operation) {
   std::vector<Scored> result = operation == Operation::kUnion   ? Unite(query)
                                : operation == Operation::kInter ? Intersect(query)
                                                                 : Subtract(query);
@@ -282,8 +289,10 @@ void ReplyComputed(CommandContext& ctx, Operation operation) {
 void StoreComputed(CommandContext& ctx, Operation operation, std::string_view event) {
   Query query;
   if (!ReadQuery(ctx, operation, Form::kStore, query)) return;
-  StoreSortedSet(ctx, ctx.argv[1], MakeSortedSet(ctx, Compute(query, operation)), event,
-                 query.counts ? OnReplicated::kMembers : OnReplicated::kCommand);
+  query.keeps_nan_products = IsReplay(ctx.session);
+  auto result = MakeSortedSet(ctx, Compute(query, operation));
+  StoreSortedSet(ctx, ctx.argv[1], std::move(result), event,
+                 query.counts || query.had_nan_product ? OnReplicated::kMembers : OnReplicated::kCommand);
 }
 
 void ZUnion(CommandContext& ctx) { ReplyComputed(ctx, Operation::kUnion); }

@@ -94,6 +94,13 @@ struct RangeQuery {
 
   bool reverse() const { return direction == Direction::kReverse; }
 
+  // Members with different scores are in no alphabetical order. A search among them depends on the set's layout in
+  // memory, which is another on a replica and after a restart.
+  bool DependsOnLayout(const SortedSet& set) const {
+    const auto score_at = [&](uint64_t rank) { return SortedSet::ScoreOf(set.elements().At(rank).element()); };
+    return by == By::kLex && score_at(0) != score_at(set.size() - 1);
+  }
+
   // Ranks from the lowest score on, also in reverse.
   RankRange Select(const SortedSet& set) const {
     RankRange range;
@@ -194,7 +201,9 @@ void ZRangeStore(CommandContext& ctx) {
   const SortedSet* set = ValueOf<SortedSet>(entry);
   auto result = set != nullptr ? set->CopyOfRange(query.Select(*set), SortedSetLimitsOf(ctx.config))
                                : std::make_unique<SortedSet>(0);
-  StoreSortedSet(ctx, ctx.argv[1], std::move(result), "zrangestore");
+  const bool as_members = set != nullptr && query.DependsOnLayout(*set);
+  StoreSortedSet(ctx, ctx.argv[1], std::move(result), "zrangestore",
+                 as_members ? OnReplicated::kMembers : OnReplicated::kCommand);
 }
 
 void ReplyCount(CommandContext& ctx, By by) {
@@ -220,6 +229,10 @@ void RemoveRange(CommandContext& ctx, By by, std::string_view event) {
   if (!entry) return ctx.reply.Integer(0);
   const RankRange range = query.Select(*ValueOf<SortedSet>(entry));
   if (range.empty()) return ctx.reply.Integer(0);
+  if (query.DependsOnLayout(*ValueOf<SortedSet>(entry))) {
+    ctx.Propagate({"ZREMRANGEBYRANK", key, NumberText(static_cast<int64_t>(range.first)),
+                   NumberText(static_cast<int64_t>(range.last - 1))});
+  }
   if (range.count() == entry.object()->size()) {
     ctx.db().Erase(key);
     ctx.CountAs(range.count());
