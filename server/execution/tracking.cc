@@ -125,7 +125,7 @@ void Tracking::ForEachPrefixOf(std::string_view key, const Visit& visit) {
 }
 
 void Tracking::OnChange(int db, uint16_t, std::string_view key, store::ChangeKind kind) {
-  if (kind == store::ChangeKind::kInternal || kind == store::ChangeKind::kForm) return;
+  if (kind == store::ChangeKind::kForm) return;
   // What is loaded was told of by the flush before.
   if (!prefixes_.empty() && !server_state_.is_loading()) {
     const Session* client = unit_.client();

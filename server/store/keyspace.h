@@ -45,7 +45,7 @@ enum class ChangeKind : uint8_t {
   kReplaced,     // by another key that was renamed or copied to this name, as if this one had been deleted
                  // before; wakes
   kModified,     // value changed in place
-  kInternal,     // of a value, what its readers do not see (consumer groups): no concern of WATCH
+  kInternal,     // of a value, beside its elements (consumer groups): no concern of WATCH
   kForm,         // how a value is held, not what it is: no concern of anybody but its snapshots
   kExpiry,       // only the expiry changed
   kDeleted,
