@@ -160,14 +160,17 @@ bool Connection::OutputFull() {
   const config::OutputBufferLimit& limit = LimitOf(session_, frontend_.services().config);
   auto used = frontend_.services().replication.replicas().StreamBytesWaiting(session_);
   if (session_.kind != SessionKind::kReplica) used -= std::min(used, kOutputNotCounted);
-  auto hard_bytes = static_cast<size_t>(limit.hard_bytes);
+  auto hard_bytes = static_cast<size_t>(limit.hard_bytes), soft_bytes = static_cast<size_t>(limit.soft_bytes);
   // A replica may be as far behind as the backlog reaches.
-  if (session_.kind == SessionKind::kReplica)
-    hard_bytes = std::max(hard_bytes, static_cast<size_t>(frontend_.services().config.repl_backlog_size));
+  if (session_.kind == SessionKind::kReplica) {
+    const auto backlog_bytes = static_cast<size_t>(frontend_.services().config.repl_backlog_size);
+    hard_bytes = std::max(hard_bytes, backlog_bytes);
+    soft_bytes = std::max(soft_bytes, backlog_bytes);
+  }
   // A client that is not logged in gets only errors, and may not let them pile up.
   const bool stranger = !session_.logged_in();
   bool over = output_full_ || (limit.hard_bytes != 0 && used > hard_bytes) || (stranger && used > 0);
-  if (limit.soft_bytes != 0 && used > static_cast<size_t>(limit.soft_bytes)) {
+  if (limit.soft_bytes != 0 && used > soft_bytes) {
     if (soft_limit_since_ms_ == 0) soft_limit_since_ms_ = now_ms;
     over |= now_ms - soft_limit_since_ms_ > limit.soft_seconds * 1000;
   } else {
