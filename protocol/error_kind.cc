@@ -9,6 +9,7 @@ namespace {
 constexpr std::pair<std::string_view, ErrorKind> kErrorBeginnings[] = {
     {"ERR unknown command", ErrorKind::kUnknownCommand},
     {"ERR unknown subcommand", ErrorKind::kUnknownSubcommand},
+    {"ERR wrong number of arguments", ErrorKind::kWrongArity},
     {"ERR DB index is out of range", ErrorKind::kNoSuchDatabase},
     {"ERR DUMP payload version", ErrorKind::kDumpVersion},
     {"ERR The nodes have no common protocol", ErrorKind::kNoCommonProtocol},

@@ -36,6 +36,7 @@ enum class ErrorKind : uint8_t {
   // ---- by their first words, because Redis gives them no code of their own
   kUnknownCommand,
   kUnknownSubcommand,
+  kWrongArity,
   kNoSuchDatabase,
   kDumpVersion,
   kNoCommonProtocol,

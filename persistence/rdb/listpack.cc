@@ -14,11 +14,19 @@ void AppendLittleEndian(uint64_t number, int bytes, std::string* out) {
 
 }  // namespace
 
-int ListpackBackLengthBytes(uint64_t body_bytes) {
+int ListpackBackLengthBytes(uint64_t body_bytes, BackLengths form) {
   if (body_bytes <= 127) return 1;
-  if (body_bytes < 16383) return 2;
-  if (body_bytes < 2097151) return 3;
-  return body_bytes < 268435455 ? 4 : 5;
+  if (form == BackLengths::kPadded) ++body_bytes;
+  if (body_bytes < (1 << 14)) return 2;
+  if (body_bytes < (1 << 21)) return 3;
+  return body_bytes < (1 << 28) ? 4 : 5;
+}
+
+bool HasTwoBackLengths(std::string_view text) {
+  constexpr size_t kLongTextHeadBytes = 5;
+  const uint64_t body_bytes = kLongTextHeadBytes + text.size();
+  return ListpackBackLengthBytes(body_bytes, BackLengths::kPadded) !=
+         ListpackBackLengthBytes(body_bytes, BackLengths::kShort);
 }
 
 void ListpackWriter::Start() {
@@ -70,7 +78,7 @@ void ListpackWriter::Start() {
 void ListpackWriter::AppendBackLength(size_t body_bytes) {
   ++count_;
   if (body_bytes <= 127) return bytes_.push_back(static_cast<char>(body_bytes));
-  int bytes = ListpackBackLengthBytes(body_bytes);
+  int bytes = ListpackBackLengthBytes(body_bytes, back_lengths_);
   for (int i = bytes - 1; i >= 0; --i) {
     uint8_t bits = (body_bytes >> (7 * i)) & 0x7f;
     bytes_.push_back(static_cast<char>(i == bytes - 1 ? bits : bits | 0x80));

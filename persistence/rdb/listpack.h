@@ -16,13 +16,18 @@ namespace tessera::persistence {
 inline constexpr size_t kListpackHeaderBytes = 6;
 inline constexpr uint16_t kListpackCountUnknown = 65535;
 
-// Of the back-length of a body. Where it could be shorter by one (16383 bytes, say), this is the longer form, which
-// every server reads. Redis 8.8 and Valkey 9.1 write the shorter one.
-int ListpackBackLengthBytes(uint64_t body_bytes);
+// The back-length of a body of 2^14-1, 2^21-1 or 2^28-1 bytes has two forms: with a leading zero byte, and without.
+// Other servers compute its width from the body's size, so most read only one form, and crash on the other. No listpack
+// suits both kinds, because a text of that size has only one possible body. PackedReader reads both forms.
+enum class BackLengths : uint8_t { kPadded, kShort };
+
+int ListpackBackLengthBytes(uint64_t body_bytes, BackLengths form = BackLengths::kPadded);
+bool HasTwoBackLengths(std::string_view text);
 
 // Appends to a buffer that keeps its memory from one listpack to the next.
 class ListpackWriter {
  public:
+  void SetBackLengths(BackLengths form) { back_lengths_ = form; }
   void Start();
   void Append(std::string_view text);  // as a number when its decimal text is exactly `text`
   void AppendInteger(int64_t number);
@@ -34,6 +39,7 @@ class ListpackWriter {
 
   std::string bytes_;
   uint64_t count_ = 0;
+  BackLengths back_lengths_ = BackLengths::kPadded;
 };
 
 }  // namespace tessera::persistence

@@ -50,6 +50,7 @@ class RdbValueWriter : public SnapshotVisitor {
   void ModulePart(const ModuleItem& item) final;
   void EndValue() final;
 
+  void SetBackLengths(BackLengths form) { node_.SetBackLengths(form); }
   // The format cannot hold a value: 100 consecutive entries of a stream had more than 4 GiB. What was written since is
   // useless. Nothing else can fail.
   bool failed() const { return failed_; }

@@ -22,6 +22,7 @@ struct RdbWriterOptions {
   bool checksum = true;  // rdbchecksum: otherwise the checksum field is 0
   FieldExpiryWords field_expiry = FieldExpiryWords::kRedis;
   bool producers = true;  // that streams remember; otherwise they are left out
+  BackLengths back_lengths = BackLengths::kPadded;
 };
 
 // The aux fields at the head of a file. An absent one is not written.
@@ -43,7 +44,9 @@ class RdbWriter final : public RdbValueWriter {
  public:
   // `out` must outlive the writer. What it holds already is left alone and not part of the checksum.
   RdbWriter(std::string* out, RdbWriterOptions options)
-      : RdbValueWriter(out, options.compress, options.field_expiry, options.producers), checksum_(options.checksum) {}
+      : RdbValueWriter(out, options.compress, options.field_expiry, options.producers), checksum_(options.checksum) {
+    SetBackLengths(options.back_lengths);
+  }
 
   void Header(const RdbInfo& info);
   void Aux(std::string_view name, std::string_view value);

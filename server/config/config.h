@@ -240,6 +240,7 @@ struct Config {
   std::string dbfilename;
   bool rdbcompression;
   bool rdbchecksum;
+  bool short_back_lengths;
   bool rdb_del_sync_files;
   std::string preload_file;  // rdb:PATH or aof:PATH
   bool stop_writes_on_bgsave_error;

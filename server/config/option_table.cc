@@ -453,6 +453,9 @@ constexpr Option kOptions[] = {
         .Described("Compress strings in RDB files with LZF. Valkey's values lzf, lz4 and zstd mean yes."),
     Bool<&Config::rdbchecksum>("rdbchecksum", "yes", kImmutable)
         .Described("Write a checksum at the end of RDB files, and verify it when loading."),
+    Bool<&Config::short_back_lengths>("short-back-lengths", "no")
+        .Described("Write streams in files and DUMP payloads for Redis 8.8 or Valkey 9.1.0 to 9.1.2, and not for older "
+                   "servers. It matters only for fields and values of three exact sizes."),
     Bool<&Config::stop_writes_on_bgsave_error>("stop-writes-on-bgsave-error", "yes")
         .Described("Refuse writes with MISCONF while save points are set and the last background save has failed."),
     Bool<&Config::rdb_del_sync_files>("rdb-del-sync-files", "no")

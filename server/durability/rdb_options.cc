@@ -4,6 +4,7 @@
 
 #include "server/config/config.h"
 #include "server/execution/server_state.h"
+#include "server/values/back_lengths.h"
 
 namespace tessera {
 
@@ -11,6 +12,7 @@ SnapshotJob::Options RdbOptions(const config::Config& config, const store::Keysp
                                 const ServerState& server_state, const ReplicationStream& stream, int64_t now_s) {
   SnapshotJob::Options options;
   options.rdb = {.compress = config.rdbcompression, .checksum = config.rdbchecksum};
+  options.rdb.back_lengths = ConfiguredBackLengths(config);
   options.key_delay_us = config.rdb_key_save_delay;
   options.hides_keys = config.hide_user_data_from_log;
   using Policy = config::MaxmemoryPolicy;

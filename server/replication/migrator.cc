@@ -20,6 +20,7 @@
 #include "server/rows/command_table.h"
 #include "server/store/compressed_values.h"
 #include "server/store/keyspace.h"
+#include "server/values/back_lengths.h"
 #include "server/values/value_walk.h"
 
 namespace tessera {
@@ -46,8 +47,9 @@ struct Migrator::Job : std::enable_shared_from_this<Job> {
   // Valkey refuses Redis's format for hashes with field expiry, and accepts its own.
   persistence::FieldExpiryWords words = persistence::FieldExpiryWords::kRedis;
   std::vector<std::string_view> refused;
-  std::string error;         // the first one
-  bool uncommitted = false;  // the target does not know whether it will keep a key
+  std::optional<persistence::BackLengths> back_lengths;  // of the target, once a value has needed them
+  std::string error;                                     // the first one
+  bool uncommitted = false;                              // the target does not know whether it will keep a key
 
   std::string target() const { return fmt::format("{}:{}", request.host, request.port); }
 };
@@ -152,6 +154,18 @@ void Migrator::SendKeysAfterCommit(Job& job) {
   });
 }
 
+void Migrator::SendKeysAfterInfo(Job& job) {
+  job.sent.clear();  // these were only encoded
+  job.awaited.clear();
+  std::string out;
+  protocol::AppendCommand({"INFO", "server"}, &out);
+  job.link->Send(out);
+  job.link->Await(1, [this, &job](const protocol::Reply& reply) {
+    job.back_lengths = BackLengthsByInfo(reply.text).value_or(ConfiguredBackLengths(services_.config));
+    SendKeys(job);
+  });
+}
+
 void Migrator::SendKeys(Job& job) {
   const Request& request = job.request;
   store::Database& db = services_.keyspace.db(request.db);
@@ -170,8 +184,10 @@ void Migrator::SendKeys(Job& job) {
     if (!entry) continue;  // expired meanwhile
     if (const std::string_view error = store::ReadFromDisk(entry); !error.empty())
       return End(job.shared_from_this(), std::string(error));
+    if (!job.back_lengths && job.answered == 0 && DependsOnBackLengths(entry.object())) return SendKeysAfterInfo(job);
     payload.clear();
     persistence::DumpWriter dump(&payload, services_.config.rdbcompression, job.words);
+    if (job.back_lengths) dump.SetBackLengths(*job.back_lengths);
     TellEntry(entry, {.key = key}, dump);
     dump.Finish();
     // 0 would mean for ever.

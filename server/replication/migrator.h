@@ -82,6 +82,7 @@ class Migrator {
   void Connect(Job& job);
   void SendPrelude(Job& job);
   void SendKeysAfterCommit(Job& job);
+  void SendKeysAfterInfo(Job& job);
   void SendKeys(Job& job);
   void Send(Job& job, std::string_view commands);
   void OnReply(Job& job, bool is_error, std::string_view text);

@@ -21,8 +21,10 @@
 #include "server/records/activity_log.h"
 #include "server/records/log.h"
 #include "server/records/stats.h"
+#include "server/replication/back_length_probe.h"
 #include "server/replication/field_expiry.h"
 #include "server/replication/replication.h"
+#include "server/values/back_lengths.h"
 
 namespace tessera {
 
@@ -57,12 +59,19 @@ struct Contents {
         functions(side.wants_functions),
         producers(side.only_image || side.features.Knows(store::kStreamProducers)),
         field_expiry(side.only_image && side.field_expiry == FieldExpiryWords::kNone ? FieldExpiryWords::kRedis
-                                                                                     : side.field_expiry) {}
+                                                                                     : side.field_expiry),
+        back_lengths(side.back_lengths) {}
   bool operator==(const Contents&) const = default;
 
   bool keys, functions, producers;
   FieldExpiryWords field_expiry;  // a backup keeps what it can; restoring it is another matter
+  std::optional<persistence::BackLengths> back_lengths;
 };
+
+std::string PeerIpOf(const Session& session) {
+  const std::string ip = session.peer.substr(0, session.peer.rfind(':'));
+  return ip.starts_with('[') ? ip.substr(1, ip.size() - 2) : ip;
+}
 
 }  // namespace
 
@@ -77,6 +86,7 @@ class Replicas::Snapshot {
     const Contents contents(*targets.front()->replica);
     options.rdb.field_expiry = contents.field_expiry;
     options.rdb.producers = contents.producers;
+    options.rdb.back_lengths = contents.back_lengths.value_or(options.rdb.back_lengths);
     options.functions = contents.functions;
     if (!contents.keys) options.slot_filter = [](uint16_t) { return false; };
     options.info.replication_id = services.replication.replication_id();
@@ -194,10 +204,7 @@ std::optional<Replicas::SnapshotProgress> Replicas::snapshot_progress() const {
 
 std::string Replicas::AddressOf(const Session& session) {
   if (session.replica && !session.replica->address.empty()) return session.replica->address;
-  const size_t colon = session.peer.rfind(':');
-  std::string ip = session.peer.substr(0, colon);
-  if (ip.starts_with('[')) ip = ip.substr(1, ip.size() - 2);
-  return ip;
+  return PeerIpOf(session);
 }
 
 int64_t Replicas::HeardMs(const Session& session) {
@@ -263,7 +270,28 @@ void Replicas::Synchronise(Session& session, std::string_view id, int64_t reques
                               : side.is_follower ? "Took a snapshot for a copy or a continuous backup"
                                                  : "Took a snapshot for a replica");
   log::Notice("Full resync requested by replica {}:{}", AddressOf(session), side.port);
+  LearnBackLengths(session);
   loop_.Post([this] { StartSnapshotIfDue(); });
+}
+
+void Replicas::LearnBackLengths(Session& session) {
+  Session::ReplicaSide& side = *session.replica;
+  if (side.only_image) {
+    side.back_lengths.reset();  // any server may load a backup
+  } else if (side.is_tessera()) {
+    side.back_lengths = persistence::BackLengths::kPadded;  // although it announces a version of Valkey
+  } else if (side.field_expiry == FieldExpiryWords::kRedis && side.port != 0) {
+    // Not the announced address, with which a replica could direct this node to any host.
+    const PeerAddress replica = {PeerIpOf(session), side.port, services_.config.tls_replication};
+    side.probe = std::make_shared<BackLengthProbe>(services_.peers, replica, [this, &side, replica](auto found) {
+      if (!found)
+        log::Notice("Cannot learn the version of replica {}:{}, so short-back-lengths applies to its snapshot",
+                    replica.host, replica.port);
+      side.back_lengths = found;
+      side.probe.reset();
+      loop_.Post([this] { StartSnapshotIfDue(); });
+    });
+  }
 }
 
 void Replicas::StartSnapshot() {
@@ -271,7 +299,7 @@ void Replicas::StartSnapshot() {
   std::vector<Session*> waiting;
   bool all_understand_eof = true;
   for (Session* session : replicas_) {
-    if (session->replica->state != State::kWaiting) continue;
+    if (session->replica->state != State::kWaiting || session->replica->probe != nullptr) continue;
     // The others have theirs next.
     if (!waiting.empty() && Contents(*session->replica) != Contents(*waiting.front()->replica)) continue;
     waiting.push_back(session);
@@ -374,6 +402,7 @@ void Replicas::Acknowledge(Session& session, int64_t offset, int64_t fsynced) {
 }
 
 void Replicas::Forget(Session& session) {
+  if (session.replica) session.replica->probe.reset();
   if (std::erase(replicas_, &session) != 0)
     log::Notice("Connection with replica {}:{} lost", AddressOf(session), session.replica->port);
 }
@@ -503,7 +532,7 @@ void Replicas::StartSnapshotIfDue() {
   int waiting = 0;
   bool all_understand_eof = true, has_backup = false;
   for (const Session* session : replicas_) {
-    if (session->replica->state != State::kWaiting) continue;
+    if (session->replica->state != State::kWaiting || session->replica->probe != nullptr) continue;
     ++waiting;
     has_backup |= session->replica->only_image || session->replica->is_follower;
     longest_wait_ms = std::max(longest_wait_ms, now_ms - session->replica->waiting_since_ms);

@@ -28,6 +28,7 @@
 
 namespace tessera {
 
+class BackLengthProbe;
 class DiskThread;
 class EventLoop;
 
@@ -35,11 +36,14 @@ class EventLoop;
 struct Session::ReplicaSide {
   enum class State : uint8_t { kHandshake, kWaiting, kReceiving, kAwaitingAck, kOnline };
   bool is_online_replica() const { return state == State::kOnline && !is_follower; }
+  bool is_tessera() const { return features.Knows(store::kStreamProducers); }
   State state = State::kHandshake;
   uint16_t port = 0;    // announced: listening-port
   std::string address;  // announced: ip-address
   bool understands_eof = false;
   bool understands_psync2 = false;
+  std::optional<persistence::BackLengths> back_lengths;  // that it reads, if known
+  std::shared_ptr<BackLengthProbe> probe;                // its snapshot waits while this exists
   // How it wants to be told when fields expire; for none see field_expiry.h.
   persistence::FieldExpiryWords field_expiry = persistence::FieldExpiryWords::kNone;
   ReplicaFeatures features;
@@ -113,6 +117,7 @@ class Replicas {
  private:
   class Snapshot;
   static bool Acknowledges(const Session& session, int64_t offset);
+  void LearnBackLengths(Session& session);
   void StartSnapshotIfDue();
   void StartSnapshot();
   void BecomeOnline(Session& session);

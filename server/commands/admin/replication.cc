@@ -17,6 +17,7 @@
 #include "server/replication/primary_link.h"
 #include "server/replication/replicas.h"
 #include "server/replication/replication.h"
+#include "server/values/back_lengths.h"
 
 namespace tessera {
 namespace {
@@ -245,7 +246,7 @@ void ReplConf(CommandContext& ctx) {
       side().is_follower |= value == copy::kFollowerCapability;
       side().features.AddCapability(value);
     } else if (EqualsIgnoreCase(option, "version")) {
-      // Looked at above.
+      side().back_lengths = BackLengthsOfValkey(value);
     } else if (EqualsIgnoreCase(option, "ack")) {
       // Acknowledgements are not answered: the replica is only listening to the stream.
       const auto offset = protocol::ParseInt64(value);

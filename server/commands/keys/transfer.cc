@@ -7,8 +7,10 @@
 #include <string>
 #include <vector>
 
+#include "persistence/aof/aof_writer.h"
 #include "persistence/rdb/dump.h"
 #include "persistence/rdb/null_visitor.h"
+#include "protocol/resp_reply.h"
 #include "protocol/split_args.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/commands/data.h"
@@ -18,6 +20,9 @@
 #include "server/config/config.h"
 #include "server/config/options.h"
 #include "server/records/stats.h"
+#include "server/replication/replicas.h"
+#include "server/replication/replication.h"
+#include "server/values/back_lengths.h"
 #include "server/values/types.h"
 #include "server/values/value_builder.h"
 #include "server/values/value_walk.h"
@@ -35,6 +40,7 @@ void Dump(CommandContext& ctx) {
   if (!entry) return ctx.reply.Null();
   std::string payload;
   persistence::DumpWriter dump(&payload, ctx.config.rdbcompression);
+  dump.SetBackLengths(ConfiguredBackLengths(ctx.config));
   TellEntry(entry, {}, dump);
   dump.Finish();
   ctx.reply.Bulk(payload);
@@ -99,12 +105,38 @@ void PropagateForOlderReplicas(CommandContext& ctx, std::string_view key, int64_
   if (!entry) return;
   std::string payload;
   persistence::DumpWriter dump(&payload, ctx.config.rdbcompression, persistence::FieldExpiryWords::kNone);
+  dump.SetBackLengths(ConfiguredBackLengths(ctx.config));
   TellEntry(entry, {}, dump);
   dump.Finish();
   const NumberText expiry_text(std::max<int64_t>(expiry_ms, 0));
   ctx.Propagate({"RESTORE", key, expiry_text, payload, "REPLACE", "ABSTTL"});
   LeftOut left_out(ctx, key);
   TellEntry(entry, {}, left_out);
+}
+
+bool HasReplicaOfOtherServer(const CommandContext& ctx) {
+  return std::ranges::any_of(ctx.services.replication.replicas().all(), [](const Session* session) {
+    return !session->replica->only_image && !session->replica->is_tessera();
+  });
+}
+
+// For a stream that has no payload which all replicas can read.
+void PropagateAsCommands(CommandContext& ctx, std::string_view key, EntryRef entry) {
+  std::string commands;
+  persistence::AofCommandWriter writer(&commands);
+  TellEntry(entry, {.key = key}, writer);
+  ctx.Propagate({"DEL", key});
+  protocol::ReplyParser parser;
+  std::string_view rest = commands;
+  size_t consumed = 0;
+  for (protocol::Reply command; parser.Parse(rest, consumed, command) == protocol::ReplyParser::Status::kReply;) {
+    std::vector<std::string_view> argv;
+    for (const protocol::Reply& argument : command.elements) argv.emplace_back(argument.text);
+    ctx.PropagateIn(ctx.session.db, argv);
+    rest.remove_prefix(consumed);
+  }
+  STORE_CHECK(rest.empty());
+  if (entry.has_expiry()) ctx.Propagate({"PEXPIREAT", key, NumberText(entry.expiry_ms())});
 }
 
 void Restore(CommandContext& ctx) {
@@ -161,8 +193,10 @@ void Restore(CommandContext& ctx) {
   const EntryRef entry = ctx.db().Lookup(key, {store::Touch::kNo, store::Viewer::kPrimary});
   const bool fields_expire =
       entry && entry.object() != nullptr && entry.object()->FirstElementExpiryMs() != store::kNoExpiry;
-  // A replica may refuse the payload of a value that had to be repaired.
-  if (fields_expire || !value.repaired.empty() || persistence::IsNewerThanWritten(payload)) {
+  if (entry && HasReplicaOfOtherServer(ctx) && DependsOnBackLengths(entry.object())) {
+    PropagateAsCommands(ctx, key, entry);
+  } else if (fields_expire || !value.repaired.empty() || persistence::IsNewerThanWritten(payload)) {
+    // A replica may refuse the payload of a value that had to be repaired.
     PropagateForOlderReplicas(ctx, key, expiry_ms);
   } else if (expiry_ms != 0 && !options.absolute) {
     // With the instant in place of the remaining life.

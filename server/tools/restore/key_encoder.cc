@@ -6,6 +6,7 @@
 #include "persistence/rdb/dump.h"
 #include "protocol/request_writer.h"
 #include "protocol/resp_reply.h"
+#include "server/values/back_lengths.h"
 #include "server/values/module_walk.h"
 
 namespace tessera::tools {
@@ -24,9 +25,11 @@ bool KeyEncoder::Dump(const persistence::RdbRecord& record, const store::Object*
   const bool is_stream = object != nullptr && object->type() == store::Type::kStream;
   const uint64_t limit = std::min(target_.argument_bytes_max, is_stream ? UINT64_MAX : kPayloadBytesMax);
   if (object == nullptr && record.value.size() > limit) return false;
+  if (!target_.back_lengths && DependsOnBackLengths(object)) return false;
   payload_.clear();
   persistence::DumpWriter dump(&payload_, false,
                                target_.is_valkey ? FieldExpiryWords::kValkey : FieldExpiryWords::kRedis);
+  if (target_.back_lengths) dump.SetBackLengths(*target_.back_lengths);
   if (object == nullptr) {
     dump.String(record.entry, record.value);
   } else {

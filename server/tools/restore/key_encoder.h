@@ -3,10 +3,12 @@
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "persistence/rdb/listpack.h"
 #include "persistence/rdb/rdb_reader.h"
 #include "protocol/error.h"
 #include "server/store/entry.h"
@@ -21,10 +23,12 @@ class KeyEncoder {
   struct Target {
     uint64_t argument_bytes_max = UINT64_MAX;
     bool is_valkey = false;
+    // Nothing if the nodes differ in this.
+    std::optional<persistence::BackLengths> back_lengths = persistence::BackLengths::kPadded;
   };
   explicit KeyEncoder(Target target) : target_(target) {}
 
-  // Returns false if the value is too large for RESTORE.
+  // Returns false if the value is too large for RESTORE, or if no payload suits all nodes.
   bool Dump(const persistence::RdbRecord& record, const store::Object* object);
   const std::string& payload() const { return payload_; }
 

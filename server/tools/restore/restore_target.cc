@@ -8,6 +8,7 @@
 #include "protocol/number.h"
 #include "server/tools/deployment/inventory.h"
 #include "server/tools/deployment/writing.h"
+#include "server/values/back_lengths.h"
 
 namespace tessera::tools {
 namespace {
@@ -21,6 +22,11 @@ uint64_t ArgumentBytesMaxOf(Connection& connection) {
   };
   // The query buffer holds the rest of the command too.
   return std::min(option("proto-max-bulk-len", kDefault), option("client-query-buffer-limit", 2 * kDefault) / 10 * 9);
+}
+
+std::optional<persistence::BackLengths> BackLengthsOfNode(const Primary& node) {
+  const status::Fields& info = node.info;
+  return BackLengthsOf({info.Text("redis_version"), info.Text("valkey_version"), info.Text("tessera_version")});
 }
 
 }  // namespace
@@ -40,10 +46,11 @@ Error RestoreTarget::Connect() {
   // The first one passes the search indexes on, which only a primary with slots is sure to do.
   std::stable_partition(primaries_.reached.begin(), primaries_.reached.end(),
                         [](const Primary& node) { return node.view.owned.any(); });
-  encoding_ = {};
+  encoding_ = {.back_lengths = BackLengthsOfNode(primaries_.reached.front())};
   for (const Primary& node : primaries_.reached) {
     encoding_.argument_bytes_max = std::min(encoding_.argument_bytes_max, ArgumentBytesMaxOf(*node.connection));
     encoding_.is_valkey |= node.info.Has("valkey_version");
+    if (BackLengthsOfNode(node) != encoding_.back_lengths) encoding_.back_lengths.reset();
   }
   return {};
 }
