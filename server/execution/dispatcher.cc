@@ -569,7 +569,7 @@ void Dispatcher::RunTransaction(CommandContext& exec) {
     if (tentative && tentative->is_cancelled()) {
       session.db = db;
       exec.reply.Discard(before_reply);
-      exec.reply.Error(kCrossShardError);
+      exec.reply.Error(tentative->refusal());
       exec.failure = CommandContext::Failure::kNone;
       break;
     }

@@ -18,7 +18,7 @@ TentativeRun::TentativeRun(store::Keyspace& keyspace, ExecutionUnit& unit, PubSu
 
 void TentativeRun::End() {
   if (!log_) return;
-  if (is_cancelled_) {
+  if (is_cancelled()) {
     log_->Undo();
     unit_.DropPendingFrom(propagated_before_);
     stats_.dirty = changes_before_;

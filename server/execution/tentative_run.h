@@ -4,6 +4,8 @@
 #pragma once
 
 #include <optional>
+#include <string>
+#include <string_view>
 
 #include "server/clients/pubsub.h"
 #include "server/execution/execution_unit.h"
@@ -20,8 +22,10 @@ class TentativeRun {
   ~TentativeRun() { End(); }
   TentativeRun(const TentativeRun&) = delete;
 
-  void Cancel() { is_cancelled_ = true; }
-  bool is_cancelled() const { return is_cancelled_; }
+  // The `refusal` replaces the reply, and shows the entry node where and when to repeat the request.
+  void Cancel(std::string_view refusal) { refusal_ = refusal; }
+  bool is_cancelled() const { return !refusal_.empty(); }
+  const std::string& refusal() const { return refusal_; }
   // Ends it early, before a command that cannot be undone.
   void End();
 
@@ -33,7 +37,7 @@ class TentativeRun {
   const uint64_t changes_before_;
   std::optional<store::UndoLog> log_;  // until End
   PubSub::Deferred messages_;
-  bool is_cancelled_ = false;
+  std::string refusal_;
 };
 
 // Such a command changes whole databases, or something else than keys.

@@ -15,6 +15,7 @@
 #include "server/records/log.h"
 #include "server/records/stats.h"
 #include "server/scripting/scripts.h"
+#include "server/shards/wire.h"
 
 namespace tessera::proxy {
 namespace {
@@ -265,7 +266,7 @@ void RequestQueue::OnRefusal(Part& part, Refusal refusal, std::string_view reply
   if (refusal == Refusal::kOverdue) return Fail(part, CauseOfOverdue(error));
   if (part.slot < 0) return Fail(part, reason);
   if (refusal == Refusal::kNoScript) return AddScript(part);
-  if (part.is_spread && IsErrorOf(error, ErrorKind::kClusterDown)) return Answer(part, reply);
+  if (error == shards::kPartlyDroppedError) return Answer(part, reply);
   // An abandoned MIGRATE may have sent its keys.
   if (part.moves_keys && IsErrorOf(error, ErrorKind::kReadOnly)) return Answer(part, reply);
   part.node = nullptr;

@@ -250,11 +250,11 @@ std::string RunningScript::Refusal(const CommandRow& row, std::span<const std::s
     return "ERR Write commands are not allowed from read-only scripts.";
   if (trial_ != nullptr) return {};
   if (TentativeRun* tentative = services_.unit.tentative_run()) [[unlikely]] {
-    if (IsOutOfReach(row, argv)) {
-      tentative->Cancel();
-      engine_->LookSoon();
-      return redirection_ = kCrossShardError;
-    }
+    if (IsOutOfReach(row, argv)) return Redirect(kCrossShardError);
+    // A new primary may not accept writes yet. The entry node then waits, as it does for a plain write.
+    if (caller_->spans_slots && !wrote_ && row.has(kWrite))
+      if (const Error refusal = gates.WriteRefusal(); refusal.code() == ErrorCode::kNotServedHere)
+        return Redirect(refusal.text());
     if (CannotBeUndone(row)) tentative->End();
   }
   // A script that has already written is allowed to finish.
@@ -266,6 +266,12 @@ std::string RunningScript::Refusal(const CommandRow& row, std::span<const std::s
   if (!services_.in_cluster() || caller_->kind != SessionKind::kNormal) return {};
   const bool is_routed = caller_->spans_slots && services_.unit.tentative_run() != nullptr;
   return is_routed ? std::string() : RoutingRefusal(row, argv);
+}
+
+std::string RunningScript::Redirect(std::string_view refusal) {
+  if (TentativeRun* tentative = services_.unit.tentative_run()) tentative->Cancel(refusal);
+  engine_->LookSoon();
+  return redirection_ = refusal;
 }
 
 // A script that is not tentative began without locks. A transaction that has got one since has read nothing yet.
@@ -289,8 +295,7 @@ void RunningScript::RedirectIfElsewhere(const CommandRow& row, std::span<const s
   if (keys.empty() || (!caller_->user->unlimited() && !MayRun(argv).value_or(false))) return;
   Gatekeeper& gates = services_.dispatcher.gates();
   const Route route = gates.RouteOf(session_, row, argv);
-  if (!route.is_local() && route.kind != Route::Kind::kCrossSlot)
-    redirection_ = gates.Refusal(*caller_, row, argv).text();
+  if (!route.is_local() && route.kind != Route::Kind::kCrossSlot) Redirect(gates.Refusal(*caller_, row, argv).text());
 }
 
 std::string RunningScript::RoutingRefusal(const CommandRow& row, std::span<const std::string_view> argv) {

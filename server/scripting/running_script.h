@@ -108,7 +108,7 @@ class RunningScript final : public scripting::ScriptHost, private ScriptState {
     RunningScript& running_;
   };
 
-  // Returns true, once, if a forwarded script has had no effect, and its reply is a redirection or kCrossShardError.
+  // Returns true, once, if a forwarded script has had no effect, and its reply asks the entry node to repeat it.
   // Without declared keys, it belongs to the owner of the first key that it uses.
   bool TakeWasRedirected() { return !std::exchange(redirection_, {}).empty(); }
 
@@ -132,6 +132,8 @@ class RunningScript final : public scripting::ScriptHost, private ScriptState {
   void StandForCaller();
   // Whether a tentative script must be undone, because this node cannot run the command now.
   bool IsOutOfReach(const CommandRow& row, std::span<const std::string_view> argv);
+  // Stops the script, so that it runs again later or elsewhere. Returns the `refusal`, which becomes its reply.
+  std::string Redirect(std::string_view refusal);
   bool KillSuspended(Purpose purpose);
   CommandTable::Result Find(std::span<const std::string_view> argv);
   // Why the script may not run this command; empty = it may.
