@@ -62,6 +62,12 @@ std::string Preview::RunCommand(Session& session, const CommandRow& row, Argv ar
   return result;
 }
 
+// The entry node has copies of all keys that an effect uses. It would miss what a new command does to other keys.
+void Preview::OnOtherKey(int db, std::string_view key) {
+  if (is_repeating()) return Clone(db, key);
+  has_failed_ = true;
+}
+
 void Preview::CloneKeysOf(int db, const CommandRow& row, Argv argv) {
   ForEachKey(row, argv, db, keyspace_.database_count(), [&](int key_db, size_t index) { Clone(key_db, argv[index]); });
 }

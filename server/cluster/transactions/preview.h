@@ -33,7 +33,7 @@ class Preview final : private TrialKeyspace {
   void CloneKeysOf(int db, const CommandRow& row, Argv argv);
   std::string RunCommand(Session& session, const CommandRow& row, Argv argv);
 
-  void OnOtherKey(int /*db*/, std::string_view /*key*/) override { has_failed_ = true; }
+  void OnOtherKey(int db, std::string_view key) override;
 
   std::map<std::string, std::vector<Key>> overlays_;  // by the transaction's ID
   std::map<Key, std::string> cloned_for_;

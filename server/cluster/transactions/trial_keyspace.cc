@@ -94,8 +94,9 @@ bool TrialKeyspace::Repeat(int db, Argv effect) {
 
 bool TrialKeyspace::Load(std::string_view copy) {
   keyspace_.SetExpiryMode(store::ExpiryMode::kIgnore);
-  const bool is_complete =
-      ForEachItem(copy, keyspace_.database_count(), [this](Item, int db, Argv argv) { return Repeat(db, argv); });
+  const bool is_complete = ForEachItem(copy, keyspace_.database_count(), [this](Item item, int db, Argv argv) {
+    return item != Item::kEffect || Repeat(db, argv);
+  });
   keyspace_.SetExpiryMode(std::nullopt);
   return is_complete;
 }
@@ -107,10 +108,10 @@ bool TrialKeyspace::LoadClone(int db, std::string_view key) {
   if (!store::ReadFromDisk(entry).empty()) return false;
   const store::Expiry expiry = entry.has_expiry() ? store::Expiry::AtMs(entry.expiry_ms()) : store::Expiry::None();
   store::IntScratch scratch;
-  is_repeating_ = true;
+  const bool was_repeating = std::exchange(is_repeating_, true);
   const bool is_stored = entry.object() != nullptr ? keyspace_.db(db).SetObject(key, entry.object()->Clone(), expiry)
                                                    : keyspace_.db(db).SetString(key, entry.AsString(scratch), expiry);
-  is_repeating_ = false;
+  is_repeating_ = was_repeating;
   return is_stored;
 }
 

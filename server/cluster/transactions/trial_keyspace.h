@@ -38,7 +38,7 @@ class TrialKeyspace : protected Trial, private store::ChangeObserver {
   void Execute(CommandContext& ctx);
   // Runs an effect, and collects nothing. Returns false if it fails.
   bool Repeat(int db, Argv effect);
-  // Runs the effects of AppendCopy.
+  // Runs the effects of AppendCopy, or of a preview.
   bool Load(std::string_view copy);
   // From this node's dataset. It collects nothing, and returns false if the memory has run out.
   bool LoadClone(int db, std::string_view key);

@@ -49,13 +49,19 @@ void Copies::RunOnAllKeys(CommandContext& ctx) {
 // The handler would also save this node's dataset.
 void Copies::Flush(CommandContext& ctx) {
   if (!IsValidFlush(ctx.argv)) return ctx.reply.Error(kSyntaxError);
+  const auto is_flushed = [&ctx](int db) {
+    return db == ctx.session.db || ctx.row.databases == NamedDatabases::kEvery;
+  };
   for (int db = 0; db < keyspace_.database_count(); ++db) {
-    if (db != ctx.session.db && ctx.row.databases != NamedDatabases::kEvery) continue;
+    if (!is_flushed(db)) continue;
     flushed_.insert(db);
     keyspace_.db(db).Flush();
   }
   for (auto& [key, copy] : plan_->copies) {
-    if (flushed_.contains(key.db)) copy.state = Copy::State::kWhole;
+    if (is_flushed(key.db)) {
+      copy.state = Copy::State::kWhole;
+      DeleteFromOverlay(key);
+    }
     if (Stays(key)) FetchWholeValue(key);
   }
   AppendItem(command_->effects.emplace_back(kEveryShard, "").second, Item::kEffect, ctx.session.db, ctx.argv);

@@ -46,6 +46,7 @@ void Copies::Begin(Plan& plan, Shards& shards, const Session& client, std::strin
   id_ = std::move(id);
   time_us_ = time_us;
   effect_bytes_ = loaded_bytes_ = 0;
+  sends_values_ = false;
   keyspace_.SetNow(std::ranges::min_element(shards.all(), {}, &Shard::now_ms)->now_ms);
   keyspace_.SeedRandom(static_cast<uint64_t>(time_us));
   fiber_.Assign([this] { RunCommands(); });
@@ -63,6 +64,7 @@ std::optional<Copies::Result> Copies::Continue(Error failure) {
   if (!fiber_.has_returned()) return std::nullopt;
   Clear();
   changes_.clear();
+  deletions_ = {};
   replaceable_.clear();
   first_keys_.clear();
   flushed_.clear();
@@ -134,14 +136,14 @@ std::string Copies::ReadCopies(const CommandContext& ctx, Argv argv) {
 
 void Copies::RunOnKeys(CommandContext& ctx) {
   const CommandRow& row = ctx.row;
-  const bool values_may_stay = plan_->small_bytes != UINT64_MAX;
   std::set<Key> keys;
-  if ((values_may_stay || command_->is_script()) && !row.is_script())
+  if (plan_->MayUsePreviews() && !row.is_script())
     ForEachKey(row, ctx.argv, ctx.session.db, keyspace_.database_count(),
                [&](int db, size_t index) { keys.insert({db, std::string(ctx.argv[index])}); });
   // A shard channel is no key, but its message is an effect for the owner of its slot.
   if (command_->is_script()) Fetch(keys, OnlyNeedsExistence(row) && row.has(kWrite) ? Use::kDeletion : Use::kAny);
   if (row.has(kPubsub)) keys.clear();
+  if (keys.size() == 1 && NeedsPreview(ctx, *keys.begin())) return RunAtOwner(ctx, *keys.begin());
   for (const Key& key : keys)
     if (Stays(key) && plan_->copies.at(key).previews_left-- <= 0) FetchWholeValue(key);
   if (keys.size() == 1 && Stays(*keys.begin()) && MayRunAtOwner(row)) return RunAtOwner(ctx, *keys.begin());
@@ -158,7 +160,7 @@ void Copies::RunOnKeys(CommandContext& ctx) {
   }
   // Only commands on whole values pass an expiry time on. The others may have run on excerpts.
   const bool as_values = has_converted_times && (row.group == Group::kString || row.group == Group::kGeneric);
-  if (command_->pieces.empty() || values_may_stay) AddEffects(ctx, as_values);
+  if (command_->pieces.empty() || plan_->MayUsePreviews()) AddEffects(ctx, as_values);
   for (const Key& key : keys) keyspace_.db(key.db).Erase(key.name);
 }
 
@@ -190,6 +192,8 @@ std::string& Copies::EffectsFor(std::string_view key) {
 void Copies::AddEffects(CommandContext& ctx, bool as_values) {
   auto& effects = command_->effects;
   const size_t first = effects.size();
+  for (const Key& key : outcome_.changed)
+    if (const auto copy = plan_->copies.find(key); copy != plan_->copies.end()) copy->second.digest = 0;
   for (const auto& [db, argv] : outcome_.propagated) {
     const Words command(argv.begin(), argv.end());
     if (const std::optional<int> slot = OnlySlotOf(services_.commands, command)) {
@@ -231,7 +235,7 @@ void Copies::CountEffects(size_t first) {
   for (size_t i = first; i < command_->effects.size(); ++i) {
     const auto& [slot, items] = command_->effects[i];
     effect_bytes_ += items.size();
-    if (plan_->small_bytes != UINT64_MAX && slot >= 0) changes_[slot].push_back({command_, i});
+    if (plan_->MayUsePreviews() && slot >= 0) changes_[slot].push_back({command_, i});
   }
   if (std::cmp_greater(effect_bytes_, services_.config.proxy_max_transfer))
     result_.error = std::string(transactions::kTooLarge);
@@ -257,6 +261,7 @@ bool Copies::AddMove(const CommandContext& ctx, const Words& command) {
 }
 
 void Copies::AddValues(CommandContext& ctx) {
+  sends_values_ = true;
   const int selected = ctx.session.db;
   for (const auto& [db, key] : std::exchange(outcome_.changed, {})) {
     ctx.session.db = db;

@@ -6,6 +6,9 @@
 // A value travels after all when its previews have cost as much as a copy. A value of this node is cloned at its first
 // use.
 //
+// The order of a collection and its cursors depend on its history and on the owner's secret hash seed, which a copy
+// lacks. So the owner also previews the commands that show them, such as SSCAN and HKEYS.
+//
 // The commands run on a fiber, which pauses when they need a reply: a preview, or a key that they have not declared.
 //
 //   copies.cc          runs the commands, and collects their effects
@@ -82,6 +85,11 @@ class Copies final : private transactions::TrialKeyspace, private Trial::Script 
   void FetchKeysOfPatterns(const CommandContext& ctx);
   bool Stays(const Key& key) const;
   bool IsOfThisNode(const Key& key) { return shards_->Of(cluster::SlotOf(key.name)).node->is_local; }
+  bool NeedsOwnersOrder(const CommandRow& row) const;
+  // Whether the owner must run a command that has only this key.
+  bool NeedsPreview(CommandContext& ctx, const Key& key);
+  bool HasOwnersOrder(CommandContext& ctx, const Key& key, Copy& copy);
+  void DeleteFromOverlay(const Key& key);
   // Returns the owner's result. Empty if the run must stop.
   std::string Preview(const Key& key, std::string_view items);
   void FetchWholeValue(const Key& key);
@@ -139,12 +147,14 @@ class Copies final : private transactions::TrialKeyspace, private Trial::Script 
   Plan* plan_ = nullptr;
   Shards* shards_ = nullptr;
   bool clocks_differ_ = false, client_tracks_ = false;
+  bool sends_values_ = false;  // some effects are whole values, which their owners build anew
   Command* command_ = nullptr;
   Result result_;
   int64_t time_us_ = 0;
   size_t effect_bytes_ = 0, loaded_bytes_ = 0;
   std::vector<Question> questions_;
   std::map<int, std::vector<Effect>> changes_;  // by slot: the effects that the owner's overlay lacks
+  Command deletions_ = {};                      // its effects are only for the overlays, which know nothing of a flush
   // The effects on a key since its last whole value, if no other command depends on them. The next whole value replaces
   // them, so a temporary key travels only once.
   std::map<Key, std::vector<Effect>> replaceable_;

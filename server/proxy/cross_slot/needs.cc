@@ -119,6 +119,14 @@ ExtendExcerpt ExtensionFor(const CommandRow& row) {
 
 }  // namespace
 
+OrderUse OrderUseOf(const CommandRow& row) {
+  if (row.args.size() > 1 && row.args[1].name == "cursor") return OrderUse::kCursor;
+  if (row.group != Group::kSet && row.group != Group::kHash) return OrderUse::kNone;
+  const auto has_tip = [&row](std::string_view tip) { return std::ranges::count(row.tips, tip) != 0; };
+  if (has_tip("nondeterministic_output_order")) return OrderUse::kListing;
+  return has_tip("nondeterministic_output") ? OrderUse::kDraw : OrderUse::kNone;
+}
+
 bool HasStreamOption(Argv argv, std::string_view option) { return FindStreamOption(argv, option) != 0; }
 
 std::optional<std::string_view> ConsumerGroupOf(const CommandRow& row, Argv argv) {

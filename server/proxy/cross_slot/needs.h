@@ -20,6 +20,10 @@ struct Need {
 
 Need NeedOf(const CommandRow& row, Argv argv);
 
+// How a command depends on the order in which a node keeps the elements of a collection.
+enum class OrderUse : uint8_t { kNone, kListing, kCursor, kDraw };
+OrderUse OrderUseOf(const CommandRow& row);
+
 // Whether an option of XREAD or XREADGROUP is given.
 bool HasStreamOption(Argv argv, std::string_view option);
 // Of a valid XREADGROUP.

@@ -182,7 +182,7 @@ void Plan::StopGuessing() {
 }
 
 void Plan::ClearReplies() {
-  for (auto& [key, copy] : copies) copy = {std::move(copy.excerpt), copy.is_tracked};
+  for (auto& [key, copy] : copies) copy = {std::move(copy.excerpt), copy.is_tracked, copy.has_failed_preview};
   for (Command& command : commands) {
     command.reply.clear();
     command.effects.clear();

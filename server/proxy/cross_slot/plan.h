@@ -55,12 +55,14 @@ struct Copy {
 
   Excerpt excerpt = {};
   bool is_tracked = false;  // an undeclared key, for client-side caching
+  bool has_failed_preview = false;
   // ---- of one attempt
   std::string reply = {};  // of its owner, until it is loaded
   State state = State::kUnknown;
   bool is_guess = false;      // no command has used it yet
   bool is_at_owner = false;   // the key existed before the commands
   int64_t previews_left = 0;  // until a copy of a value that stays would have been cheaper
+  uint64_t digest = 0;        // of the items that have created it; 0 if its order may differ from theirs
 };
 
 // A request to a shard while the commands run on the copies.
@@ -79,6 +81,7 @@ class Plan {
 
   // The copies would come from the wrong database.
   bool UsesCopiesAfterSwap() const;
+  bool MayUsePreviews() const { return has_script || small_bytes != UINT64_MAX; }
   void ClearReplies();
   // A key that no command needs must not make another attempt fail.
   void StopGuessing();

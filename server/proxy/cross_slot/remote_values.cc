@@ -5,6 +5,7 @@
 #include "server/execution/gatekeeper.h"
 #include "server/proxy/cross_slot/copies.h"
 #include "server/scripting/scripts.h"
+#include "server/store/hash.h"
 
 namespace tessera::proxy::cross_slot {
 
@@ -46,6 +47,7 @@ void Copies::Receive(const Key& key, Copy& copy, std::string_view reply, Copy::S
   if (plan_->may_need_other_keys) first_keys_.try_emplace(cluster::SlotOf(key.name), &key);
   if (flushed_.contains(key.db)) {
     copy.state = Copy::State::kWhole;
+    DeleteFromOverlay(key);
   } else if (reply.starts_with(':')) {
     const int64_t bytes = protocol::RawInteger(reply);
     const bool may_travel = plan_->small_bytes != 0 && bytes <= services_.config.proxy_max_transfer / 4;
@@ -56,7 +58,11 @@ void Copies::Receive(const Key& key, Copy& copy, std::string_view reply, Copy::S
   } else {
     LoadCopy(protocol::RawText(reply));
     copy.state = state;
-    copy.is_at_owner = static_cast<bool>(keyspace_.db(key.db).Peek(key.name));
+    const store::EntryRef entry = keyspace_.db(key.db).Peek(key.name);
+    copy.is_at_owner = static_cast<bool>(entry);
+    if (!plan_->has_script || !copy.excerpt.whole || !entry || entry.object() == nullptr) return;
+    if (IsOfThisNode(key)) return FetchWholeValue(key);  // a clone keeps the order
+    copy.digest = store::HashKey(protocol::RawText(reply), keyspace_.hash_seed());
   }
 }
 
@@ -148,6 +154,35 @@ bool Copies::Stays(const Key& key) const {
   return copy != plan_->copies.end() && copy->second.state == Copy::State::kStaysAtOwner;
 }
 
+bool Copies::NeedsOwnersOrder(const CommandRow& row) const {
+  const OrderUse use = OrderUseOf(row);
+  return use == OrderUse::kListing || use == OrderUse::kCursor;
+}
+
+bool Copies::NeedsPreview(CommandContext& ctx, const Key& key) {
+  if (!plan_->has_script || MustStop() || !NeedsOwnersOrder(ctx.row)) return false;
+  Copy& copy = plan_->copies.at(key);
+  if (Stays(key)) return !IsOfThisNode(key);
+  return !copy.has_failed_preview && !HasOwnersOrder(ctx, key, copy);
+}
+
+bool Copies::HasOwnersOrder(CommandContext& ctx, const Key& key, Copy& copy) {
+  if (!keyspace_.db(key.db).Peek(key.name)) return true;
+  if (IsOfThisNode(key)) return !sends_values_;
+  if (copy.digest == 0 || OrderUseOf(ctx.row) != OrderUse::kListing) return false;
+  // Most small values keep the order in which their elements have arrived. That saves a round trip.
+  std::string items;
+  transactions::AppendCopy(ctx, key.name, {.whole = true}, SIZE_MAX, items);
+  return store::HashKey(items, keyspace_.hash_seed()) == copy.digest;
+}
+
+void Copies::DeleteFromOverlay(const Key& key) {
+  if (!plan_->MayUsePreviews()) return;
+  const int slot = cluster::SlotOf(key.name);
+  changes_[slot].push_back({&deletions_, deletions_.effects.size()});
+  AppendItem(deletions_.effects.emplace_back(slot, "").second, Item::kEffect, key.db, {"DEL", key.name});
+}
+
 std::string Copies::Preview(const Key& key, std::string_view items) {
   std::vector<Question> questions = {QuestionAbout(key)};
   const int slot = questions[0].slot;
@@ -163,7 +198,9 @@ std::string Copies::Preview(const Key& key, std::string_view items) {
   if (answered.empty()) return {};
   const std::string_view result = protocol::RawText(answered[0].reply);
   if (result.empty()) {
-    plan_->copies.at(key).excerpt.small_bytes = UINT64_MAX;
+    Copy& copy = plan_->copies.at(key);
+    copy.excerpt.small_bytes = UINT64_MAX;
+    copy.has_failed_preview = true;
     Fail(kPlanHasChanged);
   }
   return std::string(result);
@@ -196,7 +233,13 @@ void Copies::RunAtOwner(CommandContext& ctx, const Key& key) {
   bytes.Append(std::string_view(result).substr(0, length));
   ctx.reply.Splice(writer);
   if (length == result.size()) return;
-  EffectsFor(key.name) = result.substr(length);
+  const std::string_view effects = std::string_view(result).substr(length);
+  if (!Stays(key)) {
+    plan_->copies.at(key).digest = 0;
+    replaceable_.erase(key);
+    if (!Load(effects)) Fail("ERR This node cannot read a reply of another shard");
+  }
+  EffectsFor(key.name) = effects;
   CountEffects(command_->effects.size() - 1);
   const int slot = cluster::SlotOf(key.name);
   if (shards_->Of(slot).node->has_version_2()) changes_.erase(slot);  // they come from its overlay
