@@ -20,6 +20,7 @@ namespace tessera {
 
 class ByteStream;
 struct CommandRow;
+struct Draws;
 class Session;
 
 // What a session asks of the socket behind it. All calls only note the wish; the connection acts at the end of the
@@ -160,6 +161,7 @@ class Session {
   // Its requests may use any slots of this node, because its entry node can repeat them across shards.
   bool spans_slots = false;
   bool awaits_all_locks = false;  // its script has met a locked key, and starts again when there is none
+  std::shared_ptr<Draws> draws;   // of its current request, if that may run more than once
   bool is_forwarded() const { return forwarded_for != 0; }
   bool sees_one_server() const { return via_proxy_port || is_forwarded(); }
 

@@ -20,6 +20,7 @@
 #include "server/execution/command_translation.h"
 #include "server/execution/commit_tracker.h"
 #include "server/execution/context.h"
+#include "server/execution/draws.h"
 #include "server/execution/permissions.h"
 #include "server/execution/read_run.h"
 #include "server/execution/slice_scheduler.h"
@@ -343,6 +344,7 @@ void Dispatcher::CountAnswered(Session& session, const CommandRow& row, uint64_t
 
 void Dispatcher::Refuse(Session& session, const CommandRow* row, const Error& error) {
   session.awaits_all_locks = false;
+  session.draws.reset();
   // A command that cannot even be queued spoils the transaction it was meant for.
   if (session.transaction.open) session.transaction.failed = true;
   if (row != nullptr) ++services_.stats.per_command[row].rejected_calls;
@@ -534,7 +536,7 @@ void Dispatcher::RunTransaction(CommandContext& exec) {
   const int db = session.db;
   std::optional<TentativeRun> tentative;
   if (session.spans_slots && MayHaveToBeUndone(transaction))
-    tentative.emplace(services_.keyspace, unit_, services_.pubsub, services_.stats);
+    tentative.emplace(session, services_.keyspace, unit_, services_.pubsub, services_.stats);
   const auto before_reply = tentative ? session.out.End() : protocol::OutputBuffer::Mark();
   if (!session.muted()) exec.reply.Array(static_cast<int64_t>(transaction.commands.size()));
   const ExecutionUnit::Nesting nesting(unit_);
@@ -551,6 +553,7 @@ void Dispatcher::RunTransaction(CommandContext& exec) {
     const std::string refusal =
         services_.permissions.Refusal(session, *command.row, argv, session.db, Permissions::Context::kExec);
     if (refusal.empty()) {
+      const CommandDraws draws(services_.keyspace, CanInfluenceScripts(*command.row) ? session.draws.get() : nullptr);
       Call(session, *command.row, argv, exec.now.unix_ms);
     } else {
       ++services_.stats.per_command[command.row].rejected_calls;

@@ -1,11 +1,16 @@
 #include "server/execution/tentative_run.h"
 
+#include <algorithm>
 #include <cassert>
+
+#include "server/execution/draws.h"
 
 namespace tessera {
 
-TentativeRun::TentativeRun(store::Keyspace& keyspace, ExecutionUnit& unit, PubSub& pubsub, Stats& stats)
-    : unit_(unit),
+TentativeRun::TentativeRun(Session& session, store::Keyspace& keyspace, ExecutionUnit& unit, PubSub& pubsub,
+                           Stats& stats)
+    : session_(session),
+      unit_(unit),
       pubsub_(pubsub),
       stats_(stats),
       propagated_before_(unit.pending_count()),
@@ -14,6 +19,19 @@ TentativeRun::TentativeRun(store::Keyspace& keyspace, ExecutionUnit& unit, PubSu
   assert(unit.under_way() && unit.tentative_run() == nullptr);
   unit.set_tentative_run(this);
   pubsub.set_deferred(&messages_);
+  if (session.draws == nullptr)
+    session.draws = std::make_shared<Draws>(Draws{.seed = keyspace.RandomBelow(UINT64_MAX)});
+}
+
+TentativeRun::~TentativeRun() {
+  End();
+  if (is_cancelled()) {
+    Draws& draws = *session_.draws;
+    draws.commands_in_place = std::max(draws.commands_in_place, draws.commands);
+    draws.Rewind();
+  } else {
+    session_.draws.reset();
+  }
 }
 
 void TentativeRun::End() {

@@ -17,9 +17,9 @@ namespace tessera {
 
 class TentativeRun {
  public:
-  TentativeRun(store::Keyspace& keyspace, ExecutionUnit& unit, PubSub& pubsub, Stats& stats);
-  // Makes the changes final, or undoes them after Cancel.
-  ~TentativeRun() { End(); }
+  TentativeRun(Session& session, store::Keyspace& keyspace, ExecutionUnit& unit, PubSub& pubsub, Stats& stats);
+  // Makes the changes final, or undoes them after Cancel. The session then keeps its draws for the next run.
+  ~TentativeRun();
   TentativeRun(const TentativeRun&) = delete;
 
   // The `refusal` replaces the reply, and shows the entry node where and when to repeat the request.
@@ -30,6 +30,7 @@ class TentativeRun {
   void End();
 
  private:
+  Session& session_;
   ExecutionUnit& unit_;
   PubSub& pubsub_;
   Stats& stats_;

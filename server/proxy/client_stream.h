@@ -45,6 +45,7 @@ struct Part {
   bool refused = false;       // it has not run, and the reply is an error
   bool needs_shards = false;  // it has not run, and must be repeated as a transaction
   std::string reply = {};
+  std::shared_ptr<Draws> draws = {};  // of a run that was undone
 
   // ---- of the queue and the stream
   bool in_group = false, has_code = false;
@@ -68,6 +69,7 @@ class ClientStream final : public Channel::Stream {
   ClientStream(OutboundLink& link, Listener& listener) : link_(link.shared_from_this()), listener_(listener) {
     link.channel->Open(*this);
     if (link.has_version_2()) AppendDirective(directives(), Directive::kSpansSlots);
+    if (link.has_version_4()) AppendDirective(directives(), Directive::kReportDraws);
   }
 
   const std::shared_ptr<OutboundLink>& link() const { return link_; }

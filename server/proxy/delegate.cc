@@ -13,6 +13,7 @@ namespace tessera::proxy {
 void Delegate::Run(const CommandRow& row, Argv argv, std::function<void(std::string_view reply)> done) {
   assert(!is_running());
   CopyState(forwarded_, session_);
+  session_.draws = forwarded_.draws;
   if (!client_) {
     session_.link = this;
     session_.via_proxy_port = true;

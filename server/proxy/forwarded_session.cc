@@ -167,6 +167,7 @@ bool ForwardedSession::Execute(Argv argv, ReadRun* run) {
       RefusalIn(session_.reply.last_error_code()) == Refusal::kCrossShard)
     links_.proxy().script_history().Note(argv, /*has_needed_other_shards=*/true);
   conditions_.reset();
+  session_.draws.reset();
   if (WaitsForOthers(session_)) ReportBlocked();
   return true;
 }
@@ -357,7 +358,10 @@ size_t ForwardedSession::InspectReply() {
     return kFinalMark.size();
   }
   skipping_ |= is_refusal;
-  return 0;
+  if (session_.draws == nullptr || !reports_draws_) return 0;
+  const std::string push = EncodePush({"draws", EncodeDraws(*session_.draws)});
+  session_.out.InsertAt(before->output, push);
+  return push.size();
 }
 
 void ForwardedSession::ReportBlocked() {
@@ -413,6 +417,12 @@ bool ForwardedSession::Obey(Directive directive, Argv arguments) {
       break;
     case Directive::kSpansSlots:
       session_.spans_slots = true;
+      break;
+    case Directive::kReportDraws:
+      reports_draws_ = true;
+      break;
+    case Directive::kDraws:
+      session_.draws = ParseDraws(first);
       break;
     case Directive::kLock:
     case Directive::kTryLock:

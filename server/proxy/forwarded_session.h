@@ -132,7 +132,7 @@ class ForwardedSession final : public SessionLink,
   std::list<uint64_t> awaiting_receipts_;  // numbers of bytes, like Session::network_out
   size_t credit_ = kWindowBytes;
   bool scheduled_ = false, running_ = false, skipping_ = false, ended_ = false;
-  bool waits_at_barrier_ = false, output_full_ = false, throttled_ = false;
+  bool waits_at_barrier_ = false, output_full_ = false, throttled_ = false, reports_draws_ = false;
 };
 
 }  // namespace tessera::proxy

@@ -144,7 +144,7 @@ bool RequestQueue::Send(Part& part) {
   if (part.request.empty() || part.needs_shards) return false;
   const bool is_redirected = part.slot >= 0 && part.node != nullptr;
   // The directives for another attempt must directly precede their request.
-  if (in_flight_ != 0 && (is_redirected || part.attempts != 0)) return false;
+  if (in_flight_ != 0 && (is_redirected || part.attempts != 0 || part.draws != nullptr)) return false;
   OutboundLink* link = part.node != nullptr ? part.node.get() : links_.OwnerOf(part.slot);
   if (link == nullptr || !link->is_up()) {
     if (part.slot < 0 || HasWaitedTooLong(link)) {
@@ -166,6 +166,8 @@ bool RequestQueue::Send(Part& part) {
   if (std::exchange(stream.must_resume, false)) AppendDirective(stream.directives(), Directive::kResume);
   if (part.asking) AppendDirective(stream.directives(), Directive::kAsking);
   if (part.attempts >= kAttemptsForSettledSlot) AppendDirective(stream.directives(), Directive::kUnsettled);
+  if (part.draws != nullptr && link->has_version_4())
+    AppendDirective(stream.directives(), Directive::kDraws, {EncodeDraws(*part.draws)});
   if (is_redirected) window_ = 1;
   if (part.is_impatient) waiting_since_ms_ = loop_.now().mono_ms();
   if (part.silence_ms_max != 0) link->silence.wants_probe = true;
@@ -308,6 +310,10 @@ void RequestQueue::OnPush(ClientStream& stream, std::string_view push) {
     Invalidate({last_answered_, std::string(elements[1]), stream.link()});
   } else if (Part* part = stream.oldest()) {
     if (protocol::RawText(elements[0]) == "delegated") return OnDelegated(*part);
+    if (protocol::RawText(elements[0]) == "draws") {
+      part->draws = ParseDraws(protocol::RawText(elements[1]));
+      return;
+    }
     // XREAD has replaced "$" by an ID, so that another node would miss no entry.
     if (elements.size() > 2) {
       Count(-BytesOf(*part));

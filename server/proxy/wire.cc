@@ -1,5 +1,7 @@
 #include "server/proxy/wire.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <utility>
 
@@ -7,6 +9,7 @@
 #include "protocol/error_kind.h"
 #include "protocol/request_writer.h"
 #include "server/clients/held_requests.h"
+#include "server/execution/draws.h"
 #include "server/execution/route.h"
 #include "server/replication/copy/target_state.h"
 #include "server/shards/wire.h"
@@ -41,6 +44,20 @@ std::string PeerState::Encode() const {
 
 PeerState PeerState::Parse(Argv numbers) {
   return {numbers[0] != "0", NumberIn(numbers[1]), NumberIn(numbers[2]), NumberIn(numbers[3])};
+}
+
+std::string EncodeDraws(const Draws& draws) {
+  return fmt::format("{} {} {} {}", draws.seed, draws.first_lua_state.value_or(0), draws.first_time_us,
+                     draws.commands_in_place);
+}
+
+std::shared_ptr<Draws> ParseDraws(std::string_view text) {
+  const std::vector<std::string_view> numbers = protocol::SplitFields(text, ' ');
+  if (numbers.size() < 4 || NumberIn(numbers[2]) > INT64_MAX) return nullptr;
+  Draws draws = {NumberIn(numbers[0]), NumberIn(numbers[1]), static_cast<int64_t>(NumberIn(numbers[2])),
+                 NumberIn(numbers[3])};
+  draws.Rewind();
+  return std::make_shared<Draws>(draws);
 }
 
 std::string DigestOfSlots(const cluster::SlotSet& slots) {

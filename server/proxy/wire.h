@@ -6,6 +6,7 @@
 //   invalidate keys                for client-side caching
 //   blocked milliseconds argv...   the request waits, for this long or for ever (0); argv continues it on another node
 //   delegated 1                    the script may write to any shard
+//   draws text                     version 4: the request was undone, and its next run needs these (EncodeDraws)
 //   message|smessage channel text  a keyspace event, or a message to a shard channel
 //   missed                         published messages may not have reached the entry node
 //   synced number                  the answer to kSync
@@ -21,6 +22,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <initializer_list>
+#include <memory>
 #include <span>
 #include <string>
 #include <string_view>
@@ -31,21 +33,26 @@
 #include "server/base/reused_buffer.h"
 #include "server/rows/command_table.h"
 
+namespace tessera {
+struct Draws;
+}
+
 namespace tessera::proxy {
 
 using Argv = std::span<const std::string_view>;
 
 enum class Directive : char {
-  kState = 's',       // the client's user, database and so on (session_state.h)
-  kResume = 'r',      // stop skipping requests (forwarded_session.h)
-  kQueue = 'q',       // argv...: opens a transaction, and adds the command if there is one
-  kUnwatch = 'u',     // as UNWATCH
-  kScript = 'l',      // code: adds it to the script cache
-  kFieldset = 'f',    // name fields...: as HIMPORT PREPARE; without arguments, as HIMPORT DISCARDALL
-  kWroteAll = 'w',    // WAIT counts all writes so far as this client's
-  kAbandon = 'b',     // the entry node no longer drives the session's transaction across slots, or ends its pause
-  kForget = 'g',      // all shards have committed that transaction
-  kSpansSlots = 'v',  // version 2: see Session::spans_slots
+  kState = 's',        // the client's user, database and so on (session_state.h)
+  kResume = 'r',       // stop skipping requests (forwarded_session.h)
+  kQueue = 'q',        // argv...: opens a transaction, and adds the command if there is one
+  kUnwatch = 'u',      // as UNWATCH
+  kScript = 'l',       // code: adds it to the script cache
+  kFieldset = 'f',     // name fields...: as HIMPORT PREPARE; without arguments, as HIMPORT DISCARDALL
+  kWroteAll = 'w',     // WAIT counts all writes so far as this client's
+  kAbandon = 'b',      // the entry node no longer drives the session's transaction across slots, or ends its pause
+  kForget = 'g',       // all shards have committed that transaction
+  kSpansSlots = 'v',   // version 2: see Session::spans_slots
+  kReportDraws = 'y',  // version 4: the entry node knows the push `draws`
   // These apply to the next request.
   kAsking = 'a',
   kCaching = 'c',
@@ -60,6 +67,7 @@ enum class Directive : char {
   kTryLock = 't',     // version 2: the same, but it is refused instead of waiting
   kExtendLock = 'T',  // version 2: as kTryLock, for further slots of a lock that is held
   kDelegate = 'G',    // version 2: this node may run the script across shards (delegate.h)
+  kDraws = 'z',       // text: version 4: those of its earlier runs
   // These are questions (AppendQuestion). The next request is not executed, but gets the answer.
   kIsFull = 'F',      // whether it refuses commands because of maxmemory
   kHasLibrary = 'L',  // code: whether that library is shared, and in effect
@@ -87,6 +95,9 @@ std::string EncodePush(Argv words);
 inline std::string EncodePush(std::initializer_list<std::string_view> words) {
   return EncodePush(Argv(words.begin(), words.size()));
 }
+std::string EncodeDraws(const Draws& draws);
+// Null if the text is not valid.
+std::shared_ptr<Draws> ParseDraws(std::string_view text);
 std::string DigestOfSlots(const cluster::SlotSet& slots);
 // Null if the command is unknown, or has a wrong number of arguments.
 const CommandRow* FindExecutable(const CommandTable& commands, Argv argv);

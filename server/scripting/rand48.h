@@ -8,6 +8,8 @@ namespace tessera::scripting {
 class Rand48 {
  public:
   void Seed(uint32_t seed) { state_ = uint64_t{seed} << 16 | 0x330e; }
+  uint64_t state() const { return state_; }
+  void set_state(uint64_t state) { state_ = state; }
 
   // Returns a number in [0, 1).
   double Next() {

@@ -12,6 +12,7 @@
 #include "server/durability/durability.h"
 #include "server/execution/context.h"
 #include "server/execution/dispatcher.h"
+#include "server/execution/draws.h"
 #include "server/execution/execution_unit.h"
 #include "server/execution/permissions.h"
 #include "server/execution/tentative_run.h"
@@ -78,6 +79,7 @@ void RunningScript::Run(CommandContext& ctx, const Order& order) {
   if (may_start_again && (session.spans_slots || services_.dispatcher.gates().HasLocks()))
     return ExecuteTentatively(ctx, order);
   Execute(ctx, order);
+  if (session.transaction.running == 0) session.draws.reset();
 }
 
 // The script may leave the cache while it is suspended.
@@ -90,7 +92,7 @@ void RunningScript::Run(CommandContext& ctx, const Order& order) {
 
 [[gnu::noinline]] void RunningScript::ExecuteTentatively(CommandContext& ctx, const Order& order) {
   const protocol::OutputBuffer::Mark before_reply = ctx.session.out.End();
-  TentativeRun tentative(services_.keyspace, services_.unit, services_.pubsub, services_.stats);
+  TentativeRun tentative(ctx.session, services_.keyspace, services_.unit, services_.pubsub, services_.stats);
   Execute(ctx, order);
   if (!tentative.is_cancelled() || ctx.session.spans_slots) return;
   ctx.reply.Discard(before_reply);
@@ -110,6 +112,21 @@ void RunningScript::StandForCaller() {
   session_.via_proxy_port = caller_->via_proxy_port;
   session_.kind = caller_->kind;
   session_.written_offset = caller_->written_offset;  // for WAIT and WAITAOF
+}
+
+void RunningScript::BeginDraws(Draws& draws) {
+  if (draws.lua_state) own_random_.emplace().set_state(*draws.lua_state);
+  if (!draws.first_lua_state) draws.first_lua_state = random_.state();
+}
+
+void RunningScript::EndDraws(Draws& draws) {
+  if (own_random_) {
+    draws.lua_state = own_random_->state();
+    own_random_.reset();
+  } else if (!redirection_.empty()) {
+    // The next run continues this sequence, so other scripts must not get its numbers too.
+    random_.set_state(services_.keyspace.RandomBelow(UINT64_MAX));
+  }
 }
 
 void RunningScript::Execute(CommandContext& ctx, const Order& order) {
@@ -135,6 +152,7 @@ void RunningScript::Execute(CommandContext& ctx, const Order& order) {
   slot_ = keys > 0 && services_.in_cluster() ? cluster::SlotOf(rest[0]) : -1;
   wall_ms_ = ctx.now.unix_ms;
   StandForCaller();
+  if (caller_->draws != nullptr) BeginDraws(*caller_->draws);
 
   // The effects have been propagated, command by command.
   ctx.PropagateNothing();
@@ -162,18 +180,17 @@ void RunningScript::Execute(CommandContext& ctx, const Order& order) {
   // Its reply would show changes that will never be on disk.
   if (services_.unit.abandoned() && caller_->link != nullptr) caller_->link->CloseNow("server is shutting down");
   if (killed_ && trial_ != nullptr) trial_->OnKilled();
+  if (caller_->draws != nullptr) EndDraws(*caller_->draws);
   caller_ = nullptr;
   busy_ = given_up_ = killed_ = false;
   time_us_ = 0;
 }
 
 void RunningScript::WhileSuspended(const std::function<void()>& wait) {
-  assert(active() && trial_ != nullptr);
+  assert(active() && trial_ != nullptr && own_random_);
   ScriptState& current = *this;
   ScriptState own = std::exchange(current, {});
   const int db = session_.db;
-  const scripting::Rand48 random = random_;  // the script may have seeded it
-  random_.Seed(static_cast<uint32_t>(services_.keyspace.RandomBelow(UINT32_MAX)));
   suspended_.push_back(&own);
   own.engine_->WhileSuspended(wait);
   std::erase(suspended_, &own);
@@ -181,7 +198,6 @@ void RunningScript::WhileSuspended(const std::function<void()>& wait) {
   current = own;
   StandForCaller();
   session_.db = db;
-  random_ = random;
   redirection_.clear();
   resumed_us_ = looked_us_ = MonotonicUs();
   JudgeDuration();
@@ -189,8 +205,9 @@ void RunningScript::WhileSuspended(const std::function<void()>& wait) {
 }
 
 int64_t RunningScript::time_us() {
-  if (active() && time_us_ == 0) time_us_ = UnixUs() - (MonotonicUs() - began_us_);
-  return time_us_;
+  if (!active()) return 0;
+  if (time_us_ == 0) time_us_ = UnixUs() - (MonotonicUs() - began_us_);
+  return caller_->draws != nullptr ? caller_->draws->TimeUs(time_us_) : time_us_;
 }
 
 CommandTable::Result RunningScript::Find(std::span<const std::string_view> argv) {
@@ -229,6 +246,7 @@ void RunningScript::Call(std::span<const std::string_view> argv, protocol::Reply
     trial_->Call(session_, reply, *row, argv);
     if (trial_->MustStop()) engine_->LookSoon();
   } else {
+    const CommandDraws draws(services_.keyspace, caller_->draws.get());
     services_.dispatcher.CallNested({session_, *caller_, reply}, *row, argv, wall_ms_);
   }
   if (services_.dispatcher.last_us() - looked_us_ > kLookUs) engine_->LookSoon();

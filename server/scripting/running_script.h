@@ -42,6 +42,7 @@ struct ScriptState {
   bool was_full_ = false;  // there was no memory when it began
   int slot_ = -1;          // of its keys, in a cluster
   int64_t wall_ms_ = 0, time_us_ = 0;
+  std::optional<scripting::Rand48> own_random_;  // in place of the node's
 };
 
 class RunningScript final : public scripting::ScriptHost, private ScriptState {
@@ -123,13 +124,15 @@ class RunningScript final : public scripting::ScriptHost, private ScriptState {
   std::string_view Interrupt() override;
   size_t MemoryLimit(size_t own_bytes) override;
   size_t& heap_bytes() override;
-  scripting::Rand48& random() override { return random_; }
+  scripting::Rand48& random() override { return own_random_ ? *own_random_ : random_; }
 
  private:
   void Execute(CommandContext& ctx, const Order& order);
   void ExecuteOnTrial(CommandContext& ctx, Order order);
   void ExecuteTentatively(CommandContext& ctx, const Order& order);
   void StandForCaller();
+  void BeginDraws(Draws& draws);
+  void EndDraws(Draws& draws);
   // Whether a tentative script must be undone, because this node cannot run the command now.
   bool IsOutOfReach(const CommandRow& row, std::span<const std::string_view> argv);
   // Stops the script, so that it runs again later or elsewhere. Returns the `refusal`, which becomes its reply.

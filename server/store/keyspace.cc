@@ -48,11 +48,18 @@ KeyRef Keyspace::Prepare(std::string_view key) const {
   return KeyRef(key, HashKey(key, options_.hash_seed), slot);
 }
 
+// SplitMix64. It is separate from the store's own generator, which the LFU counters advance at any lookup.
 uint64_t Keyspace::RandomBelow(uint64_t limit) {
-  return static_cast<uint64_t>((static_cast<unsigned __int128>(internals_->context.Random()) * limit) >> 64);
+  uint64_t bits = choice_state_ += 0x9e3779b97f4a7c15ULL;
+  bits = (bits ^ bits >> 30) * 0xbf58476d1ce4e5b9ULL;
+  bits = (bits ^ bits >> 27) * 0x94d049bb133111ebULL;
+  return static_cast<uint64_t>((static_cast<unsigned __int128>(bits ^ bits >> 31) * limit) >> 64);
 }
 
-void Keyspace::SeedRandom(uint64_t seed) { internals_->context.random_state = seed * 0x9e3779b97f4a7c15ULL | 1; }
+void Keyspace::SeedRandom(uint64_t seed) {
+  internals_->context.random_state = seed * 0x9e3779b97f4a7c15ULL | 1;
+  choice_state_ = seed;
+}
 
 void Keyspace::SetNow(int64_t now_ms) {
   now_ms_ = now_ms;

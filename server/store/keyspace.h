@@ -419,6 +419,8 @@ class Keyspace {
   // Below `limit`, which is above 0: good enough to choose keys and members.
   uint64_t RandomBelow(uint64_t limit);
   void SeedRandom(uint64_t seed);
+  // The same state makes RandomBelow repeat its numbers. Returns the previous one.
+  uint64_t ExchangeChoiceState(uint64_t state) { return std::exchange(choice_state_, state); }
   uint64_t hash_seed() const { return options_.hash_seed; }
   // Of the hashes within values.
   uint32_t object_seed() const { return static_cast<uint32_t>(options_.hash_seed >> 32 ^ options_.hash_seed); }
@@ -580,6 +582,7 @@ class Keyspace {
   UndoLog* undo_log_ = nullptr;
   int64_t now_ms_ = 0;
   int64_t clock_ahead_ms_ = 0;  // of where it were if nobody had set it
+  uint64_t choice_state_ = options_.hash_seed;
   std::optional<ExpiryMode> expiry_mode_;
   std::function<ExpiryMode()> expiry_mode_source_;
   std::function<bool(uint16_t slot)> is_locked_;

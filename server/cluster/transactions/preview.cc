@@ -10,6 +10,7 @@ std::string Preview::Run(const Session& client, std::string_view items, size_t l
   Session& session = detached.session;
   const Scope scope(*this, session);
   keyspace_.SetNow(services_.keyspace.now_ms());
+  keyspace_.SeedRandom(services_.keyspace.RandomBelow(UINT64_MAX));
   id_.clear();
   has_failed_ = false;
   std::string result;
@@ -17,6 +18,7 @@ std::string Preview::Run(const Session& client, std::string_view items, size_t l
     session.db = db;
     if (item == Item::kOverlay) id_ = argv[0];
     if (item == Item::kSettings) session.reply.set_version(argv.back() == "3" ? 3 : 2);
+    if (item == Item::kSeed) keyspace_.SeedRandom(protocol::ParseUint64(argv[0]).value_or(0));
     if (item == Item::kFetch) {
       Clone(db, argv[0]);
       CommandContext ctx = ContextOf(session, session.reply, *client.last_command, argv);

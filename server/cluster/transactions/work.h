@@ -24,6 +24,7 @@ enum class Item : char {
   kPreview = 'v',        // items: the reply is a string with the result of Preview::Run
   kYields = 'y',         // the fetches that follow leave out the elements that other clients have claimed
   kOverlay = 'i',        // id: the first item of a preview, which continues the earlier ones of that transaction
+  kSeed = 'z',           // number: in a preview, for the random choices of its command; version 0.3 ignores it
   // These only state conditions.
   kPermit = 'p',           // a command that the client's user must be permitted
   kKey = 'k',              // key: it must be on this node

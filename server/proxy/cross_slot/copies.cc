@@ -10,6 +10,7 @@
 #include "server/config/config.h"
 #include "server/execution/blocked_keys.h"
 #include "server/execution/dispatcher.h"
+#include "server/execution/draws.h"
 #include "server/proxy/cross_slot/cross_slot.h"
 #include "server/proxy/cross_slot/patterns.h"
 #include "server/rows/one_slot_commands.h"
@@ -42,6 +43,8 @@ void Copies::Begin(Plan& plan, Shards& shards, const Session& client, std::strin
   plan_ = &plan;
   shards_ = &shards;
   detached_.emplace(client);
+  detached_->session.draws = plan.draws;
+  if (plan.draws != nullptr) plan.draws->Rewind();
   client_tracks_ = client.tracking != nullptr;
   id_ = std::move(id);
   time_us_ = time_us;
@@ -117,6 +120,8 @@ void Copies::Call(Session& session, protocol::ReplyWriter& reply, const CommandR
   if (command_->is_script() && !row.is_script())
     if (const Error refusal = RefusalInScript(row)) Fail(refusal.text());
   if (MustStop()) return reply.Null();
+  const bool counts = command_->is_script() ? !row.is_script() : CanInfluenceScripts(row);
+  const CommandDraws draws(keyspace_, counts ? plan_->draws.get() : nullptr);
   CommandContext ctx = ContextOf(session, reply, row, argv);
   if (row.uses_all_keys()) {
     RunOnAllKeys(ctx);

@@ -19,6 +19,7 @@
 #include "server/clients/clients.h"
 #include "server/config/config.h"
 #include "server/config/options.h"
+#include "server/execution/draws.h"
 #include "server/execution/server_state.h"
 #include "server/proxy/cross_slot/accounting.h"
 #include "server/proxy/cross_slot/copies.h"
@@ -55,6 +56,11 @@ class Driver final : public Operation {
       : Operation(client, std::move(prototype)), finish_(std::move(finish)) {
     memory_.CountIn(services_.clients.buffer_bytes());
     SetPlan(std::move(commands));
+    plan_->draws = std::exchange(client.session().draws, nullptr);
+    if (plan_->has_script && plan_->draws == nullptr) {
+      const auto draw = [this] { return services_.keyspace.RandomBelow(UINT64_MAX); };
+      plan_->draws = std::make_shared<Draws>(Draws{.seed = draw(), .first_lua_state = draw()});
+    }
   }
 
  private:
@@ -456,6 +462,7 @@ void RunTransaction(const Request& exec, std::vector<QueuedCommand> commands,
 }
 
 void Repeat(Client& client, const Part& refused, std::function<void(std::string_view reply)> finish) {
+  client.session().draws = refused.draws;
   Part prototype = {.muted = refused.muted};
   std::vector<QueuedCommand> commands;
   const auto add = [&](Argv argv) {

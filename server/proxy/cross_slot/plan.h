@@ -89,6 +89,7 @@ class Plan {
 
   std::vector<Command> commands;
   std::map<Key, Copy> copies;
+  std::shared_ptr<Draws> draws;      // with a script
   uint64_t small_bytes;              // larger values stay
   std::vector<cluster::Slot> slots;  // ascending; with those that earlier attempts have found
   size_t other_key_bytes = 0;        // for the copies of keys that no command names

@@ -2,6 +2,7 @@
 #include <utility>
 
 #include "server/config/config.h"
+#include "server/execution/draws.h"
 #include "server/execution/gatekeeper.h"
 #include "server/proxy/cross_slot/copies.h"
 #include "server/scripting/scripts.h"
@@ -156,7 +157,9 @@ bool Copies::Stays(const Key& key) const {
 
 bool Copies::NeedsOwnersOrder(const CommandRow& row) const {
   const OrderUse use = OrderUseOf(row);
-  return use == OrderUse::kListing || use == OrderUse::kCursor;
+  // A draw is an index. It must give the same element as in the run that was undone.
+  if (use == OrderUse::kDraw) return plan_->draws->commands <= plan_->draws->commands_in_place;
+  return use != OrderUse::kNone;
 }
 
 bool Copies::NeedsPreview(CommandContext& ctx, const Key& key) {
@@ -221,6 +224,7 @@ void Copies::FetchWholeValue(const Key& key) {
 void Copies::RunAtOwner(CommandContext& ctx, const Key& key) {
   std::string items;
   AppendItem(items, Item::kSettings, 0, {"0", ctx.reply.version() == 3 ? "3" : "2"});
+  if (plan_->draws != nullptr) AppendItem(items, Item::kSeed, 0, {std::to_string(plan_->draws->command_seed())});
   AppendItem(items, Item::kRun, ctx.session.db, ctx.argv);
   const std::string result = Preview(key, items);
   const size_t length = protocol::ReplyScanner().Scan(result);
