@@ -31,17 +31,32 @@ void Copies::RunOnAllKeys(CommandContext& ctx) {
   if (ctx.row.is_forwarded_as(Forwarding::kScan)) return Scan(ctx);
   if (ctx.row.across.merging == Merging::kSum) return ctx.reply.Integer(CountKeys(ctx));
   if (ctx.row.across.merging == Merging::kJoinAggregates) return ReplyWithNames(ctx.reply, ListKeys(ctx, ctx.argv[1]));
+  ReplyWithRandomKey(ctx);
+}
 
-  // RANDOMKEY
-  const std::string of_shards = RunOnShards(kEveryShard, ctx.session.db, ctx.argv);
-  Words replies;
-  AppendReplies(of_shards, replies);
+// Each key has the same chance, whether its shard has few keys or many, and also if the commands have created it.
+void Copies::ReplyWithRandomKey(CommandContext& ctx) {
+  constexpr int kDrawsMax = 8;
+  const int db = ctx.session.db;
+  const std::string of_shards = RunOnShards(kEveryShard, db, Words{"DBSIZE"});
+  Words sizes;
+  AppendReplies(of_shards, sizes);
   std::vector<std::string> names;
-  for (const std::string_view reply : replies) {
+  AddCreatedKeys(db, ReadCopies(ctx, Words{"KEYS", "*"}), names);
+  const uint64_t total = names.size() + static_cast<uint64_t>(SumOf(sizes));
+  for (int draws = 0; draws < kDrawsMax && total != 0; ++draws) {
+    auto rank = static_cast<int64_t>(keyspace_.RandomBelow(total));
+    size_t shard = 0;
+    while (shard < sizes.size() && rank >= protocol::RawInteger(sizes[shard]))
+      rank -= protocol::RawInteger(sizes[shard++]);
+    if (shard == sizes.size()) return ctx.reply.Bulk(names[static_cast<size_t>(rank)]);
+    const std::string reply = RunOnShards(shards_->all()[shard].slots[0], db, ctx.argv);
+    if (MustStop()) return ctx.reply.Null();
     const std::string name(protocol::RawText(reply));
-    if (!protocol::IsRawNull(reply) && Exists({ctx.session.db, name})) names.push_back(name);
+    if (!protocol::IsRawNull(reply) && Exists({db, name})) return ctx.reply.Bulk(name);
   }
-  if (names.empty()) names = ListKeys(ctx, "*");
+  // The commands have deleted most keys.
+  names = ListKeys(ctx, "*");
   if (names.empty()) return ctx.reply.Null();
   ctx.reply.Bulk(names[keyspace_.RandomBelow(names.size())]);
 }

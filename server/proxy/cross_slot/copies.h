@@ -100,6 +100,7 @@ class Copies final : private transactions::TrialKeyspace, private Trial::Script 
   void RunOnAllKeys(CommandContext& ctx);
   void Flush(CommandContext& ctx);
   void Scan(CommandContext& ctx);
+  void ReplyWithRandomKey(CommandContext& ctx);
   std::vector<std::string> ListKeys(const CommandContext& ctx, std::string_view pattern);
   int64_t CountKeys(const CommandContext& ctx);
   std::string RunOnShards(int slot, int db, Argv argv);
