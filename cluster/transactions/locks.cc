@@ -63,6 +63,7 @@ bool Locks::TryExtend(Request& request, const std::vector<Slot>& slots) {
   const Request extension = {slots, request.mode};
   if (request.slots.size() + slots.size() > kSlotCount || !IsFree(extension, /*may_overtake=*/true)) return false;
   Count(held_, extension, 1);
+  if (request.slots.empty() && !slots.empty()) ++totals_[static_cast<size_t>(request.mode)];
   request.slots.insert(request.slots.end(), slots.begin(), slots.end());
   return true;
 }
@@ -72,15 +73,16 @@ void Locks::Force(Request& request) {
   if (request.state == Request::State::kNone) request.number = ++last_number_;
   request.state = Request::State::kHeld;
   Count(held_, request, 1);
-  ++totals_[static_cast<size_t>(request.mode)];
+  // A lock without slots delays no other lock, so a request that waited for it would never be woken.
+  if (!request.slots.empty()) ++totals_[static_cast<size_t>(request.mode)];
 }
 
 std::vector<Locks::Request*> Locks::Remove(Request& request) {
   if (request.state == Request::State::kNone) return {};
   if (std::exchange(request.state, Request::State::kNone) == Request::State::kHeld) {
-    assert(IsHeld(request.mode));
+    assert(request.slots.empty() || IsHeld(request.mode));
     Count(held_, request, -1);
-    --totals_[static_cast<size_t>(request.mode)];
+    if (!request.slots.empty()) --totals_[static_cast<size_t>(request.mode)];
     const auto is_unwanted = [this](Slot slot) { return waiting_[slot] == Counts(); };
     if (slow_.empty() && (queue_.empty() || std::ranges::all_of(request.slots, is_unwanted))) return {};
   }

@@ -29,6 +29,20 @@ TEST(Locks, OnlyCompatibleModesShareASlot) {
   }
 }
 
+// A script without declared keys begins so.
+TEST(Locks, ALockCountsOnlyOnceItHasASlot) {
+  Locks locks;
+  Locks::Request empty = {{}, Mode::kWrite}, extended = {{}, Mode::kWrite};
+  for (auto* request : {&empty, &extended}) locks.Add(*request);
+  EXPECT_TRUE(locks.TryExtend(extended, {}));
+  EXPECT_FALSE(locks.IsHeld(Mode::kWrite));
+  EXPECT_TRUE(locks.TryExtend(extended, {1}) && locks.TryExtend(extended, {2}));
+  locks.Remove(empty);
+  EXPECT_TRUE(locks.IsHeld(Mode::kWrite));
+  locks.Remove(extended);
+  EXPECT_FALSE(locks.IsHeld(Mode::kWrite));
+}
+
 TEST(Locks, ReadersDoNotOvertakeAWaitingWriter) {
   Locks locks;
   Locks::Request reader = {{1}}, writer = {{1, 2}, Mode::kWrite}, second = {{1}}, third = {{2}};
