@@ -1,5 +1,6 @@
 #include "protocol/error_kind.h"
 
+#include <algorithm>
 #include <utility>
 
 namespace tessera {
@@ -54,6 +55,11 @@ ErrorKind KindOfError(std::string_view error) {
     if (rest.empty() || rest[0] == ' ' || rest[0] == '\r') return kind;
   }
   return ErrorKind::kOther;
+}
+
+bool MayHaveRunOnSomeShards(std::string_view error) {
+  constexpr std::string_view kBeginnings[] = {"CLUSTERDOWN The shard at ", "CLUSTERDOWN The index was dropped"};
+  return std::ranges::any_of(kBeginnings, [error](std::string_view words) { return error.starts_with(words); });
 }
 
 }  // namespace tessera

@@ -48,6 +48,9 @@ enum class ErrorKind : uint8_t {
 // `error` is the text of an error, or a whole reply in RESP.
 ErrorKind KindOfError(std::string_view error);
 
+// Whether a CLUSTERDOWN is that of a command which its node has passed on to other shards. Some may have executed it.
+bool MayHaveRunOnSomeShards(std::string_view error);
+
 // Without a leading "ERR ".
 inline std::string_view WithoutGenericCode(std::string_view text) {
   return text.starts_with("ERR ") ? text.substr(4) : text;

@@ -300,6 +300,7 @@ void MergeParts(Session& session, Merge merge, Argv argv, std::span<const Part> 
 
 void ToFirstShard(const Request& request) {
   Part part = BeginKeylessPart(request, 0);
+  part.is_spread = part.writes;
   part.writes |= request.row.is_forwarded_as(Forwarding::kFirstShardOnce);  // a repeated read would skip rows
   SendWhole(request, std::move(part));
 }

@@ -30,6 +30,7 @@ struct Part {
   bool writes = false;       // it must not run twice
   bool has_keys = false;
   bool moves_keys = false;    // MIGRATE
+  bool is_spread = false;     // its node passes it on to the others, so CLUSTERDOWN does not mean that it has not run
   bool muted = false;         // CLIENT REPLY
   bool is_impatient = false;  // it fails if its node does not reply quickly
   bool hands_off = false;     // other clients may act on it, so it waits for the client's earlier writes

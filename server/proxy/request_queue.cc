@@ -15,7 +15,6 @@
 #include "server/records/log.h"
 #include "server/records/stats.h"
 #include "server/scripting/scripts.h"
-#include "server/shards/wire.h"
 
 namespace tessera::proxy {
 namespace {
@@ -268,7 +267,7 @@ void RequestQueue::OnRefusal(Part& part, Refusal refusal, std::string_view reply
   if (refusal == Refusal::kOverdue) return Fail(part, CauseOfOverdue(error));
   if (part.slot < 0) return Fail(part, reason);
   if (refusal == Refusal::kNoScript) return AddScript(part);
-  if (error == shards::kPartlyDroppedError) return Answer(part, reply);
+  if (part.is_spread && MayHaveRunOnSomeShards(error)) return Answer(part, reply);
   // An abandoned MIGRATE may have sent its keys.
   if (part.moves_keys && IsErrorOf(error, ErrorKind::kReadOnly)) return Answer(part, reply);
   part.node = nullptr;

@@ -48,8 +48,4 @@ std::string EncodeSlots(const cluster::SlotSet& slots);
 // Anything but a whole bitmap stands for no slots.
 cluster::SlotSet DecodeSlots(std::string_view bytes);
 
-// Unlike any other CLUSTERDOWN, it is the reply of a write that has run. proxy-port must not repeat that.
-inline constexpr std::string_view kPartlyDroppedError =
-    "CLUSTERDOWN The index was dropped, but a shard did not answer and may keep its documents";
-
 }  // namespace tessera::shards

@@ -5,7 +5,6 @@
 #include "server/search/indexes/catalog.h"
 #include "server/search/indexes/dictionaries.h"
 #include "server/shards/shared_catalog.h"
-#include "server/shards/wire.h"
 
 namespace tessera::search {
 
@@ -123,7 +122,7 @@ void ShareWords(CommandContext& ctx, std::vector<std::string> names) {
 
 void ReplyToDeletion(protocol::ReplyWriter& reply, bool complete) {
   if (complete) return reply.Ok();
-  reply.Error(shards::kPartlyDroppedError);
+  reply.Error("CLUSTERDOWN The index was dropped, but a shard did not answer and may keep its documents");
 }
 
 }  // namespace tessera::search
