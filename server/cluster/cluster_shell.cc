@@ -27,6 +27,19 @@ namespace {
 constexpr int kTickMs = 100;
 constexpr int64_t kMeetingMaxUs = 1'000'000;
 
+// An election or a restarted primary must count the commands that this replica has received and not applied yet. They
+// wait for those as for a dataset that is loading, so CLIENT PAUSE must not hold the commands back then.
+bool FinishesStream(const cluster::Core& core, PrimaryLink* link) {
+  if (link == nullptr || !link->has_waiting_commands()) return false;
+  const cluster::NodeView* primary = core.Find(core.me().primary.view());
+  const auto has_restarted = [](cluster::CopyState state) {
+    return state == cluster::CopyState::kStarting || state == cluster::CopyState::kRestored;
+  };
+  const bool needs_successor = primary == nullptr || primary->is(cluster::kFail) || primary->volume_lost || (has_restarted(primary->copy.state) && !link->online());
+  if (needs_successor) link->IgnorePause();
+  return needs_successor || !link->online();
+}
+
 }  // namespace
 
 ClusterShell::ClusterShell(EventLoop& loop, persistence::FileSystem& files, Services& services,
@@ -150,10 +163,11 @@ void ClusterShell::TellReplicationStatus() {
   if (effects_.delays_pause() && core_->ManualFailoverInProgress() && !services_.scripts.running().busy()) return;
   const Replication& replication = services_.replication;
   using cluster::Dataset;
-  const Dataset dataset = replication.loading() || services_.durability.loading() ? Dataset::kLoading
+  PrimaryLink* link = services_.replication.primary();
+  const bool loads = replication.loading() || services_.durability.loading() || FinishesStream(*core_, link);
+  const Dataset dataset = loads ? Dataset::kLoading
                           : services_.durability.dataset_incomplete()             ? Dataset::kLost
                                                                                   : Dataset::kWhole;
-  const PrimaryLink* link = replication.primary();
   const config::Config& config = services_.config;
   const bool copies = replication.is_replica() || !config.replicaof_host.empty();
   const cluster::Keys keys = services_.keyspace.size() == 0 ? cluster::Keys::kNone

@@ -168,6 +168,8 @@ Error FailoverGroup::ForceElection() {
   if (!primary->is(cluster::kPfail | cluster::kFail))
     return std::string("ERR The primary has not failed. FAILOVER without FORCE hands over and loses no write");
   if (!has_majority()) return std::string("ERR No majority of the voters is reachable");
+  services_.replication.ApplyWaitingCommands();
+  shell_.TellReplicationStatus();
   return shell_.Run([](cluster::Core& core, int64_t now_ms, cluster::Effects& effects) {
     return core.Failover(now_ms, cluster::FailoverMode::kForce, effects);
   });
@@ -180,6 +182,8 @@ Error FailoverGroup::TakeOver() {
         "election, use FAILOVER FORCE");
   if (!core().voters().listed()) return std::string("ERR The failover group has not formed yet");
   if (core().options().group.witness) return std::string("ERR A witness cannot become the primary");
+  services_.replication.ApplyWaitingCommands();
+  shell_.TellReplicationStatus();
   return shell_.Run([](cluster::Core& core, int64_t now_ms, cluster::Effects& effects) {
     return core.Failover(now_ms, cluster::FailoverMode::kTakeover, effects);
   });

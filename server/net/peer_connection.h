@@ -54,6 +54,7 @@ class PeerConnection {
   size_t pending() const { return link_->pending(); }  // output not yet handed to the kernel
   std::string peer_ip() const { return link_->peer_ip(); }
   void PauseReading(bool paused) { link_->PauseReading(paused); }
+  std::string TakeUnread() { return link_->TakeUnread(); }
   void ReadInPieces(bool in_pieces) { link_->ReadInPieces(in_pieces); }
 
   // An owner that sends SELECT records it here for the next owner. -1 = unknown.

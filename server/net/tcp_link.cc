@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 #include <netinet/tcp.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -55,6 +56,7 @@ struct TcpLink::Impl {
   void Begin();
   void WaitReadable();
   void OnReadable();
+  void KeepUnread();
   void Flush();
   void Die(const std::string& reason);
   void LearnAddresses();
@@ -69,6 +71,7 @@ struct TcpLink::Impl {
   std::vector<SocketAddress> untried;  // addresses of a host name, last one first
   protocol::OutputBuffer out;
   size_t added = 0;  // to it, since the last Flush
+  std::string unread;
   protocol::ByteShare overhead;
   std::shared_ptr<ByteStream> stream;
   bool connected = false, dead = false, reading = false, writing = false, paused = false, in_pieces = false;
@@ -127,6 +130,19 @@ void TcpLink::Impl::OnReadable() {
   in_pieces ? reactor.Post([this, self = Self()] { WaitReadable(); }) : WaitReadable();
 }
 
+// The limit ends the loop even if the peer goes on sending.
+void TcpLink::Impl::KeepUnread() {
+  int queued = 0;
+  if (dead || !connected || ioctl(fd.native_handle(), FIONREAD, &queued) != 0) return;
+  char bytes[kReadBytes];
+  for (ssize_t left = queued + static_cast<ssize_t>(sizeof bytes); left > 0;) {  // TLS has a buffer of its own
+    const ssize_t n = stream->Read(bytes, sizeof bytes);
+    if (n <= 0) return;
+    unread.append(bytes, static_cast<size_t>(n));
+    left -= n;
+  }
+}
+
 void TcpLink::Impl::Flush() {
   if (dead || !connected) return;
   size_t budget = std::min(kWriteBytesPerTurn + 2 * std::exchange(added, 0), kWriteBytesPerTurnMax);
@@ -138,6 +154,7 @@ void TcpLink::Impl::Flush() {
     if (n < 0) {
       const std::string reason = stream->Why();
       if (!paused && !input_ended) OnReadable();  // the peer may have sent an error before it closed
+      KeepUnread();
       return Die(reason);
     }
     out.Consume(static_cast<size_t>(n));
@@ -314,6 +331,11 @@ OpenSocket TcpLink::Release() {
 void TcpLink::PauseReading(bool paused) {
   impl_->paused = paused;
   if (!paused) impl_->WaitReadable();
+}
+
+std::string TcpLink::TakeUnread() {
+  impl_->KeepUnread();
+  return std::exchange(impl_->unread, {});
 }
 
 void TcpLink::ReadInPieces(bool in_pieces) { impl_->in_pieces = in_pieces; }

@@ -54,6 +54,8 @@ class TcpLink : public std::enable_shared_from_this<TcpLink> {
   bool open() const;
   // While true nothing is read, so that a receiver can push back.
   void PauseReading(bool paused);
+  // The input that has arrived and was not passed on yet. It is still there after a failed write has closed the link.
+  std::string TakeUnread();
   // While true a small piece is read in each turn, and clients are served in between.
   void ReadInPieces(bool in_pieces);
   // Numeric addresses of both ends; empty before it is connected.

@@ -51,9 +51,8 @@ bool ServesSlots(const Services& services) {
   return me.is(cluster::kPrimary) && me.slot_count != 0;
 }
 
-// Whether a failure to save this node's data would lose nothing.
+// Whether a failure to save this node's data would lose nothing, although it has no link to a primary.
 bool IsDispensableCopy(const Services& services) {
-  if (services.replication.primary_link_up()) return true;
   const bool has_own_data = services.bus != nullptr ? ServesSlots(services) : !services.replication.is_replica();
   if (has_own_data) return false;
   if (services.keyspace.size() == 0) return true;
@@ -302,12 +301,13 @@ bool Lifecycle::Finish() {
                        kTimeoutExtensionMs + kSlowDisk * SaveMs());  // this blocks the loop
   // Half of what a script does must not be on disk.
   const bool amid_script = services_.scripts.running().active();
+  const bool saves = MustSave() || WorthSaving();
+  if (!amid_script && (saves || services_.config.appendonly)) services_.replication.ApplyWaitingCommands();
   const Error error = services_.durability.FinishForShutdown(
-      {.rdb = MustSave() || WorthSaving(),
-       .missing_aof_base = !amid_script && (!elsewhere_too || SaveMs() <= ms_left())});
+      {.rdb = saves, .missing_aof_base = !amid_script && (!elsewhere_too || SaveMs() <= ms_left())});
   if (error) {
     const bool elsewhere =
-        (handed_over_ || IsDispensableCopy(services_)) && options_.save != ShutdownOptions::Save::kSave;
+        (elsewhere_too || IsDispensableCopy(services_)) && options_.save != ShutdownOptions::Save::kSave;
     if (!options_.force && !elsewhere && options_.save != ShutdownOptions::Save::kNoSave) {
       log::Warning(
           "Not shutting down, because data would be lost: {}. The server keeps running; use SHUTDOWN FORCE or NOSAVE "

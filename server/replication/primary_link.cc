@@ -91,7 +91,7 @@ PrimaryLink::PrimaryLink(EventLoop& loop, DiskThread& disk, persistence::FileSys
 
 PrimaryLink::~PrimaryLink() {
   *alive_ = false;
-  ForgetSession();
+  EndStream();
   if (link_ != nullptr) link_->Close();
   if (state_ == State::kLoading && !loads_aside_) {
     log::Warning("Loading the primary's snapshot was aborted halfway: the dataset is emptied");
@@ -120,7 +120,6 @@ void PrimaryLink::Connect() {
 
 // The reasons begin with Redis's words: alerts look for them.
 void PrimaryLink::LinkClosed(const std::string& reason) {
-  if (state_ == State::kOnline && held_back_ && services_.tiering != nullptr) ApplyWaitingCommands();
   switch (state_) {
     case State::kConnecting:
       return Drop("Error condition on socket for SYNC: " + reason);
@@ -150,6 +149,12 @@ void PrimaryLink::Drop(const std::string& why, TryAgain again) {
 
 void PrimaryLink::Disconnect() {
   if (state_ == State::kOnline) down_since_ms_ = loop_.now().mono_ms();
+  if (online() && session_ != nullptr) {
+    const std::string unread = link_->TakeUnread();
+    unapplied_ += unread;
+    held_back_ |= !unread.empty();
+  }
+  if (loading() && link_ != nullptr) input_ += link_->TakeUnread();
   if (link_ != nullptr) link_->Close();
   link_.reset();
   // A dataset that has arrived is loaded to its end, whatever becomes of the primary.
@@ -157,15 +162,14 @@ void PrimaryLink::Disconnect() {
     image_.reset();
     loads_aside_ = false;
   }
-  ForgetSession();
-  parser_.Reset();
-  applied_.LinkEnded();
+  if (!held_back_) EndStream();
   if (state_ != State::kLoading) state_ = State::kWaiting;
   next_try_ms_ = loop_.now().mono_ms() + kRetryMs;
 }
 
 void PrimaryLink::Rest() {
   resting_ = true;
+  EndStream();
   Disconnect();
 }
 
@@ -179,19 +183,27 @@ void PrimaryLink::MoveTo(const std::string& host, uint16_t port) {
 // Later: whoever closes it may be in the midst of a walk over all clients.
 void PrimaryLink::Face::CloseNow(std::string_view reason) {
   owner_.loop_.Post([owner = &owner_, alive = owner_.alive_, why = std::string(reason)] {
-    if (*alive && owner->online()) owner->Drop(why);
+    if (!*alive) return;
+    // Without a connection, the operator gives up commands whose values cannot be read.
+    if (!owner->online() && owner->lacks_values_) owner->EndStream();
+    if (owner->online()) owner->Drop(why);
   });
 }
 
-void PrimaryLink::ForgetSession() {
+void PrimaryLink::EndStream() {
   if (session_ == nullptr) return;
   services_.clients.Remove(*session_);
   session_.reset();
+  Empty(unapplied_, 0);
+  parser_.Reset();
+  applied_.LinkEnded();
+  held_back_ = lacks_values_ = ignores_pause_ = false;
 }
 
 void PrimaryLink::Cron() {
   const int64_t now_ms = loop_.now().mono_ms();
   if (state_ == State::kWaiting) {
+    if (has_waiting_commands() && !IsPaused()) return;  // the primary's backlog may no longer have them
     // What the disk holds comes first: it may be a past to continue.
     if (!resting_ && now_ms >= next_try_ms_ && !services_.durability.loading()) Connect();
     return;
@@ -234,7 +246,10 @@ bool PrimaryLink::AwaitsValues(std::string_view following) {
   Error refusal;
   const Gatekeeper::Verdict verdict = waits.JudgeReplayed(*session_, argv_, refusal);
   if (verdict == Gatekeeper::Verdict::kRefuse) next_read_ms_ = loop_.now().mono_ms() + 100;
-  if (verdict != Gatekeeper::Verdict::kHoldBack) return verdict == Gatekeeper::Verdict::kRefuse;
+  if (verdict != Gatekeeper::Verdict::kHoldBack) {
+    lacks_values_ = verdict == Gatekeeper::Verdict::kRefuse;
+    return lacks_values_;
+  }
   protocol::RequestParser parser(parser_.limits());
   for (int i = 0; i < kCommandsAhead; ++i) {
     const protocol::ParseResult result = parser.Parse(following, argv_);
@@ -245,19 +260,35 @@ bool PrimaryLink::AwaitsValues(std::string_view following) {
   return true;
 }
 
-// The primary may have died, and its clients have got replies to these commands. A session without a link cannot wait,
-// so its reads block.
-void PrimaryLink::ApplyWaitingCommands() {
-  services_.value_waits->Forget(*session_);
-  session_->link = nullptr;
+void PrimaryLink::IgnorePause() {
+  if (!held_back_ || std::exchange(ignores_pause_, true)) return;
+  if (awaits_psync_reply()) Disconnect();
+  if (online()) unapplied_ += link_->TakeUnread();
+  loop_.Post([] {});  // Work follows
+}
+
+void PrimaryLink::StopReceiving() {
+  if (held_back_) Disconnect();
+  IgnorePause();
+}
+
+bool PrimaryLink::ApplyWaitingCommands() {
+  if (!held_back_) return true;
+  StopReceiving();
+  if (services_.value_waits != nullptr) services_.value_waits->Forget(*session_);
+  next_read_ms_ = 0;
+  session_->link = nullptr;  // such a session cannot wait, so its reads block
   ReadStream();
-  if (session_ != nullptr) session_->link = &face_;
+  if (session_ == nullptr) return true;
+  session_->link = &face_;
+  log::Warning("Cannot apply the last {} bytes from the primary, because tiering-dir has failed", unapplied_bytes());
+  return false;
 }
 
 bool PrimaryLink::Work() {
+  if (held_back_ && !awaits_psync_reply()) ReadStream();
   if (state_ == State::kReceiving && image_ != nullptr) return ReadImage();  // the disk thread may have caught up
   if (state_ == State::kLoading) return LoadSlice();
-  if (state_ == State::kOnline && held_back_) ReadStream();
   return false;
 }
 
@@ -449,7 +480,7 @@ void PrimaryLink::Received(std::string_view bytes) {
     session_->last_interaction_us = loop_.now().mono_us;
   }
   services_.stats.net_repl_input_bytes += bytes.size();
-  input_.append(bytes);
+  (online() ? unapplied_ : input_).append(bytes);
   while (state_ == State::kHandshake) {
     const size_t end = input_.find('\n');
     if (std::min(end, input_.size()) > kLineMax) return Drop("the reply is too long");
@@ -518,6 +549,7 @@ bool PrimaryLink::ReadImage() {
 }
 
 void PrimaryLink::BeginLoading() {
+  EndStream();
   state_ = State::kLoading;
   link_->PauseReading(true);
   link_->ReadInPieces(false);
@@ -592,6 +624,9 @@ bool PrimaryLink::LoadSlice() {
   services_.durability.DatasetReplaced();
   if (link_ == nullptr) {
     state_ = State::kWaiting;
+    if (resting_) return false;
+    BeginStream();  // the part that has arrived behind the snapshot
+    ReadStream();
     return false;
   }
   GoOnline();
@@ -630,38 +665,53 @@ void PrimaryLink::KeepImage() {
 void PrimaryLink::GoOnline() {
   state_ = State::kOnline;
   last_io_ms_ = loop_.now().mono_ms();
-  ForgetSession();
-  session_ = std::make_unique<Session>(services_.clients.NextId(), SessionKind::kPrimary);
-  session_->link = &face_;
-  session_->of_valkey = of_valkey_;
-  session_->peer = fmt::format("{}:{}", link_->peer_ip(), port_);
-  session_->created_us = session_->last_interaction_us = loop_.now().mono_us;
-  services_.clients.Add(*session_);
-  session_->db = std::max(0, stream_.selected_db());
-  parser_.Reset();
-  parser_.limits().max_bulk = std::numeric_limits<int64_t>::max();  // what the primary took, its replicas take
+  BeginStream();
   replication_.HeardPrimary();
   confirmed_ = -1;        // the last one may belong to another history
   SendAcknowledgement();  // after a diskless image the primary waits for it
 }
 
+void PrimaryLink::BeginStream() {
+  EndStream();
+  unapplied_ = std::exchange(input_, {});
+  session_ = std::make_unique<Session>(services_.clients.NextId(), SessionKind::kPrimary);
+  session_->link = &face_;
+  session_->of_valkey = of_valkey_;
+  session_->peer = fmt::format("{}:{}", online() ? link_->peer_ip() : host_, port_);
+  session_->created_us = session_->last_interaction_us = loop_.now().mono_us;
+  services_.clients.Add(*session_);
+  session_->db = std::max(0, stream_.selected_db());
+  parser_.limits().max_bulk = std::numeric_limits<int64_t>::max();  // what the primary took, its replicas take
+}
+
+// CLIENT PAUSE freezes a replica's data too.
+bool PrimaryLink::IsPaused() const { return !ignores_pause_ && services_.clients.writes_paused(loop_.now().mono_ms()); }
+
+void PrimaryLink::LimitWaitingBytes() {
+  if (online()) link_->PauseReading(held_back_ && unapplied_.size() > kWaitingBytesMax);
+}
+
+void PrimaryLink::RejectStream(const std::string& why, TryAgain again) {
+  EndStream();
+  Drop(why, again);
+}
+
 void PrimaryLink::ReadStream() {
-  // CLIENT PAUSE freezes a replica's data too.
-  held_back_ = services_.clients.writes_paused(loop_.now().mono_ms());
+  held_back_ = IsPaused();
   if (held_back_) return;
   const ValueWaits* waits = services_.value_waits;
   held_back_ = waits != nullptr && (waits->IsWaiting(*session_) || loop_.now().mono_ms() < next_read_ms_);
-  if (held_back_) return link_->PauseReading(input_.size() > kWaitingBytesMax);
+  if (held_back_) return LimitWaitingBytes();
   services_.dispatcher.CatchUp(loop_.now().mono_us);
   size_t used = 0;
   const auto alive = alive_;
-  while (used < input_.size()) {
-    const std::string_view rest = std::string_view(input_).substr(used);
+  while (used < unapplied_.size()) {
+    const std::string_view rest = std::string_view(unapplied_).substr(used);
     const auto result = parser_.Parse(rest, argv_);
     using Status = protocol::ParseResult::Status;
     if (result.status == Status::kNeedMore) break;
     if (result.status == Status::kError) {
-      return Drop(fmt::format("the replication stream is malformed: {}", result.error));
+      return RejectStream(fmt::format("the replication stream is malformed: {}", result.error), TryAgain::kSoon);
     }
     const std::string_view raw = rest.substr(0, result.consumed);
     held_back_ = waits != nullptr && result.status == Status::kCommand && AwaitsValues(rest.substr(raw.size()));
@@ -674,17 +724,20 @@ void PrimaryLink::ReadStream() {
     } else if (protocol::EqualsIgnoreCase(argv_[0], "REPLCONF")) {
       const bool asks = argv_.size() >= 2 && protocol::EqualsIgnoreCase(argv_[1], "GETACK");
       applied_.PassOn(raw);
-      if (asks) SendAcknowledgement();
+      if (asks && online()) SendAcknowledgement();
     } else if (const Error why = applied_.Apply(*session_, argv_, raw, loop_.now().unix_ms)) {
-      return Drop(fmt::format("Cannot apply the primary's stream any further: {}", why.text()), TryAgain::kLater);
+      return RejectStream(fmt::format("Cannot apply the primary's stream any further: {}", why.text()),
+                          TryAgain::kLater);
     } else {
       refusals_ = 0;
     }
-    if (!*alive || state_ != State::kOnline) return;
+    if (!*alive || session_ == nullptr) return;
     if (services_.stats.unexpected_error_replies > failures) ExitUnlessFailuresAreIgnored(services_.config);
   }
-  Consume(input_, used);
-  if (waits != nullptr) link_->PauseReading(held_back_ && input_.size() > kWaitingBytesMax);
+  Consume(unapplied_, used);
+  ignores_pause_ &= held_back_;
+  if (waits != nullptr) LimitWaitingBytes();
+  if (!online() && !held_back_) EndStream();
 }
 
 }  // namespace tessera

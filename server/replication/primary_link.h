@@ -8,6 +8,9 @@
 // The image is received into a file and applied from there in slices, so a primary that dies halfway, or sends what
 // cannot be loaded here, costs nothing and the loop stays responsive; the stream rests in the socket meanwhile.
 // With repl-diskless-load swapdb, the keys are staged beside the old ones, which clients read until the load ends.
+//
+// Commands of the stream may have to wait, for CLIENT PAUSE or for tiering-dir. Their clients have got replies, so they
+// outlive the connection. They are kept until they are applied, or until the primary sends its data again.
 #pragma once
 
 #include <cstdint>
@@ -61,7 +64,17 @@ class PrimaryLink {
   int64_t heard_ms() const { return heard_ms_; }            // 0 never; any byte, handshakes included
   int64_t down_since_ms() const { return down_since_ms_; }  // monotonic
   // Bytes of the stream that were received and are not applied yet.
-  size_t unapplied_bytes() const { return online() ? input_.size() + applied_.pending_bytes() : 0; }
+  size_t unapplied_bytes() const { return unapplied_.size() + applied_.pending_bytes(); }
+  // Received commands wait, and will be applied. False if their values cannot be read.
+  bool has_waiting_commands() const {
+    return session_ != nullptr && !lacks_values_ && (held_back_ || ignores_pause_ || !online());
+  }
+  // The commands that have arrived are applied even during CLIENT PAUSE.
+  void IgnorePause();
+  // The same, and the connection is closed if commands wait, so that no more are added.
+  void StopReceiving();
+  // The same, and it blocks until they are applied. Returns false if their values cannot be read.
+  bool ApplyWaitingCommands();
   // Of a full synchronisation; each is null while there is none.
   const ReceivedRdb* image() const { return image_.get(); }
   const RdbLoader* loader() const { return loader_.get(); }
@@ -99,10 +112,14 @@ class PrimaryLink {
   bool LoadSlice();
   void KeepImage();
   void GoOnline();
+  void BeginStream();
   void ReadStream();
+  bool IsPaused() const;
+  void LimitWaitingBytes();
+  void RejectStream(const std::string& why, TryAgain again);
+  void EndStream();
   // Whether the command in argv_ must wait for tiering-dir.
   bool AwaitsValues(std::string_view following);
-  void ApplyWaitingCommands();
   void ReplaceDamagedValues(int64_t now_ms);
   void SendCommand(const std::vector<std::string_view>& words);
   void SendAcknowledgement();
@@ -123,9 +140,8 @@ class PrimaryLink {
   bool resting_ = false;
   bool synchronised_fully_ = false;
   bool of_valkey_ = false;  // the primary, by its RDB: some commands have another effect in Valkey
-  bool held_back_ = false;  // the stream, by CLIENT PAUSE or tiering-dir
   std::unique_ptr<PeerConnection> link_;
-  std::string input_;
+  std::string input_;  // until the stream begins
   int64_t heard_ms_ = 0, last_io_ms_ = 0, down_since_ms_ = 0;
   int64_t next_try_ms_ = 0, last_ack_ms_ = 0, last_newline_ms_ = 0;
   int refusals_ = 0;          // in a row, that will not change by themselves
@@ -141,6 +157,8 @@ class PrimaryLink {
   enum class Step : uint8_t { kPing, kAuth, kIdentity, kPort, kAddress, kCapabilities, kVersion, kFieldExpiry, kPsync };
   Step step_ = Step::kPing;
   void NextStep(Step step);
+  // The offset must stay as PSYNC has named it.
+  bool awaits_psync_reply() const { return state_ == State::kHandshake && step_ == Step::kPsync; }
   bool asked_to_continue_ = false;     // PSYNC named a past
   bool fields_live_for_ever_ = false;  // at a primary that knows no field expiry, see field_expiry.h
 
@@ -166,9 +184,12 @@ class PrimaryLink {
    private:
     PrimaryLink& owner_;
   };
-  void ForgetSession();
   Face face_{*this};
-  std::unique_ptr<Session> session_;
+  std::unique_ptr<Session> session_;  // while online, and after that while commands wait
+  std::string unapplied_;
+  bool held_back_ = false;     // by CLIENT PAUSE or tiering-dir
+  bool lacks_values_ = false;  // of the first waiting command: tiering-dir has failed
+  bool ignores_pause_ = false;
   protocol::RequestParser parser_;
   std::vector<std::string_view> argv_;
   AppliedStream applied_;

@@ -137,6 +137,8 @@ void Replication::StopFollowing() {
   if (primary_ != nullptr) primary_->Rest();
 }
 
+bool Replication::ApplyWaitingCommands() { return primary_ == nullptr || primary_->ApplyWaitingCommands(); }
+
 void Replication::BecomePrimary() {
   if (primary_ == nullptr && stream_.following()) ForgetPast();  // a restarted replica that has not connected yet
   if (primary_ == nullptr) return;

@@ -61,6 +61,8 @@ class Replication : public StreamSink {
   void HurryLink();
   // Takes nothing more from the primary until one of the other two; a dataset that has arrived is loaded to its end.
   void StopFollowing();
+  // Call before this node leaves its primary or exits; see PrimaryLink. The calling command must not be propagated.
+  bool ApplyWaitingCommands();
   // REPLICAOF NO ONE: keeps the data, starts a new history that continues the old one (second replication id).
   void BecomePrimary();
   std::string primary_host() const;

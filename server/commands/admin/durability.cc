@@ -73,6 +73,7 @@ void RewriteAof(CommandContext& ctx) {
 void LastSave(CommandContext& ctx) { ctx.reply.Integer(ctx.services.durability.figures().last_save_s); }
 
 void Shutdown(CommandContext& ctx) {
+  ctx.PropagateNothing();  // a replica may apply its primary's last commands here
   Lifecycle::ShutdownOptions options;
   bool save = false, no_save = false, abort = false;
   ArgReader args(ctx.argv);

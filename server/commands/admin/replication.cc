@@ -11,6 +11,7 @@
 #include "server/execution/blocked_keys.h"
 #include "server/execution/execution_unit.h"
 #include "server/execution/reply_barrier.h"
+#include "server/execution/slice_scheduler.h"
 #include "server/records/log.h"
 #include "server/replication/copy/target_state.h"
 #include "server/replication/field_expiry.h"
@@ -24,10 +25,28 @@ namespace {
 
 constexpr std::string_view kNoAofToWaitFor =
     "ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.";
+constexpr std::string_view kUnappliedWrites =
+    "IOERR Writes from the primary cannot be applied, because tiering-dir has failed. Repair it, or give them up with "
+    "CLIENT KILL TYPE master";
 
 using persistence::FieldExpiryWords;
 using protocol::ArgReader;
 using protocol::EqualsIgnoreCase;
+
+// Calls `leave` once the commands that have arrived from the primary are applied, or cannot be.
+void LeavePrimary(CommandContext& ctx, const std::function<void(protocol::ReplyWriter&, bool has_all)>& leave) {
+  Replication& replication = ctx.services.replication;
+  const auto is_done = [&replication] {
+    return !replication.is_replica() || !replication.primary()->has_waiting_commands();
+  };
+  if (is_done() || !MayBlock(ctx) || ctx.session.link == nullptr)
+    return leave(ctx.reply, replication.ApplyWaitingCommands());
+  replication.primary()->StopReceiving();
+  ctx.services.blocking.BlockUntil(ctx.session, 0, is_done, [&replication, leave](Session& session, WakeReason reason) {
+    if (reason != WakeReason::kReady) return session.reply.Error("UNBLOCKED This server keeps its primary");
+    leave(session.reply, replication.ApplyWaitingCommands());
+  });
+}
 
 void ReplicaOf(CommandContext& ctx) {
   Replication& replication = ctx.services.replication;
@@ -38,8 +57,11 @@ void ReplicaOf(CommandContext& ctx) {
     return ctx.reply.Error("ERR REPLICAOF not allowed while failing over.");
   ctx.PropagateNothing();
   if (EqualsIgnoreCase(ctx.argv[1], "no") && EqualsIgnoreCase(ctx.argv[2], "one")) {
-    replication.BecomePrimary();
-    return ctx.reply.Ok();
+    return LeavePrimary(ctx, [&replication](protocol::ReplyWriter& reply, bool has_all) {
+      if (!has_all) return reply.Error(kUnappliedWrites);
+      replication.BecomePrimary();
+      reply.Ok();
+    });
   }
   const auto port = protocol::ParseInt64(ctx.argv[2]);
   if (!port || *port < 0 || *port > 65535) return ctx.reply.Error("ERR Invalid master port");
@@ -47,8 +69,10 @@ void ReplicaOf(CommandContext& ctx) {
     replication.HurryLink();
     return ctx.reply.SimpleString("OK Already connected to specified master");
   }
-  replication.Follow(std::string(ctx.argv[1]), static_cast<uint16_t>(*port));
-  ctx.reply.Ok();
+  LeavePrimary(ctx, [&replication, host = std::string(ctx.argv[1]), port = *port](protocol::ReplyWriter& reply, bool) {
+    replication.Follow(host, static_cast<uint16_t>(port));
+    reply.Ok();
+  });
 }
 
 Error FailOverGroup(FailoverGroup& group, const PlannedFailover::Order& order) {
@@ -65,6 +89,7 @@ Error FailOverGroup(FailoverGroup& group, const PlannedFailover::Order& order) {
 
 void Failover(CommandContext& ctx) {
   if (ctx.services.in_cluster()) return ctx.reply.Error("ERR FAILOVER not allowed in cluster mode.");
+  ctx.PropagateNothing();
   FailoverGroup* group = ctx.services.group;
   PlannedFailover& failover = ctx.services.replication.failover();
   if (group != nullptr && ctx.argv.size() == 2 && EqualsIgnoreCase(ctx.argv[1], "takeover")) {
@@ -306,6 +331,8 @@ void PSync(CommandContext& ctx) {
     if (!replication.is_replica()) return ctx.reply.Error("ERR PSYNC FAILOVER can't be sent to a master.");
     if (!EqualsIgnoreCase(ctx.argv[1], replication.replication_id()))
       return ctx.reply.Error("ERR PSYNC FAILOVER replid must match my replid.");
+    ctx.PropagateNothing();
+    if (!replication.ApplyWaitingCommands()) return ctx.reply.Error(kUnappliedWrites);
     log::Notice("The primary handed over in a planned failover: this server is now the primary");
     replication.BecomePrimary();
   }

@@ -18,6 +18,7 @@
 #include "server/commands/help.h"
 #include "server/execution/blocked_keys.h"
 #include "server/execution/execution_unit.h"
+#include "server/replication/replication.h"
 #include "server/threads/small_files.h"
 
 namespace tessera::cluster_commands {
@@ -181,6 +182,8 @@ void Failover(CommandContext& ctx, ClusterShell& shell) {
       return ctx.reply.Error(kSyntaxError);
     }
   }
+  ctx.PropagateNothing();
+  if (mode != cluster::FailoverMode::kPlain) ctx.services.replication.ApplyWaitingCommands();
   shell.TellReplicationStatus();  // the disk may have failed just now
   RunAndReply(ctx, shell,
               [&](Core& core, int64_t now_ms, Effects& effects) { return core.Failover(now_ms, mode, effects); });
