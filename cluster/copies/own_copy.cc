@@ -6,7 +6,7 @@ namespace tessera::cluster {
 
 Copy OwnCopy::Current() const {
   const ReplicationStatus& replication = view_.replication;
-  Copy own = {.state = state(),
+  Copy own = {.state = tracker_.state(),
               .disk_fails = replication.disk_fails,
               .offset = replication.data_offset,
               .leftover = replication.leftover,
@@ -22,16 +22,22 @@ Copy OwnCopy::Current() const {
   return own;
 }
 
+void OwnCopy::OnPromoted() {
+  tracker_.OnPromoted();
+  gap_.reset();
+}
+
 void OwnCopy::OnNewPrimary(const NodeView& successor, bool handed_over) {
   const bool has_just_claimed = successor.claims_slots && successor.data_received_ms == view_.now;
   const bool has_same_offset = has_just_claimed && successor.offset == view_.replication.offset;
   equal_at_ms_.reset();
   if (Current().state == CopyState::kCurrent && (handed_over || has_same_offset)) equal_at_ms_ = view_.now;
   tracker_.OnNewPrimary(view_.now);
+  gap_.reset();
 }
 
 std::optional<Millis> OwnCopy::EqualShortlyBeforeFailureOf(const NodeView& failed) const {
-  if (state() != CopyState::kBehind || !equal_at_ms_) return std::nullopt;
+  if (tracker_.state() != CopyState::kBehind || !equal_at_ms_) return std::nullopt;
   const bool failed_soon = failed.data_received_ms - *equal_at_ms_ <= view_.options.node_timeout_ms;
   // Another replica may have confirmed writes of the new primary.
   const auto may_have_more = [&, failover_ms = *equal_at_ms_](const NodeView* node) {
@@ -46,6 +52,7 @@ std::optional<Millis> OwnCopy::EqualShortlyBeforeFailureOf(const NodeView& faile
 void OwnCopy::OnNewShard() {
   const ReplicationStatus& replication = view_.replication;
   tracker_.OnNewShard();
+  gap_.reset();
   // A group has only one shard, and a member that was configured as a replica counts as a copy of it.
   const bool clean = view_.options.in_group()
                          ? replication.keys != Keys::kOwn
@@ -70,13 +77,44 @@ Decisions OwnCopy::OnReplicationStatus() {
   const NodeView* followed = primary();
   if (followed == nullptr || !IsPrimary(*followed) || replication.dataset != Dataset::kWhole) return {};
   if (!replication.primary.empty() && replication.primary != followed->id) return {};  // the shell has not followed yet
-  if (!tracker_.OnProgress({.link_up = replication.primary_link_up,
-                            .last_io_ms = replication.primary_last_io_ms,
-                            .resumed = replication.resumed,
-                            .offset = replication.offset,
-                            .data_offset = replication.data_offset}))
-    return {};
-  return {decide::Save::kSoon};
+  if (replication.primary_last_io_ms == kCannotFollow) equal_at_ms_.reset();
+  Decisions out;
+  if (tracker_.OnProgress({.link_up = replication.primary_link_up,
+                           .last_io_ms = replication.primary_last_io_ms,
+                           .resumed = replication.resumed,
+                           .offset = replication.offset,
+                           .data_offset = replication.data_offset}))
+    out.Add(decide::Save::kSoon);
+  out.Append(WatchGap(*followed));
+  return out;
+}
+
+Decisions OwnCopy::WatchGap(const NodeView& followed) {
+  if (!Copy{.state = tracker_.state()}.caught_up()) return {};
+  const ReplicationStatus& replication = view_.replication;
+  const bool cannot_follow = replication.primary_last_io_ms == kCannotFollow;
+  const bool primary_serves = followed.copy.state == CopyState::kCurrent;
+  const ReplicationOffset goal = followed.copy.offset;
+  if (cannot_follow || (!replication.primary_link_up && primary_serves && goal > replication.offset)) {
+    if (!gap_) gap_ = Gap{.end = goal, .since_ms = view_.now};
+    gap_->end = goal;
+  } else if (gap_ && (replication.primary_link_up || primary_serves) &&
+             replication.offset >= std::min(gap_->end, goal)) {
+    const bool was_saved = gap_->prevents_election;
+    gap_.reset();
+    if (was_saved) return {Notice("This replica has caught up again, and may be elected"), decide::Save::kSoon};
+  }
+  if (!gap_ || gap_->prevents_election) return {};
+  // A link that breaks shortly before its primary fails must not prevent the failover. By default, that is one timeout.
+  constexpr int kFactorPerTimeout = 10;
+  const int factor = view_.options.replica_validity_factor;
+  const Millis tolerated_ms = view_.options.node_timeout_ms * std::max(1, factor / kFactorPerTimeout);
+  if (!cannot_follow && (factor == 0 || followed.data_received_ms - gap_->since_ms <= tolerated_ms)) return {};
+  gap_->prevents_election = true;
+  return {Warning("This replica has stopped following {}: {}. It does not stand for election until it has caught up",
+                  NodeName(followed),
+                  cannot_follow ? "it cannot apply that primary's data" : "that primary has gone on without it"),
+          decide::Save::kDurably};
 }
 
 Decisions OwnCopy::RequestPrimaryOffset() const {
@@ -101,7 +139,8 @@ Decisions OwnCopy::ReportChange(const Copy& before) const {
 
 void OwnCopy::AppendVariables(std::string& text) const {
   if (!IsReplica(view_.me())) return;
-  if (const std::string saved = tracker_.SavedText(); !saved.empty()) text += " copy " + saved;
+  const std::string saved = (has_stopped() ? CopyTracker(CopyState::kBehind) : tracker_).SavedText();
+  if (!saved.empty()) text += " copy " + saved;
   if (state() == CopyState::kForeign && joined_clean_) text += " joinedClean 1";
 }
 

@@ -1,5 +1,8 @@
 // This node's copy of its shard's data (base/copy.h). The class follows the state of replication, and reports changes
 // to the other nodes of the shard.
+//
+// A replica that has stopped following a live primary counts as behind, so it does not stand for election. On the bus
+// it keeps its state: its offset belongs to the primary's history, and still counts if that primary restarts with less.
 #pragma once
 
 #include <optional>
@@ -19,9 +22,9 @@ class OwnCopy {
   // As the bus reports it.
   Copy Current() const;
   // The state of the last complete dataset, even while another one is being loaded.
-  CopyState state() const { return tracker_.state(); }
+  CopyState state() const { return has_stopped() ? CopyState::kBehind : tracker_.state(); }
 
-  void OnPromoted() { tracker_.OnPromoted(); }
+  void OnPromoted();
   // `handed_over`: this node has paused its writes for a manual failover to `successor`.
   void OnNewPrimary(const NodeView& successor, bool handed_over);
   // A new primary can fail before any replica has caught up with it. A copy that was equal to the primary's at the
@@ -43,10 +46,20 @@ class OwnCopy {
   bool ParseVariable(std::string_view name, std::string_view value);
 
  private:
+  // Writes of the primary that this replica has missed without a link.
+  struct Gap {
+    ReplicationOffset end;
+    Millis since_ms;
+    bool prevents_election = false;
+  };
+
+  Decisions WatchGap(const NodeView& followed);
+  bool has_stopped() const { return gap_ && gap_->prevents_election; }
   const NodeView* primary() const { return IsReplica(view_.me()) ? view_.nodes.PrimaryOf(view_.me()) : nullptr; }
 
   const ClusterView& view_;
   CopyTracker tracker_;
+  std::optional<Gap> gap_;  // only of a copy that had caught up
   // While the copy is foreign: this node brought no other shard's data, so any data in its files is this shard's.
   bool joined_clean_ = false;
   // When this node began to follow its primary, if both had the same data then. It is not saved.

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "cluster/copies/copy_tracker.h"
 #include "cluster/start.h"
 #include "server/clients/blocking.h"
 #include "server/clients/clients.h"
@@ -174,10 +175,11 @@ void ClusterShell::TellReplicationStatus() {
                              : copies                       ? cluster::Keys::kCopied
                                                             : cluster::Keys::kOwn;
   const DiskState disk = disk_state();
+  const int64_t last_io_ms = replication.cannot_follow() ? cluster::kCannotFollow : replication.primary_last_io_ms();
   told_offset_ = replication.offset();
   Tell(cluster::ReplicationStatus{.offset = replication.offset(),
                                   .primary_link_up = replication.primary_link_up(),
-                                  .primary_last_io_ms = replication.primary_last_io_ms(),
+                                  .primary_last_io_ms = last_io_ms,
                                   .primary = followed_,
                                   .dataset = dataset,
                                   .data_offset = replication.data_offset(),

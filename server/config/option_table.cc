@@ -201,6 +201,7 @@ constexpr Option kOptions[] = {
         .With(kNodeLocal)
         .Described("Working directory, which holds the RDB file, the AOF and nodes.conf."),
     Int<&Config::databases>("databases", "16", 1, kIntMax, kImmutable)
+        .With(kUniform)
         .Described("Number of databases outside cluster mode, and in a cluster with proxy-port."),
     Bool<kAlwaysSo>("always-show-logo", "no", kImmutable)
         .Described("In Redis, prints the logo into log files too.")

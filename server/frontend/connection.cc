@@ -163,7 +163,9 @@ void Connection::AfterProcessing() {
   if (ClientLimits& limits = frontend_.services().client_limits; limits.on()) limits.Update(session_);
   const size_t limit = session_.logged_in() ? static_cast<size_t>(frontend_.services().config.client_query_buffer_limit)
                                             : kInputBeforeLoginMax;
-  if (limit != 0 && reader_.buffered_bytes() + session_.transaction.bytes > limit) {
+  // An import that does not wait buffers only one command or transaction, which its source has accepted.
+  if (limit != 0 && reader_.buffered_bytes() + session_.transaction.bytes > limit &&
+      (session_.kind != SessionKind::kSlotSource || session_.is_blocked())) {
     ++frontend_.services().stats.client_query_buffer_limit_disconnections;
     log::Warning("Closing client {} ({}): its unexecuted input exceeds {}", session_.id, session_.peer,
                  session_.logged_in() ? "client-query-buffer-limit" : "the limit for clients that are not logged in");
@@ -244,7 +246,9 @@ void Connection::Process(ReadBuffers& input) {
   // Before authentication, a request may change the limits for parsing the next one.
   const bool trusted = session_.logged_in();
   reader_.limits().authenticated = trusted;
-  reader_.limits().max_bulk = static_cast<size_t>(frontend_.services().config.proto_max_bulk_len);
+  // Like a primary, the source of a migration has applied its own limits.
+  reader_.limits().max_bulk = static_cast<size_t>(
+      session_.kind == SessionKind::kSlotSource ? INT64_MAX : frontend_.services().config.proto_max_bulk_len);
   reader_.ParseAhead(input.bytes, from, trusted ? kRequestsAhead : 1, input.requests);
 }
 

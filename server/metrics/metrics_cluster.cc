@@ -77,8 +77,9 @@ constexpr MetricRow kReplication[] = {
      {"master_link_down_since_seconds", "Seconds since the link to the primary went down."}},
     {"slave_priority",
      kGauge,
-     AsReplica<[](Source s) { return Int(Config(s).replica_priority); }>,
-     {"slave_priority", "replica-priority."}},
+     // Sentinel never promotes a replica with 0.
+     AsReplica<[](Source s) { return Int(s.services.replication.cannot_follow() ? 0 : Config(s).replica_priority); }>,
+     {"slave_priority", "replica-priority, or 0 while the replica cannot apply its primary's data."}},
     {"slave_read_only", kGauge, AsReplica<[](Source s) { return Flag(Config(s).replica_read_only); }>},
     {"replica_announced", kGauge, AsReplica<[](Source s) { return Flag(Config(s).replica_announced); }>},
     {"connected_slaves",

@@ -30,8 +30,9 @@ std::string NotReadyReason(const Services& services) {
   if (services.durability.loading()) return "loading the dataset";
   if (services.replication.loading()) return "loading the primary's dataset";
   if (services.replication.is_replica() && !services.replication.primary_link_up())
-    return fmt::format("not synchronised with the primary {}:{}", OneLine(services.replication.primary_host()),
-                       services.replication.primary_port());
+    return fmt::format("not synchronised with the primary {}:{}{}", OneLine(services.replication.primary_host()),
+                       services.replication.primary_port(),
+                       services.replication.cannot_follow() ? ", whose data it cannot apply. See its log" : "");
   // A crash after a failover would lose what the shard has: the start would load what the files held before.
   if (services.replication.is_replica() && services.config.appendonly && services.durability.SyncedStreamOffset() < 0)
     return "the append-only file has no complete base yet";

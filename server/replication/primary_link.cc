@@ -26,6 +26,7 @@
 #include "server/records/stats.h"
 #include "server/replication/capabilities.h"
 #include "server/replication/copy/target_state.h"
+#include "server/replication/database_counts.h"
 #include "server/replication/field_expiry.h"
 #include "server/replication/replication.h"
 #include "server/store/keyspace.h"
@@ -353,6 +354,8 @@ void PrimaryLink::NextStep(Step step) {
       const auto offer = [&](std::string_view capability) { command.insert(command.end(), {"capa", capability}); };
       for (const std::string_view capability : OwnCapabilities(services_.types.list())) offer(capability);
       if (config.cluster_enabled) offer(kSlotMarksCapability);
+      const std::string databases = DatabasesWord(services_.keyspace.database_count());
+      offer(databases);
       return SendCommand(command);
     }
     case Step::kVersion:
@@ -417,6 +420,9 @@ bool PrimaryLink::OnHandshakeLine(std::string_view line) {
       NextStep(Step::kCapabilities);
       return true;
     case Step::kCapabilities:
+      if (std::exchange(primary_databases_, line) != line)
+        CompareDatabases(fmt::format("Primary {}:{}", host_, port_), DatabasesIn(line.substr(line.find(' ') + 1)),
+                         services_.keyspace.database_count());
       NextStep(Step::kVersion);
       return true;
     case Step::kVersion:
@@ -694,6 +700,7 @@ void PrimaryLink::LimitWaitingBytes() {
 void PrimaryLink::RejectStream(const std::string& why, TryAgain again) {
   EndStream();
   Drop(why, again);
+  refusals_ = std::max(refusals_, 1);
 }
 
 void PrimaryLink::ReadStream() {
@@ -728,10 +735,9 @@ void PrimaryLink::ReadStream() {
     } else if (const Error why = applied_.Apply(*session_, argv_, raw, loop_.now().unix_ms)) {
       return RejectStream(fmt::format("Cannot apply the primary's stream any further: {}", why.text()),
                           TryAgain::kLater);
-    } else {
-      refusals_ = 0;
     }
     if (!*alive || session_ == nullptr) return;
+    if (applied_.pending_bytes() == 0) refusals_ = 0;  // the offset has moved
     if (services_.stats.unexpected_error_replies > failures) ExitUnlessFailuresAreIgnored(services_.config);
   }
   Consume(unapplied_, used);

@@ -58,6 +58,7 @@ class PrimaryLink {
   State state() const { return state_; }
   bool online() const { return state_ == State::kOnline; }
   bool loading() const { return state_ == State::kLoading; }
+  bool cannot_follow() const { return refusals_ != 0; }
   // A snapshot is being received or loaded, and clients read the old dataset until it is complete.
   bool loads_aside() const { return loads_aside_; }
   bool synchronised_fully() const { return synchronised_fully_; }  // at least once, with this primary
@@ -159,6 +160,7 @@ class PrimaryLink {
   void NextStep(Step step);
   // The offset must stay as PSYNC has named it.
   bool awaits_psync_reply() const { return state_ == State::kHandshake && step_ == Step::kPsync; }
+  std::string primary_databases_;      // its last reply to the capabilities
   bool asked_to_continue_ = false;     // PSYNC named a past
   bool fields_live_for_ever_ = false;  // at a primary that knows no field expiry, see field_expiry.h
 

@@ -22,6 +22,7 @@
 #include "server/records/log.h"
 #include "server/records/stats.h"
 #include "server/replication/back_length_probe.h"
+#include "server/replication/database_counts.h"
 #include "server/replication/field_expiry.h"
 #include "server/replication/replication.h"
 #include "server/values/back_lengths.h"
@@ -238,6 +239,8 @@ void Replicas::Synchronise(Session& session, std::string_view id, int64_t reques
     setsockopt(session.link->figures().fd, IPPROTO_TCP, TCP_NODELAY, &off, sizeof off);
   }
   log::Notice("Replica {}:{} asks for synchronization", AddressOf(session), side.port);
+  CompareDatabases(fmt::format("Replica {}:{}", AddressOf(session), side.port), side.databases,
+                   services_.keyspace.database_count());
   features_.Update(stream_.offset());
   const bool understands_all = features_.MissingAfter(offset - 1, side.features) == nullptr;
   if (!id.empty() && id != "?" && understands_all && replication.CanContinue(id, offset)) {

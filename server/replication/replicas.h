@@ -47,6 +47,7 @@ struct Session::ReplicaSide {
   // How it wants to be told when fields expire; for none see field_expiry.h.
   persistence::FieldExpiryWords field_expiry = persistence::FieldExpiryWords::kNone;
   ReplicaFeatures features;
+  std::optional<int64_t> databases;
   bool knows_slot_marks = false;  // CLUSTER SETSLOT in the stream
   UnknownWords unknown;           // derived from the three above when the replica goes online
   bool only_image = false;       // REPLCONF rdb-only: a backup, not a replica

@@ -170,6 +170,7 @@ uint16_t Replication::primary_port() const {
   return primary_ != nullptr ? primary_->port() : static_cast<uint16_t>(services_.config.replicaof_port);
 }
 bool Replication::primary_link_up() const { return primary_ != nullptr && primary_->online(); }
+bool Replication::cannot_follow() const { return primary_ != nullptr && primary_->cannot_follow(); }
 bool Replication::loading() const { return primary_ != nullptr && primary_->loading(); }
 bool Replication::loads_aside() const { return primary_ != nullptr && primary_->loads_aside(); }
 

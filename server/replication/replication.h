@@ -68,6 +68,7 @@ class Replication : public StreamSink {
   std::string primary_host() const;
   uint16_t primary_port() const;
   bool primary_link_up() const;
+  bool cannot_follow() const;  // the primary has sent data that this node cannot apply
   bool loading() const;  // a full synchronisation is being applied
   // During a full synchronisation, clients read the old dataset until the new one is complete.
   bool loads_aside() const;

@@ -19,6 +19,22 @@ uint64_t PublicDigest(std::string_view text) {
   return digest;
 }
 
+std::string UniformOptionsWithout(const config::Options& options, std::string_view left_out) {
+  std::string text;
+  for (const config::Option& option : options.definitions())
+    if ((option.flags & config::kUniform) != 0 && option.name != left_out)
+      text +=
+          fmt::format("{}{}={}", text.empty() ? "" : ",", option.name, config::OptionText(options.config(), option));
+  return text;
+}
+
+// The digest of version 0.3 lacks `databases`. Nodes that do not use that option must not differ during an upgrade.
+bool HasUsualDatabases(const config::Config& config) {
+  constexpr int64_t kDefault = 16;
+  return config.databases ==
+         (config.cluster_enabled && config.cluster_databases > 1 ? config.cluster_databases : kDefault);
+}
+
 }  // namespace
 
 void Differences::Describe(const cluster::Core& core, const shared::Entries& entries, cluster::SettingsReport& report) {
@@ -50,7 +66,7 @@ void Differences::Describe(const cluster::Core& core, const shared::Entries& ent
   report.key = key_;
   report.functions = keyspace_.functions().digest();
 
-  std::string options = UniformOptions();
+  std::string options = UniformOptionsWithout(options_, HasUsualDatabases(options_.config()) ? "databases" : "");
   const std::string first = shared::EntryName(shared::kOption, "");
   for (auto next = entries.lower_bound(first); next != entries.end() && next->first.starts_with(first); ++next) {
     const config::Option* option = options_.Find(shared::OwnName(next->first));
@@ -81,13 +97,6 @@ Differences::Counts Differences::Count(const cluster::Core& core) {
   return counts;
 }
 
-std::string Differences::UniformOptions() const {
-  std::string text;
-  for (const config::Option& option : options_.definitions())
-    if ((option.flags & config::kUniform) != 0)
-      text +=
-          fmt::format("{}{}={}", text.empty() ? "" : ",", option.name, config::OptionText(options_.config(), option));
-  return text;
-}
+std::string Differences::UniformOptions() const { return UniformOptionsWithout(options_, ""); }
 
 }  // namespace tessera

@@ -14,6 +14,7 @@
 #include "server/execution/slice_scheduler.h"
 #include "server/records/log.h"
 #include "server/replication/copy/target_state.h"
+#include "server/replication/database_counts.h"
 #include "server/replication/field_expiry.h"
 #include "server/replication/primary_link.h"
 #include "server/replication/replicas.h"
@@ -249,6 +250,7 @@ void ReplConf(CommandContext& ctx) {
     if (!ctx.session.replica) ctx.session.replica = std::make_shared<Session::ReplicaSide>();
     return *ctx.session.replica;
   };
+  std::string status = "OK";
   for (size_t i = 1; i + 1 < ctx.argv.size(); i += 2) {
     const std::string_view option = ctx.argv[i], value = ctx.argv[i + 1];
     // Who says more than one thing means the first: Tessera takes either.
@@ -270,6 +272,10 @@ void ReplConf(CommandContext& ctx) {
       side().knows_slot_marks |= EqualsIgnoreCase(value, kSlotMarksCapability);
       side().is_follower |= value == copy::kFollowerCapability;
       side().features.AddCapability(value);
+      if (const std::optional<int64_t> databases = DatabasesIn(value)) {
+        side().databases = databases;
+        status = "OK " + DatabasesWord(ctx.keyspace.database_count());
+      }
     } else if (EqualsIgnoreCase(option, "version")) {
       side().back_lengths = BackLengthsOfValkey(value);
     } else if (EqualsIgnoreCase(option, "ack")) {
@@ -300,7 +306,7 @@ void ReplConf(CommandContext& ctx) {
       return ctx.reply.Error(fmt::format("ERR Unrecognized REPLCONF option: {}", option));
     }
   }
-  ctx.reply.Ok();
+  ctx.reply.SimpleString(status);
 }
 
 void Synchronise(CommandContext& ctx, std::string_view id, int64_t offset, std::optional<int64_t> data_offset = {}) {

@@ -10,6 +10,7 @@
 #include "persistence/aof/aof_writer.h"
 #include "persistence/rdb/dump.h"
 #include "persistence/rdb/null_visitor.h"
+#include "persistence/rdb/rdb_reader.h"
 #include "protocol/resp_reply.h"
 #include "protocol/split_args.h"
 #include "server/cluster/cluster_shell.h"
@@ -151,9 +152,12 @@ void Restore(CommandContext& ctx) {
                         IsReplay(ctx.session) ? persistence::Flaw::kStructure : persistence::Flaw::kSummary);
   // Redis 8.4 tells its replicas without a checksum of keys that came with their slots.
   const bool verify_checksum = !ctx.services.options.debug.skip_checksums && !IsReplay(ctx.session);
+  // The node that has accepted the value may have a higher proto-max-bulk-len.
+  const uint64_t least_limit =
+      IsReplay(ctx.session) ? persistence::RdbReaderOptions().string_bytes_max : kRedisStringBytesMax;
   const persistence::DumpResult result =
       persistence::ReadDump(payload, {.key = key}, restored,
-                            std::max<uint64_t>(kRedisStringBytesMax, ctx.config.proto_max_bulk_len), verify_checksum);
+                            std::max<uint64_t>(least_limit, ctx.config.proto_max_bulk_len), verify_checksum);
   if (result.read == persistence::DumpRead::kBadFooter)
     return ctx.reply.Error("ERR DUMP payload version or checksum are wrong");
   ++ctx.services.stats.dump_payloads_checked;
