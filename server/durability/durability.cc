@@ -21,6 +21,7 @@
 #include "server/durability/snapshot_job.h"
 #include "server/execution/execution_unit.h"
 #include "server/execution/server_state.h"
+#include "server/execution/slice_scheduler.h"
 #include "server/memory/memory_meter.h"
 #include "server/net/event_loop.h"
 #include "server/records/activity_log.h"
@@ -490,6 +491,14 @@ void Durability::AllFlushed() {
 
 bool Durability::is_saving_flush() const {
   return flushed_ms_ != 0 && save_ != nullptr && loop_.now().mono_ms() - flushed_ms_ < config_.cluster_node_timeout;
+}
+
+void Durability::FinishSavingFlush() {
+  if (!is_saving_flush() || SyncedStreamOffset() >= 0) return;
+  if (save_reason_ == SaveReason::kFlush) save_->Detach();  // otherwise BeginSave has done that
+  constexpr std::chrono::milliseconds kStep(5);
+  const int64_t end_us = MonotonicUs() + (flushed_ms_ + config_.cluster_node_timeout - loop_.now().mono_ms()) * 1000;
+  while (!disk_.DrainFor(kStep) && MonotonicUs() < end_us) services_.scheduler.KeepAlive();
 }
 
 void Durability::EmptyFiles(std::function<void()> done) {

@@ -124,6 +124,8 @@ class Durability {
   void AllFlushed();
   // Whether the last RDB file may still have those keys. It is false after a node timeout at the latest.
   bool is_saving_flush() const;
+  // Blocks for that long, if the next start would load the file. For a command whose client cannot wait alone.
+  void FinishSavingFlush();
   // A replica has left its primary and dropped all keys. No start finds them once `done` is called.
   void EmptyFiles(std::function<void()> done);
   // In a process that was forked off: files and what is written to them are its parent's.

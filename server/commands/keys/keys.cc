@@ -167,9 +167,13 @@ std::optional<FlushReply> ReadFlushType(CommandContext& ctx) {
   return std::nullopt;
 }
 
+bool FlushMayWait(const CommandContext& ctx) {
+  return ctx.session.kind == SessionKind::kNormal && ctx.session.link != nullptr &&
+         ctx.session.reply_mode == ReplyMode::kOn && !ctx.services.unit.nested();
+}
+
 void ReplyToFlush(CommandContext& ctx, FlushReply when) {
-  const bool may_wait = ctx.session.kind == SessionKind::kNormal && ctx.session.link != nullptr &&
-                        ctx.session.reply_mode == ReplyMode::kOn && !ctx.services.unit.nested();
+  const bool may_wait = FlushMayWait(ctx);
   const Durability& durability = ctx.services.durability;
   const auto reply = [](Session& session, WakeReason) { session.reply.Ok(); };
   if (!may_wait || (when != FlushReply::kWhenFreed && !durability.is_saving_flush())) return ctx.reply.Ok();
@@ -206,6 +210,7 @@ void FlushAll(CommandContext& ctx) {
   ctx.keyspace.FlushAll();
   if (copy::TargetState state(ctx.keyspace); state.is_active()) state.Clear();
   if (ctx.session.kind != SessionKind::kLoader) ctx.services.durability.AllFlushed();
+  if (!IsReplay(ctx.session) && (answered || !FlushMayWait(ctx))) ctx.services.durability.FinishSavingFlush();
   ctx.PropagateAlways();
   if (!answered) ReplyToFlush(ctx, *when);
 }
