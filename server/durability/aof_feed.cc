@@ -26,6 +26,8 @@ constexpr size_t kBufferKept = 1 << 20;
 constexpr int64_t kDelayWritesAfterMs = 200;
 // A primary hands over after the node timeout. The waiting writes should get the redirection, not the error.
 constexpr int64_t kHandOverTakesMs = 1000;
+// An operator may turn the AOF off because its disk hangs. The waiting clients should then go on soon.
+constexpr int64_t kEarlierRepliesWaitMs = 5000;
 constexpr std::string_view kNotDurable = "its write did not reach the disk in time";
 
 }  // namespace
@@ -48,18 +50,38 @@ void AofFeed::SwitchTo(persistence::AofIncrement next) {
   switch_at_ = fed_;
 }
 
+void AofFeed::FinishFiles() {
+  // In the middle of a switch, the files end a little earlier.
+  const bool has_rest = switch_ != Switch::kWritingRest;
+  const auto status = std::make_shared<persistence::Status>();
+  const auto finish = [status, previous = previous_, increment = increment_,
+                       rest = std::make_shared<std::string>(has_rest ? std::move(buffer_) : std::string()),
+                       last_sync = syncing_ ? in_flight_ : nullptr] {
+    if (status->ok() && previous != nullptr) *status = previous->Close();
+    if (status->ok() && !rest->empty()) *status = increment->Append(*rest);
+    if (status->ok()) *status = increment->Close();
+    if (status->ok() && last_sync != nullptr) *status = *last_sync;  // only the first sync reports a failure
+    if (!status->ok()) log::Warning("Closing the append-only file: {}", status->text());
+  };
+  if (earlier_ != nullptr) ++earlier_->closing_files;
+  const auto finished = [this, status, has_rest, replies = earlier_] {
+    if (replies == nullptr) return;
+    --replies->closing_files;
+    replies->failed |= !status->ok() || !has_rest;
+    ReportProgress();
+  };
+  if (!writing_ || attempt_.generation != generation_) return sync_thread_.Run(finish, finished);
+  if (!has_rest) return finished();
+  after_write_ = [this, status, finish, finished](const persistence::Status& written) {
+    *status = written;
+    sync_thread_.Run(finish, finished);
+  };
+}
+
 void AofFeed::Close() {
-  // After a write that has not returned, or in the middle of a switch, the files end a little earlier.
-  if (increment_ != nullptr && !writing_) {
-    std::string rest = switch_ == Switch::kWritingRest ? std::string() : std::move(buffer_);
-    const auto finish = [previous = previous_, increment = increment_, rest = std::move(rest)] {
-      persistence::Status status = previous != nullptr ? previous->Close() : persistence::Status();
-      if (status.ok() && !rest.empty()) status = increment->Append(rest);
-      if (status.ok()) status = increment->Close();
-      if (!status.ok()) log::Warning("Closing the append-only file: {}", status.text());
-    };
-    sync_thread_.Run(finish, {});
-  }
+  KeepHoldingReplies();
+  if (earlier_ != nullptr) earlier_->failed |= abandoned_ || sync_broken_;
+  if (increment_ != nullptr) FinishFiles();
   DropFiles();
   abandoned_ = disk_failing_ = failed_before_this_turn_ = false;
   failure_ = {};
@@ -164,6 +186,7 @@ void AofFeed::EndWrite() {
       }
     }
   }
+  if (after_write_) std::exchange(after_write_, nullptr)(attempt_.status);
   Empty(attempt_.bytes, kBufferKept / 2);
   if (!delays_writes_ && !timed_out_) return;
   write_wait_.Reset();
@@ -196,6 +219,7 @@ Error AofFeed::WriteAndSync() {
 void AofFeed::SyncIfDue(bool background_writing) {
   if (increment_ == nullptr || sync_broken_) return;
   if (switch_ == Switch::kAwaitingSync && !syncing_) return StartSync();
+  if (earlier_ != nullptr && synced_ < std::min(earlier_->fed, written_) && !syncing_) return StartSync();
   if (config_.appendfsync == config::AppendFsync::kNo) return;
   if (synced_ >= written_) {
     next_sync_us_ = 0;  // No other client was writing, so the next write has nobody to wait for.
@@ -283,6 +307,29 @@ void AofFeed::MadeWhole(uint64_t rewritten_up_to) {
 
 // ---- replies ----
 
+void AofFeed::PolicyChanged() {
+  if (always_ && config_.appendfsync != config::AppendFsync::kAlways) KeepHoldingReplies();
+  Refresh();
+}
+
+void AofFeed::KeepHoldingReplies() {
+  const StreamPosition latest = barrier_.position();
+  if (timed_out_ || barrier_.Unmet(ReplyBarrier::Only(ReplyBarrier::kDisk), {latest, latest}) == 0) return;
+  if (earlier_ == nullptr) {
+    earlier_ = std::make_shared<EarlierReplies>();
+    earlier_->reached = always_ ? synced_position_ : written_position_;
+  }
+  earlier_->fed = fed_;
+}
+
+void AofFeed::Report(ReplyBarrier::Progress progress) {
+  if (earlier_ != nullptr && !earlier_->failed && earlier_->closing_files == 0 && synced_ >= earlier_->fed)
+    earlier_.reset();
+  if (earlier_ != nullptr)
+    progress = {.scope = std::max(progress.scope, ReplyBarrier::Scope::kHeldWrites), .reached = earlier_->reached};
+  barrier_.Report(ReplyBarrier::kDisk, progress);
+}
+
 void AofFeed::Refresh() {
   always_ = (increment_ != nullptr || abandoned_) && config_.appendfsync == config::AppendFsync::kAlways;
   UpdateWaits();
@@ -303,8 +350,7 @@ void AofFeed::ReportProgress() {
     const bool is_behind = fed_ != written_ && last_write_ok();
     if (!is_behind) written_position_ = barrier_.position();
     const Scope scope = timed_out_ ? Scope::kHeldWrites : Scope::kWrites;
-    return barrier_.Report(ReplyBarrier::kDisk,
-                           is_behind ? ReplyBarrier::Progress{scope, written_position_} : ReplyBarrier::Progress{});
+    return Report(is_behind ? ReplyBarrier::Progress{scope, written_position_} : ReplyBarrier::Progress{});
   }
   if (barrier_.position() != (checkpoints_.empty() ? synced_position_ : checkpoints_.back().position)) {
     // While the disk does not respond, the later checkpoints take in the earlier ones, so that the list stays short.
@@ -314,7 +360,7 @@ void AofFeed::ReportProgress() {
   for (; !checkpoints_.empty() && checkpoints_.front().fed <= synced_; checkpoints_.pop_front())
     synced_position_ = checkpoints_.front().position;
   const Scope scope = holds_replies_for_syncs() ? Scope::kAll : Scope::kHeldWrites;
-  barrier_.Report(ReplyBarrier::kDisk, {.scope = scope, .reached = synced_position_});
+  Report({.scope = scope, .reached = synced_position_});
 }
 
 void AofFeed::Cron() {
@@ -330,7 +376,11 @@ void AofFeed::Cron() {
   const int64_t limit_ms = config_.cluster_node_timeout + kHandOverTakesMs;
   const bool was_timed_out = timed_out_;
   UpdateWaits();
-  if ((timed_out_ && !was_timed_out) || failure_wait_.waited_ms() >= limit_ms) {
+  if (earlier_ != nullptr) earlier_->wait.Tick(now_ms, true);
+  const bool fails_earlier =
+      earlier_ != nullptr && (earlier_->failed || earlier_->wait.waited_ms() >= kEarlierRepliesWaitMs);
+  if ((timed_out_ && !was_timed_out) || failure_wait_.waited_ms() >= limit_ms || fails_earlier) {
+    earlier_.reset();
     failure_wait_.Reset();
     barrier_.Lose(ReplyBarrier::kDisk, kNotDurable);
     ReportProgress();

@@ -41,7 +41,7 @@ class AofFeed {
   // Until the previous file is complete and synced. on_switched is then called with its size.
   bool is_switching() const { return switch_ != Switch::kNone; }
   std::function<void(uint64_t bytes)> on_switched;
-  // The rest is written and synced in the background. Held replies are released.
+  // The rest is written and synced in the background. Held replies wait for that.
   void Close();
   // Gives up a log that the disk does not take any more, together with what could not be written. Writes are refused
   // and replies that wait go on waiting, until a log with a new base is whole.
@@ -70,7 +70,7 @@ class AofFeed {
   Error WriteAndSync();
   // Blocks until nothing is in progress on another thread. Returns false if that takes too long.
   [[nodiscard]] bool DrainUnlessHung();
-  void PolicyChanged() { Refresh(); }
+  void PolicyChanged();
   // A sync failed: what it covered may be lost to the disk though later syncs succeed. Only a new base, complete on
   // disk, makes the log whole; the owner rewrites and then says so with the offset at which the rewrite began.
   bool sync_broken() const { return sync_broken_; }
@@ -119,6 +119,15 @@ class AofFeed {
     void Run();
   };
 
+  // The replies that were held when the log was closed, or when appendfsync always ended. They still wait for the disk.
+  struct EarlierReplies {
+    StreamPosition reached = 0;  // replies up to here have left
+    uint64_t fed = 0;            // the open log must be synced up to here
+    int closing_files = 0;
+    bool failed = false;
+    WaitTimer wait;
+  };
+
   bool has_work() const { return !buffer_.empty() || wants_checksum_ || switch_ == Switch::kWritingRest; }
   // A write to a file that was closed meanwhile also holds up the writes to the new one.
   bool awaits_write() const { return writing_ && increment_ != nullptr; }
@@ -128,7 +137,10 @@ class AofFeed {
   void SyncEnded(const persistence::Status& status, uint64_t up_to);
   void SyncFailed(const persistence::Status& status);
   void WaitForBatch();
+  void FinishFiles();
   void DropFiles();
+  void KeepHoldingReplies();
+  void Report(ReplyBarrier::Progress progress);
   void Refresh();
   void ReportProgress();
   void UpdateWaits();
@@ -151,6 +163,7 @@ class AofFeed {
   bool wants_checksum_ = false;
   Attempt attempt_;
   bool writing_ = false;
+  std::function<void(const persistence::Status&)> after_write_;  // finishes a file that was closed during the attempt
   int64_t last_try_ms_ = 0;
 
   bool always_ = false;  // a log is wanted, with appendfsync always
@@ -168,6 +181,7 @@ class AofFeed {
   // refused, and reads need not wait for a disk that may never come back.
   bool disk_failing_ = false;
 
+  std::shared_ptr<EarlierReplies> earlier_;  // null: none
   WaitTimer write_wait_, sync_wait_, failure_wait_;
   bool delays_writes_ = false, timed_out_ = false;
   DiskThread sync_thread_;
