@@ -13,6 +13,7 @@
 #include "server/clients/clients.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/config/options.h"
+#include "server/durability/durability.h"
 #include "server/records/log.h"
 #include "server/threads/small_files.h"
 
@@ -28,6 +29,17 @@ constexpr int64_t kBehindToleratedMs = 3000;
 // Below the least proto-max-bulk-len.
 constexpr size_t kPieceBytes = 512 << 10;
 constexpr size_t kFormerLoginsMax = 8;
+
+// In Saved::last_applied while the AOF is being turned on: the base of the outdated AOF, or empty if there is none.
+constexpr char kOutdatedAofBase[] = "outdated-aof-base";
+
+// None if the manifest cannot be read.
+std::optional<std::string> AofBaseOnDisk(persistence::FileSystem& files, const config::Config& config) {
+  bool single_file_pending = false;
+  const auto manifest = persistence::ReadAofManifest(files, AppendOnlyFile::PathsOf(config), &single_file_pending);
+  if (!manifest.ok()) return std::nullopt;
+  return manifest->base.value_or(persistence::AofPart()).name;
+}
 
 std::string SharedPathOf(const config::Config& config) { return config.cluster_config_file + ".shared"; }
 
@@ -45,6 +57,10 @@ void TakeSharedAppendOnly(persistence::FileSystem& files, config::Config& config
   // The files fit the value that the node had last. A newer one is applied after they are loaded.
   if (const auto last = saved.last_applied.find(shared::kAppendOnly); last != saved.last_applied.end())
     config.appendonly = last->second == "yes";
+  // The process ended before the new AOF had its base, so the RDB file still has the data.
+  const auto outdated = saved.last_applied.find(kOutdatedAofBase);
+  if (outdated != saved.last_applied.end() && outdated->second == AofBaseOnDisk(files, config))
+    config.appendonly = false;
 }
 
 SettingsShell::SettingsShell(EventLoop& loop, persistence::FileSystem& files, Services& services, ClusterShell& shell)
@@ -70,7 +86,9 @@ Error SettingsShell::Start() {
   Report();
   // A server joins a group inside CONFIG SET, where no subscriber can be added.
   loop_.Post([this] {
-    services_.options.Subscribe({"appendonly"}, [this](const config::Config&, const config::Config&) {
+    services_.options.Subscribe({"appendonly"}, [this](const config::Config& now, const config::Config& before) {
+      if (now.appendonly && !before.appendonly && state().entries.contains(shared::kAppendOnly))
+        if (const auto base = AofBaseOnDisk(files_, now)) agent_->ChangeSaved().last_applied[kOutdatedAofBase] = *base;
       NoteAppendOnly();
       return std::string();
     });
@@ -93,6 +111,8 @@ void SettingsShell::Tick() {
   const int64_t now_ms = loop_.now().mono_ms();
   if (!state().entries.empty() && (local_.HasNewWork() || (retry_ms_ != 0 && now_ms >= retry_ms_)))
     static_cast<void>(Apply(state()));
+  if (agent_->saved().last_applied.contains(kOutdatedAofBase) && services_.durability.SyncedStreamOffset() >= 0)
+    agent_->ChangeSaved().last_applied.erase(kOutdatedAofBase);
   agent_->Tick(now_ms);
   const bool is_behind = IsBehind();
   behind_since_ms_ = !is_behind ? 0 : behind_since_ms_ != 0 ? behind_since_ms_ : now_ms;
