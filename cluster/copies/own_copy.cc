@@ -75,8 +75,9 @@ Decisions OwnCopy::OnFilesLoaded(std::optional<ReplicationOffset> offset) {
 Decisions OwnCopy::OnReplicationStatus() {
   const ReplicationStatus& replication = view_.replication;
   const NodeView* followed = primary();
-  if (followed == nullptr || !IsPrimary(*followed) || replication.dataset != Dataset::kWhole) return {};
+  if (followed == nullptr || !IsPrimary(*followed)) return {};
   if (!replication.primary.empty() && replication.primary != followed->id) return {};  // the shell has not followed yet
+  if (replication.dataset != Dataset::kWhole) return WatchGap(*followed);
   if (replication.primary_last_io_ms == kCannotFollow) equal_at_ms_.reset();
   Decisions out;
   if (tracker_.OnProgress({.link_up = replication.primary_link_up,
@@ -89,22 +90,31 @@ Decisions OwnCopy::OnReplicationStatus() {
   return out;
 }
 
-Decisions OwnCopy::WatchGap(const NodeView& followed) {
-  if (!Copy{.state = tracker_.state()}.caught_up()) return {};
+bool OwnCopy::HasClosed(const Gap& gap, const NodeView& followed) const {
   const ReplicationStatus& replication = view_.replication;
-  const bool cannot_follow = replication.primary_last_io_ms == kCannotFollow;
-  const bool primary_serves = followed.copy.state == CopyState::kCurrent;
-  const ReplicationOffset goal = followed.copy.offset;
-  if (cannot_follow || (!replication.primary_link_up && primary_serves && goal > replication.offset)) {
-    if (!gap_) gap_ = Gap{.end = goal, .since_ms = view_.now};
-    gap_->end = goal;
-  } else if (gap_ && (replication.primary_link_up || primary_serves) &&
-             replication.offset >= std::min(gap_->end, goal)) {
-    const bool was_saved = gap_->prevents_election;
+  if (replication.primary_last_io_ms == kCannotFollow) return false;
+  if (gap.was_loading && replication.primary_last_io_ms > gap.since_ms) return true;  // by a full synchronisation
+  // The primary may have restarted with less.
+  const bool knows_goal = replication.primary_link_up || followed.copy.state == CopyState::kCurrent;
+  return knows_goal && replication.offset >= std::min(gap.end, followed.copy.offset);
+}
+
+Decisions OwnCopy::WatchGap(const NodeView& followed) {
+  const ReplicationStatus& replication = view_.replication;
+  const bool loads = replication.dataset == Dataset::kLoading;
+  if (gap_ && !loads && HasClosed(*gap_, followed)) {
+    const bool had_stopped = has_stopped();
     gap_.reset();
-    if (was_saved) return {Notice("This replica has caught up again, and may be elected"), decide::Save::kSoon};
+    if (had_stopped) return {Notice("This replica has caught up again, and may be elected"), decide::Save::kSoon};
   }
-  if (!gap_ || gap_->prevents_election) return {};
+  if (gap_) gap_->was_loading = loads;
+  if (loads || !Copy{.state = tracker_.state()}.caught_up()) return {};
+  const bool cannot_follow = replication.primary_last_io_ms == kCannotFollow;
+  const bool lacks_writes = followed.copy.state == CopyState::kCurrent && followed.copy.offset > replication.offset;
+  if (!cannot_follow && (replication.primary_link_up || !lacks_writes)) return {};
+  if (!gap_) gap_ = Gap{.end = 0, .since_ms = view_.now};
+  gap_->end = followed.copy.offset;
+  if (has_stopped()) return {};
   // A link that breaks shortly before its primary fails must not prevent the failover. By default, that is one timeout.
   constexpr int kFactorPerTimeout = 10;
   const int factor = view_.options.replica_validity_factor;

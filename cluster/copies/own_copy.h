@@ -51,9 +51,11 @@ class OwnCopy {
     ReplicationOffset end;
     Millis since_ms;
     bool prevents_election = false;
+    bool was_loading = false;
   };
 
   Decisions WatchGap(const NodeView& followed);
+  bool HasClosed(const Gap& gap, const NodeView& followed) const;
   bool has_stopped() const { return gap_ && gap_->prevents_election; }
   const NodeView* primary() const { return IsReplica(view_.me()) ? view_.nodes.PrimaryOf(view_.me()) : nullptr; }
 

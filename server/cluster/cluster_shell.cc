@@ -36,7 +36,8 @@ bool FinishesStream(const cluster::Core& core, PrimaryLink* link) {
   const auto has_restarted = [](cluster::CopyState state) {
     return state == cluster::CopyState::kStarting || state == cluster::CopyState::kRestored;
   };
-  const bool needs_successor = primary == nullptr || primary->is(cluster::kFail) || primary->volume_lost || (has_restarted(primary->copy.state) && !link->online());
+  const bool needs_successor = primary == nullptr || primary->is(cluster::kFail) || primary->volume_lost ||
+                               (has_restarted(primary->copy.state) && !link->online());
   if (needs_successor) link->IgnorePause();
   return needs_successor || !link->online();
 }
@@ -166,9 +167,9 @@ void ClusterShell::TellReplicationStatus() {
   using cluster::Dataset;
   PrimaryLink* link = services_.replication.primary();
   const bool loads = replication.loading() || services_.durability.loading() || FinishesStream(*core_, link);
-  const Dataset dataset = loads ? Dataset::kLoading
-                          : services_.durability.dataset_incomplete()             ? Dataset::kLost
-                                                                                  : Dataset::kWhole;
+  const Dataset dataset = loads                                       ? Dataset::kLoading
+                          : services_.durability.dataset_incomplete() ? Dataset::kLost
+                                                                      : Dataset::kWhole;
   const config::Config& config = services_.config;
   const bool copies = replication.is_replica() || !config.replicaof_host.empty();
   const cluster::Keys keys = services_.keyspace.size() == 0 ? cluster::Keys::kNone
