@@ -31,7 +31,7 @@ constexpr int64_t kMeetingMaxUs = 1'000'000;
 // An election or a restarted primary must count the commands that this replica has received and not applied yet. They
 // wait for those as for a dataset that is loading, so CLIENT PAUSE must not hold the commands back then.
 bool FinishesStream(const cluster::Core& core, PrimaryLink* link) {
-  if (link == nullptr || !link->has_waiting_commands()) return false;
+  if (link == nullptr || !link->has_waiting_commands() || core.options().replica_no_failover) return false;
   const cluster::NodeView* primary = core.Find(core.me().primary.view());
   const auto has_restarted = [](cluster::CopyState state) {
     return state == cluster::CopyState::kStarting || state == cluster::CopyState::kRestored;

@@ -185,8 +185,8 @@ void PrimaryLink::MoveTo(const std::string& host, uint16_t port) {
 void PrimaryLink::Face::CloseNow(std::string_view reason) {
   owner_.loop_.Post([owner = &owner_, alive = owner_.alive_, why = std::string(reason)] {
     if (!*alive) return;
-    // Without a connection, the operator gives up commands whose values cannot be read.
-    if (!owner->online() && owner->lacks_values_) owner->EndStream();
+    // The operator gives up the commands that cannot go on by themselves.
+    if (owner->IsPaused() || owner->lacks_values_) owner->EndStream();
     if (owner->online()) owner->Drop(why);
   });
 }

@@ -110,7 +110,7 @@ def test_a_promotion_is_refused_while_a_write_lacks_its_value(options, is_repair
 def test_paused_writes_outlive_the_link_and_are_applied_once(options):
     primary, replica = pair(options)
     write_during_pause(primary, replica)
-    replica.call("CLIENT", "KILL", "TYPE", "master")
+    primary.call("CLIENT", "KILL", "TYPE", "replica")
     eventually(lambda: "accepted a Partial" in replica.log(), 60)
     replica.call("CLIENT", "UNPAUSE")
     wait_until_in_sync([primary, replica])
