@@ -27,8 +27,8 @@ namespace {
 constexpr std::string_view kNoAofToWaitFor =
     "ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.";
 constexpr std::string_view kUnappliedWrites =
-    "IOERR Writes from the primary cannot be applied, because tiering-dir has failed. Repair it, or give them up with "
-    "CLIENT KILL TYPE master";
+    "IOERR Writes from the primary cannot be applied, because tiering-dir has failed. Repair it, or give them up "
+    "with CLIENT KILL TYPE master";
 
 using persistence::FieldExpiryWords;
 using protocol::ArgReader;
