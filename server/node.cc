@@ -269,6 +269,7 @@ void Node::Shell::FollowDirectory() {
   log::Warning("The data directory {} was replaced: writing all files to it again", config.dir);
   if (bus != nullptr) bus->DirectoryReplaced();
   durability.DirectoryReplaced();
+  replication.deployment().Save();
 }
 
 void Node::Shell::Cron() {
@@ -434,6 +435,7 @@ int Node::Run(const StartHooks& hooks) {
     log::Warning("{}. Exiting.", error.text());
     return 1;
   }
+  p.replication.deployment().Load();
   p.memory.MarkStartup();
   log::Notice("Listening on {}", fmt::join(p.frontend.listeners().addresses(), ", "));
   log::Notice("Server initialized");

@@ -144,6 +144,11 @@ constexpr MetricRow kHistory[] = {
      kGauge,
      [](Source s) { return copy::TargetState(s.services.keyspace).is_active() ? Flag(true) : Value(kAbsent); },
      {"copy_target", "1 while a copy or a restore has not ended here, so that expired keys are not freed."}},
+    {"deployment_id", kText,
+     [](Source s) {
+       const std::string_view id = s.services.replication.deployment_id();
+       return id.empty() ? Value(kAbsent) : Text(id);
+     }},
     {"master_failover_state", kText, [](Source s) { return Text(s.replication.failover_state); }},
     {"master_replid", kText, [](Source s) { return Text(s.replication.replication_id); }},
     {"master_replid2", kText, [](Source s) { return Text(s.replication.second_replication_id); }},

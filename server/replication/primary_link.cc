@@ -356,6 +356,7 @@ void PrimaryLink::NextStep(Step step) {
       if (config.cluster_enabled) offer(kSlotMarksCapability);
       const std::string databases = DatabasesWord(services_.keyspace.database_count());
       offer(databases);
+      offer(kDeploymentIdCapability);
       return SendCommand(command);
     }
     case Step::kVersion:
@@ -420,9 +421,7 @@ bool PrimaryLink::OnHandshakeLine(std::string_view line) {
       NextStep(Step::kCapabilities);
       return true;
     case Step::kCapabilities:
-      if (std::exchange(primary_databases_, line) != line)
-        CompareDatabases(fmt::format("Primary {}:{}", host_, port_), DatabasesIn(line.substr(line.find(' ') + 1)),
-                         services_.keyspace.database_count());
+      OnCapabilitiesAccepted(line);
       NextStep(Step::kVersion);
       return true;
     case Step::kVersion:
@@ -668,8 +667,20 @@ void PrimaryLink::KeepImage() {
       {});
 }
 
+// A Tessera primary replies `+OK DATABASES [DEPLOYMENT-ID]`.
+void PrimaryLink::OnCapabilitiesAccepted(std::string_view line) {
+  constexpr std::string_view kOk = "+OK ";
+  const std::string_view words = line.starts_with(kOk) ? line.substr(kOk.size()) : "";
+  const std::string_view databases = words.substr(0, words.find(' '));
+  deployment_id_ = words.substr(std::min(databases.size() + 1, words.size()));
+  if (std::exchange(primary_databases_, databases) != databases)
+    CompareDatabases(fmt::format("Primary {}:{}", host_, port_), DatabasesIn(databases),
+                     services_.keyspace.database_count());
+}
+
 void PrimaryLink::GoOnline() {
   state_ = State::kOnline;
+  replication_.deployment().AdoptFromPrimary(deployment_id_);
   last_io_ms_ = loop_.now().mono_ms();
   BeginStream();
   replication_.HeardPrimary();

@@ -112,6 +112,7 @@ class PrimaryLink {
   void FailLoading();
   bool LoadSlice();
   void KeepImage();
+  void OnCapabilitiesAccepted(std::string_view line);
   void GoOnline();
   void BeginStream();
   void ReadStream();
@@ -166,6 +167,7 @@ class PrimaryLink {
 
   // Full synchronisation.
   std::string new_id_;
+  std::string deployment_id_;  // the primary's, from the handshake
   int64_t new_offset_ = 0;
   bool loads_aside_ = false;
   bool awaits_disk_ = false;  // reading is paused until more of the image is written

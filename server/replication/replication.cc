@@ -385,6 +385,7 @@ void Replication::Cron() {
   if (primary_ != nullptr) primary_->Cron();
   if (own_keys_) own_keys_->ExpireStep();
   failover_.Cron();
+  deployment_.Cron();
   if (replicas_->empty()) last_ping_ms_ = now_ms;
   PingReplicas();
   if (primary_ == nullptr && backlog_ && replicas_->empty() && config.repl_backlog_ttl > 0 &&

@@ -17,6 +17,7 @@
 #include "server/execution/services.h"
 #include "server/execution/stream.h"
 #include "server/replication/backlog.h"
+#include "server/replication/deployment_id.h"
 #include "server/replication/own_keys.h"
 #include "server/replication/planned_failover.h"
 
@@ -79,6 +80,8 @@ class Replication : public StreamSink {
   int64_t data_offset() const { return stream_.data_offset(); }
   std::string_view replication_id() const { return history_.id; }
   const History& history() const { return history_; }
+  DeploymentId& deployment() { return deployment_; }
+  std::string_view deployment_id() const { return deployment_.Get(shown_as_replica()); }
   // Somebody else may know this dataset by our history's id: it is worth asking to continue, and keeping in RDB files.
   bool has_past() const { return has_past_; }
 
@@ -184,6 +187,7 @@ class Replication : public StreamSink {
   Services& services_;
   ReplicationStream& stream_;
   History history_;
+  DeploymentId deployment_{services_.config, disk_, files_};
   HistoryListener history_listener_;
   std::optional<Backlog> backlog_;
   std::unique_ptr<Replicas> replicas_;

@@ -250,7 +250,7 @@ void ReplConf(CommandContext& ctx) {
     if (!ctx.session.replica) ctx.session.replica = std::make_shared<Session::ReplicaSide>();
     return *ctx.session.replica;
   };
-  std::string status = "OK";
+  std::string databases_word, deployment_word;  // of the reply
   for (size_t i = 1; i + 1 < ctx.argv.size(); i += 2) {
     const std::string_view option = ctx.argv[i], value = ctx.argv[i + 1];
     // Who says more than one thing means the first: Tessera takes either.
@@ -274,8 +274,10 @@ void ReplConf(CommandContext& ctx) {
       side().features.AddCapability(value);
       if (const std::optional<int64_t> databases = DatabasesIn(value)) {
         side().databases = databases;
-        status = "OK " + DatabasesWord(ctx.keyspace.database_count());
+        databases_word = " " + DatabasesWord(ctx.keyspace.database_count());
       }
+      if (value == kDeploymentIdCapability && !replication.deployment_id().empty())
+        deployment_word = fmt::format(" {}", replication.deployment_id());
     } else if (EqualsIgnoreCase(option, "version")) {
       side().back_lengths = BackLengthsOfValkey(value);
     } else if (EqualsIgnoreCase(option, "ack")) {
@@ -306,7 +308,7 @@ void ReplConf(CommandContext& ctx) {
       return ctx.reply.Error(fmt::format("ERR Unrecognized REPLCONF option: {}", option));
     }
   }
-  ctx.reply.SimpleString(status);
+  ctx.reply.SimpleString("OK" + databases_word + deployment_word);
 }
 
 void Synchronise(CommandContext& ctx, std::string_view id, int64_t offset, std::optional<int64_t> data_offset = {}) {
