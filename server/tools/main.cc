@@ -7,6 +7,7 @@
 #include "server/base/thread.h"
 #include "server/records/log.h"
 #include "server/tools/cli/command_line.h"
+#include "server/tools/stop_signals.h"
 
 namespace tessera::tools {
 namespace {
@@ -16,9 +17,7 @@ void PrepareProcess(const Arguments& arguments) {
   std::signal(SIGPIPE, SIG_IGN);
   std::signal(SIGXFSZ, SIG_IGN);
   std::signal(SIGCHLD, SIG_DFL);  // if it were ignored, the exit codes of children would be lost
-  // These commands resume after any kind of end. The first process of a container ignores a signal without a handler.
-  if (arguments.follow)
-    for (const int number : {SIGTERM, SIGINT}) std::signal(number, [](int received) { _Exit(128 + received); });
+  if (arguments.follow) ExitOnStopSignals();
   // A backup has two sockets and a file for each shard.
   if (rlimit files{}; getrlimit(RLIMIT_NOFILE, &files) == 0) {
     files.rlim_cur = files.rlim_max;
@@ -36,6 +35,7 @@ Exit RunCommand(CommandLine& line, Report& report) {
 }
 
 int Main(std::vector<std::string> words) {
+  DieOnStopSignals();  // reading a password file can block already
   CommandLine line;
   const Error mistake = line.Parse(std::move(words));
   if (!line.answer.empty()) {

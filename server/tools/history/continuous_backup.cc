@@ -2,7 +2,6 @@
 // snapshot leaves no gap.
 #include <fmt/format.h>
 
-#include <csignal>
 #include <filesystem>
 #include <utility>
 
@@ -14,6 +13,7 @@
 #include "server/tools/history/times.h"
 #include "server/tools/remote/log_uploader.h"
 #include "server/tools/remote/staging_directory.h"
+#include "server/tools/stop_signals.h"
 
 namespace tessera::tools {
 namespace {
@@ -196,6 +196,7 @@ class ContinuousBackup {
     if (job_.store != nullptr) {
       uploader_ = std::make_unique<LogUploader>(*job_.store, directory_, metrics_);
       if (Error error = uploader_->Open()) return error;
+      DelayStopSignals();
     }
     Error error = Record(Resume());
     if (uploader_ != nullptr) Upload("");
@@ -244,15 +245,9 @@ class ContinuousBackup {
 
   // A signal to stop ends the process only after a last upload.
   void UploadIfDue(const std::string& current_path) {
-    sigset_t stops;
-    sigemptyset(&stops);
-    for (const int number : {SIGTERM, SIGINT}) sigaddset(&stops, number);
-    pthread_sigmask(SIG_BLOCK, &stops, nullptr);
-    const timespec no_wait = {};
-    if (const int received = sigtimedwait(&stops, nullptr, &no_wait); received > 0) {
-      pthread_sigmask(SIG_UNBLOCK, &stops, nullptr);  // a second signal does not wait
+    if (IsStopRequested()) {
       Upload(current_path);
-      raise(received);
+      FinishStop();
     }
     if (current_path.empty() && !next_upload_) return;  // the first upload follows the first snapshot at once
     if (next_upload_ && !next_upload_->passed()) return;

@@ -1,0 +1,17 @@
+// How SIGINT and SIGTERM end a command. They need handlers, because the first process of a container ignores a signal
+// without one. No command has to clean up: each can be repeated after any kind of end.
+#pragma once
+
+namespace tessera::tools {
+
+// The process dies of the signal, so that a calling shell stops too. Process 1 cannot, and exits as below.
+void DieOnStopSignals();
+// The process exits with 128 plus the number of the signal.
+void ExitOnStopSignals();
+
+// The exit waits for FinishStop, but not beyond a second signal or 25 seconds.
+void DelayStopSignals();
+bool IsStopRequested();
+void FinishStop();
+
+}  // namespace tessera::tools
