@@ -34,17 +34,18 @@ Exit RunCommand(CommandLine& line, Report& report) {
   }
 }
 
-int Main(std::vector<std::string> words) {
+int Main(const std::vector<std::string>& words) {
   DieOnStopSignals();  // reading a password file can block already
   CommandLine line;
-  const Error mistake = line.Parse(std::move(words));
+  const Error mistake = line.Parse(words);
   if (!line.answer.empty()) {
     std::fputs(line.answer.c_str(), mistake ? stderr : stdout);
     if (!mistake) return 0;
   }
   PrepareProcess(line.arguments);
   Report report(line.arguments.json);
-  const Exit exit = mistake ? Exit(kExitUsage, mistake) : RunCommand(line, report);
+  Exit exit = mistake ? Exit(kExitUsage, mistake) : RunCommand(line, report);
+  exit.error = WithoutPasswords(exit.error.text(), words);
   report.Finish(exit);
   const std::string name = line.command != nullptr ? line.command->FullName() : kProgramName;
   if (exit.error) std::fprintf(stderr, "%s: %s\n", name.c_str(), exit.error.text().c_str());

@@ -4,10 +4,12 @@
 
 #include <algorithm>
 #include <climits>
+#include <utility>
 
 #include "cluster/base/text.h"
 #include "server/base/one_line.h"
 #include "server/tools/history/times.h"
+#include "server/tools/secrets.h"
 
 namespace tessera::tools {
 namespace {
@@ -84,10 +86,28 @@ OptionList Unlisted(OptionList options) {
   return options;
 }
 
+bool IsPasswordOption(std::string_view name) {
+  if (!name.starts_with("--")) return name == "-a";
+  return name.find('=') == name.npos &&
+         (name.ends_with("pass") || name.ends_with("password") || name.ends_with("auth"));
+}
+
 std::string Shown(std::string_view argument) {
-  const size_t at = argument.rfind('@'), query = argument.find('?');
-  if (at == argument.npos) return OneLine(argument.substr(0, query));
-  return query < at ? "***" : fmt::format("***{}", OneLine(argument.substr(at, query - at)));
+  const size_t at = argument.rfind('@'), options = argument.find_first_of("?=");
+  if (at != argument.npos)
+    return options < at ? "***" : fmt::format("***{}", OneLine(argument.substr(at, options - at)));
+  return options == argument.npos ? OneLine(argument) : OneLine(argument.substr(0, options + 1)) + "***";
+}
+
+std::string WithoutPasswords(std::string text, const std::vector<std::string>& arguments) {
+  for (std::string_view argument : arguments) {
+    if (argument.starts_with("--")) argument.remove_prefix(argument.find('=') + 1);
+    const size_t at = argument.rfind('@');
+    const bool has_login = at != argument.npos && argument.find("://") < at;
+    if (has_login || FindPasswordField(argument) != argument.npos)
+      text = Masked(std::move(text), argument, Shown(argument));
+  }
+  return text;
 }
 
 }  // namespace tessera::tools

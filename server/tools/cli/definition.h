@@ -58,9 +58,11 @@ OptionList Needing(const std::string& option, OptionList options);
 OptionList Unlisted(OptionList options);
 
 inline Exit UsageError(Error error) { return {kExitUsage, std::move(error)}; }
-// redis-cli's options for a password, which no command takes.
-inline bool IsPasswordOption(std::string_view name) { return name == "-a" || name == "--pass" || name == "--password"; }
+// Such as redis-cli's options for a password, which no command takes.
+bool IsPasswordOption(std::string_view name);
 // An argument as an error may show it. It could be a URL with a password.
 std::string Shown(std::string_view argument);
+// For an error that may quote a misplaced URL as the name of a file or a host.
+std::string WithoutPasswords(std::string text, const std::vector<std::string>& arguments);
 
 }  // namespace tessera::tools

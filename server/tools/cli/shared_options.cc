@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <cstdlib>
+#include <system_error>
 #include <utility>
 
 #include "cluster/base/text.h"
@@ -20,7 +21,8 @@ OptionDefinition PasswordFileOption(std::string names, std::string& password, st
   const auto read = [&password](const std::string& path) -> Error {
     persistence::PosixFileSystem files;
     const auto text = persistence::ReadFile(files, path);
-    if (!text.ok()) return text.status().text();
+    // The user may have given the password itself.
+    if (!text.ok()) return "cannot read the file: " + std::generic_category().message(text.status().code());
     if (const std::string_view flaw = config::SecretFlaw(*text); !flaw.empty())
       fmt::print(stderr, "Warning: check the password file {}: {}\n", path, flaw);
     password = config::SecretIn(*text);

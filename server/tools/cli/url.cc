@@ -3,10 +3,12 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cctype>
 
 #include "cluster/base/text.h"
 #include "protocol/args.h"
 #include "server/base/percent_encoding.h"
+#include "server/tools/secrets.h"
 
 namespace tessera::tools {
 namespace {
@@ -62,12 +64,20 @@ Error ParseQuery(std::string_view query, Side& side) {
   return {};
 }
 
+// Messages show the host, and a name server receives it. So it must not be a misplaced password.
+bool IsHost(std::string_view host) {
+  if (host.find(':') != host.npos)
+    return std::ranges::count(host, ':') > 1 && host.find_first_not_of("0123456789abcdefABCDEF:.") == host.find('%');
+  const auto is_allowed = [](unsigned char c) { return std::isalnum(c) != 0 || c == '.' || c == '-' || c == '_'; };
+  return !host.empty() && std::ranges::all_of(host, is_allowed);
+}
+
 Error ParseHosts(std::string_view hosts, std::string_view default_port, Location& location) {
   for (const std::string_view host : cluster::Split(hosts, ',', false)) {
     const bool has_port = host.find(':') != host.npos && !host.ends_with(']');
     std::optional<status::Address> address =
         status::Address::Parse(fmt::format("{}{}", host, has_port ? "" : default_port));
-    if (!address || address->host.empty() || address->port == 0) return "the address is not HOST:PORT or a URL";
+    if (!address || !IsHost(address->host) || address->port == 0) return "the address is not HOST:PORT or a URL";
     location.addresses.push_back(std::move(*address));
   }
   return location.addresses.empty() ? "the URL has no host" : "";
@@ -85,7 +95,13 @@ Error ParseUrl(std::string_view text, Side& side) {
   } else if (text.find("://") != text.npos) {
     return "the URL must begin with redis://, rediss://, valkey://, valkeys:// or redis+sentinel://";
   }
-  if (const size_t at = text.rfind('@'); at != text.npos) {
+  const size_t password_field = FindPasswordField(text);
+  if (password_field != text.npos && password_field < text.find('?') && text.find_first_of(",; ") < password_field)
+    return fmt::format("the address is not HOST:PORT or a URL. Put the password into {}, or use {}password-file",
+                       side.connection.password_variable, side.connection.option_prefix);
+  // A password in the query may contain an @ too.
+  if (const size_t at = text.rfind('@', text.find('?') < password_field ? password_field : text.npos);
+      at != text.npos) {
     ParseLogin(text.substr(0, at), side.connection);
     text.remove_prefix(at + 1);
   }

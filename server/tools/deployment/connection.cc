@@ -145,6 +145,8 @@ void Connection::LogIn(std::string_view user, std::string_view password) {
   const Reply reply = user.empty() ? Call({"AUTH", password}) : Call({"AUTH", user, password});
   const bool needs_no_password = reply.text.find("without any password configured") != std::string::npos;
   if (reply.IsError() && !needs_no_password) failure_ = reply;
+  // This error quotes the arguments.
+  if (IsErrorOf(failure_.text, ErrorKind::kUnknownCommand)) failure_.text = "ERR unknown command 'AUTH'";
 }
 
 void Connection::Fail(std::string_view reason) {

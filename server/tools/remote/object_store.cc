@@ -4,11 +4,13 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <cstdlib>
 
 #include "cluster/base/text.h"
 #include "server/base/one_line.h"
 #include "server/tools/progress.h"
+#include "server/tools/secrets.h"
 
 namespace tessera::tools {
 namespace {
@@ -47,8 +49,38 @@ std::string Below(const std::string& root, std::string_view path) {
   return fmt::format("{}{}{}", root, needs_slash ? "/" : "", path);
 }
 
-std::string Without(std::string_view part, std::string text) {
-  for (size_t at = 0; !part.empty() && (at = text.find(part)) != text.npos;) text.erase(at, part.size());
+// The options in ":s3,region=x,endpoint='http://y':PATH", each with its comma. Quotes protect commas and colons.
+std::vector<std::string_view> ParametersIn(std::string_view path) {
+  std::vector<std::string_view> parameters;
+  for (size_t begin = path.find_first_of(",:", 1), end = 0; begin < path.size() && path[begin] == ','; begin = end) {
+    end = path.find_first_of(",:'\"", begin + 1);
+    while (end != path.npos && (path[end] == '\'' || path[end] == '"')) {
+      const size_t closing = path.find(path[end], end + 1);
+      end = closing == path.npos ? closing : path.find_first_of(",:'\"", closing + 1);
+    }
+    parameters.push_back(path.substr(begin, end - begin));
+  }
+  return parameters;
+}
+
+// rclone quotes its path in errors, and sometimes single values.
+std::string WithoutParameters(std::string text, std::string_view path) {
+  const std::vector<std::string_view> parameters = ParametersIn(path);
+  if (parameters.empty()) return text;
+  // After a colon that lacks its quotes, rclone takes the other parameters for the path.
+  const size_t begin = path.find(','), last = static_cast<size_t>(parameters.back().data() - path.data());
+  const size_t end = path.find(':', std::max(last + parameters.back().size(), path.rfind(',')));
+  text = Masked(std::move(text), path.substr(begin, end - begin), "");
+  for (const std::string_view parameter : parameters) {
+    const std::string_view name = parameter.substr(0, parameter.find('='));
+    const auto is_in_name = [name](const char* word) { return name.find(word) != name.npos; };
+    if (name == parameter ||
+        std::ranges::none_of(std::array{"key", "pass", "secret", "token", "sas", "credentials"}, is_in_name))
+      continue;
+    std::string_view value = parameter.substr(name.size() + 1);
+    if (value.size() > 1 && (value[0] == '\'' || value[0] == '"')) value = value.substr(1, value.size() - 2);
+    if (constexpr size_t kSecretBytesMin = 6; value.size() >= kSecretBytesMin) text = Masked(std::move(text), value);
+  }
   return text;
 }
 
@@ -67,7 +99,7 @@ std::string LastEntryIn(std::string_view log) {
     const bool begins_entry = line.size() > kStamp.size() && line.find('/') == kStamp.find('/');
     entry = begins_entry ? std::string(line.substr(kStamp.size())) : fmt::format("{} {}", entry, line);
   }
-  return OneLine(Without("\t", entry));
+  return OneLine(Masked(entry, "\t", ""));
 }
 
 }  // namespace
@@ -81,11 +113,7 @@ std::optional<std::string> RclonePathOf(const std::string& place) {
 }
 
 ObjectStore::ObjectStore(std::string rclone_path, std::string_view place, int timeout_s)
-    : root_(std::move(rclone_path)), timeout_s_(timeout_s) {
-  if (const size_t comma = root_.find(','); comma < root_.find(':', 1))
-    parameters_ = root_.substr(comma, root_.rfind(':') - comma);
-  name_ = Without(parameters_, std::string(place));
-}
+    : root_(std::move(rclone_path)), name_(WithoutParameters(std::string(place), root_)), timeout_s_(timeout_s) {}
 
 std::string ObjectStore::NameOf(std::string_view path) const { return Below(name_, path); }
 
@@ -100,7 +128,7 @@ Error ObjectStore::Run(std::vector<std::string> command, const Objects& files, P
     return fmt::format("{} needs the program rclone: {}", name_, error.text());
   if (result.exit_code == 0) return {};
   return fmt::format("rclone failed for {} with status {}: {}", name_, result.exit_code,
-                     Without(parameters_, LastEntryIn(result.errors)));
+                     WithoutParameters(LastEntryIn(result.errors), root_));
 }
 
 Error ObjectStore::List(Objects& objects) const {

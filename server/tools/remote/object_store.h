@@ -43,7 +43,6 @@ class ObjectStore {
             const std::function<void(std::string_view)>& on_log = {}) const;
 
   std::string root_, name_;
-  std::string parameters_;  // of a connection string, which may hold credentials
   int timeout_s_;
 };
 
