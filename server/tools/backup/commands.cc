@@ -1,7 +1,6 @@
 #include "server/tools/backup/commands.h"
 
 #include <fmt/format.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <climits>
@@ -13,6 +12,7 @@
 #include "server/tools/history/history.h"
 #include "server/tools/history/times.h"
 #include "server/tools/remote/fetch.h"
+#include "server/tools/remote/place.h"
 #include "server/tools/remote/remote_logs.h"
 #include "server/tools/restore/restore.h"
 
@@ -55,29 +55,18 @@ OptionList RestoreOptions(Arguments& arguments) {
   return Joined({own, FilterOptions(arguments.filter), NodeOptions(arguments)});
 }
 
-// A colon is legal in a path, but it more likely belongs to a mistyped remote or address.
-Error CheckLocalPlace(const std::string& path) {
-  if (path.empty() || path.find("://") != path.npos) return "name a directory, s3://BUCKET/PATH or rclone:REMOTE:PATH";
-  if (std::ranges::any_of(NamesIn(path), IsPartsFolder))
-    Progress().Note(
-        fmt::format("Warning: {0} has files from an object store. To use them, name it rclone::local:{0}", path));
-  if (path.find(':') >= path.find('/') || access(path.c_str(), F_OK) == 0) return {};
-  if (path.find('@') != path.npos)
-    return fmt::format("'{}' needs redis:// in front, or ./ if it is a path", Shown(path));
-  Progress().Note(fmt::format("Warning: rclone has no remote '{}', so the place is a path on this machine",
-                              path.substr(0, path.find_first_of(",:"))));
-  return {};
-}
-
 // Sets `store` if the operand names an object store.
 Error FindPlace(Arguments& arguments, std::optional<ObjectStore>& store) {
   if (Error error = TakeNodeOperand(arguments, OtherOperands::kPaths)) return error;
   for (const std::string& operand : arguments.operands) {
-    if (const std::optional<std::string> remote = RclonePathOf(operand)) {
+    std::string remote;
+    if (Error error = ParsePlace(operand, remote)) return error;
+    if (!remote.empty()) {
       if (arguments.operands.size() > 1) return "name only one place in an object store";
-      store.emplace(*remote, operand, arguments.node.connection.timeout_s);
-    } else if (Error error = CheckLocalPlace(operand)) {
-      return error;
+      store.emplace(remote, operand, arguments.node.connection.timeout_s);
+    } else if (std::ranges::any_of(NamesIn(operand), IsPartsFolder)) {
+      Progress().Note(
+          fmt::format("Warning: {0} has files from an object store. To use them, name it rclone::local:{0}", operand));
     }
   }
   return {};

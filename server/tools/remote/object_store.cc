@@ -1,11 +1,10 @@
 #include "server/tools/remote/object_store.h"
 
 #include <fmt/format.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <array>
-#include <cstdlib>
+#include <optional>
 
 #include "cluster/base/text.h"
 #include "server/base/one_line.h"
@@ -15,34 +14,7 @@
 namespace tessera::tools {
 namespace {
 
-constexpr std::string_view kS3Scheme = "s3://", kRclonePrefix = "rclone:";
 constexpr int kRcloneFolderNotFound = 3;
-
-bool HasVariable(const char* name) {
-  const char* value = std::getenv(name);
-  return value != nullptr && *value != '\0';
-}
-
-// rclone reads Amazon's variables for the credentials, but not those for the endpoint and the region.
-std::string S3PathOf(std::string_view bucket_and_path) {
-  // A mistyped name must not create a bucket.
-  std::string remote = ":s3,env_auth=true,no_check_bucket=true";
-  const auto add_first = [&remote](std::string_view parameter, std::initializer_list<const char*> variables) {
-    const auto* variable = std::ranges::find_if(variables, HasVariable);
-    if (variable != variables.end()) remote += fmt::format(",{}='{}'", parameter, std::getenv(*variable));
-    return variable != variables.end();
-  };
-  add_first("region", {"RCLONE_S3_REGION", "AWS_REGION", "AWS_DEFAULT_REGION"});
-  const bool has_endpoint = add_first("endpoint", {"RCLONE_S3_ENDPOINT", "AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"});
-  if (!HasVariable("RCLONE_S3_PROVIDER")) remote += has_endpoint ? ",provider=Other" : ",provider=AWS";
-  return fmt::format("{}:{}", remote, bucket_and_path);
-}
-
-bool IsConfiguredRemote(std::string_view name) {
-  ProgramOutput remotes;
-  if (RunProgram({"rclone", "listremotes", "--ask-password=false"}, "", remotes)) return false;
-  return std::ranges::count(cluster::Split(remotes.output, '\n', true), fmt::format("{}:", name)) != 0;
-}
 
 std::string Below(const std::string& root, std::string_view path) {
   const bool needs_slash = !path.empty() && !root.ends_with('/') && !root.ends_with(':');
@@ -103,14 +75,6 @@ std::string LastEntryIn(std::string_view log) {
 }
 
 }  // namespace
-
-std::optional<std::string> RclonePathOf(const std::string& place) {
-  if (place.starts_with(kS3Scheme)) return S3PathOf(place.substr(kS3Scheme.size()));
-  if (place.find(':') >= place.find('/') || access(place.c_str(), F_OK) == 0) return std::nullopt;
-  if (place.starts_with(kRclonePrefix)) return place.substr(kRclonePrefix.size());
-  if (place.starts_with(':') || IsConfiguredRemote(place.substr(0, place.find_first_of(",:")))) return place;
-  return std::nullopt;
-}
 
 ObjectStore::ObjectStore(std::string rclone_path, std::string_view place, int timeout_s)
     : root_(std::move(rclone_path)), name_(WithoutParameters(std::string(place), root_)), timeout_s_(timeout_s) {}

@@ -3,7 +3,6 @@
 
 #include <cstdint>
 #include <map>
-#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -14,9 +13,6 @@ namespace tessera::tools {
 
 // The sizes by path within the folder.
 using Objects = std::map<std::string, uint64_t>;
-
-// Takes s3://BUCKET/PATH, rclone:REMOTE:PATH, or REMOTE:PATH if rclone knows that remote. Nothing for a local path.
-std::optional<std::string> RclonePathOf(const std::string& place);
 
 class ObjectStore {
  public:
