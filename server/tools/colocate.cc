@@ -65,6 +65,7 @@ Error AwaitNewOwner(Connection& node, const status::Colocation::Migration& migra
 Error Colocate(const Arguments& arguments, const Connector& connector, Report& report) {
   Address address;
   if (Error error = Endpoint(connector, arguments.node.location).FindAnyNode(address)) return error;
+  if (Error error = FindPrimaries(connector, address).error) return error;
   Connection first(connector, address);
   status::Survey survey;
   if (const Reply reply = TakeSurvey(connector, first, survey); reply.IsError()) return first.Describe(reply);

@@ -175,6 +175,9 @@ Reply TakeSurvey(const Connector& connector, Connection& first, status::Survey& 
     const auto commands = status::ReportCommands(survey, *member);
     std::optional<Connection> other;
     member->report = RequestReport(member->is_first ? first : other.emplace(connector, member->address), commands);
+    if (!other || survey.kind == status::Survey::Kind::kServer || !member->report.failure.empty()) return;
+    ConfirmMember(*other, {member->id});
+    if (other->failed()) member->report = {.failure = Connection::Reason(other->Read())};
   };
   std::vector<std::future<void>> requests;
   for (status::Member& member : survey.members)

@@ -57,6 +57,8 @@ class Connection {
   std::string ReadLine();        // skips empty lines
   std::string_view ReadBytes();  // valid until the next read
 
+  // Nothing is sent after this.
+  void Fail(std::string_view reason);
   // Makes a blocked or later read fail. Any thread may call it.
   void Interrupt() const;
 
@@ -69,7 +71,6 @@ class Connection {
   void StartTls(const Connector& connector);
   void LogIn(std::string_view user, std::string_view password);
   bool Receive();
-  void Fail(std::string_view reason);
   void FailInTransfer(int result);
   std::string_view unread() const { return std::string_view(input_).substr(consumed_); }
 

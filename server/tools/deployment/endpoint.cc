@@ -8,6 +8,24 @@
 #include "server/tools/progress.h"
 
 namespace tessera::tools {
+namespace {
+
+// The address that a Sentinel names may lead to another server from here. A group reports a node ID as the run ID.
+Primaries IfWatchedBy(Connection& sentinel, const std::string& name, Primaries found) {
+  if (found.reached.empty()) return found;
+  const Primary& node = found.reached.front();
+  const std::vector<Reply> fields = sentinel.Call({"SENTINEL", "MASTER", name}).elements;
+  std::string id;
+  for (size_t i = 0; i + 1 < fields.size(); i += 2)
+    if (fields[i].text == "runid") id = fields[i + 1].text;
+  if (id.empty() || !node.info.Has("run_id") || id == node.info.Text("run_id") || node.member_ids.contains(id))
+    return found;
+  return {.reached = {},
+          .missing = fmt::format("another server answers at {} than the one that {} watches",
+                                 node.connection->address().Text(), sentinel.address().Text())};
+}
+
+}  // namespace
 
 SlotSet SlotsOf(const Primaries& primaries) {
   SlotSet slots;
@@ -71,7 +89,7 @@ Primaries Endpoint::AskSentinel(const Address& sentinel) {
   if (reply.IsError()) return {.reached = {}, .error = connection.Describe(reply)};
   if (reply.elements.size() == 2)
     if (const auto primary = Address::Parse(reply.elements[0].text + ":" + reply.elements[1].text))
-      return FindPrimaries(connector_, *primary);
+      return IfWatchedBy(connection, location_.sentinel_name, FindPrimaries(connector_, *primary));
   return {.reached = {},
           .error = fmt::format("{} knows no primary named {}", sentinel.Text(), location_.sentinel_name)};
 }

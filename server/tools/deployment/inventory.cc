@@ -74,6 +74,7 @@ Error ScanKeyNames(const Connector& connector, const Primary& node, const KeyFil
                    const OnKeyNames& on_keys) {
   const std::string pattern = filter.patterns.size() == 1 ? filter.patterns[0] : "*";
   Connection connection(connector, node.connection->address());
+  node.Confirm(connection);
   std::set<int> databases;
   if (Error error = FindDatabases(connection, filter, databases)) return error;
   for (const int db : databases) {

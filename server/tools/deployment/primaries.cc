@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <functional>
 #include <utility>
 
 #include "server/status/units.h"
@@ -50,6 +51,31 @@ SlotView OwnView(const std::vector<status::ListedNode>& nodes) {
 
 namespace {
 
+constexpr int kOptionalNodeTimeoutS = 3;
+constexpr std::string_view kOtherServer =
+    "another server answers at this address. Check the addresses that the nodes announce";
+
+std::set<std::string> MemberIdsIn(const status::Fields& info, const std::vector<status::ListedNode>& nodes) {
+  std::set<std::string> ids;
+  for (const status::ListedNode& node : nodes) ids.insert(node.id);
+  for (const status::Fields& member : info.Numbered("failover_group_member")) ids.insert(member.Text("id"));
+  std::erase_if(ids, [](const std::string& id) { return id.find_first_not_of('0') == id.npos; });
+  return ids;
+}
+
+using IsExpected = std::function<bool(const Primary& node)>;
+
+IsExpected IsListedAs(const status::ListedNode& listed) {
+  return [&listed](const Primary& node) { return node.view.id == listed.id; };
+}
+
+// Like Refresh, but another primary than the expected one counts as unreachable.
+Reply RefreshExpected(Primary& node, const IsExpected& is_expected) {
+  if (Reply reply = node.Refresh(); node.view.id.empty() || is_expected(node)) return reply;
+  node.connection->Fail(kOtherServer);
+  return node.Refresh();
+}
+
 void NoteFailure(const Connection& connection, const Reply& error, Primaries& primaries) {
   if (IsTemporary(error) || IsConnectionFailure(error))
     primaries.missing = connection.Describe(error);
@@ -57,9 +83,11 @@ void NoteFailure(const Connection& connection, const Reply& error, Primaries& pr
     primaries.error = connection.Describe(error);
 }
 
-bool AddIfPrimary(const Connector& connector, const Address& address, Primaries& primaries) {
+bool AddIfPrimary(const Connector& connector, const Address& address, const IsExpected& is_expected,
+                  Primaries& primaries) {
   Primary primary = {std::make_unique<Connection>(connector, address)};
-  if (const Reply reply = primary.Refresh(); reply.IsError()) NoteFailure(*primary.connection, reply, primaries);
+  if (const Reply reply = RefreshExpected(primary, is_expected); reply.IsError())
+    NoteFailure(*primary.connection, reply, primaries);
   const auto is_same = [&](const Primary& other) { return other.view.id == primary.view.id; };
   if (primary.view.id.empty() || std::ranges::any_of(primaries.reached, is_same)) return false;
   primaries.reached.push_back(std::move(primary));
@@ -67,10 +95,11 @@ bool AddIfPrimary(const Connector& connector, const Address& address, Primaries&
 }
 
 // Such a node matters only if it has received slots or keys. So it gets little time, and its errors stop nothing.
-void AddIfSlotlessPrimary(const Connector& connector, const Address& address, Primaries& primaries) {
-  constexpr int kTimeoutS = 3;
-  Primary node = {std::make_unique<Connection>(connector, address, std::min(connector.options.timeout_s, kTimeoutS))};
-  if (const Reply reply = node.Refresh(); reply.IsError() && primaries.missing.empty())
+void AddIfSlotlessPrimary(const Connector& connector, const Address& address, const IsExpected& is_expected,
+                          Primaries& primaries) {
+  Primary node = {
+      std::make_unique<Connection>(connector, address, std::min(connector.options.timeout_s, kOptionalNodeTimeoutS))};
+  if (const Reply reply = RefreshExpected(node, is_expected); reply.IsError() && primaries.missing.empty())
     primaries.missing = node.connection->Describe(reply);
   const auto is_same = [&](const Primary& other) { return other.view.id == node.view.id; };
   if (node.view.id.empty() || std::ranges::any_of(primaries.reached, is_same)) return;
@@ -83,8 +112,19 @@ void AddIfSlotlessPrimary(const Connector& connector, const Address& address, Pr
   (holds_keys ? primaries.reached : primaries.spares).push_back(std::move(node));
 }
 
+// A cluster that was started from a copy of another's files even has the same node IDs. Only the run ID differs.
+Error CheckOwnAddress(const Connector& connector, const Address& given, const status::Fields& info,
+                      const Address& announced) {
+  // The proxy of a managed service may have a run ID of its own, so other servers are not checked.
+  if (announced == given || !info.Has("tessera_version")) return {};
+  Connection connection(connector, announced, std::min(connector.options.timeout_s, kOptionalNodeTimeoutS));
+  const status::Fields other = status::Fields::OfInfo(connection.Call({"INFO", "server"}).text);
+  if (!other.Has("run_id") || other.Text("run_id") == info.Text("run_id")) return {};
+  return fmt::format("{} announces {}, but {}", given.Text(), announced.Text(), kOtherServer);
+}
+
 // The given address may be a load balancer's, so the nodes' own addresses come first.
-void FindInCluster(const Connector& connector, Connection& first, Primaries& primaries) {
+void FindInCluster(const Connector& connector, Connection& first, const status::Fields& info, Primaries& primaries) {
   const Reply reply = first.Call({"CLUSTER", "NODES"});
   if (reply.IsError()) return NoteFailure(first, reply, primaries);
   const std::vector<status::ListedNode> nodes = status::ParseClusterNodes(reply.text);
@@ -92,23 +132,35 @@ void FindInCluster(const Connector& connector, Connection& first, Primaries& pri
     return nodes.size() == 1 || node.address.host.empty() ? first.address() : node.address;
   };
   for (const status::ListedNode& node : nodes)
-    if (!node.slots.empty()) AddIfPrimary(connector, address_of(node), primaries);
+    if (node.myself) primaries.error = CheckOwnAddress(connector, first.address(), info, address_of(node));
+  if (primaries.error) return;
+  for (const status::ListedNode& node : nodes)
+    if (!node.slots.empty()) AddIfPrimary(connector, address_of(node), IsListedAs(node), primaries);
   // If the first node is cut off, a replica that it cannot reach may have been promoted.
   for (const status::ListedNode& node : nodes)
     if (node.slots.empty() && (node.is_primary ? !node.failed : node.suspected))
-      AddIfSlotlessPrimary(connector, address_of(node), primaries);
+      AddIfSlotlessPrimary(connector, address_of(node), IsListedAs(node), primaries);
 }
 
 void FindInGroup(const Connector& connector, const Address& given, const status::Fields& info, Primaries& primaries) {
   const std::optional<Address> announced = Address::Parse(info.Text("failover_group_primary"));
   primaries.missing = fmt::format("the failover group {} has no primary", info.Text("failover_group"));
+  const auto is_member = [&](const Primary& node) { return HaveCommonId(node.member_ids, MemberIdsIn(info, {})); };
+  // A group that was started from a copy of another's files has the same members, but its own history.
+  const auto is_own_primary = [&](const Primary& node) {
+    const bool knows_history = info.Text("failover_group_role") == "primary" || info.Text("master_link_status") == "up";
+    const std::string history = info.Text("master_replid");
+    return is_member(node) && (!knows_history || history == node.info.Text("master_replid") ||
+                               history == node.info.Text("master_replid2"));
+  };
   // The announced port is the plain one if there are two, and may not be reachable from here.
-  if (announced && !AddIfPrimary(connector, *announced, primaries))
-    AddIfPrimary(connector, info.Has("master_host") ? info.AddressIn("master_host", "master_port") : given, primaries);
+  if (announced && !AddIfPrimary(connector, *announced, is_own_primary, primaries))
+    AddIfPrimary(connector, info.Has("master_host") ? info.AddressIn("master_host", "master_port") : given,
+                 is_own_primary, primaries);
   if (primaries.reached.empty() || primaries.reached[0].info.Number("failover_group_serves_writes") == 1) return;
   // A primary that is cut off does not know whether it has been replaced.
   for (const status::Fields& member : info.Numbered("failover_group_member"))
-    AddIfPrimary(connector, member.AddressIn("host", "port"), primaries);
+    AddIfPrimary(connector, member.AddressIn("host", "port"), is_member, primaries);
   const auto newest =
       std::ranges::max_element(primaries.reached, {}, [](const Primary& node) { return node.view.epoch; });
   Primary primary = std::move(*newest);
@@ -124,23 +176,53 @@ Reply Primary::Refresh() {
   if (reply.IsError()) return reply;
   info = status::Fields::OfInfo(reply.text);
   if (info.Number("loading") == 1) return {.type = Reply::Type::kError, .text = "LOADING it is loading its data"};
+  std::vector<status::ListedNode> nodes;
   if (in_cluster()) {
     reply = connection->Call({"CLUSTER", "NODES"});
     if (reply.IsError()) return reply;
-    view = OwnView(status::ParseClusterNodes(reply.text));
+    nodes = status::ParseClusterNodes(reply.text);
+    view = OwnView(nodes);
   } else if (!in_group() || info.Text("failover_group_role") == "primary") {
     view = {.id = info.Has("run_id") ? "run " + info.Text("run_id") : connection->address().Text(),
             .epoch = static_cast<uint64_t>(info.Number("failover_group_epoch")),
             .owned = ~SlotSet()};
   }
+  member_ids = MemberIdsIn(info, nodes);
   return {};
+}
+
+void Primary::Confirm(Connection& other) const {
+  // Behind a load balancer, all proxy-ports of a cluster have the same data, and so do the replicas of a server.
+  if (!in_cluster() && info.Has("proxy_unreachable_shards")) return;
+  const Reply reply = other.Call({"INFO"});
+  if (reply.IsError()) return other.Fail(Connection::Reason(reply));
+  const status::Fields answer = status::Fields::OfInfo(reply.text);
+  const bool has_same_data =
+      member_ids.empty() && info.Has("master_replid") && answer.Text("master_replid") == info.Text("master_replid");
+  if (answer.Text("run_id") != info.Text("run_id") && !has_same_data)
+    other.Fail("it has restarted, or another server answers at this address");
+}
+
+void ConfirmMember(Connection& connection, const std::set<std::string>& member_ids) {
+  if (member_ids.empty()) return;
+  const Reply reply = ReadInfo(connection);
+  const status::Fields info = status::Fields::OfInfo(reply.text);
+  const Reply nodes = info.Number("cluster_enabled") == 1 ? connection.Call({"CLUSTER", "NODES"}) : Reply();
+  if (reply.IsError() || nodes.IsError()) return connection.Fail(Connection::Reason(reply.IsError() ? reply : nodes));
+  if (!HaveCommonId(member_ids, MemberIdsIn(info, status::ParseClusterNodes(nodes.text))))
+    connection.Fail(kOtherServer);
+}
+
+bool HaveCommonId(const std::set<std::string>& one, const std::set<std::string>& other) {
+  return std::ranges::any_of(one, [&](const std::string& id) { return other.contains(id); });
 }
 
 std::string Primaries::Description() const {
   const Primary& first = reached.front();
   const auto shards = std::ranges::count_if(reached, [](const Primary& primary) { return primary.view.owned.any(); });
-  if (first.in_cluster()) return "a cluster of " + status::Counted(static_cast<uint64_t>(shards), "shard");
   const std::string address = first.connection->address().Text();
+  if (first.in_cluster())
+    return fmt::format("a cluster of {} (node {})", status::Counted(static_cast<uint64_t>(shards), "shard"), address);
   if (!first.in_group()) return "the server " + address;
   return fmt::format("the failover group {} (primary {})", first.info.Text("failover_group"), address);
 }
@@ -158,11 +240,11 @@ Primaries FindPrimaries(const Connector& connector, const Address& any_node) {
     primaries.error = fmt::format(
         "{0} is a Sentinel port. Use the address of a data port, or redis+sentinel://{0}/NAME", any_node.Text());
   } else if (info.Number("cluster_enabled") == 1) {
-    FindInCluster(connector, first, primaries);
+    FindInCluster(connector, first, info, primaries);
   } else if (info.Has("failover_group")) {
     FindInGroup(connector, any_node, info, primaries);
   } else {
-    AddIfPrimary(connector, any_node, primaries);
+    AddIfPrimary(connector, any_node, [](const Primary& node) { return !node.in_cluster(); }, primaries);
   }
   return primaries;
 }

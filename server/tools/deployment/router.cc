@@ -24,6 +24,7 @@ Router::Router(const Connector& connector, const std::vector<Primary>& primaries
     : connector_(connector), on_reply_(std::move(on_reply)) {
   for (const Primary& primary : primaries) {
     nodes_.push_back({primary.connection.get()});
+    member_ids_.insert(primary.view.id);
     for (size_t slot = 0; slot < owners_.size(); ++slot)
       if (primary.view.owned[slot]) owners_[slot] = &nodes_.back();
   }
@@ -128,6 +129,7 @@ Router::Node& Router::NodeAt(const Address& address) {
   for (Node& node : nodes_)
     if (node.connection->address() == address) return node;
   nodes_.push_back({&own_connections_.emplace_back(connector_, address)});
+  ConfirmMember(own_connections_.back(), member_ids_);
   if (!touches_keys_) SetNoTouch(own_connections_.back());
   return nodes_.back();
 }

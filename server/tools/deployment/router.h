@@ -8,6 +8,7 @@
 #include <functional>
 #include <list>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -64,6 +65,7 @@ class Router {
 
   const Connector& connector_;
   const OnReply on_reply_;
+  std::set<std::string> member_ids_;
   std::list<Connection> own_connections_;
   std::list<Node> nodes_;
   std::array<Node*, cluster::kSlotCount> owners_ = {};

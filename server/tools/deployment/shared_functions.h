@@ -3,6 +3,7 @@
 #pragma once
 
 #include <functional>
+#include <memory>
 #include <string>
 
 #include "server/tools/deployment/primaries.h"
@@ -20,7 +21,7 @@ class SharedFunctions {
   void ShareAgain(const Primaries& target);
 
  private:
-  Connection ConnectTo(const Primary& node) const;
+  std::unique_ptr<Connection> ConnectTo(const Primary& node) const;
 
   const Connector& connector_;
   Progress& progress_;

@@ -312,9 +312,11 @@ class PsyncFeed final : public Feed {
 
   // The source's `timeout` may have closed it during a snapshot. Giving up the link then could need the next snapshot.
   void RenewIdleConnection(Shard& shard) {
-    if (shard.idleness.passed())
+    if (shard.idleness.passed()) {
       shard.primary.connection = std::make_unique<Connection>(job_.source.connector(), shard.link->address(),
                                                               std::min(kMarkTimeoutS, timeout_s()));
+      shard.primary.Confirm(*shard.primary.connection);
+    }
     shard.idleness = Deadline(1);
   }
 

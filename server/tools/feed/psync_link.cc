@@ -23,6 +23,7 @@ PsyncLink::PsyncLink(const Connector& connector, const Primary& node, const Psyn
       is_valkey_(node.info.Has("valkey_version")),
       in_cluster_(node.in_cluster()),
       names_(command.NamesFor(address())) {
+  node.Confirm(*this);
   HideFromSentinels(node, *this);
 }
 

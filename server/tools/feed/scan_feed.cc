@@ -113,6 +113,7 @@ class ScanFeed final : public Feed {
     if (!job_.waits_forever) return {};
     for (const Primary& node : reader_.primaries()) {
       auto& [connection, audit] = subscriptions_.emplace_back(job_, node.connection->address(), commands_);
+      node.Confirm(connection);
       if (const Reply reply = connection.Call({"PSUBSCRIBE", kAllKeyEvents}); reply.IsError())
         return connection.Describe(reply);
       if (Error error = audit.Start()) return error;

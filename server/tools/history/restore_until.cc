@@ -200,10 +200,14 @@ class RestoreUntil {
     });
   }
 
+  std::string OldData() const {
+    return fmt::format("the {} of {}", arguments_.filter.empty() ? "data" : "matching keys",
+                       target_.primaries().Description());
+  }
+
   Error DescribeSteps() {
     const std::string target = target_.primaries().Description();
-    if (!is_empty_)
-      report_.Would(fmt::format("delete the {} of {}", arguments_.filter.empty() ? "data" : "matching keys", target));
+    if (!is_empty_) report_.Would("delete " + OldData());
     report_.Would(fmt::format("restore the state of {} into {}", TimeText(tick_ms_), target));
     return {};
   }
@@ -218,7 +222,10 @@ class RestoreUntil {
     target_.Begin({.stamp = {kRestoreSource, kRestoreSource}, .skips_failures = true});
     Applier applier(target_, rewriter, arguments_.filter, progress_, /*target_is_empty=*/true);
     // Old keys go first, because they may not fit beside the restored ones.
-    if (!is_empty_) applier.Write({.kind = Batch::Kind::kFlush, .slots = ~SlotSet(), .number = kAllDatabases});
+    if (!is_empty_) {
+      progress_.Note("Deleting " + OldData());
+      applier.Write({.kind = Batch::Kind::kFlush, .slots = ~SlotSet(), .number = kAllDatabases});
+    }
     applier.DropLibrariesExcept({});
     applier.DropIndexesExcept({});
     const auto apply = [&](const Batch& batch) {

@@ -48,8 +48,11 @@ Exit RunDown(Arguments& arguments, Report& report) {
 }
 
 Exit RunWipe(Arguments& arguments, Report& report) {
-  if (Exit exit = RunDown(arguments, report); exit.code != 0) return exit;
   const std::string directory = DataDirectoryOf(arguments.local);
+  for (const LocalNode& node : LocalNodesIn(directory))
+    if (node.Pid() == 0 && node.IsInUse())
+      return Error(fmt::format("a server that this command cannot stop is using {}. Stop it first", node.directory()));
+  if (Exit exit = RunDown(arguments, report); exit.code != 0) return exit;
   report.Set("deleted", Json::Array());
   if (arguments.dry_run) {
     for (const LocalNode& node : LocalNodesIn(directory)) report.Would("delete " + node.directory());

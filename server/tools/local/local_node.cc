@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <cstdlib>
 #include <filesystem>
 #include <set>
@@ -45,6 +46,12 @@ pid_t LocalNode::Pid() const {
   if (!cluster::ParseNumber(text.substr(0, text.find('\n')), pid)) return 0;
   std::error_code error;
   return std::filesystem::equivalent(fmt::format("/proc/{}/cwd", pid), directory_, error) ? pid : 0;
+}
+
+bool LocalNode::IsInUse() const {
+  const std::string path = PathOf("nodes.conf.lock");
+  persistence::PosixFileSystem files;
+  return files.FileSize(path).ok() && files.Lock(path).status().code() == EWOULDBLOCK;
 }
 
 Error LocalNode::Start(const std::string& server, bool in_group, const std::vector<std::string>& options) const {

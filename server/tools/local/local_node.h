@@ -23,6 +23,8 @@ class LocalNode {
   bool IsInGroup() const;
   bool KnowsOtherNodes() const;  // by its files
   pid_t Pid() const;             // 0 if it is not running
+  // Also sees a server in another container, or one whose pid file is lost.
+  bool IsInUse() const;
 
   // Returns once the node listens.
   Error Start(const std::string& server, bool in_group, const std::vector<std::string>& options) const;

@@ -29,6 +29,8 @@ class LocalStart {
   Error Run() {
     if (Error error = CheckDirectory()) return error;
     for (const LocalNode& node : nodes_)
+      if (Error error = CheckPortsAreFree(node)) return error;
+    for (const LocalNode& node : nodes_)
       if (Error error = Start(node)) return error;
     for (const LocalNode& node : nodes_)
       if (Error error = AwaitLoading(node)) return error;
@@ -57,11 +59,8 @@ class LocalStart {
         layout_.directory, known.front().port(), known.back().port());
   }
 
-  Error Start(const LocalNode& node) const {
-    if (node.Pid() != 0) {
-      report_.Line(fmt::format("node {} is already running", node.port()));
-      return {};
-    }
+  Error CheckPortsAreFree(const LocalNode& node) const {
+    if (node.Pid() != 0) return {};
     std::vector<int> ports = {node.port(), node.port() + kBusPortOffset};
     if (layout_.is_group)
       ports.insert(ports.end(), {PortOf(node, layout_.sentinel_port), PortOf(node, layout_.primary_port)});
@@ -71,6 +70,14 @@ class LocalStart {
             "port {0} is in use by another process; choose other ports with --port, or stop it. To find it: ss -ltnp "
             "sport = :{0}",
             port);
+    return {};
+  }
+
+  Error Start(const LocalNode& node) const {
+    if (node.Pid() != 0) {
+      report_.Line(fmt::format("node {} is already running", node.port()));
+      return {};
+    }
     report_.Line(fmt::format("starting node {}", node.port()));
     return node.Start(layout_.server, layout_.is_group, ServerOptionsOf(node));
   }

@@ -8,8 +8,14 @@
 namespace tessera::tools::supervisor {
 
 Error NodeClient::Call(int number, std::initializer_list<std::string_view> command, Reply* reply) {
-  if (!connections_.contains(number))
+  if (!connections_.contains(number)) {
     if (Error error = Connect(number)) return error;
+    // Another server may have taken the port while the node was starting.
+    Connection& node = connections_.at(number);
+    const Reply id = node.Call({"CLUSTER", "MYID"});
+    if (!id.IsError() && directory_.ReadNodeFile(number, kClusterConfigFile).find(id.text) == std::string::npos)
+      node.Fail("another server answers on its port");
+  }
   Reply received = connections_.at(number).Call(command);
   if (received.IsError()) {
     connections_.erase(number);
