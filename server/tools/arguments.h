@@ -92,7 +92,7 @@ struct Arguments {
 
   // ---- backup and restore
   int keep = 0;  // 0: the directory is the backup itself
-  bool only_check = false, accept_risks = false;
+  bool only_check = false, accept_risks = false, accept_new_source = false;
   bool with_settings = false, without_settings = false;
   int64_t snapshot_every_ms = 6 * 3'600'000, retention_ms = 72 * 3'600'000;
   int upload_every_s = 10;

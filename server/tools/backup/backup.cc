@@ -13,6 +13,7 @@
 #include "server/status/units.h"
 #include "server/tools/backup/backup_directory.h"
 #include "server/tools/backup/download.h"
+#include "server/tools/backup/ownership.h"
 #include "server/tools/backup/shared_settings.h"
 #include "server/tools/deployment/transaction_pause.h"
 #include "server/tools/progress.h"
@@ -35,9 +36,13 @@ class Backup {
  public:
   // `name` is the backup's final place.
   Backup(const BackupJob& job, NewBackup& directory, std::string name)
-      : arguments_(job.arguments), connector_(job.connector), directory_(directory), name_(std::move(name)) {}
+      : arguments_(job.arguments),
+        connector_(job.connector),
+        directory_(directory),
+        name_(std::move(name)),
+        endpoint_(job.source) {}
 
-  Error Run() {
+  Error Run(const std::string& series) {
     WrittenFile settings = {.path = persistence::JoinPath(directory_.path(), kSettingsFile)};
     if (arguments_.with_settings) {
       Address address;
@@ -58,7 +63,7 @@ class Backup {
       PauseBeforeRetry();
     }
     if (arguments_.with_settings) files_.push_back(settings);
-    return directory_.Commit(files_, OneLine(source_));
+    return directory_.Commit(files_, {OneLine(source_), series, endpoint_.identity().Encode()});
   }
 
   Error Conclude(Report& report, const Error& of_pruning) const {
@@ -118,6 +123,7 @@ class Backup {
       primaries.reached[node].Refresh();
       postponed |= ChangedSlots(views[node], primaries.reached[node].view);
     }
+    endpoint_.UpdateIdentity(primaries);  // its first snapshot gives a server a new replication ID
     if (!pause.End() || (needs_all && postponed.any())) postponed.set();
     Postpone(postponed, parts);
     for (const Part& part : parts) WarnIfNotServing(primaries.reached[part.share.node]);
@@ -221,7 +227,7 @@ class Backup {
   const Connector& connector_;
   NewBackup& directory_;
   const std::string name_;
-  Endpoint endpoint_{connector_, arguments_.node.location};
+  Endpoint& endpoint_;
   Progress progress_;
   SlotSet wanted_ = ~SlotSet();
   std::vector<WrittenFile> files_;
@@ -231,10 +237,23 @@ class Backup {
   bool was_busy_ = false;  // a node has let the last pause run out
 };
 
+// Refuses the series of another deployment, and keeps `backup` from deleting single backups of others.
+Error CheckSeries(const BackupJob& job, const Ownership& ownership, auto& backup) {
+  if (job.arguments.keep == 0) return {};
+  Primaries source;
+  if (Error error = job.source.FindAll(source)) return error;
+  if (Error error = ownership.Check(job, job.source.identity())) return error;
+  backup.Spare(ownership.ForeignBackups(job, source.Description()));
+  return {};
+}
+
 Error BackUpIntoDirectory(const BackupJob& job) {
   NewBackup directory(job.arguments.operands[0], job.arguments.keep);
+  if (Error error = job.arguments.dry_run ? directory.Check() : directory.Lock()) return error;
+  Ownership ownership;
+  if (Error error = ownership.ReadDirectory(job.arguments.operands[0])) return error;
+  if (Error error = CheckSeries(job, ownership, directory)) return error;
   if (job.arguments.dry_run) {
-    if (Error error = directory.Check()) return error;
     std::vector<std::string> obsolete = directory.Interrupted();
     for (const std::string& path : directory.Surplus()) obsolete.push_back(path);
     return DescribeBackup(job, obsolete);
@@ -242,7 +261,7 @@ Error BackUpIntoDirectory(const BackupJob& job) {
   Progress progress;
   if (Error error = directory.Open(progress)) return error;
   Backup backup(job, directory, directory.path());
-  if (Error error = backup.Run()) return error;
+  if (Error error = backup.Run(ownership.Series())) return error;
   return backup.Conclude(job.report, directory.Prune(progress));
 }
 
@@ -250,15 +269,19 @@ Error BackUpIntoDirectory(const BackupJob& job) {
 Error BackUpIntoStore(const BackupJob& job) {
   NewRemoteBackup remote(*job.store, job.arguments.keep);
   if (Error error = remote.Plan()) return error;
+  Ownership ownership;
+  if (Error error = ownership.ReadStore(*job.store, remote.objects())) return error;
+  if (Error error = CheckSeries(job, ownership, remote)) return error;
   if (job.arguments.dry_run) return DescribeBackup(job, remote.Obsolete());
   Progress progress;
   StagingDirectory staging;
   if (Error error = staging.OpenTemporary()) return error;
   NewBackup directory(staging.path(), 0);
+  if (Error error = directory.Lock()) return error;
   if (Error error = directory.Open(progress)) return error;
   if (Error error = remote.Begin(progress)) return error;
   Backup backup(job, directory, remote.name());
-  if (Error error = backup.Run()) return error;
+  if (Error error = backup.Run(ownership.Series())) return error;
   if (Error error = remote.Upload(directory.path())) return error;
   return backup.Conclude(job.report, remote.Prune(progress));
 }
@@ -267,7 +290,7 @@ Error BackUpIntoStore(const BackupJob& job) {
 
 Error DescribeBackup(const BackupJob& job, const std::vector<std::string>& obsolete) {
   Primaries source;
-  if (Error error = Endpoint(job.connector, job.arguments.node.location).FindAll(source)) return error;
+  if (Error error = job.source.FindAll(source)) return error;
   job.report.Would(fmt::format("back up {} to {}", source.Description(), job.PlaceName()));
   for (const std::string& path : obsolete)
     job.report.Would("delete " + (job.store != nullptr ? job.store->NameOf(path) : path));

@@ -12,6 +12,7 @@ struct BackupJob {
 
   const Arguments& arguments;
   const Connector& connector;
+  Endpoint& source;
   Report& report;
   const ObjectStore* store;  // null if the backup goes into a directory
 };

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cassert>
 #include <cerrno>
 #include <ctime>
 #include <filesystem>
@@ -25,6 +26,7 @@ using persistence::PosixFileSystem;
 
 constexpr std::string_view kManifestHead = "# Tessera backup, format 1";
 constexpr std::string_view kShardPrefix = "tessera-shard-", kTakenPrefix = "# taken ";
+constexpr std::string_view kSeriesPrefix = "# series ", kIdentityPrefix = "# deployment ", kFromInfix = " from ";
 
 std::string ManifestEnd(size_t files) { return fmt::format("# end of {} files", files); }
 
@@ -123,6 +125,19 @@ std::string TimeOfBackup(const std::string& path) {
   return IsBackupTime(time) ? time : "";
 }
 
+Origin OriginOfBackup(const std::string& directory) {
+  const std::string manifest = config::ReadFile(JoinPath(directory, kManifest)).value_or("");
+  Origin origin;
+  for (std::string_view rest = manifest; !rest.empty();) {
+    const std::string_view line = config::NextLine(rest);
+    if (const size_t from = line.find(kFromInfix); line.starts_with(kTakenPrefix) && from != line.npos)
+      origin.description = line.substr(from + kFromInfix.size());
+    if (line.starts_with(kSeriesPrefix)) origin.series = line.substr(kSeriesPrefix.size());
+    if (line.starts_with(kIdentityPrefix)) origin.identity = line.substr(kIdentityPrefix.size());
+  }
+  return origin;
+}
+
 std::string BackupTimeOf(int64_t unix_ms) {
   return SeriesName(TimeText(unix_ms).substr(0, kTimePattern.size() - 1)) + "Z";
 }
@@ -171,7 +186,7 @@ NewBackup::~NewBackup() {
   if (lock_ >= 0) close(lock_);
 }
 
-Error NewBackup::Open(Progress& progress) {
+Error NewBackup::Lock() {
   std::filesystem::path directory(given_);
   if (!directory.has_filename()) directory = directory.parent_path();  // it ends in a slash
   std::error_code reported_below;
@@ -182,7 +197,11 @@ Error NewBackup::Open(Progress& progress) {
   // Some network file systems cannot lock a directory. The backup goes on there.
   if (flock(lock_, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK)
     return fmt::format("another backup is being written to {}", given_);
-  if (Error error = Check()) return error;
+  return Check();
+}
+
+Error NewBackup::Open(Progress& progress) {
+  assert(lock_ >= 0);
   for (const std::string& path : Interrupted()) {
     progress.Note("Deleting the interrupted backup " + path);
     if (Error error = keep_ > 0 ? RemoveBackup(path) : RemoveBackupFiles(path)) return error;
@@ -221,8 +240,9 @@ Error NewBackup::OpenInSeries() {
 
 std::string NewBackup::NextFile() { return JoinPath(path_, fmt::format("{}{}.rdb", kShardPrefix, ++files_)); }
 
-Error NewBackup::Commit(std::span<const WrittenFile> files, std::string_view source) {
-  std::string text = fmt::format("{}\n{}{} from {}\n", kManifestHead, kTakenPrefix, time_, source);
+Error NewBackup::Commit(std::span<const WrittenFile> files, const Origin& origin) {
+  std::string text = fmt::format("{}\n{}{}{}{}\n", kManifestHead, kTakenPrefix, time_, kFromInfix, origin.description);
+  text += fmt::format("{}{}\n{}{}\n", kSeriesPrefix, origin.series, kIdentityPrefix, origin.identity);
   for (const WrittenFile& file : files)
     text += fmt::format("{}  {}\n", file.sha256, std::filesystem::path(file.path).filename().string());
   text += ManifestEnd(files.size()) + "\n";
@@ -240,7 +260,9 @@ std::vector<std::string> NewBackup::Surplus() const {
   if (keep_ == 0) return {};
   // This backup stays even if the clock was set back.
   std::vector<std::string> older = CompleteBackupsIn(given_);
-  std::erase_if(older, [this](const std::string& path) { return path == path_ || IsLink(path); });
+  std::erase_if(older, [this](const std::string& path) {
+    return path == path_ || IsLink(path) || spared_.contains(std::filesystem::path(path).filename().string());
+  });
   return SurplusBackups(std::move(older), keep_);
 }
 

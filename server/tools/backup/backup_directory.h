@@ -1,7 +1,9 @@
 // The files of a backup. A directory is a complete backup only if it has a MANIFEST, which is written last:
 //
 //   # Tessera backup, format 1
-//   # taken 2026-01-31T04:00:00Z from a cluster of 3 shards
+//   # taken 2026-01-31T04:00:00Z from a cluster of 3 shards (node 10.0.0.1:7001)
+//   # series ID                           the same in all backups that one deployment adds to a series
+//   # deployment IDENTITY                 see deployment/identity.h
 //   SHA-256  tessera-shard-1.rdb          one line per file, which `sha256sum --check` accepts
 //   # end of 3 files
 //
@@ -10,6 +12,7 @@
 #pragma once
 
 #include <cstdint>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -25,6 +28,12 @@ namespace tessera::tools {
 inline constexpr std::string_view kManifest = "MANIFEST", kIncomplete = "INCOMPLETE";
 // See shared_settings.h.
 inline constexpr std::string_view kSettingsFile = "tessera-settings";
+
+// From the comments of a MANIFEST. Before 0.4.0, it has only the description.
+struct Origin {
+  std::string description, series, identity;
+};
+Origin OriginOfBackup(const std::string& directory);
 
 bool IsCompleteBackup(const std::string& directory);
 bool IsInterrupted(const std::string& directory);
@@ -63,11 +72,15 @@ class NewBackup {
   std::vector<std::string> Interrupted() const;
   std::vector<std::string> Surplus() const;
 
-  // Locks the directory, and removes what interrupted backups have left in it.
+  // Excludes backups of the series, by their names, from Surplus.
+  void Spare(std::set<std::string> names) { spared_ = std::move(names); }
+
+  Error Lock();
+  // After Lock. Removes what interrupted backups have left in the directory.
   Error Open(Progress& progress);
   const std::string& path() const { return path_; }
   std::string NextFile();
-  Error Commit(std::span<const WrittenFile> files, std::string_view source);
+  Error Commit(std::span<const WrittenFile> files, const Origin& origin);
   // After Commit: deletes the oldest backups of a series.
   Error Prune(Progress& progress) const;
 
@@ -76,6 +89,7 @@ class NewBackup {
 
   const std::string given_;
   const int keep_;
+  std::set<std::string> spared_;
   int lock_ = -1;
   std::string path_;  // empty until it is this backup's
   std::string time_;

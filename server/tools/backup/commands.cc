@@ -28,7 +28,10 @@ OptionList BackupOptions(Arguments& arguments) {
       FlagOption("--with-settings", arguments.with_settings,
                  "Also back up the shared users and options, with their secrets"),
       FlagOption("--follow", arguments.follow, "Keep writing snapshots and all changes, for restore --until"),
-      DryRunOption(arguments), JsonOption(arguments)};
+      FlagOption("--accept-new-source", arguments.accept_new_source,
+                 "Continue the backups of another deployment in PLACE, and delete them as they age"),
+      DryRunOption(arguments),
+      JsonOption(arguments)};
   const OptionList times = {
       DurationOption("--snapshot-every", arguments.snapshot_every_ms, "The time between snapshots (default 6h)"),
       DurationOption("--retention", arguments.retention_ms, "How far back a restore can go (default 3d)"),
@@ -81,7 +84,9 @@ Exit BackUp(Arguments& arguments, Report& report) {
   Connector connector;
   if (Exit exit = PrepareNode(arguments, connector); exit.code != 0) return exit;
   if (Error error = LookBehindProxyPort(connector, arguments.node.location)) return error;
-  const BackupJob job = {arguments, connector, report, store ? &*store : nullptr};
+  Endpoint source(connector, arguments.node.location);
+  if (arguments.follow && arguments.accept_new_source) source.set_replacement(Endpoint::Replacement::kAccepted);
+  const BackupJob job = {arguments, connector, source, report, store ? &*store : nullptr};
   return arguments.follow ? RunContinuousBackup(job) : RunBackup(job);
 }
 

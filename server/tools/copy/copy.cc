@@ -28,6 +28,9 @@ class Copy {
     if (!arguments_.dry_run)
       if (Error error = server.Start(arguments_.metrics_address)) return error;
     if (Error error = PlanCopy(job_, target_, plan_)) return error;
+    lister_.emplace(job_.sources[0].endpoint);
+    // A target that loses its files comes back with a new identity.
+    job_.target.set_replacement(Endpoint::Replacement::kIfEmpty);
     DescribePlan();
     if (arguments_.dry_run) return {};
     Error error = Attempt();
@@ -120,6 +123,7 @@ class Copy {
 
   Error Attempt() {
     is_claimed_ = false;
+    stamp_ = Stamp::For(job_.sources);  // before the feeds use the endpoints on other threads
     if (!IsOneToOne(job_.sources)) {
       owners_ = std::make_unique<KeyOwners>(job_.sources, target_.survey().databases);
       owners_->has_old_keys = !plan_.is_target_empty;
@@ -137,9 +141,8 @@ class Copy {
     if (target_.error()) return;
     has_changed_target_ = true;
     // Only snapshots show who owns the keys of a shared database.
-    const Positions stamps = target_.Begin({.stamp = Stamp::For(job_.sources),
-                                            .resumes = plan_.resumes && !plan_.has_shared_databases,
-                                            .read_only = arguments_.read_only});
+    const Positions stamps = target_.Begin(
+        {.stamp = stamp_, .resumes = plan_.resumes && !plan_.has_shared_databases, .read_only = arguments_.read_only});
     for (Pipeline& pipeline : pipelines_) {
       pipeline.start = PositionsOfSource(stamps, pipeline.index);
       // The first shard to send its snapshot may need the memory of the other shards' old keys.
@@ -242,7 +245,7 @@ class Copy {
 
   // A snapshot does not show what the source has dropped.
   void DropOldDefinitions(Applier& applier) {
-    const Primaries source = lister_.Find();
+    const Primaries source = lister_->Find();
     if (!SlotsOf(source).all()) return;
     // If the source lacks the feature, the user may add definitions to the target while the copy runs.
     const bool overwrites = arguments_.overwrite && metrics_.complete_ms == 0;
@@ -256,10 +259,11 @@ class Copy {
 
   CopyJob& job_;
   const Arguments& arguments_ = job_.arguments;
-  Endpoint lister_ = job_.sources[0].endpoint;  // the feed uses the original on another thread
+  std::optional<Endpoint> lister_;  // the feed uses the original on another thread
   FeedMetrics metrics_;
   CopyTarget target_{job_.target, job_.progress, arguments_.follow};
   CopyPlan plan_;
+  Stamp stamp_;
   std::unique_ptr<KeyOwners> owners_;  // null for a copy that is one to one
   std::deque<Pipeline> pipelines_;
   bool is_claimed_ = false;  // in this attempt

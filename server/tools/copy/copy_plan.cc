@@ -72,8 +72,8 @@ class CopyPlanner {
       const Stamp stamp = Stamp::Decode(text);
       if (stamp.source == kRestoreSource && !arguments_.discard_target)
         return "a restore into the target has not ended. To replace its data, add --overwrite --discard-target";
-      plan_.resumes |=
-          stamp.filter == own.filter && (stamp.source == own.source || IsPositionOf(stamp.position, found_[0]));
+      const bool has_same_sources = stamp.source == own.source && !stamp.IsOfReplaced(job_.sources);
+      plan_.resumes |= stamp.filter == own.filter && (has_same_sources || IsPositionOf(stamp.position, found_[0]));
     }
     // A supervisor may start the same command again, although the target has the newer data now.
     for (const std::string& mode : target_.survey().modes)

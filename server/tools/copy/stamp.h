@@ -1,6 +1,6 @@
 // A position as the target stores it. The run and the serial number make it unique.
 //
-//   SOURCE[,SOURCE...][+WRITES+DELETIONS]/FILTER/RUN/SERIAL/POSITION[|POSITION...]
+//   SOURCE[,SOURCE...][~IDS...][+WRITES+DELETIONS]/FILTER/RUN/SERIAL/POSITION[|POSITION...]
 #pragma once
 
 #include <optional>
@@ -27,6 +27,8 @@ struct Stamp {
   static std::string NameOf(const Location& source);
 
   bool HasSource(const Location& location) const { return source.find(NameOf(location)) != source.npos; }
+  // Whether another deployment now answers at the address of one of the sources.
+  bool IsOfReplaced(const CopySources& sources) const;
   // One for each source.
   std::vector<std::string> SplitPosition() const;
   static std::string JoinPositions(const std::vector<std::string>& positions);
@@ -36,6 +38,7 @@ struct Stamp {
   uint64_t serial = 0;
   std::string position = {};
   std::optional<ChangeCounts> counts = {};
+  std::string ids = {};  // for each source, a tilde and the digests of some of its lasting IDs
 };
 
 // The source in the stamps of `restore --until`.

@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/tools/deployment/inventory.h"
+#include "server/tools/deployment/writing.h"
 #include "server/tools/progress.h"
 
 namespace tessera::tools {
@@ -37,12 +39,30 @@ Primaries Endpoint::Locate() {
   std::vector<Address> seeds = location_.addresses;
   seeds.insert(seeds.end(), learned_.begin(), learned_.end());
   Primaries found;
-  for (const Address& seed : seeds)
-    if (found = FindFrom(seed); SlotsOf(found).any()) break;
+  Error stranger;
+  for (const Address& seed : seeds) {
+    found = FindFrom(seed);
+    if (!found.reached.empty() && !Accepts(found, seed)) {
+      stranger = fmt::format("{} leads to another deployment than before", seed.Text());
+      found = {};
+    }
+    if (SlotsOf(found).any()) break;
+  }
   if (found.reached.empty())
     if (Primaries promoted = FindPromotedReplica(); !promoted.reached.empty()) found = std::move(promoted);
+  if (!found.reached.empty())
+    UpdateIdentity(found);
+  else if (stranger)
+    found.error = stranger;
   if (!found.error && !found.reached.empty() && location_.sentinel_name.empty()) Learn(found.reached.front());
   return found;
+}
+
+bool Endpoint::Accepts(const Primaries& found, const Address& seed) const {
+  if (identity_.empty() || identity_.Matches(Identity::Of(found, location_))) return true;
+  if (replacement_ == Replacement::kRefused || std::ranges::count(location_.addresses, seed) == 0) return false;
+  return replacement_ == Replacement::kAccepted ||
+         (WhyNotWritable(found).empty() && DescribeData(connector_, found).empty());
 }
 
 Error Endpoint::FindAnyNode(Address& address) {

@@ -1,9 +1,10 @@
 // The way in which every command finds a deployment. It remembers the other nodes, so the given ones may fail.
+// Once it has found a deployment, it finds no other.
 #pragma once
 
 #include <vector>
 
-#include "server/tools/deployment/primaries.h"
+#include "server/tools/deployment/identity.h"
 
 namespace tessera::tools {
 
@@ -23,8 +24,17 @@ class Endpoint {
   Error FindAll(Primaries& primaries);
 
   const Connector& connector() const { return connector_; }
+  // Empty until a primary has been found.
+  const Identity& identity() const { return identity_; }
+  // For primaries that this object has found, and that were refreshed since.
+  void UpdateIdentity(const Primaries& primaries) { identity_ = Identity::Of(primaries, location_); }
+
+  // Whether another deployment may take the place of the first, at an address that the user has given.
+  enum class Replacement : uint8_t { kRefused, kIfEmpty, kAccepted };
+  void set_replacement(Replacement replacement) { replacement_ = replacement; }
 
  private:
+  bool Accepts(const Primaries& found, const Address& seed) const;
   Primaries FindFrom(const Address& seed);
   Primaries AskSentinel(const Address& sentinel);
   Primaries FindPromotedReplica() const;
@@ -33,6 +43,8 @@ class Endpoint {
 
   const Connector& connector_;
   const Location location_;
+  Identity identity_;
+  Replacement replacement_ = Replacement::kRefused;
   std::vector<Address> learned_;
   // Of a server that Sentinels watch, although the user has not named them.
   std::vector<Address> replicas_;

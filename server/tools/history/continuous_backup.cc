@@ -7,6 +7,7 @@
 
 #include "persistence/files/posix_file_system.h"
 #include "server/base/thread.h"
+#include "server/tools/backup/ownership.h"
 #include "server/tools/feed/feed.h"
 #include "server/tools/history/history.h"
 #include "server/tools/history/log_file.h"
@@ -156,7 +157,25 @@ std::vector<ObsoleteFile> ObsoleteFilesIn(const std::string& directory, int64_t 
   return obsolete;
 }
 
+Error CheckOwnsDirectory(const BackupJob& job, const std::string& directory, const Identity& source) {
+  Ownership ownership;
+  if (Error error = ownership.ReadDirectory(directory)) return error;
+  return ownership.Check(job, source);
+}
+
+Error CheckOwnsPlace(const BackupJob& job, const Identity& source) {
+  if (job.store == nullptr) return CheckOwnsDirectory(job, job.arguments.operands[0], source);
+  Objects objects;
+  Ownership ownership;
+  if (Error error = job.store->List(objects)) return error;
+  if (Error error = ownership.ReadStore(*job.store, objects)) return error;
+  return ownership.Check(job, source);
+}
+
 Error DescribeContinuousBackup(const BackupJob& job) {
+  Primaries primaries;
+  if (Error error = job.source.FindAll(primaries)) return error;
+  if (Error error = CheckOwnsPlace(job, job.source.identity())) return error;
   const int64_t oldest_ms = UnixMs() - job.arguments.retention_ms;
   std::vector<std::string> obsolete;
   if (job.store == nullptr) {
@@ -173,8 +192,7 @@ Error DescribeContinuousBackup(const BackupJob& job) {
 
 class ContinuousBackup {
  public:
-  ContinuousBackup(const BackupJob& job, std::string directory)
-      : job_(job), directory_(std::move(directory)), source_(job.connector, job.arguments.node.location) {}
+  ContinuousBackup(const BackupJob& job, std::string directory) : job_(job), directory_(std::move(directory)) {}
 
   Error Run() {
     Primaries primaries;
@@ -191,7 +209,10 @@ class ContinuousBackup {
     if (!lock.ok()) return lock.status().text();
     MetricsServer server(metrics_, Tool::kBackup);
     if (Error error = server.Start(arguments_.metrics_address)) return error;
-    progress_.Note(fmt::format("Backing up {} to {}", std::exchange(primaries, {}).Description(), job_.PlaceName()));
+    description_ = std::exchange(primaries, {}).Description();
+    claimed_ = source_.identity();
+    if (Error error = Claim()) return error;
+    progress_.Note(fmt::format("Backing up {} to {}", description_, job_.PlaceName()));
     if (Error error = Prune()) return error;
     if (job_.store != nullptr) {
       uploader_ = std::make_unique<LogUploader>(*job_.store, directory_, metrics_);
@@ -199,11 +220,31 @@ class ContinuousBackup {
       DelayStopSignals();
     }
     Error error = Record(Resume());
-    if (uploader_ != nullptr) Upload("");
+    if (uploader_ != nullptr && error.code() != ErrorCode::kExists) Upload("");
     return error;
   }
 
  private:
+  Error Claim() {
+    if (Error error = CheckOwnsPlace(job_, claimed_)) return error;
+    // The files that an earlier process has not uploaded may be another deployment's too.
+    if (job_.store != nullptr && uploader_ == nullptr && !LogFilesIn(directory_).empty())
+      if (Error error = CheckOwnsDirectory(job_, directory_, claimed_)) return error;
+    if (Error error = WriteDeploymentFile(directory_, source_.identity(), description_)) return error;
+    if (job_.store != nullptr)
+      if (Error error = job_.store->Upload(directory_, {{std::string(kDeploymentFile), 0}}, "")) return error;
+    claimed_ = source_.identity();
+    return {};
+  }
+
+  // Only the claim of another deployment ends the recording.
+  Error RenewClaim() {
+    Error error = Claim();
+    if (error.code() == ErrorCode::kExists) return error;
+    if (error) progress_.Note("Warning: " + error.text());
+    return {};
+  }
+
   std::unique_ptr<Recorder> Resume() {
     const std::vector<std::string> paths = LogFilesIn(directory_);
     if (paths.empty()) return nullptr;
@@ -227,6 +268,8 @@ class ContinuousBackup {
       if (next_search.passed()) {
         source_.Find();  // the next feed must know nodes that still exist
         next_search = Deadline(60);
+        if (source_.identity() != claimed_)
+          if (Error error = RenewClaim()) return error;
       }
       if (next == nullptr) {
         if (UnixMs() < metrics_.snapshot_due_ms) continue;
@@ -238,6 +281,9 @@ class ContinuousBackup {
                  (current == nullptr || current->last_ms >= first_ms || UnixMs() > first_ms + kOverlapMaxMs)) {
         current = std::exchange(next, nullptr);
         metrics_.snapshot_due_ms = first_ms + arguments_.snapshot_every_ms;
+        source_.Find();  // its first snapshot gives a server a new replication ID
+        // A store has no lock, so another backup may have begun there at the same time.
+        if (Error error = RenewClaim()) return error;
         if (Error error = Prune()) return error;
       }
     }
@@ -276,7 +322,9 @@ class ContinuousBackup {
   const BackupJob& job_;
   const Arguments& arguments_ = job_.arguments;
   const std::string directory_;
-  Endpoint source_;
+  Endpoint& source_ = job_.source;
+  std::string description_;
+  Identity claimed_;  // as the place has it
   persistence::PosixFileSystem files_;
   FeedMetrics metrics_;
   Progress progress_;

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cassert>
 #include <optional>
 
 #include "cluster/base/text.h"
@@ -139,6 +140,12 @@ Error ObjectStore::Upload(const std::string& directory, const Objects& files, co
 
 Error ObjectStore::Download(const std::string& folder, const Objects& files, const std::string& directory) const {
   return Transfer("Downloading " + NameOf(folder), {"copy", Below(root_, folder), directory}, files);
+}
+
+Error ObjectStore::DownloadSmallFiles(const Objects& files, const std::string& directory) const {
+  assert(!files.empty());
+  ProgramOutput result;
+  return Run({"copy", root_, directory, "--no-traverse"}, files, result);
 }
 
 Error ObjectStore::Delete(const std::string& folder, const Objects& files) const {

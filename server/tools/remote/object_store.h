@@ -30,6 +30,8 @@ class ObjectStore {
   // Both keep the names of the files. With no files, Download takes all of the folder.
   Error Upload(const std::string& directory, const Objects& files, const std::string& folder) const;
   Error Download(const std::string& folder, const Objects& files, const std::string& directory) const;
+  // They may be in subfolders. It shows no progress.
+  Error DownloadSmallFiles(const Objects& files, const std::string& directory) const;
   // Also removes the folder if that leaves it empty.
   Error Delete(const std::string& folder, const Objects& files) const;
 

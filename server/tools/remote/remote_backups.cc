@@ -42,6 +42,7 @@ Error NewRemoteBackup::Plan() {
   if (Error error = store_.List(objects_)) return error;
   if (IsCompleteIn(objects_, "")) return HoldsBackupAlready(name());
   if (keep_ > 0) {
+    counted_ = CompleteRemoteBackups(objects_);
     // The previous backup may be of the same second.
     while (!ObjectsIn(objects_, folder_ = BackupTimeOf(UnixMs())).empty()) PauseBeforeRetry();
     return {};
@@ -53,9 +54,13 @@ Error NewRemoteBackup::Plan() {
   return {};
 }
 
+void NewRemoteBackup::Spare(const std::set<std::string>& folders) {
+  std::erase_if(counted_, [&](const std::string& folder) { return folders.contains(folder); });
+}
+
 std::vector<std::string> NewRemoteBackup::Obsolete() const {
   if (keep_ == 0) return {};
-  std::vector<std::string> others = CompleteRemoteBackups(objects_);
+  std::vector<std::string> others = counted_;
   // A store has no locks, and a later backup may belong to another process.
   const auto is_not_older = [this](const std::string& folder) { return folder >= folder_; };
   std::erase_if(others, is_not_older);

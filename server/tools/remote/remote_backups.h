@@ -2,6 +2,7 @@
 // uploaded first and MANIFEST last. A removal goes the other way.
 #pragma once
 
+#include <set>
 #include <string>
 #include <vector>
 
@@ -21,6 +22,9 @@ class NewRemoteBackup {
   // Chooses the backup's folder. It changes nothing.
   Error Plan();
   std::string name() const { return store_.NameOf(folder_); }
+  const Objects& objects() const { return objects_; }
+  // Excludes backups of the series from Obsolete.
+  void Spare(const std::set<std::string>& folders);
   // The folders of the old and the interrupted backups that Prune deletes.
   std::vector<std::string> Obsolete() const;
 
@@ -36,6 +40,7 @@ class NewRemoteBackup {
   const ObjectStore& store_;
   const int keep_;
   Objects objects_;
+  std::vector<std::string> counted_;  // the backups that Plan has seen; the sources of later ones are unknown
   std::string folder_;
 };
 
