@@ -55,7 +55,7 @@ OptionList CopyOptions(Arguments& arguments) {
       FlagOption("--read-only", arguments.read_only, "Make the target refuse other writers until the copy ends"),
       FlagOption("--overwrite", arguments.overwrite, "Replace the data of the target"),
       FlagOption("--discard-target", arguments.discard_target,
-                 "Overwrite even from an empty source, or after a cut-over from this source"),
+                 "Overwrite even from an empty source, with too little memory, or after a cut-over from this source"),
       FlagOption("--force", arguments.discard_target, ""),
       FlagOption("--scan", arguments.scan, "Use SCAN and keyspace events, even if the source allows PSYNC"),
       DryRunOption(arguments)};

@@ -6,6 +6,7 @@
 
 #include "server/replication/copy/target_state.h"
 #include "server/tools/copy/merge_checks.h"
+#include "server/tools/copy/overwrite_checks.h"
 #include "server/tools/feed/psync_link.h"
 #include "server/tools/feed/scan_feed.h"
 
@@ -40,7 +41,11 @@ class CopyPlanner {
     if (Error error = CheckDefinitionsMerge(job_, found_)) return error;
     KeyOwners owners(job_.sources, target_.survey().databases);
     plan_.has_shared_databases = !owners.shared_databases().empty();
-    return CheckKeysMerge(job_, found_, owners);
+    if (Error error = CheckKeysMerge(job_, found_, owners)) return error;
+    if (plan_.resumes || plan_.is_target_empty || !arguments_.overwrite || arguments_.discard_target) return {};
+    if (const Error error = FindRiskOfOverwriting(job_, found_, plan_, target_))
+      return error.text() + ". With --discard-target, the copy is tried anyway\nThe target is unchanged.";
+    return target_.Open();  // the connections have been idle
   }
 
  private:

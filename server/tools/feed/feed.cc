@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-#include "server/tools/feed/psync_feed.h"
-
 namespace tessera::tools {
 
 void WaitForFeeds(const std::vector<Feed*>& feeds) {
@@ -28,11 +26,10 @@ void ShowProgress(const std::vector<Feed*>& feeds, const FeedMetrics& metrics, P
   progress.Update(line);
 }
 
-Error RunFeed(const FeedJob& job, const Positions& positions) {
-  const std::unique_ptr<Feed> feed = NewPsyncFeed(job, positions);
-  for (; !job.is_done(); WaitForFeeds({feed.get()})) {
-    if (Error error = feed->Step()) return error;
-    ShowProgress({feed.get()}, job.metrics, job.progress);
+Error RunFeed(const FeedJob& job, Feed& feed) {
+  for (; !job.is_done(); WaitForFeeds({&feed})) {
+    if (Error error = feed.Step()) return error;
+    ShowProgress({&feed}, job.metrics, job.progress);
   }
   return {};
 }

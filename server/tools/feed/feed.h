@@ -48,7 +48,7 @@ class Feed {
 void WaitForFeeds(const std::vector<Feed*>& feeds);
 void ShowProgress(const std::vector<Feed*>& feeds, const FeedMetrics& metrics, Progress& progress);
 
-// Runs one feed with PSYNC until the job is done.
-Error RunFeed(const FeedJob& job, const Positions& positions);
+// Runs one feed until the job is done.
+Error RunFeed(const FeedJob& job, Feed& feed);
 
 }  // namespace tessera::tools

@@ -8,7 +8,7 @@
 #include "persistence/files/posix_file_system.h"
 #include "server/base/thread.h"
 #include "server/tools/backup/ownership.h"
-#include "server/tools/feed/feed.h"
+#include "server/tools/feed/psync_feed.h"
 #include "server/tools/history/history.h"
 #include "server/tools/history/log_file.h"
 #include "server/tools/history/times.h"
@@ -63,7 +63,7 @@ class Recorder final : public Sink {
                            .psync_command = psync_command,
                            .waits_forever = true,
                            .keeps_ticks = true};
-      error_ = RunFeed(job, positions_);
+      error_ = RunFeed(job, *NewPsyncFeed(job, positions_));
       Sync();
       has_ended = true;
     });

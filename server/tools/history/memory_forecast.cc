@@ -5,12 +5,23 @@
 #include <algorithm>
 
 #include "cluster/base/slot.h"
+#include "server/store/compressed_values.h"
 #include "server/tools/local_server.h"
 
 namespace tessera::tools {
+namespace {
+
+Footprint FootprintOf(store::EntryRef entry) {
+  constexpr size_t kTableBytesPerKey = 12, kHeaderBytes = 6;
+  const size_t bytes = entry.MemoryBytes(), of_key = std::min(bytes, entry.key().size() + kHeaderBytes);
+  return Footprint::OfKey(entry.object(), store::CompressedValues::OriginalBytesOf(entry), bytes - of_key,
+                          of_key + kTableBytesPerKey);
+}
+
+}  // namespace
 
 MemoryForecast::MemoryForecast(const std::vector<SlotSet>& owned, const KeyFilter& filter, int databases)
-    : filter_(filter), server_(std::make_unique<LocalServer>(databases)), bytes_(owned.size()), peaks_(owned.size()) {
+    : filter_(filter), server_(std::make_unique<LocalServer>(databases)), sampled_(owned.size()), peaks_(owned.size()) {
   server_->parts.keyspace.SetExpiryMode(store::ExpiryMode::kIgnore);
   for (size_t node = 0; node < owned.size(); ++node)
     ForEachSlotIn(owned[node], [&](uint16_t slot) { owners_[slot] = node; });
@@ -31,8 +42,13 @@ void MemoryForecast::Add(const Batch& batch) {
   std::string_view changes = batch.changes;
   for (Change change; copy::TakeChange(changes, change);) Run(change);
   // A target checks its memory between batches.
-  for (size_t node = 0; node < peaks_.size(); ++node)
-    peaks_[node] = std::max(peaks_[node], static_cast<uint64_t>(std::max<int64_t>(bytes_[node], 0)) * weight_);
+  for (size_t node = 0; node < peaks_.size(); ++node) {
+    Footprint now;
+    now.Add(sampled_[node], static_cast<int64_t>(weight_));
+    auto& [of_all, of_unmovable] = peaks_[node];
+    if (now.bytes > of_all.bytes) of_all = now;
+    if (now.bytes - now.movable > of_unmovable.bytes - of_unmovable.movable) of_unmovable = now;
+  }
   if (sample_bytes_ > kSampleBytes && server_->parts.keyspace.size() > kSampleKeysMin) {
     weight_ *= 2;
     EraseIf([this](int /*db*/, std::string_view key) { return !IsSampled(key); });
@@ -61,12 +77,11 @@ void MemoryForecast::Run(const Change& change) {
 bool MemoryForecast::IsSampled(std::string_view key) const { return XXH64(key.data(), key.size(), 0) % weight_ == 0; }
 
 void MemoryForecast::Count(int db, std::string_view key, int64_t sign) {
-  constexpr int64_t kTableBytesPerKey = 12;
   const store::EntryRef entry = server_->parts.keyspace.db(db).Peek(key);
   if (!entry) return;
-  const int64_t bytes = sign * (static_cast<int64_t>(entry.MemoryBytes()) + kTableBytesPerKey);
-  sample_bytes_ += bytes;
-  if (filter_.Has(db, key)) bytes_[owners_[cluster::SlotOf(key)]] += bytes;
+  const Footprint footprint = FootprintOf(entry);
+  sample_bytes_ += sign * footprint.bytes;
+  if (filter_.Has(db, key)) sampled_[owners_[cluster::SlotOf(key)]].Add(footprint, sign);
 }
 
 void MemoryForecast::EraseIf(const std::function<bool(int db, std::string_view key)>& is_erased) {
@@ -83,15 +98,26 @@ void MemoryForecast::EraseIf(const std::function<bool(int db, std::string_view k
   }
 }
 
-std::vector<uint64_t> MemoryForecast::Peaks() {
+std::vector<MemoryForecast::Peaks> MemoryForecast::FindPeaks() {
   // The indexes count with their final size, which the nodes share as they share the data.
   const double index_bytes_per_byte =
       static_cast<double>(server_->IndexBytes() * weight_) / static_cast<double>(std::max<int64_t>(sample_bytes_, 1));
-  std::vector<uint64_t> peaks = peaks_;
+  std::vector<Peaks> peaks = peaks_;
   for (size_t node = 0; node < peaks.size(); ++node)
-    peaks[node] +=
-        static_cast<uint64_t>(index_bytes_per_byte * static_cast<double>(std::max<int64_t>(bytes_[node], 0)));
+    for (Footprint* peak : {&peaks[node].of_all, &peaks[node].of_unmovable})
+      peak->bytes += static_cast<int64_t>(index_bytes_per_byte * static_cast<double>(sampled_[node].bytes));
   return peaks;
+}
+
+void MemoryForecast::TryCompression(CompressionTrial& trial) const {
+  store::Keyspace& keyspace = server_->parts.keyspace;
+  for (int db = 0; db < keyspace.database_count(); ++db)
+    keyspace.db(db).ForEach([&](store::EntryRef entry) {
+      const int64_t bytes = FootprintOf(entry).compressible;
+      if (store::CompressedValues::Flat flat;
+          bytes != 0 && filter_.Has(db, entry.key()) && store::CompressedValues::Flatten(entry, flat))
+        trial.Add(nullptr, flat.text, bytes);
+    });
 }
 
 }  // namespace tessera::tools

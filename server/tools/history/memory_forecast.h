@@ -9,6 +9,7 @@
 
 #include "server/tools/arguments.h"
 #include "server/tools/feed/command_keys.h"
+#include "server/tools/restore/footprint.h"
 
 namespace tessera::tools {
 
@@ -21,8 +22,12 @@ class MemoryForecast {
   ~MemoryForecast();
 
   void Add(const Batch& batch);
-  // For each node, in bytes.
-  std::vector<uint64_t> Peaks();
+  struct Peaks {
+    Footprint of_all, of_unmovable;  // the moments with the most bytes, and with the most that cannot move to a disk
+  };
+  // For each node.
+  std::vector<Peaks> FindPeaks();
+  void TryCompression(CompressionTrial& trial) const;
 
  private:
   void Run(const Change& change);
@@ -35,8 +40,8 @@ class MemoryForecast {
   const std::unique_ptr<LocalServer> server_;
   CommandKeys command_;
   std::vector<size_t> owners_ = std::vector<size_t>(cluster::kSlotCount);
-  std::vector<int64_t> bytes_;  // of each node's sampled keys
-  std::vector<uint64_t> peaks_;
+  std::vector<Footprint> sampled_;  // of each node's sampled keys
+  std::vector<Peaks> peaks_;
   int64_t sample_bytes_ = 0;  // also outside the filter
   uint64_t weight_ = 1;       // a sampled key stands for this many
 };

@@ -1,21 +1,18 @@
 #include <fmt/format.h>
 
-#include "cluster/base/slot.h"
 #include "persistence/files/posix_file_system.h"
 #include "server/replication/copy/target_state.h"
-#include "server/status/units.h"
 #include "server/tools/backup/backup_directory.h"
 #include "server/tools/copy/applier.h"
+#include "server/tools/copy/replay_checks.h"
 #include "server/tools/deployment/inventory.h"
 #include "server/tools/deployment/shared_functions.h"
-#include "server/tools/feed/key_reader.h"
 #include "server/tools/history/database_swaps.h"
 #include "server/tools/history/history.h"
 #include "server/tools/history/log_file.h"
 #include "server/tools/history/memory_forecast.h"
 #include "server/tools/history/timeline.h"
 #include "server/tools/history/times.h"
-#include "server/tools/restore/target_checks.h"
 
 #include <algorithm>
 
@@ -43,7 +40,9 @@ class RestoreUntil {
       return fmt::format("the backup has keys in database {}. Raise databases or cluster-databases", last_db_);
     if (Error error = CheckHasKeys()) return error;
     if (Error error = target_.CheckSize(largest_change_bytes_)) return error;
-    if (const Error error = CheckMemory()) return error.text() + "\nThe target is unchanged.";
+    if (const Error error = FindRisk())
+      return error.text() + ". With --accept-risks, the restore is tried anyway\nThe target is unchanged.";
+    if (Error error = OpenTarget()) return error;  // the connections have been idle
     if (arguments_.dry_run) return DescribeSteps();
     SharedFunctions shared(endpoint_.connector(), progress_);
     if (arguments_.filter.empty())
@@ -115,10 +114,15 @@ class RestoreUntil {
   Error Verify(Rewriter& rewriter) {
     const auto examine = [&](const Batch& batch) -> Error {
       std::string_view changes = batch.changes;
+      Words words;
+      for (Change change; batch.kind == Batch::Kind::kDefinitions && copy::TakeChange(changes, change);)
+        if (arguments_.filter.empty() && change.Arguments(words)) permissions_.Add(words);
       for (Change change; batch.kind == Batch::Kind::kChanges && copy::TakeChange(changes, change);) {
         const Rewriter::Need need = rewriter.Examine(change);
-        if (need == Rewriter::Need::kPass)
+        if (need == Rewriter::Need::kPass) {
           largest_change_bytes_ = std::max(largest_change_bytes_, change.encoded.size());
+          if (change.Arguments(words)) permissions_.Add(words);
+        }
         if (need == Rewriter::Need::kImpossible || need == Rewriter::Need::kRewrite) rewriter.KeepInputs();
         for (const KeyUse& key : rewriter.command().keys) {
           if (!arguments_.filter.Has(key.db, key.key)) continue;
@@ -153,51 +157,21 @@ class RestoreUntil {
         target_.primaries().Description());
   }
 
-  Error CheckMemory() {
+  Error FindRisk() {
     constexpr int kUsualDatabases = 16;  // a key may come from one outside the filter
-    const std::vector<Primary>& nodes = target_.primaries().reached;
-    const auto has_limit = [](const Primary& node) { return MemoryLimitOf(node).bytes != 0; };
-    if (arguments_.accept_risks || std::ranges::none_of(nodes, has_limit)) return {};
+    if (arguments_.accept_risks) return {};
+    if (!is_empty_)
+      if (Error error = permissions_.Run(endpoint_.connector(), target_.primaries(), arguments_.filter)) return error;
+    if (!HasMemoryLimit(target_.primaries())) return {};
     MemoryForecast forecast(target_.survey().owned, arguments_.filter, std::max(last_db_ + 1, kUsualDatabases));
     const auto add = [&](const Batch& batch) {
       forecast.Add(batch);
       return Error();
     };
     if (Error error = ForEachUnswapped("Measuring", add)) return error;
-    const std::vector<uint64_t> peaks = forecast.Peaks();
-    std::vector<int64_t> staying(nodes.size());
-    if (!arguments_.filter.empty())
-      if (Error error = MeasureOtherKeys(staying)) return error;
-    for (size_t i = 0; i < nodes.size(); ++i) {
-      const MemoryLimit limit = MemoryLimitOf(nodes[i]);
-      const uint64_t bytes =
-          MemoryNeededFor(peaks[i], nodes[i]) + static_cast<uint64_t>(std::max<int64_t>(staying[i], 0));
-      // A close case is worth a try if there is nothing to lose.
-      if (limit.bytes == 0 || (is_empty_ ? peaks[i] : bytes) <= limit.bytes) continue;
-      return fmt::format(
-          "{} would need about {} of memory while it replays the history, but {} is {}. Raise it for the restore. With "
-          "--accept-risks, the restore is tried anyway",
-          nodes[i].connection->address().Text(), status::BytesText(bytes), limit.name, status::BytesText(limit.bytes));
-    }
-    return OpenTarget();  // the connections have been idle
-  }
-
-  // The memory of each primary's keys outside the filter.
-  Error MeasureOtherKeys(std::vector<int64_t>& bytes) {
-    for (size_t i = 0; i < bytes.size(); ++i) {
-      const status::Fields& info = target_.primaries().reached[i].info;
-      bytes[i] = info.Number("used_memory_dataset") + info.Number("tiering_value_bytes");
-    }
-    KeyReader reader(endpoint_);
-    if (Error error = reader.Open()) return error;
-    return reader.Scan(arguments_.filter, [&](DumpedKeys& keys) {
-      Error error = reader.Measure(keys);
-      for (const auto& [name, value] : keys)
-        for (size_t i = 0; i < bytes.size(); ++i)
-          if (target_.survey().owned[i][cluster::SlotOf(name.second)])
-            bytes[i] -= static_cast<int64_t>(value.expected_bytes);
-      return error;
-    });
+    MemoryCheck memory(endpoint_, target_, arguments_.filter);
+    memory.Add(forecast);
+    return memory.Run("while it replays the history", is_empty_);
   }
 
   std::string OldData() const {
@@ -247,6 +221,7 @@ class RestoreUntil {
   std::string path_;
   std::optional<LogReader> reader_;  // it stays open, because the retention may delete the file
   DatabaseSwaps swaps_;
+  PermissionCheck permissions_;
   int64_t tick_ms_ = 0;
   uint64_t end_ = 0;
   size_t largest_change_bytes_ = 0;

@@ -55,14 +55,17 @@ void Contents::Add(const persistence::RdbRecord& record, const store::Object* ob
   ++keys;
   databases.insert(record.database);
   longest_argument = std::max<uint64_t>(longest_argument, key.size());
-  largest_value = std::max(largest_value, bytes);
+  if (std::cmp_greater(bytes, largest_value.bytes)) largest_value = Footprint::OfKey(object, bytes, bytes, 0);
 
   Load& load = slot_loads[cluster::SlotOf(key)];
   ++load.keys;
-  load.data_bytes += key.size() + bytes;
-  load.allocated_bytes += kEntryOverheadBytes + key.size() +
-                          (record.entry.expiry_ms != persistence::kNoExpiry ? kExpiryBytes : 0) +
-                          (object != nullptr ? sizeof(void*) + bytes : AllocatedForString(bytes));
+  const uint64_t entry_bytes =
+      kEntryOverheadBytes + key.size() + (record.entry.expiry_ms != persistence::kNoExpiry ? kExpiryBytes : 0);
+  const Footprint likely = Footprint::OfKey(
+      object, bytes, object != nullptr ? sizeof(void*) + bytes : AllocatedForString(bytes), entry_bytes);
+  load.least.Add(Footprint::OfKey(object, bytes, bytes, key.size()));
+  load.likely.Add(likely);
+  if (compression) compression->Add(object, record.value, likely.compressible);
   load.document_bytes += DocumentBytes(record, object);
 
   TypeSample& sample = object != nullptr ? samples[{object->type_name(), object->feature()}] : samples[{"string", {}}];
@@ -81,8 +84,8 @@ Load Contents::LoadOf(const cluster::SlotSet& slots) const {
   for (size_t slot = 0; slot < slot_loads.size(); ++slot) {
     if (!slots[slot]) continue;
     sum.keys += slot_loads[slot].keys;
-    sum.data_bytes += slot_loads[slot].data_bytes;
-    sum.allocated_bytes += slot_loads[slot].allocated_bytes;
+    sum.least.Add(slot_loads[slot].least);
+    sum.likely.Add(slot_loads[slot].likely);
     sum.document_bytes += slot_loads[slot].document_bytes;
   }
   return sum;

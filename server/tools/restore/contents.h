@@ -3,21 +3,23 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "cluster/base/types.h"
+#include "server/tools/restore/footprint.h"
 #include "server/tools/restore/key_encoder.h"
 
 namespace tessera::tools {
 
 struct Load {
   uint64_t keys = 0;
-  uint64_t data_bytes = 0;       // a lower bound of their memory
-  uint64_t allocated_bytes = 0;  // an estimate of it
-  uint64_t document_bytes = 0;   // the part of `data_bytes` that a search index may cover
+  Footprint least;              // a lower bound of their memory
+  Footprint likely;             // an estimate of it
+  uint64_t document_bytes = 0;  // the part of `least` that a search index may cover
 };
 
 // A value with which the target can show that it knows a type.
@@ -37,7 +39,9 @@ struct Contents {
 
   uint64_t keys = 0, expired_keys = 0;
   std::set<uint32_t> databases = {};
-  uint64_t longest_argument = 0, largest_value = 0;
+  uint64_t longest_argument = 0;
+  Footprint largest_value = {};
+  std::optional<CompressionTrial> compression = {};  // only for a target that compresses
   std::vector<Load> slot_loads = std::vector<Load>(cluster::kSlotCount);
   // The smallest value of each type. Hashes with expiring fields, for example, count as a type of their own.
   std::map<std::pair<std::string_view, const store::Feature*>, TypeSample> samples = {};

@@ -11,6 +11,7 @@
 #include "server/base/clock.h"
 #include "server/config/options.h"
 #include "server/status/units.h"
+#include "server/tools/backup/backup_directory.h"
 #include "server/tools/backup/rdb_file.h"
 #include "server/tools/backup/shared_settings.h"
 #include "server/tools/deployment/shared_functions.h"
@@ -37,6 +38,9 @@ class Restore {
     for (const Source& source : sources_)
       if (const persistence::Status status = files_.emplace_back(source.path).Open(); !status.ok())
         return status.text();
+    if (const std::string& backup = sources_.front().backup; !backup.empty())
+      if (const Origin origin = OriginOfBackup(backup); !origin.description.empty())
+        progress_.Note("The backup is from " + origin.description);
     if (!arguments_.without_settings && !sources_.front().is_named)
       if (Error error = settings_.Read(sources_.front().backup)) return error;
     // Report a wrong address or password before the long check of the files.
@@ -117,6 +121,7 @@ class Restore {
   }
 
   Error VerifyFiles() {
+    if (std::ranges::any_of(target_.primaries().reached, &Primary::compresses)) contents_.compression.emplace();
     Overlaps overlaps;
     for (size_t file = 0; file < sources_.size(); ++file)
       if (Error error = Verify(file, overlaps)) return error;
@@ -183,7 +188,7 @@ class Restore {
       if (Error error = BackedUpSettings::CheckTarget(target_)) return error;
     TargetChecks checks(target_, contents_, definitions_);
     const bool probes_keys = !checks.MayRestoreAnyKey();
-    const bool measures_indexes = deletes_data_ && definitions_.indexes() > 0 && checks.HasMemoryLimit();
+    const bool measures_indexes = deletes_data_ && definitions_.indexes() > 0 && HasMemoryLimit(target_.primaries());
     if (probes_keys)
       if (Error error = ProbeEachKey()) return error;
     if (measures_indexes)

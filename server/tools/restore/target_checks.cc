@@ -19,7 +19,6 @@ constexpr std::string_view kProbeKey = "\x01probe of a restore ";
 // A server checks the time to live before it reads the payload.
 constexpr const char* kInvalidTtl = "-1";
 constexpr uint64_t kRedisBytesPerKey = 48;  // more than Tessera needs
-constexpr uint64_t kColdKeyBytesMin = 32;   // the memory of a short key whose value is on disk
 
 // A key in a settled slot of the node, if it has one.
 std::string ProbeKeyOf(const Primary& node) {
@@ -43,27 +42,7 @@ bool RefusesWrites(const Reply& reply) {
   return reply.IsError() && std::ranges::none_of(kOthers, [&](auto code) { return HasCode(reply, code); });
 }
 
-uint64_t InfoBytes(const Primary& node, std::string_view field) {
-  return static_cast<uint64_t>(node.info.Number(field));
-}
-
 }  // namespace
-
-MemoryLimit MemoryLimitOf(const Primary& node) {
-  if (node.compresses()) return {};  // nobody knows how much will fit
-  if (const uint64_t bytes = InfoBytes(node, "maxmemory")) {
-    const uint64_t disk_bytes = InfoBytes(node, "tiering_capacity_bytes");
-    return {bytes + disk_bytes, disk_bytes == 0 ? "its maxmemory" : "its maxmemory plus its disk capacity"};
-  }
-  return {InfoBytes(node, "container_memory_limit"), "the memory limit of its container"};
-}
-
-uint64_t MemoryNeededFor(uint64_t data_bytes, const Primary& node) {
-  uint64_t bytes = data_bytes;
-  for (const auto* field : {"used_memory_startup", "mem_replication_backlog", "mem_cluster_links"})
-    bytes += InfoBytes(node, field);
-  return bytes + bytes / 16;  // an estimate can be a few percent too low
-}
 
 bool TargetChecks::MayRestoreAnyKey() {
   bool allowed = true;
@@ -104,11 +83,12 @@ Error TargetChecks::CheckFits(bool overwrite) {
 }
 
 Error TargetChecks::CheckSize(const Primary& node) {
-  const uint64_t bytes = contents_.LoadOf(node.view.owned).data_bytes;
+  if (node.compresses()) return {};  // its need is only an estimate, which FindRisks makes
+  const uint64_t bytes = contents_.LoadOf(node.view.owned).least.InMemoryOf(node, 1);
   const MemoryLimit limit = MemoryLimitOf(node);
   if (limit.bytes == 0 || bytes <= limit.bytes) return {};
-  return fmt::format("{} would get at least {} of data, but {} is {}", node.connection->address().Text(),
-                     status::BytesText(bytes), limit.name, status::BytesText(limit.bytes));
+  return fmt::format("{} would get at least {} of data, but {}", node.connection->address().Text(),
+                     status::BytesText(bytes), limit.text);
 }
 
 Error TargetChecks::CheckDatabases(const Primary& node) {
@@ -184,11 +164,6 @@ Error TargetChecks::CheckTypes(const Primary& node) {
   return {};
 }
 
-bool TargetChecks::HasMemoryLimit() const {
-  return std::ranges::any_of(target_.primaries().reached,
-                             [](const Primary& node) { return MemoryLimitOf(node).bytes != 0; });
-}
-
 std::vector<std::string> TargetChecks::FindRisks(double index_bytes_per_document_byte) {
   std::vector<std::string> risks;
   for (const Primary& node : target_.primaries().reached) {
@@ -196,19 +171,16 @@ std::vector<std::string> TargetChecks::FindRisks(double index_bytes_per_document
     const auto index_bytes =
         static_cast<uint64_t>(index_bytes_per_document_byte * static_cast<double>(load.document_bytes));
     // A value is in memory twice while it arrives.
-    uint64_t bytes = load.allocated_bytes + index_bytes + std::min(contents_.largest_value, load.data_bytes);
+    Footprint peak = load.likely;
+    peak.Add(std::min(contents_.largest_value, load.least,
+                      [](const Footprint& a, const Footprint& b) { return a.bytes < b.bytes; }));
+    uint64_t bytes = peak.InMemoryOf(node, contents_.compression ? contents_.compression->share() : 0) + index_bytes;
     if (!node.info.Has("tessera_version")) bytes += load.keys * kRedisBytesPerKey;
     bytes = MemoryNeededFor(bytes, node);
     if (const MemoryLimit limit = MemoryLimitOf(node); limit.bytes != 0 && bytes > limit.bytes)
-      risks.push_back(fmt::format("{} would need about {} of memory{}, but {} is {}", node.connection->address().Text(),
+      risks.push_back(fmt::format("{} would need about {} of memory{}, but {}", node.connection->address().Text(),
                                   status::BytesText(bytes), index_bytes > 0 ? " with the search indexes" : "",
-                                  limit.name, status::BytesText(limit.bytes)));
-    const uint64_t resident = MemoryNeededFor(load.keys * kColdKeyBytesMin + index_bytes, node);
-    if (const uint64_t limit = InfoBytes(node, "maxmemory");
-        node.info.Has("tiering_status") && limit != 0 && resident > limit)
-      risks.push_back(
-          fmt::format("{} would need at least {} for keys and indexes, which stay in memory, but its maxmemory is {}",
-                      node.connection->address().Text(), status::BytesText(resident), status::BytesText(limit)));
+                                  limit.text));
   }
 
   const Primary& first = target_.primaries().reached.front();

@@ -5,7 +5,6 @@
 #pragma once
 
 #include <string>
-#include <string_view>
 #include <vector>
 
 #include "server/tools/deployment/router.h"
@@ -13,15 +12,6 @@
 #include "server/tools/restore/restore_target.h"
 
 namespace tessera::tools {
-
-struct MemoryLimit {
-  uint64_t bytes = 0;  // 0: none
-  std::string_view name;
-};
-// With tiering, it includes the capacity of the disk.
-MemoryLimit MemoryLimitOf(const Primary& node);
-// Adds the memory of the empty node, and a margin.
-uint64_t MemoryNeededFor(uint64_t data_bytes, const Primary& node);
 
 class TargetChecks {
  public:
@@ -37,7 +27,6 @@ class TargetChecks {
   Error CheckFits(bool overwrite);
   // Reasons why the target is likely to refuse definitions or run out of memory.
   std::vector<std::string> FindRisks(double index_bytes_per_document_byte);
-  bool HasMemoryLimit() const;
   // Writes a key that expires at once to each shard, to see that its replicas confirm writes.
   Error CheckCommits();
 
