@@ -126,6 +126,8 @@ backup:
   timeZone: ""  # of the schedule, such as Europe/Dublin; default: that of the Kubernetes control plane
   suspend: false
   keep: 7
+  # Continue the backups of earlier servers whose volumes are lost. Without persistence, this is always on.
+  acceptNewSource: false
   # A backup fails after this time, so that it cannot block the later ones.
   timeoutSeconds: 21600
   resources:

@@ -147,6 +147,14 @@ def test_the_commands_of_the_copy_and_of_the_continuous_backup_work(options):
     equal(target.call("KEYS", "*"), [b"a:1"])
 
 
+def test_backups_accept_a_new_source_on_request_or_without_volumes(options):
+    common = merged(COMMON, {"backup": {"follow": {"enabled": True}}})
+    for values in ({}, {"backup": {"acceptNewSource": True}}, {"persistence": {"enabled": False}}):
+        objects = render(merged(common, values))
+        for name in (("CronJob", "tessera-backup"), ("Deployment", "tessera-changes")):
+            equal("--accept-new-source" in objects[name], bool(values), f"{name} with {values}")
+
+
 def test_backups_in_an_object_store_need_no_claim(options):
     yaml = pytest.importorskip("yaml")
     server = Server(options.server).start()

@@ -68,3 +68,8 @@ spec:
 {{- define "tessera.backupPlace" -}}
 {{- .Values.backup.objectStore | default "/backup" | trimSuffix "/" -}}
 {{- end -}}
+
+{{/* Without volumes, the servers lose their identity with their pods. */}}
+{{- define "tessera.newSourceArgument" -}}
+{{- if or .Values.backup.acceptNewSource (not .Values.persistence.enabled) }} --accept-new-source{{ end -}}
+{{- end -}}

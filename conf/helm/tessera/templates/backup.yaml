@@ -43,7 +43,8 @@ spec:
                 - bash
                 - -ec
                 {{- if eq $task "backup" }}
-                - tessera-cluster backup {{ $series }} --keep {{ int $backup.keep }} {{ $connection }}; {{ if $backup.objectStore }}tessera-cluster history {{ $series }}{{ else }}cd /backup; ls -d */*{{ end }}
+                # As process 1, the shell ignores a signal without a trap.
+                - trap 'kill $!; exit 143' TERM INT; tessera-cluster backup {{ $series }} --keep {{ int $backup.keep }} {{ $connection }}{{ include "tessera.newSourceArgument" $ }} & wait $!; {{ if $backup.objectStore }}exec tessera-cluster history {{ $series }}{{ else }}cd /backup; ls -d */*{{ end }}
                 {{- else }}
                 - exec tessera-cluster restore {{ $place }}/{{ $backup.restore.from | default (print (include "tessera.fullname" $) (empty $backup.restore.until | ternary "" "-changes")) }}{{ with $backup.restore.until }} --until '{{ . }}'{{ end }}{{ if $backup.restore.overwrite }} --overwrite{{ end }}{{ if $backup.restore.force }} --force{{ end }} {{ $connection }}
                 {{- end }}

@@ -3,7 +3,7 @@
 {{- $copy := .Values.copy | default dict }}
 {{- if $follow.enabled }}
 {{- if not .Values.backup.enabled }}{{ fail "backup.follow.enabled needs backup.enabled." }}{{ end }}
-{{- $arguments := printf "backup %s/%s-changes --follow --snapshot-every %s --retention %s %s" (include "tessera.backupPlace" .) (include "tessera.fullname" .) ($follow.snapshotEvery | default "6h") ($follow.retention | default "3d") (include "tessera.backupConnection" .) }}
+{{- $arguments := printf "backup %s/%s-changes --follow --snapshot-every %s --retention %s %s%s" (include "tessera.backupPlace" .) (include "tessera.fullname" .) ($follow.snapshotEvery | default "6h") ($follow.retention | default "3d") (include "tessera.backupConnection" .) (include "tessera.newSourceArgument" .) }}
 ---
 apiVersion: apps/v1
 kind: Deployment
