@@ -1,12 +1,13 @@
-"""A real S3 server on loopback: SeaweedFS."""
+"""A real S3 server on loopback, which is SeaweedFS, and a remote of rclone that needs no server."""
 
 import json
 import os
+import shutil
 import subprocess
 
 from .ports import free_port
 from .process import at_end, run, temporary_directory
-from .scenario import program_from
+from .scenario import Skip, program_from
 from .wait import eventually
 
 ACCESS_KEY, SECRET_KEY = "tests", "secret-of-the-tests"
@@ -29,16 +30,34 @@ def start_s3(monkeypatch):
     at_end(lambda: (server.kill(), server.wait()))
 
     endpoint = f"http://127.0.0.1:{ports['s3.port']}"
+    isolate_rclone(monkeypatch, endpoint)
+    remote = {"TYPE": "s3", "PROVIDER": "Other", "ENDPOINT": endpoint, "ACCESS_KEY_ID": ACCESS_KEY, "SECRET_ACCESS_KEY": SECRET_KEY}
+    for name, value in remote.items():
+        monkeypatch.setenv(f"RCLONE_CONFIG_STORE_{name}", value)
+    probe = ["rclone", "copy", "--retries=1", "--low-level-retries=1", f"{directory}/s3.json", "store:backups/probe"]
+    eventually(lambda: subprocess.run(probe, capture_output=True).returncode == 0, 180, "the S3 server stores a file", interval_s=1)
+
+
+def use_local_remote(monkeypatch):
+    """rclone then knows only the remote `disk`, whose paths are those of this machine."""
+    if not shutil.which("rclone"):
+        raise Skip("rclone is not installed")
+    isolate_rclone(monkeypatch)
+    monkeypatch.setenv("RCLONE_CONFIG_DISK_TYPE", "local")
+
+
+def isolate_rclone(monkeypatch, endpoint=None):
+    """Keeps it from the configuration and the credentials of this machine, and from other hosts."""
     for name in [name for name in os.environ if name.startswith(("AWS_", "RCLONE_"))]:
         monkeypatch.delenv(name)
-    remote = {"TYPE": "s3", "PROVIDER": "Other", "ENDPOINT": endpoint, "ACCESS_KEY_ID": ACCESS_KEY, "SECRET_ACCESS_KEY": SECRET_KEY}
-    variables = {f"RCLONE_CONFIG_STORE_{name}": value for name, value in remote.items()}
-    variables.update(RCLONE_CONFIG="/dev/null", AWS_ENDPOINT_URL=endpoint, AWS_EC2_METADATA_DISABLED="true")
+    variables = {
+        "RCLONE_CONFIG": "/dev/null",
+        "AWS_ENDPOINT_URL": endpoint or f"http://127.0.0.1:{free_port()}",
+        "AWS_EC2_METADATA_DISABLED": "true",
+    }
     variables.update(AWS_ACCESS_KEY_ID=ACCESS_KEY, AWS_SECRET_ACCESS_KEY=SECRET_KEY, TMPDIR=temporary_directory())
     for name, value in variables.items():
         monkeypatch.setenv(name, value)
-    probe = ["rclone", "copy", "--retries=1", "--low-level-retries=1", f"{directory}/s3.json", "store:backups/probe"]
-    eventually(lambda: subprocess.run(probe, capture_output=True).returncode == 0, 180, "the S3 server stores a file", interval_s=1)
 
 
 def objects_in(folder):

@@ -4,7 +4,10 @@ import os
 import pty
 import re
 import shlex
+import signal
+import socket
 import subprocess
+from pathlib import Path
 
 import pytest
 
@@ -12,9 +15,11 @@ from support.backups import backup, new_path, new_server, restore
 from support.certificates import Authority
 from support.cluster_tool import program_beside, report, tool
 from support.copies import back_up
+from support.namespaces import launcher
 from support.ports import free_port, free_ports_in_a_row
-from support.process import Server, run
+from support.process import Server, run, temporary_directory
 from support.proxy_port import KEYS, ProxiedShards, connect
+from support.s3 import isolate_rclone, use_local_remote
 from support.scenario import contains, equal
 from support.wait import eventually
 
@@ -81,6 +86,65 @@ def test_a_password_in_a_url_is_used_and_never_shown(options):
     ):
         tool(options.server, "status", "-u", form.format(source.address), "--timeout=60", says="Single server")
     tool(options.server, "status", f"redis://reader@{source.address}", "--timeout=60", password="other", says="Single server")
+
+
+def test_a_misplaced_password_is_not_shown(options, monkeypatch):
+    isolate_rclone(monkeypatch)
+    monkeypatch.chdir(temporary_directory())
+    node = new_server(options, rename_command=["AUTH", "LOGIN"]).address
+    for arguments in (
+        f"status redis://:sesame@{node}", f"status {node},password=sesame", f"top {node},Password=a@sesame", f"memory {node};pwd=sesame:1",
+        f"status redis://{node}?password=a@sesame", f"copy {node},password=sesame {node} --json", f"{node},password=sesame", "--auth sesame status",
+        f"status {node} --password-file sesame", f"backup x -p 1,password=sesame -u {node}", "history localhost,password=sesame", f"history :sesame@{node}",
+        "history s3://key:sesame@bucket", "history :nothing,url='a:b',pass=sesame", f"status {node} --tls --cacert redis://:sesame@{node}",
+    ):  # fmt: skip
+        ended = subprocess.run([program_beside(options.server), *arguments.split()], capture_output=True, text=True)
+        assert ended.returncode in (1, 2, 3) and "sesame" not in ended.stdout + ended.stderr, ended
+
+
+def test_a_missing_remote_is_no_directory(options, monkeypatch):
+    isolate_rclone(monkeypatch)
+    monkeypatch.chdir(temporary_directory())
+    server = new_server(options)
+    for place in ("offsite:b/shop", "b2:10-shop", "store01:2026/shop", "s3:/bucket", "rclone:offsite"):
+        backup(options, server, path=place, exit_code=2)
+    equal(os.listdir(), [])
+    for place in ("./offsite:b", "2026-01-31T04:00:00+01:00", "monday 4:00/shop"):
+        assert os.path.exists(f"{backup(options, server, path=place)}/MANIFEST")
+        tool(options.server, "restore", place, "--check")
+    backup(options, server, "--keep=2", path="offsite:b", exit_code=2, says="put ./ in front")
+
+
+@pytest.mark.extended
+def test_a_directory_does_not_hide_a_remote(options, monkeypatch):
+    use_local_remote(monkeypatch)
+    monkeypatch.chdir(temporary_directory())
+    os.mkdir("disk:shop")
+    backup(options, new_server(options), path="disk:shop", says="using rclone's remote")
+    equal((os.listdir("disk:shop"), os.path.exists("shop/MANIFEST")), ([], True))
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+@pytest.mark.extended
+def test_commands_stop_as_process_1(options, number):
+    unshare = [*(word for word in launcher() if word != "--net"), "--pid", "--kill-child"]
+    source = new_server(options)
+    for arguments in (
+        ["restore", backup(options, source), "--overwrite"], ["backup", new_path()], ["backup", new_path(), "--follow"], ["top"], ["status"],
+        ["memory"], ["colocate"], ["copy", source.address], ["compare", source.address], ["cut-over", source.address],
+    ):  # fmt: skip
+        with socket.create_server(("127.0.0.1", 0)) as silent:
+            silent.settimeout(60)
+            parent = subprocess.Popen(
+                [*unshare, program_beside(options.server), *arguments, "-p", str(silent.getsockname()[1]), "--timeout=5m"]
+            )
+            try:
+                with silent.accept()[0]:
+                    os.kill(int(Path(f"/proc/{parent.pid}/task/{parent.pid}/children").read_text()), number)
+                    equal(parent.wait(30), 128 + number, arguments[0])
+            finally:
+                parent.kill()
+                parent.wait()
 
 
 def test_the_forms_of_a_time(options, monkeypatch):

@@ -13,7 +13,7 @@ from support.copies import EqualShards, Follower, Writes, covered_now
 from support.http import metrics, value
 from support.ports import free_port
 from support.process import temporary_directory
-from support.s3 import ACCESS_KEY, objects_in, start_s3
+from support.s3 import ACCESS_KEY, isolate_rclone, objects_in, start_s3
 from support.scenario import equal
 from support.wait import eventually
 
@@ -89,7 +89,7 @@ def test_a_second_is_restored_from_the_store_alone(options, monkeypatch):
 
 
 def test_retention_an_outage_and_a_stop(options, monkeypatch):
-    monkeypatch.setenv("TMPDIR", temporary_directory())
+    isolate_rclone(monkeypatch)
     source, target, path, port = new_server(options), new_server(options), new_path(), free_port()
     link = new_path()
     os.mkdir(path)
@@ -128,7 +128,7 @@ def test_retention_an_outage_and_a_stop(options, monkeypatch):
 
 
 def test_a_lost_part_is_uploaded_again(options, monkeypatch):
-    monkeypatch.setenv("TMPDIR", temporary_directory())
+    isolate_rclone(monkeypatch)
     path = new_path()
     place = f"rclone::local:{path}"
     follower = follow_into(options, place, new_server(options), "--snapshot-every=15s")
@@ -138,4 +138,4 @@ def test_a_lost_part_is_uploaded_again(options, monkeypatch):
     eventually(lambda: glob.glob(first_part), 60, "the part is there again")
     restore(options, place, new_server(options), "--until", covered_now(options, place))
     tool(options.server, "history", path, exit_code=1, says=f"name it {place}")
-    tool(options.server, "history", "mistyped:backups", exit_code=1, says="rclone has no remote 'mistyped'")
+    tool(options.server, "history", "mistyped:backups", exit_code=2, says="rclone has no remote 'mistyped'")

@@ -1,5 +1,7 @@
 """Copies and restores into a target that has data: its memory, its shared functions, and mistakes that would empty it."""
 
+import os
+
 import pytest
 
 from support.backups import LIBRARY, backup, digest, new_server, restore, send
@@ -52,6 +54,53 @@ def test_a_target_above_its_limit_is_overwritten(options):
     send(source, [("SET", "key", 1), ("FUNCTION", "LOAD", LIBRARY)])
     copy(options, source, target, "--overwrite")
     equal(digest(target), digest(source))
+
+
+def ways_to_overwrite(options, source, target):
+    path, (changes, _) = backup(options, source), back_up(options, source)
+    yield lambda **expected: restore(options, path, target, "--overwrite", **expected)
+    yield lambda **expected: restore(options, changes, target, "--overwrite", **expected)
+    yield lambda **expected: copy(options, source, target, "--overwrite", **expected)
+
+
+TIERED, COMPRESSED = {"tiering_dir": "values", "tiering_max_size": "100mb"}, {"value_compression": "yes"}
+TOO_LARGE = {
+    "streams": (TIERED, lambda: [("XADD", i % 50, "*", "field", VALUE) for i in range(800)]),
+    "huge": (TIERED, lambda: [("SETRANGE", "huge", 9 << 20, "x")]),
+    "names": (TIERED, lambda: [("SET", f"{i}{VALUE}", "x" * 100) for i in range(800)]),
+    "lists": (COMPRESSED, lambda: [("RPUSH", i, VALUE) for i in range(800)]),
+    "random": (COMPRESSED, lambda: [("SET", i, os.urandom(10_000)) for i in range(800)]),
+}
+
+
+@pytest.mark.parametrize("name", TOO_LARGE)
+def test_data_that_must_stay_in_memory_is_refused_first(options, name):
+    feature, writes = TOO_LARGE[name]
+    source, target = new_server(options, **SOURCE), server_with_room(options, 4, **feature)
+    send(source, writes())
+    target.call("SET", "old", 1)
+    for overwrite in ways_to_overwrite(options, source, target):
+        overwrite(exit_code=1, says="but its maxmemory is")
+        equal(target.call("KEYS", "*"), [b"old"])
+
+
+@pytest.mark.parametrize("feature", [TIERED, COMPRESSED])
+def test_data_that_can_leave_the_memory_is_accepted(options, feature):
+    source, target = new_server(options, **SOURCE), server_with_room(options, 6, **feature)
+    fill(source, "new", 10)
+    for overwrite in ways_to_overwrite(options, source, target):
+        send(target, [("FLUSHALL",), ("SET", "old", 1)])
+        overwrite()
+        equal(target.call("DBSIZE"), 1000)
+
+
+def test_a_missing_permission_is_found_first(options):
+    source, target = new_server(options, **SOURCE), new_server(options)
+    source.call("RPUSH", "new", 1)
+    send(target, [("SET", "old", 1), ("ACL", "SETUSER", "default", "-restore")])
+    for overwrite in ways_to_overwrite(options, source, target):
+        overwrite(exit_code=1, says="The target is unchanged")
+        equal(target.call("KEYS", "*"), [b"old"])
 
 
 def test_a_history_whose_peak_does_not_fit_is_refused_first(options):

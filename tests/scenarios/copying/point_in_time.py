@@ -238,7 +238,9 @@ def test_history_shows_that_the_source_was_replaced(options):
     source.start().call("SET", "second", 1)
     covered_now(options, path)
     follower.kill()
-    Follower(options.server, "backup", path, "-p", other.port, "--snapshot-every=1s").reports("covers the time").kill()
+    Follower(options.server, "backup", path, "-p", other.port, "--snapshot-every=1s", "--accept-new-source").reports(
+        "covers the time"
+    ).kill()
     tool(options.server, "history", path, says="The source restarted or was replaced by")
     times = sorted({event["restore_until"] for event in report(options.server, "history", path)["events"]})
     for until, key in zip(times, (b"first", b"second"), strict=True):
