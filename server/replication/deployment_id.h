@@ -16,7 +16,7 @@ struct Config;
 }
 class DiskThread;
 
-// A primary replies "+OK ID" to the REPLCONF that offers it.
+// A primary replies "+OK ID" to a REPLCONF that offers only this. The ID may be empty.
 inline constexpr std::string_view kDeploymentIdCapability = "tessera-deployment-id";
 
 class DeploymentId {

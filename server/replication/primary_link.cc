@@ -356,11 +356,13 @@ void PrimaryLink::NextStep(Step step) {
       if (config.cluster_enabled) offer(kSlotMarksCapability);
       const std::string databases = DatabasesWord(services_.keyspace.database_count());
       offer(databases);
-      offer(kDeploymentIdCapability);
       return SendCommand(command);
     }
     case Step::kVersion:
       return SendCommand({"REPLCONF", "version", kValkeyUnderstood});
+    case Step::kDeployment:
+      if (config.cluster_enabled) return NextStep(Step::kFieldExpiry);
+      return SendCommand({"REPLCONF", "capa", kDeploymentIdCapability});
     case Step::kFieldExpiry:
       fields_live_for_ever_ = false;
       if (!replication_.has_past() || !services_.keyspace.HasElementExpiries()) return NextStep(Step::kPsync);
@@ -421,10 +423,16 @@ bool PrimaryLink::OnHandshakeLine(std::string_view line) {
       NextStep(Step::kCapabilities);
       return true;
     case Step::kCapabilities:
-      OnCapabilitiesAccepted(line);
+      if (std::exchange(primary_databases_, line) != line)
+        CompareDatabases(fmt::format("Primary {}:{}", host_, port_), DatabasesIn(line.substr(line.find(' ') + 1)),
+                         services_.keyspace.database_count());
       NextStep(Step::kVersion);
       return true;
     case Step::kVersion:
+      NextStep(Step::kDeployment);
+      return true;
+    case Step::kDeployment:
+      deployment_id_ = line.starts_with("+OK ") ? line.substr(4) : "";
       NextStep(Step::kFieldExpiry);
       return true;
     case Step::kFieldExpiry:
@@ -665,17 +673,6 @@ void PrimaryLink::KeepImage() {
         (void)files.Remove(from).ok();
       },
       {});
-}
-
-// A Tessera primary replies `+OK DATABASES [DEPLOYMENT-ID]`.
-void PrimaryLink::OnCapabilitiesAccepted(std::string_view line) {
-  constexpr std::string_view kOk = "+OK ";
-  const std::string_view words = line.starts_with(kOk) ? line.substr(kOk.size()) : "";
-  const std::string_view databases = words.substr(0, words.find(' '));
-  deployment_id_ = words.substr(std::min(databases.size() + 1, words.size()));
-  if (std::exchange(primary_databases_, databases) != databases)
-    CompareDatabases(fmt::format("Primary {}:{}", host_, port_), DatabasesIn(databases),
-                     services_.keyspace.database_count());
 }
 
 void PrimaryLink::GoOnline() {

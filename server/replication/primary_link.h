@@ -112,7 +112,6 @@ class PrimaryLink {
   void FailLoading();
   bool LoadSlice();
   void KeepImage();
-  void OnCapabilitiesAccepted(std::string_view line);
   void GoOnline();
   void BeginStream();
   void ReadStream();
@@ -156,7 +155,9 @@ class PrimaryLink {
   bool replaces_dataset_ = false;  // the next PSYNC requests a full synchronisation
 
   // Handshake: what the next line answers.
-  enum class Step : uint8_t { kPing, kAuth, kIdentity, kPort, kAddress, kCapabilities, kVersion, kFieldExpiry, kPsync };
+  enum class Step : uint8_t {
+    kPing, kAuth, kIdentity, kPort, kAddress, kCapabilities, kVersion, kDeployment, kFieldExpiry, kPsync
+  };
   Step step_ = Step::kPing;
   void NextStep(Step step);
   // The offset must stay as PSYNC has named it.

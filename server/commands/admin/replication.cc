@@ -250,9 +250,11 @@ void ReplConf(CommandContext& ctx) {
     if (!ctx.session.replica) ctx.session.replica = std::make_shared<Session::ReplicaSide>();
     return *ctx.session.replica;
   };
-  std::string databases_word, deployment_word;  // of the reply
+  std::string status = "OK";
   for (size_t i = 1; i + 1 < ctx.argv.size(); i += 2) {
     const std::string_view option = ctx.argv[i], value = ctx.argv[i + 1];
+    if (ctx.argv.size() == 3 && value == kDeploymentIdCapability && EqualsIgnoreCase(option, "capa"))
+      return ctx.reply.SimpleString(fmt::format("OK {}", replication.deployment_id()));
     // Who says more than one thing means the first: Tessera takes either.
     if (const auto words = FieldExpiryWordsOf(option, value);
         words != FieldExpiryWords::kNone && side().field_expiry == FieldExpiryWords::kNone)
@@ -274,10 +276,8 @@ void ReplConf(CommandContext& ctx) {
       side().features.AddCapability(value);
       if (const std::optional<int64_t> databases = DatabasesIn(value)) {
         side().databases = databases;
-        databases_word = " " + DatabasesWord(ctx.keyspace.database_count());
+        status = "OK " + DatabasesWord(ctx.keyspace.database_count());
       }
-      if (value == kDeploymentIdCapability && !replication.deployment_id().empty())
-        deployment_word = fmt::format(" {}", replication.deployment_id());
     } else if (EqualsIgnoreCase(option, "version")) {
       side().back_lengths = BackLengthsOfValkey(value);
     } else if (EqualsIgnoreCase(option, "ack")) {
@@ -308,7 +308,7 @@ void ReplConf(CommandContext& ctx) {
       return ctx.reply.Error(fmt::format("ERR Unrecognized REPLCONF option: {}", option));
     }
   }
-  ctx.reply.SimpleString("OK" + databases_word + deployment_word);
+  ctx.reply.SimpleString(status);
 }
 
 void Synchronise(CommandContext& ctx, std::string_view id, int64_t offset, std::optional<int64_t> data_offset = {}) {

@@ -157,7 +157,8 @@ def test_a_cluster_keeps_its_identity(options):
     path = backup(options, cluster.source, "--keep=1")
     replica = cluster.add_replica(cluster.source)
     cluster.replace_primary(cluster.source, replica)
-    replica.terminate()
+    replica.call("CLUSTER", "SAVECONFIG")
+    replica.kill()
     continues(options, new_server(options, directory=replica.directory, cluster_enabled="yes"), path)
     backup(options, EqualShards(options.server, 1).source, "--keep=1", path=path, **REFUSED)
 
