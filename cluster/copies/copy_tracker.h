@@ -9,9 +9,6 @@
 
 namespace tessera::cluster {
 
-// As ReplicationStatus::primary_last_io_ms: the replica cannot apply what its primary sends, so no contact counts.
-inline constexpr Millis kCannotFollow = -1;
-
 // Functions that return a bool report whether SavedText() has changed.
 class CopyTracker {
  public:

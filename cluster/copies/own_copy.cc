@@ -78,7 +78,7 @@ Decisions OwnCopy::OnReplicationStatus() {
   if (followed == nullptr || !IsPrimary(*followed)) return {};
   if (!replication.primary.empty() && replication.primary != followed->id) return {};  // the shell has not followed yet
   if (replication.dataset != Dataset::kWhole) return WatchGap(*followed);
-  if (replication.primary_last_io_ms == kCannotFollow) equal_at_ms_.reset();
+  if (replication.cannot_follow) equal_at_ms_.reset();
   Decisions out;
   if (tracker_.OnProgress({.link_up = replication.primary_link_up,
                            .last_io_ms = replication.primary_last_io_ms,
@@ -92,7 +92,7 @@ Decisions OwnCopy::OnReplicationStatus() {
 
 bool OwnCopy::HasClosed(const Gap& gap, const NodeView& followed) const {
   const ReplicationStatus& replication = view_.replication;
-  if (replication.primary_last_io_ms == kCannotFollow) return false;
+  if (replication.cannot_follow) return false;
   if (gap.was_loading && replication.primary_last_io_ms > gap.since_ms) return true;  // by a full synchronisation
   // The primary may have restarted with less.
   const bool knows_goal = replication.primary_link_up || followed.copy.state == CopyState::kCurrent;
@@ -109,7 +109,7 @@ Decisions OwnCopy::WatchGap(const NodeView& followed) {
   }
   if (gap_) gap_->was_loading = loads;
   if (loads || !Copy{.state = tracker_.state()}.caught_up()) return {};
-  const bool cannot_follow = replication.primary_last_io_ms == kCannotFollow;
+  const bool cannot_follow = replication.cannot_follow;
   const bool lacks_writes = followed.copy.state == CopyState::kCurrent && followed.copy.offset > replication.offset;
   if (!cannot_follow && (replication.primary_link_up || !lacks_writes)) return {};
   if (!gap_) gap_ = Gap{.end = 0, .since_ms = view_.now};

@@ -6,7 +6,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "cluster/copies/copy_tracker.h"
 #include "cluster/start.h"
 #include "server/clients/blocking.h"
 #include "server/clients/clients.h"
@@ -176,7 +175,7 @@ void ClusterShell::TellReplicationStatus() {
                              : copies                       ? cluster::Keys::kCopied
                                                             : cluster::Keys::kOwn;
   const DiskState disk = disk_state();
-  const int64_t last_io_ms = replication.cannot_follow() ? cluster::kCannotFollow : replication.primary_last_io_ms();
+  const int64_t last_io_ms = replication.cannot_follow() ? 0 : replication.primary_last_io_ms();
   told_offset_ = replication.offset();
   Tell(cluster::ReplicationStatus{.offset = replication.offset(),
                                   .primary_link_up = replication.primary_link_up(),
@@ -191,7 +190,8 @@ void ClusterShell::TellReplicationStatus() {
                                               services_.durability.loaded_offset() == replication.data_offset(),
                                   .keys = keys,
                                   .disk_wait_ms = disk.blocked_ms,
-                                  .withheld_ms = held_->WithheldMs(loop_.now().mono_ms())});
+                                  .withheld_ms = held_->WithheldMs(loop_.now().mono_ms()),
+                                  .cannot_follow = replication.cannot_follow()});
 }
 
 void ClusterShell::Tell(const cluster::Event& event) {
