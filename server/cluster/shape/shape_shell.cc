@@ -191,7 +191,7 @@ void ShapeShell::FetchFunctions(const shape::Address& address) {
     functions_failed_ms_ = loop_.now().mono_ms();
     if (functions_problem_.empty()) ReplaceFunctions(services_, result.replies.back().elements);
   };
-  functions_call_ = services_.peers.Call(RequestTo(address, {"CLUSTER", "SYNCPLAN", "FUNCTIONS"}), done);
+  functions_call_ = Call(address, {"CLUSTER", "SYNCPLAN", "FUNCTIONS"}, done);
 }
 
 void ShapeShell::WarnOfMissingSecret() {
@@ -357,6 +357,11 @@ PeerClient::Request ShapeShell::RequestTo(const shape::Address& address, PeerCli
           .timeout_ms = kPlanRequestTimeoutMs};
 }
 
+std::unique_ptr<PeerCall> ShapeShell::Call(const shape::Address& address, PeerClient::Command command,
+                                           std::function<void(PeerClient::Result)> done) {
+  return services_.peers.Call(RequestTo(address, std::move(command)), std::move(done));
+}
+
 void ShapeShell::RequestReports(std::optional<shape::Seeds> seeds) {
   timer_.reset();
   const std::vector<shape::Address> targets = agent_->BeginRound(Describe(), std::move(seeds));
@@ -403,8 +408,8 @@ void ShapeShell::EndRound(const std::vector<shape::Answer>& answers) {
   };
   if (order->request.step.node == services_.cluster->core().self()) return done(TakeStep(ToText(order->request)));
   // A step that arrives twice is refused the second time, so it is safe to use a pooled connection.
-  call_ = services_.peers.Call(RequestTo(order->address, {"CLUSTER", "SYNCPLAN", "STEP", ToText(order->request)}),
-                               [done](const PeerClient::Result& result) { done(FailureOf(result)); });
+  call_ = Call(order->address, {"CLUSTER", "SYNCPLAN", "STEP", ToText(order->request)},
+               [done](const PeerClient::Result& result) { done(FailureOf(result)); });
 }
 
 void ShapeShell::Rest() {

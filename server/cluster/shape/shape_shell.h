@@ -88,6 +88,8 @@ class ShapeShell {
   void EndRound(const std::vector<cluster::shape::Answer>& answers);
   void Rest();
   PeerClient::Request RequestTo(const cluster::shape::Address& address, PeerClient::Command command) const;
+  std::unique_ptr<PeerCall> Call(const cluster::shape::Address& address, PeerClient::Command command,
+                                 std::function<void(PeerClient::Result)> done);
 
   EventLoop& loop_;
   persistence::FileSystem& files_;
