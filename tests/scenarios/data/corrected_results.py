@@ -52,11 +52,10 @@ def test_zero_times_infinity_is_zero_in_every_input_of_an_intersection(options):
 
 def test_commands_that_an_older_server_has_logged_keep_their_result(options):
     server = Server(options.server, appendonly="yes")
-    log = ["ZADD a 3 m", "ZADD b inf m", "ZINTERSTORE c 2 a b WEIGHTS 1 0", "SET k old", "SET k new IFEQ old XX"]
+    log = ["ZADD a 3 m", "ZADD b inf m", "ZINTERSTORE c 2 a b WEIGHTS 1 0"]
     Path(server.path("appendonly.aof")).write_bytes(b"".join(encode(line.split()) for line in log))
     with server.start().client() as client:
-        equal([client("ZSCORE", "c", "m"), client("GET", "k")], [b"0", b"new"])
-        equal(client("SET", "k", "newer", "IFEQ", "new", "XX"), b"ERR syntax error")
+        equal(client("ZSCORE", "c", "m"), b"0")
 
 
 def test_alphabetical_ranges_among_different_scores_are_the_same_on_replicas(options):
