@@ -18,11 +18,12 @@ struct Draws {
     commands = 0;
     lua_state = first_lua_state;
   }
-  // After a long wait it advances by whole seconds, so that it is neither stale nor drawn again.
+  // Scripts use the last digits as a random number, so those stay. The rest advances, because another script may have
+  // stored its own time meanwhile, and a rate limiter must not see the clock go back.
   int64_t TimeUs(int64_t now_us) {
-    constexpr int64_t kSecondUs = 1'000'000;
+    constexpr int64_t kStepUs = 100;
     if (first_time_us == 0) first_time_us = now_us;
-    return now_us - (now_us - first_time_us) % kSecondUs;
+    return now_us - (now_us - first_time_us) % kStepUs;
   }
   // Each command has a seed of its own, because it may run on another node than the one before it.
   uint64_t command_seed() const { return seed + commands; }

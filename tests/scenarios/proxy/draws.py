@@ -12,7 +12,7 @@ from support.scenario import equal
 from support.wait import eventually
 
 A, B, C = KEYS
-KEYLESS_DRAWS = "math.random(1e9), redis.call('TIME')[2], math.random(1e9)"
+KEYLESS_DRAWS = "math.random(1e9), redis.call('TIME')[2] % 100, math.random(1e9)"
 ALL_DRAWS = f"""{KEYLESS_DRAWS}, redis.call('SPOP', '{{b}}set'), redis.call('SPOP', '{{b}}set', 2)[2], redis.call('SRANDMEMBER', '{{b}}set'),
 redis.call('HRANDFIELD', '{{b}}hash', -3)[3], redis.call('ZRANDMEMBER', '{{b}}zset'), redis.call('VRANDMEMBER', '{{b}}vectors'),
 redis.call('SCARD', '{{b}}set')"""
