@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.25)
-project(tessera VERSION 0.3.0 LANGUAGES CXX)
+project(tessera VERSION 0.4.0 LANGUAGES CXX)
 
 set(TESSERA_VERSION "" CACHE STRING "The version of the server and the package, such as 1.2.3 or 1.2.3-rc1; empty for the project's")
 if(TESSERA_VERSION STREQUAL "")
