@@ -176,7 +176,7 @@ Reply TakeSurvey(const Connector& connector, Connection& first, status::Survey& 
     std::optional<Connection> other;
     member->report = RequestReport(member->is_first ? first : other.emplace(connector, member->address), commands);
     if (!other || survey.kind == status::Survey::Kind::kServer || !member->report.failure.empty()) return;
-    ConfirmMember(*other, {member->id});
+    ConfirmMember(*other, in_cluster, {member->id});
     if (other->failed()) member->report = {.failure = Connection::Reason(other->Read())};
   };
   std::vector<std::future<void>> requests;

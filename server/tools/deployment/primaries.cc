@@ -203,14 +203,12 @@ void Primary::Confirm(Connection& other) const {
     other.Fail("it has restarted, or another server answers at this address");
 }
 
-void ConfirmMember(Connection& connection, const std::set<std::string>& member_ids) {
-  if (member_ids.empty()) return;
-  const Reply reply = ReadInfo(connection);
-  const status::Fields info = status::Fields::OfInfo(reply.text);
-  const Reply nodes = info.Number("cluster_enabled") == 1 ? connection.Call({"CLUSTER", "NODES"}) : Reply();
-  if (reply.IsError() || nodes.IsError()) return connection.Fail(Connection::Reason(reply.IsError() ? reply : nodes));
-  if (!HaveCommonId(member_ids, MemberIdsIn(info, status::ParseClusterNodes(nodes.text))))
-    connection.Fail(kOtherServer);
+void ConfirmMember(Connection& connection, bool in_cluster, const std::set<std::string>& member_ids) {
+  const Reply reply = in_cluster ? connection.Call({"CLUSTER", "NODES"}) : connection.Call({"INFO"});
+  if (reply.IsError()) return connection.Fail(Connection::Reason(reply));
+  const std::set<std::string> known = in_cluster ? MemberIdsIn(status::Fields(), status::ParseClusterNodes(reply.text))
+                                                 : MemberIdsIn(status::Fields::OfInfo(reply.text), {});
+  if (!HaveCommonId(member_ids, known)) connection.Fail(kOtherServer);
 }
 
 bool HaveCommonId(const std::set<std::string>& one, const std::set<std::string>& other) {

@@ -43,7 +43,7 @@ Reply ReadInfo(Connection& connection);
 
 // An address that one node lists may lead to another deployment, for example where containers publish other ports than
 // they announce. This fails the connection unless its server knows one of these nodes of a cluster or a group.
-void ConfirmMember(Connection& connection, const std::set<std::string>& member_ids);
+void ConfirmMember(Connection& connection, bool in_cluster, const std::set<std::string>& member_ids);
 bool HaveCommonId(const std::set<std::string>& one, const std::set<std::string>& other);
 
 bool IsWatchedBySentinels(Connection& node);

@@ -129,7 +129,7 @@ Router::Node& Router::NodeAt(const Address& address) {
   for (Node& node : nodes_)
     if (node.connection->address() == address) return node;
   nodes_.push_back({&own_connections_.emplace_back(connector_, address)});
-  ConfirmMember(own_connections_.back(), member_ids_);
+  ConfirmMember(own_connections_.back(), /*in_cluster=*/true, member_ids_);
   if (!touches_keys_) SetNoTouch(own_connections_.back());
   return nodes_.back();
 }
