@@ -103,27 +103,20 @@ Decisions OwnCopy::WatchGap(const NodeView& followed) {
   const ReplicationStatus& replication = view_.replication;
   const bool loads = replication.dataset == Dataset::kLoading;
   if (gap_ && !loads && HasClosed(*gap_, followed)) {
-    const bool had_stopped = has_stopped();
     gap_.reset();
-    if (had_stopped) return {Notice("This replica has caught up again, and may be elected"), decide::Save::kSoon};
+    return {Notice("This replica has caught up again, and may be elected"), decide::Save::kSoon};
   }
-  if (gap_) gap_->was_loading = loads;
-  if (loads || !Copy{.state = tracker_.state()}.caught_up()) return {};
-  const bool cannot_follow = replication.cannot_follow;
-  const bool lacks_writes = followed.copy.state == CopyState::kCurrent && followed.copy.offset > replication.offset;
-  if (!cannot_follow && (replication.primary_link_up || !lacks_writes)) return {};
-  if (!gap_) gap_ = Gap{.end = 0, .since_ms = view_.now};
-  gap_->end = followed.copy.offset;
-  if (has_stopped()) return {};
-  // A link that breaks shortly before its primary fails must not prevent the failover. By default, that is one timeout.
-  constexpr int kFactorPerTimeout = 10;
-  const int factor = view_.options.replica_validity_factor;
-  const Millis tolerated_ms = view_.options.node_timeout_ms * std::max(1, factor / kFactorPerTimeout);
-  if (!cannot_follow && (factor == 0 || followed.data_received_ms - gap_->since_ms <= tolerated_ms)) return {};
-  gap_->prevents_election = true;
-  return {Warning("This replica has stopped following {}: {}. It does not stand for election until it has caught up",
-                  NodeName(followed),
-                  cannot_follow ? "it cannot apply that primary's data" : "that primary has gone on without it"),
+  if (gap_) {
+    gap_->was_loading = loads;
+    if (replication.cannot_follow || !replication.primary_link_up)
+      gap_->end = std::max(gap_->end, followed.copy.offset);
+    return {};
+  }
+  if (loads || !replication.cannot_follow || !Copy{.state = tracker_.state()}.caught_up()) return {};
+  gap_ = Gap{.end = followed.copy.offset, .since_ms = view_.now};
+  return {Warning("This replica has stopped following {}, because it cannot apply that primary's data. It does not "
+                  "stand for election until it has caught up",
+                  NodeName(followed)),
           decide::Save::kDurably};
 }
 

@@ -1,7 +1,7 @@
 // This node's copy of its shard's data (base/copy.h). The class follows the state of replication, and reports changes
 // to the other nodes of the shard.
 //
-// A replica that has stopped following a live primary counts as behind, so it does not stand for election. On the bus
+// A replica that cannot apply its primary's data counts as behind, so it does not stand for election. On the bus
 // it keeps its state: its offset belongs to the primary's history, and still counts if that primary restarts with less.
 #pragma once
 
@@ -46,17 +46,16 @@ class OwnCopy {
   bool ParseVariable(std::string_view name, std::string_view value);
 
  private:
-  // Writes of the primary that this replica has missed without a link.
+  // Writes of the primary that this replica has missed since it could not apply one.
   struct Gap {
     ReplicationOffset end;
     Millis since_ms;
-    bool prevents_election = false;
     bool was_loading = false;
   };
 
   Decisions WatchGap(const NodeView& followed);
   bool HasClosed(const Gap& gap, const NodeView& followed) const;
-  bool has_stopped() const { return gap_ && gap_->prevents_election; }
+  bool has_stopped() const { return gap_.has_value(); }
   const NodeView* primary() const { return IsReplica(view_.me()) ? view_.nodes.PrimaryOf(view_.me()) : nullptr; }
 
   const ClusterView& view_;

@@ -108,7 +108,7 @@ Note Election::Describe(Obstacle obstacle) const {
     case Obstacle::kDataAge:
       return refuse("the link to the primary has been down for too long (cluster-replica-validity-factor)");
     case Obstacle::kBehind:
-      return refuse("this node never caught up with its primary");
+      return refuse("this node never caught up with its primary, or has stopped following it");
     case Obstacle::kDiskFails:
       return refuse("this node cannot write to its disk", ", and refuse writes until the disk works");
     case Obstacle::kBetterCopy:

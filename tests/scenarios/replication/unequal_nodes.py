@@ -10,7 +10,7 @@ from support.group import Group
 from support.one_shard import is_primary, primary_of, wait_until_in_sync
 from support.resp import ReplyError
 from support.scenario import contains, equal
-from support.shards import Shards, cut_replication, ended_migration, restore_replication
+from support.shards import Shards, ended_migration
 from support.wait import eventually
 
 NOT_READY = (OSError, ReplyError)
@@ -81,16 +81,13 @@ def test_a_stopped_replica_still_beats_an_older_snapshot(options):
     equal(read(primary_of([replica]), "b"), b"replicated")
 
 
-def test_a_replica_that_was_locked_out_must_catch_up_before_an_election(options):
+def test_a_replica_with_corrected_options_is_elected_again(options):
     primary, replica = in_group(options, appendonly="yes")
-    cut_replication(replica)
-    primary.call("SET", "b", "missed")
-    wait_for_log(replica, "that primary has gone on without it")
-    primary.kill()
-    check_that_it_declines(replica)
-    primary.start()
-    restore_replication(replica)
-    wait_for_log(replica, "This replica has caught up again")
+    send(primary, [("SELECT", 20), ("SET", "b", "high"), ("SELECT", 0), ("SET", "b", "missed")])
+    eventually(lambda: is_saved_as_behind(replica), 60)
+    replica.terminate()
+    replica.start(databases=32)
+    eventually(lambda: not is_saved_as_behind(replica), 60)
     primary.kill()
     equal(read(primary_of([replica]), "b"), b"missed")
 
