@@ -172,7 +172,7 @@ bool Election::YieldsToRival(bool manual) const {
   const auto is_better = [this](const NodeView& node) { return IsBetterSibling(node); };
   if (attempt_.queued && rivals_.AnyIsAheadInQueue(is_better)) return true;
   if (manual) return false;
-  const bool has_asked = attempt_.epoch != 0;
+  const bool has_asked = attempt_.epoch != 0 && view_.now - attempt_.requested_ms <= 2 * TimeoutMs();
   return rivals_.BetterSiblingStands(is_better) || (has_asked && rivals_.BetterSiblingKeepsAsking(is_better));
 }
 
@@ -188,7 +188,8 @@ void Election::GiveUpLostRequest(bool yields) {
   }
   // Some voters may have missed the request, or could not vote yet. The others repeat their votes.
   const Millis patience_ms = kAskVotersAgainMs << std::min(attempt_.late_votes, kAskAgainDoublingsMax);
-  if (may_ask_again && attempt_.prompt && attempt_.requested && view_.now - attempt_.requested_ms > patience_ms) {
+  const bool repeats = attempt_.prompt || manual_.primary_restarted();
+  if (may_ask_again && repeats && attempt_.requested && view_.now - attempt_.requested_ms > patience_ms) {
     attempt_.requested = false;
     attempt_.timed_out_epoch = attempt_.epoch;
     // A sibling's voters deny this node for as long as an attempt lasts, so this attempt must last longer.
@@ -215,7 +216,9 @@ Decisions Election::Advance() {
     return Report(obstacle);
 
   if (AwaitsSlowDisk()) attempt_.at_ms = attempt_.requested_ms = view_.now;
-  if (!scheduled() || view_.now - attempt_.at_ms > TimeoutMs() * 2) return Schedule(*primary, manual);
+  // The pause after an attempt gives the siblings a chance, but a restarted primary has chosen this replica.
+  const Millis period_ms = TimeoutMs() * (manual && manual_.primary_restarted() ? 1 : 2);
+  if (!scheduled() || view_.now - attempt_.at_ms > period_ms) return Schedule(*primary, manual);
   rivals_.Refresh();
   const bool yields = YieldsToRival(manual);
   GiveUpLostRequest(yields);

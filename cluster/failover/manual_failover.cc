@@ -82,7 +82,7 @@ bool ManualFailover::HasCopyFromBeforeRestart() const {
   return !view_.replication.primary_link_up && view_.replication.dataset == Dataset::kWhole;
 }
 
-Decisions ManualFailover::OnAskedToTakeOver(const NodeView& primary, const Copy& copy) const {
+Decisions ManualFailover::OnAskedToTakeOver(const NodeView& primary, const Copy& copy) {
   const auto refuse = [&primary](std::string_view why) -> Decisions {
     return {Notice("Primary {} asks this node to take over; it cannot: {}", NodeName(primary), why)};
   };
@@ -90,6 +90,11 @@ Decisions ManualFailover::OnAskedToTakeOver(const NodeView& primary, const Copy&
   if (copy.state == CopyState::kRestored) {
     if (!HasCopyFromBeforeRestart() || view_.replication.data_offset <= copy.offset)
       return refuse("it has no more data");
+    // The primary repeats its request. On slow disks, a new election would never get its votes before the next one.
+    if (state_.primary_restarted) {
+      state_.end_ms = view_.now + kManualFailoverTimeoutMs;
+      return {};
+    }
     return {Warning("Primary {} restarted with less data than this node has", NodeName(primary)),
             decide::BeginManualFailover{.primary_restarted = true}};
   }

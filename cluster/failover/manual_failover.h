@@ -34,7 +34,7 @@ class ManualFailover {
   // Any earlier manual failover must have ended. For TAKEOVER, the caller promotes this node afterwards.
   Decisions Start(FailoverMode mode, bool primary_restarted);
   // The primary wants this replica to begin. `copy` is the primary's.
-  Decisions OnAskedToTakeOver(const NodeView& primary, const Copy& copy) const;
+  Decisions OnAskedToTakeOver(const NodeView& primary, const Copy& copy);
   Decisions OnHeader(const Header& header);
   // Notices that this replica has reached its primary's final offset.
   Decisions CheckOffset();

@@ -155,6 +155,22 @@ TEST(SyncScenario, AReplicaOutsideTheSetWinsIfEveryInSyncCopyHasLostData) {
     });
 }
 
+TEST(SyncScenario, ARepeatedRequestToTakeOverKeepsTheElectionOnSlowDisks) {
+  WorldConfig config = {.seed = 1};
+  config.options.node_timeout_ms = 1000;
+  config.options.in_sync = {.target = 1, .min = 0};
+  config.write_every_ms = 0;
+  const auto faults = [](World& w) {
+    w.Run(2000);
+    w.SetSteadyDelays(SteadyDelays{.link_ms = 1, .save_ms = 600});
+    KillWithData(w, 0);
+    w.Restart(0);
+    EXPECT_TRUE(AwaitPromotion(w, 3));
+    w.SetSteadyDelays(std::nullopt);
+  };
+  EXPECT_EQ(SyncRun(config, faults).Run().violation, "");
+}
+
 TEST(SyncScenario, ALongerCopyOfAnAbandonedHistoryDoesNotWin) {
   RunInGroup(2, {.target = 1, .min = 1}, [](World& w) {
     w.mutable_config().log_sync = 0;
