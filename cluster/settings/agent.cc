@@ -156,7 +156,8 @@ void Agent::Tick(Millis now) {
     });
     EndStepIfComplete();
   }
-  if (!round_ && !jobs_.empty() && now >= next_round_ms_ && !IsOtherRoundUnderWay()) StartRound();
+  if (round_ || jobs_.empty() || now < next_round_ms_) return;
+  if (now >= jobs_.front().deadline_ms || !IsOtherRoundUnderWay()) StartRound();
 }
 
 void Agent::Reset() {
