@@ -37,7 +37,10 @@ InSyncRecord InSync::WantedRecord(Candidacy candidacy, Decisions& out) {
   InSyncRecord record = {.node = me.id, .version = before.version, .incarnation = before.incarnation};
   record.shard = me.shard_id;
   const NodeId followed = std::exchange(followed_, me.primary);
-  if (followed != me.primary) record.incarnation = before.version + 1;
+  if (followed != me.primary) {
+    record.incarnation = before.version + 1;
+    followed_history_ = {};
+  }
   if (IsReplica(me)) {
     set_ = {};
     inherited_.clear();
@@ -46,6 +49,9 @@ InSyncRecord InSync::WantedRecord(Candidacy candidacy, Decisions& out) {
     transfers_.Reset({});
     const InSyncRecord* primary = records_.Find(me.primary);
     record.on = primary != nullptr && primary->on;
+    const Millis last_io_ms = view_.replication.primary == me.primary ? view_.replication.primary_last_io_ms : 0;
+    if (record.on && followed_history_.Observe(primary->incarnation, view_.now, last_io_ms))
+      out.Add(decide::Save::kSoon);
     if (candidacy) {
       record.role = RecordRole::kCandidate;
       record.term = *candidacy;
@@ -377,6 +383,8 @@ InSync::Membership InSync::MembershipOf(const NodeView& replica) const {
 bool InSync::IsLongerThanDamagedMembers(const NodeView& replica, const InSyncRecord& primary) const {
   const NodeView* lost = view_.nodes.Find(primary.node);
   if (view_.options.in_group() || lost == nullptr || !lost->volume_lost || !replica.copy.caught_up()) return false;
+  // Only the replica itself knows whether it has missed a restart or a failover.
+  if (&replica == &view_.me() && !followed_history_.IsOf(primary.incarnation)) return false;
   return !primary.members.empty() && std::ranges::all_of(primary.members, [&](const auto& member) {
     const NodeView* node = view_.nodes.Find(member.first);
     const InSyncRecord* record = records_.Find(member.first);
@@ -522,7 +530,7 @@ Decisions InSync::CompareWithMembers(const LoadedFiles& files, CopyComparison& c
   }
   if (best != nullptr && std::get<0>(worth(*best))) {
     missing = nullptr;
-  } else {
+  } else if (files.offset) {
     CompareWithOutsiders(files, /*has_members=*/!required.empty(), comparison);
   }
   comparison.answer_expected |= missing != nullptr;
@@ -541,6 +549,7 @@ void InSync::CompareWithOutsiders(const LoadedFiles& files, bool has_members, Co
       comparison.longer != nullptr ? ComparableOffset(*comparison.longer) : files.offset.value_or(0);
   for (const NodeView* node : view_.nodes.all()) {
     if (history_.EndFor(node->id) <= longest || node->shard_id != view_.me().shard_id) continue;
+    comparison.histories_part |= has_members && node->gone;  // its files would count in a later election
     // A primary that was the only in-sync copy does not delay its clients for a process that has ended.
     if (node->is(kNoFailover | kPfail | kFail) || (node->gone && !has_members)) continue;
     const bool loads = node->copy.state == CopyState::kStarting || node->copy.state == CopyState::kLoading;
@@ -558,6 +567,10 @@ void InSync::OnResumed(ReplicationOffset offset, Decisions& out) {
   bool has_parted = false;
   for (const NodeView* node : view_.nodes.all()) {
     const bool has_no_more = IsReachable(*node) && node->copy.of_this_shard() && node->copy.offset <= offset;
+    if (node->is(kNoFailover) && IsReachable(*node) && std::min(node->copy.offset, history_.EndFor(node->id)) > offset)
+      out.Add(
+          Warning("Replica {} has more data, but may not take over (cluster-replica-no-failover). That data is lost",
+                  NodeName(*node)));
     if (!has_no_more) has_parted |= history_.PartAt(node->id, offset);
   }
   // A new version of the record makes commits wait for the save.
@@ -586,6 +599,7 @@ void InSync::AppendVariables(std::string& text) const {
   if (!inherited_.empty() && promoted_at_) text += fmt::format(" inSyncPromotedAt {}", *promoted_at_);
   if (restarted_at_) text += fmt::format(" inSyncRestartedAt {}", *restarted_at_);
   history_.AppendVariables(text);
+  followed_history_.AppendVariables(text);
 }
 
 Decisions InSync::OnLoaded() {
@@ -619,7 +633,7 @@ bool InSync::ParseVariable(std::string_view name, std::string_view value) {
     }
     records_.Store(*record);
   }
-  return history_.ParseVariable(name, value);
+  return history_.ParseVariable(name, value) && followed_history_.ParseVariable(name, value);
 }
 
 }  // namespace tessera::cluster

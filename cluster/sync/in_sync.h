@@ -158,6 +158,7 @@ class InSync {
   std::map<NodeId, Peer> peers_;
   InSyncSet set_;
   SharedHistory history_;
+  FollowedHistory followed_history_;
   std::optional<ReplicationOffset> resumes_at_;    // after a restart, until this primary resumes
   std::vector<NodeId> inherited_;                  // see rule 4
   std::optional<ReplicationOffset> promoted_at_;   // the offset of this node's data when it inherited them

@@ -43,4 +43,17 @@ bool SharedHistory::ParseVariable(std::string_view name, std::string_view value)
   return true;
 }
 
+bool FollowedHistory::Observe(uint64_t incarnation, Millis now, Millis last_io_ms) {
+  if (std::exchange(latest_, incarnation) != incarnation) latest_since_ms_ = now;
+  return last_io_ms > latest_since_ms_ && std::exchange(followed_, incarnation) != incarnation;
+}
+
+void FollowedHistory::AppendVariables(std::string& text) const {
+  if (followed_) text += fmt::format(" followedIncarnation {}", *followed_);
+}
+
+bool FollowedHistory::ParseVariable(std::string_view name, std::string_view value) {
+  return name != "followedIncarnation" || ParseNumber(value, followed_.emplace());
+}
+
 }  // namespace tessera::cluster

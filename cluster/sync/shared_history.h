@@ -1,4 +1,4 @@
-// A primary's knowledge of how far each replica's copy belongs to its own history. Values only.
+// How far a replica's copy belongs to its primary's history, as each of the two knows it. Values only.
 //
 // A replica outside the in-sync set may be the last copy of committed writes. But a greater offset does not show that:
 // the replica may have missed a failover or a restart, and hold writes that were abandoned then. It would lack what was
@@ -6,6 +6,7 @@
 #pragma once
 
 #include <map>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -13,6 +14,7 @@
 
 namespace tessera::cluster {
 
+// On the primary.
 class SharedHistory {
  public:
   // The first two return whether anything has changed, and must be saved.
@@ -31,6 +33,22 @@ class SharedHistory {
 
  private:
   std::map<NodeId, ReplicationOffset> ends_;
+};
+
+// On the replica, for an election without the primary. A primary's history can only part with a new incarnation.
+class FollowedHistory {
+ public:
+  // Returns whether the replica has received its first data from this incarnation, which must be saved.
+  bool Observe(uint64_t incarnation, Millis now, Millis last_io_ms);
+  bool IsOf(uint64_t incarnation) const { return followed_ == incarnation; }
+
+  // nodes.conf
+  void AppendVariables(std::string& text) const;
+  bool ParseVariable(std::string_view name, std::string_view value);
+
+ private:
+  std::optional<uint64_t> followed_, latest_;
+  Millis latest_since_ms_ = 0;
 };
 
 }  // namespace tessera::cluster

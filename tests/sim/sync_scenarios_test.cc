@@ -172,7 +172,7 @@ TEST(SyncScenario, ARepeatedRequestToTakeOverKeepsTheElectionOnSlowDisks) {
 }
 
 TEST(SyncScenario, ALongerCopyOfAnAbandonedHistoryDoesNotWin) {
-  RunInGroup(2, {.target = 1, .min = 1}, [](World& w) {
+  RunInGroup(2, {.target = 1, .min = 0}, [](World& w) {
     w.mutable_config().log_sync = 0;
     w.Run(20 * kNodeTimeoutMs);
     const int member = InSyncReplica(w), outsider = 3 - member;
@@ -181,6 +181,10 @@ TEST(SyncScenario, ALongerCopyOfAnAbandonedHistoryDoesNotWin) {
       for (const int n : {0, member}) w.Restart(n);
     };
     w.Crash(outsider, World::Death::kProcess);
+    // A primary without members skips no offsets for a replica whose process has ended.
+    w.HoldReplication(member, 2 * kNodeTimeoutMs, 0);
+    ASSERT_TRUE(Await(w, [&] { return w.core(0).in_sync().required.empty(); }));
+    w.Run(100);
     restart_in_sync_copies();
     w.mutable_config().log_sync = 1;
     w.Run(8 * kNodeTimeoutMs);

@@ -59,16 +59,46 @@ def test_the_outsider_takes_over_from_a_restarted_primary(options, start, case):
     wait_until_in_sync(servers)
 
 
-def test_the_outsider_is_elected_if_the_primary_has_lost_its_volume(options):
+def shard_among_three(options):
     cluster = Shards(options.server, node_timeout_ms=2000, cluster_allow_replica_migration="no", **OPTIONS)
     first = cluster.servers[0]
-    primary, member, outsider = write_after_a_snapshot([first, cluster.add_replica(first), cluster.add_replica(first)])
+    return [first, cluster.add_replica(first), cluster.add_replica(first)]
+
+
+def lose_volume(server):
+    server.kill()
+    shutil.rmtree(server.directory)
+    os.mkdir(server.directory)
+
+
+def test_the_outsider_is_elected_if_the_primary_has_lost_its_volume(options):
+    primary, member, outsider = write_after_a_snapshot(shard_among_three(options))
     primary.stop()
     member.kill()
-    primary.kill()
-    shutil.rmtree(primary.directory)
-    os.mkdir(primary.directory)
+    lose_volume(primary)
     member.start()
     primary.start()
     equal(served_value([member, outsider]), b"1000")
     contains(outsider.log(), WARNING)
+
+
+def test_a_longer_copy_of_an_abandoned_history_is_not_elected(options):
+    primary, member, outsider = write_after_a_snapshot(shard_among_three(options))
+    equal(outsider.terminate(), 0)
+    primary.stop()
+    member.kill()
+    primary.kill()
+    member.start()
+    primary.start()
+    equal(served_value([primary, member]), b"0")
+    if is_primary(member):
+        primary, member = member, primary
+    wait_for_in_sync(primary, [member])
+    primary.call("SET", KEY, "committed")
+    member.call("SAVE")
+    primary.stop()
+    member.kill()
+    lose_volume(primary)
+    for server in (outsider, member, primary):
+        server.start()
+    equal(served_value([member, outsider]), b"committed")
