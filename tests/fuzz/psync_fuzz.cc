@@ -161,7 +161,7 @@ std::string Command(std::initializer_list<std::string_view> words) {
 }  // namespace
 
 std::vector<std::string> FuzzCorpus() {
-  const std::string handshake = "+PONG\r\n+OK\r\n+OK\r\n";
+  const std::string handshake = "+PONG\r\n+OK\r\n+OK\r\n+OK\r\n+OK\r\n";
   const std::string id(40, 'b'), mark(40, 'e');
   std::string image;
   persistence::RdbWriter writer(&image, {});

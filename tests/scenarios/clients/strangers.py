@@ -400,7 +400,7 @@ class Liar:
 
 @pytest.mark.extended
 def test_who_is_no_primary(options):
-    handshake = b"+PONG\r\n+OK\r\n+OK\r\n"
+    handshake = b"+PONG\r\n" + b"+OK\r\n" * 4
     id_ = b"a" * 40
     endless = [b"x" * MB] * 64
     server = Server(options.server).start()
