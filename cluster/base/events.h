@@ -59,7 +59,7 @@ struct ReplicationStatus {
   // The last instant at which this node's messages left out its new claim or its request for votes, because they were
   // not saved yet (saving/held_effects.h).
   Millis withheld_ms = 0;
-  bool cannot_follow = false;  // as replica: it cannot apply what its primary sends, so no contact counts
+  bool cannot_follow = false;  // as replica: it cannot apply what its primary sends
 };
 // The replica named by AskToTakeOver did not do as it was asked.
 struct TakeOverRefused {

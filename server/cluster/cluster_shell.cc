@@ -175,11 +175,10 @@ void ClusterShell::TellReplicationStatus() {
                              : copies                       ? cluster::Keys::kCopied
                                                             : cluster::Keys::kOwn;
   const DiskState disk = disk_state();
-  const int64_t last_io_ms = replication.cannot_follow() ? 0 : replication.primary_last_io_ms();
   told_offset_ = replication.offset();
   Tell(cluster::ReplicationStatus{.offset = replication.offset(),
                                   .primary_link_up = replication.primary_link_up(),
-                                  .primary_last_io_ms = last_io_ms,
+                                  .primary_last_io_ms = replication.primary_last_io_ms(),
                                   .primary = followed_,
                                   .dataset = dataset,
                                   .data_offset = replication.data_offset(),
