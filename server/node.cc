@@ -435,7 +435,7 @@ int Node::Run(const StartHooks& hooks) {
     log::Warning("{}. Exiting.", error.text());
     return 1;
   }
-  p.replication.deployment().Load();
+  p.replication.deployment().LoadIfSaved();
   p.memory.MarkStartup();
   log::Notice("Listening on {}", fmt::join(p.frontend.listeners().addresses(), ", "));
   log::Notice("Server initialized");
@@ -455,6 +455,7 @@ int Node::Run(const StartHooks& hooks) {
     log::Warning("{}. Exiting.", error.text());
     return 1;
   }
+  p.replication.deployment().LoadOrCreate();
   if (p.bus != nullptr) p.bus->DatasetLoaded();
   if (!p.config.replicaof_host.empty() && p.bus == nullptr)
     p.replication.Follow(p.config.replicaof_host, static_cast<uint16_t>(p.config.replicaof_port));

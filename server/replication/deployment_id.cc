@@ -32,8 +32,12 @@ void LogUnsavedDeploymentId(const persistence::Status& status) {
 
 }  // namespace
 
-void DeploymentId::Load() {
-  if (config_.cluster_enabled) return;
+void DeploymentId::LoadIfSaved() {
+  if (persistence::ReadFile(files_, DeploymentIdFile(config_.dbfilename)).ok()) LoadOrCreate();
+}
+
+void DeploymentId::LoadOrCreate() {
+  if (config_.cluster_enabled || lock_ != nullptr) return;
   dir_ = config_.dir;
   dbfilename_ = config_.dbfilename;
   lock_ = std::make_shared<Lock>();

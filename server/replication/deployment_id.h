@@ -25,7 +25,9 @@ class DeploymentId {
       : config_(config), disk_(disk), files_(files) {}
 
   // Reads or creates the file. If that fails, the server has no ID of its own, because a restart would change it.
-  void Load();
+  void LoadIfSaved();
+  // After the dataset is loaded: a start that fails must leave the directory as it was.
+  void LoadOrCreate();
   // `id` is empty if the primary has none.
   void AdoptFromPrimary(const std::string& id);
   // Follows changes of dir and dbfilename.
