@@ -47,7 +47,12 @@ Effects HeldEffects::Add(Millis now, Effects effects) {
   const auto is_durable_save = [](const Effect& effect) {
     return IsEffect<SaveState>(effect) && std::get<SaveState>(effect).must_sync;
   };
-  if (!saving() && std::ranges::none_of(effects, is_durable_save)) return effects;
+  if (!saving() && std::ranges::none_of(effects, is_durable_save)) {
+    // SETSLOT NODE gives a slot away without a durable save. A later stand-in must not claim that slot again, or its
+    // new owner could drop the keys.
+    if (!effects.empty() && saved_.primary.empty() && IsPrimary(core_.me())) saved_.slots &= core_.me().slots;
+    return effects;
+  }
   Effects out;
   for (Effect& effect : effects) {
     // A promotion cancels any change of primary that was waiting.

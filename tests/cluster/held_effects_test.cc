@@ -52,6 +52,17 @@ TEST_F(HeldEffectsTest, AVoteWaitsForItsSaveHoweverLongThatTakes) {
   EXPECT_EQ(b.SentOf(EndSaves(), MessageType::kFailoverAuthAck).size(), 1U);
 }
 
+TEST_F(HeldEffectsTest, AStandInDoesNotClaimASlotThatWasGivenAwayBefore) {
+  Effects effects;
+  ASSERT_FALSE(b.core->SetSlotNode(b.now, 7, IdText('c'), 0, effects));
+  held->Add(b.now, std::move(effects));
+  ASSERT_FALSE(held->saving());
+  AskForVote();
+  const auto pongs = b.SentOf(Wait(kSlowMs), MessageType::kPong);
+  ASSERT_FALSE(pongs.empty());
+  for (const auto& pong : pongs) EXPECT_FALSE(pong.message.header.slots.test(7));
+}
+
 TEST_F(HeldEffectsTest, ASlowSaveLetsPongsLeaveWithTheSavedEpoch) {
   AskForVote();
   EXPECT_FALSE(Has<Send>(Deliver(b.From('c'))));
