@@ -325,9 +325,8 @@ class Life {
         AskForFailover(n, cluster::FailoverMode::kForce);
         break;
       case kTakeovers:
+        if (kind_ == Shape::kCluster && random_.Chance(0.2)) return TakeOverFromDeadPrimary(n);
         AskForFailover(n, cluster::FailoverMode::kTakeover);
-        // The new voter is asked for a vote before its predecessor has answered.
-        if (random_.Chance(0.5)) AskForFailover(AnyNode(), cluster::FailoverMode::kForce);
         break;
       case kReplicates:
         if (int owner = OwnerOtherThan(n); owner >= 0 && world_.Replicate(n, owner).empty())
@@ -342,6 +341,16 @@ class Life {
       default:  // the rest happen along the way
         break;
     }
+  }
+
+  // The new voter is then asked for a vote, although its predecessor has never answered.
+  void TakeOverFromDeadPrimary(int n) {
+    const int primary = world_.Running(n) ? world_.IndexOf(world_.core(n).me().primary) : -1;
+    if (primary < 0) return;
+    world_.Crash(primary, World::Death::kProcess);
+    AskForFailover(n, cluster::FailoverMode::kTakeover);
+    world_.Run(timeout() * 5 / 2);
+    for (int i = 0; i < 3; ++i) AskForFailover(AnyNode(), cluster::FailoverMode::kPlain);
   }
 
   void WellLater(int n) {
