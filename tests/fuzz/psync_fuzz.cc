@@ -146,7 +146,12 @@ Outcome Deliver(std::string_view bytes, uint8_t mode, size_t piece) {
     for (const auto& key : keys.elements) {
       const auto value = server.Execute(server.session, {"DUMP", key.text});
       Require(!value.IsError() && !value.IsNull(), "every value can be dumped");
-      outcome.values[fmt::format("{} {}", db, key.text)] = value.text;
+      std::string& contents = outcome.values[fmt::format("{} {}", db, key.text)] = value.text;
+      if (server.Execute(server.session, {"TYPE", key.text}).text != "set") continue;
+      // The order of a set's payload depends on the server's hash seed.
+      contents.clear();
+      for (const auto& member : server.Execute(server.session, {"SORT", key.text, "ALPHA"}).elements)
+        contents += member.text + '\n';
     }
   }
   return outcome;
