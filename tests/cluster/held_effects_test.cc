@@ -1,5 +1,7 @@
 #include "cluster/saving/held_effects.h"
 
+#include <algorithm>
+
 #include "tests/cluster/bench.h"
 
 namespace tessera::cluster {
